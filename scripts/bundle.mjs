@@ -21,10 +21,11 @@ await build({
   target: 'node20',
   // They load files of their own.
   external: ['koffi', 'pino'],
-  // For modules of others that are not ESM yet.
+  // `require` is for modules of others that are not ESM yet. The global `Buffer` is a getter, called at each use.
   banner: {
     js: `import { createRequire as requireFrom } from 'node:module'
-const require = requireFrom(import.meta.url)`,
+const require = requireFrom(import.meta.url)
+const { Buffer } = globalThis`,
   },
   logLevel: 'warning',
 })

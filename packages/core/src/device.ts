@@ -2,6 +2,7 @@
 
 /** makedev(3): majors and minors beyond 12 and 8 bits go to the upper half. */
 export function makedev(major: number, minor: number): number {
+  if (major < 0x1000 && minor < 0x100) return (major << 8) | minor
   return (
     (minor & 0xff) +
     (major & 0xfff) * 0x100 +

@@ -4,7 +4,8 @@
  */
 
 import { randomFillSync } from 'node:crypto'
-import { type Gfid, gfidFromRandom } from './gfid.ts'
+import { performance } from 'node:perf_hooks'
+import { type Gfid, GFID_BYTES, gfidFromRandom } from './gfid.ts'
 import type { Log } from './log.ts'
 import type { Network } from './network.ts'
 
@@ -36,11 +37,13 @@ export interface Env {
   readonly network: Network
 }
 
+const { timeOrigin } = performance
+
 /** The real clock. */
 export const systemClock: Clock = {
   monotonic: () => performance.now(),
   wall() {
-    const ms = performance.timeOrigin + performance.now()
+    const ms = timeOrigin + performance.now()
     const sec = Math.floor(ms / 1000)
     return { sec, nsec: Math.floor((ms - sec * 1000) * 1e6) }
   },
@@ -57,19 +60,22 @@ const POOL_BYTES = 4096
 export function systemRandom(): Random {
   const pool = Buffer.alloc(POOL_BYTES)
   let used = POOL_BYTES
-  const bytes = (count: number): Buffer => {
-    if (count > POOL_BYTES) return randomFillSync(Buffer.alloc(count))
+  /** Where in the pool so many unused bytes are. */
+  const take = (count: number): number => {
     if (used + count > POOL_BYTES) {
       randomFillSync(pool)
       used = 0
     }
     used += count
-    return Buffer.from(pool.subarray(used - count, used))
+    return used - count
   }
   return {
-    bytes,
-    integer: limit => Math.floor((bytes(4).readUInt32LE(0) / 2 ** 32) * limit),
-    uuid: () => gfidFromRandom(bytes(16)),
+    bytes: count =>
+      count > POOL_BYTES
+        ? randomFillSync(Buffer.alloc(count))
+        : Buffer.copyBytesFrom(pool, take(count), count),
+    integer: limit => Math.floor((pool.readUInt32LE(take(4)) / 2 ** 32) * limit),
+    uuid: () => gfidFromRandom(pool, take(GFID_BYTES)),
   }
 }
 

@@ -6,13 +6,15 @@
  */
 
 import type { Random } from './env.ts'
-import type { Gfid } from './gfid.ts'
+import { type Gfid, GFID_BYTES, gfidFromBytes, writeGfid } from './gfid.ts'
+import { writeLatin1 } from './short-text.ts'
 
 /** Identities with the same beginning. */
 const BATCH = 1024
 
 export class GfidSource {
   readonly #random: Random
+  readonly #bytes = Buffer.alloc(GFID_BYTES)
   #prefix = ''
   #left = 0
 
@@ -28,6 +30,8 @@ export class GfidSource {
       this.#left = BATCH
     }
     this.#left -= 1
-    return (this.#prefix + gfid.slice(2)) as Gfid
+    writeGfid(gfid, this.#bytes, 0)
+    writeLatin1(this.#prefix, this.#bytes, 0)
+    return gfidFromBytes(this.#bytes)
   }
 }

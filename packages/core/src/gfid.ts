@@ -8,6 +8,7 @@
 
 import './buffer.ts'
 import { assert } from './assert.ts'
+import { readLatin1, writeLatin1 } from './short-text.ts'
 
 declare const brand: unique symbol
 export type Gfid = string & { readonly [brand]: 'Gfid' }
@@ -28,7 +29,7 @@ const written = Buffer.from('00000000-0000-0000-0000-000000000000')
 /** Reads 16 bytes at `offset`. */
 export function gfidFromBytes(bytes: Buffer, offset = 0): Gfid {
   assert(offset + GFID_BYTES <= bytes.length, 'gfid beyond the end of its buffer')
-  return bytes.latin1Slice(offset, offset + GFID_BYTES) as Gfid
+  return readLatin1(bytes, offset, offset + GFID_BYTES) as Gfid
 }
 
 export function gfidToBytes(gfid: Gfid): Buffer {
@@ -37,7 +38,7 @@ export function gfidToBytes(gfid: Gfid): Buffer {
 
 /** Writes the 16 bytes at `offset` of `target`. */
 export function writeGfid(gfid: Gfid, target: Buffer, offset: number): void {
-  target.latin1Write(gfid, offset, GFID_BYTES)
+  writeLatin1(gfid, target, offset)
 }
 
 /** Canonical lower-case text, 36 characters. */
@@ -48,7 +49,7 @@ export function gfidText(gfid: Gfid): string {
     written[place] = DIGITS[byte >> 4] as number
     written[place + 1] = DIGITS[byte & 15] as number
   }
-  return written.latin1Slice()
+  return readLatin1(written, 0, written.length)
 }
 
 const TEXT_FORM = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/i
@@ -71,10 +72,9 @@ export function gfidInode(gfid: Gfid): bigint {
   return (BigInt(high) << 32n) | BigInt(low)
 }
 
-/** A version 4 UUID from 16 random bytes, as uuid_generate(3) makes them. */
-export function gfidFromRandom(random: Buffer): Gfid {
-  assert(random.length === GFID_BYTES, 'a gfid takes 16 random bytes')
-  random[6] = ((random[6] as number) & 0x0f) | 0x40
-  random[8] = ((random[8] as number) & 0x3f) | 0x80
-  return gfidFromBytes(random)
+/** A version 4 UUID from the 16 random bytes at `offset`, as uuid_generate(3) makes them. */
+export function gfidFromRandom(random: Buffer, offset = 0): Gfid {
+  random[offset + 6] = ((random[offset + 6] as number) & 0x0f) | 0x40
+  random[offset + 8] = ((random[offset + 8] as number) & 0x3f) | 0x80
+  return gfidFromBytes(random, offset)
 }

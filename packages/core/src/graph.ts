@@ -6,7 +6,7 @@
  * watches calls (latency, tracing) is put on edges here by `instrument`, never in translators.
  */
 
-import { assert } from './assert.ts'
+import { assert, AssertionError } from './assert.ts'
 import { ContextKey } from './context.ts'
 import { runSteps } from './compound.ts'
 import type { Env } from './env.ts'
@@ -24,6 +24,7 @@ import type {
   ProcessInfo,
   Subvolume,
   Xlator,
+  XlatorSelf,
 } from './xlator.ts'
 
 type AnyFop = (ctx: Ctx, args: never) => Promise<Reply<FopName>>
@@ -56,6 +57,15 @@ interface Node {
   texts: Map<string, string>
 }
 
+/** `XlatorSelf.child`. One getter for all: an object with a getter of its own is a hash table to V8. */
+const FIRST_CHILD = {
+  get(this: XlatorSelf): Subvolume {
+    const child = this.children[0]
+    if (child === undefined) throw new AssertionError(`${this.name} has no child`)
+    return child
+  },
+}
+
 /** Most inodes a client keeps beyond those in use (`lru-limit`, fuse-bridge.c). */
 export const LRU_LIMIT_DEFAULT = 65_536
 
@@ -67,7 +77,7 @@ export class Graph {
   readonly info: GraphInfo
   readonly #nodes: readonly Node[]
   readonly #onEvent: ((event: GraphEvent) => void) | undefined
-  readonly #releasers: readonly Xlator[]
+  readonly #releasers: readonly ((fd: Fd) => void)[]
   readonly #log: Log
   #volfile: Volfile
   #started = false
@@ -96,9 +106,7 @@ export class Graph {
     const top = this.#nodes.at(-1) as Node
     this.top = makeEdge(top, '', 0, options.instrument)
     forgetters = this.#nodes.map(node => node.xlator).filter(xlator => xlator.forget !== undefined)
-    this.#releasers = this.#nodes
-      .map(node => node.xlator)
-      .filter(xlator => xlator.release !== undefined)
+    this.#releasers = this.#nodes.flatMap(({ xlator }) => xlator.release?.bind(xlator) ?? [])
   }
 
   get volfile(): Volfile {
@@ -160,13 +168,13 @@ export class Graph {
   }
 
   /** An fd of this graph: its translators are told when it is released. */
-  openFd(inode: Inode, options: { flags: number; pid: number }): Fd {
-    return new Fd({ inode, ...options, onRelease: fd => this.#release(fd) })
+  openFd(inode: Inode, { flags, pid }: { flags: number; pid: number }): Fd {
+    return new Fd({ inode, flags, pid, anonymous: false, onRelease: this.#release })
   }
 
   /** An fd that no brick has open: for one request by gfid. */
   anonymousFd(inode: Inode, flags: number): Fd {
-    return new Fd({ inode, flags, pid: 0, anonymous: true, onRelease: fd => this.#release(fd) })
+    return new Fd({ inode, flags, pid: 0, anonymous: true, onRelease: this.#release })
   }
 
   /** A client of this brick has disconnected: every translator drops what it held for it. */
@@ -174,8 +182,8 @@ export class Graph {
     for (const node of this.#nodes) node.xlator.clientGone?.(client)
   }
 
-  #release(fd: Fd): void {
-    for (const xlator of this.#releasers) xlator.release?.(fd)
+  readonly #release = (fd: Fd): void => {
+    for (const release of this.#releasers) release(fd)
   }
 
   #build(options: GraphOptions): Node[] {
@@ -209,17 +217,13 @@ export class Graph {
         texts,
       }
       children.forEach((child, i) => child.parents.push({ node, edge: edges[i] as Subvolume }))
-      node.xlator = definition.create({
+      const self: Omit<XlatorSelf, 'child'> = {
         name: source.name,
         type: source.type,
         env: { ...options.env, log: options.env.log.child(source.name) },
-        options: values,
+        options: values as XlatorSelf['options'],
         texts,
         children: edges,
-        get child(): Subvolume {
-          assert(edges[0] !== undefined, `${source.name} has no child`)
-          return edges[0]
-        },
         inodes: this.inodes,
         graph: this.info,
         contextKey: <T>() => new ContextKey<T>(slots++),
@@ -227,7 +231,10 @@ export class Graph {
         openFd: (inode, fd) => this.openFd(inode, fd),
         anonymousFd: (inode, flags) => this.anonymousFd(inode, flags),
         clientGone: client => this.clientGone(client),
-      })
+      }
+      node.xlator = definition.create(
+        Object.defineProperty(self, 'child', FIRST_CHILD) as XlatorSelf,
+      )
       byName.set(source.name, node)
       nodes.push(node)
     }
@@ -286,15 +293,17 @@ function makeEdge(
     edge[fop] =
       instrument === undefined ? bound.call : instrument({ from, to: bound.name, fop }, bound.call)
   }
-  const subvolume = edge as unknown as Subvolume
   const native = bindCompound(child)
   if (native === undefined) {
-    subvolume.compound = (ctx, { steps }) => runSteps(subvolume, ctx, steps)
+    const stepwise: Subvolume['compound'] = (ctx, { steps }) => runSteps(subvolume, ctx, steps)
+    edge['compound'] = stepwise
   } else {
     const { name, call } = native
     edge['compound'] =
       instrument === undefined ? call : instrument({ from, to: name, fop: 'compound' }, call)
   }
+  // An object that was filled key by key is a hash table to V8, and its copy is not.
+  const subvolume = { ...edge } as unknown as Subvolume
   return subvolume
 }
 

@@ -87,7 +87,30 @@ export class Iatt {
   }
 
   clone(): Iatt {
-    return Object.assign(new Iatt(), this)
+    const copy = new Iatt()
+    copy.gfid = this.gfid
+    copy.flags = this.flags
+    copy.ino = this.ino
+    copy.dev = this.dev
+    copy.rdev = this.rdev
+    copy.size = this.size
+    copy.blocks = this.blocks
+    copy.attributes = this.attributes
+    copy.attributesMask = this.attributesMask
+    copy.atime = this.atime
+    copy.mtime = this.mtime
+    copy.ctime = this.ctime
+    copy.btime = this.btime
+    copy.atimeNsec = this.atimeNsec
+    copy.mtimeNsec = this.mtimeNsec
+    copy.ctimeNsec = this.ctimeNsec
+    copy.btimeNsec = this.btimeNsec
+    copy.nlink = this.nlink
+    copy.uid = this.uid
+    copy.gid = this.gid
+    copy.blksize = this.blksize
+    copy.mode = this.mode
+    return copy
   }
 }
 

@@ -26,6 +26,9 @@ export interface Dentry {
 /** Path of an inode that is not connected to the root: `<gfid:…>` and what is known below it. */
 const PATH_DEPTH_MAX = 4096
 
+const NONE: ReadonlySet<never> = new Set()
+const NO_CHILDREN: ReadonlyMap<string, Dentry> = new Map()
+
 export class Inode {
   readonly table: InodeTable
   gfid: Gfid = NULL_GFID
@@ -35,12 +38,14 @@ export class Inode {
   nlookup = 0
   /** References: fops in progress, open fds, children's dentries. */
   ref = 0
-  readonly fds = new Set<Fd>()
-  readonly dentries = new Set<Dentry>()
-  /** Entries of this directory, by name. */
-  readonly children = new Map<string, Dentry>()
+  // Made with their first member: most inodes are never open, and are no directories; those of bricks have no names.
+  #fds: Set<Fd> | undefined
+  #dentries: Set<Dentry> | undefined
+  #children: Map<string, Dentry> | undefined
+  /** The oldest of its dentries. */
+  firstDentry: Dentry | undefined = undefined
   /** By translator slot. Use a `ContextKey`. */
-  readonly contexts: unknown[] = []
+  contexts: unknown[] = []
   /** Learnt by readdirp only: the first real use looks it up. */
   needsLookup = false
   /** Intrusive list links; owned by InodeList. */
@@ -50,6 +55,19 @@ export class Inode {
 
   constructor(table: InodeTable) {
     this.table = table
+  }
+
+  get fds(): ReadonlySet<Fd> {
+    return this.#fds ?? NONE
+  }
+
+  get dentries(): ReadonlySet<Dentry> {
+    return this.#dentries ?? NONE
+  }
+
+  /** Entries of this directory, by name. */
+  get children(): ReadonlyMap<string, Dentry> {
+    return this.#children ?? NO_CHILDREN
   }
 
   get fdCount(): number {
@@ -71,28 +89,42 @@ export class Inode {
 
   addFd(fd: Fd): void {
     if (this.fds.has(fd)) return
-    this.fds.add(fd)
+    this.#fds ??= new Set()
+    this.#fds.add(fd)
     this.table.ref(this)
   }
 
   removeFd(fd: Fd): void {
-    if (this.fds.delete(fd)) this.table.unref(this)
+    if (this.#fds?.delete(fd) === true) this.table.unref(this)
+  }
+
+  /** For its table, which counts the references: a name of this inode comes into its directory. */
+  attach(dentry: Dentry): void {
+    dentry.parent.#children ??= new Map()
+    dentry.parent.#children.set(dentry.name, dentry)
+    this.#dentries ??= new Set()
+    this.#dentries.add(dentry)
+    this.firstDentry ??= dentry
+  }
+
+  detach(dentry: Dentry): void {
+    dentry.parent.#children?.delete(dentry.name)
+    this.#dentries?.delete(dentry)
+    if (this.firstDentry === dentry) this.firstDentry = this.dentries.values().next().value
   }
 
   /** One path of this inode from the root, by its first dentry at each step; else `<gfid:…>`-relative. */
   path(): string {
     if (this.isRoot) return '/'
-    const names: string[] = []
+    let below = ''
     let at: Inode = this
     for (let depth = 0; depth < PATH_DEPTH_MAX; depth++) {
-      if (at.isRoot) return `/${names.reverse().join('/')}`
-      const dentry: Dentry | undefined = at.dentries.values().next().value
-      if (dentry === undefined) break
-      names.push(dentry.name)
-      at = dentry.parent
+      if (at.isRoot) return below
+      if (at.firstDentry === undefined) break
+      below = `/${at.firstDentry.name}${below}`
+      at = at.firstDentry.parent
     }
-    const base = `<gfid:${gfidText(at.gfid)}>`
-    return names.length === 0 ? base : `${base}/${names.reverse().join('/')}`
+    return `<gfid:${gfidText(at.gfid)}>${below}`
   }
 }
 
@@ -348,8 +380,7 @@ export class InodeTable {
     if (this.#isAncestor(inode, parent)) return // a cycle: stale news, refused
     if (present !== undefined) this.#dropDentry(present)
     const dentry: Dentry = { parent, name, inode }
-    parent.children.set(name, dentry)
-    inode.dentries.add(dentry)
+    inode.attach(dentry)
     this.ref(parent)
     // A directory has one name: news of another means that it moved.
     if (inode.isDirectory) {
@@ -362,15 +393,13 @@ export class InodeTable {
     let at: Inode | undefined = of
     for (let depth = 0; at !== undefined && depth < PATH_DEPTH_MAX; depth++) {
       if (at === inode) return true
-      const dentry: Dentry | undefined = at.dentries.values().next().value
-      at = dentry?.parent
+      at = at.firstDentry?.parent
     }
     return false
   }
 
   #dropDentry(dentry: Dentry): void {
-    dentry.parent.children.delete(dentry.name)
-    dentry.inode.dentries.delete(dentry)
+    dentry.inode.detach(dentry)
     this.unref(dentry.parent)
   }
 
@@ -425,6 +454,6 @@ export class InodeTable {
     for (const dentry of inode.dentries) this.#dropDentry(dentry)
     for (const dentry of inode.children.values()) this.#dropDentry(dentry)
     this.#onForget?.(inode)
-    inode.contexts.length = 0
+    inode.contexts = []
   }
 }

@@ -7,10 +7,13 @@
  */
 
 import './buffer.ts'
+import { readLatin1, SHORT_TEXT_BYTES } from './short-text.ts'
+
 const REPLACEMENT = '\ufffd'
 
 /** The name held in `bytes[start, end)`. */
 export function decodeName(bytes: Buffer, start = 0, end = bytes.length): string {
+  if (isShortAscii(bytes, start, end)) return readLatin1(bytes, start, end)
   const text = bytes.utf8Slice(start, end)
   if (!text.includes(REPLACEMENT)) return text
   return decodeEscaped(bytes.subarray(start, end))
@@ -22,9 +25,26 @@ export function encodeName(name: string): Buffer {
   return encodeEscaped(name)
 }
 
+/** Writes as many of those bytes at `offset` as there is room for; gives the offset behind them. */
+export function writeName(name: string, target: Buffer, offset: number): number {
+  const end = Math.min(offset + name.length, target.length)
+  for (let at = offset; at < end; at++) {
+    const code = name.charCodeAt(at - offset)
+    if (code > 0x7f) return offset + encodeName(name).copy(target, offset)
+    target[at] = code
+  }
+  return end
+}
+
 /** Length of a name in bytes, as NAME_MAX and the wire count it. */
 export function nameByteLength(name: string): number {
   return name.isWellFormed() ? Buffer.byteLength(name, 'utf8') : encodeEscaped(name).length
+}
+
+function isShortAscii(bytes: Buffer, start: number, end: number): boolean {
+  if (end < start || end > bytes.length || end - start > SHORT_TEXT_BYTES) return false
+  for (let at = start; at < end; at++) if ((bytes[at] as number) > 0x7f) return false
+  return true
 }
 
 function decodeEscaped(bytes: Buffer): string {

@@ -61,6 +61,11 @@ export interface Stream {
   readonly queued: number
   /** Sends the chunks in order. They must not be changed until they are sent. */
   write(chunks: readonly Buffer[]): void
+  /**
+   * Hands the system as many of the first `length` bytes as it takes at once, and says how many: none while others
+   * are queued. The handler hears nothing of it. Absent where `write` is as cheap.
+   */
+  writeNow?(bytes: Buffer, length: number): number
   /** Stops delivery; the sender feels it when its window is full. */
   pause(): void
   resume(): void

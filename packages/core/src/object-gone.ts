@@ -8,10 +8,12 @@ import { Dict } from './dict.ts'
 import type { Gfid } from './gfid.ts'
 
 const KEY = 'ashlar.object-gone'
+/** Of requests that have nothing else to say. Nobody changes the xdata of a request. */
+const QUESTION = new Dict().setUint(KEY, 1)
 
 /** The request's xdata with the question in it. */
 export function askingWhatGoes(xdata: Dict | undefined): Dict {
-  return (xdata?.clone() ?? new Dict()).setUint(KEY, 1)
+  return xdata?.clone().setUint(KEY, 1) ?? QUESTION
 }
 
 /** The reply's xdata with the answer, if it was asked for. `gone`: no name leads there any more. */

@@ -231,5 +231,6 @@ export function parseOptions<S extends OptionSchema>(
     const text = texts.get(key) ?? spec.default
     values[key] = text === undefined ? undefined : parseOption(key, text, spec)
   }
-  return values as OptionValues<S>
+  // An object that was filled key by key is a hash table to V8, and its copy is not.
+  return { ...values } as OptionValues<S>
 }

@@ -3,10 +3,12 @@
  * and nothing that is handed out points into memory that the stream will use again.
  */
 
-import { decodeName, type Gfid, gfidFromBytes, NULL_GFID } from '@ashlar/core'
+import { decodeName, type Gfid, longOf, readLatin1 } from '@ashlar/core'
 import { WireError } from './error.ts'
+import { RecentGfids } from './recent-gfids.ts'
 
 const EMPTY = Buffer.alloc(0)
+const gfids = new RecentGfids()
 
 export class Reader {
   #buffer: Buffer = EMPTY
@@ -70,12 +72,12 @@ export class Reader {
   /** Unsigned 64 bits; above 2^53 rounded. */
   u64(): number {
     const at = this.#advance(8)
-    return this.#view.getUint32(at) * 0x1_0000_0000 + this.#view.getUint32(at + 4)
+    return longOf(this.#view.getUint32(at), this.#view.getUint32(at + 4))
   }
 
   i64(): number {
     const at = this.#advance(8)
-    return this.#view.getInt32(at) * 0x1_0000_0000 + this.#view.getUint32(at + 4)
+    return longOf(this.#view.getInt32(at), this.#view.getUint32(at + 4))
   }
 
   big64(): bigint {
@@ -88,14 +90,14 @@ export class Reader {
     const at = this.#advance(8)
     const high = this.#view.getUint32(at)
     if (high >= 0x20_0000) return this.#view.getBigUint64(at)
-    return high * 0x1_0000_0000 + this.#view.getUint32(at + 4)
+    return longOf(high, this.#view.getUint32(at + 4))
   }
 
   i64OrBig(): number | bigint {
     const at = this.#advance(8)
     const high = this.#view.getInt32(at)
     if (high >= 0x20_0000 || high < -0x20_0000) return this.#view.getBigInt64(at)
-    return high * 0x1_0000_0000 + this.#view.getUint32(at + 4)
+    return longOf(high, this.#view.getUint32(at + 4))
   }
 
   double(): number {
@@ -104,16 +106,7 @@ export class Reader {
   }
 
   gfid(): Gfid {
-    const at = this.#advance(16)
-    if (
-      this.#view.getInt32(at + 12) === 0 &&
-      this.#view.getInt32(at + 8) === 0 &&
-      this.#view.getInt32(at + 4) === 0 &&
-      this.#view.getInt32(at) === 0
-    ) {
-      return NULL_GFID
-    }
-    return gfidFromBytes(this.#buffer, at)
+    return gfids.read(this.#buffer, this.#view, this.#advance(16))
   }
 
   /** An inode number; undefined when it is that of the gfid which ended `gap` bytes before it. */
@@ -143,7 +136,7 @@ export class Reader {
     const length = this.#length()
     this.spend(length)
     const at = this.#padded(length)
-    return this.#buffer.latin1Slice(at, at + length)
+    return readLatin1(this.#buffer, at, at + length)
   }
 
   /** Throws WireError for one with a NUL, at which system calls would stop reading. */
@@ -180,8 +173,13 @@ export class Reader {
     return Buffer.from(this.#buffer.subarray(at, at + length))
   }
 
-  skip(length: number): void {
-    this.#advance(length)
+  /** Passes over so many bytes; gives where in `view` they are, for who reads many numbers at once. */
+  skip(length: number): number {
+    return this.#advance(length)
+  }
+
+  get view(): DataView {
+    return this.#view
   }
 
   /** All that is left: file data behind a message. Not copied when the memory may be kept. */

@@ -4,7 +4,7 @@
  * remembered with their place and handed out as chunks of their own by `take`.
  */
 
-import { assert, encodeName, type Gfid } from '@ashlar/core'
+import { assert, encodeName, type Gfid, highWord } from '@ashlar/core'
 import { LAST_FRAGMENT, RECORD_BYTES_MAX } from './record.ts'
 import { WireError } from './error.ts'
 
@@ -52,6 +52,18 @@ export class Writer {
     this.#view.setUint32(this.#start + position, value)
   }
 
+  /** Makes room for so many bytes; gives where in `view` they are, for who writes many numbers at once. */
+  reserve(length: number): number {
+    if (this.#at + length > this.#slab.length) this.#grow(length)
+    this.#at += length
+    return this.#at - length
+  }
+
+  /** Valid until more is written. */
+  get view(): DataView {
+    return this.#view
+  }
+
   u32(value: number): void {
     if (this.#at + 4 > this.#slab.length) this.#grow(4)
     this.#view.setUint32(this.#at, value)
@@ -61,7 +73,7 @@ export class Writer {
   /** A 64-bit integer, signed or not, from a number that is exact. */
   u64(value: number): void {
     if (this.#at + 8 > this.#slab.length) this.#grow(8)
-    this.#view.setInt32(this.#at, Math.floor(value / 0x1_0000_0000))
+    this.#view.setInt32(this.#at, highWord(value))
     this.#view.setInt32(this.#at + 4, value)
     this.#at += 8
   }
@@ -153,7 +165,7 @@ export class Writer {
 
   raw(bytes: Buffer): void {
     if (this.#at + bytes.length > this.#slab.length) this.#grow(bytes.length)
-    bytes.copy(this.#slab, this.#at)
+    this.#slab.set(bytes, this.#at)
     this.#at += bytes.length
   }
 
@@ -218,6 +230,16 @@ export class Writer {
     this.#payloadBytes = 0
     this.#start = this.#at
     return chunks
+  }
+
+  /** Memory that begins with all `length` bytes, when they lie so: they may be sent from there, without `take`. */
+  get front(): Buffer | undefined {
+    return this.#start === 0 && this.#inserts.length === 0 ? this.#slab : undefined
+  }
+
+  /** So many bytes of `front` were sent. */
+  sent(count: number): void {
+    this.#start += count
   }
 
   /** What was taken has been sent: its memory may be used again. */
