@@ -11,7 +11,7 @@ import { parseArgs } from 'node:util'
 import { type Env, type Log, parseLogLevel, systemClock, systemRandom } from '@ashlar/core'
 import { Glusterd, resolveSettings, type Settings } from '@ashlar/glusterd'
 import { redirectErrors } from '@ashlar/host'
-import { setPatience } from '@ashlar/sys'
+import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
 import { LogFileError, openProgramLog } from './program-log.ts'
 import type { Terminal } from './terminal.ts'
@@ -131,7 +131,7 @@ async function serve(flags: Flags, terminal: Terminal): Promise<number> {
   const env: Env = {
     clock: systemClock,
     random: systemRandom(),
-    network: tcpNetwork(setPatience),
+    network: tcpNetwork(socketCalls),
     log,
   }
   const pidFile = flags['pid-file'] ?? join(dirname(settings.runDirectory), 'glusterd.pid')

@@ -5,11 +5,11 @@ import { expect, test } from 'vitest'
 // A network of its own, which goes down under a connection: nobody says goodbye.
 const SCRIPT = `
 import { execFileSync } from 'node:child_process'
-import { setPatience } from '@ashlar/sys'
+import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
 execFileSync('ip', ['link', 'set', 'lo', 'up'])
 const quiet = { opened() {}, target: () => undefined, received() {}, drained() {}, closed() {} }
-const network = tcpNetwork(setPatience)
+const network = tcpNetwork(socketCalls)
 const patience = { unacknowledged: 1, idle: 1, interval: 1, probes: 2 }
 let accepted = 0
 const closed = []

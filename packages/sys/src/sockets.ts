@@ -2,6 +2,7 @@
 
 import { Errno, type Patience } from '@ashlar/core'
 import { addressOf, native, outcome } from './ffi.ts'
+import { write } from './io.ts'
 
 const socketpairCall = native('int socketpair(int, int, int, void *)')
 const recvmsgCall = native('long recvmsg(int, void *, int)')
@@ -82,3 +83,6 @@ export function poll(fd: number, events: number, timeoutMs: number): number {
 export function ioctl(fd: number, request: number, argument: Buffer): number {
   return outcome(ioctlCall(fd, request, argument))
 }
+
+/** What the network of the package `transport` has use for. */
+export const socketCalls = { setPatience, write }

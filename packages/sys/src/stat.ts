@@ -5,7 +5,7 @@
  * through typed arrays over one scratch buffer: no allocation per call.
  */
 
-import { majorOf, makedev, minorOf } from '@ashlar/core'
+import { longOf, majorOf, makedev, minorOf } from '@ashlar/core'
 import { AT_EMPTY_PATH, AT_SYMLINK_NOFOLLOW } from './constants.ts'
 import { native, outcome } from './ffi.ts'
 import { text } from './text.ts'
@@ -40,7 +40,6 @@ export class Stat {
 /** STATX_BASIC_STATS | STATX_BTIME. */
 const WANTED = 0xfff
 const STATX_BYTES = 256
-const TWO_32 = 2 ** 32
 /** High words from here on do not fit a double. */
 const HIGH_WORD_LIMIT = 2 ** 21
 
@@ -75,11 +74,11 @@ export function fstat(fd: number, out: Stat): number {
 }
 
 function long(word: number): number {
-  return (words[word + HIGH] as number) * TWO_32 + (words[word + LOW] as number)
+  return longOf(words[word + HIGH] as number, words[word + LOW] as number)
 }
 
 function seconds(word: number): number {
-  return (signed[word + HIGH] as number) * TWO_32 + (words[word + LOW] as number)
+  return longOf(signed[word + HIGH] as number, words[word + LOW] as number)
 }
 
 // Word numbers are the byte offsets of `struct statx` divided by four.
@@ -92,9 +91,7 @@ function decode(out: Stat): void {
   const inoHigh = words[8 + HIGH] as number
   const inoLow = words[8 + LOW] as number
   out.ino =
-    inoHigh < HIGH_WORD_LIMIT
-      ? inoHigh * TWO_32 + inoLow
-      : (BigInt(inoHigh) << 32n) | BigInt(inoLow)
+    inoHigh < HIGH_WORD_LIMIT ? longOf(inoHigh, inoLow) : (BigInt(inoHigh) << 32n) | BigInt(inoLow)
   out.size = long(10)
   out.blocks = long(12)
   out.atime = seconds(16)

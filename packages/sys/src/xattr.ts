@@ -1,12 +1,14 @@
 /**
- * Extended attributes, of names (links themselves, never what they point to) and of open files.
+ * Extended attributes, of paths and of names in open directories (links themselves, never what they point to), and
+ * of open files.
  *
  * Values and lists are read into one scratch buffer and copied out. The kernel makes and clears as much memory
  * of its own as it is offered, so that a small part is offered first, and all only for what is longer.
  */
 
 import { decodeName, Errno } from '@ashlar/core'
-import { native, outcome } from './ffi.ts'
+import { AT_FDCWD, AT_SYMLINK_NOFOLLOW } from './constants.ts'
+import { addressOf, native, outcome } from './ffi.ts'
 import { text } from './text.ts'
 
 /** Largest value, and largest list of names (linux/limits.h XATTR_SIZE_MAX, XATTR_LIST_MAX). */
@@ -24,6 +26,8 @@ const flistCall = native('long flistxattr(int, void *, size_t)')
 const scratch = Buffer.allocUnsafeSlow(XATTR_SIZE_MAX)
 /** Long enough for what bricks keep of most files. */
 const FIRST_BYTES = 512
+/** So many bytes a loop copies sooner than Node does. */
+const LOOP_BYTES = 64
 
 /** What `call` has read of `size` bytes into the scratch buffer: its length, or −errno. */
 function read(call: (size: number) => number): number {
@@ -36,7 +40,8 @@ function read(call: (size: number) => number): number {
 function copyOut(length: number): Buffer | number {
   if (length < 0) return length
   const value = Buffer.allocUnsafe(length)
-  scratch.copy(value, 0, 0, length)
+  if (length > LOOP_BYTES) scratch.copy(value, 0, 0, length)
+  else for (let i = 0; i < length; i++) value[i] = scratch[i] as number
   return value
 }
 
@@ -95,4 +100,79 @@ export function llistxattr(path: string): string[] | number {
 
 export function flistxattr(fd: number): string[] | number {
   return names(read(size => flistCall(fd, scratch, size)))
+}
+
+/** Calls of Linux 6.13 that the C library has no names for; the same on x86-64 and arm64 (asm-generic/unistd.h). */
+const At = { SET: 463, GET: 464, LIST: 465, REMOVE: 466 } as const
+const valueAtCall = native('long syscall(long, long, str, long, str, void *, size_t)')
+const listAtCall = native('long syscall(long, long, str, long, void *, size_t)')
+/** `struct xattr_args` (linux/xattr.h): the value's address, always that of `scratch`, then its size and flags. */
+const atArguments = Buffer.from(BigUint64Array.of(addressOf(scratch), 0n).buffer)
+const sizeAndFlags = new Uint32Array(atArguments.buffer, 8)
+let hasAtCalls: boolean | undefined
+
+/** Older kernels lack them, and containers may forbid them: there the way leads through /proc, which is slower. */
+function atCallsWork(): boolean {
+  hasAtCalls ??= listAtCall(At.LIST, AT_FDCWD, '/', 0, null, 0) >= 0
+  return hasAtCalls
+}
+
+/** A path of a name in an open directory. */
+export function pathAt(dirfd: number, entry: string): string {
+  return `/proc/self/fd/${dirfd}/${entry}`
+}
+
+function valueAt(
+  call: number,
+  dirfd: number,
+  entry: string,
+  name: string,
+  size: number,
+  flags = 0,
+): number {
+  sizeAndFlags[0] = size
+  sizeAndFlags[1] = flags
+  return valueAtCall(
+    call,
+    dirfd,
+    text(entry),
+    AT_SYMLINK_NOFOLLOW,
+    text(name),
+    atArguments,
+    atArguments.length,
+  )
+}
+
+/** As `lgetxattr`, of a name in an open directory. */
+export function getxattrat(dirfd: number, entry: string, name: string): Buffer | number {
+  if (!atCallsWork()) return lgetxattr(pathAt(dirfd, entry), name)
+  return copyOut(read(size => valueAt(At.GET, dirfd, entry, name, size)))
+}
+
+/** As `lsetxattr`, of a name in an open directory. */
+export function setxattrat(
+  dirfd: number,
+  entry: string,
+  name: string,
+  value: Buffer,
+  flags = 0,
+): number {
+  if (!atCallsWork()) return lsetxattr(pathAt(dirfd, entry), name, value, flags)
+  if (value.length > XATTR_SIZE_MAX) return -Errno.E2BIG
+  scratch.set(value)
+  return outcome(valueAt(At.SET, dirfd, entry, name, value.length, flags))
+}
+
+/** As `lremovexattr`, of a name in an open directory. */
+export function removexattrat(dirfd: number, entry: string, name: string): number {
+  if (!atCallsWork()) return lremovexattr(pathAt(dirfd, entry), name)
+  return outcome(valueAt(At.REMOVE, dirfd, entry, name, 0))
+}
+
+/** As `llistxattr`, of a name in an open directory. */
+export function listxattrat(dirfd: number, entry: string): string[] | number {
+  if (!atCallsWork()) return llistxattr(pathAt(dirfd, entry))
+  return names(
+    read(size => listAtCall(At.LIST, dirfd, text(entry), AT_SYMLINK_NOFOLLOW, scratch, size)),
+  )
 }

@@ -20,6 +20,7 @@ import {
   Xattrop,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
 import { xlators } from '@ashlar/xlators'
 import { cutNetwork } from './cut-network.ts'
@@ -115,7 +116,7 @@ export class BrickSet {
     /** What of the world this graph has otherwise than the bricks. */
     { newestVolfile, ...env }: Partial<Env> & Pick<ProcessInfo, 'newestVolfile'> = {},
   ): Promise<SetGraph> {
-    const network = cutNetwork(tcpNetwork())
+    const network = cutNetwork(tcpNetwork(socketCalls))
     const children = this.bricks.map((_, i) => {
       const { port } = this.#listening(i)
       return `volume wire-${i}
@@ -263,7 +264,7 @@ end-volume
     })
     return TestVolume.start({
       brick: true,
-      env: { network: tcpNetwork(), ...this.#options.env },
+      env: { network: tcpNetwork(socketCalls), ...this.#options.env },
       definitions: [...xlators.values(), ...layers],
       volfile: `volume posix
   type storage/posix

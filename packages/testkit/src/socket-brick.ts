@@ -12,6 +12,7 @@ import {
   type TcpAddress,
   type Xlator,
 } from '@ashlar/core'
+import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
 import { xlators } from '@ashlar/xlators'
 import { until } from './cluster/until.ts'
@@ -91,7 +92,7 @@ export class SocketBrick {
     return new SocketBrick(
       await TestVolume.start({
         ...graphOf([...stack, placed([SERVER, serving])]),
-        env: { network: tcpNetwork(), ...env },
+        env: { network: tcpNetwork(socketCalls), ...env },
         brick: true,
       }),
     )
@@ -111,7 +112,7 @@ export class SocketBrick {
         placed([CLIENT, { ...remote, ...options }]),
         ...layers.map(each => placed(each)),
       ]),
-      env: { network: tcpNetwork(), ...env },
+      env: { network: tcpNetwork(socketCalls), ...env },
       uuid: gfidText(systemRandom().uuid()),
       subdirectory,
     })

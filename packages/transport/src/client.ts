@@ -193,18 +193,28 @@ export class RpcClient {
     credential: Credential = MANAGEMENT_CREDENTIAL,
     lazy = false,
   ): Promise<R | Failure> {
+    return new Promise(resolve => this.ask(program, row, args, credential, lazy, resolve))
+  }
+
+  /** As `call`, for who makes a promise of his own. `answer` is called once, perhaps at once. */
+  ask<Q, R extends object>(
+    program: Program,
+    row: Procedure<Q, R>,
+    args: Q,
+    credential: Credential,
+    lazy: boolean,
+    answer: (reply: R | Failure) => void,
+  ): void {
     const connection = this.#connection
-    if (!this.#open || connection === undefined) return Promise.resolve(NOT_CONNECTED)
+    if (!this.#open || connection === undefined) return answer(NOT_CONNECTED)
     const xid = this.#nextXid()
     try {
       encode(connection, xid, program, row, args, credential, lazy)
     } catch (error) {
-      return Promise.resolve(refused(connection, error))
+      return answer(refused(connection, error))
     }
     if (this.#tick === undefined) this.#armTick()
-    return new Promise<R | Failure>(resolve => {
-      this.#pending.set(xid, new Pending(row as never, resolve as never, this.#elapsed))
-    })
+    this.#pending.set(xid, new Pending(row as never, answer, this.#elapsed))
   }
 
   /** Sends a call whose reply nobody waits for, with the next one if it is `lazy`. */

@@ -5,6 +5,7 @@
  * the connection; nothing else does from here.
  */
 
+import { nextTick } from 'node:process'
 import type { BufferPool, Clock, Stream, StreamHandler } from '@ashlar/core'
 import { Reader, RecordAssembler, WireError, Writer } from '@ashlar/wire'
 
@@ -128,18 +129,33 @@ export class RpcConnection implements StreamHandler {
       this.#clock.after(LAZY_MS, this.#flushLazy)
     } else if (!this.#flushing) {
       this.#flushing = true
-      process.nextTick(this.#flushNow)
+      nextTick(this.#flushNow)
     }
   }
 
   readonly #flushNow = (): void => {
     this.#flushing = false
-    this.flush()
+    this.#flushTurn()
   }
 
   readonly #flushLazy = (): void => {
     this.#lazy = false
-    this.flush()
+    this.#flushTurn()
+  }
+
+  /** As `flush`, when nobody is in the midst of anything: that all is sent may be told at once. */
+  #flushTurn(): void {
+    const { front, length } = this.writer
+    if (length === 0) return
+    const count = front === undefined ? 0 : (this.#stream?.writeNow?.(front, length) ?? 0)
+    this.writer.sent(count)
+    this.bytesSent += count
+    if (count < length) {
+      this.flush()
+      return
+    }
+    if (this.#unsent.length > 0) this.#leaving.push(...this.#unsent.splice(0))
+    this.drained()
   }
 
   flush(): void {

@@ -37,29 +37,40 @@ interface HandleOwner {
   _handle: { readonly fd?: number } | null
 }
 
-/** Has the system give silent peers of a socket up: see `Patience`. Node can set the first probe only. */
-export type SetPatience = (descriptor: number, patience: Patience) => void
+/** System calls on the descriptor of a socket, as the package `sys` has them. */
+export interface SocketCalls {
+  /** Has the system give silent peers up: see `Patience`. Node can set the first probe only. */
+  setPatience(descriptor: number, patience: Patience): void
+  /** write(2): a count, or −errno. By Node's streams it takes three times as long. */
+  write(descriptor: number, bytes: Buffer, length: number): number
+}
 
 class SocketStream implements Stream {
   readonly remote: Address
   readonly local: Address
   readonly #socket: Socket
   readonly #handler: StreamHandler
-  readonly #setPatience: SetPatience | undefined
+  readonly #calls: SocketCalls | undefined
+  /** -1 until it is connected. It is ours only as long as the socket is not destroyed. */
+  #descriptor: number
   #reason = 'closed'
 
   constructor(
     socket: Socket,
     handler: StreamHandler,
     ends: { readonly remote: Address; readonly local: Address },
-    setPatience: SetPatience | undefined,
+    calls: SocketCalls | undefined,
   ) {
     const { remote, local } = ends
     this.#socket = socket
-    this.#setPatience = 'path' in remote ? undefined : setPatience
+    this.#calls = calls
+    this.#descriptor = descriptorOf(socket)
     this.#handler = handler
     this.remote = remote
     this.local = local
+    socket.on('connect', () => {
+      this.#descriptor = descriptorOf(socket)
+    })
     socket.on('error', error => {
       this.#reason = error.message
     })
@@ -86,6 +97,13 @@ class SocketStream implements Stream {
     if (last > 0) socket.uncork()
   }
 
+  writeNow(bytes: Buffer, length: number): number {
+    if (this.#calls === undefined || this.#descriptor < 0) return 0
+    if (this.#socket.destroyed || this.queued > 0) return 0
+    // What is wrong with the socket is for `write` to find.
+    return Math.max(0, this.#calls.write(this.#descriptor, bytes, length))
+  }
+
   readonly #onWritten = (error?: Error | null): void => {
     // Where it failed the system may still hold what was written.
     if (error instanceof Error) return
@@ -105,9 +123,13 @@ class SocketStream implements Stream {
   }
 
   setPatience(patience: Patience): void {
-    const descriptor = (this.#socket as unknown as HandleOwner)._handle?.fd ?? -1
-    if (descriptor >= 0) this.#setPatience?.(descriptor, patience)
+    const descriptor = 'path' in this.remote ? -1 : descriptorOf(this.#socket)
+    if (descriptor >= 0) this.#calls?.setPatience(descriptor, patience)
   }
+}
+
+function descriptorOf(socket: Socket): number {
+  return (socket as unknown as HandleOwner)._handle?.fd ?? -1
 }
 
 function addressOf(host: string | undefined, port: number | undefined, path: string): Address {
@@ -129,9 +151,9 @@ function plainHost(host: string): string {
 
 /**
  * Both families; each call makes a network of its own with its own scratch memory. Without
- * `setPatience` peers of accepted connections that vanish are missed only when the system misses them.
+ * `calls` peers of accepted connections that vanish are missed only when the system misses them.
  */
-export function tcpNetwork(setPatience?: SetPatience): Network {
+export function tcpNetwork(calls?: SocketCalls): Network {
   const scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   const first = scratch.subarray(0, FIRST_BYTES)
 
@@ -161,7 +183,7 @@ export function tcpNetwork(setPatience?: SetPatience): Network {
       socket,
       handler,
       { remote: address, local: { path: '' } },
-      setPatience,
+      calls,
     )
     socket.on('connect', () => {
       if (isOwnPeer(socket)) socket.resetAndDestroy()
@@ -223,7 +245,7 @@ export function tcpNetwork(setPatience?: SetPatience): Network {
           handler?.closed(reason)
         },
       }
-      const stream = new SocketStream(socket, relay, { remote, local }, setPatience)
+      const stream = new SocketStream(socket, relay, { remote, local }, calls)
       stream.setPatience(DEFAULT_PATIENCE)
       handler = accept(stream)
       if (!socket.destroyed && !socket.isPaused()) socket.resume()

@@ -1,6 +1,7 @@
 /** A client that others wait for is missed sooner when its host is out of reach. */
 
 import { EntrylkCommand, EntrylkType, type Patience } from '@ashlar/core'
+import { write } from '@ashlar/sys'
 import { SocketBrick, memoryStorage, type TestVolume, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { expect, test } from 'vitest'
@@ -10,7 +11,7 @@ const WAIT_MS = 5000
 
 test('while somebody waits for its lock a client has less time to acknowledge', async () => {
   const given: Patience[] = []
-  const network = tcpNetwork((_, patience) => given.push(patience))
+  const network = tcpNetwork({ write, setPatience: (_, patience) => void given.push(patience) })
   const last = (): number | undefined => given.at(-1)?.unacknowledged
   await using brick = await SocketBrick.start({
     layers: [memoryStorage, locks],
