@@ -9,8 +9,8 @@ import {
   Errno,
   type Fd,
   type Gfid,
+  GFID_BYTES,
   gfidFromBytes,
-  gfidToBytes,
   Iatt,
   IATT_FLAGS_STAT,
   type Inode,
@@ -22,6 +22,7 @@ import {
   S_IFLNK,
   S_IFMT,
   S_IFREG,
+  writeGfid,
   type XlatorSelf,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -43,24 +44,35 @@ import { DiskPace } from './disk-pace.ts'
 import { RemovedFiles } from './removed-files.ts'
 import { UnstoredTimes } from './unstored-times.ts'
 import type { WriteStream } from './write-out.ts'
-import type { XattrSpace } from './xattr-space.ts'
+import type { Place, Subject, XattrSpace } from './xattr-space.ts'
 
 export type Self = XlatorSelf<typeof posixOptions>
 
 /** What the brick remembers of an inode. */
 export interface InodeState {
   /** Its times; null: it has none stored, the file system's hold. */
-  mdata?: Mdata | null
+  mdata: Mdata | null | undefined
   /** Times have changed and are not stored yet. */
-  mdataDirty?: boolean
+  mdataDirty: boolean
   /** The name is gone, the file rests in `.glusterfs/unlink` until its last fd closes. */
-  unlinked?: boolean
+  unlinked: boolean
   /** Descriptors open on it through this brick. */
-  openFds?: number
+  openFds: number
   /** The last of the writes that wait for each other on threads. */
-  writing?: Promise<unknown>
+  writing: Promise<unknown> | undefined
   /** True for directories, false for the rest; unknown until it was seen. */
-  directory?: boolean
+  directory: boolean | undefined
+}
+
+function unknownInode(): InodeState {
+  return {
+    mdata: undefined,
+    mdataDirty: false,
+    unlinked: false,
+    openFds: 0,
+    writing: undefined,
+    directory: undefined,
+  }
 }
 
 /** What an open fd is on the brick. */
@@ -75,12 +87,8 @@ export interface FdState {
 }
 
 /** An entry of a directory, as system calls take it. */
-export interface Entry {
+export interface Entry extends Place {
   readonly parent: Gfid
-  readonly directoryFd: number
-  readonly name: string
-  /** For xattr calls. */
-  readonly path: string
 }
 
 /** An object by itself, as system calls take it. */
@@ -104,6 +112,8 @@ export class Brick {
   reserveReached = false
   /** Scratch of the synchronous sections. */
   readonly stat = new sys.Stat()
+  readonly #directoryStat = new sys.Stat()
+  readonly #gfidBytes = Buffer.alloc(GFID_BYTES)
   readonly pace: DiskPace
   readonly removed: RemovedFiles
   readonly #dirty = new Map<Gfid, Inode>()
@@ -137,7 +147,7 @@ export class Brick {
   }
 
   state(inode: Inode): InodeState {
-    return this.inodes.obtain(inode, () => ({}))
+    return this.inodes.obtain(inode, unknownInode)
   }
 
   /** Resolves a name in its directory; −ESTALE when the directory is unknown here. */
@@ -146,12 +156,7 @@ export class Brick {
     if (loc.pargfid === ROOT_GFID && loc.name === '.glusterfs') return -Errno.EPERM
     const directoryFd = this.handles.directory(loc.pargfid)
     if (directoryFd < 0) return directoryFd
-    return {
-      parent: loc.pargfid,
-      directoryFd,
-      name: loc.name,
-      path: this.handles.entryPath(directoryFd, loc.name),
-    }
+    return { parent: loc.pargfid, directoryFd, name: loc.name }
   }
 
   /** Where an inode's object is; −ESTALE or −ENOENT when it is gone. Leaves its attributes in `stat`. */
@@ -160,10 +165,9 @@ export class Brick {
     if (inode.gfid === NULL_GFID) return -Errno.EINVAL
     if (inode.gfid === ROOT_GFID || state.directory === true)
       return this.#directoryObject(inode.gfid)
-    const path =
-      state.unlinked === true
-        ? this.handles.unlinkedPath(inode.gfid)
-        : this.handles.path(inode.gfid)
+    const path = state.unlinked
+      ? this.handles.unlinkedPath(inode.gfid)
+      : this.handles.path(inode.gfid)
     const result = sys.statat(sys.AT_FDCWD, path, this.stat)
     if (result < 0) return result === -Errno.ENOENT ? this.#restingObject(inode) : result
     if (state.directory === undefined && (this.stat.mode & S_IFMT) === S_IFLNK) {
@@ -198,54 +202,62 @@ export class Brick {
   }
 
   /** The gfid stored with an object; NULL_GFID when it has none. */
-  storedGfid(path: string): Gfid {
-    const value = this.xattrs.get(path, GFID_KEY)
+  storedGfid(subject: Subject): Gfid {
+    const value = this.xattrs.get(subject, GFID_KEY)
     return typeof value === 'number' || value.length < 16 ? NULL_GFID : gfidFromBytes(value)
   }
 
-  storeGfid(path: string, gfid: Gfid): number {
-    return this.xattrs.set(path, GFID_KEY, gfidToBytes(gfid), sys.XATTR_CREATE)
+  storeGfid(subject: Subject, gfid: Gfid): number {
+    writeGfid(gfid, this.#gfidBytes, 0)
+    return this.xattrs.set(subject, GFID_KEY, this.#gfidBytes, sys.XATTR_CREATE)
   }
 
-  /** Attributes for clients from `stat`; `path` is where mdata is read when it is not known yet. */
-  iatt(inode: Inode, path: string, stat: sys.Stat = this.stat): Iatt {
-    return buildIatt(stat, inode.gfid, this.mdata(inode, path))
+  /** Attributes for clients from `stat`; `subject` is where mdata is read when it is not known yet. */
+  iatt(inode: Inode, subject: Subject, stat: sys.Stat = this.stat): Iatt {
+    return buildIatt(stat, inode.gfid, this.mdata(inode, subject))
   }
 
   /** Attributes of an object that may have no inode in the table. */
-  iattOf(gfid: Gfid, path: string, stat: sys.Stat = this.stat): Iatt {
+  iattOf(gfid: Gfid, subject: Subject, stat: sys.Stat = this.stat): Iatt {
     const inode = this.self.inodes.find(gfid)
-    if (inode !== undefined) return this.iatt(inode, path, stat)
-    return buildIatt(stat, gfid, this.#readMdata(path))
+    if (inode !== undefined) return this.iatt(inode, subject, stat)
+    return buildIatt(stat, gfid, this.#readMdata(subject))
   }
 
   /** The stored times of an inode, read at most once. */
-  mdata(inode: Inode, path: string): Mdata | null {
+  mdata(inode: Inode, subject: Subject): Mdata | null {
     if (!this.self.options.ctime) return null
     const state = this.state(inode)
-    if (state.mdata === undefined) state.mdata = this.#readMdata(path)
+    if (state.mdata === undefined) state.mdata = this.#readMdata(subject)
     return state.mdata
   }
 
-  #readMdata(path: string): Mdata | null {
+  #readMdata(subject: Subject): Mdata | null {
     if (!this.self.options.ctime) return null
-    const value = this.xattrs.get(path, MDATA_KEY)
+    const value = this.xattrs.get(subject, MDATA_KEY)
     return typeof value === 'number' ? null : (parseMdata(value) ?? null)
   }
 
   /** Attributes of a directory by gfid; empty when it is gone. */
   directoryIatt(gfid: Gfid): Iatt {
     const fd = this.handles.directory(gfid)
-    const stat = new sys.Stat()
+    const stat = this.#directoryStat
     if (fd < 0 || sys.fstat(fd, stat) < 0) return new Iatt()
-    return this.iatt(this.self.inodes.obtain(gfid), this.handles.directoryPath(fd, gfid), stat)
+    return buildIatt(stat, gfid, this.#directoryTimes(this.self.inodes.obtain(gfid), fd))
+  }
+
+  #directoryTimes(inode: Inode, fd: number): Mdata | null {
+    const known = this.self.options.ctime ? this.state(inode).mdata : null
+    return known === undefined
+      ? this.mdata(inode, this.handles.directoryPath(fd, inode.gfid))
+      : known
   }
 
   /**
    * Gives a new object its times. Those of a file that is open are stored soon: it is about to be
    * written, and each change of its xattrs may cost a block of the disk.
    */
-  createTimes(ctx: Ctx, inode: Inode, path: string, open: boolean): void {
+  createTimes(ctx: Ctx, inode: Inode, subject: Subject, open: boolean): void {
     if (!this.self.options.ctime) return
     const given = ctx.time
     const now = given === undefined || given.sec === 0 ? this.self.env.clock.wall() : given
@@ -253,25 +265,25 @@ export class Brick {
     const state = this.state(inode)
     state.mdata = mdata
     if (open) this.#markDirty(inode, state, mdata)
-    else this.#store(inode.gfid, path, mdata)
+    else this.#store(inode.gfid, subject, mdata)
   }
 
   /** Touches times of an inode whose attributes are in `stat`; stored soon. */
-  touch(ctx: Ctx, inode: Inode, path: string, implied: number, parent = false): void {
+  touch(ctx: Ctx, inode: Inode, subject: Subject, implied: number, parent = false): void {
     if (!this.self.options.ctime) return
     const touch = touchOf(this.self.env.clock, ctx, implied, parent)
-    if (touch !== undefined) this.applyTouch(inode, path, touch)
+    if (touch !== undefined) this.applyTouch(inode, subject, touch)
   }
 
-  applyTouch(inode: Inode, path: string, touch: Touch): void {
+  applyTouch(inode: Inode, subject: Subject, touch: Touch): void {
+    this.#touchTimes(inode, this.mdata(inode, subject), touch)
+  }
+
+  /** Without `stored` times it begins with those in `stat`. */
+  #touchTimes(inode: Inode, stored: Mdata | null, touch: Touch): void {
     const state = this.state(inode)
-    let mdata = this.mdata(inode, path)
-    if (mdata === null) {
-      mdata = mdataOf(this.stat)
-      state.mdata = mdata
-    }
-    if (!applyTouch(mdata, touch)) return
-    this.#markDirty(inode, state, mdata)
+    state.mdata = stored ?? mdataOf(this.stat)
+    if (applyTouch(state.mdata, touch)) this.#markDirty(inode, state, state.mdata)
   }
 
   /** Touches the directory that an entry was made in or removed from. */
@@ -283,23 +295,22 @@ export class Brick {
     if (fd < 0) return
     const inode = this.self.inodes.obtain(gfid)
     this.state(inode).directory = true
-    const path = this.handles.directoryPath(fd, gfid)
-    if (this.mdata(inode, path) === null && sys.fstat(fd, this.stat) < 0) return
-    this.applyTouch(inode, path, touch)
+    const stored = this.#directoryTimes(inode, fd)
+    if (stored !== null || sys.fstat(fd, this.stat) === 0) this.#touchTimes(inode, stored, touch)
   }
 
   /** Replaces an inode's times (utimes, heal) and stores them at once. */
-  setTimes(inode: Inode, path: string, mdata: Mdata): number {
+  setTimes(inode: Inode, subject: Subject, mdata: Mdata): number {
     const state = this.state(inode)
     state.mdata = mdata
     state.mdataDirty = false
     this.#dirty.delete(inode.gfid)
-    return this.#store(inode.gfid, path, mdata)
+    return this.#store(inode.gfid, subject, mdata)
   }
 
-  #store(gfid: Gfid, path: string, mdata: Mdata): number {
+  #store(gfid: Gfid, subject: Subject, mdata: Mdata): number {
     this.#unstored.amend(gfid, mdata)
-    return this.xattrs.set(path, MDATA_KEY, printMdata(mdata), 0)
+    return this.xattrs.set(subject, MDATA_KEY, printMdata(mdata), 0)
   }
 
   /**
@@ -313,11 +324,11 @@ export class Brick {
     const directoryFd = this.handles.directory(parent)
     if (directoryFd < 0 || sys.statat(directoryFd, name, this.stat) < 0) return
     const directory = (this.stat.mode & S_IFMT) === S_IFDIR
-    const path = this.handles.entryPath(directoryFd, name)
-    const stored = this.xattrs.get(path, GFID_KEY)
+    const subject = { directoryFd, name }
+    const stored = this.xattrs.get(subject, GFID_KEY)
     if (stored === -Errno.ENODATA) {
       if (isRegular(this.stat.mode) && this.stat.size > 0) return
-      this.xattrs.forget(path)
+      this.xattrs.forget(subject)
       sys.unlinkat(directoryFd, name, directory ? sys.AT_REMOVEDIR : 0)
     } else if (typeof stored !== 'number' && gfidFromBytes(stored) === gfid) {
       if (directory) this.handles.repairDirectory(gfid, parent, name)
@@ -329,7 +340,7 @@ export class Brick {
   #recoverTimes(): void {
     for (const { gfid, mdata } of this.#unstored.read()) {
       const directory = typeof this.handles.readDirectoryHandle(gfid) !== 'number'
-      const path = this.#timesPath(gfid, { directory })
+      const path = this.#timesPath(gfid, { ...unknownInode(), directory })
       const stored = path === undefined ? null : this.#readMdata(path)
       if (path === undefined || (stored !== null && !isChangedLater(mdata, stored))) continue
       this.xattrs.set(path, MDATA_KEY, printMdata(mdata), 0)
@@ -339,7 +350,7 @@ export class Brick {
 
   #markDirty(inode: Inode, state: InodeState, mdata: Mdata): void {
     this.#unstored.note(inode.gfid, mdata)
-    if (state.mdataDirty === true) return
+    if (state.mdataDirty) return
     state.mdataDirty = true
     this.#dirty.set(inode.gfid, inode)
     this.#flushTimer ??= this.self.env.clock.after(MDATA_DELAY_MS, () => {
@@ -348,14 +359,14 @@ export class Brick {
     })
   }
 
-  /** Stores an inode's times now, if they have changed. */
-  storeTimes(inode: Inode): void {
+  /** Stores an inode's times now, if they have changed; `fd`: by which the file is open. */
+  storeTimes(inode: Inode, fd?: number): void {
     const state = this.inodes.get(inode)
     if (state?.mdataDirty !== true || state.mdata === undefined || state.mdata === null) return
     state.mdataDirty = false
     this.#dirty.delete(inode.gfid)
-    const path = this.#timesPath(inode.gfid, state)
-    if (path !== undefined) this.xattrs.set(path, MDATA_KEY, printMdata(state.mdata), 0)
+    const subject = fd ?? this.#timesPath(inode.gfid, state)
+    if (subject !== undefined) this.xattrs.set(subject, MDATA_KEY, printMdata(state.mdata), 0)
   }
 
   storeAllTimes(): void {
@@ -369,7 +380,7 @@ export class Brick {
       const fd = this.handles.directory(gfid)
       return fd < 0 ? undefined : this.handles.directoryPath(fd, gfid)
     }
-    return state.unlinked === true ? this.handles.unlinkedPath(gfid) : this.handles.path(gfid)
+    return state.unlinked ? this.handles.unlinkedPath(gfid) : this.handles.path(gfid)
   }
 
   /** The inode's object is gone: nothing of it is to be stored any more. */

@@ -5,7 +5,7 @@
  * finds the name here. Never synced, as `unstored-times.ts`.
  */
 
-import { decodeName, encodeName, type Gfid, gfidFromBytes, gfidToBytes } from '@ashlar/core'
+import { decodeName, type Gfid, gfidFromBytes, writeGfid, writeName } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { DirectoryHandle } from './handles.ts'
 
@@ -25,11 +25,11 @@ export class ChangingName {
   }
 
   note(gfid: Gfid, { parent, name }: DirectoryHandle): void {
-    gfidToBytes(gfid).copy(this.#record)
-    gfidToBytes(parent).copy(this.#record, GFID_BYTES)
-    this.#record.fill(0, NAME_AT)
+    writeGfid(gfid, this.#record, 0)
+    writeGfid(parent, this.#record, GFID_BYTES)
+    this.#record[writeName(name, this.#record, NAME_AT)] = 0
     // One that is too long is refused; here it must have an end all the same.
-    encodeName(name).copy(this.#record, NAME_AT, 0, NAME_BYTES - 1)
+    this.#record[this.#record.length - 1] = 0
     sys.pwrite(this.#fd, this.#record, 0)
   }
 

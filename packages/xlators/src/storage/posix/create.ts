@@ -31,6 +31,7 @@ import { type Brick, type Entry, isRegular, notOpened } from './brick.ts'
 import { GFID_KEY } from './handles.ts'
 import { recordName } from './names-record.ts'
 import { answer } from './requested.ts'
+import type { Subject } from './xattr-space.ts'
 
 const S_ISGID = 0o2000
 const PERMISSION_BITS = 0o7777
@@ -110,7 +111,8 @@ function makeObject(brick: Brick, ctx: Ctx, maker: Maker): (Made & { stat: Iatt 
   const inode = brick.self.inodes.obtain(gfid)
   // The gfid may be another object's: what is known of that is not lost by a request that fails.
   const known = brick.inodes.get(inode)
-  brick.inodes.set(inode, { directory })
+  brick.inodes.set(inode, undefined)
+  brick.state(inode).directory = directory
   const made: Made = { entry, gfid, inode, preparent, fd }
   const failed = dress(brick, ctx, maker, made, { mode, gid, directory })
   if (failed < 0) {
@@ -124,7 +126,7 @@ function makeObject(brick: Brick, ctx: Ctx, maker: Maker): (Made & { stat: Iatt 
       ? sys.statat(entry.directoryFd, entry.name, brick.stat)
       : sys.fstat(fd, brick.stat)
   if (statted < 0) return failure(-statted)
-  return { stat: brick.iatt(inode, entry.path), ...made }
+  return { entry, gfid, inode, preparent, fd, stat: brick.iatt(inode, entry) }
 }
 
 /** Owner, xattrs, gfid, handle, times. 0 or −errno. */
@@ -151,15 +153,13 @@ function dress(
       if (restored < 0) return restored
     }
   }
-  const stored = storeGiven(brick, entry, maker.xdata, fd)
+  const subject = fd ?? entry
+  const stored = storeGiven(brick, subject, maker.xdata)
   if (stored < 0) return stored
   if (!as.directory)
-    recordName(brick, entry.path, { parent: entry.parent, name: entry.name, links: 1 }, fd)
-  brick.createTimes(ctx, made.inode, entry.path, fd !== undefined)
-  const identified =
-    fd === undefined
-      ? brick.storeGfid(entry.path, made.gfid)
-      : brick.xattrs.fset(fd, GFID_KEY, Buffer.from(made.gfid, 'latin1'), sys.XATTR_CREATE)
+    recordName(brick, subject, { parent: entry.parent, name: entry.name, links: 1 })
+  brick.createTimes(ctx, made.inode, subject, fd !== undefined)
+  const identified = brick.storeGfid(subject, made.gfid)
   if (identified < 0) return identified
   return as.directory
     ? brick.handles.linkDirectory(made.gfid, entry.parent, entry.name)
@@ -170,7 +170,7 @@ function undo(brick: Brick, made: Made, directory: boolean): void {
   const { entry } = made
   if (made.fd !== undefined) sys.close(made.fd)
   brick.forgetTimes(made.inode)
-  brick.xattrs.forget(entry.path)
+  brick.xattrs.forget(entry)
   sys.unlinkat(entry.directoryFd, entry.name, directory ? sys.AT_REMOVEDIR : 0)
   const handle = new sys.Stat()
   // The handle may be another object's that has this gfid already: it stays.
@@ -184,22 +184,14 @@ function undo(brick: Brick, made: Made, directory: boolean): void {
 }
 
 /** Every key of the request that is no instruction becomes an xattr of the object. */
-function storeGiven(
-  brick: Brick,
-  entry: Entry,
-  xdata: Dict | undefined,
-  fd: number | undefined,
-): number {
+function storeGiven(brick: Brick, subject: Subject, xdata: Dict | undefined): number {
   if (xdata === undefined) return 0
   const checked = xdata.getString(PREOP_KEY)
   for (const [key, value] of xdata) {
     if (NOT_XATTRS.has(key) || key === checked) continue
     const bytes = xattrBytes(value)
     if (bytes === undefined) continue
-    const result =
-      fd === undefined
-        ? brick.xattrs.set(entry.path, key, bytes, sys.XATTR_CREATE)
-        : brick.xattrs.fset(fd, key, bytes, sys.XATTR_CREATE)
+    const result = brick.xattrs.set(subject, key, bytes, sys.XATTR_CREATE)
     if (result < 0 && result !== -Errno.EEXIST) {
       // A file system without ACLs still holds files.
       if (key.startsWith('system.posix_acl_') && result === -Errno.EOPNOTSUPP) continue
@@ -267,7 +259,7 @@ function answerAfter(
   return answer(brick, new Dict().setInt('list-xattr', 1), {
     inode: made.inode,
     gfid: made.gfid,
-    path: made.entry.path,
+    path: made.entry,
     stat: made.stat,
   })
 }
@@ -297,7 +289,7 @@ export function replaceLinkto(brick: Brick, entry: Entry): boolean {
   const stat = new sys.Stat()
   if (sys.statat(entry.directoryFd, entry.name, stat) < 0) return false
   if (!hasLinktoMode(stat)) return false
-  const gfid = brick.storedGfid(entry.path)
+  const gfid = brick.storedGfid(entry)
   if (gfid !== NULL_GFID && stat.nlink <= 2) brick.handles.unlink(gfid)
   return sys.unlinkat(entry.directoryFd, entry.name) === 0
 }
@@ -391,7 +383,7 @@ export function create(brick: Brick, ctx: Ctx, args: FopArgs['create']): Reply<'
 function remember(brick: Brick, args: FopArgs['create'], inode: Inode, fd: number): void {
   brick.fds.set(args.fd, { fd, cookie: 0n, misses: 0 })
   const state = brick.state(inode)
-  state.openFds = (state.openFds ?? 0) + 1
+  state.openFds += 1
 }
 
 /** Without O_EXCL an existing file is opened. */
@@ -411,7 +403,7 @@ function openExisting(
   }
   const fd = sys.openat(entry.directoryFd, entry.name, flags & ~sys.O.CREAT)
   if (fd < 0) return failure(-fd)
-  const gfid = brick.storedGfid(entry.path)
+  const gfid = brick.storedGfid(entry)
   if (gfid === NULL_GFID) {
     sys.close(fd)
     return failure(Errno.EIO)
@@ -420,11 +412,11 @@ function openExisting(
   remember(brick, args, inode, fd)
   sys.fstat(fd, brick.stat)
   if ((flags & OpenFlag.TRUNC) !== 0)
-    brick.touch(ctx, inode, entry.path, MdataFlag.MTIME | MdataFlag.CTIME)
+    brick.touch(ctx, inode, entry, MdataFlag.MTIME | MdataFlag.CTIME)
   const parent = brick.directoryIatt(entry.parent)
   return {
     ok: true,
-    stat: brick.iatt(inode, entry.path),
+    stat: brick.iatt(inode, entry),
     preparent: parent,
     postparent: parent.clone(),
   }

@@ -42,6 +42,9 @@ export class Handles {
   readonly #xattrs: XattrSpace
   readonly #isRoot: boolean
   readonly #scratch = Buffer.alloc(TARGET_BYTES_MAX)
+  /** One operation asks for the same path several times. */
+  #lastGfid: Gfid | undefined
+  #lastPath = ''
   readonly #directories = new LRUCache<Gfid, number>({
     max: DIRECTORIES_MAX,
     dispose: fd => {
@@ -63,18 +66,16 @@ export class Handles {
 
   /** Path of a gfid's handle. */
   path(gfid: Gfid): string {
-    const text = gfidText(gfid)
-    return `${this.root}/.glusterfs/${text.slice(0, 2)}/${text.slice(2, 4)}/${text}`
+    if (gfid !== this.#lastGfid) {
+      this.#lastGfid = gfid
+      this.#lastPath = `${this.root}/.glusterfs/${handleName(gfid)}`
+    }
+    return this.#lastPath
   }
 
   /** Where a file rests that is unlinked and still open. */
   unlinkedPath(gfid: Gfid): string {
     return `${this.root}/.glusterfs/unlink/${gfidText(gfid)}`
-  }
-
-  /** A path by which xattr calls reach an entry of an open directory. */
-  entryPath(directoryFd: number, name: string): string {
-    return `/proc/self/fd/${directoryFd}/${name}`
   }
 
   /**
@@ -109,11 +110,16 @@ export class Handles {
    * where it was. 0 or −errno.
    */
   repairDirectory(gfid: Gfid, parent: Gfid, name: string): number {
-    const handle = this.readDirectoryHandle(gfid)
     const right =
-      typeof handle !== 'number' &&
-      ((handle.parent === parent && handle.name === name) || this.directory(gfid) >= 0)
+      this.leadsTo(gfid, parent, name) ||
+      (typeof this.readDirectoryHandle(gfid) !== 'number' && this.directory(gfid) >= 0)
     return right ? 0 : this.linkDirectory(gfid, parent, name)
+  }
+
+  /** The handle of the directory leads to this name. */
+  leadsTo(gfid: Gfid, parent: Gfid, name: string): boolean {
+    const length = sys.readlinkat(sys.AT_FDCWD, this.path(gfid), this.#scratch)
+    return length > 0 && decodeName(this.#scratch, 0, length) === targetOf(parent, name)
   }
 
   /** The parts of a directory's handle; a number −errno when there is no such handle. */
@@ -126,8 +132,7 @@ export class Handles {
   /** Makes a directory's handle; replaces one that leads elsewhere. 0 or −errno. */
   linkDirectory(gfid: Gfid, parent: Gfid, name: string): number {
     const path = this.path(gfid)
-    const text = gfidText(parent)
-    const target = `../../${text.slice(0, 2)}/${text.slice(2, 4)}/${text}/${name}`
+    const target = targetOf(parent, name)
     let result = sys.symlinkat(target, sys.AT_FDCWD, path)
     if (result === -Errno.ENOENT) {
       this.#makeHome(gfid)
@@ -180,7 +185,7 @@ export class Handles {
     const handle = gfid === ROOT_GFID ? -Errno.EINVAL : this.readDirectoryHandle(gfid)
     if (typeof handle === 'number') return undefined
     const parent = this.directory(handle.parent)
-    return parent < 0 ? undefined : this.entryPath(parent, handle.name)
+    return parent < 0 ? undefined : sys.pathAt(parent, handle.name)
   }
 
   #openDirectory(gfid: Gfid): number {
@@ -198,10 +203,10 @@ export class Handles {
       fd = at === ROOT_GFID ? this.rootFd : (this.#directories.get(at) ?? -1)
     }
     for (const step of chain.reverse()) {
-      const path = this.entryPath(fd, step.name)
+      const place = { directoryFd: fd, name: step.name }
       fd = sys.openat(fd, step.name, sys.O.PATH | sys.O.DIRECTORY | sys.O.NOFOLLOW | sys.O.CLOEXEC)
       if (fd < 0) return fd === -Errno.ENOENT || fd === -Errno.ENOTDIR ? -Errno.ESTALE : fd
-      const stored = this.#xattrs.get(path, GFID_KEY)
+      const stored = this.#xattrs.get(place, GFID_KEY)
       if (typeof stored === 'number' || stored.latin1Slice() !== step.gfid) {
         sys.close(fd)
         return -Errno.ESTALE
@@ -220,6 +225,16 @@ export class Handles {
     sys.mkdirat(sys.AT_FDCWD, first, 0o700)
     sys.mkdirat(sys.AT_FDCWD, second, 0o700)
   }
+}
+
+/** Of a handle, below `.glusterfs`. */
+function handleName(gfid: Gfid): string {
+  const text = gfidText(gfid)
+  return `${text.slice(0, 2)}/${text.slice(2, 4)}/${text}`
+}
+
+function targetOf(parent: Gfid, name: string): string {
+  return `../../${handleName(parent)}/${name}`
 }
 
 function parseTarget(bytes: Buffer, length: number): DirectoryHandle | undefined {

@@ -77,7 +77,7 @@ export class DataPath {
     if (fd < 0) return failure(-fd)
     brick.fds.set(args.fd, { fd, cookie: 0n, misses: 0 })
     const state = brick.state(inode)
-    state.openFds = (state.openFds ?? 0) + 1
+    state.openFds += 1
     if ((args.flags & OpenFlag.TRUNC) !== 0) brick.touch(ctx, inode, object.path, WRITE_TOUCH)
     return { ok: true }
   }
@@ -87,13 +87,12 @@ export class DataPath {
     const open = brick.fds.get(fd)
     if (open === undefined) return
     brick.fds.set(fd, undefined)
-    sys.close(open.fd)
     const state = brick.state(fd.inode)
-    if (state.directory === true) return
-    state.openFds = Math.max(0, (state.openFds ?? 0) - 1)
-    if (state.openFds > 0) return
-    if (state.unlinked === true) releaseUnlinked(brick, fd.inode)
-    else brick.storeTimes(fd.inode)
+    state.openFds = Math.max(0, state.openFds - 1)
+    const last = state.directory !== true && state.openFds === 0
+    if (last && !state.unlinked) brick.storeTimes(fd.inode, open.fd)
+    sys.close(open.fd)
+    if (last && state.unlinked) releaseUnlinked(brick, fd.inode)
   }
 
   async readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
@@ -190,7 +189,8 @@ export class DataPath {
       const refused = this.#refusal(inode, args)
       if (refused !== undefined) return refused
       const prestat = this.#iatt(inode)
-      const written = await this.#write(inode, borrowed.fd, args.data, args.offset)
+      const writing = this.#write(inode, borrowed.fd, args.data, args.offset)
+      const written = typeof writing === 'number' ? writing : await writing
       if (written < 0) return failure(-written)
       const open = brick.fds.get(args.fd)
       if (open !== undefined) {
@@ -231,7 +231,7 @@ export class DataPath {
     return appending < 0 ? appending : { fd: appending, done: () => sys.close(appending) }
   }
 
-  async #write(inode: Inode, fd: number, data: Buffer, offset: number): Promise<number> {
+  #write(inode: Inode, fd: number, data: Buffer, offset: number): number | Promise<number> {
     const { clock } = this.#brick.self.env
     const start = clock.monotonic()
     if (data.length >= THREAD_WRITE_BYTES || start < this.#slowUntil) {
@@ -253,7 +253,7 @@ export class DataPath {
     const turn = (state.writing ?? Promise.resolve()).then(write)
     state.writing = turn
     const written = await turn
-    if (state.writing === turn) delete state.writing
+    if (state.writing === turn) state.writing = undefined
     return written
   }
 
@@ -282,7 +282,7 @@ export class DataPath {
       reply.setUint('glusterfs.write-is-append', appends ? 1 : 0)
     }
     for (const key of ['glusterfs.open-fd-count', 'glusterfs.open-active-fd-count']) {
-      if (xdata.has(key)) reply.setUint(key, this.#brick.state(args.fd.inode).openFds ?? 0)
+      if (xdata.has(key)) reply.setUint(key, this.#brick.state(args.fd.inode).openFds)
     }
     return reply.size === 0 ? undefined : reply
   }
@@ -347,7 +347,7 @@ export class DataPath {
       inode,
       state.directory === true ? brick.root : brick.handles.path(inode.gfid),
     )
-    if (state.unlinked === true) iatt.nlink = 0
+    if (state.unlinked) iatt.nlink = 0
     return iatt
   }
 }

@@ -140,7 +140,7 @@ export class Listing {
   async #warm(open: FdState, entries: readonly Dirent[]): Promise<void> {
     const { clock } = this.#brick.self.env
     const start = clock.monotonic()
-    await sys.warmAttributes(entries.map(({ name }) => `/proc/self/fd/${open.fd}/${name}`))
+    await sys.warmAttributes(entries.map(({ name }) => sys.pathAt(open.fd, name)))
     // It was all in memory: the disk is not cold any more.
     if ((clock.monotonic() - start) / entries.length < WARM_ENTRY_MS) this.#cold = false
   }
@@ -203,7 +203,7 @@ export class Listing {
       // Without identity, but known to be directories: distribute shows each from one brick only.
       return { stat: buildIatt(brick.stat, NULL_GFID, null), ...entry }
     }
-    const path = `/proc/self/fd/${open.fd}/${entry.name}`
+    const path = { directoryFd: open.fd, name: entry.name }
     const gfid = brick.storedGfid(path)
     // Without a gfid it must be looked up, which gives it one.
     if (gfid === NULL_GFID) return { stat: EMPTY_IATT, ...entry }

@@ -48,7 +48,7 @@ function lookupName(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
     }
     return failure(-result)
   }
-  let gfid = brick.storedGfid(entry.path)
+  let gfid = brick.storedGfid(entry)
   if (gfid === NULL_GFID) {
     if (args.xdata?.has('gfidless-lookup') === true) gfid = NULL_GFID
     else {
@@ -65,18 +65,16 @@ function lookupName(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
   }
   if (gfid !== NULL_GFID && directory) brick.handles.repairDirectory(gfid, entry.parent, entry.name)
   const stat =
-    gfid === NULL_GFID
-      ? brick.iattOf(gfid, entry.path)
-      : attributes(brick, gfid, entry.path, directory)
+    gfid === NULL_GFID ? brick.iattOf(gfid, entry) : attributes(brick, gfid, entry, directory)
   const inode = gfid === NULL_GFID ? undefined : brick.self.inodes.find(gfid)
-  const xdata = answer(brick, args.xdata, { inode, gfid, path: entry.path, stat })
+  const xdata = answer(brick, args.xdata, { inode, gfid, path: entry, stat })
   return { ok: true, stat, postparent: brick.directoryIatt(entry.parent), xdata }
 }
 
-function attributes(brick: Brick, gfid: Gfid, path: string, directory: boolean): Iatt {
+function attributes(brick: Brick, gfid: Gfid, entry: Entry, directory: boolean): Iatt {
   const inode = brick.self.inodes.obtain(gfid)
   brick.state(inode).directory = directory
-  return brick.iatt(inode, path)
+  return brick.iatt(inode, entry)
 }
 
 /** Completes an object that has no gfid, with the one the caller offers. */
@@ -86,7 +84,7 @@ function adopt(brick: Brick, entry: Entry, xdata: Dict | undefined): Gfid | numb
   const now = brick.self.env.clock.wall().sec
   const directory = (brick.stat.mode & S_IFMT) === S_IFDIR
   if (now - brick.stat.ctime <= FRESH_SECONDS) return -Errno.ENOENT
-  const stored = brick.storeGfid(entry.path, gfid)
+  const stored = brick.storeGfid(entry, gfid)
   if (stored < 0) return stored
   const linked = directory
     ? brick.handles.linkDirectory(gfid, entry.parent, entry.name)
@@ -101,10 +99,10 @@ function lookupGfid(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
   const object = brick.object(inode)
   if (typeof object === 'number') return failure(object === -Errno.ENOENT ? Errno.ESTALE : -object)
   const state = brick.state(inode)
-  if (state.unlinked === true && args.xdata?.getNumber('unlinked-lookup') === undefined)
+  if (state.unlinked && args.xdata?.getNumber('unlinked-lookup') === undefined)
     return failure(Errno.ESTALE)
   const stat = brick.iatt(inode, object.path)
-  if (state.unlinked === true) stat.nlink = 0
+  if (state.unlinked) stat.nlink = 0
   const xdata = answer(brick, args.xdata, { inode, gfid: inode.gfid, path: object.path, stat })
   const postparent = inode.gfid === ROOT_GFID ? stat.clone() : new Iatt()
   return { ok: true, stat, postparent, xdata }
@@ -115,7 +113,7 @@ export function stat(brick: Brick, _ctx: Ctx, args: FopArgs['stat']): Reply<'sta
   const object = brick.object(inode)
   if (typeof object === 'number') return failure(-object)
   const iatt = brick.iatt(inode, object.path)
-  if (brick.state(inode).unlinked === true) iatt.nlink = 0
+  if (brick.state(inode).unlinked) iatt.nlink = 0
   return {
     ok: true,
     stat: iatt,
@@ -141,7 +139,7 @@ export function fstat(brick: Brick, ctx: Ctx, args: FopArgs['fstat']): Reply<'fs
       ? brick.handles.directoryPath(open.fd, inode.gfid)
       : brick.handles.path(inode.gfid),
   )
-  if (brick.state(inode).unlinked === true) iatt.nlink = 0
+  if (brick.state(inode).unlinked) iatt.nlink = 0
   const object = args.xdata === undefined ? undefined : brick.object(inode)
   const xdata =
     object === undefined || typeof object === 'number'

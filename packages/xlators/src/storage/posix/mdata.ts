@@ -8,7 +8,15 @@
  * (`unstored-times.ts`).
  */
 
-import { type Clock, type Ctx, type Iatt, type Mdata, MdataFlag } from '@ashlar/core'
+import {
+  type Clock,
+  type Ctx,
+  highWord,
+  type Iatt,
+  longOf,
+  type Mdata,
+  MdataFlag,
+} from '@ashlar/core'
 
 export const MDATA_KEY = 'trusted.glusterfs.mdata'
 export const MDATA_BYTES = 57
@@ -18,7 +26,7 @@ const VERSION = 1
 export function parseMdata(value: Buffer): Mdata | undefined {
   if (value.length < MDATA_BYTES || value[0] !== VERSION) return undefined
   const at = (offset: number): number =>
-    value.readUInt32BE(offset) * 2 ** 32 + value.readUInt32BE(offset + 4)
+    longOf(value.readUInt32BE(offset), value.readUInt32BE(offset + 4))
   return {
     ctime: at(9),
     ctimeNsec: at(17),
@@ -29,20 +37,22 @@ export function parseMdata(value: Buffer): Mdata | undefined {
   }
 }
 
+const printed = Buffer.alloc(MDATA_BYTES).fill(VERSION, 0, 1)
+const printedView = new DataView(printed.buffer)
+
+/** The value of the xattr, in memory that the next call uses again. */
 export function printMdata(mdata: Mdata): Buffer {
-  const value = Buffer.alloc(MDATA_BYTES)
-  value[0] = VERSION
-  const put = (number: number, offset: number): void => {
-    value.writeUInt32BE(Math.floor(number / 2 ** 32) >>> 0, offset)
-    value.writeUInt32BE(number >>> 0, offset + 4)
-  }
-  put(mdata.ctime, 9)
-  put(mdata.ctimeNsec, 17)
-  put(mdata.mtime, 25)
-  put(mdata.mtimeNsec, 33)
-  put(mdata.atime, 41)
-  put(mdata.atimeNsec, 49)
-  return value
+  printTime(9, mdata.ctime, mdata.ctimeNsec)
+  printTime(25, mdata.mtime, mdata.mtimeNsec)
+  printTime(41, mdata.atime, mdata.atimeNsec)
+  return printed
+}
+
+function printTime(offset: number, sec: number, nsec: number): void {
+  printedView.setUint32(offset, highWord(sec))
+  printedView.setUint32(offset + 4, sec)
+  printedView.setUint32(offset + 8, highWord(nsec))
+  printedView.setUint32(offset + 12, nsec)
 }
 
 /** Which times an operation touches, at what moment. */

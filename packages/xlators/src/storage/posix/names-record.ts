@@ -3,9 +3,10 @@
  * `trusted.pgfid.<parent>` counts when they are wanted. Facts: posix-gfid-path.c.
  */
 
-import { encodeName, type Gfid, gfidText } from '@ashlar/core'
+import { type Gfid, gfidText, writeLatin1, writeName } from '@ashlar/core'
 import xxhash from 'xxhash-wasm'
 import type { Brick } from './brick.ts'
+import type { Subject } from './xattr-space.ts'
 
 const PREFIX = 'trusted.gfid2path.'
 /** Links past this many are not recorded. */
@@ -13,12 +14,17 @@ const RECORDED_LINKS_MAX = 500
 
 const hasher = await xxhash()
 
+/** Room for a gfid's text, a slash and a name. */
+const written = Buffer.alloc(512)
+
 function recordKey(text: Buffer): string {
   return PREFIX + hasher.h64Raw(text, 0n).toString(16).padStart(16, '0')
 }
 
+/** In memory that the next call uses again. */
 function recordText(parent: Gfid, name: string): Buffer {
-  return Buffer.concat([Buffer.from(`${gfidText(parent)}/`), encodeName(name)])
+  const slash = writeLatin1(gfidText(parent), written, 0)
+  return written.subarray(0, writeName(name, written, writeLatin1('/', written, slash)))
 }
 
 /**
@@ -27,36 +33,34 @@ function recordText(parent: Gfid, name: string): Buffer {
  */
 export function recordName(
   brick: Brick,
-  path: string,
+  file: Subject,
   link: { parent: Gfid; name: string; links: number },
-  fd?: number,
 ): void {
   const options = brick.self.options
   if (options.gfid2path && link.links <= RECORDED_LINKS_MAX) {
     const text = recordText(link.parent, link.name)
-    if (fd === undefined) brick.xattrs.set(path, recordKey(text), text, 0)
-    else brick.xattrs.fset(fd, recordKey(text), text, 0)
+    brick.xattrs.set(file, recordKey(text), text, 0)
   }
-  if (options['update-link-count-parent']) addToCount(brick, path, link.parent, 1)
+  if (options['update-link-count-parent']) addToCount(brick, file, link.parent, 1)
 }
 
-export function eraseName(brick: Brick, path: string, link: { parent: Gfid; name: string }): void {
+export function eraseName(brick: Brick, file: Subject, link: { parent: Gfid; name: string }): void {
   const options = brick.self.options
-  if (options.gfid2path) brick.xattrs.remove(path, recordKey(recordText(link.parent, link.name)))
-  if (options['update-link-count-parent']) addToCount(brick, path, link.parent, -1)
+  if (options.gfid2path) brick.xattrs.remove(file, recordKey(recordText(link.parent, link.name)))
+  if (options['update-link-count-parent']) addToCount(brick, file, link.parent, -1)
 }
 
-function addToCount(brick: Brick, path: string, parent: Gfid, by: number): void {
+function addToCount(brick: Brick, file: Subject, parent: Gfid, by: number): void {
   const key = `trusted.pgfid.${gfidText(parent)}`
-  const stored = brick.xattrs.get(path, key)
+  const stored = brick.xattrs.get(file, key)
   const count = (typeof stored === 'number' || stored.length < 4 ? 0 : stored.readUInt32BE(0)) + by
   if (count <= 0) {
-    brick.xattrs.remove(path, key)
+    brick.xattrs.remove(file, key)
     return
   }
   const value = Buffer.alloc(4)
   value.writeUInt32BE(count)
-  brick.xattrs.set(path, key, value, 0)
+  brick.xattrs.set(file, key, value, 0)
 }
 
 /** Recorded names of an object: parent gfid text and name of each. */

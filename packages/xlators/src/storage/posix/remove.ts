@@ -27,6 +27,7 @@ import {
 import * as sys from '@ashlar/sys'
 import type { Brick, Entry } from './brick.ts'
 import { eraseName } from './names-record.ts'
+import type { Place } from './xattr-space.ts'
 
 const REMOVE_TOUCH = MdataFlag.CTIME | MdataFlag.PAR_CTIME | MdataFlag.PAR_MTIME
 /** rmdir xflags: the whole tree goes. */
@@ -39,12 +40,12 @@ export function unlink(brick: Brick, ctx: Ctx, args: FopArgs['unlink']): Reply<'
   const result = sys.statat(entry.directoryFd, entry.name, brick.stat)
   if (result < 0) return failure(-result)
   if ((brick.stat.mode & S_IFMT) === S_IFDIR) return failure(Errno.EISDIR)
-  const gfid = brick.storedGfid(entry.path)
+  const gfid = brick.storedGfid(entry)
   const inode = gfid === NULL_GFID ? undefined : brick.self.inodes.obtain(gfid)
   if (
     args.xdata?.has('dont-unlink-for-open-fd') === true &&
     inode !== undefined &&
-    (brick.state(inode).openFds ?? 0) > 0
+    brick.state(inode).openFds > 0
   ) {
     return failure(Errno.EBUSY)
   }
@@ -76,7 +77,7 @@ export function unlink(brick: Brick, ctx: Ctx, args: FopArgs['unlink']): Reply<'
 }
 
 function isLinkto(brick: Brick, entry: Entry): boolean {
-  return hasLinktoMode(brick.stat) && typeof brick.xattrs.get(entry.path, LINKTO_KEY) !== 'number'
+  return hasLinktoMode(brick.stat) && typeof brick.xattrs.get(entry, LINKTO_KEY) !== 'number'
 }
 
 /** Removes a name of an inode with `links` of them, attributes in `stat`. 0 or −errno. */
@@ -88,7 +89,8 @@ function dropName(brick: Brick, ctx: Ctx, entry: Entry, inode: Inode, links: num
     if (result === 0) eraseName(brick, handle, { parent: entry.parent, name: entry.name })
     return result
   }
-  brick.touch(ctx, inode, entry.path, REMOVE_TOUCH)
+  // Only who has it open will see its times.
+  if (brick.state(inode).openFds > 0) brick.touch(ctx, inode, entry, REMOVE_TOUCH)
   // The name goes first. A brick that ends in between, or a name that cannot be removed, leaves at
   // worst a handle without a name, which costs space. A name without a handle would be a file that
   // nobody reaches by gfid until it is looked up again.
@@ -101,7 +103,7 @@ function dropName(brick: Brick, ctx: Ctx, entry: Entry, inode: Inode, links: num
 /** The last name of a file has gone: its handle goes too, or to `unlink/` while it is open. */
 export function retireHandle(brick: Brick, inode: Inode): void {
   const state = brick.state(inode)
-  if ((state.openFds ?? 0) > 0) {
+  if (state.openFds > 0) {
     sys.renameat2(
       sys.AT_FDCWD,
       brick.handles.path(inode.gfid),
@@ -124,9 +126,6 @@ export function releaseUnlinked(brick: Brick, inode: Inode): void {
   brick.xattrs.forget(path)
   freeingLater(brick, atPath(path), () => sys.unlinkat(sys.AT_FDCWD, path))
 }
-
-/** A name in an open directory. */
-type Place = Pick<Entry, 'directoryFd' | 'name'>
 
 function atPath(path: string): Place {
   return { directoryFd: sys.AT_FDCWD, name: path }
@@ -154,7 +153,7 @@ export function rmdir(brick: Brick, ctx: Ctx, args: FopArgs['rmdir']): Reply<'rm
   const result = sys.statat(entry.directoryFd, entry.name, brick.stat)
   if (result < 0) return failure(-result)
   if ((brick.stat.mode & S_IFMT) !== S_IFDIR) return failure(Errno.ENOTDIR)
-  const gfid = brick.storedGfid(entry.path)
+  const gfid = brick.storedGfid(entry)
   brick.handles.dropDirectory(gfid)
   const removed =
     (args.xflags & RECURSIVE) !== 0
@@ -176,9 +175,7 @@ export function rmdir(brick: Brick, ctx: Ctx, args: FopArgs['rmdir']): Reply<'rm
 /** Drops the handle of a directory that is gone, if it led to this name. */
 export function forgetDirectory(brick: Brick, gfid: Gfid, entry: Entry): void {
   brick.handles.dropDirectory(gfid)
-  const handle = brick.handles.readDirectoryHandle(gfid)
-  if (typeof handle !== 'number' && handle.parent === entry.parent && handle.name === entry.name)
-    brick.handles.unlink(gfid)
+  if (brick.handles.leadsTo(gfid, entry.parent, entry.name)) brick.handles.unlink(gfid)
   const inode = brick.self.inodes.find(gfid)
   if (inode !== undefined) brick.forgetTimes(inode)
 }

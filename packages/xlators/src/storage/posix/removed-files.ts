@@ -7,9 +7,9 @@ import type { Clock } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 
 /** Descriptors closed together. */
-const TOGETHER = 16
+const TOGETHER = 128
 /** Milliseconds that space may stay taken for others to come. */
-const WAIT_MS = 5
+const WAIT_MS = 50
 
 export class RemovedFiles {
   readonly #clock: Clock

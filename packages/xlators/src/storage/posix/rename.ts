@@ -55,12 +55,13 @@ export function rename(brick: Brick, ctx: Ctx, args: FopArgs['rename']): Reply<'
   const to = brick.entry(args.newloc)
   if (typeof to === 'number') return failure(-to)
   const preoldparent = brick.directoryIatt(from.parent)
-  const prenewparent = brick.directoryIatt(to.parent)
+  const within = to.parent === from.parent
+  const prenewparent = within ? preoldparent : brick.directoryIatt(to.parent)
   const result = sys.statat(from.directoryFd, from.name, brick.stat)
   if (result < 0) return failure(-result)
   const directory = (brick.stat.mode & S_IFMT) === S_IFDIR
   const links = brick.stat.nlink - 1
-  const gfid = brick.storedGfid(from.path)
+  const gfid = brick.storedGfid(from)
   if (gfid === NULL_GFID) return failure(Errno.ENODATA)
   if (isOther(args, gfid)) return failure(Errno.ESTALE)
   const target = lookAt(brick, to)
@@ -89,18 +90,17 @@ export function rename(brick: Brick, ctx: Ctx, args: FopArgs['rename']): Reply<'
     if (directory) {
       brick.handles.linkDirectory(gfid, to.parent, to.name)
     } else {
-      const handle = brick.handles.path(gfid)
-      eraseName(brick, handle, { parent: from.parent, name: from.name })
-      recordName(brick, handle, { parent: to.parent, name: to.name, links })
+      eraseName(brick, to, from)
+      recordName(brick, to, { parent: to.parent, name: to.name, links })
     }
   }
-  const path = directory ? to.path : brick.handles.path(gfid)
   sys.statat(to.directoryFd, to.name, brick.stat)
   brick.state(inode).directory = directory
-  brick.touch(ctx, inode, path, RENAME_TOUCH)
-  const stat = brick.iatt(inode, path)
+  brick.touch(ctx, inode, to, RENAME_TOUCH)
+  const stat = brick.iatt(inode, to)
   brick.touchParent(ctx, from.parent, RENAME_TOUCH)
-  if (to.parent !== from.parent) brick.touchParent(ctx, to.parent, RENAME_TOUCH)
+  if (!within) brick.touchParent(ctx, to.parent, RENAME_TOUCH)
+  const postoldparent = brick.directoryIatt(from.parent)
   const xdata =
     args.xdata?.has('get-link-count') === true
       ? new Dict().setUint('get-link-count', target?.links ?? 0)
@@ -110,9 +110,9 @@ export function rename(brick: Brick, ctx: Ctx, args: FopArgs['rename']): Reply<'
     ok: true,
     stat,
     preoldparent,
-    postoldparent: brick.directoryIatt(from.parent),
+    postoldparent,
     prenewparent,
-    postnewparent: brick.directoryIatt(to.parent),
+    postnewparent: within ? postoldparent : brick.directoryIatt(to.parent),
     xdata: tellingWhatWent(args.xdata, gone, xdata),
   }
 }
@@ -157,7 +157,7 @@ function lookAt(brick: Brick, entry: Entry): Target | undefined {
   const stat = new sys.Stat()
   if (sys.statat(entry.directoryFd, entry.name, stat) < 0) return undefined
   const directory = (stat.mode & S_IFMT) === S_IFDIR
-  const gfid = brick.storedGfid(entry.path)
+  const gfid = brick.storedGfid(entry)
   const inode = gfid === NULL_GFID ? undefined : brick.self.inodes.obtain(gfid)
   return { gfid, inode, directory, links: directory ? stat.nlink : stat.nlink - 1 }
 }

@@ -16,6 +16,7 @@ import type { Brick } from './brick.ts'
 import { CONTENT_KEY } from './content.ts'
 import { GFID_KEY } from './handles.ts'
 import { MDATA_KEY } from './mdata.ts'
+import type { Place } from './xattr-space.ts'
 
 /** Keys that mean something to others, or to the operation itself. */
 const IGNORED = new Set([
@@ -62,7 +63,7 @@ export interface Asked {
   readonly inode: Inode | undefined
   readonly gfid: Gfid
   /** For xattr calls. */
-  readonly path: string
+  readonly path: string | Place
   readonly stat: Iatt
 }
 
@@ -96,7 +97,7 @@ function openFds(brick: Brick, inode: Inode | undefined): number {
   return inode === undefined ? 0 : (brick.inodes.get(inode)?.openFds ?? 0)
 }
 
-function xattrNames(brick: Brick, path: string): ReadonlySet<string> {
+function xattrNames(brick: Brick, path: string | Place): ReadonlySet<string> {
   const names = brick.xattrs.list(path)
   return new Set(typeof names === 'number' ? [] : names)
 }
@@ -113,7 +114,7 @@ function matching(names: ReadonlySet<string>, key: string): readonly string[] {
 }
 
 /** By its very name, which may look like a pattern. */
-function addXattr(brick: Brick, reply: Dict, path: string, name: string): void {
+function addXattr(brick: Brick, reply: Dict, path: string | Place, name: string): void {
   const value = brick.xattrs.get(path, name)
   if (typeof value !== 'number') reply.setBytes(name, value)
 }

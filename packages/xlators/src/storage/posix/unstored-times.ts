@@ -4,7 +4,7 @@
  * server.
  */
 
-import { type Gfid, gfidFromBytes, gfidToBytes, type Mdata } from '@ashlar/core'
+import { type Gfid, gfidFromBytes, type Mdata, writeGfid } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { MDATA_BYTES, parseMdata, printMdata } from './mdata.ts'
 
@@ -32,8 +32,8 @@ export class UnstoredTimes {
       place = this.#places.size * RECORD_BYTES
       this.#places.set(gfid, place)
     }
-    gfidToBytes(gfid).copy(this.#record)
-    printMdata(mdata).copy(this.#record, GFID_BYTES)
+    writeGfid(gfid, this.#record, 0)
+    this.#record.set(printMdata(mdata), GFID_BYTES)
     sys.pwrite(this.#fd, this.#record, place)
   }
 

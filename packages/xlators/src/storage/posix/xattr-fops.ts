@@ -56,7 +56,7 @@ function read(brick: Brick, ctx: Ctx, inode: Inode, name: string): Reply<'getxat
   if (GFID_TO_PATH.has(name)) return gfidToPath(brick, inode, object, name)
   if (name.startsWith(REAL_FILENAME)) return realFilename(object, name)
   if (name === 'glusterfs.open-fd-count')
-    return { ok: true, dict: new Dict().setUint(name, brick.state(inode).openFds ?? 0) }
+    return { ok: true, dict: new Dict().setUint(name, brick.state(inode).openFds) }
   if (name === MDATA_KEY && ctx.pid >= 0) return failure(Errno.ENODATA)
   if (name.startsWith('trusted.gfid2path.')) return failure(Errno.ENODATA)
   const value = brick.xattrs.get(object.path, name)
@@ -165,7 +165,7 @@ function write(brick: Brick, ctx: Ctx, inode: Inode, dict: Dict, flags: number):
     if (key === GFID_KEY || key === 'trusted.glusterfs.volume-id') return failure(Errno.EPERM)
     const bytes = xattrBytes(value)
     if (bytes === undefined) return failure(Errno.EINVAL)
-    if (key === MDATA_KEY) delete brick.state(inode).mdata
+    if (key === MDATA_KEY) brick.state(inode).mdata = undefined
     const result = brick.xattrs.set(
       object.path,
       key,

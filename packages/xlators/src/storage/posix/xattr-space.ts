@@ -13,25 +13,48 @@ import * as sys from '@ashlar/sys'
 
 const HIDDEN_PREFIX = 'user.trusted.'
 
+/** A name in an open directory. */
+export interface Place {
+  readonly directoryFd: number
+  readonly name: string
+}
+
+/** An object by a path, by its place, or by the descriptor of a regular file. The later, the quicker. */
+export type Subject = string | Place | number
+
 export interface XattrSpace {
-  get(path: string, name: string): Buffer | number
-  set(path: string, name: string, value: Buffer, flags: number): number
-  remove(path: string, name: string): number
-  list(path: string): string[] | number
-  fset(fd: number, name: string, value: Buffer, flags: number): number
-  fget(fd: number, name: string): Buffer | number
-  /** The object under `path` is about to lose its last name. */
-  forget(path: string): void
+  get(subject: Subject, name: string): Buffer | number
+  set(subject: Subject, name: string, value: Buffer, flags: number): number
+  remove(subject: Subject, name: string): number
+  list(subject: string | Place): string[] | number
+  /** The object is about to lose its last name. */
+  forget(subject: string | Place): void
+}
+
+function pathOf(subject: string | Place): string {
+  return typeof subject === 'string' ? subject : sys.pathAt(subject.directoryFd, subject.name)
 }
 
 /** `trusted.*` as such. */
 export const trustedSpace: XattrSpace = {
-  get: sys.lgetxattr,
-  set: sys.lsetxattr,
-  remove: sys.lremovexattr,
-  list: sys.llistxattr,
-  fset: sys.fsetxattr,
-  fget: sys.fgetxattr,
+  get(subject, name) {
+    if (typeof subject === 'object') return sys.getxattrat(subject.directoryFd, subject.name, name)
+    return typeof subject === 'string' ? sys.lgetxattr(subject, name) : sys.fgetxattr(subject, name)
+  },
+  set(subject, name, value, flags) {
+    if (typeof subject === 'string') return sys.lsetxattr(subject, name, value, flags)
+    if (typeof subject === 'number') return sys.fsetxattr(subject, name, value, flags)
+    return sys.setxattrat(subject.directoryFd, subject.name, name, value, flags)
+  },
+  remove(subject, name) {
+    if (typeof subject === 'number') return sys.fremovexattr(subject, name)
+    if (typeof subject === 'string') return sys.lremovexattr(subject, name)
+    return sys.removexattrat(subject.directoryFd, subject.name, name)
+  },
+  list(subject) {
+    if (typeof subject === 'object') return sys.listxattrat(subject.directoryFd, subject.name)
+    return sys.llistxattr(subject)
+  },
   forget: () => {},
 }
 
@@ -72,26 +95,34 @@ export class UserSpace implements XattrSpace {
     return sidecar
   }
 
-  get(path: string, name: string): Buffer | number {
+  get(subject: Subject, name: string): Buffer | number {
+    if (typeof subject === 'number')
+      return lend(subject, () => sys.fgetxattr(subject, stored(name)))
+    const path = pathOf(subject)
     const bearer = this.#bearer(path, false)
     if (typeof bearer === 'number') return bearer
     const value = lend(bearer, () => sys.lgetxattr(bearer, stored(name)))
     return value === -Errno.ENOENT && bearer !== path ? -Errno.ENODATA : value
   }
 
-  set(path: string, name: string, value: Buffer, flags: number): number {
-    const bearer = this.#bearer(path, true)
+  set(subject: Subject, name: string, value: Buffer, flags: number): number {
+    if (typeof subject === 'number')
+      return lend(subject, () => sys.fsetxattr(subject, stored(name), value, flags))
+    const bearer = this.#bearer(pathOf(subject), true)
     if (typeof bearer === 'number') return bearer
     return lend(bearer, () => sys.lsetxattr(bearer, stored(name), value, flags))
   }
 
-  remove(path: string, name: string): number {
-    const bearer = this.#bearer(path, false)
+  remove(subject: Subject, name: string): number {
+    if (typeof subject === 'number')
+      return lend(subject, () => sys.fremovexattr(subject, stored(name)))
+    const bearer = this.#bearer(pathOf(subject), false)
     if (typeof bearer === 'number') return bearer
     return lend(bearer, () => sys.lremovexattr(bearer, stored(name)))
   }
 
-  list(path: string): string[] | number {
+  list(subject: string | Place): string[] | number {
+    const path = pathOf(subject)
     const bearer = this.#bearer(path, false)
     if (typeof bearer === 'number') return bearer
     const names = sys.llistxattr(bearer)
@@ -99,15 +130,8 @@ export class UserSpace implements XattrSpace {
     return names.map(shown)
   }
 
-  fset(fd: number, name: string, value: Buffer, flags: number): number {
-    return lend(fd, () => sys.fsetxattr(fd, stored(name), value, flags))
-  }
-
-  fget(fd: number, name: string): Buffer | number {
-    return lend(fd, () => sys.fgetxattr(fd, stored(name)))
-  }
-
-  forget(path: string): void {
+  forget(subject: string | Place): void {
+    const path = pathOf(subject)
     const bearer = this.#bearer(path, false)
     if (typeof bearer === 'string' && bearer !== path) sys.unlinkat(sys.AT_FDCWD, bearer)
   }
