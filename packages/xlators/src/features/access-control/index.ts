@@ -62,6 +62,11 @@ interface Known {
   hasDefaultAcl?: boolean
 }
 
+/** Without flags it must be new, too (`posix_create`, posix-entry-ops.c). */
+function mustBeNew({ flags }: FopArgs['create']): boolean {
+  return flags === 0 || (flags & OpenFlag.EXCL) !== 0
+}
+
 class AccessControl implements Xlator {
   readonly #child: Subvolume
   readonly #inodes: InodeTable
@@ -73,12 +78,13 @@ class AccessControl implements Xlator {
     this.#known = self.contextKey<Known>()
   }
 
-  async lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
-    if (!isTrusted(ctx) && args.loc.parent !== undefined && args.loc.name !== '') {
-      const refused = await this.#check(ctx, args.loc.parent, EXECUTE)
-      if (refused !== undefined) return refused
-    }
-    return this.#child.lookup(ctx, args)
+  lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
+    const { parent, name } = args.loc
+    if (name === '' || parent === undefined || this.#knownToAllow(ctx, parent, EXECUTE))
+      return this.#child.lookup(ctx, args)
+    return this.#check(ctx, parent, EXECUTE).then(
+      refused => refused ?? this.#child.lookup(ctx, args),
+    )
   }
 
   async mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
@@ -87,18 +93,27 @@ class AccessControl implements Xlator {
     return this.#child.mknod(ctx, { ...args, mode: await this.#maskedMode(args.loc, args) })
   }
 
-  async mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
+  mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
+    const mode = this.#knownMode(ctx, args)
+    return mode === undefined ? this.#mkdir(ctx, args) : this.#child.mkdir(ctx, { ...args, mode })
+  }
+
+  async #mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
     const refused = await this.#mayChange(ctx, args.loc)
     if (refused !== undefined) return refused
     return this.#child.mkdir(ctx, { ...args, mode: await this.#maskedMode(args.loc, args) })
   }
 
-  async create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
+  create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
+    const mode = mustBeNew(args) || isTrusted(ctx) ? this.#knownMode(ctx, args) : undefined
+    return mode === undefined ? this.#create(ctx, args) : this.#child.create(ctx, { ...args, mode })
+  }
+
+  async #create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
     const refused = await this.#mayChange(ctx, args.loc)
     const mode = await this.#maskedMode(args.loc, args)
-    // Without flags it must be new, too (`posix_create`, posix-entry-ops.c).
-    const mustBeNew = args.flags === 0 || (args.flags & OpenFlag.EXCL) !== 0
-    if (mustBeNew || isTrusted(ctx)) return refused ?? this.#child.create(ctx, { ...args, mode })
+    if (mustBeNew(args) || isTrusted(ctx))
+      return refused ?? this.#child.create(ctx, { ...args, mode })
     if (refused === undefined) {
       // What exists is another's, perhaps: making and opening are rights of their own.
       const flags = args.flags | OpenFlag.EXCL
@@ -136,21 +151,25 @@ class AccessControl implements Xlator {
     return (await this.#mayChange(ctx, args.newloc)) ?? this.#child.link(ctx, args)
   }
 
-  async unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
-    return (await this.#mayRemove(ctx, args.loc)) ?? this.#child.unlink(ctx, args)
+  unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
+    if (this.#knownToRemove(ctx, args.loc)) return this.#child.unlink(ctx, args)
+    return this.#mayRemove(ctx, args.loc).then(refused => refused ?? this.#child.unlink(ctx, args))
   }
 
-  async rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
-    return (await this.#mayRemove(ctx, args.loc)) ?? this.#child.rmdir(ctx, args)
+  rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
+    if (this.#knownToRemove(ctx, args.loc)) return this.#child.rmdir(ctx, args)
+    return this.#mayRemove(ctx, args.loc).then(refused => refused ?? this.#child.rmdir(ctx, args))
   }
 
-  async rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
-    if (!isTrusted(ctx)) {
-      const refused =
-        (await this.#mayRemove(ctx, args.oldloc)) ?? (await this.#mayRemove(ctx, args.newloc))
-      if (refused !== undefined) return refused
-    }
-    return this.#child.rename(ctx, args)
+  rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
+    const may = this.#knownToRemove(ctx, args.oldloc) && this.#knownToRemove(ctx, args.newloc)
+    return may ? this.#child.rename(ctx, args) : this.#rename(ctx, args)
+  }
+
+  async #rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
+    const refused =
+      (await this.#mayRemove(ctx, args.oldloc)) ?? (await this.#mayRemove(ctx, args.newloc))
+    return refused ?? this.#child.rename(ctx, args)
   }
 
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
@@ -236,6 +255,32 @@ class AccessControl implements Xlator {
     const stored = value === undefined ? undefined : parseAcl(value)
     const acl = stored ?? (key === ACL_ACCESS_KEY ? aclOfMode(reply.stat.mode) : [])
     return { ok: true, dict: new Dict().setString(args.name, printAclText(acl)) }
+  }
+
+  // What is known of a directory mostly allows what is asked: such calls go straight on.
+
+  #knownToAllow(ctx: Ctx, inode: Inode, wanted: number): boolean {
+    if (isTrusted(ctx)) return true
+    const guarded = this.#known.get(inode)?.guarded
+    return guarded !== undefined && allows(guarded, ctx, wanted)
+  }
+
+  #knownToRemove(ctx: Ctx, { parent }: Loc): boolean {
+    if (isTrusted(ctx) || parent === undefined) return true
+    const guarded = this.#known.get(parent)?.guarded
+    return (
+      guarded !== undefined &&
+      (guarded.mode & S_ISVTX) === 0 &&
+      allows(guarded, ctx, WRITE | EXECUTE)
+    )
+  }
+
+  /** As `#maskedMode`, of what the caller is known to be allowed to make. */
+  #knownMode(ctx: Ctx, { loc: { parent }, mode, umask }: FopArgs['mkdir']): number | undefined {
+    if (parent === undefined || !this.#knownToAllow(ctx, parent, WRITE | EXECUTE)) return undefined
+    const unmasked = umask === 0 || this.#known.get(parent)?.hasDefaultAcl
+    if (unmasked === undefined) return undefined
+    return unmasked ? mode : mode & ~umask
   }
 
   /** The mode of something new: the umask counts unless the directory hands down an ACL. */

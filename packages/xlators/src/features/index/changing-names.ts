@@ -79,7 +79,8 @@ export class ChangingNames {
 
 /** Clients of GlusterFS do not say so, but lock names for nothing else, healing and distribute's own locks apart. */
 function saysChanges(ctx: Ctx, { domain, type, xdata }: FopArgs['entrylk']): boolean {
-  if (xdata?.has(LOCK_CHANGES) === true) return true
+  const said = xdata?.getNumber(LOCK_CHANGES)
+  if (said !== undefined) return said !== 0
   return ctx.pid >= 0 && type === EntrylkType.WRLCK && !domain.startsWith(DISTRIBUTE_DOMAINS)
 }
 

@@ -255,6 +255,8 @@ class Index implements Xlator {
 
   rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
     const view = this.#views.find(args.loc.pargfid)
+    if (view === undefined && this.#store.pendingCount === 0)
+      return this.#removing(args, 'directory', request => this.#child.rmdir(ctx, request))
     if (view === undefined) return this.#removingDirectory(ctx, args)
     return Promise.resolve(
       isTrusted(ctx) ? this.#views.rmdir(view, args.loc.name, args.xflags) : failure(Errno.EACCES),
@@ -304,7 +306,7 @@ class Index implements Xlator {
   /** Counters that blame for one name whoever has missed changes of the names in this directory. */
   async #blamedFor(loc: Loc): Promise<Dict | undefined> {
     const xdata = this.#watch.askPending()
-    if (xdata === undefined || this.#store.pendingCount === 0) return undefined
+    if (xdata === undefined) return undefined
     const found = await this.#child.lookup(ROOT_CTX, { loc })
     if (!found.ok || !found.stat.isDirectory) return undefined
     const inode = this.#self.inodes.obtain(found.stat.gfid)
@@ -350,7 +352,7 @@ class Index implements Xlator {
 
   /** Counters of the inode that are being changed come first: their entries are then there to go. */
   #inTurnOf(inode: Inode | undefined, action: () => void): void {
-    if (inode === undefined) action()
+    if (inode === undefined || this.#turns.get(inode) === undefined) action()
     else void this.#inTurn(inode, async () => action())
   }
 

@@ -29,6 +29,7 @@ import {
   ONLY_GRANTED,
   type Reply,
   ROOT_CTX,
+  type Subvolume,
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
@@ -62,6 +63,7 @@ const options = defineOptions({
 })
 
 type Self = XlatorSelf<typeof options>
+type Finished = { ok: true } | Failure
 
 /** Locks on an inode's attributes stand in a domain of their own beside the one they name. */
 const METADATA_SUFFIX = ':metadata'
@@ -89,6 +91,7 @@ const COUNTING = [
 
 class Locks implements Xlator {
   readonly #self: Self
+  readonly #child: Subvolume
   readonly #key
   /** No other brick of the volume has this name, nor this one the next time: fds are numbered anew. */
   readonly #brick: string
@@ -103,17 +106,18 @@ class Locks implements Xlator {
 
   constructor(self: Self) {
     this.#self = self
+    this.#child = self.child
     this.#key = self.contextKey<InodeLocks>()
     const run = gfidText(self.env.random.uuid())
     this.#brick = `${self.graph.process.volfileId}:${self.name}:${run}`
     for (const fop of COUNTING) this.#count(fop)
   }
 
-  async inodelk(ctx: Ctx, args: FopArgs['inodelk']): Promise<Reply<'inodelk'>> {
+  inodelk(ctx: Ctx, args: FopArgs['inodelk']): Promise<Reply<'inodelk'>> {
     return this.#rangeLock(ctx, args.loc.inode, args)
   }
 
-  async finodelk(ctx: Ctx, args: FopArgs['finodelk']): Promise<Reply<'finodelk'>> {
+  finodelk(ctx: Ctx, args: FopArgs['finodelk']): Promise<Reply<'finodelk'>> {
     return this.#rangeLock(ctx, args.fd.inode, args)
   }
 
@@ -134,11 +138,15 @@ class Locks implements Xlator {
     if (refusal !== undefined) return refusal
     if (this.#rangeLocked.size === 0) this.#onlyClient = ctx.client
     else if (this.#onlyClient !== ctx.client) this.#onlyClient = undefined
+    const { owner, client, lkOwner, pid } = holderOf(ctx)
     const lock: RangeLock = {
       start: flock.start,
       end: flock.len === 0n ? RANGE_END : flock.start + flock.len - 1n,
       write: flock.type === LockType.WRLCK,
-      ...holderOf(ctx),
+      owner,
+      client,
+      lkOwner,
+      pid,
     }
     const outcome = unlocks
       ? locks.range(domain).release(lock)
@@ -150,11 +158,11 @@ class Locks implements Xlator {
     return this.#finish(locks, outcome)
   }
 
-  async entrylk(ctx: Ctx, args: FopArgs['entrylk']): Promise<Reply<'entrylk'>> {
+  entrylk(ctx: Ctx, args: FopArgs['entrylk']): Promise<Reply<'entrylk'>> {
     return this.#entryLock(ctx, args.loc.inode, args)
   }
 
-  async fentrylk(ctx: Ctx, args: FopArgs['fentrylk']): Promise<Reply<'fentrylk'>> {
+  fentrylk(ctx: Ctx, args: FopArgs['fentrylk']): Promise<Reply<'fentrylk'>> {
     return this.#entryLock(ctx, args.fd.inode, args)
   }
 
@@ -168,7 +176,8 @@ class Locks implements Xlator {
     const unlocks = args.command === EntrylkCommand.UNLOCK
     const refusal = this.#refusal(ctx, unlocks, locks.entries, args.domain, args.name)
     if (refusal !== undefined) return refusal
-    const lock = { name: args.name, type: args.type, ...holderOf(ctx) }
+    const { owner, client, lkOwner, pid } = holderOf(ctx)
+    const lock = { name: args.name, type: args.type, owner, client, lkOwner, pid }
     const outcome = unlocks
       ? locks.entry(args.domain).release(lock)
       : locks
@@ -179,14 +188,10 @@ class Locks implements Xlator {
     return this.#finish(locks, outcome)
   }
 
-  async #finish(
-    locks: InodeLocks,
-    outcome: Promise<Outcome> | Outcome,
-  ): Promise<{ ok: true } | ReturnType<typeof failure>> {
+  #finish(locks: InodeLocks, outcome: Promise<Outcome> | Outcome): Finished | Promise<Finished> {
     this.#settle(locks)
-    const result = await outcome
-    if (typeof outcome !== 'number') this.#settle(locks)
-    return result === 0 ? { ok: true } : failure(result)
+    if (typeof outcome !== 'number') return outcome.then(result => this.#finish(locks, result))
+    return outcome === 0 ? { ok: true } : failure(outcome)
   }
 
   async lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
@@ -237,7 +242,7 @@ class Locks implements Xlator {
       else locks.posix.closed(owner)
       this.#settle(locks)
     }
-    return this.#self.child.flush(ctx, args)
+    return this.#child.flush(ctx, args)
   }
 
   release(fd: Fd): void {
@@ -247,35 +252,38 @@ class Locks implements Xlator {
     this.#settle(locks)
   }
 
-  async unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
-    if (!(await this.#removable(ctx, args.loc))) return failure(Errno.ENOTCONN)
-    return this.#withParentCounts(args, args.loc, request => this.#self.child.unlink(ctx, request))
+  unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
+    if (this.#isAlone(ctx) && !asksCounts(args.xdata)) return this.#child.unlink(ctx, args)
+    return this.#removing(ctx, args, { goes: args.loc, counted: args.loc }, this.#child.unlink)
   }
 
-  async rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
-    if (!(await this.#removable(ctx, args.loc))) return failure(Errno.ENOTCONN)
-    return this.#withParentCounts(args, args.loc, request => this.#self.child.rmdir(ctx, request))
+  rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
+    if (this.#isAlone(ctx) && !asksCounts(args.xdata)) return this.#child.rmdir(ctx, args)
+    return this.#removing(ctx, args, { goes: args.loc, counted: args.loc }, this.#child.rmdir)
   }
 
-  async rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
-    if (!(await this.#removable(ctx, args.newloc))) return failure(Errno.ENOTCONN)
-    return this.#withParentCounts(args, args.oldloc, request =>
-      this.#self.child.rename(ctx, request),
+  rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
+    if (this.#isAlone(ctx) && !asksCounts(args.xdata)) return this.#child.rename(ctx, args)
+    return this.#removing(
+      ctx,
+      args,
+      { goes: args.newloc, counted: args.oldloc },
+      this.#child.rename,
     )
   }
 
   async getxattr(ctx: Ctx, args: FopArgs['getxattr']): Promise<Reply<'getxattr'>> {
-    return this.#cleared(ctx, args.loc.inode, args.name) ?? this.#self.child.getxattr(ctx, args)
+    return this.#cleared(ctx, args.loc.inode, args.name) ?? this.#child.getxattr(ctx, args)
   }
 
   async fgetxattr(ctx: Ctx, args: FopArgs['fgetxattr']): Promise<Reply<'fgetxattr'>> {
     if (args.name === LOCK_INFO) return this.#lockInfo(args.fd)
-    return this.#cleared(ctx, args.fd.inode, args.name) ?? this.#self.child.fgetxattr(ctx, args)
+    return this.#cleared(ctx, args.fd.inode, args.name) ?? this.#child.fgetxattr(ctx, args)
   }
 
   async fsetxattr(ctx: Ctx, args: FopArgs['fsetxattr']): Promise<Reply<'fsetxattr'>> {
     if (args.dict.has(LOCK_INFO)) return this.#claim(ctx, args)
-    return this.#self.child.fsetxattr(ctx, args)
+    return this.#child.fsetxattr(ctx, args)
   }
 
   #lockInfo(fd: Fd): Reply<'fgetxattr'> {
@@ -355,13 +363,12 @@ class Locks implements Xlator {
 
   /** Makes a fop answer the lock counts that its xdata asks for. */
   #count(fop: (typeof COUNTING)[number]): void {
-    const child = this.#self.child[fop] as (
+    const child = this.#child[fop] as (ctx: Ctx, args: FopArgs[FopName]) => Promise<Reply<FopName>>
+    const counted = async (
       ctx: Ctx,
-      args: FopArgs[FopName],
-    ) => Promise<Reply<FopName>>
-    const counted = async (ctx: Ctx, args: FopArgs[typeof fop]): Promise<Reply<FopName>> => {
-      const { xdata } = args
-      if (!asksCounts(xdata)) return child(ctx, args)
+      args: FopArgs[typeof fop],
+      xdata: Dict,
+    ): Promise<Reply<FopName>> => {
       const reply = await child(ctx, { ...args, xdata: withoutCounts(xdata) })
       if (!reply.ok) return reply
       const inode = this.#subject(args, reply)
@@ -376,7 +383,10 @@ class Locks implements Xlator {
         }),
       }
     }
-    Object.assign(this, { [fop]: counted })
+    Object.assign(this, {
+      [fop]: (ctx: Ctx, args: FopArgs[typeof fop]) =>
+        asksCounts(args.xdata) ? counted(ctx, args, args.xdata) : child(ctx, args),
+    })
   }
 
   /** A lookup counts what it has found, everything else what it was called on. */
@@ -387,13 +397,20 @@ class Locks implements Xlator {
     return this.#self.inodes.find((reply as { stat: { gfid: Inode['gfid'] } }).stat.gfid)
   }
 
-  async #withParentCounts<
+  /** A fop that takes a name away, which `goes`; it tells the counts that are asked for of the name `counted`. */
+  async #removing<
     A extends { xdata?: Dict | undefined },
     R extends { ok: boolean; xdata?: Dict | undefined },
-  >(args: A, loc: FopArgs['unlink']['loc'], call: (args: A) => Promise<R>): Promise<R> {
+  >(
+    ctx: Ctx,
+    args: A,
+    { goes, counted: loc }: { goes: Loc; counted: Loc },
+    call: (ctx: Ctx, args: A) => Promise<R>,
+  ): Promise<R | Failure> {
+    if (!(await this.#removable(ctx, goes))) return failure(Errno.ENOTCONN)
     const { xdata } = args
-    if (!asksCounts(xdata)) return call(args)
-    const reply = await call({ ...args, xdata: withoutCounts(xdata) })
+    if (!asksCounts(xdata)) return call(ctx, args)
+    const reply = await call(ctx, { ...args, xdata: withoutCounts(xdata) })
     if (!reply.ok) return reply
     const locks = loc.parent === undefined ? undefined : this.#key.get(loc.parent)
     return {
@@ -402,16 +419,21 @@ class Locks implements Xlator {
     }
   }
 
+  /** No inodelk on this brick can stand against a removal by the caller. */
+  #isAlone(ctx: Ctx): boolean {
+    return ctx.pid < 0 || this.#rangeLocked.size === 0 || this.#onlyClient === ctx.client
+  }
+
   /**
    * Waits until nobody else holds an inodelk on what is about to lose this name. False: the client has
    * gone meanwhile, and nothing is removed.
    */
   async #removable(ctx: Ctx, loc: Loc): Promise<boolean> {
-    if (ctx.pid < 0 || this.#rangeLocked.size === 0 || this.#onlyClient === ctx.client) return true
+    if (this.#isAlone(ctx)) return true
     let inode: Inode | undefined = loc.inode
     if (!inode.linked) {
       // On a brick an entry's inode is not known by its name: what is there now is asked.
-      const found = await this.#self.child.lookup(ROOT_CTX, { loc })
+      const found = await this.#child.lookup(ROOT_CTX, { loc })
       inode = found.ok ? this.#self.inodes.find(found.stat.gfid) : undefined
     }
     const locks = inode === undefined ? undefined : this.#key.get(inode)

@@ -53,6 +53,7 @@ export class InodeLocks {
       if (held) this.inode.table.ref(this.inode)
       else this.inode.table.unref(this.inode)
     }
+    if (this.#removals.length === 0) return
     const ready = this.#removals.filter(removal => !this.#lockedByOthers(removal.client))
     this.#removals = this.#removals.filter(removal => !ready.includes(removal))
     for (const removal of ready) removal.go(true)

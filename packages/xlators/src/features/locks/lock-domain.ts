@@ -119,6 +119,7 @@ export class LockDomain<L extends Holder> {
   }
 
   #grantWaiting(): void {
+    if (this.#waiting.length === 0) return
     const granted = new Set<L>()
     for (let i = 0; i < this.#waiting.length; ) {
       const { lock, settle } = this.#waiting[i] as Waiting<L>

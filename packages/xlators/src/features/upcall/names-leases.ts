@@ -12,6 +12,7 @@
  */
 
 import {
+  assert,
   type Clock,
   type Ctx,
   Dict,
@@ -46,10 +47,14 @@ interface Recall {
 
 interface Directory {
   readonly leases: Map<string, Lease>
-  /** Changes under way, by client. */
-  readonly changes: Map<string, number>
   /** By the number of the lease. */
   readonly recalls: Map<string, Recall>
+}
+
+/** A name that is being made. */
+interface Change {
+  readonly client: string
+  readonly gfid: Gfid
 }
 
 /** Tells a client that its lease is wanted back. */
@@ -60,6 +65,8 @@ export class NamesLeases {
   readonly #tell: TellRecall
   readonly #directories = new Map<Gfid, Directory>()
   readonly #recalls = new Map<string, Recall>()
+  /** Those under way, in no order: few, as most end in the turn in which they begin. */
+  readonly #changes: Change[] = []
   #numbers = 0
   /** Keeps the numbers of this process apart from those of the one before; text without spaces. */
   readonly #start: string
@@ -73,10 +80,11 @@ export class NamesLeases {
   /** The number of the client's lease, new or unbroken; undefined when it cannot have one now. */
   grant(client: string, gfid: Gfid): string | undefined {
     if (client === '') return undefined
+    if (this.#changes.some(other => other.gfid === gfid && other.client !== client))
+      return undefined
     const now = this.#clock.monotonic()
     const directory = this.#obtain(gfid, now)
     if (directory === undefined || directory.recalls.size > 0) return undefined
-    for (const other of directory.changes.keys()) if (other !== client) return undefined
     let lease = directory.leases.get(client)
     if (lease === undefined) {
       this.#numbers += 1
@@ -92,15 +100,13 @@ export class NamesLeases {
    * Each call is followed by one of `end`.
    */
   begin(client: string, gfid: Gfid): Promise<unknown> | undefined {
-    let directory = this.#directories.get(gfid)
-    if (directory === undefined) {
-      directory = { leases: new Map(), changes: new Map(), recalls: new Map() }
-      this.#directories.set(gfid, directory)
-    }
-    const { changes, leases, recalls } = directory
-    changes.set(client, (changes.get(client) ?? 0) + 1)
+    this.#changes.push({ client, gfid })
+    const directory = this.#directories.get(gfid)
+    if (directory === undefined) return undefined
+    const { leases, recalls } = directory
     for (const lease of leases.values())
       if (lease.client !== client) this.#recall(gfid, directory, lease)
+    this.#tidy(gfid, directory)
     if (recalls.size === 0) return undefined
     const others = [...recalls.values()].filter(recall => recall.client !== client)
     return others.length === 0 ? undefined : Promise.all(others.map(recall => recall.over))
@@ -108,12 +114,11 @@ export class NamesLeases {
 
   /** What was begun has been done, or has failed. */
   end(client: string, gfid: Gfid): void {
-    const directory = this.#directories.get(gfid)
-    if (directory === undefined) return
-    const left = (directory.changes.get(client) ?? 0) - 1
-    if (left > 0) directory.changes.set(client, left)
-    else directory.changes.delete(client)
-    this.#tidy(gfid, directory)
+    const changes = this.#changes
+    const at = changes.findIndex(change => change.gfid === gfid && change.client === client)
+    assert(at >= 0, 'a change ends that has begun')
+    changes[at] = changes[changes.length - 1] as Change
+    changes.pop()
   }
 
   /** A client answers from the lease no more. */
@@ -162,7 +167,7 @@ export class NamesLeases {
     if (known !== undefined) return known
     if (this.#directories.size >= DIRECTORIES_MAX) this.#drop(now)
     if (this.#directories.size >= DIRECTORIES_MAX) return undefined
-    const made = { leases: new Map(), changes: new Map(), recalls: new Map() }
+    const made = { leases: new Map(), recalls: new Map() }
     this.#directories.set(gfid, made)
     return made
   }
@@ -179,9 +184,8 @@ export class NamesLeases {
     }
   }
 
-  #tidy(gfid: Gfid, { leases, changes, recalls }: Directory): void {
-    if (leases.size === 0 && changes.size === 0 && recalls.size === 0)
-      this.#directories.delete(gfid)
+  #tidy(gfid: Gfid, { leases, recalls }: Directory): void {
+    if (leases.size === 0 && recalls.size === 0) this.#directories.delete(gfid)
   }
 }
 

@@ -22,7 +22,7 @@ import {
 export function watchLost(child: Subvolume, lost: (inode: Inode) => void): Subvolume {
   const watched: Record<string, unknown> = { ...child }
   for (const fop of FOP_NAMES) watched[fop] = watch(child, fop, lost)
-  return watched as unknown as Subvolume
+  return { ...watched } as unknown as Subvolume
 }
 
 function watch<F extends PlainFop>(child: Subvolume, fop: F, lost: (inode: Inode) => void): Fop<F> {

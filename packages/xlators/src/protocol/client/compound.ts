@@ -40,7 +40,7 @@ export class Collected {
   readonly answer: ((reply: never) => void)[] = []
   readonly #link: Link
   readonly #caller: Ctx
-  readonly #fds = new Map<Fd, number>()
+  #fds: Map<Fd, number> | undefined
 
   constructor(link: Link, caller: Ctx) {
     this.#link = link
@@ -53,22 +53,23 @@ export class Collected {
     return this.steps.at(-1)?.row.payload !== undefined
   }
 
-  /** Link.call: takes a request in. What comes back resolves only if the step runs. */
-  add<Q, R>(row: Procedure<Q, R>, ctx: Ctx, args: Q): Promise<R | Failure> {
+  /** Link.call: takes a request in. It is answered only if the step runs. */
+  add<Q, R>(row: Procedure<Q, R>, ctx: Ctx, args: Q, answer: (reply: R | Failure) => void): void {
     const credential = ctx === this.#caller ? undefined : this.#link.credential(ctx)
     this.steps.push({ row, credential, args })
-    return new Promise(resolve => this.answer.push(resolve as never))
+    this.answer.push(answer)
   }
 
   /** The step that was added last opens `fd`. */
   opens(fd: Fd): void {
-    if (opensFd((this.steps.at(-1) as CompoundStep).row))
-      this.#fds.set(fd, fdOfStep(this.steps.length - 1))
+    if (!opensFd((this.steps.at(-1) as CompoundStep).row)) return
+    this.#fds ??= new Map()
+    this.#fds.set(fd, fdOfStep(this.steps.length - 1))
   }
 
   /** The name of an fd that a step of this record opens. */
   fdOf(fd: Fd): number | undefined {
-    return this.#fds.get(fd)
+    return this.#fds?.get(fd)
   }
 }
 
@@ -93,6 +94,7 @@ export function compoundFop(link: Link, plain: Pick<Fops, PlainFop>): Pick<Fops,
           replies.push(sent)
           break
         }
+        if (sent.length === steps.length) return { ok: true, replies: sent }
         replies.push(...sent)
         if (sent.at(-1)?.ok !== true) break
       }
@@ -152,7 +154,15 @@ async function send(
     if ('fd' in step.args) collected.opens(step.args.fd)
   }
   if (collected.steps.length > 0) {
-    const failed = await exchange(link, ctx, collected)
+    const { rpc } = link.peer
+    const reply = await rpc.call(
+      compoundProgram,
+      COMPOUND,
+      collected.steps,
+      link.credential(ctx),
+      ctx.lazy,
+    )
+    const failed = handOut(reply, collected)
     if (failed !== undefined) {
       for (const answer of collected.answer) answer(failed as never)
       return failed
@@ -183,20 +193,11 @@ function gather(
   }
 }
 
-/** Sends the record and hands out the replies. */
-async function exchange(
-  link: Link,
-  ctx: Ctx,
+/** Gives each step its reply; or says why the record has none. */
+function handOut(
+  reply: (CompoundReply & Recyclable) | Failure,
   { steps, answer }: Collected,
-): Promise<Failure | undefined> {
-  const { rpc } = link.peer
-  const reply: (CompoundReply & Recyclable) | Failure = await rpc.call(
-    compoundProgram,
-    COMPOUND,
-    steps,
-    link.credential(ctx),
-    ctx.lazy,
-  )
+): Failure | undefined {
   if (isFailure(reply)) return reply
   if (reply.ret < 0) return failure(reply.errno)
   if (!isAnswerTo(reply, steps)) return failure(Errno.EIO)

@@ -59,13 +59,15 @@ export class Link {
   }
 
   /** Calls a fop; a reply with op_ret −1 comes back as a failure. */
-  async call<Q, R extends Head>(row: Procedure<Q, R>, ctx: Ctx, args: Q): Promise<R | Failure> {
-    const { peer } = this
-    if (!peer.ready) return NOT_CONNECTED
-    const reply = await (this.collecting?.add(row, ctx, args) ??
-      peer.rpc.call(fopProgram, row, args, this.credential(ctx), ctx.lazy))
-    if ('ok' in reply) return reply
-    return reply.ret < 0 ? failure(reply.errno, reply.xdata) : reply
+  call<Q, R extends Head>(row: Procedure<Q, R>, ctx: Ctx, args: Q): Promise<R | Failure> {
+    return new Promise(resolve => {
+      const { peer, collecting } = this
+      const answer = (reply: R | Failure): void =>
+        resolve((reply as R).ret < 0 ? failure(reply.errno, reply.xdata) : reply)
+      if (!peer.ready) resolve(NOT_CONNECTED)
+      else if (collecting !== undefined) collecting.add(row, ctx, args, answer)
+      else peer.rpc.ask(fopProgram, row, args, this.credential(ctx), ctx.lazy === true, answer)
+    })
   }
 
   /** Files are opened and locks taken again: some may change when their turn has been. */

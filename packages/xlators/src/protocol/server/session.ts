@@ -49,6 +49,8 @@ export class Session {
   waitingBytes = 0
   /** Aborted when the client goes: what waits for others gives up then. */
   readonly #gone = new AbortController()
+  readonly #signal = this.#gone.signal
+  #closed = false
   /** Fops that have begun and not ended, without those that wait for a lock. */
   #running = 0
   #atRest: (() => void)[] = []
@@ -78,12 +80,13 @@ export class Session {
   }
 
   get closed(): boolean {
-    return this.#gone.signal.aborted
+    return this.#closed
   }
 
   /** The client has gone. */
   close(): void {
     this.reads.end()
+    this.#closed = true
     this.#gone.abort()
   }
 
@@ -127,7 +130,7 @@ export class Session {
       lkOwner: credential.lkOwner,
       client: this.client,
       time,
-      signal: this.#gone.signal,
+      signal: this.#signal,
       priority: priorityOf(pid),
       lazy: false,
     }
