@@ -113,7 +113,7 @@ export class Copies {
    * What is known, and would have been heard of if it had changed: while all copies are good news of
    * blame makes all of it void; while some are not, more blame is no news, and it is looked at again.
    */
-  #current(inode: Inode): InodeState | undefined {
+  current(inode: Inode): InodeState | undefined {
     const state = this.known(inode)
     if (state === undefined || this.agreement.holds()) return state
     const since = Math.max(this.#doubtedAt, this.#set.env.clock.monotonic() - UNAGREED_MS)
@@ -186,16 +186,17 @@ export class Copies {
    * Asks `members` to do something and to blame bricks that are away. One of these may come back
    * meanwhile, and be looked at with the others just before they note what it has missed.
    */
-  async blaming<R>(
+  blaming<R>(
     { away, of, what }: { away: Members; of: readonly Inode[]; what: ReadKind },
     members: Members,
     call: (child: Subvolume, index: number) => Promise<R>,
   ): Promise<(R | undefined)[]> {
     if (away === NOBODY) return this.#set.onAll(members, call)
     for (const inode of of) this.blame(inode, away, what)
-    const replies = await this.#set.onAll(members, call)
-    for (const inode of of) this.blame(inode, away, what)
-    return replies
+    return this.#set.onAll(members, call).then(replies => {
+      for (const inode of of) this.blame(inode, away, what)
+      return replies
+    })
   }
 
   forget(inode: Inode): void {
@@ -297,7 +298,7 @@ export class Copies {
 
   /** What is known, or else found out now. */
   async state(ctx: Ctx, inode: Inode): Promise<InodeState | Failure> {
-    const known = this.#current(inode)
+    const known = this.current(inode)
     if (known !== undefined) return known
     if (!this.agreement.holds() || this.#mayBeUnlisted(inode)) return this.refresh(ctx, inode)
     this.learnAllGood(inode)
@@ -339,12 +340,24 @@ export class Copies {
    * brick that takes part may have missed what was done before.
    */
   async teller(ctx: Ctx, inode: Inode, done: Members): Promise<number> {
-    const state = this.known(inode) ?? (await this.#learntAnew(ctx, inode))
-    const tellers = state === undefined ? [] : [state.data & state.metadata, state.data]
-    for (const members of [...tellers, this.#set.dataBricks, done]) {
-      if ((members & done) !== NOBODY) return this.choose(members & done, inode, ctx)
-    }
-    return first(done)
+    return this.#tellerBy(
+      this.known(inode) ?? (await this.#learntAnew(ctx, inode)),
+      ctx,
+      inode,
+      done,
+    )
+  }
+
+  /** The same, when no brick need be asked. */
+  knownTeller(ctx: Ctx, inode: Inode, done: Members): number | undefined {
+    const state = this.known(inode)
+    return state === undefined ? undefined : this.#tellerBy(state, ctx, inode, done)
+  }
+
+  #tellerBy(state: InodeState | undefined, ctx: Ctx, inode: Inode, done: Members): number {
+    const data = done & (state?.data ?? NOBODY)
+    const best = data & (state?.metadata ?? NOBODY) || data || done & this.#set.dataBricks || done
+    return this.choose(best, inode, ctx)
   }
 
   async #learntAnew(ctx: Ctx, inode: Inode): Promise<InodeState | undefined> {
@@ -415,7 +428,7 @@ export class Copies {
   ): Promise<R | Failure> {
     const set = this.#set
     if (!set.hasQuorum(set.up)) return NO_QUORUM
-    const known = this.#current(inode)
+    const known = this.current(inode)
     let state = known ?? (await this.state(ctx, inode))
     if ('ok' in state) return state
     let order = this.order(state, inode, ctx, kind)

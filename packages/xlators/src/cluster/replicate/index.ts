@@ -53,6 +53,7 @@ import type { DirectoryLock } from './transaction/directory-lock.ts'
 import { EntryTransactions, parentLoc } from './transaction/entry.ts'
 import { EntryLocking, type Lockee } from './transaction/entry-locking.ts'
 import type { FileLock } from './transaction/file-lock.ts'
+import { gfidLoc } from './transaction/lock-calls.ts'
 import { MetadataTransactions } from './transaction/metadata.ts'
 import { type Choice, SplitBrainChoices } from './split-brain-choice.ts'
 import { isReserved, Xattrs } from './xattrs.ts'
@@ -374,7 +375,7 @@ class Replicate implements HealingXlator {
     const { lockee, change } = this.#name(args.loc)
     const lockees = [lockee]
     // Nothing may be made in it while it goes.
-    if (args.loc.inode.linked) lockees.push({ loc: inodeLoc(args.loc.inode), name: undefined })
+    if (args.loc.inode.linked) lockees.push({ loc: gfidLoc(args.loc.inode), name: undefined })
     const reply = await this.#entries.run<ParentReply>(ctx, {
       lockees,
       changes: [change],
@@ -393,7 +394,7 @@ class Replicate implements HealingXlator {
     const lockees = [from.lockee, to.lockee]
     const { inode } = args.newloc
     const target = inode.linked && inode.isDirectory ? inode : undefined
-    if (target !== undefined) lockees.push({ loc: inodeLoc(target), name: undefined })
+    if (target !== undefined) lockees.push({ loc: gfidLoc(target), name: undefined })
     return this.#entries.run<RenameReply>(ctx, {
       lockees,
       changes: [from.change, to.change],

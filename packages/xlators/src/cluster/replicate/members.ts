@@ -12,7 +12,7 @@ export const MEMBERS_MAX = 30
 
 /** The first `count` bricks. */
 export function everybody(count: number): Members {
-  return 2 ** count - 1
+  return (1 << count) - 1
 }
 
 export function only(index: number): Members {

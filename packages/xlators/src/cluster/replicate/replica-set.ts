@@ -11,6 +11,7 @@ import {
   failure,
   type Failure,
   type OptionValues,
+  readLatin1,
   ROOT_CTX,
   type Subvolume,
   type XlatorSelf,
@@ -18,17 +19,7 @@ import {
 import { type BrickChangelog, CHANGELOG_BYTES, readChangelog } from './changelog.ts'
 import { majority } from './direction.ts'
 import { Latencies } from './latencies.ts'
-import {
-  everybody,
-  has,
-  indices,
-  type Members,
-  NOBODY,
-  only,
-  size,
-  where,
-  without,
-} from './members.ts'
+import { everybody, has, type Members, NOBODY, only, size, where, without } from './members.ts'
 import type { ReplicateOptions } from './options.ts'
 import { IdleSweep } from './transaction/idle-sweep.ts'
 import { Leaving } from './transaction/leaving.ts'
@@ -69,6 +60,7 @@ export class ReplicaSet {
   /** Files whose locks are being given back. */
   readonly leaving = new Leaving(this)
   #owners = 0
+  readonly #owner = Buffer.alloc(8)
 
   constructor(self: Self) {
     this.self = self
@@ -105,6 +97,16 @@ export class ReplicaSet {
 
   child(index: number): Subvolume {
     return this.children[index] as Subvolume
+  }
+
+  /** A compound is one round trip to each of these. */
+  knowCompounds(members: Members): boolean {
+    return (
+      without(
+        members,
+        where(this.count, index => this.compounds[index] === true),
+      ) === NOBODY
+    )
   }
 
   isUp(index: number): boolean {
@@ -174,11 +176,11 @@ export class ReplicaSet {
   /** A lock owner that nobody else of this process has. */
   nextOwner(): string {
     this.#owners += 1
-    const owner = Buffer.alloc(8)
+    const owner = this.#owner
     owner.writeUIntLE(this.#owners, 0, 6)
     owner[6] = 0x52 // keeps them apart from the kernel's owners and distribute's
     owner[7] = this.self.graph.id & 0xff
-    return owner.latin1Slice()
+    return readLatin1(owner, 0, owner.length)
   }
 
   /** xdata that asks lookups and stats for the whole changelog. */
@@ -194,18 +196,25 @@ export class ReplicaSet {
   }
 
   /** `call` on each of `members` at once; the replies by child, undefined for the others. */
-  async onAll<R>(
+  onAll<R>(
     members: Members,
     call: (child: Subvolume, index: number) => Promise<R>,
   ): Promise<(R | undefined)[]> {
-    const replies: (R | undefined)[] = []
-    for (let index = 0; index < this.count; index += 1) replies.push(undefined)
-    await Promise.all(
-      indices(members).map(async index => {
-        replies[index] = await call(this.child(index), index)
-      }),
-    )
-    return replies
+    return new Promise((resolve, reject) => {
+      const replies: (R | undefined)[] = []
+      let left = 0
+      for (let index = 0; index < this.count; index += 1) {
+        replies.push(undefined)
+        if (!has(members, index)) continue
+        left += 1
+        call(this.child(index), index).then(reply => {
+          replies[index] = reply
+          left -= 1
+          if (left === 0) resolve(replies)
+        }, reject)
+      }
+      if (left === 0) resolve(replies)
+    })
   }
 
   /** As `onAll`, for a small question that every brick answers alike: what it takes is noted. */
@@ -225,9 +234,7 @@ export class ReplicaSet {
 
 /** The members whose reply is a success. */
 export function succeeded(replies: readonly ({ readonly ok: boolean } | undefined)[]): Members {
-  let members = NOBODY
-  for (const [index, reply] of replies.entries()) if (reply?.ok === true) members |= only(index)
-  return members
+  return where(replies.length, index => replies[index]?.ok === true)
 }
 
 /** The caller of work that replicate does on its own behalf: root, with a lock owner of its own. */

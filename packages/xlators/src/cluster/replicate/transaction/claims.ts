@@ -43,6 +43,11 @@ export class Claims<T> {
   }
 
   release(claim: Claim<T>): void {
+    // Nobody waits for the last one.
+    if (this.#claims[this.#claims.length - 1] === claim) {
+      this.#claims.pop()
+      return
+    }
     this.#claims.splice(this.#claims.indexOf(claim), 1)
     for (const [position, waiting] of this.#claims.entries()) {
       if (waiting.go === undefined) continue

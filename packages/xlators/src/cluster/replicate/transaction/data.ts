@@ -48,7 +48,7 @@ export class DataTransactions {
     })
   }
 
-  async writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
+  writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
     const { arbiter } = this.#set
     const { length } = args.data
     const flags = args.fd.flags | args.flags
@@ -56,7 +56,7 @@ export class DataTransactions {
     const step: Step = { fop: 'writev', args }
     const token: Step =
       arbiter < 0 ? step : { fop: 'writev', args: { ...args, data: ARBITER_DATA, loan: undefined } }
-    const reply = await this.#obtain(args.fd.inode).run<WriteReply>(ctx, {
+    return this.#obtain(args.fd.inode).run<WriteReply>(ctx, {
       // Appends must come to all bricks in one order, whatever offsets they name.
       range: appends ? WHOLE : { start: args.offset, end: args.offset + length },
       step: index => (index === arbiter ? token : step),
@@ -64,7 +64,6 @@ export class DataTransactions {
       unstable: (flags & (OpenFlag.SYNC | OpenFlag.DSYNC)) === 0,
       once: appends,
     })
-    return reply
   }
 
   truncate(ctx: Ctx, args: FopArgs['truncate']): Promise<Reply<'truncate'>> {

@@ -11,7 +11,7 @@
  */
 
 import type { Ctx, Inode } from '@ashlar/core'
-import { indices, type Members, NOBODY } from '../members.ts'
+import { type Members, NOBODY } from '../members.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { Claims, type NameClaim, namesConflict } from './claims.ts'
 import { askAll, gfidLoc, type LockRequest, unlockAll } from './lock-calls.ts'
@@ -59,27 +59,23 @@ export class DirectoryLock {
    * `members`, until `leave`. False: lock the name itself.
    */
   async enter(): Promise<boolean> {
-    if (this.#usable()) {
-      this.#use()
+    if (this.usable()) {
+      this.use()
       return true
     }
-    if (!this.#isToldOfOthers()) return false
+    if (!this.#set.knowCompounds(this.#set.up)) return false
     if (this.#set.env.clock.monotonic() < this.#sharedUntil) return false
     if (this.#leaving || this.#users > 0) return false
     this.#taking ??= this.#take().finally(() => {
       this.#taking = undefined
     })
-    if (!(await this.#taking) || !this.#usable()) return false
-    this.#use()
+    if (!(await this.#taking) || !this.usable()) return false
+    this.use()
     return true
   }
 
-  #isToldOfOthers(): boolean {
-    const { up, compounds } = this.#set
-    return indices(up).every(index => compounds[index] === true)
-  }
-
-  #use(): void {
+  /** As `enter`, of a lock that is `usable`. */
+  use(): void {
     this.#users += 1
     if (this.#users === 1) this.#set.idle.remove(this)
   }
@@ -122,7 +118,7 @@ export class DirectoryLock {
     return this.#generation === this.#set.generation
   }
 
-  #usable(): boolean {
+  usable(): boolean {
     return this.held && !this.#leaving && this.#current()
   }
 

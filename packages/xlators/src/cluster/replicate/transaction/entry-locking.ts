@@ -68,17 +68,14 @@ export class EntryLocking {
     claimed: readonly Lockee[] = [],
   ): Promise<HeldNames | Failure> {
     const sorted = sortedOnce(lockees)
-    const claims: { lock: DirectoryLock; claim: Claim<NameClaim> }[] = []
+    const claims: HeldClaim[] = []
     for (const { loc, name } of sortedOnce([...lockees, ...claimed])) {
       const lock = this.#lockOf(loc)
       claims.push({ lock, claim: await lock.names.claim(name) })
     }
-    const freeNames = (): void => {
-      for (const { lock, claim } of claims) lock.names.release(claim)
-    }
     const held = await this.#onBricks(ctx, sorted)
     if (!held.ok) {
-      freeNames()
+      free(claims)
       return held
     }
     return {
@@ -86,9 +83,34 @@ export class EntryLocking {
       members: held.members,
       release: () => {
         held.release()
-        freeNames()
+        free(claims)
       },
     }
+  }
+
+  /** As `acquire`, when there is nothing to wait for: their directories are ours, and nobody here is at the names. */
+  acquireKept(lockees: readonly Lockee[], claimed: readonly Lockee[] = []): HeldNames | undefined {
+    if (!this.#set.options['eager-lock']) return undefined
+    const locks = lockees.map(({ loc }) => this.#lockOf(loc))
+    let members = this.#set.up
+    for (const lock of locks) members &= lock.usable() ? lock.members : NOBODY
+    if (members === NOBODY) return undefined
+    const claims: HeldClaim[] = []
+    for (const { loc, name } of claimed.length === 0 ? lockees : [...lockees, ...claimed]) {
+      const lock = this.#lockOf(loc)
+      const claim = lock.names.tryClaim(name)
+      if (claim === undefined) {
+        free(claims)
+        return undefined
+      }
+      claims.push({ lock, claim })
+    }
+    for (const lock of locks) lock.use()
+    const release = (): void => {
+      for (const lock of locks) lock.leave()
+      free(claims)
+    }
+    return { ok: true, members, release }
   }
 
   #lockOf(loc: Loc): DirectoryLock {
@@ -154,6 +176,15 @@ export class EntryLocking {
       },
     }
   }
+}
+
+interface HeldClaim {
+  readonly lock: DirectoryLock
+  readonly claim: Claim<NameClaim>
+}
+
+function free(claims: readonly HeldClaim[]): void {
+  for (const { lock, claim } of claims) lock.names.release(claim)
 }
 
 /** What asking for one lockee gave. */

@@ -86,9 +86,17 @@ export class EntryTransactions {
     this.#marks = new EntryMarks(set)
   }
 
-  async run<R extends EntryFopReply>(ctx: Ctx, operation: EntryOperation<R>): Promise<R | Failure> {
+  run<R extends EntryFopReply>(ctx: Ctx, operation: EntryOperation<R>): Promise<R | Failure> {
     const set = this.#set
-    if (!set.hasQuorum(set.up)) return NO_QUORUM
+    if (!set.hasQuorum(set.up)) return Promise.resolve(NO_QUORUM)
+    if (operation.empties === undefined) return this.#runLocked(ctx, operation, NOT_BEGUN)
+    return this.#runEmptying(ctx, operation)
+  }
+
+  async #runEmptying<R extends EntryFopReply>(
+    ctx: Ctx,
+    operation: EntryOperation<R>,
+  ): Promise<R | Failure> {
     const begun = await this.#remove(ctx, operation)
     if ('ok' in begun) return begun
     const reply = await this.#runLocked(ctx, operation, begun)
@@ -102,14 +110,20 @@ export class EntryTransactions {
     begun: Begun<R>,
   ): Promise<R | Failure> {
     const set = this.#set
-    const lockees = operation.lockees.map(lockee =>
-      lockee.name === undefined ? { ...lockee, except: begun.done } : lockee,
-    )
-    const held = await this.#locking.acquire(ctx, lockees)
+    const { lockees, step } = operation
+    const held =
+      this.#locking.acquireKept(lockees) ??
+      (await this.#locking.acquire(ctx, sparing(lockees, begun.done)))
     if (!held.ok) return held
     try {
       const members = held.members & set.up
       if (!set.hasQuorum(members)) return NO_QUORUM
+      if (begun.done === NOBODY && this.#isAllWell(members)) {
+        const { generation } = set
+        const replies = await set.onAll(members, child => callStep<R>(child, ctx, step))
+        const run = unmarkedRun(members, generation, replies)
+        return this.#unanimous(ctx, operation, run) ?? (await this.#settle(ctx, operation, run))
+      }
       const refused =
         (await this.#refuseLoneArbiter(ctx, operation, members)) ??
         (await this.#refuseMissing(ctx, operation, members))
@@ -137,22 +151,16 @@ export class EntryTransactions {
     if (empties === undefined || removes === undefined || !this.#isPlain(empties)) return NOT_BEGUN
     const whole = lockees.filter(({ name }) => name === undefined)
     const names = lockees.filter(({ name }) => name !== undefined)
-    const held = await this.#locking.acquire(ctx, names, whole)
+    const held =
+      this.#locking.acquireKept(names, whole) ?? (await this.#locking.acquire(ctx, names, whole))
     if (!held.ok) return held
     try {
       if ((held.members & set.up) !== set.all || !this.#isPlain(empties)) return NOT_BEGUN
       const { generation } = set
       const { replies, done, refused } = await removeUnderLock<R>(set, ctx, empties, step)
       if (refused === NOBODY) {
-        return await this.#settle(ctx, operation, {
-          members: set.all,
-          absent: NOBODY,
-          generation,
-          marked: false,
-          noted: [],
-          judged: false,
-          replies,
-        })
+        const run = unmarkedRun(set.all, generation, replies)
+        return this.#unanimous(ctx, operation, run) ?? (await this.#settle(ctx, operation, run))
       }
       if (done === NOBODY) return NOT_BEGUN
       this.#copies.agreement.broken()
@@ -165,14 +173,33 @@ export class EntryTransactions {
 
   /** Nothing is to be noted or asked before the directory goes, and each brick needs one message. */
   #isPlain(directory: Inode): boolean {
-    const { up, all, compounds, options } = this.#set
-    return (
-      up === all &&
-      options['optimistic-change-log'] &&
-      indices(all).every(index => compounds[index] === true) &&
-      !this.#locking.keeps(directory) &&
-      this.#copies.agreement.holds()
-    )
+    const set = this.#set
+    return set.knowCompounds(set.all) && !this.#locking.keeps(directory) && this.#isAllWell(set.up)
+  }
+
+  /** All bricks take part, and all copies are good: nothing is to be noted or asked before. */
+  #isAllWell(members: Members): boolean {
+    const { all, options } = this.#set
+    return members === all && options['optimistic-change-log'] && this.#copies.agreement.holds()
+  }
+
+  /** The answer, when all have done it to the same object, and it is known who is to tell. Else `#settle`. */
+  #unanimous<R extends EntryFopReply>(
+    ctx: Ctx,
+    operation: EntryOperation<R>,
+    { replies, members, generation }: Run<R>,
+  ): R | undefined {
+    if (succeeded(replies) !== members) return undefined
+    const { shown, makes } = operation
+    const gfid = shown(replies[0] as R)
+    if (replies.some(reply => shown(reply as R) !== gfid)) return undefined
+    if (makes !== undefined) this.#copies.learnNew(makes.inode, generation, members)
+    const { parent, good, object } = this.#tellers(operation, replies, members)
+    const index =
+      object === undefined
+        ? this.#copies.choose(good, parent, ctx)
+        : this.#copies.knownTeller(ctx, object, good)
+    return index === undefined ? undefined : (replies[index] as R)
   }
 
   /** An arbiter must not be the only good copy of a directory. */
@@ -507,6 +534,20 @@ export class EntryTransactions {
     replies: readonly (R | Failure | undefined)[],
     done: Members,
   ): Promise<R> {
+    const { parent, good, object } = this.#tellers(operation, replies, done)
+    const index =
+      object === undefined
+        ? this.#copies.choose(good, parent, ctx)
+        : await this.#copies.teller(ctx, object, good)
+    return replies[index] as R
+  }
+
+  /** Those of `done` whose directory is good, and the object that they show, if it is known here. */
+  #tellers<R extends EntryFopReply>(
+    operation: EntryOperation<R>,
+    replies: readonly (R | Failure | undefined)[],
+    done: Members,
+  ): { parent: Inode; good: Members; object: Inode | undefined } {
     const { parent } = operation.changes[0] as { parent: Inode }
     let good = done & this.#set.dataBricks
     if (good === NOBODY) good = done
@@ -516,12 +557,22 @@ export class EntryTransactions {
     const any = replies[first(good)] as R
     const gfid = operation.shown(any)
     const object = gfid === undefined ? undefined : this.#set.self.inodes.find(gfid)
-    const index =
-      object === undefined
-        ? this.#copies.choose(good, parent, ctx)
-        : await this.#copies.teller(ctx, object, good)
-    return replies[index] as R
+    return { parent, good, object }
   }
+}
+
+/** All were asked at once, and nothing was noted before. */
+function unmarkedRun<R>(members: Members, generation: number, replies: Run<R>['replies']): Run<R> {
+  return { members, absent: NOBODY, generation, marked: false, noted: [], judged: false, replies }
+}
+
+/** A directory need not be locked on bricks that have `removed` it. */
+function sparing(lockees: readonly Lockee[], removed: Members): readonly Lockee[] {
+  return lockees.map(({ loc, name }) => ({
+    loc,
+    name,
+    except: name === undefined ? removed : NOBODY,
+  }))
 }
 
 /** Why it was done by too few bricks, where it stays done. */

@@ -22,8 +22,6 @@ import {
   type Fd,
   type Inode,
   internalFop,
-  LOCK_CHANGES,
-  LOCK_CLEAN,
   type PlainFop,
   type Reply,
   type Step,
@@ -44,6 +42,8 @@ import { type Losses, NO_QUORUM, type ReplicaSet, succeeded } from '../replica-s
 import { type Claim, Claims, type RangeClaim, rangesConflict } from './claims.ts'
 import { type DataOperation, isGone, shortAsFailures } from './data-operation.ts'
 import {
+  CHANGES,
+  CLEAN,
   gfidLoc,
   goneBy,
   type LockReply,
@@ -250,9 +250,9 @@ export class FileLock {
     }
     const absent = without(set.all, members)
     // Bricks of ours keep account of what is dirty by the lock itself.
-    this.#told = absent === NOBODY && indices(members).every(index => set.compounds[index] === true)
+    this.#told = absent === NOBODY && set.knowCompounds(members)
     const opening = this.#told
-      ? [lockStep(set.name, this.#owner, this.#request, 'try', LOCK_CHANGES)]
+      ? [lockStep(set.name, this.#owner, this.#request, 'try', CHANGES)]
       : [
           lockStep(set.name, this.#owner, this.#request, 'try'),
           this.#beginning(absent, absent !== NOBODY),
@@ -296,7 +296,7 @@ export class FileLock {
     const own = steps.map(each =>
       Array.isArray(each) ? ((each[at] ?? each.at(-1)) as R | Failure) : each,
     )
-    return this.#settle(ctx, operation, members, own)
+    return await this.#settle(ctx, operation, members, own)
   }
 
   /**
@@ -414,7 +414,7 @@ export class FileLock {
     const set = this.#set
     const reached = (): Members => held & set.up
     if (!set.hasQuorum(reached())) return NO_QUORUM
-    let state = await this.#copies.state(ctx, this.#inode)
+    let state = this.#copies.current(this.#inode) ?? (await this.#copies.state(ctx, this.#inode))
     const isBad = (found: InodeState): boolean =>
       found.disputed || (found.data & reached()) === NOBODY
     if (!('ok' in state) && isBad(state)) state = await this.#copies.refresh(ctx, this.#inode)
@@ -489,7 +489,10 @@ export class FileLock {
         return NO_QUORUM
       }
     }
-    return replies[await this.#copies.teller(ctx, this.#inode, done)] as R
+    const teller =
+      this.#copies.knownTeller(ctx, this.#inode, done) ??
+      (await this.#copies.teller(ctx, this.#inode, done))
+    return replies[teller] as R
   }
 
   /** Blames `failed` on `done`; gives those that have it. */
@@ -585,7 +588,7 @@ export class FileLock {
         this.#owner,
         this.#request,
         'unlock',
-        clean && this.#told ? LOCK_CLEAN : undefined,
+        clean && this.#told ? CLEAN : undefined,
       ),
     }
   }

@@ -18,6 +18,7 @@ import {
   type Inode,
   type Loc,
   LOCK_CHANGES,
+  LOCK_CLEAN,
   LockCommand,
   LockType,
   NULL_GFID,
@@ -33,6 +34,11 @@ export type LockHow = 'try' | 'wait' | 'unlock'
 /** First byte of the range that stands for an inode's metadata (LLONG_MAX − 1, to the end). */
 export const METADATA_START = 0x7fff_ffff_ffff_fffen
 
+/** What locks say of themselves (core/changing-lock.ts). */
+export const CHANGES = new Dict().setInt(LOCK_CHANGES, 1)
+export const CLEAN = new Dict().setInt(LOCK_CLEAN, 1)
+const GUARDS = new Dict().setInt(LOCK_CHANGES, 0)
+
 /** A lock of a transaction. */
 export type LockRequest =
   | {
@@ -41,19 +47,21 @@ export type LockRequest =
       readonly name: string | undefined
       /** Bricks on which it is not needed, as they have done already what it is for. */
       readonly except?: Members | undefined
+      /** It only keeps others out: no names are changed under it. */
+      readonly guards?: boolean
     }
   | { readonly kind: 'data' | 'metadata'; readonly loc: Loc }
 
 /** The answer of a lock call. */
 export type LockReply = { readonly ok: true } | Failure
 
-/** The lock call as a step of a compound, in `ctx`'s name; `word`: a key of its xdata (core/changing-lock.ts). */
+/** The lock call as a step of a compound, in `ctx`'s name; `word`: what the lock of a file says of itself. */
 export function lockStep(
   domain: string,
   ctx: Ctx,
   request: LockRequest,
   how: LockHow,
-  word?: string,
+  word?: Dict,
 ): Step {
   if (request.kind === 'entry') {
     const command =
@@ -62,11 +70,12 @@ export function lockStep(
         : how === 'wait'
           ? EntrylkCommand.LOCK
           : EntrylkCommand.LOCK_NB
-    const { loc, name } = request
+    const { loc, name, guards } = request
+    const xdata = how === 'unlock' ? undefined : guards === true ? GUARDS : CHANGES
     return {
       fop: 'entrylk',
       ctx,
-      args: { loc, domain, name, command, type: EntrylkType.WRLCK, xdata: changes(how) },
+      args: { loc, domain, name, command, type: EntrylkType.WRLCK, xdata },
     }
   }
   const type = how === 'unlock' ? LockType.UNLCK : LockType.WRLCK
@@ -79,14 +88,9 @@ export function lockStep(
       domain,
       command: how === 'wait' ? LockCommand.SETLKW : LockCommand.SETLK,
       flock: { type, whence: 0, start, len: 0n, pid: ctx.pid, lkOwner: ctx.lkOwner },
-      xdata: word === undefined ? undefined : new Dict().setInt(word, 1),
+      xdata: word,
     },
   }
-}
-
-/** Names are changed under all entry locks of ours. */
-function changes(how: LockHow): Dict | undefined {
-  return how === 'unlock' ? undefined : new Dict().setInt(LOCK_CHANGES, 1)
 }
 
 /** Asks one brick for one lock. */

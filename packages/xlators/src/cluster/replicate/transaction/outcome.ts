@@ -25,15 +25,13 @@ export function judge(
   members: Members,
   counts: (errno: Errno) => boolean = () => true,
 ): Outcome {
-  let done = NOBODY
+  const done = members & where(replies.length, index => replies[index]?.ok === true)
+  if (done === members) return { kind: 'mixed', done, failed: NOBODY, failure: undefined }
   let blamed = NOBODY
   const failures: Failure[] = []
   for (const index of indices(members)) {
     const reply = replies[index] ?? failure(Errno.ENOTCONN)
-    if (reply.ok) {
-      done |= only(index)
-      continue
-    }
+    if (reply.ok) continue
     failures.push(reply)
     if (counts(reply.errno)) blamed |= only(index)
   }

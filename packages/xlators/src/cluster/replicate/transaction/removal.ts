@@ -30,7 +30,12 @@ export async function removeUnderLock<R extends { readonly ok: true }>(
   step: Step,
 ): Promise<Removed<R>> {
   const owner = internalCtx(ctx, set.nextOwner())
-  const request: LockRequest = { kind: 'entry', loc: gfidLoc(directory), name: undefined }
+  const request: LockRequest = {
+    kind: 'entry',
+    loc: gfidLoc(directory),
+    name: undefined,
+    guards: true,
+  }
   const steps = [
     lockStep(set.name, owner, request, 'try'),
     step,
@@ -39,6 +44,7 @@ export async function removeUnderLock<R extends { readonly ok: true }>(
   const answers = await set.onAll(set.all, child => child.compound(ctx, { steps }))
   const replies = answers.map(answer => removalIn<R>(answer))
   const done = succeeded(replies)
+  if (done === set.all) return { replies, done, refused: NOBODY }
   const unlocked = whose(answers, set.all, answer => answer.ok && answer.replies.length < 2)
   const filled = whose(
     replies,
