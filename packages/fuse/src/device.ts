@@ -16,6 +16,7 @@ import * as sys from '@ashlar/sys'
 import { type MountOptions, mountDevice, realMountpoint, unmountPath } from './mount.ts'
 import { IN_HEADER_BYTES, OUT_HEADER_BYTES } from './protocol/constants.ts'
 import { printReply, printRequest } from './protocol/print.ts'
+import { write32, write64 } from './protocol/words.ts'
 
 /** Largest read and write of the kernel: 256 pages. */
 export const MAX_REQUEST_BYTES = 1 << 20
@@ -250,10 +251,9 @@ function newBuffer(): Buffer {
 }
 
 function writeHeader(buffer: Buffer, length: number, error: number, unique: number): void {
-  buffer.writeUInt32LE(length, 0)
-  buffer.writeInt32LE(error, 4)
-  buffer.writeUInt32LE(unique % 2 ** 32, 8)
-  buffer.writeUInt32LE(Math.floor(unique / 2 ** 32), 12)
+  write32(buffer, 0, length)
+  write32(buffer, 4, error)
+  write64(buffer, 8, unique)
 }
 
 /** Wraps the device in a libuv stream. libuv asks nothing of a pipe but poll and read. */

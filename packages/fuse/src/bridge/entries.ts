@@ -39,13 +39,13 @@ function identity(state: BridgeState): Dict {
   return new Dict().setGfid('gfid-req', state.gfids.next())
 }
 
-/** The parent directory, or undefined after the request was answered. */
+/** The parent directory, when it is not `ready`; or undefined after the request was answered. */
 async function parentOf(
   state: BridgeState,
   request: Request,
   nodeid: number,
 ): Promise<Inode | undefined> {
-  const parent = state.ready(nodeid) ?? (await state.resolve(nodeid))
+  const parent = await state.resolve(nodeid)
   if (!('ok' in parent)) return parent
   state.failInode(request, parent)
   return undefined
@@ -94,7 +94,7 @@ function negativeReply(state: BridgeState, request: Request): void {
 export async function mkdir(state: BridgeState, request: Request): Promise<void> {
   const { mode, umask } = request.take(MKDIR_IN)
   const name = request.name()
-  const parent = await parentOf(state, request, request.nodeid)
+  const parent = state.ready(request.nodeid) ?? (await parentOf(state, request, request.nodeid))
   if (parent === undefined) return
   const loc = state.entry(parent, name)
   const ctx = state.callers.ctx(request)
@@ -106,7 +106,7 @@ export async function mkdir(state: BridgeState, request: Request): Promise<void>
 export async function mknod(state: BridgeState, request: Request): Promise<void> {
   const { mode, rdev, umask } = request.take(MKNOD_IN)
   const name = request.name()
-  const parent = await parentOf(state, request, request.nodeid)
+  const parent = state.ready(request.nodeid) ?? (await parentOf(state, request, request.nodeid))
   if (parent === undefined) return
   const loc = state.entry(parent, name)
   const ctx = state.callers.ctx(request)
@@ -119,7 +119,7 @@ export async function mknod(state: BridgeState, request: Request): Promise<void>
 export async function symlink(state: BridgeState, request: Request): Promise<void> {
   const name = request.name()
   const target = request.name()
-  const parent = await parentOf(state, request, request.nodeid)
+  const parent = state.ready(request.nodeid) ?? (await parentOf(state, request, request.nodeid))
   if (parent === undefined) return
   const loc = state.entry(parent, name)
   const ctx = state.callers.ctx(request)
@@ -132,7 +132,7 @@ export async function symlink(state: BridgeState, request: Request): Promise<voi
 export async function create(state: BridgeState, request: Request): Promise<void> {
   const { flags, mode, umask } = request.take(CREATE_IN)
   const name = request.name()
-  const parent = await parentOf(state, request, request.nodeid)
+  const parent = state.ready(request.nodeid) ?? (await parentOf(state, request, request.nodeid))
   if (parent === undefined) return
   const { graph } = state
   const loc = state.entry(parent, name)
@@ -175,7 +175,7 @@ export async function link(state: BridgeState, request: Request): Promise<void> 
     state.failInode(request, old)
     return
   }
-  const parent = await parentOf(state, request, request.nodeid)
+  const parent = state.ready(request.nodeid) ?? (await parentOf(state, request, request.nodeid))
   if (parent === undefined) return
   const oldloc = inodeLoc(old)
   const newloc = { ...state.entry(parent, name), inode: old, gfid: old.gfid }
@@ -184,9 +184,16 @@ export async function link(state: BridgeState, request: Request): Promise<void> 
   else state.fail(request, reply)
 }
 
+/** The loc of a name that is to go, if the graph knows it. Its inode is held: the caller unrefs it. */
+function knownEntry(state: BridgeState, parent: Inode, name: string): Loc | undefined {
+  const loc = state.entry(parent, name)
+  if (!loc.inode.linked) return undefined
+  state.graph.inodes.ref(loc.inode)
+  return loc
+}
+
 /**
- * The loc of a name that is to go. The kernel has looked it up, but the graph may not know it (after
- * a graph switch): then it is looked up here. Its inode is held: the caller unrefs it. Undefined
+ * The same of a name that the kernel has looked up, and the graph has not (after a graph switch). Undefined
  * after the request was answered.
  */
 async function presentEntry(
@@ -196,10 +203,6 @@ async function presentEntry(
   name: string,
 ): Promise<Loc | undefined> {
   const loc = state.entry(parent, name)
-  if (loc.inode.linked) {
-    state.graph.inodes.ref(loc.inode)
-    return loc
-  }
   const reply = await state.graph.top.lookup(state.callers.ctx(request), { loc })
   if (!reply.ok) {
     state.fail(request, reply)
@@ -210,9 +213,9 @@ async function presentEntry(
 
 export async function unlink(state: BridgeState, request: Request): Promise<void> {
   const name = request.name()
-  const parent = await parentOf(state, request, request.nodeid)
+  const parent = state.ready(request.nodeid) ?? (await parentOf(state, request, request.nodeid))
   if (parent === undefined) return
-  const loc = await presentEntry(state, request, parent, name)
+  const loc = knownEntry(state, parent, name) ?? (await presentEntry(state, request, parent, name))
   if (loc === undefined) return
   const { graph } = state
   const reply = await graph.top.unlink(state.callers.ctx(request), { loc, xflags: 0 })
@@ -227,9 +230,9 @@ export async function unlink(state: BridgeState, request: Request): Promise<void
 
 export async function rmdir(state: BridgeState, request: Request): Promise<void> {
   const name = request.name()
-  const parent = await parentOf(state, request, request.nodeid)
+  const parent = state.ready(request.nodeid) ?? (await parentOf(state, request, request.nodeid))
   if (parent === undefined) return
-  const loc = await presentEntry(state, request, parent, name)
+  const loc = knownEntry(state, parent, name) ?? (await presentEntry(state, request, parent, name))
   if (loc === undefined) return
   const { graph } = state
   const ctx = state.callers.ctx(request)
@@ -239,7 +242,7 @@ export async function rmdir(state: BridgeState, request: Request): Promise<void>
   const open = node !== undefined && node.opened > 0
   const asked = open ? graph.top.stat(ctx, { loc: inodeLoc(loc.inode) }) : undefined
   const reply = await graph.top.rmdir(ctx, { loc, xflags: 0 })
-  const last = await asked
+  const last = asked && (await asked)
   if (reply.ok) {
     graph.inodes.unlink(parent, name)
     if (node !== undefined) state.depart(node, last?.ok === true ? last.stat : undefined)
@@ -250,14 +253,14 @@ export async function rmdir(state: BridgeState, request: Request): Promise<void>
   graph.inodes.unref(loc.inode)
 }
 
-export async function rename(state: BridgeState, request: Request): Promise<void> {
+export function rename(state: BridgeState, request: Request): Promise<void> {
   const { newdir } = request.take(RENAME_IN)
-  await move(state, request, newdir, 0)
+  return move(state, request, newdir, 0)
 }
 
-export async function rename2(state: BridgeState, request: Request): Promise<void> {
+export function rename2(state: BridgeState, request: Request): Promise<void> {
   const { newdir, flags } = request.take(RENAME2_IN)
-  await move(state, request, newdir, flags)
+  return move(state, request, newdir, flags)
 }
 
 async function move(
@@ -273,11 +276,13 @@ async function move(
     state.fail(request, failure(Errno.EINVAL))
     return
   }
-  const oldParent = await parentOf(state, request, request.nodeid)
+  const oldParent = state.ready(request.nodeid) ?? (await parentOf(state, request, request.nodeid))
   if (oldParent === undefined) return
-  const newParent = await parentOf(state, request, newdir)
+  const newParent = state.ready(newdir) ?? (await parentOf(state, request, newdir))
   if (newParent === undefined) return
-  const oldloc = await presentEntry(state, request, oldParent, oldName)
+  const oldloc =
+    knownEntry(state, oldParent, oldName) ??
+    (await presentEntry(state, request, oldParent, oldName))
   if (oldloc === undefined) return
   const target = await renameTarget(state, request, newParent, newName, flags)
   const xdata = (flags & RENAME_NOREPLACE) === 0 ? undefined : exclusiveXdata()

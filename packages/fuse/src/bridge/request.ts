@@ -3,6 +3,7 @@
 import { decodeName } from '@ashlar/core'
 import { IN_HEADER_BYTES } from '../protocol/constants.ts'
 import type { Struct } from '../protocol/struct.ts'
+import { readU32, readU64 } from '../protocol/words.ts'
 
 /**
  * `buffer` is the device's, and the next request overwrites it: decode everything before the first
@@ -24,13 +25,13 @@ export class Request {
   constructor(buffer: Buffer, length: number, copied = false) {
     this.copied = copied
     this.buffer = buffer
-    this.end = Math.min(buffer.readUInt32LE(0), length)
-    this.opcode = buffer.readUInt32LE(4)
-    this.unique = buffer.readUInt32LE(12) * 2 ** 32 + buffer.readUInt32LE(8)
-    this.nodeid = buffer.readUInt32LE(20) * 2 ** 32 + buffer.readUInt32LE(16)
-    this.uid = buffer.readUInt32LE(24)
-    this.gid = buffer.readUInt32LE(28)
-    this.pid = buffer.readUInt32LE(32)
+    this.end = Math.min(readU32(buffer, 0), length)
+    this.opcode = readU32(buffer, 4)
+    this.unique = readU64(buffer, 8)
+    this.nodeid = readU64(buffer, 16)
+    this.uid = readU32(buffer, 24)
+    this.gid = readU32(buffer, 28)
+    this.pid = readU32(buffer, 32)
   }
 
   /** Offset of what has not been taken yet. */

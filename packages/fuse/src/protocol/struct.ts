@@ -5,7 +5,8 @@
  * The protocol is in host byte order, and the hosts are little-endian.
  */
 
-import { assert, gfidInode, type Iatt } from '@ashlar/core'
+import { assert, gfidInode, type Iatt, readLatin1 } from '@ashlar/core'
+import { readI32, readI64, readU32, readU64, write32, write64 } from './words.ts'
 
 /** One kind of field: its size and how it is read, written and printed. */
 export interface Kind<T> {
@@ -15,50 +16,24 @@ export interface Kind<T> {
   print?(value: T): string
 }
 
-const TWO_32 = 2 ** 32
-
 export const u16: Kind<number> = {
   size: 2,
   read: (buffer, at) => buffer.readUInt16LE(at),
   write: (buffer, at, value) => void buffer.writeUInt16LE(value, at),
 }
 
-export const u32: Kind<number> = {
-  size: 4,
-  read: (buffer, at) => buffer.readUInt32LE(at),
-  write: (buffer, at, value) => void buffer.writeUInt32LE(value, at),
-}
-
-export const i32: Kind<number> = {
-  size: 4,
-  read: (buffer, at) => buffer.readInt32LE(at),
-  write: (buffer, at, value) => void buffer.writeInt32LE(value, at),
-}
+export const u32: Kind<number> = { size: 4, read: readU32, write: write32 }
+export const i32: Kind<number> = { size: 4, read: readI32, write: write32 }
 
 /** Flags and modes print best in octal or hexadecimal. */
 export const hex32: Kind<number> = { ...u32, print: value => `0x${value.toString(16)}` }
 export const mode32: Kind<number> = { ...u32, print: value => `0${value.toString(8)}` }
 
 /** An unsigned 64-bit number of ours (nodeid, handle) or a size: exact up to 2^53. */
-export const u64: Kind<number> = {
-  size: 8,
-  read: (buffer, at) => buffer.readUInt32LE(at + 4) * TWO_32 + buffer.readUInt32LE(at),
-  write(buffer, at, value) {
-    buffer.writeUInt32LE(value % TWO_32, at)
-    buffer.writeUInt32LE(Math.floor(value / TWO_32), at + 4)
-  },
-}
+export const u64: Kind<number> = { size: 8, read: readU64, write: write64 }
 
 /** A signed one: times before 1970, offsets. */
-export const i64: Kind<number> = {
-  size: 8,
-  read: (buffer, at) => buffer.readInt32LE(at + 4) * TWO_32 + buffer.readUInt32LE(at),
-  write(buffer, at, value) {
-    const high = Math.floor(value / TWO_32)
-    buffer.writeUInt32LE(value - high * TWO_32, at)
-    buffer.writeInt32LE(high, at + 4)
-  },
-}
+export const i64: Kind<number> = { size: 8, read: readI64, write: write64 }
 
 /** All 64 bits: directory cookies and lock ranges. */
 export const big64: Kind<bigint> = {
@@ -70,7 +45,7 @@ export const big64: Kind<bigint> = {
 /** A lock owner: 8 bytes as they stand, which is how GlusterFS sends them. */
 export const owner64: Kind<string> = {
   size: 8,
-  read: (buffer, at) => buffer.latin1Slice(at, at + 8),
+  read: (buffer, at) => readLatin1(buffer, at, at + 8),
   write: (buffer, at, value) => void buffer.latin1Write(value, at, 8),
   print: value => Buffer.from(value, 'latin1').toString('hex'),
 }
@@ -86,21 +61,22 @@ export const attr: Kind<Iatt> = {
   },
   write(buffer, at, iatt) {
     writeInode(buffer, at, iatt)
-    u64.write(buffer, at + 8, iatt.size)
-    u64.write(buffer, at + 16, iatt.blocks)
-    i64.write(buffer, at + 24, iatt.atime)
-    i64.write(buffer, at + 32, iatt.mtime)
-    i64.write(buffer, at + 40, iatt.ctime)
-    buffer.writeUInt32LE(iatt.atimeNsec, at + 48)
-    buffer.writeUInt32LE(iatt.mtimeNsec, at + 52)
-    buffer.writeUInt32LE(iatt.ctimeNsec, at + 56)
-    buffer.writeUInt32LE(iatt.mode, at + 60)
-    buffer.writeUInt32LE(iatt.nlink, at + 64)
-    buffer.writeUInt32LE(iatt.uid, at + 68)
-    buffer.writeUInt32LE(iatt.gid, at + 72)
-    buffer.writeUInt32LE(kernelDevice(iatt.rdev), at + 76)
-    buffer.writeUInt32LE(BLOCK_SIZE, at + 80)
-    buffer.writeUInt32LE(0, at + 84)
+    write64(buffer, at + 8, iatt.size)
+    write64(buffer, at + 16, iatt.blocks)
+    write64(buffer, at + 24, iatt.atime)
+    write64(buffer, at + 32, iatt.mtime)
+    write64(buffer, at + 40, iatt.ctime)
+    write32(buffer, at + 48, iatt.atimeNsec)
+    write32(buffer, at + 52, iatt.mtimeNsec)
+    write32(buffer, at + 56, iatt.ctimeNsec)
+    write32(buffer, at + 60, iatt.mode)
+    write32(buffer, at + 64, iatt.nlink)
+    write32(buffer, at + 68, iatt.uid)
+    write32(buffer, at + 72, iatt.gid)
+    // The kernel's encoding of a device number (`new_encode_dev`) is the lower half of makedev's.
+    write32(buffer, at + 76, iatt.rdev)
+    write32(buffer, at + 80, BLOCK_SIZE)
+    write32(buffer, at + 84, 0)
   },
   print: iatt =>
     `ino=${gfidInode(iatt.gfid)} mode=0${iatt.mode.toString(8)} nlink=${iatt.nlink} ` +
@@ -114,11 +90,6 @@ export function writeInode(buffer: Buffer, at: number, iatt: Iatt): void {
     return
   }
   for (let i = 0; i < 8; i++) buffer[at + i] = iatt.gfid.charCodeAt(15 - i)
-}
-
-/** The kernel's 32-bit encoding of a device number (`new_encode_dev`): makedev's lower half. */
-function kernelDevice(rdev: number): number {
-  return rdev % TWO_32
 }
 
 type Fields = Readonly<Record<string, Kind<unknown>>>
@@ -156,17 +127,7 @@ export function struct<const F extends Fields>(fields: F): Struct<StructValue<F>
   assert(size % 4 === 0, 'a FUSE structure is made of words')
   return {
     size,
-    decode(buffer, at) {
-      assert(at + size <= buffer.length, 'a structure beyond its buffer')
-      const value: Record<string, unknown> = {}
-      for (const row of rows) value[row.name] = row.kind.read(buffer, at + row.at)
-      return value as StructValue<F>
-    },
-    encode(buffer, at, value) {
-      for (const pad of padding) buffer.fill(0, at + pad.at, at + pad.at + pad.size)
-      const values = value as Readonly<Record<string, unknown>>
-      for (const row of rows) row.kind.write(buffer, at + row.at, values[row.name])
-    },
+    ...straightCode<StructValue<F>>(rows, padding, size),
     print(value) {
       const values = value as Readonly<Record<string, unknown>>
       return rows
@@ -174,4 +135,33 @@ export function struct<const F extends Fields>(fields: F): Struct<StructValue<F>
         .join(' ')
     },
   }
+}
+
+/**
+ * Decoder and encoder with one call for each field, as the package `wire` makes them: in a loop all fields of all
+ * structures go through the same few places, of which V8 can learn nothing.
+ */
+function straightCode<V>(
+  rows: readonly Row[],
+  padding: readonly { at: number; size: number }[],
+  size: number,
+): Pick<Struct<V>, 'decode' | 'encode'> {
+  for (const { name } of rows) assert(/^[a-z]\w*$/i.test(name), `a field named ${name}`)
+  const fits = `assert(at + ${size} <= b.length, 'a structure beyond its buffer');`
+  const reads = rows.map(({ name, at }, i) => `${name}: k${i}.read(b, at + ${at})`)
+  const writes = rows.map(({ name, at }, i) => `k${i}.write(b, at + ${at}, v.${name});`)
+  const zeros = padding.map(
+    pad => `for (let i = 0; i < ${pad.size}; i++) b[at + ${pad.at} + i] = 0;`,
+  )
+  // The names are checked above and come from this package's tables only.
+  // oxlint-disable-next-line typescript/no-implied-eval
+  const make = new Function(
+    'assert',
+    ...rows.map((_, i) => `k${i}`),
+    `return {
+      decode(b, at) { ${fits} return { ${reads.join(', ')} } },
+      encode(b, at, v) { ${fits} ${[...zeros, ...writes].join(' ')} },
+    }`,
+  ) as (...parts: unknown[]) => Pick<Struct<V>, 'decode' | 'encode'>
+  return make(assert, ...rows.map(row => row.kind))
 }
