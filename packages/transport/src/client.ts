@@ -60,6 +60,9 @@ const PING_SILENT_TICKS = PING_TICKS - 2
 /** How often unanswered calls are looked at when there are no pings. */
 const SWEEP_MS = 10_000
 
+/** How long a lazy call waits for one that is not. */
+export const LAZY_MS = 1
+
 /** The failure of every call without a connection. */
 export const NOT_CONNECTED: Failure = Object.freeze(failure(Errno.ENOTCONN))
 
@@ -209,7 +212,7 @@ export class RpcClient {
     if (!this.#open || connection === undefined) return answer(NOT_CONNECTED)
     const xid = this.#nextXid()
     try {
-      encode(connection, xid, program, row, args, credential, lazy)
+      encode(connection, xid, program, row, args, credential, lazy ? LAZY_MS : 0)
     } catch (error) {
       return answer(refused(connection, error))
     }
@@ -217,18 +220,18 @@ export class RpcClient {
     this.#pending.set(xid, new Pending(row as never, answer, this.#elapsed))
   }
 
-  /** Sends a call whose reply nobody waits for, with the next one if it is `lazy`. */
+  /** Sends a call whose reply nobody waits for, with the next one if that comes within `lazyMs`. */
   cast<Q>(
     program: Program,
     row: Procedure<Q, object>,
     args: Q,
     credential: Credential,
-    lazy = false,
+    lazyMs = 0,
   ): void {
     const connection = this.#connection
     if (!this.#open || connection === undefined) return
     try {
-      encode(connection, this.#nextXid(), program, row, args, credential, lazy)
+      encode(connection, this.#nextXid(), program, row, args, credential, lazyMs)
     } catch (error) {
       refused(connection, error)
     }
@@ -393,13 +396,13 @@ function encode<Q, R>(
   row: Procedure<Q, R>,
   args: Q,
   credential: Credential,
-  lazy: boolean,
+  lazyMs: number,
 ): void {
   const { writer } = connection
   writer.beginRecord()
   encodeCallHead(writer, xid, program.number, program.version, row.num, credential)
   row.request.encode(writer, args)
-  connection.send(lazy)
+  connection.send(lazyMs)
 }
 
 /** A call that has no form on the wire (a lock owner or a record that is too long). */

@@ -6,13 +6,11 @@
  */
 
 import { nextTick } from 'node:process'
-import type { BufferPool, Clock, Stream, StreamHandler } from '@ashlar/core'
+import type { BufferPool, Clock, Stream, StreamHandler, Timer } from '@ashlar/core'
 import { Reader, RecordAssembler, WireError, Writer } from '@ashlar/wire'
 
 /** So much unsent data is handed to the system at once instead of at the end of the turn. */
 const FLUSH_BYTES = 512 * 1024
-/** How long a lazy record waits for one that is not. */
-const LAZY_MS = 1
 
 export interface ConnectionEvents {
   opened?(): void
@@ -44,7 +42,9 @@ export class RpcConnection implements StreamHandler {
   #stream: Stream | undefined
   readonly #clock: Clock | undefined
   #flushing = false
-  #lazy = false
+  /** Of records that wait for company: the timer of the least patient one, and what it was set to. */
+  #lazy: Timer | undefined
+  #lazyMs = Number.POSITIVE_INFINITY
   #closed = false
   #reason: string | undefined
   /** To be called when what is written, or has been handed to the stream, is sent. */
@@ -115,18 +115,19 @@ export class RpcConnection implements StreamHandler {
 
   /**
    * Ends the record that is being written and sees that it leaves soon: with this turn of the event
-   * loop, or, when it is `lazy`, together with the next one. `sent` is called when the system has it;
+   * loop, or together with the next one, for which it waits `lazyMs` at most. `sent` is called when the system has it;
    * never, when the connection ends before.
    */
-  send(lazy = false, sent?: () => void): void {
+  send(lazyMs = 0, sent?: () => void): void {
     this.writer.endRecord()
     if (sent !== undefined) this.#unsent.push(sent)
     if (this.writer.length >= FLUSH_BYTES) {
       this.flush()
-    } else if (lazy && this.#clock !== undefined) {
-      if (this.#lazy || this.#flushing) return
-      this.#lazy = true
-      this.#clock.after(LAZY_MS, this.#flushLazy)
+    } else if (lazyMs > 0 && this.#clock !== undefined) {
+      if (this.#lazyMs <= lazyMs || this.#flushing) return
+      this.#lazy?.cancel()
+      this.#lazy = this.#clock.after(lazyMs, this.#flushLazy)
+      this.#lazyMs = lazyMs
     } else if (!this.#flushing) {
       this.#flushing = true
       nextTick(this.#flushNow)
@@ -139,7 +140,8 @@ export class RpcConnection implements StreamHandler {
   }
 
   readonly #flushLazy = (): void => {
-    this.#lazy = false
+    this.#lazy = undefined
+    this.#lazyMs = Number.POSITIVE_INFINITY
     this.#flushTurn()
   }
 

@@ -391,7 +391,7 @@ export class IncomingCall<Q = unknown> {
       const { payload } = this.row
       const last =
         payload === 'reply' || payload === 'both' ? (value as Recyclable).done : undefined
-      rpc.send(false, last)
+      rpc.send(0, last)
     } catch (error) {
       writer.abortRecord()
       sendStatus(this.connection, this.xid, AcceptStatus.SYSTEM_ERR)

@@ -13,6 +13,7 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
+import { LAZY_MS } from '@ashlar/transport'
 import { callbackProgram, fopProgram, type Reader } from '@ashlar/wire'
 import { eventOf } from './callbacks.ts'
 import { credentialOf } from './caller.ts'
@@ -30,6 +31,8 @@ import { recover } from './recovery.ts'
 import { beforeRelease } from './release.ts'
 
 const P = fopProgram.procedures
+/** How long a release that ends no locks waits for another call. A timer for each file costs as much as a message. */
+const RELEASE_MS = 20
 
 /** Throws OptionError when the volfile does not say where the brick is, or wants TLS. */
 export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
@@ -102,8 +105,9 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
       const { gfid, number } = remote
       const row = remote.directory ? P.RELEASEDIR : P.RELEASE
       const args = { gfid: gfid === NULL_GFID ? fd.inode.gfid : gfid, fd: number, xdata: undefined }
+      const lazyMs = link.fds.isLocking(fd) ? LAZY_MS : RELEASE_MS
       const tell = (): void =>
-        peer.rpc.cast(fopProgram, row, args, credentialOf(ROOT_CTX, true), true)
+        peer.rpc.cast(fopProgram, row, args, credentialOf(ROOT_CTX, true), lazyMs)
       // If the connection breaks they are answered at once, and it is told to nobody.
       if (remote.asked > 0) remote.whenAnswered = tell
       else tell()

@@ -77,6 +77,11 @@ export class RemoteFds {
     return remote
   }
 
+  /** Its release may end locks. */
+  isLocking(fd: Fd): boolean {
+    return this.#locking.has(fd)
+  }
+
   /** Number for a request. */
   numberOf(fd: Fd): number {
     const remote = this.#key.get(fd)
