@@ -27,10 +27,11 @@ import {
   Xattrop,
 } from '@ashlar/core'
 import { errnoOf, good, TestVolume } from '@ashlar/testkit'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { decodeCounters, encodeCounters } from '../../cluster/replicate/changelog.ts'
 import { METADATA_START } from '../../cluster/replicate/transaction/lock-calls.ts'
 import { posix } from '../../storage/posix/index.ts'
+import { trustedSpace, UserSpace } from '../../storage/posix/xattr-space.ts'
 import { locks } from '../locks/index.ts'
 import { ChangingFiles } from './changing-files.ts'
 import { index } from './index.ts'
@@ -123,6 +124,21 @@ it('raises the counter when the client is lost', async () => {
   expect(await dirty()).toEqual([1, 0])
   volume.graph.clientGone('writer')
   expect(await dirty()).toEqual([1, 1])
+})
+
+// The next sweep found no counter and crossed the file off, whose copies may differ.
+it('keeps a file on the list whose counter the disk has not taken, and raises it later', async () => {
+  good(await lock(LockType.WRLCK, LOCK_CHANGES))
+  vi.spyOn(trustedSpace, 'set').mockReturnValue(-Errno.EIO)
+  vi.spyOn(UserSpace.prototype, 'set').mockReturnValue(-Errno.EIO)
+  volume.graph.clientGone('writer')
+  await new Promise(resolve => setImmediate(resolve))
+  vi.restoreAllMocks()
+  expect(await count(0)).toBe(0)
+  expect(listed()).toHaveLength(1)
+  expect(await dirty()).toEqual([1, 1])
+  await count(-1)
+  expect(listed()).toEqual([])
 })
 
 it('raises the counter when a brick that was killed is back', async () => {
@@ -304,6 +320,12 @@ it('takes locks of clients of GlusterFS for changes, and those of healers and di
   await lockName(EntrylkCommand.LOCK, 'three', {})
   volume.graph.clientGone('writer')
   expect(await differingNames()).toBe(1)
+})
+
+it('takes a lock that says so for one under which no names are changed', async () => {
+  await lockName(EntrylkCommand.LOCK, 'one', { xdata: new Dict().setInt(LOCK_CHANGES, 0) })
+  volume.graph.clientGone('writer')
+  expect(await differingNames()).toBe(0)
 })
 
 it('raises it when the brick is killed while names are changed, and not when it is stopped', async () => {

@@ -3,7 +3,7 @@
  * are on the brick's list of dirty ones, and lookups are told that they are dirty. Their counter is raised
  * when the lock is given back without a word that all is well, or its client is gone; for a brick that was
  * killed by its next start, which finds them on the list. A full disk may have no room on the list: then the counter is
- * raised with the lock.
+ * raised with the lock. A disk that fails may not take the counter: then the file stays on the list until it does.
  */
 
 import {
@@ -52,6 +52,8 @@ interface Change {
 export class ChangingFiles {
   readonly #list: DirtyList
   readonly #changes = new Map<Gfid, Change>()
+  /** Files whose counter is still to be raised. */
+  readonly #owed = new Set<Gfid>()
   /** How often a counter was raised here. */
   #raised = 0
 
@@ -70,7 +72,7 @@ export class ChangingFiles {
       if (!found.ok || !found.stat.isRegular) continue
       // It may be dirty by its attributes alone.
       const counters = decodeCounters(found.xdata?.getBytes(key))
-      if (counters[ChangeKind.DATA] === 0) await this.#soil(inode)
+      if (counters[ChangeKind.DATA] === 0) await this.#soilOrOwe(inode)
     }
   }
 
@@ -116,8 +118,10 @@ export class ChangingFiles {
   /** The dirty counter of a file is known: true when the file stays on the list, whatever it says. */
   counted(gfid: Gfid, dirty: boolean): boolean {
     const change = this.#changes.get(gfid)
-    if (change !== undefined) change.counted = dirty
-    return change !== undefined
+    const owed = this.#owed.delete(gfid)
+    if (owed) void this.#soilOrOwe(this.#list.inodes.obtain(gfid))
+    if (change !== undefined) change.counted = dirty || owed
+    return change !== undefined || owed
   }
 
   /** True when the answer to a question with this xdata may have to say that a file is dirty. */
@@ -148,6 +152,11 @@ export class ChangingFiles {
   /** Raises the counter of a file that nobody has said to be well. */
   #soil(inode: Inode): Promise<Failure | undefined> {
     return this.#add(inode, ONE_CHANGE)
+  }
+
+  /** Else it is tried again when the disk takes any counter of the file: a healer's, who would cross it off. */
+  async #soilOrOwe(inode: Inode): Promise<void> {
+    if ((await this.#soil(inode)) !== undefined) this.#owed.add(inode.gfid)
   }
 
   async #add(inode: Inode, counters: Counters): Promise<Failure | undefined> {
@@ -187,7 +196,7 @@ export class ChangingFiles {
       if (change.stored) void this.#add(inode, negated(ONE_CHANGE))
       else if (!change.counted) this.#list.remove(inode)
     } else if (change.stored) this.#forget(inode, change)
-    else change.counting ??= this.#soil(inode).finally(() => this.#forget(inode, change))
+    else change.counting ??= this.#soilOrOwe(inode).finally(() => this.#forget(inode, change))
   }
 
   #forget(inode: Inode, change: Change): void {
