@@ -33,12 +33,12 @@ test('a wait that brings nothing is short, and soon is not tried every time', as
     return false
   })
   linger.wait()
-  expect(polls).toBeGreaterThan(20)
-  expect(polls).toBeLessThan(40)
+  expect(polls).toBeGreaterThan(90)
+  expect(polls).toBeLessThan(110)
   await turns(linger, 20)
   polls = 0
   await turns(linger, 160)
-  expect(polls).toBeLessThan(12 * 40)
+  expect(polls).toBeLessThan(12 * 110)
   expect(polls).toBeGreaterThan(0)
 })
 

@@ -9,8 +9,8 @@
 
 import type { Clock } from '@ashlar/core'
 
-/** How long one wait lasts at most: about the time a program takes from answer to next call. */
-const LINGER_MS = 0.03
+/** How long one wait lasts at most: the time from an answer to the next call of a program whose core has to be woken. */
+const LINGER_MS = 0.1
 /** Waits between two turns of the event loop. */
 const PER_TURN = 32
 /** Balance of hits and misses: above 0 it pays. */
