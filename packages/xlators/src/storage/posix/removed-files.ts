@@ -7,7 +7,7 @@ import type { Clock } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 
 /** Descriptors closed together. */
-const TOGETHER = 128
+const TOGETHER = 64
 /** Milliseconds that space may stay taken for others to come. */
 const WAIT_MS = 50
 
