@@ -51,13 +51,23 @@ const GONE: ReadonlySet<number> = new Set([Errno.ENOENT, Errno.ESTALE])
  * Runs a fop of a file where its data lies; once more elsewhere when the file is gone from there.
  * Directories are not for this.
  */
-export async function onFile<F extends FopName>(
+export function onFile<F extends FopName>(
   volume: Distribution,
   ctx: Ctx,
   inode: Inode,
   call: (child: Subvolume) => Promise<Reply<F>>,
 ): Promise<Reply<F>> {
-  if (volume.single) return call(volume.children[0] as Subvolume)
+  return volume.single
+    ? call(volume.children[0] as Subvolume)
+    : whereItLies(volume, ctx, inode, call)
+}
+
+async function whereItLies<F extends FopName>(
+  volume: Distribution,
+  ctx: Ctx,
+  inode: Inode,
+  call: (child: Subvolume) => Promise<Reply<F>>,
+): Promise<Reply<F>> {
   const state = await locate(volume, ctx, inode)
   if (isFailure(state)) return state
   const child = state.cached ?? volume.firstUp()

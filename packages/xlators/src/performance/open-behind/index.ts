@@ -135,10 +135,15 @@ class OpenBehind implements Xlator {
     return { ok: true }
   }
 
-  /** The open and the read go together; nothing is given out before the open is granted. */
-  async readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
+  readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
     const delayed = this.#delayed.get(args.fd)
-    if (delayed === undefined) return this.#child.readv(ctx, args)
+    return delayed === undefined
+      ? this.#child.readv(ctx, args)
+      : this.#readOpening(ctx, args, delayed)
+  }
+
+  /** The open and the read go together; nothing is given out before the open is granted. */
+  async #readOpening(ctx: Ctx, args: FopArgs['readv'], delayed: Delayed): Promise<Reply<'readv'>> {
     const { options } = this.#self
     if (options['use-anonymous-fd'] && !options['read-after-open'])
       return this.#child.readv(ctx, args)
@@ -303,7 +308,7 @@ class OpenBehind implements Xlator {
   /** Takes a name from a file, perhaps its last: meanwhile and after, bricks say who may open it. */
   async #leaving<R>(inode: Inode, take: () => Promise<R>): Promise<R> {
     this.#leaves.set(inode, (this.#leaves.get(inode) ?? 0) + 1)
-    await this.#openAll(inode)
+    if (inode.fds.size > 0) await this.#openAll(inode)
     const reply = await take()
     this.#leaves.set(inode, (this.#leaves.get(inode) ?? 0) - 1)
     this.#listed.delete(inode.gfid)

@@ -121,11 +121,10 @@ class WriteBehind implements Xlator {
     return this.#child.open(ctx, args)
   }
 
-  async readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
+  readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
     const { fd, offset, size } = args
     const writes = this.#queues.get(fd.inode)?.settle(offset, offset + size)
-    if (writes !== undefined) await writes
-    return this.#child.readv(ctx, args)
+    return writes?.then(() => this.#child.readv(ctx, args)) ?? this.#child.readv(ctx, args)
   }
 
   async lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
