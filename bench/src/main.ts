@@ -33,6 +33,7 @@ With failover:
   --frozen N           rounds with a brick that hangs [1]
   --ping-timeout SEC   [10]
   --files N            files made while a brick is down [1000]
+  --unasked            no heal info every half second while they are healed
 `
 
 if (process.argv.includes('--help')) {

@@ -23,6 +23,7 @@ const OPTIONS = {
   files: { type: 'string', default: '1000' },
   targets: { type: 'string', default: 'glusterfs,ashlar' },
   parts: { type: 'string', default: 'killed,frozen,outage' },
+  unasked: { type: 'boolean', default: false },
   directory: { type: 'string' },
 } as const
 
@@ -38,7 +39,7 @@ type Entry = { readonly what: string; readonly target: string; readonly load: nu
 
 /** Measures what the words of the command line ask for. */
 export async function failover(words: readonly string[]): Promise<void> {
-  const { values: flags } = parseArgs({ args: [...words], options: OPTIONS })
+  const { unasked, ...flags } = parseArgs({ args: [...words], options: OPTIONS }).values
   for (const key of COUNTS) countOf(flags, key)
   const wanted = namesOf(flags, 'targets', ['glusterfs', 'ashlar'])
   const parts = namesOf(flags, 'parts', ['killed', 'frozen', 'outage'])
@@ -76,7 +77,7 @@ export async function failover(words: readonly string[]): Promise<void> {
         what: `${flags.files} files, ${round + 1}`,
         target: target.name,
         load: load(),
-        outage: await outage(target, path, round, countOf(flags, 'files')),
+        outage: await outage(target, path, round, { files: countOf(flags, 'files'), unasked }),
       }))
     }
     if (parts.has('frozen')) {
@@ -92,7 +93,7 @@ export async function failover(words: readonly string[]): Promise<void> {
   } finally {
     // What was measured before something went wrong is not lost.
     say(`\n${tables(entries)}\n`)
-    keepResults({ flags, entries })
+    keepResults({ flags: { ...flags, unasked }, entries })
   }
   for (const target of started.keys()) await target.stop()
   rmSync(directory, { recursive: true, force: true })

@@ -1,6 +1,6 @@
 /** Files made while a brick is down, and how long it takes until it has them. */
 
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { until } from '../command.ts'
 import type { VolumeTarget } from '../target.ts'
 import {
@@ -15,6 +15,8 @@ import {
 
 const FILE_BYTES = 64 * 1024
 const VICTIM = 1
+/** Between two looks at the bricks' indices. */
+const LOOK_MS = 100
 
 export interface Outage {
   readonly createSeconds: number
@@ -32,12 +34,15 @@ function contentOf(round: number, file: number): Buffer {
   return content
 }
 
-/** Makes so many files without one of the bricks, and waits until it has them. */
+/**
+ * Makes so many files without one of the bricks, and waits until it has them. `unasked`: `heal info`, which looks at
+ * each file on the cores that heal, is not asked before the bricks' indices are empty.
+ */
 export async function outage(
   target: VolumeTarget,
   directory: string,
   round: number,
-  files: number,
+  { files, unasked }: { files: number; unasked: boolean },
 ): Promise<Outage> {
   const name = `outage${round}`
   const names = Array.from({ length: files }, (_, i) => `${name}/f${i}`)
@@ -52,6 +57,8 @@ export async function outage(
   start = performance.now()
   target.gluster('volume', 'start', target.volume, 'force')
   const startSeconds = secondsSince(start)
+  const isEmpty = (): boolean => pids.every((_, brick) => isIndexEmpty(target.brickPath(brick)))
+  if (unasked) await until(`${target.name}: empty indices`, HEAL_SECONDS_MAX, isEmpty, LOOK_MS)
   await until(`${target.name}: healed`, HEAL_SECONDS_MAX, () => isHealed(target), ASK_MS)
   const healSeconds = secondsSince(start)
   const wrong = pids.map((_, brick) =>
@@ -64,6 +71,12 @@ export async function outage(
   rmSync(`${directory}/${name}`, { recursive: true })
   await healed(target)
   return { createSeconds, startSeconds, healSeconds, wrong }
+}
+
+function isIndexEmpty(brick: string): boolean {
+  return readdirSync(`${brick}/.glusterfs/indices/xattrop`).every(name =>
+    name.startsWith('xattrop-'),
+  )
 }
 
 function isWrong(path: string, content: Buffer): boolean {
