@@ -368,3 +368,20 @@ function checkTable(table: InodeTable, held: Map<Inode, number>, limit: number):
     if (inode.isDirectory) expect(inode.dentries.size).toBeLessThanOrEqual(1)
   }
 }
+
+it('finds the path of an inode by the oldest name that it still has', () => {
+  const { table } = tableOf()
+  const directory = add(table, 1, table.root, 'd', S_IFDIR)
+  const file = add(table, 2, directory, 'a')
+  for (const name of ['b', 'c', 'd']) add(table, 2, directory, name)
+  table.unlink(directory, 'b')
+  expect(file.path()).toBe('/d/a')
+  table.unlink(directory, 'a')
+  expect(file.path()).toBe('/d/c')
+  // Another file takes that name, and the directory is found elsewhere.
+  add(table, 3, directory, 'c')
+  add(table, 1, table.root, 'moved', S_IFDIR)
+  expect(file.path()).toBe('/moved/d')
+  table.unlink(directory, 'd')
+  expect([file.firstDentry, file.path()]).toEqual([undefined, `<gfid:${gfidText(gfid(2))}>`])
+})

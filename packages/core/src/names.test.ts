@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { decodeName, encodeName, nameByteLength } from './names.ts'
+import { decodeName, encodeName, nameByteLength, writeName } from './names.ts'
 
 describe('names', () => {
   it('of any bytes come back as they were', () => {
@@ -22,6 +22,17 @@ describe('names', () => {
       fc.property(fc.array(part), parts => {
         const bytes = Buffer.concat(parts)
         expect(encodeName(decodeName(bytes))).toEqual(bytes)
+      }),
+    )
+  })
+
+  it('are written in place, as far as there is room', () => {
+    fc.assert(
+      fc.property(fc.string(), fc.uint8Array(), fc.nat(30), (ascii, rest, room) => {
+        const bytes = Buffer.concat([Buffer.from(ascii), rest])
+        const [target, wanted] = [Buffer.alloc(2 + room, 1), Buffer.alloc(2 + room, 1)]
+        expect(writeName(decodeName(bytes), target, 2)).toBe(2 + bytes.copy(wanted, 2))
+        expect(target).toEqual(wanted)
       }),
     )
   })

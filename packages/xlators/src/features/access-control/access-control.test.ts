@@ -304,6 +304,53 @@ end-volume`,
     for (const name of ['d', 'e', 'f']) expect(await make(name)).toBe(0)
   })
 
+  describe('a directory that is known already', () => {
+    it('refuses again and again what a change of mode has forbidden', async () => {
+      const flags = OpenFlag.RDWR | OpenFlag.CREAT | OpenFlag.EXCL
+      asUser(1000)
+      for (const path of ['/mine/d', '/mine/d/e']) good(await volume.mkdir(path))
+      good(await volume.mknod('/mine/f'))
+      good(await volume.setattr('/mine', SetAttr.MODE, { mode: 0o555 }))
+      const attempts: (() => Promise<{ ok: boolean }>)[] = [
+        () => volume.mkdir('/mine/new'),
+        async () => (await volume.create('/mine/new', { flags })).reply,
+        () => volume.unlink('/mine/f'),
+        () => volume.rmdir('/mine/d'),
+        () => volume.rename('/mine/f', '/mine/d/f'),
+        () => volume.rename('/mine/d/e', '/mine/e'),
+      ]
+      for (const attempt of [...attempts, ...attempts])
+        expect(errnoOf(await attempt())).toBe(Errno.EACCES)
+      good(await volume.setattr('/mine', SetAttr.MODE, { mode: 0o666 }))
+      for (let i = 0; i < 2; i++) expect(errnoOf(await volume.lookup('/mine/f'))).toBe(Errno.EACCES)
+    })
+
+    it('keeps what others have from the moment it is sticky', async () => {
+      for (const path of ['/mine/d', '/mine/e']) good(await volume.mkdir(path))
+      good(await volume.setattr('/mine', SetAttr.MODE, { mode: 0o777 }))
+      expect(await asked(1001, () => volume.rmdir('/mine/d'))).toBe(0)
+      good(await volume.setattr('/mine', SetAttr.MODE, { mode: 0o1777 }))
+      const remove = () => volume.rmdir('/mine/e')
+      for (let i = 0; i < 2; i++) expect(await asked(1001, remove)).toBe(Errno.EPERM)
+      expect(await asked(1000, remove)).toBe(0)
+    })
+
+    it('has the umask taken off only while it hands no list down', async () => {
+      const made = async (name: string) => {
+        const loc = await volume.entry(`/mine/${name}`)
+        const args = { loc, mode: 0o777, umask: 0o077, xdata: volume.fresh() }
+        expect(await asked(1000, () => volume.top.mkdir(volume.ctx, args))).toBe(0)
+        return mode(`/mine/${name}`)
+      }
+      expect([await made('a'), await made('b')]).toEqual(['700', '700'])
+      good(await volume.setxattr('/mine', { [ACL_DEFAULT_KEY]: acl(1001, 6) }))
+      expect([await made('c'), await made('d')]).toEqual(['670', '670'])
+      const loc = await volume.loc('/mine')
+      good(await volume.top.removexattr(volume.ctx, { loc, name: ACL_DEFAULT_KEY }))
+      expect([await made('e'), await made('f')]).toEqual(['700', '700'])
+    })
+  })
+
   it('answers access(2)', async () => {
     await volume.write('/f', 'x', 0o640)
     await volume.setattr('/f', SetAttr.UID, { uid: 1000 })
