@@ -259,7 +259,7 @@ function answerAfter(
   return answer(brick, new Dict().setInt('list-xattr', 1), {
     inode: made.inode,
     gfid: made.gfid,
-    path: made.entry,
+    subject: made.entry,
     stat: made.stat,
   })
 }

@@ -203,13 +203,13 @@ export class Listing {
       // Without identity, but known to be directories: distribute shows each from one brick only.
       return { stat: buildIatt(brick.stat, NULL_GFID, null), ...entry }
     }
-    const path = { directoryFd: open.fd, name: entry.name }
-    const gfid = brick.storedGfid(path)
+    const place = { directoryFd: open.fd, name: entry.name }
+    const gfid = brick.storedGfid(place)
     // Without a gfid it must be looked up, which gives it one.
     if (gfid === NULL_GFID) return { stat: EMPTY_IATT, ...entry }
-    const stat: Iatt = brick.iattOf(gfid, path)
+    const stat: Iatt = brick.iattOf(gfid, place)
     const inode = brick.self.inodes.find(gfid)
-    const dict = answer(brick, args.xdata, { inode, gfid, path, stat })
+    const dict = answer(brick, args.xdata, { inode, gfid, subject: place, stat })
     return {
       name: entry.name,
       ino: gfidInode(gfid),

@@ -67,7 +67,7 @@ function lookupName(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
   const stat =
     gfid === NULL_GFID ? brick.iattOf(gfid, entry) : attributes(brick, gfid, entry, directory)
   const inode = gfid === NULL_GFID ? undefined : brick.self.inodes.find(gfid)
-  const xdata = answer(brick, args.xdata, { inode, gfid, path: entry, stat })
+  const xdata = answer(brick, args.xdata, { inode, gfid, subject: entry, stat })
   return { ok: true, stat, postparent: brick.directoryIatt(entry.parent), xdata }
 }
 
@@ -103,7 +103,7 @@ function lookupGfid(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
     return failure(Errno.ESTALE)
   const stat = brick.iatt(inode, object.path)
   if (state.unlinked) stat.nlink = 0
-  const xdata = answer(brick, args.xdata, { inode, gfid: inode.gfid, path: object.path, stat })
+  const xdata = answer(brick, args.xdata, { inode, gfid: inode.gfid, subject: object.path, stat })
   const postparent = inode.gfid === ROOT_GFID ? stat.clone() : new Iatt()
   return { ok: true, stat, postparent, xdata }
 }
@@ -117,7 +117,7 @@ export function stat(brick: Brick, _ctx: Ctx, args: FopArgs['stat']): Reply<'sta
   return {
     ok: true,
     stat: iatt,
-    xdata: answer(brick, args.xdata, { inode, gfid: inode.gfid, path: object.path, stat: iatt }),
+    xdata: answer(brick, args.xdata, { inode, gfid: inode.gfid, subject: object.path, stat: iatt }),
   }
 }
 
@@ -144,7 +144,7 @@ export function fstat(brick: Brick, ctx: Ctx, args: FopArgs['fstat']): Reply<'fs
   const xdata =
     object === undefined || typeof object === 'number'
       ? undefined
-      : answer(brick, args.xdata, { inode, gfid: inode.gfid, path: object.path, stat: iatt })
+      : answer(brick, args.xdata, { inode, gfid: inode.gfid, subject: object.path, stat: iatt })
   return { ok: true, stat: iatt, xdata }
 }
 

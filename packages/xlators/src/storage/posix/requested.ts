@@ -63,7 +63,7 @@ export interface Asked {
   readonly inode: Inode | undefined
   readonly gfid: Gfid
   /** For xattr calls. */
-  readonly path: string | Place
+  readonly subject: string | Place
   readonly stat: Iatt
 }
 
@@ -81,14 +81,14 @@ export function answer(brick: Brick, xdata: Dict | undefined, asked: Asked): Dic
     } else if (key === 'get-size') {
       reply.setUint(key, asked.stat.size)
     } else {
-      names ??= xattrNames(brick, asked.path)
+      names ??= xattrNames(brick, asked.subject)
       if (GLOB.test(key) && ++patterns > PATTERNS_MAX) continue
-      for (const name of matching(names, key)) addXattr(brick, reply, asked.path, name)
+      for (const name of matching(names, key)) addXattr(brick, reply, asked.subject, name)
     }
   }
   if (xdata.has('list-xattr')) {
-    names ??= xattrNames(brick, asked.path)
-    for (const name of names) if (!isHiddenXattr(name)) addXattr(brick, reply, asked.path, name)
+    names ??= xattrNames(brick, asked.subject)
+    for (const name of names) if (!isHiddenXattr(name)) addXattr(brick, reply, asked.subject, name)
   }
   return reply.size === 0 ? undefined : reply
 }
@@ -97,8 +97,8 @@ function openFds(brick: Brick, inode: Inode | undefined): number {
   return inode === undefined ? 0 : (brick.inodes.get(inode)?.openFds ?? 0)
 }
 
-function xattrNames(brick: Brick, path: string | Place): ReadonlySet<string> {
-  const names = brick.xattrs.list(path)
+function xattrNames(brick: Brick, subject: string | Place): ReadonlySet<string> {
+  const names = brick.xattrs.list(subject)
   return new Set(typeof names === 'number' ? [] : names)
 }
 
@@ -114,7 +114,7 @@ function matching(names: ReadonlySet<string>, key: string): readonly string[] {
 }
 
 /** By its very name, which may look like a pattern. */
-function addXattr(brick: Brick, reply: Dict, path: string | Place, name: string): void {
-  const value = brick.xattrs.get(path, name)
+function addXattr(brick: Brick, reply: Dict, subject: string | Place, name: string): void {
+  const value = brick.xattrs.get(subject, name)
   if (typeof value !== 'number') reply.setBytes(name, value)
 }

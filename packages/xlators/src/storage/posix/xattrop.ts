@@ -53,7 +53,7 @@ function operate(
   return {
     ok: true,
     dict: reply,
-    xdata: answer(brick, xdata, { inode, gfid: inode.gfid, path: object.path, stat }),
+    xdata: answer(brick, xdata, { inode, gfid: inode.gfid, subject: object.path, stat }),
   }
 }
 
