@@ -359,14 +359,14 @@ export class Brick {
     })
   }
 
-  /** Stores an inode's times now, if they have changed; `fd`: by which the file is open. */
-  storeTimes(inode: Inode, fd?: number): void {
+  /** Stores an inode's times now, if they have changed. */
+  storeTimes(inode: Inode): void {
     const state = this.inodes.get(inode)
     if (state?.mdataDirty !== true || state.mdata === undefined || state.mdata === null) return
     state.mdataDirty = false
     this.#dirty.delete(inode.gfid)
-    const subject = fd ?? this.#timesPath(inode.gfid, state)
-    if (subject !== undefined) this.xattrs.set(subject, MDATA_KEY, printMdata(state.mdata), 0)
+    const path = this.#timesPath(inode.gfid, state)
+    if (path !== undefined) this.xattrs.set(path, MDATA_KEY, printMdata(state.mdata), 0)
   }
 
   storeAllTimes(): void {

@@ -87,12 +87,13 @@ export class DataPath {
     const open = brick.fds.get(fd)
     if (open === undefined) return
     brick.fds.set(fd, undefined)
-    const state = brick.state(fd.inode)
-    state.openFds = Math.max(0, state.openFds - 1)
-    const last = state.directory !== true && state.openFds === 0
-    if (last && !state.unlinked) brick.storeTimes(fd.inode, open.fd)
     sys.close(open.fd)
-    if (last && state.unlinked) releaseUnlinked(brick, fd.inode)
+    const state = brick.state(fd.inode)
+    if (state.directory === true) return
+    state.openFds = Math.max(0, state.openFds - 1)
+    if (state.openFds > 0) return
+    if (state.unlinked) releaseUnlinked(brick, fd.inode)
+    else brick.storeTimes(fd.inode)
   }
 
   async readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {

@@ -26,7 +26,7 @@ const VERSION = 1
 export function parseMdata(value: Buffer): Mdata | undefined {
   if (value.length < MDATA_BYTES || value[0] !== VERSION) return undefined
   const at = (offset: number): number =>
-    longOf(value.readUInt32BE(offset), value.readUInt32BE(offset + 4))
+    longOf(value.readInt32BE(offset), value.readUInt32BE(offset + 4))
   return {
     ctime: at(9),
     ctimeNsec: at(17),

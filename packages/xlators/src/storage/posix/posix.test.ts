@@ -1122,3 +1122,23 @@ describe('limits', () => {
     expect(good(await volume.top.stat(volume.ctx, { loc: at(gfid) })).stat.gfid).toBe(gfid)
   })
 })
+
+describe('times that are read from the disk again', () => {
+  it('may be before 1970', async () => {
+    await volume.write('/old', 'text')
+    good(await volume.setattr('/old', SetAttr.MTIME, { mtime: -1000 }))
+    await restart()
+    expect((await volume.stat('/old')).mtime).toBe(-1000)
+  })
+
+  it('are with the file that has the gfid now, though a removed one was closed first', async () => {
+    const xdata = volume.fresh()
+    const removed = await volume.create('/f', { xdata })
+    good(await volume.unlink('/f'))
+    const made = await volume.create('/f', { xdata })
+    removed.fd.unref()
+    made.fd.unref()
+    await restart()
+    expect(sys.lgetxattr(disk('/f'), key(MDATA_KEY))).toBeInstanceOf(Buffer)
+  })
+})
