@@ -18,7 +18,7 @@ import {
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { memoryGraph, MemoryStore, until } from '@ashlar/testkit'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { FuseBridge, type FuseDevice, mountFuse } from '../index.ts'
 
 const run = promisify(execFile)
@@ -69,6 +69,19 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
     const { stdout } = await run('bash', ['-ec', `cd ${mountpoint}\n${script}`])
     return stdout.trim()
   }
+
+  test('a directory that is removed while it is open keeps its times, however slowly they are told', async () => {
+    await fs.mkdir(at('open'))
+    await fs.utimes(at('open'), 1000, 1000)
+    await using handle = await fs.open(at('open'))
+    const { stat } = graph.top
+    using _slow = vi.spyOn(graph.top, 'stat').mockImplementation(async (ctx, args) => {
+      await new Promise(resolve => setImmediate(resolve))
+      return stat(ctx, args)
+    })
+    await fs.rmdir(at('open'))
+    expect(await handle.stat()).toMatchObject({ nlink: 0, mtimeMs: 1_000_000 })
+  })
 
   test('is listed under its name and type', async () => {
     const mounts = await fs.readFile('/proc/self/mounts', 'utf8')

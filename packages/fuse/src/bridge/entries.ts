@@ -237,12 +237,10 @@ export async function rmdir(state: BridgeState, request: Request): Promise<void>
   const { graph } = state
   const ctx = state.callers.ctx(request)
   const node = state.nodes.find(loc.inode.gfid)
-  // Who has it open may still ask for its attributes, of which bricks will know nothing. They are asked
-  // for ahead of the removal, which does not wait.
+  // Who has it open may still ask for its attributes, of which bricks will know nothing.
   const open = node !== undefined && node.opened > 0
-  const asked = open ? graph.top.stat(ctx, { loc: inodeLoc(loc.inode) }) : undefined
+  const last = open ? await graph.top.stat(ctx, { loc: inodeLoc(loc.inode) }) : undefined
   const reply = await graph.top.rmdir(ctx, { loc, xflags: 0 })
-  const last = asked && (await asked)
   if (reply.ok) {
     graph.inodes.unlink(parent, name)
     if (node !== undefined) state.depart(node, last?.ok === true ? last.stat : undefined)
