@@ -25,10 +25,11 @@ import {
 import { ChangeKind } from '../changelog.ts'
 import type { Copies } from '../copies.ts'
 import { noneGood, tellers } from '../direction.ts'
-import { first, has, indices, type Members, NOBODY, size, where, without } from '../members.ts'
+import { has, indices, type Members, NOBODY, size, where, without } from '../members.ts'
 import { internalCtx, NO_QUORUM, type ReplicaSet, succeeded } from '../replica-set.ts'
+import { type Answered, bestReply } from './entry-answers.ts'
 import type { EntryLocking, Lockee } from './entry-locking.ts'
-import { EntryMarks, type NamesChange } from './entry-marks.ts'
+import { EntryMarks } from './entry-marks.ts'
 import { intoItself } from './into-itself.ts'
 import { gfidLoc } from './lock-calls.ts'
 import { changelogsTold } from './marks.ts'
@@ -39,7 +40,7 @@ import { callStep } from './steps.ts'
 type EntryFopReply = EntryReply | ParentReply | RenameReply
 
 /** One entry operation, as the transaction needs it. */
-export interface EntryOperation<R extends EntryFopReply> extends NamesChange {
+export interface EntryOperation<R extends EntryFopReply> extends Answered<R> {
   readonly lockees: readonly Lockee[]
   /** The operation on one brick. */
   readonly step: Step
@@ -50,8 +51,6 @@ export interface EntryOperation<R extends EntryFopReply> extends NamesChange {
   readonly removes?: Loc | undefined
   /** The directory that goes, if nothing is in it; nothing may be made in it meanwhile. */
   readonly empties?: Inode | undefined
-  /** The object whose attributes the reply shows. */
-  readonly shown: (reply: R) => Gfid | undefined
 }
 
 /** How an entry operation went on the bricks. */
@@ -121,8 +120,7 @@ export class EntryTransactions {
       if (begun.done === NOBODY && this.#isAllWell(members)) {
         const { generation } = set
         const replies = await set.onAll(members, child => callStep<R>(child, ctx, step))
-        const run = unmarkedRun(members, generation, replies)
-        return this.#unanimous(ctx, operation, run) ?? (await this.#settle(ctx, operation, run))
+        return await this.#settleUnmarked(ctx, operation, { replies, generation })
       }
       const refused =
         (await this.#refuseLoneArbiter(ctx, operation, members)) ??
@@ -159,8 +157,7 @@ export class EntryTransactions {
       const { generation } = set
       const { replies, done, refused } = await removeUnderLock<R>(set, ctx, empties, step)
       if (refused === NOBODY) {
-        const run = unmarkedRun(set.all, generation, replies)
-        return this.#unanimous(ctx, operation, run) ?? (await this.#settle(ctx, operation, run))
+        return await this.#settleUnmarked(ctx, operation, { replies, generation })
       }
       if (done === NOBODY) return NOT_BEGUN
       this.#copies.agreement.broken()
@@ -183,23 +180,27 @@ export class EntryTransactions {
     return members === all && options['optimistic-change-log'] && this.#copies.agreement.holds()
   }
 
-  /** The answer, when all have done it to the same object, and it is known who is to tell. Else `#settle`. */
-  #unanimous<R extends EntryFopReply>(
+  /** As `#settle`, when all bricks were asked at once and nothing was noted: mostly all have done it, to one object. */
+  #settleUnmarked<R extends EntryFopReply>(
     ctx: Ctx,
     operation: EntryOperation<R>,
-    { replies, members, generation }: Run<R>,
-  ): R | undefined {
-    if (succeeded(replies) !== members) return undefined
+    { replies, generation }: Pick<Run<R>, 'replies' | 'generation'>,
+  ): R | Promise<R | Failure> {
+    const set = this.#set
     const { shown, makes } = operation
-    const gfid = shown(replies[0] as R)
-    if (replies.some(reply => shown(reply as R) !== gfid)) return undefined
-    if (makes !== undefined) this.#copies.learnNew(makes.inode, generation, members)
-    const { parent, good, object } = this.#tellers(operation, replies, members)
-    const index =
-      object === undefined
-        ? this.#copies.choose(good, parent, ctx)
-        : this.#copies.knownTeller(ctx, object, good)
-    return index === undefined ? undefined : (replies[index] as R)
+    if (replies.every(reply => reply?.ok === true && shown(reply) === shown(replies[0] as R))) {
+      if (makes !== undefined) this.#copies.learnNew(makes.inode, generation, set.all)
+      return bestReply(set, this.#copies, ctx, operation, { replies, done: set.all })
+    }
+    return this.#settle(ctx, operation, {
+      members: set.all,
+      absent: NOBODY,
+      generation,
+      marked: false,
+      noted: [],
+      judged: false,
+      replies,
+    })
   }
 
   /** An arbiter must not be the only good copy of a directory. */
@@ -443,7 +444,7 @@ export class EntryTransactions {
     }
     const { makes } = operation
     if (makes !== undefined) this.#copies.learnNew(makes.inode, run.generation, done)
-    return this.#reply(ctx, operation, replies, done)
+    return bestReply(set, this.#copies, ctx, operation, { replies, done })
   }
 
   /**
@@ -526,44 +527,6 @@ export class EntryTransactions {
     const undone = await this.#set.onAll(mine, child => callStep(child, internal, undo))
     return without(done, succeeded(undone))
   }
-
-  /** The reply of a brick whose copies are good. */
-  async #reply<R extends EntryFopReply>(
-    ctx: Ctx,
-    operation: EntryOperation<R>,
-    replies: readonly (R | Failure | undefined)[],
-    done: Members,
-  ): Promise<R> {
-    const { parent, good, object } = this.#tellers(operation, replies, done)
-    const index =
-      object === undefined
-        ? this.#copies.choose(good, parent, ctx)
-        : await this.#copies.teller(ctx, object, good)
-    return replies[index] as R
-  }
-
-  /** Those of `done` whose directory is good, and the object that they show, if it is known here. */
-  #tellers<R extends EntryFopReply>(
-    operation: EntryOperation<R>,
-    replies: readonly (R | Failure | undefined)[],
-    done: Members,
-  ): { parent: Inode; good: Members; object: Inode | undefined } {
-    const { parent } = operation.changes[0] as { parent: Inode }
-    let good = done & this.#set.dataBricks
-    if (good === NOBODY) good = done
-    const parentState = this.#copies.known(parent)
-    const narrowed = parentState === undefined ? good : good & parentState.data
-    if (narrowed !== NOBODY) good = narrowed
-    const any = replies[first(good)] as R
-    const gfid = operation.shown(any)
-    const object = gfid === undefined ? undefined : this.#set.self.inodes.find(gfid)
-    return { parent, good, object }
-  }
-}
-
-/** All were asked at once, and nothing was noted before. */
-function unmarkedRun<R>(members: Members, generation: number, replies: Run<R>['replies']): Run<R> {
-  return { members, absent: NOBODY, generation, marked: false, noted: [], judged: false, replies }
 }
 
 /** A directory need not be locked on bricks that have `removed` it. */
