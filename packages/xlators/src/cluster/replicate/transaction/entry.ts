@@ -223,7 +223,8 @@ export class EntryTransactions {
   /**
    * A brick that has missed what is to be moved cannot move it. With another one down the one that
    * can might be alone: too few, and what it puts something else in the place of is gone there. So it
-   * is with what is to be removed, where a brick may have missed it.
+   * is with what is to be removed, where a brick may have missed it. And one that has missed a removal
+   * would be alone to move what was removed, to where a heal takes it for new.
    */
   async #refuseMissing<R extends EntryFopReply>(
     ctx: Ctx,
@@ -232,17 +233,22 @@ export class EntryTransactions {
   ): Promise<Failure | undefined> {
     const set = this.#set
     const loc = moves ?? removes
-    if (loc === undefined || members === set.all) return undefined
-    if (moves === undefined) {
-      const good = await this.#goodFor(ctx, changes, members)
-      if (typeof good !== 'number') return good
-      if (good === members) return undefined
+    const complete = members === set.all
+    if (loc === undefined || (complete && moves === undefined)) return undefined
+    let good = members
+    if (complete || moves === undefined) {
+      const found = await this.#goodFor(ctx, changes, members)
+      if (typeof found !== 'number') return found
+      if (found === members) return undefined
+      good = found
     }
     const internal = internalCtx(ctx, ctx.lkOwner)
     const replies = await set.onAll(members, child => child.lookup(internal, { loc }))
     // That nobody has it is for the bricks to say.
     const there = succeeded(replies)
-    return there === NOBODY || set.hasQuorum(there) ? undefined : NO_QUORUM
+    if (there === NOBODY || set.hasQuorum(there)) return undefined
+    if (!complete) return NO_QUORUM
+    return good !== NOBODY && (there & good) === NOBODY ? worstOf(failuresIn(replies)) : undefined
   }
 
   /** Of `members` those that have missed no names of the directories. */
