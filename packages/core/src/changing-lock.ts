@@ -13,3 +13,5 @@ export const LOCK_CHANGES = 'ashlar.lock-changes'
 export const LOCK_CLEAN = 'ashlar.lock-clean'
 /** In a question for the number of dirty files: without those that are dirty for such a lock alone. */
 export const WITHOUT_LOCKED = 'ashlar.without-locked'
+/** Beside the dirty counter in the answer to a lookup: the brick's machine went down while the file was being written. */
+export const COPY_TORN = 'ashlar.copy-torn'

@@ -46,6 +46,10 @@ export class Disk {
   readonly names = new Map<Gfid, Set<string>>()
   /** Directories in which names were changed a moment ago. */
   readonly changed = new Set<Gfid>()
+  /** Files that were dirty when it lost its power. */
+  readonly torn = new Set<Gfid>()
+  /** It has lost its power since its brick last started. */
+  rebooted = false
   readonly #volatile = new Map<MemoryFile, Volatile>()
   #time: { sec: number; nsec: number } | undefined
 
@@ -95,6 +99,7 @@ export class Disk {
       }
     }
     this.#volatile.clear()
+    this.rebooted = true
     return lost
   }
 

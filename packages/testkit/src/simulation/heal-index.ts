@@ -31,11 +31,13 @@ import {
 } from '@ashlar/core'
 import {
   CHANGED_KEPT_MS,
-  changesAttributes,
   ChangedLately,
+  changesAttributes,
   ChangingFiles,
   ChangingNames,
   type DirtyList,
+  type GfidList,
+  TornFiles,
 } from '@ashlar/xlators'
 import { isZero } from './counters.ts'
 import type { Disk } from './disk.ts'
@@ -122,18 +124,17 @@ function makeIndex(self: XlatorSelf, disk: Disk): Xlator {
     },
   }
   const changed = new ChangedLately({
-    list: {
-      add: gfid => disk.changed.add(gfid),
-      remove: gfid => disk.changed.delete(gfid),
-      all: () => disk.changed,
-    },
+    list: listOf(disk.changed),
     clock: self.env.clock,
     keptMs: CHANGED_KEPT_MS,
   })
   const names = new ChangingNames(dirtyList, [changed])
-  const changing = new ChangingFiles(dirtyList)
+  const torn = new TornFiles(listOf(disk.torn))
+  const changing = new ChangingFiles(dirtyList, torn)
   return {
     async start() {
+      torn.recover(disk.dirty, disk.rebooted)
+      disk.rebooted = false
       await changing.recover([...disk.dirty], self.child)
       await names.recover(changed.takeOver(), self.child)
     },
@@ -161,7 +162,10 @@ function makeIndex(self: XlatorSelf, disk: Disk): Xlator {
       const ask = (): Promise<Reply<'lookup'>> => self.child.lookup(ctx, args)
       const reply = await (changing.concerns(xdata) ? changing.tell(ask) : ask())
       if (!reply.ok || xdata?.getString(LINK_COUNT) !== COUNT) return reply
-      const answered = (reply.xdata ?? new Dict()).setInt(LINK_COUNT, disk.pending.size > 0 ? 1 : 0)
+      const answered = (reply.xdata ?? new Dict()).setInt(
+        LINK_COUNT,
+        disk.pending.size + torn.size > 0 ? 1 : 0,
+      )
       return { ...reply, xdata: answered }
     },
     async fstat(ctx, args) {
@@ -202,6 +206,10 @@ function makeIndex(self: XlatorSelf, disk: Disk): Xlator {
     },
     dump: () => ({ pending: disk.pending.size, dirty: disk.dirty.size }),
   }
+}
+
+function listOf(gfids: Set<Gfid>): GfidList {
+  return { add: gfid => gfids.add(gfid), remove: gfid => gfids.delete(gfid), all: () => gfids }
 }
 
 /** Lists or crosses off what counters say; true when there was one of pending among them. */

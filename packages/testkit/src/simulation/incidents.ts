@@ -82,6 +82,7 @@ export class Incidents {
       case 'kill':
         return this.#stop(index, false, lasts)
       case 'power':
+        if (plan.shape === 'server') this.#endClients(false)
         return this.#stop(this.#weak, true, lasts)
       case 'full':
         this.#note(`--- ${brick.name} is full`)
@@ -116,12 +117,16 @@ export class Incidents {
     }
   }
 
+  #endClients(told: boolean): void {
+    const { clients } = this.#cluster
+    const alive = [...clients.keys()].filter(index => clients[index]?.up === true)
+    for (const index of alive) this.#clientDied(index, told)
+  }
+
   /** Everybody is killed in the midst of work, and nobody is left to tell of what was under way. */
   #blackOut(): void {
-    const { bricks, clients } = this.#cluster
-    const alive = [...clients.keys()].filter(index => clients[index]?.up === true)
-    for (const index of alive) this.#clientDied(index, true)
-    for (const index of bricks.keys())
+    this.#endClients(true)
+    for (const index of this.#cluster.bricks.keys())
       this.#stop(index, false, this.#dice.between(100, BLACKOUT_MS))
   }
 

@@ -10,8 +10,16 @@ export const SHAPES = ['replica-2', 'replica-2-quorum', 'replica-3', 'arbiter', 
  * rest, while one brick is killed again and again. `replaced`: three copies, or two
  * and an arbiter, where an empty brick takes the place of one before anything else goes wrong.
  * `blackout`: three copies, or two and an arbiter; all bricks and all clients are killed at one moment.
+ * `server`: three copies, and a machine that has one of them and the clients loses its power.
  */
-export const ASKED_SHAPES = ['replica-4', 'replica-5', 'crowd', 'replaced', 'blackout'] as const
+export const ASKED_SHAPES = [
+  'replica-4',
+  'replica-5',
+  'crowd',
+  'replaced',
+  'blackout',
+  'server',
+] as const
 export type Shape = (typeof SHAPES)[number] | (typeof ASKED_SHAPES)[number]
 
 /** What can go wrong; a seed has some of these. */
@@ -68,6 +76,14 @@ const SET_SIZES: Readonly<Record<Shape, number>> = {
   crowd: 3,
   replaced: 3,
   blackout: 3,
+  server: 3,
+}
+
+/** Kinds of which the seed does not choose the troubles. */
+const OWN_TROUBLES: Partial<Record<Shape, readonly Trouble[]>> = {
+  blackout: [],
+  crowd: ['kill'],
+  server: ['power'],
 }
 
 export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
@@ -98,20 +114,16 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
   // A write that half of four bricks have is acknowledged: one of those may not lose it.
   const sturdy = shape === 'replica-3' || shape === 'replica-5'
   const possible = TROUBLES.filter(each => each !== 'power' || sturdy)
-  const usual: readonly Trouble[] = blackout
-    ? []
-    : crowded
-      ? ['kill']
-      : possible.filter(() => dice.chance(0.45))
+  const usual = OWN_TROUBLES[shape] ?? possible.filter(() => dice.chance(0.45))
   const chosen = wishes.troubles ?? usual
-  // What a brick has lost with its power is told by the clients that wrote it: if they die in the
-  // same moment, before any fsync, nobody knows.
+  // Both together are for `server`.
   const troubles = chosen.filter(each => each !== 'client' || !chosen.includes('power'))
   return {
     seed,
     shape,
     clients: (crowded || blackout ? 4 : 1) + dice.integer(3),
-    operations: (crowded ? 200 : replaced || blackout ? 60 : 10) + dice.integer(40),
+    operations:
+      (crowded ? 200 : replaced || blackout || shape === 'server' ? 60 : 10) + dice.integer(40),
     troubles,
     incidents: troubles.length === 0 ? 0 : (crowded ? 5 : 1) + dice.integer(6),
     setSize,
@@ -119,7 +131,7 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
     arbiter,
     quorum,
     crowded,
-    manner: crowded ? 'crowded' : blackout ? 'hasty' : 'calm',
+    manner: crowded ? 'crowded' : blackout || shape === 'server' ? 'hasty' : 'calm',
     replaced,
     blackout,
     options,

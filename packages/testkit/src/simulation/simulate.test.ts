@@ -12,6 +12,7 @@ const MENDED: readonly (readonly [what: string, seeds: readonly number[]])[] = [
   ['does not take the last copy for outdated when that loses its power, too', [910, 1377, 5186]],
   ['looks a name up afresh whose inode is stale', [9598]],
   ['heals nothing from what a loss of power may still take away', [970109]],
+  ['heals nothing from a brick that has lost its power unblamed', [1204559]],
 ]
 /** A crowd does much more in each. */
 const CROWD_SEEDS = 9
@@ -45,6 +46,11 @@ describe('a simulated cluster', () => {
   it('leaves no half of a rename or a removal when everything has died at once', async () => {
     for (const seed of [772, 1271, 3233])
       expect((await simulate(seed, { shape: 'blackout' })).problems, `seed ${seed}`).toEqual([])
+  })
+
+  it('keeps what was written on a server that has lost its power with its clients', async () => {
+    for (const seed of [71, 89, 125])
+      expect((await simulate(seed, { shape: 'server' })).problems, `seed ${seed}`).toEqual([])
   })
 
   it.each<Shape>(ASKED_SHAPES)('keeps every promise of %s', { timeout: ALL_MS }, async shape => {

@@ -6,7 +6,7 @@
  * Source: xlators/cluster/afr/src/afr.h, afr-self-heal-common.c.
  */
 
-import type { Dict } from '@ashlar/core'
+import { COPY_TORN, type Dict } from '@ashlar/core'
 
 /** What an operation changes, by its counter's position. */
 export const ChangeKind = { DATA: 0, METADATA: 1, ENTRY: 2 } as const
@@ -23,6 +23,8 @@ export interface BrickChangelog {
   /** By child: what this brick holds against it. */
   readonly pending: readonly Counters[]
   readonly dirty: Counters
+  /** Its machine went down while the file was dirty. Only our bricks tell. */
+  readonly torn?: boolean
 }
 
 /** The value of a changelog xattr; zeros for what is missing or too short. */
@@ -67,6 +69,7 @@ export function readChangelog(
   return {
     pending: keys.map(key => decodeCounters(xattrs?.getBytes(key))),
     dirty: decodeCounters(xattrs?.getBytes(dirtyKey)),
+    torn: xattrs?.has(COPY_TORN) === true,
   }
 }
 

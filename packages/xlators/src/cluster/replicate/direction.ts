@@ -104,6 +104,17 @@ export function accusedBy(
   return accused
 }
 
+/**
+ * Of copies that nobody accuses, those that may have lost writes with their machine's power, if another one has
+ * seen such writes and kept its own. (One that is not dirty may have lost the note of them, too.)
+ */
+export function tornAmong(good: Members, logs: readonly (BrickChangelog | undefined)[]): Members {
+  const torn = good & where(logs.length, index => logs[index]?.torn === true)
+  if (torn === NOBODY) return NOBODY
+  const dirty = where(logs.length, index => (logs[index]?.dirty[ChangeKind.DATA] ?? 0) > 0)
+  return without(good & dirty, torn) === NOBODY ? NOBODY : torn
+}
+
 /** Who has told what it holds against the others. */
 export function tellers(logs: readonly (BrickChangelog | undefined)[]): Members {
   return where(logs.length, index => logs[index] !== undefined)

@@ -5,7 +5,7 @@
 
 import type { Iatt } from '@ashlar/core'
 import { type BrickChangelog, ChangeKind, isClean } from './changelog.ts'
-import { accusedBy } from './direction.ts'
+import { accusedBy, tornAmong } from './direction.ts'
 import { has, type Members, NOBODY, only, where, without } from './members.ts'
 
 export interface InodeState {
@@ -69,7 +69,10 @@ export function interpret(
     data = without(data, only(arbiter))
     metadata = without(metadata, only(arbiter))
   }
-  if (!directory) data = without(data, leftOut(answers, data) | tooShort(answers, data))
+  if (!directory) {
+    data = without(data, tornAmong(data, logs))
+    data = without(data, leftOut(answers, data) | tooShort(answers, data))
+  }
   const needsHeal =
     accused !== NOBODY ||
     accusedMetadata !== NOBODY ||

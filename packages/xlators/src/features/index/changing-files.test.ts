@@ -5,17 +5,18 @@ import { readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import {
+  COPY_TORN,
   type Ctx,
   Dict,
   EntrylkCommand,
   EntrylkType,
+  entryLoc,
   Errno,
-  type Failure,
   failure,
+  type Failure,
   type FopArgs,
   gfidFromBytes,
   gfidText,
-  entryLoc,
   type Inode,
   LOCK_CHANGES,
   LOCK_CLEAN,
@@ -35,6 +36,7 @@ import { trustedSpace, UserSpace } from '../../storage/posix/xattr-space.ts'
 import { locks } from '../locks/index.ts'
 import { ChangingFiles } from './changing-files.ts'
 import { index } from './index.ts'
+import { TornFiles } from './torn-files.ts'
 
 const DIRTY = 'trusted.afr.dirty'
 
@@ -194,13 +196,16 @@ it('raises the counter with the lock when the list takes no more names', async (
 })
 
 it('gives no lock when neither the list nor the counter takes the change', async () => {
-  const changing = new ChangingFiles({
-    inodes: volume.graph.inodes,
-    key: () => DIRTY,
-    add: () => 'refused',
-    remove: () => undefined,
-    raise: () => Promise.resolve(failure(Errno.ENOSPC)),
-  })
+  const changing = new ChangingFiles(
+    {
+      inodes: volume.graph.inodes,
+      key: () => DIRTY,
+      add: () => 'refused',
+      remove: () => undefined,
+      raise: () => Promise.resolve(failure(Errno.ENOSPC)),
+    },
+    new TornFiles({ add: () => undefined, remove: () => undefined, all: () => [] }),
+  )
   const args = {
     loc: await volume.loc('/f'),
     domain: 'gv0-replicate-0',
@@ -357,9 +362,8 @@ it('raises the counter of attributes when the brick is killed while they are cha
   expect(decodeCounters(reply.xdata?.getBytes(DIRTY))).toEqual([0, 1, 0])
 })
 
-it('raises it when the machine was started anew since names were changed', async () => {
-  await changeName(EntrylkCommand.LOCK, 'one')
-  await changeName(EntrylkCommand.UNLOCK, 'one')
+/** The brick ends, and finds that its machine has been started since. */
+async function reboot(): Promise<void> {
   await volume.stop()
   const list = `${root}/.glusterfs/indices/unsynced-names`
   const [boot] = readdirSync(list).filter(
@@ -367,5 +371,38 @@ it('raises it when the machine was started anew since names were changed', async
   )
   renameSync(`${list}/${boot}`, `${list}/${randomUUID()}`)
   await start()
+}
+
+it('raises it when the machine was started anew since names were changed', async () => {
+  await changeName(EntrylkCommand.LOCK, 'one')
+  await changeName(EntrylkCommand.UNLOCK, 'one')
+  await reboot()
   expect(await differingNames()).toBe(1)
+})
+
+async function isTorn(): Promise<boolean> {
+  const args = { loc: await volume.loc('/f'), xdata: new Dict().setUint(DIRTY, 0) }
+  return good(await volume.top.lookup(volume.ctx, args)).xdata?.has(COPY_TORN) === true
+}
+
+async function restart(): Promise<void> {
+  await volume.stop()
+  await start()
+}
+
+it('says that the machine went down while a file was written, until that is healed', async () => {
+  good(await lock(LockType.WRLCK, LOCK_CHANGES))
+  await restart()
+  expect(await isTorn()).toBe(false)
+  await reboot()
+  expect(await isTorn()).toBe(true)
+  // Neither who writes on nor another start of the brick makes it whole.
+  await count(1)
+  await count(-1)
+  await restart()
+  expect(await isTorn()).toBe(true)
+  await count(-1)
+  await count(1)
+  await restart()
+  expect(await isTorn()).toBe(false)
 })

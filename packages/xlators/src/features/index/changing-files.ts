@@ -7,6 +7,7 @@
  */
 
 import {
+  COPY_TORN,
   type Ctx,
   Dict,
   type Failure,
@@ -32,6 +33,7 @@ import {
   negated,
 } from '../../cluster/replicate/changelog.ts'
 import { addDirty, type DirtyList } from './dirty-list.ts'
+import type { TornFiles } from './torn-files.ts'
 
 const ONE_CHANGE = countersOf(ChangeKind.DATA, 1)
 
@@ -51,14 +53,16 @@ interface Change {
 
 export class ChangingFiles {
   readonly #list: DirtyList
+  readonly #torn: TornFiles
   readonly #changes = new Map<Gfid, Change>()
   /** Files whose counter is still to be raised. */
   readonly #owed = new Set<Gfid>()
   /** How often a counter was raised here. */
   #raised = 0
 
-  constructor(list: DirtyList) {
+  constructor(list: DirtyList, torn: TornFiles) {
     this.#list = list
+    this.#torn = torn
   }
 
   /** What was being changed when the last process was killed is `listed`, and no counter says so. */
@@ -121,13 +125,21 @@ export class ChangingFiles {
     const owed = this.#owed.delete(gfid)
     if (owed) void this.#soilOrOwe(this.#list.inodes.obtain(gfid))
     if (change !== undefined) change.counted = dirty || owed
+    if (!dirty && !owed) this.#torn.forget(gfid)
     return change !== undefined || owed
+  }
+
+  /** The file has lost its last name, and nobody has it open. */
+  gone(gfid: Gfid): void {
+    this.#owed.delete(gfid)
+    this.#torn.forget(gfid)
   }
 
   /** True when the answer to a question with this xdata may have to say that a file is dirty. */
   concerns(xdata: Dict | undefined): boolean {
     const key = this.#list.key()
-    return this.#changes.size > 0 && key !== undefined && xdata?.has(key) === true
+    const files = this.#changes.size + this.#owed.size + this.#torn.size
+    return files > 0 && key !== undefined && xdata?.has(key) === true
   }
 
   /**
@@ -143,10 +155,14 @@ export class ChangingFiles {
       const change = this.#changes.get(reply.stat.gfid)
       if (change?.counting !== undefined) await change.counting
       else if (raised === this.#raised)
-        return change === undefined || change.stored
-          ? reply
-          : { ...reply, xdata: withOneMore(reply.xdata, key) }
+        return { ...reply, xdata: this.#complete(reply.stat.gfid, key, reply.xdata) }
     }
+  }
+
+  #complete(gfid: Gfid, key: string, stored: Dict | undefined): Dict | undefined {
+    const uncounted = this.#changes.get(gfid)?.stored === false || this.#owed.has(gfid)
+    const told = uncounted ? withOneMore(stored, key) : stored
+    return this.#torn.has(gfid) ? (told ?? new Dict()).setInt(COPY_TORN, 1) : told
   }
 
   /** Raises the counter of a file that nobody has said to be well. */

@@ -31,9 +31,10 @@ export class IndexStore {
   readonly pending: LinkDirectory
   readonly dirty: LinkDirectory
   readonly entryChanges: LinkDirectory
-  /** For ChangedLately. GlusterFS does not know these two, and leaves them alone. */
+  /** For ChangedLately and TornFiles. GlusterFS does not know these three, and leaves them alone. */
   readonly changing: GfidList
   readonly unsynced: GfidList
+  readonly torn: GfidList
   readonly #indexed: ContextKey<Indexed>
   readonly #random: Random
   readonly #log: Log
@@ -61,6 +62,7 @@ export class IndexStore {
       sys.mkdirat(sys.AT_FDCWD, path, mode)
     this.changing = gfidList(directory('recently-changed'))
     this.unsynced = gfidList(directory('unsynced-names'))
+    this.torn = gfidList(directory('torn'))
     this.#indexed = options.indexed
     this.#random = random
     this.#log = options.log

@@ -46,6 +46,7 @@ import { ChangingFiles } from './changing-files.ts'
 import { changesAttributes, ChangingNames } from './changing-names.ts'
 import type { DirtyList } from './dirty-list.ts'
 import { type Indexed, IndexStore } from './index-store.ts'
+import { TornFiles } from './torn-files.ts'
 import { isPlainName, type View, VIEW_NAMES, Views } from './views.ts'
 import { type Seen, Watch, WatchList } from './watch-list.ts'
 
@@ -100,6 +101,7 @@ class Index implements Xlator {
   /** Files without a name that are still open: writes to them are noted like others. */
   readonly #nameless = new Set<Gfid>()
   readonly #changing: ChangingFiles
+  readonly #torn: TornFiles
   readonly #names: ChangingNames
   /** What is being changed, or was a moment ago: names of directories, and attributes. */
   readonly #lately: ChangedLately
@@ -130,7 +132,8 @@ class Index implements Xlator {
       remove: inode => this.#store.remove(inode, Watch.DIRTY),
       raise: (inode, dict) => this.#raise(inode, dict),
     }
-    this.#changing = new ChangingFiles(dirty)
+    this.#torn = new TornFiles(this.#store.torn)
+    this.#changing = new ChangingFiles(dirty, this.#torn)
     const { clock } = self.env
     this.#lately = new ChangedLately({
       list: this.#store.changing,
@@ -148,23 +151,21 @@ class Index implements Xlator {
   async start(): Promise<void> {
     // Volumes with one copy of everything have nothing to compare.
     if (this.#watch.isEmpty) return
-    await this.#changing.recover(this.#store.dirtyGfids(), this.#child)
-    const changed = new Set([...this.#lately.takeOver(), ...this.#lostWithPower()])
+    const unsynced = this.#unsynced.takeOver()
+    const boot = parseGfid(sys.bootId()) ?? NULL_GFID
+    const rebooted = !unsynced.includes(boot)
+    const dirty = new Set(this.#store.dirtyGfids())
+    this.#torn.recover(dirty, rebooted)
+    await this.#changing.recover(dirty, this.#child)
+    const changed = new Set([...this.#lately.takeOver(), ...(rebooted ? unsynced : [])])
     await this.#names.recover(changed, this.#child)
+    // The machine's present start is on the list like a directory that is changed all the time.
+    this.#unsynced.begin(boot)
   }
 
   stop(): void {
     this.#lately.stop(0)
     this.#unsynced.stop()
-  }
-
-  /** Directories of which the disk may lack changes, as the machine has been started since. */
-  #lostWithPower(): Gfid[] {
-    const left = this.#unsynced.takeOver()
-    // The machine's present start is on the list like a directory that is changed all the time.
-    const boot = parseGfid(sys.bootId()) ?? NULL_GFID
-    this.#unsynced.begin(boot)
-    return left.includes(boot) ? [] : left
   }
 
   clientGone(client: string): void {
@@ -340,14 +341,19 @@ class Index implements Xlator {
     const inode = this.#self.inodes.find(gone)
     if (kind !== 'file') this.#inTurnOf(inode, () => this.#store.purgeNames(gfidText(gone)))
     if (inode !== undefined && kind !== 'directory' && isOpen(inode)) this.#nameless.add(gone)
-    else this.#inTurnOf(inode, () => this.#store.drop(gone, inode))
+    else this.#inTurnOf(inode, () => this.#drop(gone, inode))
     return reply
   }
 
   /** A file without a name was closed: is it gone, or has it come back by a heal meanwhile? */
   async #dropIfGone(inode: Inode): Promise<void> {
     const found = await this.#child.lookup(ROOT_CTX, { loc: inodeLoc(inode) })
-    if (!found.ok && isGone(found.errno)) this.#store.drop(inode.gfid, inode)
+    if (!found.ok && isGone(found.errno)) this.#drop(inode.gfid, inode)
+  }
+
+  #drop(gfid: Gfid, inode: Inode | undefined): void {
+    this.#store.drop(gfid, inode)
+    this.#changing.gone(gfid)
   }
 
   /** Counters of the inode that are being changed come first: their entries are then there to go. */
@@ -389,7 +395,7 @@ class Index implements Xlator {
       const reply = await call()
       if (!reply.ok) {
         if (!isGone(reply.errno)) return reply
-        this.#store.drop(inode.gfid, inode)
+        this.#drop(inode.gfid, inode)
         if (noted === 0) this.#store.takeBackName(gfidText(inode.gfid), name as string)
         return reply
       }
@@ -452,7 +458,7 @@ class Index implements Xlator {
     if (!reply.ok) return reply
     const xdata = (reply.xdata ?? new Dict()).setInt(
       LINK_COUNT_KEY,
-      this.#store.pendingCount > 0 ? 1 : 0,
+      this.#store.pendingCount + this.#torn.size > 0 ? 1 : 0,
     )
     return { ...reply, xdata }
   }

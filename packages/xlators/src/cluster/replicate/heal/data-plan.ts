@@ -5,6 +5,7 @@
 
 import { Errno } from '@ashlar/core'
 import { ChangeKind, pendingOf } from '../changelog.ts'
+import { tornAmong } from '../direction.ts'
 import type { Resolution } from '../healer.ts'
 import { first, has, indices, type Members, NOBODY, only, where, without } from '../members.ts'
 import type { ReplicaSet } from '../replica-set.ts'
@@ -32,7 +33,8 @@ export function planData(
   const unaccused = direction.sources & data
   const good = unaccused === NOBODY ? vouchedFor(set, copies) & data : unaccused
   if (good === NOBODY) return arbiterOnly(set, copies, direction.sinks)
-  const sources = settleSources(copies, good, direction.witness)
+  const whole = without(good, tornAmong(good, logsOf(copies)))
+  const sources = settleSources(copies, whole, direction.witness)
   // An arbiter has no content to differ; one that is dirty is made clean as a sink.
   const arbiter = where(
     copies.length,
