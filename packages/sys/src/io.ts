@@ -32,6 +32,7 @@ const fdatasyncCall = native('int fdatasync(int)')
 const syncfsCall = native('int syncfs(int)')
 const syncRangeCall = nativeIfPresent('int sync_file_range(int, int64_t, int64_t, uint)')
 const SYNC_FILE_RANGE_WRITE = 2
+const readaheadCall = native('long readahead(int, int64_t, size_t)')
 
 /** Buffers of one gathered write (limits.h IOV_MAX). */
 export const IOV_MAX = 1024
@@ -78,6 +79,11 @@ export function pwrite(fd: number, buffer: Buffer, offset: number): number {
 export function preadv2(fd: number, buffer: Buffer, offset: number, flags: number): number {
   fillVector([buffer])
   return unpin(preadv2Call(fd, vector, 1, offset, flags))
+}
+
+/** Has the disk asked for what of a range is not in memory, and does not wait for its answer. */
+export function readahead(fd: number, offset: number, length: number): number {
+  return outcome(readaheadCall(fd, offset, length))
 }
 
 /** Gathers at most IOV_MAX buffers into one write. */

@@ -9,6 +9,7 @@ import {
   type Ctx,
   Dict,
   type DirentPlus,
+  Errno,
   type FopArgs,
   type Iatt,
   LISTED_CONTENT,
@@ -26,7 +27,7 @@ export const CONTENT_BYTES_MAX = 1024 * 1024
 /** So long others wait for a listing at a time. */
 export const TURN_MS = 4
 /** Contents that are read side by side for a listing. */
-const BATCH = 16
+const BATCH = 32
 
 /** The reply of a lookup with the content it asks for. */
 export function withContent(
@@ -37,7 +38,7 @@ export function withContent(
 ): Reply<'lookup'> | Promise<Reply<'lookup'>> {
   const limit = reply.ok ? args.xdata?.getNumber(CONTENT_KEY) : undefined
   if (!reply.ok || limit === undefined || !isWanted(ctx, reply.stat, limit)) return reply
-  const content = contentOf(brick, reply.stat)
+  const content = contentOf(brick, openContent(brick, reply.stat), reply.stat.size)
   if (content instanceof Promise)
     return content.then(read => (read === undefined ? reply : filled(reply, read)))
   return content === undefined ? reply : filled(reply, content)
@@ -65,11 +66,8 @@ export async function withContents(
       turn = clock.monotonic()
     }
     const batch = entries.slice(from, from + BATCH)
-    const read = await Promise.all(
-      batch.map(async ({ stat }) =>
-        isListed(ctx, xdata, stat) ? contentOf(brick, stat) : undefined,
-      ),
-    )
+    const wanted = batch.map(({ stat }) => (isListed(ctx, xdata, stat) ? stat : undefined))
+    const read = await contentsOf(brick, wanted)
     for (const [i, entry] of batch.entries()) {
       const content = read[i]
       if (content === undefined) described.push(entry)
@@ -82,17 +80,35 @@ export async function withContents(
   return described
 }
 
-/** A file's content; undefined when it cannot be read, or is not of that size any more. */
+/** The disk is asked for all before any is waited for: by then the first ones have come. */
+function contentsOf(
+  brick: Brick,
+  files: readonly (Iatt | undefined)[],
+): Promise<(Buffer | undefined)[]> {
+  const asked = files.map(stat => {
+    if (stat === undefined) return undefined
+    const fd = openContent(brick, stat)
+    if (fd >= 0) sys.readahead(fd, 0, stat.size)
+    return { fd, size: stat.size }
+  })
+  return Promise.all(asked.map(async file => file && contentOf(brick, file.fd, file.size)))
+}
+
+/** By its handle, which is this very file whatever has happened to the name. Negative: there is nothing to read. */
+function openContent(brick: Brick, { gfid, size }: Iatt): number {
+  if (size === 0) return -Errno.ENODATA
+  const path = brick.handles.path(gfid)
+  return sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.NOFOLLOW | sys.O.CLOEXEC)
+}
+
+/** Reads and closes what `openContent` gave; undefined when it cannot be read, or is not of that size any more. */
 function contentOf(
   brick: Brick,
-  { gfid, size }: Iatt,
+  fd: number,
+  size: number,
 ): Buffer | undefined | Promise<Buffer | undefined> {
   const content = Buffer.allocUnsafe(size)
-  if (size === 0) return content
-  // By its handle, which is this very file whatever has happened to the name.
-  const path = brick.handles.path(gfid)
-  const fd = sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.NOFOLLOW | sys.O.CLOEXEC)
-  if (fd < 0) return undefined
+  if (fd < 0) return size === 0 ? content : undefined
   const { pace } = brick
   if (!pace.isQuick(size) && sys.preadv2(fd, content, 0, sys.RWF_NOWAIT) >= size) {
     sys.close(fd)
