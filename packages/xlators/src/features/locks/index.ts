@@ -468,6 +468,8 @@ class Locks implements Xlator {
     else this.#locked.delete(locks)
     if (locks.ranges.size > 0) this.#rangeLocked.add(locks)
     else this.#rangeLocked.delete(locks)
+    // Every file that is written is locked once, and its inode stays for long.
+    if (!held && this.#key.get(locks.inode) === locks) this.#key.set(locks.inode, undefined)
   }
 
   /** Tells the holder of a lock that it is waited for, not too often. */
