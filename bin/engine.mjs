@@ -1,4 +1,7 @@
 // Sets V8 up for mounts and bricks, before their code is loaded.
+//
+// One flag cannot be set from here, and stands in the first line of each program: `--v8-pool-size=1`. Four threads
+// that compile, in each daemon of a server, take the cores from those that serve when all have just been started.
 import { executionAsyncResource } from 'node:async_hooks'
 import { setFlagsFromString } from 'node:v8'
 

@@ -9,6 +9,9 @@ import { resolve } from 'node:path'
 import { mounts } from '@ashlar/sys'
 import { logFileOf, parseGlusterfsArguments, UsageError } from './arguments.ts'
 
+/** As in the first line of bin/glusterfs; bin/engine.mjs says why. */
+const ENGINE_THREADS = '--v8-pool-size=1'
+
 const USAGE = `Usage: mount.glusterfs SERVER:/VOLUME[/SUBDIR] MOUNT-POINT [-o OPTION[,OPTION…]]
 `
 
@@ -207,7 +210,7 @@ export function runMountHelper(glusterfs: string, words: readonly string[]): num
     process.stderr.write(`mount.glusterfs: ${error.message}\n${USAGE}`)
     return 1
   }
-  const result = spawnSync(process.execPath, [glusterfs, ...flags], {
+  const result = spawnSync(process.execPath, [ENGINE_THREADS, glusterfs, ...flags], {
     stdio: ['ignore', 'inherit', 'inherit'],
   })
   if (result.status === 0) return 0
