@@ -3,7 +3,6 @@
  * and which names of a directory differ. What it says may be too much, never too little.
  */
 
-import { rm } from 'node:fs/promises'
 import {
   type ContextKey,
   Errno,
@@ -150,13 +149,15 @@ export class IndexStore {
     const result = sys.unlinkat(sys.AT_FDCWD, path, sys.AT_REMOVEDIR)
     if (result !== -Errno.ENOTEMPTY && result !== -Errno.EEXIST) return result
     // Out of sight at once; the names themselves go when there is time.
-    const aside = `${this.entryChanges.path}/${gfidText(this.#random.uuid())}`
+    const folder = gfidText(this.#random.uuid())
+    const aside = `${this.entryChanges.path}/${folder}`
     const renamed = sys.renameat2(sys.AT_FDCWD, path, sys.AT_FDCWD, aside)
     if (renamed < 0) return renamed
-    rm(aside, { recursive: true, force: true }).catch((error: unknown) => {
+    void this.entryChanges.removeFolder(folder).then(removed => {
+      if (removed === 0 || removed === -Errno.ENOENT) return
       this.#log.warning('noted names of a healed directory are left over', {
         path: aside,
-        error: String(error),
+        errno: -removed,
       })
     })
     return 0

@@ -4,8 +4,12 @@
  * Format: xlators/features/index/src/index.c.
  */
 
+import { setImmediate } from 'node:timers/promises'
 import { type Dirent, Errno, type Gfid, gfidText, type Random } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+
+/** Entries that are removed before others have their turn. */
+const REMOVED_A_TURN = 64
 
 /** `indices/xattrop`, `indices/dirty`, or the directories of `indices/entry-changes`. */
 export class LinkDirectory {
@@ -63,22 +67,20 @@ export class LinkDirectory {
     return sys.unlinkat(sys.AT_FDCWD, this.#entry(name, folder))
   }
 
+  /** Removes a folder that nobody adds to any more, with its entries. 0 or −errno. */
+  async removeFolder(folder: string): Promise<number> {
+    const path = `${this.path}/${folder}`
+    let count = 0
+    for (const { name } of entriesOf(path)) {
+      if (count++ % REMOVED_A_TURN === 0) await setImmediate()
+      this.remove(name, folder)
+    }
+    return sys.unlinkat(sys.AT_FDCWD, path, sys.AT_REMOVEDIR)
+  }
+
   /** The entries. Base files of earlier starts that nothing links to any more are deleted. */
   *names(): IterableIterator<string> {
-    const fd = sys.openat(sys.AT_FDCWD, this.path, sys.O.RDONLY | sys.O.DIRECTORY | sys.O.CLOEXEC)
-    if (fd < 0) return
-    const reader = new sys.DirectoryReader()
-    try {
-      for (
-        let read = reader.read(fd);
-        typeof read !== 'number' && read.length > 0;
-        read = reader.read(fd)
-      ) {
-        for (const entry of read) if (this.keep(entry)) yield entry.name
-      }
-    } finally {
-      sys.close(fd)
-    }
+    for (const entry of entriesOf(this.path)) if (this.keep(entry)) yield entry.name
   }
 
   /** True for what a reader is to see of a listing. A base file without links is deleted on the way. */
@@ -120,5 +122,21 @@ export class LinkDirectory {
 
   #baseName(uuid: Gfid): string {
     return `${this.#prefix}${gfidText(uuid)}`
+  }
+}
+
+/** None of a directory that cannot be read. */
+function* entriesOf(path: string): IterableIterator<Dirent> {
+  const fd = sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.DIRECTORY | sys.O.CLOEXEC)
+  if (fd < 0) return
+  const reader = new sys.DirectoryReader()
+  try {
+    for (;;) {
+      const read = reader.read(fd)
+      if (typeof read === 'number' || read.length === 0) return
+      yield* read
+    }
+  } finally {
+    sys.close(fd)
   }
 }

@@ -105,16 +105,20 @@ function xattrNames(brick: Brick, subject: string | Place): ReadonlySet<string> 
 const GLOB = /[*?[]/
 /** Patterns of one request that are looked at: clients send a few, and thousands take long. */
 const PATTERNS_MAX = 64
+/** The same one is asked of each file that is healed. */
+let last = { key: '', pattern: globRegExp('') }
 
 /** Those of the names that a key asks for: its own, or what a pattern matches. */
 function matching(names: ReadonlySet<string>, key: string): readonly string[] {
   if (!GLOB.test(key)) return names.has(key) ? [key] : []
-  const pattern = globRegExp(key)
+  if (last.key !== key) last = { key, pattern: globRegExp(key) }
+  const { pattern } = last
   return [...names].filter(name => pattern.test(name) && !isHiddenXattr(name))
 }
 
 /** By its very name, which may look like a pattern. */
 function addXattr(brick: Brick, reply: Dict, subject: string | Place, name: string): void {
+  if (reply.has(name)) return
   const value = brick.xattrs.get(subject, name)
   if (typeof value !== 'number') reply.setBytes(name, value)
 }
