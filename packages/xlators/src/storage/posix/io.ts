@@ -10,14 +10,16 @@ import {
   Dict,
   EMPTY_IATT,
   Errno,
-  failure,
   type Failure,
+  failure,
   type FopArgs,
   type Iatt,
   type Inode,
   MdataFlag,
   OpenFlag,
   type Reply,
+  SYNC_BATCHED,
+  SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { BatchSync } from './batch-sync.ts'
@@ -44,10 +46,6 @@ const READ_BYTES_MAX = 64 * 1024 * 1024
 const SLOW_WRITE_MS = 10
 /** How long a disk is held to be slow. */
 const SLOW_FOR_MS = 1000
-/** Nobody waits for this flush: it may be gathered with others. */
-const BATCH_KEY = 'batch-fsync'
-/** Asks for a flush of the whole brick; the reply has it, too, as only our bricks understand it. */
-const WHOLE_BRICK_KEY = 'ashlar.sync-brick'
 const PROTECT_KEY = 'trusted.glusterfs.protect.writes'
 const NOT_FOR_BACKEND = OpenFlag.CREAT | OpenFlag.EXCL | OpenFlag.NOCTTY | OpenFlag.DIRECT
 
@@ -60,7 +58,7 @@ export class DataPath {
 
   constructor(brick: Brick) {
     this.#brick = brick
-    this.#batch = new BatchSync(brick.self.env.clock, brick.handles.rootFd)
+    this.#batch = new BatchSync(brick.self.env.clock, () => sys.syncfsAsync(brick.handles.rootFd))
   }
 
   open(ctx: Ctx, args: FopArgs['open']): Reply<'open'> {
@@ -293,7 +291,7 @@ export class DataPath {
 
   async fsync(_ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
     const brick = this.#brick
-    if (args.xdata?.has(WHOLE_BRICK_KEY) === true) return this.#syncBrick()
+    if (args.xdata?.has(SYNC_WHOLE_BRICK) === true) return this.#syncBrick()
     const borrowed = brick.borrow(args.fd, sys.O.RDONLY)
     if (typeof borrowed === 'number') return failure(-borrowed)
     try {
@@ -302,10 +300,8 @@ export class DataPath {
       let result = sys.fstat(borrowed.fd, brick.stat)
       if (result < 0) return failure(-result)
       const prestat = this.#iatt(inode)
-      const batched = args.xdata?.has(BATCH_KEY) === true
-      result = batched
-        ? await this.#batch.sync(borrowed.fd)
-        : await this.#sync(borrowed, args.datasync)
+      const flush = (): Promise<number> => this.#sync(borrowed, args.datasync)
+      result = await (args.xdata?.has(SYNC_BATCHED) === true ? this.#batch.file(flush) : flush())
       if (result < 0) return failure(-result)
       result = sys.fstat(borrowed.fd, brick.stat)
       if (result < 0) return failure(-result)
@@ -318,9 +314,9 @@ export class DataPath {
   /** Everything that was written to the brick comes to its disk. */
   async #syncBrick(): Promise<Reply<'fsync'>> {
     this.#brick.storeAllTimes()
-    const result = await sys.syncfsAsync(this.#brick.handles.rootFd)
+    const result = await this.#batch.whole()
     if (result < 0) return failure(-result)
-    const xdata = new Dict().setInt(WHOLE_BRICK_KEY, 1)
+    const xdata = new Dict().setInt(SYNC_WHOLE_BRICK, 1)
     return { ok: true, prestat: EMPTY_IATT, poststat: EMPTY_IATT, xdata }
   }
 

@@ -19,6 +19,7 @@ import { type Sweeper, sweepIndex, type Tally } from './sweep.ts'
 
 /** Files healed at a time when the volume does not say. */
 const AT_ONCE_DEFAULT = 16
+const NEW_AT_ONCE_DEFAULT = 64
 /** Crawls of a brick that are remembered (AFR_STATISTICS_HISTORY_SIZE). */
 const HISTORY_MAX = 50
 /** After a sweep that could not heal everything; doubled each time, up to heal-timeout. */
@@ -230,11 +231,12 @@ export class HealDaemon {
 
   #sweeper(): Sweeper {
     const { options, self } = this.#set
-    const asked = self.texts.has('shd-max-threads') ? options['shd-max-threads'] : AT_ONCE_DEFAULT
+    const asked = self.texts.has('shd-max-threads') ? options['shd-max-threads'] : undefined
     return {
       set: this.#set,
       memory: this.#memory,
-      atOnce: asked,
+      atOnce: asked ?? AT_ONCE_DEFAULT,
+      newAtOnce: asked ?? NEW_AT_ONCE_DEFAULT,
       stopped: () => !this.#enabled,
     }
   }

@@ -204,9 +204,11 @@ it('looks at the files of a list together, and again after a brick came or went'
   for (let n = 0; n < count; n++) gfids.push(await bricks.write(`/f${n}`, 'x'.repeat(n)))
   const looks = new Looks(bareSet(), gfids)
   for (let n = 0; n < count; n++) {
-    const copies = await looks.at(n)
+    const { copies } = await looks.at(n)
     expect(copies).toMatchObject([{ stat: { size: n } }, { stat: { size: n } }])
   }
+  const look = await new Looks(bareSet(), gfids.slice(0, 1)).at(0)
+  expect(look.isFresh()).toBe(true)
   bareSet().generation += 1
-  expect(await looks.at(count - 1)).toBeUndefined()
+  expect(look.isFresh()).toBe(false)
 })

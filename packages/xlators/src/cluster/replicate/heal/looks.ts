@@ -32,16 +32,19 @@ export class Looks {
     this.#gfids = gfids
   }
 
-  /** The copies of inode `n` of the list; undefined when they are to be looked at again. */
-  async at(n: number): Promise<Copies | undefined> {
+  /** The copies of inode `n` of the list. Once they are not fresh any more they are to be looked at again. */
+  async at(n: number): Promise<{ readonly copies: Copies; isFresh(): boolean }> {
     const group = Math.floor(n / LOOKED_AT_ONCE)
     const look = this.#look(group)
     void this.#look(group + 1)
     this.#groups.delete(group - 2)
     const { all, takenAt, generation } = await look
-    const { env } = this.#set
-    if (generation !== this.#set.generation) return undefined
-    return env.clock.monotonic() - takenAt > AGE_MS_MAX ? undefined : all[n % LOOKED_AT_ONCE]
+    const set = this.#set
+    return {
+      copies: all[n % LOOKED_AT_ONCE] as Copies,
+      isFresh: () =>
+        generation === set.generation && set.env.clock.monotonic() - takenAt <= AGE_MS_MAX,
+    }
   }
 
   #look(group: number): Promise<Look> {

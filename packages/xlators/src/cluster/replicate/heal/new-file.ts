@@ -4,7 +4,16 @@
  */
 
 import { addCounters, ChangeKind, decodeCounters, encodeCounters } from '../changelog.ts'
-import { Errno, type Fd, type Iatt, OpenFlag, SetAttr, type Step } from '@ashlar/core'
+import {
+  Dict,
+  Errno,
+  type Fd,
+  type Iatt,
+  OpenFlag,
+  SetAttr,
+  type Step,
+  SYNC_BATCHED,
+} from '@ashlar/core'
 import { has, indices, type Members, NOBODY, only, without } from '../members.ts'
 import { askCopy, type Copies, type Copy, isCopy, missingCopy, readCopy, statOf } from './copies.ts'
 import { BLOCK_BYTES } from './data-copy.ts'
@@ -58,7 +67,7 @@ async function heal(
     { lock: rangeLock(job, job.domain, METADATA_START, 0n) },
   ]
   // Good copies are on their disks, too, before anybody is cleared: see `DataCopy.keepOthers`.
-  const sync: Step = { fop: 'fsync', args: { fd: fds.reader, datasync: true } }
+  const sync = syncStep(fds.reader, true)
   const taken = await locks.take(wanted, [askCopy(job, askAttributes()), sync])
   if ('ok' in taken || taken.some(replies => replies[1]?.ok !== true)) return undefined
   const copies = taken.map(replies => readCopy(set, replies[0]))
@@ -85,6 +94,11 @@ async function heal(
   )
   if (replies.every(reply => reply[0]?.ok === true)) return HEALED
   return unhealed(Errno.EIO, 'a brick does not take the changelog back')
+}
+
+/** Together with those of the files that are healed beside it. */
+function syncStep(fd: Fd, datasync: boolean): Step {
+  return { fop: 'fsync', args: { fd, datasync, xdata: new Dict().setInt(SYNC_BATCHED, 1) } }
 }
 
 interface NewFilePlan {
@@ -128,7 +142,7 @@ async function fill(
     steps.pop()
     const full = data !== undefined && index !== set.arbiter
     if (full) steps.push({ fop: 'writev', args: { fd, data, offset: 0, flags: 0 } })
-    const last: Step[] = full ? [{ fop: 'fsync', args: { fd, datasync: false } }] : []
+    const last: Step[] = full ? [syncStep(fd, false)] : []
     last.push({ fop: 'setattr', args: { loc, stat: source.stat, valid: TIMES } })
     for (const part of [steps, last]) {
       const reply = await child.compound(ctx, { steps: part })

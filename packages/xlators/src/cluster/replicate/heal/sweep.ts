@@ -14,6 +14,8 @@ import { HEAL_CTX } from './job.ts'
 import { Looks } from './looks.ts'
 import type { HealMemory } from './memory.ts'
 import { healMissingCopy } from './missing-copy.ts'
+import { maybeNewFile } from './new-file.ts'
+import { Pool } from './pool.ts'
 
 /** Passes over one index in one sweep: each must have healed something. */
 const PASSES_MAX = 1000
@@ -45,6 +47,8 @@ export interface Sweeper {
   readonly memory: HealMemory
   /** Files at a time. */
   readonly atOnce: number
+  /** The same with small new files, which mostly wait for flushes, and share them. */
+  readonly newAtOnce: number
   readonly stopped: () => boolean
 }
 
@@ -67,7 +71,7 @@ async function sweepPending(sweeper: Sweeper, index: number, tally: Tally): Prom
   const tried = new Set<Gfid>()
   for (let pass = 0; pass < PASSES_MAX && !sweeper.stopped(); pass++) {
     const found = newPass()
-    const pace = alone ? { ...sweeper, atOnce: 1 } : sweeper
+    const pace = alone ? { ...sweeper, atOnce: 1, newAtOnce: 1 } : sweeper
     const view = new IndexView(sweeper.set, index, HEAL_CTX)
     for (const kind of [IndexKind.PENDING, IndexKind.DIRTY] as const) {
       const swept = { sweeper: pace, view, kind }
@@ -143,14 +147,24 @@ async function healAll(
   tally: Pass,
 ): Promise<void> {
   const { sweeper, view, kind } = index
+  const others = new Pool<number, void>(() => ({
+    running: sweeper.atOnce,
+    waiting: sweeper.newAtOnce,
+  }))
   const failed = await view.each(kind, async entries => {
     const meant = entries.filter(isMeant)
     const looks = new Looks(
       sweeper.set,
       meant.map(entry => entry.gfid),
     )
-    await eachAtOnce(meant, sweeper.atOnce, async ({ gfid }, n) => {
-      if (!sweeper.stopped()) await healEntry(index, gfid, await looks.at(n), tally)
+    await eachAtOnce(meant, sweeper.newAtOnce, async ({ gfid }, n) => {
+      if (sweeper.stopped()) return
+      const look = await looks.at(n)
+      const heal = async (): Promise<void> => {
+        if (!sweeper.stopped())
+          await healEntry(index, gfid, look.isFresh() ? look.copies : undefined, tally)
+      }
+      await (maybeNewFile(sweeper.set, look.copies) ? heal() : others.run(n, heal))
     })
     return !sweeper.stopped()
   })

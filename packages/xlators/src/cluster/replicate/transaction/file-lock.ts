@@ -26,6 +26,7 @@ import {
   type Reply,
   type Step,
   type Subvolume,
+  SYNC_BATCHED,
 } from '@ashlar/core'
 import {
   type BrickChangelog,
@@ -610,7 +611,7 @@ export class FileLock {
     const set = this.#set
     const open = this.#openFd
     const fd = open?.ref() ?? set.self.anonymousFd(this.#inode, 0)
-    const xdata = internalFop(new Dict().setInt('batch-fsync', 1))
+    const xdata = internalFop(new Dict().setInt(SYNC_BATCHED, 1))
     const replies = await set.onAll(members & set.dataBricks, child =>
       child.fsync(this.#owner, { fd, datasync: true, xdata }),
     )

@@ -6,7 +6,15 @@
  * locks are returned, many files in one compound.
  */
 
-import { type Ctx, Dict, ROOT_CTX, type Step, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  ROOT_CTX,
+  type Step,
+  type Subvolume,
+  SYNC_BATCHED,
+  SYNC_WHOLE_BRICK,
+} from '@ashlar/core'
 import { has, indices, type Members, NOBODY, only, without } from '../members.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
@@ -28,9 +36,6 @@ export interface Departure {
 const WHOLE_FROM = 3
 /** Steps that fit into one compound. */
 const STEPS_MAX = 16
-const BATCH_KEY = 'batch-fsync'
-/** xdata of an fsync of the root: flush the whole brick, and say so in the reply. Our bricks only. */
-const WHOLE_BRICK_KEY = 'ashlar.sync-brick'
 
 export class Leaving {
   readonly #set: ReplicaSet
@@ -87,7 +92,7 @@ export class Leaving {
     }
     if (files < WHOLE_FROM) return NOBODY
     const fd = set.self.anonymousFd(set.self.inodes.root, 0)
-    const xdata = new Dict().setInt(BATCH_KEY, 1).setInt(WHOLE_BRICK_KEY, 1)
+    const xdata = new Dict().setInt(SYNC_BATCHED, 1).setInt(SYNC_WHOLE_BRICK, 1)
     const replies = await set.onAll(wanted & set.up, child =>
       child.fsync(ROOT_CTX, { fd, datasync: true, xdata }),
     )
@@ -95,7 +100,7 @@ export class Leaving {
     let synced = NOBODY
     for (const index of indices(wanted)) {
       const reply = replies[index]
-      if (reply?.ok === true && reply.xdata?.has(WHOLE_BRICK_KEY) === true) synced |= only(index)
+      if (reply?.ok === true && reply.xdata?.has(SYNC_WHOLE_BRICK) === true) synced |= only(index)
     }
     return synced
   }

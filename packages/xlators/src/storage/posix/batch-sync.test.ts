@@ -1,0 +1,63 @@
+import { setImmediate } from 'node:timers/promises'
+import { Errno } from '@ashlar/core'
+import { FakeClock } from '@ashlar/testkit'
+import { beforeEach, expect, it, vi } from 'vitest'
+import { BatchSync, type Flush } from './batch-sync.ts'
+
+let clock: FakeClock
+let batch: BatchSync
+const syncfs = vi.fn<Flush>()
+const fsync = vi.fn<Flush>()
+
+beforeEach(() => {
+  clock = new FakeClock()
+  syncfs.mockReset().mockResolvedValue(0)
+  fsync.mockReset().mockResolvedValue(0)
+  batch = new BatchSync(clock, syncfs)
+})
+
+async function flush(files: number, withinMs = 10): Promise<number[]> {
+  await setImmediate()
+  const results = Array.from({ length: files }, () => batch.file(fsync))
+  clock.advance(withinMs)
+  return Promise.all(results)
+}
+
+const calls = (): [whole: number, single: number] => [
+  syncfs.mock.calls.length,
+  fsync.mock.calls.length,
+]
+
+it('keeps nobody waiting who comes alone', async () => {
+  for (let i = 0; i < 3; i++) expect(await flush(1, 0)).toEqual([0])
+  expect(calls()).toEqual([0, 3])
+})
+
+it('serves many by one flush', async () => {
+  expect(await flush(4)).toEqual([0, 0, 0, 0])
+  expect(calls()).toEqual([1, 0])
+})
+
+it('asks each file after an error, of which the file system tells only once', async () => {
+  syncfs.mockResolvedValueOnce(-Errno.EIO)
+  expect(await batch.whole()).toBe(-Errno.EIO)
+  expect(await batch.whole()).toBe(-Errno.EIO)
+  fsync.mockResolvedValueOnce(-Errno.EIO)
+  expect(await flush(4)).toEqual([-Errno.EIO, 0, 0, 0])
+  clock.advance(60_000)
+  expect(await batch.whole()).toBe(0)
+})
+
+it('does not wait again and again for all that others have written', async () => {
+  syncfs.mockImplementationOnce(async () => {
+    await Promise.resolve()
+    clock.advance(1000)
+    return 0
+  })
+  await flush(4)
+  await flush(4)
+  expect(calls()).toEqual([1, 4])
+  clock.advance(10_000)
+  await flush(4)
+  expect(calls()).toEqual([2, 4])
+})
