@@ -89,7 +89,9 @@ export class DataPath {
     const state = brick.state(fd.inode)
     if (state.directory === true) return
     state.openFds = Math.max(0, state.openFds - 1)
-    if (state.openFds === 0 && state.unlinked) releaseUnlinked(brick, fd.inode)
+    if (state.openFds > 0) return
+    if (state.unlinked) releaseUnlinked(brick, fd.inode)
+    else brick.storeTimes(fd.inode)
   }
 
   async readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
@@ -313,7 +315,6 @@ export class DataPath {
 
   /** Everything that was written to the brick comes to its disk. */
   async #syncBrick(): Promise<Reply<'fsync'>> {
-    this.#brick.storeAllTimes()
     const result = await this.#batch.whole()
     if (result < 0) return failure(-result)
     const xdata = new Dict().setInt(SYNC_WHOLE_BRICK, 1)

@@ -3,7 +3,7 @@
  * change, so that all copies of a file agree. Facts: posix-metadata.c.
  *
  * Read once and kept with the inode, as nobody else writes them. Times that follow from writing data
- * or entries are stored a little later, with the next sync, flush or second: a crash of the server
+ * or entries are stored a little later, with the next sync, close or second: a crash of the server
  * loses at most that second of them, as a local file system does, and the death of the process none
  * (`unstored-times.ts`).
  */
