@@ -21,3 +21,6 @@ setFlagsFromString('--no-lazy-feedback-allocation')
 // processor time for the first thousands of files).
 setFlagsFromString('--interrupt-budget=8000')
 setFlagsFromString('--max-inlined-bytecode-size-cumulative=400')
+// Buffers of file data count as growth of the heap, and by itself V8 leaves a small heap 8 MB to grow: it was
+// collected whole three times a second while files were read.
+setFlagsFromString('--heap-growing-percent=200')
