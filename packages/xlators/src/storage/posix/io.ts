@@ -4,6 +4,7 @@
  * disk stalls only who needs it.
  */
 
+import { setImmediate } from 'node:timers/promises'
 import {
   BufferPool,
   type Ctx,
@@ -104,10 +105,9 @@ export class DataPath {
       if (size < 0) return failure(-size)
       const memory = this.#memory(size)
       const buffer = memory.length === size ? memory : memory.subarray(0, size)
-      const { pace } = brick
-      const length = pace.isQuick(size)
-        ? pace.measured(() => sys.pread(borrowed.fd, buffer, args.offset))
-        : await this.#read(borrowed.fd, buffer, args)
+      const length = await (brick.pace.isQuick(size)
+        ? this.#readQuick(borrowed.fd, buffer, args.offset)
+        : this.#read(borrowed.fd, buffer, args))
       if (length < 0) return failure(-length)
       const result = sys.fstat(borrowed.fd, brick.stat)
       if (result < 0) return failure(-result)
@@ -133,6 +133,17 @@ export class DataPath {
 
   #memory(size: number): Buffer {
     return size < POOLED_BYTES ? Buffer.allocUnsafeSlow(size) : this.#pool.take(size)
+  }
+
+  /**
+   * From a fast disk, on the loop. To ask memory sets the disk to work: other requests that have come do the same
+   * before any is waited for, and each is answered as soon as it is read.
+   */
+  async #readQuick(fd: number, buffer: Buffer, offset: number): Promise<number> {
+    const known = sys.preadv2(fd, buffer, offset, sys.RWF_NOWAIT)
+    if (known === buffer.length) return known
+    if (known === -Errno.EAGAIN) await setImmediate()
+    return this.#brick.pace.measured(() => sys.pread(fd, buffer, offset))
   }
 
   /** From memory what is there; in part only: the rest is the disk's. */
