@@ -194,8 +194,11 @@ function makeIndex(self: XlatorSelf, disk: Disk): Xlator {
     async unlink(ctx, args) {
       const view = views.get(args.loc.pargfid)
       if (view === undefined) return self.child.unlink(ctx, args)
-      if (view.kind === 'dirty' && changing.has(parseGfid(args.loc.name) ?? NULL_GFID))
-        return failure(Errno.EBUSY)
+      const gfid = view.kind === 'dirty' ? parseGfid(args.loc.name) : undefined
+      if (gfid !== undefined) {
+        if (changing.has(gfid)) return failure(Errno.EBUSY)
+        changing.gone(gfid)
+      }
       return removed(removeFrom(disk, view, args.loc.name))
     },
     async rmdir(ctx, args) {

@@ -406,3 +406,19 @@ it('says that the machine went down while a file was written, until that is heal
   await restart()
   expect(await isTorn()).toBe(false)
 })
+
+it('forgets that of a file that a healer has found to be gone', async () => {
+  const name = randomUUID()
+  writeFileSync(`${root}/.glusterfs/indices/dirty/${name}`, '')
+  await reboot()
+  const torn = (): string[] => readdirSync(`${root}/.glusterfs/indices/torn`)
+  expect(torn()).toContain(name)
+  const key = 'glusterfs.xattrop_dirty_gfid'
+  const { dict } = good(await volume.getxattr('/', key))
+  const { inodes } = volume.graph
+  const view = inodes.obtain(gfidFromBytes(dict.getBytes(key) as Buffer))
+  good(
+    await volume.top.unlink(volume.ctx, { loc: entryLoc(view, name, inodes.create()), xflags: 0 }),
+  )
+  expect(torn()).not.toContain(name)
+})

@@ -129,7 +129,7 @@ export class ChangingFiles {
     return change !== undefined || owed
   }
 
-  /** The file has lost its last name, and nobody has it open. */
+  /** The file is not there any more, or a healer has crossed it off. */
   gone(gfid: Gfid): void {
     this.#owed.delete(gfid)
     this.#torn.forget(gfid)

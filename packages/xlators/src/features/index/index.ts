@@ -250,8 +250,12 @@ class Index implements Xlator {
       return this.#removing(args, 'file', request => this.#child.unlink(ctx, request))
     if (!isTrusted(ctx)) return Promise.resolve(failure(Errno.EACCES))
     const { name } = args.loc
-    const changing = view.kind === 'dirty' && this.#changing.has(parseGfid(name) ?? NULL_GFID)
-    return Promise.resolve(changing ? failure(Errno.EBUSY) : this.#views.unlink(view, name))
+    const dirty = view.kind === 'dirty' ? parseGfid(name) : undefined
+    if (dirty !== undefined) {
+      if (this.#changing.has(dirty)) return Promise.resolve(failure(Errno.EBUSY))
+      this.#changing.gone(dirty)
+    }
+    return Promise.resolve(this.#views.unlink(view, name))
   }
 
   rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {

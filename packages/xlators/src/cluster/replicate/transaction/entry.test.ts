@@ -123,17 +123,20 @@ it('moves nothing over a file that too few bricks have', async () => {
 })
 
 // Found by simulation: a heal took the new name for one that the others had missed, and the file was back.
-it('has no brick move a file of which it has missed the removal', async () => {
-  await bricks.write('/file', 'content')
-  for (const index of [0, 1]) await bricks.blame(index, '/', 2, [0, 0, 1], ['file'])
-  const { volume } = await bricks.join(replicate, { 'quorum-type': 'auto' })
-  const { inodes } = volume.graph
-  const oldloc = entryLoc(inodes.root, 'file', await volume.inode('/file'))
-  for (const index of [0, 1]) good(await bricks.brick(index).unlink('/file'))
-  const newloc = entryLoc(inodes.root, 'new', inodes.create())
-  expect(errnoOf(await volume.top.rename(volume.ctx, { oldloc, newloc }))).toBe(Errno.ENOENT)
-  expect(await bricks.brick(2).names('/')).toEqual(['file'])
-})
+it.each(['auto', 'none'])(
+  'has no brick move a file of which it has missed the removal (quorum %s)',
+  async quorum => {
+    await bricks.write('/file', 'content')
+    for (const index of [0, 1]) await bricks.blame(index, '/', 2, [0, 0, 1], ['file'])
+    const { volume } = await bricks.join(replicate, { 'quorum-type': quorum })
+    const { inodes } = volume.graph
+    const oldloc = entryLoc(inodes.root, 'file', await volume.inode('/file'))
+    for (const index of [0, 1]) good(await bricks.brick(index).unlink('/file'))
+    const newloc = entryLoc(inodes.root, 'new', inodes.create())
+    expect(errnoOf(await volume.top.rename(volume.ctx, { oldloc, newloc }))).toBe(Errno.ENOENT)
+    expect(await bricks.brick(2).names('/')).toEqual(['file'])
+  },
+)
 
 // Found by simulation: it had another file under the name, moved that, and counted as good.
 it('blames a brick that has moved another file', async () => {

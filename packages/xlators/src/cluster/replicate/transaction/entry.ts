@@ -246,8 +246,8 @@ export class EntryTransactions {
     const replies = await set.onAll(members, child => child.lookup(internal, { loc }))
     // That nobody has it is for the bricks to say.
     const there = succeeded(replies)
-    if (there === NOBODY || set.hasQuorum(there)) return undefined
-    if (!complete) return NO_QUORUM
+    if (there === NOBODY) return undefined
+    if (!complete) return set.hasQuorum(there) ? undefined : NO_QUORUM
     return good !== NOBODY && (there & good) === NOBODY ? worstOf(failuresIn(replies)) : undefined
   }
 
