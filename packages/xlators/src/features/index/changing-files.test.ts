@@ -413,12 +413,7 @@ it('forgets that of a file that a healer has found to be gone', async () => {
   await reboot()
   const torn = (): string[] => readdirSync(`${root}/.glusterfs/indices/torn`)
   expect(torn()).toContain(name)
-  const key = 'glusterfs.xattrop_dirty_gfid'
-  const { dict } = good(await volume.getxattr('/', key))
-  const { inodes } = volume.graph
-  const view = inodes.obtain(gfidFromBytes(dict.getBytes(key) as Buffer))
-  good(
-    await volume.top.unlink(volume.ctx, { loc: entryLoc(view, name, inodes.create()), xflags: 0 }),
-  )
+  const loc = entryLoc(await healersList(), name, volume.graph.inodes.create())
+  good(await volume.top.unlink(volume.ctx, { loc, xflags: 0 }))
   expect(torn()).not.toContain(name)
 })
