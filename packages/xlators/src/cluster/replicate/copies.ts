@@ -69,6 +69,11 @@ interface Identified {
 /** What of an inode is read. */
 export type ReadKind = 'data' | 'metadata'
 
+/** What a stat goes by when no copy is good for both: a file's size must be that of what is read. */
+export function statKind({ isDirectory }: Inode): ReadKind {
+  return isDirectory ? 'metadata' : 'data'
+}
+
 export class Copies {
   readonly #set: ReplicaSet
   readonly #states: ContextKey<InodeState>
@@ -324,8 +329,8 @@ export class Copies {
     const attributes = state.metadata & up
     const directory = inode.isDirectory
     if (state.disputed && !directory) return []
-    const good =
-      both !== NOBODY ? both : directory && kind === 'metadata' ? attributes : state.data & up
+    const byAttributes = kind === 'metadata' && (directory || attributes !== NOBODY)
+    const good = both !== NOBODY ? both : byAttributes ? attributes : state.data & up
     // A directory whose entries nobody has all of is still shown: what is there is there. But not while
     // somebody is away who may have them all: who compares directories would take names for removed.
     const shown = directory && good === NOBODY && up === this.#set.all

@@ -35,7 +35,7 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
-import { Copies } from './copies.ts'
+import { Copies, statKind } from './copies.ts'
 import { Files } from './files.ts'
 import { makeHealer, type SetHealer } from './heal/index.ts'
 import type { HealingXlator } from './healer.ts'
@@ -127,13 +127,13 @@ class Replicate implements HealingXlator {
   // Reads.
 
   stat(ctx: Ctx, args: FopArgs['stat']): Promise<Reply<'stat'>> {
-    return this.#copies.read(ctx, args.loc.inode, 'metadata', index =>
+    return this.#copies.read(ctx, args.loc.inode, statKind(args.loc.inode), index =>
       this.#set.child(index).stat(ctx, args),
     )
   }
 
   fstat(ctx: Ctx, args: FopArgs['fstat']): Promise<Reply<'fstat'>> {
-    return this.#copies.read(ctx, args.fd.inode, 'metadata', index =>
+    return this.#copies.read(ctx, args.fd.inode, statKind(args.fd.inode), index =>
       this.#set.child(index).fstat(ctx, args),
     )
   }

@@ -160,3 +160,19 @@ it('does not say that a name is there when only an outdated copy says so', async
   await client.cut(1)
   expect(errnoOf(await client.volume.lookup('/removed'))).toBe(Errno.EIO)
 })
+
+// Found by simulation: they were read where the data was.
+it('reads extended attributes from a copy that has them, though another one has the data', async () => {
+  await bricks.write('/file', 'old')
+  await bricks.overwrite(1, '/file', 'longer')
+  for (const index of [0, 2]) {
+    await bricks.brick(index).setxattr('/file', { 'user.mark': Buffer.from('new') })
+    await bricks.blame(index, '/file', 1, [0, 1, 0])
+    await bricks.blame(1, '/file', index, [1, 0, 0])
+  }
+  const { volume } = await bricks.join(replicate, { 'quorum-type': 'auto' })
+  const { dict } = good(await volume.getxattr('/file', 'user.mark'))
+  expect(dict.getBytes('user.mark')?.toString()).toBe('new')
+  const loc = await volume.loc('/file')
+  expect(good(await volume.top.stat(volume.ctx, { loc })).stat.size).toBe('longer'.length)
+})
