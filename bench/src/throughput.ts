@@ -8,11 +8,12 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { ArgumentError, countOf, namesOf } from './arguments.ts'
 import { run } from './command.ts'
 import { keepResults, type Result, say, table } from './report.ts'
 import { startAll, type Target, volumeShape } from './target.ts'
 import { ashlar, PORT } from './targets/ashlar.ts'
-import { countOf, namesOf } from './arguments.ts'
+import { bare, BARE_ROWS } from './targets/bare.ts'
 import { glusterfs } from './targets/glusterfs.ts'
 import { local } from './targets/local.ts'
 import { type Row, ROWS, type Sizes } from './workloads.ts'
@@ -90,12 +91,28 @@ async function warmUp(
   }
 }
 
+/** The rows whose names begin with one of the words between commas; all without any. Throws ArgumentError. */
+function rowsOf(beginnings: string | undefined): readonly Row[] {
+  const words = beginnings?.split(',') ?? ['']
+  const wrong = words.find(word => !ROWS.some(row => row.name.startsWith(word)))
+  if (wrong !== undefined) throw new ArgumentError(`no row begins with '${wrong}'`)
+  return ROWS.filter(row => words.some(word => row.name.startsWith(word)))
+}
+
+function checkBare(volume: string, rows: readonly Row[]): void {
+  if (/^replica \d+$/.test(volume) && rows.every(row => BARE_ROWS.includes(row.name))) return
+  const words = BARE_ROWS.map(name => name.split(' ')[0]).join(',')
+  throw new ArgumentError(`the target bare needs --volume 'replica N', and --rows of ${words}`)
+}
+
 /** Measures what the words of the command line ask for. */
 export async function throughput(words: readonly string[]): Promise<void> {
   const { values: flags } = parseArgs({ args: [...words], options: OPTIONS })
   for (const key of COUNTS) countOf(flags, key)
-  const wanted = namesOf(flags, 'targets', ['local', 'glusterfs', 'ashlar'])
+  const wanted = namesOf(flags, 'targets', ['local', 'glusterfs', 'ashlar', 'bare'])
   const shape = volumeShape(flags.volume)
+  const rows = rowsOf(flags.rows)
+  if (wanted.has('bare')) checkBare(flags.volume, rows)
   const parent = flags.directory ?? tmpdir()
   const directory = mkdtempSync(join(parent, 'ashlar-bench-'))
   const sizes: Sizes = {
@@ -110,11 +127,8 @@ export async function throughput(words: readonly string[]): Promise<void> {
     local(directory),
     glusterfs(directory, shape),
     ashlar(directory, PORT, shape),
+    bare(directory, shape),
   ].filter(target => wanted.has(target.name))
-  const chosen = flags.rows?.split(',')
-  const rows = ROWS.filter(
-    row => chosen === undefined || chosen.some(word => row.name.startsWith(word)),
-  )
   const started = await startAll(all)
   const results: Result[] = []
   try {
