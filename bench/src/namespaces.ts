@@ -36,7 +36,8 @@ export function prepareNamespaces(): void {
   run('ip', ['link', 'set', 'lo', 'up'])
   for (const address of ['10.77.0.1/24', '10.77.0.2/24'])
     run('ip', ['address', 'add', address, 'dev', 'lo'])
-  for (const path of ['/var/lib/glusterd', '/run/gluster', '/var/log/glusterfs']) {
+  // All of /run: GlusterFS's glusterd has its socket there, beside its folder.
+  for (const path of ['/var/lib/glusterd', '/run', '/run/gluster', '/var/log/glusterfs']) {
     mkdirSync(path, { recursive: true })
     run('mount', ['-t', 'tmpfs', 'none', path])
   }
