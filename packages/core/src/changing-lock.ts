@@ -7,7 +7,7 @@
  * (`afr_changelog_pre_op`, xlators/cluster/afr/src/afr-transaction.c).
  */
 
-/** In the request for a lock: the file will be changed under it, or names of the directory (entrylk; 0: none are). */
+/** In the request for a lock: the file will be changed under it, or names of the directory (entrylk). */
 export const LOCK_CHANGES = 'ashlar.lock-changes'
 /** In the release of such a lock: all copies have what was changed, on their disks. */
 export const LOCK_CLEAN = 'ashlar.lock-clean'

@@ -327,12 +327,6 @@ it('takes locks of clients of GlusterFS for changes, and those of healers and di
   expect(await differingNames()).toBe(1)
 })
 
-it('takes a lock that says so for one under which no names are changed', async () => {
-  await lockName(EntrylkCommand.LOCK, 'one', { xdata: new Dict().setInt(LOCK_CHANGES, 0) })
-  volume.graph.clientGone('writer')
-  expect(await differingNames()).toBe(0)
-})
-
 it('raises it when the brick is killed while names are changed, and not when it is stopped', async () => {
   await changeName(EntrylkCommand.LOCK, 'one')
   await changeName(EntrylkCommand.UNLOCK, 'one')

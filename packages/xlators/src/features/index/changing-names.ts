@@ -79,8 +79,7 @@ export class ChangingNames {
 
 /** Clients of GlusterFS do not say so, but lock names for nothing else, healing and distribute's own locks apart. */
 function saysChanges(ctx: Ctx, { domain, type, xdata }: FopArgs['entrylk']): boolean {
-  const said = xdata?.getNumber(LOCK_CHANGES)
-  if (said !== undefined) return said !== 0
+  if (xdata?.has(LOCK_CHANGES) === true) return true
   return ctx.pid >= 0 && type === EntrylkType.WRLCK && !domain.startsWith(DISTRIBUTE_DOMAINS)
 }
 

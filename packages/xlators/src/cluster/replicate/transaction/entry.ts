@@ -145,8 +145,8 @@ export class EntryTransactions {
     operation: EntryOperation<R>,
   ): Promise<R | Failure | Begun<R>> {
     const set = this.#set
-    const { lockees, empties, removes, step } = operation
-    if (empties === undefined || removes === undefined || !this.#isPlain(empties)) return NOT_BEGUN
+    const { lockees, empties, step } = operation
+    if (empties === undefined || step.fop !== 'rmdir' || !this.#isPlain(empties)) return NOT_BEGUN
     const whole = lockees.filter(({ name }) => name === undefined)
     const names = lockees.filter(({ name }) => name !== undefined)
     const held =
@@ -155,7 +155,7 @@ export class EntryTransactions {
     try {
       if ((held.members & set.up) !== set.all || !this.#isPlain(empties)) return NOT_BEGUN
       const { generation } = set
-      const { replies, done, refused } = await removeUnderLock<R>(set, ctx, empties, step)
+      const { replies, done, refused } = await removeUnderLock<R>(set, ctx, empties, step.args)
       if (refused === NOBODY) {
         return await this.#settleUnmarked(ctx, operation, { replies, generation })
       }

@@ -37,7 +37,6 @@ export const METADATA_START = 0x7fff_ffff_ffff_fffen
 /** What locks say of themselves (core/changing-lock.ts). */
 export const CHANGES = new Dict().setInt(LOCK_CHANGES, 1)
 export const CLEAN = new Dict().setInt(LOCK_CLEAN, 1)
-const GUARDS = new Dict().setInt(LOCK_CHANGES, 0)
 
 /** A lock of a transaction. */
 export type LockRequest =
@@ -47,8 +46,6 @@ export type LockRequest =
       readonly name: string | undefined
       /** Bricks on which it is not needed, as they have done already what it is for. */
       readonly except?: Members | undefined
-      /** It only keeps others out: no names are changed under it. */
-      readonly guards?: boolean
     }
   | { readonly kind: 'data' | 'metadata'; readonly loc: Loc }
 
@@ -70,8 +67,8 @@ export function lockStep(
         : how === 'wait'
           ? EntrylkCommand.LOCK
           : EntrylkCommand.LOCK_NB
-    const { loc, name, guards } = request
-    const xdata = how === 'unlock' ? undefined : guards === true ? GUARDS : CHANGES
+    const { loc, name } = request
+    const xdata = how === 'unlock' ? undefined : CHANGES
     return {
       fop: 'entrylk',
       ctx,

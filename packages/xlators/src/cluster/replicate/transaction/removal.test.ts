@@ -4,7 +4,6 @@ import {
   EntrylkCommand,
   EntrylkType,
   Errno,
-  type FopArgs,
   type Gfid,
   gfidText,
   inodeLoc,
@@ -111,8 +110,8 @@ test.each([2, 3])('with %i copies it stays when others were quicker on the rest'
   })
   const rest = [...bricks.bricks.keys()].slice(1)
   for (const index of rest) {
-    client.meddler(index).interfere(async (fop, args) => {
-      if (fop === 'entrylk' && (args as FopArgs['entrylk']).loc.gfid === directory) await gate
+    client.meddler(index).interfere(async fop => {
+      if (fop === 'rmdir') await gate
       return undefined
     })
   }

@@ -1,5 +1,6 @@
 /**
- * Removal: a directory goes together with the lock of what is in it, in one message to each brick:
+ * Removal: a directory goes together with the lock of what is in it, in one fop on each brick
+ * (core/removal-lock.ts):
  *
  *   lock it without waiting ─▶ rmdir ─▶ unlock
  *
@@ -8,11 +9,19 @@
  * then: they have to note that, and the rest is decided under locks that are waited for in their order.
  */
 
-import { type Ctx, Errno, type Failure, type Inode, type Reply, type Step } from '@ashlar/core'
-import { type Members, NOBODY, without } from '../members.ts'
-import { internalCtx, type ReplicaSet, succeeded } from '../replica-set.ts'
-import { gfidLoc, lockStep, type LockRequest, unlockAll } from './lock-calls.ts'
+import {
+  type Ctx,
+  Errno,
+  type Failure,
+  type FopArgs,
+  type Inode,
+  type Step,
+  withRemovalLock,
+} from '@ashlar/core'
+import { type Members, NOBODY } from '../members.ts'
+import { type ReplicaSet, succeeded } from '../replica-set.ts'
 import { whose } from './outcome.ts'
+import { callStep } from './steps.ts'
 
 /** What has come of it, by brick. */
 export interface Removed<R> {
@@ -22,45 +31,22 @@ export interface Removed<R> {
   readonly refused: Members
 }
 
-/** `step` removes `directory`. All bricks are asked. */
+/** Asks all bricks to remove `directory`, which `args` name. */
 export async function removeUnderLock<R extends { readonly ok: true }>(
   set: ReplicaSet,
   ctx: Ctx,
   directory: Inode,
-  step: Step,
+  { loc, xflags, xdata }: FopArgs['rmdir'],
 ): Promise<Removed<R>> {
-  const owner = internalCtx(ctx, set.nextOwner())
-  const request: LockRequest = {
-    kind: 'entry',
-    loc: gfidLoc(directory),
-    name: undefined,
-    guards: true,
-  }
-  const steps = [
-    lockStep(set.name, owner, request, 'try'),
-    step,
-    lockStep(set.name, owner, request, 'unlock'),
-  ]
-  const answers = await set.onAll(set.all, child => child.compound(ctx, { steps }))
-  const replies = answers.map(answer => removalIn<R>(answer))
+  const lock = { domain: set.name, directory: directory.gfid }
+  const step: Step = { fop: 'rmdir', args: { loc, xflags, xdata: withRemovalLock(xdata, lock) } }
+  const replies = await set.onAll(set.all, child => callStep<R>(child, ctx, step))
   const done = succeeded(replies)
   if (done === set.all) return { replies, done, refused: NOBODY }
-  const unlocked = whose(answers, set.all, answer => answer.ok && answer.replies.length < 2)
-  const filled = whose(
-    replies,
-    set.all,
-    reply => !reply.ok && (reply as Failure).errno === Errno.ENOTEMPTY,
-  )
-  const refused = done === NOBODY ? unlocked : unlocked | filled
-  const locked = whose(answers, set.all, answer => answer.ok && answer.replies.length > 1)
-  unlockAll(set, without(locked, done), owner, [request])
-  return { replies, done, refused }
-}
-
-/** The rmdir's own reply, or why it was not come to. */
-function removalIn<R>(answer: Reply<'compound'> | undefined): R | Failure | undefined {
-  if (answer === undefined || !answer.ok) return answer
-  return answer.replies[answer.replies.length < 2 ? 0 : 1] as R | Failure
+  const saying = (errno: Errno): Members =>
+    whose(replies, set.all, reply => !reply.ok && reply.errno === errno)
+  const filled = done === NOBODY ? NOBODY : saying(Errno.ENOTEMPTY)
+  return { replies, done, refused: saying(Errno.EAGAIN) | filled }
 }
 
 /** What came of a removal that was begun without waiting for anybody, and has to be gone on with. */
