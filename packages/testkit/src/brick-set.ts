@@ -116,7 +116,7 @@ export class BrickSet {
     /** What of the world this graph has otherwise than the bricks. */
     { newestVolfile, ...env }: Partial<Env> & Pick<ProcessInfo, 'newestVolfile'> = {},
   ): Promise<SetGraph> {
-    const network = cutNetwork(tcpNetwork(socketCalls))
+    const network = cutNetwork(env.network ?? tcpNetwork(socketCalls))
     const children = this.bricks.map((_, i) => {
       const { port } = this.#listening(i)
       return `volume wire-${i}
