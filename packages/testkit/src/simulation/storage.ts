@@ -23,6 +23,7 @@ import {
   NULL_GFID,
   OpenFlag,
   type Reply,
+  rmdirTermsIn,
   SetAttr,
   type Xlator,
   type XlatorSelf,
@@ -307,7 +308,11 @@ class Storage {
 
   async #rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
     const file = this.#disk.store.named(args.loc)
-    if (!('ok' in file) && file.isDirectory && (args.xflags & RECURSIVE) !== 0) this.#empty(file)
+    if (!('ok' in file) && file.isDirectory) {
+      const meant = rmdirTermsIn(args.xdata)?.directory ?? file.gfid
+      if (meant !== file.gfid) return failure(Errno.ESTALE)
+      if ((args.xflags & RECURSIVE) !== 0) this.#empty(file)
+    }
     return this.#base.rmdir(ctx, args)
   }
 

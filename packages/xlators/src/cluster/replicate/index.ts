@@ -30,10 +30,12 @@ import {
   type ParentReply,
   type RenameReply,
   type Reply,
+  S_IFDIR,
   S_IFMT,
   S_IFREG,
   type Step,
   type Subvolume,
+  withRmdirTerms,
 } from '@ashlar/core'
 import { Copies, statKind } from './copies.ts'
 import { Files } from './files.ts'
@@ -57,6 +59,9 @@ import { gfidLoc } from './transaction/lock-calls.ts'
 import { MetadataTransactions } from './transaction/metadata.ts'
 import { type Choice, SplitBrainChoices } from './split-brain-choice.ts'
 import { isReserved, Xattrs } from './xattrs.ts'
+
+/** Directories that an rmdir follows, each of which has taken the name of the one before; then EBUSY. */
+const SUCCESSORS_MAX = 32
 
 /** How long the end of a graph waits for bricks that do not answer. */
 const STOP_MS = 3000
@@ -371,20 +376,44 @@ class Replicate implements HealingXlator {
     })
   }
 
+  /** The directory that is locked must be the one that goes: where another has its name by now, that one is. */
   async rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
-    const { lockee, change } = this.#name(args.loc)
-    const lockees = [lockee]
-    // Nothing may be made in it while it goes.
-    if (args.loc.inode.linked) lockees.push({ loc: gfidLoc(args.loc.inode), name: undefined })
+    const { inodes } = this.#set.self
+    let reply = await this.#rmdir(ctx, args)
+    let tried = args.loc.inode.gfid
+    for (let left = SUCCESSORS_MAX; !reply.ok && reply.errno === Errno.ESTALE; left--) {
+      const fresh = { ...args.loc, gfid: NULL_GFID, inode: inodes.create() }
+      const found = await this.lookup(ctx, { loc: fresh })
+      if (!found.ok) return found
+      const { gfid, isDirectory } = found.stat
+      if (!isDirectory) return failure(Errno.ENOTDIR)
+      if (gfid === tried) return reply
+      if (left === 0) return failure(Errno.EBUSY)
+      tried = gfid
+      const inode = inodes.ref(inodes.link(fresh.inode, { gfid, type: S_IFDIR }))
+      try {
+        reply = await this.#rmdir(ctx, { ...args, loc: { ...fresh, gfid, inode } })
+      } finally {
+        inodes.unref(inode)
+      }
+    }
+    return reply
+  }
+
+  async #rmdir(ctx: Ctx, { loc, xflags, xdata }: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
+    const { lockee, change } = this.#name(loc)
+    const { inode } = loc
+    const terms = inode.linked ? withRmdirTerms(xdata, { directory: inode.gfid }) : xdata
     const reply = await this.#entries.run<ParentReply>(ctx, {
-      lockees,
+      // Nothing may be made in it while it goes.
+      lockees: inode.linked ? [lockee, { loc: gfidLoc(inode), name: undefined }] : [lockee],
       changes: [change],
-      step: { fop: 'rmdir', args },
-      removes: args.loc,
-      empties: args.loc.inode.linked ? args.loc.inode : undefined,
+      step: { fop: 'rmdir', args: { loc, xflags, xdata: terms } },
+      removes: loc,
+      empties: inode.linked ? inode : undefined,
       shown: () => undefined,
     })
-    if (reply.ok) this.#locking.removed(args.loc.inode)
+    if (reply.ok) this.#locking.removed(inode)
     return reply
   }
 

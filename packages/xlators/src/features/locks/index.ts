@@ -21,6 +21,7 @@ import {
   type Flock,
   type FopArgs,
   type FopName,
+  type Gfid,
   gfidText,
   type Inode,
   type Loc,
@@ -29,9 +30,8 @@ import {
   LockType,
   NULL_GFID,
   ONLY_GRANTED,
-  type RemovalLock,
-  removalLockIn,
   type Reply,
+  rmdirTermsIn,
   ROOT_CTX,
   type Subvolume,
   type Xlator,
@@ -264,15 +264,17 @@ class Locks implements Xlator {
   }
 
   rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
-    const lock = removalLockIn(args.xdata)
-    return lock === undefined ? this.#rmdir(ctx, args) : this.#rmdirLocked(ctx, args, lock)
+    const terms = rmdirTermsIn(args.xdata)
+    if (terms?.lockDomain === undefined) return this.#rmdir(ctx, args)
+    return this.#rmdirLocked(ctx, args, terms.directory, terms.lockDomain)
   }
 
   /** Under a lock that is taken for it, and is nobody else's: not of the caller's other operations either. */
   async #rmdirLocked(
     ctx: Ctx,
     args: FopArgs['rmdir'],
-    { domain, directory }: RemovalLock,
+    directory: Gfid,
+    domain: string,
   ): Promise<Reply<'rmdir'>> {
     if (directory === NULL_GFID) return failure(Errno.EINVAL)
     const { inodes } = this.#self

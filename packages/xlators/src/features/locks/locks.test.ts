@@ -18,7 +18,7 @@ import {
   ONLY_GRANTED,
   OpenFlag,
   type Reply,
-  withRemovalLock,
+  withRmdirTerms,
 } from '@ashlar/core'
 import { errnoOf, good, memoryStorage, TestVolume, until, within } from '@ashlar/testkit'
 import { parseDict, serialiseDict } from '@ashlar/wire'
@@ -132,7 +132,7 @@ describe('an rmdir that asks for the lock of its directory', () => {
 
   function remove(ctx: Ctx, gfid = directory.gfid): Promise<Reply<'rmdir'>> {
     const loc = entryLoc(volume.graph.inodes.root, 'dir', directory)
-    const xdata = withRemovalLock(undefined, { domain: 'd', directory: gfid })
+    const xdata = withRmdirTerms(undefined, { directory: gfid, lockDomain: 'd' })
     return volume.top.rmdir(ctx, { loc, xflags: 0, xdata })
   }
 

@@ -17,6 +17,7 @@ import {
   MdataFlag,
   NULL_GFID,
   type Reply,
+  rmdirTermsIn,
   S_IFDIR,
   S_IFMT,
   tellingWhatWent,
@@ -154,6 +155,7 @@ export function rmdir(brick: Brick, ctx: Ctx, args: FopArgs['rmdir']): Reply<'rm
   if (result < 0) return failure(-result)
   if ((brick.stat.mode & S_IFMT) !== S_IFDIR) return failure(Errno.ENOTDIR)
   const gfid = brick.storedGfid(entry)
+  if ((rmdirTermsIn(args.xdata)?.directory ?? gfid) !== gfid) return failure(Errno.ESTALE)
   brick.handles.dropDirectory(gfid)
   const removed =
     (args.xflags & RECURSIVE) !== 0

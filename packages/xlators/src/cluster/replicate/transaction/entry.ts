@@ -64,8 +64,6 @@ interface Run<R> {
   readonly marked: boolean
   /** The bricks that have those of each change: one may not have been able to note it. */
   readonly noted: readonly Members[]
-  /** Those who know a directory best were asked first whether it may go. */
-  readonly judged: boolean
   readonly replies: readonly (R | Failure | undefined)[]
 }
 
@@ -171,7 +169,12 @@ export class EntryTransactions {
   /** Nothing is to be noted or asked before the directory goes, and each brick needs one message. */
   #isPlain(directory: Inode): boolean {
     const set = this.#set
-    return set.knowCompounds(set.all) && !this.#locking.keeps(directory) && this.#isAllWell(set.up)
+    return (
+      set.quorumsOverlap &&
+      set.knowCompounds(set.all) &&
+      !this.#locking.keeps(directory) &&
+      this.#isAllWell(set.up)
+    )
   }
 
   /** All bricks take part, and all copies are good: nothing is to be noted or asked before. */
@@ -198,7 +201,6 @@ export class EntryTransactions {
       generation,
       marked: false,
       noted: [],
-      judged: false,
       replies,
     })
   }
@@ -304,12 +306,11 @@ export class EntryTransactions {
     if (absent !== NOBODY && told.some(logs => noneGood(ChangeKind.ENTRY, logs, set.all)))
       return this.#withdraw(ctx, operation, absent, noted, replies)
     const marked = !optimistic
-    const judged = judges !== members
-    if (!judged || succeeded(replies) === NOBODY)
-      return { members: judges, absent, generation, marked, noted, judged, replies }
+    if (judges === members || succeeded(replies) === NOBODY)
+      return { members: judges, absent, generation, marked, noted, replies }
     const others = await askAble(without(members, judges))
     const all = replies.map((reply, index) => reply ?? others[index])
-    return { members, absent, generation, marked, noted, judged, replies: all }
+    return { members, absent, generation, marked, noted, replies: all }
   }
 
   /**
@@ -418,19 +419,22 @@ export class EntryTransactions {
     run: Run<R>,
   ): Promise<R | Failure> {
     const set = this.#set
-    const { members, absent, marked, noted, judged } = run
+    const { members, absent, marked, noted } = run
     const replies =
       operation.moves === undefined
         ? sameMade(operation, run.replies)
         : this.#sameMoved(operation, run)
-    // Who has names in a directory that others, who know better, let go is behind.
-    const outcome = judge(replies, members, errno => errno !== Errno.ENOTEMPTY || judged)
+    const outcome = judge(replies, members)
     if (outcome.kind === 'refused') {
       this.#marks.takeBack(ctx, operation, absent, noted)
       return this.#word(ctx, operation, { replies, members })
     }
     const { done, failed } = outcome
-    if (!set.hasQuorum(done) || (failed !== NOBODY && !(await this.#kept(ctx, operation, done)))) {
+    const counts =
+      set.hasQuorum(done) &&
+      (failed === NOBODY ||
+        ((await this.#kept(ctx, operation, done)) && !this.#isVetoed(operation, replies)))
+    if (!counts) {
       const left = await this.#undo(ctx, operation, replies, done)
       // A brick that hangs may do it yet, when it goes on: those that answer remember to look.
       const unknown = undecided(replies, members)
@@ -484,10 +488,7 @@ export class EntryTransactions {
     const moved = replies.map(reply => (reply?.ok === true ? operation.shown(reply) : undefined))
     if (new Set(moved.filter(gfid => gfid !== undefined)).size <= 1) return replies
     const done = succeeded(replies)
-    const accused = operation.changes.reduce(
-      (all, { parent }) => all | (this.#copies.known(parent)?.accused ?? NOBODY),
-      NOBODY,
-    )
+    const accused = this.#accused(operation.changes)
     const judges = without(done, accused) === NOBODY ? done : without(done, accused)
     const holders = (gfid: Gfid | undefined): number =>
       size(where(moved.length, index => has(judges, index) && moved[index] === gfid))
@@ -509,6 +510,27 @@ export class EntryTransactions {
       if (!(await this.#copies.keeps(ctx, parent, 'entry', done))) return false
     }
     return true
+  }
+
+  /**
+   * Bricks that nobody accuses have something in the way, and are enough to have acknowledged it by themselves, as one
+   * of two is without a quorum. Were they blamed, a heal would remove it. After `#kept`, which has asked who is accused.
+   */
+  #isVetoed<R extends EntryFopReply>(
+    { changes, step }: EntryOperation<R>,
+    replies: Run<R>['replies'],
+  ): boolean {
+    const set = this.#set
+    const occupied = whose(replies, set.all, reply => !reply.ok && isInTheWay(step, reply.errno))
+    return set.hasQuorum(without(occupied, this.#accused(changes)))
+  }
+
+  /** Who is known to have missed names of the directories. */
+  #accused(changes: EntryOperation<EntryFopReply>['changes']): Members {
+    return changes.reduce(
+      (all, { parent }) => all | (this.#copies.known(parent)?.accused ?? NOBODY),
+      NOBODY,
+    )
   }
 
   /**
@@ -542,6 +564,12 @@ function sparing(lockees: readonly Lockee[], removed: Members): readonly Lockee[
     name,
     except: name === undefined ? removed : NOBODY,
   }))
+}
+
+/** The refusal of a brick that has something under the name, or in it, which others lack. */
+function isInTheWay({ fop }: Step, errno: Errno): boolean {
+  if (errno === Errno.ESTALE) return fop === 'rmdir'
+  return errno === Errno.EEXIST || errno === Errno.EISDIR || errno === Errno.ENOTEMPTY
 }
 
 /** Why it was done by too few bricks, where it stays done. */

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { judge, worstOf } from './outcome.ts'
 
 const ok = { ok: true } as const
-const { ENOTCONN, ENOSPC, EEXIST, ENOENT, EIO, ENOTEMPTY } = Errno
+const { ENOTCONN, ENOSPC, EEXIST, ENOENT, EIO } = Errno
 
 describe('what the replies of all bricks mean together', () => {
   it.each([
@@ -37,11 +37,6 @@ describe('what the replies of all bricks mean together', () => {
 
   it('who was asked and gave no reply has failed', () => {
     expect(judge([ok, undefined, ok], 0b111)).toMatchObject({ done: 0b101, failed: 0b010 })
-  })
-
-  it('a refusal that says nothing of the copy is not blamed', () => {
-    const outcome = judge([ok, failure(ENOTEMPTY)], 0b11, errno => errno !== ENOTEMPTY)
-    expect(outcome).toMatchObject({ done: 0b01, failed: 0 })
   })
 
   it('the failure that says most is told', () => {

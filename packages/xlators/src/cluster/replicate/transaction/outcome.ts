@@ -16,31 +16,24 @@ export type Outcome =
       readonly failure: Failure | undefined
     }
 
-/**
- * Judges the replies of `members`. A failure that `counts` denies is no reason to blame the brick
- * (a directory that is not empty says nothing of the copy).
- */
+/** Judges the replies of `members`. */
 export function judge(
   replies: readonly ({ readonly ok: true } | Failure | undefined)[],
   members: Members,
-  counts: (errno: Errno) => boolean = () => true,
 ): Outcome {
   const done = members & where(replies.length, index => replies[index]?.ok === true)
   if (done === members) return { kind: 'mixed', done, failed: NOBODY, failure: undefined }
-  let blamed = NOBODY
   const failures: Failure[] = []
   for (const index of indices(members)) {
     const reply = replies[index] ?? failure(Errno.ENOTCONN)
-    if (reply.ok) continue
-    failures.push(reply)
-    if (counts(reply.errno)) blamed |= only(index)
+    if (!reply.ok) failures.push(reply)
   }
   const worst = failures.length === 0 ? undefined : worstOf(failures)
   const alike = failures.every(each => each.errno === failures[0]?.errno)
   if (done === NOBODY && worst !== undefined && alike && !isUnanswered(worst)) {
     return { kind: 'refused', failure: worst }
   }
-  return { kind: 'mixed', done, failed: blamed, failure: worst }
+  return { kind: 'mixed', done, failed: without(members, done), failure: worst }
 }
 
 /** Members of which it is not known whether they have done it, or will: one that hangs may yet. */

@@ -22,7 +22,10 @@ let directory: Gfid
 
 afterEach(() => bricks.stop())
 
-async function start(count: number, options: Record<string, string> = {}): Promise<void> {
+async function start(
+  count: number,
+  options: Record<string, string> = { 'quorum-type': 'auto' },
+): Promise<void> {
   bricks = await BrickSet.start({ count })
   client = await bricks.join(replicate, options)
   directory = await bricks.mkdir('/d')
@@ -55,6 +58,13 @@ async function other(index: number, command: number): Promise<void> {
   const loc = inodeLoc(graph.inodes.obtain(directory))
   const args = { loc, domain: DOMAIN, name: undefined, command, type: EntrylkType.WRLCK }
   good(await top.entrylk({ ...ctx, client: 'other', lkOwner: 'other' }, args))
+}
+
+/** Somebody waits for a lock on some brick. */
+function isWaitedFor(): boolean {
+  return bricks.bricks.some(({ graph }) =>
+    JSON.stringify(graph.xlator('locks')?.dump?.()).includes('BLOCKED'),
+  )
 }
 
 /** The names in the root of each brick. */
@@ -138,4 +148,64 @@ test('what is in it stays, and is not locked any more', async () => {
     })
     expect(dirty(index)).toBe(false)
   }
+})
+
+// Two mounts that remove and make a directory again and again, and a third that writes into it, lost its files.
+test.each([2, 3])(
+  'with %i copies it is the one that has the name by now that is locked',
+  async count => {
+    await start(count, {})
+    const loc = await client.volume.entry('/d')
+    for (const brick of bricks.bricks) good(await brick.rmdir('/d'))
+    directory = await bricks.mkdir('/d')
+    for (const index of bricks.bricks.keys()) await other(index, EntrylkCommand.LOCK)
+    const { top, ctx } = client.volume
+    const removing = top.rmdir(ctx, { loc, xflags: 0 })
+    await until('it waits for the lock', DONE_MS, isWaitedFor)
+    expect(await names()).toEqual(bricks.roots.map(() => ['d']))
+    for (const index of bricks.bricks.keys()) await other(index, EntrylkCommand.UNLOCK)
+    good(await within('it is removed', DONE_MS, removing))
+    expect(await names()).toEqual(bricks.roots.map(() => []))
+  },
+)
+
+describe('of two copies without a quorum, where one brick is enough for a file', () => {
+  const blames = (index: number): boolean => bricks.indices(index).xattrop.length > 0
+
+  test('it goes from neither while somebody is at work in it on one', async () => {
+    await start(2, {})
+    await other(1, EntrylkCommand.LOCK)
+    const removing = client.volume.rmdir('/d')
+    await until('it waits for the lock', DONE_MS, isWaitedFor)
+    expect(await names()).toEqual([['d'], ['d']])
+    await other(1, EntrylkCommand.UNLOCK)
+    good(await within('it is removed', DONE_MS, removing))
+  })
+
+  test('it is not empty when one has a file in it, and a healer looks at who lacks it', async () => {
+    await start(2, {})
+    await bricks.write('/d/file', 'content', [1])
+    expect(errnoOf(await client.volume.rmdir('/d'))).toBe(Errno.ENOTEMPTY)
+    expect([dirty(0), blames(0)]).toEqual([true, false])
+  })
+
+  test('it stays when one has another directory under its name', async () => {
+    await start(2, {})
+    const loc = await client.volume.entry('/d')
+    good(await bricks.brick(1).rmdir('/d'))
+    await bricks.mkdir('/d', [1])
+    await bricks.write('/d/file', 'content', [1])
+    const { top, ctx } = client.volume
+    expect((await top.rmdir(ctx, { loc, xflags: 0 })).ok).toBe(false)
+    expect(bricks.xattr(0, '', `trusted.afr.${bricks.childName(1)}`)?.readInt32BE(8) ?? 0).toBe(0)
+  })
+
+  test('no other one is made while one brick has it still', async () => {
+    await start(2, {})
+    await bricks.write('/d/file', 'content', [1])
+    good(await bricks.brick(0).rmdir('/d'))
+    expect(errnoOf(await client.volume.mkdir('/d'))).toBe(Errno.EEXIST)
+    expect(await names()).toEqual([[], ['d']])
+    expect(blames(0)).toBe(false)
+  })
 })

@@ -1,12 +1,15 @@
 /**
  * Removal: a directory goes together with the lock of what is in it, in one fop on each brick
- * (core/removal-lock.ts):
+ * (core/rmdir-terms.ts):
  *
  *   lock it without waiting ─▶ rmdir ─▶ unlock
  *
  * A brick where somebody else is at work in it stops at the lock, and one where somebody was meanwhile
  * finds something in it: the locks are not held on all bricks at one time. Others may have removed it by
  * then: they have to note that, and the rest is decided under locks that are waited for in their order.
+ *
+ * Only for sets whose quorums overlap. In others a file could be made in it on some bricks, and be acknowledged,
+ * while it goes from the rest.
  */
 
 import {
@@ -16,7 +19,7 @@ import {
   type FopArgs,
   type Inode,
   type Step,
-  withRemovalLock,
+  withRmdirTerms,
 } from '@ashlar/core'
 import { type Members, NOBODY } from '../members.ts'
 import { type ReplicaSet, succeeded } from '../replica-set.ts'
@@ -38,8 +41,8 @@ export async function removeUnderLock<R extends { readonly ok: true }>(
   directory: Inode,
   { loc, xflags, xdata }: FopArgs['rmdir'],
 ): Promise<Removed<R>> {
-  const lock = { domain: set.name, directory: directory.gfid }
-  const step: Step = { fop: 'rmdir', args: { loc, xflags, xdata: withRemovalLock(xdata, lock) } }
+  const terms = { directory: directory.gfid, lockDomain: set.name }
+  const step: Step = { fop: 'rmdir', args: { loc, xflags, xdata: withRmdirTerms(xdata, terms) } }
   const replies = await set.onAll(set.all, child => callStep<R>(child, ctx, step))
   const done = succeeded(replies)
   if (done === set.all) return { replies, done, refused: NOBODY }
