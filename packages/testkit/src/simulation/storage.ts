@@ -23,7 +23,7 @@ import {
   NULL_GFID,
   OpenFlag,
   type Reply,
-  rmdirTermsIn,
+  RMDIR_GFID,
   SetAttr,
   type Xlator,
   type XlatorSelf,
@@ -309,7 +309,7 @@ class Storage {
   async #rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
     const file = this.#disk.store.named(args.loc)
     if (!('ok' in file) && file.isDirectory) {
-      const meant = rmdirTermsIn(args.xdata)?.directory ?? file.gfid
+      const meant = args.xdata?.getGfid(RMDIR_GFID) ?? file.gfid
       if (meant !== file.gfid) return failure(Errno.ESTALE)
       if ((args.xflags & RECURSIVE) !== 0) this.#empty(file)
     }

@@ -9,6 +9,7 @@ import {
   type Ctx,
   defineXlator,
   delay,
+  Dict,
   type EntryReply,
   Errno,
   type Failure,
@@ -30,12 +31,12 @@ import {
   type ParentReply,
   type RenameReply,
   type Reply,
+  RMDIR_GFID,
   S_IFDIR,
   S_IFMT,
   S_IFREG,
   type Step,
   type Subvolume,
-  withRmdirTerms,
 } from '@ashlar/core'
 import { Copies, statKind } from './copies.ts'
 import { Files } from './files.ts'
@@ -403,12 +404,14 @@ class Replicate implements HealingXlator {
   async #rmdir(ctx: Ctx, { loc, xflags, xdata }: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
     const { lockee, change } = this.#name(loc)
     const { inode } = loc
-    const terms = inode.linked ? withRmdirTerms(xdata, { directory: inode.gfid }) : xdata
+    const named = inode.linked
+      ? (xdata?.clone() ?? new Dict()).setGfid(RMDIR_GFID, inode.gfid)
+      : xdata
     const reply = await this.#entries.run<ParentReply>(ctx, {
       // Nothing may be made in it while it goes.
       lockees: inode.linked ? [lockee, { loc: gfidLoc(inode), name: undefined }] : [lockee],
       changes: [change],
-      step: { fop: 'rmdir', args: { loc, xflags, xdata: terms } },
+      step: { fop: 'rmdir', args: { loc, xflags, xdata: named } },
       removes: loc,
       empties: inode.linked ? inode : undefined,
       shown: () => undefined,

@@ -133,11 +133,6 @@ export class ReplicaSet {
     }
   }
 
-  /** Of two groups of bricks that have none in common, at most one has a quorum. */
-  get quorumsOverlap(): boolean {
-    return this.quorum * 2 > this.count
-  }
-
   /** A brick has come. */
   gained(index: number): void {
     this.up |= only(index)

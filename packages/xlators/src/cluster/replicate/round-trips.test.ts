@@ -110,7 +110,7 @@ const TRIPS = {
   lookup: [1, 1, 1, 1, 1],
   rename: [4, 2, 1, 5, 3],
   unlink: [3, 2, 1, 3, 2],
-  rmdir: [3, 2, 1, 4, 4],
+  rmdir: [3, 2, 2, 4, 4],
 }
 
 test.each(WAYS)('$name', async way => {

@@ -13,7 +13,6 @@ import {
   defineXlator,
   Dict,
   EntrylkCommand,
-  EntrylkType,
   Errno,
   type Failure,
   failure,
@@ -21,17 +20,14 @@ import {
   type Flock,
   type FopArgs,
   type FopName,
-  type Gfid,
   gfidText,
   type Inode,
   type Loc,
   LOCK_INFO,
   LockCommand,
   LockType,
-  NULL_GFID,
   ONLY_GRANTED,
   type Reply,
-  rmdirTermsIn,
   ROOT_CTX,
   type Subvolume,
   type Xlator,
@@ -107,8 +103,6 @@ class Locks implements Xlator {
   #onlyClient: string | undefined
   /** When the holder of a lock was told last. Each lock by itself: who takes it anew is told anew. */
   readonly #notified = new WeakMap<Holder, number>()
-  /** Directories that were locked here to be removed. */
-  #removals = 0
 
   constructor(self: Self) {
     this.#self = self
@@ -264,35 +258,6 @@ class Locks implements Xlator {
   }
 
   rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
-    const terms = rmdirTermsIn(args.xdata)
-    if (terms?.lockDomain === undefined) return this.#rmdir(ctx, args)
-    return this.#rmdirLocked(ctx, args, terms.directory, terms.lockDomain)
-  }
-
-  /** Under a lock that is taken for it, and is nobody else's: not of the caller's other operations either. */
-  async #rmdirLocked(
-    ctx: Ctx,
-    args: FopArgs['rmdir'],
-    directory: Gfid,
-    domain: string,
-  ): Promise<Reply<'rmdir'>> {
-    if (directory === NULL_GFID) return failure(Errno.EINVAL)
-    const { inodes } = this.#self
-    this.#removals += 1
-    const owner = { ...ctx, lkOwner: `rmdir ${this.#removals}` }
-    const inode = inodes.ref(inodes.obtain(directory))
-    const entrylk = (command: number): Promise<Reply<'entrylk'>> =>
-      this.#entryLock(owner, inode, { domain, name: undefined, command, type: EntrylkType.WRLCK })
-    const locked = await entrylk(EntrylkCommand.LOCK_NB)
-    try {
-      return locked.ok ? await this.#rmdir(ctx, args) : failure(Errno.EAGAIN)
-    } finally {
-      if (locked.ok) void entrylk(EntrylkCommand.UNLOCK)
-      inodes.unref(inode)
-    }
-  }
-
-  #rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
     if (this.#isAlone(ctx) && !asksCounts(args.xdata)) return this.#child.rmdir(ctx, args)
     return this.#removing(ctx, args, { goes: args.loc, counted: args.loc }, this.#child.rmdir)
   }

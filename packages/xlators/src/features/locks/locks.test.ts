@@ -14,11 +14,9 @@ import {
   LOCK_INFO,
   LockCommand,
   LockType,
-  NULL_GFID,
   ONLY_GRANTED,
   OpenFlag,
   type Reply,
-  withRmdirTerms,
 } from '@ashlar/core'
 import { errnoOf, good, memoryStorage, TestVolume, until, within } from '@ashlar/testkit'
 import { parseDict, serialiseDict } from '@ashlar/wire'
@@ -119,54 +117,6 @@ describe('removals', () => {
     good(await inodelk(by('a', 'c2'), LockType.WRLCK, { domain: 'dht.file.migrate' }))
     good(await inodelk(by('a', 'c2'), LockType.RDLCK, { domain: 'dht.layout.heal' }))
     good(await remove(by('b')))
-  })
-})
-
-describe('an rmdir that asks for the lock of its directory', () => {
-  let directory: Inode
-
-  beforeEach(async () => {
-    good(await volume.mkdir('/dir'))
-    directory = await volume.inode('/dir')
-  })
-
-  function remove(ctx: Ctx, gfid = directory.gfid): Promise<Reply<'rmdir'>> {
-    const loc = entryLoc(volume.graph.inodes.root, 'dir', directory)
-    const xdata = withRmdirTerms(undefined, { directory: gfid, lockDomain: 'd' })
-    return volume.top.rmdir(ctx, { loc, xflags: 0, xdata })
-  }
-
-  function lockName(ctx: Ctx, command: number, domain = 'd'): Promise<Reply<'entrylk'>> {
-    const loc = inodeLoc(directory)
-    return volume.top.entrylk(ctx, { domain, loc, name: 'new', command, type: EntrylkType.WRLCK })
-  }
-
-  it.each(['c1', 'c2'])('is refused while %s has a name in it locked', async client => {
-    good(await lockName(by('a', client), EntrylkCommand.LOCK))
-    expect(errnoOf(await remove(by('a')))).toBe(Errno.EAGAIN)
-    good(await lockName(by('a', client), EntrylkCommand.UNLOCK))
-    good(await lockName(by('a', client), EntrylkCommand.LOCK, 'other domain'))
-    good(await remove(by('a')))
-  })
-
-  it('keeps others out while it waits, and leaves no lock', async () => {
-    const range = (type: number): Promise<Reply<'inodelk'>> =>
-      volume.top.inodelk(by('a', 'c2'), {
-        domain: 'd',
-        loc: inodeLoc(directory),
-        command: LockCommand.SETLK,
-        flock: { type, whence: 0, start: 0n, len: 0n, pid: 7, lkOwner: 'a' },
-      })
-    good(await range(LockType.WRLCK))
-    const removal = remove(by('b'))
-    expect(errnoOf(await lockName(by('c', 'c3'), EntrylkCommand.LOCK_NB))).toBe(Errno.EAGAIN)
-    good(await range(LockType.UNLCK))
-    good(await removal)
-    expect(said()).toEqual([])
-  })
-
-  it('is refused when it names no directory', async () => {
-    expect(errnoOf(await remove(by('a'), NULL_GFID))).toBe(Errno.EINVAL)
   })
 })
 

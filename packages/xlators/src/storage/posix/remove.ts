@@ -17,7 +17,7 @@ import {
   MdataFlag,
   NULL_GFID,
   type Reply,
-  rmdirTermsIn,
+  RMDIR_GFID,
   S_IFDIR,
   S_IFMT,
   tellingWhatWent,
@@ -155,7 +155,7 @@ export function rmdir(brick: Brick, ctx: Ctx, args: FopArgs['rmdir']): Reply<'rm
   if (result < 0) return failure(-result)
   if ((brick.stat.mode & S_IFMT) !== S_IFDIR) return failure(Errno.ENOTDIR)
   const gfid = brick.storedGfid(entry)
-  if ((rmdirTermsIn(args.xdata)?.directory ?? gfid) !== gfid) return failure(Errno.ESTALE)
+  if ((args.xdata?.getGfid(RMDIR_GFID) ?? gfid) !== gfid) return failure(Errno.ESTALE)
   brick.handles.dropDirectory(gfid)
   const removed =
     (args.xflags & RECURSIVE) !== 0

@@ -23,8 +23,6 @@ import { worstOf } from './outcome.ts'
 export interface Lockee {
   readonly loc: Loc
   readonly name: string | undefined
-  /** Bricks on which it need not be locked. */
-  readonly except?: Members | undefined
 }
 
 /** Locks that are held on `members`, until `release`. */
@@ -53,23 +51,11 @@ export class EntryLocking {
     this.#locks.get(inode)?.giveBack()
   }
 
-  /** The lock of this whole directory is kept here. */
-  keeps(inode: Loc['inode']): boolean {
-    return this.#locks.get(inode)?.held === true
-  }
-
-  /**
-   * Takes the locks of all `lockees`, or none. Operations of this process are kept from those of
-   * `claimed`, too, whose locks the caller takes on the bricks himself.
-   */
-  async acquire(
-    ctx: Ctx,
-    lockees: readonly Lockee[],
-    claimed: readonly Lockee[] = [],
-  ): Promise<HeldNames | Failure> {
+  /** Takes the locks of all `lockees`, or none. */
+  async acquire(ctx: Ctx, lockees: readonly Lockee[]): Promise<HeldNames | Failure> {
     const sorted = sortedOnce(lockees)
     const claims: HeldClaim[] = []
-    for (const { loc, name } of sortedOnce([...lockees, ...claimed])) {
+    for (const { loc, name } of sorted) {
       const lock = this.#lockOf(loc)
       claims.push({ lock, claim: await lock.names.claim(name) })
     }
@@ -89,14 +75,14 @@ export class EntryLocking {
   }
 
   /** As `acquire`, when there is nothing to wait for: their directories are ours, and nobody here is at the names. */
-  acquireKept(lockees: readonly Lockee[], claimed: readonly Lockee[] = []): HeldNames | undefined {
+  acquireKept(lockees: readonly Lockee[]): HeldNames | undefined {
     if (!this.#set.options['eager-lock']) return undefined
     const locks = lockees.map(({ loc }) => this.#lockOf(loc))
     let members = this.#set.up
     for (const lock of locks) members &= lock.usable() ? lock.members : NOBODY
     if (members === NOBODY) return undefined
     const claims: HeldClaim[] = []
-    for (const { loc, name } of claimed.length === 0 ? lockees : [...lockees, ...claimed]) {
+    for (const { loc, name } of lockees) {
       const lock = this.#lockOf(loc)
       const claim = lock.names.tryClaim(name)
       if (claim === undefined) {
@@ -199,8 +185,8 @@ interface Part {
   release(): void
 }
 
-function requestOf({ loc, name, except }: Lockee): LockRequest {
-  return { kind: 'entry', loc, name, except }
+function requestOf({ loc, name }: Lockee): LockRequest {
+  return { kind: 'entry', loc, name }
 }
 
 /** In the order of all clients, each once; a whole directory takes the place of its names. */

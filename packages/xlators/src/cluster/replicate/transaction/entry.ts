@@ -34,8 +34,8 @@ import { intoItself } from './into-itself.ts'
 import { gfidLoc } from './lock-calls.ts'
 import { changelogsTold } from './marks.ts'
 import { failuresIn, judge, OF_CONTENT, undecided, whose, worstOf } from './outcome.ts'
-import { type Begun, NOT_BEGUN, removeUnderLock } from './removal.ts'
 import { callStep } from './steps.ts'
+import { isVetoed } from './veto.ts'
 
 type EntryFopReply = EntryReply | ParentReply | RenameReply
 
@@ -83,39 +83,16 @@ export class EntryTransactions {
     this.#marks = new EntryMarks(set)
   }
 
-  run<R extends EntryFopReply>(ctx: Ctx, operation: EntryOperation<R>): Promise<R | Failure> {
+  async run<R extends EntryFopReply>(ctx: Ctx, operation: EntryOperation<R>): Promise<R | Failure> {
     const set = this.#set
-    if (!set.hasQuorum(set.up)) return Promise.resolve(NO_QUORUM)
-    if (operation.empties === undefined) return this.#runLocked(ctx, operation, NOT_BEGUN)
-    return this.#runEmptying(ctx, operation)
-  }
-
-  async #runEmptying<R extends EntryFopReply>(
-    ctx: Ctx,
-    operation: EntryOperation<R>,
-  ): Promise<R | Failure> {
-    const begun = await this.#remove(ctx, operation)
-    if ('ok' in begun) return begun
-    const reply = await this.#runLocked(ctx, operation, begun)
-    if (reply.ok && begun.done !== NOBODY) this.#marks.clearDirty(ctx, operation, begun.done, true)
-    return reply
-  }
-
-  async #runLocked<R extends EntryFopReply>(
-    ctx: Ctx,
-    operation: EntryOperation<R>,
-    begun: Begun<R>,
-  ): Promise<R | Failure> {
-    const set = this.#set
+    if (!set.hasQuorum(set.up)) return NO_QUORUM
     const { lockees, step } = operation
-    const held =
-      this.#locking.acquireKept(lockees) ??
-      (await this.#locking.acquire(ctx, sparing(lockees, begun.done)))
+    const held = this.#locking.acquireKept(lockees) ?? (await this.#locking.acquire(ctx, lockees))
     if (!held.ok) return held
     try {
       const members = held.members & set.up
       if (!set.hasQuorum(members)) return NO_QUORUM
-      if (begun.done === NOBODY && this.#isAllWell(members)) {
+      if (this.#isAllWell(members)) {
         const { generation } = set
         const replies = await set.onAll(members, child => callStep<R>(child, ctx, step))
         return await this.#settleUnmarked(ctx, operation, { replies, generation })
@@ -124,57 +101,12 @@ export class EntryTransactions {
         (await this.#refuseLoneArbiter(ctx, operation, members)) ??
         (await this.#refuseMissing(ctx, operation, members))
       if (refused !== undefined) return refused
-      const run = await this.#perform(ctx, operation, members, begun.done)
+      const run = await this.#perform(ctx, operation, members)
       if ('ok' in run) return run
-      if (begun.done === NOBODY) return await this.#settle(ctx, operation, run)
-      const replies = run.replies.map((reply, index) => stillDone(reply, begun.replies[index]))
-      return await this.#settle(ctx, operation, { ...run, replies })
+      return await this.#settle(ctx, operation, run)
     } finally {
       held.release()
     }
-  }
-
-  /**
-   * Removes a directory in one message to each brick (`removal.ts`), while all copies are good. Where
-   * some bricks were kept from it, those that were not note that before the locks are given back.
-   */
-  async #remove<R extends EntryFopReply>(
-    ctx: Ctx,
-    operation: EntryOperation<R>,
-  ): Promise<R | Failure | Begun<R>> {
-    const set = this.#set
-    const { lockees, empties, step } = operation
-    if (empties === undefined || step.fop !== 'rmdir' || !this.#isPlain(empties)) return NOT_BEGUN
-    const whole = lockees.filter(({ name }) => name === undefined)
-    const names = lockees.filter(({ name }) => name !== undefined)
-    const held =
-      this.#locking.acquireKept(names, whole) ?? (await this.#locking.acquire(ctx, names, whole))
-    if (!held.ok) return held
-    try {
-      if ((held.members & set.up) !== set.all || !this.#isPlain(empties)) return NOT_BEGUN
-      const { generation } = set
-      const { replies, done, refused } = await removeUnderLock<R>(set, ctx, empties, step.args)
-      if (refused === NOBODY) {
-        return await this.#settleUnmarked(ctx, operation, { replies, generation })
-      }
-      if (done === NOBODY) return NOT_BEGUN
-      this.#copies.agreement.broken()
-      await this.#marks.markDirty(ctx, operation, done)
-      return { done, replies }
-    } finally {
-      held.release()
-    }
-  }
-
-  /** Nothing is to be noted or asked before the directory goes, and each brick needs one message. */
-  #isPlain(directory: Inode): boolean {
-    const set = this.#set
-    return (
-      set.quorumsOverlap &&
-      set.knowCompounds(set.all) &&
-      !this.#locking.keeps(directory) &&
-      this.#isAllWell(set.up)
-    )
   }
 
   /** All bricks take part, and all copies are good: nothing is to be noted or asked before. */
@@ -274,12 +206,11 @@ export class EntryTransactions {
     ctx: Ctx,
     operation: EntryOperation<R>,
     members: Members,
-    begun: Members,
   ): Promise<Run<R> | Failure> {
     const set = this.#set
     const { generation } = set
     const absent = without(set.all, members)
-    const judges = await this.#judges(ctx, operation.empties, members, begun)
+    const judges = await this.#judges(ctx, operation.empties, members)
     if (typeof judges !== 'number') return judges
     const barred = this.#copies.agreement.holds()
       ? []
@@ -353,17 +284,14 @@ export class EntryTransactions {
   /**
    * Of `members` those to ask first. A directory of which a brick has missed names is empty there
    * and not elsewhere: only bricks that have them all can tell whether it may go, and if none of
-   * them lets it go the others must not either, as they may be the ones that a heal goes by. Where all
-   * had them and some have let it go already, it is for the rest.
+   * them lets it go the others must not either, as they may be the ones that a heal goes by.
    */
   async #judges(
     ctx: Ctx,
     directory: Inode | undefined,
     members: Members,
-    begun: Members,
   ): Promise<Members | Failure> {
     const copies = this.#copies
-    if (begun !== NOBODY) return without(members, begun)
     if (directory === undefined || copies.agreement.holds()) return members
     // With all bricks there what its lookup has just told will do: no round trip for it.
     const complete = members === this.#set.all
@@ -430,11 +358,10 @@ export class EntryTransactions {
       return this.#word(ctx, operation, { replies, members })
     }
     const { done, failed } = outcome
-    const counts =
-      set.hasQuorum(done) &&
-      (failed === NOBODY ||
-        ((await this.#kept(ctx, operation, done)) && !this.#isVetoed(operation, replies)))
-    if (!counts) {
+    if (
+      !set.hasQuorum(done) ||
+      (failed !== NOBODY && !(await this.#stands(ctx, operation, replies)))
+    ) {
       const left = await this.#undo(ctx, operation, replies, done)
       // A brick that hangs may do it yet, when it goes on: those that answer remember to look.
       const unknown = undecided(replies, members)
@@ -500,29 +427,18 @@ export class EntryTransactions {
     )
   }
 
-  /** Of each directory some brick that did it has a good copy. */
-  async #kept<R extends EntryFopReply>(
+  /** Of each directory some brick that did it has a good copy, and those that did not have no veto. */
+  async #stands<R extends EntryFopReply>(
     ctx: Ctx,
-    operation: EntryOperation<R>,
-    done: Members,
-  ): Promise<boolean> {
-    for (const { parent } of operation.changes) {
-      if (!(await this.#copies.keeps(ctx, parent, 'entry', done))) return false
-    }
-    return true
-  }
-
-  /**
-   * Bricks that nobody accuses have something in the way, and are enough to have acknowledged it by themselves, as one
-   * of two is without a quorum. Were they blamed, a heal would remove it. After `#kept`, which has asked who is accused.
-   */
-  #isVetoed<R extends EntryFopReply>(
     { changes, step }: EntryOperation<R>,
     replies: Run<R>['replies'],
-  ): boolean {
-    const set = this.#set
-    const occupied = whose(replies, set.all, reply => !reply.ok && isInTheWay(step, reply.errno))
-    return set.hasQuorum(without(occupied, this.#accused(changes)))
+  ): Promise<boolean> {
+    const directories = changes.map(({ parent }) => parent)
+    for (const directory of directories) {
+      if (!(await this.#copies.keeps(ctx, directory, 'entry', succeeded(replies)))) return false
+    }
+    const disputed = { step, directories, replies, accused: this.#accused(changes) }
+    return !(await isVetoed(this.#set, this.#copies, ctx, disputed))
   }
 
   /** Who is known to have missed names of the directories. */
@@ -557,34 +473,10 @@ export class EntryTransactions {
   }
 }
 
-/** A directory need not be locked on bricks that have `removed` it. */
-function sparing(lockees: readonly Lockee[], removed: Members): readonly Lockee[] {
-  return lockees.map(({ loc, name }) => ({
-    loc,
-    name,
-    except: name === undefined ? removed : NOBODY,
-  }))
-}
-
-/** The refusal of a brick that has something under the name, or in it, which others lack. */
-function isInTheWay({ fop }: Step, errno: Errno): boolean {
-  if (errno === Errno.ESTALE) return fop === 'rmdir'
-  return errno === Errno.EEXIST || errno === Errno.EISDIR || errno === Errno.ENOTEMPTY
-}
-
 /** Why it was done by too few bricks, where it stays done. */
 function halfDone(replies: readonly ({ readonly ok: boolean } | undefined)[]): Failure {
   const reasons = failuresIn(replies).filter(({ errno }) => !OF_CONTENT.has(errno))
   return reasons.length > 0 ? worstOf(reasons) : failure(Errno.EIO)
-}
-
-/** A brick that has removed it before, and so does not have it. */
-function stillDone<R extends EntryFopReply>(
-  reply: R | Failure | undefined,
-  before: R | Failure | undefined,
-): R | Failure | undefined {
-  if (before?.ok !== true || reply === undefined || reply.ok) return reply
-  return reply.errno === Errno.ENOENT || reply.errno === Errno.ESTALE ? before : reply
 }
 
 /** A brick that was behind may have had the name, and opened what it had: it has failed. */

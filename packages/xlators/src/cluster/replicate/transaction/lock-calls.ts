@@ -40,13 +40,7 @@ export const CLEAN = new Dict().setInt(LOCK_CLEAN, 1)
 
 /** A lock of a transaction. */
 export type LockRequest =
-  | {
-      readonly kind: 'entry'
-      readonly loc: Loc
-      readonly name: string | undefined
-      /** Bricks on which it is not needed, as they have done already what it is for. */
-      readonly except?: Members | undefined
-    }
+  | { readonly kind: 'entry'; readonly loc: Loc; readonly name: string | undefined }
   | { readonly kind: 'data' | 'metadata'; readonly loc: Loc }
 
 /** The answer of a lock call. */
@@ -120,17 +114,10 @@ export async function askAll(
   request: LockRequest,
 ): Promise<Asked> {
   const { losses } = set
-  const spared = exempt(request) & members
-  const replies = await set.onAll(without(members, spared), child =>
-    callLock(child, set.name, ctx, request, 'try'),
-  )
+  const replies = await set.onAll(members, child => callLock(child, set.name, ctx, request, 'try'))
   const asked = sortReplies(replies)
   // A brick that was lost while another one had not answered yet has no lock of ours any more.
-  return { ...asked, granted: without(asked.granted | spared, set.lostSince(losses)) }
-}
-
-function exempt(request: LockRequest): Members {
-  return request.kind === 'entry' ? (request.except ?? NOBODY) : NOBODY
+  return { ...asked, granted: without(asked.granted, set.lostSince(losses)) }
 }
 
 /** Sorts the replies of lock calls. */
@@ -157,7 +144,6 @@ export function unlockAll(
   const lazy: Ctx = { ...ctx, lazy: true }
   for (const index of indices(members)) {
     for (const request of requests) {
-      if (has(exempt(request), index)) continue
       callLock(set.child(index), set.name, lazy, request, 'unlock').catch(() => undefined)
     }
   }
@@ -184,7 +170,7 @@ export async function waitForAll(
   for (const request of requests) {
     for (const index of indices(left)) {
       dropLost()
-      if (!has(left, index) || has(exempt(request), index)) continue
+      if (!has(left, index)) continue
       const reply = await callLock(set.child(index), set.name, ctx, request, 'wait')
       if (reply.ok) held.push({ index, request, losses: set.losses })
       else {

@@ -1,4 +1,4 @@
-/** A directory that is removed in one message to each brick, while others are at work in it. */
+/** A directory that is removed while others are at work in it. */
 
 import {
   EntrylkCommand,
@@ -22,10 +22,7 @@ let directory: Gfid
 
 afterEach(() => bricks.stop())
 
-async function start(
-  count: number,
-  options: Record<string, string> = { 'quorum-type': 'auto' },
-): Promise<void> {
+async function start(count: number, options: Record<string, string> = {}): Promise<void> {
   bricks = await BrickSet.start({ count })
   client = await bricks.join(replicate, options)
   directory = await bricks.mkdir('/d')
@@ -81,57 +78,17 @@ describe.each([2, 3])('with %i copies', count => {
     each(index => expect(dirty(index)).toBe(false))
   })
 
-  test('it waits for who is at work in it, on bricks that it has not gone from', async () => {
+  // Once it went from each brick by itself, in one round trip: files that were made on the others meanwhile were lost.
+  test('it goes from none while somebody is at work in it on one', async () => {
     await start(count)
     await other(1, EntrylkCommand.LOCK)
     const removing = client.volume.rmdir('/d')
-    await until('it is gone from the first', DONE_MS, async () => (await names())[0]?.length === 0)
-    await until('that is noted', DONE_MS, () => dirty(0))
-    expect((await names())[1]).toEqual(['d'])
+    await until('it waits for the lock', DONE_MS, isWaitedFor)
+    expect(await names()).toEqual(bricks.roots.map(() => ['d']))
     await other(1, EntrylkCommand.UNLOCK)
     good(await within('it is removed', DONE_MS, removing))
     expect(await names()).toEqual(bricks.roots.map(() => []))
-    await until('the note is taken back', DONE_MS, () => !dirty(0))
-    each(index =>
-      expect(bricks.indices(index)).toEqual({ xattrop: [], dirty: [], entryChanges: {} }),
-    )
   })
-
-  test('it stays when something was made in it meanwhile, and a healer looks at who lacks it', async () => {
-    await start(count)
-    for (let index = 1; index < count; index++) await other(index, EntrylkCommand.LOCK)
-    const removing = client.volume.rmdir('/d')
-    await until('that is noted', DONE_MS, () => dirty(0))
-    const rest = [...bricks.bricks.keys()].slice(1)
-    await bricks.write('/d/file', 'content', rest)
-    for (const index of rest) await other(index, EntrylkCommand.UNLOCK)
-    expect(errnoOf(await within('it is answered', DONE_MS, removing))).toBe(Errno.ENOTEMPTY)
-    expect(dirty(0)).toBe(true)
-    for (const index of rest) expect(await bricks.brick(index).read('/d/file')).toBe('content')
-  })
-})
-
-// The locks are held on one brick after the other: what was made in it on the rest counts.
-test.each([2, 3])('with %i copies it stays when others were quicker on the rest', async count => {
-  await start(count)
-  let go: () => void = () => undefined
-  const gate = new Promise<void>(resolve => {
-    go = resolve
-  })
-  const rest = [...bricks.bricks.keys()].slice(1)
-  for (const index of rest) {
-    client.meddler(index).interfere(async fop => {
-      if (fop === 'rmdir') await gate
-      return undefined
-    })
-  }
-  const removing = client.volume.rmdir('/d')
-  await until('it is gone from the first', DONE_MS, async () => (await names())[0]?.length === 0)
-  await bricks.write('/d/file', 'content', rest)
-  go()
-  expect(errnoOf(await within('it is answered', DONE_MS, removing))).toBe(Errno.ENOTEMPTY)
-  expect(dirty(0)).toBe(true)
-  for (const index of rest) expect(await bricks.brick(index).read('/d/file')).toBe('content')
 })
 
 test('what is in it stays, and is not locked any more', async () => {
@@ -154,7 +111,7 @@ test('what is in it stays, and is not locked any more', async () => {
 test.each([2, 3])(
   'with %i copies it is the one that has the name by now that is locked',
   async count => {
-    await start(count, {})
+    await start(count)
     const loc = await client.volume.entry('/d')
     for (const brick of bricks.bricks) good(await brick.rmdir('/d'))
     directory = await bricks.mkdir('/d')
@@ -172,25 +129,15 @@ test.each([2, 3])(
 describe('of two copies without a quorum, where one brick is enough for a file', () => {
   const blames = (index: number): boolean => bricks.indices(index).xattrop.length > 0
 
-  test('it goes from neither while somebody is at work in it on one', async () => {
-    await start(2, {})
-    await other(1, EntrylkCommand.LOCK)
-    const removing = client.volume.rmdir('/d')
-    await until('it waits for the lock', DONE_MS, isWaitedFor)
-    expect(await names()).toEqual([['d'], ['d']])
-    await other(1, EntrylkCommand.UNLOCK)
-    good(await within('it is removed', DONE_MS, removing))
-  })
-
   test('it is not empty when one has a file in it, and a healer looks at who lacks it', async () => {
-    await start(2, {})
+    await start(2)
     await bricks.write('/d/file', 'content', [1])
     expect(errnoOf(await client.volume.rmdir('/d'))).toBe(Errno.ENOTEMPTY)
     expect([dirty(0), blames(0)]).toEqual([true, false])
   })
 
   test('it stays when one has another directory under its name', async () => {
-    await start(2, {})
+    await start(2)
     const loc = await client.volume.entry('/d')
     good(await bricks.brick(1).rmdir('/d'))
     await bricks.mkdir('/d', [1])
@@ -200,8 +147,25 @@ describe('of two copies without a quorum, where one brick is enough for a file',
     expect(bricks.xattr(0, '', `trusted.afr.${bricks.childName(1)}`)?.readInt32BE(8) ?? 0).toBe(0)
   })
 
+  test('nothing is made in it on the brick that has missed its removal', async () => {
+    await start(2)
+    const loc = await client.volume.free('/d/file')
+    good(await bricks.brick(0).rmdir('/d'))
+    await bricks.blame(0, '/', 1, [0, 0, 1], ['d'])
+    expect(errnoOf((await client.volume.create(loc)).reply)).toBe(Errno.ESTALE)
+    expect(await bricks.brick(1).names('/d')).toEqual([])
+  })
+
+  test('files are made in it while the other brick has only missed that it was made', async () => {
+    await start(2)
+    const loc = await client.volume.free('/d/file')
+    good(await bricks.brick(0).rmdir('/d'))
+    await bricks.blame(1, '/', 0, [0, 0, 1], ['d'])
+    good((await client.volume.create(loc)).reply)
+  })
+
   test('no other one is made while one brick has it still', async () => {
-    await start(2, {})
+    await start(2)
     await bricks.write('/d/file', 'content', [1])
     good(await bricks.brick(0).rmdir('/d'))
     expect(errnoOf(await client.volume.mkdir('/d'))).toBe(Errno.EEXIST)
