@@ -1,13 +1,22 @@
 /** When the self-heal daemon sweeps: also for what no return of a brick tells it of. */
 
 import { writeFileSync } from 'node:fs'
-import { defineXlator, Errno, failure } from '@ashlar/core'
-import { BrickSet, until } from '@ashlar/testkit'
+import {
+  type Clock,
+  defineXlator,
+  Errno,
+  failure,
+  LockCommand,
+  LockType,
+  systemClock,
+} from '@ashlar/core'
+import { BrickSet, good, until } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
 import { type Healer, healerOf, type HealingXlator } from '../healer.ts'
 import { replicate } from '../index.ts'
 
 /** The indices are looked at every five seconds; heal-timeout is ten minutes. */
+const WATCH_MS = 5000
 const HEAL_MS = 20_000
 const ROOM_MS = 14_000
 const OPTIONS = { 'granular-entry-heal': 'on', 'quorum-type': 'auto' }
@@ -86,6 +95,36 @@ it('heals what nobody is blamed for', async () => {
     const contents = await bricks.contents('/f')
     return contents.every(each => each === contents[0])
   })
+}, 60_000)
+
+// It stayed in `heal info` until the heal-timeout.
+it('heals a file that was being written when it looked, and has stayed dirty', async () => {
+  bricks = await BrickSet.start({ count: 3 })
+  await bricks.write('/f', 'data')
+  const { top, ctx } = bricks.brick(0)
+  const loc = await bricks.brick(0).loc('/f')
+  const lock = async (type: number): Promise<void> => {
+    const flock = { type, whence: 0, start: 0n, len: 0n, pid: 1, lkOwner: 'writer' }
+    const args = { loc, domain: 'gv0-replicate-0', command: LockCommand.SETLK, flock }
+    good(await top.inodelk({ ...ctx, client: 'writer', lkOwner: 'writer' }, args))
+  }
+  await lock(LockType.WRLCK)
+  await bricks.blame(0, '/f', 'dirty', [1, 0, 0])
+  const clock: Clock = {
+    ...systemClock,
+    after: (ms, action) => systemClock.after(ms === WATCH_MS ? ms / 20 : ms, action),
+  }
+  const daemon = await bricks.join(replicate, DAEMON, { clock })
+  const healer = healerOf(daemon.top as HealingXlator) as Healer
+  const sweeps = (): number =>
+    healer
+      .statistics()
+      .filter(each => each.brick === bricks.childName(2) && each.ended !== undefined).length
+  await until('the first sweep has ended', HEAL_MS, () => sweeps() > 0)
+  const before = sweeps()
+  await until('a sweep has come for the dirty file', HEAL_MS, () => sweeps() > before)
+  await lock(LockType.UNLCK)
+  await until('it is clean', HEAL_MS, () => bricks.indices(0).dirty.length === 0)
 }, 60_000)
 
 it('does not sweep over and over for what cannot be healed', async () => {

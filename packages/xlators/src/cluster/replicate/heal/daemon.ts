@@ -45,7 +45,7 @@ export class HealDaemon {
   #watch: Timer | undefined
   /** By brick: how much the last sweep had to leave in its index. */
   readonly #left = new Map<number, number>()
-  /** By brick: in how many watches it had more dirty files than the last sweep had met. */
+  /** By brick: in how many watches it had more dirty files than the last sweep had to leave. */
   readonly #dirty = new Map<number, { readonly watches: number; readonly met: number }>()
   #retryMs = RETRY_FIRST_MS
   #stopped = true
@@ -224,7 +224,11 @@ export class HealDaemon {
     if (type === 'INDEX') {
       // What came in since is not among those that could not be healed.
       const count = (await this.#count(index)) ?? 0
-      this.#left.set(index, Math.min(count, tally.failed + tally.splitBrain))
+      const unhealed = tally.failed + tally.splitBrain
+      this.#left.set(index, Math.min(count, unhealed))
+      // A file that was being written may stay dirty when its writer is done.
+      const met = Math.min(this.#dirty.get(index)?.met ?? 0, unhealed)
+      this.#dirty.set(index, { watches: 0, met })
     }
     return tally.failed > 0 || tally.healed > 0
   }
