@@ -1,7 +1,8 @@
 /**
  * A bare brick, `node brick.js DIRECTORY PORT`: for each order the system calls that leave a file or directory as
  * GlusterFS's format has it (xattrs of the right names and lengths, a handle, an entry in the index while a file is
- * written), and no other. It looks at nothing before or after, and ends when a call fails or its mount has gone.
+ * written), but for the times of its parent. It looks at nothing before or after, and ends when a call fails or its
+ * mount has gone.
  */
 
 import { mkdirSync, writeFileSync } from 'node:fs'

@@ -1,7 +1,6 @@
 /**
- * The least that copies on bricks can cost on this machine: FUSE, one message to each brick, and the system calls that
- * the format on disk asks for (`../bare/`). It is no file system: it has no locks, changelog, permissions or protocol.
- * What it does not reach, nothing reaches that waits for all its bricks.
+ * About the least that copies on bricks can cost on this machine: FUSE, one message to each brick, and the system calls
+ * that the format on disk asks for (`../bare/`). It is no file system: it has no locks, changelog, permissions or protocol.
  */
 
 import { spawn } from 'node:child_process'
