@@ -27,13 +27,16 @@ const RENEW_MS = 400
 export class Agreement {
   readonly #set: ReplicaSet
   #askedAt = Number.NEGATIVE_INFINITY
+  /** As `#askedAt`, also of an answer that does not count any more. */
+  #heardAt = Number.NEGATIVE_INFINITY
   /** The generation that was asked for last. */
   #askedFor = -1
   #agreed = false
   #asking: Promise<void> | undefined
   /**
    * Grows when bricks that agreed do not any more: somebody has blamed one of them, and what was
-   * learnt of copies before is not to be trusted.
+   * learnt of copies before is not to be trusted. Also when they agree after a time in which they did not, or were
+   * not asked: a file that was removed while open has left their indices without being healed.
    */
   epoch = 0
   /** Counts the moments from which on older answers do not count. */
@@ -106,7 +109,9 @@ export class Agreement {
     return Promise.all([this.#nothingPending(), !returned || this.#nothingDirty()])
       .then(zeros => {
         const empty = !zeros.includes(false)
-        if (this.#agreed && !empty) this.epoch += 1
+        const unbroken = this.#agreed && asked - this.#heardAt < HOLDS_MS
+        if (empty ? !unbroken : this.#agreed) this.epoch += 1
+        this.#heardAt = asked
         this.#agreed = empty && broken === this.#broken
         this.#askedAt = renewals === this.#renewals ? asked : Number.NEGATIVE_INFINITY
         this.#askedFor = generation
