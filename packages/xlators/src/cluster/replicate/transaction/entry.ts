@@ -299,6 +299,8 @@ export class EntryTransactions {
     // Too few have the directory: those that lack it do not know that it is gone, but missed it.
     if ('ok' in state) return state
     const good = without(members, state.accused)
+    // They might be alone to let it go, and with it what they hold against a copy that has removed names still.
+    if (!complete && good !== NOBODY && !this.#set.hasQuorum(good)) return NO_QUORUM
     return good === NOBODY ? members : good
   }
 

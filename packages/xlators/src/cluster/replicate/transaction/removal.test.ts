@@ -107,6 +107,16 @@ test('what is in it stays, and is not locked any more', async () => {
   }
 })
 
+// Seed 1314702.
+test('it stays on the one good copy while a brick is away and another has missed a removal in it', async () => {
+  await start(3)
+  await bricks.write('/d/removed', 'content', [1])
+  await bricks.blame(2, '/d', 1, [0, 0, 1], ['removed'])
+  await client.cut(0)
+  expect(errnoOf(await client.volume.rmdir('/d'))).toBe(Errno.ENOTCONN)
+  expect(await names()).toEqual([['d'], ['d'], ['d']])
+})
+
 // Two mounts that remove and make a directory again and again, and a third that writes into it, lost its files.
 test.each([2, 3])(
   'with %i copies it is the one that has the name by now that is locked',
