@@ -78,11 +78,6 @@ export function worstOf(failures: readonly Failure[]): Failure {
   )
 }
 
-/** Members that are not in `done`. */
-export function missing(members: Members, done: Members): Members {
-  return without(members, done)
-}
-
 /** The members that satisfy a test of their reply. */
 export function whose<R>(
   replies: readonly (R | undefined)[],
