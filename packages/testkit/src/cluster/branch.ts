@@ -4,9 +4,8 @@
  * nftables.
  */
 
-import { existsSync } from 'node:fs'
-import { join } from 'node:path'
 import { succeed } from './processes.ts'
+import { programObstacle } from './requirements.ts'
 
 /** Two bytes of an address that no other process of tests has. */
 const OWN = `${(process.pid >> 8) & 255}.${process.pid & 255}`
@@ -73,7 +72,5 @@ function ip(words: string): Promise<string> {
 
 /** What stands in the way of branches here, root aside; undefined when nothing does. */
 export function branchObstacle(): string | undefined {
-  const folders = (process.env['PATH'] ?? '').split(':')
-  const missing = ['ip', 'nft'].filter(name => !folders.some(each => existsSync(join(each, name))))
-  return missing.length === 0 ? undefined : `not installed: ${missing.join(', ')}`
+  return programObstacle('ip', 'nft')
 }

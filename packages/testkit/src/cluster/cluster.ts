@@ -7,11 +7,11 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createWriteStream, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { lookup } from 'node:dns/promises'
-import { createServer } from 'node:net'
 import { hostname, networkInterfaces, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Mount, type MountOptions, mountsBelow, unmountPath } from './mount.ts'
+import { reservePortBlock } from './ports.ts'
 import { endAll, isAlive, type Outcome, pidIn, processesOf, run, succeed } from './processes.ts'
 import { until } from './until.ts'
 
@@ -49,7 +49,7 @@ export class Cluster implements AsyncDisposable {
   static async start(name?: string): Promise<Cluster> {
     const path = mkdtempSync(join(tmpdir(), 'ashlar-e2e-'))
     const host = name ?? (await ownHost())
-    const cluster = new Cluster({ path, host, port: await freeTcpPort() })
+    const cluster = new Cluster({ path, host, port: await reservePortBlock() })
     try {
       await cluster.startGlusterd()
     } catch (error) {
@@ -211,19 +211,4 @@ export async function ownHost(): Promise<string> {
   const entry = entries.find(each => each.family === 'IPv4' && !each.internal)
   if (entry === undefined) throw new Error('this machine has no address but loopback')
   return entry.address
-}
-
-/** A TCP port that nobody listens on. */
-export function freeTcpPort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer()
-    server.once('error', reject)
-    server.listen(0, '0.0.0.0', () => {
-      const address = server.address()
-      server.close(() => {
-        if (typeof address === 'object' && address !== null) resolve(address.port)
-        else reject(new Error('no port'))
-      })
-    })
-  })
 }
