@@ -1,0 +1,25 @@
+// Installs the locked dependencies if any is missing, so that `npm start` and `npm test` work in a fresh clone.
+import { spawnSync } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+const ROOT = fileURLToPath(new URL('..', import.meta.url))
+
+const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'))
+// Optional packages include the binaries of other platforms, which npm never installs here.
+const complete = Object.entries(packages).every(
+  ([path, entry]) => entry.optional || entry.devOptional || existsSync(join(ROOT, path)),
+)
+
+if (!complete) {
+  process.stderr.write('Installing dependencies (npm ci) …\n')
+  // `npm run --silent` exports its log level, which would hide the cause of a failure.
+  const flags = ['--include=dev', '--no-audit', '--no-fund', '--loglevel=error']
+  const { status, error } = spawnSync('npm', ['ci', ...flags], {
+    cwd: ROOT,
+    stdio: ['ignore', 2, 2],
+  })
+  if (error !== undefined) process.stderr.write(`Cannot run npm: ${error.message}\n`)
+  process.exit(status ?? 1)
+}
