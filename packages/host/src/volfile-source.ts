@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs'
 import {
   addressText,
+  DEFAULT_PATIENCE,
   Dict,
   type Env,
   Errno,
@@ -16,10 +17,13 @@ import {
 } from '@ashlar/core'
 import { isFailure, RpcClient } from '@ashlar/transport'
 import { callbackProgram, handshakeProgram, portmapProgram } from '@ashlar/wire'
+import { VolfileServers } from './volfile-servers.ts'
 
 /** Op-versions that we can serve: GlusterFS 3.x to 11.x. */
 const OP_VERSION_MIN = 1
 const OP_VERSION_MAX = 110_000
+/** A server that accepts the connection and stays silent for this long is left for the next one. */
+const PING_TIMEOUT_MS = 20_000
 
 export interface VolfileListener {
   /** The volfile, at first and whenever its text has changed. */
@@ -55,7 +59,7 @@ export class FileVolfileSource implements VolfileSource {
 
 export interface ServerSourceOptions {
   readonly env: Env
-  /** Servers to ask, in this order, over again. */
+  /** Tried in this order, repeatedly. Clients also try the pool members that a server lists. */
   readonly servers: readonly (TcpAddress | UnixAddress)[]
   /** Each is tried so often for the first volfile; without it, until one answers. */
   readonly attempts?: number | undefined
@@ -70,9 +74,9 @@ export class ServerVolfileSource implements VolfileSource {
   readonly #options: ServerSourceOptions
   readonly #client: RpcClient
   #listener: VolfileListener | undefined
-  /** Index of the server that is tried or connected. */
-  #server = -1
-  #answered = false
+  readonly #servers: VolfileServers
+  /** The current connection has delivered a volfile. */
+  #served = false
   #tries = 0
   #text: string | undefined
   /** The loss of the connection is news once. */
@@ -82,13 +86,15 @@ export class ServerVolfileSource implements VolfileSource {
 
   constructor(options: ServerSourceOptions) {
     this.#options = options
+    this.#servers = new VolfileServers(options.servers)
     this.#client = new RpcClient({
       env: options.env,
       name: 'glusterd',
       address: () => this.#nextServer(),
+      pingTimeoutMs: PING_TIMEOUT_MS,
+      // The connection is idle: only keepalive probes detect a server that lost power.
+      patience: () => DEFAULT_PATIENCE,
       connected: () => {
-        this.#client.settled()
-        this.#answered = true
         this.#told = false
         this.#asking = false
         this.#ask()
@@ -140,13 +146,12 @@ export class ServerVolfileSource implements VolfileSource {
     })
   }
 
-  /** One that has answered is tried again first. */
+  /** A server that delivered a volfile is tried once more before the next one. */
   #nextServer(): TcpAddress | UnixAddress {
-    const { servers } = this.#options
-    if (!this.#answered) this.#server = (this.#server + 1) % servers.length
-    this.#answered = false
+    const server = this.#served ? this.#servers.current : this.#servers.next()
+    this.#served = false
     this.#tries += 1
-    return servers[this.#server] as TcpAddress | UnixAddress
+    return server
   }
 
   #unreached(reason: string): void {
@@ -201,8 +206,15 @@ export class ServerVolfileSource implements VolfileSource {
         this.#text === undefined,
         reply.errno,
       )
+      // A fallback server may have left the pool, and would never announce a change.
+      if (this.#text !== undefined && !this.#served && this.#servers.count > 1)
+        this.#client.reconnect('later')
       return false
     }
+    this.#served = true
+    this.#client.settled()
+    // A brick registers its port with the glusterd of its own server, and must not use another.
+    if (brickName === undefined) this.#servers.learn(reply.xdata)
     if (reply.spec === this.#text) return true
     this.#text = reply.spec
     this.#listener?.volfile(reply.spec)

@@ -60,6 +60,12 @@ const PING_SILENT_TICKS = PING_TICKS - 2
 /** How often unanswered calls are looked at when there are no pings. */
 const SWEEP_MS = 10_000
 
+/** Privileged source ports: the range that the kernel's NFS client uses, clear of common services. */
+const PRIVILEGED_PORT_MIN = 665
+const PRIVILEGED_PORT_END = 1024
+/** Privileged ports tried for one connection attempt before it counts as failed. */
+const PRIVILEGED_PORT_ATTEMPTS = 32
+
 /** How long a lazy call waits for one that is not. */
 export const LAZY_MS = 1
 
@@ -94,6 +100,8 @@ export interface RpcClientOptions {
   readonly retryMaxMs?: number
   /** When a server that has vanished is missed though no ping is outstanding. */
   readonly patience?: () => Patience
+  /** True: connect from a port below 1024. A process without that privilege uses any port. */
+  readonly privilegedPort?: () => boolean
 }
 
 class Pending {
@@ -250,6 +258,13 @@ export class RpcClient {
 
   #connect(): void {
     this.#retry = undefined
+    const address = this.#options.address()
+    const privileged = 'host' in address && this.#options.privilegedPort?.() === true
+    this.#connectTo(address, privileged ? PRIVILEGED_PORT_ATTEMPTS : 0)
+  }
+
+  /** `portAttempts`: privileged source ports left to try; 0 lets the system choose the port. */
+  #connectTo(address: Address, portAttempts: number): void {
     const events: ConnectionEvents = {
       opened: () => {
         if (this.#connection !== connection) return
@@ -261,17 +276,26 @@ export class RpcClient {
       },
       record: (reader, memory) => this.#record(reader, memory),
       closed: reason => {
-        if (this.#connection === connection) this.#lost(reason)
+        if (this.#connection !== connection) return
+        const binding = portAttempts > 0 && !this.#open
+        const denied = binding && reason.includes('EACCES')
+        const taken = binding && portAttempts > 1 && /EADDRINUSE|EADDRNOTAVAIL/.test(reason)
+        if (!denied && !taken) return this.#lost(reason)
+        this.#drop(reason)
+        this.#connectTo(address, denied ? 0 : portAttempts - 1)
       },
     }
-    const { clock } = this.#options.env
+    const { clock, network, random } = this.#options.env
     const connection: RpcConnection = new RpcConnection(events, { clock, pool: this.#pool })
     this.#connection = connection
     this.#connecting = clock.after(this.#options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS, () => {
       connection.close('nobody answers')
       if (this.#connection === connection) this.#lost('nobody answers')
     })
-    connection.attach(this.#options.env.network.connect(this.#options.address(), connection))
+    const ports = PRIVILEGED_PORT_END - PRIVILEGED_PORT_MIN
+    const source =
+      portAttempts > 0 ? { localPort: PRIVILEGED_PORT_MIN + random.integer(ports) } : undefined
+    connection.attach(network.connect(address, connection, source))
   }
 
   #retryLater(): void {

@@ -23,6 +23,7 @@ import {
   type Stream,
   type StreamHandler,
 } from '@ashlar/core'
+import { plainHost } from './hosts.ts'
 
 /** More than a socket's receive buffer usually holds, so that one read empties it. */
 const SCRATCH_BYTES = 1024 * 1024
@@ -72,7 +73,7 @@ class SocketStream implements Stream {
       this.#descriptor = descriptorOf(socket)
     })
     socket.on('error', error => {
-      this.#reason = error.message
+      this.#reason = reasonOf(error)
     })
     socket.on('end', () => {
       this.#reason = 'the peer closed the connection'
@@ -144,10 +145,14 @@ function isOwnPeer({ localAddress, localPort, remoteAddress, remotePort }: Socke
   return localPort !== undefined && localPort === remotePort && localAddress === remoteAddress
 }
 
-/** An IPv4 peer of an IPv6 socket is shown by its IPv4 address. */
-function plainHost(host: string): string {
-  return host.startsWith('::ffff:') ? host.slice('::ffff:'.length) : host
+/** A connection attempt to a name with several addresses fails with one error for each. */
+function reasonOf(error: Error): string {
+  if (!(error instanceof AggregateError)) return error.message
+  return (error.errors as Error[]).map(each => each.message).join('; ')
 }
+
+/** Errors of binding `::` on a machine without IPv6. */
+const NO_IPV6: ReadonlySet<string> = new Set(['EAFNOSUPPORT', 'EPROTONOSUPPORT', 'EADDRNOTAVAIL'])
 
 /**
  * Both families; each call makes a network of its own with its own scratch memory. Without
@@ -193,7 +198,7 @@ export function tcpNetwork(calls?: SocketCalls): Network {
       socket.connect({ path: address.path })
     } else {
       socket.connect({
-        host: address.host,
+        host: plainHost(address.host),
         port: address.port,
         ...(options?.localPort === undefined ? {} : { localPort: options.localPort }),
       })
@@ -201,7 +206,21 @@ export function tcpNetwork(calls?: SocketCalls): Network {
     return stream
   }
 
-  function listen(address: Address, accept: (stream: Stream) => StreamHandler): Promise<Listener> {
+  /** The host `::` accepts IPv6 and IPv4, and stands for 0.0.0.0 on a machine without IPv6. */
+  async function listen(
+    address: Address,
+    accept: (stream: Stream) => StreamHandler,
+  ): Promise<Listener> {
+    try {
+      return await bind(address, accept)
+    } catch (error) {
+      const { code = '' } = error as NodeJS.ErrnoException
+      if ('path' in address || address.host !== '::' || !NO_IPV6.has(code)) throw error
+      return bind({ host: '0.0.0.0', port: address.port }, accept)
+    }
+  }
+
+  function bind(address: Address, accept: (stream: Stream) => StreamHandler): Promise<Listener> {
     const path = 'path' in address ? address.path : ''
     const server = createServer(
       {
@@ -256,7 +275,7 @@ export function tcpNetwork(calls?: SocketCalls): Network {
       server.listen(
         'path' in address
           ? { path: address.path, backlog: LISTEN_BACKLOG }
-          : { host: address.host, port: address.port, backlog: LISTEN_BACKLOG },
+          : { host: plainHost(address.host), port: address.port, backlog: LISTEN_BACKLOG },
         () => {
           server.off('error', reject)
           server.on('error', () => {})

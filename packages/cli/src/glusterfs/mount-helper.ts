@@ -143,7 +143,7 @@ export function parseMountWords(words: readonly string[]): MountRequest {
   const [source, mountpoint] = places
   if (source === undefined || mountpoint === undefined || places.length > 2)
     throw new UsageError('name a volume and a mount point')
-  const match = /^(.+?):\/?([^/]+)(\/.*)?$/.exec(source)
+  const match = /^([^/]+):\/?([^/:]+)(\/.*)?$/.exec(source)
   if (match === null) throw new UsageError(`'${source}' is not of the form SERVER:/VOLUME`)
   const [, server, volume, subdirectory] = match as unknown as [
     string,

@@ -3,6 +3,7 @@
  * (libglusterfs/src/options.c).
  */
 
+import { isIP } from 'node:net'
 import { OptionError, type OptionKind, type OptionSpec, parseOption } from '@ashlar/core'
 import type { OptionRow, ValueKind } from './row.ts'
 
@@ -83,14 +84,11 @@ function isListItem(item: string): boolean {
   return addresses === undefined ? !/[()]/.test(item) : addresses.split('|').every(isAddress)
 }
 
-/** Host names, addresses with wildcards, subnets, `*`. */
+/** Host names and addresses, with or without wildcards; IPv4 and IPv6 subnets. */
 function isAddress(text: string): boolean {
-  const [address = '', width, ...more] = text.split('/')
-  if (more.length > 0 || (width !== undefined && !isPrefixWidth(width))) return false
-  return /^(?!-)[\w.:*?[\]-]+(?<!-)$/.test(address)
-}
-
-/** Bits of an IPv4 subnet's prefix. */
-function isPrefixWidth(text: string): boolean {
-  return /^\d{1,2}$/.test(text) && Number(text) <= 32
+  const [address = '', prefix, ...more] = text.split('/')
+  if (prefix === undefined) return /^(?!-)[\w.:*?[\]-]+(?<!-)$/.test(address)
+  const version = isIP(address.replace(/^\[(.*)\]$/, '$1'))
+  if (more.length > 0 || version === 0 || !/^\d{1,3}$/.test(prefix)) return false
+  return Number(prefix) <= (version === 4 ? 32 : 128)
 }

@@ -35,6 +35,11 @@ export const clientOptions = defineOptions({
     max: 86_400,
     doc: 'Seconds after which a call without an answer fails.',
   },
+  'client-bind-insecure': {
+    kind: 'bool',
+    default: 'on',
+    doc: 'Connect from any port; off: from a port below 1024, which needs root.',
+  },
   'send-gids': { kind: 'bool', default: 'on', doc: 'Send all groups of the caller, not only one.' },
   'strict-locks': {
     kind: 'bool',

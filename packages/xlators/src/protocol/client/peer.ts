@@ -63,6 +63,8 @@ export class Peer {
   /** Counts connections: a handshake goes on only while its own one lasts. */
   #connections = 0
   #introductions = 0
+  /** The brick may admit privileged ports only (server.allow-insecure off): use one from now on. */
+  #refusedOnce = false
 
   constructor(self: XlatorSelf<ClientOptions>, events: PeerEvents) {
     this.#self = self
@@ -77,6 +79,7 @@ export class Peer {
       pingTimeoutMs: self.options['ping-timeout'] * 1000,
       frameTimeoutMs: self.options['frame-timeout'] * 1000,
       patience: () => patienceOf(self.options),
+      privilegedPort: () => this.#refusedOnce || !self.options['client-bind-insecure'],
       ...(self.graph.process.clientPid === SpecialPid.SELF_HEALD
         ? { retryMaxMs: HEALER_RETRY_MAX_MS }
         : {}),
@@ -193,6 +196,10 @@ export class Peer {
   #turnedAway(errno: Errno, dict: Dict | undefined): void {
     const reason = dict?.getString('ERROR') ?? ''
     this.#self.env.log.warning('the brick turned us away', { reason, errno })
+    if (errno === Errno.EACCES && !this.#refusedOnce) {
+      this.#refusedOnce = true
+      return this.#later(reason)
+    }
     const refusal =
       (errno === Errno.EACCES && reason !== '') ||
       (errno === Errno.ENOENT && this.#self.graph.process.subdirectory !== undefined)

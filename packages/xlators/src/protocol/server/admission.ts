@@ -16,7 +16,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { fopProgram } from '@ashlar/wire'
-import { type AuthSettings, refusal } from './authentication.ts'
+import { type AuthSettings, hasPassword, refusal } from './authentication.ts'
 import type { Brick } from './brick.ts'
 import { EntryLoc, InodeLoc } from './brick-loc.ts'
 import type { FilesShare } from './fd-table.ts'
@@ -76,7 +76,7 @@ export async function admit(
   const username = asked.getString('username')
   const password = asked.getString('password')
   const applicant = { address: connection.remote, username, password, subdirectory }
-  const why = refusal(name, applicant, settings)
+  const why = await refusal(name, applicant, settings)
   if (why !== undefined) return refuse(Errno.EACCES, why)
   const root = await rootOf(brick, subdirectory)
   if (typeof root !== 'string') {
@@ -90,7 +90,7 @@ export async function admit(
     processName: asked.getString('process-name') ?? '',
     version: asked.getString('client-version') ?? '',
     opVersion: asked.getNumber('opversion') ?? 0,
-    trusted: username !== undefined && settings.texts.has(`auth.login.${username}.password`),
+    trusted: hasPassword(name, applicant, settings),
     files: settings.files,
   })
   return { session, brick }

@@ -1,5 +1,21 @@
 import { describe, expect, test } from 'vitest'
-import { addressMatches, type Applicant, listHas, refusal } from './authentication.ts'
+import { offlineNetwork, silentLog, systemClock, systemRandom } from '@ashlar/core'
+import { addressMatches, patternsFor } from './address-list.ts'
+import { type Applicant, refusal } from './authentication.ts'
+import { HostMatcher } from './host-matcher.ts'
+
+const env = { clock: systemClock, random: systemRandom(), log: silentLog, network: offlineNetwork }
+const failWith = (code: string) => Promise.reject(Object.assign(new Error(code), { code }))
+const hosts = new HostMatcher(env, {
+  addressesOf: name =>
+    name.startsWith('client1')
+      ? Promise.resolve(['fd00::7', '192.168.1.7'])
+      : failWith('ENOTFOUND'),
+  // Every address claims this name.
+  nameOf: () => Promise.resolve('client1.example.test'),
+})
+const listHas = (list: string, host: string, subdirectory: string) =>
+  patternsFor(list, subdirectory).some(pattern => addressMatches(pattern, host))
 
 const brick = '/b'
 const applicant: Applicant = {
@@ -9,10 +25,10 @@ const applicant: Applicant = {
   subdirectory: '',
 }
 
-function admitted(options: Record<string, string>, who: Partial<Applicant> = {}): boolean {
+async function admitted(options: Record<string, string>, who: Partial<Applicant> = {}) {
   const texts = new Map(Object.entries(options))
-  const settings = { texts, allowInsecure: true, strict: false }
-  return refusal(brick, { ...applicant, ...who }, settings) === undefined
+  const settings = { texts, allowInsecure: true, strict: false, hosts }
+  return (await refusal(brick, { ...applicant, ...who }, settings)) === undefined
 }
 
 describe('addresses', () => {
@@ -46,31 +62,83 @@ describe('addresses', () => {
 describe('modules', () => {
   const login = { 'auth.login./b.allow': 'u,v', 'auth.login.u.password': 'p' }
 
-  test('nobody accepts: refused', () => {
-    expect(admitted({})).toBe(false)
-    expect(admitted({ 'auth.addr./b.allow': '10.0.0.1' })).toBe(false)
-    expect(admitted({ 'auth.addr./other.allow': '*' })).toBe(false)
+  test('nobody accepts: refused', async () => {
+    expect(await admitted({})).toBe(false)
+    expect(await admitted({ 'auth.addr./b.allow': '10.0.0.1' })).toBe(false)
+    expect(await admitted({ 'auth.addr./other.allow': '*' })).toBe(false)
   })
 
-  test('a listed address is admitted unless it is also rejected', () => {
-    expect(admitted({ 'auth.addr./b.allow': '*' })).toBe(true)
-    expect(admitted({ 'auth.addr./b.allow': '*', 'auth.addr./b.reject': '192.168.1.7' })).toBe(
-      false,
-    )
+  test('a listed address is admitted unless it is also rejected', async () => {
+    expect(await admitted({ 'auth.addr./b.allow': '*' })).toBe(true)
+    expect(
+      await admitted({ 'auth.addr./b.allow': '*', 'auth.addr./b.reject': '192.168.1.7' }),
+    ).toBe(false)
   })
 
-  test('the right password is enough, a wrong one too much', () => {
-    expect(admitted(login, { username: 'u', password: 'p' })).toBe(true)
+  test('the right password is enough, a wrong one too much', async () => {
+    expect(await admitted(login, { username: 'u', password: 'p' })).toBe(true)
     const all = { ...login, 'auth.addr./b.allow': '*' }
-    expect(admitted(all, { username: 'u', password: 'x' })).toBe(false)
-    expect(admitted(all, { username: 'v', password: undefined })).toBe(false)
-    expect(admitted(all, { username: 'stranger', password: 'x' })).toBe(true)
-    expect(admitted(all)).toBe(true)
+    expect(await admitted(all, { username: 'u', password: 'x' })).toBe(false)
+    expect(await admitted(all, { username: 'v', password: undefined })).toBe(false)
+    expect(await admitted(all, { username: 'stranger', password: 'x' })).toBe(true)
+    expect(await admitted(all)).toBe(true)
   })
 
-  test('insecure ports and missing names, when forbidden', () => {
+  test('insecure ports and missing names, when forbidden', async () => {
     const texts = new Map([['auth.addr./b.allow', '*']])
-    expect(refusal(brick, applicant, { texts, allowInsecure: false, strict: false })).toBeDefined()
-    expect(refusal(brick, applicant, { texts, allowInsecure: true, strict: true })).toBeDefined()
+    expect(
+      await refusal(brick, applicant, { texts, hosts, allowInsecure: false, strict: false }),
+    ).toBeDefined()
+    expect(
+      await refusal(brick, applicant, { texts, hosts, allowInsecure: true, strict: true }),
+    ).toBeDefined()
+  })
+})
+
+describe('IPv6', () => {
+  test.each([
+    ['FD00:0:0::0007', true],
+    ['[fd00::7]', true],
+    ['fd00::/64', true],
+    ['fd00::*', true],
+    ['fd00::8/126', false],
+    ['fd00::/129', false],
+    ['0.0.0.0/0', false],
+  ])('%s', (pattern, expected) => {
+    expect(addressMatches(pattern, 'fd00::7')).toBe(expected)
+  })
+})
+
+describe('host names', () => {
+  test.each(['client1', 'unknown,client1', '10.0.0.1 client1', '*.EXAMPLE.test', '/(client1)'])(
+    '%s admits and rejects the host, and no other',
+    async list => {
+      const other = { address: { host: '192.168.1.8', port: 49_000 } }
+      const allow = { 'auth.addr./b.allow': list }
+      const reject = { 'auth.addr./b.allow': '*', 'auth.addr./b.reject': list }
+      expect(await admitted(allow)).toBe(true)
+      expect(await admitted(allow, { address: { host: 'fd00::7', port: 1 } })).toBe(true)
+      expect(await admitted(allow, other)).toBe(false)
+      expect(await admitted(reject)).toBe(false)
+      expect(await admitted(reject, other)).toBe(true)
+    },
+  )
+
+  test('the last addresses of a name apply while the resolver is down', async () => {
+    let now = 0
+    const matcher = new HostMatcher(
+      { ...env, clock: { ...systemClock, monotonic: () => now } },
+      {
+        addressesOf: () => (now === 0 ? Promise.resolve(['10.0.0.1']) : failWith('EAI_AGAIN')),
+        nameOf: () => failWith('EAI_AGAIN'),
+      },
+    )
+    expect(await matcher.matches(['client1'], '10.0.0.1')).toBe(true)
+    now = 3_600_000
+    expect(await matcher.matches(['client1'], '10.0.0.1')).toBe(true)
+  })
+
+  test('another spelling of a subdirectory does not escape its rule', () => {
+    expect(patternsFor('/a/b(client1)', '//a/./b/')).toEqual(['client1'])
   })
 })

@@ -5,6 +5,8 @@
  */
 
 import { type Address, errnoText, Errno } from '@ashlar/core'
+import { patternsFor } from './address-list.ts'
+import type { HostMatcher } from './host-matcher.ts'
 
 type Verdict = 'accept' | 'reject' | 'no opinion'
 
@@ -21,19 +23,25 @@ export interface AuthSettings {
   readonly texts: ReadonlyMap<string, string>
   readonly allowInsecure: boolean
   readonly strict: boolean
+  readonly hosts: HostMatcher
 }
 
 const PRIVILEGED_PORTS = 1024
 
 /** Undefined when the applicant is admitted to `brick`, else the reason for the refusal. */
-export function refusal(
+export async function refusal(
   brick: string,
   applicant: Applicant,
   settings: AuthSettings,
-): string | undefined {
-  const verdicts = [login(brick, applicant, settings), address(brick, applicant, settings)]
+): Promise<string | undefined> {
+  const verdicts = [login(brick, applicant, settings), await address(brick, applicant, settings)]
   if (!verdicts.includes('reject') && verdicts.includes('accept')) return undefined
   return `Authentication failed: ${errnoText(Errno.EACCES)}`
+}
+
+/** True if the applicant presented the volume's password, which only members of the pool have. */
+export function hasPassword(brick: string, applicant: Applicant, settings: AuthSettings): boolean {
+  return login(brick, applicant, settings) === 'accept'
 }
 
 function login(brick: string, applicant: Applicant, settings: AuthSettings): Verdict {
@@ -47,80 +55,18 @@ function login(brick: string, applicant: Applicant, settings: AuthSettings): Ver
   return expected !== undefined && expected === password ? 'accept' : 'reject'
 }
 
-function address(brick: string, applicant: Applicant, settings: AuthSettings): Verdict {
+async function address(
+  brick: string,
+  applicant: Applicant,
+  settings: AuthSettings,
+): Promise<Verdict> {
   const peer = applicant.address
-  if ('path' in peer) return 'accept' // whoever may open the socket's file
+  if ('path' in peer) return 'accept' // the mode of the socket file decides
   if (!settings.allowInsecure && peer.port >= PRIVILEGED_PORTS) return 'reject'
-  const listed = (list: string): boolean => {
-    const patterns = settings.texts.get(`auth.addr.${brick}.${list}`)
-    return patterns !== undefined && listHas(patterns, peer.host, applicant.subdirectory)
+  const listed = (list: string): Promise<boolean> => {
+    const text = settings.texts.get(`auth.addr.${brick}.${list}`) ?? ''
+    return settings.hosts.matches(patternsFor(text, applicant.subdirectory), peer.host)
   }
-  if (listed('reject')) return 'reject'
-  return listed('allow') ? 'accept' : 'no opinion'
-}
-
-/**
- * A list such as `10.0.0.0/24,192.168.1.*,/dir(10.1.1.1|10.1.1.2)`. Entries with a directory count
- * only for clients that mount it; the others count for all.
- */
-export function listHas(list: string, host: string, subdirectory: string): boolean {
-  for (const entry of list.split(',')) {
-    const item = entry.trim()
-    if (item === '') continue
-    if (!item.startsWith('/')) {
-      if (item.split('|').some(pattern => addressMatches(pattern.trim(), host))) return true
-      continue
-    }
-    const open = item.indexOf('(')
-    const directory = open === -1 ? item : item.slice(0, open)
-    if (trimSlashes(directory) !== trimSlashes(subdirectory)) continue
-    if (open === -1) return true
-    const patterns = item.slice(open + 1, item.endsWith(')') ? -1 : undefined)
-    if (patterns.split('|').some(pattern => addressMatches(pattern.trim(), host))) return true
-  }
-  return false
-}
-
-function trimSlashes(path: string): string {
-  return path.replace(/^\/+|\/+$/g, '')
-}
-
-/** `*`, shell patterns, IPv4 subnets, addresses, `localhost`. */
-export function addressMatches(pattern: string, host: string): boolean {
-  if (pattern === '*' || pattern === host) return true
-  if (pattern === 'localhost') return host === '::1' || host.startsWith('127.')
-  const slash = pattern.indexOf('/')
-  if (slash !== -1) {
-    return inSubnet(host, pattern.slice(0, slash), Number(pattern.slice(slash + 1)))
-  }
-  if (!/[*?[]/.test(pattern)) return false
-  return globToRegExp(pattern).test(host)
-}
-
-function inSubnet(host: string, network: string, bits: number): boolean {
-  const address = ipv4Number(host)
-  const base = ipv4Number(network)
-  if (address === undefined || base === undefined) return false
-  if (!Number.isInteger(bits) || bits < 0 || bits > 32) return false
-  const size = 2 ** (32 - bits)
-  return Math.floor(address / size) === Math.floor(base / size)
-}
-
-function ipv4Number(text: string): number | undefined {
-  const match = /^(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})$/.exec(text)
-  if (match === null) return undefined
-  return match.slice(1).reduce((sum, part) => sum * 256 + Number(part), 0)
-}
-
-/** fnmatch(3) patterns, of which addresses use `*`, `?` and sets. */
-function globToRegExp(glob: string): RegExp {
-  const source = glob
-    .replace(/[.+^${}()|\\]/g, '\\$&')
-    .replaceAll('*', '.*')
-    .replaceAll('?', '.')
-  try {
-    return new RegExp(`^${source}$`)
-  } catch {
-    return /^$/ // a set that is not closed matches nothing
-  }
+  if (await listed('reject')) return 'reject'
+  return (await listed('allow')) ? 'accept' : 'no opinion'
 }

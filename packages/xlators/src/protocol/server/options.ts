@@ -14,11 +14,6 @@ export const serverOptions = defineOptions({
   },
   'transport.socket.bind-address': { kind: 'string', doc: 'Address to listen on; all by default.' },
   'transport.socket.listen-path': { kind: 'path', doc: 'Unix socket to listen on instead.' },
-  'transport.address-family': {
-    kind: 'string',
-    default: 'inet',
-    doc: 'inet, inet6, inet/inet6 or unix.',
-  },
   ...patienceOptions,
   ...tlsOptions,
   'rpc-auth-allow-insecure': {
@@ -30,6 +25,11 @@ export const serverOptions = defineOptions({
     kind: 'bool',
     default: 'off',
     doc: 'Refuse clients that show no user name.',
+  },
+  'dynamic-auth': {
+    kind: 'bool',
+    default: 'on',
+    doc: 'Disconnect clients that changed auth rules no longer admit.',
   },
   'root-squash': {
     kind: 'bool',

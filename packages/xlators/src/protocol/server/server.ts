@@ -33,6 +33,7 @@ import { Brick } from './brick.ts'
 import { mayWait, runCompound } from './compound.ts'
 import { FilesShare } from './fd-table.ts'
 import { handlerOf } from './fops.ts'
+import { HostMatcher } from './host-matcher.ts'
 import type { ServerOptions } from './options.ts'
 import { isFailure, structureOf } from './replies.ts'
 import {
@@ -82,12 +83,16 @@ export class Server implements ServingXlator {
   readonly #clients = new Map<string, Client>()
   readonly #rpc: RpcServer
   readonly #files: FilesShare
+  readonly #hosts: HostMatcher
+  /** Incremented by each reconfiguration: the rules can change while a name is being resolved. */
+  #rulesVersion = 0
   #squash: Squash
   #address: Address | undefined
 
   constructor(self: XlatorSelf<ServerOptions>) {
     this.#self = self
     this.#bricks = new Map(self.children.map(child => [child.name, new Brick(self, child)]))
+    this.#hosts = new HostMatcher(self.env)
     this.#squash = this.#squashNow()
     const limit = self.options['rpc.outstanding-rpc-limit']
     const descriptors = openFilesMax()
@@ -131,11 +136,21 @@ export class Server implements ServingXlator {
   reconfigure(): void {
     this.#squash = this.#squashNow()
     this.#rpc.patienceChanged()
-    const settings = this.#settings()
-    for (const { session, brick } of this.#clients.values()) {
-      if (refusal(brick.child.name, session.applicant, settings) === undefined) continue
-      session.connection.close('the client is not allowed any more')
-    }
+    this.#rulesVersion += 1
+    if (!this.#self.options['dynamic-auth']) return
+    for (const client of this.#clients.values()) this.#authenticateAgain(client)
+  }
+
+  /** Disconnects a client that the current rules do not admit. */
+  #authenticateAgain({ session, brick }: Client): void {
+    const version = this.#rulesVersion
+    refusal(brick.child.name, session.applicant, this.#settings()).then(
+      reason => {
+        if (reason !== undefined && version === this.#rulesVersion)
+          session.connection.close('the client is not allowed any more')
+      },
+      (bug: unknown) => session.connection.close(`authentication failed: ${String(bug)}`),
+    )
   }
 
   notify(event: GraphEvent, from: Subvolume): void {
@@ -199,8 +214,8 @@ export class Server implements ServingXlator {
     const path = options['transport.socket.listen-path']
     if (path !== undefined) return { path }
     const port = options['transport.socket.listen-port'] ?? options['listen-port'] ?? 0
-    const any = options['transport.address-family'] === 'inet' ? '0.0.0.0' : '::'
-    return { host: options['transport.socket.bind-address'] ?? any, port }
+    // Both families whatever `transport.address-family` is: every volume is created with `inet`.
+    return { host: options['transport.socket.bind-address'] ?? '::', port }
   }
 
   #squashNow(): Squash {
@@ -334,6 +349,7 @@ export class Server implements ServingXlator {
       call.reply({ ret: -1, errno: Errno.EINVAL, dict: undefined })
       return
     }
+    const version = this.#rulesVersion
     const result = await admit(connection, dict, this.#settings())
     if ('errno' in result) {
       env.log.info('a client is refused', { reason: result.reason, errno: result.errno })
@@ -358,6 +374,7 @@ export class Server implements ServingXlator {
     this.#clients.set(client, result)
     env.log.info('a client is admitted', { client, brick: result.brick.child.name })
     call.reply({ ret: 0, errno: 0, dict: welcome(graph.process.uuid, graph.volumeId) })
+    if (version !== this.#rulesVersion) this.#authenticateAgain(result)
   }
 
   #settings(): AdmissionSettings {
@@ -366,6 +383,7 @@ export class Server implements ServingXlator {
       texts,
       allowInsecure: options['rpc-auth-allow-insecure'],
       strict: options['strict-auth-accept'],
+      hosts: this.#hosts,
       bricks: this.#bricks,
       volumeId: graph.volumeId,
       childUp: brick => !this.#down.has(brick.name),

@@ -1,0 +1,76 @@
+/**
+ * The lists of `auth.allow` and `auth.reject`, such as
+ * `10.0.0.0/24,192.168.1.*,fd00::/8,client1,/dir(10.1.1.1|*.example.com)`
+ * (xlators/protocol/auth/addr/src/addr.c).
+ */
+
+import { BlockList, isIP } from 'node:net'
+import { plainHost } from '@ashlar/transport'
+
+/**
+ * The patterns that apply to a client that mounts `subdirectory`. An entry with a directory applies
+ * only to clients that mount it; the other entries apply to every client.
+ */
+export function patternsFor(list: string, subdirectory: string): string[] {
+  const patterns = (text: string): string[] => text.split(/[|\s]+/).filter(each => each !== '')
+  return list.split(',').flatMap(entry => {
+    const item = entry.trim()
+    if (!item.startsWith('/')) return patterns(item)
+    const [, directory = '', inner = '*'] = /^([^(]*)(?:\((.*?)\)?)?$/s.exec(item) ?? []
+    return normalPath(directory) === normalPath(subdirectory) ? patterns(inner) : []
+  })
+}
+
+function normalPath(path: string): string {
+  return path
+    .split('/')
+    .filter(name => name !== '' && name !== '.')
+    .join('/')
+}
+
+/** True for a host name, with or without wildcards: only the resolver can match it. */
+export function isHostName(pattern: string): boolean {
+  return pattern !== 'localhost' && /[a-z]/i.test(pattern) && !/[:/]/.test(pattern)
+}
+
+export function hasWildcard(pattern: string): boolean {
+  return /[*?[]/.test(pattern)
+}
+
+/** Matches an IP address against `*`, an address, a subnet, a shell pattern or `localhost`. */
+export function addressMatches(pattern: string, host: string): boolean {
+  if (pattern === '*' || pattern === host) return true
+  if (pattern === 'localhost') return host === '::1' || host.startsWith('127.')
+  const [written = '', bits] = pattern.split('/')
+  const network = plainHost(written)
+  if (isIP(network) !== 0) return inSubnet(host, network, bits)
+  return hasWildcard(pattern) && globMatches(pattern, host)
+}
+
+function inSubnet(host: string, network: string, bits: string | undefined): boolean {
+  const version = isIP(network)
+  const width = version === 4 ? 32 : 128
+  const prefix = bits === undefined ? width : /^\d+$/.test(bits) ? Number(bits) : Number.NaN
+  if (isIP(host) !== version || !(prefix <= width)) return false
+  const family = version === 4 ? 'ipv4' : 'ipv6'
+  const subnet = new BlockList()
+  subnet.addSubnet(withoutZone(network), prefix, family)
+  return subnet.check(withoutZone(host), family)
+}
+
+function withoutZone(address: string): string {
+  return address.replace(/%.*/, '')
+}
+
+/** fnmatch(3) with `*`, `?` and sets, ignoring case. */
+export function globMatches(glob: string, text: string): boolean {
+  const source = glob
+    .replace(/[.+^${}()|\\]/g, '\\$&')
+    .replace(/\*+/g, '.*')
+    .replaceAll('?', '.')
+  try {
+    return new RegExp(`^${source}$`, 'i').test(text)
+  } catch {
+    return false // a set that is not closed
+  }
+}
