@@ -551,5 +551,8 @@ export const OpenFlag = {
   SYNC: 0o4010000,
 } as const
 
+/** The ipc op by which a client registers the xattrs that it caches (`GF_IPC_TARGET_UPCALL`). */
+export const IPC_UPCALL = 2
+
 /** setxattr flags. */
 export const XattrFlag = { CREATE: 1, REPLACE: 2 } as const

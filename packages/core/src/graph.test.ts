@@ -25,6 +25,7 @@ const type = (name: string, create: (self: XlatorSelf) => Xlator, options = defi
   defineXlator({
     type: `test/${name}`,
     options,
+    defaultsToFirstChild: true,
     create: self => {
       made.set(self.name, self as XlatorSelf)
       return create(self as XlatorSelf)

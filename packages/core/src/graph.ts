@@ -2,11 +2,12 @@
  * Graph: builds the translators that a volfile names and binds their edges.
  *
  * Each fop of each edge is bound when the graph is built, straight to the nearest translator below
- * that implements it (of a layer with several children that says nothing, to its first). What
+ * that implements it. A translator with several children must implement or decline every fop. What
  * watches calls (latency, tracing) is put on edges here by `instrument`, never in translators.
  */
 
 import { assert, AssertionError } from './assert.ts'
+import { type Capabilities, NO_CAPABILITIES } from './capabilities.ts'
 import { ContextKey } from './context.ts'
 import { runSteps } from './compound.ts'
 import type { Env } from './env.ts'
@@ -104,6 +105,7 @@ export class Graph {
     }
     this.#nodes = this.#build(options)
     const top = this.#nodes.at(-1) as Node
+    if (FOP_NAMES.some(fop => top.xlator[fop] !== undefined)) requireAllFops(top)
     this.top = makeEdge(top, '', 0, options.instrument)
     forgetters = this.#nodes.map(node => node.xlator).filter(xlator => xlator.forget !== undefined)
     this.#releasers = this.#nodes.flatMap(({ xlator }) => xlator.release?.bind(xlator) ?? [])
@@ -201,6 +203,7 @@ export class Graph {
       const edges = children.map((child, index) =>
         makeEdge(child, source.name, index, options.instrument),
       )
+      for (const child of children) requireAllFops(child)
       const texts = new Map(source.options)
       const values = parseOptions(definition.options as OptionSchema, texts) as Record<
         string,
@@ -253,6 +256,22 @@ export class Graph {
   }
 }
 
+/**
+ * Rejects a subvolume with several children that omits a fop. The top of a graph is exempt only if it
+ * implements no fop at all, as protocol/server does: nothing calls it.
+ */
+function requireAllFops({ children, definition, source, xlator }: Node): void {
+  if (children.length < 2 || definition.defaultsToFirstChild === true) return
+  const omitted = FOP_NAMES.filter(
+    fop => xlator[fop] === undefined && definition.declines?.includes(fop) !== true,
+  )
+  if (omitted.length === 0) return
+  throw new VolfileError(
+    0,
+    `volume '${source.name}' has ${children.length} subvolumes, but ${source.type} neither implements nor declines ${omitted.join(', ')}`,
+  )
+}
+
 /** As `debug/io-stats` at the top of client and brick graphs tells it. */
 function volumeIdOf(volfile: Volfile): string | undefined {
   return volfile.nodes.findLast(node => node.type === 'debug/io-stats')?.options.get('volume-id')
@@ -287,6 +306,7 @@ function makeEdge(
     type: child.source.type,
     index,
     leaves: leafNames(child),
+    capabilities: bindCapabilities(child),
   }
   for (const fop of FOP_NAMES) {
     const bound = bind(child, fop)
@@ -316,9 +336,16 @@ function bindCompound(child: Node): { name: string; call: AnyFop } | undefined {
     const { xlator } = node
     if (xlator.compound !== undefined)
       return { name: node.source.name, call: xlator.compound.bind(xlator) as AnyFop }
+    if (node.definition.declines !== undefined) break
     if (node.children.length !== 1 || FOP_NAMES.some(fop => xlator[fop] !== undefined)) break
   }
   return undefined
+}
+
+function bindCapabilities(node: Node): () => Capabilities {
+  const { xlator, children } = node
+  if (xlator.capabilities !== undefined) return xlator.capabilities.bind(xlator)
+  return children.length === 1 ? bindCapabilities(children[0] as Node) : () => NO_CAPABILITIES
 }
 
 function leafNames(node: Node): string[] {
@@ -330,6 +357,7 @@ function bind(child: Node, fop: PlainFop): { name: string; call: AnyFop } {
   for (let node: Node | undefined = child; node !== undefined; node = node.children[0]) {
     const method = node.xlator[fop] as AnyFop | undefined
     if (method !== undefined) return { name: node.source.name, call: method.bind(node.xlator) }
+    if (node.definition.declines?.includes(fop) === true) break
   }
   return { name: child.source.name, call: () => Promise.resolve(failure(Errno.EOPNOTSUPP)) }
 }

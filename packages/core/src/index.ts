@@ -6,8 +6,10 @@
 
 import './buffer.ts'
 
+export * from './append.ts'
 export * from './assert.ts'
 export * from './buffer-pool.ts'
+export * from './capabilities.ts'
 export * from './changing-lock.ts'
 export * from './compound.ts'
 export * from './context.ts'

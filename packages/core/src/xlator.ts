@@ -6,11 +6,12 @@
  * `notify`. Nothing else reaches it: time, randomness and log come in `env`.
  */
 
+import type { Capabilities } from './capabilities.ts'
 import type { ContextKey } from './context.ts'
 import type { Dict } from './dict.ts'
 import type { Env } from './env.ts'
 import type { Fd } from './fd.ts'
-import type { Flock, Fops } from './fops.ts'
+import type { Flock, Fops, PlainFop } from './fops.ts'
 import type { Gfid } from './gfid.ts'
 import type { Iatt } from './iatt.ts'
 import type { Inode, InodeTable } from './inode.ts'
@@ -53,11 +54,7 @@ interface ForClient {
 
 /** News that travel up a graph, from a translator to those above it. */
 export type GraphEvent =
-  | {
-      readonly kind: 'child-up'
-      /** It takes a compound in one round trip; else its steps had better be asked for at once. */
-      readonly compounds?: boolean | undefined
-    }
+  | { readonly kind: 'child-up' }
   | { readonly kind: 'child-down' }
   /** A part below went down, but the layer still serves. */
   | { readonly kind: 'some-descendent-down' }
@@ -98,6 +95,8 @@ export interface Subvolume extends Fops {
   readonly index: number
   /** Names of the leaves below (itself, when it has no subvolumes), depth first. */
   readonly leaves: readonly string[]
+  /** The subvolume's current capabilities. They can change whenever a brick connects. */
+  capabilities(): Capabilities
 }
 
 /** A living translator. All members are optional: absent means "passes through" or "nothing to do". */
@@ -108,6 +107,8 @@ export interface Xlator extends Partial<Fops> {
   stop?(): void | Promise<void>
   /** News of a child. Absent: passed on to the parents. */
   notify?(event: GraphEvent, from: Subvolume): void
+  /** Absent: those of the only child, or none with several children. */
+  capabilities?(): Capabilities
   /** `self.options` has new values. */
   reconfigure?(): void
   /** The inode leaves the table. */
@@ -183,6 +184,13 @@ export interface XlatorDefinition<S extends OptionSchema = OptionSchema> {
   /** `cluster/distribute`. */
   readonly type: string
   readonly options: S
+  /** Fops that fail with EOPNOTSUPP instead of passing through. */
+  readonly declines?: readonly PlainFop[]
+  /**
+   * With several children, omitted fops may go to the first one. Without this flag such a translator
+   * must implement or decline every fop: an omitted one would act on one replica or fragment.
+   */
+  readonly defaultsToFirstChild?: boolean
   /** Throws to refuse a graph that cannot work. */
   readonly create: (self: XlatorSelf<S>) => Xlator
 }

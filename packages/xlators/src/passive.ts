@@ -53,7 +53,7 @@ const PERFORMANCE = 'performance/'
 
 /** A translator that is not there: it says nothing about any fop, so no call ever meets it. */
 export function passedOver(type: string): AnyXlatorDefinition {
-  return defineXlator({ type, options: {}, create: () => ({}) })
+  return defineXlator({ type, options: {}, defaultsToFirstChild: true, create: () => ({}) })
 }
 
 /** True when a graph may do without this node's translator. */

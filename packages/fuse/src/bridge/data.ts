@@ -17,6 +17,7 @@ import {
   OUT_HEADER_BYTES,
   READ_LOCKOWNER,
   RELEASE_FLOCK_UNLOCK,
+  WRITE_CACHE,
   WRITE_KILL_SUIDGID,
   WRITE_LOCKOWNER,
 } from '../protocol/constants.ts'
@@ -40,7 +41,7 @@ import { dropPrivileges } from './attributes.ts'
 import type { OpenFile } from './files.ts'
 import { unlockAll } from './locks.ts'
 import type { Node } from './nodes.ts'
-import { graphOpenFlags, kernelOpenFlags } from './open-flags.ts'
+import { graphOpenFlags, graphWriteFlags, kernelOpenFlags } from './open-flags.ts'
 import type { Request } from './request.ts'
 import type { BridgeState } from './state.ts'
 
@@ -60,7 +61,7 @@ export async function open(state: BridgeState, request: Request): Promise<void> 
     if (problem !== undefined) return state.failInode(request, problem)
   }
   const { graph } = state
-  const mapped = graphOpenFlags(flags)
+  const mapped = graphOpenFlags(state, flags)
   const fd = graph.openFd(inode, { flags: mapped, pid: request.pid })
   const ctx = state.callers.ctx(request)
   const truncates = (mapped & OpenFlag.TRUNC) !== 0
@@ -75,7 +76,7 @@ export async function open(state: BridgeState, request: Request): Promise<void> 
   const file = state.files.add(node, fd.bind())
   OPEN_OUT.encode(state.device.scratch, OUT_HEADER_BYTES, {
     fh: file.handle,
-    openFlags: kernelOpenFlags(state, node),
+    openFlags: kernelOpenFlags(state, node, fd),
     backingId: 0,
   })
   if (!state.device.reply(request.unique, OPEN_OUT.size)) state.files.remove(file.handle)
@@ -112,7 +113,8 @@ export async function write(state: BridgeState, request: Request): Promise<void>
   }
   file.dirty = true
   const fd = file.fd.ref()
-  const reply = await state.graph.top.writev(ctx, { fd, data, offset, flags, loan })
+  const mapped = graphWriteFlags(state, fd, flags, (writeFlags & WRITE_CACHE) !== 0)
+  const reply = await state.graph.top.writev(ctx, { fd, data, offset, flags: mapped, loan })
   fd.unref()
   if (!reply.ok) {
     state.failInode(request, reply)

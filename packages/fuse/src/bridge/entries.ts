@@ -137,7 +137,7 @@ export async function create(state: BridgeState, request: Request): Promise<void
   const { graph } = state
   const loc = state.entry(parent, name)
   const ctx = state.callers.ctx(request)
-  const openFlags = graphOpenFlags(flags)
+  const openFlags = graphOpenFlags(state, flags)
   const fd = graph.openFd(loc.inode, { flags: openFlags, pid: request.pid })
   const xdata = identity(state)
   const reply = await graph.top.create(ctx, { loc, fd, flags: openFlags, mode, umask, xdata })
@@ -159,7 +159,7 @@ export async function create(state: BridgeState, request: Request): Promise<void
   state.writeEntry(scratch, OUT_HEADER_BYTES, request.nodeid, node.id, reply.stat)
   OPEN_OUT.encode(scratch, OUT_HEADER_BYTES + ENTRY_OUT.size, {
     fh: file.handle,
-    openFlags: kernelOpenFlags(state, node),
+    openFlags: kernelOpenFlags(state, node, fd),
     backingId: 0,
   })
   if (state.device.reply(request.unique, ENTRY_OUT.size + OPEN_OUT.size)) return

@@ -106,7 +106,7 @@ export async function mkdir(
     const layout = layoutFor(volume, args.loc, gfid)
     const making = mkdirHashed(volume, args, hashed)
     // It is known by its gfid as soon as it is made.
-    const ranging = volume.compounds[hashed.index]
+    const ranging = hashed.capabilities().compounds
       ? rangeHashed(volume, ctx, args.loc, { gfid, hashed, layout })
       : undefined
     const requests = namespaceLocks(hashed, parentLoc(args.loc), args.loc.name)

@@ -13,6 +13,7 @@ import {
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import {
+  ALL_CAPABILITIES,
   defineXlator,
   Dict,
   type DirentPlus,
@@ -60,7 +61,7 @@ const takesCompounds = defineXlator({
   options: {},
   create: self => ({
     compound: (ctx, { steps }) => runSteps(self.child, ctx, steps),
-    notify: event => self.notify(event.kind === 'child-up' ? { ...event, compounds: true } : event),
+    capabilities: () => ALL_CAPABILITIES,
   }),
 })
 

@@ -184,14 +184,13 @@ function ownerAndMode(loc: Loc, gfid: Gfid, stat: Iatt) {
  * not be allowed to make anything in the parent: root makes it, for the owner. `first`: done before, or nothing is.
  */
 export async function makeCopy(
-  volume: Distribution,
   ctx: Ctx,
   on: Subvolume,
   loc: Loc,
   like: Iatt,
   first: readonly Step[] = [],
 ): Promise<Reply<PlainFop>> {
-  const moved = volume.compounds[on.index] === true ? undefined : await moveCopy(ctx, on, loc)
+  const moved = on.capabilities().mkdirMovesDirectory ? undefined : await moveCopy(ctx, on, loc)
   if (moved !== undefined) return moved
   const xdata = new Dict().setGfid('gfid-req', loc.gfid).setInt('glusterfs.internal-ctx', 1)
   const mkdir = { loc, mode: like.mode & PERMISSION_BITS, umask: 0, xdata }
@@ -231,7 +230,7 @@ export async function finishReplacing(volume: Distribution, ctx: Ctx, loc: Loc):
     const removal = { loc: { ...fresh, gfid: replaced }, xflags: 0 }
     const replace = async (on: Subvolume): Promise<boolean> => {
       const steps = stats[on.index] === undefined ? [] : [{ fop: 'rmdir', args: removal } as const]
-      return (await makeCopy(volume, root, on, { ...fresh, gfid: first.gfid }, first, steps)).ok
+      return (await makeCopy(root, on, { ...fresh, gfid: first.gfid }, first, steps)).ok
     }
     if (!(await replace(hashed))) return false
     const rest = volume.children.filter(
@@ -265,7 +264,7 @@ async function makeMissing(
     await Promise.all(
       volume.children.map(async (child, index) => {
         if ((fresh.layout.ranges[index] as Range).state !== Errno.ENOENT) return
-        const reply = await makeCopy(volume, ctx, child, { ...loc, gfid: fresh.gfid }, leading)
+        const reply = await makeCopy(ctx, child, { ...loc, gfid: fresh.gfid }, leading)
         if (!reply.ok && reply.errno !== Errno.EEXIST) {
           volume.self.env.log.warning('a missing directory could not be made', {
             path: loc.path,

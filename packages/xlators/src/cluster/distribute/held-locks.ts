@@ -36,18 +36,15 @@ export interface Work {
 /** Locks held; let go of with `release`. */
 export class HeldLocks {
   readonly ok = true
-  readonly #volume: Distribution
   readonly #owner: Ctx
   readonly #replies: ReadonlyMap<Work, Reply<PlainFop>>
   #held: readonly LockRequest[]
 
   constructor(
-    volume: Distribution,
     owner: Ctx,
     held: readonly LockRequest[],
     replies: ReadonlyMap<Work, Reply<PlainFop>> = new Map(),
   ) {
-    this.#volume = volume
     this.#owner = owner
     this.#held = held
     this.#replies = replies
@@ -73,7 +70,7 @@ export class HeldLocks {
     step: Extract<Step, { fop: F }>,
   ): Promise<Reply<F>> {
     const here = this.#held.filter(request => request.on === on)
-    if (this.#volume.compounds[on.index] !== true || here.length === 0)
+    if (!on.capabilities().compounds || here.length === 0)
       return callFop(on, step.fop as F, ctx, step.args as never)
     const steps = [step, ...here.map(request => lockStep(this.#owner, request, 'unlock'))]
     const reply = await on.compound(ctx, { steps })
@@ -95,7 +92,7 @@ export class HeldLocks {
   async #unlock(on: Subvolume, requests: readonly LockRequest[]): Promise<void> {
     const lazy: Ctx = { ...this.#owner, lazy: true }
     const steps = requests.map(request => lockStep(lazy, request, 'unlock'))
-    await runEach(on, this.#volume.compounds[on.index] === true, lazy, steps)
+    await runEach(on, on.capabilities().compounds, lazy, steps)
   }
 }
 
@@ -146,19 +143,19 @@ export async function acquire(
   const replies = new Map<Work, Reply<PlainFop>>()
   const tries = await Promise.all(
     [...bySubvolume(requests)].map(([on, group]) =>
-      tryAll(volume, ctx, owner, on, group, { work: work.filter(each => each.on === on), replies }),
+      tryAll(ctx, owner, on, group, { work: work.filter(each => each.on === on), replies }),
     ),
   )
   const held = tries.flatMap(each => each.held)
   const refused = tries.flatMap(each => each.refused)
   if (refused.length === 0) {
-    await catchUp(volume, ctx, work, replies)
-    return new HeldLocks(volume, owner, held, replies)
+    await catchUp(ctx, work, replies)
+    return new HeldLocks(owner, held, replies)
   }
-  new HeldLocks(volume, owner, held).release()
+  new HeldLocks(owner, held).release()
   const final = refused.find(reply => reply.errno !== Errno.EAGAIN)
   if (final !== undefined) return final
-  return wait ? acquireInOrder(volume, ctx, owner, { requests, work }) : failure(Errno.EAGAIN)
+  return wait ? acquireInOrder(ctx, owner, { requests, work }) : failure(Errno.EAGAIN)
 }
 
 interface Tried {
@@ -168,7 +165,6 @@ interface Tried {
 
 /** Asks for the locks of one subvolume without waiting for anybody, and runs its work under them. */
 async function tryAll(
-  volume: Distribution,
   ctx: Ctx,
   owner: Ctx,
   on: Subvolume,
@@ -182,7 +178,7 @@ async function tryAll(
     else if (!isForgiven(request, reply)) refused.push(reply)
   }
   const steps = requests.map(request => lockStep(owner, request, 'try'))
-  if (volume.compounds[on.index] !== true) {
+  if (!on.capabilities().compounds) {
     const answers = await Promise.all(steps.map(step => runStep(on, ctx, step)))
     answers.forEach((reply, i) => judge(requests[i] as LockRequest, reply))
     return { held, refused }
@@ -209,7 +205,6 @@ async function tryAll(
 
 /** Runs, under all locks, the work that could not go with them. */
 async function catchUp(
-  volume: Distribution,
   ctx: Ctx,
   work: readonly Work[],
   replies: Map<Work, Reply<PlainFop>>,
@@ -219,7 +214,7 @@ async function catchUp(
     [...subvolumes].map(async on => {
       const here = work.filter(each => each.on === on)
       if (here.some(each => replies.has(each))) return
-      if (volume.compounds[on.index] !== true) {
+      if (!on.capabilities().compounds) {
         const answers = await Promise.all(here.map(({ step }) => runStep(on, ctx, step)))
         answers.forEach((answer, i) => replies.set(here[i] as Work, answer))
         return
@@ -232,7 +227,6 @@ async function catchUp(
 }
 
 async function acquireInOrder(
-  volume: Distribution,
   ctx: Ctx,
   owner: Ctx,
   { requests, work }: { requests: readonly LockRequest[]; work: readonly Work[] },
@@ -242,13 +236,13 @@ async function acquireInOrder(
     const reply = await runStep(request.on, ctx, lockStep(owner, request, 'wait'))
     if (reply.ok) held.push(request)
     else if (!isForgiven(request, reply)) {
-      new HeldLocks(volume, owner, held).release()
+      new HeldLocks(owner, held).release()
       return reply
     }
   }
   const replies = new Map<Work, Reply<PlainFop>>()
-  await catchUp(volume, ctx, work, replies)
-  return new HeldLocks(volume, owner, held, replies)
+  await catchUp(ctx, work, replies)
+  return new HeldLocks(owner, held, replies)
 }
 
 function bySubvolume(requests: readonly LockRequest[]): Map<Subvolume, LockRequest[]> {

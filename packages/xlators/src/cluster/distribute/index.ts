@@ -32,7 +32,7 @@ import { rmdir } from './remove-directory.ts'
 import { unlink } from './remove-file.ts'
 import { rename } from './rename.ts'
 import { statfs } from './statfs.ts'
-import { Distribution, type Self } from './volume.ts'
+import { Distribution, type Self, worstFailure } from './volume.ts'
 import { fremovexattr, fsetxattr, readXattrs, removexattr, setxattr } from './xattrs.ts'
 
 class Distribute implements Xlator {
@@ -279,8 +279,18 @@ class Distribute implements Xlator {
     )
   }
 
+  /** Sent to subvolumes that are down too: protocol/client repeats a registration when it connects. */
   async ipc(ctx: Ctx, args: FopArgs['ipc']): Promise<Reply<'ipc'>> {
-    return onAnyCopy<'ipc'>(this.#volume, child => child.ipc(ctx, args))
+    const replies = await Promise.all(this.#volume.children.map(child => child.ipc(ctx, args)))
+    return replies.find(reply => reply.ok) ?? worstFailure(replies.filter(reply => !reply.ok))
+  }
+
+  getactivelk(ctx: Ctx, args: FopArgs['getactivelk']): Promise<Reply<'getactivelk'>> {
+    return this.#onFile<'getactivelk'>(ctx, args.loc.inode, child => child.getactivelk(ctx, args))
+  }
+
+  setactivelk(ctx: Ctx, args: FopArgs['setactivelk']): Promise<Reply<'setactivelk'>> {
+    return this.#onFile<'setactivelk'>(ctx, args.loc.inode, child => child.setactivelk(ctx, args))
   }
 
   notify(event: GraphEvent, from: Subvolume): void {
@@ -288,7 +298,6 @@ class Distribute implements Xlator {
     switch (event.kind) {
       case 'child-up':
         volume.childUp[from.index] = true
-        volume.compounds[from.index] = event.compounds === true
         // Of the root's copies the one counts that was changed last: this one does with the next name made there.
         if (this.#announced && !volume.single && !volume.childUp.includes(false))
           void refreshLayout(volume, ROOT_CTX, volume.self.inodes.root)

@@ -1,4 +1,11 @@
-import { inodeLoc, InodeTable, ROOT_CTX, type Subvolume } from '@ashlar/core'
+import {
+  ALL_CAPABILITIES,
+  inodeLoc,
+  InodeTable,
+  NO_CAPABILITIES,
+  ROOT_CTX,
+  type Subvolume,
+} from '@ashlar/core'
 import { FakeClock } from '@ashlar/testkit'
 import { expect, it } from 'vitest'
 import { HeldLocks } from './held-locks.ts'
@@ -17,10 +24,15 @@ it.each([
     released += 1
     return { ok: true }
   }
-  const on = { index, inodelk: unlock, compound: unlock } as unknown as Subvolume
-  const volume = { compounds: [true, false], self: { env: { clock } } } as unknown as Distribution
+  const on = {
+    index,
+    capabilities: () => (index === 0 ? ALL_CAPABILITIES : NO_CAPABILITIES),
+    inodelk: unlock,
+    compound: unlock,
+  } as unknown as Subvolume
+  const volume = { self: { env: { clock } } } as unknown as Distribution
   const loc = inodeLoc(new InodeTable({ name: 'test', lruLimit: 0 }).root)
-  const locks = new HeldLocks(volume, ROOT_CTX, [migrateLock(on, loc)])
+  const locks = new HeldLocks(ROOT_CTX, [migrateLock(on, loc)])
   releaseInTime(volume, ROOT_CTX, locks, [])
   clock.advance(PATIENCE_MS)
   expect(released).toBe(early)

@@ -14,9 +14,10 @@ import { type Distribution, newInodeLoc } from './volume.ts'
 export const PATIENCE_MS = 3000
 
 /**
- * Lets go of the locks when what it gives is called, or before that when they have kept others waiting for too long.
- * What these have done to the names meanwhile is set right then; of two files that were given one name at once both may
- * have it afterwards, as with two clients of GlusterFS.
+ * Returns a function that releases `locks`. Unless every locked subvolume has `removesLockedFiles`, the
+ * locks are also released after 3 s, to break a deadlock that GlusterFS bricks can cause. After such a
+ * timeout the function looks up `names` on all subvolumes and repairs their linkto files. Two concurrent
+ * renames to one name can then leave two files with that name.
  */
 export function releaseInTime(
   volume: Distribution,
@@ -24,10 +25,9 @@ export function releaseInTime(
   locks: HeldLocks,
   names: readonly Loc[],
 ): () => Promise<void> {
-  // Bricks of ours remove what distribute has locked: nobody waits like that there, and locks stay however long it takes.
-  const knowing = locks.subvolumes.every(({ index }) => volume.compounds[index] === true)
+  const deadlockFree = locks.subvolumes.every(child => child.capabilities().removesLockedFiles)
   let late = false
-  const timer = knowing
+  const timer = deadlockFree
     ? undefined
     : volume.self.env.clock.after(PATIENCE_MS, () => {
         late = true

@@ -74,10 +74,10 @@ async function unlinkFrom(
   const xdata = (args.xdata?.clone() ?? new Dict()).setUint(UNLINK_NO_LINKTO, 1)
   if (hashed === undefined || hashed === cached) {
     // Bricks of GlusterFS remove a linkto file as well, and can only say so.
-    if (volume.compounds[cached.index] !== true) xdata.setUint(TELL_REMOVED, 1)
+    if (!cached.capabilities().conditionalUnlink) xdata.setUint(TELL_REMOVED, 1)
     return cached.unlink(ctx, { ...args, xdata })
   }
-  if ([cached, hashed].every(({ index }) => volume.compounds[index] === true)) {
+  if ([cached, hashed].every(child => child.capabilities().conditionalUnlink)) {
     const reply = await unlinkLast(ctx, { ...args, xdata }, cached, hashed)
     if (reply.ok || reply.errno !== Errno.EMLINK) return reply
   }
@@ -91,8 +91,10 @@ async function unlinkFrom(
   const release = releaseInTime(volume, ctx, locks, [loc])
   try {
     // A brick of GlusterFS removes no file that a client has locked, who may wait for the name that is locked here.
-    const knows = volume.compounds[cached.index] === true
-    if (!knows && !(await leadsTo(ctx, cached, loc))) return failure(Errno.ENOENT)
+    // The same check covers subvolumes that ignore UNLINK_NO_LINKTO.
+    const { conditionalUnlink, removesLockedFiles } = cached.capabilities()
+    if (!(conditionalUnlink && removesLockedFiles) && !(await leadsTo(ctx, cached, loc)))
+      return failure(Errno.ENOENT)
     const reply = await cached.unlink(ctx, { ...args, xdata })
     if (reply.ok) await removeLinkto(ctx, loc, hashed)
     return reply

@@ -46,7 +46,7 @@ export async function renameDirectory(
   ].sort(namespaceOrder)
   const requests = names.flatMap(({ on, loc, name }) => namespaceLocks(on, loc, name))
   const places = { sourceHashed, targetHashed }
-  const early = sourceHashed === targetHashed && volume.compounds[targetHashed.index] === true
+  const early = sourceHashed === targetHashed && targetHashed.capabilities().compounds
   if (early && !newloc.inode.linked) {
     const reply = await renameEarly(volume, ctx, args, { ...places, requests })
     // Otherwise somebody has made the new name since it was looked up.
@@ -92,7 +92,7 @@ async function renameEarly(
   try {
     const first = locks.reply(renaming, 'rename') ?? failure(Errno.ENOTCONN)
     if (!first.ok) return first
-    const copies = new RenamedCopies(volume, ctx, args, sourceHashed, [targetHashed, first])
+    const copies = new RenamedCopies(ctx, args, sourceHashed, [targetHashed, first])
     const refused = await copies.rename(volume.children.filter(child => child !== targetHashed))
     return refused ?? (await copies.finish(targetHashed))
   } finally {
@@ -131,7 +131,7 @@ async function renameChecked(
       const occupied = await isOccupied(volume, ctx, target.stat.gfid)
       if (occupied !== undefined) return occupied
     }
-    const copies = new RenamedCopies(volume, ctx, args, sourceHashed)
+    const copies = new RenamedCopies(ctx, args, sourceHashed)
     const others = volume.children.filter(child => child !== targetHashed)
     // Where the new name hashes there is always a directory when any other subvolume has one.
     const refused = replaces

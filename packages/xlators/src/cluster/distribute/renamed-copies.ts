@@ -16,12 +16,11 @@ import {
 } from '@ashlar/core'
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
 import { makeCopy } from './heal.ts'
-import { type Distribution, internalCtx, isGone, newInodeLoc, worstFailure } from './volume.ts'
+import { internalCtx, isGone, newInodeLoc, worstFailure } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
 
 export class RenamedCopies {
-  readonly #volume: Distribution
   readonly #ctx: Ctx
   readonly #args: RenameArgs
   readonly #sourceHashed: Subvolume
@@ -30,13 +29,11 @@ export class RenamedCopies {
 
   /** `sourceHashed`: where the old name hashes. `done`: copies that have their new name already. */
   constructor(
-    volume: Distribution,
     ctx: Ctx,
     args: RenameArgs,
     sourceHashed: Subvolume,
     ...done: (readonly [Subvolume, RenameReply])[]
   ) {
-    this.#volume = volume
     this.#ctx = ctx
     this.#args = args
     this.#sourceHashed = sourceHashed
@@ -76,9 +73,7 @@ export class RenamedCopies {
     if (first === undefined) return failure(Errno.ENOENT)
     const loc = { ...this.#args.newloc, gfid: first.stat.gfid }
     const root = internalCtx(this.#ctx)
-    await Promise.all(
-      this.#missing.map(child => makeCopy(this.#volume, root, child, loc, first.stat)),
-    )
+    await Promise.all(this.#missing.map(child => makeCopy(root, child, loc, first.stat)))
     const stats = replies.map(reply => reply.stat)
     return tidy({ ...first, stat: mergeDirectoryStats(stats, first.stat) })
   }

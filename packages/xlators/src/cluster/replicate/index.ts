@@ -5,6 +5,7 @@
  */
 
 import {
+  type Capabilities,
   type ContextKey,
   type Ctx,
   defineXlator,
@@ -35,6 +36,7 @@ import {
   S_IFDIR,
   S_IFMT,
   S_IFREG,
+  sharedCapabilities,
   type Step,
   type Subvolume,
 } from '@ashlar/core'
@@ -58,6 +60,7 @@ import { EntryLocking, type Lockee } from './transaction/entry-locking.ts'
 import type { FileLock } from './transaction/file-lock.ts'
 import { gfidLoc } from './transaction/lock-calls.ts'
 import { MetadataTransactions } from './transaction/metadata.ts'
+import { failuresIn, worstOf } from './transaction/outcome.ts'
 import { type Choice, SplitBrainChoices } from './split-brain-choice.ts'
 import { isReserved, Xattrs } from './xattrs.ts'
 
@@ -244,11 +247,6 @@ class Replicate implements HealingXlator {
 
   zerofill(ctx: Ctx, args: FopArgs['zerofill']): Promise<Reply<'zerofill'>> {
     return this.#data.zerofill(ctx, args)
-  }
-
-  /** Callers read and write instead, which keeps the copies alike. */
-  copy_file_range(): Promise<Reply<'copy_file_range'>> {
-    return Promise.resolve(failure(Errno.EOPNOTSUPP))
   }
 
   // Attributes.
@@ -463,11 +461,27 @@ class Replicate implements HealingXlator {
     return above.fentrylk(this.#set, ctx, args)
   }
 
+  /** Sent to bricks that are down too: protocol/client repeats a registration when it connects. */
+  async ipc(ctx: Ctx, args: FopArgs['ipc']): Promise<Reply<'ipc'>> {
+    const replies = await this.#set.onAll(this.#set.all, child => child.ipc(ctx, args))
+    return replies.find(reply => reply?.ok === true) ?? worstOf(failuresIn(replies))
+  }
+
+  /**
+   * Compounds are split into transactions here, and replicas that disagree would each judge the
+   * conditions of an unlink or mkdir differently, so those capabilities are not preserved.
+   */
+  capabilities(): Capabilities {
+    const set = this.#set
+    const up = set.capabilities.filter((_, index) => set.isUp(index))
+    return sharedCapabilities(up, ['removesLockedFiles', 'stableHandles'])
+  }
+
   notify(event: GraphEvent, from: Subvolume): void {
     const set = this.#set
     switch (event.kind) {
       case 'child-up':
-        set.compounds[from.index] = event.compounds === true
+        set.capabilities[from.index] = from.capabilities()
         this.#brickUp(from)
         return
       case 'child-down':
@@ -651,5 +665,7 @@ type ChangingFop =
 export const replicate = defineXlator({
   type: 'cluster/replicate',
   options: replicateOptions,
+  // For copy_file_range, callers fall back to reads and writes. Leases and lock migration are not replicated.
+  declines: ['copy_file_range', 'lease', 'getactivelk', 'setactivelk'],
   create: self => new Replicate(self),
 })

@@ -4,6 +4,7 @@
  */
 
 import {
+  type Capabilities,
   type Ctx,
   Dict,
   type Env,
@@ -45,8 +46,8 @@ export class ReplicaSet {
   readonly arbiter: number
   /** Bricks that are connected. */
   up: Members = NOBODY
-  /** By brick: a compound is one round trip there. */
-  readonly compounds: boolean[] = []
+  /** By brick, as of its last connection. */
+  readonly capabilities: Capabilities[] = []
   /** Grows whenever a brick comes or goes: what was learnt of copies before is not to be trusted. */
   generation = 0
   /** Grows only when a brick comes: it has none of the locks that the others have given. */
@@ -99,12 +100,16 @@ export class ReplicaSet {
     return this.children[index] as Subvolume
   }
 
+  supports(index: number, capability: keyof Capabilities): boolean {
+    return this.capabilities[index]?.[capability] === true
+  }
+
   /** A compound is one round trip to each of these. */
   knowCompounds(members: Members): boolean {
     return (
       without(
         members,
-        where(this.count, index => this.compounds[index] === true),
+        where(this.count, index => this.supports(index, 'compounds')),
       ) === NOBODY
     )
   }

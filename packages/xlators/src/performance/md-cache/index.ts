@@ -11,8 +11,8 @@
 
 import {
   type Ctx,
-  Dict,
   defineXlator,
+  Dict,
   Errno,
   failure,
   Fd,
@@ -21,6 +21,7 @@ import {
   type FopName,
   type GraphEvent,
   type Inode,
+  IPC_UPCALL,
   type Loc,
   MODIFYING_FOPS,
   OpenFlag,
@@ -34,9 +35,6 @@ import { Knowledge, type Self } from './knowledge.ts'
 import { LookAhead } from './look-ahead.ts'
 import { isLoc, watchLost } from './lost.ts'
 import { CachedNames, mdCacheOptions } from './options.ts'
-
-/** ipc operation by which a client tells bricks which xattrs it caches (`GF_IPC_TARGET_UPCALL`). */
-const IPC_UPCALL = 2
 
 class MdCache implements Xlator {
   readonly #self: Self

@@ -11,6 +11,7 @@ import {
   EMPTY_IATT,
   type FopArgs,
   type Inode,
+  isAppend,
   LOCK_INFO,
   NULL_GFID,
   OpenFlag,
@@ -87,7 +88,7 @@ class WriteBehind implements Xlator {
     const error = queue.takeError(fd)
     if (error !== undefined) return error
     const early = this.#mayAnswerEarly(fd.flags | flags)
-    const append = ((fd.flags | flags) & OpenFlag.APPEND) !== 0
+    const append = isAppend(args)
     return queue.write({ ctx, fd, data, offset, flags, xdata, loan, append, early })
   }
 

@@ -3,10 +3,14 @@
  */
 
 import {
+  ALL_CAPABILITIES,
   Dict,
   type Fd,
+  type FopArgs,
   IPC_NAMES_RETURNED,
+  IPC_UPCALL,
   NAMES_LEASE,
+  NO_CAPABILITIES,
   NULL_GFID,
   OptionError,
   ROOT_CTX,
@@ -48,12 +52,15 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     throw new OptionError(`${self.name} has no option remote-host`)
   }
 
+  /** The last upcall registration. A brick that restarts, or was down at the time, needs it again. */
+  let registration: FopArgs['ipc'] | undefined
   const peer: Peer = new Peer(self, {
     admitted: () => recover(link),
     lost: () => link.lost(),
     up: () => {
       link.ready()
-      self.notify({ kind: 'child-up', compounds: peer.compounds })
+      if (registration !== undefined) sendIpc(registration)
+      self.notify({ kind: 'child-up' })
     },
     down: () => self.notify({ kind: 'child-down' }),
     refused: reason => self.notify({ kind: 'auth-failed', reason }),
@@ -75,9 +82,12 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
 
   /** All above have been told: nobody answers from what is known under the lease. */
   function returnNames(lease: string): void {
-    const xdata = new Dict().setString(NAMES_LEASE, lease)
-    fops.ipc(ROOT_CTX, { op: IPC_NAMES_RETURNED, xdata }).catch((bug: unknown) => {
-      self.env.log.error('returning a lease failed by a mistake', { error: String(bug) })
+    sendIpc({ op: IPC_NAMES_RETURNED, xdata: new Dict().setString(NAMES_LEASE, lease) })
+  }
+
+  function sendIpc(args: FopArgs['ipc']): void {
+    fops.ipc(ROOT_CTX, args).catch((bug: unknown) => {
+      self.env.log.error('an ipc failed with an exception', { op: args.op, error: String(bug) })
     })
   }
 
@@ -86,6 +96,13 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
   return {
     ...fops,
     ...compoundFop(link, fops),
+
+    ipc(ctx, args) {
+      if (args.op === IPC_UPCALL) registration = args
+      return fops.ipc(ctx, args)
+    },
+
+    capabilities: () => (peer.compounds ? ALL_CAPABILITIES : NO_CAPABILITIES),
 
     start(): void {
       peer.rpc.start()

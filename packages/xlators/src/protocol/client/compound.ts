@@ -112,7 +112,7 @@ function unopenedFd(link: Link, steps: readonly Step[]): Fd | undefined {
   for (let i = 0; i < steps.length; i++) {
     const { fop, args } = steps[i] as Step
     const needed =
-      (fop === 'writev' && appendsUnopened(link, args.fd)) ||
+      (fop === 'writev' && appendsUnopened(link, args)) ||
       (fop === 'lk' && locksUnopened(link, args))
     if (!needed) continue
     const { fd } = args

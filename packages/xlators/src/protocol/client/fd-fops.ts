@@ -16,7 +16,7 @@ import {
 import type { Recyclable } from '@ashlar/transport'
 import { fopProgram } from '@ashlar/wire'
 import type { Link } from './link.ts'
-import { appendsUnopened, openLate } from './recovery.ts'
+import { writev } from './write.ts'
 
 const P = fopProgram.procedures
 
@@ -92,29 +92,7 @@ export function fdFops(link: Link): FdFops {
       return { ok: true, xdata: reply.xdata, data, stat, eof: errno === Errno.ENOENT, done }
     },
 
-    async writev(ctx, { fd, data, offset, flags, xdata }) {
-      // In a compound that has been seen to.
-      if (link.collecting === undefined && appendsUnopened(link, fd)) {
-        const refused = await openLate(link, fd)
-        if (refused !== 0) return failure(refused)
-      }
-      const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
-      const { gfid } = fd.inode
-      const size = data.length
-      const reply = await link.call(P.WRITE, ctx, {
-        gfid,
-        fd: number,
-        offset,
-        size,
-        flags,
-        xdata,
-        data,
-      })
-      if ('ok' in reply) return reply
-      const { prestat, poststat } = reply
-      return { ok: true, xdata: reply.xdata, prestat, poststat, written: reply.ret }
-    },
+    writev: (ctx, args) => writev(link, ctx, args),
 
     async flush(ctx, { fd, xdata }) {
       const number = link.fdNumber(fd)

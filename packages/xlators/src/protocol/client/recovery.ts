@@ -9,6 +9,7 @@ import {
   Errno,
   type Fd,
   type FopArgs,
+  isAppend,
   LockCommand,
   LockType,
   NULL_GFID,
@@ -70,8 +71,9 @@ async function reopen(link: Link, remote: RemoteFd): Promise<Errno> {
 }
 
 /** Whether data written to the fd would come to lie elsewhere than where it was opened to append. */
-export function appendsUnopened({ fds }: Link, fd: Fd): boolean {
-  return (fd.flags & OpenFlag.APPEND) !== 0 && fds.numberOf(fd) === FD_ANONYMOUS
+export function appendsUnopened({ fds }: Link, args: FopArgs['writev']): boolean {
+  const { fd } = args
+  return (fd.flags & OpenFlag.APPEND) !== 0 && isAppend(args) && fds.numberOf(fd) === FD_ANONYMOUS
 }
 
 /** Whether a lock would be gone with its answer: the brick keeps it as long as the fd that it came by. */

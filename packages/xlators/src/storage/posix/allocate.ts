@@ -30,7 +30,7 @@ async function changeSpace(
   change: (descriptor: number) => Promise<number>,
 ): Promise<Reply<'fallocate'>> {
   if (isBeyond(offset, length)) return failure(Errno.EFBIG)
-  const borrowed = brick.borrow(fd, sys.O.RDWR)
+  const borrowed = brick.borrowWritable(fd, false)
   if (typeof borrowed === 'number') return failure(-borrowed)
   try {
     const { inode } = fd
@@ -136,7 +136,7 @@ export async function copyFileRange(
   if (isBeyond(farthest)) return failure(Errno.EFBIG)
   const source = brick.borrow(args.source, sys.O.RDONLY)
   if (typeof source === 'number') return failure(-source)
-  const target = brick.borrow(args.target, sys.O.RDWR)
+  const target = brick.borrowWritable(args.target, false)
   if (typeof target === 'number') {
     source.done()
     return failure(-target)

@@ -17,6 +17,7 @@ import {
   type Loc,
   type Mdata,
   NULL_GFID,
+  OpenFlag,
   ROOT_GFID,
   S_IFDIR,
   S_IFLNK,
@@ -407,6 +408,18 @@ export class Brick {
     )
     if (opened < 0) return opened
     return { fd: opened, done: () => sys.close(opened) }
+  }
+
+  /** A descriptor that has O_APPEND if and only if `append` is set, however `fd` was opened. */
+  borrowWritable(fd: Fd, append: boolean): Borrowed | number {
+    const wanted = append ? sys.O.APPEND : 0
+    const open = this.fds.get(fd)
+    if (open === undefined || (fd.flags & OpenFlag.APPEND) === wanted)
+      return this.borrow(fd, sys.O.RDWR | wanted)
+    if ((fd.flags & OpenFlag.ACCMODE) === OpenFlag.RDONLY) return -Errno.EBADF
+    const flags = sys.O.WRONLY | sys.O.CLOEXEC | wanted | (fd.flags & OpenFlag.SYNC)
+    const opened = sys.openat(sys.AT_FDCWD, `/proc/self/fd/${open.fd}`, flags)
+    return opened < 0 ? opened : { fd: opened, done: () => sys.close(opened) }
   }
 }
 

@@ -11,11 +11,12 @@ import {
   Dict,
   EMPTY_IATT,
   Errno,
-  type Failure,
   failure,
+  type Failure,
   type FopArgs,
   type Iatt,
   type Inode,
+  isAppend,
   MdataFlag,
   OpenFlag,
   type Reply,
@@ -48,6 +49,8 @@ const SLOW_WRITE_MS = 10
 /** How long a disk is held to be slow. */
 const SLOW_FOR_MS = 1000
 const PROTECT_KEY = 'trusted.glusterfs.protect.writes'
+/** Present on every fragment of a dispersed file. */
+const FRAGMENT_KEY = 'trusted.ec.config'
 const NOT_FOR_BACKEND = OpenFlag.CREAT | OpenFlag.EXCL | OpenFlag.NOCTTY | OpenFlag.DIRECT
 
 export class DataPath {
@@ -190,10 +193,14 @@ export class DataPath {
     const brick = this.#brick
     if (noRoom(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
     if (isBeyond(args.offset, args.data.length)) return failure(Errno.EFBIG)
-    const borrowed = this.#writable(args)
+    const appends = this.#appends(args)
+    const borrowed = brick.borrowWritable(args.fd, appends)
     if (typeof borrowed === 'number') return failure(-borrowed)
     try {
       const { inode } = args.fd
+      // The size in prestat must be the offset of an append: distribute repeats the write there.
+      const state = brick.state(inode)
+      while (appends && state.writing !== undefined) await state.writing
       let result = sys.fstat(borrowed.fd, brick.stat)
       if (result < 0) return failure(-result)
       const refused = this.#refusal(inode, args)
@@ -219,7 +226,7 @@ export class DataPath {
         written,
         prestat,
         poststat: this.#iatt(inode),
-        xdata: this.#writeAnswer(args, prestat),
+        xdata: this.#writeAnswer(args, appends || args.offset === prestat.size),
       }
     } finally {
       borrowed.done()
@@ -227,18 +234,18 @@ export class DataPath {
   }
 
   /**
-   * What to write to: at the end of the file if the write says so, though the file was not opened to append.
-   * fcntl (and fdopen) can ask for that later. A client of GlusterFS has not opened it on a brick that was away, at
-   * first, and its offset is only where it believes the end to be.
+   * O_APPEND in the write's own flags makes an append even if the fd was opened without it: fcntl can
+   * set it later, and GlusterFS's replicate uses an anonymous fd on a brick that was down. Fragments
+   * are the exception: GlusterFS's disperse forwards the flag with writes that rewrite the last stripe.
    */
-  #writable({ fd, flags }: FopArgs['writev']): Borrowed | number {
-    const append = (fd.flags | flags) & OpenFlag.APPEND
-    const borrowed = this.#brick.borrow(fd, sys.O.RDWR | append)
-    if (typeof borrowed === 'number' || fd.anonymous || (append & ~fd.flags) === 0) return borrowed
-    const path = `/proc/self/fd/${borrowed.fd}`
-    const appending = sys.openat(sys.AT_FDCWD, path, sys.O.WRONLY | sys.O.APPEND | sys.O.CLOEXEC)
-    borrowed.done()
-    return appending < 0 ? appending : { fd: appending, done: () => sys.close(appending) }
+  #appends(args: FopArgs['writev']): boolean {
+    const { fd } = args
+    if (!isAppend(args)) return false
+    if (!fd.anonymous && (fd.flags & OpenFlag.APPEND) !== 0) return true
+    const { xattrs, handles } = this.#brick
+    const state = this.#brick.state(fd.inode)
+    const path = state.unlinked ? handles.unlinkedPath(fd.inode.gfid) : handles.path(fd.inode.gfid)
+    return typeof xattrs.get(path, FRAGMENT_KEY) === 'number'
   }
 
   #write(inode: Inode, fd: number, data: Buffer, offset: number): number | Promise<number> {
@@ -282,15 +289,12 @@ export class DataPath {
     return undefined
   }
 
-  #writeAnswer(args: FopArgs['writev'], prestat: Iatt): Dict | undefined {
+  #writeAnswer(args: FopArgs['writev'], atEnd: boolean): Dict | undefined {
     const { xdata } = args
     if (xdata === undefined) return undefined
     const reply = new Dict()
-    if (xdata.has('glusterfs.write-is-append')) {
-      const appends =
-        args.offset === prestat.size || ((args.fd.flags | args.flags) & OpenFlag.APPEND) !== 0
-      reply.setUint('glusterfs.write-is-append', appends ? 1 : 0)
-    }
+    if (xdata.has('glusterfs.write-is-append'))
+      reply.setUint('glusterfs.write-is-append', atEnd ? 1 : 0)
     for (const key of ['glusterfs.open-fd-count', 'glusterfs.open-active-fd-count']) {
       if (xdata.has(key)) reply.setUint(key, this.#brick.state(args.fd.inode).openFds)
     }

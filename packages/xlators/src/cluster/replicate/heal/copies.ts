@@ -78,7 +78,7 @@ export async function lookAtAllCopies(
   if (one === undefined) return []
   const steps = jobs.map(job => askCopy(job, more(job)))
   const byBrick = await set.onAll(set.up, (child, index) =>
-    runEach(child, set.compounds[index] === true, one.ctx, steps),
+    runEach(child, set.supports(index, 'compounds'), one.ctx, steps),
   )
   return jobs.map((_, k) => byBrick.map(replies => readCopy(set, replies?.[k])))
 }

@@ -53,7 +53,7 @@ type Found = Reply<'lookup'>
  */
 export async function lookAgain(asking: Asking, directory: Inode, name: string): Promise<Found> {
   const { set, ctx, child } = asking
-  if (set.compounds[child.index] === true) return failure(Errno.ENOENT)
+  if (set.supports(child.index, 'stableHandles')) return failure(Errno.ENOENT)
   // Found between the two looks, it was there at the first, or is where it now belongs at the second.
   const found = await child.stat(ctx, { loc: inodeLoc(directory) })
   return found.ok ? look(asking, directory, name) : failure(Errno.EAGAIN)

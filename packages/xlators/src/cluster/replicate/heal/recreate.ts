@@ -116,7 +116,7 @@ export class NameWorker {
     }
     if (stat.isDirectory) return removeTree(removal, directory, name, stat.gfid)
     const unlinked =
-      aside !== undefined && set.compounds[on] !== true
+      aside !== undefined && !set.supports(on, 'removesLockedFiles')
         ? await aside.discard(child, directory, name)
         : await this.#unlink(child, name)
     if (unlinked !== undefined || stat.nlink <= 1) return unlinked

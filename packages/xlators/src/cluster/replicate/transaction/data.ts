@@ -10,6 +10,7 @@ import {
   type Failure,
   type FopArgs,
   type Inode,
+  isAppend,
   OpenFlag,
   type Reply,
   ROOT_CTX,
@@ -52,7 +53,7 @@ export class DataTransactions {
     const { arbiter } = this.#set
     const { length } = args.data
     const flags = args.fd.flags | args.flags
-    const appends = (flags & OpenFlag.APPEND) !== 0
+    const appends = isAppend(args)
     const step: Step = { fop: 'writev', args }
     const token: Step =
       arbiter < 0 ? step : { fop: 'writev', args: { ...args, data: ARBITER_DATA, loan: undefined } }

@@ -1,0 +1,61 @@
+import { expect, it } from 'vitest'
+import { ALL_CAPABILITIES, NO_CAPABILITIES, sharedCapabilities } from './capabilities.ts'
+import { offlineNetwork, silentLog, systemClock, systemRandom } from './index.ts'
+import { Errno } from './errno.ts'
+import { FOP_NAMES, ROOT_CTX } from './fops.ts'
+import { Graph } from './graph.ts'
+import { parseVolfile } from './volfile.ts'
+import { defineXlator } from './xlator.ts'
+
+const ipc = async () => ({ ok: true as const })
+const leaf = defineXlator({
+  type: 'test/leaf',
+  options: {},
+  create: () => ({ ipc, capabilities: () => ALL_CAPABILITIES }),
+})
+
+function build(cluster: object, subvolumes = 'a b') {
+  const definition = { type: 'test/cluster', options: {}, create: () => ({}), ...cluster }
+  const plain = { type: 'test/plain', options: {}, create: () => ({}) }
+  const leaves = subvolumes.split(' ').map(name => `volume ${name}\ntype test/leaf\nend-volume\n`)
+  return new Graph({
+    volfile: parseVolfile(`${leaves.join('')}
+      volume set\ntype test/cluster\nsubvolumes ${subvolumes}\nend-volume
+      volume top\ntype test/plain\nsubvolumes set\nend-volume`),
+    definitions: new Map([leaf, definition, plain].map(each => [each.type, each])),
+    env: { clock: systemClock, random: systemRandom(), log: silentLog, network: offlineNetwork },
+    process: { uuid: '', name: 'test', hostname: 'host', pid: 1, volfileId: 'test' },
+  })
+}
+
+it('rejects a cluster translator that omits a fop, and names the fop', () => {
+  const declines = FOP_NAMES.filter(fop => fop !== 'seek')
+  expect(() => build({ declines })).toThrow(/'set' has 2 subvolumes.* declines seek$/)
+})
+
+it('fails a declined fop instead of sending it to the first child', async () => {
+  const { top } = build({ declines: FOP_NAMES })
+  expect(await top.ipc(ROOT_CTX, { op: 0 })).toMatchObject({ errno: Errno.EOPNOTSUPP })
+})
+
+it('sends omitted fops to the first child where the translator opts in', async () => {
+  const { top } = build({ defaultsToFirstChild: true })
+  expect(await top.ipc(ROOT_CTX, { op: 0 })).toEqual({ ok: true })
+})
+
+it('inherits capabilities from an only child, but not from several', () => {
+  expect(build({}, 'a').top.capabilities()).toEqual(ALL_CAPABILITIES)
+  expect(build({ declines: FOP_NAMES }).top.capabilities()).toEqual(NO_CAPABILITIES)
+})
+
+it('shares only the preserved capabilities that every child has', () => {
+  const preserved = ['stableHandles'] as const
+  expect(sharedCapabilities([ALL_CAPABILITIES, ALL_CAPABILITIES], preserved)).toEqual({
+    ...NO_CAPABILITIES,
+    stableHandles: true,
+  })
+  expect(sharedCapabilities([ALL_CAPABILITIES, NO_CAPABILITIES], preserved)).toEqual(
+    NO_CAPABILITIES,
+  )
+  expect(sharedCapabilities([], preserved)).toEqual(NO_CAPABILITIES)
+})
