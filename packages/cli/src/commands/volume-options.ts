@@ -50,7 +50,7 @@ export const setOptions: Command = async input => {
     const key = words[at] as string
     const value = words[at + 1] as string
     if (value.trim() === '') throw new UsageError('')
-    settings.push({ key, value: key.startsWith('user.') ? value : value.replace(/\s+/g, '') })
+    settings.push({ key, value: withoutSpaces(key, value) })
   }
   const question = dangerOf(settings)
   if (question !== undefined && !sure(input, question)) {
@@ -58,6 +58,19 @@ export const setOptions: Command = async input => {
     return 1
   }
   return applySettings(input, name, settings)
+}
+
+const LIST_KEYS = /(^|\.)(allow|reject|ssl-allow|xattr-cache-list|cache-priority)$/
+
+/** Spaces are dropped, as GlusterFS drops them; between the items of a list they separate. */
+function withoutSpaces(key: string, value: string): string {
+  if (key.startsWith('user.')) return value
+  if (!LIST_KEYS.test(key)) return value.replace(/\s+/g, '')
+  return value
+    .trim()
+    .replace(/\s*([,|(])\s*|\s+(\))/g, '$1$2')
+    .replace(/\([^)]*\)/g, addresses => addresses.replace(/\s+/g, '|'))
+    .replace(/\s+/g, ',')
 }
 
 /** GlusterFS asks before these. */

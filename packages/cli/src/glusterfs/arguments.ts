@@ -4,7 +4,13 @@
  */
 
 import { parseArgs } from 'node:util'
-import { type LogLevel, parseLogLevel, type TcpAddress, type UnixAddress } from '@ashlar/core'
+import {
+  type LogLevel,
+  parseLogLevel,
+  SpecialPid,
+  type TcpAddress,
+  type UnixAddress,
+} from '@ashlar/core'
 import type { BridgeOptions } from '@ashlar/fuse'
 import * as sys from '@ashlar/sys'
 
@@ -263,6 +269,8 @@ function switchOf(key: string, text: string | undefined): 'on' | 'off' | 'auto' 
 
 function bridgeOptions(values: Values): BridgeOptions {
   const { 'client-pid': pid } = values
+  const unsquashed =
+    optional(values['no-root-squash']) === true ? SpecialPid.NO_ROOT_SQUASH : undefined
   const all = {
     attributeTimeout: numberOf('attribute-timeout', values['attribute-timeout']),
     entryTimeout: numberOf('entry-timeout', values['entry-timeout']),
@@ -279,7 +287,7 @@ function bridgeOptions(values: Values): BridgeOptions {
     backgroundQueueLength: numberOf('background-qlen', values['background-qlen']),
     congestionThreshold: numberOf('congestion-threshold', values['congestion-threshold']),
     lruLimit: numberOf('lru-limit', values['lru-limit']),
-    clientPid: pid === undefined ? undefined : Number(pid),
+    clientPid: pid === undefined ? unsquashed : Number(pid),
     uidMapRoot: numberOf('uid-map-root', values['uid-map-root']),
     enableIno32: optional(values['enable-ino32']),
   }

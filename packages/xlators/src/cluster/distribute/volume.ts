@@ -19,6 +19,7 @@ import {
   type Subvolume,
   type XlatorSelf,
 } from '@ashlar/core'
+import { onBehalfOf } from '../../delegation.ts'
 import { FreeSpace } from './free-space.ts'
 import { NameHash } from './hash.ts'
 import { ListedDirectories } from './listed-directories.ts'
@@ -225,7 +226,7 @@ export class Distribution {
 
 /** The caller's identity for what distribute does on its own behalf: root, with `lkOwner`. */
 export function internalCtx(ctx: Ctx, lkOwner = ctx.lkOwner): Ctx {
-  return { ...ctx, uid: 0, gid: 0, groups: [], lkOwner }
+  return { ...ctx, uid: 0, gid: 0, groups: onBehalfOf(ctx), lkOwner }
 }
 
 /** By name ENOENT, by gfid ESTALE. */

@@ -17,6 +17,7 @@ import {
   type Subvolume,
   type XlatorSelf,
 } from '@ashlar/core'
+import { onBehalfOf } from '../../delegation.ts'
 import { type BrickChangelog, CHANGELOG_BYTES, readChangelog } from './changelog.ts'
 import { majority } from './direction.ts'
 import { Latencies } from './latencies.ts'
@@ -244,5 +245,6 @@ export function succeeded(replies: readonly ({ readonly ok: boolean } | undefine
 
 /** The caller of work that replicate does on its own behalf: root, with a lock owner of its own. */
 export function internalCtx(ctx: Ctx, lkOwner: string): Ctx {
-  return { ...ROOT_CTX, pid: ctx.pid, priority: ctx.priority, client: ctx.client, lkOwner }
+  const { pid, priority, client } = ctx
+  return { ...ROOT_CTX, groups: onBehalfOf(ctx), pid, priority, client, lkOwner }
 }

@@ -106,7 +106,7 @@ end-volume`,
     expect(await asked(1000, () => volume.lookup('/mine/f'))).toBe(0)
     const internal: Ctx = { ...volume.ctx, uid: 1001, pid: -6 }
     volume.ctx = internal
-    good(await volume.lookup('/mine/f'))
+    expect(errnoOf(await volume.lookup('/mine/f'))).toBe(Errno.EACCES)
   })
 
   it('opens by mode bits: owner, group, supplementary groups, others', async () => {

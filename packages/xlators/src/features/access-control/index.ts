@@ -1,6 +1,6 @@
 /**
  * features/access-control (GlusterFS's system/posix-acl): who may do what on a brick, by mode bits
- * and ACLs, and the umask of what is made. Root and internal clients pass. What decides is kept with
+ * and ACLs, and the umask of what is made. Root passes. What decides is kept with
  * each inode, as every change of it comes through here. Facts: posix-acl.c.
  */
 
@@ -23,11 +23,15 @@ import {
   OpenFlag,
   type Reply,
   ROOT_CTX,
+  S_IFBLK,
+  S_IFCHR,
+  S_IFMT,
   SetAttr,
   type Subvolume,
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
+import { isSquashed } from '../../delegation.ts'
 import {
   ACL_ACCESS_KEY,
   ACL_DEFAULT_KEY,
@@ -44,11 +48,22 @@ import {
   parseAclText,
   printAclText,
 } from './acl-text.ts'
+import {
+  createsLinkto,
+  isLinkto,
+  isMaintainedXattr,
+  LAYOUT_KEY,
+  LINKTO_KEY,
+  onlyClearsSetId,
+} from './squashed.ts'
 
 const READ = 4
 const WRITE = 2
 const EXECUTE = 1
 const S_ISVTX = 0o1000
+const S_ISGID = 0o2000
+const CAPABILITY_KEY = 'security.capability'
+const NOT_PERMITTED = Promise.resolve(failure(Errno.EPERM))
 /** Open flag of execve (FMODE_EXEC). */
 const FOR_EXECUTION = 0o40
 
@@ -88,36 +103,57 @@ class AccessControl implements Xlator {
   }
 
   async mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
+    if (setsCapability(ctx, args.xdata) || (isSquashed(ctx) && isDevice(args))) return NOT_PERMITTED
     const refused = await this.#mayChange(ctx, args.loc)
-    if (refused !== undefined) return refused
-    return this.#child.mknod(ctx, { ...args, mode: await this.#maskedMode(args.loc, args) })
+    if (refused !== undefined) {
+      if (!isSquashed(ctx) || !createsLinkto(args)) return refused
+      // Owned by root and without further xattrs, so that the caller cannot turn it into a file.
+      const xdata = args.xdata?.clone() ?? new Dict()
+      for (const key of [...xdata.keys()])
+        if (/^(security|system|user)\./.test(key)) xdata.delete(key)
+      return this.#child.mknod({ ...ctx, uid: 0, gid: 0 }, { ...args, umask: 0, xdata })
+    }
+    return this.#child.mknod(ctx, {
+      ...args,
+      mode: await this.#maskedMode(args.loc, args),
+      umask: 0,
+    })
   }
 
   mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
     const mode = this.#knownMode(ctx, args)
-    return mode === undefined ? this.#mkdir(ctx, args) : this.#child.mkdir(ctx, { ...args, mode })
+    return mode === undefined
+      ? this.#mkdir(ctx, args)
+      : this.#child.mkdir(ctx, { ...args, mode, umask: 0 })
   }
 
   async #mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
     const refused = await this.#mayChange(ctx, args.loc)
     if (refused !== undefined) return refused
-    return this.#child.mkdir(ctx, { ...args, mode: await this.#maskedMode(args.loc, args) })
+    return this.#child.mkdir(ctx, {
+      ...args,
+      mode: await this.#maskedMode(args.loc, args),
+      umask: 0,
+    })
   }
 
   create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
-    const mode = mustBeNew(args) || isTrusted(ctx) ? this.#knownMode(ctx, args) : undefined
-    return mode === undefined ? this.#create(ctx, args) : this.#child.create(ctx, { ...args, mode })
+    if (setsCapability(ctx, args.xdata)) return NOT_PERMITTED
+    const mode = mustBeNew(args) || isRoot(ctx) ? this.#knownMode(ctx, args) : undefined
+    return mode === undefined
+      ? this.#create(ctx, args)
+      : this.#child.create(ctx, { ...args, mode, umask: 0 })
   }
 
   async #create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
     const refused = await this.#mayChange(ctx, args.loc)
     const mode = await this.#maskedMode(args.loc, args)
-    if (mustBeNew(args) || isTrusted(ctx))
-      return refused ?? this.#child.create(ctx, { ...args, mode })
+    if (mustBeNew(args) || isRoot(ctx))
+      return refused ?? this.#child.create(ctx, { ...args, mode, umask: 0 })
     if (refused === undefined) {
       // What exists is another's, perhaps: making and opening are rights of their own.
       const flags = args.flags | OpenFlag.EXCL
-      const made = await this.#child.create(ctx, { ...args, mode, flags })
+      const made = await this.#child.create(ctx, { ...args, mode, umask: 0, flags })
       if (made.ok || made.errno !== Errno.EEXIST) return made
     }
     return this.#openExisting(ctx, args, refused)
@@ -153,7 +189,7 @@ class AccessControl implements Xlator {
 
   unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
     if (this.#knownToRemove(ctx, args.loc)) return this.#child.unlink(ctx, args)
-    return this.#mayRemove(ctx, args.loc).then(refused => refused ?? this.#child.unlink(ctx, args))
+    return this.#mayUnlink(ctx, args.loc).then(refused => refused ?? this.#child.unlink(ctx, args))
   }
 
   rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
@@ -173,7 +209,7 @@ class AccessControl implements Xlator {
   }
 
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
-    if (!isTrusted(ctx)) {
+    if (!isRoot(ctx)) {
       const refused = await this.#check(ctx, args.loc.inode, wantedBy(args.flags))
       if (refused !== undefined) return refused
     }
@@ -181,18 +217,57 @@ class AccessControl implements Xlator {
   }
 
   async opendir(ctx: Ctx, args: FopArgs['opendir']): Promise<Reply<'opendir'>> {
-    if (isTrusted(ctx)) return this.#child.opendir(ctx, args)
+    if (isRoot(ctx)) return this.#child.opendir(ctx, args)
     return (await this.#check(ctx, args.loc.inode, READ)) ?? this.#child.opendir(ctx, args)
   }
 
   async truncate(ctx: Ctx, args: FopArgs['truncate']): Promise<Reply<'truncate'>> {
-    if (isTrusted(ctx)) return this.#child.truncate(ctx, args)
+    if (isRoot(ctx)) return this.#child.truncate(ctx, args)
     return (await this.#check(ctx, args.loc.inode, WRITE)) ?? this.#child.truncate(ctx, args)
   }
 
   async access(ctx: Ctx, args: FopArgs['access']): Promise<Reply<'access'>> {
-    if (isTrusted(ctx)) return this.#child.access(ctx, args)
+    if (isRoot(ctx)) return this.#child.access(ctx, args)
     return (await this.#check(ctx, args.loc.inode, args.mask & 7)) ?? { ok: true }
+  }
+
+  readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
+    if (!args.fd.anonymous || !isSquashed(ctx)) return this.#child.readv(ctx, args)
+    return this.#mayUse(ctx, args.fd.inode, READ).then(no => no ?? this.#child.readv(ctx, args))
+  }
+
+  readonly writev = this.#modifying('writev')
+  readonly ftruncate = this.#modifying('ftruncate')
+  readonly fallocate = this.#modifying('fallocate')
+  readonly discard = this.#modifying('discard')
+  readonly zerofill = this.#modifying('zerofill')
+
+  #modifying<F extends 'writev' | 'ftruncate' | 'fallocate' | 'discard' | 'zerofill'>(fop: F) {
+    return (ctx: Ctx, args: FopArgs[F]): Promise<Reply<F>> => {
+      const call = this.#child[fop] as (ctx: Ctx, args: FopArgs[F]) => Promise<Reply<F>>
+      if (!args.fd.anonymous || !isSquashed(ctx)) return call(ctx, args)
+      return this.#mayUse(ctx, args.fd.inode, WRITE).then(refused => refused ?? call(ctx, args))
+    }
+  }
+
+  /**
+   * An anonymous fd passed no open on this brick, and the client's kernel lets root do anything.
+   * The owner always passes, as with NFS: the mode may have changed since the file was opened.
+   */
+  async #mayUse(ctx: Ctx, inode: Inode, wanted: number): Promise<Failure | undefined> {
+    const guarded = await this.#guarded(inode)
+    if ('errno' in guarded) return guarded
+    return guarded.uid === ctx.uid || allows(guarded, ctx, wanted)
+      ? undefined
+      : failure(Errno.EACCES)
+  }
+
+  xattrop(ctx: Ctx, args: FopArgs['xattrop']): Promise<Reply<'xattrop'>> {
+    return mayXattrop(ctx, args.dict) ? this.#child.xattrop(ctx, args) : NOT_PERMITTED
+  }
+
+  fxattrop(ctx: Ctx, args: FopArgs['fxattrop']): Promise<Reply<'fxattrop'>> {
+    return mayXattrop(ctx, args.dict) ? this.#child.fxattrop(ctx, args) : NOT_PERMITTED
   }
 
   async setattr(ctx: Ctx, args: FopArgs['setattr']): Promise<Reply<'setattr'>> {
@@ -238,7 +313,7 @@ class AccessControl implements Xlator {
   async getxattr(ctx: Ctx, args: FopArgs['getxattr']): Promise<Reply<'getxattr'>> {
     const key = TEXT_KEYS.get(args.name)
     if (key !== undefined) return this.#readAclText(args, key)
-    if (!isTrusted(ctx) && args.name.startsWith('user.')) {
+    if (!isRoot(ctx) && args.name.startsWith('user.')) {
       const refused = await this.#check(ctx, args.loc.inode, READ)
       if (refused !== undefined) return refused
     }
@@ -260,13 +335,13 @@ class AccessControl implements Xlator {
   // What is known of a directory mostly allows what is asked: such calls go straight on.
 
   #knownToAllow(ctx: Ctx, inode: Inode, wanted: number): boolean {
-    if (isTrusted(ctx)) return true
+    if (isRoot(ctx)) return true
     const guarded = this.#known.get(inode)?.guarded
     return guarded !== undefined && allows(guarded, ctx, wanted)
   }
 
   #knownToRemove(ctx: Ctx, { parent }: Loc): boolean {
-    if (isTrusted(ctx) || parent === undefined) return true
+    if (isRoot(ctx) || parent === undefined) return true
     const guarded = this.#known.get(parent)?.guarded
     return (
       guarded !== undefined &&
@@ -302,20 +377,38 @@ class AccessControl implements Xlator {
   }
 
   async #mayChange(ctx: Ctx, loc: Loc): Promise<Failure | undefined> {
-    if (isTrusted(ctx) || loc.parent === undefined) return undefined
+    if (isRoot(ctx) || loc.parent === undefined) return undefined
     return this.#check(ctx, loc.parent, WRITE | EXECUTE)
+  }
+
+  /** As `#mayRemove`, but a squashed caller may unlink any linkto file. */
+  async #mayUnlink(ctx: Ctx, loc: Loc): Promise<Failure | undefined> {
+    const refused = await this.#mayRemove(ctx, loc)
+    return refused !== undefined && isSquashed(ctx) && (await this.#isLinkto(loc))
+      ? undefined
+      : refused
+  }
+
+  async #isLinkto(loc: Loc): Promise<boolean> {
+    const found = await this.#child.lookup(ROOT_CTX, {
+      loc,
+      xdata: new Dict().setUint(LINKTO_KEY, 0),
+    })
+    return found.ok && isLinkto(found.stat, found.xdata)
   }
 
   /** Removing or renaming a name: in a sticky directory only one's own, or in one's own. */
   async #mayRemove(ctx: Ctx, loc: Loc): Promise<Failure | undefined> {
     const refused = await this.#mayChange(ctx, loc)
-    if (refused !== undefined || isTrusted(ctx) || loc.parent === undefined) return refused
+    if (refused !== undefined || isRoot(ctx) || loc.parent === undefined) return refused
     const parent = await this.#guarded(loc.parent)
     if ('errno' in parent) return parent
     if ((parent.mode & S_ISVTX) === 0 || parent.uid === ctx.uid) return undefined
     // What the name leads to now: its inode may not be known by name here.
     const object = await this.#child.lookup(ROOT_CTX, { loc })
-    return object.ok && object.stat.uid !== ctx.uid ? failure(Errno.EPERM) : undefined
+    if (!object.ok || object.stat.uid === ctx.uid) return undefined
+    // A linkto file may have another owner than the file that it points to.
+    return isSquashed(ctx) && (await this.#isLinkto(loc)) ? undefined : failure(Errno.EPERM)
   }
 
   async #maySetAttributes(
@@ -324,10 +417,17 @@ class AccessControl implements Xlator {
     to: Iatt,
     valid: number,
   ): Promise<Failure | undefined> {
-    if (isTrusted(ctx)) return undefined
+    if (isRoot(ctx)) return undefined
     const guarded = await this.#guarded(inode)
     if ('errno' in guarded) return guarded
     const owner = guarded.uid === ctx.uid
+    if (isSquashed(ctx)) {
+      if (onlyClearsSetId(guarded, to, valid)) return undefined
+      if (owner && (await this.#healsDirectory(inode, to, valid))) return undefined
+      // The client's kernel would clear the bit for any caller but root.
+      const gainsSetGid = (valid & SetAttr.MODE) !== 0 && (to.mode & ~guarded.mode & S_ISGID) !== 0
+      if (gainsSetGid && !isInGroup(ctx, guarded.gid)) return failure(Errno.EPERM)
+    }
     if ((valid & SetAttr.MODE) !== 0 && !owner) return failure(Errno.EPERM)
     if ((valid & SetAttr.UID) !== 0 && !(owner && to.uid === guarded.uid))
       return failure(Errno.EPERM)
@@ -340,11 +440,26 @@ class AccessControl implements Xlator {
     return owner ? undefined : mayTouch(guarded, ctx, valid)
   }
 
+  /**
+   * True for the chown with which distribute completes a directory that it has just created on a
+   * new brick. The directory has no layout yet, and does not go to root.
+   */
+  async #healsDirectory(inode: Inode, to: Iatt, valid: number): Promise<boolean> {
+    const both = SetAttr.UID | SetAttr.GID
+    if ((valid & both) !== both || to.uid === 0 || to.gid === 0) return false
+    const xdata = new Dict().setUint(LAYOUT_KEY, 0)
+    const found = await this.#child.lookup(ROOT_CTX, { loc: inodeLoc(inode), xdata })
+    return found.ok && found.stat.isDirectory && found.xdata?.has(LAYOUT_KEY) !== true
+  }
+
   async #mayWriteXattr(ctx: Ctx, inode: Inode, key: string): Promise<Failure | undefined> {
-    if (isTrusted(ctx)) return undefined
+    if (isRoot(ctx) || (isSquashed(ctx) && isMaintainedXattr(key))) return undefined
+    if (key === CAPABILITY_KEY) return failure(Errno.EPERM)
     if (key.startsWith('trusted.')) return failure(Errno.EPERM)
     if (key.startsWith('user.')) return this.#check(ctx, inode, WRITE)
-    if (!key.startsWith('system.posix_acl_')) return undefined
+    const ownersOnly =
+      key.startsWith('system.posix_acl_') || (isSquashed(ctx) && key.startsWith('security.'))
+    if (!ownersOnly) return undefined
     const guarded = await this.#guarded(inode)
     if ('errno' in guarded) return guarded
     return guarded.uid === ctx.uid ? undefined : failure(Errno.EPERM)
@@ -355,9 +470,12 @@ class AccessControl implements Xlator {
     inode: Inode,
     args: { name: string; xdata?: Dict | undefined },
   ): Promise<Failure | undefined> {
-    if (isTrusted(ctx)) return undefined
+    if (isRoot(ctx)) return undefined
     // Several at once: their names are the keys of xdata.
     for (const key of args.name === '' ? (args.xdata?.keys() ?? []) : [args.name]) {
+      // The kernel removes file capabilities in the name of any user who writes to the file.
+      if (key === CAPABILITY_KEY) continue
+      if (key.startsWith('trusted.')) return failure(Errno.EPERM)
       const refused = await this.#mayWriteXattr(ctx, inode, key)
       if (refused !== undefined) return refused
     }
@@ -418,8 +536,25 @@ function binaryAcls(dict: Dict): Dict | undefined {
   return binary
 }
 
-function isTrusted(ctx: Ctx): boolean {
-  return ctx.uid === 0 || ctx.pid < 0
+/** A negative pid grants nothing: a mount with no-root-squash sends one for every user. */
+function isRoot(ctx: Ctx): boolean {
+  return ctx.uid === 0
+}
+
+/** The xdata of a creating fop becomes the xattrs of the new file, file capabilities included. */
+function setsCapability(ctx: Ctx, xdata: Dict | undefined): boolean {
+  return !isRoot(ctx) && xdata?.has(CAPABILITY_KEY) === true
+}
+
+/** Device 0:0 is an overlayfs whiteout, which any user may create. */
+function isDevice({ mode, rdev }: FopArgs['mknod']): boolean {
+  const type = mode & S_IFMT
+  return type === S_IFBLK || (type === S_IFCHR && Number(rdev) !== 0)
+}
+
+/** xattrop serves the cluster translators' counters; on other keys it would bypass setxattr's checks. */
+function mayXattrop(ctx: Ctx, dict: Dict): boolean {
+  return isRoot(ctx) || ![...dict.keys()].some(key => /^(security|system|user)\./.test(key))
 }
 
 function wantedBy(flags: number): number {

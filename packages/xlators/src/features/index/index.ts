@@ -470,7 +470,7 @@ class Index implements Xlator {
 
 /** The index is for healers and administrators: its directories on disk are root's, too. */
 function isTrusted(ctx: Ctx): boolean {
-  return ctx.uid === 0 || ctx.pid < 0
+  return ctx.uid === 0
 }
 
 function asksLinkCount(xdata: Dict): boolean {

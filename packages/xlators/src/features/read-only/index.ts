@@ -11,6 +11,7 @@ import {
   MODIFYING_FOPS,
   OpenFlag,
   type Reply,
+  SpecialPid,
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
@@ -24,7 +25,9 @@ const REFUSED = Promise.resolve(failure(Errno.EROFS))
 type AnyFop = (ctx: Ctx, args: FopArgs[FopName]) => Promise<Reply<FopName>>
 
 function create(self: XlatorSelf<typeof options>): Xlator {
-  const refuses = (ctx: Ctx): boolean => self.options['read-only'] && ctx.pid >= 0
+  // A mount with no-root-squash sends a negative pid for ordinary users' fops.
+  const refuses = (ctx: Ctx): boolean =>
+    self.options['read-only'] && (ctx.pid >= 0 || ctx.pid === SpecialPid.NO_ROOT_SQUASH)
   const fops: Record<string, unknown> = {
     open: (ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> => {
       const writes =

@@ -55,7 +55,7 @@ export function inodeFops(link: Link): InodeFops {
       const gfid = gfidOf(loc)
       const reply = await link.call(P.OPEN, ctx, { gfid, flags: openFlagsToWire(flags), xdata })
       if ('ok' in reply) return reply
-      link.fds.add(fd, new RemoteFd(gfid, reply.fd, flags, false))
+      link.fds.add(fd, new RemoteFd(gfid, reply.fd, flags, false), ctx)
       return { ok: true, xdata: reply.xdata }
     },
 
@@ -63,7 +63,7 @@ export function inodeFops(link: Link): InodeFops {
       const gfid = gfidOf(loc)
       const reply = await link.call(P.OPENDIR, ctx, { gfid, xdata })
       if ('ok' in reply) return reply
-      link.fds.add(fd, new RemoteFd(gfid, reply.fd, OpenFlag.RDONLY, true))
+      link.fds.add(fd, new RemoteFd(gfid, reply.fd, OpenFlag.RDONLY, true), ctx)
       return { ok: true, xdata: reply.xdata }
     },
 

@@ -46,13 +46,14 @@ async function reopen(link: Link, remote: RemoteFd): Promise<Errno> {
   const { rpc } = link.peer
   const { gfid } = remote
   if (gfid === NULL_GFID) return Errno.ESTALE
+  const credential = { ...BRICK_CREDENTIAL, groups: remote.opener }
   const reply = remote.directory
-    ? await rpc.call(fopProgram, P.OPENDIR, { gfid, xdata: undefined }, BRICK_CREDENTIAL)
+    ? await rpc.call(fopProgram, P.OPENDIR, { gfid, xdata: undefined }, credential)
     : await rpc.call(
         fopProgram,
         P.OPEN,
         { gfid, flags: openFlagsToWire(remote.flags), xdata: undefined },
-        BRICK_CREDENTIAL,
+        credential,
       )
   if (isFailure(reply)) return reply.errno
   if (reply.ret < 0) {

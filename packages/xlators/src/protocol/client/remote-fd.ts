@@ -5,6 +5,7 @@
 
 import {
   type ContextKey,
+  type Ctx,
   type Errno,
   type Fd,
   type Gfid,
@@ -12,6 +13,7 @@ import {
   LockType,
   OpenFlag,
 } from '@ashlar/core'
+import { onBehalfOf } from '../../delegation.ts'
 
 /** "None open: use the gfid" (`GF_ANON_FD_NO`). */
 export const FD_ANONYMOUS = -2
@@ -24,6 +26,8 @@ export class RemoteFd {
   /** As the file is opened again: nothing is created or cut a second time. */
   readonly flags: number
   number: number
+  /** Group list that names the user who opened it, for the reopen on a squashing brick. */
+  opener: readonly number[] = []
   /** Its locks could not be had again. */
   locksLost = false
   locks: HeldLocks | undefined
@@ -59,7 +63,8 @@ export class RemoteFds {
     this.#key = key
   }
 
-  add(fd: Fd, remote: RemoteFd): void {
+  add(fd: Fd, remote: RemoteFd, opener?: Ctx): void {
+    if (opener !== undefined) remote.opener = onBehalfOf(opener)
     this.#key.set(fd, remote)
     this.#all.add(remote)
   }

@@ -82,6 +82,7 @@ export async function admit(
   if (typeof root !== 'string') {
     return refuse(root.errno, rootComplaint(subdirectory, root.errno))
   }
+  const trusted = hasPassword(name, applicant, settings)
   const session = new Session({
     connection,
     client,
@@ -90,7 +91,8 @@ export async function admit(
     processName: asked.getString('process-name') ?? '',
     version: asked.getString('client-version') ?? '',
     opVersion: asked.getNumber('opversion') ?? 0,
-    trusted: hasPassword(name, applicant, settings),
+    trusted,
+    outsider: !trusted && settings.texts.has(`auth.login.${name}.allow`),
     files: settings.files,
   })
   return { session, brick }

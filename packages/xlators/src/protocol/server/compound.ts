@@ -28,10 +28,11 @@ import {
 } from '@ashlar/wire'
 import type { Recyclable } from '@ashlar/transport'
 import type { Brick } from './brick.ts'
+import type { Callers } from './callers.ts'
 import { COMPOUND_CONTENT_BYTES, contentIn, withContentUpTo } from './contents.ts'
 import { handlerOf } from './fops.ts'
 import { structureOf } from './replies.ts'
-import type { Session, Squash } from './session.ts'
+import type { Session } from './session.ts'
 
 const P = fopProgram.procedures
 const RANGE_LOCKS: ReadonlySet<AnyProcedure> = new Set<AnyProcedure>([P.LK, P.INODELK, P.FINODELK])
@@ -53,20 +54,24 @@ export interface CompoundCall {
   readonly session: Session
   /** The caller of steps that name none. */
   readonly ctx: Ctx
-  readonly squash: Squash
+  readonly callers: Callers
   readonly steps: readonly CompoundStep[]
 }
 
 /** Runs the steps, or says why none of them was run. */
 export async function runCompound(call: CompoundCall): Promise<CompoundReply | Failure> {
-  const { brick, session, ctx, squash, steps } = call
+  const { brick, session, ctx, callers, steps } = call
   const waits = mayWait(steps)
   if (steps.at(-1)?.row === P.WRITE && waits) return failure(Errno.EINVAL)
   const replies: CompoundStepReply[] = []
   let content = COMPOUND_CONTENT_BYTES
   for (const { row, credential, args } of steps) {
     const handler = handlerOf(row)
-    const caller = credential === undefined ? ctx : session.ctx(credential, squash)
+    let caller = ctx
+    if (credential !== undefined) {
+      const identity = callers.identify(credential, session.trusted)
+      caller = session.ctx(credential, identity instanceof Promise ? await identity : identity)
+    }
     // A client that has gone has lost the locks of the steps before: nothing runs without them.
     if (handler === undefined || session.closed) {
       const problem = failure(session.closed ? Errno.ENOTCONN : Errno.EOPNOTSUPP)

@@ -51,6 +51,17 @@ export const serverOptions = defineOptions({
     max: 4_294_967_295,
     doc: 'The anonymous group.',
   },
+  'manage-gids': {
+    kind: 'bool',
+    default: 'off',
+    doc: "Take a caller's supplementary groups from this server's user database.",
+  },
+  'gid-timeout': {
+    kind: 'int',
+    default: '300',
+    doc: 'Seconds for which manage-gids caches the groups of a user.',
+  },
+  'statedump-path': { kind: 'path', doc: "Directory for the brick's statedumps." },
   'rpc.outstanding-rpc-limit': {
     kind: 'int',
     default: '256',

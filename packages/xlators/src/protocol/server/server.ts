@@ -30,6 +30,7 @@ import { patienceOf } from '../patience.ts'
 import { admit, type AdmissionSettings, welcome } from './admission.ts'
 import { refusal } from './authentication.ts'
 import { Brick } from './brick.ts'
+import { Callers } from './callers.ts'
 import { mayWait, runCompound } from './compound.ts'
 import { FilesShare } from './fd-table.ts'
 import { handlerOf } from './fops.ts'
@@ -43,7 +44,7 @@ import {
   servedClient,
   type ServingXlator,
 } from './serving.ts'
-import type { Session, Squash } from './session.ts'
+import type { Session } from './session.ts'
 import { tell } from './upcalls.ts'
 
 const P = fopProgram.procedures
@@ -86,14 +87,14 @@ export class Server implements ServingXlator {
   readonly #hosts: HostMatcher
   /** Incremented by each reconfiguration: the rules can change while a name is being resolved. */
   #rulesVersion = 0
-  #squash: Squash
+  readonly #callers: Callers
   #address: Address | undefined
 
   constructor(self: XlatorSelf<ServerOptions>) {
     this.#self = self
     this.#bricks = new Map(self.children.map(child => [child.name, new Brick(self, child)]))
     this.#hosts = new HostMatcher(self.env)
-    this.#squash = this.#squashNow()
+    this.#callers = new Callers(self.env, self.options)
     const limit = self.options['rpc.outstanding-rpc-limit']
     const descriptors = openFilesMax()
     this.#files = new FilesShare(Math.floor(descriptors * FILES_PART))
@@ -134,7 +135,7 @@ export class Server implements ServingXlator {
   }
 
   reconfigure(): void {
-    this.#squash = this.#squashNow()
+    this.#callers.reconfigure()
     this.#rpc.patienceChanged()
     this.#rulesVersion += 1
     if (!this.#self.options['dynamic-auth']) return
@@ -218,16 +219,6 @@ export class Server implements ServingXlator {
     return { host: options['transport.socket.bind-address'] ?? '::', port }
   }
 
-  #squashNow(): Squash {
-    const { options } = this.#self
-    return {
-      root: options['root-squash'],
-      all: options['all-squash'],
-      uid: options.anonuid,
-      gid: options.anongid,
-    }
-  }
-
   #tellAll(event: GraphEvent, from: Subvolume): void {
     for (const { session, brick } of this.#clients.values()) {
       if (brick.child.name === from.name) tell(session, event)
@@ -254,7 +245,7 @@ export class Server implements ServingXlator {
     const { session, brick } = client
     const { args: steps } = call
     const run = async (ctx: Ctx): Promise<object> => {
-      const reply = await runCompound({ brick, session, ctx, squash: this.#squash, steps })
+      const reply = await runCompound({ brick, session, ctx, callers: this.#callers, steps })
       // Locks may have been granted to a client that has gone meanwhile.
       if (session.closed) this.#dropLocks(session)
       return reply
@@ -287,7 +278,7 @@ export class Server implements ServingXlator {
       session.waiting += 1
       session.waitingBytes += call.size
     } else session.begun()
-    attempt(() => run(session.ctx(call.credential, this.#squash))).then(
+    attempt(() => this.#asCaller(call, session, run)).then(
       result => {
         if (waits) this.#waited(call, session, result)
         else session.ended()
@@ -298,6 +289,18 @@ export class Server implements ServingXlator {
         else session.ended()
         this.#bug(call, bug)
       },
+    )
+  }
+
+  #asCaller(
+    { credential }: IncomingCall,
+    session: Session,
+    run: (ctx: Ctx) => Promise<object>,
+  ): Promise<object> {
+    const identity = this.#callers.identify(credential, session.trusted)
+    if (!(identity instanceof Promise)) return run(session.ctx(credential, identity))
+    return identity.then(resolved =>
+      session.closed ? failure(Errno.ENOTCONN) : run(session.ctx(credential, resolved)),
     )
   }
 

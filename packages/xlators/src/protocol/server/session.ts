@@ -15,17 +15,10 @@ import {
 } from '@ashlar/core'
 import type { ServerConnection } from '@ashlar/transport'
 import type { Credential } from '@ashlar/wire'
+import type { Identity } from '../../delegation.ts'
 import type { Applicant } from './authentication.ts'
 import { FdTable, type FilesShare } from './fd-table.ts'
 import { ReadBudget } from './read-budget.ts'
-
-/** Whose calls are turned into the anonymous user's. */
-export interface Squash {
-  readonly root: boolean
-  readonly all: boolean
-  readonly uid: number
-  readonly gid: number
-}
 
 export class Session {
   readonly connection: ServerConnection
@@ -43,6 +36,8 @@ export class Session {
   readonly opVersion: number
   /** It showed the user name and password of the pool's own processes. */
   readonly trusted: boolean
+  /** The brick has a password, and the client did not present it. */
+  readonly #outsider: boolean
   /** Locks asked for and not granted yet. */
   waiting = 0
   /** Length of those requests together. */
@@ -64,6 +59,7 @@ export class Session {
     version: string
     opVersion: number
     trusted: boolean
+    outsider: boolean
     files: FilesShare
   }) {
     this.connection = options.connection
@@ -74,6 +70,7 @@ export class Session {
     this.version = options.version
     this.opVersion = options.opVersion
     this.trusted = options.trusted
+    this.#outsider = options.outsider
     this.fds = new FdTable(options.files)
     // As many as it has calls.
     setMaxListeners(0, this.#gone.signal)
@@ -109,24 +106,17 @@ export class Session {
     else this.#atRest.push(action)
   }
 
-  /** The caller of a request. */
-  ctx(credential: Credential, squash: Squash): Ctx {
+  /** The context of a request, which runs as `identity`. */
+  ctx(credential: Credential, { uid, gid, groups }: Identity): Ctx {
     const { pid, sec, nsec, flags } = credential
-    let { uid, gid, groups } = credential
-    if (squash.root || squash.all) {
-      if (!this.#exempt(pid)) {
-        if (squash.all || uid === 0) uid = squash.uid
-        if (squash.all || gid === 0) gid = squash.gid
-        groups = squash.all ? [] : groups.map(group => (group === 0 ? squash.gid : group))
-      }
-    }
     const time: OpTime | undefined =
       flags === 0 && sec === 0 && nsec === 0 ? undefined : { flags, sec, nsec }
     return {
       uid,
       gid,
       groups,
-      pid,
+      // A negative pid bypasses read-only and the disk reserve: an outsider cannot claim one.
+      pid: pid < 0 && this.#outsider ? 0 : pid,
       lkOwner: credential.lkOwner,
       client: this.client,
       time,
@@ -134,11 +124,6 @@ export class Session {
       priority: priorityOf(pid),
       lazy: false,
     }
-  }
-
-  /** The pool's own processes act as root whatever is squashed. */
-  #exempt(pid: number): boolean {
-    return pid < 0 && (this.trusted || pid === SpecialPid.NO_ROOT_SQUASH)
   }
 
   /** A gfid as the client says it, as the brick has it. */

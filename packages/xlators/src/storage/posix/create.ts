@@ -272,7 +272,7 @@ export function mknod(brick: Brick, ctx: Ctx, args: FopArgs['mknod']): Reply<'mk
   const made = makeObject(brick, ctx, {
     loc: args.loc,
     xdata: args.xdata,
-    mode: args.mode,
+    mode: args.mode & ~(args.umask & 0o777),
     make: (entry, mode) => {
       const result = sys.mknodat(entry.directoryFd, entry.name, mode, args.rdev)
       if (result !== -Errno.EEXIST || args.xdata?.has('force-replace') !== true) return result
@@ -336,7 +336,7 @@ export function mkdir(brick: Brick, ctx: Ctx, args: FopArgs['mkdir']): Reply<'mk
   const made = makeObject(brick, ctx, {
     loc: args.loc,
     xdata: args.xdata,
-    mode: S_IFDIR | (args.mode & PERMISSION_BITS),
+    mode: S_IFDIR | (args.mode & ~(args.umask & 0o777) & PERMISSION_BITS),
     make: (entry, mode) => {
       const result = sys.mkdirat(entry.directoryFd, entry.name, mode & PERMISSION_BITS)
       // mkdir(2) takes no set-id bits
@@ -367,7 +367,7 @@ export function create(brick: Brick, ctx: Ctx, args: FopArgs['create']): Reply<'
   const made = makeObject(brick, ctx, {
     loc: args.loc,
     xdata: args.xdata,
-    mode: 0o100000 | (args.mode & PERMISSION_BITS),
+    mode: 0o100000 | (args.mode & ~(args.umask & 0o777) & PERMISSION_BITS),
     opens: true,
     make: (entry, mode) =>
       sys.openat(entry.directoryFd, entry.name, flags | sys.O.EXCL, mode & PERMISSION_BITS),

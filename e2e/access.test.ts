@@ -1,0 +1,121 @@
+// Access rules through real mounts: squashing, auth lists, privileged ports, umask, manage-gids.
+import { chmodSync, chownSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
+import { Cluster, type Mount, run, until } from '@ashlar/testkit'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { obstacle } from './mounted.ts'
+
+const USER = 3000
+const NOBODY = 65_534
+/** Makes a mount on the server an outside client: bricks do not know this user name. */
+const OUTSIDE = ['--xlator-option=*-client-*.username=outsider']
+
+let cluster: Cluster
+
+/** Runs a shell script in a directory; returns its exit status and standard error. */
+async function sh(uid: number, directory: string, script: string, groups = '--clear-groups') {
+  const identity = [`--reuid=${uid}`, `--regid=${uid}`, groups]
+  const words = [...identity, 'bash', '-ec', `cd '${directory}'; ${script}`]
+  const { status, err } = await run('setpriv', words, { timeoutMs: 30_000 })
+  return { status, err }
+}
+
+const OK = { status: 0, err: '' }
+const DENIED = { status: 1, err: expect.stringMatching(/not permitted|Permission denied/) }
+const WORKLOAD = `umask 077
+  for i in 1 2 3 4; do mkdir s$i; echo a >s$i/f; mv s$i/f s$i/g$i; mv s$i t$i; ln t$i/g$i t$i/h; done
+  for i in 1 2 3 4; do echo b >x; mv x t$i/g$i; test "$(cat t$i/g$i t$i/h | xargs)" = 'b a'; done
+  setfattr -n user.a -v b t1; chmod 4755 t1/h; echo c >>t1/h
+  test $UID = 0 -o "$(stat -c %a t1/h)" = 755
+  rm -r t?; test -z "$(ls -A)"`
+
+describe.skipIf(obstacle !== undefined)('access rules', () => {
+  beforeAll(async () => {
+    cluster = await Cluster.start()
+    chmodSync(cluster.path, 0o755)
+  })
+  afterAll(() => cluster?.[Symbol.asyncDispose]())
+
+  describe('root-squash on a distributed replicated volume', () => {
+    let admin: Mount
+    let outside: Mount
+    beforeAll(async () => {
+      await cluster.volume('squash', 4, { 'server.root-squash': 'on' }, ['replica', '2'])
+      admin = await cluster.mount('squash', { words: ['--no-root-squash=yes'] })
+      outside = await cluster.mount('squash', { words: OUTSIDE })
+      for (const [name, uid, mode] of [
+        ['home', USER, 0o700],
+        ['tmp', 0, 0o1777],
+      ] as const) {
+        mkdirSync(`${admin.path}/${name}`)
+        chmodSync(`${admin.path}/${name}`, mode)
+        chownSync(`${admin.path}/${name}`, uid, uid)
+      }
+      writeFileSync(`${admin.path}/secret`, 'secret', { mode: 0o600 })
+    }, 120_000)
+
+    test('a user works in a private directory from outside the pool', async () => {
+      expect(await sh(USER, `${outside.path}/home`, WORKLOAD)).toEqual(OK)
+    })
+
+    test('squashed root works in a sticky directory', async () => {
+      expect(await sh(0, `${outside.path}/tmp`, WORKLOAD)).toEqual(OK)
+    })
+
+    test('no-root-squash on a server exempts root only', async () => {
+      expect(statSync(`${admin.path}/secret`).uid).toBe(0)
+      expect(await sh(USER, admin.path, 'cat secret')).toEqual(DENIED)
+    })
+
+    test.each(['--no-root-squash=yes', '--client-pid=-6'])('%s is void outside', async flag => {
+      const { path } = await cluster.mount('squash', { words: [flag, '--capability', ...OUTSIDE] })
+      expect(await sh(0, path, `touch tmp/f${flag}`)).toEqual(OK)
+      expect(statSync(`${admin.path}/tmp/f${flag}`).uid).toBe(NOBODY)
+      for (const script of [
+        `chown 1234 tmp/f${flag}`,
+        'cat secret',
+        'echo x >>secret',
+        'rm secret',
+        'touch home/f',
+        'mknod tmp/null c 1 3',
+        `setfattr -n security.capability -v 0sAQAAAoAAAAAAAAAAAAAAAAAAAAA= tmp/f${flag}`,
+      ])
+        expect([script, await sh(0, path, script)]).toEqual([script, DENIED])
+    })
+
+    test('all-squash maps every user, and everything still works', async () => {
+      mkdirSync(`${admin.path}/shared`)
+      chmodSync(`${admin.path}/shared`, 0o777)
+      await cluster.command('volume', 'set', 'squash', 'server.all-squash', 'on')
+      const shared = `${outside.path}/shared`
+      const probe = `: >p; owner=$(stat -c %u p); rm p; test $owner = ${NOBODY}`
+      await until(
+        'all-squash applies',
+        10_000,
+        async () => (await sh(USER, shared, probe)).status === 0,
+      )
+      expect(await sh(0, shared, WORKLOAD)).toEqual(OK)
+    })
+  })
+
+  test('auth.reject takes a host name, and a list typed with spaces', async () => {
+    await cluster.volume('auth', 1, { 'auth.reject': `192.0.2.1 ${cluster.host}` })
+    await expect(cluster.mount('auth', { words: OUTSIDE })).rejects.toThrow(/Authentication failed/)
+  })
+
+  test('manage-gids ignores a group that only the client knows; privileged ports', async () => {
+    await cluster.volume('gids', 1, { 'server.manage-gids': 'on', 'server.allow-insecure': 'off' })
+    const { path } = await cluster.mount('gids')
+    mkdirSync(`${path}/d`)
+    chownSync(`${path}/d`, 0, 6000)
+    chmodSync(`${path}/d`, 0o770)
+    expect(await sh(USER, path, 'touch d/f', '--groups=6000')).toEqual(DENIED)
+  })
+
+  test('the umask applies without features.acl', async () => {
+    await cluster.volume('noacl', 1, { 'features.acl': 'off' })
+    const { path } = await cluster.mount('noacl')
+    expect(await sh(0, path, 'umask 077; touch f; mkdir d; mkfifo p')).toEqual(OK)
+    const modes = ['f', 'd', 'p'].map(name => statSync(`${path}/${name}`).mode & 0o777)
+    expect(modes).toEqual([0o600, 0o700, 0o600])
+  })
+})
