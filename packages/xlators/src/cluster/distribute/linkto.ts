@@ -21,6 +21,7 @@ import {
   type Reply,
   S_IFREG,
   SetAttr,
+  SpecialPid,
   type Subvolume,
   UNLINK_GFID,
 } from '@ashlar/core'
@@ -120,7 +121,7 @@ export async function removeStaleLinkto(ctx: Ctx, loc: Loc, on: Subvolume): Prom
   const xdata = new Dict()
     .setInt('unlink-only-if-dht-linkto-file', 1)
     .setInt('dont-unlink-for-open-fd', 1)
-  await on.unlink(internalCtx(ctx), { loc, xflags: 0, xdata })
+  await on.unlink(removerCtx(ctx), { loc, xflags: 0, xdata })
 }
 
 /**
@@ -130,5 +131,10 @@ export async function removeStaleLinkto(ctx: Ctx, loc: Loc, on: Subvolume): Prom
 export async function removeLinkto(ctx: Ctx, loc: Loc, on: Subvolume, gfid?: Gfid): Promise<void> {
   const xdata = new Dict().setInt('unlink-only-if-dht-linkto-file', 1)
   if (gfid !== undefined) xdata.setGfid(UNLINK_GFID, gfid)
-  await on.unlink(internalCtx(ctx), { loc, xflags: 0, xdata })
+  await on.unlink(removerCtx(ctx), { loc, xflags: 0, xdata })
+}
+
+/** Under root-squash a GlusterFS brick lets only a caller with a negative pid remove a linkto file. */
+function removerCtx(ctx: Ctx): Ctx {
+  return { ...internalCtx(ctx), pid: SpecialPid.NO_ROOT_SQUASH }
 }
