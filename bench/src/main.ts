@@ -16,7 +16,7 @@ const USAGE = `Usage: npm run bench -- [OPTIONS]             what they do in a s
        npm run bench -- failover [OPTIONS]    what the loss of one brick of three costs
 
   --rounds N           [3]
-  --targets NAME,...   local, glusterfs, ashlar [these three]; bare: the least that copies can cost
+  --targets NAME,...   local, glusterfs, ashlar [all]
   --directory DIR      where bricks and mounts are [/tmp]
 
   --rows BEGINNING,... rows of the table, by the beginnings of their names [all]

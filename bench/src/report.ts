@@ -46,21 +46,25 @@ function shown(value: number | undefined): string {
   return value >= 100 ? Math.round(value).toLocaleString('en') : value.toFixed(1)
 }
 
-/** Rows of medians, with what Ashlar is to the others, and what the least possible is to GlusterFS. */
+/** Rows of medians, with what Ashlar is to the others. */
 export function table(results: readonly Result[], targets: readonly string[]): string {
-  const pairs = targets.filter(name => name !== 'ashlar').map(name => ['ashlar', name])
-  if (targets.includes('bare') && targets.includes('glusterfs')) pairs.push(['bare', 'glusterfs'])
-  const head = ['', 'unit', ...targets, ...pairs.map(pair => pair.join(' / '))]
-  const lines = results.map(({ row, unit, values }) => {
-    const medianOf = (name: string): number | undefined =>
-      values[name] === undefined ? undefined : median(values[name])
-    const ratios = pairs.map(pair => {
-      const [one, other] = pair.map(medianOf)
-      return one === undefined || other === undefined || other === 0
+  const others = targets.filter(name => name !== 'ashlar')
+  const head = ['', 'unit', ...targets, ...others.map(name => `ashlar / ${name}`)]
+  const lines = results.map(result => {
+    const medians = new Map(
+      targets.map(name => [
+        name,
+        result.values[name] === undefined ? undefined : median(result.values[name]),
+      ]),
+    )
+    const own = medians.get('ashlar')
+    const ratios = others.map(name => {
+      const other = medians.get(name)
+      return own === undefined || other === undefined || other === 0
         ? '-'
-        : `${(one / other).toFixed(2)}×`
+        : `${(own / other).toFixed(2)}×`
     })
-    return [row, unit, ...targets.map(name => shown(medianOf(name))), ...ratios]
+    return [result.row, result.unit, ...targets.map(name => shown(medians.get(name))), ...ratios]
   })
   return columns([head, ...lines])
 }

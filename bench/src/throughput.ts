@@ -13,7 +13,6 @@ import { run } from './command.ts'
 import { keepResults, type Result, say, table } from './report.ts'
 import { startAll, type Target, volumeShape } from './target.ts'
 import { ashlar, PORT } from './targets/ashlar.ts'
-import { bare, BARE_ROWS } from './targets/bare.ts'
 import { glusterfs } from './targets/glusterfs.ts'
 import { local } from './targets/local.ts'
 import { type Row, ROWS, type Sizes } from './workloads.ts'
@@ -99,20 +98,13 @@ function rowsOf(beginnings: string | undefined): readonly Row[] {
   return ROWS.filter(row => words.some(word => row.name.startsWith(word)))
 }
 
-function checkBare(volume: string, rows: readonly Row[]): void {
-  if (/^replica \d+$/.test(volume) && rows.every(row => BARE_ROWS.includes(row.name))) return
-  const words = BARE_ROWS.map(name => name.split(' ')[0]).join(',')
-  throw new ArgumentError(`the target bare needs --volume 'replica N', and --rows of ${words}`)
-}
-
 /** Measures what the words of the command line ask for. */
 export async function throughput(words: readonly string[]): Promise<void> {
   const { values: flags } = parseArgs({ args: [...words], options: OPTIONS })
   for (const key of COUNTS) countOf(flags, key)
-  const wanted = namesOf(flags, 'targets', ['local', 'glusterfs', 'ashlar', 'bare'])
+  const wanted = namesOf(flags, 'targets', ['local', 'glusterfs', 'ashlar'])
   const shape = volumeShape(flags.volume)
   const rows = rowsOf(flags.rows)
-  if (wanted.has('bare')) checkBare(flags.volume, rows)
   const parent = flags.directory ?? tmpdir()
   const directory = mkdtempSync(join(parent, 'ashlar-bench-'))
   const sizes: Sizes = {
@@ -127,7 +119,6 @@ export async function throughput(words: readonly string[]): Promise<void> {
     local(directory),
     glusterfs(directory, shape),
     ashlar(directory, PORT, shape),
-    bare(directory, shape),
   ].filter(target => wanted.has(target.name))
   const started = await startAll(all)
   const results: Result[] = []

@@ -5,10 +5,6 @@
 
 export { FuseBridge, type BridgeStatus } from './bridge/bridge.ts'
 export type { BridgeOptions } from './bridge/options.ts'
-export { Request } from './bridge/request.ts'
 export { FuseDevice, type FuseDeviceOptions, mountFuse } from './device.ts'
-export { Linger } from './linger.ts'
 export { FS_SUBTYPE, MountError, type MountOptions, unmountPath } from './mount.ts'
-export * as protocol from './protocol/constants.ts'
 export { printReply, printRequest } from './protocol/print.ts'
-export * as layouts from './protocol/table.ts'
