@@ -1,0 +1,69 @@
+/** The option reference, from glusterd's table of keys and the translators' option schemas. */
+
+import type { OptionSpec } from '@ashlar/core'
+import { xlators } from '@ashlar/xlators'
+import { OPTION_DOCS } from '../../packages/glusterd/src/options/docs.ts'
+import type { OptionRow } from '../../packages/glusterd/src/options/row.ts'
+import { OPTION_TABLE } from '../../packages/glusterd/src/options/table.ts'
+import { code, page, table } from './markdown.ts'
+
+/** Keys from which glusterd computes the name of the translator's option. */
+const APPLIED_BY_GLUSTERD = /^(auth\.(allow|reject)|diagnostics\.(brick|client)-log-level)$/
+
+/** True if the key adds the translator to the graph or removes it. */
+function isSwitch({ toggle, handler, xlator }: OptionRow): boolean {
+  return toggle === true || (handler !== undefined && xlator.startsWith('performance/'))
+}
+
+/** Undefined if no translator of this release takes the key. */
+function descriptionOf(row: OptionRow): string | undefined {
+  const definition = xlators.get(row.xlator)
+  if (definition === undefined) return undefined
+  const spec: OptionSpec | undefined = definition.options[row.option]
+  if (spec !== undefined) return spec.doc
+  return APPLIED_BY_GLUSTERD.test(row.key) || isSwitch(row) ? OPTION_DOCS[row.key] : undefined
+}
+
+function valuesOf({ values, kind, min, max, toggle }: OptionRow): string {
+  if (values !== undefined) return values.join(', ')
+  const bounds = [min === undefined ? '' : `≥ ${min}`, max === undefined ? '' : `≤ ${max}`]
+  return [kind ?? (toggle === true ? 'bool' : ''), ...bounds].filter(Boolean).join(', ')
+}
+
+function listByPrefix(keys: readonly string[]): string {
+  const prefixOf = (key: string): string => key.slice(0, key.indexOf('.'))
+  return [...new Set(keys.map(prefixOf))]
+    .map(prefix => keys.filter(key => prefixOf(key) === prefix))
+    .map(group => `- ${group.map(code).join(', ')}`)
+    .join('\n')
+}
+
+export function optionReference(): string {
+  const sections = new Map<string, string[][]>()
+  const described = new Set<string>()
+  for (const row of OPTION_TABLE) {
+    const description = descriptionOf(row)
+    // The `nfs` keys configure GlusterFS's NFS server, which Ashlar does not have.
+    if (description === undefined || row.key.startsWith('performance.nfs.')) continue
+    described.add(row.key)
+    const cells = [code(row.key), code(row.mapDefault ?? row.default ?? ''), valuesOf(row)]
+    sections.set(row.xlator, [...(sections.get(row.xlator) ?? []), [...cells, description]])
+  }
+  const others = new Set(OPTION_TABLE.map(({ key }) => key).filter(key => !described.has(key)))
+  return page(
+    'Volume options',
+    'Change an option with `gluster volume set VOL KEY VALUE`, read it with `gluster volume get VOL KEY`, and restore\n' +
+      'its default with `gluster volume reset VOL KEY`. Changes apply to running bricks and mounts. Sizes take a unit\n' +
+      '(`256MB`); times are in seconds. `volume create` sets some options itself: `gluster volume info` lists them.',
+    ...[...sections.keys()]
+      .sort()
+      .map(
+        type =>
+          `## ${type}\n\n${table(['Key', 'Default', 'Values', 'Description'], sections.get(type) ?? [])}`,
+      ),
+    '## Other keys',
+    'glusterd also knows the following keys of GlusterFS 10.3, so that it can adopt a volume that has them and hand it\n' +
+      'back. No translator of this release declares them: unless another page describes a key, expect no effect.',
+    listByPrefix([...others].sort()),
+  )
+}
