@@ -1,11 +1,11 @@
 // Many files: made, crawled and removed, with the memory of client and bricks bounded.
 // ASHLAR_CRAWL_FILES=100000 makes it the long crawl.
 import { connect, type Volume } from 'ashlar'
-import { memoryOf, succeed } from '@ashlar/testkit'
+import { memoryOf, sized, succeed } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
 
-const FILES = Number(process.env['ASHLAR_CRAWL_FILES'] ?? 10_000)
+const FILES = Number(process.env['ASHLAR_CRAWL_FILES'] ?? sized(1000, 10_000))
 const FILES_IN_DIRECTORY = 1000
 const AT_ONCE = 50
 const MIB = 1024 * 1024

@@ -2,7 +2,7 @@
 // The bounds leave room for a machine that does other things; `npm run bench -- failover` measures.
 import * as fs from 'node:fs/promises'
 import { constants } from 'node:fs'
-import { Cluster, isAlive, type Mount, signal, succeed, until } from '@ashlar/testkit'
+import { Cluster, isAlive, type Mount, signal, sized, succeed, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 import { type Pace, streamTo } from './stream.ts'
@@ -16,7 +16,7 @@ const BUSY_MS = 1_500
 const HEARD_MS_MAX = 10_000
 /** From the return of a brick until nothing is pending: the daemon's back-off, its sweep, and room. */
 const HEALED_MS_MAX = 20_000
-const FILES = 300
+const FILES = sized(60, 300)
 const FILE_BYTES = 64 * 1024
 
 describe.skipIf(obstacle !== undefined)('the loss of one brick of three', () => {

@@ -5,11 +5,21 @@ import { once } from 'node:events'
 import * as fs from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { Cluster, isAlive, type Mount, run, signal, succeed, until } from '@ashlar/testkit'
+import {
+  Cluster,
+  isAlive,
+  longCases,
+  type Mount,
+  run,
+  signal,
+  sized,
+  succeed,
+  until,
+} from '@ashlar/testkit'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
 
-const ROUNDS = 150
+const ROUNDS = sized(30, 150)
 const python =
   obstacle === undefined && (await run('python3', ['-c', 'import sqlite3'])).status === 0
 const missing = obstacle ?? (python ? undefined : 'python3 with sqlite3 is not installed')
@@ -126,7 +136,9 @@ for statement in sys.argv[2:]:
       'create table log (who text, n integer unique)',
     )
     await Promise.all(
-      paths.map((path, i) => succeed('python3', ['-c', TRANSACT, path, '150', `mount ${i}`])),
+      paths.map((path, i) =>
+        succeed('python3', ['-c', TRANSACT, path, String(ROUNDS), `mount ${i}`]),
+      ),
     )
     for (const path of paths) {
       expect(
@@ -136,7 +148,7 @@ for statement in sys.argv[2:]:
           'select count(*), count(distinct who), max(n) from log',
           'pragma integrity_check',
         ),
-      ).toBe("[(300,)]\n[(300, 2, 300)]\n[('ok',)]\n")
+      ).toBe(`[(${2 * ROUNDS},)]\n[(${2 * ROUNDS}, 2, ${2 * ROUNDS})]\n[('ok',)]\n`)
     }
   })
 })
@@ -225,10 +237,12 @@ class Program {
   }
 }
 
-describe.skipIf(missing !== undefined).each([
-  { volume: 'distributed', bricks: 2, shape: [] },
-  { volume: 'replicated', bricks: 3, shape: ['replica', '3'] },
-])('locks over a change of the graph of a $volume volume', ({ bricks, shape }) => {
+describe
+  .skipIf(missing !== undefined)
+  .each([
+    ...longCases({ volume: 'distributed', bricks: 2, shape: [] }),
+    { volume: 'replicated', bricks: 3, shape: ['replica', '3'] },
+  ])('locks over a change of the graph of a $volume volume', ({ bricks, shape }) => {
   let cluster: Cluster
   let mounts: [Mount, Mount]
   const programs: Program[] = []

@@ -4,11 +4,11 @@
 import { closeSync, linkSync, openSync, statSync, writeSync } from 'node:fs'
 import * as fs from 'node:fs/promises'
 import { S_IFDIR } from '@ashlar/core'
-import { Cluster, type Mount, signal, until } from '@ashlar/testkit'
+import { Cluster, type Mount, signal, sized, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
-const ROUNDS = 40
+const ROUNDS = sized(12, 40)
 /** More than clients keep of a small file. */
 const LARGE = 100_000
 /** Names that are looked up and not there, between two that are made: it takes 8 for a listing. */

@@ -6,7 +6,16 @@ import * as fs from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { isMounted, processesOf, run, signal, succeed, unmountPath, until } from '@ashlar/testkit'
+import {
+  isMounted,
+  longOnly,
+  processesOf,
+  run,
+  signal,
+  succeed,
+  unmountPath,
+  until,
+} from '@ashlar/testkit'
 import { afterEach, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
@@ -138,7 +147,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(processesOf(home)).toEqual([])
   })
 
-  test('ends without a trace however often Ctrl-C is pressed', async () => {
+  longOnly(test)('ends without a trace however often Ctrl-C is pressed', async () => {
     const home = makeHome()
     const quick = start(home)
     await started(quick)
@@ -181,7 +190,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(processesOf(home)).toEqual([])
   })
 
-  test('ends without a trace when its glusterd dies', async () => {
+  longOnly(test)('ends without a trace when its glusterd dies', async () => {
     const home = makeHome()
     const quick = start(home, QUICK)
     await started(quick)
@@ -193,7 +202,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(processesOf(home)).toEqual([])
   })
 
-  test('stops volumes that were made beside its own, and starts them again', async () => {
+  longOnly(test)('stops volumes that were made beside its own, and starts them again', async () => {
     const home = makeHome()
     const first = start(home, QUICK)
     await started(first)
@@ -229,7 +238,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(await third.end('SIGINT')).toBe(0)
   })
 
-  test('ends without a trace also when nobody reads any more what it says', async () => {
+  longOnly(test)('ends without a trace also when nobody reads any more what it says', async () => {
     const home = makeHome()
     const quick = start(home, QUICK)
     await started(quick)
@@ -239,7 +248,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(processesOf(home)).toEqual([])
   })
 
-  test('works on a machine that is called localhost', async () => {
+  longOnly(test)('works on a machine that is called localhost', async () => {
     const home = makeHome()
     const named = 'hostname localhost; exec node scripts/quick-start.mjs'
     const quick = start(home, ['unshare', '--uts', 'bash', '-c', named])
@@ -248,7 +257,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(processesOf(home)).toEqual([])
   })
 
-  test('ends also while somebody uses the mount', async () => {
+  longOnly(test)('ends also while somebody uses the mount', async () => {
     const home = makeHome()
     const quick = start(home, QUICK)
     await started(quick)
@@ -259,7 +268,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(processesOf(home)).toEqual([])
   })
 
-  test('ends also while another mount namespace has a copy of the mount', async () => {
+  longOnly(test)('ends also while another mount namespace has a copy of the mount', async () => {
     const home = makeHome()
     const quick = start(home, QUICK)
     await started(quick)

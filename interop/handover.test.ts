@@ -1,5 +1,6 @@
 // A server changes hands: the daemon, the volume's definition and the bricks of one kind are served
 // by the other, and back.
+import { longCases } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { OPERATIONS } from './operations.ts'
 import { type Kind, obstacle, Site, TREE } from './servers.ts'
@@ -20,31 +21,34 @@ for brick in /data/brick*; do
 done`
 
 describe.skipIf(obstacle !== undefined)('a server changes hands', () => {
-  test.each(['ours', 'glusterfs'] as const)('from %s and back', async first => {
-    await using site = await Site.start(first, 3)
-    const second = OTHER[first]
+  test.each(['glusterfs', ...longCases('ours' as const)] as const)(
+    'from %s and back',
+    async first => {
+      await using site = await Site.start(first, 3)
+      const second = OTHER[first]
 
-    await site.mount(first, MOUNT)
-    for (const [i, { does }] of OPERATIONS.entries())
-      await site.in(MOUNT, `mkdir ${i}; cd ${i}; ${does}`)
-    const before = await site.in(MOUNT, TREE)
-    const bricks = await site.in('/', BRICK_XATTRS)
-    await site.unmount(MOUNT)
+      await site.mount(first, MOUNT)
+      for (const [i, { does }] of OPERATIONS.entries())
+        await site.in(MOUNT, `mkdir ${i}; cd ${i}; ${does}`)
+      const before = await site.in(MOUNT, TREE)
+      const bricks = await site.in('/', BRICK_XATTRS)
+      await site.unmount(MOUNT)
 
-    await site.handOver(second)
-    await site.mount(second, MOUNT)
-    expect(await site.in(MOUNT, TREE)).toBe(before)
-    expect(await site.in('/', BRICK_XATTRS)).toBe(bricks)
-    await site.in(
-      MOUNT,
-      'mkdir more; for i in $(seq 20); do echo $i > more/$i; done; mv 0 zero; rm -r 1',
-    )
-    const changed = await site.in(MOUNT, TREE)
-    await site.unmount(MOUNT)
+      await site.handOver(second)
+      await site.mount(second, MOUNT)
+      expect(await site.in(MOUNT, TREE)).toBe(before)
+      expect(await site.in('/', BRICK_XATTRS)).toBe(bricks)
+      await site.in(
+        MOUNT,
+        'mkdir more; for i in $(seq 20); do echo $i > more/$i; done; mv 0 zero; rm -r 1',
+      )
+      const changed = await site.in(MOUNT, TREE)
+      await site.unmount(MOUNT)
 
-    await site.handOver(first)
-    await site.mount(first, MOUNT)
-    expect(await site.in(MOUNT, TREE)).toBe(changed)
-    await site.in(MOUNT, 'rm -r *; test -z "$(ls -A)"')
-  })
+      await site.handOver(first)
+      await site.mount(first, MOUNT)
+      expect(await site.in(MOUNT, TREE)).toBe(changed)
+      await site.in(MOUNT, 'rm -r *; test -z "$(ls -A)"')
+    },
+  )
 })

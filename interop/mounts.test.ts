@@ -1,14 +1,16 @@
 // Mounts of both kinds on volumes of both kinds, at once: whatever one does, the other sees the same.
-import { until, within } from '@ashlar/testkit'
+import { longCases, until, within } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { OPERATIONS } from './operations.ts'
 import { type Kind, obstacle, Site, TREE, VOLUME } from './servers.ts'
 
 const SITES: readonly { readonly server: Kind; readonly bricks: number }[] = [
   { server: 'ours', bricks: 2 },
-  { server: 'glusterfs', bricks: 1 },
   { server: 'glusterfs', bricks: 2 },
-  { server: 'glusterfs', bricks: 3 },
+  ...longCases(
+    { server: 'glusterfs', bricks: 1 } as const,
+    { server: 'glusterfs', bricks: 3 } as const,
+  ),
 ]
 const MOUNTS: Readonly<Record<Kind, string>> = { ours: '/mnt/ours', glusterfs: '/mnt/glusterfs' }
 const PAIRS: readonly (readonly [Kind, Kind])[] = [

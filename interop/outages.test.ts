@@ -1,6 +1,6 @@
 /** Bricks of GlusterFS die one after the other under our clients and our self-heal daemon. */
 
-import { Dice, until } from '@ashlar/testkit'
+import { Dice, longOnly, until } from '@ashlar/testkit'
 import { describe, expect, it } from 'vitest'
 import { audit, compareCopies, isHealed, SECONDS, type Trouble, Users } from '../e2e/users.ts'
 import { obstacle, Site } from './servers.ts'
@@ -41,7 +41,7 @@ function killing(site: Site, dice: Dice): Trouble {
 }
 
 describe.skipIf(obstacle !== undefined)('outages of bricks of GlusterFS', () => {
-  it(
+  longOnly(it)(
     'lose nothing that was acknowledged to our clients, and bring nothing back',
     async () => {
       const seed = Number(process.env['ASHLAR_SEED'] ?? 34)

@@ -1,5 +1,6 @@
 // Programs over libgfapi on our volume, and our library on GlusterFS's.
 import { existsSync } from 'node:fs'
+import { longCases, longOnly } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type Kind, obstacle, Site } from './servers.ts'
 
@@ -27,7 +28,7 @@ describe.skipIf(obstacle !== undefined)('programs over libgfapi on our volume', 
     await site?.[Symbol.asyncDispose]()
   })
 
-  test.skipIf(!QEMU)('qemu-img and qemu-io', { timeout: PATIENCE_MS }, async () => {
+  longOnly(test.skipIf(!QEMU))('qemu-img and qemu-io', { timeout: PATIENCE_MS }, async () => {
     await site.in('/', `qemu-img create -f qcow2 ${DISK} 64M 2>&1`)
     const io = await site.in(
       '/',
@@ -53,12 +54,16 @@ describe.skipIf(obstacle !== undefined)('programs over libgfapi on our volume', 
   })
 })
 
-describe.skipIf(obstacle !== undefined).each([
-  { server: 'glusterfs', bricks: 1 },
-  { server: 'glusterfs', bricks: 2 },
-  { server: 'glusterfs', bricks: 3 },
-  { server: 'ours', bricks: 3 },
-] as readonly { server: Kind; bricks: number }[])(
+describe
+  .skipIf(obstacle !== undefined)
+  .each([
+    { server: 'glusterfs', bricks: 2 },
+    ...longCases(
+      { server: 'glusterfs', bricks: 1 },
+      { server: 'glusterfs', bricks: 3 },
+      { server: 'ours', bricks: 3 },
+    ),
+  ] as readonly { server: Kind; bricks: number }[])(
   'our library on a volume of $server, bricks: $bricks',
   ({ server, bricks }) => {
     test('does a bit of everything, and a mount of GlusterFS sees it', async () => {

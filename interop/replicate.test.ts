@@ -1,7 +1,7 @@
 /** Replicated volumes, shared with GlusterFS: its clients and ours, its bricks and ours. */
 
 import { readFile } from 'node:fs/promises'
-import { until } from '@ashlar/testkit'
+import { longCases, longOnly, until } from '@ashlar/testkit'
 import { describe, expect, it } from 'vitest'
 import { type Kind, obstacle, Site, TREE } from './servers.ts'
 
@@ -48,7 +48,7 @@ async function healed(site: Site): Promise<void> {
 const storm = (rounds: number, ...places: string[]): string =>
   `node interop/storm.mjs ${rounds} ${places.join(' ')}`
 
-describe.skipIf(obstacle !== undefined)('both clients on one volume of ours', () => {
+longOnly(describe.skipIf(obstacle !== undefined))('both clients on one volume of ours', () => {
   it.each([
     ['replica 2', 2, -1],
     ['replica 3', 3, -1],
@@ -140,7 +140,7 @@ async function expectAlike(site: Site): Promise<void> {
   expect(await site.in('/data/brick3', BRICK_TREE)).toBe(first)
 }
 
-describe.skipIf(obstacle !== undefined)('an outage on bricks of GlusterFS', () => {
+longOnly(describe.skipIf(obstacle !== undefined))('an outage on bricks of GlusterFS', () => {
   it(
     'leaves the same changelogs and indices by either client, and each heals what the other left',
     async () => {
@@ -166,11 +166,14 @@ describe.skipIf(obstacle !== undefined)('an outage on bricks of GlusterFS', () =
 })
 
 describe.skipIf(obstacle !== undefined)('an outage on bricks of ours', () => {
-  it.each([
-    ['rep2', 'replica 2', 2, 1],
+  type Outage = [recording: string, shape: string, bricks: number, away: number]
+  it.each<Outage>([
     ['rep3', 'replica 3', 3, 3],
-    ['arb', 'replica 3 arbiter 1', 3, 3],
-    ['arb-data-brick-down', 'replica 3 arbiter 1', 3, 1],
+    ...longCases<Outage>(
+      ['rep2', 'replica 2', 2, 1],
+      ['arb', 'replica 3 arbiter 1', 3, 3],
+      ['arb-data-brick-down', 'replica 3 arbiter 1', 3, 1],
+    ),
   ])(
     'leaves what was recorded of GlusterFS, and is healed: %s',
     async (name, shape, bricks, away) => {
@@ -201,7 +204,7 @@ for (let line; (line = fs.readFileSync("/run/lines")).length > 0; ) {
 }'`
 
 describe.skipIf(obstacle !== undefined)('a client of GlusterFS on bricks of ours', () => {
-  it(
+  longOnly(it)(
     'leaves the same times on all copies when it sets an extended attribute',
     async () => {
       await using site = await Site.start('ours', 3, 'replica 3')
@@ -251,31 +254,34 @@ describe.skipIf(obstacle !== undefined)('a client of GlusterFS on bricks of ours
   )
 })
 
-describe.skipIf(obstacle !== undefined)('a directory that a client of GlusterFS removes', () => {
-  it(
-    'goes from a brick, too, that has missed what was removed in it',
-    async () => {
-      await using site = await Site.start('ours', 3, 'replica 3')
-      await site.mount('glusterfs', '/mnt/theirs')
-      await site.in('/mnt/theirs', 'mkdir -p d/inner; touch d/inner/f kept')
-      await site.gluster(`volume set ${VOLUME} cluster.self-heal-daemon off`)
-      const start = await site.killBrick(3)
-      await site.in('/mnt/theirs', 'rm d/inner/f')
-      await site.machine.script(start)
-      await until('the client has all bricks again', HEAL_MS, async () => {
-        await site.in('/mnt/theirs', 'touch again; rm again')
-        const tries = await site.in('/data/brick3', 'stat -c %Y .; stat -c %Y ../brick1')
-        return new Set(tries.split('\n')).size === 1 ? true : undefined
-      })
-      await site.in('/mnt/theirs', 'rmdir d/inner d')
-      await site.gluster(`volume set ${VOLUME} cluster.self-heal-daemon on`)
-      await healed(site)
-      await expectAlike(site)
-      expect(await site.in('/data/brick3', 'ls')).toBe('kept')
-    },
-    TEST_MS,
-  )
-})
+longOnly(describe.skipIf(obstacle !== undefined))(
+  'a directory that a client of GlusterFS removes',
+  () => {
+    it(
+      'goes from a brick, too, that has missed what was removed in it',
+      async () => {
+        await using site = await Site.start('ours', 3, 'replica 3')
+        await site.mount('glusterfs', '/mnt/theirs')
+        await site.in('/mnt/theirs', 'mkdir -p d/inner; touch d/inner/f kept')
+        await site.gluster(`volume set ${VOLUME} cluster.self-heal-daemon off`)
+        const start = await site.killBrick(3)
+        await site.in('/mnt/theirs', 'rm d/inner/f')
+        await site.machine.script(start)
+        await until('the client has all bricks again', HEAL_MS, async () => {
+          await site.in('/mnt/theirs', 'touch again; rm again')
+          const tries = await site.in('/data/brick3', 'stat -c %Y .; stat -c %Y ../brick1')
+          return new Set(tries.split('\n')).size === 1 ? true : undefined
+        })
+        await site.in('/mnt/theirs', 'rmdir d/inner d')
+        await site.gluster(`volume set ${VOLUME} cluster.self-heal-daemon on`)
+        await healed(site)
+        await expectAlike(site)
+        expect(await site.in('/data/brick3', 'ls')).toBe('kept')
+      },
+      TEST_MS,
+    )
+  },
+)
 
 /** What of a brick's directories rests aside, or has a gfid that another one has. */
 const MISPLACED = `
@@ -305,7 +311,7 @@ describe.skipIf(obstacle !== undefined)('bricks of GlusterFS with our self-heal 
     TEST_MS,
   )
 
-  it(
+  longOnly(it)(
     'outlive questions for the path of a file that was linked in a directory which is gone',
     async () => {
       await using site = await Site.start('glusterfs', 3, 'replica 3')

@@ -1,11 +1,12 @@
+import { sized } from '../long-run.ts'
 import { describe, expect, it } from 'vitest'
 import { ASKED_SHAPES, type Shape } from './plan.ts'
 import { simulate } from './simulate.ts'
 
-/** Every run of the tests has these; `npm run simulate` has as many as one likes. */
-const SEEDS = 150
+/** `npm run simulate` runs any number of seeds. */
+const SEEDS = sized(40, 150)
 /** Of each kind that no seed has by itself. */
-const ASKED_SEEDS = 20
+const ASKED_SEEDS = sized(5, 20)
 /** What once failed, and may do so where no smaller test would. */
 const MENDED: readonly (readonly [what: string, seeds: readonly number[]])[] = [
   ['reads nothing that a brick back too soon has left', [79016, 923193]],
@@ -15,7 +16,7 @@ const MENDED: readonly (readonly [what: string, seeds: readonly number[]])[] = [
   ['heals nothing from a brick that has lost its power unblamed', [1204559]],
 ]
 /** A crowd does much more in each. */
-const CROWD_SEEDS = 9
+const CROWD_SEEDS = sized(1, 9)
 /** Seconds on a machine that has nothing else to do. */
 const ALL_MS = 180_000
 

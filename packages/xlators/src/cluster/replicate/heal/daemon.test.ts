@@ -10,7 +10,7 @@ import {
   LockType,
   systemClock,
 } from '@ashlar/core'
-import { BrickSet, good, until } from '@ashlar/testkit'
+import { BrickSet, good, longOnly, until } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
 import { type Healer, healerOf, type HealingXlator } from '../healer.ts'
 import { replicate } from '../index.ts'
@@ -150,23 +150,27 @@ it('does not sweep over and over for what cannot be healed', async () => {
   expect(crawls()).toBe(before)
 }, 60_000)
 
-it('does not sweep for files that are only being written', async () => {
-  bricks = await BrickSet.start({ count: 3 })
-  const daemon = await bricks.join(replicate, DAEMON)
-  const healer = healerOf(daemon.top as HealingXlator) as Healer
-  const client = await bricks.join(replicate, OPTIONS)
-  const ended = (): boolean => healer.statistics().every(each => each.ended !== undefined)
-  const crawls = (): number => healer.statistics().length
-  await until('the first sweep has ended', HEAL_MS, () => crawls() >= 3 && ended())
-  const before = crawls()
-  const requests = (): number => daemon.meddler(0).requests
-  const quiet = requests()
-  let written = 0
-  // Each look at the indices asks two questions; the second look at dirty files would have brought a sweep.
-  await until('the indices were looked at three times', HEAL_MS, async () => {
-    await client.volume.write(`/f${written++}`, 'data')
-    return requests() >= quiet + 6
-  })
-  expect(written).toBeGreaterThan(10)
-  expect(crawls()).toBe(before)
-}, 60_000)
+longOnly(it)(
+  'does not sweep for files that are only being written',
+  async () => {
+    bricks = await BrickSet.start({ count: 3 })
+    const daemon = await bricks.join(replicate, DAEMON)
+    const healer = healerOf(daemon.top as HealingXlator) as Healer
+    const client = await bricks.join(replicate, OPTIONS)
+    const ended = (): boolean => healer.statistics().every(each => each.ended !== undefined)
+    const crawls = (): number => healer.statistics().length
+    await until('the first sweep has ended', HEAL_MS, () => crawls() >= 3 && ended())
+    const before = crawls()
+    const requests = (): number => daemon.meddler(0).requests
+    const quiet = requests()
+    let written = 0
+    // Each look at the indices asks two questions; the second look at dirty files would have brought a sweep.
+    await until('the indices were looked at three times', HEAL_MS, async () => {
+      await client.volume.write(`/f${written++}`, 'data')
+      return requests() >= quiet + 6
+    })
+    expect(written).toBeGreaterThan(10)
+    expect(crawls()).toBe(before)
+  },
+  60_000,
+)

@@ -35,6 +35,7 @@ import {
   meddler,
   meddlerOf,
   type SetGraph,
+  sized,
   type TestVolume,
   until,
   within,
@@ -331,8 +332,8 @@ it.each(['mtime', 'ctime'])(
   },
 )
 
-it('merges a directory of ten thousand files, most of which are on one side only', async () => {
-  const names = 3334
+it('merges a large directory of files, most of which are on one side only', async () => {
+  const names = sized(150, 3334)
   await start(2)
   await bricks.mkdir('/d')
   for (let i = 0; i < names; i++) await bricks.write(`/d/same${i}`, '', [0, 1])

@@ -1,11 +1,11 @@
 /** How many requests heals take: what an outage leaves behind is healed at the pace of round trips. */
 
-import { BrickSet, until } from '@ashlar/testkit'
+import { BrickSet, sized, until } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
 import { healerOf, type HealingXlator } from '../healer.ts'
 import { replicate } from '../index.ts'
 
-const FILES = 1000
+const FILES = sized(200, 1000)
 const HEAL_MS = 60_000
 const OPTIONS = { 'granular-entry-heal': 'on', 'quorum-type': 'auto' }
 
@@ -16,7 +16,7 @@ it.each([
   ['a directory that was there', false],
   ['a directory in one that are new as well', true],
 ])(
-  'heals a thousand new files of 64 KiB in %s with few requests each',
+  'heals many new files of 64 KiB in %s with few requests each',
   async (_, fresh) => {
     bricks = await BrickSet.start({ count: 3 })
     const content = Buffer.alloc(64 * 1024, 'x')
@@ -54,7 +54,7 @@ it.each([
     // The brick that gets the files: 8, each of the others: 5.
     expect(Math.max(...requests)).toBeLessThan(9)
     expect(Math.min(...requests)).toBeLessThan(6)
-    expect(await bricks.brick(2).read('/top/d/f999')).toBe(content.toString())
+    expect(await bricks.brick(2).read(`/top/d/f${FILES - 1}`)).toBe(content.toString())
   },
   120_000,
 )
