@@ -1,5 +1,5 @@
 // How a mounted volume behaves to programs: what POSIX says of names, attributes, links, locks,
-// holes and open files. The whole of pjdfstest is run by hand: docs/posix.md.
+// holes and open files. The whole of pjdfstest is run by hand: HACKING.md.
 import * as fs from 'node:fs/promises'
 import { succeed } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'

@@ -28,7 +28,7 @@ describe('README', () => {
   test('has the commands that are tested', () => {
     expect(BLOCKS).toHaveLength(3)
     // The first is run by .ci/run and e2e/quick-start.test.ts, the third is what runs this.
-    expect(BLOCKS[0]).toBe('npm ci\nnpm start\n')
+    expect(BLOCKS[0]).toBe('npm start\n')
     expect(BLOCKS[2]).toBe('npm test\n')
   })
 
@@ -49,7 +49,7 @@ gluster --mode=script volume stop gv0
   })
 
   test.skipIf(blocked !== undefined)('installing, and a user of fstab', async () => {
-    const [install] = blocksOf(readFileSync(join(CHECKOUT, 'docs/operating.md'), 'utf8'))
+    const [install] = blocksOf(readFileSync(join(CHECKOUT, 'docs/installing.md'), 'utf8'))
     expect(install).toMatch(/^npm ci\nnpm run build\n/)
     const out = await inMachine(`
 ${(install as string).replace(/^npm ci\nnpm run build\n/, '')}
