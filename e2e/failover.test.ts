@@ -2,7 +2,16 @@
 // The bounds leave room for a machine that does other things; `npm run bench -- failover` measures.
 import * as fs from 'node:fs/promises'
 import { constants } from 'node:fs'
-import { Cluster, isAlive, type Mount, signal, sized, succeed, until } from '@ashlar/testkit'
+import {
+  Cluster,
+  isAlive,
+  longCases,
+  type Mount,
+  signal,
+  sized,
+  succeed,
+  until,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 import { type Pace, streamTo } from './stream.ts'
@@ -55,27 +64,27 @@ describe.skipIf(obstacle !== undefined)('the loss of one brick of three', () => 
     return until('the writer goes on', 30_000, () => pace.count > from + 100)
   }
 
-  test.each([
-    ['buffered', 0],
-    ['synchronous', constants.O_SYNC],
-  ])('%s writes go on when a brick is killed, and none is lost', async (name, flags) => {
-    const stream = await streamTo(at(name), flags)
-    await goesOn(stream)
-    const pid = cluster.brickPid('gv0', VICTIM) as number
-    stream.mark()
-    signal(pid, 'SIGKILL')
-    await until('the brick is dead', 5_000, () => !isAlive(pid))
-    await goesOn(stream)
-    await stream.end()
-    expect(stream.errors).toEqual([])
-    expect(stream.longestSinceMark).toBeLessThan(RESET_MS_MAX)
-    await stream.expectIn(at(name))
+  test.each([...longCases<[string, number]>(['buffered', 0]), ['synchronous', constants.O_SYNC]])(
+    '%s writes go on when a brick is killed, and none is lost',
+    async (name, flags) => {
+      const stream = await streamTo(at(name), flags)
+      await goesOn(stream)
+      const pid = cluster.brickPid('gv0', VICTIM) as number
+      stream.mark()
+      signal(pid, 'SIGKILL')
+      await until('the brick is dead', 5_000, () => !isAlive(pid))
+      await goesOn(stream)
+      await stream.end()
+      expect(stream.errors).toEqual([])
+      expect(stream.longestSinceMark).toBeLessThan(RESET_MS_MAX)
+      await stream.expectIn(at(name))
 
-    await cluster.command('volume', 'start', 'gv0', 'force')
-    await healed()
-    await alike()
-    await stream.expectIn(`${cluster.brickPath('gv0', VICTIM)}/${name}`)
-  })
+      await cluster.command('volume', 'start', 'gv0', 'force')
+      await healed()
+      await alike()
+      await stream.expectIn(`${cluster.brickPath('gv0', VICTIM)}/${name}`)
+    },
+  )
 
   test('a brick hangs: writes wait for the ping-timeout that was set last', async () => {
     const heard = async (): Promise<number> =>

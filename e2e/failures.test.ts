@@ -4,7 +4,16 @@ import { existsSync, readdirSync, readFileSync, rmdirSync, statSync, unlinkSync 
 import { fileURLToPath } from 'node:url'
 import { gfidFromBytes, gfidText } from '@ashlar/core'
 import { lgetxattr } from '@ashlar/sys'
-import { isAlive, isMounted, run, signal, until, unmountPath, within } from '@ashlar/testkit'
+import {
+  isAlive,
+  isMounted,
+  longCases,
+  run,
+  signal,
+  unmountPath,
+  until,
+  within,
+} from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
 
@@ -220,7 +229,7 @@ describe.skipIf(obstacle !== undefined)('a volume in trouble', () => {
     })
   })
 
-  test.each([true, false])(
+  test.each([true, ...longCases(false)])(
     'a disk is not mounted: the other brick starts, and nothing is written in its place (%s)',
     async there => {
       const { cluster } = volume

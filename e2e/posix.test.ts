@@ -1,7 +1,7 @@
 // How a mounted volume behaves to programs: what POSIX says of names, attributes, links, locks,
 // holes and open files. The whole of pjdfstest is run by hand: HACKING.md.
 import * as fs from 'node:fs/promises'
-import { succeed } from '@ashlar/testkit'
+import { sized, succeed } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
 
@@ -136,12 +136,13 @@ describe.skipIf(obstacle !== undefined)('a mount', () => {
     expect(made).toBe('400\na.tar')
   })
 
-  test('a directory of thousands of entries lists each once', async () => {
+  test('a directory of many entries lists each once', async () => {
+    const count = sized(1000, 3000)
     expect(
       await shell(
-        'mkdir d; (cd d; seq 3000 | xargs touch); ls d | sort -u | wc -l; ls -l d | grep -c ^-',
+        `mkdir d; (cd d; seq ${count} | xargs touch); ls d | sort -u | wc -l; ls -l d | grep -c ^-`,
       ),
-    ).toBe('3000\n3000')
+    ).toBe(`${count}\n${count}`)
   })
 
   test('permissions are kept for users', async () => {

@@ -176,7 +176,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(processesOf(home)).toEqual([])
   })
 
-  test('clears away after one that was killed', async () => {
+  longOnly(test)('clears away after one that was killed', async () => {
     const home = makeHome()
     const killed = start(home, QUICK)
     await started(killed)

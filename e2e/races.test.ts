@@ -1,11 +1,11 @@
 // Two mounts that race for the same few names, with files and directories: whoever wins, both see one tree
 // afterwards, and it can be removed.
 import { fileURLToPath } from 'node:url'
-import { longCases, succeed } from '@ashlar/testkit'
+import { longCases, sized, succeed } from '@ashlar/testkit'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
 
-const SECONDS = 3
+const SECONDS = sized(2, 3)
 
 describe.skipIf(obstacle !== undefined)('two mounts', () => {
   const volume = mountedVolume(2)

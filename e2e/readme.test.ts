@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { Machine, machineObstacle } from '@ashlar/testkit'
+import { longOnly, Machine, machineObstacle } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 
 const CHECKOUT = fileURLToPath(new URL('..', import.meta.url)).replace(/\/$/, '')
@@ -77,8 +77,10 @@ umount /mnt
     expect(out).toMatch(/nosuid,nodev,noexec\nPermission denied\ninside\nRead-only file system\n$/)
   })
 
-  test.skipIf(blocked !== undefined)("GlusterFS's own first steps, as typed", async () => {
-    const out = await inMachine(`
+  longOnly(test.skipIf(blocked !== undefined))(
+    "GlusterFS's own first steps, as typed",
+    async () => {
+      const out = await inMachine(`
 export PATH="$PWD/bin:$PATH"
 ln -sf "$PWD/bin/mount.glusterfs" /sbin/mount.glusterfs
 mkdir -p /data/brick1
@@ -94,7 +96,8 @@ for copy in /mnt/copy-test-*; do cmp /var/log/messages $copy; done
 gluster volume info
 umount /mnt
 `)
-    expect(out).toMatch(/^100$/m)
-    expect(out).toContain('Brick1: server1:/data/brick1/gv0')
-  })
+      expect(out).toMatch(/^100$/m)
+      expect(out).toContain('Brick1: server1:/data/brick1/gv0')
+    },
+  )
 })

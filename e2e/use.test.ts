@@ -3,7 +3,7 @@
 import * as fs from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { run, succeed, until } from '@ashlar/testkit'
+import { run, sized, succeed, until } from '@ashlar/testkit'
 import { connect } from 'ashlar'
 import { describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
@@ -97,7 +97,7 @@ describe.skipIf(obstacle !== undefined)('a mounted volume', () => {
 
   test('of two mounts that move files to one name without replacing, one has it', async () => {
     const other = await volume.cluster.mount('gv0')
-    const count = 60
+    const count = sized(20, 60)
     await fs.mkdir(volume.at('race'))
     const race = `
 import ctypes, sys

@@ -1,5 +1,5 @@
 // Mounts of both kinds on volumes of both kinds, at once: whatever one does, the other sees the same.
-import { longCases, until, within } from '@ashlar/testkit'
+import { longCases, sized, until, within } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { OPERATIONS } from './operations.ts'
 import { type Kind, obstacle, Site, TREE, VOLUME } from './servers.ts'
@@ -57,8 +57,8 @@ done
 `
 /** Puts one file after the other in the place of the same one, and removes that now and then. */
 const REPLACE = `
-for i in $(seq 100); do echo $i > .new-$0; mv -f .new-$0 replaced || true; done 2> /dev/null
-for i in $(seq 100); do echo $i > .t$0; mv -f .t$0 same; [ $((i % 5)) != 0 ] || rm -f same; done 2> /dev/null
+for i in $(seq ${sized(25, 100)}); do echo $i > .new-$0; mv -f .new-$0 replaced || true; done 2> /dev/null
+for i in $(seq ${sized(25, 100)}); do echo $i > .t$0; mv -f .t$0 same; [ $((i % 5)) != 0 ] || rm -f same; done 2> /dev/null
 `
 /** Whether another process gets the lock. */
 const ASK = `

@@ -290,45 +290,48 @@ find . -path ./.glusterfs -prune -o -type d -print0 | xargs -0 getfattr -d -m tr
   grep trusted.gfid= | sort | uniq -d
 `
 
-describe.skipIf(obstacle !== undefined)('bricks of GlusterFS with our self-heal daemon', () => {
-  it(
-    'are healed of directories that were moved into what they held',
-    async () => {
-      await using site = await Site.start('glusterfs', 3, 'replica 3')
-      await site.replaceDaemon('ours')
-      await site.mount('ours', '/mnt/client')
-      const each = (script: string): Promise<string> =>
-        site.in('/mnt/client', `for i in $(seq 12); do ${script}; done`)
-      await each('mkdir -p outer$i/inner; echo f > outer$i/f; echo g > outer$i/inner/g')
-      const start = await site.killBrick(3)
-      // The new directories may have their turn after what is in them.
-      await each('mkdir -p p$i/q/r; mv outer$i/inner p$i/q/r/; mv outer$i p$i/q/r/inner/outer')
-      await site.machine.script(start)
-      await healed(site)
-      await expectAlike(site)
-      expect(await site.in('/data/brick3', MISPLACED)).toBe('')
-    },
-    TEST_MS,
-  )
+longOnly(describe.skipIf(obstacle !== undefined))(
+  'bricks of GlusterFS with our self-heal daemon',
+  () => {
+    it(
+      'are healed of directories that were moved into what they held',
+      async () => {
+        await using site = await Site.start('glusterfs', 3, 'replica 3')
+        await site.replaceDaemon('ours')
+        await site.mount('ours', '/mnt/client')
+        const each = (script: string): Promise<string> =>
+          site.in('/mnt/client', `for i in $(seq 12); do ${script}; done`)
+        await each('mkdir -p outer$i/inner; echo f > outer$i/f; echo g > outer$i/inner/g')
+        const start = await site.killBrick(3)
+        // The new directories may have their turn after what is in them.
+        await each('mkdir -p p$i/q/r; mv outer$i/inner p$i/q/r/; mv outer$i p$i/q/r/inner/outer')
+        await site.machine.script(start)
+        await healed(site)
+        await expectAlike(site)
+        expect(await site.in('/data/brick3', MISPLACED)).toBe('')
+      },
+      TEST_MS,
+    )
 
-  longOnly(it)(
-    'outlive questions for the path of a file that was linked in a directory which is gone',
-    async () => {
-      await using site = await Site.start('glusterfs', 3, 'replica 3')
-      await site.replaceDaemon('ours')
-      await site.mount('ours', '/mnt/client')
-      await site.in('/mnt/client', 'mkdir d; touch f d/other; ln f d/f; mv d/other d/f; rm -r d')
-      const start = await site.killBrick(3)
-      await site.in('/mnt/client', 'echo content > f')
-      await site.unmount('/mnt/client')
-      // They know the file by its gfid alone then.
-      for (const brick of [1, 2]) await site.machine.script(await site.killBrick(brick))
-      const info = await site.gluster(`volume heal ${VOLUME} info`)
-      expect(info.match(/^\/f $/gm)).toHaveLength(2)
-      await site.machine.script(start)
-      await healed(site)
-      await expectAlike(site)
-    },
-    TEST_MS,
-  )
-})
+    it(
+      'outlive questions for the path of a file that was linked in a directory which is gone',
+      async () => {
+        await using site = await Site.start('glusterfs', 3, 'replica 3')
+        await site.replaceDaemon('ours')
+        await site.mount('ours', '/mnt/client')
+        await site.in('/mnt/client', 'mkdir d; touch f d/other; ln f d/f; mv d/other d/f; rm -r d')
+        const start = await site.killBrick(3)
+        await site.in('/mnt/client', 'echo content > f')
+        await site.unmount('/mnt/client')
+        // They know the file by its gfid alone then.
+        for (const brick of [1, 2]) await site.machine.script(await site.killBrick(brick))
+        const info = await site.gluster(`volume heal ${VOLUME} info`)
+        expect(info.match(/^\/f $/gm)).toHaveLength(2)
+        await site.machine.script(start)
+        await healed(site)
+        await expectAlike(site)
+      },
+      TEST_MS,
+    )
+  },
+)

@@ -5,7 +5,6 @@
  */
 
 import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import {
   type AnyXlatorDefinition,
   Dict,
@@ -26,6 +25,7 @@ import { xlators } from '@ashlar/xlators'
 import { cutNetwork } from './cut-network.ts'
 import { type Meddler, meddler, meddlerOf } from './meddler.ts'
 import { until } from './cluster/until.ts'
+import { scratchParent } from './scratch.ts'
 import { good, TestVolume } from './test-volume.ts'
 
 const UP_MS = 8000
@@ -82,7 +82,7 @@ export class BrickSet {
   static async start(options: BrickSetOptions): Promise<BrickSet> {
     const set = new BrickSet(options)
     for (let i = 0; i < options.count; i++) {
-      const root = mkdtempSync(`${tmpdir()}/brick-${i}-`)
+      const root = mkdtempSync(`${scratchParent()}/brick-${i}-`)
       chmodSync(root, 0o755)
       set.roots.push(root)
       set.bricks.push(await set.#startBrick(root, i))

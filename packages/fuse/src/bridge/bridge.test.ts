@@ -175,8 +175,11 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
       await rename(ctx, args)
       return failure(Errno.ENOTCONN)
     }
+    using notify = vi.spyOn(device, 'notify')
     await expect(fs.rename(at('draft'), at('file'))).rejects.toMatchObject({ code: 'ENOTCONN' })
     graph.top.rename = rename
+    // The kernel takes the invalidations only after the rename has released the directory's lock.
+    await Promise.all(notify.mock.results.map(({ value }) => value))
     await fs.writeFile(at('draft'), 'other')
     expect(await fs.readFile(at('file'), 'utf8')).toBe('new')
     await fs.rm(at('draft'))

@@ -11,7 +11,6 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import {
   ALL_CAPABILITIES,
   defineXlator,
@@ -41,6 +40,7 @@ import {
   good,
   linkedBrick,
   linkOf,
+  scratchParent,
   TestVolume,
   until,
 } from '@ashlar/testkit'
@@ -182,7 +182,7 @@ describe.each([
 ])('%s', (_, withCompounds) => {
   beforeEach(async () => {
     compounds = withCompounds
-    home = await mkdtemp(`${tmpdir()}/distribute-`)
+    home = await mkdtemp(`${scratchParent()}/distribute-`)
     await start()
   })
   afterEach(async () => {
@@ -544,7 +544,7 @@ describe.each([
       await start('', 1)
       good(await volume.mkdir('/d'))
       good(await volume.mkdir('/d/e'))
-      const names = Array.from({ length: 40 }, (_, i) => `${'x'.repeat(200)}${i}`)
+      const names = Array.from({ length: 220 }, (_, i) => `${'x'.repeat(200)}${i}`)
       for (const name of names) await volume.write(`/d/${name}`, '')
       expect(statSync(brick(0, '/d')).size).toBeGreaterThan(4096)
       expect(good(await volume.lookup(`/d/${names[0]}`)).postparent.size).toBe(4096)

@@ -1,7 +1,13 @@
 import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { defineXlator, Errno, failure, Iatt, inodeLoc, ROOT_CTX, SetAttr } from '@ashlar/core'
-import { breakableLink, errnoOf, good, linkedBrick, TestVolume } from '@ashlar/testkit'
+import {
+  breakableLink,
+  errnoOf,
+  good,
+  linkedBrick,
+  scratchParent,
+  TestVolume,
+} from '@ashlar/testkit'
 import { expect, it, onTestFinished } from 'vitest'
 import { locks } from '../../features/locks/index.ts'
 import { posix } from '../../storage/posix/index.ts'
@@ -21,7 +27,7 @@ const byDescriptor = defineXlator({
 })
 
 it('an open file that is gone by its gfid is still reached by its descriptor', async () => {
-  const home = await mkdtemp(`${tmpdir()}/ashlar-locate-`)
+  const home = await mkdtemp(`${scratchParent()}/ashlar-locate-`)
   onTestFinished(() => rm(home, { recursive: true }))
   const bricks = [0, 1].map(i => {
     return `${linkedBrick(i, `${home}/${i}`)}

@@ -1,8 +1,14 @@
 /** A distributed-replicated volume in one process: two sets of two copies each. */
 
 import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { breakableLink, good, linkOf, lockedBrick, TestVolume } from '@ashlar/testkit'
+import {
+  breakableLink,
+  good,
+  linkOf,
+  lockedBrick,
+  scratchParent,
+  TestVolume,
+} from '@ashlar/testkit'
 import { expect, it, onTestFinished } from 'vitest'
 import { xlators } from '../../index.ts'
 
@@ -45,7 +51,7 @@ end-volume`,
 
 // Seen with a real client beside ours, once: each file that had been renamed was listed twice.
 it('lists a renamed file once while something is to be healed', async () => {
-  const home = await mkdtemp(`${tmpdir()}/ashlar-over-copies-`)
+  const home = await mkdtemp(`${scratchParent()}/ashlar-over-copies-`)
   onTestFinished(() => rm(home, { recursive: true }))
   const first = await start(home)
   const names = Array.from({ length: FILES }, (_, i) => `kept-${i}`)

@@ -2,9 +2,16 @@
 
 import { existsSync, statSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { defineXlator, Errno, failure } from '@ashlar/core'
-import { breakableLink, errnoOf, good, linkedBrick, linkOf, TestVolume } from '@ashlar/testkit'
+import {
+  breakableLink,
+  errnoOf,
+  good,
+  linkedBrick,
+  linkOf,
+  scratchParent,
+  TestVolume,
+} from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { locks } from '../../features/locks/index.ts'
 import { posix } from '../../storage/posix/index.ts'
@@ -47,7 +54,7 @@ const stubborn = defineXlator({
 })
 
 beforeEach(async () => {
-  home = await mkdtemp(`${tmpdir()}/ashlar-refused-`)
+  home = await mkdtemp(`${scratchParent()}/ashlar-refused-`)
   const bricks = Array.from({ length: BRICKS }, (_, i) => {
     return `${linkedBrick(i, `${home}/${i}`)}
 volume brick-${i}

@@ -2,9 +2,8 @@
 
 import { mkdirSync, mkdtempSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { inodeLoc, OpenFlag, systemClock, type TcpAddress } from '@ashlar/core'
-import { countedNetwork, good, TestVolume, until } from '@ashlar/testkit'
+import { countedNetwork, good, scratchParent, TestVolume, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { accessControl } from '../../features/access-control/index.ts'
@@ -65,7 +64,7 @@ end-volume`
 
 /** Two bricks and a mount, with an empty directory. */
 async function start(): Promise<void> {
-  home = mkdtempSync(`${tmpdir()}/round-trips-`)
+  home = mkdtempSync(`${scratchParent()}/round-trips-`)
   for (let i = 0; i < BRICKS; i++) mkdirSync(`${home}/b${i}`)
   bricks = await Promise.all(Array.from({ length: BRICKS }, (_, i) => startBrick(i)))
   volume = await TestVolume.start({
