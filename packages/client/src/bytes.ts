@@ -1,6 +1,8 @@
 /** What callers give as data, as bytes; and bytes as what they want to have. */
 
 import { Buffer } from 'node:buffer'
+import { encodeName } from '@ashlar/core'
+import { invalidType } from './arguments.ts'
 
 /** Data to write. */
 export type Data = string | NodeJS.ArrayBufferView
@@ -8,28 +10,42 @@ export type Data = string | NodeJS.ArrayBufferView
 /** Data for a whole file: also from anything that yields pieces. */
 export type WholeData = Data | Iterable<Data> | AsyncIterable<Data>
 
-/** What is neither text nor bytes, with node:fs's code. */
-class DataError extends TypeError {
-  readonly code = 'ERR_INVALID_ARG_TYPE'
-
-  constructor() {
-    super('data must be a string, a Buffer, a TypedArray or a DataView, or yield such')
-  }
-}
+const DATA = 'of type string or an instance of Buffer, TypedArray, or DataView'
 
 /** The bytes of `data`, not copied when they are bytes already. */
-export function toBytes(data: Data, encoding: BufferEncoding = 'utf8'): Uint8Array {
-  if (typeof data === 'string') return Buffer.from(data, encoding)
+export function toBytes(data: Data, encoding: BufferEncoding | 'buffer' = 'utf8'): Uint8Array {
+  if (typeof data === 'string') return Buffer.from(data, encoding as BufferEncoding)
   if (ArrayBuffer.isView(data)) return new Uint8Array(data.buffer, data.byteOffset, data.byteLength)
-  throw new DataError()
+  throw invalidType('data', DATA, data)
 }
 
-/** Throws for what cannot be written, before a file is emptied for it. */
-export function checkData(data: WholeData): void {
-  if (isData(data)) return
+/** An iterable may yield anything that `Buffer.from` takes. */
+export function pieceBytes(
+  piece: Data,
+  encoding: BufferEncoding | 'buffer' | undefined,
+): Uint8Array {
+  return isData(piece) ? toBytes(piece, encoding) : Buffer.from(piece as ArrayLike<number>)
+}
+
+/** Encodes a string and rejects what cannot be written, before a file is emptied for it. */
+export function writable(
+  data: WholeData,
+  encoding: BufferEncoding | 'buffer' | undefined,
+): WholeData {
+  if (isData(data)) return toBytes(data, encoding)
   const pieces = data as Partial<Iterable<Data> & AsyncIterable<Data>> | null | undefined
   if (pieces?.[Symbol.asyncIterator] === undefined && pieces?.[Symbol.iterator] === undefined)
-    throw new DataError()
+    throw invalidType('data', DATA, data)
+  return data
+}
+
+/** A file name or path in the requested encoding. */
+export function encoded(
+  name: string,
+  encoding: BufferEncoding | 'buffer' | null | undefined,
+): string | Buffer {
+  if (!encoding || encoding === 'utf8' || encoding === 'utf-8') return name
+  return encoding === 'buffer' ? encodeName(name) : encodeName(name).toString(encoding)
 }
 
 /** True for data that is all there. */
@@ -46,12 +62,3 @@ export type EncodingOption =
   | null
   | undefined
   | { readonly encoding?: BufferEncoding | null; readonly signal?: AbortSignal | undefined }
-
-export function signalOf(option: EncodingOption): AbortSignal | undefined {
-  return typeof option === 'object' ? option?.signal : undefined
-}
-
-export function encodingOf(option: EncodingOption): BufferEncoding | undefined {
-  const encoding = typeof option === 'string' ? option : option?.encoding
-  return encoding ?? undefined
-}

@@ -13,6 +13,7 @@ import { DirClosedError, FsError } from './errors.ts'
 import { joined, type Place } from './path-walk.ts'
 import type { Session } from './session.ts'
 import { Dirent, entryType } from './stats.ts'
+import { encoded } from './bytes.ts'
 
 /** Bytes of entries asked for at a time, as GlusterFS counts them. */
 const PIECE_BYTES = 128 * 1024
@@ -73,6 +74,7 @@ export class Dir implements AsyncIterable<Dirent>, AsyncDisposable {
   readonly #listing: Listing
   /** Opens a directory that was listed, to go on there; undefined: those below are not listed. */
   readonly #descend: ((path: string) => Promise<Dir>) | undefined
+  readonly #encoding: BufferEncoding | 'buffer' | null | undefined
   readonly #below: string[] = []
   #inner: Dir | undefined
   #entries: readonly DirentPlus[] = []
@@ -84,7 +86,9 @@ export class Dir implements AsyncIterable<Dirent>, AsyncDisposable {
     listing: Listing,
     path: string,
     descend?: (path: string) => Promise<Dir>,
+    encoding?: BufferEncoding | 'buffer' | null,
   ) {
+    this.#encoding = encoding
     this.#session = session
     this.#listing = listing
     this.path = path
@@ -96,7 +100,7 @@ export class Dir implements AsyncIterable<Dirent>, AsyncDisposable {
     const own = this.#inner === undefined ? await this.#readOwn() : null
     if (own !== null) {
       if (own.isDirectory()) this.#below.push(joined(this.path, own.name))
-      return own
+      return Object.assign(own, { name: encoded(own.name, this.#encoding) })
     }
     while (this.#descend !== undefined) {
       const entry = await this.#inner?.read()

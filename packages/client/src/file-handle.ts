@@ -1,49 +1,70 @@
 /** FileHandle: an open file with the face of node:fs/promises' FileHandle. */
 
 import { createInterface, type Interface } from 'node:readline'
-import { type Failure, Iatt, type Reply, SetAttr, type Graph, type Fd } from '@ashlar/core'
+import {
+  Errno,
+  type Failure,
+  failure,
+  type Fd,
+  type Graph,
+  Iatt,
+  type Reply,
+  SetAttr,
+} from '@ashlar/core'
 import {
   type Data,
   type EncodingOption,
-  encodingOf,
   isData,
-  signalOf,
+  pieceBytes,
   toBytes,
   type WholeData,
+  writable,
 } from './bytes.ts'
 import { checkSignal, FsError } from './errors.ts'
 import type { OpenFile } from './open-file.ts'
-import { Stats } from './stats.ts'
+import { type BigIntStats, type StatOptions, type Stats, statsOf } from './stats.ts'
 import {
   ReadStream,
   type ReadStreamOptions,
+  readStreamOptions,
   WriteStream,
   type WriteStreamOptions,
+  writeStreamOptions,
 } from './streams.ts'
 import { owner, type TimeLike, timesOf } from './attributes.ts'
+import { boolean, lengthOf, modeOf, optionsOf, positionOf, views } from './arguments.ts'
+import { isWritable } from './flags.ts'
+import {
+  readArguments,
+  type ReadOptions,
+  writeArguments,
+  type WriteOptions,
+} from './io-arguments.ts'
 
 export interface ReadResult<T extends NodeJS.ArrayBufferView> {
   readonly bytesRead: number
   readonly buffer: T
 }
-export interface ReadOptions<T extends NodeJS.ArrayBufferView = Buffer> {
-  readonly buffer?: T
-  readonly offset?: number
-  readonly length?: number
-  /** Absent: at the handle's own position, which moves on. */
-  readonly position?: number | null
-}
+export type { ReadOptions, WriteOptions }
 
-/** Bytes of a buffer that `read` makes itself, as node:fs does. */
-const BUFFER_BYTES = 16 * 1024
+const NO_BYTES = new Uint8Array(0)
+const ignore = (): void => {}
 /** Bytes of a piece of a file whose size is not known. */
 const GROWTH_BYTES = 1024 * 1024
 /** Bytes that are on their way at once where a signal may end it. */
 const ABORTABLE_BYTES = 4 * 1024 * 1024
 
+export type WriteFileOptions =
+  | Exclude<EncodingOption, object>
+  | (Extract<EncodingOption, object> & { readonly flush?: boolean })
+
 export class FileHandle implements AsyncDisposable {
   readonly #file: OpenFile
   #position = 0
+  /** The last read or write at the handle's own position. */
+  #sequential: Promise<void> = Promise.resolve()
+  /** Reads and writes in progress: `close` waits for them. */
+  readonly #pending = new Set<Promise<void>>()
 
   constructor(file: OpenFile) {
     this.#file = file
@@ -55,71 +76,72 @@ export class FileHandle implements AsyncDisposable {
   }
 
   async read<T extends NodeJS.ArrayBufferView = Buffer>(
-    target?: T | ReadOptions<T>,
-    offset?: number,
-    length?: number,
-    position?: number | null,
+    target?: T | ReadOptions<T> | null,
+    offset?: number | Omit<ReadOptions<T>, 'buffer'> | null,
+    length?: number | null,
+    position?: number | bigint | null,
   ): Promise<ReadResult<T>> {
-    const options: ReadOptions<T> =
-      target === undefined
-        ? {}
-        : ArrayBuffer.isView(target)
-          ? {
-              buffer: target,
-              ...(offset === undefined ? {} : { offset }),
-              ...(length === undefined ? {} : { length }),
-              ...(position === undefined ? {} : { position }),
-            }
-          : target
-    const buffer = options.buffer ?? (Buffer.alloc(BUFFER_BYTES) as unknown as T)
-    const from = options.offset ?? 0
-    const size = options.length ?? buffer.byteLength - from
-    if (from < 0 || size < 0 || from + size > buffer.byteLength)
-      throw new RangeError('the part to fill is not inside the buffer')
-    const at = options.position ?? this.#position
-    const bytes = new Uint8Array(buffer.buffer, buffer.byteOffset + from, size)
-    const bytesRead = this.#check('read', await this.#file.read(bytes, at))
-    if (options.position === undefined || options.position === null) this.#position += bytesRead
+    const { buffer, from, size, at } = readArguments<T>(target, offset, length, position)
+    const bytes = size === 0 ? NO_BYTES : toBytes(buffer).subarray(from, from + size)
+    if (size === 0 && !this.#file.closed) return { bytesRead: 0, buffer }
+    const bytesRead = await this.#transfer('read', at, start => this.#file.read(bytes, start))
     return { bytesRead, buffer }
   }
 
   /** Writes all that is given; at the handle's own position unless one is named. */
   async write<T extends Data>(
     data: T,
-    offsetOrPosition?: number | null,
+    offsetOrPosition?: number | WriteOptions | null,
     lengthOrEncoding?: number | BufferEncoding | null,
     position?: number | null,
   ): Promise<{ bytesWritten: number; buffer: T }> {
-    let bytes: Uint8Array
-    let at: number | null | undefined
-    if (typeof data === 'string') {
-      const encoding = typeof lengthOrEncoding === 'string' ? lengthOrEncoding : 'utf8'
-      bytes = toBytes(data, encoding)
-      at = offsetOrPosition
-    } else {
-      const whole = toBytes(data)
-      const from = offsetOrPosition ?? 0
-      const size = typeof lengthOrEncoding === 'number' ? lengthOrEncoding : whole.length - from
-      if (from < 0 || size < 0 || from + size > whole.length)
-        throw new RangeError('the part to write is not inside the buffer')
-      bytes = whole.subarray(from, from + size)
-      at = position
-    }
-    const bytesWritten = this.#check('write', await this.#file.write(bytes, at ?? this.#position))
-    if (at === undefined || at === null) this.#position += bytesWritten
+    const { bytes, at } = writeArguments(data, offsetOrPosition, lengthOrEncoding, position)
+    if (typeof data !== 'string' && data.byteLength === 0 && !this.#file.closed)
+      return { bytesWritten: 0, buffer: data }
+    const bytesWritten = await this.#transfer('write', at, start => this.#file.write(bytes, start))
     return { bytesWritten, buffer: data }
+  }
+
+  /**
+   * Reads or writes at `position`. Calls at the handle's own position run one after the other, as the
+   * kernel runs them: concurrent ones would otherwise use the same offset and overwrite each other.
+   */
+  async #transfer(
+    syscall: string,
+    position: number | undefined,
+    run: (offset: number) => Promise<number | Failure>,
+  ): Promise<number> {
+    const atOwnPosition = async (): Promise<number | Failure> => {
+      const count = await run(this.#position)
+      if (typeof count === 'number') this.#position += count
+      // An append leaves the position at the end of the file.
+      if (typeof count === 'number' && count > 0 && syscall === 'write')
+        this.#position = this.#file.appendedTo ?? this.#position
+      return count
+    }
+    const running = position === undefined ? this.#sequential.then(atOwnPosition) : run(position)
+    const settled = running.then(ignore, ignore)
+    if (position === undefined) this.#sequential = settled
+    this.#pending.add(settled)
+    try {
+      return this.#check(syscall, await running)
+    } finally {
+      this.#pending.delete(settled)
+    }
   }
 
   async readv<T extends NodeJS.ArrayBufferView>(
     buffers: readonly T[],
     position?: number | null,
   ): Promise<{ bytesRead: number; buffers: readonly T[] }> {
-    let bytesRead = 0
+    views(buffers)
+    if (buffers.length === 0) throw this.#error('read', failure(Errno.EINVAL))
+    const whole = Buffer.allocUnsafe(buffers.reduce((sum, each) => sum + each.byteLength, 0))
+    const { bytesRead } = await this.read(whole, 0, whole.length, positionOf(position))
+    let done = 0
     for (const buffer of buffers) {
-      const at = position === undefined || position === null ? null : position + bytesRead
-      const part = await this.read({ buffer, position: at })
-      bytesRead += part.bytesRead
-      if (part.bytesRead < buffer.byteLength) break
+      toBytes(buffer).set(whole.subarray(done, Math.min(done + buffer.byteLength, bytesRead)))
+      done += buffer.byteLength
     }
     return { bytesRead, buffers }
   }
@@ -128,6 +150,7 @@ export class FileHandle implements AsyncDisposable {
     buffers: readonly T[],
     position?: number | null,
   ): Promise<{ bytesWritten: number; buffers: readonly T[] }> {
+    views(buffers)
     const whole = Buffer.concat(buffers.map(buffer => toBytes(buffer)))
     const { bytesWritten } = await this.write(whole, 0, whole.length, position)
     return { bytesWritten, buffers }
@@ -143,7 +166,7 @@ export class FileHandle implements AsyncDisposable {
   ): Promise<string>
   /** From the handle's position to the end of the file. */
   async readFile(options?: EncodingOption): Promise<Buffer | string> {
-    const signal = signalOf(options)
+    const { encoding, signal } = optionsOf(options)
     checkSignal(signal)
     const { size } = await this.stat()
     const pieces: Buffer[] = []
@@ -157,8 +180,7 @@ export class FileHandle implements AsyncDisposable {
       expected = 0
     }
     const content = pieces.length === 1 ? (pieces[0] as Buffer) : Buffer.concat(pieces)
-    const encoding = encodingOf(options)
-    return encoding === undefined ? content : content.toString(encoding)
+    return encoding ? content.toString(encoding as BufferEncoding) : content
   }
 
   /** Fills `piece` as far as the file goes; how far, in bytes. */
@@ -175,29 +197,37 @@ export class FileHandle implements AsyncDisposable {
   }
 
   /** Writes at the handle's position all that is given. */
-  async writeFile(data: WholeData, options?: EncodingOption): Promise<void> {
-    const encoding = encodingOf(options)
-    const signal = signalOf(options)
+  async writeFile(data: WholeData, options?: WriteFileOptions): Promise<void> {
+    const { encoding, signal, flush } = optionsOf(options)
+    const flushes = boolean('options.flush', flush ?? false)
+    const whole = writable(data, encoding ?? undefined)
     checkSignal(signal)
-    for await (const piece of isData(data) ? [data] : data) {
-      const bytes = toBytes(piece, encoding)
-      const step = signal === undefined ? bytes.length : ABORTABLE_BYTES
-      for (let done = 0; done < bytes.length; ) {
-        const { bytesWritten } = await this.write(bytes, done, Math.min(step, bytes.length - done))
-        done += bytesWritten
-        checkSignal(signal)
-      }
+    if (isData(whole)) await this.#writeAll(toBytes(whole), signal)
+    else
+      for await (const piece of whole)
+        await this.#writeAll(pieceBytes(piece, encoding ?? undefined), signal)
+    if (flushes) await this.sync()
+  }
+
+  async #writeAll(bytes: Uint8Array, signal: AbortSignal | undefined): Promise<void> {
+    const step = signal === undefined ? bytes.length : ABORTABLE_BYTES
+    for (let done = 0; done < bytes.length; ) {
+      const { bytesWritten } = await this.write(bytes, done, Math.min(step, bytes.length - done))
+      done += bytesWritten
+      checkSignal(signal)
     }
   }
 
   /** As `writeFile`: where it goes is decided by how the file was opened. */
-  async appendFile(data: WholeData, options?: EncodingOption): Promise<void> {
+  async appendFile(data: WholeData, options?: WriteFileOptions): Promise<void> {
     await this.writeFile(data, options)
   }
 
-  async stat(): Promise<Stats> {
+  stat(options?: { readonly bigint?: false }): Promise<Stats>
+  stat(options: { readonly bigint: true }): Promise<BigIntStats>
+  async stat(options?: StatOptions): Promise<Stats | BigIntStats> {
     const reply = this.#ok('fstat', await this.#file.fstat())
-    return new Stats(reply.stat)
+    return statsOf(reply.stat, options)
   }
 
   async sync(): Promise<void> {
@@ -209,14 +239,17 @@ export class FileHandle implements AsyncDisposable {
   }
 
   async truncate(length = 0): Promise<void> {
+    const offset = lengthOf(length)
+    if (!this.#file.closed && !isWritable(this.#file.flags))
+      throw this.#error('ftruncate', failure(Errno.EINVAL))
     await this.#fop('ftruncate', (graph, fd) =>
-      graph.top.ftruncate(this.#file.session.ctx, { fd, offset: Math.max(0, length) }),
+      graph.top.ftruncate(this.#file.session.ctx, { fd, offset }),
     )
   }
 
-  async chmod(mode: number): Promise<void> {
+  async chmod(mode: number | string): Promise<void> {
     const stat = new Iatt()
-    stat.mode = mode & 0o7777
+    stat.mode = modeOf(mode)
     await this.#setattr('fchmod', stat, SetAttr.MODE)
   }
 
@@ -225,15 +258,16 @@ export class FileHandle implements AsyncDisposable {
   }
 
   async utimes(atime: TimeLike, mtime: TimeLike): Promise<void> {
-    await this.#setattr('futime', timesOf(atime, mtime), SetAttr.ATIME | SetAttr.MTIME)
+    const times = timesOf(atime, mtime, this.#file.session.env.clock, { syscall: 'futime' })
+    await this.#setattr('futime', times, SetAttr.ATIME | SetAttr.MTIME)
   }
 
-  createReadStream(options: ReadStreamOptions = {}): ReadStream {
-    return new ReadStream(Promise.resolve(this), { autoClose: true, ...options })
+  createReadStream(options?: ReadStreamOptions | BufferEncoding): ReadStream {
+    return new ReadStream(Promise.resolve(this), readStreamOptions(options))
   }
 
-  createWriteStream(options: WriteStreamOptions = {}): WriteStream {
-    return new WriteStream(Promise.resolve(this), { autoClose: true, ...options })
+  createWriteStream(options?: WriteStreamOptions | BufferEncoding): WriteStream {
+    return new WriteStream(Promise.resolve(this), writeStreamOptions(options))
   }
 
   /** The lines of the file; it is closed at the end. */
@@ -243,6 +277,7 @@ export class FileHandle implements AsyncDisposable {
 
   /** Rejects when what was written could not be brought to the brick. Closed again it stays so. */
   async close(): Promise<void> {
+    await Promise.all(this.#pending)
     if (this.#file.closed) return
     const problem = await this.#file.close()
     if (problem !== undefined) throw this.#error('close', problem)
@@ -253,6 +288,7 @@ export class FileHandle implements AsyncDisposable {
   }
 
   async #fsync(syscall: string, datasync: boolean): Promise<void> {
+    await Promise.all(this.#pending)
     const problem = await this.#file.sync(datasync)
     if (problem !== undefined) throw this.#error(syscall, problem)
   }

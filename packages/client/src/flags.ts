@@ -2,6 +2,7 @@
 
 import { constants } from 'node:fs'
 import { OpenFlag } from '@ashlar/core'
+import { int32, invalidValue } from './arguments.ts'
 
 const { RDONLY, WRONLY, RDWR, CREAT, EXCL, TRUNC, APPEND, SYNC } = OpenFlag
 
@@ -46,26 +47,18 @@ const MEANINGS: readonly (readonly [number, number])[] = [
   [constants.O_SYNC, SYNC],
 ]
 
-/** A text that is no flag, in node:fs's words. */
-class FlagError extends TypeError {
-  readonly code = 'ERR_INVALID_ARG_VALUE'
-
-  constructor(text: string) {
-    super(`The argument 'flags' is invalid. Received '${text}'`)
-  }
-}
-
 /** Throws TypeError for a text that is no flag. */
-export function openFlags(flags: string | number | undefined, otherwise: string): number {
+export function openFlags(flags: string | number | null | undefined, otherwise: string): number {
   if (typeof flags === 'number') {
-    let result = flags & OpenFlag.ACCMODE
+    let result = int32('flags', flags) & OpenFlag.ACCMODE
     for (const [own, wire] of MEANINGS) if ((flags & own) === own) result |= wire
     return result
   }
   const text = flags ?? otherwise
-  const known = TEXTS[SPELLINGS[text] ?? text]
-  if (known === undefined) throw new FlagError(text)
-  return known
+  const canonical = Object.hasOwn(SPELLINGS, text) ? (SPELLINGS[text] as string) : text
+  if (typeof text !== 'string' || !Object.hasOwn(TEXTS, canonical))
+    throw invalidValue('flags', 'is invalid', text)
+  return TEXTS[canonical] as number
 }
 
 export function isWritable(flags: number): boolean {

@@ -15,7 +15,7 @@ export { AbortError, ConnectError, FsError } from './errors.ts'
 export * from './file-handle.ts'
 export * from './objects.ts'
 export type { PathLike } from './path-walk.ts'
-export { Dirent, type StatFs, Stats } from './stats.ts'
+export { type BigIntStats, Dirent, type StatFs, Stats } from './stats.ts'
 export type {
   ReadStream,
   ReadStreamOptions,

@@ -29,6 +29,8 @@ export class OpenFile {
   readonly session: Session
   readonly path: string
   readonly flags: number
+  /** The offset at which the last append ended; undefined unless the file is open for appending. */
+  appendedTo: number | undefined
   #fd: Fd
   /** Of the graph before, while the brick is out of reach that has the file; else of the one in use. */
   #away = false
@@ -123,7 +125,9 @@ export class OpenFile {
         }
         return done
       }
-      return inPieces(bytes.length, piece, append ? 1 : PIECES_MAX)
+      const count = await inPieces(bytes.length, piece, append ? 1 : PIECES_MAX)
+      if (append && typeof count === 'number') this.appendedTo = base + count
+      return count
     })
   }
 

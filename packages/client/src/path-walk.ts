@@ -3,6 +3,7 @@
  * here. What is found is held until the walk is released, so that pruning cannot take it meanwhile.
  */
 
+import { fileURLToPath } from 'node:url'
 import { inspect } from 'node:util'
 import {
   decodeName,
@@ -19,6 +20,7 @@ import {
   NULL_GFID,
   S_IFDIR,
 } from '@ashlar/core'
+import { invalidType } from './arguments.ts'
 import type { Session } from './session.ts'
 
 /** Linux's limits (limits.h PATH_MAX, NAME_MAX; MAXSYMLINKS). */
@@ -45,15 +47,12 @@ export function joined(directory: string, name: string): string {
   return directory.endsWith('/') ? `${directory}${name}` : `${directory}/${name}`
 }
 
-/** The text of a path; URLs by their path. Throws TypeError when it holds a NUL. */
+/** The text of a path; a URL must be a file URL. Throws TypeError for anything else, or a NUL. */
 export function pathText(path: PathLike): string {
-  const text =
-    typeof path === 'string'
-      ? path
-      : Buffer.isBuffer(path)
-        ? decodeName(path)
-        : decodeURIComponent(path.pathname)
-  return withoutNul('path', text)
+  if (typeof path === 'string') return withoutNul('path', path)
+  if (path instanceof Uint8Array) return withoutNul('path', decodeName(Buffer.from(path)))
+  if (typeof path?.href === 'string') return withoutNul('path', fileURLToPath(path))
+  throw invalidType('path', 'of type string or an instance of Buffer or URL', path)
 }
 
 /** The argument's value itself. Throws TypeError when it holds a NUL. */

@@ -86,16 +86,16 @@ export class Stats extends Kind {
   }
 
   get atime(): Date {
-    return new Date(this.atimeMs)
+    return new Date(Number(this.atimeMs))
   }
   get mtime(): Date {
-    return new Date(this.mtimeMs)
+    return new Date(Number(this.mtimeMs))
   }
   get ctime(): Date {
-    return new Date(this.ctimeMs)
+    return new Date(Number(this.ctimeMs))
   }
   get birthtime(): Date {
-    return new Date(this.birthtimeMs)
+    return new Date(Number(this.birthtimeMs))
   }
 }
 
@@ -143,4 +143,47 @@ export function statFs(statfs: Statfs): StatFs {
   const { frsize, bsize, blocks, bfree, bavail, files, ffree } = statfs
   // Counts are in units of frsize; node:fs knows only bsize.
   return { type: TYPE, bsize: frsize || bsize, blocks, bfree, bavail, files, ffree }
+}
+
+type Counts =
+  | 'dev'
+  | 'ino'
+  | 'mode'
+  | 'nlink'
+  | 'uid'
+  | 'gid'
+  | 'rdev'
+  | 'size'
+  | 'blksize'
+  | 'blocks'
+type Times = 'atime' | 'mtime' | 'ctime' | 'birthtime'
+
+/** The result of `stat` with `bigint`: exact inode numbers, and times in nanoseconds too. */
+export type BigIntStats = Omit<Stats, Counts | `${Times}Ms`> &
+  Readonly<Record<Counts | `${Times}Ms` | `${Times}Ns`, bigint>>
+
+export interface StatOptions {
+  readonly bigint?: boolean
+}
+
+export function statsOf(stat: Iatt, options: StatOptions | undefined): Stats | BigIntStats {
+  const stats = new Stats(stat)
+  if (options?.bigint !== true) return stats
+  const ns = (sec: number, nsec: number): bigint => BigInt(sec) * 1_000_000_000n + BigInt(nsec)
+  const ctimeNs = ns(stat.ctime, stat.ctimeNsec)
+  return Object.assign(stats, withBigInts(stats), {
+    ino: gfidInode(stat.gfid),
+    atimeNs: ns(stat.atime, stat.atimeNsec),
+    mtimeNs: ns(stat.mtime, stat.mtimeNsec),
+    ctimeNs,
+    birthtimeNs: stat.btime === 0 ? ctimeNs : ns(stat.btime, stat.btimeNsec),
+  }) as unknown as BigIntStats
+}
+
+/** The numeric properties of `values` as bigints. */
+export function withBigInts(values: object): Record<string, bigint> {
+  const numbers = Object.entries(values).filter(([, value]) => typeof value === 'number')
+  return Object.fromEntries(
+    numbers.map(([key, value]) => [key, BigInt(Math.floor(value as number))]),
+  )
 }

@@ -1,6 +1,7 @@
 /** Streams over files: they open when they are first used, and close at their end. */
 
 import { Readable, Writable } from 'node:stream'
+import { boolean, integer, invalidValue, optionsOf, outOfRange } from './arguments.ts'
 import type { FileHandle } from './file-handle.ts'
 
 export interface ReadStreamOptions {
@@ -21,6 +22,33 @@ export interface WriteStreamOptions {
   readonly highWaterMark?: number
   readonly autoClose?: boolean
   readonly signal?: AbortSignal
+  /** Calls fsync before the stream finishes. */
+  readonly flush?: boolean
+}
+
+/** Validates options before the file is opened. */
+export function readStreamOptions<T extends ReadStreamOptions>(given: T | string | undefined): T {
+  const options = streamOptions(given)
+  const { start = 0, end = Infinity } = options
+  if (end !== Infinity) integer('end', end, 0)
+  if (start > end) throw outOfRange('start', `<= "end" (here: ${end})`, start)
+  return options
+}
+
+/** Validates options before the file is opened, and perhaps emptied. */
+export function writeStreamOptions<T extends WriteStreamOptions>(given: T | string | undefined): T {
+  const options = streamOptions(given)
+  boolean('options.flush', options.flush ?? false)
+  return options
+}
+
+function streamOptions<T extends ReadStreamOptions>(given: T | string | undefined): T {
+  const options = optionsOf(given) as T
+  if (options.start !== undefined) integer('start', options.start, 0)
+  const mark = options.highWaterMark ?? 0
+  if (!Number.isInteger(mark) || mark < 0)
+    throw invalidValue('options.highWaterMark', 'is invalid', mark)
+  return options
 }
 
 /** Bytes asked for at a time: a round trip should bring much. */
@@ -85,6 +113,7 @@ export class WriteStream extends Writable {
   bytesWritten = 0
   readonly #opening: Promise<FileHandle>
   readonly #autoClose: boolean
+  readonly #flush: boolean
   #position: number | undefined
 
   constructor(opening: Promise<FileHandle>, options: WriteStreamOptions) {
@@ -96,6 +125,7 @@ export class WriteStream extends Writable {
     })
     this.#opening = opening
     this.#autoClose = autoClose
+    this.#flush = options.flush === true
     this.#position = options.start
   }
 
@@ -112,12 +142,14 @@ export class WriteStream extends Writable {
   }
 
   override _final(done: Done): void {
-    if (!this.#autoClose) {
-      done()
-      return
-    }
-    // The last bytes may fail only now: the stream has finished when they are on the brick.
-    this.#opening.then(handle => handle.close()).then(() => done(), done)
+    this.#finish().then(() => done(), done)
+  }
+
+  /** The last bytes may fail only now: the stream has finished when they are on the brick. */
+  async #finish(): Promise<void> {
+    const handle = await this.#opening
+    if (this.#flush) await handle.sync()
+    if (this.#autoClose) await handle.close()
   }
 
   override _destroy(error: Error | null, done: Done): void {

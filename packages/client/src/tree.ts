@@ -4,9 +4,12 @@ import { DirectoryRemovalError, hasCode } from './errors.ts'
 import { joined } from './path-walk.ts'
 import type { Dirent } from './stats.ts'
 import type { Volume } from './volume.ts'
+import { boolean, integer, object, UINT32_MAX } from './arguments.ts'
 
 /** Entries removed side by side. */
 const REMOVALS_MAX = 16
+/** Passes over a directory to which other clients keep adding entries; then ENOTEMPTY. */
+const ROUNDS_MAX = 100
 
 /** The name of an entry as readdir shows it, relative to where the listing began. */
 export function relativeName(root: string, entry: Dirent): string {
@@ -52,6 +55,25 @@ export async function makeDirectories(
   }
 }
 
+export interface RemoveOptions {
+  readonly recursive?: boolean | undefined
+  readonly force?: boolean | undefined
+  /** Validated, but without effect: a recursive removal repeats by itself while new entries appear. */
+  readonly maxRetries?: number
+  readonly retryDelay?: number
+}
+
+export function removeOptions(options: RemoveOptions = {}): { recursive: boolean; force: boolean } {
+  object('options', options)
+  const { recursive = false, force = false, maxRetries = 0, retryDelay = 0 } = options
+  integer('options.maxRetries', maxRetries, 0, UINT32_MAX)
+  integer('options.retryDelay', retryDelay, 0, UINT32_MAX)
+  return {
+    recursive: boolean('options.recursive', recursive),
+    force: boolean('options.force', force),
+  }
+}
+
 /** Removes what is at `path`. */
 export async function remove(
   volume: Volume,
@@ -70,7 +92,7 @@ export async function remove(
 
 async function removeDirectory(volume: Volume, path: string): Promise<void> {
   // Somebody may add entries meanwhile; each round removes what it finds.
-  for (;;) {
+  for (let round = 1; ; round++) {
     const found: Dirent[] = []
     for await (const entry of await volume.opendir(path)) found.push(entry)
     for (let i = 0; i < found.length; i += REMOVALS_MAX) {
@@ -81,7 +103,7 @@ async function removeDirectory(volume: Volume, path: string): Promise<void> {
       await volume.rmdir(path)
       return
     } catch (error) {
-      if (!hasCode(error, 'ENOTEMPTY') || found.length === 0) throw error
+      if (!hasCode(error, 'ENOTEMPTY') || found.length === 0 || round === ROUNDS_MAX) throw error
     }
   }
 }

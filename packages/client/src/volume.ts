@@ -6,7 +6,6 @@
 import { constants } from 'node:fs'
 import {
   Dict,
-  encodeName,
   Errno,
   type Failure,
   failure,
@@ -17,7 +16,7 @@ import {
   type Reply,
   SetAttr,
 } from '@ashlar/core'
-import { checkData, type EncodingOption, encodingOf, type WholeData } from './bytes.ts'
+import { encoded, type EncodingOption, type WholeData, writable } from './bytes.ts'
 import { Dir, Listing } from './dir.ts'
 import { checkSignal, FsError, hasCode, type Operation } from './errors.ts'
 import { FileHandle } from './file-handle.ts'
@@ -35,16 +34,37 @@ import {
   type WalkOptions,
 } from './path-walk.ts'
 import type { Session } from './session.ts'
-import { type Dirent, type StatFs, statFs, Stats } from './stats.ts'
+import {
+  type BigIntStats,
+  type Dirent,
+  type StatFs,
+  statFs,
+  type StatOptions,
+  type Stats,
+  statsOf,
+  withBigInts,
+} from './stats.ts'
 import {
   ReadStream,
   type ReadStreamOptions,
+  readStreamOptions,
   WriteStream,
   type WriteStreamOptions,
+  writeStreamOptions,
 } from './streams.ts'
 import { owner, type TimeLike, timesOf } from './attributes.ts'
 import * as tree from './tree.ts'
 import { Xattrs } from './xattrs.ts'
+import {
+  boolean,
+  integer,
+  invalidType,
+  lengthOf,
+  modeBits,
+  modeOf,
+  optionsOf,
+  UINT32_MAX,
+} from './arguments.ts'
 
 /** Flags of `copyFile`, as node:fs has them. */
 const COPYFILE_EXCL = 1
@@ -63,9 +83,20 @@ interface Look {
 }
 
 type Mode = number | string
-export type OpenOptions = ReadStreamOptions & { readonly flags?: string; readonly mode?: Mode }
-export type FileOptions = EncodingOption | (EncodingOption & { flag?: string; mode?: Mode })
-type OptionBag = Extract<EncodingOption, object> & { flag?: string; mode?: Mode }
+interface StreamFile {
+  readonly flags?: string | number
+  readonly mode?: Mode
+  readonly fd?: FileHandle | null
+}
+export type OpenOptions = ReadStreamOptions & StreamFile
+type OptionBag = Extract<EncodingOption, object> & {
+  flag?: string | number | undefined
+  mode?: Mode | undefined
+  flush?: boolean
+}
+export type FileOptions = EncodingOption | OptionBag
+type NameOptions = BufferEncoding | { readonly encoding?: BufferEncoding | null } | null
+type BufferOptions = 'buffer' | { readonly encoding: 'buffer' }
 
 export interface VolumeParts {
   readonly session: Session
@@ -95,90 +126,122 @@ export class Volume implements AsyncDisposable {
 
   // Files
 
-  async open(path: PathLike, flags?: string | number, mode: Mode = 0o666): Promise<FileHandle> {
+  async open(
+    path: PathLike,
+    flags?: string | number | null,
+    mode?: Mode | null,
+  ): Promise<FileHandle> {
+    const text = pathText(path)
     const wanted = openFlags(flags, 'r')
+    const permissions = modeOf(mode, 0o666)
     const exclusive = (wanted & OpenFlag.CREAT) !== 0 && (wanted & OpenFlag.EXCL) !== 0
     const follow = !exclusive && (wanted & OpenFlag.NOFOLLOW) === 0
     const mayMiss = (wanted & OpenFlag.CREAT) !== 0
-    const text = pathText(path)
     const file = await this.#at('open', text, { follow, mayMiss }, async (graph, place) => {
       if (place.inode === undefined) {
         if (place.slash) return failure(Errno.EISDIR)
-        const made = await this.#create(graph, place, wanted, modeOf(mode), text)
+        const made = await this.#create(graph, place, wanted, permissions, text)
         // Somebody else was faster: theirs is opened, after another look.
         if (!('ok' in made) || made.errno !== Errno.EEXIST || exclusive) return made
         return failure(Errno.ESTALE)
       }
       if (exclusive) return failure(Errno.EEXIST)
       if (place.stat?.isSymlink === true) return failure(Errno.ELOOP)
-      if (place.inode.isDirectory && (wanted & OpenFlag.ACCMODE) !== OpenFlag.RDONLY)
-        return failure(Errno.EISDIR)
+      const changes = OpenFlag.ACCMODE | OpenFlag.CREAT | OpenFlag.TRUNC
+      if (place.inode.isDirectory && (wanted & changes) !== 0) return failure(Errno.EISDIR)
+      if (!place.inode.isDirectory && (wanted & OpenFlag.DIRECTORY) !== 0)
+        return failure(Errno.ENOTDIR)
       return this.#open(graph, place, wanted, text)
     })
     return new FileHandle(file)
   }
 
   readFile(
-    path: PathLike,
+    path: PathLike | FileHandle,
     options?: { readonly encoding?: null; flag?: string; signal?: AbortSignal } | null,
   ): Promise<Buffer>
   readFile(
-    path: PathLike,
+    path: PathLike | FileHandle,
     options:
       | BufferEncoding
       | { readonly encoding: BufferEncoding; flag?: string; signal?: AbortSignal },
   ): Promise<string>
-  async readFile(path: PathLike, options?: FileOptions): Promise<Buffer | string> {
-    const { flag = 'r', signal } = bag(options)
+  async readFile(path: PathLike | FileHandle, options?: FileOptions): Promise<Buffer | string> {
+    const { flag, signal, encoding } = optionsOf<OptionBag>(options)
     checkSignal(signal)
-    await using handle = await this.open(path, flag)
-    const content = await handle.readFile({ signal })
-    const encoding = encodingOf(options)
-    return encoding === undefined ? content : content.toString(encoding)
+    await using opened = path instanceof FileHandle ? undefined : await this.open(path, flag || 'r')
+    const content = await (opened ?? (path as FileHandle)).readFile({ signal })
+    return encoding ? content.toString(encoding as BufferEncoding) : content
   }
 
-  async writeFile(path: PathLike, data: WholeData, options?: FileOptions): Promise<void> {
-    await this.#writeWhole(path, data, { flag: 'w', ...bag(options) })
+  async writeFile(
+    path: PathLike | FileHandle,
+    data: WholeData,
+    options?: FileOptions,
+  ): Promise<void> {
+    await this.#writeWhole(path, data, options, 'w')
   }
 
-  async appendFile(path: PathLike, data: WholeData, options?: FileOptions): Promise<void> {
-    await this.#writeWhole(path, data, { flag: 'a', ...bag(options) })
+  async appendFile(
+    path: PathLike | FileHandle,
+    data: WholeData,
+    options?: FileOptions,
+  ): Promise<void> {
+    await this.#writeWhole(path, data, options, 'a')
   }
 
-  async #writeWhole(path: PathLike, data: WholeData, options: OptionBag): Promise<void> {
-    const { flag, mode = 0o666, signal } = options
-    checkSignal(signal)
-    checkData(data)
-    const handle = await this.open(path, flag, mode)
-    await finishing(handle, () => handle.writeFile(data, options))
+  async #writeWhole(
+    path: PathLike | FileHandle,
+    data: WholeData,
+    given: FileOptions,
+    defaultFlag: string,
+  ): Promise<void> {
+    const options = optionsOf<OptionBag>(given)
+    boolean('options.flush', options.flush ?? false)
+    const whole = writable(data, options.encoding ?? undefined)
+    checkSignal(options.signal)
+    if (path instanceof FileHandle) return path.writeFile(whole, options as OptionBag)
+    const handle = await this.open(path, options.flag || defaultFlag, options.mode)
+    await finishing(handle, () => handle.writeFile(whole, options as OptionBag))
   }
 
-  createReadStream(path: PathLike, options: OpenOptions = {}): ReadStream {
-    return new ReadStream(this.open(path, options.flags ?? 'r', options.mode), {
-      start: 0,
-      ...options,
-    })
+  createReadStream(path: PathLike, given?: OpenOptions | BufferEncoding): ReadStream {
+    const options = readStreamOptions<OpenOptions>(given)
+    return new ReadStream(this.#openForStream(path, options, 'r'), options)
   }
 
   createWriteStream(
     path: PathLike,
-    options: WriteStreamOptions & { readonly flags?: string; readonly mode?: Mode } = {},
+    given?: (WriteStreamOptions & StreamFile) | BufferEncoding,
   ): WriteStream {
-    return new WriteStream(this.open(path, options.flags ?? 'w', options.mode), options)
+    const options = writeStreamOptions<WriteStreamOptions & StreamFile>(given)
+    return new WriteStream(this.#openForStream(path, options, 'w'), options)
+  }
+
+  /** With `fd` the path is ignored. A descriptor number would name a local file, and is rejected. */
+  #openForStream(
+    path: PathLike,
+    { fd, flags, mode }: StreamFile,
+    defaultFlags: string,
+  ): Promise<FileHandle> {
+    if (fd instanceof FileHandle) return Promise.resolve(fd)
+    if (fd !== undefined && fd !== null)
+      throw invalidType('options.fd', 'a FileHandle of a volume', fd)
+    return this.open(pathText(path), flags === undefined ? defaultFlags : flags, mode)
   }
 
   async truncate(path: PathLike, length = 0): Promise<void> {
+    const offset = lengthOf(length)
     await this.#at('truncate', path, { follow: true }, (graph, place) =>
-      graph.top.truncate(this.#session.ctx, {
-        loc: placeInode(place),
-        offset: Math.max(0, length),
-      }),
+      graph.top.truncate(this.#session.ctx, { loc: placeInode(place), offset }),
     )
   }
 
   /** Copies inside the volume; the data passes through here. */
   async copyFile(source: PathLike, target: PathLike, mode = 0): Promise<void> {
     const names = { syscall: 'copyfile', path: pathText(source), dest: pathText(target) }
+    const bits = modeBits(mode)
+    if ((bits & constants.COPYFILE_FICLONE_FORCE) !== 0) throw new FsError(Errno.EOPNOTSUPP, names)
     const renamed = (error: FsError): never => {
       throw new FsError(-error.errno, names)
     }
@@ -186,7 +249,7 @@ export class Volume implements AsyncDisposable {
     const stats = await from.stat()
     if (stats.isDirectory()) throw new FsError(Errno.EISDIR, names)
     const permissions = stats.mode & 0o7777
-    const exclusive = (mode & COPYFILE_EXCL) === 0 ? 0 : constants.O_EXCL
+    const exclusive = (bits & COPYFILE_EXCL) === 0 ? 0 : constants.O_EXCL
     const flags = constants.O_WRONLY | constants.O_CREAT | exclusive
     const to = await this.open(target, flags, permissions).catch(renamed)
     await finishing(to, async () => {
@@ -206,22 +269,28 @@ export class Volume implements AsyncDisposable {
     path: PathLike,
     options?: Mode | { readonly recursive?: boolean; readonly mode?: Mode } | null,
   ): Promise<string | undefined> {
-    const { recursive = false, mode = 0o777 } =
-      typeof options === 'object' && options !== null ? options : { mode: options ?? 0o777 }
-    const make = (each: string): Promise<void> => this.#mkdir(each, modeOf(mode))
+    const asked =
+      typeof options === 'number' || typeof options === 'string' ? { mode: options } : options
+    const { recursive = false, mode }: { recursive?: boolean; mode?: Mode } = asked ?? {}
+    boolean('options.recursive', recursive)
+    const permissions = modeOf(mode, 0o777)
+    const make = (each: string): Promise<void> => this.#mkdir(each, permissions)
     if (recursive) return tree.makeDirectories(this, pathText(path), make)
     await make(pathText(path))
     return undefined
   }
 
-  async mkdtemp(prefix: string): Promise<string> {
+  mkdtemp(prefix: PathLike, options?: NameOptions): Promise<string>
+  mkdtemp(prefix: PathLike, options: BufferOptions): Promise<Buffer>
+  async mkdtemp(prefix: PathLike, options?: NameOptions | BufferOptions): Promise<string | Buffer> {
+    const { encoding } = optionsOf(options)
     for (let tries = 1; ; tries++) {
-      let name = prefix
+      let name = pathText(prefix)
       for (let i = 0; i < 6; i++)
         name += NAME_LETTERS[this.#session.env.random.integer(NAME_LETTERS.length)]
       try {
         await this.#mkdir(name, 0o700)
-        return name
+        return encoded(name, encoding)
       } catch (error) {
         if (!hasCode(error, 'EEXIST') || tries === MKDTEMP_TRIES_MAX) throw error
       }
@@ -253,21 +322,32 @@ export class Volume implements AsyncDisposable {
     path: PathLike,
     options?: ReaddirOptions | BufferEncoding | 'buffer' | null,
   ): Promise<string[] | Buffer[] | Dirent[]> {
-    const asked: ReaddirOptions =
-      typeof options === 'object' && options !== null ? options : { encoding: options }
-    const { recursive = false, withFileTypes = false, encoding } = asked
+    const {
+      recursive = false,
+      withFileTypes = false,
+      encoding,
+    } = optionsOf<ReaddirOptions>(options)
     const text = pathText(path)
     const entries: Dirent[] = []
     for await (const entry of tree.entries(this, text, recursive)) entries.push(entry)
-    if (withFileTypes) return entries
+    if (withFileTypes)
+      return entries.map(entry => Object.assign(entry, { name: encoded(entry.name, encoding) }))
     const names = entries.map(entry => tree.relativeName(text, entry))
-    return encoding === 'buffer' ? names.map(name => encodeName(name)) : names
+    return names.map(name => encoded(name, encoding)) as string[] | Buffer[]
   }
 
-  async opendir(path: PathLike, options?: { readonly recursive?: boolean }): Promise<Dir> {
-    const descend =
-      options?.recursive === true ? (below: string) => this.opendir(below, options) : undefined
-    return this.#opendir('opendir', pathText(path), descend)
+  async opendir(
+    path: PathLike,
+    options?: {
+      readonly recursive?: boolean
+      readonly encoding?: BufferEncoding
+      readonly bufferSize?: number
+    },
+  ): Promise<Dir> {
+    const { recursive, encoding, bufferSize = 1 } = optionsOf(options)
+    integer('options.bufferSize', bufferSize, 1, UINT32_MAX)
+    const descend = recursive ? (below: string) => this.opendir(below, options) : undefined
+    return this.#opendir('opendir', pathText(path), descend, encoding)
   }
 
   /** As `opendir`, with the name that readdir has in errors. @internal */
@@ -279,11 +359,12 @@ export class Volume implements AsyncDisposable {
     syscall: string,
     text: string,
     descend?: (path: string) => Promise<Dir>,
+    encoding?: BufferEncoding | 'buffer' | null,
   ): Promise<Dir> {
     const listing = await this.#at(syscall, text, { follow: true }, (graph, place) =>
       Listing.open(this.#session, graph, place),
     )
-    return new Dir(this.#session, listing, text, descend)
+    return new Dir(this.#session, listing, text, descend, encoding)
   }
 
   async rename(from: PathLike, to: PathLike): Promise<void> {
@@ -317,7 +398,11 @@ export class Volume implements AsyncDisposable {
     })
   }
 
-  async symlink(target: PathLike, path: PathLike, _type?: string | null): Promise<void> {
+  async symlink(target: PathLike, path: PathLike, type?: string | null): Promise<void> {
+    if (typeof type === 'string' && !['dir', 'file', 'junction'].includes(type)) {
+      const message = `Symlink type must be one of "dir", "file", or "junction". Received "${type}"`
+      throw Object.assign(new Error(message), { code: 'ERR_FS_INVALID_SYMLINK_TYPE' })
+    }
     const operation = { syscall: 'symlink', path: pathText(target), dest: pathText(path) }
     await this.#at(operation, path, { mayMiss: true }, async (graph, place) => {
       if (place.inode !== undefined) return failure(Errno.EEXIST)
@@ -333,18 +418,15 @@ export class Volume implements AsyncDisposable {
     })
   }
 
-  readlink(path: PathLike, options?: BufferEncoding | null): Promise<string>
-  readlink(path: PathLike, options: 'buffer' | { readonly encoding: 'buffer' }): Promise<Buffer>
-  async readlink(
-    path: PathLike,
-    options?: BufferEncoding | 'buffer' | { readonly encoding: 'buffer' } | null,
-  ): Promise<string | Buffer> {
-    const encoding = typeof options === 'string' ? options : options?.encoding
+  readlink(path: PathLike, options?: NameOptions): Promise<string>
+  readlink(path: PathLike, options: BufferOptions): Promise<Buffer>
+  async readlink(path: PathLike, options?: NameOptions | BufferOptions): Promise<string | Buffer> {
+    const { encoding } = optionsOf(options)
     const reply = await this.#at('readlink', path, {}, async (graph, place) => {
       if (place.stat?.isSymlink !== true) return failure(Errno.EINVAL)
       return graph.top.readlink(this.#session.ctx, { loc: placeInode(place), size: 4096 })
     })
-    return encoding === 'buffer' ? encodeName(reply.target) : reply.target
+    return encoded(reply.target, encoding)
   }
 
   async unlink(path: PathLike): Promise<void> {
@@ -357,7 +439,9 @@ export class Volume implements AsyncDisposable {
     })
   }
 
-  async rmdir(path: PathLike): Promise<void> {
+  async rmdir(path: PathLike, options?: Omit<tree.RemoveOptions, 'force'>): Promise<void> {
+    const { recursive } = tree.removeOptions(options)
+    if (recursive && (await this.lstat(path)).isDirectory()) return this.rm(path, { recursive })
     await this.#at('rmdir', path, {}, async (graph, place) => {
       if (place.inode?.isDirectory !== true) return failure(Errno.ENOTDIR)
       if (place.name === '') return failure(Errno.EBUSY)
@@ -369,33 +453,38 @@ export class Volume implements AsyncDisposable {
   }
 
   /** Removes a file, or with `recursive` whatever it is; `force` forgives that there is nothing. */
-  async rm(
-    path: PathLike,
-    options: { readonly recursive?: boolean; readonly force?: boolean } = {},
-  ): Promise<void> {
-    await tree.remove(this, pathText(path), options)
+  async rm(path: PathLike, options?: tree.RemoveOptions): Promise<void> {
+    await tree.remove(this, pathText(path), tree.removeOptions(options))
   }
 
-  async realpath(path: PathLike): Promise<string> {
-    return this.#at('realpath', path, { follow: true }, (_graph, place) =>
+  realpath(path: PathLike, options?: NameOptions): Promise<string>
+  realpath(path: PathLike, options: BufferOptions): Promise<Buffer>
+  async realpath(path: PathLike, options?: NameOptions | BufferOptions): Promise<string | Buffer> {
+    const { encoding } = optionsOf(options)
+    const real = await this.#at('realpath', path, { follow: true }, (_graph, place) =>
       Promise.resolve(place.path),
     )
+    return encoded(real, encoding)
   }
 
   // Attributes
 
-  async stat(path: PathLike): Promise<Stats> {
-    return this.#stat('stat', path, true)
+  stat(path: PathLike, options?: { readonly bigint?: false }): Promise<Stats>
+  stat(path: PathLike, options: { readonly bigint: true }): Promise<BigIntStats>
+  async stat(path: PathLike, options?: StatOptions): Promise<Stats | BigIntStats> {
+    return statsOf(await this.#stat('stat', path, true), options)
   }
 
   /** Of a symbolic link itself. */
-  async lstat(path: PathLike): Promise<Stats> {
-    return this.#stat('lstat', path, false)
+  lstat(path: PathLike, options?: { readonly bigint?: false }): Promise<Stats>
+  lstat(path: PathLike, options: { readonly bigint: true }): Promise<BigIntStats>
+  async lstat(path: PathLike, options?: StatOptions): Promise<Stats | BigIntStats> {
+    return statsOf(await this.#stat('lstat', path, false), options)
   }
 
   async chmod(path: PathLike, mode: Mode): Promise<void> {
     const stat = new Iatt()
-    stat.mode = modeOf(mode) & 0o7777
+    stat.mode = modeOf(mode)
     await this.#setattr('chmod', path, true, stat, SetAttr.MODE)
   }
 
@@ -408,15 +497,24 @@ export class Volume implements AsyncDisposable {
   }
 
   async utimes(path: PathLike, atime: TimeLike, mtime: TimeLike): Promise<void> {
-    await this.#setattr('utime', path, true, timesOf(atime, mtime), SetAttr.ATIME | SetAttr.MTIME)
+    const times = timesOf(atime, mtime, this.#session.env.clock, {
+      syscall: 'utime',
+      path: pathText(path),
+    })
+    await this.#setattr('utime', path, true, times, SetAttr.ATIME | SetAttr.MTIME)
   }
 
   async lutimes(path: PathLike, atime: TimeLike, mtime: TimeLike): Promise<void> {
-    await this.#setattr('lutime', path, false, timesOf(atime, mtime), SetAttr.ATIME | SetAttr.MTIME)
+    const times = timesOf(atime, mtime, this.#session.env.clock, {
+      syscall: 'lutime',
+      path: pathText(path),
+    })
+    await this.#setattr('lutime', path, false, times, SetAttr.ATIME | SetAttr.MTIME)
   }
 
   /** Rejects with EACCES when the file may not be used so; `mode` is of constants.R_OK and so on. */
-  async access(path: PathLike, mode = 0): Promise<void> {
+  async access(path: PathLike, given?: number): Promise<void> {
+    const mode = modeBits(given)
     await this.#at('access', path, { follow: true }, async (graph, place) => {
       const { ctx } = this.#session
       if (mode === 0) return true
@@ -426,11 +524,16 @@ export class Volume implements AsyncDisposable {
     })
   }
 
-  async statfs(path: PathLike = '/'): Promise<StatFs> {
+  statfs(path?: PathLike, options?: { readonly bigint?: false }): Promise<StatFs>
+  statfs(path: PathLike, options: { readonly bigint: true }): Promise<Record<keyof StatFs, bigint>>
+  async statfs(
+    path: PathLike = '/',
+    options?: StatOptions,
+  ): Promise<StatFs | Record<string, bigint>> {
     const reply = await this.#at('statfs', path, { follow: true }, (graph, place) =>
       graph.top.statfs(this.#session.ctx, { loc: placeInode(place) }),
     )
-    return statFs(reply.statfs)
+    return options?.bigint === true ? withBigInts(statFs(reply.statfs)) : statFs(reply.statfs)
   }
 
   /** Closes what is open and ends the connection. */
@@ -444,13 +547,13 @@ export class Volume implements AsyncDisposable {
     await this.unmount()
   }
 
-  async #stat(syscall: string, path: PathLike, follow: boolean): Promise<Stats> {
+  async #stat(syscall: string, path: PathLike, follow: boolean): Promise<Iatt> {
     const stat = await this.#at(syscall, path, { follow }, async (graph, place) => {
       if (place.stat !== undefined && !place.stat.isEmpty) return { found: place.stat }
       const reply = await graph.top.stat(this.#session.ctx, { loc: placeInode(place) })
       return reply.ok ? { found: reply.stat } : reply
     })
-    return new Stats(stat.found)
+    return stat.found
   }
 
   async #setattr(
@@ -607,15 +710,6 @@ function unlessGone<T>(result: T | Failure, last: boolean): T | Failure {
   return !last && isFailure(result) && result.errno === Errno.ENOENT
     ? failure(Errno.ESTALE)
     : result
-}
-
-function modeOf(mode: Mode): number {
-  return typeof mode === 'string' ? Number.parseInt(mode, 8) : mode
-}
-
-function bag(options: FileOptions): OptionBag {
-  if (typeof options === 'string') return { encoding: options }
-  return (options ?? {}) as OptionBag
 }
 
 /** Runs `work` and closes: a failure to close counts, unless the work has failed already. */
