@@ -114,6 +114,14 @@ export class Iatt {
   }
 }
 
+/** True if the mtime is later than the ctime: utimes has set it to a time in the future. */
+export function isPostdated(
+  times: Pick<Iatt, 'mtime' | 'mtimeNsec' | 'ctime' | 'ctimeNsec'>,
+): boolean {
+  const { mtime, ctime } = times
+  return mtime > ctime || (mtime === ctime && times.mtimeNsec > times.ctimeNsec)
+}
+
 /** Shared empty attributes: never change them. */
 export const EMPTY_IATT: Iatt = Object.freeze(new Iatt())
 

@@ -155,6 +155,18 @@ export function preadAsync(fd: number, buffer: Buffer, offset: number): Promise<
   })
 }
 
+/** Reads until the buffer is full or a read returns 0. An error after a partial read is an error. */
+export async function preadFully(fd: number, buffer: Buffer, offset: number): Promise<number> {
+  let done = 0
+  while (done < buffer.length) {
+    const count = await preadAsync(fd, buffer.subarray(done), offset + done)
+    if (count < 0) return count
+    if (count === 0) break
+    done += count
+  }
+  return done
+}
+
 export function pwriteAsync(fd: number, buffer: Buffer, offset: number): Promise<number> {
   return new Promise(resolve => {
     nodeWrite(fd, buffer, 0, buffer.length, offset, (error, count) =>

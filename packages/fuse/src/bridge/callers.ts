@@ -11,6 +11,7 @@ import type { Request } from './request.ts'
 /** Processes remembered. When there are more the oldest go. */
 const PROCESSES_MAX = 4096
 const STATUS_BYTES = 8192
+const AFTER_GROUPS = /\nGroups:.*\n/
 const NO_GROUPS: readonly number[] = []
 
 interface Known {
@@ -77,10 +78,15 @@ export class Callers {
   #readGroups(pid: number): readonly number[] {
     const fd = sys.openat(sys.AT_FDCWD, `/proc/${pid}/status`, sys.O.RDONLY | sys.O.CLOEXEC)
     if (fd < 0) return NO_GROUPS
-    const length = sys.read(fd, this.#status)
+    // The list of groups alone can be longer than the buffer.
+    let status = ''
+    let length: number
+    do {
+      length = sys.read(fd, this.#status)
+      if (length > 0) status += this.#status.latin1Slice(0, length)
+    } while (length > 0 && !AFTER_GROUPS.test(status))
     sys.close(fd)
-    if (length <= 0) return NO_GROUPS
-    return parseGroups(this.#status.latin1Slice(0, length))
+    return length < 0 ? NO_GROUPS : parseGroups(status)
   }
 }
 

@@ -2,7 +2,7 @@
  * The attributes of a directory: those that are the same for all, and those of its copies together.
  */
 
-import type { Iatt } from '@ashlar/core'
+import { type Iatt, isPostdated } from '@ashlar/core'
 
 /** Size and blocks that every directory shows, whatever the bricks say. */
 const DIRECTORY_BYTES = 4096
@@ -18,13 +18,20 @@ export function asDirectory(stat: Iatt): Iatt {
 /** The attributes of a directory from those of its copies: times and link count are the greatest. */
 export function mergeDirectoryStats(stats: readonly Iatt[], leading?: Iatt): Iatt {
   const merged = (leading ?? (stats[0] as Iatt)).clone()
+  // A change of entries resets a future mtime on one subvolume only; the others must not hide it.
+  const current = stats.find(stat => !stat.isEmpty && !isPostdated(stat))
+  if (current !== undefined && isPostdated(merged)) {
+    merged.mtime = current.mtime
+    merged.mtimeNsec = current.mtimeNsec
+  }
   for (const stat of stats) {
+    const counts = current === undefined || !isPostdated(stat)
     if (stat.nlink > merged.nlink) merged.nlink = stat.nlink
     if (later(stat.atime, stat.atimeNsec, merged.atime, merged.atimeNsec)) {
       merged.atime = stat.atime
       merged.atimeNsec = stat.atimeNsec
     }
-    if (later(stat.mtime, stat.mtimeNsec, merged.mtime, merged.mtimeNsec)) {
+    if (counts && later(stat.mtime, stat.mtimeNsec, merged.mtime, merged.mtimeNsec)) {
       merged.mtime = stat.mtime
       merged.mtimeNsec = stat.mtimeNsec
     }

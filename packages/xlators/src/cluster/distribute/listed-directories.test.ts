@@ -45,8 +45,10 @@ function add(
 }
 
 test('all copies make the whole, whose xattrs are those of the one that counts', () => {
-  expect(add(0, { stat: directory({ mtime: 30, nlink: 2 }), at: 7 })).toBe(undefined)
-  expect(add(2, { stat: directory({ mtime: 20, nlink: 5 }), mds: CLEAN, at: 9 })).toBe(undefined)
+  expect(add(0, { stat: directory({ mtime: 30, ctime: 30, nlink: 2 }), at: 7 })).toBe(undefined)
+  expect(add(2, { stat: directory({ mtime: 20, ctime: 20, nlink: 5 }), mds: CLEAN, at: 9 })).toBe(
+    undefined,
+  )
   const whole = add(1, { at: 8 })
   expect(whole?.askedAt).toBe(7)
   expect(whole?.stat).toMatchObject({ mtime: 30, nlink: 5, size: 4096 })

@@ -6,7 +6,6 @@ import {
   Dict,
   Errno,
   failure,
-  type Fd,
   type FopArgs,
   type Inode,
   MdataFlag,
@@ -16,6 +15,7 @@ import * as sys from '@ashlar/sys'
 import type { Brick } from './brick.ts'
 import { noRoom } from './create.ts'
 import { isBeyond, within } from './extent.ts'
+import { guardOverwrite } from './overwrite-guard.ts'
 
 const DATA_TOUCH = MdataFlag.MTIME | MdataFlag.CTIME
 const ZEROS_BYTES = 128 * 1024
@@ -26,7 +26,7 @@ const CHECKSUM_BYTES_MAX = 64 * 1024 * 1024
 async function changeSpace(
   brick: Brick,
   ctx: Ctx,
-  { fd, offset, length }: { readonly fd: Fd; readonly offset: number; readonly length: number },
+  { fd, offset, length, xdata }: FopArgs['discard'],
   change: (descriptor: number) => Promise<number>,
 ): Promise<Reply<'fallocate'>> {
   if (isBeyond(offset, length)) return failure(Errno.EFBIG)
@@ -38,6 +38,8 @@ async function changeSpace(
     let result = sys.fstat(borrowed.fd, brick.stat)
     if (result < 0) return failure(-result)
     const prestat = brick.iatt(inode, path)
+    const refused = guardOverwrite(brick, inode, xdata)
+    if (refused !== undefined) return refused
     result = await change(borrowed.fd)
     if (result < 0) return failure(-result)
     sys.fstat(borrowed.fd, brick.stat)
@@ -184,7 +186,7 @@ export async function rchecksum(
     if (args.length > CHECKSUM_BYTES_MAX || isBeyond(args.offset, args.length))
       return failure(Errno.EINVAL)
     const buffer = Buffer.alloc(args.length)
-    const length = await sys.preadAsync(borrowed.fd, buffer, args.offset)
+    const length = await sys.preadFully(borrowed.fd, buffer, args.offset)
     if (length < 0) return failure(-length)
     const data = buffer.subarray(0, length)
     const fips = brick.self.options['fips-mode-rchecksum']

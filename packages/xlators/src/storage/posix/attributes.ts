@@ -20,6 +20,7 @@ import * as sys from '@ashlar/sys'
 import { type Brick, isRegular, type ObjectPath } from './brick.ts'
 import { isBeyond } from './extent.ts'
 import { mdataOf } from './mdata.ts'
+import { guardOverwrite } from './overwrite-guard.ts'
 
 const PERMISSION_BITS = 0o7777
 const OWNER_BITS = 0o700
@@ -62,7 +63,8 @@ function change(brick: Brick, ctx: Ctx, inode: Inode, to: Iatt, valid: number): 
   if (timed < 0) return failure(-timed)
   const result = sys.statat(sys.AT_FDCWD, object.path, brick.stat)
   if (result < 0) return failure(-result)
-  const resized = (valid & SetAttr.SIZE) !== 0 && isRegular(brick.stat.mode)
+  const resized =
+    (valid & (SetAttr.SIZE | SetAttr.MTIME)) === SetAttr.SIZE && isRegular(brick.stat.mode)
   brick.touch(timesTouched(ctx, valid), inode, object.path, resized ? DATA_TOUCH : MdataFlag.CTIME)
   brick.storeTimes(inode)
   return { ok: true, prestat, poststat: brick.iatt(inode, object.path) }
@@ -75,8 +77,10 @@ function change(brick: Brick, ctx: Ctx, inode: Inode, to: Iatt, valid: number): 
 function timesTouched(ctx: Ctx, valid: number): Ctx {
   const { time } = ctx
   if (time === undefined || (valid & (SetAttr.ATIME | SetAttr.MTIME)) === 0) return ctx
-  if ((valid & SetAttr.CTIME) !== 0) return ctx
-  return { ...ctx, time: { ...time, flags: time.flags | MdataFlag.CTIME } }
+  // An explicit mtime stands, even if the same request changes the size.
+  const flags = (valid & SetAttr.MTIME) === 0 ? time.flags : time.flags & ~MdataFlag.MTIME
+  const ctime = (valid & SetAttr.CTIME) === 0 ? MdataFlag.CTIME : 0
+  return { ...ctx, time: { ...time, flags: flags | ctime } }
 }
 
 /** Explicit times, on the file system and in the stored ones. 0 or −errno. */
@@ -128,6 +132,8 @@ export function truncate(brick: Brick, ctx: Ctx, args: FopArgs['truncate']): Rep
   // truncate(2) follows a symbolic link, out of the brick.
   if (!isRegular(brick.stat.mode)) return failure(Errno.EINVAL)
   if (isBeyond(args.offset)) return failure(Errno.EFBIG)
+  const refused = guardOverwrite(brick, inode, args.xdata)
+  if (refused !== undefined) return refused
   const result = sys.truncate(object.path, args.offset)
   if (result < 0) return failure(-result)
   sys.statat(sys.AT_FDCWD, object.path, brick.stat)
@@ -142,6 +148,8 @@ export function ftruncate(brick: Brick, ctx: Ctx, args: FopArgs['ftruncate']): R
     const path = brick.handles.path(inode.gfid)
     sys.fstat(fd, brick.stat)
     const prestat = brick.iatt(inode, path)
+    const refused = guardOverwrite(brick, inode, args.xdata)
+    if (refused !== undefined) return refused
     const result = sys.ftruncate(fd, args.offset)
     if (result < 0) return failure(-result)
     sys.fstat(fd, brick.stat)

@@ -45,7 +45,7 @@ import { DiskPace } from './disk-pace.ts'
 import { RemovedFiles } from './removed-files.ts'
 import { UnstoredTimes } from './unstored-times.ts'
 import type { WriteStream } from './write-out.ts'
-import type { Place, Subject, XattrSpace } from './xattr-space.ts'
+import { evictingNameRecords, type Place, type Subject, type XattrSpace } from './xattr-space.ts'
 
 export type Self = XlatorSelf<typeof posixOptions>
 
@@ -125,7 +125,7 @@ export class Brick {
   constructor(self: Self, opened: OpenedBrick) {
     this.self = self
     this.root = opened.root
-    this.xattrs = opened.xattrs
+    this.xattrs = evictingNameRecords(opened.xattrs)
     this.isRoot = opened.isRoot
     this.handles = new Handles(opened)
     this.inodes = self.contextKey<InodeState>()
@@ -284,7 +284,8 @@ export class Brick {
   #touchTimes(inode: Inode, stored: Mdata | null, touch: Touch): void {
     const state = this.state(inode)
     state.mdata = stored ?? mdataOf(this.stat)
-    if (applyTouch(state.mdata, touch)) this.#markDirty(inode, state, state.mdata)
+    if (applyTouch(state.mdata, touch, this.self.env.clock.wall().sec))
+      this.#markDirty(inode, state, state.mdata)
   }
 
   /** Touches the directory that an entry was made in or removed from. */

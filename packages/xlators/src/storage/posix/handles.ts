@@ -14,6 +14,10 @@ import type { XattrSpace } from './xattr-space.ts'
 
 /** Descriptors kept open; more directories than this in use at once are opened again and again. */
 const DIRECTORIES_MAX = 4096
+/** The cache takes at most this fraction of the process's descriptor limit; clients' files need the rest. */
+const DESCRIPTOR_SHARE = 1 / 8
+/** One fop uses a few directories at the same time. */
+const DIRECTORIES_MIN = 16
 const TARGET_BYTES_MAX = 512
 /** A chain of parents longer than this is a loop. */
 const DEPTH_MAX = 4096
@@ -46,7 +50,10 @@ export class Handles {
   #lastGfid: Gfid | undefined
   #lastPath = ''
   readonly #directories = new LRUCache<Gfid, number>({
-    max: DIRECTORIES_MAX,
+    max: Math.max(
+      DIRECTORIES_MIN,
+      Math.min(DIRECTORIES_MAX, Math.floor(sys.openFilesMax() * DESCRIPTOR_SHARE)),
+    ),
     dispose: fd => {
       sys.close(fd)
     },

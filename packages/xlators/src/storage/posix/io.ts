@@ -12,7 +12,6 @@ import {
   EMPTY_IATT,
   Errno,
   failure,
-  type Failure,
   type FopArgs,
   type Iatt,
   type Inode,
@@ -28,6 +27,7 @@ import { BatchSync } from './batch-sync.ts'
 import { type Borrowed, type Brick, isRegular, notOpened } from './brick.ts'
 import { noRoom } from './create.ts'
 import { isBeyond, within } from './extent.ts'
+import { guardOverwrite } from './overwrite-guard.ts'
 import { releaseUnlinked } from './remove.ts'
 import { WriteOut } from './write-out.ts'
 
@@ -48,7 +48,6 @@ const READ_BYTES_MAX = 64 * 1024 * 1024
 const SLOW_WRITE_MS = 10
 /** How long a disk is held to be slow. */
 const SLOW_FOR_MS = 1000
-const PROTECT_KEY = 'trusted.glusterfs.protect.writes'
 /** Present on every fragment of a dispersed file. */
 const FRAGMENT_KEY = 'trusted.ec.config'
 const NOT_FOR_BACKEND = OpenFlag.CREAT | OpenFlag.EXCL | OpenFlag.NOCTTY | OpenFlag.DIRECT
@@ -108,11 +107,23 @@ export class DataPath {
       if (size < 0) return failure(-size)
       const memory = this.#memory(size)
       const buffer = memory.length === size ? memory : memory.subarray(0, size)
-      const length = await (brick.pace.isQuick(size)
+      let length = await (brick.pace.isQuick(size)
         ? this.#readQuick(borrowed.fd, buffer, args.offset)
         : this.#read(borrowed.fd, buffer, args))
       if (length < 0) return failure(-length)
-      const result = sys.fstat(borrowed.fd, brick.stat)
+      let result = sys.fstat(borrowed.fd, brick.stat)
+      // Clients take a short reply for the end of the file, but a read may be short anywhere: on
+      // Linux 5.9 and 5.10, RWF_NOWAIT even returns 0.
+      if (result === 0 && length < size && args.offset + length < brick.stat.size) {
+        const rest = await sys.preadFully(
+          borrowed.fd,
+          buffer.subarray(length),
+          args.offset + length,
+        )
+        if (rest < 0) return failure(-rest)
+        length += rest
+        result = sys.fstat(borrowed.fd, brick.stat)
+      }
       if (result < 0) return failure(-result)
       const stat = this.#iatt(args.fd.inode)
       return {
@@ -152,8 +163,7 @@ export class DataPath {
   /** From memory what is there; in part only: the rest is the disk's. */
   #read(fd: number, buffer: Buffer, args: FopArgs['readv']): number | Promise<number> {
     const known = this.#readMemory(fd, buffer, args)
-    const isCold = known === -Errno.EAGAIN || known === -Errno.EOPNOTSUPP
-    if (!isCold && (known <= 0 || known === buffer.length)) return known
+    if (known === 0 || known === buffer.length) return known
     const there = Math.max(0, known)
     const more = this.#readDisk(fd, buffer.subarray(there), args.offset + there)
     const sum = (read: number): number => (read < 0 ? (there > 0 ? there : read) : there + read)
@@ -203,7 +213,7 @@ export class DataPath {
       while (appends && state.writing !== undefined) await state.writing
       let result = sys.fstat(borrowed.fd, brick.stat)
       if (result < 0) return failure(-result)
-      const refused = this.#refusal(inode, args)
+      const refused = guardOverwrite(brick, inode, args.xdata)
       if (refused !== undefined) return refused
       const prestat = this.#iatt(inode)
       const writing = this.#write(inode, borrowed.fd, args.data, args.offset)
@@ -272,21 +282,6 @@ export class DataPath {
     const written = await turn
     if (state.writing === turn) state.writing = undefined
     return written
-  }
-
-  /** Rebalance must not write over what a client has written since. */
-  #refusal(inode: Inode, args: FopArgs['writev']): Failure | undefined {
-    if (args.xdata === undefined) return undefined
-    const brick = this.#brick
-    const path = brick.handles.path(inode.gfid)
-    if (
-      args.xdata.has('glusterfs.avoid.overwrite') &&
-      typeof brick.xattrs.get(path, PROTECT_KEY) !== 'number'
-    ) {
-      return failure(Errno.EBUSY)
-    }
-    if (args.xdata.has(PROTECT_KEY)) brick.xattrs.set(path, PROTECT_KEY, Buffer.from([0]), 0)
-    return undefined
   }
 
   #writeAnswer(args: FopArgs['writev'], atEnd: boolean): Dict | undefined {

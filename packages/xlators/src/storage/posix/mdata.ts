@@ -13,6 +13,7 @@ import {
   type Ctx,
   highWord,
   type Iatt,
+  isPostdated,
   longOf,
   type Mdata,
   MdataFlag,
@@ -100,25 +101,34 @@ export function freshMdata(touch: { sec: number; nsec: number }): Mdata {
   }
 }
 
-/** Times never go back by a touch. True when something changed. */
-export function applyTouch(mdata: Mdata, touch: Touch): boolean {
-  let changed = false
-  if (touch.ctime && isLater(touch, mdata.ctime, mdata.ctimeNsec)) {
+/** Seconds that a stored time may be ahead of the brick's clock before it is considered wrong. */
+const CLOCK_SKEW_SECONDS = 60
+
+/**
+ * Keeps the later of the stored and the new time, so that replicas agree in whatever order changes
+ * arrive. A time in the future is replaced regardless, or it would hide every later change: an mtime
+ * after the ctime, which only utimes can set, or any time that is ahead of the brick's clock `nowSec`.
+ * Returns true if a time changed.
+ */
+export function applyTouch(mdata: Mdata, touch: Touch, nowSec: number): boolean {
+  const replaces = (sec: number, nsec: number): boolean =>
+    isLater(touch, sec, nsec) || sec > Math.max(nowSec, touch.sec) + CLOCK_SKEW_SECONDS
+  const ctime = touch.ctime && replaces(mdata.ctime, mdata.ctimeNsec)
+  const mtime = touch.mtime && (isPostdated(mdata) || replaces(mdata.mtime, mdata.mtimeNsec))
+  const atime = touch.atime && replaces(mdata.atime, mdata.atimeNsec)
+  if (ctime) {
     mdata.ctime = touch.sec
     mdata.ctimeNsec = touch.nsec
-    changed = true
   }
-  if (touch.mtime && isLater(touch, mdata.mtime, mdata.mtimeNsec)) {
+  if (mtime) {
     mdata.mtime = touch.sec
     mdata.mtimeNsec = touch.nsec
-    changed = true
   }
-  if (touch.atime && isLater(touch, mdata.atime, mdata.atimeNsec)) {
+  if (atime) {
     mdata.atime = touch.sec
     mdata.atimeNsec = touch.nsec
-    changed = true
   }
-  return changed
+  return ctime || mtime || atime
 }
 
 /** Every change of times moves ctime. */

@@ -6,9 +6,8 @@
 import { type Gfid, gfidText, writeLatin1, writeName } from '@ashlar/core'
 import xxhash from 'xxhash-wasm'
 import type { Brick } from './brick.ts'
-import type { Subject } from './xattr-space.ts'
+import { NAME_RECORD_PREFIX as PREFIX, type Subject } from './xattr-space.ts'
 
-const PREFIX = 'trusted.gfid2path.'
 /** Links past this many are not recorded. */
 const RECORDED_LINKS_MAX = 500
 

@@ -58,6 +58,35 @@ export const trustedSpace: XattrSpace = {
   forget: () => {},
 }
 
+/** Each hard link of a file has an xattr with this prefix (names-record.ts). */
+export const NAME_RECORD_PREFIX = 'trusted.gfid2path.'
+
+/**
+ * Returns `space` with a `set` that evicts name records when the inode has no room. ext4 keeps one block
+ * of xattrs per inode; some 40 hard links fill it and would block changelogs, ACLs and user xattrs.
+ * The records are only hints, and one is always kept.
+ */
+export function evictingNameRecords(space: XattrSpace): XattrSpace {
+  return {
+    get: space.get.bind(space),
+    remove: space.remove.bind(space),
+    list: space.list.bind(space),
+    forget: space.forget.bind(space),
+    set(subject, name, value, flags) {
+      let result = space.set(subject, name, value, flags)
+      if (result !== -Errno.ENOSPC || typeof subject === 'number') return result
+      const names = name.startsWith(NAME_RECORD_PREFIX) ? [] : space.list(subject)
+      if (typeof names === 'number') return result
+      for (const record of names.filter(each => each.startsWith(NAME_RECORD_PREFIX)).slice(1)) {
+        space.remove(subject, record)
+        result = space.set(subject, name, value, flags)
+        if (result !== -Errno.ENOSPC) break
+      }
+      return result
+    },
+  }
+}
+
 function stored(name: string): string {
   return name.startsWith('trusted.') ? `user.${name}` : name
 }
