@@ -14,9 +14,11 @@ import type { Env } from './env.ts'
 import { Errno } from './errno.ts'
 import { Fd } from './fd.ts'
 import { type Ctx, failure, FOP_NAMES, type FopName, type PlainFop, type Reply } from './fops.ts'
+import { gfidText } from './gfid.ts'
 import { type Inode, InodeTable } from './inode.ts'
 import type { Log } from './log.ts'
 import { type OptionSchema, parseOptions } from './options.ts'
+import { healSubdirectory } from './subdirectory-heal.ts'
 import { sameTopology, type Volfile, VolfileError, type VolfileNode } from './volfile.ts'
 import type {
   AnyXlatorDefinition,
@@ -82,6 +84,8 @@ export class Graph {
   readonly #log: Log
   #volfile: Volfile
   #started = false
+  /** The heal in progress, shared by all bricks that reject the mount. */
+  #healing: Promise<boolean> | undefined
 
   /** Throws VolfileError, OptionError, or whatever a translator refuses with. */
   constructor(options: GraphOptions) {
@@ -102,6 +106,7 @@ export class Graph {
       leaves: leavesOf(options.volfile),
       volumeId: volumeIdOf(options.volfile),
       process: options.process,
+      healSubdirectory: () => this.#healSubdirectory(options),
     }
     this.#nodes = this.#build(options)
     const top = this.#nodes.at(-1) as Node
@@ -186,6 +191,21 @@ export class Graph {
 
   readonly #release = (fd: Fd): void => {
     for (const release of this.#releasers) release(fd)
+  }
+
+  #healSubdirectory({ definitions, env, process }: GraphOptions): Promise<boolean> {
+    const { subdirectory = '', ...rest } = process
+    // Another uuid: to the bricks this is a separate client, with its own fds and locks.
+    const whole = { ...rest, uuid: gfidText(env.random.uuid()) }
+    const volfile = this.#volfile
+    this.#healing ??= healSubdirectory(
+      env,
+      subdirectory,
+      onEvent => new Graph({ volfile, definitions, env, process: whole, onEvent }),
+    ).finally(() => {
+      this.#healing = undefined
+    })
+    return this.#healing
   }
 
   #build(options: GraphOptions): Node[] {

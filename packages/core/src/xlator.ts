@@ -157,6 +157,8 @@ export interface GraphInfo {
   readonly volumeId: string | undefined
   /** Facts of the process that translators report: its uuid, name, host, volfile id, subdirectory mount. */
   readonly process: ProcessInfo
+  /** Creates the mounted subdirectory on bricks that lack it. Returns false if that is not possible. */
+  healSubdirectory(): Promise<boolean>
 }
 
 export interface ProcessInfo {

@@ -37,6 +37,9 @@ export const BRICK_CREDENTIAL: Credential = {
  */
 const HEALER_RETRY_MAX_MS = 250
 
+/** Least time between two attempts to create the mounted subdirectory on this brick. */
+const SUBDIRECTORY_HEAL_INTERVAL_MS = 30_000
+
 export interface PeerEvents {
   /** Admitted: open files again and so on; fops may be sent when it resolves. */
   readonly admitted: () => Promise<void>
@@ -63,6 +66,7 @@ export class Peer {
   /** Counts connections: a handshake goes on only while its own one lasts. */
   #connections = 0
   #introductions = 0
+  #nextHealAt = Number.NEGATIVE_INFINITY
   /** The brick may admit privileged ports only (server.allow-insecure off): use one from now on. */
   #refusedOnce = false
 
@@ -182,7 +186,13 @@ export class Peer {
     const answer = await this.rpc.call(handshakeProgram, SETVOLUME, { dict }, BRICK_CREDENTIAL)
     if (!current()) return
     if (isFailure(answer)) return this.#later('SETVOLUME was not answered')
-    if (answer.ret < 0) return this.#turnedAway(answer.errno, answer.dict)
+    if (answer.ret < 0) {
+      const healed = answer.errno === Errno.ENOENT && (await this.#healSubdirectory())
+      if (!current()) return
+      if (!healed) return this.#turnedAway(answer.errno, answer.dict)
+      this.#connections += 1
+      return this.rpc.reconnect('now')
+    }
     const childUp = answer.dict?.getNumber('child_up') ?? 1
     await this.#events.admitted()
     if (!current()) return
@@ -190,6 +200,15 @@ export class Peer {
     this.#admitted = true
     if (childUp === 0) this.#fallen()
     else this.raise()
+  }
+
+  /** The brick lacks the mounted subdirectory, as after add-brick. Returns true if it may have it now. */
+  async #healSubdirectory(): Promise<boolean> {
+    const { graph, env } = this.#self
+    const now = env.clock.monotonic()
+    if (graph.process.subdirectory === undefined || now < this.#nextHealAt) return false
+    this.#nextHealAt = now + SUBDIRECTORY_HEAL_INTERVAL_MS
+    return graph.healSubdirectory()
   }
 
   /** A mount that waits to come up fails by a refusal; one that lives outlasts a change of `auth`. */
