@@ -26,6 +26,7 @@ import { makeLinkto, removeLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { namespaceLocks } from './locks.ts'
 import { lookup } from './lookup.ts'
+import { onFile } from './migration.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
 /** Makes a file where it belongs, or elsewhere with a linkto file when that place is full. */
@@ -110,7 +111,9 @@ export async function create(
   const reply = await place(volume, ctx, args, (child, xdata) =>
     child.create(ctx, { ...args, xdata }),
   )
-  if (volume.single || (args.flags & OpenFlag.EXCL) !== 0) return reply
+  if (volume.single) return reply
+  if (reply.ok) volume.files.opened(args.fd, volume.states.get(args.loc.inode)?.cached)
+  if ((args.flags & OpenFlag.EXCL) !== 0) return reply
   const behind = reply.ok ? hasLinktoMode(reply.stat) : reply.errno === Errno.EACCES
   return behind ? openBehindLinkto(volume, ctx, args, reply) : reply
 }
@@ -139,6 +142,7 @@ async function openBehindLinkto(
   const flags = args.flags & ~(OpenFlag.CREAT | OpenFlag.EXCL)
   const there = await cached.open(ctx, { loc, fd: args.fd, flags })
   if (!there.ok) return there
+  volume.files.opened(args.fd, cached)
   const { postparent } = found
   const parents = reply.ok ? reply : { preparent: postparent, postparent: postparent.clone() }
   return { ...parents, ok: true, stat: found.stat }
@@ -170,8 +174,28 @@ export async function link(
 ): Promise<Reply<'link'>> {
   const state = await locate(volume, ctx, args.oldloc.inode)
   if (isFailure(state)) return state
-  const cached = volume.single ? (volume.children[0] as Subvolume) : state.cached
-  if (cached === undefined) return failure(Errno.EPERM) // a directory
+  if (!volume.single && state.cached === undefined) return failure(Errno.EPERM) // a directory
+  const loc = args.newloc
+  // The migrator moves one name only: a link added while it copies would be left on the stub.
+  return onFile<'link'>(volume, ctx, {
+    inode: args.oldloc.inode,
+    once: true,
+    exclusive: true,
+    call: cached => linkOn(volume, ctx, args, cached),
+    undo: async source => {
+      await source.unlink(internalCtx(ctx), { loc, xflags: 0 })
+      const hashed = volume.hashedChild(loc.parent, loc.name)
+      if (hashed !== undefined && hashed !== source) await removeLinkto(ctx, loc, hashed)
+    },
+  })
+}
+
+function linkOn(
+  volume: Distribution,
+  ctx: Ctx,
+  args: FopArgs['link'],
+  cached: Subvolume,
+): Promise<Reply<'link'>> {
   const { newloc, oldloc } = args
   return onHashed<EntryReply>(volume, ctx, newloc, async hashed => {
     if (hashed === cached) return remembered(volume, newloc, cached, await cached.link(ctx, args))

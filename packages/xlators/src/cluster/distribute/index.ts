@@ -7,15 +7,15 @@
 import {
   type Ctx,
   defineXlator,
-  Errno,
+  EMPTY_IATT,
   type Fd,
   type Fop,
   type FopArgs,
   type FopName,
   type GraphEvent,
+  type Inode,
   inodeLoc,
   MODIFYING_FOPS,
-  type Inode,
   type Reply,
   ROOT_CTX,
   type Subvolume,
@@ -24,9 +24,12 @@ import {
 import { asDirectory } from './directory-stats.ts'
 import { changeDirectory, mkdir, onAnyCopy, opendir, statDirectory } from './directories.ts'
 import { create, link, mknod, symlink } from './entries.ts'
+import * as file from './file-fops.ts'
 import { readdir, readdirp } from './listing.ts'
-import { isFailure, locate, onFile } from './locate.ts'
+import { isFailure, locate } from './locate.ts'
 import { lookup, refreshLayout } from './lookup.ts'
+import { onFile } from './migration.ts'
+import { markedPhase } from './migration-marks.ts'
 import { distributeOptions } from './options.ts'
 import { rmdir } from './remove-directory.ts'
 import { unlink } from './remove-file.ts'
@@ -120,23 +123,21 @@ class Distribute implements Xlator {
     const state = await locate(this.#volume, ctx, args.fd.inode)
     if (isFailure(state)) return state
     if (state.cached !== undefined)
-      return this.#onFile<'fstat'>(ctx, args.fd.inode, child => child.fstat(ctx, args))
+      return this.#onFd<'fstat'>(ctx, args.fd, child => child.fstat(ctx, args))
     return statDirectory(this.#volume, child => child.fstat(ctx, args), state.mds)
   }
 
   async setattr(ctx: Ctx, args: FopArgs['setattr']): Promise<Reply<'setattr'>> {
     const state = await locate(this.#volume, ctx, args.loc.inode)
     if (isFailure(state)) return state
-    if (state.cached !== undefined)
-      return this.#onFile<'setattr'>(ctx, args.loc.inode, child => child.setattr(ctx, args))
+    if (state.cached !== undefined) return file.setattr(this.#volume, ctx, args)
     return changeDirectory(this.#volume, ctx, args.loc, child => child.setattr(ctx, args))
   }
 
   async fsetattr(ctx: Ctx, args: FopArgs['fsetattr']): Promise<Reply<'fsetattr'>> {
     const state = await locate(this.#volume, ctx, args.fd.inode)
     if (isFailure(state)) return state
-    if (state.cached !== undefined)
-      return this.#onFile<'fsetattr'>(ctx, args.fd.inode, child => child.fsetattr(ctx, args))
+    if (state.cached !== undefined) return file.setattr(this.#volume, ctx, args)
     return changeDirectory(this.#volume, ctx, inodeLoc(args.fd.inode), child =>
       child.fsetattr(ctx, args),
     )
@@ -163,8 +164,13 @@ class Distribute implements Xlator {
   }
 
   fgetxattr(ctx: Ctx, args: FopArgs['fgetxattr']): Promise<Reply<'fgetxattr'>> {
-    return readXattrs(this.#volume, ctx, inodeLoc(args.fd.inode), args.name, child =>
-      child.fgetxattr(ctx, args),
+    return readXattrs(
+      this.#volume,
+      ctx,
+      inodeLoc(args.fd.inode),
+      args.name,
+      child => child.fgetxattr(ctx, args),
+      args.fd,
     )
   }
 
@@ -185,11 +191,12 @@ class Distribute implements Xlator {
   }
 
   open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
-    return this.#onFile<'open'>(ctx, args.loc.inode, child => child.open(ctx, args))
+    const volume = this.#volume
+    return volume.single ? volume.self.child.open(ctx, args) : file.open(volume, ctx, args)
   }
 
   truncate(ctx: Ctx, args: FopArgs['truncate']): Promise<Reply<'truncate'>> {
-    return this.#onFile<'truncate'>(ctx, args.loc.inode, child => child.truncate(ctx, args))
+    return file.truncate(this.#volume, ctx, args)
   }
 
   xattrop(ctx: Ctx, args: FopArgs['xattrop']): Promise<Reply<'xattrop'>> {
@@ -213,27 +220,28 @@ class Distribute implements Xlator {
   }
 
   writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
-    return this.#onFd<'writev'>(ctx, args.fd, child => child.writev(ctx, args))
+    return file.writev(this.#volume, ctx, args)
   }
 
   flush(ctx: Ctx, args: FopArgs['flush']): Promise<Reply<'flush'>> {
+    this.#volume.files.flushed(args.fd, ctx.lkOwner)
     return this.#onFd<'flush'>(ctx, args.fd, child => child.flush(ctx, args))
   }
 
   fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
-    return this.#onFd<'fsync'>(ctx, args.fd, child => child.fsync(ctx, args))
+    return file.changeData(this.#volume, ctx, 'fsync', args)
   }
 
   ftruncate(ctx: Ctx, args: FopArgs['ftruncate']): Promise<Reply<'ftruncate'>> {
-    return this.#onFd<'ftruncate'>(ctx, args.fd, child => child.ftruncate(ctx, args))
+    return file.changeData(this.#volume, ctx, 'ftruncate', args)
   }
 
   fxattrop(ctx: Ctx, args: FopArgs['fxattrop']): Promise<Reply<'fxattrop'>> {
-    return this.#onFd<'fxattrop'>(ctx, args.fd, child => child.fxattrop(ctx, args))
+    return this.#onFd<'fxattrop'>(ctx, args.fd, child => child.fxattrop(ctx, args), 'after')
   }
 
   lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
-    return this.#onFd<'lk'>(ctx, args.fd, child => child.lk(ctx, args))
+    return file.lk(this.#volume, ctx, args)
   }
 
   finodelk(ctx: Ctx, args: FopArgs['finodelk']): Promise<Reply<'finodelk'>> {
@@ -245,38 +253,27 @@ class Distribute implements Xlator {
   }
 
   rchecksum(ctx: Ctx, args: FopArgs['rchecksum']): Promise<Reply<'rchecksum'>> {
-    return this.#onFd<'rchecksum'>(ctx, args.fd, child => child.rchecksum(ctx, args))
+    return this.#onFd<'rchecksum'>(ctx, args.fd, child => child.rchecksum(ctx, args), 'after')
   }
 
   fallocate(ctx: Ctx, args: FopArgs['fallocate']): Promise<Reply<'fallocate'>> {
-    return this.#onFd<'fallocate'>(ctx, args.fd, child => child.fallocate(ctx, args))
+    return file.changeData(this.#volume, ctx, 'fallocate', args)
   }
 
   discard(ctx: Ctx, args: FopArgs['discard']): Promise<Reply<'discard'>> {
-    return this.#onFd<'discard'>(ctx, args.fd, child => child.discard(ctx, args))
+    return file.changeData(this.#volume, ctx, 'discard', args)
   }
 
   zerofill(ctx: Ctx, args: FopArgs['zerofill']): Promise<Reply<'zerofill'>> {
-    return this.#onFd<'zerofill'>(ctx, args.fd, child => child.zerofill(ctx, args))
+    return file.changeData(this.#volume, ctx, 'zerofill', args)
   }
 
   seek(ctx: Ctx, args: FopArgs['seek']): Promise<Reply<'seek'>> {
-    return this.#onFd<'seek'>(ctx, args.fd, child => child.seek(ctx, args))
+    return this.#onFd<'seek'>(ctx, args.fd, child => child.seek(ctx, args), 'after')
   }
 
-  async copy_file_range(
-    ctx: Ctx,
-    args: FopArgs['copy_file_range'],
-  ): Promise<Reply<'copy_file_range'>> {
-    const source = await locate(this.#volume, ctx, args.source.inode)
-    if (isFailure(source)) return source
-    const target = await locate(this.#volume, ctx, args.target.inode)
-    if (isFailure(target)) return target
-    // A brick copies within itself only; callers fall back to reading and writing.
-    if (source.cached !== target.cached) return { ok: false, errno: Errno.EXDEV }
-    return this.#onFd<'copy_file_range'>(ctx, args.source, child =>
-      child.copy_file_range(ctx, args),
-    )
+  copy_file_range(ctx: Ctx, args: FopArgs['copy_file_range']): Promise<Reply<'copy_file_range'>> {
+    return file.copyFileRange(this.#volume, ctx, args)
   }
 
   /** Sent to subvolumes that are down too: protocol/client repeats a registration when it connects. */
@@ -311,7 +308,11 @@ class Distribute implements Xlator {
       case 'cache-invalidation': {
         const inode = volume.self.inodes.find(event.change.gfid)
         if (event.change.stat.isDirectory && inode !== undefined) asDirectory(event.change.stat)
-        volume.self.notify(event)
+        // Caches must not store the attributes of a marked file or a stub.
+        const marked = markedPhase(event.change.stat) !== undefined
+        volume.self.notify(
+          marked ? { ...event, change: { ...event.change, stat: EMPTY_IATT } } : event,
+        )
         return
       }
       default:
@@ -358,15 +359,16 @@ class Distribute implements Xlator {
     inode: Inode,
     call: (child: Subvolume) => Promise<Reply<F>>,
   ): Promise<Reply<F>> {
-    return onFile<F>(this.#volume, ctx, inode, call)
+    return onFile<F>(this.#volume, ctx, { inode, call })
   }
 
   #onFd<F extends FopName>(
     ctx: Ctx,
     fd: Fd,
     call: (child: Subvolume) => Promise<Reply<F>>,
+    probe?: 'after',
   ): Promise<Reply<F>> {
-    return onFile<F>(this.#volume, ctx, fd.inode, call)
+    return onFile<F>(this.#volume, ctx, { inode: fd.inode, fd, probe, call })
   }
 }
 

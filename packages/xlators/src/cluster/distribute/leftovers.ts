@@ -32,7 +32,7 @@ export async function firstEntries(
 
 /**
  * Looks up what is left in a directory that shows nothing: linkto files that lead nowhere go, and what is
- * really there can be seen then. True when some have gone.
+ * really there can be seen then. Returns true if at least one entry was removed.
  */
 export async function dropLeftovers(
   volume: Distribution,
@@ -40,9 +40,11 @@ export async function dropLeftovers(
   directory: Inode,
 ): Promise<boolean> {
   const names = new Map<string, { shown: boolean; hashed: boolean }>()
+  let listed = 0
   for (const child of volume.children) {
     const entries = await firstEntries(volume, ctx, directory, child)
     if ('ok' in entries) return false
+    listed += entries.length
     for (const entry of entries) {
       const { shown = false, hashed = false } = names.get(entry.name) ?? {}
       names.set(entry.name, {
@@ -52,10 +54,18 @@ export async function dropLeftovers(
     }
   }
   if ([...names.values()].some(({ shown, hashed }) => shown && hashed)) return false
-  let gone = 0
   for (const name of names.keys()) {
-    const loc = entryLoc(directory, name, volume.self.inodes.create())
-    if (isGone(await mendName(volume, ctx, loc))) gone += 1
+    const repair = () =>
+      mendName(volume, ctx, entryLoc(directory, name, volume.self.inodes.create()))
+    // A directory without a gfid gets one from the first lookup, and is healed by the second.
+    if (isGone(await repair())) await repair()
   }
-  return gone > 0
+  // A lookup reports ENOENT even if it failed to remove the linkto file, so progress is read from the listing.
+  let left = 0
+  for (const child of volume.children) {
+    const entries = await firstEntries(volume, ctx, directory, child)
+    if ('ok' in entries) return false
+    left += entries.filter(({ name }) => names.has(name)).length
+  }
+  return left < listed
 }

@@ -26,6 +26,7 @@ import { asDirectory } from './directory-stats.ts'
 import { MDS_BYTES } from './directory-view.ts'
 import { isLinktoEntry, LINKTO_BYTES_MAX } from './linkto.ts'
 import type { AskPiece } from './listing-ahead.ts'
+import { hideMarks } from './migration-marks.ts'
 import { type Distribution, isGone } from './volume.ts'
 
 const DT_DIR = 4
@@ -107,7 +108,10 @@ export async function readdirp(
         askedAt: reply.askedAt,
       }
     if (!ended) {
-      offset = reply.entries.at(-1)?.offset ?? offset
+      const last = reply.entries.at(-1)?.offset ?? offset
+      // A subvolume whose offset does not advance would be listed for ever.
+      if (last === offset) return failure(Errno.EIO)
+      offset = last
     } else if (next === undefined) {
       return { ok: true, entries: [], eof: true, xdata: reply.xdata }
     } else {
@@ -164,7 +168,7 @@ function isShown(
 }
 
 function shown(volume: Distribution, child: Subvolume, entry: DirentPlus): DirentPlus {
-  entry.dict?.delete(volume.linktoKey)
+  if (entry.dict?.delete(volume.linktoKey) === true) hideMarks(entry.stat)
   if (entry.type !== DT_DIR) {
     if (!volume.single && !entry.stat.isEmpty) volume.listed.note(entry.stat.gfid, child)
     return entry

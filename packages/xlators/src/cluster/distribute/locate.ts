@@ -1,6 +1,6 @@
 /**
  * Locate: which subvolume serves an inode, learnt by a lookup by gfid when this client has never
- * looked it up, and learnt again when its file has gone elsewhere meanwhile.
+ * looked it up.
  */
 
 import {
@@ -10,8 +10,6 @@ import {
   type Failure,
   type Inode,
   inodeLoc,
-  type Reply,
-  type FopName,
   type Subvolume,
 } from '@ashlar/core'
 import { lookup } from './lookup.ts'
@@ -42,44 +40,6 @@ function isOfOutage(volume: Distribution, inode: Inode, state: InodeState): bool
 
 export function isFailure(state: InodeState | Failure): state is Failure {
   return 'ok' in state
-}
-
-/** The file may have moved: its old place answers so. */
-const GONE: ReadonlySet<number> = new Set([Errno.ENOENT, Errno.ESTALE])
-
-/**
- * Runs a fop of a file where its data lies; once more elsewhere when the file is gone from there.
- * Directories are not for this.
- */
-export function onFile<F extends FopName>(
-  volume: Distribution,
-  ctx: Ctx,
-  inode: Inode,
-  call: (child: Subvolume) => Promise<Reply<F>>,
-): Promise<Reply<F>> {
-  return volume.single
-    ? call(volume.children[0] as Subvolume)
-    : whereItLies(volume, ctx, inode, call)
-}
-
-async function whereItLies<F extends FopName>(
-  volume: Distribution,
-  ctx: Ctx,
-  inode: Inode,
-  call: (child: Subvolume) => Promise<Reply<F>>,
-): Promise<Reply<F>> {
-  const state = await locate(volume, ctx, inode)
-  if (isFailure(state)) return state
-  const child = state.cached ?? volume.firstUp()
-  if (child === undefined) return failure(Errno.ENOTCONN)
-  const reply = await call(child)
-  if (reply.ok || state.cached === undefined || !GONE.has(reply.errno)) return reply
-  volume.states.set(inode, undefined)
-  const again = await locate(volume, ctx, inode)
-  // Not elsewhere either: its last name is gone, and descriptors still reach it where it was.
-  if (isFailure(again)) volume.states.set(inode, state)
-  if (isFailure(again) || again.cached === undefined || again.cached === child) return reply
-  return call(again.cached)
 }
 
 /**

@@ -38,8 +38,9 @@ import { type Answer, lookupXdata, MDS_BYTES, viewDirectory } from './directory-
 import { finishReplacing, healDirectory } from './heal.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
 import { dropStaleLinks, type Found, repairLinkto } from './linkto-repair.ts'
+import { hideMarks, markedPhase } from './migration-marks.ts'
 import { bringSubdirectories } from './subdirectories.ts'
-import { type Distribution, internalCtx, namelessLoc, worstFailure } from './volume.ts'
+import { type Distribution, internalCtx, isGone, namelessLoc, worstFailure } from './volume.ts'
 
 type LookupArgs = FopArgs['lookup']
 
@@ -149,14 +150,18 @@ async function revalidateFile(
   if (reply.ok && !reply.stat.isDirectory && !isLinkto(volume, reply.stat, reply.xdata)) {
     return found(volume, args.loc, cached, reply)
   }
+  if (args.loc.name === '' && (reply.ok || isGone(reply)))
+    return lookupEverywhere(volume, ctx, args, [{ child: cached, reply }])
   if (!reply.ok && reply.errno !== Errno.ENOENT) return reply
   volume.states.set(args.loc.inode, undefined)
-  if (args.loc.name === '') return lookupEverywhere(volume, ctx, args, [{ child: cached, reply }])
   return lookupFresh(volume, ctx, args)
 }
 
 function found(volume: Distribution, loc: Loc, child: Subvolume, reply: LookupReply): LookupReply {
-  volume.remember(loc.inode, reply.stat.gfid, { cached: child })
+  volume.remember(loc.inode, reply.stat.gfid, {
+    cached: child,
+    migrating: isCopying(volume, reply),
+  })
   if (volume.single) {
     asDirectory(reply.postparent)
     return visible(volume, reply)
@@ -165,8 +170,14 @@ function found(volume: Distribution, loc: Loc, child: Subvolume, reply: LookupRe
   return visible(volume, { ...reply, postparent: EMPTY_IATT })
 }
 
-/** The reply without the xattrs that are distribute's own business. */
+/** True for the source of a migration in phase 1. */
+function isCopying(volume: Distribution, { stat, xdata }: LookupReply): boolean {
+  return markedPhase(stat) === 'copying' && xdata?.has(volume.linktoKey) === true
+}
+
+/** The reply without distribute's own xattrs and migration marks. */
 function visible(volume: Distribution, reply: LookupReply): LookupReply {
+  if (isCopying(volume, reply)) hideMarks(reply.stat)
   reply.xdata?.delete(volume.layoutKey)
   reply.xdata?.delete(volume.linktoKey)
   reply.xdata?.delete(volume.commitHashKey)
@@ -216,9 +227,12 @@ async function lookupEverywhere(
     return failure(Errno.EIO)
   }
   if (directories > 0) return mergeDirectory(volume, ctx, args, answers)
-  const file = files[0]
+  // At the end of phase 1 the destination has its final mode too, but the source is authoritative.
+  const file = files.find(({ reply }) => isCopying(volume, reply)) ?? files[0]
   if (file === undefined) {
-    const moving = links.length > 0 && failures.every(each => each.errno === Errno.ENOENT)
+    const moving =
+      links.length > 0 &&
+      failures.every(each => (args.loc.name === '' ? isGone(each) : each.errno === Errno.ENOENT))
     if (moving && looks < LOOKS_MAX) return lookupEverywhere(volume, ctx, args, [], looks + 1)
     await dropStaleLinks(volume, ctx, args.loc, links)
     return worstFailure(failures.length > 0 ? failures : [failure(Errno.ENOENT)])

@@ -21,6 +21,9 @@ import { namespaceLocks } from './locks.ts'
 import { lookup } from './lookup.ts'
 import { type Distribution, internalCtx, isGone, worstFailure } from './volume.ts'
 
+/** Rounds of one rmdir, each of which removes a page of stale linkto files per subvolume; then ENOTEMPTY. */
+const ROUNDS_MAX = 1000
+
 /** Parents show the size that all directories do. */
 export function tidyParents(reply: Reply<'unlink'>): Reply<'unlink'> {
   if (reply.ok) {
@@ -36,9 +39,9 @@ export async function rmdir(
   args: FopArgs['rmdir'],
 ): Promise<Reply<'rmdir'>> {
   if (volume.single) return tidyParents(await (volume.children[0] as Subvolume).rmdir(ctx, args))
-  for (;;) {
+  for (let round = 1; ; round++) {
     const reply = await rmdirEverywhere(volume, ctx, args)
-    if (reply.ok || reply.errno !== Errno.ENOTEMPTY) return reply
+    if (reply.ok || reply.errno !== Errno.ENOTEMPTY || round === ROUNDS_MAX) return reply
     if (!(await dropLeftovers(volume, ctx, args.loc.inode))) return reply
   }
 }

@@ -41,6 +41,9 @@ import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts
 
 type RenameArgs = FopArgs['rename']
 
+/** Attempts of a rename whose target other clients keep replacing; then EBUSY. */
+const ATTEMPTS_MAX = 1000
+
 export async function rename(
   volume: Distribution,
   ctx: Ctx,
@@ -79,7 +82,9 @@ async function renameFile(
   ctx: Ctx,
   args: RenameArgs,
   places: Places,
+  attempt = 1,
 ): Promise<Reply<'rename'>> {
+  if (attempt > ATTEMPTS_MAX) return failure(Errno.EBUSY)
   const { oldloc, newloc } = args
   const names = [
     { on: places.sourceHashed, loc: parentLoc(oldloc), name: oldloc.name },
@@ -123,7 +128,7 @@ async function renameFile(
   const inode = table.ref(table.link(table.create(), { gfid, type: 0 }))
   try {
     const again = { ...args, newloc: { ...newloc, gfid, inode } }
-    return await renameFile(volume, ctx, again, { ...places, targetCached })
+    return await renameFile(volume, ctx, again, { ...places, targetCached }, attempt + 1)
   } finally {
     table.unref(inode)
   }

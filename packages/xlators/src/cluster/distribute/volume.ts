@@ -25,6 +25,7 @@ import { NameHash } from './hash.ts'
 import { ListedDirectories } from './listed-directories.ts'
 import { ListingAhead } from './listing-ahead.ts'
 import type { Layout } from './layout.ts'
+import { OpenFiles } from './open-files.ts'
 import type { distributeOptions } from './options.ts'
 import { Placements } from './placements.ts'
 
@@ -32,6 +33,8 @@ import { Placements } from './placements.ts'
 export interface InodeState {
   /** Files: the subvolume with the data. */
   cached?: Subvolume | undefined
+  /** Files: last seen in phase 1 of a migration. */
+  migrating?: boolean
   /** Directories: the ranges of all subvolumes. */
   layout?: Layout | undefined
   /** Directories: the subvolume whose copy of the attributes counts. */
@@ -45,6 +48,7 @@ export class Distribution {
   readonly children: readonly Subvolume[]
   readonly childUp: boolean[]
   readonly states: ContextKey<InodeState>
+  readonly files: OpenFiles
   readonly space: FreeSpace
   readonly ahead: ListingAhead
   readonly directories: ListedDirectories
@@ -69,6 +73,7 @@ export class Distribution {
     this.children = self.children
     this.childUp = self.children.map(() => false)
     this.states = self.contextKey<InodeState>()
+    this.files = new OpenFiles(self.contextKey(), self.env.log)
     this.space = new FreeSpace(this)
     this.ahead = new ListingAhead(self.env.clock, self.contextKey())
     this.directories = new ListedDirectories(

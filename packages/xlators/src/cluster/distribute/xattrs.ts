@@ -10,19 +10,24 @@ import {
   Errno,
   failure,
   type Failure,
+  type Fd,
   type FopArgs,
   type Loc,
+  LOCK_INFO,
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
 import { count, isHealable } from './heal-xattrs.ts'
-import { isFailure, leaderOf, locate, onFile } from './locate.ts'
+import { isFailure, leaderOf, locate } from './locate.ts'
+import { onFile } from './migration.ts'
 import { type Distribution, internalCtx, isGone, worstFailure } from './volume.ts'
 
 /** Layouts and linkto names are distribute's: users and applications do not write them. */
 function isReserved(volume: Distribution, ctx: Ctx, key: string): boolean {
   return ctx.pid >= 0 && (key === volume.layoutKey || key.startsWith(`${volume.layoutKey}.`))
 }
+
+const ACCESS_ACL = 'system.posix_acl_access'
 
 type Change = (child: Subvolume) => Promise<{ ok: true; xdata?: Dict | undefined } | Failure>
 
@@ -33,12 +38,24 @@ async function change(
   loc: Loc,
   keys: readonly string[],
   call: Change,
+  { fd, values }: { readonly fd?: Fd; readonly values?: Dict },
 ): Promise<Reply<'setxattr'>> {
   if (keys.some(key => isReserved(volume, ctx, key))) return failure(Errno.EPERM)
   if (volume.single) return call(volume.children[0] as Subvolume)
   const state = await locate(volume, ctx, loc.inode)
   if (isFailure(state)) return state
-  if (state.cached !== undefined) return onFile<'setxattr'>(volume, ctx, loc.inode, call)
+  if (state.cached !== undefined) {
+    // An ACL sets permission bits, which the destination of a migration must not have yet.
+    const exclusive = keys.includes(ACCESS_ACL)
+    const repeat = async (destination: Subvolume, caller: Ctx): Promise<Reply<'setxattr'>> => {
+      if (exclusive) return { ok: true }
+      if (values !== undefined) return destination.setxattr(caller, { loc, dict: values, flags: 0 })
+      const reply = await destination.removexattr(caller, { loc, name: keys[0] as string })
+      return !reply.ok && reply.errno === Errno.ENODATA ? { ok: true } : reply
+    }
+    const probe = keys.includes(LOCK_INFO) ? undefined : 'after'
+    return onFile<'setxattr'>(volume, ctx, { inode: loc.inode, fd, probe, exclusive, call, repeat })
+  }
   if (!keys.some(isHealable)) return onAllCopies(volume, call)
   // Nothing would tell that a copy of the root has missed it.
   if (loc.inode.isRoot && volume.childUp.includes(false)) return failure(Errno.ENOTCONN)
@@ -86,7 +103,9 @@ export function setxattr(
   ctx: Ctx,
   args: FopArgs['setxattr'],
 ): Promise<Reply<'setxattr'>> {
-  return change(volume, ctx, args.loc, [...args.dict.keys()], child => child.setxattr(ctx, args))
+  return change(volume, ctx, args.loc, [...args.dict.keys()], child => child.setxattr(ctx, args), {
+    values: args.dict,
+  })
 }
 
 export function fsetxattr(
@@ -95,7 +114,10 @@ export function fsetxattr(
   args: FopArgs['fsetxattr'],
   loc: Loc,
 ): Promise<Reply<'fsetxattr'>> {
-  return change(volume, ctx, loc, [...args.dict.keys()], child => child.fsetxattr(ctx, args))
+  return change(volume, ctx, loc, [...args.dict.keys()], child => child.fsetxattr(ctx, args), {
+    fd: args.fd,
+    values: args.dict,
+  })
 }
 
 export function removexattr(
@@ -103,7 +125,7 @@ export function removexattr(
   ctx: Ctx,
   args: FopArgs['removexattr'],
 ): Promise<Reply<'removexattr'>> {
-  return change(volume, ctx, args.loc, [args.name], child => child.removexattr(ctx, args))
+  return change(volume, ctx, args.loc, [args.name], child => child.removexattr(ctx, args), {})
 }
 
 export function fremovexattr(
@@ -112,7 +134,9 @@ export function fremovexattr(
   args: FopArgs['fremovexattr'],
   loc: Loc,
 ): Promise<Reply<'fremovexattr'>> {
-  return change(volume, ctx, loc, [args.name], child => child.fremovexattr(ctx, args))
+  return change(volume, ctx, loc, [args.name], child => child.fremovexattr(ctx, args), {
+    fd: args.fd,
+  })
 }
 
 const PATHINFO = 'trusted.glusterfs.pathinfo'
@@ -125,14 +149,19 @@ export async function readXattrs(
   loc: Loc,
   name: string,
   call: (child: Subvolume) => Promise<Reply<'getxattr'>>,
+  fd?: Fd,
 ): Promise<Reply<'getxattr'>> {
   const state = await locate(volume, ctx, loc.inode)
   if (isFailure(state)) return state
   // GlusterFS passes over a distribute with one subvolume.
   if (!volume.single && (name === PATHINFO || name === 'glusterfs.pathinfo'))
     return pathinfo(volume, state.cached, name, call)
-  if (state.cached !== undefined)
-    return hide(volume, name, await onFile<'getxattr'>(volume, ctx, loc.inode, call))
+  if (state.cached !== undefined) {
+    // An fd reaches a stub even after it is unlinked.
+    const probe = fd === undefined || name === LOCK_INFO ? undefined : 'parallel'
+    const reply = await onFile<'getxattr'>(volume, ctx, { inode: loc.inode, fd, probe, call })
+    return hide(volume, name, reply)
+  }
   if (GATHERED.has(name) && !volume.single) return gather(volume, name, call)
   const counts = state.mds !== undefined && volume.childUp[state.mds.index] === true
   let reply: Reply<'getxattr'> = failure(Errno.ENOTCONN)

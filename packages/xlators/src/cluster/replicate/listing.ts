@@ -60,6 +60,8 @@ async function list<R extends Reply<'readdir'> | Reply<'readdirp'>>(
       const last = reply.entries.at(-1)
       if (entries.length > 0 || reply.eof || last === undefined)
         return { reply: { ...reply, entries }, index: from }
+      // A brick whose offset does not advance would be listed for ever.
+      if (last.offset === offset) return { reply: failure(Errno.EIO) as R, index: from }
       offset = last.offset
       continue
     }

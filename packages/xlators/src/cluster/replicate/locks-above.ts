@@ -29,17 +29,20 @@ interface LockAsking<R> {
   readonly whenBack?: (child: Subvolume) => Promise<unknown>
 }
 
+/** Attempts of a lock while bricks keep connecting and disconnecting; then ENOTCONN. */
+const ATTEMPTS_MAX = 32
+
 async function lockAll<R extends { readonly ok: true }>(
   set: ReplicaSet,
   asking: LockAsking<R>,
 ): Promise<R | Failure> {
-  for (;;) {
+  for (let attempt = 1; ; attempt++) {
     const { losses, up } = set
     const reply = await askOnce(set, asking, up)
     // Bricks that came and went while the lock was waited for may make up a quorum that was not asked.
     const changed = set.up !== up || set.lostSince(losses) !== NOBODY
     const unreached = !reply.ok && reply.errno === Errno.ENOTCONN
-    if (!unreached || !changed || !set.hasQuorum(set.up)) return reply
+    if (!unreached || !changed || !set.hasQuorum(set.up) || attempt === ATTEMPTS_MAX) return reply
   }
 }
 

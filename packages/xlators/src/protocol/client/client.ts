@@ -5,22 +5,18 @@
 import {
   ALL_CAPABILITIES,
   Dict,
-  type Fd,
   type FopArgs,
   IPC_NAMES_RETURNED,
   IPC_UPCALL,
   NAMES_LEASE,
   NO_CAPABILITIES,
-  NULL_GFID,
   OptionError,
   ROOT_CTX,
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { LAZY_MS } from '@ashlar/transport'
-import { callbackProgram, fopProgram, type Reader } from '@ashlar/wire'
+import { callbackProgram, type Reader } from '@ashlar/wire'
 import { eventOf } from './callbacks.ts'
-import { credentialOf } from './caller.ts'
 import { compoundFop } from './compound.ts'
 import { Cookies } from './cookies.ts'
 import { entryFops } from './entry-fops.ts'
@@ -32,11 +28,7 @@ import { refuseTls } from '../tls.ts'
 import type { ClientOptions } from './options.ts'
 import { Peer } from './peer.ts'
 import { recover } from './recovery.ts'
-import { beforeRelease } from './release.ts'
-
-const P = fopProgram.procedures
-/** How long a release that ends no locks waits for another call. A timer for each file costs as much as a message. */
-const RELEASE_MS = 20
+import { beforeRelease, releaseRemote } from './release.ts'
 
 /** Throws OptionError when the volfile does not say where the brick is, or wants TLS. */
 export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
@@ -116,19 +108,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
       peer.reconfigure()
     },
 
-    release(fd: Fd): void {
-      const remote = link.fds.remove(fd)
-      if (remote?.open !== true) return
-      const { gfid, number } = remote
-      const row = remote.directory ? P.RELEASEDIR : P.RELEASE
-      const args = { gfid: gfid === NULL_GFID ? fd.inode.gfid : gfid, fd: number, xdata: undefined }
-      const lazyMs = link.fds.isLocking(fd) ? LAZY_MS : RELEASE_MS
-      const tell = (): void =>
-        peer.rpc.cast(fopProgram, row, args, credentialOf(ROOT_CTX, true), lazyMs)
-      // If the connection breaks they are answered at once, and it is told to nobody.
-      if (remote.asked > 0) remote.whenAnswered = tell
-      else tell()
-    },
+    release: fd => releaseRemote(link, fd),
 
     dump: () => ({
       address: peer.rpc.address,

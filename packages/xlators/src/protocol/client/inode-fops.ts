@@ -6,6 +6,7 @@ import { Dict, Errno, failure, type Fops, NULL_GFID, OpenFlag, ROOT_GFID } from 
 import { fopProgram } from '@ashlar/wire'
 import { gfidOf, type Link, openFlagsToWire } from './link.ts'
 import { RemoteFd } from './remote-fd.ts'
+import { releaseRemote } from './release.ts'
 
 const P = fopProgram.procedures
 
@@ -55,6 +56,8 @@ export function inodeFops(link: Link): InodeFops {
       const gfid = gfidOf(loc)
       const reply = await link.call(P.OPEN, ctx, { gfid, flags: openFlagsToWire(flags), xdata })
       if ('ok' in reply) return reply
+      // A file that migrates back to this brick is opened a second time with the same fd.
+      releaseRemote(link, fd)
       link.fds.add(fd, new RemoteFd(gfid, reply.fd, flags, false), ctx)
       return { ok: true, xdata: reply.xdata }
     },

@@ -6,8 +6,39 @@
  * who uses an fd keeps it open: some take any by which a file is open. Ours keep the order.
  */
 
-import type { Ctx, Fd, FopArgs, Fops, PlainFop, Reply } from '@ashlar/core'
+import {
+  type Ctx,
+  type Fd,
+  type FopArgs,
+  type Fops,
+  NULL_GFID,
+  type PlainFop,
+  type Reply,
+  ROOT_CTX,
+} from '@ashlar/core'
+import { LAZY_MS } from '@ashlar/transport'
+import { fopProgram } from '@ashlar/wire'
+import { credentialOf } from './caller.ts'
 import type { Link } from './link.ts'
+
+const P = fopProgram.procedures
+/** How long a release that ends no locks waits for another call. A timer for each file costs as much as a message. */
+const RELEASE_MS = 20
+
+/** Closes the brick's fd for `fd`, if there is one. */
+export function releaseRemote(link: Link, fd: Fd): void {
+  const remote = link.fds.remove(fd)
+  if (remote?.open !== true) return
+  const { gfid, number } = remote
+  const row = remote.directory ? P.RELEASEDIR : P.RELEASE
+  const args = { gfid: gfid === NULL_GFID ? fd.inode.gfid : gfid, fd: number, xdata: undefined }
+  const lazyMs = link.fds.isLocking(fd) ? LAZY_MS : RELEASE_MS
+  const send = (): void =>
+    link.peer.rpc.cast(fopProgram, row, args, credentialOf(ROOT_CTX, true), lazyMs)
+  // A disconnect fails the pending fops immediately, and the release is then dropped.
+  if (remote.asked > 0) remote.whenAnswered = send
+  else send()
+}
 
 const BY_FD = [
   'fstat',

@@ -1,0 +1,218 @@
+/** The fops on a file that need more than a retry when it migrates: how each is repeated or undone (migration.ts). */
+
+import {
+  callFop,
+  type Ctx,
+  Dict,
+  Errno,
+  failure,
+  type Fd,
+  type FopArgs,
+  type Iatt,
+  type Inode,
+  inodeLoc,
+  inPlace,
+  isAppend,
+  LockCommand,
+  LockType,
+  OpenFlag,
+  type Reply,
+  SetAttr,
+  type Subvolume,
+  takesLock,
+} from '@ashlar/core'
+import { isFailure, locate } from './locate.ts'
+import { onFile } from './migration.ts'
+import { markedPhase } from './migration-marks.ts'
+import { type Distribution, internalCtx } from './volume.ts'
+
+/** Makes the destination brick fail the migrator's later writes, which could carry older data. */
+const PROTECT_WRITES = 'trusted.glusterfs.protect.writes'
+
+function protecting(xdata: Dict | undefined): Dict {
+  return (xdata?.clone() ?? new Dict()).setInt(PROTECT_WRITES, 1)
+}
+
+/**
+ * Changes are repeated through an anonymous fd. An fd kept open on the destination would lead to a
+ * deleted file once that migration is aborted, and miss the next one.
+ */
+async function withAnonymousFd<R>(
+  volume: Distribution,
+  inode: Inode,
+  use: (fd: Fd) => Promise<R>,
+): Promise<R> {
+  const fd = volume.self.anonymousFd(inode, OpenFlag.RDWR)
+  try {
+    return await use(fd)
+  } finally {
+    fd.unref()
+  }
+}
+
+export function writev(
+  volume: Distribution,
+  ctx: Ctx,
+  args: FopArgs['writev'],
+): Promise<Reply<'writev'>> {
+  const { inode } = args.fd
+  const appends = isAppend(args)
+  return onFile<'writev'>(volume, ctx, {
+    inode,
+    fd: args.fd,
+    once: appends,
+    call: child => child.writev(ctx, args),
+    repeat: (destination, caller, { prestat, written }) =>
+      withAnonymousFd(volume, inode, async fd => {
+        const reply = await destination.writev(caller, {
+          fd,
+          data: args.data.subarray(0, written),
+          // The destination has another size, so an append goes where it landed on the source.
+          offset: appends ? prestat.size : args.offset,
+          flags: inPlace(args.flags | (args.fd.flags & OpenFlag.SYNC)),
+          xdata: protecting(args.xdata),
+        })
+        return reply.ok && reply.written < written ? failure(Errno.ENOSPC) : reply
+      }),
+  })
+}
+
+type DataFop = 'ftruncate' | 'fallocate' | 'discard' | 'zerofill' | 'fsync'
+
+export function changeData<F extends DataFop>(
+  volume: Distribution,
+  ctx: Ctx,
+  name: F,
+  args: FopArgs[F],
+): Promise<Reply<F>> {
+  const { inode } = args.fd
+  return onFile<F>(volume, ctx, {
+    inode,
+    fd: args.fd,
+    call: child => callFop(child, name, ctx, args),
+    repeat: (destination, caller) =>
+      withAnonymousFd(volume, inode, fd => {
+        const xdata = name === 'fsync' ? args.xdata : protecting(args.xdata)
+        return callFop<DataFop>(destination, name, caller, { ...args, fd, xdata })
+      }),
+  })
+}
+
+export function truncate(
+  volume: Distribution,
+  ctx: Ctx,
+  args: FopArgs['truncate'],
+): Promise<Reply<'truncate'>> {
+  return onFile<'truncate'>(volume, ctx, {
+    inode: args.loc.inode,
+    call: child => child.truncate(ctx, args),
+    repeat: (destination, caller) =>
+      destination.truncate(caller, { ...args, xdata: protecting(args.xdata) }),
+  })
+}
+
+/** O_TRUNC becomes a separate truncation, because the reply to an open does not show a migration. */
+export async function open(
+  volume: Distribution,
+  ctx: Ctx,
+  args: FopArgs['open'],
+): Promise<Reply<'open'>> {
+  const { fd, loc, flags } = args
+  const truncates = (flags & OpenFlag.TRUNC) !== 0
+  const request = truncates ? { ...args, flags: flags & ~OpenFlag.TRUNC } : args
+  const reply = await onFile<'open'>(volume, ctx, {
+    inode: loc.inode,
+    call: async child => {
+      const opened = await child.open(ctx, request)
+      if (opened.ok && !loc.inode.isDirectory) volume.files.opened(fd, child)
+      return opened
+    },
+  })
+  if (!reply.ok || !truncates) return reply
+  const truncated =
+    (flags & OpenFlag.ACCMODE) === OpenFlag.RDONLY
+      ? await truncate(volume, ctx, { loc, offset: 0 })
+      : await changeData(volume, ctx, 'ftruncate', { fd, offset: 0 })
+  return truncated.ok ? reply : truncated
+}
+
+/**
+ * A change of mode or owner can erase the marks on the source, and would make the destination look
+ * like a second data file. It therefore waits for the migration. Times are repeated.
+ */
+export function setattr(
+  volume: Distribution,
+  ctx: Ctx,
+  args: FopArgs['setattr'] | FopArgs['fsetattr'],
+): Promise<Reply<'setattr'>> {
+  const { stat, valid } = args
+  const fd = 'fd' in args ? args.fd : undefined
+  const { inode } = 'fd' in args ? args.fd : args.loc
+  const root = internalCtx(ctx)
+  const exclusive = (valid & (SetAttr.MODE | SetAttr.UID | SetAttr.GID)) !== 0
+  const setMode = (on: Subvolume, like: Iatt): Promise<Reply<'setattr'>> =>
+    fd === undefined
+      ? on.setattr(root, { loc: inodeLoc(inode), stat: like, valid: SetAttr.MODE })
+      : on.fsetattr(root, { fd, stat: like, valid: SetAttr.MODE })
+  return onFile<'setattr'>(volume, ctx, {
+    inode,
+    fd,
+    exclusive,
+    call: child => ('fd' in args ? child.fsetattr(ctx, args) : child.setattr(ctx, args)),
+    repeat: async (destination, caller) =>
+      exclusive ? { ok: true } : destination.setattr(caller, { loc: inodeLoc(inode), stat, valid }),
+    undo: async (source, { prestat, poststat }) => {
+      if (prestat.mode === poststat.mode) return
+      const restored = await setMode(source, prestat)
+      // The migrator has reached phase 2 in the meantime: the stub must keep its mode.
+      if (!restored.ok || restored.prestat.mode === poststat.mode) return
+      if (markedPhase(restored.prestat) === 'moved') await setMode(source, restored.prestat)
+    },
+  })
+}
+
+/** The probe finds a lock that was granted on a stub, where it would exclude no other client. */
+export async function lk(
+  volume: Distribution,
+  ctx: Ctx,
+  args: FopArgs['lk'],
+): Promise<Reply<'lk'>> {
+  const { fd, command, flock } = args
+  const unlocks = command !== LockCommand.GETLK && flock.type === LockType.UNLCK
+  const held = { ...flock, lkOwner: ctx.lkOwner }
+  if (unlocks) volume.files.granted(fd, held)
+  const reply = await onFile<'lk'>(volume, ctx, {
+    inode: fd.inode,
+    fd,
+    probe: unlocks ? undefined : command === LockCommand.SETLKW ? 'after' : 'parallel',
+    call: child => child.lk(ctx, args),
+    undo: async source => {
+      const unlock = { ...flock, type: LockType.UNLCK }
+      if (takesLock(args)) await source.lk(ctx, { fd, command: LockCommand.SETLK, flock: unlock })
+    },
+  })
+  if (reply.ok && takesLock(args)) volume.files.granted(fd, held)
+  return reply
+}
+
+/** Returns EXDEV unless both files stay on one subvolume. Callers then fall back to reads and writes. */
+export async function copyFileRange(
+  volume: Distribution,
+  ctx: Ctx,
+  args: FopArgs['copy_file_range'],
+): Promise<Reply<'copy_file_range'>> {
+  const source = await locate(volume, ctx, args.source.inode)
+  if (isFailure(source)) return source
+  const target = await locate(volume, ctx, args.target.inode)
+  if (isFailure(target)) return target
+  const child = source.cached
+  if (child === undefined || target.cached === undefined) return failure(Errno.EISDIR)
+  const { files } = volume
+  const together = files.isUsableOn(args.source, child) && files.isUsableOn(args.target, child)
+  if (target.cached !== child || !together) return failure(Errno.EXDEV)
+  const reply = await child.copy_file_range(ctx, args)
+  const moving = reply.ok
+    ? markedPhase(reply.stat) !== undefined || markedPhase(reply.poststat) !== undefined
+    : reply.errno === Errno.ESTALE || reply.errno === Errno.ENOENT
+  return moving ? failure(Errno.EXDEV) : reply
+}

@@ -1,0 +1,215 @@
+/** A client of two bricks while a scripted migrator takes the steps of GlusterFS's rebalance. */
+
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import {
+  Dict,
+  Errno,
+  type Fd,
+  Iatt,
+  inodeLoc,
+  internalFop,
+  LINKTO_KEY,
+  LockCommand,
+  LockType,
+  OpenFlag,
+  SetAttr,
+} from '@ashlar/core'
+import { socketCalls } from '@ashlar/sys'
+import { errnoOf, good, SocketBrick, TestVolume, until } from '@ashlar/testkit'
+import { tcpNetwork } from '@ashlar/transport'
+import { expect, it, onTestFinished } from 'vitest'
+import { locks } from '../../features/locks/index.ts'
+import { xlators } from '../../index.ts'
+import { posix } from '../../storage/posix/index.ts'
+
+const WHOLE = { whence: 0, start: 0n, len: 0n, pid: 1, lkOwner: 'owner', type: LockType.WRLCK }
+
+async function setUp(flags: number = OpenFlag.RDWR) {
+  const home = mkdtempSync(`${tmpdir()}/ashlar-migration-`)
+  const bricks: SocketBrick[] = []
+  for (const i of [0, 1]) {
+    mkdirSync(`${home}/${i}`)
+    bricks.push(
+      await SocketBrick.start({ layers: [[posix, { directory: `${home}/${i}` }], locks] }),
+    )
+  }
+  const clients = bricks.map(
+    ({ address }, i) => `volume c${i}
+      type protocol/client
+      option remote-host ${address.host}
+      option remote-port ${address.port}
+      option remote-subvolume /b
+    end-volume\n`,
+  )
+  const client = await TestVolume.start({
+    definitions: xlators.values(),
+    env: { network: tcpNetwork(socketCalls) },
+    volfile: `${clients.join('')}volume dht\ntype cluster/distribute\nsubvolumes c0 c1\nend-volume`,
+  })
+  onTestFinished(async () => {
+    await client.stop()
+    for (const brick of bricks) await brick.stop()
+    rmSync(home, { recursive: true })
+  })
+  await until('the bricks', 8000, () => client.events.some(({ kind }) => kind === 'child-up'))
+  good(await client.lookup('/'))
+  const { gfid } = await client.write('/f', '0123456789')
+  const fd = await client.open('/f', flags)
+  const direct = await Promise.all(bricks.map(brick => brick.mount()))
+  let from = statSync(`${home}/0/f`, { throwIfNoEntry: false }) === undefined ? 1 : 0
+  const [source, destination] = [() => direct[from]!, () => direct[1 - from]!]
+  const chmod = async (on: TestVolume, mode: number) =>
+    good(await on.setattr('/f', SetAttr.MODE, { mode }))
+  const migrateLock = async (type: number) => {
+    const args = {
+      domain: 'dht.file.migrate',
+      command: LockCommand.SETLK,
+      flock: { ...WHOLE, type },
+    }
+    good(await source().top.inodelk(source().ctx, { loc: locked!, ...args }))
+  }
+  let locked: ReturnType<typeof inodeLoc> | undefined
+  const migrator = {
+    /** Phase 1, with all data copied. */
+    async begin() {
+      locked = await source().loc('/f')
+      await migrateLock(LockType.WRLCK)
+      const xdata = internalFop().setGfid('gfid-req', gfid).setString(LINKTO_KEY, `c${from}`)
+      good(await destination().mknod('/f', 0o101000, xdata))
+      good(await source().setxattr('/f', { [LINKTO_KEY]: Buffer.from(`c${1 - from}`) }))
+      await chmod(source(), 0o3644)
+      const target = await destination().open('/f')
+      good(await destination().writeFd(target, await source().read('/f')))
+      target.unref()
+    },
+    /** Phase 2; the stub is still there. */
+    async switchOver() {
+      await chmod(destination(), (await source().stat('/f')).mode & 0o777)
+      await chmod(source(), 0o1000)
+      good(await source().top.truncate(source().ctx, { loc: locked!, offset: 0 }))
+      const loc = await destination().loc('/f')
+      good(await destination().top.removexattr(destination().ctx, { loc, name: LINKTO_KEY }))
+      await migrateLock(LockType.UNLCK)
+    },
+    async finish() {
+      good(await source().unlink('/f'))
+      from = 1 - from
+    },
+    async run() {
+      await migrator.begin()
+      await migrator.switchOver()
+      await migrator.finish()
+    },
+  }
+  const read = async (by: Fd) =>
+    good(await client.top.readv(client.ctx, { fd: by, size: 99, offset: 0, flags: 0 }))
+  const onDisk = (index: number) => readFileSync(`${home}/${index}/f`, 'latin1')
+  return { client, fd, migrator, read, onDisk, bricks, direct, first: from, second: 1 - from }
+}
+
+it('repeats changes on the destination during phase 1, and hides the marks', async () => {
+  const { client, fd, migrator, onDisk, first, second, direct } = await setUp()
+  const { top, ctx } = client
+  await migrator.begin()
+  expect(good(await client.writeFd(fd, 'ab', 1)).poststat.mode & 0o7777).toBe(0o644)
+  good(await top.ftruncate(ctx, { fd, offset: 8 }))
+  good(await top.zerofill(ctx, { fd, offset: 4, length: 1 }))
+  const appender = await client.open('/f', OpenFlag.WRONLY | OpenFlag.APPEND)
+  good(await client.writeFd(appender, '+', 0))
+  good(await client.setxattr('/f', { 'user.a': Buffer.from('1') }))
+  expect([onDisk(first), onDisk(second)]).toEqual(['0ab3\x00567+', '0ab3\x00567+'])
+  expect(good(await direct[second]!.getxattr('/f', 'user.a')).dict.getString('user.a')).toBe('1')
+  const listed = (await client.list('/')).filter(({ name }) => name === 'f')
+  const stats = [
+    good(await client.lookup('/f')).stat,
+    await client.stat('/f'),
+    ...listed.map(each => each.stat),
+  ]
+  expect(stats.map(({ mode }) => mode & 0o7777)).toEqual([0o644, 0o644, 0o644])
+})
+
+it("truncates the destination for O_TRUNC, and fails the migrator's later writes", async () => {
+  const { client, migrator, onDisk, second, direct } = await setUp()
+  await migrator.begin()
+  await client.open('/f', OpenFlag.WRONLY | OpenFlag.TRUNC)
+  expect(onDisk(second)).toBe('')
+  const on = direct[second]!
+  const xdata = new Dict().setInt('glusterfs.avoid.overwrite', 1)
+  const write = { fd: await on.open('/f'), data: Buffer.from('old'), offset: 0, flags: 0, xdata }
+  expect(errnoOf(await on.top.writev(on.ctx, write))).toBe(Errno.EBUSY)
+})
+
+it.each(['stub', 'unlinked', 'migrated back'])('an open file follows its data: %s', async stage => {
+  const { client, fd, migrator, read, onDisk, first, second } = await setUp()
+  await migrator.begin()
+  await migrator.switchOver()
+  if (stage !== 'stub') await migrator.finish()
+  if (stage === 'migrated back') {
+    await read(fd)
+    await migrator.run()
+  }
+  expect(good(await client.top.seek(client.ctx, { fd, offset: 0, what: 1 })).offset).toBe(10)
+  good(await client.writeFd(fd, 'ab'))
+  expect((await read(fd)).data.toString()).toBe('ab23456789')
+  expect(onDisk(stage === 'migrated back' ? first : second)).toBe('ab23456789')
+})
+
+it('a write that hits the stub runs again on the destination', async () => {
+  const { client, fd, migrator, onDisk, second } = await setUp(OpenFlag.RDWR | OpenFlag.APPEND)
+  await migrator.run()
+  good(await client.writeFd(fd, 'ab'))
+  expect(onDisk(second)).toBe('0123456789ab')
+})
+
+it.each(['before', 'after'])('a lock taken %s the migration excludes other clients', async when => {
+  const { client, fd, migrator, read, direct, second } = await setUp()
+  const lock = (by: TestVolume, on: Fd) =>
+    by.top.lk(by.ctx, { fd: on, command: LockCommand.SETLK, flock: WHOLE })
+  if (when === 'before') good(await lock(client, fd))
+  await migrator.run()
+  if (when === 'before') await read(fd)
+  else good(await lock(client, fd))
+  const other = direct[second]!
+  expect(errnoOf(await lock(other, await other.open('/f')))).toBe(Errno.EAGAIN)
+})
+
+it('chmod keeps the marks and waits for the migration', async () => {
+  const { client, fd, migrator, bricks, direct, first, second } = await setUp()
+  await migrator.begin()
+  const stat = Object.assign(new Iatt(), { mode: 0o600 })
+  const changing = client.top.fsetattr(client.ctx, { fd, stat, valid: SetAttr.MODE })
+  await until('the wait', 8000, () => bricks[first]!.clients().some(each => each.waitingLocks > 0))
+  expect((await direct[first]!.stat('/f')).mode & 0o7777).toBe(0o3644)
+  await migrator.switchOver()
+  good(await changing)
+  expect((await direct[first]!.stat('/f')).mode & 0o7777).toBe(0o1000)
+  expect((await direct[second]!.stat('/f')).mode & 0o7777).toBe(0o600)
+})
+
+it('a hard link waits for the migration and reaches the data', async () => {
+  const { client, migrator, bricks, first } = await setUp()
+  await migrator.begin()
+  const linking = client.link('/f', '/g')
+  await until('the wait', 8000, () => bricks[first]!.clients().some(each => each.waitingLocks > 0))
+  await migrator.switchOver()
+  good(await linking)
+  await migrator.finish()
+  expect(await client.read('/g')).toBe('0123456789')
+  expect((await client.stat('/g')).nlink).toBe(2)
+})
+
+it('an idle open file outlives the brick that it was migrated from', async () => {
+  const { fd, migrator, read, bricks, first } = await setUp()
+  await migrator.run()
+  await bricks[first]!.stop()
+  expect((await read(fd)).data.toString()).toBe('0123456789')
+})
+
+it.each([0o3755, 0o1000])('a mode of %i that a user has set is not a migration', async mode => {
+  const { client, fd, read } = await setUp()
+  good(await client.setattr('/f', SetAttr.MODE, { mode }))
+  good(await client.writeFd(fd, 'ab'))
+  const { data, stat } = await read(fd)
+  expect([data.toString(), stat.mode & 0o7777]).toEqual(['ab23456789', mode])
+})

@@ -1,0 +1,288 @@
+/**
+ * Runs a fop on a file's cached subvolume and follows the file when rebalance migrates it
+ * (migration-marks.ts). The attributes in the reply show the phase:
+ *
+ *   copying  the reply stands, but a change is repeated on the destination: the migrator may already
+ *            have copied that range
+ *   moved    the reply describes an empty stub and is discarded; fds are reopened on the destination
+ *            and the fop runs again there, as it does after ENOENT or ESTALE
+ *
+ * Facts: xlators/cluster/dht/src/dht-helper.c, dht-inode-read.c, dht-inode-write.c.
+ */
+
+import {
+  type Ctx,
+  type Dict,
+  Errno,
+  type Failure,
+  failure,
+  type Fd,
+  type FopName,
+  type FopReplies,
+  type Iatt,
+  type Inode,
+  inodeLoc,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
+import { lookupXdata } from './directory-view.ts'
+import { acquire, type HeldLocks } from './held-locks.ts'
+import { isLinkto, linktoTarget } from './linkto.ts'
+import { isFailure, locate } from './locate.ts'
+import { migrateLock } from './locks.ts'
+import { hideMarks, markedPhase, type MigrationPhase } from './migration-marks.ts'
+import { type Distribution, internalCtx, isGone } from './volume.ts'
+
+/** Attempts of one fop on a file that keeps moving; then EBUSY. */
+const ATTEMPTS_MAX = 8
+/** The attributes that bricks return in the xdata of an xattr change (`GF_PRESTAT`, `GF_POSTSTAT`). */
+const PRESTAT = 'virt-gf-prestat'
+const POSTSTAT = 'virt-gf-poststat'
+
+export interface FileFop<F extends FopName> {
+  readonly inode: Inode
+  readonly fd?: Fd | undefined
+  call(child: Subvolume): Promise<Reply<F>>
+  /** For a reply without attributes: when to send the stat that reveals the phase. */
+  readonly probe?: 'after' | 'parallel' | undefined
+  /** Must not run twice, so it is not retried after a disconnect that leaves its outcome unknown. */
+  readonly once?: boolean
+  /** Applies a change that succeeded on the source to the destination. Must be idempotent. */
+  repeat?(
+    destination: Subvolume,
+    caller: Ctx,
+    reply: FopReplies[F],
+  ): Promise<{ readonly ok: true } | Failure>
+  /** Cannot be repeated on the destination: waits for the migration to end and runs again. */
+  readonly exclusive?: boolean
+  /** Reverts the effect on the source before the fop runs again. */
+  undo?(source: Subvolume, reply: FopReplies[F]): Promise<unknown>
+}
+
+export function onFile<F extends FopName>(
+  volume: Distribution,
+  ctx: Ctx,
+  fop: FileFop<F>,
+): Promise<Reply<F>> {
+  return volume.single ? fop.call(volume.children[0] as Subvolume) : follow(volume, ctx, fop)
+}
+
+async function follow<F extends FopName>(
+  volume: Distribution,
+  ctx: Ctx,
+  fop: FileFop<F>,
+): Promise<Reply<F>> {
+  const { inode } = fop
+  const state = await locate(volume, ctx, inode)
+  if (isFailure(state)) return state
+  if (state.cached === undefined) {
+    const any = volume.firstUp()
+    return any === undefined ? failure(Errno.ENOTCONN) : fop.call(any)
+  }
+  let child = state.cached
+  let waits = fop.exclusive === true && state.migrating === true
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    // The migrator holds this lock from before the first mark until the source is unlinked.
+    let lock: HeldLocks | Failure | undefined
+    if (waits) lock = await acquire(volume, ctx, [migrateLock(child, inodeLoc(inode), true)])
+    if (lock?.ok === false) return lock
+    let outcome: Outcome<F>
+    try {
+      outcome = await attemptOn(volume, ctx, fop, child, waits)
+    } finally {
+      lock?.release()
+    }
+    if ('ok' in outcome) return outcome
+    waits = outcome.waits
+    child = outcome.retryOn
+    if (waits) continue
+    volume.states.set(inode, { cached: child })
+    await volume.files.reopenAll(ctx, inode, child)
+  }
+  return failure(Errno.EBUSY)
+}
+
+type Outcome<F extends FopName> =
+  | Reply<F>
+  | { readonly retryOn: Subvolume; readonly waits: boolean }
+
+async function attemptOn<F extends FopName>(
+  volume: Distribution,
+  ctx: Ctx,
+  fop: FileFop<F>,
+  child: Subvolume,
+  locked: boolean,
+): Promise<Outcome<F>> {
+  const { fd, inode } = fop
+  const wasUp = volume.childUp[child.index] === true
+  const usable = fd === undefined || volume.files.isUsableOn(fd, child)
+  const unopened = usable ? undefined : await volume.files.reopen(ctx, fd, child)
+  const calling = unopened === undefined ? fop.call(child) : Promise.resolve(unopened)
+  const probing = fop.probe === 'parallel' ? probe(ctx, fop, child) : undefined
+  const reply: Reply<F> = await calling
+  const retryOn = async (next: Subvolume, waits = false): Promise<Outcome<F>> => {
+    if (reply.ok) await fop.undo?.(child, reply as FopReplies[F])
+    return { retryOn: next, waits }
+  }
+
+  if (!reply.ok) {
+    // remove-brick stops a drained brick while clients still take it for the cached subvolume.
+    const unreachable = reply.errno === Errno.ENOTCONN && (!wasUp || fop.once !== true)
+    if (unreachable || isGone(reply) || reply.errno === Errno.EREMOTE) {
+      const next = await findElsewhere(volume, ctx, inode, child, unreachable)
+      return next === undefined ? reply : retryOn(next)
+    }
+    // A stub has no permission bits.
+    if (fop.probe === undefined && reply.errno !== Errno.EACCES) return reply
+  }
+
+  let stat = reply.ok ? telltale(reply, fop.exclusive === true) : undefined
+  if (stat === undefined) {
+    if (reply.ok && fop.probe === undefined) return reply
+    const probed = await (probing ?? probe(ctx, fop, child))
+    if (!probed.ok) {
+      const next = isGone(probed) ? await findElsewhere(volume, ctx, inode, child) : undefined
+      return next === undefined ? reply : retryOn(next)
+    }
+    stat = probed.stat
+  }
+  const phase = markedPhase(stat)
+  if (phase === undefined) return reply
+
+  const destination = await destinationOf(volume, ctx, fop, child, phase)
+  if (destination === undefined) return reply
+  if ('ok' in destination) return destination
+  if (phase === 'moved') {
+    if (fd !== undefined) volume.files.leadsToStub(fd, child)
+    return retryOn(destination)
+  }
+  const state = volume.states.get(inode)
+  if (state?.cached === child) state.migrating = true
+  if (!reply.ok) return reply
+  // Marks that are still there under the lock were left by a migrator that crashed.
+  if (fop.exclusive === true && !locked) return retryOn(child, true)
+  const failed = await repeat(volume, ctx, fop, {
+    child,
+    destination,
+    reply: reply as FopReplies[F],
+  })
+  for (const each of attributesOf(reply)) if (each !== undefined) hideMarks(each)
+  return failed ?? reply
+}
+
+/** A failure on the destination matters only while the migration has not been aborted. */
+async function repeat<F extends FopName>(
+  volume: Distribution,
+  ctx: Ctx,
+  fop: FileFop<F>,
+  done: { child: Subvolume; destination: Subvolume; reply: FopReplies[F] },
+): Promise<Failure | undefined> {
+  let { destination } = done
+  for (let attempt = 0; fop.repeat !== undefined && attempt < ATTEMPTS_MAX; attempt++) {
+    // The destination has no permission bits yet. Where root is squashed, its owner may still pass.
+    let repeated = await fop.repeat(destination, internalCtx(ctx), done.reply)
+    if (!repeated.ok && (repeated.errno === Errno.EACCES || repeated.errno === Errno.EPERM))
+      repeated = await fop.repeat(destination, ctx, done.reply)
+    if (repeated.ok) return undefined
+    const next = await destinationOf(volume, ctx, fop, done.child, 'copying')
+    if (next === undefined || 'ok' in next) return next
+    // Rebalance marks the source only after it has created the destination file.
+    if (next === destination) return isGone(repeated) ? undefined : repeated
+    destination = next
+  }
+  return fop.repeat === undefined ? undefined : failure(Errno.EBUSY)
+}
+
+interface Attributes {
+  readonly stat?: Iatt
+  readonly prestat?: Iatt
+  readonly poststat?: Iatt
+  readonly xdata?: Dict | undefined
+}
+
+/** The attributes in a reply, before and after the fop. */
+function attributesOf(reply: object): [before: Iatt | undefined, after: Iatt | undefined] {
+  const { stat, prestat, poststat, xdata } = reply as Attributes
+  return [prestat ?? xdata?.getIatt(PRESTAT), poststat ?? stat ?? xdata?.getIatt(POSTSTAT)]
+}
+
+/** The attributes that show the phase. A fop that changes the mode may have erased the marks. */
+function telltale(reply: object, changesMode: boolean): Iatt | undefined {
+  const [before, after] = attributesOf(reply)
+  const erased = changesMode && before !== undefined && markedPhase(before) !== undefined
+  const stat = erased ? before : after
+  return stat?.isEmpty === false ? stat : undefined
+}
+
+function probe(
+  ctx: Ctx,
+  { fd, inode }: Pick<FileFop<FopName>, 'fd' | 'inode'>,
+  child: Subvolume,
+): Promise<Reply<'stat'>> {
+  return fd === undefined ? child.stat(ctx, { loc: inodeLoc(inode) }) : child.fstat(ctx, { fd })
+}
+
+function lookupOn(
+  volume: Distribution,
+  ctx: Ctx,
+  inode: Inode,
+  child: Subvolume,
+): Promise<Reply<'lookup'>> {
+  const args = { loc: inodeLoc(inode), xdata: lookupXdata(volume, undefined) }
+  return child.lookup(internalCtx(ctx), args)
+}
+
+/**
+ * The subvolume to which a marked file migrates. undefined if it does not migrate: a user set the
+ * bits, or the migration was aborted. Never cached, because the next migration may go elsewhere.
+ */
+async function destinationOf(
+  volume: Distribution,
+  ctx: Ctx,
+  { fd, inode }: Pick<FileFop<FopName>, 'fd' | 'inode'>,
+  source: Subvolume,
+  phase: MigrationPhase,
+): Promise<Subvolume | Failure | undefined> {
+  const found = await lookupOn(volume, ctx, inode, source)
+  if (!found.ok && !isGone(found)) return found
+  let xattrs = found.ok ? found.xdata : undefined
+  // A lookup returns the xattr only for a marked file, and a chmod may just have erased the marks.
+  if (found.ok && markedPhase(found.stat) === undefined) {
+    const args = { loc: inodeLoc(inode), name: volume.linktoKey }
+    const read = await source.getxattr(internalCtx(ctx), args)
+    xattrs = read.ok ? read.dict : undefined
+  }
+  if (xattrs?.has(volume.linktoKey) === true) {
+    const target = linktoTarget(volume, xattrs)
+    // The destination is in a volfile that this client has not loaded yet.
+    if (target === undefined) return failure(Errno.ENOTCONN)
+    return target === source ? undefined : target
+  }
+  const elsewhere = found.ok ? undefined : await findElsewhere(volume, ctx, inode, source)
+  if (elsewhere !== undefined || phase === 'copying' || fd === undefined) return elsewhere
+  // The fd may lead to an unlinked stub of a file that has since migrated back, or been deleted.
+  const stub = await source.fgetxattr(internalCtx(ctx), { fd, name: volume.linktoKey })
+  if (!stub.ok) return undefined
+  return found.ok ? source : failure(Errno.ESTALE)
+}
+
+/**
+ * The subvolume other than `former` that has the file's data. With `finished`, a destination that
+ * still has its linkto xattr does not count: `former` may be authoritative.
+ */
+async function findElsewhere(
+  volume: Distribution,
+  ctx: Ctx,
+  inode: Inode,
+  former: Subvolume,
+  finished = false,
+): Promise<Subvolume | undefined> {
+  if (!inode.linked) return undefined
+  const others = volume.upChildren().filter(child => child !== former)
+  const replies = await Promise.all(others.map(child => lookupOn(volume, ctx, inode, child)))
+  return others.find((_, i) => {
+    const reply = replies[i]
+    if (reply?.ok !== true || isLinkto(volume, reply.stat, reply.xdata)) return false
+    return !finished || reply.xdata?.has(volume.linktoKey) !== true
+  })
+}
