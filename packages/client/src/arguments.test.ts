@@ -147,8 +147,8 @@ const CASES: Case[] = [
   ({ fs }) => fs.unlink(5),
   ({ fs, f }) => fs.readdir(dirname(f), 'hex'),
   ({ fs, f }) => fs.readdir(f, 'nonsense'),
-  ({ fs, f }) => fs.realpath(f, 'buffer').then(Buffer.isBuffer),
-  ({ fs, f }) => fs.mkdtemp(Buffer.from(f), 'buffer').then(Buffer.isBuffer),
+  ({ fs, f }) => fs.realpath(f, 'buffer').then(name => Buffer.isBuffer(name)),
+  ({ fs, f }) => fs.mkdtemp(Buffer.from(f), 'buffer').then(name => Buffer.isBuffer(name)),
 ]
 
 const env = { clock: systemClock, random: systemRandom(), log: silentLog, network: offlineNetwork }

@@ -80,7 +80,7 @@ it('rmdir fails instead of looping when a stale linkto file cannot be removed', 
     fop === 'unlink' && ++attempts ? failure(Errno.EACCES) : undefined,
   )
   expect(errnoOf(await client.rmdir('/d'))).toBe(Errno.ENOTEMPTY)
-  expect(attempts).toBe(2)
+  expect(attempts).toBe(1)
   meddlers[0]!.interfere(undefined)
   good(await client.rmdir('/d'))
 })

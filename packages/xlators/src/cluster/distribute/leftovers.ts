@@ -6,17 +6,23 @@
 
 import {
   type Ctx,
+  delay,
   type DirentPlus,
   entryLoc,
   type Failure,
   type Inode,
   inodeLoc,
+  type Reply,
   type Subvolume,
 } from '@ashlar/core'
 import { listCopy } from './copy-listing.ts'
 import { isLinktoEntry } from './linkto.ts'
 import { mendName } from './lookup.ts'
 import { type Distribution, internalCtx, isGone } from './volume.ts'
+
+/** For about a second, a brick reports ENOENT for a new entry without a gfid: its creator may still be at work. */
+const GFID_WAIT_MS = 2500
+const GFID_POLL_MS = 100
 
 /** The first entries of a directory's copy; none where it is missing. */
 export async function firstEntries(
@@ -54,11 +60,13 @@ export async function dropLeftovers(
     }
   }
   if ([...names.values()].some(({ shown, hashed }) => shown && hashed)) return false
-  for (const name of names.keys()) {
-    const repair = () =>
+  const { clock } = volume.self.env
+  const deadline = clock.monotonic() + GFID_WAIT_MS
+  for (const [name, { shown }] of names) {
+    const repair = (): Promise<Reply<'lookup'>> =>
       mendName(volume, ctx, entryLoc(directory, name, volume.self.inodes.create()))
-    // A directory without a gfid gets one from the first lookup, and is healed by the second.
-    if (isGone(await repair())) await repair()
+    while (isGone(await repair()) && shown && clock.monotonic() < deadline)
+      await delay(clock, GFID_POLL_MS)
   }
   // A lookup reports ENOENT even if it failed to remove the linkto file, so progress is read from the listing.
   let left = 0
