@@ -19,7 +19,8 @@ setFlagsFromString('--always-sparkplug')
 setFlagsFromString('--no-lazy-feedback-allocation')
 // For the same reason: optimise sooner, and less of what is called from where (a quarter less
 // processor time for the first thousands of files).
-setFlagsFromString('--interrupt-budget=8000')
+// The budget flag exists only up to V8 11 (Node 20); later versions print an error for it.
+if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=8000')
 setFlagsFromString('--max-inlined-bytecode-size-cumulative=400')
 // Buffers of file data count as growth of the heap, and by itself V8 leaves a small heap 8 MB to grow: it was
 // collected whole three times a second while files were read.

@@ -72,6 +72,8 @@ export interface LogOptions {
   readonly level: LogLevel
   /** File to append to; '-' or absent: standard error. */
   readonly file?: string | undefined
+  /** Receives the lines instead of `file`. */
+  readonly sink?: Sink
   readonly json?: boolean
   /** Absent: the system's. */
   readonly clock?: Clock
@@ -106,7 +108,7 @@ class Repeats {
   }
 }
 
-interface Sink {
+export interface Sink {
   write(text: string): unknown
 }
 
@@ -125,8 +127,8 @@ function fileSink(fd: number): Sink {
 
 /** Opens a log. The directory of `file` is made when it is missing; throws when that fails. */
 export function openLog(options: LogOptions): Log {
-  let sink: Sink = process.stderr
-  if (options.file !== undefined && options.file !== '-') {
+  let sink: Sink = options.sink ?? process.stderr
+  if (options.sink === undefined && options.file !== undefined && options.file !== '-') {
     mkdirSync(dirname(options.file), { recursive: true })
     sink = fileSink(openSync(options.file, 'a'))
   }

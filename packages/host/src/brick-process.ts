@@ -3,12 +3,12 @@
  * control socket on which glusterd speaks to it (glusterfsd/src/glusterfsd-mgmt.c).
  */
 
-import { mkdirSync, rmSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { rmSync } from 'node:fs'
 import { Dict, type Env, Errno, type TcpAddress } from '@ashlar/core'
 import { RpcServer } from '@ashlar/transport'
 import { brickProgram } from '@ashlar/wire'
 import { servingOf } from '@ashlar/xlators'
+import { listenForControl } from './control-socket.ts'
 import { claimBrickDirectory } from './brick-claim.ts'
 import { GraphHost } from './graph-host.ts'
 import { processInfo } from './process-environment.ts'
@@ -79,11 +79,7 @@ export class BrickProcess {
   async start(): Promise<void> {
     const { env, brickName, controlSocket } = this.#options
     this.#giveBack = await claimBrickDirectory(env, brickName)
-    if (controlSocket !== undefined) {
-      mkdirSync(dirname(controlSocket), { recursive: true })
-      rmSync(controlSocket, { force: true })
-      await this.#control.listen({ path: controlSocket })
-    }
+    if (controlSocket !== undefined) await listenForControl(this.#control, controlSocket)
     await new Promise<void>((resolve, reject) => {
       this.#source.start({
         volfile: text => {
@@ -121,6 +117,12 @@ export class BrickProcess {
 
   statedump(): string {
     return dumpText(this.#host.graph)
+  }
+
+  /** The value of server.statedump-path, if it is set. */
+  get statedumpDirectory(): string | undefined {
+    const server = this.#host.graph?.volfile.nodes.find(node => node.type === 'protocol/server')
+    return server?.options.get('statedump-path')
   }
 
   get graph(): GraphHost['graph'] {

@@ -18,10 +18,17 @@ export function isBackgroundChild(): boolean {
   return process.env[READY_FD_VARIABLE] !== undefined
 }
 
+/** When the child leaves its parent's session and process group: at once, or in `sayReady`. */
+export type Detach = 'at-start' | 'when-ready'
+
 /** Runs this program again in the background. Resolves with the exit status for the parent. */
-export async function runInBackground(script: string, words: readonly string[]): Promise<number> {
+export async function runInBackground(
+  script: string,
+  words: readonly string[],
+  detach: Detach = 'at-start',
+): Promise<number> {
   const all = [...process.execArgv, script, ...words]
-  const { settled } = startInBackground(process.execPath, all, 'inherit')
+  const { settled } = startInBackground(process.execPath, all, 'inherit', detach)
   const { status } = await settled
   return status ?? 1
 }
@@ -43,9 +50,10 @@ export function startInBackground(
   program: string,
   words: readonly string[],
   errors: 'inherit' | 'ignore',
+  detach: Detach = 'at-start',
 ): { readonly child: ChildProcess; readonly settled: Promise<Settled> } {
   const child = spawn(program, words, {
-    detached: true,
+    detached: detach === 'at-start',
     stdio: ['ignore', 'ignore', errors, 'pipe'],
     env: { ...process.env, [READY_FD_VARIABLE]: String(READY_FD) },
   })
@@ -71,7 +79,7 @@ const STANDARD_ERROR = 2
  * what a crash has to say is kept.
  */
 export function redirectErrors(file: string): void {
-  const fd = openSync(file, 'a')
+  const fd = openSync(file, 'a', 0o600)
   sys.dup2(fd, STANDARD_ERROR)
   closeSync(fd)
 }
@@ -84,6 +92,7 @@ export function sayReady(errorFile: string): void {
   const fd = process.env[READY_FD_VARIABLE]
   if (fd === undefined) return
   delete process.env[READY_FD_VARIABLE]
+  sys.setsid() // fails harmlessly in a process that was detached at its start
   redirectErrors(errorFile === '-' ? '/dev/null' : errorFile)
   try {
     writeSync(Number(fd), 'ready\n')

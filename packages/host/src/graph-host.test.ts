@@ -76,3 +76,21 @@ it('ends while a graph waits to take over', async () => {
   await within('the host ends', ENDED_MS_MAX, host.stop())
   expect(stopped.toSorted()).toEqual(['one', 'two'])
 })
+
+it('applies new options in a process that cannot switch to a new topology', async () => {
+  const seen: (string | undefined)[] = []
+  const plain = defineXlator({
+    type: 'testing/plain',
+    options: {},
+    create: self => ({ reconfigure: () => void seen.push(self.texts.get('rule')) }),
+  })
+  const env = { clock: systemClock, random: systemRandom(), log: silent, network: offlineNetwork }
+  const definitions = new Map<string, AnyXlatorDefinition>([[plain.type, plain]])
+  const process = processInfo(env, { name: 'test', volfileId: 'gv0' })
+  const host = new GraphHost({ env, process, definitions: () => definitions })
+  await host.apply(volfile('top'))
+  const top = 'volume top\n type testing/plain\n option rule on\n subvolumes new\nend-volume\n'
+  await host.apply(`volume new\n type testing/missing\nend-volume\n${top}`)
+  expect(seen).toEqual(['on'])
+  await host.stop()
+})

@@ -75,26 +75,42 @@ export class GraphHost {
     }
     try {
       const volfile = this.#parse(text)
-      if (sameTopology(current.volfile, volfile)) {
-        this.#definitions(volfile)
-        current.reconfigure(volfile)
-        env.log.info('options changed')
-        return
-      }
-      await this.#switch(volfile, current)
+      const { onSwitch } = this.#options
+      if (onSwitch !== undefined && !sameTopology(current.volfile, volfile))
+        return await this.#switch(volfile, current, onSwitch)
+      this.#reconfigure(current, volfile)
     } catch (error) {
       env.log.error('a changed volfile is not taken', { reason: (error as Error).message })
     }
   }
 
-  async #switch(volfile: Volfile, old: Graph): Promise<void> {
-    const { env, onSwitch } = this.#options
-    if (onSwitch === undefined) {
-      env.log.warning(
-        'the volume has another shape now; this process keeps the old one until it is started again',
-      )
-      return
+  /**
+   * Gives the running translators their new options, even if the rest of the volfile cannot be
+   * applied: a brick must not miss a later access rule because of an earlier change of topology.
+   */
+  #reconfigure(graph: Graph, volfile: Volfile): void {
+    const { log } = this.#options.env
+    const nodes = graph.volfile.nodes.map(node => {
+      const next = volfile.nodes.find(({ name, type }) => name === node.name && type === node.type)
+      return next === undefined ? node : { ...node, options: next.options }
+    })
+    const whole = sameTopology(graph.volfile, volfile)
+    graph.reconfigure({ nodes })
+    log.info('options changed')
+    if (!whole) log.warning('the topology has changed; it takes effect when this process restarts')
+    try {
+      this.#definitions(volfile)
+    } catch (error) {
+      log.error('the volfile enables a missing feature', { reason: (error as Error).message })
     }
+  }
+
+  async #switch(
+    volfile: Volfile,
+    old: Graph,
+    onSwitch: (next: Graph, old: Graph) => Promise<void>,
+  ): Promise<void> {
+    const { env } = this.#options
     if (this.#stopped) return
     const next = this.#build(volfile)
     this.#next = next

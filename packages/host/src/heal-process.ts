@@ -4,8 +4,7 @@
  * glusterd, and ends when its last volume goes.
  */
 
-import { mkdirSync, rmSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { rmSync } from 'node:fs'
 import {
   type AnyXlatorDefinition,
   Dict,
@@ -18,6 +17,7 @@ import {
 import { type IncomingCall, RpcServer } from '@ashlar/transport'
 import { brickProgram } from '@ashlar/wire'
 import { pendingCall } from '@ashlar/xlators'
+import { listenForControl } from './control-socket.ts'
 import { healOperation } from './heal-operations.ts'
 import { HealVolume } from './heal-volume.ts'
 import { dumpText } from './statedump.ts'
@@ -65,11 +65,7 @@ export class HealProcess {
   /** Resolves when the first volume is looked after. Rejects when it cannot be. */
   async start(): Promise<void> {
     const { controlSocket, volfileId, pidFile } = this.#options
-    if (controlSocket !== undefined) {
-      mkdirSync(dirname(controlSocket), { recursive: true })
-      rmSync(controlSocket, { force: true })
-      await this.#control.listen({ path: controlSocket })
-    }
+    if (controlSocket !== undefined) await listenForControl(this.#control, controlSocket)
     await this.#attach(volfileId, pidFile)
   }
 

@@ -12,6 +12,7 @@ import {
 } from '@ashlar/core'
 import { type BridgeOptions, FuseBridge, mountFuse } from '@ashlar/fuse'
 import { GraphHost } from './graph-host.ts'
+import { brickOverlapping } from './local-bricks.ts'
 import { processInfo } from './process-environment.ts'
 import { dumpText } from './statedump.ts'
 import { FileVolfileSource, ServerVolfileSource, type VolfileSource } from './volfile-source.ts'
@@ -30,6 +31,10 @@ export interface MountProcessOptions {
   readonly readOnly?: boolean
   /** MS_* of mount(2). */
   readonly mountFlags?: number
+  /** Further mount data for the kernel, such as SELinux contexts. */
+  readonly mountData?: readonly string[]
+  /** glusterd's state on this machine, which lists the bricks that must not be covered. */
+  readonly workDirectory?: string | undefined
   /** A directory of the volume to show as its root. */
   readonly subdirectory?: string | undefined
   readonly bridge: BridgeOptions
@@ -41,6 +46,7 @@ export interface MountProcessOptions {
 
 /** How long a mount waits for the first word from the volume's bricks. */
 const CONNECT_MS_DEFAULT = 60_000
+const WORK_DIRECTORY = '/var/lib/glusterd'
 
 export class MountError extends Error {
   override name = 'MountError'
@@ -152,7 +158,14 @@ export class MountProcess {
     const { env, bridge, mountpoint, source, readOnly, mountFlags } = this.#options
     const graph = this.#host.graph
     if (graph === undefined) throw new MountError('the volume has no graph')
+    const { workDirectory = WORK_DIRECTORY, mountData = [] } = this.#options
+    const brick = brickOverlapping(mountpoint, graph.volfile, workDirectory)
+    if (brick !== undefined)
+      throw new MountError(
+        `${mountpoint} overlaps the brick ${brick}; choose a mount point that is neither above nor inside a brick`,
+      )
     const device = await mountFuse({
+      extra: mountData,
       source,
       mountpoint,
       log: env.log,

@@ -5,7 +5,7 @@ import { dirname } from 'node:path'
 
 export function writePidFile(path: string | undefined): void {
   if (path === undefined) return
-  mkdirSync(dirname(path), { recursive: true })
+  mkdirSync(dirname(path), { recursive: true, mode: 0o755 })
   writeFileSync(path, `${process.pid}\n`, { mode: 0o644 })
 }
 

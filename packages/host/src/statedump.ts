@@ -1,6 +1,6 @@
 /** Statedumps: what a process holds, written to a file on SIGUSR1, as GlusterFS names them. */
 
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Env, Graph } from '@ashlar/core'
 
@@ -19,13 +19,15 @@ export function writeStatedumpText(
   text: string,
   options: { directory: string; name: string },
 ): string {
-  mkdirSync(options.directory, { recursive: true })
+  mkdirSync(options.directory, { recursive: true, mode: 0o755 })
   const { sec } = env.clock.wall()
   const path = join(
     options.directory,
     `${options.name.replaceAll('/', '-').replace(/^-/, '')}.${process.pid}.dump.${sec}`,
   )
-  writeFileSync(path, text)
+  // The name is predictable and the directory may be /tmp: never write through an existing link.
+  rmSync(path, { force: true })
+  writeFileSync(path, text, { mode: 0o600, flag: 'wx' })
   return path
 }
 

@@ -7,8 +7,9 @@
 
 import { type Dirent, decodeName } from '@ashlar/core'
 import { native, outcome } from './ffi.ts'
+import { SYS_GETDENTS64 } from './syscall-numbers.ts'
 
-const getdentsCall = native('long getdents64(int, void *, size_t)')
+const getdentsCall = native('long syscall(long, long, void *, size_t)')
 const lseekCall = native('int64_t lseek(int, int64_t, int)')
 
 /** Bytes of one call: about a thousand entries. */
@@ -36,7 +37,7 @@ export class DirectoryReader {
 
   /** The next entries of an open directory, with `.` and `..`; none at its end; or −errno. */
   read(fd: number): Dirent[] | number {
-    const length = getdentsCall(fd, this.#bytes, this.#bytes.length)
+    const length = getdentsCall(SYS_GETDENTS64, fd, this.#bytes, this.#bytes.length)
     if (length < 0) return outcome(length)
     const entries: Dirent[] = []
     const bytes = this.#bytes

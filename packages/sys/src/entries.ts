@@ -3,14 +3,16 @@
  * All take a directory descriptor (`AT_FDCWD` for paths as such) and return ≥ 0 or −errno.
  */
 
+import { Errno } from '@ashlar/core'
 import { AT_EMPTY_PATH, AT_SYMLINK_NOFOLLOW } from './constants.ts'
 import { native, outcome } from './ffi.ts'
+import { SYS_MKNODAT } from './syscall-numbers.ts'
 import { text } from './text.ts'
 
 const openatCall = native('int openat(int, str, int, uint)')
 const closeCall = native('int close(int)')
 const mkdiratCall = native('int mkdirat(int, str, uint)')
-const mknodatCall = native('int mknodat(int, str, uint, uint64_t)')
+const mknodatCall = native('long syscall(long, long, str, unsigned long, uint64_t)')
 const unlinkatCall = native('int unlinkat(int, str, int)')
 const renameat2Call = native('int renameat2(int, str, int, str, uint)')
 const linkatCall = native('int linkat(int, str, int, str, int)')
@@ -52,7 +54,9 @@ export function mkdirat(dirfd: number, path: string, mode: number): number {
 
 /** `rdev` as in Stat. */
 export function mknodat(dirfd: number, path: string, mode: number, rdev: number): number {
-  return outcome(mknodatCall(dirfd, text(path), mode, rdev))
+  // The kernel would silently truncate a device number to 32 bits.
+  if (rdev >= 2 ** 32) return -Errno.EINVAL
+  return outcome(mknodatCall(SYS_MKNODAT, dirfd, text(path), mode, rdev))
 }
 
 /** `flags`: AT_REMOVEDIR for rmdir. */

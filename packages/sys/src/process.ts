@@ -17,6 +17,7 @@ const prctlTextCall = native('int prctl(int, str, unsigned long, unsigned long, 
 const unshareCall = native('int unshare(int)')
 const setnsCall = native('int setns(int, int)')
 const getuidCall = native('uint geteuid()')
+const setsidCall = native('int setsid()')
 const getrlimitCall = native('int getrlimit(int, void *)')
 const setrlimitCall = native('int setrlimit(int, void *)')
 
@@ -43,6 +44,11 @@ export function setgroups(groups: readonly number[]): number {
 
 export function geteuid(): number {
   return getuidCall()
+}
+
+/** Starts a new session and process group. Its id, or −EPERM for a process group leader. */
+export function setsid(): number {
+  return outcome(setsidCall())
 }
 
 /** Descriptors that this process may have open. */

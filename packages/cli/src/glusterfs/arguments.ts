@@ -3,16 +3,24 @@
  * glusterd of either side can start ours. Facts: glusterfsd/src/glusterfsd.c.
  */
 
+import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import {
   type LogLevel,
+  parseBoolean,
   parseLogLevel,
   SpecialPid,
   type TcpAddress,
   type UnixAddress,
 } from '@ashlar/core'
 import type { BridgeOptions } from '@ashlar/fuse'
-import * as sys from '@ashlar/sys'
+import { plainHost } from '@ashlar/transport'
+import {
+  isKernelOption,
+  type KernelOptions,
+  kernelOptions,
+  splitOptions,
+} from './kernel-options.ts'
 
 /** Arguments that cannot be used, with what is wrong. */
 export class UsageError extends Error {
@@ -40,8 +48,12 @@ export interface GlusterfsArguments {
   readonly help: boolean
   readonly processName: string | undefined
   readonly readOnly: boolean
-  /** MS_* for the mount. */
-  readonly mountFlags: number
+  readonly kernel: KernelOptions
+  /** The source that df and /proc/mounts show. */
+  readonly displayName: string | undefined
+  readonly oomScoreAdjustment: number | undefined
+  /** Names of the given flags whose behaviour is missing. */
+  readonly unsupported: readonly string[]
   readonly subdirectory: string | undefined
   readonly xlatorOptions: readonly string[]
   readonly bridge: BridgeOptions
@@ -119,6 +131,9 @@ const OPTIONS = {
   'global-timer-wheel': FLAG,
   'print-exports': TEXT,
   'io-engine': TEXT,
+  'global-threading': FLAG,
+  'volfile-check': FLAG,
+  'fs-display-name': TEXT,
 } as const
 
 type Values = {
@@ -152,16 +167,16 @@ export function parseGlusterfsArguments(words: readonly string[]): GlusterfsArgu
       `log-level '${values['log-level']}' is none of TRACE, DEBUG, INFO, WARNING, ERROR, CRITICAL, NONE`,
     )
   return {
-    mountpoint: positionals[0],
+    mountpoint: absolute(positionals[0]),
     servers: (values['volfile-server'] ?? []).map(server => serverAddress(server, port)),
     volfileId: values['volfile-id']?.replace(/^\//, ''),
     fetchAttempts: attemptsOf(values['volfile-max-fetch-attempts']),
-    volfile: values.volfile,
+    volfile: absolute(values.volfile),
     brickName: values['brick-name'],
     brickPort: numberOf('brick-port', values['brick-port']) ?? 0,
-    pidFile: values['pid-file'],
-    controlSocket: values['socket-file'],
-    logFile: values['log-file'],
+    pidFile: absolute(values['pid-file']),
+    controlSocket: absolute(values['socket-file']),
+    logFile: absolute(values['log-file']),
     logLevel: values.debug === true ? 'debug' : level,
     noDaemon: values['no-daemon'] === true || values.debug === true,
     debug: values.debug === true,
@@ -169,7 +184,10 @@ export function parseGlusterfsArguments(words: readonly string[]): GlusterfsArgu
     help: values.help === true,
     processName: values['process-name'],
     readOnly: values['read-only'] === true,
-    mountFlags: mountFlags(values['fuse-mountopts'] ?? ''),
+    kernel: mountOptions(values['fuse-mountopts'] ?? ''),
+    displayName: values['fs-display-name'],
+    oomScoreAdjustment: oomScoreOf(values['oom-score-adj']),
+    unsupported: UNSUPPORTED.filter(name => values[name] !== undefined),
     subdirectory: values['subdir-mount'],
     xlatorOptions: (values['xlator-option'] ?? []).map(xlatorOption),
     bridge: bridgeOptions(values),
@@ -179,7 +197,7 @@ export function parseGlusterfsArguments(words: readonly string[]): GlusterfsArgu
 /** GlusterFS's place for logs: the mount point or brick path with dashes. */
 export function logFileOf(args: GlusterfsArguments): string {
   if (args.logFile !== undefined) return args.logFile
-  const directory = process.env['ASHLAR_LOGDIR'] ?? '/var/log/glusterfs'
+  const directory = resolve(process.env['ASHLAR_LOGDIR'] ?? '/var/log/glusterfs')
   const dashed = (path: string): string => path.replace(/^\/+/, '').replaceAll('/', '-')
   if (isHealDaemon(args)) return `${directory}/glustershd.log`
   if (args.brickName !== undefined) return `${directory}/bricks/${dashed(args.brickName)}.log`
@@ -207,34 +225,25 @@ function xlatorOption(text: string): string {
   return text
 }
 
-const MOUNT_FLAGS: Readonly<Record<string, number>> = {
-  noexec: sys.MS_NOEXEC,
-  nosuid: sys.MS_NOSUID,
-  nodev: sys.MS_NODEV,
-  sync: sys.MS_SYNCHRONOUS,
-  dirsync: sys.MS_DIRSYNC,
-  noatime: sys.MS_NOATIME,
-  nodiratime: sys.MS_NODIRATIME,
-  relatime: sys.MS_RELATIME,
-  strictatime: sys.MS_STRICTATIME,
+function mountOptions(text: string): KernelOptions {
+  const options = splitOptions(text)
+  const unknown = options.find(option => !isKernelOption(option))
+  if (unknown !== undefined)
+    throw new UsageError(`fuse-mountopts '${unknown}' is none of the generic options of mount(8)`)
+  return kernelOptions(options)
 }
 
-function mountFlags(words: string): number {
-  let flags = 0
-  for (const word of words.split(',').filter(each => each !== '')) {
-    const flag = MOUNT_FLAGS[word]
-    if (flag === undefined)
-      throw new UsageError(
-        `fuse-mountopts '${word}' is none of ${Object.keys(MOUNT_FLAGS).join(', ')}`,
-      )
-    flags |= flag
-  }
-  return flags
-}
+/** Flags whose value is optional in GlusterFS: alone they mean "on". */
+const OPTIONAL_VALUE =
+  /^--(enable-ino32|fopen-keep-cache|mac-compat|auto-invalidation|direct-io-mode|event-history|kernel-writeback-cache|no-root-squash|use-readdirp)$/
 
-/** GlusterFS's parser takes `--acl=on` for flags, too. */
+/** GlusterFS's parser takes `--acl=on` for a switch, and `--enable-ino32` without a value. */
 function normalise(words: readonly string[]): string[] {
-  return words.flatMap(word => {
+  return words.flatMap((word, at) => {
+    if (OPTIONAL_VALUE.test(word)) {
+      const next = words[at + 1] ?? ''
+      return next === 'auto' || parseBoolean(next) !== undefined ? [word] : [`${word}=on`]
+    }
     const match = /^--([a-z-]+)=(.*)$/s.exec(word)
     if (match === null) return [word]
     const option = (OPTIONS as Record<string, { type: string } | undefined>)[match[1] as string]
@@ -243,8 +252,30 @@ function normalise(words: readonly string[]): string[] {
   })
 }
 
+/** Flags that promise a behaviour which is missing here. They are accepted with a warning. */
+const UNSUPPORTED = [
+  'worm',
+  'aux-gfid-mount',
+  'thin-client',
+  'dump-fuse',
+  'volume-name',
+  'resolve-gids',
+  'localtime-logging',
+] as const
+
+/** Paths are made absolute because a daemon changes its working directory to `/`. */
+function absolute(path: string | undefined): string | undefined {
+  return path === undefined || path === '-' ? path : resolve(path)
+}
+
+function oomScoreOf(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  if (/^-?\d+$/.test(text) && Math.abs(Number(text)) <= 1000) return Number(text)
+  throw new UsageError(`oom-score-adj '${text}' is not an integer from -1000 to 1000`)
+}
+
 function serverAddress(server: string, port: number): TcpAddress | UnixAddress {
-  return server.startsWith('/') ? { path: server } : { host: server, port }
+  return server.startsWith('/') ? { path: server } : { host: plainHost(server), port }
 }
 
 function isOn(text: string): boolean {

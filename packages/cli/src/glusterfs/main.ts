@@ -3,7 +3,9 @@
  * brick when a brick is. Goes into the background once it works, unless told not to.
  */
 
+import { writeFileSync } from 'node:fs'
 import { constants } from 'node:os'
+import { resolve } from 'node:path'
 import type { Env, Log } from '@ashlar/core'
 import {
   BrickProcess,
@@ -54,7 +56,7 @@ const SHUTDOWN_MS_MAX = 15_000
 const KEPT_BYTES = 64 * 1024 * 1024
 /** Descriptors of a brick: one for each file that a client has open (server_init, server.c). */
 const BRICK_DESCRIPTORS = 1_048_576
-const STATEDUMP_DIRECTORY = process.env['ASHLAR_RUNDIR'] ?? '/var/run/gluster'
+const STATEDUMP_DIRECTORY = resolve(process.env['ASHLAR_RUNDIR'] ?? '/var/run/gluster')
 
 /** Runs the program; resolves with its exit status. `script` is how to start it again. */
 export async function runGlusterfs(script: string, words: readonly string[]): Promise<number> {
@@ -68,7 +70,10 @@ export async function runGlusterfs(script: string, words: readonly string[]): Pr
     if (!(error instanceof UsageError)) throw error
     return say(process.stderr, `glusterfs: ${error.message}\n\n${USAGE}`, 1)
   }
-  if (!args.noDaemon && !isBackgroundChild()) return runInBackground(script, words)
+  if (!args.noDaemon && !isBackgroundChild()) {
+    // autofs blocks every process outside the automounter's process group on the mount point.
+    return runInBackground(script, words, args.mountpoint === undefined ? 'at-start' : 'when-ready')
+  }
   keepFreedMemory(KEPT_BYTES)
   let log: Log
   try {
@@ -77,6 +82,8 @@ export async function runGlusterfs(script: string, words: readonly string[]): Pr
     if (!(error instanceof LogFileError)) throw error
     return say(process.stderr, `glusterfs: ${error.message}\n`, 1)
   }
+  for (const name of args.unsupported) warn(log, `the option '${name}' has no effect in Ashlar`)
+  adjustOomScore(log, args.oomScoreAdjustment)
   const env = processEnv(log)
   if (isHealDaemon(args)) return runHealDaemon(env, args)
   return args.brickName === undefined ? runMount(env, args) : runBrick(env, args, args.brickName)
@@ -85,6 +92,41 @@ export async function runGlusterfs(script: string, words: readonly string[]): Pr
 function say(stream: NodeJS.WriteStream, text: string, status: number): number {
   stream.write(text)
   return status
+}
+
+function warn(log: Log, message: string): void {
+  log.warning(message)
+  process.stderr.write(`glusterfs: ${message}\n`)
+}
+
+function adjustOomScore(log: Log, adjustment: number | undefined): void {
+  if (adjustment === undefined) return
+  try {
+    writeFileSync('/proc/self/oom_score_adj', String(adjustment))
+  } catch (error) {
+    warn(log, `oom-score-adj cannot be set: ${(error as Error).message}`)
+  }
+}
+
+/** Lets the parent exit. The working directory is released so that it can be unmounted. */
+function detach(args: GlusterfsArguments): void {
+  const logFile = logFileOf(args)
+  if (isBackgroundChild()) process.chdir('/')
+  sayReady(logFile)
+}
+
+/** The source that df shows. */
+function sourceOf({
+  displayName,
+  servers,
+  volfile,
+  volfileId,
+  subdirectory,
+}: GlusterfsArguments): string {
+  const [server] = servers
+  const host = server === undefined || 'path' in server ? 'localhost' : server.host
+  const below = subdirectory?.replace(/^\/*/, '/') ?? ''
+  return displayName ?? (volfileId === undefined ? `${volfile}` : `${host}:/${volfileId}${below}`)
 }
 
 function checkArguments(args: GlusterfsArguments): void {
@@ -99,7 +141,6 @@ function checkArguments(args: GlusterfsArguments): void {
 
 async function runMount(env: Env, args: GlusterfsArguments): Promise<number> {
   const volume = args.volfileId ?? args.volfile ?? ''
-  const server = args.servers[0]
   const mount = new MountProcess({
     env,
     volfileServers: args.servers,
@@ -107,9 +148,11 @@ async function runMount(env: Env, args: GlusterfsArguments): Promise<number> {
     attempts: args.fetchAttempts,
     volfile: args.volfile,
     mountpoint: args.mountpoint as string,
-    source: `${server === undefined || 'path' in server ? 'localhost' : server.host}:/${volume}${args.subdirectory ?? ''}`,
+    source: sourceOf(args),
     readOnly: args.readOnly,
-    mountFlags: args.mountFlags,
+    mountFlags: args.kernel.flags,
+    mountData: args.kernel.data,
+    workDirectory: process.env['ASHLAR_WORKDIR'],
     subdirectory: args.subdirectory,
     bridge: args.bridge,
     xlatorOptions: args.xlatorOptions,
@@ -121,17 +164,17 @@ async function runMount(env: Env, args: GlusterfsArguments): Promise<number> {
     return failed(env.log, 'mounting failed', error)
   }
   writePidFile(args.pidFile)
-  sayReady(logFileOf(args))
   // A mount that somebody uses does not end when it is detached: this process does.
   let told: () => void = () => {}
-  const stopped = new Promise<void>(resolve => {
-    told = resolve
+  const stopped = new Promise<void>(done => {
+    told = done
   })
   onSignals(
     env,
     () => mount.stop().finally(told),
     () => writeStatedump(env, mount.graph, { directory: STATEDUMP_DIRECTORY, name: 'glusterdump' }),
   )
+  detach(args)
   await Promise.race([mount.ended, stopped])
   env.clock.after(SHUTDOWN_MS_MAX, () => {
     env.log.warning('unmounted, though bricks have not taken everything')
@@ -161,12 +204,16 @@ async function runBrick(env: Env, args: GlusterfsArguments, brickName: string): 
     return failed(env.log, 'the brick cannot be served', error)
   }
   writePidFile(args.pidFile)
-  sayReady(logFileOf(args))
   onSignals(
     env,
     () => brick.stop(),
-    () => writeStatedump(env, brick.graph, { directory: STATEDUMP_DIRECTORY, name: brickName }),
+    () =>
+      writeStatedump(env, brick.graph, {
+        directory: brick.statedumpDirectory ?? STATEDUMP_DIRECTORY,
+        name: brickName,
+      }),
   )
+  detach(args)
   await brick.stopped
   removePidFile(args.pidFile)
   env.log.info('stopped')
@@ -187,7 +234,6 @@ async function runHealDaemon(env: Env, args: GlusterfsArguments): Promise<number
   } catch (error) {
     return failed(env.log, 'the self-heal daemon cannot start', error)
   }
-  sayReady(logFileOf(args))
   onSignals(
     env,
     () => daemon.stop(),
@@ -197,6 +243,7 @@ async function runHealDaemon(env: Env, args: GlusterfsArguments): Promise<number
         name: HEAL_DAEMON,
       }),
   )
+  detach(args)
   await daemon.stopped
   env.log.info('stopped')
   return 0
@@ -220,7 +267,6 @@ function onSignals(env: Env, stop: () => Promise<void>, dump: () => string): voi
   }
   process.on('SIGTERM', end)
   process.on('SIGINT', end)
-  process.on('SIGHUP', () => undefined)
   process.on('SIGUSR1', () => {
     try {
       env.log.info('statedump written', { path: dump() })

@@ -1,8 +1,10 @@
 /** What mount(8) and fstab say, as glusterfs's flags. */
 
+import { MS_NODEV } from '@ashlar/sys'
 import { describe, expect, test } from 'vitest'
 import { logFileOf, parseGlusterfsArguments, UsageError } from './arguments.ts'
-import { parseMountWords } from './mount-helper.ts'
+import { kernelOptions } from './kernel-options.ts'
+import { parseMountWords } from './mount-options.ts'
 
 function flagsOf(options: string): readonly string[] {
   return parseMountWords(['server1:/gv0', '/mnt', '-o', options]).flags
@@ -19,9 +21,10 @@ describe('mount options', () => {
     ['volfile-max-fetch-attempts=2', ['--volfile-max-fetch-attempts=2']],
     ['server-port=24008', ['--volfile-server-port=24008']],
     ['volfile-server-port=24008', ['--volfile-server-port=24008']],
-    ['ro,acl', ['--read-only', '--acl']],
+    ['ro,acl', ['--acl', '--fuse-mountopts=ro']],
     ['noatime,strictatime', ['--fuse-mountopts=noatime,strictatime']],
-    ['rw,defaults,_netdev,nofail,x-systemd.automount,silent,atime,lazyatime', []],
+    ['defaults,_netdev,nofail,x-systemd.automount,X-mount.mkdir,user=ann,comment=a', []],
+    ['root-squash=off', ['--no-root-squash=on']],
   ])('%s', (options, flags) => {
     expect(flagsOf(options)).toEqual(flags)
   })
@@ -72,5 +75,58 @@ describe('their values', () => {
   test('the log file is named after the mount point', () => {
     expect(logFileOf(argumentsOf('log-file=/tmp/x.log'))).toBe('/tmp/x.log')
     expect(logFileOf(argumentsOf(''))).toMatch(/\/mnt\.log$/)
+  })
+})
+
+describe('the helper of GlusterFS 10', () => {
+  const options = `transport=tcp direct-io-mode=enable volume-name=gv0 volume-id=gv0 subdir-mount=/a
+    volfile-check=no attribute-timeout=1 entry-timeout=1 negative-timeout=1 gid-timeout=1 lru-limit=9
+    invalidate-limit=9 background-qlen=9 congestion-threshold=9 oom-score-adj=-500 use-readdirp=no
+    event-history=on reader-thread-count=2 auto-invalidation=no no-root-squash=yes root-squash=no
+    kernel-writeback-cache=on attr-times-granularity=1 dump-fuse=/a fuse-flush-handle-interrupt=on
+    fuse-dev-eperm-ratelimit-ns=1 context=a:b:c halo-max-latency=1 halo-max-replicas=1 process-name=a
+    halo-min-replicas=1 fopen-keep-cache fopen-keep-cache=off io-engine=legacy selinux worm
+    enable-ino32 mem-accounting aux-gfid-mount thin-client resolve-gids global-threading auto_unmount
+    localtime-logging async sync dirsync mand nomand silent loud iversion noiversion nolazyatime
+    lazytime nosymfollow fuse-mountopts=allow_other:noexec`
+  test.each(options.split(/\s+/))('%s is accepted', option => {
+    expect(argumentsOf(option).mountpoint).toBe('/mnt')
+  })
+
+  test.each([
+    ['a,b:gv0', ['a', 'b']],
+    ['fd00::1:/gv0', ['fd00::1']],
+    ['fe80::1%eth0:gv0/a:b', ['fe80::1%eth0']],
+    ['[fd00::1]:/gv0/', ['[fd00::1]']],
+  ])('the source %s', (source, servers) => {
+    expect(parseMountWords([source, '/mnt'])).toMatchObject({ source, servers, volume: 'gv0' })
+  })
+
+  test.each([
+    ['b:c', ['b', 'c']],
+    ['fd00::2', ['fd00::2']],
+    ['[fd00::2]:c', ['[fd00::2]', 'c']],
+  ])('the backup servers %s', (list, servers) => {
+    const request = parseMountWords(['a:gv0', '/mnt', '-o', `backup-volfile-servers=${list}`])
+    expect(request.servers).toEqual(['a', ...servers])
+  })
+
+  test('flags of mount(8); -s tolerates an unknown option', () => {
+    const request = parseMountWords(['a:gv0', '/mnt', '-sfnv', '-o', 'bogus', '-t', 'glusterfs'])
+    expect(request).toMatchObject({ fake: true, verbose: true, warnings: [expect.any(String)] })
+  })
+
+  test('the last generic option wins, and a context keeps its commas', () => {
+    const context = 'context="system_u:object_r:nfs_t:s0:c1,c2"'
+    const { kernel } = parseMountWords(['a:gv0', '/mnt', '-o', `ro,nodev,${context},rw`])
+    expect(kernelOptions(kernel, true)).toEqual({ flags: MS_NODEV, data: [context] })
+    expect(kernelOptions(kernel, false).data).toEqual([])
+  })
+
+  test('a flag without its optional value does not consume the mount point', () => {
+    for (const words of [['--enable-ino32'], ['--enable-ino32', 'on']]) {
+      const parsed = parseGlusterfsArguments([...words, '/mnt'])
+      expect(parsed).toMatchObject({ mountpoint: '/mnt', bridge: { enableIno32: true } })
+    }
   })
 })

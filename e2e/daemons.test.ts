@@ -1,0 +1,110 @@
+// What Linux expects of daemons and of a mount helper: signals, file modes, remounts, mount points.
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  renameSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
+import { join } from 'node:path'
+import { mounts } from '@ashlar/sys'
+import { BIN, run, signal, succeed, until } from '@ashlar/testkit'
+import { describe, expect, test } from 'vitest'
+import { mountedVolume, obstacle } from './mounted.ts'
+
+const WAIT_MS = 10_000
+
+describe.skipIf(obstacle !== undefined)('daemons and the mount helper', () => {
+  const volume = mountedVolume(1)
+  const modeOf = (path: string) => statSync(path).mode & 0o777
+  const listed = (path: string) => mounts().find(each => each.path === path)
+
+  function directory(name: string) {
+    const path = join(volume.cluster.path, name)
+    mkdirSync(path, { recursive: true })
+    return path
+  }
+
+  function helperWords(path: string, options: string, ...flags: string[]) {
+    const { host, port } = volume.cluster
+    return [`${host}:gv0`, path, ...flags, '-o', `server-port=${port},${options}`]
+  }
+
+  const helper = (...words: Parameters<typeof helperWords>) =>
+    run(join(BIN, 'mount.glusterfs'), helperWords(...words), { env: volume.cluster.env })
+
+  test('SIGHUP makes glusterd, a brick and a mount reopen their logs', async () => {
+    const { cluster, mount } = volume
+    const bricks = join(cluster.path, 'log/bricks')
+    const logs = [
+      [cluster.glusterdPid, join(cluster.path, 'log/glusterd.log')],
+      [cluster.brickPid('gv0', 1), join(bricks, readdirSync(bricks)[0] as string)],
+      [mount.pid, mount.log],
+    ] as [number, string][]
+    for (const [pid, log] of logs) {
+      expect(modeOf(log)).toBe(0o600)
+      renameSync(log, `${log}.1`)
+      signal(pid, 'SIGHUP')
+      await until(`${log} is written`, WAIT_MS, () => existsSync(log) && statSync(log).size > 0)
+      expect(modeOf(log)).toBe(0o600)
+      expect(readlinkSync(`/proc/${pid}/fd/2`)).not.toBe(`${log}.1`)
+    }
+    writeFileSync(volume.at('f'), 'x')
+    expect(await cluster.command('volume', 'list')).toContain('gv0')
+  })
+
+  test('a statedump is private, and goes to server.statedump-path', async () => {
+    const dumps = directory('dumps')
+    await volume.cluster.command('volume', 'set', 'gv0', 'server.statedump-path', dumps)
+    await until('a statedump is written', WAIT_MS, () => {
+      if (readdirSync(dumps).length > 0) return true
+      signal(volume.cluster.brickPid('gv0', 1) as number, 'SIGUSR1')
+      return false
+    })
+    expect(modeOf(join(dumps, readdirSync(dumps)[0] as string))).toBe(0o600)
+  })
+
+  test('the source is listed as typed, and a remount changes the flags', async () => {
+    const path = directory('remounted')
+    expect(await helper(path, 'ro', '-f')).toMatchObject({ status: 0 })
+    expect(listed(path)).toBeUndefined()
+    expect(await helper(path, 'remount')).toMatchObject({ status: 32 })
+    expect(await helper(path, 'ro,enable-ino32')).toMatchObject({ status: 0, err: '' })
+    expect(listed(path)?.device).toBe(`${volume.cluster.host}:gv0`)
+    expect(() => writeFileSync(join(path, 'g'), 'x')).toThrow(/EROFS/)
+    expect(await helper(path, 'remount,rw,noexec')).toMatchObject({ status: 0 })
+    expect(listed(path)?.options).toMatch(/^rw,noexec/)
+    writeFileSync(join(path, 'g'), 'x')
+  })
+
+  test('the client mounts before it leaves the process group, then releases the directory', async () => {
+    const [path, start] = [directory('traced'), directory('start')]
+    const trace = join(start, 'trace')
+    const words = helperWords(path, 'pid-file=client.pid')
+    const script = `cd '${start}'; strace -f -qq -e trace=mount,setsid -o trace "$@" >/dev/null 2>&1 &`
+    const command = ['-c', script, 'sh', join(BIN, 'mount.glusterfs'), ...words]
+    await succeed('sh', command, { env: volume.cluster.env })
+    const pidFile = join(start, 'client.pid')
+    const pid = () => readFileSync(pidFile, 'utf8').trim()
+    const calls = () =>
+      [...readFileSync(trace, 'utf8').matchAll(/^(\d+) +(\w+)\(/gm)].flatMap(call =>
+        call[1] === pid() ? call[2] : [],
+      )
+    await until(
+      'the client detaches',
+      30_000,
+      () => existsSync(pidFile) && calls().includes('setsid'),
+    )
+    expect(calls()).toEqual(['mount', 'setsid'])
+    expect(readlinkSync(`/proc/${pid()}/cwd`)).toBe('/')
+  })
+
+  test.each(['bricks', 'bricks/gv0-1', 'bricks/gv0-1/inside'])('no mount on %s', async name => {
+    const { status, err } = await helper(directory(name), 'rw')
+    expect([status, err]).toEqual([1, expect.stringContaining('overlaps the brick')])
+    expect(listed(directory(name))).toBeUndefined()
+  })
+})

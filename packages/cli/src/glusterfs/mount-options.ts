@@ -1,0 +1,198 @@
+/**
+ * The arguments that mount(8) gives its helper, translated to flags of glusterfs.
+ * Option names: xlators/mount/fuse/utils/mount.glusterfs.in.
+ */
+
+import { statSync } from 'node:fs'
+import { isIPv6 } from 'node:net'
+import { resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { parseBoolean } from '@ashlar/core'
+import { UsageError } from './arguments.ts'
+import { isKernelOption, splitOptions } from './kernel-options.ts'
+
+/** Passed on as `--key=value`; without a value as `--key=on`. */
+const VALUED = new Set([
+  'attr-times-granularity',
+  'attribute-timeout',
+  'auto-invalidation',
+  'background-qlen',
+  'client-pid',
+  'congestion-threshold',
+  'direct-io-mode',
+  'dump-fuse',
+  'enable-ino32',
+  'entry-timeout',
+  'event-history',
+  'fopen-keep-cache',
+  'fuse-dev-eperm-ratelimit-ns',
+  'fuse-flush-handle-interrupt',
+  'fuse-setlk-handle-interrupt',
+  'gid-timeout',
+  'inode-table-size',
+  'invalidate-limit',
+  'io-engine',
+  'kernel-writeback-cache',
+  'log-file',
+  'log-level',
+  'lru-limit',
+  'negative-timeout',
+  'no-root-squash',
+  'oom-score-adj',
+  'pid-file',
+  'process-name',
+  'reader-thread-count',
+  'subdir-mount',
+  'use-readdirp',
+  'volfile-max-fetch-attempts',
+  'volfile-server-port',
+  'volume-id',
+  'volume-name',
+  'xlator-option',
+])
+/** Passed on as `--key`, or as `--key=value` if a value is given. */
+const SWITCHES = new Set([
+  'acl',
+  'aux-gfid-mount',
+  'capability',
+  'global-threading',
+  'global-timer-wheel',
+  'localtime-logging',
+  'resolve-gids',
+  'selinux',
+  'thin-client',
+  'worm',
+])
+const ALIASES: ReadonlyMap<string, string> = new Map([
+  ['loglevel', 'log-level'],
+  ['logfile', 'log-file'],
+  ['server-port', 'volfile-server-port'],
+  ['fetch-attempts', 'volfile-max-fetch-attempts'],
+  ['backupvolfile-server', 'backup-volfile-servers'],
+])
+/** Options for mount(8), systemd and other tools that read fstab. */
+const USERSPACE =
+  /^(defaults|_netdev|(no)?(auto|users?|owner|group)|nofail|nobootwait|u?helper|comment.*|[xX]-.*)$/
+/** GlusterFS's options that only tune or debug its own client. */
+const IGNORED = /^(mem-accounting|log-server|log-port|volfile-check|transport)$/
+/** GlusterFS's options whose behaviour is missing here: accepted with a warning. */
+const UNSUPPORTED = /^(auto_unmount|halo-(enabled|max-latency|m(ax|in)-replicas))$/
+
+export interface MountRequest {
+  /** As typed: the kernel lists the mount under it, and `mount -a` compares it with fstab. */
+  readonly source: string
+  readonly servers: readonly string[]
+  /** Undefined if the source is a volfile. */
+  readonly volume: string | undefined
+  readonly mountpoint: string
+  /** Flags of glusterfs, without the servers and the volume. */
+  readonly flags: readonly string[]
+  /** The options that the kernel applies; a remount can change only these. */
+  readonly kernel: readonly string[]
+  readonly warnings: readonly string[]
+  readonly remount: boolean
+  /** `-f`: check everything, mount nothing. */
+  readonly fake: boolean
+  readonly verbose: boolean
+}
+
+const HELPER_FLAGS = {
+  options: { type: 'string', short: 'o', multiple: true },
+  types: { type: 'string', short: 't' },
+  namespace: { type: 'string', short: 'N' },
+  fake: { type: 'boolean', short: 'f' },
+  'no-mtab': { type: 'boolean', short: 'n' },
+  sloppy: { type: 'boolean', short: 's' },
+  verbose: { type: 'boolean', short: 'v' },
+  'read-only': { type: 'boolean', short: 'r' },
+  rw: { type: 'boolean', short: 'w' },
+} as const
+
+/** Parses `SOURCE DIRECTORY [-sfnvrw] [-t TYPE] [-o OPTIONS]`. Throws UsageError. */
+export function parseMountWords(words: readonly string[]): MountRequest {
+  const { values, positionals } = parseHelperFlags(words)
+  const [source, mountpoint] = positionals
+  if (source === undefined || mountpoint === undefined || positionals.length > 2)
+    throw new UsageError('name a volume and a mount point')
+  if (values.namespace !== undefined)
+    throw new UsageError('-N is not supported: run mount inside the namespace, with nsenter')
+  const options = (values.options ?? []).flatMap(splitOptions)
+  if (values['read-only'] === true) options.push('ro')
+  const { servers, volume, flags } = parseSource(source)
+  const kernel: string[] = []
+  const warnings: string[] = []
+  for (const option of options) {
+    const [, word = '', value] = /^([^=]*)(?:=(.*))?$/s.exec(option) ?? []
+    const key = ALIASES.get(word) ?? word
+    if (isKernelOption(option)) kernel.push(option)
+    else if (key === 'fuse-mountopts') kernel.push(...fuseOptions(value ?? ''))
+    else if (key === 'backup-volfile-servers') servers.push(...backupServers(value ?? ''))
+    else if (key === 'root-squash') flags.push(`--no-root-squash=${isOff(value) ? 'on' : 'off'}`)
+    else if (VALUED.has(key)) flags.push(`--${key}=${value ?? 'on'}`)
+    else if (SWITCHES.has(key)) flags.push(value === undefined ? `--${key}` : `--${key}=${value}`)
+    else if (option === 'transport=rdma') warnings.push('RDMA is not supported: TCP is used')
+    else if (UNSUPPORTED.test(key)) warnings.push(`the option '${key}' has no effect in Ashlar`)
+    else if (key === 'remount' || USERSPACE.test(key) || IGNORED.test(key)) continue
+    else if (values.sloppy === true) warnings.push(`the unknown option '${option}' is ignored`)
+    else throw new UsageError(`the mount option '${option}' is not known`)
+  }
+  if (kernel.length > 0) flags.push(`--fuse-mountopts=${kernel.join(',')}`)
+  return {
+    source,
+    servers: servers.filter(name => name !== ''),
+    volume,
+    mountpoint: resolve(mountpoint),
+    flags,
+    kernel,
+    warnings,
+    remount: options.includes('remount'),
+    fake: values.fake === true,
+    verbose: values.verbose === true,
+  }
+}
+
+function parseHelperFlags(words: readonly string[]) {
+  try {
+    return parseArgs({ args: [...words], options: HELPER_FLAGS, allowPositionals: true })
+  } catch (error) {
+    throw new UsageError((error as Error).message)
+  }
+}
+
+/** `SERVER[,SERVER…]:[/]VOLUME[/SUBDIRECTORY]`, or the path of a volfile. */
+function parseSource(source: string): {
+  servers: string[]
+  volume: string | undefined
+  flags: string[]
+} {
+  const [, servers, volume, path = ''] = /^([^/]+):\/*([^/:]+)(\/.*)?$/s.exec(source) ?? []
+  if (servers === undefined) {
+    if (isFile(source)) return { servers: [], volume, flags: [`--volfile=${resolve(source)}`] }
+    throw new UsageError(`'${source}' is not of the form SERVER:/VOLUME, nor a volfile`)
+  }
+  const subdirectory = path.replace(/\/+$/, '')
+  const flags = subdirectory === '' ? [] : [`--subdir-mount=${subdirectory}`]
+  return { servers: servers.split(','), volume, flags }
+}
+
+function isFile(path: string): boolean {
+  try {
+    return statSync(path).isFile()
+  } catch {
+    return false
+  }
+}
+
+/** Colons separate the servers, so an IPv6 address needs brackets unless it stands alone. */
+function backupServers(list: string): string[] {
+  return isIPv6(list) ? [list] : (list.match(/\[[^\]]*\]|[^:]+/g) ?? [])
+}
+
+/** Colons separate the options, except in an SELinux context. */
+function fuseOptions(value: string): string[] {
+  return value.includes('context=') ? [value] : value.split(':')
+}
+
+function isOff(value: string | undefined): boolean {
+  return value !== undefined && parseBoolean(value) === false
+}
