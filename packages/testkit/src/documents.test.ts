@@ -24,6 +24,7 @@ test('documents lead somewhere and name options that there are', () => {
     ...readdirSync(ROOT).filter(name => name.endsWith('.md')),
     ...filesUnder('docs', '.md'),
     ...filesUnder('packages', 'README.md'),
+    ...filesUnder('bench', 'README.md'),
   ]
   for (const path of documents) {
     const lines = readFileSync(join(ROOT, path), 'utf8').split('\n')
