@@ -27,14 +27,14 @@ async function inMachine(script: string): Promise<string> {
 describe('README', () => {
   test('has the commands that are tested', () => {
     expect(BLOCKS).toHaveLength(3)
-    // The first is run by .ci/run and e2e/quick-start.test.ts, the third is what runs this.
+    // e2e/quick-start.test.ts runs the first, and the second is what runs this test.
     expect(BLOCKS[0]).toBe('npm start\n')
-    expect(BLOCKS[2]).toBe('npm test\n')
+    expect(BLOCKS[1]).toBe('npm test\n')
   })
 
   test.skipIf(blocked !== undefined)('a server', async () => {
     const out = await inMachine(`
-${BLOCKS[1]}
+${BLOCKS.find(block => block.includes('gluster volume create'))}
 diff -r docs /mnt/docs
 stat -f -c %T /mnt
 umount /mnt
