@@ -111,6 +111,30 @@ describe.skipIf(obstacle !== undefined)('access rules', () => {
     expect(await sh(USER, path, 'touch d/f', '--groups=6000')).toEqual(DENIED)
   })
 
+  test('storage.owner-uid gives the root directory to a user; notices go to standard error', async () => {
+    await cluster.volume('owned', 1, { 'storage.owner-gid': '37' })
+    const { path } = await cluster.mount('owned')
+    const set = await cluster.gluster(
+      'volume',
+      'set',
+      'owned',
+      'owner-uid',
+      '36',
+      'io-thread-count',
+      '8',
+    )
+    expect(set).toMatchObject({
+      status: 0,
+      err: expect.stringMatching(/^volume set: notice: .*no effect/),
+    })
+    await until(
+      'the user may write',
+      10_000,
+      async () => (await sh(36, path, 'touch f')).status === 0,
+    )
+    expect(statSync(path)).toMatchObject({ uid: 36, gid: 37 })
+  })
+
   test('the umask applies without features.acl', async () => {
     await cluster.volume('noacl', 1, { 'features.acl': 'off' })
     const { path } = await cluster.mount('noacl')

@@ -57,6 +57,8 @@ const SKIPPED = new Map<number, string>([
   ...range(130, 141, 'facts of the file system and of brick processes'),
   ...range(144, 145, 'clients of real bricks'),
   ...range(154, 155, 'facts of the file system'),
+  ...range(174, 174, 'sharding is refused'),
+  ...range(194, 194, 'shows that sharding is on'),
   ...range(186, 186, 'there is no TLS yet'),
   ...range(209, 209, 'shows that TLS is on'),
   ...range(217, 224, 'clients of real bricks'),
@@ -78,6 +80,7 @@ const SKIPPED = new Map<number, string>([
 const FORCED = new Set([68, 88, 109, 111, 112, 113, 342])
 /** What was set between recorded commands, by the number of the next one. */
 const BETWEEN = new Map([
+  [175, 'volume set rep3 network.ping-timeout 20'],
   [225, 'volume set rep3 performance.cache-size 256MB cluster.quorum-type auto user.note hello'],
 ])
 /** A rebalance had moved the files: the brick goes without. */

@@ -50,6 +50,10 @@ export const volumeView = z.object({
 })
 export type VolumeView = z.infer<typeof volumeView>
 
+/** Remarks on accepted settings, such as "has no effect". */
+export const optionNotices = z.object({ notices: z.array(z.string()) })
+export type OptionNotices = z.infer<typeof optionNotices>
+
 /** How bricks are grouped; absent members have GlusterFS's defaults. */
 export const volumeShape = z.object({
   replica: z.number().int().min(2).optional(),
@@ -88,6 +92,8 @@ export const optionValue = z.object({
   value: z.string().nullable(),
   /** The value is the translator's default, which nobody set. */
   isDefault: z.boolean(),
+  /** In the reply to a change of the pool's options: a remark on this setting. */
+  notice: z.string().optional(),
 })
 export type OptionValueView = z.infer<typeof optionValue>
 

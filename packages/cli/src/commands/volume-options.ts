@@ -2,7 +2,7 @@
  * `volume set`, `get`, `reset`, and the help of `set`.
  */
 
-import type { OptionHelp, OptionSetting, OptionValueView } from '@ashlar/contract'
+import type { OptionHelp, OptionNotices, OptionSetting, OptionValueView } from '@ashlar/contract'
 import { segment } from '../api-client.ts'
 import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
 import { type FailureForm, reporting, show, SUCCESS } from '../failure.ts'
@@ -97,9 +97,15 @@ function applySettings(
 ): Promise<number> {
   const path = name === 'all' ? '/options' : `/volumes/${segment(name)}/options`
   return reporting(input, SET_FORM, async () => {
-    await input.api.patch(path, { options: settings })
+    const reply = await input.api.patch<Partial<OptionNotices> | OptionValueView[]>(path, {
+      options: settings,
+    })
+    const notices = Array.isArray(reply)
+      ? reply.flatMap(row => row.notice ?? [])
+      : (reply.notices ?? [])
+    for (const notice of notices) input.terminal.err(`volume set: notice: ${notice}`)
     return show(input, {
-      json: { options: settings },
+      json: { options: settings, notices },
       xml: () =>
         cliOutput(SUCCESS, [
           element('cliOp', 'volSet'),

@@ -4,6 +4,7 @@
 
 import {
   optionHelp,
+  optionNotices,
   optionSetting,
   optionValue,
   resetAnswer,
@@ -12,6 +13,8 @@ import {
 } from '@ashlar/contract'
 import { z } from 'zod'
 import type { Manager } from '../manager.ts'
+import { completeKey } from '../options/lookup.ts'
+import { noticesFor } from '../options/support.ts'
 import { failures } from './failures.ts'
 import type { Api } from './routes.ts'
 
@@ -58,10 +61,13 @@ function volumeOptionRoutes(api: Api, manager: Manager): void {
         summary: 'Sets options, all of them or none.',
         params: named,
         body: setOptionsRequest,
-        response: { 200: volumeView, ...failures },
+        response: { 200: volumeView.extend(optionNotices.shape), ...failures },
       },
     },
-    request => manager.set(request.params.name, request.body.options),
+    async ({ params, body }) => ({
+      ...(await manager.set(params.name, body.options)),
+      notices: noticesFor(body.options),
+    }),
   )
   api.delete(
     '/volumes/:name/options',
@@ -126,7 +132,12 @@ function poolOptionRoutes(api: Api, manager: Manager): void {
     },
     async request => {
       await manager.setPool(request.body.options)
-      return manager.poolOptions()
+      return manager.poolOptions().map(option => {
+        const [notice] = noticesFor(
+          request.body.options.filter(({ key }) => completeKey(key) === option.key),
+        )
+        return notice === undefined ? option : { ...option, notice }
+      })
     },
   )
   api.delete(

@@ -59,7 +59,6 @@ describe('settings', () => {
     'performance.readdir-ahead',
     'performance.nl-cache',
     'performance.client-io-threads',
-    'features.shard',
   ])('%s is on or off', key => {
     expect(refusal(key, 'maybe')).toBe('Error, Validation Failed')
     expect(refusal(key, 'on')).toBeUndefined()

@@ -10,6 +10,7 @@ import type { Volume } from '../volume/volume.ts'
 import { completeKey, isUserKey, rowsOf, suggestion } from './lookup.ts'
 import type { OptionRow } from './row.ts'
 import { RULES } from './rules.ts'
+import { missingFeature, supportOf } from './support.ts'
 import { valueProblem } from './values.ts'
 
 /** The op-version this release serves: GlusterFS 10's. */
@@ -40,9 +41,6 @@ const REDIRECTED: Readonly<Record<string, (value: string) => string>> = {
     "Use 'gluster volume inode-quota <VOLNAME> enable' instead.",
 }
 
-/** Keys that switch TLS on, which this release lacks: it must not seem to be there. */
-const TLS_KEYS: ReadonlySet<string> = new Set(['server.ssl', 'client.ssl'])
-
 function unknown(prefix: string, word: string): ManagementError {
   return new ManagementError(
     'OPTION_UNKNOWN',
@@ -71,8 +69,6 @@ export function changedOptions(
     if (key === undefined) throw unknown('option :', setting.key)
     const redirect = REDIRECTED[key]
     if (redirect !== undefined) throw new ManagementError('OPTION_REFUSED', redirect(value))
-    if (TLS_KEYS.has(key) && parseBoolean(value) === true)
-      throw new ManagementError('NOT_AVAILABLE', `TLS is not available yet: ${key} stays off`)
     refuseByState(volume, key, settings.length)
     const [row] = rowsOf(key)
     if (row?.global === true) {
@@ -88,7 +84,13 @@ export function changedOptions(
     }
   }
   checkValues(volume, options, rows)
+  for (const [{ key }, value] of rows) refuseMissingFeature(key, value)
   return options
+}
+
+function refuseMissingFeature(key: string, value: string): void {
+  const reason = missingFeature(key, value)
+  if (reason !== undefined) throw new ManagementError('NOT_AVAILABLE', reason)
 }
 
 /** Options are kept and sent as lines of text, `KEY=VALUE`; XML has no other control characters either. */
@@ -210,6 +212,8 @@ export function resetOptions(
 function isProtected(key: string, force: boolean): boolean {
   const [row] = rowsOf(key)
   if (row === undefined) return false
+  // An adopted volume with a missing feature cannot start until the key is removed.
+  if (force && supportOf(key) === 'missing') return false
   return row.neverReset === true || (row.keptByReset === true && !force)
 }
 
@@ -253,6 +257,7 @@ export function checkPoolOption(
   checkRules(rowsOf(key), { key, value: setting.value, volume: undefined, options })
   const problem = poolValueProblem(key, setting.value) ?? valueProblem(row, setting.value)
   if (problem !== undefined) throw new ManagementError('OPTION_INVALID', problem)
+  refuseMissingFeature(key, setting.value)
   return key
 }
 

@@ -3,11 +3,16 @@
  */
 
 import type { OptionHelp } from '@ashlar/contract'
+import { xlators } from '@ashlar/xlators'
 import { OPTION_DOCS } from './docs.ts'
+import { type Support, supportOf } from './support.ts'
 import { OPTION_TABLE } from './table.ts'
 
-/** Said of keys whose translator this release does not have. */
-const UNSERVED = 'Kept with the volume for servers that have it; this release does not act on it.'
+const REMARKS: Readonly<Record<Support, string | undefined>> = {
+  works: undefined,
+  'no-effect': 'Stored, but without effect in Ashlar.',
+  missing: 'Ashlar lacks this feature and refuses to enable it.',
+}
 
 /** One entry for each documented key, in the order of the table. */
 export function optionHelp(): OptionHelp[] {
@@ -16,10 +21,11 @@ export function optionHelp(): OptionHelp[] {
   for (const row of OPTION_TABLE) {
     if (row.documented !== true || seen.has(row.key)) continue
     seen.add(row.key)
+    const doc = OPTION_DOCS[row.key] ?? xlators.get(row.xlator)?.options[row.option]?.doc
     entries.push({
       key: row.key,
       default: row.mapDefault ?? row.default ?? null,
-      description: OPTION_DOCS[row.key] ?? UNSERVED,
+      description: [doc, REMARKS[supportOf(row.key)]].join(' ').trim(),
     })
   }
   return entries

@@ -93,6 +93,11 @@ class AccessControl implements Xlator {
     this.#known = self.contextKey<Known>()
   }
 
+  /** storage.owner-uid changes the root's owner below this translator. */
+  reconfigure(): void {
+    this.#known.set(this.#inodes.root, undefined)
+  }
+
   lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
     const { parent, name } = args.loc
     if (name === '' || parent === undefined || this.#knownToAllow(ctx, parent, EXECUTE))

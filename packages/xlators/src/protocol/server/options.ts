@@ -61,6 +61,11 @@ export const serverOptions = defineOptions({
     default: '300',
     doc: 'Seconds for which manage-gids caches the groups of a user.',
   },
+  'inode-lru-limit': {
+    kind: 'int',
+    min: 0,
+    doc: 'Unreferenced inodes that the brick caches; 0: no limit.',
+  },
   'statedump-path': { kind: 'path', doc: "Directory for the brick's statedumps." },
   'rpc.outstanding-rpc-limit': {
     kind: 'int',

@@ -88,6 +88,7 @@ export class Server implements ServingXlator {
   /** Incremented by each reconfiguration: the rules can change while a name is being resolved. */
   #rulesVersion = 0
   readonly #callers: Callers
+  readonly #defaultLruLimit: number
   #address: Address | undefined
 
   constructor(self: XlatorSelf<ServerOptions>) {
@@ -95,6 +96,8 @@ export class Server implements ServingXlator {
     this.#bricks = new Map(self.children.map(child => [child.name, new Brick(self, child)]))
     this.#hosts = new HostMatcher(self.env)
     this.#callers = new Callers(self.env, self.options)
+    this.#defaultLruLimit = self.inodes.lruLimit
+    this.#applyLruLimit()
     const limit = self.options['rpc.outstanding-rpc-limit']
     const descriptors = openFilesMax()
     this.#files = new FilesShare(Math.floor(descriptors * FILES_PART))
@@ -136,10 +139,17 @@ export class Server implements ServingXlator {
 
   reconfigure(): void {
     this.#callers.reconfigure()
+    this.#applyLruLimit()
     this.#rpc.patienceChanged()
     this.#rulesVersion += 1
     if (!this.#self.options['dynamic-auth']) return
     for (const client of this.#clients.values()) this.#authenticateAgain(client)
+  }
+
+  #applyLruLimit(): void {
+    const { inodes, options } = this.#self
+    inodes.lruLimit = options['inode-lru-limit'] ?? this.#defaultLruLimit
+    inodes.prune()
   }
 
   /** Disconnects a client that the current rules do not admit. */

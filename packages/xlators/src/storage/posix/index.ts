@@ -25,6 +25,7 @@ import { DataPath } from './io.ts'
 import { Listing } from './listing.ts'
 import * as lookup from './lookup.ts'
 import { posixOptions } from './options.ts'
+import { applyOwner } from './owner.ts'
 import * as remove from './remove.ts'
 import * as rename from './rename.ts'
 import { BrickError, openBrick } from './setup.ts'
@@ -106,7 +107,9 @@ function createPosix(self: Self): Xlator {
     readdirp: (ctx, args) => listing.readdirp(ctx, args),
     // Nothing to tell: the layers that care (upcall, changelog) answer before.
     ipc: async () => failure(Errno.EOPNOTSUPP),
+    reconfigure: () => applyOwner(brick),
     start: () => {
+      applyOwner(brick)
       caretaker.start()
       self.notify({ kind: 'child-up' })
     },
