@@ -1,0 +1,43 @@
+// An Ashlar client writes to open files while GlusterFS migrates them.
+import { describe, expect, test } from 'vitest'
+import { obstacle, Site, VOLUME } from './servers.ts'
+
+/** Overwrites blocks of eight files, and of local twins in /run/expected, until /run/stop exists. */
+const WRITER = `
+import os, random
+dice, size = random.Random(1), 16 << 20
+pairs = [[os.open(f'{folder}/f{i}', os.O_CREAT | os.O_RDWR | flags)
+          for folder, flags in (('/mnt/ours', os.O_SYNC), ('/run/expected', 0))] for i in range(8)]
+def write(pair, data, offset):
+    for fd in pair: assert os.pwrite(fd, data, offset) == len(data)
+for pair in pairs: write(pair, dice.randbytes(size), 0)
+open('/run/ready', 'w')
+while not os.path.exists('/run/stop'):
+    write(dice.choice(pairs), dice.randbytes(4096), dice.randrange(size // 4096) * 4096)
+for pair in pairs: write(pair, b'last', 0)
+`
+
+describe.skipIf(obstacle !== undefined)("GlusterFS's rebalance", () => {
+  test('loses no acknowledged write', { timeout: 180_000 }, async () => {
+    await using site = await Site.start('glusterfs', 1)
+    await site.mount('ours', '/mnt/ours')
+    await site.in('/', 'mkdir /run/expected')
+    const writing = site.machine.succeed('python3', ['-c', WRITER])
+    const within = (condition: string) =>
+      site.in('/', `timeout 60 bash -c 'until ${condition}; do sleep 0.2; done'`)
+    await within('test -e /run/ready')
+    await site.gluster(`volume add-brick ${VOLUME} server1:/data/brick2 server1:/data/brick3 force`)
+    // A directory reaches the new bricks once the client has loaded the new graph.
+    await within('mktemp -d -p /mnt/ours && ls /data/brick3 | grep -q tmp')
+    await site.gluster(`volume rebalance ${VOLUME} start force`)
+    await within(`/usr/sbin/gluster volume rebalance ${VOLUME} status | grep -q completed`)
+    await site.in('/', 'touch /run/stop')
+    await writing
+
+    await site.mount('glusterfs', '/mnt/theirs')
+    const differing = 'for f in f?; do cmp -s $f /mnt/theirs/$f || echo $f; done'
+    expect(await site.in('/run/expected', differing)).toBe('')
+    const attempts = `grep -ciE 'completed migration|migrate-data failed|failed to migrate' /var/log/glusterfs/${VOLUME}-rebalance.log`
+    expect(Number(await site.in('/', attempts))).toBeGreaterThan(0)
+  })
+})
