@@ -8,25 +8,25 @@ import { Dict } from './dict.ts'
 import type { FopArgs } from './fops.ts'
 import type { Gfid } from './gfid.ts'
 
-const EXCLUSIVE_KEY = 'ashlar.rename-noreplace'
-const OBJECT_KEY = 'ashlar.rename-gfid'
+export const RENAME_NOREPLACE_KEY = 'ashlar.rename-noreplace'
+export const RENAME_GFID = 'ashlar.rename-gfid'
 
 /** xdata of a rename that must not replace anything (RENAME_NOREPLACE): else EEXIST. */
 export function exclusiveXdata(xdata?: Dict): Dict {
-  return (xdata?.clone() ?? new Dict()).setUint(EXCLUSIVE_KEY, 1)
+  return (xdata?.clone() ?? new Dict()).setUint(RENAME_NOREPLACE_KEY, 1)
 }
 
 export function isExclusive({ xdata }: FopArgs['rename']): boolean {
-  return xdata?.has(EXCLUSIVE_KEY) === true
+  return xdata?.has(RENAME_NOREPLACE_KEY) === true
 }
 
 /** The same rename, of this object only: ESTALE when another has taken its name. */
 export function renameOnly(args: FopArgs['rename'], gfid: Gfid): FopArgs['rename'] {
-  return { ...args, xdata: (args.xdata?.clone() ?? new Dict()).setGfid(OBJECT_KEY, gfid) }
+  return { ...args, xdata: (args.xdata?.clone() ?? new Dict()).setGfid(RENAME_GFID, gfid) }
 }
 
 /** True when the name has gone to another object than the one that is to be renamed. */
 export function isOther({ xdata }: FopArgs['rename'], gfid: Gfid): boolean {
-  const meant = xdata?.getGfid(OBJECT_KEY)
+  const meant = xdata?.getGfid(RENAME_GFID)
   return meant !== undefined && meant !== gfid
 }

@@ -1,0 +1,67 @@
+/**
+ * The registry of protocol extensions: the xdata keys that Ashlar adds to GlusterFS's protocol, and
+ * whether each may cross a translator that splits a file over its children (stripe, disperse).
+ *
+ * A brick evaluates a key against its own piece of a file. Most keys therefore give wrong results
+ * above such a translator, without any error. A key that is not listed here does not cross.
+ */
+
+import {
+  COPY_TORN,
+  LISTED_CONTENT,
+  LOCK_CHANGES,
+  LOCK_CLEAN,
+  NAMES_LEASE,
+  OBJECT_GONE,
+  ONLY_GRANTED,
+  RENAME_GFID,
+  RENAME_NOREPLACE_KEY,
+  RMDIR_GFID,
+  SYNC_WHOLE_BRICK,
+  UNLINK_GFID,
+  UNLINK_LAST,
+  UNLINK_NO_LINKTO,
+  WITHOUT_LOCKED,
+} from '@ashlar/core'
+
+const PREFIX = 'ashlar.'
+
+/** GlusterFS's key for a small file's content in a lookup. It has the hazard of `LISTED_CONTENT`. */
+export const LOOKUP_CONTENT = 'glusterfs.content'
+
+export interface Extension {
+  /** The key may pass unchanged through a translator that splits data. */
+  readonly crosses: boolean
+  readonly reason: string
+}
+
+const CONTENT = { crosses: false, reason: 'a brick returns its piece as the whole content' }
+const CHANGELOG = { crosses: false, reason: "it concerns replicate's changelog" }
+const CONDITION = {
+  crosses: false,
+  reason: 'each brick decides alone, so some pieces could change and others not',
+}
+
+export const EXTENSIONS: ReadonlyMap<string, Extension> = new Map([
+  [LISTED_CONTENT, CONTENT],
+  [LOOKUP_CONTENT, CONTENT],
+  [NAMES_LEASE, { crosses: false, reason: "one child's lease can cause a false ENOENT" }],
+  [LOCK_CHANGES, CHANGELOG],
+  [LOCK_CLEAN, CHANGELOG],
+  [WITHOUT_LOCKED, CHANGELOG],
+  [COPY_TORN, CHANGELOG],
+  [UNLINK_GFID, CONDITION],
+  [UNLINK_LAST, CONDITION],
+  [UNLINK_NO_LINKTO, CONDITION],
+  [RENAME_NOREPLACE_KEY, CONDITION],
+  [RENAME_GFID, CONDITION],
+  [RMDIR_GFID, CONDITION],
+  [SYNC_WHOLE_BRICK, { crosses: true, reason: 'each brick flushes itself' }],
+  [ONLY_GRANTED, { crosses: true, reason: 'each brick migrates its own locks' }],
+  [OBJECT_GONE, { crosses: true, reason: 'it never leaves a brick' }],
+])
+
+/** Whether `key` may cross a translator that splits data. Keys that are no extension do. */
+export function crossesSplit(key: string): boolean {
+  return EXTENSIONS.get(key)?.crosses ?? !key.startsWith(PREFIX)
+}
