@@ -110,10 +110,10 @@ export class Peer {
     const path = options['transport.socket.connect-path']
     if (path !== undefined) return { path }
     const host = options['remote-host'] as string
-    const fixed = options['remote-port']
-    const port = fixed ?? this.#brickPort
+    // `remote-port` is the brick's own port, or that of a glusterd which then names the brick's.
+    const port = this.#brickPort ?? options['remote-port']
+    this.#atBrickPort = this.#brickPort !== undefined
     this.#brickPort = undefined
-    this.#atBrickPort = port !== undefined
     return { host, port: port ?? GLUSTERD_PORT }
   }
 
@@ -161,7 +161,8 @@ export class Peer {
     if (isFailure(dump) || dump.ret < 0) return this.#later('no list of programs')
     const has = (program: { number: number; version: number }): boolean =>
       dump.programs.some(each => each.number === program.number && each.version === program.version)
-    if (has(portmapProgram) && !this.#atBrickPort) return this.#askForPort(current)
+    if (has(portmapProgram) && !has(fopProgram) && !this.#atBrickPort)
+      return this.#askForPort(current)
     if (!has(fopProgram)) return this.#later('it does not serve GlusterFS 4.x v1')
     this.#compounds = has(compoundProgram)
     return this.#introduce(current)
