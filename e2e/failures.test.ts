@@ -242,7 +242,11 @@ describe.skipIf(obstacle !== undefined)('a volume in trouble', () => {
       }
       await fs.rename(path, `${path}-disk`)
       if (there) await fs.mkdir(path)
-      await cluster.command('volume', 'start', 'gv0', 'force')
+      const started = await cluster.gluster('volume', 'start', 'gv0', 'force')
+      expect(started).toMatchObject({
+        status: 1,
+        err: expect.stringContaining(`${path} did not start`),
+      })
       const read = (name: string): Promise<string> => fs.readFile(volume.at(name), 'utf8')
       await until('the other brick is back', BACK_MS_MAX, () =>
         read(names[1] as string).catch(() => undefined),

@@ -35,6 +35,29 @@ export const MANAGEMENT_ERRORS = {
   BRICK_START_FAILED: { httpStatus: 500, exitStatus: 1, meaning: 'A brick process did not start.' },
   BRICK_STOP_FAILED: { httpStatus: 500, exitStatus: 1, meaning: 'A brick process did not end.' },
   HOST_UNKNOWN: { httpStatus: 422, exitStatus: 1, meaning: 'The host is not in the pool.' },
+  PEER_UNREACHABLE: {
+    httpStatus: 503,
+    exitStatus: 1,
+    meaning: 'A server that the request needs is down.',
+  },
+  PEER_REFUSED: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning: 'The server cannot join, leave or be recovered as requested.',
+  },
+  PEER_HAS_BRICKS: { httpStatus: 409, exitStatus: 255, meaning: 'The server still hosts bricks.' },
+  QUORUM_LOST: { httpStatus: 503, exitStatus: 1, meaning: 'Too few servers are up for a change.' },
+  ETCD_UNAVAILABLE: {
+    httpStatus: 503,
+    exitStatus: 1,
+    meaning: 'etcd is not installed or does not start.',
+  },
+  BUSY: { httpStatus: 409, exitStatus: 1, meaning: 'Another command is in the way; retry later.' },
+  STATE_NOT_SAVED: {
+    httpStatus: 507,
+    exitStatus: 1,
+    meaning: 'The state cannot be written to disk.',
+  },
   OPTION_UNKNOWN: { httpStatus: 422, exitStatus: 1, meaning: 'There is no such option.' },
   OPTION_INVALID: { httpStatus: 422, exitStatus: 1, meaning: 'The value does not fit the option.' },
   OPTION_REFUSED: {

@@ -7,6 +7,7 @@
 export * from './bricks.ts'
 export * from './errors.ts'
 export * from './heal.ts'
+export * from './pool.ts'
 export * from './process-state.ts'
 export * from './status.ts'
 export * from './volume.ts'

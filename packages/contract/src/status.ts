@@ -68,6 +68,8 @@ export const volumeProcesses = z.object({
   volume: z.string(),
   bricks: z.array(brickStatus),
   daemons: z.array(daemonStatus),
+  /** The servers that did not reply. Their processes are listed as offline. */
+  warnings: z.array(z.string()).optional(),
 })
 export type VolumeProcesses = z.infer<typeof volumeProcesses>
 

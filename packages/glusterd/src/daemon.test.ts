@@ -26,7 +26,7 @@ import type { BrickSpec } from './bricks/spec.ts'
 import { Glusterd } from './daemon.ts'
 import { ManagementServer } from './rpc/management-server.ts'
 import { resolveSettings, type Settings } from './settings.ts'
-import { FileStore } from './store/file-store.ts'
+import { LocalState } from './store/local-state.ts'
 
 const STATE = JSON.parse(
   gunzipSync(
@@ -329,9 +329,9 @@ describe('glusterd', () => {
     await daemon.manager.start('gv0', false)
     const server = new ManagementServer({
       env,
-      store: new FileStore(house.settings.workDirectory, env),
+      state: new LocalState(house.settings.workDirectory, env),
+      links: { members: () => [], isMemberAddress: () => false },
       portmap: daemon.portmap,
-      relocated: true,
       connectionsMax: 2,
     })
     const address = await server.listen({ host: '127.0.0.1', port: 0 })

@@ -2,12 +2,16 @@
  * Glusterd: the daemon put together. It owns no data path: bricks and mounts go on without it.
  */
 
+import { lookup } from 'node:dns/promises'
 import { mkdirSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
+import type { ServerView } from '@ashlar/contract'
 import { type Address, addressText, type Env } from '@ashlar/core'
 import type { FastifyInstance } from 'fastify'
+import { agentHandlers } from './agent.ts'
 import { buildApi, listenApi } from './api/server.ts'
+import { Claims } from './bricks/claims.ts'
 import { type Launcher, ProcessLauncher } from './bricks/launcher.ts'
 import { Portmap } from './bricks/portmap.ts'
 import { loadSocketNamer } from './bricks/socket-name.ts'
@@ -17,10 +21,13 @@ import { HealSupervisor } from './heal/supervisor.ts'
 import { Hooks } from './hooks.ts'
 import { Manager, SERVED_KINDS } from './manager.ts'
 import { MAX_OP_VERSION } from './options/change.ts'
+import { plainAddress } from './pool/hosts.ts'
+import { Pool } from './pool/pool.ts'
+import { Reconciler } from './reconciler.ts'
 import { ManagementServer } from './rpc/management-server.ts'
-import { GLUSTERD_PORT, type Settings } from './settings.ts'
-import { FileStore } from './store/file-store.ts'
-import { LocalHost } from './volume/host.ts'
+import { refuseSecureAccess } from './settings-file.ts'
+import type { Settings } from './settings.ts'
+import { LocalState } from './store/local-state.ts'
 import type { VolumeKind } from './volume/volume.ts'
 
 /** Release whose behaviour this daemon has, and its own. */
@@ -46,6 +53,8 @@ interface Parts {
   readonly server: ManagementServer
   readonly hooks: Hooks
   readonly healer: HealSupervisor
+  readonly pool: Pool
+  readonly reconciler: Reconciler
 }
 
 export class Glusterd {
@@ -78,70 +87,73 @@ export class Glusterd {
    * when the state is damaged or an address is taken.
    */
   static async start(options: GlusterdOptions): Promise<Glusterd> {
-    const { settings, env } = options
+    const { env } = options
+    const settings = await withResolvedBindAddress(options.settings)
+    refuseSecureAccess(settings.workDirectory)
     for (const directory of [settings.workDirectory, settings.runDirectory]) {
       mkdirSync(directory, { recursive: true })
     }
     mkdirSync(join(settings.logDirectory, 'bricks'), { recursive: true })
-    const store = new FileStore(settings.workDirectory, env)
+    const nameSocket = await loadSocketNamer()
+    const state = new LocalState(settings.workDirectory, env)
+    const claims = new Claims(state, settings, env.log)
+    const pool = new Pool(env, settings, state)
     const portmap = new Portmap()
-    const server = new ManagementServer({
-      env,
-      store,
-      portmap,
-      relocated: settings.port !== GLUSTERD_PORT,
-    })
-    const bound = await server.listen({
-      host: settings.bindAddress ?? '0.0.0.0',
-      port: settings.port,
-    })
-    env.log.info('listening', { address: addressText(bound) })
+    const server = new ManagementServer({ env, state, links: pool.links, portmap })
+    const address = await server.listen({ host: settings.bindAddress ?? '::', port: settings.port })
+    env.log.info('listening', { address: addressText(address) })
+    state.on('volfiles', () => server.volfilesChanged())
+
     const launcher =
       options.launcher ??
       new ProcessLauncher({ brick: settings.brickProgram, client: settings.clientProgram }, env)
-    const nameSocket = await loadSocketNamer()
-    const bricks = new BrickSupervisor({ settings, env, store, portmap, launcher, nameSocket })
-    const healer = new HealSupervisor({ settings, env, store, launcher, nameSocket })
+    const bricks = new BrickSupervisor({ settings, env, state, portmap, launcher, nameSocket })
+    const healer = new HealSupervisor({ settings, env, state, launcher, nameSocket })
     const hooks = new Hooks(settings, env)
+    const reconciler = new Reconciler({ pool, bricks, healer, claims })
     const manager = new Manager({
-      env,
-      settings,
-      store,
-      bricks,
+      pool,
       healer,
       healProgram: options.healProgram ?? new ProcessHealProgram(settings, env),
-      hooks,
-      host: new LocalHost(settings.hostnames),
       servedKinds: options.servedKinds ?? SERVED_KINDS,
-      volfilesChanged: () => server.volfilesChanged(),
-      holdNews: () => server.holdNews(),
     })
-    const api = await buildApi({
-      env,
-      manager,
-      store,
-      server: {
-        uuid: store.serverId,
-        hostname: hostname(),
-        version: VERSION,
-        opVersion: store.opVersion,
-        maxOpVersion: MAX_OP_VERSION,
-        workDirectory: settings.workDirectory,
-        logDirectory: settings.logDirectory,
-        runDirectory: settings.runDirectory,
-      },
-    })
+    const api = await buildApi({ env, manager, server: () => serverView(settings, state) })
+    await pool.start(agentHandlers({ pool, reconciler, claims, bricks, healer, hooks }))
+    const adopted = reconciler.start()
     await listenApi(api, settings.apiSocket)
-    const adopted = manager.adopt()
-    return new Glusterd({ manager, portmap, address: bound, adopted, api, server, hooks, healer })
+    const parts = { manager, portmap, address, adopted, api, server, hooks, healer }
+    return new Glusterd({ ...parts, pool, reconciler })
   }
 
-  /** Stops serving. Bricks and the self-heal daemon go on. */
+  /** Stops serving. Bricks, the self-heal daemon and etcd keep running. */
   async stop(): Promise<void> {
-    const { hooks, api, server, healer } = this.#parts
+    const { hooks, api, server, healer, pool, reconciler } = this.#parts
+    await api.close()
+    await Promise.all([reconciler.stop(), pool.stop()])
     await healer.stop()
     await hooks.idle()
-    await api.close()
     await server.close()
+  }
+}
+
+/** etcd listens on addresses only, and host names are compared with this server's by address. */
+async function withResolvedBindAddress(settings: Settings): Promise<Settings> {
+  if (settings.bindAddress === undefined) return settings
+  const found = await lookup(settings.bindAddress, { all: true })
+  const family = settings.addressFamily === 'inet6' ? 6 : 4
+  const { address = '' } = found.find(each => each.family === family) ?? found[0] ?? {}
+  return { ...settings, bindAddress: plainAddress(address) }
+}
+
+function serverView(settings: Settings, state: LocalState): ServerView {
+  return {
+    uuid: state.serverId,
+    hostname: hostname(),
+    version: VERSION,
+    opVersion: state.definition.opVersion,
+    maxOpVersion: MAX_OP_VERSION,
+    workDirectory: settings.workDirectory,
+    logDirectory: settings.logDirectory,
+    runDirectory: settings.runDirectory,
   }
 }

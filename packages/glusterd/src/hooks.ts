@@ -8,21 +8,27 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Env } from '@ashlar/core'
 
-export type HookedOperation =
-  | 'create'
-  | 'delete'
-  | 'start'
-  | 'stop'
-  | 'set'
-  | 'reset'
-  | 'add-brick'
-  | 'remove-brick'
+export const HOOKED_OPERATIONS = [
+  'create',
+  'delete',
+  'start',
+  'stop',
+  'set',
+  'reset',
+  'add-brick',
+  'remove-brick',
+] as const
+export type HookedOperation = (typeof HOOKED_OPERATIONS)[number]
 export type HookPhase = 'pre' | 'post'
 
 /** A script that runs longer is ended: a command must not wait for it for ever. */
 const SCRIPT_MS_MAX = 60_000
 
+/** Their scripts get `--gd-workdir` as the last argument. */
+const WITH_WORK_DIRECTORY: readonly HookedOperation[] = ['start', 'set', 'reset', 'add-brick']
+
 export class Hooks {
+  readonly #workDirectory: string
   readonly #directory: string
   readonly #env: Env
   readonly #environment: NodeJS.ProcessEnv
@@ -31,6 +37,7 @@ export class Hooks {
 
   constructor(paths: { workDirectory: string; runDirectory: string }, env: Env) {
     this.#directory = join(paths.workDirectory, 'hooks/1')
+    this.#workDirectory = paths.workDirectory
     this.#env = env
     this.#environment = {
       ...process.env,
@@ -61,8 +68,11 @@ export class Hooks {
     words: readonly string[],
   ): Promise<void> {
     const directory = join(this.#directory, operation, phase)
+    const last = WITH_WORK_DIRECTORY.includes(operation)
+      ? [`--gd-workdir=${this.#workDirectory}`]
+      : []
     for (const name of scriptsIn(directory)) {
-      await this.#run(join(directory, name), [`--volname=${volume}`, ...words])
+      await this.#run(join(directory, name), [`--volname=${volume}`, ...words, ...last])
     }
   }
 

@@ -1,7 +1,6 @@
 /**
- * Manager: the management operations, one core behind every face (HTTP now, GlusterFS's CLI program
- * later). Operations that change something run one after another; each makes the definition
- * durable first and then makes the processes follow it.
+ * Manager: the management commands behind the HTTP API. Options are handled here; the other groups
+ * of commands have their own files.
  */
 
 import {
@@ -14,174 +13,126 @@ import {
   type VolumeView,
 } from '@ashlar/contract'
 import { BrickChanges } from './bricks/changes.ts'
-import { changed, Desk, type ManagerParts } from './desk.ts'
+import { CommandContext, type CommandDeps } from './command-context.ts'
 import { readGroup } from './groups.ts'
 import { HealCommands } from './heal/commands.ts'
 import { changedOptions, checkPoolOption, MAX_OP_VERSION, resetOptions } from './options/change.ts'
 import { optionHelp } from './options/help.ts'
 import { completeKey, isUserKey, rowsOf, suggestion } from './options/lookup.ts'
-import { updateOpVersions } from './options/op-version.ts'
+import { PeerCommands } from './pool/commands.ts'
+import { QUORUM_RATIO, QUORUM_TYPE } from './pool/server-quorum.ts'
+import type { HookCall } from './pool/transport/procedures.ts'
 import { findVolfile } from './rpc/volfile-id.ts'
-import { claimBrick, prepareBrick, type Undo, verifyBrick } from './volume/brick-directory.ts'
-import { placeBricks, refuseOneServer, setsOf } from './volume/placement.ts'
-import { newVolume } from './volume/shape.ts'
+import type { Definition } from './store/definition.ts'
+import type { LocalState } from './store/local-state.ts'
+import { createVolume, deleteVolume, startVolume, stopVolume } from './volume/lifecycle.ts'
 import { type StatusQuery, volumeProcesses } from './volume/status.ts'
 import { allOptionViews, optionView, poolOptionViews } from './volume/view.ts'
 import type { Volume } from './volume/volume.ts'
+import { withOptions } from './volume/with-options.ts'
 
 /** Types whose client translators this release has; others can be defined but not started. */
 export const SERVED_KINDS: ReadonlySet<Volume['kind']> = new Set(['distribute', 'replicate'])
 
 export class Manager {
-  /** What is to be healed, and doing it. */
   readonly heal: HealCommands
-  /** Adding, removing and replacing bricks. */
   readonly bricks: BrickChanges
-  readonly #parts: ManagerParts
-  readonly #desk: Desk
+  readonly peers: PeerCommands
+  readonly #context: CommandContext
+  readonly #state: LocalState
 
-  constructor(parts: ManagerParts) {
-    this.#parts = parts
-    this.#desk = new Desk(parts)
-    this.heal = new HealCommands(this.#desk)
-    this.bricks = new BrickChanges(this.#desk)
-  }
-
-  /**
-   * When glusterd starts: processes of started volumes are found, or started. Changes wait for it: a
-   * brick that is just coming up would be taken for one that is not there, and get a second process.
-   */
-  adopt(): Promise<void> {
-    const { bricks, store, healer, env } = this.#parts
-    return this.#desk.exclusively(async () => {
-      try {
-        await bricks.adopt(store.volumes())
-      } catch (error) {
-        env.log.error('bricks could not be looked after', { reason: String(error) })
-      }
-      await healer.follow()
-    })
+  constructor(deps: CommandDeps) {
+    this.#context = new CommandContext(deps)
+    this.#state = deps.pool.state
+    this.heal = new HealCommands(this.#context)
+    this.bricks = new BrickChanges(this.#context)
+    this.peers = new PeerCommands(this.#context)
   }
 
   volumes(): VolumeView[] {
-    return this.#parts.store.volumes().map(volume => this.#desk.view(volume))
+    return this.#state.volumes().map(volume => this.#context.view(volume))
   }
 
   volume(name: string): VolumeView {
-    return this.#desk.view(this.#desk.find(name))
+    return this.#context.view(this.#context.find(name))
   }
 
   create(request: CreateVolumeRequest): Promise<VolumeView> {
-    return this.#desk.exclusively(() => this.#create(request))
+    return createVolume(this.#context, request)
   }
 
   delete(name: string): Promise<VolumeView> {
-    return this.#desk.exclusively(async () => {
-      const { store, hooks } = this.#parts
-      const volume = this.#desk.find(name)
-      if (volume.status === 'started') {
-        throw new ManagementError(
-          'VOLUME_STARTED',
-          `Volume ${name} has been started.Volume needs to be stopped before deletion.`,
-        )
-      }
-      await hooks.pre('delete', name)
-      const view = this.#desk.view(volume)
-      await store.removeVolume(volume)
-      hooks.post('delete', name)
-      return view
-    })
+    return deleteVolume(this.#context, name)
   }
 
   start(name: string, force: boolean): Promise<VolumeView> {
-    return this.#desk.exclusively(() => this.#start(name, force))
+    return startVolume(this.#context, name, force)
   }
 
   stop(name: string): Promise<VolumeView> {
-    return this.#desk.exclusively(async () => {
-      const { store, hooks, bricks } = this.#parts
-      const volume = this.#desk.find(name)
-      if (volume.status !== 'started') {
-        throw new ManagementError(
-          'VOLUME_NOT_STARTED',
-          `Volume ${name} is not in the started state`,
-        )
-      }
-      const last = (count: number): string => `--last=${this.#started() === count ? 'yes' : 'no'}`
-      await hooks.pre('stop', name, [last(1)])
-      await bricks.stopVolume(volume)
-      const stopped = await this.#desk.save(changed(volume, { status: 'stopped' }))
-      await this.#parts.healer.follow()
-      hooks.post('stop', name, [last(0)])
-      return this.#desk.view(store.volume(stopped.name) as Volume)
-    })
+    return stopVolume(this.#context, name)
   }
 
   set(name: string, settings: readonly OptionSetting[]): Promise<VolumeView> {
-    return this.#desk.exclusively(async () => {
-      const { hooks, settings: own } = this.#parts
-      const volume = this.#desk.find(name)
-      const options = changedOptions(volume, settings)
-      const words = [
-        '-o',
-        ...settings.map(({ key, value }) => `${completeKey(key) ?? key}=${value}`),
-        `--gd-workdir=${own.workDirectory}`,
-      ]
-      await hooks.pre('set', name, words)
-      const next = changed(volume, { options })
-      updateOpVersions(next)
-      await this.#desk.save(next)
-      await this.#parts.healer.follow()
-      hooks.post('set', name, words)
-      return this.#desk.view(next)
-    })
+    const context = this.#context
+    const keys = settings.map(({ key }) => key)
+    return context.change(async () => {
+      const plan = (volume: Volume): Volume => withOptions(volume, changedOptions(volume, settings))
+      plan(context.find(name))
+      const words = settings.map(({ key, value }) => `${completeKey(key) ?? key}=${value}`)
+      const hook: HookCall = { operation: 'set', volume: name, words: ['-o', ...words] }
+      await context.prepare({ hook })
+      const volume = await context.updateVolume(name, plan)
+      return context.view(volume, await context.apply({ hook }))
+    }, quorumRule(keys))
   }
 
   reset(name: string, key: string | undefined, force: boolean): Promise<string> {
-    return this.#desk.exclusively(async () => {
-      const { hooks, settings } = this.#parts
-      const volume = this.#desk.find(name)
-      const outcome = resetOptions(volume, key, force)
-      const words = ['--version=1', '--volume-op=reset', `--gd-workdir=${settings.workDirectory}`]
-      await hooks.pre('reset', name, words)
-      const next = changed(volume, { options: outcome.options })
-      updateOpVersions(next)
-      await this.#desk.save(next)
-      await this.#parts.healer.follow()
-      hooks.post('reset', name, words)
-      return outcome.message
-    })
+    const context = this.#context
+    return context.change(
+      async () => {
+        const { message } = resetOptions(context.find(name), key, force)
+        const words = ['--version=1', '--volume-op=reset']
+        const hook: HookCall = { operation: 'reset', volume: name, words }
+        await context.prepare({ hook })
+        await context.updateVolume(name, volume =>
+          withOptions(volume, resetOptions(volume, key, force).options),
+        )
+        await context.apply({ hook })
+        return message
+      },
+      quorumRule([key]),
+    )
   }
 
   /** Sets one option of the pool; GlusterFS takes only the first. */
   setPool(settings: readonly OptionSetting[]): Promise<void> {
-    return this.#desk.exclusively(async () => {
-      const { store } = this.#parts
-      const [setting] = settings
+    const [setting] = settings
+    return this.#changePool(setting?.key, definition => {
       if (setting === undefined) {
         throw new ManagementError('REQUEST_INVALID', 'Options not specified')
       }
-      const pool = store.poolOptions()
-      const key = checkPoolOption(setting, pool, store.opVersion)
-      await store.setPoolOptions(new Map(pool).set(key, setting.value))
+      const { options, opVersion } = definition
+      const key = checkPoolOption(setting, options, opVersion)
+      if (key === 'cluster.op-version') return { ...definition, opVersion: Number(setting.value) }
+      return withPoolOptions(definition, new Map(options).set(key, setting.value))
     })
   }
 
-  resetPool(key: string | undefined): Promise<string> {
-    return this.#desk.exclusively(async () => {
-      const { store } = this.#parts
-      const pool = new Map(store.poolOptions())
-      if (key === undefined || key === 'all') pool.clear()
-      else if (!pool.delete(completeKey(key) ?? key) && completeKey(key) === undefined) {
+  async resetPool(key: string | undefined): Promise<string> {
+    await this.#changePool(key, definition => {
+      const options = new Map(definition.options)
+      if (key === undefined || key === 'all') options.clear()
+      else if (!options.delete(completeKey(key) ?? key) && completeKey(key) === undefined) {
         throw unknownOption(`Option ${key} does not exist`, key)
       }
-      await store.setPoolOptions(pool)
-      return 'reset volume successful'
+      return withPoolOptions(definition, options)
     })
+    return 'reset volume successful'
   }
 
   option(name: string, word: string): OptionValueView {
-    const volume = this.#desk.find(name)
+    const volume = this.#context.find(name)
     const set = volume.options.get(word)
     if (isUserKey(word) && set !== undefined) return { key: word, value: set, isDefault: false }
     const key = completeKey(word)
@@ -199,15 +150,15 @@ export class Manager {
   }
 
   options(name: string): OptionValueView[] {
-    const volume = this.#desk.find(name)
-    const options = new Map([...this.#parts.store.poolOptions(), ...volume.options])
+    const volume = this.#context.find(name)
+    const options = new Map([...this.#state.definition.options, ...volume.options])
     return allOptionViews(options, volume)
   }
 
   poolOptions(): OptionValueView[] {
-    const { store } = this.#parts
-    return poolOptionViews(store.poolOptions(), {
-      current: store.opVersion,
+    const { options, opVersion } = this.#state.definition
+    return poolOptionViews(options, {
+      current: opVersion,
       maximum: MAX_OP_VERSION,
     })
   }
@@ -227,99 +178,49 @@ export class Manager {
   }
 
   group(name: string): OptionSetting[] {
-    return readGroup(this.#parts.settings.workDirectory, name)
+    return readGroup(this.#context.pool.settings.workDirectory, name)
   }
 
   async status(name: string, query: StatusQuery): Promise<VolumeProcesses> {
-    const volume = this.#desk.find(name)
+    const volume = this.#context.find(name)
     if (volume.status !== 'started') {
       throw new ManagementError('VOLUME_NOT_STARTED', `Volume ${name} is not started`)
     }
-    return volumeProcesses(volume, query, this.#parts)
+    return volumeProcesses(this.#context, volume, query)
   }
 
   /** The volfile that a process on this server would get. */
   volfile(id: string): string {
-    const spec = findVolfile(this.#parts.store, id, true)
+    const spec = findVolfile(this.#state, id, true)
     if (spec === undefined) {
       throw new ManagementError('VOLFILE_NOT_FOUND', `No volfile has the id ${id}`)
     }
     return spec.text
   }
 
-  async #create(request: CreateVolumeRequest): Promise<VolumeView> {
-    const { store, settings, hooks, env } = this.#parts
-    const { name, force = false } = request
-    if (store.volume(name) !== undefined) {
-      throw new ManagementError('VOLUME_EXISTS', `Volume ${name} already exists`)
-    }
-    const bricks = await placeBricks(
-      { volume: name, firstId: 0, bricks: request.bricks },
-      store,
-      this.#parts.host,
+  #changePool(
+    key: string | undefined,
+    plan: (definition: Definition) => Definition,
+  ): Promise<void> {
+    const context = this.#context
+    return context.change(
+      async () => {
+        await context.pool.store.update(plan)
+        await context.apply()
+      },
+      quorumRule([key]),
     )
-    if (!force)
-      refuseOneServer(
-        request.replica === undefined ? 'disperse' : 'replicate',
-        setsOf(request, bricks),
-      )
-    await hooks.pre('create', name)
-    const undo: Undo = []
-    try {
-      const rules = { force, workDirectory: settings.workDirectory, rootPath: settings.rootPath }
-      const volume = newVolume(request, bricks, env)
-      for (const brick of request.bricks) {
-        prepareBrick(brick, rules, undo)
-        // At once: the next one may be the same directory by another host's name, or lie within.
-        claimBrick(brick, volume.id, undo)
-      }
-      await this.#desk.save(volume)
-      hooks.post('create', name)
-      return this.#desk.view(volume)
-    } catch (error) {
-      this.#desk.takeBack(undo)
-      throw error
-    }
   }
+}
 
-  async #start(name: string, force: boolean): Promise<VolumeView> {
-    const { bricks, hooks, settings } = this.#parts
-    const volume = this.#desk.find(name)
-    if (volume.status === 'started' && !force) {
-      throw new ManagementError('VOLUME_STARTED', `Volume ${name} already started`)
-    }
-    if (!this.#parts.servedKinds.has(volume.kind)) {
-      throw new ManagementError(
-        'NOT_AVAILABLE',
-        `Volume ${name} is of type ${volume.kind}, which this release can define but not serve yet.`,
-      )
-    }
-    for (const brick of bricks.local(volume)) {
-      verifyBrick({ host: brick.hostname, path: brick.path }, volume, force)
-    }
-    const words = (count: number): string[] => [
-      `--first=${this.#started() === count ? 'yes' : 'no'}`,
-      '--version=1',
-      '--volume-op=start',
-      `--gd-workdir=${settings.workDirectory}`,
-    ]
-    await hooks.pre('start', name, words(0))
-    const next = changed(volume, { status: 'started' })
-    await this.#desk.save(next)
-    try {
-      await bricks.startVolume(next, force)
-    } catch (error) {
-      await this.#desk.save(changed(next, { status: volume.status }))
-      throw error
-    }
-    await this.#parts.healer.follow()
-    hooks.post('start', name, words(1))
-    return this.#desk.view(next)
-  }
+/** The options of server quorum can be changed without it: that is the way out. */
+function quorumRule(keys: readonly (string | undefined)[]): { serverQuorum: boolean } {
+  const full = keys.map(key => completeKey(key ?? ''))
+  return { serverQuorum: !full.every(key => key === QUORUM_TYPE || key === QUORUM_RATIO) }
+}
 
-  #started(): number {
-    return this.#parts.store.volumes().filter(volume => volume.status === 'started').length
-  }
+function withPoolOptions(definition: Definition, options: ReadonlyMap<string, string>): Definition {
+  return { ...definition, options, optionsVersion: definition.optionsVersion + 1 }
 }
 
 function unknownOption(message: string, word: string): ManagementError {

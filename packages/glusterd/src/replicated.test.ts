@@ -151,8 +151,7 @@ class House {
     const text = this.daemon.manager.volfile(name)
     const nodes = [...text.matchAll(/^volume (\S+-client-\d+)\n[^]*?remote-subvolume (\S+)/gm)]
     return nodes.map(
-      ([, id, path]) =>
-        `${id?.replace(`${name}-client-`, '')} ${path?.slice(this.scratch.length + 1)}`,
+      ([, id, path]) => `${id?.replace(/.*-client-/, '')} ${path?.slice(this.scratch.length + 1)}`,
     )
   }
 }
@@ -490,14 +489,20 @@ describe('bricks of a replicated volume', () => {
     const manager = await houseAt()
     await house.volume('one', ['a1', 'a2', 'a3'], 3)
     const port = house.daemon.portmap.port(house.place('a2').path)
-    const heard: string[][] = []
-    house.questions.during = () => heard.push(house.bricks('one'))
+    const duringMarking: unknown[] = []
+    house.questions.during = () =>
+      duringMarking.push(
+        house.bricks('one'),
+        house.bricks('+pending/one'),
+        house.processes.bricks.size,
+      )
     await manager.bricks.replace('one', {
       brick: house.place('a2'),
       replacement: house.place('new'),
     })
     expect(house.bricks('one')).toEqual(['0 a1', '1 new', '2 a3'])
-    expect(heard).toEqual([['0 a1', '1 new', '2 a3']])
+    // Clients still get the old volfile, and neither the old nor the new brick runs.
+    expect(duringMarking).toEqual([['0 a1', '1 a2', '2 a3'], ['0 a1', '1 new', '2 a3'], 2])
     expect(house.daemon.portmap.port(house.place('new').path)).toBe(port)
     expect(house.daemon.portmap.port(house.place('a2').path)).toBeUndefined()
     expect(house.questions.asked).toEqual([{ kind: 'mark-empty', bricks: ['one-client-1'] }])

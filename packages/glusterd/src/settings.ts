@@ -3,7 +3,8 @@
  * moved, so that several run on one machine. Defaults are GlusterFS's.
  */
 
-import { dirname, join } from 'node:path'
+import { existsSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
 
 export interface Settings {
   /** Definitions of volumes and peers: /var/lib/glusterd. */
@@ -14,8 +15,10 @@ export interface Settings {
   readonly logDirectory: string
   /** TCP port of the handshake and portmap programs. */
   readonly port: number
-  /** Address to bind it to; all when undefined. */
+  /** The address of all listeners, bricks and etcd included; all addresses when undefined. */
   readonly bindAddress: string | undefined
+  /** The `transport.address-family` of new volumes. GlusterFS's clients resolve names by it. */
+  readonly addressFamily: 'inet' | 'inet6'
   /** Unix socket of the HTTP API. */
   readonly apiSocket: string
   /** Ports given to bricks. */
@@ -31,6 +34,27 @@ export interface Settings {
   readonly hostnames: readonly string[]
   /** Whose file system counts as the root partition. */
   readonly rootPath: string
+  /** If this file exists, a probe succeeds only between servers that have the same token in it. */
+  readonly joinTokenFile: string
+  /** A path, or a name to search for in PATH. */
+  readonly etcdProgram: string
+  /** URLs of an external etcd; empty if the pool runs its own. */
+  readonly etcdEndpoints: readonly string[]
+  /** TLS files for the external etcd. */
+  readonly etcdCaFile: string | undefined
+  readonly etcdCertFile: string | undefined
+  readonly etcdKeyFile: string | undefined
+}
+
+/** They follow the management port, which is the same on all servers of a pool. */
+export interface PoolPorts {
+  readonly api: number
+  readonly etcdClient: number
+  readonly etcdPeer: number
+}
+
+export function poolPorts({ port }: Settings): PoolPorts {
+  return { api: port + 1, etcdClient: port + 2, etcdPeer: port + 3 }
 }
 
 /** What the command line gives; absent members come from the environment, else are the defaults. */
@@ -49,38 +73,80 @@ export const API_SOCKET_NAME = 'glusterd-api.sock'
 type Environment = Readonly<Record<string, string | undefined>>
 
 /**
- * Flags before environment before defaults. `brickProgram` is the default one; the other executables
- * lie beside it.
+ * `flags` win over the environment, which wins over `file` (glusterd.vol) and the defaults.
+ * `brickProgram` is the default one; the other executables are in its directory. Throws for values
+ * that do not fit together.
  */
 export function resolveSettings(
-  input: SettingsInput,
+  flags: SettingsInput,
   environment: Environment,
   brickProgram: string,
+  file: SettingsInput = {},
 ): Settings {
-  const runDirectory = input.runDirectory ?? environment['ASHLAR_RUNDIR'] ?? DEFAULT_RUN_DIRECTORY
-  const port = input.port ?? integer(environment['ASHLAR_PORT']) ?? GLUSTERD_PORT
-  return {
-    workDirectory: input.workDirectory ?? environment['ASHLAR_WORKDIR'] ?? DEFAULT_WORK_DIRECTORY,
+  const layers = [flags, fromEnvironment(environment), file]
+  const given = <K extends keyof Settings>(key: K): Settings[K] | undefined =>
+    layers.find(layer => layer[key] !== undefined)?.[key] as Settings[K] | undefined
+  const workDirectory = resolve(given('workDirectory') ?? DEFAULT_WORK_DIRECTORY)
+  const runDirectory = resolve(given('runDirectory') ?? DEFAULT_RUN_DIRECTORY)
+  const bindAddress = given('bindAddress')
+  const settings: Settings = {
+    workDirectory,
     runDirectory,
-    logDirectory: input.logDirectory ?? environment['ASHLAR_LOGDIR'] ?? DEFAULT_LOG_DIRECTORY,
-    port,
-    bindAddress: input.bindAddress ?? environment['ASHLAR_BIND_ADDRESS'],
-    apiSocket:
-      input.apiSocket ?? environment['ASHLAR_API_SOCKET'] ?? join(runDirectory, API_SOCKET_NAME),
-    basePort: input.basePort ?? integer(environment['ASHLAR_BASE_PORT']) ?? BASE_PORT,
-    maxPort: input.maxPort ?? integer(environment['ASHLAR_MAX_PORT']) ?? MAX_PORT,
-    brickProgram: input.brickProgram ?? environment['ASHLAR_BRICK_PROGRAM'] ?? brickProgram,
-    clientProgram:
-      input.clientProgram ??
-      environment['ASHLAR_CLIENT_PROGRAM'] ??
-      join(dirname(brickProgram), 'glusterfs'),
-    healProgram:
-      input.healProgram ??
-      environment['ASHLAR_HEAL_PROGRAM'] ??
-      join(dirname(brickProgram), 'glfsheal'),
-    hostnames: input.hostnames ?? environment['ASHLAR_HOSTNAMES']?.split(',') ?? [],
-    rootPath: input.rootPath ?? '/',
+    logDirectory: resolve(given('logDirectory') ?? DEFAULT_LOG_DIRECTORY),
+    port: given('port') ?? GLUSTERD_PORT,
+    bindAddress: bindAddress === '0.0.0.0' || bindAddress === '::' ? undefined : bindAddress,
+    addressFamily: given('addressFamily') ?? 'inet',
+    apiSocket: given('apiSocket') ?? join(runDirectory, API_SOCKET_NAME),
+    basePort: given('basePort') ?? BASE_PORT,
+    maxPort: given('maxPort') ?? MAX_PORT,
+    brickProgram: given('brickProgram') ?? brickProgram,
+    clientProgram: given('clientProgram') ?? join(dirname(brickProgram), 'glusterfs'),
+    healProgram: given('healProgram') ?? join(dirname(brickProgram), 'glfsheal'),
+    hostnames: given('hostnames') ?? [],
+    rootPath: given('rootPath') ?? '/',
+    joinTokenFile: given('joinTokenFile') ?? join(workDirectory, 'join-token'),
+    etcdProgram: given('etcdProgram') ?? 'etcd',
+    etcdEndpoints: (given('etcdEndpoints') ?? []).map(etcdEndpoint),
+    etcdCaFile: given('etcdCaFile'),
+    etcdCertFile: given('etcdCertFile'),
+    etcdKeyFile: given('etcdKeyFile'),
   }
+  if (settings.basePort > settings.maxPort) {
+    throw new Error(`base-port ${settings.basePort} is above max-port ${settings.maxPort}`)
+  }
+  // A mistyped path must not silently leave the server open to any probe.
+  if (given('joinTokenFile') !== undefined && !existsSync(settings.joinTokenFile)) {
+    throw new Error(`the join token file ${settings.joinTokenFile} does not exist`)
+  }
+  return settings
+}
+
+/** Throws, naming `setting`, for a text that is not a TCP port. */
+export function parsePort(setting: string, text: string): number {
+  if (/^\d+$/.test(text) && Number(text) < 65_536) return Number(text)
+  throw new Error(`${setting}: '${text}' is not a port`)
+}
+
+function fromEnvironment(environment: Environment): SettingsInput {
+  return {
+    workDirectory: environment['ASHLAR_WORKDIR'],
+    runDirectory: environment['ASHLAR_RUNDIR'],
+    logDirectory: environment['ASHLAR_LOGDIR'],
+    port: integer(environment['ASHLAR_PORT']),
+    bindAddress: environment['ASHLAR_BIND_ADDRESS'],
+    apiSocket: environment['ASHLAR_API_SOCKET'],
+    basePort: integer(environment['ASHLAR_BASE_PORT']),
+    maxPort: integer(environment['ASHLAR_MAX_PORT']),
+    brickProgram: environment['ASHLAR_BRICK_PROGRAM'],
+    clientProgram: environment['ASHLAR_CLIENT_PROGRAM'],
+    healProgram: environment['ASHLAR_HEAL_PROGRAM'],
+    hostnames: environment['ASHLAR_HOSTNAMES']?.split(','),
+  }
+}
+
+function etcdEndpoint(text: string): string {
+  if (/^https?:\/\//.test(text) && URL.canParse(text)) return new URL(text).origin
+  throw new Error(`etcd-endpoints: '${text}' is not an http:// or https:// URL`)
 }
 
 function integer(text: string | undefined): number | undefined {

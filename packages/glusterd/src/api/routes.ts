@@ -5,13 +5,11 @@ import type { Env } from '@ashlar/core'
 import type { FastifyInstance } from 'fastify'
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
 import type { Manager } from '../manager.ts'
-import type { PoolStore } from '../store/pool-store.ts'
 
 export interface ApiParts {
   readonly env: Env
   readonly manager: Manager
-  readonly store: PoolStore
-  readonly server: ServerView
+  readonly server: () => ServerView
 }
 
 /** A server with zod for schemas, as the route files take it. */

@@ -16,6 +16,7 @@ import {
 } from 'fastify-type-provider-zod'
 import { healRoutes } from './heal-routes.ts'
 import { optionRoutes } from './option-routes.ts'
+import { peerRoutes } from './peer-routes.ts'
 import type { Api, ApiParts } from './routes.ts'
 import { serverRoutes } from './server-routes.ts'
 import { brickRoutes, volumeRoutes } from './volume-routes.ts'
@@ -52,6 +53,7 @@ export async function buildApi(parts: ApiParts): Promise<FastifyInstance> {
     async routes => {
       const api = routes.withTypeProvider<ZodTypeProvider>() as unknown as Api
       serverRoutes(api, parts)
+      peerRoutes(api, parts.manager.peers)
       volumeRoutes(api, parts.manager)
       brickRoutes(api, parts.manager)
       healRoutes(api, parts.manager)

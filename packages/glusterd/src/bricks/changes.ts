@@ -1,55 +1,47 @@
 /**
- * BrickChanges: bricks that come into a volume, leave it, or take another's place. A brick that is
- * to become a copy is marked as empty on the others before it is served and before any client hears
- * of it, so that nobody takes it for a good one.
+ * BrickChanges: `add-brick`, `remove-brick`, `replace-brick` and `reset-brick`. They validate the
+ * request and compute the volume's next version; operation.ts brings new bricks into use.
  */
 
 import {
   type AddBricksRequest,
+  type BrickPlaceView,
   ManagementError,
   type RemoveBricksRequest,
   type ReplaceBrickRequest,
   type ResetBrickRequest,
   type VolumeView,
 } from '@ashlar/contract'
-import { HealOperation } from '@ashlar/host'
-import { changed, type Desk } from '../desk.ts'
-import { healRequest } from '../heal/request.ts'
-import { healIsEnabled } from '../heal/spec.ts'
+import { type CommandContext, notConnected } from '../command-context.ts'
 import { updateOpVersions } from '../options/op-version.ts'
-import { claimBrick, prepareBrick, type Undo } from '../volume/brick-directory.ts'
-import { inSets, locationOf, placeBricks, refuseOneServer } from '../volume/placement.ts'
-import { type Brick, leafCount, type Volume } from '../volume/volume.ts'
-import { type BrickName, grownShape, shrunkVolume } from './shape-change.ts'
-
-/** The daemon answers when it has begun. */
-const ASK_MS_MAX = 5_000
+import type { HookCall } from '../pool/transport/procedures.ts'
+import { findBrick, inSets, placeBricks, refuseOneServer } from '../volume/placement.ts'
+import { volumeProcesses } from '../volume/status.ts'
+import { type Brick, brickName, changed, leafCount, type Volume } from '../volume/volume.ts'
+import { runOperation } from './operation.ts'
+import { grownShape, shrunkVolume } from './shape-change.ts'
 
 export class BrickChanges {
-  readonly #desk: Desk
+  readonly #context: CommandContext
 
-  constructor(desk: Desk) {
-    this.#desk = desk
+  constructor(context: CommandContext) {
+    this.#context = context
   }
 
-  /** Whole sets, or more copies for each set. */
+  /** Adds whole sets, or more replicas to each set. */
   add(name: string, request: AddBricksRequest): Promise<VolumeView> {
-    return this.#desk.exclusively(() => this.#add(name, request))
+    return this.#context.change(() => this.#add(name, request))
   }
 
-  /** Whole sets, or copies of each set. */
+  /** Removes whole sets, or replicas of each set. */
   remove(name: string, request: RemoveBricksRequest): Promise<VolumeView> {
-    return this.#desk.exclusively(() => this.#remove(name, request))
+    return this.#context.change(() => this.#remove(name, request))
   }
 
   /** An empty directory takes a brick's place and is healed from the others. */
   replace(name: string, { brick, replacement }: ReplaceBrickRequest): Promise<VolumeView> {
-    return this.#desk.exclusively(async () => {
-      const { store, host } = this.#desk.parts
-      const volume = this.#desk.find(name)
-      if (volume.status !== 'started') {
-        throw new ManagementError('VOLUME_NOT_STARTED', `volume: ${name} is not started`)
-      }
+    return this.#context.change(async () => {
+      const volume = this.#startedVolume(name)
       if (leafCount(volume) === 1) {
         throw new ManagementError(
           'VOLUME_SHAPE_INVALID',
@@ -57,46 +49,46 @@ export class BrickChanges {
             'Please use add-brick and remove-brick operations instead.',
         )
       }
-      const old = brickNamed(volume, brick)
-      const [placed] = await placeBricks(
-        { volume: name, firstId: 0, bricks: [replacement] },
-        store,
-        host,
-      )
-      // It inherits the identity by which the other bricks count what it lacks, and the port.
-      const next = { ...(placed as Brick), id: old.id, port: old.port }
-      return this.#exchange(volume, old, next)
+      const old = await this.#brick(volume, brick)
+      const request = { volume: name, firstId: 0, bricks: [replacement] }
+      const [placed] = await placeBricks(request, this.#context.pool)
+      // It inherits the id, under which the other bricks record what it lacks.
+      return this.#exchange(volume, { ...(placed as Brick), id: old.id })
     })
   }
 
-  /** Takes a brick down; or takes its emptied directory into use again. */
+  /** `start` takes a brick down; `commit` takes its emptied directory into use again. */
   reset(name: string, request: ResetBrickRequest): Promise<VolumeView> {
-    return this.#desk.exclusively(async () => {
-      const { bricks } = this.#desk.parts
-      const volume = this.#desk.find(name)
-      if (volume.status !== 'started') {
-        throw new ManagementError('VOLUME_NOT_STARTED', `volume: ${name} is not started`)
-      }
-      const brick = brickNamed(volume, request.brick)
-      if (request.step === 'start') {
-        await bricks.stopBrick(volume, brick)
-        return this.#desk.view(volume)
-      }
-      this.#checkReset(volume, brick, request)
-      return this.#exchange(volume, brick, { ...brick, ...locationOf(brick.path) })
+    const context = this.#context
+    return context.change(async () => {
+      const volume = this.#startedVolume(name)
+      const brick = await this.#brick(volume, request.brick)
+      if (!context.pool.links.isConnected(brick.peer)) throw notConnected(brick)
+      if (request.step === 'commit') await this.#checkReset(volume, brick, request)
+      const down = await context.updateVolume(name, latest => ({
+        ...latest,
+        bricks: latest.bricks.map(each =>
+          each.id === brick.id ? { ...each, offline: true } : each,
+        ),
+      }))
+      const applied = await context.apply({ volume: name })
+      context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')
+      if (request.step === 'start') return context.view(down, applied)
+      return this.#exchange(context.find(name), { ...brick, offline: false })
     })
   }
 
-  #checkReset(volume: Volume, brick: Brick, { replacement, force }: ResetBrickRequest): void {
-    const { host, path } = replacement ?? { host: brick.hostname, path: brick.path }
-    if (host !== brick.hostname || path !== brick.path) {
+  async #checkReset(volume: Volume, brick: Brick, request: ResetBrickRequest): Promise<void> {
+    const { replacement = request.brick, force } = request
+    if ((await findBrick(volume, replacement, this.#context.pool)) !== brick) {
       throw new ManagementError(
         'REQUEST_INVALID',
         'When destination brick is new, please use gluster volume replace-brick <volname> ' +
           '<src-brick> <dst-brick> commit force',
       )
     }
-    if (this.#desk.parts.bricks.state(volume, brick).pid !== undefined) {
+    const { bricks } = await volumeProcesses(this.#context, volume, { brick: brickName(brick) })
+    if (bricks.some(({ online }) => online)) {
       throw new ManagementError(
         'BRICK_IN_USE',
         'Source brick must be stopped. Please use gluster volume reset-brick <volname> ' +
@@ -111,111 +103,81 @@ export class BrickChanges {
     )
   }
 
-  /** `next` is empty, stands where `old` was, and is healed. All is as before when that fails. */
-  async #exchange(volume: Volume, old: Brick, next: Brick): Promise<VolumeView> {
-    const { bricks, store } = this.#desk.parts
-    const undo = this.#prepare(volume, [next], true)
-    const tellAll = this.#desk.parts.holdNews()
-    const wasRunning = bricks.state(volume, old).pid !== undefined
-    const after = changed(volume, {
-      bricks: volume.bricks.map(brick => (brick === old ? next : brick)),
+  /** `next` is empty and takes the place of the brick that has its id. */
+  async #exchange(current: Volume, next: Brick): Promise<VolumeView> {
+    const bricks = current.bricks.map(brick => (brick.id === next.id ? next : brick))
+    const { volume, applied } = await runOperation(this.#context, {
+      current,
+      pending: changed(current, { bricks }),
+      force: true,
+      replicas: current.kind === 'replicate',
     })
-    try {
-      await bricks.stopBrick(volume, old)
-      await this.#desk.save(after)
-      await this.#markEmpty(after, [next])
-      await bricks.startBricks(after, [next])
-    } catch (error) {
-      await bricks.stopBrick(after, next).catch(() => undefined)
-      await store.saveVolume(changed(after, { bricks: volume.bricks }))
-      if (wasRunning) await bricks.startBricks(volume, [old]).catch(() => undefined)
-      this.#desk.takeBack(undo)
-      throw error
-    } finally {
-      tellAll()
-    }
-    await this.#heal(after)
-    return this.#desk.view(after)
+    return this.#context.view(volume, applied)
   }
 
   async #add(name: string, request: AddBricksRequest): Promise<VolumeView> {
-    const { store, host, hooks, settings, bricks } = this.#desk.parts
+    const context = this.#context
     const { force = false } = request
-    const volume = this.#desk.find(name, `Unable to get volinfo for volume name ${name}`)
-    const shape = grownShape(volume, request)
-    if (shape.replicaCount > volume.replicaCount) this.#checkAllUp(volume)
+    const current = context.find(name, `Unable to get volinfo for volume name ${name}`)
+    const shape = grownShape(current, request)
+    const replicas = shape.replicaCount > current.replicaCount
+    if (replicas) await this.#checkAllUp(current)
     const added = await placeBricks(
-      { volume: name, firstId: nextId(volume), bricks: request.bricks },
-      store,
-      host,
+      { volume: name, firstId: nextId(current), bricks: request.bricks },
+      context.pool,
     )
-    const order = insertBricks(volume, added, shape.replicaCount)
-    const after = changed(volume, { ...shape, bricks: order })
-    if (!force && leafCount(after) > 1) {
-      const touched = inSets(order, leafCount(after)).filter(set =>
+    const order = insertBricks(current, added, shape.replicaCount)
+    const pending = changed(current, { ...shape, bricks: order })
+    if (!force && leafCount(pending) > 1) {
+      const touched = inSets(order, leafCount(pending)).filter(set =>
         set.some(brick => added.includes(brick)),
       )
-      refuseOneServer(after.kind === 'disperse' ? 'disperse' : 'replicate', touched)
+      refuseOneServer(pending.kind === 'disperse' ? 'disperse' : 'replicate', touched)
     }
-    if (after.kind === 'replicate' && volume.kind !== 'replicate') {
-      after.options = new Map(volume.options).set('performance.client-io-threads', 'off')
+    if (pending.kind === 'replicate' && current.kind !== 'replicate') {
+      pending.options = new Map(current.options).set('performance.client-io-threads', 'off')
     }
-    updateOpVersions(after)
-    const words = ['--version=1', '--volume-op=add-brick', `--gd-workdir=${settings.workDirectory}`]
-    await hooks.pre('add-brick', name, words)
-    const undo = this.#prepare(volume, added, force)
-    const tellAll = this.#desk.parts.holdNews()
-    try {
-      await this.#desk.save(after)
-      if (shape.replicaCount > volume.replicaCount) await this.#markEmpty(after, added)
-      if (volume.status === 'started') await bricks.startBricks(after, added)
-    } catch (error) {
-      await Promise.allSettled(added.map(brick => bricks.stopBrick(after, brick)))
-      await store.saveVolume({ ...volume, version: after.version + 1 })
-      this.#desk.takeBack(undo)
-      throw error
-    } finally {
-      tellAll()
-    }
-    await this.#heal(after)
-    hooks.post('add-brick', name, words)
-    return this.#desk.view(after)
+    updateOpVersions(pending)
+    const words = ['--version=1', '--volume-op=add-brick']
+    const hook: HookCall = { operation: 'add-brick', volume: name, words }
+    const { volume, applied } = await runOperation(context, {
+      current,
+      pending,
+      force,
+      replicas,
+      hook,
+    })
+    return context.view(volume, applied)
   }
 
   async #remove(name: string, request: RemoveBricksRequest): Promise<VolumeView> {
-    const { hooks, bricks, healer } = this.#desk.parts
-    const volume = this.#desk.find(name)
-    const { after, removed } = shrunkVolume(volume, request)
-    await hooks.pre('remove-brick', name)
-    if (after.replicaCount === 1) {
-      // GlusterFS does so for every volume of single copies, whatever it was before.
-      after.options = new Map(volume.options).set('performance.client-io-threads', 'on')
-    }
-    updateOpVersions(after)
-    await this.#desk.save(after)
-    await Promise.all(removed.map(brick => bricks.stopBrick(volume, brick)))
-    await healer.follow()
-    hooks.post('remove-brick', name)
-    return this.#desk.view(after)
-  }
-
-  /** All of them, or none. Gives what takes it back. */
-  #prepare(volume: Volume, bricks: readonly Brick[], force: boolean): Undo {
-    const { workDirectory, rootPath } = this.#desk.parts.settings
-    const undo: Undo = []
-    try {
-      for (const { hostname: host, path } of bricks) {
-        prepareBrick({ host, path }, { force, workDirectory, rootPath }, undo)
-        claimBrick({ host, path }, volume.id, undo)
+    const context = this.#context
+    const current = context.find(name)
+    const bricks = await Promise.all(
+      request.bricks.map(async place => {
+        const brick = await findBrick(current, place, context.pool)
+        return brick === undefined ? place : { host: brick.hostname, path: brick.path }
+      }),
+    )
+    const plan = (volume: Volume): Volume => {
+      const after = shrunkVolume(volume, { ...request, bricks })
+      if (after.replicaCount === 1) {
+        // GlusterFS sets this on every volume that is left without replicas.
+        after.options = new Map(volume.options).set('performance.client-io-threads', 'on')
       }
-    } catch (error) {
-      this.#desk.takeBack(undo)
-      throw error
+      updateOpVersions(after)
+      return after
     }
-    return undo
+    plan(current)
+    const hook: HookCall = { operation: 'remove-brick', volume: name, words: [] }
+    await context.prepare({ hook })
+    const volume = await context.updateVolume(name, plan)
+    const applied = await context.apply({ volume: name, hook })
+    context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')
+    return context.view(volume, applied)
   }
 
-  #checkAllUp(volume: Volume): void {
+  async #checkAllUp(volume: Volume): Promise<void> {
     if (volume.status === 'stopped') {
       throw new ManagementError(
         'VOLUME_NOT_STARTED',
@@ -223,42 +185,31 @@ export class BrickChanges {
       )
     }
     if (volume.status !== 'started') return
-    const down = volume.bricks.find(brick => !this.#desk.parts.bricks.state(volume, brick).online)
+    const { bricks } = await volumeProcesses(this.#context, volume, {})
+    const down = bricks.find(brick => !brick.online)
     if (down === undefined) return
     throw new ManagementError(
       'BRICK_IN_USE',
-      `Brick ${down.hostname}:${down.path} is down, changing replica count needs all the bricks ` +
+      `Brick ${down.host}:${down.path} is down, changing replica count needs all the bricks ` +
         'to be up to avoid data loss',
     )
   }
 
-  /** The self-heal daemon knows of the change, and looks at once. */
-  async #heal(volume: Volume): Promise<void> {
-    const { healer } = this.#desk.parts
-    await healer.follow()
-    if (volume.status === 'started' && volume.kind === 'replicate' && healIsEnabled(volume)) {
-      await healer.ask(healRequest(volume, HealOperation.INDEX), ASK_MS_MAX)
-    }
+  #startedVolume(name: string): Volume {
+    const volume = this.#context.find(name)
+    if (volume.status === 'started') return volume
+    throw new ManagementError('VOLUME_NOT_STARTED', `volume: ${name} is not started`)
   }
 
-  /** A volume that nobody has started holds nothing to be healed. */
-  async #markEmpty(volume: Volume, bricks: readonly Brick[]): Promise<void> {
-    if (volume.status !== 'started' || volume.kind !== 'replicate') return
-    await this.#desk.parts.healProgram.run(volume.name, {
-      kind: 'mark-empty',
-      bricks: bricks.map(brick => brick.id),
-    })
+  /** Throws BRICK_NOT_FOUND. */
+  async #brick(volume: Volume, place: BrickPlaceView): Promise<Brick> {
+    const found = await findBrick(volume, place, this.#context.pool)
+    if (found !== undefined) return found
+    throw new ManagementError(
+      'BRICK_NOT_FOUND',
+      `brick: ${place.host}:${place.path} does not exist in volume: ${volume.name}`,
+    )
   }
-}
-
-/** Throws BRICK_NOT_FOUND. */
-function brickNamed(volume: Volume, { host, path }: BrickName): Brick {
-  const found = volume.bricks.find(brick => brick.hostname === host && brick.path === path)
-  if (found !== undefined) return found
-  throw new ManagementError(
-    'BRICK_NOT_FOUND',
-    `brick: ${host}:${path} does not exist in volume: ${volume.name}`,
-  )
 }
 
 /** The highest number that a brick's id has, and one: gaps are not filled. */
@@ -267,7 +218,7 @@ function nextId(volume: Volume): number {
   return Math.max(-1, ...numbers) + 1
 }
 
-/** New copies stand behind those of their set; whole sets behind all. */
+/** New replicas follow those of their set; whole sets follow all bricks. */
 function insertBricks(volume: Volume, added: readonly Brick[], replicaCount: number): Brick[] {
   const more = replicaCount - volume.replicaCount
   if (more === 0) return [...volume.bricks, ...added]

@@ -72,13 +72,7 @@ export class ProcessLauncher implements Launcher {
   }
 
   commandLine(pid: number): readonly string[] | undefined {
-    try {
-      const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
-      // A zombie has an empty command line: it does not run any more.
-      return words[0] === '' ? undefined : words
-    } catch {
-      return undefined
-    }
+    return commandLineOf(pid)
   }
 
   signal(pid: number, signal: NodeJS.Signals): boolean {
@@ -87,6 +81,16 @@ export class ProcessLauncher implements Launcher {
     } catch {
       return false
     }
+  }
+}
+
+/** The arguments of a live process; undefined for a zombie, whose command line is empty. */
+export function commandLineOf(pid: number): readonly string[] | undefined {
+  try {
+    const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
+    return words[0] === '' ? undefined : words
+  } catch {
+    return undefined
   }
 }
 

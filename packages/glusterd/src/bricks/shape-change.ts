@@ -4,15 +4,15 @@
  */
 
 import { type AddBricksRequest, ManagementError, type RemoveBricksRequest } from '@ashlar/contract'
-import { changed } from '../desk.ts'
 import { inSets } from '../volume/placement.ts'
-import { type Brick, distributeCount, isArbiter, leafCount, type Volume } from '../volume/volume.ts'
-
-/** `HOST:/PATH` in its parts. */
-export interface BrickName {
-  readonly host: string
-  readonly path: string
-}
+import {
+  type Brick,
+  changed,
+  distributeCount,
+  isArbiter,
+  leafCount,
+  type Volume,
+} from '../volume/volume.ts'
 
 type Shape = Pick<Volume, 'kind' | 'subCount' | 'replicaCount' | 'arbiterCount'>
 
@@ -56,13 +56,8 @@ export function grownShape(volume: Volume, request: AddBricksRequest): Shape {
   }
 }
 
-export interface Shrunk {
-  readonly after: Volume
-  readonly removed: readonly Brick[]
-}
-
 /** The volume without the bricks of `request`. */
-export function shrunkVolume(volume: Volume, request: RemoveBricksRequest): Shrunk {
+export function shrunkVolume(volume: Volume, request: RemoveBricksRequest): Volume {
   const { step } = request
   if (step === 'status' || step === 'stop') {
     throw new ManagementError(
@@ -82,6 +77,7 @@ export function shrunkVolume(volume: Volume, request: RemoveBricksRequest): Shru
     )
   })
   const gone = new Set(removed)
+  if (gone.size < removed.length) throw misfit('The same brick is named twice')
   const sets = inSets(volume.bricks, leafCount(volume))
   const reducing = replica < volume.replicaCount
   if (reducing) checkEverySet(volume, sets, gone, replica)
@@ -100,7 +96,7 @@ export function shrunkVolume(volume: Volume, request: RemoveBricksRequest): Shru
           replicaCount: replica,
           arbiterCount: arbiterLeft,
         }
-  return { after: changed(volume, { ...shape, bricks: kept }), removed }
+  return changed(volume, { ...shape, bricks: kept })
 }
 
 /** Moving files off bricks is what `start` and `commit` are about. */

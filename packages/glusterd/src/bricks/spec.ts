@@ -32,7 +32,7 @@ export function brickSpec(
     nameSocket(join(directory, 'run', `${brick.hostname}-${name}`)),
   )
   const logFile = join(settings.logDirectory, 'bricks', `${name}.log`)
-  const words = ['-s', brick.hostname]
+  const words = ['-s', settings.bindAddress ?? brick.hostname]
   // GlusterFS has no other port than its own; ours may have been moved.
   if (settings.port !== GLUSTERD_PORT) words.push('--volfile-server-port', String(settings.port))
   words.push('--volfile-id', brickVolfileName(volume, brick))
@@ -44,6 +44,10 @@ export function brickSpec(
   words.push('--process-name', 'brick')
   words.push('--brick-port', String(port))
   words.push('--xlator-option', `${volume.name}-server.listen-port=${port}`)
+  if (settings.bindAddress !== undefined) {
+    const option = `${volume.name}-server.transport.socket.bind-address`
+    words.push('--xlator-option', `${option}=${settings.bindAddress}`)
+  }
   return {
     program: 'brick',
     sign: brick.path,

@@ -1,15 +1,17 @@
 /**
- * BrickSupervisor: makes brick processes of this server be as the volumes say. It starts them,
- * finds those that run already, stops them, and tells who is online.
+ * BrickSupervisor: the processes of this server's bricks. It starts and stops them for the
+ * reconciler, finds those that an earlier glusterd started, and reports which are online.
  */
 
-import { rmSync } from 'node:fs'
-import { ManagementError } from '@ashlar/contract'
+import { existsSync, readdirSync, rmSync } from 'node:fs'
+import { access } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import { delay, type Env } from '@ashlar/core'
 import type { Settings } from '../settings.ts'
-import type { PoolStore } from '../store/pool-store.ts'
-import type { Brick, Volume } from '../volume/volume.ts'
-import type { Launcher } from './launcher.ts'
+import type { LocalState } from '../store/local-state.ts'
+import { withTimeLimit } from '../time-limit.ts'
+import { type Brick, brickName, type Volume } from '../volume/volume.ts'
+import { type Launcher, pidIn } from './launcher.ts'
 import { askProcess } from './operations.ts'
 import { freePort, isFree, type PortReservations } from './ports.ts'
 import type { Portmap } from './portmap.ts'
@@ -23,6 +25,8 @@ const END_MS_MAX = 5_000
 const POLL_MS = 20
 /** Ports on which a brick is tried. */
 const PORT_ATTEMPTS = 3
+/** A disk that is slower than this is not reported as missing. */
+const DIRECTORY_CHECK_MS_MAX = 1_000
 
 export interface BrickState {
   readonly online: boolean
@@ -33,7 +37,7 @@ export interface BrickState {
 export interface SupervisorParts {
   readonly settings: Settings
   readonly env: Env
-  readonly store: PoolStore
+  readonly state: LocalState
   readonly portmap: Portmap
   readonly launcher: Launcher
   readonly nameSocket: SocketNamer
@@ -56,94 +60,67 @@ export class BrickSupervisor {
     this.#parts = parts
   }
 
-  /** Bricks of the volume on this server. */
-  local(volume: Volume): Brick[] {
-    return volume.bricks.filter(brick => brick.peer === this.#parts.store.serverId)
-  }
-
   /** Control socket and files of the brick's process. */
   spec(volume: Volume, brick: Brick): BrickSpec {
-    const { settings, store, nameSocket } = this.#parts
-    return brickSpec(settings, store.serverId, nameSocket, volume, brick, brick.port)
+    const { settings, state, nameSocket } = this.#parts
+    return brickSpec(settings, state.serverId, nameSocket, volume, brick, state.port(brick.path))
   }
 
-  state(volume: Volume, brick: Brick): BrickState {
+  /** A brick is online if its process runs, has signed in, and still has its directory. */
+  async state(volume: Volume, brick: Brick): Promise<BrickState> {
     const pid = this.#parts.launcher.running(this.spec(volume, brick))
     const port = this.#parts.portmap.port(brick.path)
-    return { online: pid !== undefined && port !== undefined, port, pid }
+    const online = pid !== undefined && port !== undefined && (await this.#hasDirectory(brick))
+    return { online, port, pid }
   }
 
   /**
-   * Starts the volume's bricks that do not run. With `tolerant` a brick that fails is logged and
-   * the others go on; without, those that were started are stopped and the first failure is thrown.
+   * When glusterd starts: returns the bricks that are running, and enters their ports in the portmap
+   * until they sign in again. With `strays` it includes bricks that the definition no longer has,
+   * because glusterd died before it could stop them.
    */
-  async startVolume(volume: Volume, tolerant: boolean): Promise<void> {
-    const results = await Promise.allSettled(
-      this.local(volume).map(brick => this.#start(volume, brick)),
-    )
-    await this.#parts.store.savePorts(volume)
-    const failed = results.find(result => result.status === 'rejected')
-    if (failed === undefined) return
-    const { message } = failed.reason as Error
-    this.#parts.env.log.error('a brick did not start', { volume: volume.name, reason: message })
-    if (tolerant) return
-    await this.stopVolume(volume)
-    throw new ManagementError('BRICK_START_FAILED', message)
-  }
-
-  /** Ends all processes of the volume. Throws ManagementError when one refuses to go. */
-  async stopVolume(volume: Volume): Promise<void> {
-    await Promise.all(this.local(volume).map(brick => this.#stop(volume, brick)))
-    await this.#parts.store.savePorts(volume)
-  }
-
-  /** Starts some of the volume's bricks. Throws ManagementError when one fails; the others run. */
-  async startBricks(volume: Volume, bricks: readonly Brick[]): Promise<void> {
-    const here = this.local(volume).filter(brick => bricks.includes(brick))
-    const results = await Promise.allSettled(here.map(brick => this.#start(volume, brick)))
-    await this.#parts.store.savePorts(volume)
-    const failed = results.find(result => result.status === 'rejected')
-    if (failed === undefined) return
-    throw new ManagementError('BRICK_START_FAILED', (failed.reason as Error).message)
-  }
-
-  /** Ends the process of one brick. Throws ManagementError when it refuses to go. */
-  stopBrick(volume: Volume, brick: Brick): Promise<void> {
-    return this.#stop(volume, brick)
-  }
-
-  /** When glusterd starts: running bricks are known again, missing ones are started. */
-  async adopt(volumes: readonly Volume[]): Promise<void> {
-    const started = volumes.filter(volume => volume.status === 'started')
-    for (const volume of started) {
-      for (const brick of this.local(volume)) {
-        const pid = this.#parts.launcher.running(this.spec(volume, brick))
-        if (pid === undefined || brick.port < this.#parts.settings.basePort) continue
-        this.#parts.portmap.signIn(brick.path, brick.port, pid, undefined)
+  adopt(strays: boolean): BrickSpec[] {
+    const { state, launcher, portmap, settings } = this.#parts
+    const running = strays ? this.#fromPidFiles() : []
+    for (const volume of state.volumes()) {
+      for (const brick of state.localBricks(volume)) {
+        const spec = this.spec(volume, brick)
+        const pid = launcher.running(spec)
+        if (pid === undefined) continue
+        running.push(spec)
+        const port = state.port(brick.path)
+        if (port >= settings.basePort) portmap.signIn(brick.path, port, pid, undefined)
       }
     }
-    await Promise.all(started.map(volume => this.startVolume(volume, true)))
+    return running
   }
 
-  async #start(volume: Volume, brick: Brick): Promise<void> {
-    const { launcher, portmap, env, settings } = this.#parts
-    const now = launcher.running(this.spec(volume, brick))
-    if (now !== undefined && portmap.port(brick.path) !== undefined) return
-    if (now !== undefined) return this.#signedIn(volume, brick, () => Promise.resolve())
+  /** Resolves when the brick is online; does nothing if it is already. */
+  async start(volume: Volume, brick: Brick): Promise<void> {
+    const { launcher, portmap, state } = this.#parts
+    if (launcher.running(this.spec(volume, brick)) === undefined) await this.#launch(volume, brick)
+    else await this.#signedIn(volume, brick, () => Promise.resolve())
+    state.setPort(brick.path, portmap.port(brick.path) ?? state.port(brick.path))
+    if (await this.#hasDirectory(brick)) return
+    throw new Error(`Brick ${brickName(brick)} has lost its directory. Use reset-brick to heal it.`)
+  }
+
+  async #launch(volume: Volume, brick: Brick): Promise<void> {
+    const { launcher, portmap, env, settings, state } = this.#parts
     portmap.signOut(brick.path)
-    // Its socket stays: the brick may be starting, by a glusterd that has ended. Who has the brick's directory
-    // replaces the socket.
+    // The socket stays: an earlier glusterd may have started this brick just now. The process that
+    // locks the brick's directory replaces the socket.
     rmSync(this.spec(volume, brick).pidFile, { force: true })
     for (let attempt = 1; ; attempt++) {
-      const port = await freePort(env, settings, this.#reservations, brick.port)
-      brick.port = port
+      const port = await freePort(env, settings, this.#reservations, state.port(brick.path))
+      state.setPort(brick.path, port)
       try {
         const spec = this.spec(volume, brick)
         await this.#signedIn(volume, brick, () => launcher.launch(spec))
         env.log.info('brick started', { volume: volume.name, brick: brick.path, port })
         return
       } catch (error) {
-        // Somebody may have taken the port since, if only for a connection to somewhere else.
+        // Another process may have taken the port meanwhile, even as the source of a connection.
         if (attempt === PORT_ATTEMPTS || (await isFree(env, port))) throw error
       } finally {
         this.#reservations.release(port)
@@ -151,11 +128,40 @@ export class BrickSupervisor {
     }
   }
 
+  #hasDirectory({ path }: Brick): Promise<boolean> {
+    const exists = access(join(path, '.glusterfs')).then(
+      () => true,
+      () => false,
+    )
+    return withTimeLimit(this.#parts.env.clock, DIRECTORY_CHECK_MS_MAX, exists, true)
+  }
+
+  /** The brick processes of this server that have a pid file, described by their command lines. */
+  #fromPidFiles(): BrickSpec[] {
+    const { settings, launcher, state } = this.#parts
+    const directory = join(settings.runDirectory, 'vols')
+    if (!existsSync(directory)) return []
+    const names = readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    return names.flatMap(name => {
+      const pidFile = join(directory, name)
+      const pid = name.endsWith('.pid') ? pidIn(pidFile) : undefined
+      const words = (pid === undefined ? undefined : launcher.commandLine(pid)) ?? []
+      const value = (flag: string): string => words[words.indexOf(flag) + 1] ?? ''
+      const ours = words.includes(`*-posix.glusterd-uuid=${state.serverId}`)
+      if (!ours || !words.includes('--brick-name')) return []
+      const [path, host, socket, logFile] = ['--brick-name', '-s', '-S', '-l'].map(value)
+      const volume = dirname(name)
+      return [
+        { program: 'brick', sign: path, volume, host, path, pidFile, socket, logFile, words },
+      ] as BrickSpec[]
+    })
+  }
+
   /** Runs `launch` and waits until the brick has signed in. */
   async #signedIn(volume: Volume, brick: Brick, launch: () => Promise<void>): Promise<void> {
     const { portmap, env } = this.#parts
     const spec = this.spec(volume, brick)
-    const name = `${brick.hostname}:${brick.path}`
+    const name = brickName(brick)
     let finish: () => void = () => {}
     const arrived = new Promise<boolean>(resolve => {
       const forget = portmap.onSignIn(brick.path, () => finish())
@@ -181,29 +187,24 @@ export class BrickSupervisor {
     throw new Error(`Brick ${name} started but did not report its port. See ${spec.logFile}.`)
   }
 
-  async #stop(volume: Volume, brick: Brick): Promise<void> {
+  /** Asks the brick to exit, then sends SIGTERM, then SIGKILL. Rejects if it survives all three. */
+  async stop(spec: BrickSpec): Promise<void> {
     const { launcher, portmap, env } = this.#parts
-    const spec = this.spec(volume, brick)
     const pid = launcher.running(spec)
     if (pid !== undefined) {
-      const asked = await askProcess(env, spec.socket, 'TERMINATE', { name: brick.path })
-      if (asked === undefined || !(await this.#ended(spec))) {
-        launcher.signal(pid, 'SIGTERM')
-        if (!(await this.#ended(spec))) {
-          launcher.signal(pid, 'SIGKILL')
-          if (!(await this.#ended(spec))) {
-            throw new ManagementError(
-              'BRICK_STOP_FAILED',
-              `Brick ${brick.hostname}:${brick.path} (pid ${pid}) does not end.`,
-            )
-          }
-        }
+      const asked = await askProcess(env, spec.socket, 'TERMINATE', { name: spec.path })
+      let ended = asked !== undefined && (await this.#ended(spec))
+      for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
+        if (ended) break
+        launcher.signal(pid, signal)
+        ended = await this.#ended(spec)
       }
+      if (!ended) throw new Error(`Brick ${spec.host}:${spec.path} (pid ${pid}) does not exit.`)
     }
-    portmap.signOut(brick.path)
+    portmap.signOut(spec.path)
     rmSync(spec.pidFile, { force: true })
     rmSync(spec.socket, { force: true })
-    env.log.info('brick stopped', { volume: volume.name, brick: brick.path })
+    env.log.info('brick stopped', { volume: spec.volume, brick: spec.path })
   }
 
   async #ended(spec: BrickSpec): Promise<boolean> {

@@ -15,18 +15,18 @@ import {
   type SplitBrainRequest,
   type VolumeView,
 } from '@ashlar/contract'
-import { delay, type Dict } from '@ashlar/core'
+import { delay } from '@ashlar/core'
 import { HealOperation } from '@ashlar/host'
 import { z } from 'zod'
-import { changed, type Desk } from '../desk.ts'
-import { updateOpVersions } from '../options/op-version.ts'
-import { type Brick, leafCount, type Volume } from '../volume/volume.ts'
-import { crawlsOf } from './crawls.ts'
+import { HEAL_REPLY_MS_MAX } from '../agent.ts'
+import type { CommandContext } from '../command-context.ts'
+import type { ReplyOf, RequestOf } from '../pool/transport/procedures.ts'
+import { findBrickNamed } from '../volume/placement.ts'
+import { volumeProcesses } from '../volume/status.ts'
+import { type Brick, brickName, leafCount, serversOf, type Volume } from '../volume/volume.ts'
+import { withOptions } from '../volume/with-options.ts'
 import { healRequest } from './request.ts'
 import { canHeal, healIsEnabled, healSwitch } from './spec.ts'
-
-/** Bricks are asked for their counts, which takes as long as the slowest. */
-const ANSWER_MS_MAX = 60_000
 
 /** With more on one brick the daemon has other things to do than to tell all of it. */
 const TOLD_ENTRIES_MAX = 20_000
@@ -37,17 +37,16 @@ const CONNECT_POLL_MS = 50
 const infoAnswer = z.object({ bricks: z.array(brickHeal.omit({ peer: true })) })
 
 export class HealCommands {
-  readonly #desk: Desk
+  readonly #context: CommandContext
 
-  constructor(desk: Desk) {
-    this.#desk = desk
+  constructor(context: CommandContext) {
+    this.#context = context
   }
 
-  /** The daemon crawls: what the bricks have noted, or everything. */
+  /** Has every server's daemon sweep its indices, or crawl everything. */
   async launch(name: string, scope: 'index' | 'full'): Promise<void> {
     const volume = this.#startedVolume(name)
-    const operation = scope === 'index' ? HealOperation.INDEX : HealOperation.FULL
-    await this.#ask(volume, operation)
+    await this.#askDaemons(volume, scope === 'index' ? 'INDEX' : 'FULL')
   }
 
   /** What is to be healed (or only what is in split-brain), and why it is not yet. */
@@ -67,7 +66,7 @@ export class HealCommands {
     const told = await this.#infoOfDaemon(volume, paths)
     if (told !== undefined) return told
     const question = { kind: 'info', paths } as const
-    const answer = infoAnswer.parse(await this.#desk.parts.healProgram.run(name, question))
+    const answer = infoAnswer.parse(await this.#context.deps.healProgram.run(name, question))
     return answer.bricks.map(brick => {
       const known = volume.bricks.find(
         each => each.hostname === brick.host && each.path === brick.path,
@@ -81,9 +80,11 @@ export class HealCommands {
    * run, knows less than all bricks, or there is too much for it to tell.
    */
   async #infoOfDaemon(volume: Volume, paths: boolean): Promise<BrickHealView[] | undefined> {
-    if (!healIsEnabled(volume) || !(await this.#daemonCanTell(volume))) return undefined
+    if (!healIsEnabled(volume)) return undefined
+    const down = await this.#downBricks(volume)
+    if (!(await this.#daemonCanTell(volume, down))) return undefined
     const request = healRequest(volume, HealOperation.INFO, paths)
-    const answer = await this.#desk.parts.healer.ask(request, ANSWER_MS_MAX)
+    const answer = await this.#context.deps.healer.ask(request, HEAL_REPLY_MS_MAX)
     if (answer === undefined || answer.ret < 0) return undefined
     const width = leafCount(volume)
     const views: BrickHealView[] = []
@@ -92,29 +93,29 @@ export class HealCommands {
       if (text === undefined) return undefined
       const { hostname: host, path, peer } = brick
       const view = brickHeal.parse({ host, path, peer, ...JSON.parse(text) })
-      if (!view.connected && !this.#isDown(volume, brick)) return undefined
+      if (!view.connected && !down.includes(brick)) return undefined
       views.push(view)
     }
     return views
   }
 
-  /** Nobody can reach the brick: it is one of this server, and does not run. */
-  #isDown(volume: Volume, brick: Brick): boolean {
-    const { bricks } = this.#desk.parts
-    return bricks.local(volume).includes(brick) && !bricks.state(volume, brick).online
+  /** The bricks that are offline, or whose server is unreachable. */
+  async #downBricks(volume: Volume): Promise<Brick[]> {
+    const { bricks } = await volumeProcesses(this.#context, volume, {})
+    return volume.bricks.filter((_, n) => bricks[n]?.online !== true)
   }
 
   /**
    * The daemon is connected to all bricks that can be reached (to those that have just been started it
    * soon is), and they have not noted too much.
    */
-  async #daemonCanTell(volume: Volume): Promise<boolean> {
-    const { healer, bricks, env } = this.#desk.parts
-    const local = bricks.local(volume)
+  async #daemonCanTell(volume: Volume, down: readonly Brick[]): Promise<boolean> {
+    const { healer, pool } = this.#context.deps
+    const { env } = pool
     const width = leafCount(volume)
     const began = env.clock.monotonic()
     for (;;) {
-      const answer = await healer.ask(healRequest(volume, HealOperation.COUNTS), ANSWER_MS_MAX)
+      const answer = await healer.ask(healRequest(volume, HealOperation.COUNTS), HEAL_REPLY_MS_MAX)
       if (answer === undefined || answer.ret < 0) return false
       const counts = volume.bricks.map((_, n) =>
         answer.output.getNumber(`${Math.floor(n / width)}-${n % width}-hardlinks`),
@@ -123,9 +124,7 @@ export class HealCommands {
       const missing = volume.bricks.filter((_, n) => counts[n] === undefined)
       // It does not know the volume.
       if (missing.length === volume.bricks.length) return false
-      const coming = missing.filter(brick => !this.#isDown(volume, brick))
-      if (coming.length === 0) return true
-      if (!coming.every(brick => local.includes(brick))) return false
+      if (missing.every(brick => down.includes(brick))) return true
       if (env.clock.monotonic() - began > CONNECT_MS_MAX) return false
       await delay(env.clock, CONNECT_POLL_MS)
     }
@@ -143,9 +142,9 @@ export class HealCommands {
     }
     const question =
       request.policy === 'source-brick'
-        ? { kind: request.policy, brick: request.brick, file: request.file }
+        ? { kind: request.policy, brick: await this.#spelled(volume, request.brick), file }
         : { kind: request.policy, file: request.file }
-    const answer = splitBrainAnswer.parse(await this.#desk.parts.healProgram.run(name, question))
+    const answer = splitBrainAnswer.parse(await this.#context.deps.healProgram.run(name, question))
     const files = answer.files.map(each => ({ ...each, reason: bricksNamed(volume, each.reason) }))
     return { files }
   }
@@ -155,31 +154,22 @@ export class HealCommands {
     const volume = this.#startedVolume(name)
     refuseDisperse(volume)
     const width = leafCount(volume)
-    const at = volume.bricks.findIndex(each => brick === `${each.hostname}:${each.path}`)
+    const named = brick === undefined ? undefined : await this.#spelled(volume, brick)
+    const at = volume.bricks.findIndex(each => named === brickName(each))
     if (brick !== undefined && at < 0) {
       throw new ManagementError('BRICK_NOT_FOUND', `No brick ${brick} in volume ${name}`)
     }
-    const output = await this.#ask(volume, HealOperation.COUNTS)
-    return volume.bricks.flatMap(({ hostname, path }, n) => {
-      const set = Math.floor(n / width)
-      if (brick !== undefined && set !== Math.floor(at / width)) return []
-      return [
-        { host: hostname, path, count: output.getNumber(`${set}-${n % width}-hardlinks`) ?? null },
-      ]
-    })
+    return (await this.#askDaemons(volume, 'COUNTS'))
+      .filter((_, n) => at < 0 || Math.floor(n / width) === Math.floor(at / width))
+      .map(({ host, path, count }) => ({ host, path, count }))
   }
 
-  /** What the daemon has done since it began. */
+  /** The crawls of each brick since its server's daemon started. */
   async statistics(name: string): Promise<BrickCrawlsView[]> {
     const volume = this.#startedVolume(name)
     refuseDisperse(volume)
-    const output = await this.#ask(volume, HealOperation.STATISTICS)
-    const width = leafCount(volume)
-    return volume.bricks.map(({ hostname, path }, n) => ({
-      host: hostname,
-      path,
-      crawls: crawlsOf(output, Math.floor(n / width), n % width),
-    }))
+    const bricks = await this.#askDaemons(volume, 'STATISTICS')
+    return bricks.map(({ host, path, crawls }) => ({ host, path, crawls }))
   }
 
   /** Switches of healing, which `volume set` refuses or knows by other names. */
@@ -187,23 +177,20 @@ export class HealCommands {
     name: string,
     settings: { enabled?: boolean | undefined; granular?: boolean | undefined },
   ): Promise<VolumeView> {
-    return this.#desk.exclusively(async () => {
+    return this.#context.change(async () => {
       const { enabled, granular } = settings
-      const volume = granular === true ? this.#lookedAtCopies(name) : this.#desk.find(name)
+      const volume = granular === true ? this.#lookedAtCopies(name) : this.#context.find(name)
       if (!canHeal(volume) || (granular === false && volume.kind !== 'replicate')) {
         throw new ManagementError('HEAL_UNAVAILABLE', 'operation failed')
       }
-      const options = new Map(volume.options)
-      if (enabled !== undefined) options.set(healSwitch(volume), switchWord(enabled))
-      if (granular !== undefined) {
-        if (granular) await this.#refuseUnhealed(name)
-        options.set('cluster.granular-entry-heal', switchWord(granular))
-      }
-      const next = changed(volume, { options })
-      updateOpVersions(next)
-      await this.#desk.save(next)
-      await this.#desk.parts.healer.follow()
-      return this.#desk.view(next)
+      if (granular === true) await this.#refuseUnhealed(name)
+      const next = await this.#context.updateVolume(name, latest => {
+        const options = new Map(latest.options)
+        if (enabled !== undefined) options.set(healSwitch(latest), switchWord(enabled))
+        if (granular !== undefined) options.set('cluster.granular-entry-heal', switchWord(granular))
+        return withOptions(latest, options)
+      })
+      return this.#context.view(next, await this.#context.apply())
     })
   }
 
@@ -226,7 +213,7 @@ export class HealCommands {
   }
 
   #startedVolume(name: string): Volume {
-    const volume = this.#desk.find(name)
+    const volume = this.#context.find(name)
     if (volume.status !== 'started') {
       throw new ManagementError('VOLUME_NOT_STARTED', `Volume ${name} is not started.`)
     }
@@ -235,7 +222,7 @@ export class HealCommands {
   }
 
   #lookedAt(name: string): Volume {
-    const volume = this.#desk.find(name)
+    const volume = this.#context.find(name)
     if (volume.status !== 'started') {
       throw new ManagementError(
         'VOLUME_NOT_STARTED',
@@ -251,20 +238,47 @@ export class HealCommands {
   }
 
   #lookedAtCopies(name: string): Volume {
-    const volume = this.#desk.find(name)
+    const volume = this.#context.find(name)
     if (volume.status !== 'started') return this.#lookedAt(name)
     refuseNoCopies(volume)
     return volume
   }
 
-  async #ask(volume: Volume, operation: number): Promise<Dict> {
+  /** `HOST:/PATH` as the volume spells it; `name` itself if the volume has no such brick. */
+  async #spelled(volume: Volume, name: string): Promise<string> {
+    const brick = await findBrickNamed(volume, name, this.#context.pool)
+    return brick === undefined ? name : brickName(brick)
+  }
+
+  /**
+   * Returns, for each brick, what the daemon of its own server reports. A server that is down is
+   * skipped: its daemon sweeps when it returns. Rejects if a connected server has no daemon.
+   */
+  async #askDaemons(
+    volume: Volume,
+    operation: RequestOf<'heal'>['operation'],
+  ): Promise<ReplyOf<'heal'>['bricks']> {
     if (!healIsEnabled(volume)) throw isDisabled(volume)
-    const answer = await this.#desk.parts.healer.ask(healRequest(volume, operation), ANSWER_MS_MAX)
-    if (answer !== undefined && answer.ret >= 0) return answer.output
-    throw new ManagementError(
-      'HEAL_UNAVAILABLE',
-      'Self-heal daemon is not running. Check self-heal daemon log file.',
-    )
+    const context = this.#context
+    const request = { volume: volume.name, operation }
+    const servers = serversOf(volume.bricks)
+    const outcomes = await context.callAll(servers, 'heal', () => request, HEAL_REPLY_MS_MAX)
+    for (const { server, error } of outcomes) {
+      if (!(error instanceof ManagementError)) continue
+      if (server === context.pool.state.serverId) throw error
+      const where = context.pool.nameOf(server)
+      throw new ManagementError(error.code, `Commit failed on ${where}. ${error.message}`)
+    }
+    if (outcomes.every(({ reply }) => reply === undefined)) {
+      throw new ManagementError(
+        'PEER_UNREACHABLE',
+        `No server of volume ${volume.name} is reachable`,
+      )
+    }
+    return volume.bricks.map(({ hostname: host, path, peer }, n) => {
+      const own = outcomes.find(({ server }) => server === peer)?.reply?.bricks[n]
+      return own ?? { host, path, count: null, crawls: [] }
+    })
   }
 }
 

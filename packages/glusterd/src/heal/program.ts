@@ -4,6 +4,7 @@
  */
 
 import { spawn } from 'node:child_process'
+import { basename } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import type { Env } from '@ashlar/core'
 import { GLUSTERD_PORT, type Settings } from '../settings.ts'
@@ -16,7 +17,7 @@ export type HealQuestion =
   /** The bricks of these ids have nothing: the others are to note it. */
   | { readonly kind: 'mark-empty'; readonly bricks: readonly string[] }
 
-/** Runs a question about a volume; resolves with the JSON that the process has printed. */
+/** Runs a question about a volume, named by its volfile id; resolves with the JSON output. */
 export interface HealProgram {
   run(volume: string, question: HealQuestion): Promise<unknown>
 }
@@ -40,7 +41,7 @@ export class ProcessHealProgram implements HealProgram {
     const words = [volume, ...questionWords(question), '--json']
     words.push('--volfile-server', bindAddress ?? 'localhost')
     if (port !== GLUSTERD_PORT) words.push('--volfile-server-port', String(port))
-    words.push('--log-file', `${logDirectory}/glfsheal-${volume}.log`)
+    words.push('--log-file', `${logDirectory}/glfsheal-${basename(volume)}.log`)
     return new Promise((resolve, reject) => {
       const failed = (message: string): void => reject(new ManagementError('HEAL_FAILED', message))
       const child = spawn(healProgram, words, { stdio: ['ignore', 'pipe', 'pipe'] })

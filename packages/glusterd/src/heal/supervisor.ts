@@ -4,7 +4,8 @@
  * when it dies.
  */
 
-import { rmSync } from 'node:fs'
+import { existsSync, readdirSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { delay, Dict, type Env, type Timer } from '@ashlar/core'
 import type { Launcher, ProcessSpec } from '../bricks/launcher.ts'
 import {
@@ -15,7 +16,7 @@ import {
 } from '../bricks/operations.ts'
 import type { SocketNamer } from '../bricks/socket-name.ts'
 import type { Settings } from '../settings.ts'
-import type { PoolStore } from '../store/pool-store.ts'
+import type { LocalState } from '../store/local-state.ts'
 import type { Volume } from '../volume/volume.ts'
 import { canHeal, healIsEnabled, healPidFile, healSpec, healVolfileId } from './spec.ts'
 
@@ -31,7 +32,7 @@ const POLL_MS = 20
 export interface HealSupervisorParts {
   readonly settings: Settings
   readonly env: Env
-  readonly store: PoolStore
+  readonly state: LocalState
   readonly launcher: Launcher
   readonly nameSocket: SocketNamer
 }
@@ -65,8 +66,8 @@ export class HealSupervisor {
 
   /** Pid of the daemon when it runs. */
   get pid(): number | undefined {
-    for (const volume of this.#parts.store.volumes()) {
-      const pid = this.#parts.launcher.running(this.#spec(volume.name))
+    for (const name of this.#volumeNames()) {
+      const pid = this.#parts.launcher.running(this.#spec(name))
       if (pid !== undefined) return pid
     }
     return undefined
@@ -98,8 +99,16 @@ export class HealSupervisor {
   }
 
   #spec(volume: string): ProcessSpec {
-    const { settings, store, nameSocket } = this.#parts
-    return healSpec(settings, store.serverId, nameSocket, volume)
+    const { settings, state, nameSocket } = this.#parts
+    return healSpec(settings, state.serverId, nameSocket, volume)
+  }
+
+  /** The volumes that may have a pid file. Some may have left the definition by now. */
+  #volumeNames(): string[] {
+    const directory = join(this.#parts.settings.runDirectory, 'shd')
+    if (!existsSync(directory)) return [...this.#parts.state.definition.volumes.keys()]
+    const entries = readdirSync(directory, { withFileTypes: true })
+    return entries.filter(entry => entry.isDirectory()).map(entry => entry.name)
   }
 
   #inTurn(): Promise<void> {
@@ -115,10 +124,12 @@ export class HealSupervisor {
   }
 
   #wanted(): Volume[] {
-    const volumes = this.#parts.store.volumes()
-    return volumes.filter(
-      volume => volume.status === 'started' && canHeal(volume) && healIsEnabled(volume),
-    )
+    const { state } = this.#parts
+    return state
+      .volumes()
+      .filter(volume => volume.status === 'started' && canHeal(volume) && healIsEnabled(volume))
+      .filter(volume => state.localBricks(volume).length > 0)
+      .filter(volume => state.definition.operations.get(volume.name)?.pauseHeal !== true)
   }
 
   /** One timer at a time, and none while nobody needs a daemon. */
@@ -167,13 +178,13 @@ export class HealSupervisor {
   }
 
   async #start(volume: Volume): Promise<void> {
-    const { env, launcher, settings, store } = this.#parts
+    const { env, launcher, settings } = this.#parts
     const now = env.clock.monotonic()
     const short = this.#startedAt !== undefined && now - this.#startedAt < SHORT_LIFE_MS
     this.#pauseMs = short ? Math.min(Math.max(WATCH_MS, this.#pauseMs * 2), PAUSE_MS_MAX) : 0
     this.#notBefore = now + this.#pauseMs
     this.#startedAt = now
-    for (const { name } of store.volumes()) rmSync(healPidFile(settings, name), { force: true })
+    for (const name of this.#volumeNames()) rmSync(healPidFile(settings, name), { force: true })
     const spec = this.#spec(volume.name)
     rmSync(spec.socket, { force: true })
     await launcher.launch(spec)
@@ -181,10 +192,10 @@ export class HealSupervisor {
   }
 
   async #attach(volume: Volume): Promise<void> {
-    const { env, settings, store } = this.#parts
+    const { env, settings, state } = this.#parts
     const answer = await this.#ask('SVC_ATTACH', {
       name: healVolfileId(volume.name),
-      input: Buffer.from(store.volfile(volume.name, `${volume.name}-shd.vol`) ?? ''),
+      input: Buffer.from(state.volfile(volume.name, `${volume.name}-shd.vol`) ?? ''),
       dict: new Dict().setString('pidfile', healPidFile(settings, volume.name)),
       answerMs: ATTACH_MS_MAX,
     })
@@ -203,7 +214,7 @@ export class HealSupervisor {
   }
 
   async #end(pid: number): Promise<void> {
-    const { env, launcher, settings, store } = this.#parts
+    const { env, launcher, settings } = this.#parts
     for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
       launcher.signal(pid, signal)
       const deadline = env.clock.monotonic() + END_MS_MAX
@@ -212,7 +223,7 @@ export class HealSupervisor {
       }
       if (this.pid === undefined) break
     }
-    for (const { name } of store.volumes()) {
+    for (const name of this.#volumeNames()) {
       rmSync(healPidFile(settings, name), { force: true })
       rmSync(this.#spec(name).socket, { force: true })
     }

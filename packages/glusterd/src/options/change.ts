@@ -248,7 +248,9 @@ export function checkPoolOption(
     throw new ManagementError('OPTION_REFUSED', 'Not a valid option for all volumes')
   }
   if (key === 'cluster.op-version') {
-    throw new ManagementError('OPTION_REFUSED', opVersionProblem(setting.value, opVersion))
+    const refusal = opVersionProblem(setting.value, opVersion)
+    if (refusal === undefined) return key
+    throw new ManagementError('OPTION_REFUSED', refusal)
   }
   if (key === 'cluster.max-op-version') {
     throw new ManagementError('OPTION_REFUSED', 'Not a valid option to set')
@@ -261,7 +263,7 @@ export function checkPoolOption(
   return key
 }
 
-function opVersionProblem(value: string, current: number): string {
+function opVersionProblem(value: string, current: number): string | undefined {
   if (!/^\d+$/.test(value)) return `invalid number format "${value}" in option "cluster.op-version"`
   if (Number(value) <= current) {
     return (
@@ -269,7 +271,8 @@ function opVersionProblem(value: string, current: number): string {
       `current cluster op-version (${current}).`
     )
   }
-  return `Required op_version (${value}) is not supported. Max supported op version is ${current}`
+  if (Number(value) <= MAX_OP_VERSION) return undefined
+  return `Required op_version (${value}) is not supported. Max supported op version is ${MAX_OP_VERSION}`
 }
 
 function poolValueProblem(key: string, value: string): string | undefined {

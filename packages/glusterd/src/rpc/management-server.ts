@@ -3,14 +3,18 @@
  * a volfile has changed (xlators/mgmt/glusterd/src/glusterd-handshake.c, glusterd-pmap.c).
  */
 
+import { isIPv6 } from 'node:net'
 import { type Address, Dict, type Env, Errno } from '@ashlar/core'
 import { openFilesMax } from '@ashlar/sys'
 import { type IncomingCall, RpcServer, type ServerConnection } from '@ashlar/transport'
 import { AcceptStatus, callbackProgram, handshakeProgram, portmapProgram } from '@ashlar/wire'
 import type { Portmap } from '../bricks/portmap.ts'
-import type { PoolStore } from '../store/pool-store.ts'
-import { isLocalAddress } from '../volume/host.ts'
-import { withBrickPorts } from './relocated.ts'
+import { isLocalAddress } from '../pool/hosts.ts'
+import type { PeerLinks } from '../pool/peer-links.ts'
+import { GLUSTERD_PORT } from '../settings.ts'
+import type { LocalState } from '../store/local-state.ts'
+import type { Brick } from '../volume/volume.ts'
+import { withRemotePorts } from './relocated.ts'
 import { findVolfile, VOLFILE_ID_BYTES_MAX } from './volfile-id.ts'
 
 const { GETSPEC, EVENT_NOTIFY, GET_VOLUME_INFO, GET_SNAPSHOT_INFO, PING, SET_LK_VER } =
@@ -19,10 +23,9 @@ const { PORTBYBRICK, BRICKBYPORT, SIGNIN, SIGNOUT } = portmapProgram.procedures
 
 export interface ManagementServerParts {
   readonly env: Env
-  readonly store: PoolStore
+  readonly state: LocalState
+  readonly links: Pick<PeerLinks, 'members' | 'isMemberAddress'>
   readonly portmap: Portmap
-  /** glusterd is not at GlusterFS's port: clients cannot ask it for the ports of bricks. */
-  readonly relocated: boolean
   /** Absent: as many as descriptors allow. */
   readonly connectionsMax?: number
 }
@@ -37,8 +40,7 @@ type GetspecArgs = { key: string; xdata: Dict | undefined }
 export class ManagementServer {
   readonly #parts: ManagementServerParts
   readonly #server: RpcServer
-  #holders = 0
-  #newsWait = false
+  #port = GLUSTERD_PORT
 
   constructor(parts: ManagementServerParts) {
     this.#parts = parts
@@ -58,30 +60,18 @@ export class ManagementServer {
   }
 
   /** Rejects with a Node-style error when the address is taken. */
-  listen(address: Address): Promise<Address> {
-    return this.#server.listen(address)
+  async listen(address: Address): Promise<Address> {
+    const bound = await this.#server.listen(address)
+    if ('port' in bound) this.#port = bound.port
+    return bound
   }
 
   close(): Promise<void> {
     return this.#server.close()
   }
 
-  /** Nobody is told of changed volfiles until what it returns is called; then all are. */
-  holdNews(): () => void {
-    this.#holders += 1
-    let held = true
-    return () => {
-      if (!held) return
-      held = false
-      this.#holders -= 1
-      if (this.#holders === 0 && this.#newsWait) this.volfilesChanged()
-    }
-  }
-
   /** Tells every client and brick to fetch its volfile again. */
   volfilesChanged(): void {
-    this.#newsWait = this.#holders > 0
-    if (this.#newsWait) return
     for (const connection of this.#server.connections) {
       connection.callback(callbackProgram.procedures.FETCHSPEC, undefined)
     }
@@ -119,7 +109,10 @@ export class ManagementServer {
     const refuse = (errno: number): void =>
       call.reply({ ret: -1, errno, spec: '', xdata: undefined })
     if (key.length > VOLFILE_ID_BYTES_MAX) return refuse(Errno.EINVAL)
-    const spec = findVolfile(this.#parts.store, key, isTrusted(call.connection))
+    const { state, links } = this.#parts
+    const { remote } = call.connection
+    const member = 'host' in remote && links.isMemberAddress(remote.host)
+    const spec = findVolfile(state, key, member || isLocal(call.connection))
     if (spec === undefined) {
       this.#parts.env.log.warning('no volfile for this id', { id: key })
       return refuse(Errno.ENOENT)
@@ -131,15 +124,37 @@ export class ManagementServer {
     const needed = spec.volume.clientOpVersion
     if (!spec.internal && (oldest > needed || newest < needed)) return refuse(Errno.EOPNOTSUPP)
     const text =
-      this.#parts.relocated && !spec.brick
-        ? withBrickPorts(spec.text, spec.volume, this.#parts.portmap)
+      this.#port !== GLUSTERD_PORT && !spec.brick
+        ? withRemotePorts(spec.text, spec.volume, brick => this.#remotePort(brick))
         : spec.text
-    call.reply({ ret: Buffer.byteLength(text), errno: 0, spec: text, xdata: undefined })
+    // Bricks and daemons belong to this glusterd and must not fall back to another.
+    const servers = spec.internal ? undefined : this.#otherServers()
+    call.reply({ ret: Buffer.byteLength(text), errno: 0, spec: text, xdata: servers })
+  }
+
+  /**
+   * A local brick's own port, which it keeps across restarts if it can. For any other brick the port
+   * of its server's glusterd, where the client then asks the portmap.
+   */
+  #remotePort({ peer, path }: Brick): number {
+    const { state, portmap } = this.#parts
+    const own = peer === state.serverId ? (portmap.port(path) ?? state.port(path)) : 0
+    return own === 0 ? this.#port : own
+  }
+
+  /** The volfile servers that a client can fall back to, the connected ones first. */
+  #otherServers(): Dict | undefined {
+    const members = this.#parts.links.members()
+    if (members.length === 0) return undefined
+    const list = members
+      .toSorted((a, b) => Number(b.connected) - Number(a.connected))
+      .map(({ host }) => `${isIPv6(host) ? `[${host}]` : host}:${this.#port} `)
+    return new Dict().setString('cluster.brick-vol-servers', list.join(''))
   }
 
   #volumeInfo(call: IncomingCall<{ dict: Dict | undefined }>): void {
     const name = call.args.dict?.getString('volname') ?? ''
-    const volume = this.#parts.store.volume(name.replace(/^\/+/, ''))
+    const volume = this.#parts.state.volume(name.replace(/^\/+/, ''))
     if (volume === undefined) {
       return call.reply({
         ret: -1,
@@ -172,17 +187,17 @@ export class ManagementServer {
       }
       case SIGNIN: {
         const { brick, port, pid } = call.args as { brick: string; port: number; pid: number }
-        if (!isTrusted(call.connection)) return call.reply({ ret: -1, errno: Errno.EPERM })
+        if (!isLocal(call.connection)) return call.reply({ ret: -1, errno: Errno.EPERM })
         call.connection.known()
         this.#parts.env.log.info('brick signed in', { brick, port, pid })
         const moved = portmap.port(brick) !== port
         portmap.signIn(brick, port, pid, call.connection)
-        if (moved && this.#parts.relocated) this.volfilesChanged()
+        if (moved && this.#port !== GLUSTERD_PORT) this.volfilesChanged()
         return call.reply({ ret: 0, errno: 0 })
       }
       case SIGNOUT: {
         const { brick } = call.args as { brick: string }
-        if (isTrusted(call.connection)) portmap.signOut(brick)
+        if (isLocal(call.connection)) portmap.signOut(brick)
         return call.reply({ ret: 0, errno: 0 })
       }
       default:
@@ -191,7 +206,7 @@ export class ManagementServer {
   }
 }
 
-/** Whoever is on this server gets the volume's credentials and may speak for bricks. */
-function isTrusted(connection: ServerConnection): boolean {
+/** Only a process on this machine may sign a brick in or out. */
+function isLocal(connection: ServerConnection): boolean {
   return 'path' in connection.remote || isLocalAddress(connection.remote.host)
 }

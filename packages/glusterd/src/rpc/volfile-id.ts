@@ -2,7 +2,7 @@
  * Volfile ids: what a process asks for by GETSPEC, and the file it gets (glusterd-handshake.c).
  */
 
-import type { PoolStore } from '../store/pool-store.ts'
+import type { LocalState } from '../store/local-state.ts'
 import type { Volume } from '../volume/volume.ts'
 
 export interface FoundVolfile {
@@ -17,57 +17,83 @@ export interface FoundVolfile {
 /** Longest id that is looked at. */
 export const VOLFILE_ID_BYTES_MAX = 254
 
-/** Undefined when nothing has the id. `trusted`: the asker is on a server of the pool. */
-export function findVolfile(
-  store: PoolStore,
-  id: string,
-  trusted: boolean,
-): FoundVolfile | undefined {
-  const key = id.replace(/^\/+/, '')
-  const daemon = /^(shd|rebalance|gfproxyd|gfproxy-client|client_per_brick)\/(.+)$/.exec(key)
-  if (daemon !== null) return daemonVolfile(store, daemon[1] as string, daemon[2] as string)
-  if (/^(snapd|gluster|snaps)\//.test(key)) return undefined
-  return brickVolfile(store, key) ?? clientVolfile(store, key, trusted)
-}
-
 const DAEMON_FILES: Readonly<Record<string, (volume: string) => string>> = {
   shd: volume => `${volume}-shd.vol`,
   rebalance: volume => `${volume}-rebalance.vol`,
   gfproxyd: volume => `${volume}.gfproxyd.vol`,
   'gfproxy-client': volume => `trusted-${volume}.tcp-gfproxy-fuse.vol`,
 }
+const DAEMON_ID = /^(shd|rebalance|gfproxyd|gfproxy-client|client_per_brick)\/(.+)$/
+/** Not a valid volume name, so it cannot be mistaken for a subdirectory mount. */
+const PENDING = '+pending/'
 
-function daemonVolfile(store: PoolStore, kind: string, name: string): FoundVolfile | undefined {
-  const volume = store.volume(name)
-  const file = DAEMON_FILES[kind]
-  return volume === undefined || file === undefined
-    ? undefined
-    : found(store, volume, file(name), 'daemon')
+/** Id of the client volfile of a volume as its running operation will publish it. */
+export function pendingVolfileId(volume: string): string {
+  return `${PENDING}${volume}`
 }
 
-/** `VOL.HOST.PATH-WITH-DASHES`. */
-function brickVolfile(store: PoolStore, key: string): FoundVolfile | undefined {
-  const dot = key.indexOf('.')
-  const volume = dot < 0 ? undefined : store.volume(key.slice(0, dot))
-  return volume === undefined ? undefined : found(store, volume, `${key}.vol`, 'brick')
+/**
+ * Returns undefined for an unknown id. A caller that is not `trusted`, that is, not on a server of
+ * the pool, only gets the plain client volfile: all others hold the volume's password.
+ */
+export function findVolfile(
+  state: LocalState,
+  id: string,
+  trusted: boolean,
+): FoundVolfile | undefined {
+  const key = id.replace(/^\/+/, '')
+  const [, daemon, name] = DAEMON_ID.exec(key) ?? []
+  if (/^(snapd|gluster|snaps)\//.test(key)) return undefined
+  if (!trusted) return daemon === undefined ? clientVolfile(state, key, '') : undefined
+  if (daemon !== undefined && name !== undefined) {
+    return published(state, name, DAEMON_FILES[daemon]?.(name) ?? '', 'daemon')
+  }
+  if (key.startsWith(PENDING)) {
+    const volume = key.slice(PENDING.length)
+    return pending(state, volume, `trusted-${volume}.tcp-fuse.vol`, 'daemon')
+  }
+  // A brick's id is VOL.HOST.PATH-WITH-DASHES.
+  const [volume = ''] = key.split('.')
+  return (
+    published(state, volume, `${key}.vol`, 'brick') ??
+    pending(state, volume, `${key}.vol`, 'brick') ??
+    clientVolfile(state, key, 'trusted-')
+  )
 }
 
 /** `VOL`, `VOL.tcp`, `VOL/subdirectory`: only of a volume that is started. */
-function clientVolfile(store: PoolStore, key: string, trusted: boolean): FoundVolfile | undefined {
+function clientVolfile(state: LocalState, key: string, prefix: string): FoundVolfile | undefined {
   const name = (key.split('/')[0] as string).replace(/\.(tcp|rdma)$/, '')
-  const volume = store.volume(name)
-  if (volume === undefined || volume.status !== 'started') return undefined
-  return found(store, volume, `${trusted ? 'trusted-' : ''}${name}.tcp-fuse.vol`, 'client')
+  if (state.volume(name)?.status !== 'started') return undefined
+  return published(state, name, `${prefix}${name}.tcp-fuse.vol`, 'client')
+}
+
+type User = 'brick' | 'daemon' | 'client'
+
+function published(
+  state: LocalState,
+  name: string,
+  file: string,
+  user: User,
+): FoundVolfile | undefined {
+  return found(state.volume(name), state.volfile(name, file), user)
+}
+
+function pending(
+  state: LocalState,
+  name: string,
+  file: string,
+  user: User,
+): FoundVolfile | undefined {
+  const volume = state.definition.operations.get(name)?.pending
+  return found(volume, state.pendingVolfile(name, file), user)
 }
 
 function found(
-  store: PoolStore,
-  volume: Volume,
-  file: string,
-  user: 'brick' | 'daemon' | 'client',
+  volume: Volume | undefined,
+  text: string | undefined,
+  user: User,
 ): FoundVolfile | undefined {
-  const text = store.volfile(volume.name, file)
-  return text === undefined
-    ? undefined
-    : { volume, text, internal: user !== 'client', brick: user === 'brick' }
+  if (volume === undefined || text === undefined) return undefined
+  return { volume, text, internal: user !== 'client', brick: user === 'brick' }
 }

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
-import { parseKeyFile, printKeyFile, StoreError } from './key-file.ts'
+import { StoreError } from './files.ts'
+import { parseKeyFile, printKeyFile } from './key-file.ts'
 
 it('reads back what it prints', () => {
   const entries = [

@@ -1,28 +1,22 @@
 /**
- * Files of `key=value` lines, GlusterFS's form for everything it stores (reference: store.c).
- * A file is replaced as a whole: written beside itself as FILE.tmp and renamed over the old one.
+ * Files of `key=value` lines, the format of everything that GlusterFS's glusterd stores
+ * (libglusterfs/src/store.c).
  */
 
-import {
-  closeSync,
-  existsSync,
-  fsyncSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  writeSync,
-} from 'node:fs'
+import { readIfPresent, StoreError } from './files.ts'
 
 export type KeyValue = readonly [string, string]
 
-export class StoreError extends Error {
-  override name = 'StoreError'
-}
-
-/** Lines split at the first `=`; blank lines are skipped. Throws StoreError for other lines. */
+/**
+ * Splits each line at its first `=` and skips blank lines. Accepts the byte order mark and the CRLF
+ * line ends that editors add. Throws StoreError for any other line.
+ */
 export function parseKeyFile(text: string, file = 'store file'): [string, string][] {
+  if (text.includes('\0')) {
+    throw new StoreError(`${file} contains NUL bytes: it is damaged, or was saved as UTF-16`)
+  }
   const entries: [string, string][] = []
-  for (const line of text.split('\n')) {
+  for (const line of text.replace(/^\uFEFF/, '').split(/\r?\n/)) {
     if (line.trim() === '') continue
     const at = line.indexOf('=')
     if (at <= 0) throw new StoreError(`${file}: '${line}' is not key=value`)
@@ -31,33 +25,36 @@ export function parseKeyFile(text: string, file = 'store file'): [string, string
   return entries
 }
 
-/** The text of a key file. Throws StoreError for what would not be read back as it is. */
+/** Throws StoreError for an entry that would not be read back unchanged. */
 export function printKeyFile(entries: Iterable<KeyValue>): string {
   let text = ''
   for (const [key, value] of entries) {
     const line = `${key}=${value}`
     if (key === '' || key.includes('=') || line.includes('\n'))
-      throw new StoreError(`${JSON.stringify(line)} is no line of a store file`)
+      throw new StoreError(`${JSON.stringify(line)} cannot be stored as one key=value line`)
     text += `${line}\n`
   }
   return text
 }
 
-/** Undefined when the file does not exist. */
-export function readKeyFile(file: string): [string, string][] | undefined {
-  if (!existsSync(file)) return undefined
-  return parseKeyFile(readFileSync(file, 'utf8'), file)
-}
-
-/** Replaces `file` so that a crash leaves the old text or the new one, never a part. */
-export function replaceFile(file: string, text: string): void {
-  const fresh = `${file}.tmp`
-  const fd = openSync(fresh, 'w', 0o600)
-  try {
-    writeSync(fd, text)
-    fsyncSync(fd)
-  } finally {
-    closeSync(fd)
+/**
+ * Reads a state file; returns undefined when it does not exist. Throws StoreError, naming the file,
+ * when it is empty, ends in the middle of a line, or lacks one of the `required` keys.
+ */
+export function readKeyFile(
+  file: string,
+  required: readonly string[] = [],
+): [string, string][] | undefined {
+  const text = readIfPresent(file)
+  if (text === undefined) return undefined
+  const entries = parseKeyFile(text, file)
+  if (entries.length === 0) throw new StoreError(`${file} is empty`)
+  if (!text.endsWith('\n')) {
+    throw new StoreError(
+      `${file} is truncated: its last line has no line end. If the line is complete, add one`,
+    )
   }
-  renameSync(fresh, file)
+  const missing = required.find(key => !entries.some(([name]) => name === key))
+  if (missing !== undefined) throw new StoreError(`${file} is truncated: it has no '${missing}'`)
+  return entries
 }

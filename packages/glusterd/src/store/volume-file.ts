@@ -11,8 +11,8 @@ import {
   type VolumeStatus,
   type TransportKind,
 } from '../volume/volume.ts'
+import { StoreError } from './files.ts'
 import type { KeyValue } from './key-file.ts'
-import { StoreError } from './key-file.ts'
 
 const STATUSES: readonly VolumeStatus[] = ['created', 'started', 'stopped']
 const TRANSPORTS: readonly TransportKind[] = ['tcp', 'rdma', 'tcp,rdma']
@@ -145,17 +145,21 @@ export function brickFromLines(lines: readonly KeyValue[], index: number, volume
   return brick
 }
 
-/** A volume from the lines of its `info`; `readBrick` gives the lines of a file under `bricks/`. */
+/**
+ * Parses the lines of a volume's `info`. `readBrick` returns the lines of a file under `bricks/`.
+ * Throws StoreError, naming `source`, when the lines are damaged or incomplete.
+ */
 export function volumeFromLines(
   name: string,
   lines: readonly KeyValue[],
-  readBrick: (file: string) => readonly KeyValue[],
+  readBrick: (file: string, index: number) => readonly KeyValue[],
+  source = `volume ${name}`,
 ): Volume {
   const values = new Map(lines)
   const text = (key: string, fallback: string): string => values.get(key) ?? fallback
   const number = (key: string, fallback = 0): number => {
     const value = Number(values.get(key) ?? fallback)
-    if (!Number.isInteger(value)) throw new StoreError(`volume ${name}: bad ${key}`)
+    if (!Number.isInteger(value)) throw new StoreError(`${source}: '${key}' is not a number`)
     return value
   }
   const kind = KINDS[number('type')]
@@ -163,7 +167,7 @@ export function volumeFromLines(
   const transport = TRANSPORTS[number('transport-type')]
   const id = values.get('volume-id')
   if (kind === undefined || status === undefined || transport === undefined || id === undefined) {
-    throw new StoreError(`volume ${name}: info is damaged`)
+    throw new StoreError(`${source}: the type, status, transport or id is not valid`)
   }
   const options: [string, string][] = []
   const extra: [string, string][] = []
@@ -173,6 +177,10 @@ export function volumeFromLines(
     if (/^brick-\d+$/.test(key)) brickFiles[Number(key.slice(6))] = value
     else if (OPAQUE.test(key)) extra.push([key, value])
     else options.push([key, value])
+  }
+  const listed = brickFiles.filter(file => file !== undefined).length
+  if (listed !== number('count') || listed !== brickFiles.length) {
+    throw new StoreError(`${source} is truncated: it lists ${listed} of ${number('count')} bricks`)
   }
   return {
     name,
@@ -198,7 +206,7 @@ export function volumeFromLines(
     snapshotHardLimit: text('snap-max-hard-limit', '256'),
     options: new Map(options.reverse()),
     extra,
-    bricks: brickFiles.map((file, index) => brickFromLines(readBrick(file), index, name)),
+    bricks: brickFiles.map((file, index) => brickFromLines(readBrick(file, index), index, name)),
   }
 }
 

@@ -23,7 +23,7 @@ describe('paths that are too long', () => {
     ['the whole', 'abc/'.repeat(1024)],
   ])('%s', (_, name) => {
     const path = join(scratch, name)
-    expect(() => prepareBrick({ host: 'server1', path }, rules, [])).toThrow(
+    expect(() => prepareBrick({ host: 'server1', path }, rules)).toThrow(
       `brick path server1:${path} is too long.`,
     )
     expect(readdirSync(scratch)).toEqual([])
@@ -31,5 +31,5 @@ describe('paths that are too long', () => {
 })
 
 it.each(['/b"1', '/b\n1', '/b 1\\'])('a path that no volfile can hold is refused: %j', path => {
-  expect(() => prepareBrick({ host: 'server1', path }, rules, [])).toThrow('choose another')
+  expect(() => prepareBrick({ host: 'server1', path }, rules)).toThrow('choose another')
 })

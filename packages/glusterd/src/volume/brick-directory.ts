@@ -3,11 +3,13 @@
  * that make it belong to a volume (glusterd-utils.c, glusterd-volume-ops.c).
  */
 
-import { existsSync, lstatSync, mkdirSync, rmdirSync, type Stats } from 'node:fs'
+import { existsSync, lstatSync, mkdirSync, readdirSync, rmdirSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import { gfidToBytes, parseGfid, gfidFromBytes, gfidText } from '@ashlar/core'
 import { lgetxattr, lremovexattr, lsetxattr, statvfs } from '@ashlar/sys'
+import { z } from 'zod'
+import { contains, locate, realPathOf } from './brick-location.ts'
 import { errnoText } from './errno-text.ts'
 
 export interface BrickDirectory {
@@ -41,24 +43,66 @@ function invalid(message: string): ManagementError {
 const PATH_MAX = 4096
 const NAME_MAX = 255
 
-/** Things that a failed `volume create` takes back, newest first. */
-export type Undo = (() => void)[]
+/** What a directory was like before it was claimed. The xattrs are in hexadecimal. */
+export const directoryState = z.object({
+  existed: z.boolean(),
+  hadHandles: z.boolean(),
+  volumeId: z.string().nullable(),
+  gfid: z.string().nullable(),
+})
+export type DirectoryState = z.infer<typeof directoryState>
 
-/**
- * Makes the directory if it is missing and checks that it may become a brick. Throws
- * ManagementError with GlusterFS's message. What was changed can be taken back by `undo`.
- */
-export function prepareBrick(brick: BrickDirectory, rules: BrickRules, undo: Undo): void {
-  const { path } = brick
+export function inspectDirectory(path: string): DirectoryState {
+  const xattr = (name: string): string | null => {
+    const value = lgetxattr(path, own(name))
+    return typeof value === 'number' ? null : value.toString('hex')
+  }
+  return {
+    existed: existsSync(path),
+    hadHandles: existsSync(join(path, '.glusterfs')),
+    volumeId: xattr(VOLUME_ID),
+    gfid: xattr(GFID),
+  }
+}
+
+/** Undoes `prepareBrick`, `claimBrick` and the first start of a brick. Never deletes user files. */
+export function restoreDirectory(path: string, before: DirectoryState): void {
+  if (!existsSync(path) || !lstatSync(path).isDirectory()) return
+  for (const [name, value] of [
+    [VOLUME_ID, before.volumeId],
+    [GFID, before.gfid],
+  ] as const) {
+    if (value === null) lremovexattr(path, own(name))
+    else lsetxattr(path, own(name), Buffer.from(value, 'hex'))
+  }
+  if (!before.hadHandles && existsSync(join(path, '.glusterfs'))) {
+    const unused = readdirSync(path).length === 1
+    if (unused) rmSync(join(path, '.glusterfs'), { recursive: true })
+    else rmdirSync(join(path, '.glusterfs'))
+  }
+  if (!before.existed) rmdirSync(path)
+}
+
+/** Throws ManagementError for a path that no file system or volfile can hold. */
+export function checkBrickPath(brick: BrickDirectory): void {
   refuseLong(brick)
   refuseUnwritable(brick)
-  ensureDirectory(brick, undo)
-  if (`${path}/`.startsWith(`${rules.workDirectory}/`)) {
+}
+
+/**
+ * Creates the directory if it is missing and checks that it may become a brick. Throws
+ * ManagementError with GlusterFS's message.
+ */
+export function prepareBrick(brick: BrickDirectory, rules: BrickRules): void {
+  const { path } = brick
+  checkBrickPath(brick)
+  if (contains(locate(rules.workDirectory), locate(path))) {
     throw invalid("Brick isn't allowed to be created inside glusterd's working directory.")
   }
+  ensureDirectory(brick)
   if (!rules.force) refusePartition(brick, rules.rootPath)
   testAttributes(brick)
-  if (!rules.force) refuseUsed(path)
+  if (!rules.force) refuseUsed(realPathOf(path))
 }
 
 function refuseLong({ host, path }: BrickDirectory): void {
@@ -69,13 +113,13 @@ function refuseLong({ host, path }: BrickDirectory): void {
 
 /** Volfiles quote what has blanks, and have no way to quote these. */
 function refuseUnwritable({ host, path }: BrickDirectory): void {
-  if (!/["\n\r]|\\$/.test(path)) return
+  if (!/["\n\r\0]|\\$/.test(path)) return
   throw invalid(
     `brick path ${host}:${path} has a quotation mark, a line break, or a backslash at its end: choose another.`,
   )
 }
 
-function ensureDirectory({ host, path }: BrickDirectory, undo: Undo): void {
+function ensureDirectory({ host, path }: BrickDirectory): void {
   const stats = lstatSync(path, { throwIfNoEntry: false })
   if (stats !== undefined) {
     if (stats.isDirectory()) return
@@ -83,7 +127,6 @@ function ensureDirectory({ host, path }: BrickDirectory, undo: Undo): void {
   }
   try {
     mkdirSync(path, 0o755)
-    undo.push(() => rmdirSync(path))
   } catch (error) {
     throw invalid(
       `Failed to create brick directory for brick ${host}:${path}. Reason : ${errnoText(error)} `,
@@ -93,7 +136,7 @@ function ensureDirectory({ host, path }: BrickDirectory, undo: Undo): void {
 
 function refusePartition({ host, path }: BrickDirectory, rootPath: string): void {
   const brick = lstatSync(path)
-  const parent = lstatSync(dirname(path))
+  const parent = lstatSync(dirname(realPathOf(path)))
   const advice = "Or use 'force' at the end of the command if you want to override this behavior."
   if (brick.dev !== parent.dev) {
     throw invalid(
@@ -101,7 +144,7 @@ function refusePartition({ host, path }: BrickDirectory, rootPath: string): void
         `mount point and use that as the brick directory. ${advice}`,
     )
   }
-  if (parent.dev === (lstatSync(rootPath) as Stats).dev) {
+  if (parent.dev === lstatSync(rootPath).dev) {
     throw invalid(
       `The brick ${host}:${path} is being created in the root partition. It is recommended ` +
         `that you don't use the system's root partition for storage backend. ${advice}`,
@@ -136,22 +179,16 @@ function refuseUsed(path: string): void {
 }
 
 /** Marks the directory as a brick of the volume. */
-export function claimBrick(brick: BrickDirectory, volumeId: string, undo: Undo): void {
-  const before = lgetxattr(brick.path, own(VOLUME_ID))
+export function claimBrick(brick: BrickDirectory, volumeId: string): void {
   const result = setVolumeId(brick.path, volumeId)
   if (result < 0) {
     throw invalid(`Failed to set extended attributes ${VOLUME_ID}, reason: ${errnoText(result)}`)
   }
-  undo.push(() => {
-    if (typeof before === 'number') lremovexattr(brick.path, own(VOLUME_ID))
-    else lsetxattr(brick.path, own(VOLUME_ID), before)
-  })
   const handles = join(brick.path, '.glusterfs')
   if (existsSync(handles)) return
   try {
     // As GlusterFS's; only root can use a directory without its execute bit.
     mkdirSync(handles, process.geteuid?.() === 0 ? 0o600 : 0o700)
-    undo.push(() => rmdirSync(handles))
   } catch (error) {
     throw invalid(
       `Failed to create .glusterfs directory for brick ${brick.host}:${brick.path}. ` +

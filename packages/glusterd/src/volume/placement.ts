@@ -1,43 +1,39 @@
 /**
- * Where the bricks of a new volume go: which server each host name means, and whether another
- * volume is in the way.
+ * Placement: which server each brick of a request is on, and whether the definition has room for it.
+ * The brick's own server checks the real directory later (claims.ts).
  */
 
-import { type CreateVolumeRequest, ManagementError } from '@ashlar/contract'
-import type { Peer, PoolStore } from '../store/pool-store.ts'
-import { existsSync } from 'node:fs'
-import { filesystemId, mountDirectory } from './brick-directory.ts'
-import { dirname } from 'node:path'
-import type { LocalHost } from './host.ts'
-import type { Brick } from './volume.ts'
+import { posix } from 'node:path'
+import { type BrickPlaceView, type CreateVolumeRequest, ManagementError } from '@ashlar/contract'
+import { isHostName } from '../pool/hosts.ts'
+import { PROMPT_MS_MAX } from '../pool/peer-link.ts'
+import type { Pool } from '../pool/pool.ts'
+import { PeerState } from '../store/definition.ts'
+import { checkBrickPath } from './brick-directory.ts'
+import { type Brick, brickName, dashed, type Volume } from './volume.ts'
 
-/** State of a peer that belongs to the pool. */
-const IN_CLUSTER = 3
+/** NAME_MAX, less the `.tmp` of a file that is being replaced. */
+const FILE_NAME_BYTES_MAX = 251
 
 export interface NewBricks {
   readonly volume: string
   /** Number of the first one's id; the others follow. */
   readonly firstId: number
-  readonly bricks: readonly { readonly host: string; readonly path: string }[]
+  readonly bricks: readonly BrickPlaceView[]
 }
 
-/** The bricks in order. Throws ManagementError with GlusterFS's message. */
-export async function placeBricks(
-  request: NewBricks,
-  store: PoolStore,
-  host: LocalHost,
-): Promise<Brick[]> {
+/** Returns the bricks in order. Throws ManagementError with GlusterFS's message. */
+export async function placeBricks(request: NewBricks, pool: Pool): Promise<Brick[]> {
+  const { state } = pool
+  const servers = new Map<string, string>()
+  const taken = state.volumes().flatMap(volume => volume.bricks)
   const bricks: Brick[] = []
-  for (const [index, { host: hostname, path }] of request.bricks.entries()) {
-    const peer = await peerOf(hostname, store, host)
-    if (isTaken(path, peer, store)) {
-      throw new ManagementError(
-        'BRICK_IN_USE',
-        `Brick: ${hostname}:${path} not available. ` +
-          'Brick may be containing or be contained by an existing brick.',
-      )
-    }
-    bricks.push({
+  for (const [index, place] of request.bricks.entries()) {
+    const [hostname, path] = [place.host, normalPath(place.path)]
+    checkBrickPath({ host: hostname, path })
+    const peer = servers.get(hostname) ?? (await memberNamed(hostname, pool))
+    servers.set(hostname, peer)
+    const brick: Brick = {
       hostname,
       path,
       peer,
@@ -46,46 +42,98 @@ export async function placeBricks(
       rdmaPort: 0,
       decommissioned: false,
       id: `${request.volume}-client-${request.firstId + index}`,
-      ...locationOf(path),
+      mountDirectory: '',
+      fsid: '0',
       extra: [['snap-status', '0']],
-    })
+    }
+    if ([...taken, ...bricks].some(other => overlap(other, brick))) throw notAvailable(brick)
+    bricks.push(brick)
   }
+  refuseSharedFileNames(request.volume, state.volume(request.volume)?.bricks ?? [], bricks)
   return bricks
 }
 
-/** What a brick's record says of the file system at its path, which need not exist yet. */
-export function locationOf(path: string): Pick<Brick, 'mountDirectory' | 'fsid'> {
-  const existing = nearestExisting(path)
-  return {
-    mountDirectory: mountDirectory(existing).replace(/\/$/, '') + path.slice(existing.length),
-    fsid: filesystemId(existing),
-  }
+/** Finds a brick by any name of its server and any spelling of its directory. */
+export async function findBrick(
+  volume: Volume,
+  place: BrickPlaceView,
+  pool: Pool,
+): Promise<Brick | undefined> {
+  const path = normalPath(place.path)
+  const exact = volume.bricks.find(brick => brick.hostname === place.host && brick.path === path)
+  if (exact !== undefined) return exact
+  const server = await pool.hosts.serverOf(place.host)
+  const onServer = volume.bricks.filter(brick => brick.peer === server)
+  const spelled = onServer.find(brick => brick.path === path)
+  if (spelled !== undefined || server === undefined || onServer.length === 0) return spelled
+  const real = await pool.call(server, 'realPath', { path }, PROMPT_MS_MAX).catch(() => ({ path }))
+  return onServer.find(brick => brick.path === real.path || brick.realPath === real.path)
 }
 
-/** The directory itself is made later; its file system is already known. */
-function nearestExisting(path: string): string {
-  let at = path
-  while (!existsSync(at)) at = dirname(at)
-  return at
+/** As `findBrick`, for `HOST:/PATH`. */
+export function findBrickNamed(
+  volume: Volume,
+  name: string,
+  pool: Pool,
+): Promise<Brick | undefined> {
+  const at = name.indexOf(':/')
+  if (at <= 0) return Promise.resolve(undefined)
+  return findBrick(volume, { host: name.slice(0, at), path: name.slice(at + 1) }, pool)
 }
 
-async function peerOf(hostname: string, store: PoolStore, host: LocalHost): Promise<string> {
-  if (await host.owns(hostname)) return store.serverId
-  const peer: Peer | undefined = store.peers().find(each => each.hostnames.includes(hostname))
-  if (peer === undefined || peer.state !== IN_CLUSTER) {
-    throw new ManagementError('HOST_UNKNOWN', `Host ${hostname} is not in 'Peer in Cluster' state`)
-  }
-  throw new ManagementError('NOT_AVAILABLE', 'Bricks on other servers are not available yet.')
-}
-
-/** True when a brick of that server holds the path or lies below it. */
-function isTaken(path: string, peer: string, store: PoolStore): boolean {
-  return store.volumes().some(volume =>
-    volume.bricks.some(brick => {
-      if (brick.peer !== peer) return false
-      return `${path}/`.startsWith(`${brick.path}/`) || `${brick.path}/`.startsWith(`${path}/`)
-    }),
+export function notAvailable(brick: Brick): ManagementError {
+  return new ManagementError(
+    'BRICK_IN_USE',
+    `Brick: ${brickName(brick)} not available. ` +
+      'Brick may be containing or be contained by an existing brick.',
   )
+}
+
+/** Without `.`, `..`, repeated slashes and a trailing slash. */
+function normalPath(path: string): string {
+  return posix.resolve('/', path)
+}
+
+async function memberNamed(hostname: string, { hosts, state }: Pool): Promise<string> {
+  const uuid = isHostName(hostname) ? await hosts.serverOf(hostname) : undefined
+  const member = state.definition.peers.get(uuid ?? '')?.state === PeerState.MEMBER
+  if (uuid !== undefined && (member || uuid === state.serverId)) return uuid
+  throw new ManagementError('HOST_UNKNOWN', `Host ${hostname} is not in 'Peer in Cluster' state`)
+}
+
+function overlap(a: Brick, b: Brick): boolean {
+  const below = (inner: string, outer: string): boolean => `${inner}/`.startsWith(`${outer}/`)
+  return a.peer === b.peer && (below(a.path, b.path) || below(b.path, a.path))
+}
+
+/** GlusterFS names a brick's files after its path with dashes for slashes: /a/b collides with /a-b. */
+function refuseSharedFileNames(
+  volume: string,
+  old: readonly Brick[],
+  added: readonly Brick[],
+): void {
+  const volfile = (brick: Brick): string => `${volume}.${brick.hostname}.${dashed(brick.path)}.vol`
+  const pidFile = (brick: Brick): string => `${brick.peer}/${brick.hostname}-${dashed(brick.path)}`
+  const owners = new Map<string, Brick>()
+  for (const brick of old) owners.set(volfile(brick), brick).set(pidFile(brick), brick)
+  for (const brick of added) {
+    if (Buffer.byteLength(volfile(brick)) > FILE_NAME_BYTES_MAX) {
+      throw new ManagementError(
+        'BRICK_INVALID',
+        `Volume file path for volume ${volume} and brick path ${brickName(brick)} is too long.`,
+      )
+    }
+    const other = owners.get(volfile(brick)) ?? owners.get(pidFile(brick))
+    if (other !== undefined) {
+      throw new ManagementError(
+        'BRICK_IN_USE',
+        `Brick: ${brickName(brick)} not available. Its pid, socket and volume files would have the ` +
+          `same names as those of ${brickName(other)}, because '/' becomes '-' in them. Choose ` +
+          'another path.',
+      )
+    }
+    owners.set(volfile(brick), brick).set(pidFile(brick), brick)
+  }
 }
 
 /** The sets that the bricks of a new volume make up; none for a distributed one. */

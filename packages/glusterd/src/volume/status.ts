@@ -1,6 +1,6 @@
 /**
- * The processes of a started volume: who is online, on which port, and on request what is below
- * them and who is connected.
+ * `volume status` across the pool. It needs no quorum. The processes of a server that does not reply
+ * are listed as offline, and a warning names the server.
  */
 
 import {
@@ -10,20 +10,14 @@ import {
   type StatusDetail,
   type VolumeProcesses,
 } from '@ashlar/contract'
-import type { Env } from '@ashlar/core'
-import { askProcess } from '../bricks/operations.ts'
-import type { BrickSupervisor } from '../bricks/supervisor.ts'
+import type { CommandContext } from '../command-context.ts'
 import { canHeal, healIsEnabled } from '../heal/spec.ts'
-import type { HealSupervisor } from '../heal/supervisor.ts'
-import type { PoolStore } from '../store/pool-store.ts'
-import { brickFilesystem } from './filesystem.ts'
-import {
-  type ProcessDetail,
-  type ProcessState,
-  processState,
-  statusQuestion,
-} from './process-state.ts'
-import type { Brick, Volume } from './volume.ts'
+import { PROMPT_MS_MAX } from '../pool/peer-link.ts'
+import { findBrickNamed } from './placement.ts'
+import { type Brick, serversOf, type Volume } from './volume.ts'
+
+/** A brick has 5 s to report its details to its own glusterd. */
+const DETAIL_MS_MAX = 8_000
 
 export interface StatusQuery {
   readonly detail?: StatusDetail | undefined
@@ -33,37 +27,72 @@ export interface StatusQuery {
   readonly daemon?: 'selfHeal' | undefined
 }
 
-export interface StatusParts {
-  readonly env: Env
-  readonly store: PoolStore
-  readonly bricks: BrickSupervisor
-  readonly healer: HealSupervisor
-}
-
-/** Throws ManagementError when the query names what the volume does not have. */
+/** Throws ManagementError when the query names something that the volume does not have. */
 export async function volumeProcesses(
+  context: CommandContext,
   volume: Volume,
   query: StatusQuery,
-  parts: StatusParts,
 ): Promise<VolumeProcesses> {
-  if (query.daemon !== undefined) {
-    refuseWithoutDaemon(volume)
-    const daemons = daemonsOf(volume, parts)
-    const told = await Promise.all(daemons.map(each => withState(volume, each, query, parts)))
-    return { volume: volume.name, bricks: [], daemons: told }
-  }
-  const wanted = volume.bricks.filter(
-    brick => query.brick === undefined || query.brick === `${brick.hostname}:${brick.path}`,
+  const { pool } = context
+  const { detail } = query
+  const ofDaemon = query.daemon !== undefined
+  if (ofDaemon) requireDaemon(volume)
+  const bricks = ofDaemon ? [] : await selectBricks(context, volume, query.brick)
+  const local = pool.state.serverId
+  const servers = serversOf(ofDaemon ? volume.bricks : bricks)
+  await pool.links.settled()
+  const outcomes = await context.callAll(
+    [...servers.filter(uuid => uuid === local), ...servers.filter(uuid => uuid !== local)],
+    'status',
+    server => {
+      const paths = bricks.filter(({ peer }) => peer === server).map(({ path }) => path)
+      return { volume: volume.name, paths, detail, ofDaemon }
+    },
+    detail === undefined ? PROMPT_MS_MAX : DETAIL_MS_MAX,
   )
-  if (wanted.length === 0) {
-    throw new ManagementError('BRICK_NOT_FOUND', `No brick ${query.brick} in volume ${volume.name}`)
+  const refusal = outcomes.find(({ error }) => error instanceof ManagementError)?.error
+  if (refusal !== undefined && ofDaemon) throw refusal
+
+  const reported = outcomes.flatMap(({ reply }) => reply?.bricks ?? [])
+  const brickView = ({ hostname: host, path, peer }: Brick): BrickStatusView =>
+    reported.find(each => each.peer === peer && each.path === path) ?? {
+      host,
+      path,
+      peer,
+      online: false,
+      port: null,
+      pid: null,
+    }
+  const daemons = outcomes.map(({ server, reply }): DaemonStatusView => {
+    const offline = { kind: 'selfHeal', peer: server, online: false, pid: null } as const
+    return { ...(reply?.daemon ?? offline), host: pool.nameOf(server) }
+  })
+  const withDaemons = canHeal(volume) && healIsEnabled(volume) && query.brick === undefined
+  const warnings = outcomes
+    .filter(({ reply }) => reply === undefined)
+    .map(
+      ({ server }) => `${pool.nameOf(server)} is unreachable. Its processes may still be running.`,
+    )
+  return {
+    volume: volume.name,
+    bricks: bricks.map(brickView),
+    daemons: withDaemons || ofDaemon ? daemons : [],
+    ...(warnings.length === 0 ? {} : { warnings }),
   }
-  const bricks = await Promise.all(wanted.map(brick => one(volume, brick, query, parts)))
-  const daemons = query.brick === undefined ? daemonsOf(volume, parts) : []
-  return { volume: volume.name, bricks, daemons }
 }
 
-function refuseWithoutDaemon(volume: Volume): void {
+async function selectBricks(
+  { pool }: CommandContext,
+  volume: Volume,
+  name: string | undefined,
+): Promise<readonly Brick[]> {
+  if (name === undefined) return volume.bricks
+  const brick = await findBrickNamed(volume, name, pool)
+  if (brick !== undefined) return [brick]
+  throw new ManagementError('BRICK_NOT_FOUND', `No brick ${name} in volume ${volume.name}`)
+}
+
+function requireDaemon(volume: Volume): void {
   if (!canHeal(volume)) {
     throw new ManagementError(
       'HEAL_UNAVAILABLE',
@@ -75,65 +104,4 @@ function refuseWithoutDaemon(volume: Volume): void {
     'HEAL_UNAVAILABLE',
     `Self-heal Daemon is disabled for volume ${volume.name}`,
   )
-}
-
-function daemonsOf(volume: Volume, { healer, store }: StatusParts): DaemonStatusView[] {
-  if (!canHeal(volume) || !healIsEnabled(volume)) return []
-  const pid = healer.pidFor(volume)
-  const peer = store.serverId
-  return [
-    { kind: 'selfHeal', host: 'localhost', peer, online: pid !== undefined, pid: pid ?? null },
-  ]
-}
-
-/** The daemon with what is asked of it. A daemon that cannot tell is no answer to such a question. */
-async function withState(
-  volume: Volume,
-  daemon: DaemonStatusView,
-  { detail }: StatusQuery,
-  { healer }: StatusParts,
-): Promise<DaemonStatusView> {
-  if (detail !== 'memory' && detail !== 'inodes' && detail !== 'calls') return daemon
-  const answer = await healer.state(volume, statusQuestion(detail, volume.name))
-  if (answer?.ret !== 0) {
-    throw new ManagementError('HEAL_UNAVAILABLE', 'Unable to obtain volume status information.')
-  }
-  return { ...daemon, ...processState(detail, answer.output) }
-}
-
-async function one(
-  volume: Volume,
-  brick: Brick,
-  { detail }: StatusQuery,
-  parts: StatusParts,
-): Promise<BrickStatusView> {
-  const { online, port, pid } = parts.bricks.state(volume, brick)
-  const view: BrickStatusView = {
-    host: brick.hostname,
-    path: brick.path,
-    peer: brick.peer,
-    online,
-    port: online ? (port ?? null) : null,
-    pid: online ? (pid ?? null) : null,
-  }
-  if (detail === 'filesystem') {
-    const filesystem = brickFilesystem(brick.path)
-    if (filesystem !== undefined) view.filesystem = filesystem
-    return view
-  }
-  if (detail === undefined || !online) return view
-  return { ...view, ...(await stateOf(volume, brick, detail, parts)) }
-}
-
-/** Undefined when it does not answer. */
-async function stateOf(
-  volume: Volume,
-  brick: Brick,
-  detail: ProcessDetail,
-  { bricks, env }: StatusParts,
-): Promise<ProcessState | undefined> {
-  const input = statusQuestion(detail, volume.name).setString('brick-name', brick.path)
-  const { socket } = bricks.spec(volume, brick)
-  const answer = await askProcess(env, socket, 'STATUS', { name: brick.path, input })
-  return answer?.ret === 0 ? processState(detail, answer.output) : undefined
 }

@@ -36,6 +36,8 @@ export interface Brick {
   fsid: string
   /** Lines of the store that we do not interpret. */
   extra: [string, string][]
+  /** Taken down by `reset-brick start`; stays down until the commit or `volume start force`. */
+  offline?: boolean
 }
 
 export interface Volume {
@@ -97,11 +99,17 @@ export function brickVolfileName(volume: Volume, brick: Brick): string {
   return `${volume.name}.${brick.hostname}.${dashed(brick.path)}`
 }
 
-/** Options of `volume` that hold for every volume of the pool too are looked up here, own first. */
-export function optionOf(
-  volume: Volume,
-  pool: ReadonlyMap<string, string>,
-  key: string,
-): string | undefined {
-  return volume.options.get(key) ?? pool.get(key)
+/** The next version of a volume's definition. */
+export function changed(volume: Volume, members: Partial<Volume>): Volume {
+  return { ...volume, ...members, version: volume.version + 1 }
+}
+
+/** `HOST:/PATH`. */
+export function brickName({ hostname, path }: Pick<Brick, 'hostname' | 'path'>): string {
+  return `${hostname}:${path}`
+}
+
+/** UUIDs of the servers that host the bricks. */
+export function serversOf(bricks: readonly Brick[]): string[] {
+  return [...new Set(bricks.map(brick => brick.peer))]
 }

@@ -1,0 +1,114 @@
+/**
+ * The agent: what a command asks of each server, including the one on which it runs.
+ */
+
+import { ManagementError } from '@ashlar/contract'
+import { HealOperation } from '@ashlar/host'
+import type { Claims } from './bricks/claims.ts'
+import type { BrickSupervisor } from './bricks/supervisor.ts'
+import { crawlsOf } from './heal/crawls.ts'
+import { healRequest } from './heal/request.ts'
+import { canHeal, healIsEnabled } from './heal/spec.ts'
+import type { HealSupervisor } from './heal/supervisor.ts'
+import type { Hooks } from './hooks.ts'
+import type { AgentProcedure, Pool } from './pool/pool.ts'
+import type { Caller, Handlers, ReplyOf, RequestOf } from './pool/transport/procedures.ts'
+import type { Reconciler } from './reconciler.ts'
+import type { Position } from './store/epoch.ts'
+import { verifyBrick } from './volume/brick-directory.ts'
+import { realPathOf } from './volume/brick-location.ts'
+import { localProcesses } from './volume/local-status.ts'
+import { leafCount, type Volume } from './volume/volume.ts'
+
+/** The self-heal daemon replies as soon as a sweep has begun. */
+const SWEEP_START_MS_MAX = 5_000
+/** It asks the bricks for their counts, which takes as long as the slowest brick. */
+export const HEAL_REPLY_MS_MAX = 60_000
+
+export interface AgentDeps {
+  readonly pool: Pool
+  readonly reconciler: Reconciler
+  readonly claims: Claims
+  readonly bricks: BrickSupervisor
+  readonly healer: HealSupervisor
+  readonly hooks: Hooks
+}
+
+export function agentHandlers(deps: AgentDeps): Handlers<AgentProcedure> {
+  const { env, state } = deps.pool
+  return {
+    prepare: (request, caller) => prepare(deps, request, caller),
+    apply: (request, caller) => apply(deps, request, caller),
+    realPath: ({ path }) => ({ path: realPathOf(path) }),
+    status: request =>
+      localProcesses(volumeNamed(deps, request.volume), request, { ...deps, env, state }),
+    heal: request => heal(deps, request),
+  }
+}
+
+async function prepare(
+  deps: AgentDeps,
+  { position, claim, verify, hook }: RequestOf<'prepare'>,
+  caller: Caller,
+): Promise<ReplyOf<'prepare'>> {
+  await catchUp(deps, position, caller)
+  if (verify !== undefined) {
+    const volume = volumeNamed(deps, verify.volume)
+    for (const { hostname: host, path } of deps.pool.state.localBricks(volume)) {
+      verifyBrick({ host, path }, volume, verify.force)
+    }
+  }
+  if (hook !== undefined) await deps.hooks.pre(hook.operation, hook.volume, hook.words)
+  if (claim === undefined) return { claimed: [] }
+  // An interrupted operation may still hold these directories; the pass releases them.
+  await deps.reconciler.run()
+  return { claimed: deps.claims.claim(claim.volume, claim.force) }
+}
+
+async function apply(
+  deps: AgentDeps,
+  request: RequestOf<'apply'>,
+  caller: Caller,
+): Promise<ReplyOf<'apply'>> {
+  const { reconciler, healer, hooks, pool } = deps
+  const { volume: name, hook } = request
+  await catchUp(deps, request.position, caller)
+  await reconciler.run(request.restart === true ? name : undefined)
+  const volume = pool.state.volume(name ?? '')
+  if (request.heal === true && volume?.status === 'started' && canHeal(volume)) {
+    const sweep = healRequest(volume, HealOperation.INDEX)
+    if (healIsEnabled(volume)) await healer.ask(sweep, SWEEP_START_MS_MAX)
+  }
+  if (hook !== undefined) hooks.post(hook.operation, hook.volume, hook.words)
+  return { failures: name === undefined ? [] : reconciler.failures(name) }
+}
+
+async function heal(deps: AgentDeps, request: RequestOf<'heal'>): Promise<ReplyOf<'heal'>> {
+  const volume = volumeNamed(deps, request.volume)
+  const input = healRequest(volume, HealOperation[request.operation])
+  const reply = await deps.healer.ask(input, HEAL_REPLY_MS_MAX)
+  if (reply === undefined || reply.ret < 0) {
+    throw new ManagementError(
+      'HEAL_UNAVAILABLE',
+      'Self-heal daemon is not running. Check self-heal daemon log file.',
+    )
+  }
+  const width = leafCount(volume)
+  const bricks = volume.bricks.map(({ hostname: host, path }, n) => {
+    const [set, child] = [Math.floor(n / width), n % width]
+    const count = reply.output.getNumber(`${set}-${child}-hardlinks`) ?? null
+    return { host, path, count, crawls: crawlsOf(reply.output, set, child) }
+  })
+  return { bricks }
+}
+
+async function catchUp({ pool }: AgentDeps, position: Position, caller: Caller): Promise<void> {
+  const link = pool.links.get(caller.uuid ?? '')
+  if (link !== undefined) await pool.sync.reach(position, link)
+}
+
+function volumeNamed({ pool }: AgentDeps, name: string): Volume {
+  const volume = pool.state.volume(name)
+  if (volume !== undefined) return volume
+  throw new ManagementError('VOLUME_NOT_FOUND', `Volume ${name} does not exist`)
+}

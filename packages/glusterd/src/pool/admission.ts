@@ -1,0 +1,115 @@
+/**
+ * Admission: the probed server's side of `peer probe`.
+ *
+ *   free --hello--> reserved (10 s) --join--> joining --own commit--> member
+ *
+ * The server commits its membership itself, after it has saved the pool's copy. So the pool never
+ * has a member that does not know it, whichever side crashes.
+ */
+
+import { ManagementError } from '@ashlar/contract'
+import { PeerState, withPeer } from '../store/definition.ts'
+import type { PoolContext } from './context.ts'
+import type { CopySync } from './copy-sync.ts'
+import { findEtcd } from './etcd/process.ts'
+import type { Caller, Handlers, ReplyOf, RequestOf } from './transport/procedures.ts'
+import { prove, readJoinToken, verify } from './transport/proof.ts'
+
+/** Other probes wait this long for the caller. Its own join is accepted until one takes over. */
+const RESERVATION_MS = 10_000
+
+export class Admission {
+  /** Set while this server runs a probe of its own. */
+  probing = false
+  readonly #pool: PoolContext
+  readonly #sync: CopySync
+  #reservation: { readonly fingerprint: string; readonly until: number } | undefined
+
+  constructor(pool: PoolContext, sync: CopySync) {
+    this.#pool = pool
+    this.#sync = sync
+  }
+
+  readonly handlers: Handlers<'hello' | 'join'> = {
+    hello: (request, caller) => this.#hello(request, caller),
+    join: (_request, caller) => this.#join(caller),
+  }
+
+  /** True while another server's probe of this one is under way. */
+  get reserved(): boolean {
+    return (this.#reservation?.until ?? 0) > this.#pool.env.clock.monotonic() || this.#joining
+  }
+
+  /** Commits joining → member. Does nothing in any other state. */
+  async confirm(): Promise<void> {
+    const { state, store } = this.#pool
+    if (!this.#joining) return
+    await store.update(definition => {
+      const self = definition.peers.get(state.serverId)
+      if (self?.state !== PeerState.JOINING) return undefined
+      return withPeer(definition, { ...self, state: PeerState.MEMBER })
+    })
+  }
+
+  get #joining(): boolean {
+    const { definition, serverId } = this.#pool.state
+    return definition.peers.get(serverId)?.state === PeerState.JOINING
+  }
+
+  /** A joining server is still free for the pool whose probe was interrupted. */
+  #isFree(caller: Caller): boolean {
+    const { peers, volumes, operations } = this.#pool.state.definition
+    if (this.#joining) return caller.uuid !== undefined
+    return peers.size + volumes.size + operations.size === 0
+  }
+
+  async #hello(request: RequestOf<'hello'>, caller: Caller): Promise<ReplyOf<'hello'>> {
+    const { state, settings, identity, hosts, env } = this.#pool
+    const { fingerprint } = await identity.credentials()
+    const exchange = { caller: caller.fingerprint, callee: fingerprint }
+    const token = readJoinToken(settings.joinTokenFile)
+    const uuid = state.serverId
+    if (!verify(token, 'caller', exchange, request.proof)) {
+      env.log.warning('refused a probe with a wrong join token', { from: caller.address })
+      return { uuid, verdict: 'wrong-token', callerName: caller.address }
+    }
+    const callerName = await hosts.nameOf(caller.address)
+    const proof = token === undefined ? undefined : prove(token, 'callee', exchange)
+    return { uuid, verdict: this.#reserve(request, caller), callerName, proof }
+  }
+
+  #reserve(request: RequestOf<'hello'>, caller: Caller): ReplyOf<'hello'>['verdict'] {
+    const { state, settings, env } = this.#pool
+    if (!this.#isFree(caller) || request.uuid === state.serverId) return 'occupied'
+    if (request.needsEtcd && findEtcd(settings.etcdProgram) === undefined) return 'no-etcd'
+    const now = env.clock.monotonic()
+    const held = this.#reservation
+    if (held !== undefined && held.until > now && held.fingerprint !== caller.fingerprint) {
+      return 'busy'
+    }
+    // Of two servers that probe each other at the same time, the lower UUID goes on.
+    if (this.probing && state.serverId < request.uuid) return 'busy'
+    this.#reservation = { fingerprint: caller.fingerprint, until: now + RESERVATION_MS }
+    return 'accepted'
+  }
+
+  async #join(caller: Caller): Promise<ReplyOf<'join'>> {
+    const { state, identity, links } = this.#pool
+    if (this.#reservation?.fingerprint !== caller.fingerprint) {
+      throw new ManagementError('PEER_REFUSED', 'this server is not reserved for the caller')
+    }
+    try {
+      const copy = await this.#sync.fetch({ host: caller.address, fingerprint: caller.fingerprint })
+      const { fingerprint } = await identity.credentials()
+      const listed = copy.definition.peers.get(state.serverId)?.fingerprint === fingerprint
+      if (copy.epoch.id === state.epoch?.id) state.accept(copy.definition)
+      else if (listed && this.#isFree(caller)) state.commit(copy)
+      else throw new ManagementError('PEER_REFUSED', 'this server is no longer free to join')
+      await this.confirm()
+    } finally {
+      this.#reservation = undefined
+    }
+    await links.settled()
+    return {}
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * CopySync: keeps the local copy as new as the newest one that a peer has. Copies hold committed
+ * generations only, so a server catches up from any peer, even while etcd has no quorum. It also
+ * acts on the news that this server was detached.
+ */
+
+import { Mutex } from '@ashlar/core'
+import { type Definition, emptyDefinition, PeerState } from '../store/definition.ts'
+import { type Epoch, hasDiverged, isAhead, type Position } from '../store/epoch.ts'
+import { deserialize, serialize } from '../store/records.ts'
+import type { PoolContext } from './context.ts'
+import type { PeerLink } from './peer-link.ts'
+import type { Target } from './transport/client.ts'
+import type { Handlers } from './transport/procedures.ts'
+
+const FETCH_MS_MAX = 10_000
+
+export class CopySync {
+  /** Called before a copy that lacks some of this server's changes replaces the local one. */
+  onDiverged: (next: Definition) => void = () => undefined
+  readonly #pool: PoolContext
+  readonly #mutex = new Mutex()
+
+  constructor(pool: PoolContext) {
+    this.#pool = pool
+  }
+
+  readonly handlers: Handlers<'ping' | 'fetch' | 'recheck'> = {
+    ping: (_request, { uuid, fingerprint, address }) => {
+      const { state, links } = this.#pool
+      if (uuid !== undefined) {
+        links.get(uuid)?.heardFrom(address)
+        return { standing: 'member', position: state.position }
+      }
+      return state.definition.detached.includes(fingerprint)
+        ? { standing: 'detached', position: state.position }
+        : { standing: 'unknown' }
+    },
+    fetch: () => {
+      const { epoch, definition } = this.#pool.state
+      if (epoch === undefined) throw new Error('only the members of an epoch are authenticated')
+      return { epoch, definition: serialize(definition) }
+    },
+    recheck: async () => {
+      await this.#pool.links.check()
+      return {}
+    },
+  }
+
+  /** Acts on the reply to a heartbeat. */
+  async observe(link: PeerLink): Promise<void> {
+    const { state, links } = this.#pool
+    const self = state.definition.peers.get(state.serverId)
+    const { standing, position } = link
+    if (self === undefined) return
+    if (standing === 'detached') {
+      // A peer whose copy predates this server's admission speaks of an earlier membership.
+      const outdated =
+        position?.epochId === state.position.epochId && position.generation < self.joined
+      if (!outdated) this.leave('it was detached')
+    } else if (self.state === PeerState.JOINING) {
+      if (links.all().every(each => each.standing === 'unknown')) this.leave('the probe was undone')
+    }
+    if (standing === 'member' && position !== undefined) await this.reach(position, link)
+  }
+
+  /** Fetches the peer's copy unless the local one has reached `position`. */
+  reach(position: Position, link: PeerLink): Promise<void> {
+    const { state } = this.#pool
+    const behind = (): boolean => state.epoch !== undefined && isAhead(position, state.position)
+    if (!behind()) return Promise.resolve()
+    return this.#mutex.run(async () => {
+      if (!behind()) return
+      const { epoch, definition } = await link.call('fetch', {}, FETCH_MS_MAX)
+      if (state.epoch !== undefined) this.follow(epoch, deserialize(definition, state.definition))
+    })
+  }
+
+  /** Fetches the copy of a server that is not linked yet. */
+  async fetch(target: Target): Promise<{ epoch: Epoch; definition: Definition }> {
+    const reply = await this.#pool.client.call(target, 'fetch', {}, { timeoutMs: FETCH_MS_MAX })
+    return { epoch: reply.epoch, definition: deserialize(reply.definition) }
+  }
+
+  /** Installs a copy if it is of a later generation or a later epoch. */
+  follow(epoch: Epoch, definition: Definition): void {
+    const { state, env } = this.#pool
+    if (epoch.id === state.epoch?.id) return state.accept(definition)
+    if (epoch.number <= state.position.epoch) return
+    const diverged =
+      state.epoch === undefined
+        ? state.volumes().some(v => v.version > (definition.volumes.get(v.name)?.version ?? 0))
+        : hasDiverged(state.position, epoch)
+    if (diverged) {
+      const file = state.copyFile.keepDiverged({ definition: state.definition, epoch: state.epoch })
+      env.log.error('the pool was recovered without changes that this server had', { file })
+      this.onDiverged(definition)
+    }
+    state.commit({ definition, epoch })
+    env.log.info('following a new epoch', { number: epoch.number, id: epoch.id })
+  }
+
+  /** Becomes a single server without volumes. The files on its bricks stay. */
+  leave(reason: string): void {
+    const { state, identity, env } = this.#pool
+    state.commit({ definition: emptyDefinition(state.definition.opVersion), epoch: undefined })
+    identity.discard()
+    env.log.info('this server has left the pool', { reason })
+  }
+}

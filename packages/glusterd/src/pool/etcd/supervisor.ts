@@ -1,0 +1,161 @@
+/**
+ * EtcdSupervisor: runs this server's etcd member for as long as the cluster lists it. The member's
+ * directory is `pool/etcd-EPOCH-ID`; directories of other epochs are obsolete and are deleted.
+ */
+
+import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { type Env, Mutex } from '@ashlar/core'
+import { poolPorts, type Settings } from '../../settings.ts'
+import { type Peer, peerName } from '../../store/definition.ts'
+import type { Epoch } from '../../store/epoch.ts'
+import { commitFile, readIfPresent } from '../../store/files.ts'
+import type { LocalState } from '../../store/local-state.ts'
+import { issueCertificate } from '../transport/certificates.ts'
+import { httpsUrl } from '../transport/https-json.ts'
+import type { EtcdCluster, Member } from './cluster.ts'
+import { type EtcdLaunch, EtcdProcess } from './process.ts'
+
+/** A member that needs a restart sooner than this after the last one has failed. */
+const HEALTHY_RUN_MS = 60_000
+const BACKOFF_MS_MIN = 1_000
+const BACKOFF_MS_MAX = 30_000
+/** After this many failures in a row its data counts as damaged, and it rejoins without it. */
+const FAILURES_MAX = 5
+
+export interface EtcdSupervisorDeps {
+  readonly env: Env
+  readonly settings: Settings
+  readonly state: LocalState
+}
+
+export class EtcdSupervisor {
+  readonly #deps: EtcdSupervisorDeps
+  readonly #process: EtcdProcess
+  readonly #mutex = new Mutex()
+  #startedAt = -Infinity
+  #failures = 0
+
+  constructor(deps: EtcdSupervisorDeps) {
+    this.#deps = deps
+    this.#process = new EtcdProcess(deps.settings, deps.env, deps.state.serverId)
+    if (this.#directories().length > 0) this.#process.adopt()
+  }
+
+  /**
+   * Starts the first member of a new epoch and runs `seed`, which must make that epoch current.
+   * `seed` receives a check that throws once etcd has exited. After a failure or a crash the new
+   * directory is obsolete, and the member of the previous epoch starts again.
+   */
+  found(epoch: Epoch, self: Peer, seed: (checkAlive: () => void) => Promise<void>): Promise<void> {
+    return this.#mutex.run(async () => {
+      const { settings } = this.#deps
+      await this.#process.stop()
+      const url = httpsUrl(peerName(self), poolPorts(settings).etcdPeer)
+      await this.#start(epoch, self, { cluster: [`${self.uuid}=${url}`], founder: true })
+      await seed(() => {
+        if (this.#process.directory !== undefined) return
+        throw new Error(`etcd has exited; see ${this.#process.logFile}`)
+      })
+    })
+  }
+
+  /** Needs no quorum: deletes obsolete members, and restarts the current one if it has data. */
+  keepRunning(): Promise<void> {
+    return this.#mutex.run(async () => {
+      const current = this.#current()
+      for (const directory of this.#directories()) {
+        if (directory !== current?.directory) await this.#discard(directory)
+      }
+      if (current !== undefined && hasData(current.directory) && this.#mayStart()) {
+        await this.#start(current.epoch, current.self, undefined)
+      }
+    })
+  }
+
+  /** Joins or leaves the cluster, as its current member list says. */
+  follow(epochId: string, members: readonly Member[], cluster: EtcdCluster): Promise<void> {
+    return this.#mutex.run(async () => {
+      const current = this.#current()
+      if (current?.epoch.id !== epochId) return
+      const { epoch, self, directory } = current
+      const own = members.find(member => member.server === self.uuid)
+      const idFile = join(directory, 'member-id')
+      const storedId = readIfPresent(idFile)
+      if (own === undefined || (storedId !== undefined && storedId !== own.id)) {
+        await this.#discard(directory)
+      }
+      if (own === undefined) return
+      const running = this.#process.directory !== undefined
+      const started = own.clientUrl !== undefined
+      if (!running && (this.#failures >= FAILURES_MAX || (started && !hasData(directory)))) {
+        // A voter that has forgotten its votes must not come back under the same id.
+        this.#deps.env.log.warning('the data of the etcd member is lost; it joins again')
+        await cluster.remove(own)
+        return this.#discard(directory)
+      }
+      if (!existsSync(idFile)) {
+        mkdirSync(directory, { recursive: true, mode: 0o700 })
+        commitFile(idFile, own.id)
+      }
+      if (hasData(directory) || !this.#mayStart()) return
+      const names = members.map(({ server, id, peerUrl }) => `${server ?? id}=${peerUrl}`)
+      await this.#start(epoch, self, { cluster: names, founder: false })
+    })
+  }
+
+  #current(): { epoch: Epoch; self: Peer; directory: string } | undefined {
+    const { epoch, definition, serverId } = this.#deps.state
+    const self = definition.peers.get(serverId)
+    if (epoch?.etcd.kind !== 'managed' || self === undefined) return undefined
+    return { epoch, self, directory: this.#directoryOf(epoch) }
+  }
+
+  #mayStart(): boolean {
+    if (this.#process.directory !== undefined) return false
+    const backoff = Math.min(BACKOFF_MS_MIN * 2 ** this.#failures, BACKOFF_MS_MAX)
+    return this.#deps.env.clock.monotonic() - this.#startedAt >= backoff
+  }
+
+  async #start(epoch: Epoch, self: Peer, initial: EtcdLaunch['initial']): Promise<void> {
+    const { clock } = this.#deps.env
+    if (epoch.etcd.kind !== 'managed') return
+    const { authority } = epoch.etcd
+    const now = clock.monotonic()
+    const healthy = now - this.#startedAt > HEALTHY_RUN_MS
+    this.#failures = healthy ? 0 : this.#failures + 1
+    this.#startedAt = now
+    const subject = { serverId: self.uuid, hostnames: self.hostnames }
+    await this.#process.start({
+      directory: this.#directoryOf(epoch),
+      epochId: epoch.id,
+      host: peerName(self),
+      authority: authority.cert,
+      certificate: await issueCertificate(clock, authority, subject),
+      initial,
+    })
+  }
+
+  async #discard(directory: string): Promise<void> {
+    if (!existsSync(directory)) return
+    if (this.#process.directory === directory) await this.#process.stop()
+    rmSync(directory, { recursive: true, force: true })
+    this.#startedAt = -Infinity
+    this.#failures = 0
+  }
+
+  #directoryOf(epoch: Epoch): string {
+    return join(this.#deps.state.copyFile.directory, `etcd-${epoch.id}`)
+  }
+
+  #directories(): string[] {
+    const { directory } = this.#deps.state.copyFile
+    return readdirSync(directory)
+      .filter(name => name.startsWith('etcd-'))
+      .map(name => join(directory, name))
+  }
+}
+
+function hasData(directory: string): boolean {
+  return existsSync(join(directory, 'data/member/wal'))
+}

@@ -1,0 +1,187 @@
+/**
+ * Keeper: the background duties that finish or undo what commands have left. Every server looks
+ * after its own etcd member and its own operations. The connected member with the lowest UUID also
+ * changes the voters, completes detaches and expires what a dead server left behind. Every step is
+ * derived from stored state and is fenced by etcd, so two keepers at a time do no harm.
+ */
+
+import { poolPorts } from '../settings.ts'
+import {
+  type Operation,
+  type Peer,
+  peerName,
+  PeerState,
+  withoutOperation,
+  withoutPeer,
+  withPeerDetached,
+} from '../store/definition.ts'
+import { Periodic } from '../periodic.ts'
+import type { Admission } from './admission.ts'
+import type { PoolContext } from './context.ts'
+import type { CopySync } from './copy-sync.ts'
+import type { EtcdCluster, Member } from './etcd/cluster.ts'
+import { nextVoterStep, type VoterStep } from './etcd/voters.ts'
+import { JOIN_MS_MAX } from './probe.ts'
+import type { Takeover } from './takeover.ts'
+import { httpsUrl } from './transport/https-json.ts'
+
+const INTERVAL_MS = 2_000
+/** While voters change: etcd refuses a step for up to 5 s after the previous one. */
+const STEP_RETRY_MS = 300
+/** An operation is undone when its server has been disconnected for this long. */
+const OWNER_DOWN_MS_MAX = 10_000
+
+export interface KeeperDeps {
+  readonly sync: CopySync
+  readonly admission: Admission
+  readonly takeover: Takeover
+}
+
+export class Keeper {
+  /** Ids of the operations that commands of this process are running. */
+  readonly activeOperations = new Set<string>()
+  readonly #pool: PoolContext
+  readonly #deps: KeeperDeps
+  readonly #periodic: Periodic
+  /** When each joining record was first seen, by the generation that added it. */
+  readonly #joiningSince = new Map<number, number>()
+
+  constructor(pool: PoolContext, deps: KeeperDeps) {
+    this.#pool = pool
+    this.#deps = deps
+    this.#periodic = new Periodic(pool.env, 'pool upkeep', INTERVAL_MS, () => this.#run())
+  }
+
+  wake(): void {
+    this.#periodic.wake()
+  }
+
+  stop(): Promise<void> {
+    return this.#periodic.stop()
+  }
+
+  /** Deletes the records of operations that no command will continue, which undoes them. */
+  async undoAbandoned(ofOtherServers: boolean): Promise<void> {
+    const { state, store, links, env } = this.#pool
+    const isAbandoned = ({ id, owner }: Operation): boolean =>
+      owner === state.serverId
+        ? !this.activeOperations.has(id)
+        : ofOtherServers && (links.get(owner)?.downMs ?? Infinity) > OWNER_DOWN_MS_MAX
+    for (const [volume, operation] of state.definition.operations) {
+      if (!isAbandoned(operation)) continue
+      await store.update(definition =>
+        definition.operations.get(volume)?.id === operation.id
+          ? withoutOperation(definition, volume)
+          : undefined,
+      )
+      env.log.warning('undid an interrupted command', { volume })
+    }
+  }
+
+  async #run(): Promise<void> {
+    const { state, store, etcd } = this.#pool
+    state.flush()
+    if (this.#isRemoved()) this.#deps.sync.leave('the pool no longer lists it')
+    await this.#dissolveIfAlone()
+    await etcd.keepRunning()
+    if (state.frozen) return this.#deps.takeover.step()
+    await store.poll()
+    await this.#deps.admission.confirm()
+    await this.undoAbandoned(this.#isKeeper())
+    const { epoch } = state
+    if (epoch === undefined) return
+    const { cluster } = await store.connection(epoch)
+    const members = (await cluster?.members(state.definition.peers.values())) ?? []
+    if (cluster !== undefined) await etcd.follow(epoch.id, members, cluster)
+    if (!this.#isKeeper() || state.epoch?.id !== epoch.id) return
+    await this.#expireJoining()
+    const step = cluster === undefined ? undefined : this.#nextStep(members)
+    // A detach is complete only when the remaining voters no longer need that server or each other.
+    if (step === undefined || step.kind === 'add') await this.#completeDetaches(members)
+    if (cluster === undefined || step === undefined) return
+    this.#periodic.wake(STEP_RETRY_MS)
+    await this.#take(step, cluster)
+  }
+
+  #isRemoved(): boolean {
+    const { epoch, definition, serverId } = this.#pool.state
+    return epoch !== undefined && !definition.peers.has(serverId)
+  }
+
+  #isKeeper(): boolean {
+    const { state, links } = this.#pool
+    if (state.definition.peers.get(state.serverId)?.state !== PeerState.MEMBER) return false
+    return !links.members().some(link => link.responsive && link.peer.uuid < state.serverId)
+  }
+
+  /**
+   * The last server goes back to its files. That needs no quorum: a leaving server commits nothing,
+   * so the local copy is the latest.
+   */
+  async #dissolveIfAlone(): Promise<void> {
+    const { state, store, env } = this.#pool
+    const { epoch, definition } = state
+    const others = state.peers()
+    if (epoch === undefined || this.#deps.admission.probing) return
+    if (others.some(peer => peer.state !== PeerState.LEAVING)) return
+    const alone = withoutPeer(others.reduce(withPeerDetached, definition), state.serverId)
+    state.commit({ definition: { ...alone, generation: alone.generation + 1 }, epoch: undefined })
+    env.log.info('this is the last server of the pool; it no longer uses etcd')
+    if (epoch.etcd.kind === 'external') await (await store.connection(epoch)).ledger.erase()
+    store.close()
+  }
+
+  async #expireJoining(): Promise<void> {
+    const { state, store, env } = this.#pool
+    const joining = state.peers().filter(peer => peer.state === PeerState.JOINING)
+    if (joining.length === 0) this.#joiningSince.clear()
+    const now = env.clock.monotonic()
+    for (const { uuid, joined } of joining) {
+      const since = this.#joiningSince.get(joined) ?? now
+      this.#joiningSince.set(joined, since)
+      if (now - since < JOIN_MS_MAX) continue
+      await store.update(definition => {
+        const peer = definition.peers.get(uuid)
+        const expired = peer?.state === PeerState.JOINING && peer.joined === joined
+        return expired ? withoutPeer(definition, uuid) : undefined
+      })
+    }
+  }
+
+  async #completeDetaches(members: readonly Member[]): Promise<void> {
+    const { state, store } = this.#pool
+    const done = (peer: Peer): boolean =>
+      peer.state === PeerState.LEAVING && !members.some(({ server }) => server === peer.uuid)
+    if (!state.peers().some(done)) return
+    await store.update(definition =>
+      [...definition.peers.values()].filter(done).reduce(withPeerDetached, definition),
+    )
+  }
+
+  #nextStep(members: readonly Member[]): VoterStep | undefined {
+    const { state, links } = this.#pool
+    const others = links
+      .members()
+      .filter(link => link.peer.fingerprint !== undefined)
+      // A link that has just been created has not been down for any time, but is not up either.
+      .map(link => ({ uuid: link.peer.uuid, downMs: link.connected ? 0 : link.downMs + 1 }))
+    return nextVoterStep(members, [{ uuid: state.serverId, downMs: 0 }, ...others])
+  }
+
+  async #take(step: VoterStep, cluster: EtcdCluster): Promise<void> {
+    const { state, settings, env } = this.#pool
+    try {
+      if (step.kind === 'add') {
+        const peer = state.definition.peers.get(step.server)
+        if (peer === undefined) return
+        await cluster.addLearner(httpsUrl(peerName(peer), poolPorts(settings).etcdPeer))
+      } else if (step.kind === 'move-leadership') {
+        await cluster.moveLeadership(step.leader, step.target)
+      } else await cluster[step.kind](step.member)
+      env.log.info('changed the voters of etcd', { step: step.kind })
+    } catch (error) {
+      const reason = (error as Error).message
+      env.log.debug('etcd has postponed a change of its voters', { step: step.kind, reason })
+    }
+  }
+}

@@ -1,0 +1,195 @@
+/**
+ * PeerLink: the heartbeat to one other server. "Connected" in `peer status`, and server quorum,
+ * come from these links and never from etcd.
+ */
+
+import { setMaxListeners } from 'node:events'
+import { connect } from 'node:net'
+import { delay, type Env } from '@ashlar/core'
+import { type Peer, peerName } from '../store/definition.ts'
+import type { Position } from '../store/epoch.ts'
+import type { Hosts } from './hosts.ts'
+import { type PoolClient, UnreachableError } from './transport/client.ts'
+import type { ProcedureName, ReplyOf, RequestOf } from './transport/procedures.ts'
+
+const PING_INTERVAL_MS = 2_000
+/** A connected server that is silent for this long is disconnected. */
+const PING_MS_MAX = 10_000
+/** The limit for a disconnected server, and the delay after which queries skip a connected one. */
+export const PROMPT_MS_MAX = 3_000
+const RESOLVE_INTERVAL_MS = 60_000
+
+export interface PeerLinkDeps {
+  readonly env: Env
+  readonly client: PoolClient
+  readonly hosts: Hosts
+  readonly managementPort: number
+  /** Called after every heartbeat; the next one waits for it. Must not reject. */
+  readonly observed: (link: PeerLink, connectionChanged: boolean) => Promise<void>
+}
+
+export class PeerLink {
+  peer: Peer
+  connected = false
+  /** What the peer said of this server in its last reply. */
+  standing: ReplyOf<'ping'>['standing'] | undefined
+  position: Position | undefined
+  /** The addresses of its names, and those from which it has called with its key. */
+  addresses: ReadonlySet<string> = new Set()
+  /** Settles with the first heartbeat, and with each one that `check` has requested. */
+  checked: Promise<void>
+  readonly #deps: PeerLinkDeps
+  #disconnectedAt: number
+  #pingSentAt: number | undefined
+  #resolvedAt = -Infinity
+  #nameIndex = 0
+  #waiters: (() => void)[] = []
+  #pause = new AbortController()
+  /** Aborts the calls in flight when the heartbeat fails. */
+  #connection = abortable()
+  #stopped = false
+
+  constructor(peer: Peer, deps: PeerLinkDeps) {
+    this.peer = peer
+    this.#deps = deps
+    this.#disconnectedAt = deps.env.clock.monotonic()
+    this.checked = new Promise(resolve => this.#waiters.push(resolve))
+    void this.#run()
+  }
+
+  /** The name that is being used: after a failure the next of the peer's names is tried. */
+  get host(): string {
+    const { hostnames } = this.peer
+    return hostnames[this.#nameIndex % hostnames.length] ?? peerName(this.peer)
+  }
+
+  /** Connected, runs Ashlar, and its heartbeat is not overdue. */
+  get responsive(): boolean {
+    const waited = this.#deps.env.clock.monotonic() - (this.#pingSentAt ?? Infinity)
+    return this.connected && this.peer.fingerprint !== undefined && waited < PROMPT_MS_MAX
+  }
+
+  /** 0 while connected. */
+  get downMs(): number {
+    return this.connected ? 0 : this.#deps.env.clock.monotonic() - this.#disconnectedAt
+  }
+
+  /** Sends a heartbeat now, or right after the one in flight, and resolves when it is processed. */
+  check(): Promise<void> {
+    if (this.#stopped) return Promise.resolve()
+    if (this.#waiters.length === 0) {
+      this.checked = new Promise(resolve => this.#waiters.push(resolve))
+    }
+    this.#pause.abort()
+    return this.checked
+  }
+
+  /** A call has failed: sends the next heartbeat now, without making anything wait for it. */
+  recheck(): void {
+    this.#pause.abort()
+  }
+
+  /** The peer has called from `address` with its key. */
+  heardFrom(address: string): void {
+    if (!this.addresses.has(address)) this.addresses = new Set([...this.addresses, address])
+    if (!this.connected) void this.check()
+  }
+
+  /** Rejects with UnreachableError at the timeout, or as soon as the heartbeat fails. */
+  async call<N extends ProcedureName>(
+    name: N,
+    request: RequestOf<N>,
+    timeoutMs: number,
+  ): Promise<ReplyOf<N>> {
+    const { fingerprint } = this.peer
+    if (fingerprint === undefined) throw new UnreachableError(`${this.host} does not run Ashlar`)
+    const options = { timeoutMs, signal: this.#connection.signal }
+    return this.#deps.client.call({ host: this.host, fingerprint }, name, request, options)
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.#pause.abort()
+    this.#connection.abort()
+  }
+
+  async #run(): Promise<void> {
+    const { clock } = this.#deps.env
+    while (!this.#stopped) {
+      const waiters = this.#waiters.splice(0)
+      this.#pause = new AbortController()
+      const changed = await this.#beat()
+      if (!this.#stopped) await this.#deps.observed(this, changed)
+      for (const resolve of waiters) resolve()
+      await delay(clock, PING_INTERVAL_MS, this.#pause.signal)
+    }
+    for (const resolve of this.#waiters.splice(0)) resolve()
+  }
+
+  /** Returns true if `connected` has changed. */
+  async #beat(): Promise<boolean> {
+    const { env, hosts } = this.#deps
+    const now = env.clock.monotonic()
+    if (now - this.#resolvedAt > RESOLVE_INTERVAL_MS) {
+      this.#resolvedAt = now
+      void hosts.addressesOf(this.peer).then(addresses => {
+        if (addresses.length > 0) this.addresses = new Set(addresses)
+      })
+    }
+    this.#pingSentAt = now
+    let failure: string | undefined
+    try {
+      await this.#ping()
+    } catch (error) {
+      failure = (error as Error).message
+      this.#nameIndex += 1
+    }
+    this.#pingSentAt = undefined
+    const connected = failure === undefined
+    if (connected === this.connected || this.#stopped) return false
+    this.connected = connected
+    const peer = peerName(this.peer)
+    if (failure === undefined) env.log.info('peer connected', { peer })
+    else {
+      env.log.warning('peer disconnected', { peer, reason: failure })
+      this.#disconnectedAt = env.clock.monotonic()
+      this.#connection.abort()
+      this.#connection = abortable()
+    }
+    return true
+  }
+
+  async #ping(): Promise<void> {
+    if (this.peer.fingerprint === undefined) return this.#connectToManagementPort()
+    try {
+      const reply = await this.call('ping', {}, this.connected ? PING_MS_MAX : PROMPT_MS_MAX)
+      this.standing = reply.standing
+      this.position = reply.position
+    } catch (error) {
+      this.standing = undefined
+      this.position = undefined
+      throw error
+    }
+    if (this.standing !== 'member') throw new Error('it does not know this server as a member')
+  }
+
+  /** A server that still runs GlusterFS has no pool API. */
+  #connectToManagementPort(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const port = this.#deps.managementPort
+      const socket = connect({ host: this.host, port, timeout: PROMPT_MS_MAX }, () => {
+        socket.destroy()
+        resolve()
+      })
+      socket.on('error', reject)
+      socket.on('timeout', () => socket.destroy(new Error('connection timed out')))
+    })
+  }
+}
+
+/** Any number of concurrent calls may listen to it. */
+function abortable(): AbortController {
+  const controller = new AbortController()
+  setMaxListeners(0, controller.signal)
+  return controller
+}

@@ -1,0 +1,180 @@
+/**
+ * PoolStore: reads and changes the committed definition. On a single server the local copy is
+ * authoritative. In a pool etcd orders the changes, and the local copy follows.
+ */
+
+import { ManagementError } from '@ashlar/contract'
+import { delay, type Env, Mutex } from '@ashlar/core'
+import type { Settings } from '../settings.ts'
+import { type Definition, peerName } from '../store/definition.ts'
+import { type Epoch, isConflict } from '../store/epoch.ts'
+import { StoreError } from '../store/files.ts'
+import type { LocalState } from '../store/local-state.ts'
+import { EtcdError } from './etcd/client.ts'
+import { connectEtcd, type EtcdConnection } from './etcd/connection.ts'
+import type { PeerLinks } from './peer-links.ts'
+
+/** Covers an election, and one request to a member that is frozen. */
+const QUORUM_WAIT_MS_MAX = 5_000
+const RETRY_MS = 100
+/** Attempts of one change while changes from other servers keep coming first. */
+const ATTEMPTS_MAX = 50
+
+/** Computes the next definition; undefined for no change. It may run several times. */
+export type Plan = (definition: Definition) => Definition | undefined
+
+export interface PoolStoreDeps {
+  readonly env: Env
+  readonly settings: Settings
+  readonly state: LocalState
+  readonly links: PeerLinks
+}
+
+export class PoolStore {
+  readonly #deps: PoolStoreDeps
+  /** The ledger's commit marker is per server, so this server commits one change at a time. */
+  readonly #commits = new Mutex()
+  #etcd: { readonly epochId: string; readonly connection: Promise<EtcdConnection> } | undefined
+
+  constructor(deps: PoolStoreDeps) {
+    this.#deps = deps
+  }
+
+  /** Returns the latest committed definition. Rejects with ManagementError if none can be made. */
+  async refresh(): Promise<Definition> {
+    this.#refuseUnordered()
+    const { state } = this.#deps
+    if (state.epoch === undefined) return state.definition
+    await this.#withQuorum('', () => this.poll())
+    return state.definition
+  }
+
+  /** One attempt to bring the local copy up to date. Rejects with EtcdError. */
+  async poll(): Promise<void> {
+    const { state } = this.#deps
+    const { epoch, definition } = state
+    if (epoch === undefined) return
+    const latest = await (await this.connection(epoch)).ledger.read(definition)
+    if (state.epoch?.id === epoch.id) state.accept(latest)
+  }
+
+  /** Commits what `plan` makes of the latest definition, and returns the result. */
+  update(plan: Plan): Promise<Definition> {
+    const { state, env } = this.#deps
+    return this.#commits.run(async () => {
+      for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
+        await this.refresh()
+        const { epoch, definition: base } = state
+        const planned = plan(base)
+        if (planned === undefined) return base
+        const next = { ...planned, generation: base.generation + 1 }
+        if (epoch === undefined) this.#commitLocally(next)
+        else if (!(await this.#commitToEtcd(epoch, base, next))) {
+          await delay(env.clock, env.random.integer(RETRY_MS))
+          continue
+        }
+        return next
+      }
+      throw new ManagementError(
+        'BUSY',
+        'Another transaction could be in progress. Please try again after some time.',
+      )
+    })
+  }
+
+  connection(epoch: Epoch): Promise<EtcdConnection> {
+    const { env, settings, state } = this.#deps
+    if (this.#etcd?.epochId === epoch.id) return this.#etcd.connection
+    this.close()
+    const connection = connectEtcd(epoch, {
+      clock: env.clock,
+      settings,
+      serverId: state.serverId,
+      servers: () => [...state.definition.peers.values()],
+    })
+    this.#etcd = { epochId: epoch.id, connection }
+    // A certificate file that is missing now may be there at the next attempt.
+    connection.catch(() => this.close())
+    return connection
+  }
+
+  close(): void {
+    this.#etcd?.connection.then(
+      ({ client }) => client.close(),
+      () => undefined,
+    )
+    this.#etcd = undefined
+  }
+
+  #commitLocally(definition: Definition): void {
+    try {
+      this.#deps.state.commit({ definition, epoch: undefined })
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error
+      throw new ManagementError('STATE_NOT_SAVED', `Nothing was changed: ${error.message}`)
+    }
+  }
+
+  async #commitToEtcd(epoch: Epoch, base: Definition, next: Definition): Promise<boolean> {
+    const { state, env } = this.#deps
+    const { ledger } = await this.connection(epoch)
+    const commit = { id: env.random.bytes(16).toString('hex'), serverId: state.serverId }
+    const caveat = ' Quorum was lost during the commit, so the change may still take effect.'
+    if (!(await this.#withQuorum(caveat, () => ledger.commit(base, next, commit)))) return false
+    if (state.epoch?.id !== epoch.id) return false
+    state.accept(next)
+    return true
+  }
+
+  async #withQuorum<T>(caveat: string, request: () => Promise<T>): Promise<T> {
+    const { clock, log } = this.#deps.env
+    const deadline = clock.monotonic() + QUORUM_WAIT_MS_MAX
+    for (;;) {
+      try {
+        return await request()
+      } catch (error) {
+        if (!(error instanceof EtcdError)) throw error
+        if (clock.monotonic() >= deadline) {
+          log.warning('etcd has no quorum', { reason: error.message })
+          throw new ManagementError('QUORUM_LOST', `${this.#noQuorum(error)}${caveat}`)
+        }
+      }
+      await delay(clock, RETRY_MS)
+    }
+  }
+
+  #noQuorum(error: EtcdError): string {
+    const { links, state } = this.#deps
+    const down = links.all().filter(link => !link.responsive)
+    const cause =
+      down.length > 0 && state.epoch?.etcd.kind === 'managed'
+        ? `Unreachable: ${down.map(link => peerName(link.peer)).join(', ')}. Bring them back`
+        : `etcd does not serve requests (${error.message}). Repair it`
+    return (
+      `Quorum not met. Volume operation not allowed. ${cause}, or, if that is impossible, ` +
+      "run 'gluster pool recover' on one surviving server."
+    )
+  }
+
+  /** Changes that no single etcd orders would make the servers' copies diverge. */
+  #refuseUnordered(): void {
+    const { state, links } = this.#deps
+    if (state.frozen) {
+      throw new ManagementError(
+        'QUORUM_LOST',
+        'This GlusterFS pool is being taken over. No change is possible until every server runs ' +
+          "Ashlar's glusterd; see 'gluster pool status'. If a server is lost for good, run " +
+          "'gluster pool recover'.",
+      )
+    }
+    const rival = links
+      .all()
+      .find(({ position }) => position && isConflict(position, state.position))
+    if (rival === undefined) return
+    throw new ManagementError(
+      'QUORUM_LOST',
+      `This server and ${peerName(rival.peer)} were recovered separately. Run 'gluster pool ` +
+        "recover' once more, on the server whose volume definitions are to be kept.",
+    )
+  }
+}

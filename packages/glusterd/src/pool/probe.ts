@@ -1,0 +1,198 @@
+/**
+ * `peer probe`, on the server that runs it. The target is recorded as joining, and becomes a member
+ * by its own commit (admission.ts). A joining record that is left by a crash expires (keeper.ts).
+ */
+
+import { ManagementError, type ProbeResult } from '@ashlar/contract'
+import { delay } from '@ashlar/core'
+import { poolPorts } from '../settings.ts'
+import { type Peer, PeerState, withoutPeer, withPeer } from '../store/definition.ts'
+import type { Admission } from './admission.ts'
+import type { PoolContext } from './context.ts'
+import { ETCD_MISSING } from './etcd/process.ts'
+import { externalEndpoints, foundEpoch, requireEtcd } from './founding.ts'
+import { isHostName, sameHost } from './hosts.ts'
+import { requirePeerQuorum } from './server-quorum.ts'
+import { type Target, UnreachableError } from './transport/client.ts'
+import type { ReplyOf } from './transport/procedures.ts'
+import { prove, readJoinToken, verify } from './transport/proof.ts'
+
+const HELLO_MS_MAX = 10_000
+export const JOIN_MS_MAX = 15_000
+/** How long a probe waits for another probe that involves either server. */
+const BUSY_MS_MAX = 20_000
+const BUSY_RETRY_MS = 200
+const PEERS_MAX = 256
+const NAMES_MAX = 16
+
+export const BEING_DETACHED =
+  'Peer is already being detached from cluster.\nCheck peer status by running gluster peer status'
+
+interface Greeting {
+  readonly target: Target
+  readonly reply: ReplyOf<'hello'>
+}
+
+/** Rejects with ManagementError; the pool then has no record of the target. */
+export async function probe(
+  pool: PoolContext,
+  admission: Admission,
+  host: string,
+): Promise<ProbeResult> {
+  if (!isHostName(host)) {
+    throw new ManagementError('REQUEST_INVALID', `${host} is an invalid address`)
+  }
+  const { clock } = pool.env
+  const deadline = clock.monotonic() + BUSY_MS_MAX
+  try {
+    while (clock.monotonic() < deadline) {
+      admission.probing = !admission.reserved
+      const result = admission.probing ? await attempt(pool, admission, host) : undefined
+      if (result !== undefined) return result
+      await delay(clock, BUSY_RETRY_MS)
+    }
+  } finally {
+    admission.probing = false
+  }
+  throw new ManagementError('BUSY', `Another probe of ${host} or of this server is in progress`)
+}
+
+/** Returns undefined if another probe is in the way. */
+async function attempt(
+  pool: PoolContext,
+  admission: Admission,
+  host: string,
+): Promise<ProbeResult | undefined> {
+  const { state, hosts, settings } = pool
+  const known = (uuid: string): ProbeResult => ({
+    outcome: 'known',
+    uuid,
+    message: `Host ${host} port ${settings.port} already in peer list`,
+  })
+  const uuid = await hosts.serverOf(host)
+  if (uuid === state.serverId) {
+    return { outcome: 'localhost', uuid, message: 'Probe on localhost not needed' }
+  }
+  const peer = uuid === undefined ? undefined : state.definition.peers.get(uuid)
+  if (peer !== undefined && peer.state !== PeerState.JOINING) {
+    await addName(pool, peer, host)
+    return known(peer.uuid)
+  }
+
+  requireEtcd(pool)
+  requirePeerQuorum(pool)
+  await pool.store.refresh()
+  const greeting = await greet(pool, host)
+  if (admission.reserved || greeting.reply.verdict === 'busy') return undefined
+  const sameKey = state.peers().find(each => each.fingerprint === greeting.target.fingerprint)
+  if (sameKey !== undefined && sameKey.state !== PeerState.JOINING) {
+    await addName(pool, sameKey, host)
+    return known(sameKey.uuid)
+  }
+  refuseUnless(pool, greeting)
+  await admit(pool, greeting)
+  return { outcome: 'joined', uuid: greeting.reply.uuid, message: 'success' }
+}
+
+async function addName(pool: PoolContext, peer: Peer, host: string): Promise<void> {
+  if (peer.state === PeerState.LEAVING) throw new ManagementError('PEER_REFUSED', BEING_DETACHED)
+  if (peer.hostnames.some(name => sameHost(name, host))) return
+  await pool.store.update(definition => {
+    const current = definition.peers.get(peer.uuid)
+    if (current === undefined || pool.hosts.peerNamed(host) !== undefined) return undefined
+    if (current.hostnames.length >= NAMES_MAX) {
+      throw new ManagementError('PEER_REFUSED', `A server can have at most ${NAMES_MAX} names`)
+    }
+    return withPeer(definition, { ...current, hostnames: [...current.hostnames, host] })
+  })
+}
+
+async function greet(pool: PoolContext, host: string): Promise<Greeting> {
+  const { client, identity, settings, state, env } = pool
+  const token = readJoinToken(settings.joinTokenFile)
+  try {
+    const target = await client.identify(host)
+    const { fingerprint } = await identity.credentials()
+    const exchange = { caller: fingerprint, callee: target.fingerprint }
+    const request = {
+      uuid: state.serverId,
+      needsEtcd: externalEndpoints(pool).length === 0,
+      proof: token === undefined ? undefined : prove(token, 'caller', exchange),
+    }
+    const reply = await client.call(target, 'hello', request, { timeoutMs: HELLO_MS_MAX })
+    const proved = verify(token, 'callee', exchange, reply.proof)
+    return { target, reply: proved ? reply : { ...reply, verdict: 'wrong-token' } }
+  } catch (error) {
+    if (!(error instanceof UnreachableError)) throw error
+    const port = poolPorts(settings).api
+    env.log.warning('the probed server is unreachable', { host, port, reason: error.message })
+    throw new ManagementError(
+      'PEER_UNREACHABLE',
+      'Probe returned with Transport endpoint is not connected',
+    )
+  }
+}
+
+/** Throws ManagementError unless the target can become a new member. */
+function refuseUnless({ state, settings }: PoolContext, { target, reply }: Greeting): void {
+  const { host } = target
+  const refuse = (message: string): never => {
+    throw new ManagementError('PEER_REFUSED', message)
+  }
+  if (reply.verdict === 'wrong-token') {
+    refuse(`${host} and this server do not have the same join token in ${settings.joinTokenFile}`)
+  }
+  if (reply.uuid === state.serverId) refuse(`Peer uuid (host ${host}) is same as local uuid`)
+  if (reply.verdict === 'no-etcd') {
+    throw new ManagementError('ETCD_UNAVAILABLE', `On ${host}: ${ETCD_MISSING}`)
+  }
+  if (reply.verdict === 'occupied') {
+    refuse(`${host} is either already part of another cluster or having volumes configured`)
+  }
+  if (!/^[0-9a-f-]{36}$/.test(reply.uuid) || !isHostName(reply.callerName)) {
+    refuse(`${host} sent a malformed reply`)
+  }
+  if (state.definition.peers.size >= PEERS_MAX) refuse(`A pool has at most ${PEERS_MAX} servers`)
+}
+
+async function admit(pool: PoolContext, { target, reply }: Greeting): Promise<void> {
+  const { state, store, client, identity } = pool
+  const { host, fingerprint } = target
+  if (state.epoch === undefined) {
+    const self = {
+      uuid: state.serverId,
+      hostnames: [reply.callerName],
+      state: PeerState.MEMBER,
+      joined: 0,
+      fingerprint: (await identity.credentials()).fingerprint,
+    }
+    await foundEpoch(pool, withPeer(state.definition, self))
+  }
+  const { uuid } = reply
+  await store.update(definition => {
+    const other = definition.peers.get(uuid)
+    if (other !== undefined && other.state !== PeerState.JOINING) {
+      if (other.fingerprint === fingerprint) return undefined
+      throw new ManagementError(
+        'PEER_REFUSED',
+        `${host} has the UUID of ${other.hostnames[0]}, but not its key. Detach that server first`,
+      )
+    }
+    const joined = definition.generation + 1
+    const peer = { uuid, hostnames: [host], state: PeerState.JOINING, joined, fingerprint }
+    const detached = definition.detached.filter(key => key !== fingerprint)
+    return { ...withPeer(definition, peer), detached }
+  })
+  let failure = 'it did not confirm its membership'
+  await client.call(target, 'join', {}, { timeoutMs: JOIN_MS_MAX }).catch((error: Error) => {
+    failure = error.message
+  })
+  // The target's commit and this one exclude each other, so the outcome is certain afterwards.
+  const after = await store.update(definition =>
+    definition.peers.get(uuid)?.state === PeerState.JOINING
+      ? withoutPeer(definition, uuid)
+      : undefined,
+  )
+  if (after.peers.has(uuid)) return
+  throw new ManagementError('PEER_REFUSED', `Failed to add peer information on ${host}: ${failure}`)
+}

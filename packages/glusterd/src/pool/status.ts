@@ -1,0 +1,81 @@
+/**
+ * What `peer status` and `pool status` report.
+ */
+
+import type { PeerView, PoolView } from '@ashlar/contract'
+import { peerName } from '../store/definition.ts'
+import { isConflict } from '../store/epoch.ts'
+import type { Member } from './etcd/cluster.ts'
+import type { Pool } from './pool.ts'
+import { hasServerQuorum, usesServerQuorum } from './server-quorum.ts'
+
+export async function peerViews({ links }: Pool): Promise<PeerView[]> {
+  await links.settled()
+  return links.all().map(({ peer: { uuid, hostnames, state }, connected }) => ({
+    uuid,
+    hostnames: [...hostnames],
+    state,
+    connected,
+  }))
+}
+
+export async function poolView(pool: Pool): Promise<PoolView> {
+  const { state, links } = pool
+  const [members] = await Promise.all([etcdMembers(pool), links.settled()])
+  const { epoch, frozen, position, serverId } = state
+  const roleOf = (uuid: string): PoolView['servers'][number]['role'] => {
+    const member = members?.find(({ server }) => server === uuid)
+    if (member === undefined) return members === undefined ? null : 'client'
+    return member.learner ? 'learner' : 'voter'
+  }
+  const others = links.all().map(({ peer, connected, position: theirs }) => ({
+    uuid: peer.uuid,
+    hostname: peerName(peer),
+    connected,
+    generation: theirs?.generation ?? null,
+  }))
+  const self = { uuid: serverId, hostname: 'localhost', connected: true }
+  return {
+    store: frozen ? 'takeover' : epoch === undefined ? 'files' : `${epoch.etcd.kind}-etcd`,
+    epoch: position.epoch,
+    generation: position.generation,
+    quorum: !frozen && (epoch === undefined || members !== undefined),
+    servers: [...others, { ...self, generation: position.generation }].map(server => ({
+      ...server,
+      role: roleOf(server.uuid),
+    })),
+    problems: problemsOf(pool, members !== undefined),
+  }
+}
+
+/** Undefined without an epoch or without quorum; empty for an external etcd. */
+async function etcdMembers({ state, store }: Pool): Promise<Member[] | undefined> {
+  if (state.epoch === undefined) return undefined
+  try {
+    await store.poll()
+    const { cluster } = await store.connection(state.epoch)
+    return (await cluster?.members(state.definition.peers.values())) ?? []
+  } catch {
+    return undefined
+  }
+}
+
+function problemsOf(pool: Pool, quorum: boolean): string[] {
+  const { state, links, takeover } = pool
+  const problems = state.frozen ? [...takeover.obstacles] : []
+  if (state.epoch !== undefined && !quorum) {
+    problems.push("etcd has no quorum: bring servers back, or run 'gluster pool recover'")
+  }
+  if (!hasServerQuorum(pool) && state.volumes().some(usesServerQuorum)) {
+    problems.push('server quorum is not met: the bricks of the volumes that use it are stopped')
+  }
+  for (const { peer, position } of links.all()) {
+    if (position === undefined || !isConflict(position, state.position)) continue
+    problems.push(`${peerName(peer)} was recovered separately: run 'gluster pool recover' again`)
+  }
+  if (state.saveFailure !== undefined) problems.push(state.saveFailure)
+  for (const file of state.copyFile.diverged()) {
+    problems.push(`a recovery has dropped changes of this server; see ${file}, then delete it`)
+  }
+  return problems
+}

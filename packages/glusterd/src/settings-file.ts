@@ -1,0 +1,103 @@
+/**
+ * GlusterFS's ways to configure glusterd: the options of the `mgmt/glusterd` translator, from
+ * glusterd.vol or from `--xlator-option management.KEY=VALUE`.
+ */
+
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { parseBoolean, parseVolfile } from '@ashlar/core'
+import { parsePort, type SettingsInput } from './settings.ts'
+
+export const DEFAULT_SETTINGS_FILE = '/etc/glusterfs/glusterd.vol'
+
+/** Options that only tune GlusterFS's own transport or transactions. */
+const WITHOUT_EFFECT =
+  /^(transport-type|ping-timeout|event-threads|(mgmt-v3-)?lock-time(r|out)|transport\.(socket\.(keepalive.*|read-fail-log)|listen-backlog|rdma\..*))$/
+
+type Reader = (value: string, key: string) => SettingsInput
+
+const READERS: Readonly<Record<string, Reader>> = {
+  'working-directory': workDirectory => ({ workDirectory }),
+  'run-directory': runDirectory => ({ runDirectory }),
+  'logging-directory': logDirectory => ({ logDirectory }),
+  'glusterd-sockfile': apiSocket => ({ apiSocket }),
+  'transport.socket.bind-address': bindAddress => ({ bindAddress }),
+  'transport.socket.listen-port': (value, key) => ({ port: parsePort(key, value) }),
+  'base-port': (value, key) => ({ basePort: parsePort(key, value) }),
+  'max-port': (value, key) => ({ maxPort: parsePort(key, value) }),
+  'transport.address-family': (value, key) => {
+    if (value === 'inet' || value === 'inet6') return { addressFamily: value }
+    throw new Error(`${key}: '${value}' is neither inet nor inet6`)
+  },
+  'join-token-file': joinTokenFile => ({ joinTokenFile }),
+  'etcd-program': etcdProgram => ({ etcdProgram }),
+  'etcd-endpoints': value => ({ etcdEndpoints: value.split(',') }),
+  'etcd-ca-file': etcdCaFile => ({ etcdCaFile }),
+  'etcd-cert-file': etcdCertFile => ({ etcdCertFile }),
+  'etcd-key-file': etcdKeyFile => ({ etcdKeyFile }),
+}
+
+/** The options in a glusterd.vol. A missing file is an error only if it is `required`. */
+export function readSettingsFile(file: string, required: boolean): Map<string, string> {
+  if (!required && !existsSync(file)) return new Map()
+  try {
+    const text = readFileSync(file, 'utf8')
+      .replace(/^\uFEFF/, '')
+      .replaceAll('\r\n', '\n')
+    const node = parseVolfile(text).nodes.find(({ type }) => type === 'mgmt/glusterd')
+    if (node === undefined) throw new Error('it has no volume of type mgmt/glusterd')
+    return new Map(node.options)
+  } catch (error) {
+    throw new Error(`${file}: ${(error as Error).message}`, { cause: error })
+  }
+}
+
+/** Parses the arguments of `--xlator-option`. */
+export function parseXlatorOptions(words: readonly string[]): Map<string, string> {
+  return new Map(
+    words.map(word => {
+      const [, key, value] = /^(?:management|\*)\.([^=]+)=(.*)$/.exec(word) ?? []
+      if (key !== undefined && value !== undefined) return [key, value]
+      throw new Error(`--xlator-option: '${word}' is not management.KEY=VALUE`)
+    }),
+  )
+}
+
+/**
+ * Returns the settings that the options make, and the keys that are unknown. Throws for an option
+ * that restricts access in a way that Ashlar cannot: starting without it would open the server.
+ */
+export function settingsFromOptions(options: ReadonlyMap<string, string>): {
+  input: SettingsInput
+  unknown: string[]
+} {
+  let input: SettingsInput = {}
+  const unknown: string[] = []
+  for (const [key, value] of options) {
+    const reader = Object.hasOwn(READERS, key) ? READERS[key] : undefined
+    if (reader !== undefined) input = { ...input, ...reader(value, key) }
+    else if (restrictsAccess(key, value)) {
+      throw new Error(
+        `option ${key} ${value} restricts access to glusterd, and Ashlar cannot enforce it. ` +
+          'Restrict the management port with a firewall, then remove the option',
+      )
+    } else if (!WITHOUT_EFFECT.test(key)) unknown.push(key)
+  }
+  return { input, unknown }
+}
+
+/** Throws if GlusterFS's marker file asks for TLS on the management port. */
+export function refuseSecureAccess(workDirectory: string): void {
+  const file = join(workDirectory, 'secure-access')
+  if (!existsSync(file)) return
+  throw new Error(
+    `${file} requires TLS from clients on the management port, which Ashlar does not support. ` +
+      'Restrict the port with a firewall, then remove the file on all servers and clients',
+  )
+}
+
+function restrictsAccess(key: string, value: string): boolean {
+  if (/^rpc-auth[.-]allow-insecure$/.test(key)) return parseBoolean(value) !== true
+  if (key === 'transport.socket.ssl-enabled') return parseBoolean(value) !== false
+  return /^(rpc-)?auth\./.test(key)
+}

@@ -1,0 +1,137 @@
+/**
+ * Definition: the desired state of the pool. It is immutable; a change creates the next generation.
+ * It holds nothing that differs between servers: ports and file system ids are in LocalState.
+ */
+
+import type { Volume } from '../volume/volume.ts'
+
+/** The peer states that Ashlar assigns, with GlusterFS's numbers (glusterd-sm.h). */
+export const PeerState = {
+  /** Probed, but has not confirmed its membership yet. */
+  JOINING: 1,
+  MEMBER: 3,
+  /** Being detached: its etcd vote moves to another server first. */
+  LEAVING: 7,
+} as const
+
+/** A server of the pool. */
+export interface Peer {
+  readonly uuid: string
+  /** Primary name first. */
+  readonly hostnames: readonly string[]
+  /** A PeerState; a peer read from GlusterFS's files may have any state from 0 to 10. */
+  readonly state: number
+  /** The generation that added it; 0 for a peer read from GlusterFS's files. */
+  readonly joined: number
+  /** SHA-256 of its TLS public key. Absent while the server still runs GlusterFS. */
+  readonly fingerprint?: string | undefined
+}
+
+/**
+ * A command that takes several steps, and the lock on its volume. The volume keeps its old
+ * definition until the last step publishes `pending`, so deleting the record undoes the command.
+ */
+export interface Operation {
+  readonly id: string
+  /** UUID of the server that runs the command. */
+  readonly owner: string
+  /**
+   * claiming: servers check and claim the new brick directories.
+   * marking: outgoing bricks are stopped, and the other replicas record the new ones as empty.
+   * starting: the new bricks run, but no client's volfile names them yet.
+   */
+  readonly phase: 'claiming' | 'marking' | 'starting'
+  readonly pending: Volume
+  /** Self-heal daemons must leave the volume alone until the operation ends. */
+  readonly pauseHeal: boolean
+}
+
+export interface Definition {
+  /** Raised by one with every change. */
+  readonly generation: number
+  readonly opVersion: number
+  /** Options of the pool as a whole. */
+  readonly options: ReadonlyMap<string, string>
+  /** GlusterFS's `global-option-version`. */
+  readonly optionsVersion: number
+  /** By UUID. Includes this server only while the pool has an epoch. */
+  readonly peers: ReadonlyMap<string, Peer>
+  /** Key fingerprints of detached servers, oldest first. */
+  readonly detached: readonly string[]
+  /** By name. */
+  readonly volumes: ReadonlyMap<string, Volume>
+  /** By volume name. */
+  readonly operations: ReadonlyMap<string, Operation>
+}
+
+/** Older entries are dropped; such a server is not notified of its removal when it returns. */
+const DETACHED_MAX = 256
+
+export function emptyDefinition(opVersion: number): Definition {
+  return {
+    generation: 0,
+    opVersion,
+    options: new Map(),
+    optionsVersion: 0,
+    peers: new Map(),
+    detached: [],
+    volumes: new Map(),
+    operations: new Map(),
+  }
+}
+
+/** All volumes in the order of their names. */
+export function volumesOf(definition: Definition): Volume[] {
+  return [...definition.volumes.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+}
+
+export function withVolume(definition: Definition, volume: Volume): Definition {
+  return { ...definition, volumes: new Map(definition.volumes).set(volume.name, volume) }
+}
+
+export function withoutVolume(definition: Definition, name: string): Definition {
+  return { ...definition, volumes: without(definition.volumes, name) }
+}
+
+export function withOperation(definition: Definition, operation: Operation): Definition {
+  const operations = new Map(definition.operations).set(operation.pending.name, operation)
+  return { ...definition, operations }
+}
+
+export function withoutOperation(definition: Definition, volume: string): Definition {
+  return { ...definition, operations: without(definition.operations, volume) }
+}
+
+export function withPeer(definition: Definition, peer: Peer): Definition {
+  return { ...definition, peers: new Map(definition.peers).set(peer.uuid, peer) }
+}
+
+export function withoutPeer(definition: Definition, uuid: string): Definition {
+  return { ...definition, peers: without(definition.peers, uuid) }
+}
+
+/** Removes the peer and records its key, so that it learns of the removal when it next connects. */
+export function withPeerDetached(definition: Definition, peer: Peer): Definition {
+  const keys = peer.fingerprint === undefined ? [] : [peer.fingerprint]
+  const detached = [...definition.detached, ...keys].slice(-DETACHED_MAX)
+  return { ...withoutPeer(definition, peer.uuid), detached }
+}
+
+/** The name by which messages refer to a server. */
+export function peerName(peer: Peer): string {
+  return peer.hostnames[0] ?? peer.uuid
+}
+
+/** True if a volume, or a running operation, has a brick on the server. */
+export function hostsBricks(definition: Definition, uuid: string): boolean {
+  const pending = [...definition.operations.values()].map(operation => operation.pending)
+  return [...definition.volumes.values(), ...pending].some(volume =>
+    volume.bricks.some(brick => brick.peer === uuid),
+  )
+}
+
+function without<V>(map: ReadonlyMap<string, V>, key: string): Map<string, V> {
+  const copy = new Map(map)
+  copy.delete(key)
+  return copy
+}

@@ -1,0 +1,247 @@
+/**
+ * LocalState: this server's copy of the definition, plus the facts that only this server knows (the
+ * ports and file systems of its bricks) and the volfiles rendered from both. Bricks, mounts and
+ * status read only this, so they work without quorum and on a full disk.
+ */
+
+import { EventEmitter } from 'node:events'
+import { type Env, gfidText } from '@ashlar/core'
+import { volumeVolfiles } from '../volgen/files.ts'
+import { filesystemId } from '../volume/brick-directory.ts'
+import type { Brick, Volume } from '../volume/volume.ts'
+import { type Copy, CopyFile } from './copy-file.ts'
+import { type Definition, emptyDefinition, type Peer, volumesOf } from './definition.ts'
+import type { Epoch, Position } from './epoch.ts'
+import { StoreError } from './files.ts'
+import { IDENTITY_FILE, readIdentity, readLayout } from './layout-reader.ts'
+import { createLayout, LayoutWriter, type RenderedVolume, writeIdentity } from './layout-writer.ts'
+import { deserialize, serialize } from './records.ts'
+
+interface Events {
+  /** The definition or the epoch has changed. */
+  change: []
+  /** Clients and bricks must fetch their volfiles again. */
+  volfiles: []
+}
+
+export class LocalState extends EventEmitter<Events> {
+  readonly serverId: string
+  readonly copyFile: CopyFile
+  readonly #directory: string
+  readonly #env: Env
+  readonly #layout: LayoutWriter
+  #copy: Copy
+  /** False while the copy file is behind `#copy`. */
+  #saved = true
+  #mirrored = false
+  #lastFailure: string | undefined
+  /** Last port of each local brick, by path. */
+  readonly #ports = new Map<string, number>()
+  readonly #rendered = new Map<string, RenderedVolume & { readonly source: Volume }>()
+
+  /** Reads the state and creates what is missing. Throws StoreError when the state is damaged. */
+  constructor(directory: string, env: Env) {
+    super()
+    this.#directory = directory
+    this.#env = env
+    createLayout(directory)
+    this.copyFile = new CopyFile(directory)
+    const { uuid, opVersion } = readIdentity(directory)
+    const copy = this.copyFile.read()
+    const found = this.#readLayout(opVersion, copy)
+    if (uuid === undefined && (copy !== undefined || found.volumes.size > 0)) {
+      throw new StoreError(
+        `${directory}/${IDENTITY_FILE} has no UUID, so this server cannot identify its own bricks`,
+      )
+    }
+    this.serverId = uuid ?? gfidText(env.random.uuid())
+    if (uuid === undefined) writeIdentity(directory, this.serverId, opVersion)
+    for (const volume of found.volumes.values()) {
+      for (const brick of this.localBricks(volume)) this.#ports.set(brick.path, brick.port)
+    }
+    this.#copy = copy ?? { definition: deserialize(serialize(found)), epoch: undefined }
+    this.#layout = new LayoutWriter(directory, this.serverId, found)
+    this.#render()
+    this.flush()
+    this.#tolerate(() => this.#layout.writeDefaults())
+  }
+
+  get definition(): Definition {
+    return this.#copy.definition
+  }
+
+  /** Undefined for a single server, and for a GlusterFS pool that is not taken over yet. */
+  get epoch(): Epoch | undefined {
+    return this.#copy.epoch
+  }
+
+  get position(): Position {
+    const { epoch, definition } = this.#copy
+    return {
+      epoch: epoch?.number ?? 0,
+      epochId: epoch?.id ?? '',
+      generation: definition.generation,
+    }
+  }
+
+  /** True while GlusterFS's peers are known but no epoch orders changes: none may be made. */
+  get frozen(): boolean {
+    return this.epoch === undefined && this.definition.peers.size > 0
+  }
+
+  /** Why the state on disk is behind the state in memory; undefined when it is not. */
+  get saveFailure(): string | undefined {
+    return this.#saved && this.#mirrored ? undefined : this.#lastFailure
+  }
+
+  volume(name: string): Volume | undefined {
+    return this.definition.volumes.get(name)
+  }
+
+  volumes(): Volume[] {
+    return volumesOf(this.definition)
+  }
+
+  /** The other servers, in the order in which they joined. */
+  peers(): Peer[] {
+    return [...this.definition.peers.values()]
+      .filter(peer => peer.uuid !== this.serverId)
+      .sort((a, b) => a.joined - b.joined)
+  }
+
+  localBricks(volume: Volume): Brick[] {
+    return volume.bricks.filter(brick => brick.peer === this.serverId)
+  }
+
+  /** Makes `copy` durable and then current. Throws StoreError, with nothing changed, on ENOSPC. */
+  commit(copy: Copy): void {
+    this.copyFile.write(copy)
+    this.#install(copy, true)
+  }
+
+  /** Installs a generation that the pool has committed already, even if it cannot be saved now. */
+  accept(definition: Definition): void {
+    if (definition.generation <= this.definition.generation) return
+    this.#install({ definition, epoch: this.epoch }, false)
+  }
+
+  /** Saves what is not on disk yet. A failure is logged, and the next call retries. */
+  flush(): void {
+    this.#tolerate(() => {
+      if (!this.#saved) this.copyFile.write(this.#copy)
+      this.#saved = true
+      if (this.#mirrored) return
+      this.#layout.write(this.definition, this.#rendered)
+      if (this.#exceedsLayout()) this.copyFile.markMirrored(this.#copy)
+      else this.copyFile.remove()
+      this.#mirrored = true
+    })
+  }
+
+  /** The port that the brick's process had last; 0 if none. */
+  port(path: string): number {
+    return this.#ports.get(path) ?? 0
+  }
+
+  setPort(path: string, port: number): void {
+    this.#ports.set(path, port)
+  }
+
+  /** Renders a volume again with its bricks' current ports and file systems, and saves it. */
+  refreshVolume(name: string): void {
+    if (this.#render(name)) this.emit('volfiles')
+    this.#mirrored = false
+    this.flush()
+  }
+
+  /** A volfile of the published volume, by its file name in `vols/VOLUME/`. */
+  volfile(volume: string, file: string): string | undefined {
+    return this.#rendered.get(volume)?.volfiles.get(file)
+  }
+
+  /** A volfile of the volume as its running operation will publish it. */
+  pendingVolfile(volume: string, file: string): string | undefined {
+    const pending = this.definition.operations.get(volume)?.pending
+    return pending === undefined ? undefined : this.#renderVolume(pending).volfiles.get(file)
+  }
+
+  #install(copy: Copy, saved: boolean): void {
+    const peersChanged = copy.definition.peers.size !== this.definition.peers.size
+    this.#copy = copy
+    this.#saved = saved
+    this.#mirrored = false
+    const volfilesChanged = this.#render()
+    this.flush()
+    // A volfile reply also lists the servers that a client can fall back to.
+    if (volfilesChanged || peersChanged) this.emit('volfiles')
+    this.emit('change')
+  }
+
+  /** Renders the changed volumes, and `forced`. Returns true if any volfile differs. */
+  #render(forced?: string): boolean {
+    const { volumes } = this.definition
+    for (const name of this.#rendered.keys()) if (!volumes.has(name)) this.#rendered.delete(name)
+    let changed = false
+    for (const [name, source] of volumes) {
+      const before = this.#rendered.get(name)
+      if (before?.source === source && name !== forced) continue
+      const after = this.#renderVolume(source)
+      this.#rendered.set(name, { ...after, source })
+      changed ||= [...after.volfiles].some(([file, text]) => before?.volfiles.get(file) !== text)
+    }
+    return changed
+  }
+
+  /** File system ids are read again: a brick may have moved to another disk, which changes `df`. */
+  #renderVolume(source: Volume): RenderedVolume {
+    const bricks = source.bricks.map(brick =>
+      brick.peer === this.serverId
+        ? { ...brick, port: this.port(brick.path), fsid: filesystemId(brick.path) }
+        : brick,
+    )
+    const volume = { ...source, bricks }
+    const place = { workDirectory: this.#directory, peer: this.serverId }
+    return { volume, volfiles: volumeVolfiles(volume, place) }
+  }
+
+  /** True if GlusterFS's layout cannot express the state, so that the copy file must stay. */
+  #exceedsLayout(): boolean {
+    return (
+      this.epoch !== undefined ||
+      this.definition.operations.size > 0 ||
+      this.volumes().some(volume => volume.bricks.some(brick => brick.offline === true))
+    )
+  }
+
+  /** With a copy file the layout is derived, and is rewritten if it is damaged. */
+  #readLayout(opVersion: number, copy: Copy | undefined): Definition {
+    const { log } = this.#env
+    let found: Definition
+    try {
+      found = readLayout(this.#directory, opVersion, log)
+    } catch (error) {
+      if (copy === undefined || !(error instanceof StoreError)) throw error
+      log.warning('rewriting damaged state files from the copy', { reason: error.message })
+      return { ...emptyDefinition(opVersion), optionsVersion: -1 }
+    }
+    if (copy === undefined || !this.copyFile.wasMirrored(copy)) return found
+    const newer = [...found.volumes.values()].find(
+      ({ name, version }) => version > (copy.definition.volumes.get(name)?.version ?? 0),
+    )
+    if (newer === undefined) return found
+    throw new StoreError(
+      `${this.#directory}/vols/${newer.name} is newer than ${this.copyFile.directory}/state.json: ` +
+        `GlusterFS has changed it. Remove ${this.copyFile.directory} to take the server over again`,
+    )
+  }
+
+  #tolerate(write: () => void): void {
+    try {
+      write()
+    } catch (error) {
+      const reason = (error as Error).message
+      if (reason !== this.#lastFailure) this.#env.log.error('cannot save the state', { reason })
+      this.#lastFailure = reason
+    }
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * The serialized form of a Definition: JSON records by key. etcd, the local copy and calls between
+ * servers all use it. A volume's record holds the lines of its GlusterFS files, so one parser
+ * validates both forms.
+ *
+ *   settings      op-version, pool options, keys of detached servers
+ *   peers/UUID    a server
+ *   vols/NAME     a volume
+ *   ops/NAME      the operation that is running on a volume
+ */
+
+import { z } from 'zod'
+import type { Volume } from '../volume/volume.ts'
+import { type Definition, emptyDefinition, type Operation, type Peer } from './definition.ts'
+import { StoreError } from './files.ts'
+import { brickFileName, brickLines, volumeFromLines, volumeLines } from './volume-file.ts'
+
+export const serializedDefinition = z.object({
+  generation: z.number().int().min(0),
+  records: z.record(z.string(), z.string()),
+})
+export type SerializedDefinition = z.infer<typeof serializedDefinition>
+
+/** Volume names and UUIDs become file names. */
+const SAFE_KEY = /^(peers|vols|ops)\/(?!\.\.?$)([^/\0]+)$/
+
+const lines = z.array(z.tuple([z.string(), z.string()]))
+const settingsRecord = z.object({
+  opVersion: z.number().int(),
+  options: lines,
+  optionsVersion: z.number().int(),
+  detached: z.array(z.string()),
+})
+const peerRecord = z.object({
+  hostnames: z.array(z.string()).min(1),
+  state: z.number().int(),
+  joined: z.number().int(),
+  fingerprint: z.string().optional(),
+})
+const volumeRecord = z.object({ info: lines, bricks: z.array(lines), offline: z.array(z.string()) })
+const operationRecord = z.object({
+  id: z.string(),
+  owner: z.string(),
+  phase: z.enum(['claiming', 'marking', 'starting']),
+  pauseHeal: z.boolean(),
+  pending: z.string(),
+})
+
+/** Volumes are immutable, and most of them are the same from one generation to the next. */
+const volumeTexts = new WeakMap<Volume, string>()
+
+export function serialize(definition: Definition): SerializedDefinition {
+  const { generation, opVersion, options, optionsVersion, detached } = definition
+  const records: Record<string, string> = {
+    settings: JSON.stringify({ opVersion, options: [...options], optionsVersion, detached }),
+  }
+  for (const { uuid, hostnames, state, joined, fingerprint } of definition.peers.values()) {
+    records[`peers/${uuid}`] = JSON.stringify({ hostnames, state, joined, fingerprint })
+  }
+  for (const [name, volume] of definition.volumes) records[`vols/${name}`] = volumeText(volume)
+  for (const [name, { id, owner, phase, pauseHeal, pending }] of definition.operations) {
+    const record = { id, owner, phase, pauseHeal, pending: volumeText(pending) }
+    records[`ops/${name}`] = JSON.stringify(record)
+  }
+  return { generation, records }
+}
+
+/**
+ * Throws StoreError for a damaged record. A volume that is unchanged since `previous` keeps its
+ * object identity, which lets callers skip it.
+ */
+export function deserialize(serialized: SerializedDefinition, previous?: Definition): Definition {
+  const { generation, records } = serialized
+  const peers = new Map<string, Peer>()
+  const volumes = new Map<string, Volume>()
+  const operations = new Map<string, Operation>()
+  for (const [key, text] of Object.entries(records)) {
+    if (key === 'settings') continue
+    const [, kind, name = ''] = SAFE_KEY.exec(key) ?? []
+    if (kind === 'peers') peers.set(name, { uuid: name, ...parse(peerRecord, key, text) })
+    else if (kind === 'vols') {
+      const known = previous?.volumes.get(name)
+      const unchanged = known !== undefined && volumeText(known) === text
+      volumes.set(name, unchanged ? known : parseVolume(name, text))
+    } else if (kind === 'ops') {
+      const record = parse(operationRecord, key, text)
+      operations.set(name, { ...record, pending: parseVolume(name, record.pending) })
+    } else throw new StoreError(`the pool's record '${key}' is unknown to this release`)
+  }
+  const settings = parse(settingsRecord, 'settings', records['settings'] ?? '')
+  return {
+    ...emptyDefinition(settings.opVersion),
+    ...settings,
+    options: new Map(settings.options),
+    generation,
+    peers,
+    volumes,
+    operations,
+  }
+}
+
+function volumeText(volume: Volume): string {
+  let text = volumeTexts.get(volume)
+  if (text === undefined) {
+    text = JSON.stringify({
+      info: volumeLines(volume),
+      bricks: volume.bricks.map(brick => brickLines({ ...brick, port: 0, fsid: '0' })),
+      offline: volume.bricks.filter(brick => brick.offline === true).map(brick => brick.id),
+    })
+    volumeTexts.set(volume, text)
+  }
+  return text
+}
+
+function parseVolume(name: string, text: string): Volume {
+  const record = parse(volumeRecord, `vols/${name}`, text)
+  const volume = volumeFromLines(name, record.info, (_file, index) => record.bricks[index] ?? [])
+  for (const brick of volume.bricks) {
+    if (brickFileName(brick).includes('/')) throw new StoreError(`volume ${name}: bad host name`)
+    if (record.offline.includes(brick.id)) brick.offline = true
+  }
+  return volume
+}
+
+function parse<T>(schema: z.ZodType<T>, key: string, text: string): T {
+  try {
+    return schema.parse(JSON.parse(text))
+  } catch (error) {
+    throw new StoreError(`the pool's record '${key}' is damaged`, { cause: error })
+  }
+}

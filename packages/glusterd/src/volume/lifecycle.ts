@@ -1,0 +1,158 @@
+/**
+ * `volume create`, `start`, `stop` and `delete`.
+ */
+
+import { type CreateVolumeRequest, ManagementError, type VolumeView } from '@ashlar/contract'
+import { runOperation } from '../bricks/operation.ts'
+import type { CommandContext } from '../command-context.ts'
+import type { HookCall } from '../pool/transport/procedures.ts'
+import { requireServerQuorum } from '../pool/server-quorum.ts'
+import { withoutVolume } from '../store/definition.ts'
+import { placeBricks, refuseOneServer, setsOf } from './placement.ts'
+import { newVolume } from './shape.ts'
+import { changed, type Volume } from './volume.ts'
+
+/** The name becomes part of file names and volfile ids. */
+const VOLUME_NAME = /^\w[\w-]*$/
+
+export function createVolume(
+  context: CommandContext,
+  request: CreateVolumeRequest,
+): Promise<VolumeView> {
+  return context.change(async () => {
+    const { pool } = context
+    const { name, force = false } = request
+    if (!VOLUME_NAME.test(name)) {
+      throw new ManagementError(
+        'REQUEST_INVALID',
+        `Volume name ${JSON.stringify(name)} is invalid: use letters, digits, '_' and '-' only`,
+      )
+    }
+    if (pool.state.volume(name) !== undefined) {
+      throw new ManagementError('VOLUME_EXISTS', `Volume ${name} already exists`)
+    }
+    const bricks = await placeBricks({ volume: name, firstId: 0, bricks: request.bricks }, pool)
+    if (!force) {
+      const kind = request.replica === undefined ? 'disperse' : 'replicate'
+      refuseOneServer(kind, setsOf(request, bricks))
+    }
+    const pending = newVolume(request, bricks, pool.env)
+    pending.options.set('transport.address-family', pool.settings.addressFamily)
+    const hook: HookCall = { operation: 'create', volume: name, words: [] }
+    const { volume, applied } = await runOperation(context, {
+      current: undefined,
+      pending,
+      force,
+      replicas: false,
+      hook,
+    })
+    return context.view(volume, applied)
+  })
+}
+
+export function deleteVolume(context: CommandContext, name: string): Promise<VolumeView> {
+  return context.change(async () => {
+    const { links, store } = context.pool
+    const deletable = (): Volume => {
+      const volume = context.find(name)
+      if (volume.status !== 'started') return volume
+      throw new ManagementError(
+        'VOLUME_STARTED',
+        `Volume ${name} has been started.Volume needs to be stopped before deletion.`,
+      )
+    }
+    const volume = deletable()
+    await links.check()
+    if (links.members().some(link => !link.connected)) {
+      throw new ManagementError('PEER_UNREACHABLE', 'Some of the peers are down')
+    }
+    const hook: HookCall = { operation: 'delete', volume: name, words: [] }
+    await context.prepare({ hook })
+    await store.update(definition => {
+      context.requireIdle(definition, name)
+      return withoutVolume(definition, deletable().name)
+    })
+    return context.view(volume, await context.apply({ hook }))
+  })
+}
+
+/** With `force` on a started volume nothing changes in the definition, so no quorum is needed. */
+export function startVolume(
+  context: CommandContext,
+  name: string,
+  force: boolean,
+): Promise<VolumeView> {
+  const known = context.pool.state.volume(name)
+  if (force && known !== undefined && isFullyStarted(known)) {
+    return context.exclusively(() => {
+      if (!context.pool.state.frozen) requireServerQuorum(context.pool)
+      return start(context, name, true)
+    })
+  }
+  return context.change(() => start(context, name, force))
+}
+
+export function stopVolume(context: CommandContext, name: string): Promise<VolumeView> {
+  return context.change(async () => {
+    const stopped = (volume: Volume): Volume => {
+      if (volume.status === 'started') return changed(volume, { status: 'stopped' })
+      throw new ManagementError('VOLUME_NOT_STARTED', `Volume ${name} is not in the started state`)
+    }
+    const hook = (count: number): HookCall => {
+      const words = [`--last=${startedCount(context) === count ? 'yes' : 'no'}`]
+      return { operation: 'stop', volume: name, words }
+    }
+    stopped(context.find(name))
+    await context.prepare({ hook: hook(1) })
+    const volume = await context.updateVolume(name, stopped)
+    const applied = await context.apply({ volume: name, hook: hook(0) })
+    context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')
+    return context.view(volume, applied)
+  })
+}
+
+/**
+ * If a brick does not start, the command fails. Without `force` the volume is then stopped again;
+ * with it the other bricks keep running.
+ */
+async function start(context: CommandContext, name: string, force: boolean): Promise<VolumeView> {
+  const started = (volume: Volume): Volume => {
+    if (volume.status === 'started' && !force) {
+      throw new ManagementError('VOLUME_STARTED', `Volume ${name} already started`)
+    }
+    const bricks = volume.bricks.map(brick => ({ ...brick, offline: false }))
+    // GlusterFS does not raise the version here either; a higher one would break a hand-back.
+    if (volume.status === 'started') return { ...volume, bricks }
+    return changed(volume, { status: 'started', bricks })
+  }
+  const hook = (count: number): HookCall => {
+    const first = `--first=${startedCount(context) === count ? 'yes' : 'no'}`
+    return { operation: 'start', volume: name, words: [first, '--version=1', '--volume-op=start'] }
+  }
+  const before = context.find(name)
+  started(before)
+  if (!context.deps.servedKinds.has(before.kind)) {
+    throw new ManagementError(
+      'NOT_AVAILABLE',
+      `Volume ${name} is of type ${before.kind}, which this release can define but not serve yet.`,
+    )
+  }
+  await context.prepare({ verify: { volume: name, force }, hook: hook(0) })
+  const volume = isFullyStarted(before) ? before : await context.updateVolume(name, started)
+  const applied = await context.apply({ volume: name, restart: before.status === 'started' })
+  const failed = applied.failures.some(({ code }) => code === 'BRICK_START_FAILED')
+  if (failed && !force) {
+    await context.updateVolume(name, each => changed(each, { status: before.status }))
+    await context.apply()
+  } else await context.apply({ hook: hook(1) })
+  context.throwFailures(applied.failures, 'BRICK_START_FAILED')
+  return context.view(volume, applied)
+}
+
+function isFullyStarted(volume: Volume): boolean {
+  return volume.status === 'started' && !volume.bricks.some(brick => brick.offline === true)
+}
+
+function startedCount({ pool }: CommandContext): number {
+  return pool.state.volumes().filter(volume => volume.status === 'started').length
+}
