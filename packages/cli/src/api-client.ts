@@ -47,8 +47,15 @@ export function defaultSocket(environment: Readonly<Record<string, string | unde
   )
 }
 
-/** Calls reject with ConnectionError, TimeoutError or RefusedError. */
-export function apiClient(socketPath: string, timeoutMs = TIMEOUT_MS): ApiClient {
+/**
+ * Calls reject with ConnectionError, TimeoutError or RefusedError. `warn` receives each of the
+ * `warnings` of a successful reply.
+ */
+export function apiClient(
+  socketPath: string,
+  timeoutMs = TIMEOUT_MS,
+  warn: (warning: string) => void = () => undefined,
+): ApiClient {
   const call = <T>(method: string, path: string, body?: unknown): Promise<T> =>
     new Promise((resolve, reject) => {
       const text = body === undefined ? undefined : JSON.stringify(body)
@@ -73,8 +80,13 @@ export function apiClient(socketPath: string, timeoutMs = TIMEOUT_MS): ApiClient
         incoming.on('error', error => reject(new ConnectionError(error.message)))
         incoming.on('end', () => {
           const answer: unknown = JSON.parse(Buffer.concat(chunks).toString() || 'null')
-          if ((incoming.statusCode ?? 500) < 400) resolve(answer as T)
-          else reject(new RefusedError(answer as ErrorBody))
+          if ((incoming.statusCode ?? 500) >= 400) {
+            return reject(new RefusedError(answer as ErrorBody))
+          }
+          for (const warning of (answer as { warnings?: string[] } | null)?.warnings ?? []) {
+            warn(warning)
+          }
+          resolve(answer as T)
         })
       })
       outgoing.end(text)

@@ -34,7 +34,8 @@ function parseBrick(word: string): BrickWord {
     throw new UsageError(`Wrong brick type: ${word}, use <HOSTNAME>:<export-dir-abs-path>`)
   }
   const host = word.slice(0, at)
-  if (host === 'localhost' || /^(127\.|0\.)/.test(host) || host === '::1') {
+  // As in GlusterFS, the rest of 127.0.0.0/8 is allowed: it names the servers of a pool on one machine.
+  if (['localhost', '127.0.0.1', '::1'].includes(host) || host.startsWith('0.')) {
     throw new UsageError(LOOPBACK)
   }
   if (!/^[\w.:-]+$/.test(host)) {

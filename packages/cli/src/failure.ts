@@ -2,6 +2,7 @@
  * How a refused request is shown: by each command in its own words, in XML, or as JSON.
  */
 
+import type { ErrorBody } from '@ashlar/contract'
 import { RefusedError } from './api-client.ts'
 import type { CommandInput } from './command.ts'
 import { cliOutput, element, type XmlElement } from './xml.ts'
@@ -16,6 +17,8 @@ export interface FailureForm {
   readonly text: (message: string) => string
   /** opErrno of the document. */
   readonly errno?: number
+  /** opRet and opErrno of the document, where they depend on the error. */
+  readonly result?: (error: ErrorBody) => { readonly ret: number; readonly errno: number }
   /** The exit status of a document keeps the failure, where GlusterFS's does. */
   readonly documentFails?: boolean
   /** What else the document holds. */
@@ -50,8 +53,9 @@ function showRefusal(input: CommandInput, form: FailureForm, error: RefusedError
   }
   if (options.format === 'xml') {
     const { operation, body = [] } = form
+    const result = form.result?.(error.body) ?? { ret: -1, errno: form.errno ?? OPERATION_FAILED }
     terminal.out(
-      cliOutput({ ret: -1, errno: form.errno ?? OPERATION_FAILED, message }, [
+      cliOutput({ ...result, message }, [
         operation === undefined ? undefined : element('cliOp', operation.name),
         operation === undefined ? undefined : element('output', operation.output(message)),
         ...body,

@@ -96,7 +96,11 @@ async function runWords(
   const socket = options.socket ?? defaultSocket(environment)
   const seconds = options.timeoutSeconds ?? row.timeoutSeconds
   const timeoutMs = seconds === undefined ? undefined : seconds * 1000
-  const api = apiClient(socket, timeoutMs)
+  const warned = new Set<string>()
+  const api = apiClient(socket, timeoutMs, warning => {
+    if (!warned.has(warning)) terminal.err(`Warning: ${warning}`)
+    warned.add(warning)
+  })
   try {
     return await row.run({ words: rest, options, terminal, api })
   } catch (error) {

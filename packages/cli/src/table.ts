@@ -4,7 +4,9 @@
  */
 
 import { getVolfile, getWorkDirectory, uuidGet } from './commands/system.ts'
+import { peerDetach, peerProbe, volumeSync } from './commands/peer-changes.ts'
 import { peerStatus, poolList } from './commands/peers.ts'
+import { poolRecover, poolStatus } from './commands/pool.ts'
 import { createVolume, deleteVolume, startVolume, stopVolume } from './commands/volume-life.ts'
 import { getOptions, resetVolume, setOptions } from './commands/volume-options.ts'
 import { addBrick, removeBrick, replaceBrick, resetBrick } from './commands/volume-bricks.ts'
@@ -142,6 +144,27 @@ const AVAILABLE: readonly GrammarRow[] = [
     run: resetBrick,
   },
   {
+    words: 'volume sync',
+    pattern: 'volume sync <HOSTNAME> [all|<VOLNAME>]',
+    help: 'catch up with a server now, and rewrite the files of volumes',
+    helpClass: 'volume',
+    run: volumeSync,
+  },
+  {
+    words: 'peer probe',
+    pattern: 'peer probe { <HOSTNAME> | <IP-address> }',
+    help: 'add a server to the pool, or a name to a server',
+    helpClass: 'peer',
+    run: peerProbe,
+  },
+  {
+    words: 'peer detach',
+    pattern: 'peer detach { <HOSTNAME> | <IP-address> } [force]',
+    help: 'remove a server without bricks from the pool',
+    helpClass: 'peer',
+    run: peerDetach,
+  },
+  {
     words: 'peer status',
     pattern: 'peer status',
     help: 'show the other servers of the pool',
@@ -154,6 +177,20 @@ const AVAILABLE: readonly GrammarRow[] = [
     help: 'show all servers of the pool, this one too',
     helpClass: 'peer',
     run: poolList,
+  },
+  {
+    words: 'pool status',
+    pattern: 'pool status',
+    help: 'show quorum, the voters of etcd, and problems',
+    helpClass: 'peer',
+    run: poolStatus,
+  },
+  {
+    words: 'pool recover',
+    pattern: 'pool recover [force]',
+    help: 'restore quorum after servers are lost for good',
+    helpClass: 'peer',
+    run: poolRecover,
   },
   {
     words: 'system:: getspec',
@@ -200,7 +237,6 @@ const HELP_CLASSES: readonly (readonly [words: string, name: HelpClass, help: st
 /** GlusterFS's commands that this release does not have yet. */
 const MISSING: readonly string[] = [
   'volume rebalance',
-  'volume sync',
   'volume log',
   'volume statedump',
   'volume clear-locks',
@@ -211,8 +247,6 @@ const MISSING: readonly string[] = [
   'volume inode-quota',
   'volume bitrot',
   'volume geo-replication',
-  'peer probe',
-  'peer detach',
   'snapshot create',
   'snapshot clone',
   'snapshot restore',

@@ -19,6 +19,8 @@ import {
 import { parseStatusWords, type StatusType, type StatusWords } from './status-words.ts'
 import { statusElement } from './status-xml.ts'
 
+const CONCURRENT_QUERIES = 16
+
 /** What glusterd is asked for beside the processes. */
 const DETAILS: Readonly<Partial<Record<StatusType, StatusDetail>>> = {
   detail: 'filesystem',
@@ -81,11 +83,14 @@ function fetchStatus(
 
 async function statusOfAll(input: CommandInput, words: StatusWords): Promise<number> {
   const volumes = await input.api.get<VolumeView[]>('/volumes')
-  const answers = new Map<string, VolumeProcesses>()
-  for (const { name, status } of volumes) {
-    if (status === 'started') answers.set(name, await fetchStatus(input, name, words))
+  const names = volumes.filter(({ status }) => status === 'started').map(({ name }) => name)
+  const started: VolumeProcesses[] = []
+  // In parallel, so that a server that does not reply costs one timeout and not one per volume.
+  for (let at = 0; at < names.length; at += CONCURRENT_QUERIES) {
+    const batch = names.slice(at, at + CONCURRENT_QUERIES)
+    started.push(...(await Promise.all(batch.map(name => fetchStatus(input, name, words)))))
   }
-  const started = [...answers.values()]
+  const answers = new Map(started.map(answer => [answer.volume, answer]))
   return show(input, {
     json: { volumes: started },
     xml: () => document(started, words),
