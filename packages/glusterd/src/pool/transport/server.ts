@@ -101,7 +101,8 @@ export class PoolServer {
         },
       )
     })
-    return server.setTimeout(IDLE_MS_MAX)
+    server.timeout = IDLE_MS_MAX
+    return server
   }
 
   async #dispatch(request: IncomingMessage): Promise<unknown> {
