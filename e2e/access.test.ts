@@ -1,5 +1,13 @@
 // Access rules through real mounts: squashing, auth lists, privileged ports, umask, manage-gids.
-import { chmodSync, chownSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { Cluster, type Mount, run, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
@@ -82,6 +90,20 @@ describe.skipIf(obstacle !== undefined)('access rules', () => {
         expect([script, await sh(0, path, script)]).toEqual([script, DENIED])
     })
 
+    test('an open private file and its lock survive a graph switch', async () => {
+      const user = `setpriv --reuid=${USER} --regid=${USER} --clear-groups`
+      const script = `umask 077; exec 3>home/open; flock 3; echo a >&3; touch tmp/ready
+        until test -e tmp/go; do sleep 0.1; done; echo b >&3; cat home/open`
+      const writer = run('bash', ['-c', `cd ${outside.path}; ${user} bash -ec '${script}'`])
+      await until('the file is open', 10_000, () => existsSync(`${admin.path}/tmp/ready`))
+      await cluster.command('volume', 'set', 'squash', 'performance.open-behind', 'off')
+      await until('the graph is switched', 20_000, () =>
+        readFileSync(outside.log, 'utf8').includes('switched to'),
+      )
+      writeFileSync(`${admin.path}/tmp/go`, '')
+      expect(await writer).toMatchObject({ status: 0, out: 'a\nb\n' })
+    })
+
     test('all-squash maps every user, and everything still works', async () => {
       mkdirSync(`${admin.path}/shared`)
       chmodSync(`${admin.path}/shared`, 0o777)
@@ -100,6 +122,16 @@ describe.skipIf(obstacle !== undefined)('access rules', () => {
   test('auth.reject takes a host name, and a list typed with spaces', async () => {
     await cluster.volume('auth', 1, { 'auth.reject': `192.0.2.1 ${cluster.host}` })
     await expect(cluster.mount('auth', { words: OUTSIDE })).rejects.toThrow(/Authentication failed/)
+  })
+
+  test('a brick serves IPv6 clients, and auth.allow takes an IPv6 subnet', async () => {
+    await cluster.volume('six', 1, { 'auth.allow': '::/120' })
+    const via = (host: string) => ({
+      words: [...OUTSIDE, `--xlator-option=*-client-*.remote-host=${host}`],
+    })
+    const { path } = await cluster.mount('six', via('::1'))
+    expect(await sh(0, path, 'touch f')).toEqual(OK)
+    await expect(cluster.mount('six', via('127.0.0.1'))).rejects.toThrow(/Authentication failed/)
   })
 
   test('manage-gids ignores a group that only the client knows; privileged ports', async () => {

@@ -73,7 +73,7 @@ export async function open(state: BridgeState, request: Request): Promise<void> 
     state.failInode(request, reply)
     return
   }
-  const file = state.files.add(node, fd.bind())
+  const file = state.files.add(node, fd.bind(), ctx)
   OPEN_OUT.encode(state.device.scratch, OUT_HEADER_BYTES, {
     fh: file.handle,
     openFlags: kernelOpenFlags(state, node, fd),

@@ -38,13 +38,14 @@ export async function opendir(state: BridgeState, request: Request): Promise<voi
   }
   const { graph } = state
   const fd = graph.openFd(inode, { flags: flags & OpenFlag.ACCMODE, pid: request.pid })
-  const reply = await graph.top.opendir(state.callers.ctx(request), { loc: inodeLoc(inode), fd })
+  const ctx = state.callers.ctx(request)
+  const reply = await graph.top.opendir(ctx, { loc: inodeLoc(inode), fd })
   if (!reply.ok) {
     fd.unref()
     state.failInode(request, reply)
     return
   }
-  const file = state.files.add(node, fd.bind())
+  const file = state.files.add(node, fd.bind(), ctx)
   const out = { fh: file.handle, openFlags: 0, backingId: 0 }
   OPEN_OUT.encode(state.device.scratch, OUT_HEADER_BYTES, out)
   if (!state.device.reply(request.unique, OPEN_OUT.size)) state.files.remove(file.handle)

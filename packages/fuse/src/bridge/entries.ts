@@ -154,7 +154,7 @@ export async function create(state: BridgeState, request: Request): Promise<void
   }
   if (fd.inode !== node.inode) fd.moveTo(node.inode)
   fd.bind()
-  const file = state.files.add(node, fd)
+  const file = state.files.add(node, fd, ctx)
   const { scratch } = state.device
   state.writeEntry(scratch, OUT_HEADER_BYTES, request.nodeid, node.id, reply.stat)
   OPEN_OUT.encode(scratch, OUT_HEADER_BYTES + ENTRY_OUT.size, {

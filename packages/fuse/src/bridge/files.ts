@@ -3,7 +3,7 @@
  * were granted through each of them.
  */
 
-import { type Errno, type Fd, type Flock, HeldLocks, LockType } from '@ashlar/core'
+import { type Ctx, type Errno, type Fd, type Flock, HeldLocks, LockType } from '@ashlar/core'
 import type { DirectoryStream } from './directory-stream.ts'
 import type { Node } from './nodes.ts'
 
@@ -18,6 +18,8 @@ export interface OpenFile {
   readonly node: Node
   /** Of the graph in use; a graph switch puts another one here. */
   fd: Fd
+  /** The caller of the open: under root-squash only this user can reopen the file. */
+  readonly opener: Ctx
   standing: Standing
   /** Why data written before a change of graph may be lost, until a sync or a close has told it. */
   writeError: Errno | undefined
@@ -39,11 +41,12 @@ export class FileTable {
     return this.#byHandle.size
   }
 
-  add(node: Node, fd: Fd): OpenFile {
+  add(node: Node, fd: Fd, opener: Ctx): OpenFile {
     const file: OpenFile = {
       handle: this.#next++,
       node,
       fd,
+      opener,
       standing: 'open',
       writeError: undefined,
       dirty: false,

@@ -6,6 +6,7 @@
  */
 
 import {
+  type Ctx,
   delay,
   Dict,
   Errno,
@@ -130,9 +131,13 @@ async function reopen(state: BridgeState, file: OpenFile, old?: Graph): Promise<
   const loc = inodeLoc(inode)
   const flags = before.flags & ~ONCE_ONLY
   const fd = graph.openFd(inode, { flags, pid: before.pid })
-  const reply = inode.isDirectory
-    ? await graph.top.opendir(ROOT_CTX, { loc, fd })
-    : await graph.top.open(ROOT_CTX, { loc, fd, flags })
+  const open = (ctx: Ctx) =>
+    inode.isDirectory
+      ? graph.top.opendir(ctx, { loc, fd })
+      : graph.top.open(ctx, { loc, fd, flags })
+  // As root, because the mode may have changed since the open; as the opener where root is squashed.
+  let reply = await open(ROOT_CTX)
+  if (!reply.ok && reply.errno === Errno.EACCES) reply = await open(file.opener)
   if (!reply.ok) {
     fd.unref()
     return reply

@@ -15,16 +15,21 @@ import {
   type Loc,
   NULL_GFID,
   OpenFlag,
+  SpecialPid,
   type XlatorSelf,
 } from '@ashlar/core'
 import { NOT_CONNECTED } from '@ashlar/transport'
 import { type Credential, fopProgram, type Procedure } from '@ashlar/wire'
+import { delegatorOf } from '../../delegation.ts'
 import { credentialOf } from './caller.ts'
 import type { Collected } from './compound.ts'
 import type { Cookies } from './cookies.ts'
 import type { ClientOptions } from './options.ts'
 import type { Peer } from './peer.ts'
 import { type RemoteFd, RemoteFds } from './remote-fd.ts'
+
+/** Internal fops that a squashing GlusterFS brick permits only with a negative pid. */
+const HOUSEKEEPING: ReadonlySet<string> = new Set(['MKNOD', 'MKDIR', 'SETATTR', 'SETXATTR'])
 
 /** What every reply of program 400 begins with. */
 interface Head {
@@ -66,7 +71,15 @@ export class Link {
         resolve((reply as R).ret < 0 ? failure(reply.errno, reply.xdata) : reply)
       if (!peer.ready) resolve(NOT_CONNECTED)
       else if (collecting !== undefined) collecting.add(row, ctx, args, answer)
-      else peer.rpc.ask(fopProgram, row, args, this.credential(ctx), ctx.lazy === true, answer)
+      else
+        peer.rpc.ask(
+          fopProgram,
+          row,
+          args,
+          this.credential(ctx, row.name),
+          ctx.lazy === true,
+          answer,
+        )
     })
   }
 
@@ -92,8 +105,12 @@ export class Link {
     if (!this.peer.ready) this.#changes?.push(change)
   }
 
-  credential(ctx: Ctx): Credential {
-    return credentialOf(ctx, this.self.options['send-gids'])
+  credential(ctx: Ctx, fop = ''): Credential {
+    const credential = credentialOf(ctx, this.self.options['send-gids'])
+    if (this.peer.compounds || ctx.pid < 0 || !HOUSEKEEPING.has(fop)) return credential
+    return delegatorOf(ctx) === undefined
+      ? credential
+      : { ...credential, pid: SpecialPid.NO_ROOT_SQUASH }
   }
 
   /** The fd's number on the brick, or why it cannot be used. */
