@@ -4,6 +4,7 @@ import type { OptionSpec } from '@ashlar/core'
 import { xlators } from '@ashlar/xlators'
 import { OPTION_DOCS } from '../../packages/glusterd/src/options/docs.ts'
 import type { OptionRow } from '../../packages/glusterd/src/options/row.ts'
+import { type Support, supportOf } from '../../packages/glusterd/src/options/support.ts'
 import { OPTION_TABLE } from '../../packages/glusterd/src/options/table.ts'
 import { code, page, table } from './markdown.ts'
 
@@ -18,7 +19,7 @@ function isSwitch({ toggle, handler, xlator }: OptionRow): boolean {
 /** Undefined if no translator of this release takes the key. */
 function descriptionOf(row: OptionRow): string | undefined {
   const definition = xlators.get(row.xlator)
-  if (definition === undefined) return undefined
+  if (definition === undefined || supportOf(row.key) !== 'works') return undefined
   const spec: OptionSpec | undefined = definition.options[row.option]
   if (spec !== undefined) return spec.doc
   return APPLIED_BY_GLUSTERD.test(row.key) || isSwitch(row) ? OPTION_DOCS[row.key] : undefined
@@ -50,6 +51,12 @@ export function optionReference(): string {
     sections.set(row.xlator, [...(sections.get(row.xlator) ?? []), [...cells, description]])
   }
   const others = new Set(OPTION_TABLE.map(({ key }) => key).filter(key => !described.has(key)))
+  const listOf = (support: Support): string =>
+    listByPrefix(
+      [...others]
+        .filter(key => supportOf(key) === support && !key.startsWith('performance.nfs.'))
+        .sort(),
+    )
   return page(
     'Volume options',
     'Change an option with `gluster volume set VOL KEY VALUE`, read it with `gluster volume get VOL KEY`, and restore\n' +
@@ -61,9 +68,18 @@ export function optionReference(): string {
         type =>
           `## ${type}\n\n${table(['Key', 'Default', 'Values', 'Description'], sections.get(type) ?? [])}`,
       ),
-    '## Other keys',
-    'glusterd also knows the following keys of GlusterFS 10.3, so that it can adopt a volume that has them and hand it\n' +
-      'back. No translator of this release declares them: unless another page describes a key, expect no effect.',
-    listByPrefix([...others].sort()),
+    '## Keys of glusterd',
+    'glusterd applies these keys itself, or when it generates volfiles.',
+    listOf('works'),
+    '## Keys without effect',
+    'These keys tune something that Ashlar lacks or does differently. `volume set` stores them and prints a notice on\n' +
+      'standard error. GlusterFS clients of the volume still obey them.',
+    listOf('no-effect'),
+    '## Refused keys',
+    'These keys enable a feature that Ashlar lacks. `volume set` accepts only the value that leaves the feature off, and\n' +
+      'refuses a group that contains one as a whole (`virt`, `distributed-virt` and `gluster-block` need sharding). On a\n' +
+      'volume adopted from GlusterFS, `volume reset VOL KEY force` removes such a key. Do not reset `features.shard`\n' +
+      'on a volume that has sharded files: they would appear truncated.',
+    listOf('missing'),
   )
 }
