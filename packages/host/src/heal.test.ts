@@ -106,6 +106,7 @@ function scriptedDefinitions(
 ): (volfile: Volfile, log: Log) => ReadonlyMap<string, AnyXlatorDefinition> {
   const replicate = defineXlator({
     type: 'cluster/replicate',
+    defaultsToFirstChild: true,
     options: {},
     create: self => {
       seen.processes.push(self.graph.process)
