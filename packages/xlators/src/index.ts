@@ -6,6 +6,7 @@
 import type { AnyXlatorDefinition } from '@ashlar/core'
 import { distribute } from './cluster/distribute/index.ts'
 import { replicate } from './cluster/replicate/index.ts'
+import { stripe } from './cluster/stripe/index.ts'
 import { client } from './protocol/client/index.ts'
 import { server } from './protocol/server/index.ts'
 import { accessControl, posixAcl } from './features/access-control/index.ts'
@@ -25,6 +26,7 @@ import { utime } from './features/utime/index.ts'
 import { posix } from './storage/posix/index.ts'
 
 export * from './cluster/replicate/healer.ts'
+export { parseStripeBlockSizes } from './cluster/stripe/options.ts'
 export * from './protocol/server/serving.ts'
 export { BrickError } from './storage/posix/index.ts'
 export * from './passive.ts'
@@ -49,6 +51,7 @@ export const xlators: ReadonlyMap<string, AnyXlatorDefinition> = new Map(
     readOnly,
     replicate,
     server,
+    stripe,
     upcall,
     utime,
     writeBehind,

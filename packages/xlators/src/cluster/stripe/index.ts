@@ -1,0 +1,205 @@
+/**
+ * cluster/stripe: splits each regular file into blocks and deals them out to its children in turn,
+ * in GlusterFS 3.12's brick format (see README.md beside this file).
+ */
+
+import {
+  defineXlator,
+  type DirentPlus,
+  EMPTY_IATT,
+  Errno,
+  failure,
+  type FopArgs,
+  type Fops,
+  type GraphEvent,
+  OpenFlag,
+  OptionError,
+  RENAME_GFID,
+  RENAME_NOREPLACE_KEY,
+  RMDIR_GFID,
+  sharedCapabilities,
+  type Subvolume,
+  UNLINK_GFID,
+  UNLINK_LAST,
+  UNLINK_NO_LINKTO,
+  type Xlator,
+} from '@ashlar/core'
+import { confineExtensions } from '../../extensions/index.ts'
+import * as entries from './entries.ts'
+import { pathlessLoc } from './fan-out.ts'
+import * as inode from './inode-fops.ts'
+import { lookup } from './lookup.ts'
+import { stripeOptions } from './options.ts'
+import { readv, seek } from './read.ts'
+import { type Self, StripeSet } from './stripe-set.ts'
+import { allocate, writev } from './write.ts'
+
+const CHILDREN_MAX = 256
+
+/** The first child evaluates these conditions, and the others follow its result. */
+const HANDLED_EXTENSIONS = [
+  UNLINK_GFID,
+  UNLINK_LAST,
+  UNLINK_NO_LINKTO,
+  RENAME_GFID,
+  RENAME_NOREPLACE_KEY,
+  RMDIR_GFID,
+]
+
+/** The size of a piece is not that of the file, so the reader of a listing has to look the file up. */
+function withoutPieceStat(entry: DirentPlus): DirentPlus {
+  const { stat } = entry
+  return stat.isRegular ? { ...entry, stat: EMPTY_IATT, mode: stat.mode } : entry
+}
+
+function firstChildFops({ first }: StripeSet): Partial<Fops> {
+  const { access, readlink, symlink, readdir, xattrop, fxattrop } = first
+  const { lk, inodelk, finodelk, entrylk, fentrylk, getactivelk, setactivelk } = first
+  const locks = { lk, inodelk, finodelk, entrylk, fentrylk, getactivelk, setactivelk }
+  return { access, readlink, symlink, readdir, xattrop, fxattrop, ...locks }
+}
+
+function entryFops(set: StripeSet): Partial<Fops> {
+  return {
+    lookup: (ctx, args) => lookup(set, ctx, args),
+    create: (ctx, args) => entries.create(set, ctx, args),
+    mknod: (ctx, args) => entries.mknod(set, ctx, args),
+    mkdir: (ctx, args) => entries.mkdir(set, ctx, args),
+    link: (ctx, args) => entries.link(set, ctx, args),
+    unlink: (ctx, args) => entries.remove(set, ctx, 'unlink', args),
+    rmdir: (ctx, args) => entries.remove(set, ctx, 'rmdir', args),
+    rename: (ctx, args) => entries.rename(set, ctx, args),
+    opendir: (ctx, args) => inode.onAll(set, false, child => child.opendir(ctx, args)),
+    fsyncdir: (ctx, args) => inode.onAll(set, true, child => child.fsyncdir(ctx, args)),
+    readdirp: async (ctx, args) => {
+      const reply = await set.first.readdirp(ctx, args)
+      return reply.ok ? { ...reply, entries: reply.entries.map(withoutPieceStat) } : reply
+    },
+  }
+}
+
+function dataFops(set: StripeSet): Partial<Fops> {
+  return {
+    open: async (ctx, args) => {
+      // Otherwise an open that is bound to fail would still truncate the other pieces.
+      if ((args.flags & OpenFlag.TRUNC) !== 0 && !set.areUp(set.children))
+        return failure(Errno.ENOTCONN)
+      return inode.onFile(set, ctx, args.loc, child => child.open(ctx, args))
+    },
+    flush: (ctx, args) =>
+      inode.onFile(set, ctx, pathlessLoc(args.fd.inode), child => child.flush(ctx, args)),
+    readv: (ctx, args) => readv(set, ctx, args),
+    seek: (ctx, args) => seek(set, ctx, args),
+    writev: (ctx, args) => writev(set, ctx, args),
+    fallocate: (ctx, args) => allocate(set, ctx, 'fallocate', args),
+    discard: (ctx, args) => allocate(set, ctx, 'discard', args),
+    zerofill: (ctx, args) => allocate(set, ctx, 'zerofill', args),
+    fsync: (ctx, args) =>
+      inode.changePieces(set, ctx, { loc: pathlessLoc(args.fd.inode), size: 0 }, child =>
+        child.fsync(ctx, args),
+      ),
+    truncate: (ctx, args) =>
+      inode.changePieces(set, ctx, { loc: args.loc, size: args.offset }, (child, offset) =>
+        child.truncate(ctx, { ...args, offset }),
+      ),
+    ftruncate: (ctx, args) => {
+      const target = { loc: pathlessLoc(args.fd.inode), size: args.offset }
+      return inode.changePieces(set, ctx, target, (child, offset) =>
+        child.ftruncate(ctx, { ...args, offset }),
+      )
+    },
+  }
+}
+
+function metadataFops(set: StripeSet): Partial<Fops> {
+  return {
+    stat: (ctx, args) => inode.stat(set, ctx, args.loc, child => child.stat(ctx, args)),
+    fstat: (ctx, args) =>
+      inode.stat(set, ctx, pathlessLoc(args.fd.inode), child => child.fstat(ctx, args)),
+    setattr: (ctx, args) => inode.setattr(set, ctx, args, child => child.setattr(ctx, args)),
+    fsetattr: (ctx, args) => {
+      const target = { loc: pathlessLoc(args.fd.inode), valid: args.valid }
+      return inode.setattr(set, ctx, target, child => child.fsetattr(ctx, args))
+    },
+    getxattr: (ctx, args) => inode.getxattr(set, ctx, args, child => child.getxattr(ctx, args)),
+    fgetxattr: (ctx, args) => {
+      const target = { loc: pathlessLoc(args.fd.inode), name: args.name }
+      return inode.getxattr(set, ctx, target, child => child.fgetxattr(ctx, args))
+    },
+    setxattr: (ctx, args) => {
+      const target = { loc: args.loc, keys: [...args.dict.keys()] }
+      return inode.changeXattrs(set, ctx, target, child => child.setxattr(ctx, args))
+    },
+    fsetxattr: (ctx, args) => {
+      const target = { loc: pathlessLoc(args.fd.inode), keys: [...args.dict.keys()] }
+      return inode.changeXattrs(set, ctx, target, child => child.fsetxattr(ctx, args))
+    },
+    removexattr: (ctx, args) => {
+      const target = { loc: args.loc, keys: removedKeys(args) }
+      return inode.changeXattrs(set, ctx, target, child => child.removexattr(ctx, args))
+    },
+    fremovexattr: (ctx, args) => {
+      const target = { loc: pathlessLoc(args.fd.inode), keys: removedKeys(args) }
+      return inode.changeXattrs(set, ctx, target, child => child.fremovexattr(ctx, args))
+    },
+    statfs: (ctx, args) => inode.statfs(set, child => child.statfs(ctx, args)),
+    ipc: (ctx, args) => inode.onAll(set, false, child => child.ipc(ctx, args)),
+  }
+}
+
+/** With an empty name, the keys of xdata are the xattrs to remove. */
+function removedKeys({ name, xdata }: Omit<FopArgs['removexattr'], 'loc'>): string[] {
+  return name === '' ? [...(xdata?.keys() ?? [])] : [name]
+}
+
+/** The stripe is up while its first child is: directories can be listed, and files fail one by one. */
+function notifier(set: StripeSet): (event: GraphEvent, from: Subvolume) => void {
+  const { self, up } = set
+  const silent = new Set(set.children)
+  let announced = false
+  return (event, from) => {
+    if (event.kind === 'cache-invalidation' && event.change.stat.isRegular)
+      return self.notify({ ...event, change: { ...event.change, stat: EMPTY_IATT } })
+    if (event.kind !== 'child-up' && event.kind !== 'child-down') return self.notify(event)
+    up[from.index] = event.kind === 'child-up'
+    silent.delete(from)
+    if (silent.size > 0) return
+    if (!announced || from === set.first)
+      self.notify({ kind: up[0] === true ? 'child-up' : 'child-down' })
+    else if (event.kind === 'child-down') self.notify({ kind: 'some-descendent-down' })
+    announced = true
+  }
+}
+
+function create(self: Self): Xlator {
+  if (self.children.length < 2 || self.children.length > CHILDREN_MAX)
+    throw new OptionError(`${self.name} needs 2 to ${CHILDREN_MAX} subvolumes`)
+  const set = new StripeSet(self)
+  const xlator: Xlator = {
+    ...firstChildFops(set),
+    ...entryFops(set),
+    ...dataFops(set),
+    ...metadataFops(set),
+    notify: notifier(set),
+    reconfigure: () => set.reconfigure(),
+    capabilities: () =>
+      sharedCapabilities(
+        set.children.map(child => child.capabilities()),
+        ['conditionalUnlink', 'removesLockedFiles', 'stableHandles'],
+      ),
+    dump: () => ({
+      subvolumes: set.children.map(
+        ({ name, index }) => `${name} ${set.up[index] === true ? 'up' : 'down'}`,
+      ),
+    }),
+  }
+  return confineExtensions(xlator, HANDLED_EXTENSIONS)
+}
+
+export const stripe = defineXlator({
+  type: 'cluster/stripe',
+  options: stripeOptions,
+  // For copy_file_range, callers fall back to reads and writes.
+  declines: ['copy_file_range', 'rchecksum', 'lease'],
+  create,
+})

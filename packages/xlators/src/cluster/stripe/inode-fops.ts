@@ -1,0 +1,184 @@
+/** Fops on a whole inode that involve more than the first child. */
+
+import {
+  type ChangeReply,
+  type Ctx,
+  Dict,
+  Errno,
+  failure,
+  type Failure,
+  type Iatt,
+  type Loc,
+  type Reply,
+  SetAttr,
+  type Statfs,
+  type StatReply,
+  type Subvolume,
+} from '@ashlar/core'
+import { mergeChanges, mergeStats } from './attributes.ts'
+import { onPieces, stripedFile } from './fan-out.ts'
+import { toPiece } from './geometry.ts'
+import { PERMISSIONS_DOMAIN, withInode } from './locks.ts'
+import { isPieceXattr } from './piece-xattrs.ts'
+import { firstFailure, isAbsent, type Pieces, type StripeSet } from './stripe-set.ts'
+
+type Call<R> = (child: Subvolume) => Promise<R | Failure>
+type Done = { readonly ok: true }
+
+const PERMISSIONS = SetAttr.MODE | SetAttr.UID | SetAttr.GID
+/** ACLs in their stored form, and in the text form that bricks convert. */
+const ACL_KEY = /^(system\.posix_acl_|glusterfs\.posix\.(default_)?acl$)/
+const PATHINFO: ReadonlySet<string> = new Set(['trusted.glusterfs.pathinfo', 'glusterfs.pathinfo'])
+
+/** open and flush: on every piece of a regular file, otherwise on the first child. */
+export async function onFile(
+  set: StripeSet,
+  ctx: Ctx,
+  loc: Loc,
+  call: Call<Done>,
+): Promise<Done | Failure> {
+  const file = await stripedFile(set, ctx, loc)
+  if (file === undefined) return call(set.first)
+  if (!file.ok) return file
+  const replies = await onPieces(file, call)
+  return 'ok' in replies ? replies : (replies[file.pieces.primary] as Done)
+}
+
+export async function stat(
+  set: StripeSet,
+  ctx: Ctx,
+  loc: Loc,
+  call: Call<StatReply>,
+): Promise<Reply<'stat'>> {
+  const file = await stripedFile(set, ctx, loc)
+  if (file === undefined) return call(set.first)
+  if (!file.ok) return file
+  const replies = await onPieces(file, call)
+  if ('ok' in replies) return replies
+  const stats: Iatt[] = replies.map(reply => reply.stat)
+  const { pieces } = file
+  return { ok: true, stat: mergeStats(pieces, stats), xdata: replies[pieces.primary]?.xdata }
+}
+
+/** fsync and truncate. `call` gets the size of its piece in a file of `size` bytes. */
+export async function changePieces(
+  set: StripeSet,
+  ctx: Ctx,
+  { loc, size }: { readonly loc: Loc; readonly size: number },
+  call: (child: Subvolume, pieceSize: number) => Promise<ChangeReply | Failure>,
+): Promise<ChangeReply | Failure> {
+  const file = await stripedFile(set, ctx, loc)
+  if (file === undefined) return call(set.first, size)
+  if (!file.ok) return file
+  if (size > Number.MAX_SAFE_INTEGER) return failure(Errno.EFBIG)
+  const { pieces } = file
+  // Otherwise a truncate that is bound to fail would still cut the other pieces.
+  if (!set.areUp(pieces.children)) return failure(Errno.ENOTCONN)
+  const replies = await onPieces(file, (child, index) => call(child, toPiece(pieces, index, size)))
+  return 'ok' in replies ? replies : mergeChanges(pieces, replies)
+}
+
+/**
+ * Applies a change of attributes to the first child and then to the others. A directory may miss it
+ * on another child: its times there are never shown, and lookup repairs its permissions.
+ */
+async function changeEverywhere<R extends Done>(
+  set: StripeSet,
+  ctx: Ctx,
+  { loc, permissions }: { readonly loc: Loc; readonly permissions: boolean },
+  call: Call<R>,
+  merge: (file: Pieces, replies: R[]) => R,
+): Promise<R | Failure> {
+  const file = await stripedFile(set, ctx, loc)
+  if (file?.ok === false) return file
+  if (file !== undefined && !set.areUp(file.pieces.children)) return failure(Errno.ENOTCONN)
+  const change = async (): Promise<R | Failure> => {
+    const first = await call(set.first)
+    if (!first.ok) return first
+    if (file === undefined) {
+      if (permissions) await Promise.all(set.rest.map(call))
+      return first
+    }
+    const replies = await onPieces<R>(file, child => (child === set.first ? first : call(child)))
+    return 'ok' in replies ? replies : merge(file.pieces, replies)
+  }
+  return permissions ? withInode(set, ctx, { loc, domain: PERMISSIONS_DOMAIN }, change) : change()
+}
+
+export function setattr(
+  set: StripeSet,
+  ctx: Ctx,
+  { loc, valid }: { readonly loc: Loc; readonly valid: number },
+  call: Call<ChangeReply>,
+): Promise<ChangeReply | Failure> {
+  const permissions = (valid & PERMISSIONS) !== 0
+  return changeEverywhere(set, ctx, { loc, permissions }, call, mergeChanges)
+}
+
+/** Sets or removes the xattrs `keys`. They are stored on the first child, and ACLs on all. */
+export async function changeXattrs(
+  set: StripeSet,
+  ctx: Ctx,
+  { loc, keys }: { readonly loc: Loc; readonly keys: readonly string[] },
+  call: Call<Done>,
+): Promise<Done | Failure> {
+  if (keys.some(isPieceXattr)) return failure(Errno.EPERM)
+  if (!keys.some(key => ACL_KEY.test(key))) return call(set.first)
+  const tolerant: Call<Done> = async child => {
+    const reply = await call(child)
+    return !reply.ok && reply.errno === Errno.ENODATA && child !== set.first ? { ok: true } : reply
+  }
+  const primary = (pieces: Pieces, replies: Done[]): Done => replies[pieces.primary] as Done
+  return changeEverywhere(set, ctx, { loc, permissions: true }, tolerant, primary)
+}
+
+export async function getxattr(
+  set: StripeSet,
+  ctx: Ctx,
+  { loc, name }: { readonly loc: Loc; readonly name: string },
+  call: (child: Subvolume) => Promise<Reply<'getxattr'>>,
+): Promise<Reply<'getxattr'>> {
+  if (PATHINFO.has(name)) {
+    const file = await stripedFile(set, ctx, loc)
+    const replies = await Promise.all(set.children.map(call))
+    const texts = replies.flatMap(reply => (reply.ok ? (reply.dict.getString(name) ?? []) : []))
+    if (texts.length === 0) return replies[0] as Reply<'getxattr'>
+    const blockSize = file?.ok === true ? file.pieces.blockSize : 0
+    const text = `(<STRIPE:${set.self.name}:[${blockSize}]> ${texts.join(' ')})`
+    return { ok: true, dict: new Dict().setString(name, text) }
+  }
+  const reply = await call(set.first)
+  // Hidden from listings, so that cp -a and rebalance do not try to copy them.
+  if (reply.ok && name === '')
+    for (const key of [...reply.dict.keys()]) if (isPieceXattr(key)) reply.dict.delete(key)
+  return reply
+}
+
+/** opendir, fsyncdir and ipc. `strict`: a failure of another child fails the fop, unless it lacks the directory. */
+export async function onAll(
+  set: StripeSet,
+  strict: boolean,
+  call: Call<Done>,
+): Promise<Done | Failure> {
+  const [first, ...others] = await Promise.all([call(set.first), ...set.rest.map(call)])
+  if (!first.ok || !strict) return first
+  return firstFailure(others.filter(reply => !isAbsent(reply))) ?? first
+}
+
+/** Space is the sum over the children that are up. A file takes an inode on each, so inodes are the least. */
+export async function statfs(
+  set: StripeSet,
+  call: (child: Subvolume) => Promise<Reply<'statfs'>>,
+): Promise<Reply<'statfs'>> {
+  const replies = await Promise.all(set.children.map(call))
+  const [first] = replies as [Reply<'statfs'>]
+  if (!first.ok) return first
+  const all = replies.flatMap(reply => (reply.ok ? [reply.statfs] : []))
+  const unit = (of: Statfs): number => of.frsize || of.bsize || 1
+  const sum = (key: 'blocks' | 'bfree' | 'bavail'): number =>
+    all.reduce((total, of) => total + Math.floor((of[key] * unit(of)) / unit(first.statfs)), 0)
+  const least = (key: 'files' | 'ffree' | 'favail'): number => Math.min(...all.map(of => of[key]))
+  const space = { blocks: sum('blocks'), bfree: sum('bfree'), bavail: sum('bavail') }
+  const inodes = { files: least('files'), ffree: least('ffree'), favail: least('favail') }
+  return { ...first, statfs: { ...first.statfs, ...space, ...inodes } }
+}

@@ -1,0 +1,119 @@
+/** StripeSet: the children of one stripe translator, and the state that its fops share. */
+
+import {
+  BufferPool,
+  type ContextKey,
+  type Ctx,
+  Errno,
+  type Failure,
+  type Gfid,
+  type Inode,
+  type Loc,
+  NULL_GFID,
+  type Subvolume,
+  type XlatorSelf,
+} from '@ashlar/core'
+import type { Geometry } from './geometry.ts'
+import {
+  type BlockSizeRule,
+  blockSizeFor,
+  parseStripeBlockSizes,
+  type stripeOptions,
+} from './options.ts'
+
+export type Self = XlatorSelf<typeof stripeOptions>
+
+/** Where the pieces of a regular file are. */
+export interface Pieces extends Geometry {
+  readonly ok: true
+  /** By piece index, which the xattrs decide, not the order in the volfile. */
+  readonly children: readonly Subvolume[]
+  /** The index of the piece on the first child. */
+  readonly primary: number
+}
+
+export class StripeSet {
+  readonly self: Self
+  /** Authoritative for names, attributes, xattrs and locks. */
+  readonly first: Subvolume
+  readonly rest: readonly Subvolume[]
+  readonly children: readonly Subvolume[]
+  /** By child. */
+  readonly up: boolean[]
+  /** The result of the last lookup of a regular file: its pieces, or EIO if one is missing. */
+  readonly pieces: ContextKey<Pieces | Failure>
+  /** The last append of this client to a file. */
+  readonly appending: ContextKey<Promise<unknown>>
+  readonly buffers = new BufferPool()
+  #blockSizes: readonly BlockSizeRule[]
+  #owners = 0
+
+  constructor(self: Self) {
+    this.self = self
+    this.first = self.child
+    this.rest = self.children.slice(1)
+    this.children = self.children
+    this.up = self.children.map(() => false)
+    this.pieces = self.contextKey()
+    this.appending = self.contextKey()
+    this.#blockSizes = parseStripeBlockSizes(self.options['block-size'])
+  }
+
+  reconfigure(): void {
+    this.#blockSizes = parseStripeBlockSizes(this.self.options['block-size'])
+  }
+
+  areUp(children: readonly Subvolume[]): boolean {
+    return children.every(child => this.up[child.index] === true)
+  }
+
+  /** The pieces that a new file at `path` gets. */
+  newPieces(path: string): Pieces {
+    const { children } = this
+    const blockSize = blockSizeFor(this.#blockSizes, path)
+    const { coalesce } = this.self.options
+    return { ok: true, blockSize, count: children.length, coalesce, children, primary: 0 }
+  }
+
+  /** Records the pieces on `inode` and on the inode that the table has for `gfid`, if that is another. */
+  remember(inode: Inode, gfid: Gfid, pieces: Pieces | Failure): void {
+    if (!inode.linked) this.pieces.set(inode, pieces)
+    const linked = this.self.inodes.find(gfid)
+    if (linked !== undefined) this.pieces.set(linked, pieces)
+  }
+
+  /** The caller with a lock owner of its own. Its signal is dropped, so that an unlock is always sent. */
+  lockOwner(ctx: Ctx): Ctx {
+    return { ...ctx, lkOwner: `stripe-${++this.#owners}`, signal: undefined }
+  }
+
+  /** Addresses an object by gfid. `unlinked` stands in for an inode that the table lacks. */
+  gfidLoc(gfid: Gfid, unlinked?: Inode): Loc {
+    const { inodes } = this.self
+    const inode = inodes.find(gfid) ?? (unlinked?.linked === false ? unlinked : inodes.create())
+    return { gfid, pargfid: NULL_GFID, name: '', path: '', inode, parent: undefined }
+  }
+
+  /** The name of `loc` without any expectation of its gfid. */
+  nameLoc(loc: Loc): Loc {
+    return { ...loc, gfid: NULL_GFID, inode: this.self.inodes.create() }
+  }
+}
+
+/** ENOENT by name, ESTALE by gfid. */
+export function isAbsent(reply: { readonly ok: true } | Failure): boolean {
+  return !reply.ok && (reply.errno === Errno.ENOENT || reply.errno === Errno.ESTALE)
+}
+
+export function firstFailure(replies: readonly ({ ok: true } | Failure)[]): Failure | undefined {
+  return replies.find((reply): reply is Failure => !reply.ok)
+}
+
+/** The caller for repairs and for the translator's own queries. */
+export function asRoot(ctx: Ctx): Ctx {
+  return { ...ctx, uid: 0, gid: 0, groups: [], signal: undefined }
+}
+
+export function gfidOf(loc: Loc): Gfid {
+  return loc.gfid === NULL_GFID ? loc.inode.gfid : loc.gfid
+}

@@ -1,0 +1,169 @@
+/** writev and the fallocate family. */
+
+import {
+  type ChangeReply,
+  type Ctx,
+  EMPTY_IATT,
+  Errno,
+  failure,
+  type Failure,
+  type Fd,
+  type FopArgs,
+  type Iatt,
+  inPlace,
+  isAppend,
+  type Loan,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
+import { hasMigrationMark, mergeStats } from './attributes.ts'
+import { onPieces, openFile, statFile, statPieces, type StripedFile } from './fan-out.ts'
+import { blocksOf, type Extent, extents, spans, toFile } from './geometry.ts'
+import { APPEND_DOMAIN, withInode } from './locks.ts'
+import type { StripeSet } from './stripe-set.ts'
+
+/** FALLOC_FL_KEEP_SIZE, PUNCH_HOLE and ZERO_RANGE. The other modes move data between pieces. */
+const FALLOCATE_MODES = 0x1 | 0x2 | 0x10
+
+/** The change of one piece. The attributes are undefined if the range has no block of it. */
+interface PieceChange {
+  readonly ok: true
+  readonly prestat: Iatt | undefined
+  readonly poststat: Iatt | undefined
+}
+
+type ChangeExtent = (
+  child: Subvolume,
+  index: number,
+  extent: Extent,
+) => Promise<ChangeReply | Failure>
+
+/**
+ * Applies a change to the extents of a range, in parallel on the pieces. If it does not touch every
+ * piece, the size of the file is unknown and the attributes in the reply are empty.
+ */
+async function changeRange(
+  file: StripedFile,
+  { fd, offset, length }: Extent & { readonly fd: Fd },
+  change: ChangeExtent,
+): Promise<ChangeReply | Failure> {
+  if (offset + length > Number.MAX_SAFE_INTEGER) return failure(Errno.EFBIG)
+  const { pieces } = file
+  const changes = await onPieces<PieceChange>(file, async (child, index) => {
+    let prestat: Iatt | undefined
+    let poststat: Iatt | undefined
+    for (const extent of extents(pieces, index, offset, length)) {
+      const reply = await change(child, index, extent)
+      if (!reply.ok) return reply
+      prestat ??= reply.prestat
+      poststat = reply.poststat
+    }
+    return { ok: true, prestat, poststat }
+  })
+  if ('ok' in changes) return changes
+  const known = changes.map(each => each.poststat)
+  if (known.includes(undefined) && !known.some(hasMigrationMark))
+    return { ok: true, prestat: EMPTY_IATT, poststat: EMPTY_IATT }
+  const after = await statPieces(file, fd, known)
+  if ('ok' in after) return after
+  const before = after.map((stat, index) => changes[index]?.prestat ?? stat)
+  return { ok: true, prestat: mergeStats(pieces, before), poststat: mergeStats(pieces, after) }
+}
+
+export async function writev(
+  set: StripeSet,
+  ctx: Ctx,
+  args: FopArgs['writev'],
+): Promise<Reply<'writev'>> {
+  const file = await openFile(set, ctx, args.fd)
+  if (!file.ok) return file
+  if (!isAppend(args)) return writeAt(file, args)
+  // The lock does not keep the order of this client's own appends.
+  const { inode } = args.fd
+  const run = (): Promise<Reply<'writev'>> =>
+    withInode(set, ctx, { loc: file.loc, domain: APPEND_DOMAIN }, () => append(file, args))
+  const appended = set.appending.get(inode)?.then(run) ?? run()
+  set.appending.set(inode, appended)
+  return appended
+}
+
+async function writeAt(file: StripedFile, args: FopArgs['writev']): Promise<Reply<'writev'>> {
+  const { fd, offset, data } = args
+  const flags = inPlace(args.flags)
+  let end = offset + data.length
+  const range = { fd, offset, length: data.length }
+  const changed = await changeRange(file, range, async (child, index, extent) => {
+    const part = gather(file, index, extent, args)
+    const request = { ...args, data: part.data, offset: extent.offset, flags, loan: part.loan }
+    const reply = await child.writev(file.ctx, request)
+    part.loan?.release()
+    if (reply.ok && reply.written < extent.length)
+      end = Math.min(end, toFile(file.pieces, index, extent.offset + reply.written))
+    return reply
+  })
+  if (!changed.ok) return changed
+  const { prestat, poststat } = changed
+  return { ok: true, prestat, poststat, written: end - offset }
+}
+
+/** The data of one extent, copied only if it spans blocks. The caller releases the loan once. */
+function gather(
+  { set, pieces }: StripedFile,
+  index: number,
+  extent: Extent,
+  { data, offset, loan }: FopArgs['writev'],
+): { data: Buffer; loan: Loan | undefined } {
+  const blocks = [...blocksOf(pieces, index, extent)]
+  const slice = (block: Extent): Buffer =>
+    data.subarray(block.offset - offset, block.offset - offset + block.length)
+  if (blocks.length === 1) {
+    loan?.keep()
+    return { data: slice(blocks[0] as Extent), loan }
+  }
+  const memory = set.buffers.take(extent.length)
+  for (const block of blocks) slice(block).copy(memory, block.position)
+  let users = 1
+  const keep = (): void => {
+    users += 1
+  }
+  const release = (): void => {
+    if (--users === 0) set.buffers.give(memory)
+  }
+  return { data: memory.subarray(0, extent.length), loan: { keep, release } }
+}
+
+/**
+ * Writes at the end of the file, block by block in order: a reader never sees a hole where a block
+ * is still in flight, and a failure leaves a prefix. The caller holds the append lock.
+ */
+async function append(file: StripedFile, args: FopArgs['writev']): Promise<Reply<'writev'>> {
+  const prestat = await statFile(file, args.fd)
+  if ('ok' in prestat) return prestat
+  let written = 0
+  let poststat = EMPTY_IATT
+  for (const { offset, length } of spans(file.pieces, prestat.size, args.data.length)) {
+    const data = args.data.subarray(written, written + length)
+    const reply = await writeAt(file, { ...args, data, offset })
+    if (!reply.ok && written === 0) return reply
+    if (!reply.ok) break
+    written += reply.written
+    poststat = reply.poststat
+    if (reply.written < length) break
+  }
+  return { ok: true, prestat, poststat, written }
+}
+
+export async function allocate<F extends 'fallocate' | 'discard' | 'zerofill'>(
+  set: StripeSet,
+  ctx: Ctx,
+  fop: F,
+  args: FopArgs[F],
+): Promise<ChangeReply | Failure> {
+  if ('flags' in args && (args.flags & ~FALLOCATE_MODES) !== 0) return failure(Errno.EOPNOTSUPP)
+  if (args.length <= 0) return failure(Errno.EINVAL)
+  const file = await openFile(set, ctx, args.fd)
+  if (!file.ok) return file
+  return changeRange(file, args, (child, _, extent) =>
+    child[fop as 'discard'](ctx, { ...args, ...extent }),
+  )
+}
