@@ -54,6 +54,7 @@ const COMMANDS =
 const SKIPPED = new Map<number, string>([
   ...range(0, 1, 'the version is our own, and so is the wording of help'),
   ...range(44, 51, 'there are no peers yet'),
+  ...range(75, 75, 'GlusterFS 10 has no striped volumes'),
   ...range(130, 141, 'facts of the file system and of brick processes'),
   ...range(144, 145, 'clients of real bricks'),
   ...range(154, 155, 'facts of the file system'),

@@ -37,7 +37,7 @@ const AVAILABLE: readonly GrammarRow[] = [
   {
     words: 'volume create',
     pattern: CREATE_PATTERN,
-    help: 'define a volume from directories of servers',
+    help: 'define a volume from directories of servers; "stripe <COUNT>" stripes its files',
     helpClass: 'volume',
     run: createVolume,
   },

@@ -10,6 +10,8 @@ export type BrickPlaceView = z.infer<typeof brickPlace>
 
 /** Bricks to be added: whole sets, or one more for each set when `replica` is more than it was. */
 export const addBricksRequest = z.object({
+  /** If given, it must be the volume's stripe count. */
+  stripe: z.number().int().min(2).optional(),
   bricks: z.array(brickPlace).min(1),
   replica: z.number().int().min(2).optional(),
   arbiter: z.number().int().min(1).max(1).optional(),

@@ -39,6 +39,8 @@ export const volumeView = z.object({
   snapshotCount: z.number().int(),
   /** Subvolumes over which files are spread. */
   distributeCount: z.number().int(),
+  /** Only for striped volumes. */
+  stripeCount: z.number().int().optional(),
   replicaCount: z.number().int(),
   arbiterCount: z.number().int(),
   disperseCount: z.number().int(),
@@ -58,6 +60,7 @@ export type OptionNotices = z.infer<typeof optionNotices>
 
 /** How bricks are grouped; absent members have GlusterFS's defaults. */
 export const volumeShape = z.object({
+  stripe: z.number().int().min(2).max(256).optional(),
   replica: z.number().int().min(2).optional(),
   arbiter: z.number().int().min(1).max(1).optional(),
   thinArbiter: z.number().int().min(1).max(1).optional(),

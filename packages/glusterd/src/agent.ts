@@ -18,7 +18,7 @@ import type { Position } from './store/epoch.ts'
 import { verifyBrick } from './volume/brick-directory.ts'
 import { realPathOf } from './volume/brick-location.ts'
 import { localProcesses } from './volume/local-status.ts'
-import { leafCount, type Volume } from './volume/volume.ts'
+import { setWidth, type Volume } from './volume/volume.ts'
 
 /** The self-heal daemon replies as soon as a sweep has begun. */
 const SWEEP_START_MS_MAX = 5_000
@@ -93,7 +93,7 @@ async function heal(deps: AgentDeps, request: RequestOf<'heal'>): Promise<ReplyO
       'Self-heal daemon is not running. Check self-heal daemon log file.',
     )
   }
-  const width = leafCount(volume)
+  const width = setWidth(volume)
   const bricks = volume.bricks.map(({ hostname: host, path }, n) => {
     const [set, child] = [Math.floor(n / width), n % width]
     const count = reply.output.getNumber(`${set}-${child}-hardlinks`) ?? null

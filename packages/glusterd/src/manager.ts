@@ -32,7 +32,12 @@ import type { Volume } from './volume/volume.ts'
 import { withOptions } from './volume/with-options.ts'
 
 /** Types whose client translators this release has; others can be defined but not started. */
-export const SERVED_KINDS: ReadonlySet<Volume['kind']> = new Set(['distribute', 'replicate'])
+export const SERVED_KINDS: ReadonlySet<Volume['kind']> = new Set([
+  'distribute',
+  'replicate',
+  'stripe',
+  'stripe-replicate',
+])
 
 export class Manager {
   readonly heal: HealCommands

@@ -27,6 +27,7 @@ const RESERVED = new Set([
 const NAME_CHARACTERS_MAX = 256
 const OPTION_WORDS = [
   'replica',
+  'stripe',
   'transport',
   'disperse',
   'redundancy',
@@ -34,6 +35,7 @@ const OPTION_WORDS = [
   'arbiter',
   'thin-arbiter',
 ]
+const DISPERSE_WORDS = ['disperse', 'disperse-data', 'redundancy']
 
 export interface CreateWords {
   readonly request: CreateVolumeRequest
@@ -79,10 +81,11 @@ export function parseCreateWords(words: readonly string[]): CreateWords {
   if (at >= rest.length) throw new UsageError('')
   const force = rest.at(-1) === 'force'
   const bricks = parseBricks(rest.slice(at, force ? -1 : undefined))
+  const striping = stripeShape(counts, bricks.length)
   const shape = counts.has('replica') ? replicaShape(counts) : disperseShape(counts, bricks.length)
   const splitBrain = shape.replica === 2 && shape.arbiter === undefined
   return {
-    request: { name, transport, bricks, force, ...shape.request },
+    request: { name, transport, bricks, force, ...striping, ...shape.request },
     question: splitBrain && !force ? REPLICA_2 : shape.question,
   }
 }
@@ -114,6 +117,7 @@ function parseTransport(word: string | undefined): 'tcp' | 'rdma' | 'tcp,rdma' {
 }
 
 const LEAST: Readonly<Record<string, readonly [number, string]>> = {
+  stripe: [2, 'stripe count should be greater than 1'],
   replica: [2, 'replica count should be greater than 1'],
   disperse: [3, 'disperse count must be greater than 2\ndisperse option given twice'],
   'disperse-data': [2, 'disperse-data must be greater than 1 and less than equal to 16'],
@@ -160,8 +164,26 @@ interface ParsedShape {
   readonly request: Partial<CreateVolumeRequest>
 }
 
+function stripeShape(
+  counts: ReadonlyMap<string, number | undefined>,
+  bricks: number,
+): Partial<CreateVolumeRequest> {
+  const stripe = counts.get('stripe')
+  if (stripe === undefined) return {}
+  if (DISPERSE_WORDS.some(option => counts.has(option))) {
+    throw new UsageError('striped-dispersed volume is not supported')
+  }
+  const replica = counts.has('arbiter') ? 3 : (counts.get('replica') ?? 1)
+  if (bricks % (stripe * replica) === 0) return { stripe }
+  throw new UsageError(
+    replica === 1
+      ? 'number of bricks is not a multiple of stripe count'
+      : "number of bricks given doesn't match required count",
+  )
+}
+
 function replicaShape(counts: ReadonlyMap<string, number | undefined>): ParsedShape {
-  if (['disperse', 'disperse-data', 'redundancy'].some(option => counts.has(option))) {
+  if (DISPERSE_WORDS.some(option => counts.has(option))) {
     throw new UsageError('replicated-dispersed volume is not supported')
   }
   const replica = counts.get('replica') as number
@@ -182,7 +204,7 @@ function disperseShape(
   counts: ReadonlyMap<string, number | undefined>,
   bricks: number,
 ): ParsedShape {
-  if (!['disperse', 'disperse-data', 'redundancy'].some(option => counts.has(option))) {
+  if (!DISPERSE_WORDS.some(option => counts.has(option))) {
     return { request: {} }
   }
   const data = counts.get('disperse-data')

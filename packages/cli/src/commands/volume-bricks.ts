@@ -56,12 +56,17 @@ export const addBrick: Command = async input => {
 
 function parseAddWords(words: readonly string[]): AddBricksRequest {
   let at = 0
-  const counts: { replica?: number; arbiter?: number } = {}
-  const [first = ''] = words
-  if (!first.includes(':') && chooseWord(['replica'], first) !== undefined) {
-    counts.replica = countOf(words[1])
-    if (counts.replica < 2) throw new UsageError('replica count should be greater than 1')
+  const counts: { stripe?: number; replica?: number; arbiter?: number } = {}
+  if (words[0] === 'stripe') {
+    counts.stripe = countOf(words[1])
+    if (counts.stripe < 2) throw new UsageError('stripe count should be greater than 1')
     at = 2
+  }
+  const first = words[at] ?? ''
+  if (!first.includes(':') && chooseWord(['replica'], first) !== undefined) {
+    counts.replica = countOf(words[at + 1])
+    if (counts.replica < 2) throw new UsageError('replica count should be greater than 1')
+    at += 2
     if (words[at] === 'arbiter') {
       counts.arbiter = countOf(words[at + 1])
       at += 2

@@ -38,9 +38,11 @@ function brickCounts(volume: VolumeView): string {
     const data = disperseCount - redundancyCount
     return `${distributeCount} x (${data} + ${redundancyCount}) = ${total}`
   }
-  if (volume.kind !== 'replicate') return String(total)
-  if (volume.arbiterCount > 0) return `${distributeCount} x (${replicaCount - 1} + 1) = ${total}`
-  return `${distributeCount} x ${replicaCount} = ${total}`
+  const factors: (number | string)[] = volume.stripeCount === undefined ? [] : [volume.stripeCount]
+  if (replicaCount > 1)
+    factors.push(volume.arbiterCount > 0 ? `(${replicaCount - 1} + 1)` : replicaCount)
+  if (factors.length === 0) return String(total)
+  return `${[distributeCount, ...factors].join(' x ')} = ${total}`
 }
 
 /** The block of one volume. */
@@ -74,6 +76,7 @@ function infoElement(volume: VolumeView): XmlElement {
     element('snapshotCount', volume.snapshotCount),
     element('brickCount', volume.bricks.length),
     element('distCount', volume.distributeCount),
+    ...(volume.stripeCount === undefined ? [] : [element('stripeCount', volume.stripeCount)]),
     element('replicaCount', volume.replicaCount),
     element('arbiterCount', volume.arbiterCount),
     element('disperseCount', volume.disperseCount),

@@ -17,7 +17,14 @@ import { updateOpVersions } from '../options/op-version.ts'
 import type { HookCall } from '../pool/transport/procedures.ts'
 import { findBrick, inSets, placeBricks, refuseOneServer } from '../volume/placement.ts'
 import { volumeProcesses } from '../volume/status.ts'
-import { type Brick, brickName, changed, leafCount, type Volume } from '../volume/volume.ts'
+import {
+  type Brick,
+  brickName,
+  changed,
+  isReplicated,
+  setWidth,
+  type Volume,
+} from '../volume/volume.ts'
 import { runOperation } from './operation.ts'
 import { grownShape, shrunkVolume } from './shape-change.ts'
 
@@ -42,7 +49,14 @@ export class BrickChanges {
   replace(name: string, { brick, replacement }: ReplaceBrickRequest): Promise<VolumeView> {
     return this.#context.change(async () => {
       const volume = this.#startedVolume(name)
-      if (leafCount(volume) === 1) {
+      if (volume.kind === 'stripe') {
+        throw new ManagementError(
+          'VOLUME_SHAPE_INVALID',
+          'replace-brick is not permitted on striped volumes without replicas: ' +
+            'no other brick has the data.',
+        )
+      }
+      if (setWidth(volume) === 1) {
         throw new ManagementError(
           'VOLUME_SHAPE_INVALID',
           'replace-brick is not permitted on distribute only volumes. ' +
@@ -110,7 +124,7 @@ export class BrickChanges {
       current,
       pending: changed(current, { bricks }),
       force: true,
-      replicas: current.kind === 'replicate',
+      replicas: isReplicated(current),
     })
     return this.#context.view(volume, applied)
   }
@@ -128,13 +142,13 @@ export class BrickChanges {
     )
     const order = insertBricks(current, added, shape.replicaCount)
     const pending = changed(current, { ...shape, bricks: order })
-    if (!force && leafCount(pending) > 1) {
-      const touched = inSets(order, leafCount(pending)).filter(set =>
+    if (!force && setWidth(pending) > 1) {
+      const touched = inSets(order, setWidth(pending)).filter(set =>
         set.some(brick => added.includes(brick)),
       )
       refuseOneServer(pending.kind === 'disperse' ? 'disperse' : 'replicate', touched)
     }
-    if (pending.kind === 'replicate' && current.kind !== 'replicate') {
+    if (isReplicated(pending) && !isReplicated(current)) {
       pending.options = new Map(current.options).set('performance.client-io-threads', 'off')
     }
     updateOpVersions(pending)
@@ -222,6 +236,6 @@ function nextId(volume: Volume): number {
 function insertBricks(volume: Volume, added: readonly Brick[], replicaCount: number): Brick[] {
   const more = replicaCount - volume.replicaCount
   if (more === 0) return [...volume.bricks, ...added]
-  const sets = inSets(volume.bricks, leafCount(volume))
+  const sets = inSets(volume.bricks, setWidth(volume))
   return sets.flatMap((set, n) => [...set, ...added.slice(n * more, (n + 1) * more)])
 }

@@ -10,7 +10,11 @@ import {
   changed,
   distributeCount,
   isArbiter,
+  isReplicated,
+  isStriped,
   leafCount,
+  setWidth,
+  stripeWidth,
   type Volume,
 } from '../volume/volume.ts'
 
@@ -20,13 +24,35 @@ function misfit(message: string): ManagementError {
   return new ManagementError('VOLUME_SHAPE_INVALID', message)
 }
 
+/** The number of replica sets, or of bricks if there are no replicas. */
+function setCount(volume: Volume): number {
+  return volume.bricks.length / setWidth(volume)
+}
+
+/** The shape with another replica count. */
+function withReplicas(volume: Volume, replicaCount: number, arbiterCount: number): Shape {
+  const subCount = replicaCount * stripeWidth(volume)
+  if (isStriped(volume)) {
+    const kind = replicaCount === 1 ? 'stripe' : 'stripe-replicate'
+    return { kind, subCount, replicaCount, arbiterCount }
+  }
+  if (replicaCount === 1) return { kind: 'distribute', subCount: 0, replicaCount, arbiterCount }
+  return { kind: 'replicate', subCount, replicaCount, arbiterCount }
+}
+
 /** The shape after the bricks of `request` have come in. */
 export function grownShape(volume: Volume, request: AddBricksRequest): Shape {
   const { kind, subCount, replicaCount, arbiterCount } = volume
   const count = request.bricks.length
   const same: Shape = { kind, subCount, replicaCount, arbiterCount }
-  const { replica } = request
-  if (replica === undefined || (replica === replicaCount && kind === 'replicate')) {
+  const { replica, stripe } = request
+  if (stripe !== undefined && stripe !== stripeWidth(volume)) {
+    throw misfit(
+      `Changing the stripe count of volume ${volume.name} from ${stripeWidth(volume)} to ${stripe} ` +
+        'is not supported',
+    )
+  }
+  if (replica === undefined || (replica === replicaCount && isReplicated(volume))) {
     const width = leafCount(volume)
     if (request.arbiter !== undefined && arbiterCount === 0) {
       throw misfit('Cannot convert replica 3 volume to arbiter volume.')
@@ -45,15 +71,10 @@ export function grownShape(volume: Volume, request: AddBricksRequest): Shape {
   if (arbiterCount > 0) {
     throw misfit('Increasing replica count for arbiter volumes is not supported.')
   }
-  if (count !== distributeCount(volume) * (replica - replicaCount)) {
+  if (count !== setCount(volume) * (replica - replicaCount)) {
     throw misfit(`Incorrect number of bricks (${count}) supplied for replica count (${replica}).`)
   }
-  return {
-    kind: 'replicate',
-    subCount: replica,
-    replicaCount: replica,
-    arbiterCount: request.arbiter ?? 0,
-  }
+  return withReplicas(volume, replica, request.arbiter ?? 0)
 }
 
 /** The volume without the bricks of `request`. */
@@ -80,22 +101,14 @@ export function shrunkVolume(volume: Volume, request: RemoveBricksRequest): Volu
   if (gone.size < removed.length) throw misfit('The same brick is named twice')
   const sets = inSets(volume.bricks, leafCount(volume))
   const reducing = replica < volume.replicaCount
-  if (reducing) checkEverySet(volume, sets, gone, replica)
+  if (reducing) checkEverySet(volume, inSets(volume.bricks, setWidth(volume)), gone, replica)
   else if (sets.some(set => set.some(b => gone.has(b)) && !set.every(b => gone.has(b)))) {
     throw misfit(`Bricks not from same subvol for ${setWord(volume)}`)
   }
   const kept = volume.bricks.filter(brick => !gone.has(brick))
   if (kept.length === 0) throw misfit('Deleting all the bricks of the volume is not allowed')
   checkStep(volume, request, reducing)
-  const arbiterLeft = reducing ? 0 : volume.arbiterCount
-  const shape: Partial<Volume> =
-    replica === 1 && volume.kind === 'replicate'
-      ? { kind: 'distribute', subCount: 0, replicaCount: 1, arbiterCount: 0 }
-      : {
-          ...(reducing ? { subCount: replica } : {}),
-          replicaCount: replica,
-          arbiterCount: arbiterLeft,
-        }
+  const shape = reducing ? withReplicas(volume, replica, 0) : {}
   return changed(volume, { ...shape, bricks: kept })
 }
 
@@ -128,7 +141,9 @@ function keptReplicas(volume: Volume, { replica, bricks }: RemoveBricksRequest):
   const count = bricks.length
   const width = leafCount(volume)
   if (replica === undefined) {
-    if (kind === 'replicate' && distributeCount(volume) === 1) {
+    if (kind === 'stripe' && distributeCount(volume) === 1)
+      throw misfit('Removing brick from a stripe volume is not allowed')
+    if (isReplicated(volume) && distributeCount(volume) === 1) {
       throw misfit(
         'Removing bricks from replicate configuration is not allowed without reducing replica ' +
           'count explicitly.',
@@ -137,7 +152,7 @@ function keptReplicas(volume: Volume, { replica, bricks }: RemoveBricksRequest):
     if (count % width === 0) return replicaCount
     throw misfit(`Remove brick incorrect brick count of ${count} for ${setWord(volume)} ${width}`)
   }
-  if (kind !== 'replicate') {
+  if (!isReplicated(volume)) {
     throw misfit(`replica count (${replica}) option given for non replicate volume ${name}`)
   }
   if (replica > replicaCount) {
@@ -152,7 +167,7 @@ function keptReplicas(volume: Volume, { replica, bricks }: RemoveBricksRequest):
       `number of bricks provided (${count}) is not valid. need at least ${width} (or ${width}xN)`,
     )
   }
-  const needed = distributeCount(volume) * (replicaCount - replica)
+  const needed = setCount(volume) * (replicaCount - replica)
   if (count === needed) return replica
   throw misfit(
     `need ${needed}(xN) bricks for reducing replica count of the volume from ${replicaCount} ` +
@@ -184,6 +199,7 @@ function checkEverySet(
 }
 
 function setWord({ kind }: Volume): string {
+  if (isStriped({ kind })) return 'stripe'
   if (kind === 'replicate') return 'replica'
   return kind === 'disperse' ? 'disperse' : 'distribute'
 }

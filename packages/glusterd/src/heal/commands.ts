@@ -23,7 +23,14 @@ import type { CommandContext } from '../command-context.ts'
 import type { ReplyOf, RequestOf } from '../pool/transport/procedures.ts'
 import { findBrickNamed } from '../volume/placement.ts'
 import { volumeProcesses } from '../volume/status.ts'
-import { type Brick, brickName, leafCount, serversOf, type Volume } from '../volume/volume.ts'
+import {
+  type Brick,
+  brickName,
+  isReplicated,
+  setWidth,
+  serversOf,
+  type Volume,
+} from '../volume/volume.ts'
 import { withOptions } from '../volume/with-options.ts'
 import { healRequest } from './request.ts'
 import { canHeal, healIsEnabled, healSwitch } from './spec.ts'
@@ -86,7 +93,7 @@ export class HealCommands {
     const request = healRequest(volume, HealOperation.INFO, paths)
     const answer = await this.#context.deps.healer.ask(request, HEAL_REPLY_MS_MAX)
     if (answer === undefined || answer.ret < 0) return undefined
-    const width = leafCount(volume)
+    const width = setWidth(volume)
     const views: BrickHealView[] = []
     for (const [n, brick] of volume.bricks.entries()) {
       const text = answer.output.getString(`info-${Math.floor(n / width)}-${n % width}`)
@@ -112,7 +119,7 @@ export class HealCommands {
   async #daemonCanTell(volume: Volume, down: readonly Brick[]): Promise<boolean> {
     const { healer, pool } = this.#context.deps
     const { env } = pool
-    const width = leafCount(volume)
+    const width = setWidth(volume)
     const began = env.clock.monotonic()
     for (;;) {
       const answer = await healer.ask(healRequest(volume, HealOperation.COUNTS), HEAL_REPLY_MS_MAX)
@@ -153,7 +160,7 @@ export class HealCommands {
   async counts(name: string, brick: string | undefined): Promise<HealCountView[]> {
     const volume = this.#startedVolume(name)
     refuseDisperse(volume)
-    const width = leafCount(volume)
+    const width = setWidth(volume)
     const named = brick === undefined ? undefined : await this.#spelled(volume, brick)
     const at = volume.bricks.findIndex(each => named === brickName(each))
     if (brick !== undefined && at < 0) {
@@ -180,7 +187,7 @@ export class HealCommands {
     return this.#context.change(async () => {
       const { enabled, granular } = settings
       const volume = granular === true ? this.#lookedAtCopies(name) : this.#context.find(name)
-      if (!canHeal(volume) || (granular === false && volume.kind !== 'replicate')) {
+      if (!canHeal(volume) || (granular === false && !isReplicated(volume))) {
         throw new ManagementError('HEAL_UNAVAILABLE', 'operation failed')
       }
       if (granular === true) await this.#refuseUnhealed(name)
@@ -288,7 +295,7 @@ function switchWord(on: boolean): string {
 }
 
 function refuseDisperse(volume: Volume): void {
-  if (volume.kind === 'replicate') return
+  if (isReplicated(volume)) return
   throw new ManagementError(
     'HEAL_UNAVAILABLE',
     'This command is supported for only volume of replicated type. ' +
@@ -297,7 +304,7 @@ function refuseDisperse(volume: Volume): void {
 }
 
 function refuseNoCopies(volume: Volume): void {
-  if (volume.kind === 'replicate') return
+  if (isReplicated(volume)) return
   throw new ManagementError(
     'HEAL_UNAVAILABLE',
     'This command is supported for only volumes of replicate type. ' +

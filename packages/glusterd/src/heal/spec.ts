@@ -8,7 +8,7 @@ import { parseBoolean } from '@ashlar/core'
 import type { ProcessSpec } from '../bricks/launcher.ts'
 import type { SocketNamer } from '../bricks/socket-name.ts'
 import { GLUSTERD_PORT, type Settings } from '../settings.ts'
-import type { Volume } from '../volume/volume.ts'
+import { isReplicated, type Volume } from '../volume/volume.ts'
 
 /** Name of the process, by which it is known again. */
 export const HEAL_DAEMON = 'glustershd'
@@ -49,7 +49,7 @@ export function healSpec(
 
 /** True for volumes whose bricks hold more than one copy or fragment. */
 export function canHeal(volume: Volume): boolean {
-  return volume.kind === 'replicate' || volume.kind === 'disperse'
+  return isReplicated(volume) || volume.kind === 'disperse'
 }
 
 /** Key that switches the daemon for the volume. */

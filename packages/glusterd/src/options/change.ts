@@ -6,7 +6,7 @@
 import { ManagementError, type OptionSetting } from '@ashlar/contract'
 import { parseBoolean } from '@ashlar/core'
 import { volumeVolfiles } from '../volgen/files.ts'
-import type { Volume } from '../volume/volume.ts'
+import { isReplicated, type Volume } from '../volume/volume.ts'
 import { completeKey, isUserKey, rowsOf, suggestion } from './lookup.ts'
 import type { OptionRow } from './row.ts'
 import { RULES } from './rules.ts'
@@ -226,7 +226,7 @@ export const CREATION_DEFAULTS: readonly (readonly [string, string])[] = [
 
 /** Options of a new volume, oldest first. */
 export function creationOptions(kind: Volume['kind']): Map<string, string> {
-  const replicated = kind === 'replicate'
+  const replicated = isReplicated({ kind })
   return new Map([
     ...(replicated ? ([['performance.client-io-threads', 'off']] as const) : []),
     ...CREATION_DEFAULTS,

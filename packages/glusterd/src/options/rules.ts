@@ -6,9 +6,10 @@
 import { statSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { parseBoolean, parseSize } from '@ashlar/core'
-import { distributeCount, type Volume } from '../volume/volume.ts'
+import { distributeCount, isReplicated, isStriped, type Volume } from '../volume/volume.ts'
 
 const TRANSPORTS = new Set(['tcp', 'rdma', 'tcp,rdma', 'rdma,tcp'])
+const STRIPE_BLOCK_BYTES = { min: 16 * 1024, max: 1024 ** 3, unit: 512 } as const
 
 /** What a rule may look at. `volume` is undefined for `volume set all`. */
 export interface RuleInput {
@@ -77,11 +78,12 @@ export const RULES: Readonly<Record<string, Rule>> = {
     return `transport-type ${value} does not exist`
   },
   replica({ key, volume }) {
-    if (volume?.kind === 'replicate') return undefined
+    if (volume !== undefined && isReplicated(volume)) return undefined
     return `Cannot set ${key} for a non-replicate volume.`
   },
   'replica-heal-enable-disable'({ value, volume }) {
-    if (volume?.kind === 'replicate') return booleanProblem({ key: 'self-heal-daemon', value })
+    if (volume !== undefined && isReplicated(volume))
+      return booleanProblem({ key: 'self-heal-daemon', value })
     return `Volume ${volume?.name ?? 'all'} is not of replicate type`
   },
   disperse({ key, volume }) {
@@ -97,6 +99,16 @@ export const RULES: Readonly<Record<string, Rule>> = {
     const count = Number(value)
     if (count === 0 || (count >= least && count <= volume.disperseCount)) return undefined
     return `${value} for ${key} is out of range [${least} - ${volume.disperseCount}]`
+  },
+  stripe: stripeProblem,
+  'stripe-block-size'(input) {
+    const { min, max, unit } = STRIPE_BLOCK_BYTES
+    const bad = input.value.split(',').find(item => {
+      const bytes = parseSize(item.slice(item.lastIndexOf(':') + 1)) ?? 0
+      return bytes < min || bytes > max || bytes % unit !== 0
+    })
+    if (bad === undefined) return stripeProblem(input)
+    return `'${bad}' in ${input.key} is not SIZE or PATTERN:SIZE with a multiple of ${unit} from 16KB to 1GB`
   },
   quota({ key, options }) {
     if (parseBoolean(options.get('features.quota') ?? 'off') === true) return undefined
@@ -159,4 +171,9 @@ function booleanProblem({ key, value }: { key: string; value: string }): string 
 
 function isDirectory(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false })?.isDirectory() === true
+}
+
+function stripeProblem({ key, volume }: RuleInput): string | undefined {
+  if (volume !== undefined && isStriped(volume)) return undefined
+  return `Cannot set ${key} for a non-stripe volume.`
 }

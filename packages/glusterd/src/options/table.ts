@@ -403,5 +403,7 @@ export const OPTION_TABLE: readonly OptionRow[] = [
   { key: 'features.acl', xlator: 'features/access-control', option: 'features', handler: 'features', mapDefault: 'enable', opVersion: 80000 },
   { key: 'cluster.use-anonymous-inode', xlator: 'cluster/replicate', option: 'use-anonymous-inode', mapDefault: 'yes', kind: 'bool', opVersion: 90000, client: true, documented: true },
   { key: 'rebalance.ensure-durability', xlator: 'cluster/distribute', option: 'ensure-durability', default: 'on', kind: 'bool', opVersion: 100000, client: true },
+  { key: 'cluster.stripe-block-size', xlator: 'cluster/stripe', option: 'block-size', default: '128KB', kind: 'string', opVersion: 1, client: true, unlisted: true, rule: 'stripe-block-size' },
+  { key: 'cluster.stripe-coalesce', xlator: 'cluster/stripe', option: 'coalesce', default: 'on', kind: 'bool', opVersion: 1, client: true, unlisted: true, rule: 'stripe' },
   { key: 'cluster.readdir-failover', xlator: 'cluster/replicate', option: 'readdir-failover', opVersion: 2, client: true, unlisted: true },
 ]

@@ -9,7 +9,7 @@ import { parseGfid } from '@ashlar/core'
 import { HOOKED_OPERATIONS } from '../hooks.ts'
 import { MAX_OP_VERSION } from '../options/change.ts'
 import { GROUP_PROFILES } from '../options/groups.ts'
-import { brickVolfileName, leafCount, type Volume } from '../volume/volume.ts'
+import { brickVolfileName, setWidth, type Volume } from '../volume/volume.ts'
 import { infoChecksum } from './checksum.ts'
 import { type Definition, PeerState } from './definition.ts'
 import { syncDirectory, updateFile } from './files.ts'
@@ -123,7 +123,7 @@ export class LayoutWriter {
     if (changed) syncDirectory(directory)
     if (created) syncDirectory(this.#path('vols'))
 
-    if (leafCount(volume) === 1) rmSync(join(directory, `${volume.name}-shd.vol`), { force: true })
+    if (setWidth(volume) === 1) rmSync(join(directory, `${volume.name}-shd.vol`), { force: true })
     const kept = new Set(volume.bricks.map(brickFileName))
     for (const brick of this.#volumes.get(volume.name)?.bricks ?? []) {
       if (kept.has(brickFileName(brick))) continue

@@ -3,7 +3,8 @@
  * translators, then performance translators as the volume's options say.
  */
 
-import { distributeCount, leafCount, type Volume } from '../volume/volume.ts'
+import { inSets } from '../volume/placement.ts'
+import { isStriped, leafCount, setWidth, stripeWidth, type Volume } from '../volume/volume.ts'
 import { GraphDraft, type NodeDraft } from './draft.ts'
 import { setIoStats } from './io-stats.ts'
 import { setLogin } from './brick.ts'
@@ -85,7 +86,7 @@ export function rebalanceVolfile(volume: Volume): string {
 
 /** What the self-heal daemon loads; undefined for volumes that cannot heal. */
 export function healVolfile(volume: Volume): string | undefined {
-  if (volume.kind !== 'replicate' && volume.kind !== 'disperse') return undefined
+  if (setWidth(volume) === 1) return undefined
   const graph = new GraphDraft()
   addClients(graph, volume, 'trusted')
   const sets = addSets(graph, volume)
@@ -143,14 +144,12 @@ function addClient(
   return client
 }
 
-/** Replicate or disperse translators over the clients, in brick order; none for distribute. */
+/** Replicate or disperse translators over the clients, in brick order; none without redundancy. */
 function addSets(graph: GraphDraft, volume: Volume): NodeDraft[] {
-  if (volume.kind !== 'replicate' && volume.kind !== 'disperse') return []
-  const width = leafCount(volume)
+  if (setWidth(volume) === 1) return []
   const ids = volume.bricks.map(brick => brick.id)
   const sets: NodeDraft[] = []
-  for (let n = 0; n < distributeCount(volume); n++) {
-    const members = ids.slice(n * width, (n + 1) * width)
+  for (const [n, members] of inSets(ids, setWidth(volume)).entries()) {
     if (volume.kind === 'disperse') {
       const set = graph.add('cluster/disperse', `${volume.name}-disperse-${n}`, members)
       sets.push(set.set('redundancy', volume.redundancyCount))
@@ -164,11 +163,16 @@ function addSets(graph: GraphDraft, volume: Volume): NodeDraft[] {
   return sets
 }
 
-/** The sets, readdir-ahead below distribute when it is asked for, and distribute itself. */
+/** The sets, stripes, readdir-ahead below distribute when it is asked for, and distribute itself. */
 function addCluster(graph: GraphDraft, volume: Volume, use: 'client' | 'plain' = 'client'): void {
   const { name, options } = volume
   const sets = addSets(graph, volume)
   let children = sets.length > 0 ? sets.map(set => set.name) : volume.bricks.map(brick => brick.id)
+  if (isStriped(volume)) {
+    children = inSets(children, stripeWidth(volume)).map(
+      (members, n) => graph.add('cluster/stripe', `${name}-stripe-${n}`, members).name,
+    )
+  }
   if (use === 'client' && isOn(options, 'performance.parallel-readdir')) {
     children = children.map((child, n) => {
       const node = graph.add('performance/readdir-ahead', `${name}-readdir-ahead-${n}`, [child])

@@ -16,6 +16,7 @@ interface Shape {
   kind: VolumeKind
   subCount: number
   replicaCount: number
+  stripeCount: number | undefined
   arbiterCount: number
   disperseCount: number
   redundancyCount: number
@@ -34,7 +35,6 @@ export function newVolume(
     id: uuid(),
     status: 'created',
     ...shape,
-    stripeCount: undefined,
     thinArbiterCount: 0,
     version: 1,
     transport: request.transport ?? 'tcp',
@@ -59,6 +59,7 @@ function shapeOf(request: CreateVolumeRequest, bricks: number): Shape {
     kind: 'distribute',
     subCount: 0,
     replicaCount: 1,
+    stripeCount: request.stripe,
     arbiterCount: 0,
     disperseCount: 0,
     redundancyCount: 0,
@@ -86,6 +87,13 @@ function shapeOf(request: CreateVolumeRequest, bricks: number): Shape {
     if (shape.redundancyCount > (shape.disperseCount - 1) / 2) {
       throw new ManagementError('VOLUME_SHAPE_INVALID', MISFIT)
     }
+  }
+  if (request.stripe !== undefined) {
+    if (request.disperse !== undefined) {
+      throw new ManagementError('VOLUME_SHAPE_INVALID', 'striped-dispersed volume is not supported')
+    }
+    shape.kind = request.replica === undefined ? 'stripe' : 'stripe-replicate'
+    shape.subCount = request.stripe * shape.replicaCount
   }
   if (shape.subCount > 0 && bricks % shape.subCount !== 0) {
     throw new ManagementError('VOLUME_SHAPE_INVALID', MISFIT)

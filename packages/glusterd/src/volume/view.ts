@@ -5,7 +5,14 @@
 import type { OptionValueView, VolumeView } from '@ashlar/contract'
 import type { OptionRow } from '../options/row.ts'
 import { OPTION_TABLE } from '../options/table.ts'
-import { distributeCount, isArbiter, type Volume } from './volume.ts'
+import {
+  distributeCount,
+  isArbiter,
+  isReplicated,
+  isStriped,
+  stripeWidth,
+  type Volume,
+} from './volume.ts'
 
 /** The definition, with the options of the pool behind the volume's own, newest first. */
 export function volumeView(volume: Volume, pool: ReadonlyMap<string, string>): VolumeView {
@@ -17,6 +24,7 @@ export function volumeView(volume: Volume, pool: ReadonlyMap<string, string>): V
     transport: volume.transport,
     snapshotCount: 0,
     distributeCount: distributeCount(volume),
+    ...(isStriped(volume) ? { stripeCount: stripeWidth(volume) } : {}),
     replicaCount: volume.replicaCount,
     arbiterCount: volume.arbiterCount,
     disperseCount: volume.disperseCount,
@@ -46,7 +54,8 @@ export function optionView(
 
 /** What translators make of the shape of the volume. GlusterFS tells it of three copies alone. */
 function shapeDefault(key: string, volume: Volume | undefined): string | undefined {
-  if (key !== 'cluster.quorum-type' || volume?.kind !== 'replicate') return undefined
+  if (key !== 'cluster.quorum-type' || volume === undefined || !isReplicated(volume))
+    return undefined
   return volume.replicaCount > 2 ? 'auto' : undefined
 }
 

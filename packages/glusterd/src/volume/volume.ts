@@ -72,11 +72,28 @@ export interface Volume {
   bricks: Brick[]
 }
 
+export function isReplicated({ kind }: Pick<Volume, 'kind'>): boolean {
+  return kind === 'replicate' || kind === 'stripe-replicate'
+}
+
+export function isStriped({ kind }: Pick<Volume, 'kind'>): boolean {
+  return kind === 'stripe' || kind === 'stripe-replicate'
+}
+
+/** Bricks of one replica set or disperse set; 1 for a volume without redundancy. */
+export function setWidth(volume: Volume): number {
+  if (isReplicated(volume)) return volume.replicaCount
+  return volume.kind === 'disperse' ? volume.disperseCount : 1
+}
+
+/** Children of one stripe translator; 1 for a volume that is not striped. */
+export function stripeWidth(volume: Volume): number {
+  return isStriped(volume) ? (volume.stripeCount ?? 1) : 1
+}
+
 /** Bricks of one child of the distribute translator. */
 export function leafCount(volume: Volume): number {
-  if (volume.kind === 'replicate') return volume.replicaCount
-  if (volume.kind === 'disperse') return volume.disperseCount
-  return 1
+  return setWidth(volume) * stripeWidth(volume)
 }
 
 /** Children of the distribute translator. */

@@ -14,7 +14,7 @@ import {
 } from '@ashlar/core'
 import { hasMigrationMark, mergeStats } from './attributes.ts'
 import { onPieces, openFile, statFile, statPieces, type StripedFile } from './fan-out.ts'
-import { blocksOf, extents, nextOwned, toFile, toPiece } from './geometry.ts'
+import { blocksOf, extents, nextOwned, spans, toFile, toPiece } from './geometry.ts'
 import type { StripeSet } from './stripe-set.ts'
 
 /** Reads from this size on use pooled memory. */
@@ -71,10 +71,16 @@ export async function readv(
     return read.lacksFrom < end ? readPiece(file, child, index, args, data) : read
   })
   if ('ok' in again) return again
+  for (const [index, { lacksFrom }] of again.entries()) {
+    if (lacksFrom >= end) continue
+    for (const span of spans(file.pieces, lacksFrom, end - lacksFrom))
+      if (span.index === index)
+        data.fill(0, span.offset - offset, span.offset - offset + span.length)
+  }
   return { ok: true, data: data.subarray(0, end - offset), stat, eof: end >= stat.size, done }
 }
 
-/** Reads the blocks of one piece into their places in `into`, with zeros beyond the piece's end. */
+/** Reads the blocks of one piece into their places in `into`, up to the piece's end. */
 async function readPiece(
   { ctx, pieces }: StripedFile,
   child: Subvolume,
@@ -83,21 +89,18 @@ async function readPiece(
   into: Buffer,
 ): Promise<PieceRead | Failure> {
   let stat: Iatt | undefined
-  let lacksFrom = Infinity
   for (const extent of extents(pieces, index, args.offset, into.length)) {
     const reply = await child.readv(ctx, { ...args, offset: extent.offset, size: extent.length })
     if (!reply.ok) return reply
-    for (const { offset, length, position } of blocksOf(pieces, index, extent)) {
-      const at = offset - args.offset
-      const copied = reply.data.subarray(position, position + length).copy(into, at)
-      if (copied === length) continue
-      into.fill(0, at + copied, at + length)
-      lacksFrom = Math.min(lacksFrom, offset + copied)
-    }
+    const read = { offset: extent.offset, length: reply.data.length }
+    for (const { offset, length, position } of blocksOf(pieces, index, read))
+      reply.data.copy(into, offset - args.offset, position, position + length)
     reply.done?.()
     stat = reply.stat
+    if (read.length < extent.length)
+      return { ok: true, stat, lacksFrom: toFile(pieces, index, read.offset + read.length) }
   }
-  return { ok: true, stat, lacksFrom }
+  return { ok: true, stat, lacksFrom: Infinity }
 }
 
 export async function seek(
