@@ -14,7 +14,7 @@ import {
   S_IFDIR,
   type Subvolume,
 } from '@ashlar/core'
-import { directoryNames, placeByNames } from '../replicate/paths-on-brick.ts'
+import { directoryNames, placeByNames } from '../shared/paths-on-brick.ts'
 import { isGone, namelessLoc, newInodeLoc } from './volume.ts'
 
 /** Gives the copy on `on` of the directory `loc`, which has a gfid, that name. undefined: there is none. */

@@ -3,7 +3,7 @@
 import { type Clock, Dict, systemClock } from '@ashlar/core'
 import { BrickSet, good, until } from '@ashlar/testkit'
 import { afterEach, expect, test } from 'vitest'
-import { ChangeKind, countersOf, encodeCounters } from './changelog.ts'
+import { ChangeKind, countersOf, encodeCounters } from '../../afr-changelog.ts'
 import { replicate } from './index.ts'
 
 let bricks: BrickSet

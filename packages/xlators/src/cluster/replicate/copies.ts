@@ -28,15 +28,23 @@ import {
   valueText,
   writeGfid,
 } from '@ashlar/core'
+import {
+  type ChildMask,
+  first,
+  has,
+  indices,
+  NO_CHILDREN,
+  only,
+  without,
+} from '../shared/child-mask.ts'
+import { NO_QUORUM, succeeded, whose } from '../shared/replies.ts'
 import { Agreement } from './agreement.ts'
 import { favoriteOf } from './heal/split-brain.ts'
 import { type CopyAnswer, type InodeState, interpret, type Interpretation } from './inode-state.ts'
-import { first, has, indices, type Members, NOBODY, only, without } from './members.ts'
-import { NO_QUORUM, type ReplicaSet, succeeded } from './replica-set.ts'
 import { superFastHash } from './read-hash.ts'
+import type { ReplicaSet } from './replica-set.ts'
 import type { SplitBrainChoices } from './split-brain-choice.ts'
 import { gfidLoc } from './transaction/lock-calls.ts'
-import { whose } from './transaction/outcome.ts'
 
 const INODELK_COUNT = 'glusterfs.inodelk-count'
 const PATHINFO = 'trusted.glusterfs.pathinfo'
@@ -80,7 +88,7 @@ export class Copies {
   readonly #choices: SplitBrainChoices
   readonly agreement: Agreement
   /** Bricks of this host. */
-  #local: Members = NOBODY
+  #local: ChildMask = NO_CHILDREN
   /** What was learnt until then counts only if all copies are good. */
   #doubtedAt = Number.NEGATIVE_INFINITY
   /** Reads under way, by child. */
@@ -140,7 +148,7 @@ export class Copies {
     this.learn(inode, generation, {
       data: dataBricks,
       metadata: dataBricks,
-      accused: NOBODY,
+      accused: NO_CHILDREN,
       disputed: false,
       needsHeal: false,
     })
@@ -161,7 +169,7 @@ export class Copies {
   }
 
   /** A new object that these bricks have made. */
-  learnNew(inode: Inode, generation: number, made: Members): void {
+  learnNew(inode: Inode, generation: number, made: ChildMask): void {
     const { arbiter, all } = this.#set
     const data = arbiter < 0 ? made : without(made, only(arbiter))
     this.learn(inode, generation, {
@@ -174,8 +182,8 @@ export class Copies {
   }
 
   /** These bricks have not done what the others did. */
-  blame(inode: Inode, members: Members, what: ReadKind | 'both'): void {
-    if (members === NOBODY) return
+  blame(inode: Inode, members: ChildMask, what: ReadKind | 'both'): void {
+    if (members === NO_CHILDREN) return
     this.agreement.broken()
     const state = this.#states.get(inode)
     if (state === undefined) return
@@ -192,11 +200,11 @@ export class Copies {
    * meanwhile, and be looked at with the others just before they note what it has missed.
    */
   blaming<R>(
-    { away, of, what }: { away: Members; of: readonly Inode[]; what: ReadKind },
-    members: Members,
+    { away, of, what }: { away: ChildMask; of: readonly Inode[]; what: ReadKind },
+    members: ChildMask,
     call: (child: Subvolume, index: number) => Promise<R>,
   ): Promise<(R | undefined)[]> {
-    if (away === NOBODY) return this.#set.onAll(members, call)
+    if (away === NO_CHILDREN) return this.#set.onAll(members, call)
     for (const inode of of) this.blame(inode, away, what)
     return this.#set.onAll(members, call).then(replies => {
       for (const inode of of) this.blame(inode, away, what)
@@ -219,7 +227,7 @@ export class Copies {
       replies.map(reply => (reply?.ok === true ? this.answer(reply) : undefined)),
       this.#set.arbiter,
     )
-    const split = found.data === NOBODY || found.metadata === NOBODY
+    const split = found.data === NO_CHILDREN || found.metadata === NO_CHILDREN
     if (!split || this.#set.options['favorite-child-policy'] === 'none') return found
     return { ...found, favorite: favoriteOf(this.#set, replies) }
   }
@@ -250,7 +258,7 @@ export class Copies {
       return reply.ok ? { ...reply, postparent: EMPTY_IATT } : reply
     })
     const answered = succeeded(replies)
-    if (answered === NOBODY) {
+    if (answered === NO_CHILDREN) {
       return replies.find((reply): reply is Failure => reply?.ok === false) ?? NO_QUORUM
     }
     const found = this.interpret(replies)
@@ -269,14 +277,14 @@ export class Copies {
   async #isNewTo(
     ctx: Ctx,
     inode: Inode,
-    lacking: Members,
+    lacking: ChildMask,
     { accused }: Interpretation,
   ): Promise<boolean> {
-    if (lacking === NOBODY || without(lacking, accused) !== NOBODY) return false
+    if (lacking === NO_CHILDREN || without(lacking, accused) !== NO_CHILDREN) return false
     const set = this.#set
     for (const { parent, name } of inode.dentries) {
       const state = await this.state(ctx, parent)
-      if ('ok' in state || without(lacking, state.accused) !== NOBODY) continue
+      if ('ok' in state || without(lacking, state.accused) !== NO_CHILDREN) continue
       const loc = entryLoc(parent, name, set.self.inodes.create())
       const good = without(set.up, state.accused)
       const replies = await set.onAll(good, child => child.lookup(ROOT_CTX, { loc }))
@@ -290,7 +298,7 @@ export class Copies {
    * outdated copies would blame the good ones that failed: a split-brain. Asked of the bricks, as
    * another client may have blamed one since we have looked.
    */
-  async keeps(ctx: Ctx, inode: Inode, kind: ReadKind | 'entry', done: Members): Promise<boolean> {
+  async keeps(ctx: Ctx, inode: Inode, kind: ReadKind | 'entry', done: ChildMask): Promise<boolean> {
     const before = this.#states.get(inode)
     const found = await this.refresh(ctx, inode)
     // Too few are left to ask: what was known when they were more.
@@ -298,7 +306,7 @@ export class Copies {
     if (state === undefined) return false
     // An arbiter knows names, and nothing of what is in files.
     const good = kind === 'entry' ? without(this.#set.all, state.accused) : state[kind]
-    return (done & good) !== NOBODY
+    return (done & good) !== NO_CHILDREN
   }
 
   /** What is known, or else found out now. */
@@ -324,18 +332,18 @@ export class Copies {
   order(state: InodeState, inode: Inode, ctx: Ctx, kind: ReadKind): number[] {
     const up = this.#set.up
     const both = state.data & state.metadata & up
-    const wanted = both === NOBODY ? this.chosenBy(inode, up) : undefined
+    const wanted = both === NO_CHILDREN ? this.chosenBy(inode, up) : undefined
     if (wanted !== undefined) return [wanted]
     const attributes = state.metadata & up
     const directory = inode.isDirectory
     if (state.disputed && !directory) return []
-    const byAttributes = kind === 'metadata' && (directory || attributes !== NOBODY)
-    const good = both !== NOBODY ? both : byAttributes ? attributes : state.data & up
+    const byAttributes = kind === 'metadata' && (directory || attributes !== NO_CHILDREN)
+    const good = both !== NO_CHILDREN ? both : byAttributes ? attributes : state.data & up
     // A directory whose entries nobody has all of is still shown: what is there is there. But not while
     // somebody is away who may have them all: who compares directories would take names for removed.
-    const shown = directory && good === NOBODY && up === this.#set.all
+    const shown = directory && good === NO_CHILDREN && up === this.#set.all
     const usable = shown ? attributes : good
-    if (usable === NOBODY) return []
+    if (usable === NO_CHILDREN) return []
     const chosen = this.choose(usable, inode, ctx)
     return [chosen, ...indices(without(usable, only(chosen)))]
   }
@@ -344,7 +352,7 @@ export class Copies {
    * Of `done`, which have all done what was asked, the one whose reply tells how the inode is now: a
    * brick that takes part may have missed what was done before.
    */
-  async teller(ctx: Ctx, inode: Inode, done: Members): Promise<number> {
+  async teller(ctx: Ctx, inode: Inode, done: ChildMask): Promise<number> {
     return this.#tellerBy(
       this.known(inode) ?? (await this.#learntAnew(ctx, inode)),
       ctx,
@@ -354,14 +362,15 @@ export class Copies {
   }
 
   /** The same, when no brick need be asked. */
-  knownTeller(ctx: Ctx, inode: Inode, done: Members): number | undefined {
+  knownTeller(ctx: Ctx, inode: Inode, done: ChildMask): number | undefined {
     const state = this.known(inode)
     return state === undefined ? undefined : this.#tellerBy(state, ctx, inode, done)
   }
 
-  #tellerBy(state: InodeState | undefined, ctx: Ctx, inode: Inode, done: Members): number {
-    const data = done & (state?.data ?? NOBODY)
-    const best = data & (state?.metadata ?? NOBODY) || data || done & this.#set.dataBricks || done
+  #tellerBy(state: InodeState | undefined, ctx: Ctx, inode: Inode, done: ChildMask): number {
+    const data = done & (state?.data ?? NO_CHILDREN)
+    const best =
+      data & (state?.metadata ?? NO_CHILDREN) || data || done & this.#set.dataBricks || done
     return this.choose(best, inode, ctx)
   }
 
@@ -371,19 +380,20 @@ export class Copies {
   }
 
   /** The one of `members` that a user has chosen to read, or the policy, for want of a good one. */
-  chosenBy(inode: Inode, members: Members): number | undefined {
+  chosenBy(inode: Inode, members: ChildMask): number | undefined {
     const index = this.#choices.of(inode) ?? this.known(inode)?.favorite
     return index !== undefined && has(members, index) ? index : undefined
   }
 
   /** One of `members`, by the volume's policy. */
-  choose(members: Members, object: Identified, ctx: Ctx): number {
+  choose(members: ChildMask, object: Identified, ctx: Ctx): number {
     const { options } = this.#set
     const wished = this.#wished()
     if (wished >= 0 && has(members, wished)) return wished
     const near = members & this.#local
     const hashed = this.#hashed(members, object, ctx)
-    if (options['choose-local'] && near !== NOBODY) return has(near, hashed) ? hashed : first(near)
+    if (options['choose-local'] && near !== NO_CHILDREN)
+      return has(near, hashed) ? hashed : first(near)
     return has(members, hashed) ? hashed : first(members)
   }
 
@@ -394,7 +404,7 @@ export class Copies {
     return options['read-subvolume-index']
   }
 
-  #hashed(members: Members, { gfid, isDirectory }: Identified, ctx: Ctx): number {
+  #hashed(members: ChildMask, { gfid, isDirectory }: Identified, ctx: Ctx): number {
     const { options, count, latencies } = this.#set
     switch (options['read-hash-mode']) {
       case 1:
@@ -416,7 +426,7 @@ export class Copies {
   }
 
   /** The member with the fewest reads under way. */
-  #idlest(members: Members): number {
+  #idlest(members: ChildMask): number {
     let best = first(members)
     for (const index of indices(members)) {
       if ((this.#reading[index] as number) < (this.#reading[best] as number)) best = index

@@ -1,9 +1,14 @@
 /** The direction of heals, case by case: what bricks say of each other, and who is right. */
 
 import { describe, expect, it } from 'vitest'
-import { type BrickChangelog, ChangeKind, type Counters, ZERO_COUNTERS } from './changelog.ts'
+import {
+  type BrickChangelog,
+  ChangeKind,
+  type Counters,
+  ZERO_COUNTERS,
+} from '../../afr-changelog.ts'
+import { allChildren, has, indices, size } from '../shared/child-mask.ts'
 import { accusedBy, findDirection, isComplete, majority } from './direction.ts'
-import { everybody, has, indices, size } from './members.ts'
 
 const { DATA, METADATA, ENTRY } = ChangeKind
 
@@ -221,6 +226,6 @@ it('knows who is accused, by whomever', () => {
 
 it('counts majorities', () => {
   expect([2, 3, 4, 5].map(majority)).toEqual([2, 2, 3, 3])
-  expect(isComplete(everybody(3), 3)).toBe(true)
+  expect(isComplete(allChildren(3), 3)).toBe(true)
   expect(isComplete(0b101, 3)).toBe(false)
 })

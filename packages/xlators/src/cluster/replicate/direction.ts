@@ -4,14 +4,23 @@
  * Source: xlators/cluster/afr/src/afr-self-heal-common.c (`afr_selfheal_find_direction`).
  */
 
-import { type BrickChangelog, ChangeKind, pendingOf } from './changelog.ts'
-import { everybody, has, type Members, NOBODY, only, size, where, without } from './members.ts'
+import { type BrickChangelog, ChangeKind, pendingOf } from '../../afr-changelog.ts'
+import {
+  allChildren,
+  type ChildMask,
+  has,
+  NO_CHILDREN,
+  only,
+  size,
+  where,
+  without,
+} from '../shared/child-mask.ts'
 
 export interface Direction {
   /** Copies that nobody accuses. */
-  readonly sources: Members
+  readonly sources: ChildMask
   /** Copies that lack what a source has. */
-  readonly sinks: Members
+  readonly sinks: ChildMask
   /** Copies of which every one is accused: no source is left, and nobody may guess one. */
   readonly splitBrain: boolean
   /**
@@ -35,33 +44,33 @@ export interface Direction {
 export function findDirection(
   kind: ChangeKind,
   logs: readonly (BrickChangelog | undefined)[],
-  members: Members,
-  isQuorum: (accusers: Members) => boolean,
+  members: ChildMask,
+  isQuorum: (accusers: ChildMask) => boolean,
 ): Direction {
   const count = logs.length
   const matrix = logs.map(log => (log === undefined ? [] : pendingOf(log, kind)))
   const at = (i: number, j: number): number => matrix[i]?.[j] ?? 0
   const selfAccused = (i: number): boolean => at(i, i) !== 0
-  const accusers = Array.from({ length: count }, () => NOBODY)
+  const accusers = Array.from({ length: count }, () => NO_CHILDREN)
   const accuses = Array.from({ length: count }, () => 0)
   for (let i = 0; i < count; i++) {
     for (let j = 0; j < count; j++) {
       if (at(i, j) === 0) continue
-      if (!selfAccused(i)) accusers[j] = (accusers[j] as Members) | only(i)
+      if (!selfAccused(i)) accusers[j] = (accusers[j] as ChildMask) | only(i)
       if (i !== j) accuses[i] = (accuses[i] as number) + 1
     }
   }
-  let sources = where(count, i => has(members, i) && accusers[i] === NOBODY)
-  let sinks = NOBODY
+  let sources = where(count, i => has(members, i) && accusers[i] === NO_CHILDREN)
+  let sinks = NO_CHILDREN
   for (let i = 0; i < count; i++) {
     if (!has(sources, i) || selfAccused(i)) continue
     for (let j = 0; j < count; j++) if (at(i, j) !== 0) sinks |= only(j)
   }
-  if (sources === NOBODY) {
-    sources = where(count, i => has(members, i) && !isQuorum(accusers[i] as Members))
-    if (sources !== NOBODY) sinks = without(members, sources)
+  if (sources === NO_CHILDREN) {
+    sources = where(count, i => has(members, i) && !isQuorum(accusers[i] as ChildMask))
+    if (sources !== NO_CHILDREN) sinks = without(members, sources)
   }
-  const splitBrain = sources === NOBODY
+  const splitBrain = sources === NO_CHILDREN
   if (splitBrain) sinks = members
   return {
     sources,
@@ -95,8 +104,8 @@ function witnesses(
 export function accusedBy(
   kind: ChangeKind,
   logs: readonly (BrickChangelog | undefined)[],
-): Members {
-  let accused = NOBODY
+): ChildMask {
+  let accused = NO_CHILDREN
   for (const log of logs) {
     if (log === undefined) continue
     for (const [j, value] of pendingOf(log, kind).entries()) if (value !== 0) accused |= only(j)
@@ -108,15 +117,18 @@ export function accusedBy(
  * Of copies that nobody accuses, those that may have lost writes with their machine's power, if another one has
  * seen such writes and kept its own. (One that is not dirty may have lost the note of them, too.)
  */
-export function tornAmong(good: Members, logs: readonly (BrickChangelog | undefined)[]): Members {
+export function tornAmong(
+  good: ChildMask,
+  logs: readonly (BrickChangelog | undefined)[],
+): ChildMask {
   const torn = good & where(logs.length, index => logs[index]?.torn === true)
-  if (torn === NOBODY) return NOBODY
+  if (torn === NO_CHILDREN) return NO_CHILDREN
   const dirty = where(logs.length, index => (logs[index]?.dirty[ChangeKind.DATA] ?? 0) > 0)
-  return without(good & dirty, torn) === NOBODY ? NOBODY : torn
+  return without(good & dirty, torn) === NO_CHILDREN ? NO_CHILDREN : torn
 }
 
 /** Who has told what it holds against the others. */
-export function tellers(logs: readonly (BrickChangelog | undefined)[]): Members {
+export function tellers(logs: readonly (BrickChangelog | undefined)[]): ChildMask {
   return where(logs.length, index => logs[index] !== undefined)
 }
 
@@ -124,10 +136,10 @@ export function tellers(logs: readonly (BrickChangelog | undefined)[]): Members 
 export function noneGood(
   kind: ChangeKind,
   logs: readonly (BrickChangelog | undefined)[],
-  members: Members,
+  members: ChildMask,
 ): boolean {
   const told = tellers(logs)
-  return told !== NOBODY && without(told & members, accusedBy(kind, logs)) === NOBODY
+  return told !== NO_CHILDREN && without(told & members, accusedBy(kind, logs)) === NO_CHILDREN
 }
 
 /** Number of copies that are a majority of `count`. */
@@ -136,6 +148,6 @@ export function majority(count: number): number {
 }
 
 /** Everybody of `count` bricks is in. */
-export function isComplete(members: Members, count: number): boolean {
-  return members === everybody(count) && size(members) === count
+export function isComplete(members: ChildMask, count: number): boolean {
+  return members === allChildren(count) && size(members) === count
 }

@@ -20,16 +20,17 @@ import {
   type Reply,
   type StatfsReply,
 } from '@ashlar/core'
+import { type ChildMask, first, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
+import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
 import type { Copies } from './copies.ts'
-import { first, has, type Members, NOBODY, only } from './members.ts'
-import { NO_QUORUM, type ReplicaSet, succeeded } from './replica-set.ts'
+import type { ReplicaSet } from './replica-set.ts'
 import type { DataTransactions } from './transaction/data.ts'
-import { failuresIn, judge, whose, worstOf } from './transaction/outcome.ts'
+import { judge } from './transaction/outcome.ts'
 
 /** What is kept of an open directory. */
 interface OpenState {
   /** Bricks on which it is open. */
-  opened: Members
+  opened: ChildMask
   /** The brick that the listing under way is read from; -1 before it begins. */
   listing: number
 }
@@ -66,7 +67,7 @@ export class Files {
       const said = worstOf(failuresIn(replies))
       // Those that lack it may have missed it, unless they are enough to say that it is gone.
       const gone = whose(replies, set.up, reply => !reply.ok && reply.errno === Errno.ESTALE)
-      const isKnown = opened === NOBODY || said.errno !== Errno.ESTALE || set.hasQuorum(gone)
+      const isKnown = opened === NO_CHILDREN || said.errno !== Errno.ESTALE || set.hasQuorum(gone)
       return isKnown ? said : NO_QUORUM
     }
     if (cuts) {
@@ -77,11 +78,11 @@ export class Files {
   }
 
   /** Of what other bricks in reach have only missed yet, one good copy is enough to read. */
-  async #isReadable(ctx: Ctx, args: FopArgs['open'], opened: Members): Promise<boolean> {
+  async #isReadable(ctx: Ctx, args: FopArgs['open'], opened: ChildMask): Promise<boolean> {
     const changes = OpenFlag.WRONLY | OpenFlag.RDWR | OpenFlag.TRUNC
-    if (opened === NOBODY || (args.flags & changes) !== 0) return false
+    if (opened === NO_CHILDREN || (args.flags & changes) !== 0) return false
     const state = await this.#copies.state(ctx, args.loc.inode)
-    return !('ok' in state) && (state.data & opened) !== NOBODY
+    return !('ok' in state) && (state.data & opened) !== NO_CHILDREN
   }
 
   async opendir(ctx: Ctx, args: FopArgs['opendir']): Promise<Reply<'opendir'>> {
@@ -95,7 +96,7 @@ export class Files {
     const asked = agreed && !leases ? one : set.up
     const replies = await set.onAll(asked, child => child.opendir(ctx, args))
     const opened = succeeded(replies)
-    if (opened === NOBODY) return worstOf(failuresIn(replies))
+    if (opened === NO_CHILDREN) return worstOf(failuresIn(replies))
     this.#open.set(args.fd, { opened, listing: -1 })
     const lease = leases && asked === set.all ? jointNamesLease(replies) : undefined
     // Names made without one of the bricks before they granted it are missing on that one. Who makes
@@ -160,7 +161,7 @@ export class Files {
     // A brick that is away, too: its client takes locks again when it is back, unless it knows.
     const replies = await set.onAll(set.all, child => child.flush(ctx, args))
     const done = succeeded(replies)
-    return done !== NOBODY && set.hasQuorum(done) ? { ok: true } : worstOf(failuresIn(replies))
+    return done !== NO_CHILDREN && set.hasQuorum(done) ? { ok: true } : worstOf(failuresIn(replies))
   }
 
   async fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
@@ -172,13 +173,13 @@ export class Files {
     const judged = judge(replies, members)
     if (judged.kind === 'refused') return judged.failure
     if (!set.hasQuorum(judged.done)) return judged.failure ?? NO_QUORUM
-    if (judged.failed === NOBODY) synced?.()
+    if (judged.failed === NO_CHILDREN) synced?.()
     const data = judged.done & set.dataBricks
-    if (data === NOBODY) return NO_QUORUM
+    if (data === NO_CHILDREN) return NO_QUORUM
     const known = this.#copies.known(args.fd.inode)
     const good = known === undefined ? data : data & known.data
     return replies[
-      this.#copies.choose(good === NOBODY ? data : good, args.fd.inode, ctx)
+      this.#copies.choose(good === NO_CHILDREN ? data : good, args.fd.inode, ctx)
     ] as Reply<'fsync'>
   }
 
@@ -186,7 +187,7 @@ export class Files {
     const set = this.#set
     const replies = await set.onAll(set.up, child => child.fsyncdir(ctx, args))
     const done = succeeded(replies)
-    return done !== NOBODY && set.hasQuorum(done) ? { ok: true } : worstOf(failuresIn(replies))
+    return done !== NO_CHILDREN && set.hasQuorum(done) ? { ok: true } : worstOf(failuresIn(replies))
   }
 
   /** The space of the fullest brick: what is written goes to all. */

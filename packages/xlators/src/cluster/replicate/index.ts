@@ -40,19 +40,21 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
+import { NO_CHILDREN } from '../shared/child-mask.ts'
+import type { HealingXlator } from '../shared/heal/healer.ts'
+import type { ListingProgress } from '../shared/listing-progress.ts'
+import * as above from '../shared/lock-forwarding.ts'
+import { claimLocks } from '../shared/lock-info.ts'
+import { failuresIn, worstOf } from '../shared/replies.ts'
 import { Copies, statKind } from './copies.ts'
 import { Files } from './files.ts'
 import { makeHealer, type SetHealer } from './heal/index.ts'
-import type { HealingXlator } from './healer.ts'
 import type { InodeState } from './inode-state.ts'
 import * as listing from './listing.ts'
-import { claimLocks } from './lock-info.ts'
-import * as above from './locks-above.ts'
 import { lookup, type LookupParts } from './lookup.ts'
-import { MEMBERS_MAX, NOBODY } from './members.ts'
 import { replicateOptions } from './options.ts'
-import type { Progress } from './progress.ts'
 import { ReplicaSet, type Self } from './replica-set.ts'
+import { type Choice, SplitBrainChoices } from './split-brain-choice.ts'
 import { DataTransactions } from './transaction/data.ts'
 import type { DirectoryLock } from './transaction/directory-lock.ts'
 import { EntryTransactions, parentLoc } from './transaction/entry.ts'
@@ -60,12 +62,12 @@ import { EntryLocking, type Lockee } from './transaction/entry-locking.ts'
 import type { FileLock } from './transaction/file-lock.ts'
 import { gfidLoc } from './transaction/lock-calls.ts'
 import { MetadataTransactions } from './transaction/metadata.ts'
-import { failuresIn, worstOf } from './transaction/outcome.ts'
-import { type Choice, SplitBrainChoices } from './split-brain-choice.ts'
 import { isReserved, Xattrs } from './xattrs.ts'
 
 /** Directories that an rmdir follows, each of which has taken the name of the one before; then EBUSY. */
 const SUCCESSORS_MAX = 32
+
+const REPLICAS_MAX = 30
 
 /** How long the end of a graph waits for bricks that do not answer. */
 const STOP_MS = 3000
@@ -80,15 +82,13 @@ class Replicate implements HealingXlator {
   readonly #data: DataTransactions
   readonly #metadata: MetadataTransactions
   readonly #files: Files
-  readonly #progress: ContextKey<Progress>
+  readonly #progress: ContextKey<ListingProgress>
   readonly #xattrs: Xattrs
   readonly #lookups: LookupParts
-  readonly #reported: boolean[]
-  #announced = false
 
   constructor(self: Self) {
-    if (self.children.length < 2 || self.children.length > MEMBERS_MAX) {
-      throw new OptionError(`${self.name} needs 2 to ${MEMBERS_MAX} subvolumes`)
+    if (self.children.length < 2 || self.children.length > REPLICAS_MAX) {
+      throw new OptionError(`${self.name} needs 2 to ${REPLICAS_MAX} subvolumes`)
     }
     const set = new ReplicaSet(self)
     this.#set = set
@@ -102,7 +102,7 @@ class Replicate implements HealingXlator {
       open: self.contextKey(),
       locked: self.contextKey<boolean>(),
     })
-    this.#progress = self.contextKey<Progress>()
+    this.#progress = self.contextKey<ListingProgress>()
     this.#xattrs = new Xattrs(set, this.#copies)
     this.healer = makeHealer(set)
     this.#lookups = {
@@ -111,7 +111,6 @@ class Replicate implements HealingXlator {
       healName: (parent, name) => this.healer.healName(parent, name),
       found: gfid => this.#foundDamage(gfid),
     }
-    this.#reported = self.children.map(() => false)
   }
 
   start(): void {
@@ -621,7 +620,7 @@ class Replicate implements HealingXlator {
     this.#copies.locate(from.index).catch((bug: unknown) => {
       set.env.log.critical('looking where a brick is failed', { error: String(bug) })
     })
-    this.#report(from, before === NOBODY ? 'child-up' : undefined)
+    set.report(from, set.up !== NO_CHILDREN, before === NO_CHILDREN ? 'child-up' : undefined)
   }
 
   #brickDown(from: Subvolume): void {
@@ -632,23 +631,11 @@ class Replicate implements HealingXlator {
     // What was written and not synced is blamed on the brick before it can be back without it.
     set.idle.brickLost()
     this.healer.brickDown(from.index)
-    this.#report(from, set.up === NOBODY ? 'child-down' : 'some-descendent-down')
-  }
-
-  /** The layers above hear of us once every brick has said whether it is up. */
-  #report(
-    from: Subvolume,
-    kind: 'child-up' | 'child-down' | 'some-descendent-down' | undefined,
-  ): void {
-    const { self, up } = this.#set
-    this.#reported[from.index] = true
-    if (!this.#announced) {
-      if (!this.#reported.every(Boolean)) return
-      this.#announced = up !== NOBODY
-      self.notify({ kind: this.#announced ? 'child-up' : 'child-down' })
-      return
-    }
-    if (kind !== undefined) self.notify({ kind })
+    set.report(
+      from,
+      set.up !== NO_CHILDREN,
+      set.up === NO_CHILDREN ? 'child-down' : 'some-descendent-down',
+    )
   }
 }
 

@@ -4,17 +4,17 @@
  */
 
 import type { Iatt } from '@ashlar/core'
-import { type BrickChangelog, ChangeKind, isClean } from './changelog.ts'
+import { type BrickChangelog, ChangeKind, isClean } from '../../afr-changelog.ts'
+import { type ChildMask, has, NO_CHILDREN, only, where, without } from '../shared/child-mask.ts'
 import { accusedBy, tornAmong } from './direction.ts'
-import { has, type Members, NOBODY, only, where, without } from './members.ts'
 
 export interface InodeState {
   /** Copies whose data (entries, of a directory) are good. Never an arbiter. */
-  readonly data: Members
+  readonly data: ChildMask
   /** Copies whose attributes are good. */
-  readonly metadata: Members
+  readonly metadata: ChildMask
   /** Copies that some brick accuses of missing data or entries; an arbiter may be among them. */
-  readonly accused: Members
+  readonly accused: ChildMask
   /** Each copy's attributes are accused by another one's: nobody knows who may read the file. */
   readonly disputed: boolean
   /** The copy that the policy lets win a split-brain: it is read before it is everybody's. */
@@ -39,9 +39,9 @@ export interface CopyAnswer {
 
 /** What the answers mean; by child, undefined where there is none. */
 export interface Interpretation {
-  readonly data: Members
-  readonly metadata: Members
-  readonly accused: Members
+  readonly data: ChildMask
+  readonly metadata: ChildMask
+  readonly accused: ChildMask
   readonly disputed: boolean
   /** As in `InodeState`. */
   readonly favorite?: number | undefined
@@ -58,13 +58,13 @@ export function interpret(
   const directory = answers.some(answer => answer?.stat.isDirectory === true)
   const accused = accusedBy(directory ? ChangeKind.ENTRY : ChangeKind.DATA, logs)
   const accusedMetadata = accusedBy(ChangeKind.METADATA, logs)
-  let present = NOBODY
+  let present = NO_CHILDREN
   for (const [index, answer] of answers.entries()) {
     if (answer !== undefined && !answer.bad) present |= only(index)
   }
   let data = without(present, accused)
   let metadata = without(present, accusedMetadata)
-  const disputed = present !== NOBODY && metadata === NOBODY
+  const disputed = present !== NO_CHILDREN && metadata === NO_CHILDREN
   if (arbiter >= 0) {
     data = without(data, only(arbiter))
     metadata = without(metadata, only(arbiter))
@@ -74,8 +74,8 @@ export function interpret(
     data = without(data, leftOut(answers, data) | tooShort(answers, data))
   }
   const needsHeal =
-    accused !== NOBODY ||
-    accusedMetadata !== NOBODY ||
+    accused !== NO_CHILDREN ||
+    accusedMetadata !== NO_CHILDREN ||
     logs.some(log => log !== undefined && !isClean(log))
   return { data, metadata, accused, disputed, needsHeal }
 }
@@ -85,25 +85,25 @@ export function interpret(
  * have lost what was not synced, which the writer has yet to notice and blame it for. Where the lock has
  * only not arrived yet, the others are as good to read.
  */
-function leftOut(answers: readonly (CopyAnswer | undefined)[], good: Members): Members {
+function leftOut(answers: readonly (CopyAnswer | undefined)[], good: ChildMask): ChildMask {
   const isWritten = answers.some(
     answer => answer?.locked === true && answer.changelog.dirty[ChangeKind.DATA] !== 0,
   )
-  if (!isWritten) return NOBODY
+  if (!isWritten) return NO_CHILDREN
   const unlocked = where(answers.length, index => answers[index]?.locked === false)
-  return without(good, unlocked) === NOBODY ? NOBODY : unlocked
+  return without(good, unlocked) === NO_CHILDREN ? NO_CHILDREN : unlocked
 }
 
 /**
  * Copies shorter than the longest good one, unless somebody is writing: they are not known to be
  * wrong, but the longest one is not wrong either way.
  */
-function tooShort(answers: readonly (CopyAnswer | undefined)[], good: Members): Members {
+function tooShort(answers: readonly (CopyAnswer | undefined)[], good: ChildMask): ChildMask {
   let longest = -1
-  let shorter = NOBODY
+  let shorter = NO_CHILDREN
   for (const [index, answer] of answers.entries()) {
     if (answer === undefined || !has(good, index) || !answer.stat.isRegular) continue
-    if (answer.locked) return NOBODY
+    if (answer.locked) return NO_CHILDREN
     if (answer.stat.size > longest) longest = answer.stat.size
   }
   for (const [index, answer] of answers.entries()) {

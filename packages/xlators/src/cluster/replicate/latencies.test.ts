@@ -1,18 +1,18 @@
 import { systemClock } from '@ashlar/core'
 import { BrickSet, type SetGraph, until } from '@ashlar/testkit'
 import { describe, expect, it } from 'vitest'
+import { allChildren, only } from '../shared/child-mask.ts'
 import { replicate } from './index.ts'
 import { Latencies } from './latencies.ts'
-import { everybody, only } from './members.ts'
 
 describe('latencies', () => {
   it('choose the first as long as nobody has answered', () => {
     const latencies = new Latencies(5)
-    expect(latencies.quickest(everybody(5))).toBe(0)
+    expect(latencies.quickest(allChildren(5))).toBe(0)
     expect(latencies.quickest(only(2) | only(4))).toBe(2)
     latencies.note(4, 9)
-    expect(latencies.quickest(everybody(5))).toBe(4)
-    expect(latencies.quickest(everybody(4))).toBe(0)
+    expect(latencies.quickest(allChildren(5))).toBe(4)
+    expect(latencies.quickest(allChildren(4))).toBe(0)
   })
 
   it('follow what is measured, and not one slow answer', () => {
@@ -23,9 +23,9 @@ describe('latencies', () => {
     }
     latencies.note(0, 5)
     expect(latencies.of(0)).toBe(2)
-    expect(latencies.quickest(everybody(2))).toBe(0)
+    expect(latencies.quickest(allChildren(2))).toBe(0)
     for (let i = 0; i < 8; i++) latencies.note(0, 9)
-    expect(latencies.quickest(everybody(2))).toBe(1)
+    expect(latencies.quickest(allChildren(2))).toBe(1)
   })
 
   it('weigh reads under way', () => {
@@ -33,8 +33,8 @@ describe('latencies', () => {
     for (const [index, ms] of [2, 5, 3].entries()) latencies.note(index, ms)
     const reading = [2, 0, 1]
     const times = (index: number): number => (reading[index] as number) + 1
-    expect(latencies.quickest(everybody(3), times)).toBe(1)
-    expect(latencies.quickest(everybody(3))).toBe(0)
+    expect(latencies.quickest(allChildren(3), times)).toBe(1)
+    expect(latencies.quickest(allChildren(3))).toBe(0)
   })
 })
 

@@ -4,7 +4,7 @@
  * from is known, too, and is read from again once it has become quick.
  */
 
-import { first, indices, type Members } from './members.ts'
+import { type ChildMask, first, indices } from '../shared/child-mask.ts'
 
 /** Part of the difference by which a new answer moves what is known. */
 const WEIGHT = 0.25
@@ -32,7 +32,7 @@ export class Latencies {
    * The quickest of `members`, each one's latency counted `times` so often. Those that have not
    * answered yet come last; the first of `members` when nobody has.
    */
-  quickest(members: Members, times: (index: number) => number = () => 1): number {
+  quickest(members: ChildMask, times: (index: number) => number = () => 1): number {
     let best = first(members)
     let least = Number.POSITIVE_INFINITY
     for (const index of indices(members)) {

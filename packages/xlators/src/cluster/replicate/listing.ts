@@ -14,18 +14,18 @@ import {
   type FopArgs,
   type Reply,
 } from '@ashlar/core'
+import { has } from '../shared/child-mask.ts'
+import { ListingProgress } from '../shared/listing-progress.ts'
 import type { Copies } from './copies.ts'
 import type { Files } from './files.ts'
 import { isHidden } from './lookup.ts'
-import { has } from './members.ts'
-import { Progress } from './progress.ts'
 import type { ReplicaSet } from './replica-set.ts'
 
 export interface ListingParts {
   readonly set: ReplicaSet
   readonly copies: Copies
   readonly files: Files
-  readonly progress: ContextKey<Progress>
+  readonly progress: ContextKey<ListingProgress>
 }
 
 /** Answers that come from another brick as well, if nothing has been listed yet. */
@@ -47,7 +47,7 @@ async function list<R extends Reply<'readdir'> | Reply<'readdirp'>>(
 ): Promise<{ reply: R; index: number }> {
   const { set, files, progress } = parts
   let { offset } = args
-  let listed = (offset === 0n ? undefined : progress.get(args.fd)) ?? Progress.begin()
+  let listed = (offset === 0n ? undefined : progress.get(args.fd)) ?? ListingProgress.begin()
   progress.set(args.fd, listed)
   for (let attempt = 0; ; ) {
     const index = listed.knows(offset)

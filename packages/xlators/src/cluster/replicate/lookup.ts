@@ -21,13 +21,21 @@ import {
   NULL_GFID,
   type Reply,
 } from '@ashlar/core'
-import { ChangeKind } from './changelog.ts'
+import { ChangeKind } from '../../afr-changelog.ts'
+import {
+  type ChildMask,
+  first,
+  has,
+  indices,
+  NO_CHILDREN,
+  size,
+  without,
+} from '../shared/child-mask.ts'
+import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
 import type { Copies } from './copies.ts'
 import { accusedBy } from './direction.ts'
-import { first, has, indices, type Members, NOBODY, size, without } from './members.ts'
-import { NO_QUORUM, type ReplicaSet, succeeded } from './replica-set.ts'
+import type { ReplicaSet } from './replica-set.ts'
 import { parentLoc } from './transaction/entry.ts'
-import { failuresIn, whose, worstOf } from './transaction/outcome.ts'
 
 const PARENT_ENTRYLK = 'glusterfs.parent-entrylk'
 const CONTENT = 'glusterfs.content'
@@ -131,7 +139,7 @@ interface Round {
   readonly generation: number
   /** When it began, by the monotonic clock. */
   readonly began: number
-  readonly asked: Members
+  readonly asked: ChildMask
   readonly replies: readonly (Reply<'lookup'> | undefined)[]
 }
 
@@ -178,11 +186,11 @@ async function isUntold(
   { loc }: FopArgs['lookup'],
   { asked, replies }: Round,
 ): Promise<boolean> {
-  if (loc.name === '' || succeeded(replies) !== NOBODY) return false
+  if (loc.name === '' || succeeded(replies) !== NO_CHILDREN) return false
   const answered = whose(replies, asked, isAnswer)
-  if (answered === NOBODY || answered === set.all) return false
+  if (answered === NO_CHILDREN || answered === set.all) return false
   const state = await copies.state(ctx, parentLoc(set, loc).inode)
-  return !('ok' in state) && without(answered, state.accused) === NOBODY
+  return !('ok' in state) && without(answered, state.accused) === NO_CHILDREN
 }
 
 /** The bricks disagree about a name: it is healed, or the good copies of the directory decide. */
@@ -225,10 +233,10 @@ async function byGoodDirectory(
   const answered = whose(round.replies, round.asked, isAnswer)
   const good = 'ok' in state ? answered : answered & without(set.all, state.accused)
   // Each has missed names, and the copy that has not may be away.
-  if (good === NOBODY && answered !== set.all) return failure(Errno.EIO)
-  const judges = good === NOBODY ? answered : good
+  if (good === NO_CHILDREN && answered !== set.all) return failure(Errno.EIO)
+  const judges = good === NO_CHILDREN ? answered : good
   const there = succeeded(round.replies) & judges
-  if (there === NOBODY) return failure(Errno.ENOENT)
+  if (there === NO_CHILDREN) return failure(Errno.ENOENT)
   if (gfids(round, there).size > 1) return failure(Errno.EIO)
   return restricted(round, there)
 }
@@ -236,8 +244,8 @@ async function byGoodDirectory(
 /** What has the name keeps no data, and a brick that does says that there is no such name. */
 function isArbiterAlone({ dataBricks }: ReplicaSet, { asked, replies }: Round, by: Round): boolean {
   const there = succeeded(by.replies)
-  if (there === NOBODY || (there & dataBricks) !== NOBODY) return false
-  return whose(replies, asked & dataBricks, isAnswer) !== NOBODY
+  if (there === NO_CHILDREN || (there & dataBricks) !== NO_CHILDREN) return false
+  return whose(replies, asked & dataBricks, isAnswer) !== NO_CHILDREN
 }
 
 /** The brick knows whether the name is there. */
@@ -249,7 +257,7 @@ function isBusy({ replies }: Round): boolean {
   return replies.some(reply => (reply?.xdata?.getNumber(PARENT_ENTRYLK) ?? 0) > 0)
 }
 
-function gfids({ replies }: Round, members: Members): Set<Gfid> {
+function gfids({ replies }: Round, members: ChildMask): Set<Gfid> {
   const found = new Set<Gfid>()
   for (const index of indices(members)) {
     const reply = replies[index]
@@ -258,7 +266,7 @@ function gfids({ replies }: Round, members: Members): Set<Gfid> {
   return found
 }
 
-function restricted(round: Round, members: Members): Round {
+function restricted(round: Round, members: ChildMask): Round {
   return {
     ...round,
     replies: round.replies.map((reply, index) =>
@@ -276,7 +284,7 @@ function conclude(
 ): Reply<'lookup'> {
   const { set, copies } = parts
   const there = succeeded(round.replies)
-  if (there === NOBODY) {
+  if (there === NO_CHILDREN) {
     return worstOf(failuresIn(round.replies))
   }
   const any = round.replies[first(there)] as LookupReply
@@ -290,18 +298,18 @@ function conclude(
   }
   if (found.needsHeal) parts.found(any.stat.gfid)
   const data = there & set.dataBricks
-  if (data === NOBODY) return failure(Errno.ENOTCONN)
+  if (data === NO_CHILDREN) return failure(Errno.ENOTCONN)
   const both = there & found.data & found.metadata
   const attributes = there & found.metadata
-  const good = both !== NOBODY ? both : attributes !== NOBODY ? attributes : data
-  const wanted = both === NOBODY ? copies.chosenBy(inode, data) : undefined
+  const good = both !== NO_CHILDREN ? both : attributes !== NO_CHILDREN ? attributes : data
+  const wanted = both === NO_CHILDREN ? copies.chosenBy(inode, data) : undefined
   const chosen = wanted ?? copies.choose(good, any.stat, ctx)
   const reply = round.replies[chosen] as LookupReply
   if (found.needsHeal) reply.xdata?.delete(CONTENT)
-  if (both !== NOBODY || wanted !== undefined) return reply
-  const shown = attributes === NOBODY ? withArbiter(set, round, reply) : reply
+  if (both !== NO_CHILDREN || wanted !== undefined) return reply
+  const shown = attributes === NO_CHILDREN ? withArbiter(set, round, reply) : reply
   const sizes = there & found.data
-  if (sizes !== NOBODY) return withLongest(round, shown, sizes)
+  if (sizes !== NO_CHILDREN) return withLongest(round, shown, sizes)
   const longest = withLongest(round, shown, data)
   return data === set.dataBricks ? longest : notEmpty(longest)
 }
@@ -319,7 +327,7 @@ function notEmpty(reply: LookupReply): LookupReply {
  * No copy is good in everything: the file is as long as the longest of `members`. Taken to be shorter
  * it would be read as far as that, and a split-brain without data on one side not be asked for at all.
  */
-function withLongest(round: Round, reply: LookupReply, members: Members): LookupReply {
+function withLongest(round: Round, reply: LookupReply, members: ChildMask): LookupReply {
   let longest = reply.stat
   if (!longest.isRegular) return reply
   for (const index of indices(members)) {

@@ -1,9 +1,9 @@
 import { Dict, Errno, failure } from '@ashlar/core'
 import { BrickSet, good } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { namesOn } from '../shared/paths-on-brick.ts'
 import { bare, bareSet } from './heal/bare-set.ts'
 import { HealJob } from './heal/job.ts'
-import { namesOn } from './paths-on-brick.ts'
 
 const RECORDS = 'trusted.gfid2path.'
 /** Of a name in a directory that is gone. */

@@ -21,7 +21,7 @@ import {
   type Timer,
   UpcallFlag,
 } from '@ashlar/core'
-import type { Resolution, Resolved } from './healer.ts'
+import type { Resolution, Resolved } from '../shared/heal/healer.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import { splitKinds } from './split-brain-status.ts'
 

@@ -5,10 +5,10 @@
  */
 
 import { Dict, Errno, failure, type Failure, type Inode, type Reply } from '@ashlar/core'
-import { ChangeKind } from './changelog.ts'
+import { ChangeKind } from '../../afr-changelog.ts'
+import { indices } from '../shared/child-mask.ts'
 import { directionOf, isAbsent, isCopy, lookAtCopies, present } from './heal/copies.ts'
 import { HealJob } from './heal/job.ts'
-import { indices } from './members.ts'
 import type { ReplicaSet } from './replica-set.ts'
 
 /** libglusterfs glusterfs.h, GF_AFR_SBRAIN_STATUS. */

@@ -4,7 +4,7 @@ import { readdirSync } from 'node:fs'
 import { Errno } from '@ashlar/core'
 import { BrickSet, errnoOf, good, type SetGraph, type TestVolume, until } from '@ashlar/testkit'
 import { afterEach, describe, expect, it } from 'vitest'
-import { type HealingXlator, type Healer, healerOf } from './healer.ts'
+import { type Healer, healerOf, type HealingXlator } from '../shared/heal/healer.ts'
 import { replicate } from './index.ts'
 
 const HEAL_MS = 45_000

@@ -13,12 +13,12 @@ import {
   type Reply,
   valueText,
 } from '@ashlar/core'
+import { type ChildMask, NO_CHILDREN } from '../shared/child-mask.ts'
+import { mergeLockInfo } from '../shared/lock-info.ts'
+import { failuresIn, worstOf } from '../shared/replies.ts'
 import type { Copies } from './copies.ts'
-import { mergeLockInfo } from './lock-info.ts'
-import { type Members, NOBODY } from './members.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import { SPLIT_BRAIN_STATUS, splitBrainStatus } from './split-brain-status.ts'
-import { failuresIn, worstOf } from './transaction/outcome.ts'
 
 const RESERVED_PREFIX = 'trusted.afr.'
 const PATHINFO: ReadonlySet<string> = new Set(['trusted.glusterfs.pathinfo', 'glusterfs.pathinfo'])
@@ -84,7 +84,7 @@ export class Xattrs {
   }
 
   async #askAll(ask: Ask): Promise<(Reply<'getxattr'> | undefined)[]> {
-    const up: Members = this.#set.up
-    return up === NOBODY ? [] : this.#set.onAll(up, (_, index) => ask(index))
+    const up: ChildMask = this.#set.up
+    return up === NO_CHILDREN ? [] : this.#set.onAll(up, (_, index) => ask(index))
   }
 }

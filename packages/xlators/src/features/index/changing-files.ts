@@ -24,14 +24,14 @@ import {
 } from '@ashlar/core'
 import {
   addCounters,
-  CHANGELOG_BYTES,
   ChangeKind,
+  CHANGELOG_BYTES,
   type Counters,
   countersOf,
   decodeCounters,
   encodeCounters,
   negated,
-} from '../../cluster/replicate/changelog.ts'
+} from '../../afr-changelog.ts'
 import { addDirty, type DirtyList } from './dirty-list.ts'
 import type { TornFiles } from './torn-files.ts'
 

@@ -17,8 +17,7 @@ import {
   ROOT_CTX,
   type Subvolume,
 } from '@ashlar/core'
-import { ChangeKind, countersOf } from '../../cluster/replicate/changelog.ts'
-import { METADATA_START } from '../../cluster/replicate/transaction/lock-calls.ts'
+import { ChangeKind, countersOf, METADATA_START } from '../../afr-changelog.ts'
 import type { ChangedLately } from './changed-lately.ts'
 import { addDirty, type DirtyList } from './dirty-list.ts'
 

@@ -4,7 +4,7 @@
  */
 
 import { Dict, type Failure, type Inode, type InodeTable } from '@ashlar/core'
-import { type Counters, encodeCounters } from '../../cluster/replicate/changelog.ts'
+import { type Counters, encodeCounters } from '../../afr-changelog.ts'
 
 export interface DirtyList {
   readonly inodes: InodeTable

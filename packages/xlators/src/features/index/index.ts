@@ -35,12 +35,7 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import {
-  ChangeKind,
-  countersOf,
-  decodeCounters,
-  encodeCounters,
-} from '../../cluster/replicate/changelog.ts'
+import { ChangeKind, countersOf, decodeCounters, encodeCounters } from '../../afr-changelog.ts'
 import { CHANGED_KEPT_MS, ChangedLately } from './changed-lately.ts'
 import { ChangingFiles } from './changing-files.ts'
 import { changesAttributes, ChangingNames } from './changing-names.ts'

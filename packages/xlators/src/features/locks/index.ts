@@ -33,7 +33,7 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { METADATA_START } from '../../cluster/replicate/transaction/lock-calls.ts'
+import { METADATA_START } from '../../afr-changelog.ts'
 import { clearLocks, parseClearLocks } from './clear-locks.ts'
 import { ClientLocks } from './client-locks.ts'
 import { addCounts, asksCounts, withoutCounts } from './counts.ts'

@@ -6,12 +6,12 @@
  */
 
 import { entryLoc, gfidText, inodeLoc, type Loc, parseGfid, type Subvolume } from '@ashlar/core'
-import { indices, only } from '../members.ts'
+import { indices, only } from '../../shared/child-mask.ts'
+import { HEAL_CTX } from '../../shared/heal/context.ts'
+import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { Aside } from './aside.ts'
 import { isAbsent, readCopy } from './copies.ts'
-import { readDirectory } from './directory-reader.ts'
-import { HEAL_CTX } from './job.ts'
 import { healMissingCopy } from './missing-copy.ts'
 import { removeTree } from './tree-removal.ts'
 

@@ -1,7 +1,7 @@
 /** A replica set and nothing more, for tests of heals: nobody heals or changes anything but the test. */
 
 import { defineXlator } from '@ashlar/core'
-import { only } from '../members.ts'
+import { only } from '../../shared/child-mask.ts'
 import { replicateOptions } from '../options.ts'
 import { ReplicaSet } from '../replica-set.ts'
 

@@ -15,9 +15,9 @@ import {
   runEach,
   type Step,
 } from '@ashlar/core'
-import type { BrickChangelog, ChangeKind } from '../changelog.ts'
+import type { BrickChangelog, ChangeKind } from '../../../afr-changelog.ts'
+import { type ChildMask, indices, where } from '../../shared/child-mask.ts'
 import { type Direction, findDirection } from '../direction.ts'
-import { indices, type Members, where } from '../members.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 
@@ -87,7 +87,7 @@ export function logsOf(copies: Copies): (BrickChangelog | undefined)[] {
   return copies.map(copy => (isCopy(copy) ? copy.log : undefined))
 }
 
-export function present(copies: Copies): Members {
+export function present(copies: Copies): ChildMask {
   return where(copies.length, index => isCopy(copies[index]))
 }
 
@@ -119,12 +119,12 @@ export function sameIdentity(copies: Copies): boolean {
 
 export function directionOf(set: ReplicaSet, copies: Copies, kind: ChangeKind): Direction {
   // Without quorum nobody is a source whom somebody accuses.
-  const isQuorum = (accusers: Members): boolean => set.hasQuorum(accusers)
+  const isQuorum = (accusers: ChildMask): boolean => set.hasQuorum(accusers)
   return findDirection(kind, logsOf(copies), present(copies), isQuorum)
 }
 
 /** Names of bricks, for people. */
-export function brickNames(set: ReplicaSet, members: Members): string {
+export function brickNames(set: ReplicaSet, members: ChildMask): string {
   return indices(members)
     .map(index => set.child(index).name)
     .join(', ')

@@ -6,14 +6,15 @@
  */
 
 import { eachAtOnce, type Gfid, gfidText, ROOT_GFID, S_IFDIR } from '@ashlar/core'
+import type { Tally } from '../../shared/heal/daemon.ts'
+import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { ASIDE_PREFIX } from './aside.ts'
 import { isCopy } from './copies.ts'
-import { readDirectory } from './directory-reader.ts'
-import { lookAtName } from './look-at-name.ts'
 import { healInode } from './inode.ts'
 import { HealJob } from './job.ts'
+import { lookAtName } from './look-at-name.ts'
 import { healNameOutcome } from './name.ts'
-import type { Sweeper, Tally } from './sweep.ts'
+import type { Sweeper } from './sweep.ts'
 
 /** Crawls by the listing of brick `index`. */
 export async function crawl(sweeper: Sweeper, index: number, tally: Tally): Promise<void> {

@@ -12,7 +12,7 @@ import {
 } from '@ashlar/core'
 import { BrickSet, good, longOnly, until } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
-import { type Healer, healerOf, type HealingXlator } from '../healer.ts'
+import { type Healer, healerOf, type HealingXlator } from '../../shared/heal/healer.ts'
 import { replicate } from '../index.ts'
 
 /** The indices are looked at every five seconds; heal-timeout is ten minutes. */

@@ -5,7 +5,14 @@
  */
 
 import { Dict, Errno, type Fd, OpenFlag, type Step, type Subvolume } from '@ashlar/core'
-import { has, indices, type Members, NOBODY, only, without } from '../members.ts'
+import {
+  type ChildMask,
+  has,
+  indices,
+  NO_CHILDREN,
+  only,
+  without,
+} from '../../shared/child-mask.ts'
 import type { HealJob } from './job.ts'
 
 export const BLOCK_BYTES = 128 * 1024
@@ -22,7 +29,7 @@ export class DataCopy {
   readonly #sparse: boolean
   readonly #compare: boolean
   /** Sinks that have taken everything so far. */
-  taking: Members
+  taking: ChildMask
   /** Why a sink does not take any more, by brick. */
   readonly failures = new Map<number, Errno>()
   readonly #reader: Fd
@@ -32,7 +39,7 @@ export class DataCopy {
     job: HealJob,
     how: {
       source: number
-      sinks: Members
+      sinks: ChildMask
       sizes: readonly number[]
       sparse: boolean
       /** Ask for checksums first, and copy what differs. */
@@ -61,7 +68,10 @@ export class DataCopy {
   }
 
   /** Runs steps on sinks that are still taking; who fails does not take any more. */
-  async onSinks(sinks: Members, steps: (fd: Fd, index: number) => readonly Step[]): Promise<void> {
+  async onSinks(
+    sinks: ChildMask,
+    steps: (fd: Fd, index: number) => readonly Step[],
+  ): Promise<void> {
     const { set, ctx } = this.#job
     await set.onAll(sinks & this.taking, async (child, index) => {
       const own = steps(this.#writer, index)
@@ -76,7 +86,7 @@ export class DataCopy {
    * Brings what the other copies have to their disks: once nobody is blamed any more, one that loses its power
    * must not lose what nobody knows to be missing there. Who could not, and why, by brick.
    */
-  async keepOthers(sinks: Members): Promise<Map<number, Errno>> {
+  async keepOthers(sinks: ChildMask): Promise<Map<number, Errno>> {
     const { set, ctx } = this.#job
     const others = without(set.dataBricks & set.up, sinks)
     const replies = await set.onAll(others, child =>
@@ -111,7 +121,7 @@ export class DataCopy {
   /** Copies one window. An errno when the source cannot be read. */
   async window(offset: number, length: number): Promise<Errno | undefined> {
     const sinks = await this.#differing(offset, length)
-    if (sinks === NOBODY) return undefined
+    if (sinks === NO_CHILDREN) return undefined
     const { set, ctx } = this.#job
     const reply = await set
       .child(this.source)
@@ -123,7 +133,7 @@ export class DataCopy {
     return undefined
   }
 
-  async write(sinks: Members, offset: number, data: Buffer): Promise<void> {
+  async write(sinks: ChildMask, offset: number, data: Buffer): Promise<void> {
     await this.#job.set.onAll(sinks & this.taking, async (child, sink) => {
       for (const piece of this.#pieces(sink, offset, data)) {
         const errno = await this.#writePiece(child, piece)
@@ -143,7 +153,7 @@ export class DataCopy {
   }
 
   /** Sinks of which this range is not like the source's. */
-  async #differing(offset: number, length: number): Promise<Members> {
+  async #differing(offset: number, length: number): Promise<ChildMask> {
     const asked = indices(this.taking).filter(sink => (this.#sizes[sink] ?? 0) > offset)
     if (!this.#compare || asked.length === 0) return this.taking
     const { set, ctx } = this.#job

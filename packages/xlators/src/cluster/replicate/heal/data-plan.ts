@@ -4,10 +4,19 @@
  */
 
 import { Errno } from '@ashlar/core'
-import { ChangeKind, pendingOf } from '../changelog.ts'
+import { ChangeKind, pendingOf } from '../../../afr-changelog.ts'
+import {
+  type ChildMask,
+  first,
+  has,
+  indices,
+  NO_CHILDREN,
+  only,
+  where,
+  without,
+} from '../../shared/child-mask.ts'
+import type { Resolution } from '../../shared/heal/healer.ts'
 import { tornAmong } from '../direction.ts'
-import type { Resolution } from '../healer.ts'
-import { first, has, indices, type Members, NOBODY, only, where, without } from '../members.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Copies, directionOf, logsOf, present, statOf } from './copies.ts'
 import { type Unhealed, unhealed } from './job.ts'
@@ -16,7 +25,7 @@ import { chooseWinner, ctimeOf, greatest, Refusal, sizeOf } from './split-brain.
 export interface Plan {
   /** Position of the copy that is copied. */
   readonly source: number
-  readonly sinks: Members
+  readonly sinks: ChildMask
 }
 
 /** The plan of a data heal; sinks may be nobody. All bricks have given their copy. */
@@ -31,8 +40,8 @@ export function planData(
   if (direction.splitBrain) return planSplit(set, copies, data, resolution)
   if (resolution !== undefined) return unhealed(Errno.EINVAL, Refusal.NOT_SPLIT)
   const unaccused = direction.sources & data
-  const good = unaccused === NOBODY ? vouchedFor(set, copies) & data : unaccused
-  if (good === NOBODY) return arbiterOnly(set, copies, direction.sinks)
+  const good = unaccused === NO_CHILDREN ? vouchedFor(set, copies) & data : unaccused
+  if (good === NO_CHILDREN) return arbiterOnly(set, copies, direction.sinks)
   const whole = without(good, tornAmong(good, logsOf(copies)))
   const sources = settleSources(copies, whole, direction.witness)
   // An arbiter has no content to differ; one that is dirty is made clean as a sink.
@@ -47,7 +56,7 @@ export function planData(
 function planSplit(
   set: ReplicaSet,
   copies: Copies,
-  candidates: Members,
+  candidates: ChildMask,
   resolution: Resolution | undefined,
 ): Plan | Unhealed {
   const members = present(copies)
@@ -64,15 +73,21 @@ function planSplit(
  * from the others, which went on, does not count. GlusterFS goes by such numbers, too, but not when
  * an arbiter is without blame, which cannot be copied from.
  */
-function vouchedFor(set: ReplicaSet, copies: Copies): Members {
+function vouchedFor(set: ReplicaSet, copies: Copies): ChildMask {
   const rows = logsOf(copies).map(log => (log === undefined ? [] : pendingOf(log, ChangeKind.DATA)))
   const accusers = rows.map((_, j) => where(rows.length, i => (rows[i]?.[j] ?? 0) !== 0))
-  const outvoted = where(rows.length, j => set.quorum > 0 && set.hasQuorum(accusers[j] as Members))
-  return where(rows.length, j => without((accusers[j] as Members) | only(j), outvoted) === only(j))
+  const outvoted = where(
+    rows.length,
+    j => set.quorum > 0 && set.hasQuorum(accusers[j] as ChildMask),
+  )
+  return where(
+    rows.length,
+    j => without((accusers[j] as ChildMask) | only(j), outvoted) === only(j),
+  )
 }
 
 /** The arbiter alone is without blame, and has nothing to copy from. */
-function arbiterOnly(set: ReplicaSet, copies: Copies, sinks: Members): Plan | Unhealed {
+function arbiterOnly(set: ReplicaSet, copies: Copies, sinks: ChildMask): Plan | Unhealed {
   const members = present(copies)
   const empty = indices(members).every(index => statOf(copies, index).size === 0)
   if (empty) return { source: set.arbiter, sinks }
@@ -85,9 +100,9 @@ function arbiterOnly(set: ReplicaSet, copies: Copies, sinks: Members): Plan | Un
  */
 export function settleSources(
   copies: Copies,
-  sources: Members,
+  sources: ChildMask,
   witness: readonly number[],
-): Members {
+): ChildMask {
   const positions = indices(sources)
   const sizes = new Set(positions.map(index => statOf(copies, index).size))
   const witnessed = positions.some(index => (witness[index] ?? 0) > 0)
@@ -99,7 +114,7 @@ export function settleSources(
 }
 
 /** Spreads the reading over the sources, by gfid. */
-function choose(copies: Copies, sources: Members): number {
+function choose(copies: Copies, sources: ChildMask): number {
   const positions = indices(sources)
   const { gfid } = statOf(copies, positions[0] as number)
   return positions[gfid.charCodeAt(15) % positions.length] as number

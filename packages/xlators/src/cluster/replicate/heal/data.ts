@@ -7,9 +7,9 @@
  */
 
 import { Errno, errnoText, type Iatt, SetAttr, type Step } from '@ashlar/core'
-import { ChangeKind, pendingOf } from '../changelog.ts'
-import type { Resolution } from '../healer.ts'
-import { indices, type Members, NOBODY, only } from '../members.ts'
+import { ChangeKind, pendingOf } from '../../../afr-changelog.ts'
+import { type ChildMask, indices, NO_CHILDREN, only } from '../../shared/child-mask.ts'
+import type { Resolution } from '../../shared/heal/healer.ts'
 import { askCopy, type Copies, isCopy, missingCopy, readCopy, statOf } from './copies.ts'
 import { BLOCK_BYTES, DataCopy } from './data-copy.ts'
 import { type Plan, planData } from './data-plan.ts'
@@ -68,7 +68,7 @@ class DataHeal {
     if (missing !== undefined) return missing
     const plan = planData(set, copies, resolution)
     if ('kind' in plan) return plan
-    if (plan.sinks === NOBODY) return CLEAN
+    if (plan.sinks === NO_CHILDREN) return CLEAN
     const source = statOf(copies, plan.source)
     const times = await this.#transfer(plan, copies, source)
     return 'kind' in times ? times : this.#finish(plan, copies, times)
@@ -89,7 +89,7 @@ class DataHeal {
       compare: this.#compares(sinks, sizes),
     })
     this.#copy = copy
-    if (sinks === NOBODY) return source
+    if (sinks === NO_CHILDREN) return source
     const window = BLOCK_BYTES * set.options['data-self-heal-window-size']
     await copy.onSinks(plan.sinks, (fd, sink) =>
       sizes[sink] === source.size ? [] : [{ fop: 'ftruncate', args: { fd, offset: source.size } }],
@@ -124,7 +124,7 @@ class DataHeal {
     return unhealed(Errno.EAGAIN, `${source}, the source, has missed what was written meanwhile`)
   }
 
-  #compares(sinks: Members, sizes: readonly number[]): boolean {
+  #compares(sinks: ChildMask, sizes: readonly number[]): boolean {
     const algorithm = this.#job.set.options['data-self-heal-algorithm']
     if (algorithm !== 'dynamic') return algorithm === 'diff'
     return indices(sinks).some(sink => (sizes[sink] ?? 0) > 0)
@@ -132,7 +132,7 @@ class DataHeal {
 
   async #windows(plan: Plan, size: number, window: number): Promise<Unhealed | undefined> {
     const copy = this.#copy as DataCopy
-    for (let offset = 0; offset < size && copy.taking !== NOBODY; ) {
+    for (let offset = 0; offset < size && copy.taking !== NO_CHILDREN; ) {
       const at = await copy.nextData(offset, size)
       offset = at - (at % window)
       if (at >= size) break
@@ -169,7 +169,7 @@ class DataHeal {
     const errno = lost.get(plan.source)
     if (errno !== undefined) return this.#unreadable(plan, errno)
     const healed = this.#copy === undefined ? plan.sinks : this.#copy.taking
-    if (healed === NOBODY) return this.#notTaken()
+    if (healed === NO_CHILDREN) return this.#notTaken()
     const sinks = [...lost.keys()].reduce((all, index) => all | only(index), plan.sinks)
     const undone = { kind: ChangeKind.DATA, copies, sinks, healed }
     const replies = await this.#locks.finish([this.#whole, this.#guard], index => [

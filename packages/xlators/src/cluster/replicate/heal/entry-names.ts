@@ -5,12 +5,12 @@
  */
 
 import { Errno, errnoText, type Failure, type Gfid, NULL_GFID } from '@ashlar/core'
-import { ChangeKind } from '../changelog.ts'
-import { indices, without } from '../members.ts'
-import { type Copies, isCopy } from './copies.ts'
-import { readDirectory } from './directory-reader.ts'
-import { IndexView } from './index-view.ts'
+import { ChangeKind } from '../../../afr-changelog.ts'
+import { indices, without } from '../../shared/child-mask.ts'
+import { readDirectory } from '../../shared/heal/directory-reader.ts'
+import { IndexView } from '../../shared/heal/index-view.ts'
 import { ASIDE_PREFIX } from './aside.ts'
+import { type Copies, isCopy } from './copies.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import type { EntrySource } from './name-plan.ts'
 

@@ -9,8 +9,8 @@
  */
 
 import { Dict, Errno, errnoText, S_IFDIR, type Step } from '@ashlar/core'
-import { ChangeKind, pendingOf } from '../changelog.ts'
-import { first, has, type Members, NOBODY, only, without } from '../members.ts'
+import { ChangeKind, pendingOf } from '../../../afr-changelog.ts'
+import { type ChildMask, first, has, NO_CHILDREN, only, without } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   askCopy,
@@ -26,8 +26,8 @@ import {
 import { lockRefused, TIMES } from './data.ts'
 import { type EntryNames, entryNames } from './entry-names.ts'
 import { HeldLocks, type Lock, nameLock } from './held-locks.ts'
-import { planFor } from './look-at-name.ts'
 import { HEALED, type HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
+import { planFor } from './look-at-name.ts'
 import { type EntrySource, entrySource, type NameAction } from './name-plan.ts'
 import { NameWorker } from './recreate.ts'
 import { ctimeOf, greatest } from './split-brain.ts'
@@ -57,7 +57,7 @@ class EntryHeal {
   /** The first thing that went wrong. */
   #failed: Unhealed | undefined
   /** Bricks that could not take something. */
-  #failing: Members = NOBODY
+  #failing: ChildMask = NO_CHILDREN
   #names: EntryNames | undefined
 
   constructor(job: HealJob) {
@@ -152,7 +152,7 @@ class EntryHeal {
 
   async #finish(copies: Copies, at: EntrySource, full: boolean): Promise<Outcome> {
     const healed = this.#healedSinks(at)
-    if (healed === NOBODY) {
+    if (healed === NO_CHILDREN) {
       await this.#crossOff(copies)
       return this.#failed ?? unhealed(Errno.EIO, 'nothing could be healed')
     }
@@ -187,9 +187,9 @@ class EntryHeal {
   }
 
   /** A name that failed by itself keeps all from being healed; a brick that failed only itself. */
-  #healedSinks(at: EntrySource): Members {
+  #healedSinks(at: EntrySource): ChildMask {
     if (this.#failed === undefined) return at.sinks
-    if (this.#failing === NOBODY || at.source < 0) return NOBODY
+    if (this.#failing === NO_CHILDREN || at.source < 0) return NO_CHILDREN
     return without(at.sinks, this.#failing)
   }
 

@@ -4,6 +4,7 @@
  */
 
 import { type Failure, type Gfid, parseBoolean } from '@ashlar/core'
+import { HealDaemon } from '../../shared/heal/daemon.ts'
 import type {
   BrickHealInfo,
   CrawlStatistics,
@@ -11,16 +12,23 @@ import type {
   HealInfoWanted,
   Resolution,
   Resolved,
-} from '../healer.ts'
+} from '../../shared/heal/healer.ts'
+import { indexCounts } from '../../shared/heal/index-view.ts'
+import { HealMemory } from '../../shared/heal/memory.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { HealDaemon } from './daemon.ts'
-import { healCounts, healInfo } from './info.ts'
+import { tidyAside } from './aside-tidy.ts'
+import { crawl } from './crawl.ts'
+import { healInfo } from './info.ts'
 import { healInode, type Needs } from './inode.ts'
 import { markEmpty } from './mark-empty.ts'
-import { HealMemory } from './memory.ts'
 import { healName } from './name.ts'
 import { Pool } from './pool.ts'
 import { resolveSplitBrain } from './resolve.ts'
+import { sweepIndex } from './sweep.ts'
+
+/** Files healed at a time when the volume does not say. */
+const AT_ONCE_DEFAULT = 16
+const NEW_AT_ONCE_DEFAULT = 64
 
 export type HealResult = 'healed' | 'clean' | 'failed'
 
@@ -53,7 +61,20 @@ class SelfHeal implements SetHealer {
 
   constructor(set: ReplicaSet) {
     this.#set = set
-    this.#daemon = new HealDaemon(set, this.#memory)
+    this.#daemon = new HealDaemon(set, this.#memory, {
+      options: set.options,
+      canHeal: () => set.up === set.all,
+      heal: (type, brick, tally, stopped) => {
+        const threads = set.self.texts.has('shd-max-threads')
+          ? set.options['shd-max-threads']
+          : undefined
+        const atOnce = threads ?? AT_ONCE_DEFAULT
+        const newAtOnce = threads ?? NEW_AT_ONCE_DEFAULT
+        const sweeper = { set, memory: this.#memory, atOnce, newAtOnce, stopped }
+        return (type === 'INDEX' ? sweepIndex : crawl)(sweeper, brick, tally)
+      },
+      finish: () => tidyAside(set),
+    })
     this.#background = new Pool(() => ({
       running: set.options['background-self-heal-count'],
       waiting: set.options['heal-wait-queue-length'],
@@ -133,7 +154,7 @@ class SelfHeal implements SetHealer {
   }
 
   counts(): Promise<readonly (number | undefined)[]> {
-    return healCounts(this.#set)
+    return indexCounts(this.#set)
   }
 
   statistics(): readonly CrawlStatistics[] {

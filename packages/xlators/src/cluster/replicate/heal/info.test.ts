@@ -2,9 +2,9 @@
 
 import { BrickSet } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
+import { HealMemory } from '../../shared/heal/memory.ts'
 import { bare, bareSet } from './bare-set.ts'
 import { healInfo } from './info.ts'
-import { HealMemory } from './memory.ts'
 
 let bricks: BrickSet
 afterEach(() => bricks.stop())

@@ -5,9 +5,17 @@
  */
 
 import { eachAtOnce, failure, type Failure, Errno, type Gfid } from '@ashlar/core'
-import { type BrickChangelog, ChangeKind, isZero } from '../changelog.ts'
-import type { BrickHealInfo, HealEntry, HealInfoWanted, HealState } from '../healer.ts'
-import { type Members, NOBODY, only, size, without } from '../members.ts'
+import { type BrickChangelog, ChangeKind, isZero } from '../../../afr-changelog.ts'
+import { type ChildMask, NO_CHILDREN, only, size, without } from '../../shared/child-mask.ts'
+import { HEAL_CTX } from '../../shared/heal/context.ts'
+import type {
+  BrickHealInfo,
+  HealEntry,
+  HealInfoWanted,
+  HealState,
+} from '../../shared/heal/healer.ts'
+import { IndexKind, IndexView } from '../../shared/heal/index-view.ts'
+import type { HealMemory } from '../../shared/heal/memory.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   brickNames,
@@ -18,11 +26,9 @@ import {
   lookAtAllCopies,
   present,
 } from './copies.ts'
-import { IndexKind, IndexView } from './index-view.ts'
-import { needsOf, type Needs } from './inode.ts'
-import { HEAL_CTX, HealJob } from './job.ts'
+import { type Needs, needsOf } from './inode.ts'
+import { HealJob } from './job.ts'
 import { askLocks, isBeingHealed, isUnderWay } from './lock-counts.ts'
-import type { HealMemory } from './memory.ts'
 import { pathOf } from './paths.ts'
 
 /** Files that are looked at together, and how many such groups at a time. */
@@ -55,14 +61,6 @@ export function healInfo(
       entries: set.isUp(index) ? await entriesOf(set, index, tell) : failure(Errno.ENOTCONN),
     })),
   )
-}
-
-/** Number of entries of each brick's index. */
-export async function healCounts(set: ReplicaSet): Promise<(number | undefined)[]> {
-  const counts = await set.onAll(set.up, (_child, index) =>
-    new IndexView(set, index, HEAL_CTX).count(),
-  )
-  return counts.map(count => (typeof count === 'number' ? count : undefined))
 }
 
 async function entriesOf(
@@ -121,7 +119,7 @@ async function entryOf(
 ): Promise<HealEntry | undefined> {
   const { set, inode } = job
   const members = present(copies)
-  if (members === NOBODY) return undefined
+  if (members === NO_CHILDREN) return undefined
   const needs = needsOf(set, copies)
   if (!needs.data && !needs.metadata && !needs.entry) return undefined
   if (isUnderWay(job, copies)) return undefined
@@ -156,7 +154,7 @@ function reasonOf(
   const absent = copies.flatMap((copy, index) => (isAbsent(copy) ? [set.child(index).name] : []))
   if (absent.length > 0) parts.push(`it is not on ${absent.join(', ')} yet`)
   const down = set.all & ~set.up
-  if (down !== NOBODY) parts.push(`waits for ${brickNames(set, down)}`)
+  if (down !== NO_CHILDREN) parts.push(`waits for ${brickNames(set, down)}`)
   else if (last !== undefined) parts.push(`the last heal: ${last}`)
   return parts.join('; ')
 }
@@ -167,11 +165,11 @@ function accusation(set: ReplicaSet, copies: Copies, state: HealState): string {
   if (state === 'split-brain') {
     return `${brickNames(set, blamed.accusers | blamed.accused)} accuse each other, so none is known to be right`
   }
-  if (blamed.accused !== NOBODY) {
+  if (blamed.accused !== NO_CHILDREN) {
     const missed = `${brickNames(set, blamed.accused)} missed changes`
     // Who accuses others may lack something itself.
     const complete = without(blamed.accusers, blamed.accused)
-    if (complete !== NOBODY)
+    if (complete !== NO_CHILDREN)
       return `${missed} that ${brickNames(set, complete)} ${size(complete) === 1 ? 'has' : 'have'}`
     return size(blamed.accused) === 1 ? missed : `${missed} of each other`
   }
@@ -180,11 +178,11 @@ function accusation(set: ReplicaSet, copies: Copies, state: HealState): string {
 }
 
 function blamedBy(logs: readonly (BrickChangelog | undefined)[]): {
-  accusers: Members
-  accused: Members
+  accusers: ChildMask
+  accused: ChildMask
 } {
-  let accusers: Members = NOBODY
-  let accused: Members = NOBODY
+  let accusers: ChildMask = NO_CHILDREN
+  let accused: ChildMask = NO_CHILDREN
   for (const [i, log] of logs.entries()) {
     for (const [j, counters] of log?.pending.entries() ?? []) {
       if (isZero(counters)) continue

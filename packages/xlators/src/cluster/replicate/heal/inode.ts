@@ -5,8 +5,8 @@
  */
 
 import { Errno, errnoText, type Gfid } from '@ashlar/core'
-import { ChangeKind } from '../changelog.ts'
-import { size } from '../members.ts'
+import { ChangeKind } from '../../../afr-changelog.ts'
+import { size } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   brickNames,
@@ -20,8 +20,8 @@ import {
 } from './copies.ts'
 import { healData } from './data.ts'
 import { healEntries } from './entry.ts'
-import { askLocks, isUnderWay } from './lock-counts.ts'
 import { CLEAN, HEALED, HealJob, type Outcome, unhealed } from './job.ts'
+import { askLocks, isUnderWay } from './lock-counts.ts'
 import { askAttributes, attributesDiffer, healMetadata } from './metadata.ts'
 import { healNewFile, maybeNewFile } from './new-file.ts'
 

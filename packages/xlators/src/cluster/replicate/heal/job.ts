@@ -3,19 +3,8 @@
  * works on, and the words in which a heal says how it ended.
  */
 
-import {
-  type Ctx,
-  Errno,
-  type Fd,
-  type Gfid,
-  type Iatt,
-  type Inode,
-  inodeLoc,
-  type Loc,
-  type OpTime,
-  ROOT_CTX,
-  SpecialPid,
-} from '@ashlar/core'
+import { type Ctx, Errno, type Fd, type Gfid, type Inode, inodeLoc, type Loc } from '@ashlar/core'
+import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
 /** How a heal ended. */
@@ -39,20 +28,6 @@ export const HEALED: Outcome = { kind: 'healed' }
 
 export function unhealed(errno: Errno, reason: string, splitBrain = false): Unhealed {
   return { kind: 'failed', errno, reason, splitBrain }
-}
-
-/** Heals touch no times by themselves: they copy those of the source. */
-export function untouched(like?: Iatt): OpTime {
-  // A second of zero would mean that nothing was said.
-  return { flags: 0, sec: Math.max(1, like?.ctime ?? 1), nsec: like?.ctimeNsec ?? 0 }
-}
-
-/** Who heals: root, whose work touches no times. */
-export const HEAL_CTX: Ctx = {
-  ...ROOT_CTX,
-  pid: SpecialPid.SELF_HEALD,
-  priority: 'heal',
-  time: untouched(),
 }
 
 export class HealJob {

@@ -12,7 +12,7 @@ import {
   until,
 } from '@ashlar/testkit'
 import { afterEach, describe, expect, it } from 'vitest'
-import { healerOf, type HealingXlator } from '../healer.ts'
+import { healerOf, type HealingXlator } from '../../shared/heal/healer.ts'
 import { replicate } from '../index.ts'
 
 const SETTLED_MS = 10_000

@@ -5,7 +5,7 @@
  */
 
 import { Dict } from '@ashlar/core'
-import { isZero } from '../changelog.ts'
+import { isZero } from '../../../afr-changelog.ts'
 import { type Copies, isCopy } from './copies.ts'
 import type { HealJob } from './job.ts'
 

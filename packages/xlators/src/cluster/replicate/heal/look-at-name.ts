@@ -17,7 +17,7 @@ import {
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
-import type { Resolution } from '../healer.ts'
+import type { Resolution } from '../../shared/heal/healer.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Copies, isAbsent, isCopy, readCopy, statOf } from './copies.ts'
 import type { HealJob, Unhealed } from './job.ts'

@@ -5,8 +5,8 @@
  */
 
 import { Errno, failure, type Failure, ROOT_GFID, S_IFDIR } from '@ashlar/core'
-import type { Counters } from '../changelog.ts'
-import { only, size } from '../members.ts'
+import type { Counters } from '../../../afr-changelog.ts'
+import { only, size } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { HealJob } from './job.ts'
 import { blameStep } from './undo.ts'

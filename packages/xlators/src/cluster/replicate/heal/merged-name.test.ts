@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { BrickSet, good, until } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
 import { arbiter } from '../../../features/arbiter/index.ts'
-import { healerOf, type HealingXlator } from '../healer.ts'
+import { healerOf, type HealingXlator } from '../../shared/heal/healer.ts'
 import { replicate } from '../index.ts'
 
 const HEAL_MS = 30_000

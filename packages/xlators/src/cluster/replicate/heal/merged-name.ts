@@ -5,7 +5,7 @@
  */
 
 import { Errno, type Gfid, inodeLoc } from '@ashlar/core'
-import { first, type Members, NOBODY, only, size, where } from '../members.ts'
+import { type ChildMask, first, NO_CHILDREN, only, size, where } from '../../shared/child-mask.ts'
 import { type Copies, isAbsent, isCopy, readCopy, statOf } from './copies.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import type { NameAction } from './name-plan.ts'
@@ -30,13 +30,13 @@ export async function mergedName(
   if ('kind' in elsewhere) return elsewhere
   const { members } = elsewhere
   if (!stat.isDirectory)
-    return members === NOBODY ? [{ kind: 'remove', on: job.set.arbiter }] : planned
-  if (members === NOBODY || prevails(here, members)) return planned
+    return members === NO_CHILDREN ? [{ kind: 'remove', on: job.set.arbiter }] : planned
+  if (members === NO_CHILDREN || prevails(here, members)) return planned
   return unhealed(Errno.EAGAIN, 'more bricks have this directory under another name')
 }
 
 /** Of two places of a directory one is kept, the same whichever is looked at. */
-function prevails(here: Members, elsewhere: Members): boolean {
+function prevails(here: ChildMask, elsewhere: ChildMask): boolean {
   return size(here) === size(elsewhere)
     ? first(here) < first(elsewhere)
     : size(here) > size(elsewhere)
@@ -46,8 +46,8 @@ function prevails(here: Members, elsewhere: Members): boolean {
 async function holdersOf(
   { set, ctx }: HealJob,
   gfid: Gfid,
-  asked: Members,
-): Promise<{ readonly members: Members } | Unhealed> {
+  asked: ChildMask,
+): Promise<{ readonly members: ChildMask } | Unhealed> {
   const { inodes } = set.self
   const inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
   try {

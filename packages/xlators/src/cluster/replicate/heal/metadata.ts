@@ -5,9 +5,17 @@
  */
 
 import { Dict, Errno, errnoText, type Iatt, SetAttr, type Step } from '@ashlar/core'
-import { ChangeKind, countersOf } from '../changelog.ts'
-import type { Resolution } from '../healer.ts'
-import { first, has, indices, type Members, NOBODY, only, where, without } from '../members.ts'
+import { ChangeKind, countersOf, METADATA_START } from '../../../afr-changelog.ts'
+import {
+  type ChildMask,
+  first,
+  has,
+  indices,
+  NO_CHILDREN,
+  only,
+  where,
+  without,
+} from '../../shared/child-mask.ts'
 import {
   LIST_XATTRS,
   sameStat,
@@ -15,7 +23,8 @@ import {
   sameXattrs,
   sharedXattrs,
   xattrChange,
-} from './attributes.ts'
+} from '../../shared/heal/attributes.ts'
+import type { Resolution } from '../../shared/heal/healer.ts'
 import {
   askCopy,
   type Copies,
@@ -28,7 +37,6 @@ import {
 } from './copies.ts'
 import { lockRefused, TIMES } from './data.ts'
 import type { Plan } from './data-plan.ts'
-import { METADATA_START } from '../transaction/lock-calls.ts'
 import { HeldLocks, rangeLock } from './held-locks.ts'
 import { CLEAN, HEALED, type HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
 import { chooseWinner, ctimeOf, greatest, mtimeOf, Refusal } from './split-brain.ts'
@@ -65,11 +73,11 @@ async function heal(job: HealJob, locks: HeldLocks, wishes: MetadataWishes): Pro
   if (missing !== undefined) return missing
   const plan = planMetadata(job, copies, wishes)
   if ('kind' in plan) return plan
-  if (plan.sinks === NOBODY) return CLEAN
+  if (plan.sinks === NO_CHILDREN) return CLEAN
   if (plan.blame) await blame(job, plan)
   const failures = await apply(job, plan, copies)
   const healed = where(set.count, index => has(plan.sinks, index) && !failures.has(index))
-  if (healed === NOBODY) return notTaken(job, failures)
+  if (healed === NO_CHILDREN) return notTaken(job, failures)
   const undone = { kind: ChangeKind.METADATA, copies, sinks: plan.sinks, healed }
   const replies = await locks.finish([lock], index => [undoStep(set, inode, undone, index)])
   if (failures.size > 0) return notTaken(job, failures)
@@ -107,7 +115,7 @@ export function planMetadata(
       sources = without(sources, only(index))
   }
   const sinks = without(members, sources)
-  return { source, sinks, blame: sinks !== NOBODY && !direction.pending && !direction.dirty }
+  return { source, sinks, blame: sinks !== NO_CHILDREN && !direction.pending && !direction.dirty }
 }
 
 function splitWinner(
@@ -197,7 +205,7 @@ function notTaken(job: HealJob, failures: ReadonlyMap<number, Errno>): Unhealed 
 }
 
 /** Attributes of the members differ although nobody blames anybody; extended ones, where they were asked for. */
-export function attributesDiffer(copies: Copies, members: Members): boolean {
+export function attributesDiffer(copies: Copies, members: ChildMask): boolean {
   const [one, ...rest] = indices(members).map(index => copies[index] as Copy)
   return rest.some(
     other => one !== undefined && !(sameStat(one.stat, other.stat) && sameXattrs(one, other)),

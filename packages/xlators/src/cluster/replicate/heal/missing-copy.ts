@@ -6,7 +6,7 @@
  */
 
 import { Errno, errnoText, type Gfid, ROOT_GFID, S_IFDIR } from '@ashlar/core'
-import { indices, only } from '../members.ts'
+import { indices, only } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { ASIDE_PREFIX } from './aside.ts'
 import { type Copies, isAbsent, isCopy, lookAtCopies, present } from './copies.ts'

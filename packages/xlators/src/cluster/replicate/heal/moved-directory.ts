@@ -4,8 +4,8 @@
  */
 
 import { entryLoc, type Failure, type Inode, S_IFDIR, type Subvolume } from '@ashlar/core'
-import { namesOn, placeByNames } from '../paths-on-brick.ts'
-import { nameLock, HeldLocks } from './held-locks.ts'
+import { namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
+import { HeldLocks, nameLock } from './held-locks.ts'
 import { HealJob } from './job.ts'
 
 /** Gives the directory of `inode` the name `name` in the job's directory, on one brick. */

@@ -8,7 +8,7 @@ import { Errno, failure, type FopArgs } from '@ashlar/core'
 import { BrickSet, good, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { Peer } from '../../../protocol/client/peer.ts'
-import { healerOf, type HealingXlator } from '../healer.ts'
+import { healerOf, type HealingXlator } from '../../shared/heal/healer.ts'
 import { replicate } from '../index.ts'
 
 const HEAL_MS = 30_000

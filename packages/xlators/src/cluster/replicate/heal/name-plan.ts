@@ -4,20 +4,20 @@
  */
 
 import { Errno, hasLinktoMode, NULL_GFID } from '@ashlar/core'
-import { ChangeKind } from '../changelog.ts'
-import type { Direction } from '../direction.ts'
-import type { Resolution } from '../healer.ts'
+import { ChangeKind } from '../../../afr-changelog.ts'
 import {
-  everybody,
+  allChildren,
+  type ChildMask,
   first,
   has,
   indices,
-  type Members,
-  NOBODY,
+  NO_CHILDREN,
   only,
   where,
   without,
-} from '../members.ts'
+} from '../../shared/child-mask.ts'
+import type { Resolution } from '../../shared/heal/healer.ts'
+import type { Direction } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { brickNames, type Copies, type Copy, isAbsent, isCopy, statOf } from './copies.ts'
 import { type Unhealed, unhealed } from './job.ts'
@@ -34,8 +34,8 @@ export type NameAction =
 export interface EntrySource {
   readonly source: number
   /** Without a source: those whose entries count; nobody: all bricks'. */
-  readonly sources: Members
-  readonly sinks: Members
+  readonly sources: ChildMask
+  readonly sinks: ChildMask
   /** Every brick is accused: each may have done alone what was answered with success. */
   readonly disputed?: boolean
 }
@@ -44,14 +44,14 @@ export interface EntrySource {
  * Which brick's entries win. Without one all are kept. When the outcome of something is not known
  * those of all bricks are kept that nobody accuses: what they have not, others have missed to remove.
  */
-export function entrySource(direction: Direction, members: Members): EntrySource {
+export function entrySource(direction: Direction, members: ChildMask): EntrySource {
   const sinks = without(members, direction.sources)
   const witnessed = indices(direction.sources).some(index => (direction.witness[index] ?? 0) > 0)
   if (direction.splitBrain) {
-    return { source: -1, sources: NOBODY, sinks: members, disputed: true }
+    return { source: -1, sources: NO_CHILDREN, sinks: members, disputed: true }
   }
-  if (sinks === NOBODY) {
-    return { source: -1, sources: NOBODY, sinks: members }
+  if (sinks === NO_CHILDREN) {
+    return { source: -1, sources: NO_CHILDREN, sinks: members }
   }
   if (witnessed) return { source: -1, sources: direction.sources, sinks: members }
   return { source: first(direction.sources), sources: direction.sources, sinks }
@@ -72,7 +72,7 @@ export function planName(
   const nameless = copies.findIndex(copy => isCopy(copy) && copy.stat.gfid === NULL_GFID)
   if (nameless >= 0) return unhealed(Errno.EIO, `has no gfid on ${set.child(nameless).name}`)
   const holders = holdersOf(copies)
-  if (where.source >= 0 && (holders & where.sources) === NOBODY) {
+  if (where.source >= 0 && (holders & where.sources) === NO_CHILDREN) {
     return indices(where.sinks & holders).map(on => ({ kind: 'remove', on }))
   }
   if (where.source >= 0) return fromSource(where, copies)
@@ -84,8 +84,8 @@ export function planName(
  * there are none such. As no brick accuses them, whatever was answered with success they have all
  * done: what too few have is of an operation that failed and could not be taken back.
  */
-function quorumOf(set: ReplicaSet, copies: Copies, holders: Members): Members {
-  if (set.quorum === 0) return NOBODY
+function quorumOf(set: ReplicaSet, copies: Copies, holders: ChildMask): ChildMask {
+  if (set.quorum === 0) return NO_CHILDREN
   const identity = (index: number): string => {
     const { gfid, type } = statOf(copies, index)
     return `${gfid} ${type}`
@@ -95,7 +95,7 @@ function quorumOf(set: ReplicaSet, copies: Copies, holders: Members): Members {
   )
   const enough = new Set(alike.filter(members => set.hasQuorum(members)))
   const [one] = enough
-  return enough.size === 1 && one !== undefined ? one : NOBODY
+  return enough.size === 1 && one !== undefined ? one : NO_CHILDREN
 }
 
 /**
@@ -105,7 +105,7 @@ function quorumOf(set: ReplicaSet, copies: Copies, holders: Members): Members {
  * go. A linkto file is no data, and what it leads to may have been taken back: it never wins against a
  * file. Undefined in volumes without quorum, where success says less.
  */
-function latestFile(set: ReplicaSet, copies: Copies, holders: Members): number | undefined {
+function latestFile(set: ReplicaSet, copies: Copies, holders: ChildMask): number | undefined {
   if (set.quorum === 0 || !set.hasQuorum(holders)) return undefined
   const candidates = indices(holders & set.dataBricks)
   if (!candidates.every(index => statOf(copies, index).isRegular)) return undefined
@@ -116,7 +116,7 @@ function latestFile(set: ReplicaSet, copies: Copies, holders: Members): number |
   )[0]
 }
 
-function holdersOf(copies: Copies): Members {
+function holdersOf(copies: Copies): ChildMask {
   return where(copies.length, index => isCopy(copies[index]))
 }
 
@@ -128,7 +128,7 @@ function fromSource({ source, sources, sinks }: EntrySource, copies: Copies): Na
 }
 
 /** Makes all of `targets` have what `from` has. */
-function towards(copies: Copies, from: number, targets: Members): NameAction[] {
+function towards(copies: Copies, from: number, targets: ChildMask): NameAction[] {
   const wanted = statOf(copies, from)
   return indices(without(targets, only(from))).flatMap((on): NameAction[] => {
     const copy = copies[on]
@@ -148,10 +148,10 @@ function merge(
   copies: Copies,
   resolution: Resolution | undefined,
 ): readonly NameAction[] | Unhealed {
-  const all = everybody(copies.length)
+  const all = allChildren(copies.length)
   const anywhere = holdersOf(copies)
-  const holders = judges === NOBODY ? anywhere : anywhere & judges
-  if (holders === NOBODY) return indices(anywhere).map(on => ({ kind: 'remove', on }))
+  const holders = judges === NO_CHILDREN ? anywhere : anywhere & judges
+  if (holders === NO_CHILDREN) return indices(anywhere).map(on => ({ kind: 'remove', on }))
   const from = first(holders)
   const wanted = statOf(copies, from)
   const found = indices(holders).map(index => copies[index] as Copy)
@@ -159,14 +159,14 @@ function merge(
   const sameGfid = found.every(copy => copy.stat.gfid === wanted.gfid)
   if (sameType && sameGfid) return towards(copies, from, all)
   const open = resolution !== undefined || disputed === true
-  const majority = open ? NOBODY : quorumOf(set, copies, holders)
-  if (majority !== NOBODY) return towards(copies, first(majority), all)
+  const majority = open ? NO_CHILDREN : quorumOf(set, copies, holders)
+  if (majority !== NO_CHILDREN) return towards(copies, first(majority), all)
   // Neither is bigger or newer than the other: a brick must be named.
   if (!sameType && resolution?.policy !== 'source-brick') {
     const reason = `split-brain: ${brickNames(set, holders)} have different kinds of things there`
     return unhealed(Errno.EIO, reason, true)
   }
-  const latest = open || judges === NOBODY ? undefined : latestFile(set, copies, holders)
+  const latest = open || judges === NO_CHILDREN ? undefined : latestFile(set, copies, holders)
   if (latest !== undefined) return towards(copies, latest, all)
   const winner = chooseWinner(set, {
     kind: ChangeKind.ENTRY,

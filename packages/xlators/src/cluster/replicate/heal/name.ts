@@ -5,14 +5,14 @@
  */
 
 import { errnoText, failure, type Failure, type Gfid, S_IFDIR } from '@ashlar/core'
-import { ChangeKind } from '../changelog.ts'
-import type { Resolution } from '../healer.ts'
+import { ChangeKind } from '../../../afr-changelog.ts'
+import type { Resolution } from '../../shared/heal/healer.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { askCopy, directionOf, missingCopy, present, readCopy } from './copies.ts'
 import { lockRefused } from './data.ts'
-import { planFor } from './look-at-name.ts'
 import { HeldLocks, nameLock } from './held-locks.ts'
 import { CLEAN, HEALED, HealJob, type Outcome, unhealed } from './job.ts'
+import { planFor } from './look-at-name.ts'
 import { entrySource } from './name-plan.ts'
 import { NameWorker } from './recreate.ts'
 

@@ -3,7 +3,29 @@
  * in as few requests as that takes. What is not so simple is left to the heals of each.
  */
 
-import { addCounters, ChangeKind, decodeCounters, encodeCounters } from '../changelog.ts'
+import {
+  addCounters,
+  ChangeKind,
+  decodeCounters,
+  encodeCounters,
+  METADATA_START,
+} from '../../../afr-changelog.ts'
+import {
+  type ChildMask,
+  has,
+  indices,
+  NO_CHILDREN,
+  only,
+  without,
+} from '../../shared/child-mask.ts'
+import type { ReplicaSet } from '../replica-set.ts'
+import { askCopy, type Copies, type Copy, isCopy, missingCopy, readCopy, statOf } from './copies.ts'
+import { BLOCK_BYTES } from './data-copy.ts'
+import { planData } from './data-plan.ts'
+import { HeldLocks, rangeLock, type Wanted } from './held-locks.ts'
+import { HEALED, type HealJob, type Outcome, unhealed } from './job.ts'
+import { askAttributes, attributeSteps, planMetadata } from './metadata.ts'
+import { undoCounters, undoStep } from './undo.ts'
 import {
   Dict,
   Errno,
@@ -14,16 +36,6 @@ import {
   type Step,
   SYNC_BATCHED,
 } from '@ashlar/core'
-import { has, indices, type Members, NOBODY, only, without } from '../members.ts'
-import { askCopy, type Copies, type Copy, isCopy, missingCopy, readCopy, statOf } from './copies.ts'
-import { BLOCK_BYTES } from './data-copy.ts'
-import { planData } from './data-plan.ts'
-import type { ReplicaSet } from '../replica-set.ts'
-import { METADATA_START } from '../transaction/lock-calls.ts'
-import { HeldLocks, rangeLock, type Wanted } from './held-locks.ts'
-import { HEALED, type HealJob, type Outcome, unhealed } from './job.ts'
-import { askAttributes, attributeSteps, planMetadata } from './metadata.ts'
-import { undoCounters, undoStep } from './undo.ts'
 
 const TIMES = SetAttr.ATIME | SetAttr.MTIME | SetAttr.CTIME
 
@@ -104,7 +116,7 @@ function syncStep(fd: Fd, datasync: boolean): Step {
 interface NewFilePlan {
   readonly source: number
   /** They lack both. */
-  readonly sinks: Members
+  readonly sinks: ChildMask
 }
 
 function planOf(job: HealJob, copies: Copies): NewFilePlan | undefined {
@@ -112,7 +124,8 @@ function planOf(job: HealJob, copies: Copies): NewFilePlan | undefined {
   const data = planData(set, copies, undefined)
   const attributes = planMetadata(job, copies)
   if ('kind' in data || 'kind' in attributes) return undefined
-  if (data.sinks === NOBODY || data.sinks !== attributes.sinks || attributes.blame) return undefined
+  if (data.sinks === NO_CHILDREN || data.sinks !== attributes.sinks || attributes.blame)
+    return undefined
   // Attributes are copied from who has the data: both are good.
   if (data.source === set.arbiter || has(attributes.sinks, data.source)) return undefined
   const stat = statOf(copies, data.source)
@@ -132,7 +145,7 @@ async function fill(
   copies: Copies,
   fd: Fd,
   data: Buffer | undefined,
-): Promise<Members> {
+): Promise<ChildMask> {
   const { set, ctx, loc } = job
   const source = copies[plan.source] as Copy
   let taking = plan.sinks
@@ -157,7 +170,7 @@ async function fill(
 }
 
 /** Counters of data and of attributes, taken back at once. */
-function undoBoth(job: HealJob, copies: Copies, sinks: Members, index: number): Step {
+function undoBoth(job: HealJob, copies: Copies, sinks: ChildMask, index: number): Step {
   const { set, inode } = job
   const of = (kind: ChangeKind) => ({ kind, copies, sinks, healed: sinks })
   const step = undoStep(set, inode, of(ChangeKind.DATA), index)

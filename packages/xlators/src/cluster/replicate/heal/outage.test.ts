@@ -41,9 +41,9 @@ import {
   within,
 } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
-import { type SetHealer } from './index.ts'
+import { type Healer, healerOf, type HealingXlator } from '../../shared/heal/healer.ts'
 import { replicate } from '../index.ts'
-import { type HealingXlator, healerOf, type Healer } from '../healer.ts'
+import type { SetHealer } from './index.ts'
 
 const VOLUME_ID = 'f3663609-b364-4aeb-b13b-4376c3ba237e'
 const HEAL_MS = 45_000

@@ -1,15 +1,15 @@
 /** Paths: from a gfid to a path in the volume, and from a path to what the bricks have there. */
 
 import { Errno, type Failure, failure, type Gfid, ROOT_GFID, S_IFDIR } from '@ashlar/core'
-import { indices, type Members } from '../members.ts'
-import { namesOn } from '../paths-on-brick.ts'
+import { type ChildMask, indices } from '../../shared/child-mask.ts'
+import { namesOn } from '../../shared/paths-on-brick.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Copies, isAbsent, isCopy } from './copies.ts'
-import { lookAtName } from './look-at-name.ts'
 import { HealJob } from './job.ts'
+import { lookAtName } from './look-at-name.ts'
 
 /** A path of the inode as one of `members` tells it; undefined: none does. */
-export async function pathOf(job: HealJob, members: Members): Promise<string | undefined> {
+export async function pathOf(job: HealJob, members: ChildMask): Promise<string | undefined> {
   if (job.inode.isRoot) return '/'
   for (const index of indices(members)) {
     const names = await namesOn(job.set.child(index), job.ctx, job.inode)

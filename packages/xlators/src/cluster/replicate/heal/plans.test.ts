@@ -17,8 +17,13 @@ import {
   systemRandom,
 } from '@ashlar/core'
 import { describe, expect, it } from 'vitest'
-import { type BrickChangelog, ChangeKind, type Counters, ZERO_COUNTERS } from '../changelog.ts'
-import { indices } from '../members.ts'
+import {
+  type BrickChangelog,
+  ChangeKind,
+  type Counters,
+  ZERO_COUNTERS,
+} from '../../../afr-changelog.ts'
+import { indices } from '../../shared/child-mask.ts'
 import { replicateOptions } from '../options.ts'
 import { ReplicaSet } from '../replica-set.ts'
 import type { Copies, Copy } from './copies.ts'

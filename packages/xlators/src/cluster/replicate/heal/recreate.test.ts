@@ -16,7 +16,7 @@ import {
 } from '@ashlar/core'
 import { BrickSet, good, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { healerOf, type HealingXlator } from '../healer.ts'
+import { healerOf, type HealingXlator } from '../../shared/heal/healer.ts'
 import { replicate } from '../index.ts'
 
 const HEAL_MS = 30_000

@@ -23,12 +23,13 @@ import {
   S_IFMT,
   type Subvolume,
 } from '@ashlar/core'
-import type { Counters } from '../changelog.ts'
-import { has, type Members, NOBODY, only, where } from '../members.ts'
-import { isWithin } from '../paths-on-brick.ts'
+import type { Counters } from '../../../afr-changelog.ts'
+import { type ChildMask, has, NO_CHILDREN, only, where } from '../../shared/child-mask.ts'
+import { untouched } from '../../shared/heal/context.ts'
+import { isWithin } from '../../shared/paths-on-brick.ts'
 import { Aside } from './aside.ts'
 import { type Copies, isAbsent, isCopy, readCopy, statOf } from './copies.ts'
-import { type HealJob, untouched } from './job.ts'
+import type { HealJob } from './job.ts'
 import { lookAgain } from './look-at-name.ts'
 import { moveHere } from './moved-directory.ts'
 import type { NameAction } from './name-plan.ts'
@@ -39,7 +40,7 @@ import { blameStep } from './undo.ts'
 const TARGET_BYTES = 4096
 
 /** Who has the object by the name that the copies are of. */
-function holdersOf(copies: Copies, gfid: Gfid): Members {
+function holdersOf(copies: Copies, gfid: Gfid): ChildMask {
   return where(copies.length, index => {
     const copy = copies[index]
     return isCopy(copy) && copy.stat.gfid === gfid
@@ -101,7 +102,7 @@ export class NameWorker {
     const aside = this.#aside
     const removal = { set, ctx, aside, on }
     // A directory has one name: who has it by this one, as this brick has, is to lose it, too.
-    const alike = stat.isDirectory ? holdersOf(copies, stat.gfid) : NOBODY
+    const alike = stat.isDirectory ? holdersOf(copies, stat.gfid) : NO_CHILDREN
     // It was moved, and will be wanted here.
     const elsewhere = await copiesElsewhere(removal, stat.gfid, alike)
     if (elsewhere.length > 0) {
@@ -217,7 +218,7 @@ export class NameWorker {
       const counters = isCopy(copy) ? copy.log.pending[on] : undefined
       return wanted.every((value, kind) => value === 0 || (counters?.[kind] ?? 0) > 0)
     }
-    const unmarked: Members = where(
+    const unmarked: ChildMask = where(
       copies.length,
       index => has(holders, index) && index !== on && !marked(index),
     )

@@ -5,9 +5,9 @@
  */
 
 import { Errno, type Iatt, type Reply } from '@ashlar/core'
-import { ChangeKind } from '../changelog.ts'
-import type { Resolution } from '../healer.ts'
-import { has, indices, type Members, where } from '../members.ts'
+import { ChangeKind } from '../../../afr-changelog.ts'
+import { type ChildMask, has, indices, where } from '../../shared/child-mask.ts'
+import type { Resolution } from '../../shared/heal/healer.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   brickNames,
@@ -42,7 +42,7 @@ export interface Rivals {
   readonly kind: ChangeKind
   readonly copies: Copies
   /** Those that may win: bricks with the data. */
-  readonly candidates: Members
+  readonly candidates: ChildMask
   /** As they were before the heal of the data, which makes their times alike. */
   readonly before?: Copies | undefined
 }
@@ -152,7 +152,7 @@ export const mtimeOf: Measure = stat => BigInt(stat.mtime) * 1_000_000_000n + Bi
 export const ctimeOf: Measure = stat => BigInt(stat.ctime) * 1_000_000_000n + BigInt(stat.ctimeNsec)
 
 /** Those of `among` that measure most. */
-export function greatest(copies: Copies, among: Members, measure: Measure): Members {
+export function greatest(copies: Copies, among: ChildMask, measure: Measure): ChildMask {
   const measures = new Map(indices(among).map(index => [index, measure(statOf(copies, index))]))
   const most = [...measures.values()].reduce((a, b) => (a > b ? a : b), 0n)
   return where(copies.length, index => has(among, index) && measures.get(index) === most)

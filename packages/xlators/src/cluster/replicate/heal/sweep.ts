@@ -5,14 +5,15 @@
  */
 
 import { eachAtOnce, Errno, type Gfid, gfidText } from '@ashlar/core'
+import { HEAL_CTX } from '../../shared/heal/context.ts'
+import type { Tally } from '../../shared/heal/daemon.ts'
+import { type Indexed, IndexKind, IndexView } from '../../shared/heal/index-view.ts'
+import type { HealMemory } from '../../shared/heal/memory.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import type { Copies } from './copies.ts'
 import { clearIndex } from './clear-index.ts'
+import type { Copies } from './copies.ts'
 import { healInode, isGoneEverywhere } from './inode.ts'
-import { IndexKind, IndexView, type Indexed } from './index-view.ts'
-import { HEAL_CTX } from './job.ts'
 import { Looks } from './looks.ts'
-import type { HealMemory } from './memory.ts'
 import { healMissingCopy } from './missing-copy.ts'
 import { maybeNewFile } from './new-file.ts'
 import { Pool } from './pool.ts'
@@ -22,13 +23,6 @@ const PASSES_MAX = 1000
 
 /** Directories within each other that are healed before files have their turn again. */
 const DEPTH_MAX = 32
-
-/** Counted while it goes. */
-export interface Tally {
-  healed: number
-  splitBrain: number
-  failed: number
-}
 
 /** One pass. */
 interface Pass extends Tally {

@@ -2,7 +2,7 @@
 
 import { BrickSet, sized, until } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
-import { healerOf, type HealingXlator } from '../healer.ts'
+import { healerOf, type HealingXlator } from '../../shared/heal/healer.ts'
 import { replicate } from '../index.ts'
 
 const FILES = sized(200, 1000)

@@ -16,11 +16,11 @@ import {
   NULL_GFID,
   S_IFDIR,
 } from '@ashlar/core'
-import { has, type Members, NOBODY, only } from '../members.ts'
+import { type ChildMask, has, NO_CHILDREN, only } from '../../shared/child-mask.ts'
+import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import type { Aside } from './aside.ts'
 import { type Copies, isAbsent, readCopy } from './copies.ts'
-import { readDirectory } from './directory-reader.ts'
 import { lookAgain } from './look-at-name.ts'
 
 /** rmdir: the whole tree. */
@@ -56,7 +56,7 @@ export async function removeTree(
 export async function copiesElsewhere(
   { set, ctx, on }: Removal,
   gfid: Gfid,
-  besides: Members = NOBODY,
+  besides: ChildMask = NO_CHILDREN,
 ): Promise<Copies> {
   const { inodes } = set.self
   const inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))

@@ -5,8 +5,8 @@
  */
 
 import { Dict, inodeLoc, type Inode, type Step, Xattrop } from '@ashlar/core'
-import { ChangeKind, countersOf, encodeCounters, type Counters } from '../changelog.ts'
-import { has, type Members } from '../members.ts'
+import { ChangeKind, type Counters, countersOf, encodeCounters } from '../../../afr-changelog.ts'
+import { type ChildMask, has } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Copies, isCopy } from './copies.ts'
 
@@ -14,9 +14,9 @@ export interface Undone {
   readonly kind: ChangeKind
   /** As they were read under the lock. */
   readonly copies: Copies
-  readonly sinks: Members
+  readonly sinks: ChildMask
   /** Sinks of which the heal has succeeded. */
-  readonly healed: Members
+  readonly healed: ChildMask
   /** Entry heals of all names of the directory: the marker that asked for it (data) goes as well. */
   readonly full?: boolean
 }
@@ -70,7 +70,7 @@ export function touchCounters(set: ReplicaSet, inode: Inode, xdata?: Dict): Step
 export function blameStep(
   set: ReplicaSet,
   inode: Inode,
-  accused: Members,
+  accused: ChildMask,
   counters: Counters,
 ): Step {
   const dict = new Dict()

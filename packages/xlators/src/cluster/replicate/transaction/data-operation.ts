@@ -1,7 +1,7 @@
 /** One operation on a file's data as the file's lock runs it, and what short replies to it mean. */
 
 import { Errno, type Failure, failure, type Step } from '@ashlar/core'
-import type { RangeClaim } from './claims.ts'
+import type { RangeClaim } from '../../shared/claims.ts'
 
 /** One operation on a file's data. */
 export interface DataOperation<R> {

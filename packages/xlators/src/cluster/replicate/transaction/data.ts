@@ -17,9 +17,10 @@ import {
   type Step,
   type WriteReply,
 } from '@ashlar/core'
+import { internalCtx } from '../../shared/child-set.ts'
+import type { RangeClaim } from '../../shared/claims.ts'
 import type { Copies } from '../copies.ts'
-import { internalCtx, type ReplicaSet } from '../replica-set.ts'
-import type { RangeClaim } from './claims.ts'
+import type { ReplicaSet } from '../replica-set.ts'
 import { FileLock } from './file-lock.ts'
 
 /** What an arbiter is given in place of data: one byte, of which it keeps none. */

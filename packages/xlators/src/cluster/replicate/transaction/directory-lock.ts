@@ -11,9 +11,9 @@
  */
 
 import type { Ctx, Inode } from '@ashlar/core'
-import { type Members, NOBODY } from '../members.ts'
+import { type ChildMask, NO_CHILDREN } from '../../shared/child-mask.ts'
+import { Claims, type NameClaim, namesConflict } from '../../shared/claims.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { Claims, type NameClaim, namesConflict } from './claims.ts'
 import { askAll, gfidLoc, type LockRequest, unlockAll } from './lock-calls.ts'
 
 /** Longest time a lock is kept though it is in use, should no brick tell of those who wait. */
@@ -27,7 +27,7 @@ export class DirectoryLock {
   readonly #set: ReplicaSet
   readonly #inode: Inode
   readonly #ctx: Ctx
-  #members: Members = NOBODY
+  #members: ChildMask = NO_CHILDREN
   #generation = -1
   #users = 0
   #taking: Promise<boolean> | undefined
@@ -46,12 +46,12 @@ export class DirectoryLock {
   }
 
   /** Bricks on which it is held. */
-  get members(): Members {
+  get members(): ChildMask {
     return this.#members
   }
 
   get held(): boolean {
-    return this.#members !== NOBODY
+    return this.#members !== NO_CHILDREN
   }
 
   /**
@@ -128,12 +128,12 @@ export class DirectoryLock {
     const generation = set.generation
     this.#unwanted = false
     const asked = await askAll(set, set.up, this.#ctx, this.#request)
-    if (asked.taken !== NOBODY) {
-      if (asked.granted !== NOBODY) unlockAll(set, asked.granted, this.#ctx, [this.#request])
+    if (asked.taken !== NO_CHILDREN) {
+      if (asked.granted !== NO_CHILDREN) unlockAll(set, asked.granted, this.#ctx, [this.#request])
       this.contended()
       return false
     }
-    if (asked.granted === NOBODY) return false
+    if (asked.granted === NO_CHILDREN) return false
     this.#members = asked.granted
     this.#generation = generation
     this.#heldSince = set.env.clock.monotonic()
@@ -148,9 +148,9 @@ export class DirectoryLock {
   #release(): void {
     this.#set.idle.remove(this)
     const members = this.#members
-    this.#members = NOBODY
+    this.#members = NO_CHILDREN
     this.#leaving = false
-    if (members === NOBODY) return
+    if (members === NO_CHILDREN) return
     unlockAll(this.#set, members, this.#ctx, [this.#request])
     this.#set.self.inodes.unref(this.#inode)
   }

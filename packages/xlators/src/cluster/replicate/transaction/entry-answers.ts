@@ -1,8 +1,8 @@
 /** Whose reply an entry operation is answered with: that of a brick whose copies, of directory and object, are good. */
 
 import type { Ctx, Failure, Gfid, Inode } from '@ashlar/core'
+import { type ChildMask, first, NO_CHILDREN } from '../../shared/child-mask.ts'
 import type { Copies } from '../copies.ts'
-import { first, type Members, NOBODY } from '../members.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import type { NamesChange } from './entry-marks.ts'
 
@@ -18,13 +18,13 @@ export function bestReply<R>(
   copies: Copies,
   ctx: Ctx,
   operation: Answered<R>,
-  { replies, done }: { replies: readonly (R | Failure | undefined)[]; done: Members },
+  { replies, done }: { replies: readonly (R | Failure | undefined)[]; done: ChildMask },
 ): R | Promise<R> {
   const { parent } = operation.changes[0] as { parent: Inode }
   let good = done & set.dataBricks
-  if (good === NOBODY) good = done
+  if (good === NO_CHILDREN) good = done
   const narrowed = good & (copies.known(parent)?.data ?? good)
-  if (narrowed !== NOBODY) good = narrowed
+  if (narrowed !== NO_CHILDREN) good = narrowed
   const gfid = operation.shown(replies[first(good)] as R)
   const object = gfid === undefined ? undefined : set.self.inodes.find(gfid)
   if (object === undefined) return replies[copies.choose(good, parent, ctx)] as R

@@ -4,9 +4,11 @@
  */
 
 import { type ContextKey, type Ctx, type Failure, type Loc, ROOT_CTX } from '@ashlar/core'
-import { type Members, NOBODY } from '../members.ts'
-import { internalCtx, type ReplicaSet } from '../replica-set.ts'
-import type { Claim, NameClaim } from './claims.ts'
+import { type ChildMask, NO_CHILDREN } from '../../shared/child-mask.ts'
+import { internalCtx } from '../../shared/child-set.ts'
+import type { Claim, NameClaim } from '../../shared/claims.ts'
+import { worstOf } from '../../shared/replies.ts'
+import type { ReplicaSet } from '../replica-set.ts'
 import { DirectoryLock } from './directory-lock.ts'
 import {
   askAll,
@@ -17,7 +19,6 @@ import {
   unlockAll,
   waitForAll,
 } from './lock-calls.ts'
-import { worstOf } from './outcome.ts'
 
 /** A name in a directory to be locked; undefined: the whole directory. `loc` is the directory's. */
 export interface Lockee {
@@ -28,7 +29,7 @@ export interface Lockee {
 /** Locks that are held on `members`, until `release`. */
 export interface HeldNames {
   readonly ok: true
-  readonly members: Members
+  readonly members: ChildMask
   release(): void
 }
 
@@ -79,8 +80,8 @@ export class EntryLocking {
     if (!this.#set.options['eager-lock']) return undefined
     const locks = lockees.map(({ loc }) => this.#lockOf(loc))
     let members = this.#set.up
-    for (const lock of locks) members &= lock.usable() ? lock.members : NOBODY
-    if (members === NOBODY) return undefined
+    for (const lock of locks) members &= lock.usable() ? lock.members : NO_CHILDREN
+    if (members === NO_CHILDREN) return undefined
     const claims: HeldClaim[] = []
     for (const { loc, name } of lockees) {
       const lock = this.#lockOf(loc)
@@ -119,7 +120,7 @@ export class EntryLocking {
     if (parts.every(part => !part.taken)) {
       const failures = parts.map(part => part.failures)
       const gone = failures.map(each => goneBy(set, members, each)).find(each => each !== undefined)
-      if (members !== NOBODY && gone === undefined) return { ok: true, members, release }
+      if (members !== NO_CHILDREN && gone === undefined) return { ok: true, members, release }
       release()
       return gone ?? worstOf(failures.flat().filter(each => each !== undefined))
     }
@@ -154,11 +155,11 @@ export class EntryLocking {
     const asked = await askAll(set, set.up, owner, request)
     return {
       members: asked.granted,
-      taken: asked.taken !== NOBODY,
+      taken: asked.taken !== NO_CHILDREN,
       whole: false,
       failures: asked.failures,
       release: () => {
-        if (asked.granted !== NOBODY) unlockAll(set, asked.granted, owner, [request])
+        if (asked.granted !== NO_CHILDREN) unlockAll(set, asked.granted, owner, [request])
       },
     }
   }
@@ -175,7 +176,7 @@ function free(claims: readonly HeldClaim[]): void {
 
 /** What asking for one lockee gave. */
 interface Part {
-  readonly members: Members
+  readonly members: ChildMask
   /** Somebody else has it on some brick. */
   readonly taken: boolean
   /** It is the lock of the whole directory. */

@@ -11,9 +11,10 @@
  */
 
 import type { Ctx, Gfid, Inode, PlainFop, Reply, Step } from '@ashlar/core'
-import { ChangeKind, countersOf, negated, ZERO_COUNTERS } from '../changelog.ts'
-import { indices, type Members, NOBODY, only } from '../members.ts'
-import { internalCtx, type ReplicaSet } from '../replica-set.ts'
+import { ChangeKind, countersOf, negated, ZERO_COUNTERS } from '../../../afr-changelog.ts'
+import { type ChildMask, indices, NO_CHILDREN, only } from '../../shared/child-mask.ts'
+import { internalCtx } from '../../shared/child-set.ts'
+import type { ReplicaSet } from '../replica-set.ts'
 import { gfidLoc } from './lock-calls.ts'
 import { type Mark, markSteps, newObjectBlame } from './marks.ts'
 
@@ -32,7 +33,7 @@ export interface NamesChange {
 
 /** What is noted of each directory: who is blamed, and by how much it gets dirty. */
 interface Note {
-  readonly blamed: Members
+  readonly blamed: ChildMask
   readonly dirty: -1 | 0 | 1
   /** The name is to be looked at by a healer; false: it need not be any more. */
   readonly pending: boolean
@@ -46,13 +47,13 @@ export class EntryMarks {
   }
 
   /** One step for each directory, in their order; what bricks say of each other is answered. */
-  before(ctx: Ctx, change: NamesChange, absent: Members): Step[] {
+  before(ctx: Ctx, change: NamesChange, absent: ChildMask): Step[] {
     const marks = parentMarks(change, { blamed: absent, dirty: 1, pending: true })
     const asking = marks.map(mark => ({ ...mark, asks: true }))
     return markSteps(this.#set, internalCtx(ctx, ctx.lkOwner), asking)
   }
 
-  after(ctx: Ctx, change: NamesChange, absent: Members): Step[] {
+  after(ctx: Ctx, change: NamesChange, absent: ChildMask): Step[] {
     return markSteps(this.#set, internalCtx(ctx, ctx.lkOwner), this.#objectMarks(change, absent))
   }
 
@@ -60,8 +61,8 @@ export class EntryMarks {
   blame(
     ctx: Ctx,
     change: NamesChange,
-    { done, failed, marked }: { done: Members; failed: Members; marked: boolean },
-  ): Promise<Members> {
+    { done, failed, marked }: { done: ChildMask; failed: ChildMask; marked: boolean },
+  ): Promise<ChildMask> {
     const marks = [
       ...this.#objectMarks(change, failed),
       ...parentMarks(change, { blamed: failed, dirty: marked ? -1 : 0, pending: true }),
@@ -70,9 +71,9 @@ export class EntryMarks {
   }
 
   /** Nobody waits for it. `complete`: it is done on every brick. */
-  clearDirty(ctx: Ctx, change: NamesChange, done: Members, complete: boolean): void {
+  clearDirty(ctx: Ctx, change: NamesChange, done: ChildMask, complete: boolean): void {
     const lazy: Ctx = { ...internalCtx(ctx, ctx.lkOwner), lazy: true }
-    const marks = parentMarks(change, { blamed: NOBODY, dirty: -1, pending: !complete })
+    const marks = parentMarks(change, { blamed: NO_CHILDREN, dirty: -1, pending: !complete })
     this.#write(lazy, done, marks).catch(() => undefined)
   }
 
@@ -80,34 +81,39 @@ export class EntryMarks {
    * Nothing was changed anywhere: the marks that said something might be go again from who has them
    * (`noted`, for each directory). Nobody waits for it.
    */
-  takeBack(ctx: Ctx, { changes }: NamesChange, absent: Members, noted: readonly Members[]): void {
+  takeBack(
+    ctx: Ctx,
+    { changes }: NamesChange,
+    absent: ChildMask,
+    noted: readonly ChildMask[],
+  ): void {
     const lazy: Ctx = { ...internalCtx(ctx, ctx.lkOwner), lazy: true }
     const less = negated(countersOf(ChangeKind.ENTRY, 1))
     for (const [k, { parent }] of changes.entries()) {
       const loc = gfidLoc(parent)
       const mark: Mark = { loc, blamed: absent, blame: less, dirty: less, asks: true }
-      this.#write(lazy, noted[k] ?? NOBODY, [mark]).catch(() => undefined)
+      this.#write(lazy, noted[k] ?? NO_CHILDREN, [mark]).catch(() => undefined)
     }
   }
 
   /** Too few did it, and it will not be done again: those that did are looked at by a healer. */
-  async markDirty(ctx: Ctx, change: NamesChange, done: Members): Promise<void> {
-    const marks = parentMarks(change, { blamed: NOBODY, dirty: 1, pending: true })
+  async markDirty(ctx: Ctx, change: NamesChange, done: ChildMask): Promise<void> {
+    const marks = parentMarks(change, { blamed: NO_CHILDREN, dirty: 1, pending: true })
     await this.#write(internalCtx(ctx, ctx.lkOwner), done, marks)
   }
 
-  #objectMarks({ makes }: NamesChange, blamed: Members): Mark[] {
-    if (makes?.kind === undefined || blamed === NOBODY) return []
+  #objectMarks({ makes }: NamesChange, blamed: ChildMask): Mark[] {
+    if (makes?.kind === undefined || blamed === NO_CHILDREN) return []
     const loc = gfidLoc(makes.inode, makes.gfid)
     return [{ loc, blamed, blame: newObjectBlame(this.#set, makes.kind), dirty: ZERO_COUNTERS }]
   }
 
   /** Gives the bricks that have all of it. */
-  async #write(ctx: Ctx, members: Members, marks: readonly Mark[]): Promise<Members> {
+  async #write(ctx: Ctx, members: ChildMask, marks: readonly Mark[]): Promise<ChildMask> {
     const steps = markSteps(this.#set, ctx, marks)
     if (steps.length === 0) return members
     const replies = await this.#set.onAll(members, child => child.compound(ctx, { steps }))
-    let written = NOBODY
+    let written = NO_CHILDREN
     for (const index of indices(members)) {
       const reply = replies[index]
       if (reply?.ok === true && reply.replies.length === steps.length && last(reply.replies))

@@ -12,7 +12,7 @@ import {
 } from '@ashlar/core'
 import { BrickSet, errnoOf, good, type SetGraph, until, within } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { decodeCounters } from '../changelog.ts'
+import { decodeCounters } from '../../../afr-changelog.ts'
 import { replicate } from '../index.ts'
 
 const DOMAIN = 'gv0-replicate-0'

@@ -22,18 +22,28 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
-import { ChangeKind } from '../changelog.ts'
+import { ChangeKind } from '../../../afr-changelog.ts'
+import {
+  type ChildMask,
+  has,
+  indices,
+  NO_CHILDREN,
+  size,
+  where,
+  without,
+} from '../../shared/child-mask.ts'
+import { internalCtx } from '../../shared/child-set.ts'
+import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../../shared/replies.ts'
 import type { Copies } from '../copies.ts'
 import { noneGood, tellers } from '../direction.ts'
-import { has, indices, type Members, NOBODY, size, where, without } from '../members.ts'
-import { internalCtx, NO_QUORUM, type ReplicaSet, succeeded } from '../replica-set.ts'
+import type { ReplicaSet } from '../replica-set.ts'
 import { type Answered, bestReply } from './entry-answers.ts'
 import type { EntryLocking, Lockee } from './entry-locking.ts'
 import { EntryMarks } from './entry-marks.ts'
 import { intoItself } from './into-itself.ts'
 import { gfidLoc } from './lock-calls.ts'
 import { changelogsTold } from './marks.ts'
-import { failuresIn, judge, OF_CONTENT, undecided, whose, worstOf } from './outcome.ts'
+import { judge, OF_CONTENT, undecided } from './outcome.ts'
 import { callStep } from './steps.ts'
 import { isVetoed } from './veto.ts'
 
@@ -56,14 +66,14 @@ export interface EntryOperation<R extends EntryFopReply> extends Answered<R> {
 /** How an entry operation went on the bricks. */
 interface Run<R> {
   /** Bricks that were asked for it. */
-  readonly members: Members
+  readonly members: ChildMask
   /** Bricks that could not be, and were blamed if marks were made. */
-  readonly absent: Members
+  readonly absent: ChildMask
   readonly generation: number
   /** Marks were made before. */
   readonly marked: boolean
   /** The bricks that have those of each change: one may not have been able to note it. */
-  readonly noted: readonly Members[]
+  readonly noted: readonly ChildMask[]
   readonly replies: readonly (R | Failure | undefined)[]
 }
 
@@ -110,7 +120,7 @@ export class EntryTransactions {
   }
 
   /** All bricks take part, and all copies are good: nothing is to be noted or asked before. */
-  #isAllWell(members: Members): boolean {
+  #isAllWell(members: ChildMask): boolean {
     const { all, options } = this.#set
     return members === all && options['optimistic-change-log'] && this.#copies.agreement.holds()
   }
@@ -129,7 +139,7 @@ export class EntryTransactions {
     }
     return this.#settle(ctx, operation, {
       members: set.all,
-      absent: NOBODY,
+      absent: NO_CHILDREN,
       generation,
       marked: false,
       noted: [],
@@ -141,7 +151,7 @@ export class EntryTransactions {
   async #refuseLoneArbiter<R extends EntryFopReply>(
     ctx: Ctx,
     operation: EntryOperation<R>,
-    members: Members,
+    members: ChildMask,
   ): Promise<Failure | undefined> {
     const { arbiter, all } = this.#set
     if (arbiter < 0 || members === all) return undefined
@@ -163,7 +173,7 @@ export class EntryTransactions {
   async #refuseMissing<R extends EntryFopReply>(
     ctx: Ctx,
     { changes, moves, removes }: EntryOperation<R>,
-    members: Members,
+    members: ChildMask,
   ): Promise<Failure | undefined> {
     const set = this.#set
     const loc = moves ?? removes
@@ -180,17 +190,19 @@ export class EntryTransactions {
     const replies = await set.onAll(members, child => child.lookup(internal, { loc }))
     // That nobody has it is for the bricks to say.
     const there = succeeded(replies)
-    if (there === NOBODY) return undefined
+    if (there === NO_CHILDREN) return undefined
     if (!complete) return set.hasQuorum(there) ? undefined : NO_QUORUM
-    return good !== NOBODY && (there & good) === NOBODY ? worstOf(failuresIn(replies)) : undefined
+    return good !== NO_CHILDREN && (there & good) === NO_CHILDREN
+      ? worstOf(failuresIn(replies))
+      : undefined
   }
 
   /** Of `members` those that have missed no names of the directories. */
   async #goodFor(
     ctx: Ctx,
     changes: EntryOperation<EntryFopReply>['changes'],
-    members: Members,
-  ): Promise<Members | Failure> {
+    members: ChildMask,
+  ): Promise<ChildMask | Failure> {
     if (this.#copies.agreement.holds()) return members
     let good = members
     for (const { parent } of changes) {
@@ -205,7 +217,7 @@ export class EntryTransactions {
   async #perform<R extends EntryFopReply>(
     ctx: Ctx,
     operation: EntryOperation<R>,
-    members: Members,
+    members: ChildMask,
   ): Promise<Run<R> | Failure> {
     const set = this.#set
     const { generation } = set
@@ -224,7 +236,7 @@ export class EntryTransactions {
       if ('ok' in failures) return failures
       unable = failures
     } else if (!optimistic) ask = this.#asking<R>(ctx, operation, absent, answers)
-    const askAble = (who: Members): Promise<readonly (R | Failure | undefined)[]> =>
+    const askAble = (who: ChildMask): Promise<readonly (R | Failure | undefined)[]> =>
       this.#copies.blaming(
         lacking(operation, absent),
         who,
@@ -234,10 +246,10 @@ export class EntryTransactions {
     const told = operation.changes.map((_, k) => changelogsTold(set, answers, k))
     const able = where(unable.length, index => has(members, index) && unable[index] === undefined)
     const noted = told.map(logs => tellers(logs) | able)
-    if (absent !== NOBODY && told.some(logs => noneGood(ChangeKind.ENTRY, logs, set.all)))
+    if (absent !== NO_CHILDREN && told.some(logs => noneGood(ChangeKind.ENTRY, logs, set.all)))
       return this.#withdraw(ctx, operation, absent, noted, replies)
     const marked = !optimistic
-    if (judges === members || succeeded(replies) === NOBODY)
+    if (judges === members || succeeded(replies) === NO_CHILDREN)
       return { members: judges, absent, generation, marked, noted, replies }
     const others = await askAble(without(members, judges))
     const all = replies.map((reply, index) => reply ?? others[index])
@@ -251,8 +263,8 @@ export class EntryTransactions {
   async #markFirst<R extends EntryFopReply>(
     ctx: Ctx,
     operation: EntryOperation<R>,
-    members: Members,
-    absent: Members,
+    members: ChildMask,
+    absent: ChildMask,
   ): Promise<readonly (Failure | undefined)[] | Failure> {
     const internal = internalCtx(ctx, ctx.lkOwner)
     const steps = this.#marks.before(ctx, operation, absent)
@@ -272,7 +284,7 @@ export class EntryTransactions {
     if (this.#set.hasQuorum(able)) {
       const isKept = (_: Step, k: number): boolean =>
         !noneGood(ChangeKind.ENTRY, changelogsTold(this.#set, replies, k), this.#set.all)
-      if (absent === NOBODY || steps.every(isKept)) return failures
+      if (absent === NO_CHILDREN || steps.every(isKept)) return failures
       // The only good copy of a directory is away: what outdated ones do would come back with it.
       this.#marks.takeBack(ctx, operation, absent, noted)
       return failure(Errno.EIO)
@@ -289,8 +301,8 @@ export class EntryTransactions {
   async #judges(
     ctx: Ctx,
     directory: Inode | undefined,
-    members: Members,
-  ): Promise<Members | Failure> {
+    members: ChildMask,
+  ): Promise<ChildMask | Failure> {
     const copies = this.#copies
     if (directory === undefined || copies.agreement.holds()) return members
     // With all bricks there what its lookup has just told will do: no round trip for it.
@@ -300,15 +312,15 @@ export class EntryTransactions {
     if ('ok' in state) return state
     const good = without(members, state.accused)
     // They might be alone to let it go, and with it what they hold against a copy that has removed names still.
-    if (!complete && good !== NOBODY && !this.#set.hasQuorum(good)) return NO_QUORUM
-    return good === NOBODY ? members : good
+    if (!complete && good !== NO_CHILDREN && !this.#set.hasQuorum(good)) return NO_QUORUM
+    return good === NO_CHILDREN ? members : good
   }
 
   /** Asks one brick for it, with marks before and after; its whole answer comes to be in `answers`. */
   #asking<R extends EntryFopReply>(
     ctx: Ctx,
     operation: EntryOperation<R>,
-    absent: Members,
+    absent: ChildMask,
     answers: (Reply<'compound'> | undefined)[],
   ): Ask<R> {
     const before = this.#marks.before(ctx, operation, absent)
@@ -331,12 +343,12 @@ export class EntryTransactions {
   async #withdraw<R extends EntryFopReply>(
     ctx: Ctx,
     operation: EntryOperation<R>,
-    absent: Members,
-    noted: readonly Members[],
+    absent: ChildMask,
+    noted: readonly ChildMask[],
     replies: readonly (R | Failure | undefined)[],
   ): Promise<Failure> {
     const left = await this.#undo(ctx, operation, replies, succeeded(replies))
-    if (left !== NOBODY) await this.#marks.markDirty(ctx, operation, left)
+    if (left !== NO_CHILDREN) await this.#marks.markDirty(ctx, operation, left)
     this.#marks.takeBack(ctx, operation, absent, noted)
     for (const { parent } of operation.changes) this.#copies.forget(parent)
     return failure(Errno.EIO)
@@ -362,24 +374,24 @@ export class EntryTransactions {
     const { done, failed } = outcome
     if (
       !set.hasQuorum(done) ||
-      (failed !== NOBODY && !(await this.#stands(ctx, operation, replies)))
+      (failed !== NO_CHILDREN && !(await this.#stands(ctx, operation, replies)))
     ) {
       const left = await this.#undo(ctx, operation, replies, done)
       // A brick that hangs may do it yet, when it goes on: those that answer remember to look.
       const unknown = undecided(replies, members)
-      const noting = unknown === NOBODY ? left : without(members, unknown)
-      if (!marked && noting !== NOBODY) await this.#marks.markDirty(ctx, operation, noting)
+      const noting = unknown === NO_CHILDREN ? left : without(members, unknown)
+      if (!marked && noting !== NO_CHILDREN) await this.#marks.markDirty(ctx, operation, noting)
       // "No such file" of a name that a brick has moved would say that nothing has happened.
-      if (operation.moves !== undefined && left !== NOBODY) return halfDone(replies)
+      if (operation.moves !== undefined && left !== NO_CHILDREN) return halfDone(replies)
       return this.#word(ctx, operation, { replies, members })
     }
-    if (failed !== NOBODY) {
+    if (failed !== NO_CHILDREN) {
       const noted = await this.#marks.blame(ctx, operation, { done, failed, marked })
       this.#copies.agreement.broken()
       if (!set.hasQuorum(noted)) return NO_QUORUM
       for (const { parent } of operation.changes) this.#copies.blame(parent, failed, 'data')
     } else if (marked) {
-      this.#marks.clearDirty(ctx, operation, done, absent === NOBODY)
+      this.#marks.clearDirty(ctx, operation, done, absent === NO_CHILDREN)
     }
     const { makes } = operation
     if (makes !== undefined) this.#copies.learnNew(makes.inode, run.generation, done)
@@ -395,7 +407,7 @@ export class EntryTransactions {
     { changes }: EntryOperation<R>,
     { replies, members }: Pick<Run<R>, 'replies' | 'members'>,
   ): Promise<Failure> {
-    const failuresOf = (who: Members): Failure[] =>
+    const failuresOf = (who: ChildMask): Failure[] =>
       indices(who)
         .map(index => replies[index] ?? failure(Errno.ENOTCONN))
         .filter((reply): reply is Failure => !reply.ok)
@@ -405,7 +417,7 @@ export class EntryTransactions {
     const others = failuresOf(members)
     const reasons = others.filter(({ errno }) => !OF_CONTENT.has(errno))
     if (reasons.length > 0) return worstOf(reasons)
-    if (good !== NOBODY) return NO_QUORUM
+    if (good !== NO_CHILDREN) return NO_QUORUM
     return members === this.#set.all ? worstOf(others) : failure(Errno.EIO)
   }
 
@@ -418,7 +430,7 @@ export class EntryTransactions {
     if (new Set(moved.filter(gfid => gfid !== undefined)).size <= 1) return replies
     const done = succeeded(replies)
     const accused = this.#accused(operation.changes)
-    const judges = without(done, accused) === NOBODY ? done : without(done, accused)
+    const judges = without(done, accused) === NO_CHILDREN ? done : without(done, accused)
     const holders = (gfid: Gfid | undefined): number =>
       size(where(moved.length, index => has(judges, index) && moved[index] === gfid))
     const right = indices(judges)
@@ -444,10 +456,10 @@ export class EntryTransactions {
   }
 
   /** Who is known to have missed names of the directories. */
-  #accused(changes: EntryOperation<EntryFopReply>['changes']): Members {
+  #accused(changes: EntryOperation<EntryFopReply>['changes']): ChildMask {
     return changes.reduce(
-      (all, { parent }) => all | (this.#copies.known(parent)?.accused ?? NOBODY),
-      NOBODY,
+      (all, { parent }) => all | (this.#copies.known(parent)?.accused ?? NO_CHILDREN),
+      NO_CHILDREN,
     )
   }
 
@@ -461,8 +473,8 @@ export class EntryTransactions {
     ctx: Ctx,
     operation: EntryOperation<R>,
     replies: readonly (R | Failure | undefined)[],
-    done: Members,
-  ): Promise<Members> {
+    done: ChildMask,
+  ): Promise<ChildMask> {
     const { undo, makes } = operation
     if (undo === undefined) return done
     const mine = whose(replies, done, reply => {
@@ -499,8 +511,8 @@ function sameMade<R extends EntryFopReply>(
 /** The directories of whose names `away` miss the change. */
 function lacking<R extends EntryFopReply>(
   { changes }: EntryOperation<R>,
-  away: Members,
-): { away: Members; of: readonly Inode[]; what: 'data' } {
+  away: ChildMask,
+): { away: ChildMask; of: readonly Inode[]; what: 'data' } {
   return { away, of: changes.map(({ parent }) => parent), what: 'data' }
 }
 

@@ -1,9 +1,8 @@
 import { Errno, failure, LockCommand, LockType, SetAttr } from '@ashlar/core'
 import { BrickSet, errnoOf, good, type SetGraph, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { decodeCounters } from '../changelog.ts'
+import { decodeCounters, METADATA_START } from '../../../afr-changelog.ts'
 import { replicate } from '../index.ts'
-import { METADATA_START } from './lock-calls.ts'
 
 const LEFT_MS = 8000
 const DOMAIN = 'gv0-replicate-0'

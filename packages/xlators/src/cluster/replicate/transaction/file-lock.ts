@@ -34,13 +34,22 @@ import {
   countersOf,
   negated,
   ZERO_COUNTERS,
-} from '../changelog.ts'
+} from '../../../afr-changelog.ts'
+import {
+  type ChildMask,
+  has,
+  indices,
+  NO_CHILDREN,
+  size,
+  without,
+} from '../../shared/child-mask.ts'
+import type { Losses } from '../../shared/child-set.ts'
+import { type Claim, Claims, type RangeClaim, rangesConflict } from '../../shared/claims.ts'
+import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../../shared/replies.ts'
 import type { Copies } from '../copies.ts'
-import type { InodeState } from '../inode-state.ts'
 import { accusedBy, noneGood, tellers } from '../direction.ts'
-import { has, indices, type Members, NOBODY, size, without } from '../members.ts'
-import { type Losses, NO_QUORUM, type ReplicaSet, succeeded } from '../replica-set.ts'
-import { type Claim, Claims, type RangeClaim, rangesConflict } from './claims.ts'
+import type { InodeState } from '../inode-state.ts'
+import type { ReplicaSet } from '../replica-set.ts'
 import { type DataOperation, isGone, shortAsFailures } from './data-operation.ts'
 import {
   CHANGES,
@@ -55,7 +64,7 @@ import {
   waitForAll,
 } from './lock-calls.ts'
 import { type Mark, markStep } from './marks.ts'
-import { failuresIn, judge, OF_CONTENT, whose, worstOf } from './outcome.ts'
+import { judge, OF_CONTENT } from './outcome.ts'
 import { callStep } from './steps.ts'
 
 /** Longest time a lock is kept though it is in use, should no brick tell of those who wait. */
@@ -83,9 +92,9 @@ export class FileLock {
   /** When it began: bricks that were lost since have lost the lock. */
   #losses: Losses = []
   /** Bricks on which the lock is held. */
-  #locked: Members = NOBODY
+  #locked: ChildMask = NO_CHILDREN
   /** Those that have done everything under it. */
-  #members: Members = NOBODY
+  #members: ChildMask = NO_CHILDREN
   /** By child: how often dirty was raised there. */
   #dirty: number[] = []
   /** Too few did an operation: what is dirty stays so, for a healer to look at. */
@@ -183,9 +192,9 @@ export class FileLock {
     const lost = this.#members & gone
     this.#locked = without(this.#locked, gone)
     this.#members = without(this.#members, gone)
-    if (lost === NOBODY || this.#spoiled) return
+    if (lost === NO_CHILDREN || this.#spoiled) return
     const noted = await this.#blameLost(lost, this.#members)
-    if (noted !== NOBODY) {
+    if (noted !== NO_CHILDREN) {
       this.#members &= noted
       return
     }
@@ -228,7 +237,7 @@ export class FileLock {
       const reply = await this.#takeAndRun(ctx, operation)
       return reply
     } finally {
-      this.#phase = this.#locked === NOBODY ? 'free' : 'held'
+      this.#phase = this.#locked === NO_CHILDREN ? 'free' : 'held'
       if (this.#phase === 'free') this.#set.self.inodes.unref(this.#inode)
       this.#leaveOne()
       turned()
@@ -247,16 +256,16 @@ export class FileLock {
     if (operation.once) {
       const held = await this.#waitForLock(members)
       if (typeof held !== 'number') return held
-      return this.#firstUnder(ctx, operation, NOBODY)
+      return this.#firstUnder(ctx, operation, NO_CHILDREN)
     }
     const absent = without(set.all, members)
     // Bricks of ours keep account of what is dirty by the lock itself.
-    this.#told = absent === NOBODY && set.knowCompounds(members)
+    this.#told = absent === NO_CHILDREN && set.knowCompounds(members)
     const opening = this.#told
       ? [lockStep(set.name, this.#owner, this.#request, 'try', CHANGES)]
       : [
           lockStep(set.name, this.#owner, this.#request, 'try'),
-          this.#beginning(absent, absent !== NOBODY),
+          this.#beginning(absent, absent !== NO_CHILDREN),
         ]
     const at = opening.length
     const replies = await this.#copies.blaming(this.#lacking(absent), members, (child, index) =>
@@ -274,11 +283,11 @@ export class FileLock {
       this.#raised(index, begun)
       if (begun?.ok === true) logs[index] = set.changelog(begun.dict)
     }
-    if (locks.taken !== NOBODY) {
+    if (locks.taken !== NO_CHILDREN) {
       // What was done without everybody's lock is done again, by all, when all have it.
       if (this.#told) for (const index of indices(locks.granted)) this.#dirty[index] = 1
       this.#told = false
-      if (absent !== NOBODY) await this.#takeBlameBack(absent, tellers(logs))
+      if (absent !== NO_CHILDREN) await this.#takeBlameBack(absent, tellers(logs))
       unlockAll(set, locks.granted, this.#owner, [this.#request])
       const held = await this.#waitForLock(members)
       if (typeof held !== 'number') return held
@@ -292,7 +301,7 @@ export class FileLock {
     this.#locked = locks.granted
     this.#members = locks.granted
     if (!set.hasQuorum(locks.granted)) return this.#tooFew(steps)
-    if (absent !== NOBODY && noneGood(ChangeKind.DATA, logs, set.dataBricks))
+    if (absent !== NO_CHILDREN && noneGood(ChangeKind.DATA, logs, set.dataBricks))
       return this.#withdraw(absent, tellers(logs))
     const own = steps.map(each =>
       Array.isArray(each) ? ((each[at] ?? each.at(-1)) as R | Failure) : each,
@@ -307,10 +316,10 @@ export class FileLock {
   async #firstUnder<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: DataOperation<R>,
-    tried: Members,
+    tried: ChildMask,
   ): Promise<R | Failure> {
     const reply = await this.#doFirst(ctx, operation)
-    if (reply.ok || tried === NOBODY) return reply
+    if (reply.ok || tried === NO_CHILDREN) return reply
     this.#spoiled = true
     this.#leaveSoon = true
     return reply
@@ -342,7 +351,7 @@ export class FileLock {
     const replies = await this.#copies.blaming(this.#lacking(absent), members, ask)
     // Who had the lock may have blamed a brick since the copies were looked at.
     this.#copies.blame(this.#inode, accusedBy(ChangeKind.DATA, logs), 'data')
-    if (absent !== NOBODY && noneGood(ChangeKind.DATA, logs, set.dataBricks))
+    if (absent !== NO_CHILDREN && noneGood(ChangeKind.DATA, logs, set.dataBricks))
       return this.#withdraw(absent, tellers(logs))
     return this.#settle(ctx, operation, members, replies)
   }
@@ -353,7 +362,7 @@ export class FileLock {
    * is not held against that one, or nobody knew any more which is right: those that `noted` it take it
    * back. Others have not, and a counter must not come below zero.
    */
-  async #withdraw(absent: Members, noted: Members): Promise<Failure> {
+  async #withdraw(absent: ChildMask, noted: ChildMask): Promise<Failure> {
     this.#spoiled = true
     this.#leaveSoon = true
     await this.#takeBlameBack(absent, noted)
@@ -361,7 +370,7 @@ export class FileLock {
     return failure(Errno.EIO)
   }
 
-  async #takeBlameBack(absent: Members, noted: Members): Promise<void> {
+  async #takeBlameBack(absent: ChildMask, noted: ChildMask): Promise<void> {
     const mark: Mark = {
       ...this.#subject,
       blamed: absent,
@@ -373,7 +382,7 @@ export class FileLock {
     await this.#set.onAll(noted, child => callStep(child, this.#owner, step))
   }
 
-  async #waitForLock(members: Members): Promise<Members | Failure> {
+  async #waitForLock(members: ChildMask): Promise<ChildMask | Failure> {
     const held = await waitForAll(this.#set, members, this.#owner, [this.#request])
     if (typeof held !== 'number') return held
     this.#locked = held
@@ -389,8 +398,8 @@ export class FileLock {
     this.#arrivals = this.#set.arrivals
     this.#parting = Promise.resolve()
     this.#losses = this.#set.losses
-    this.#locked = NOBODY
-    this.#members = NOBODY
+    this.#locked = NO_CHILDREN
+    this.#members = NO_CHILDREN
     this.#dirty = []
     this.#told = false
     this.#spoiled = false
@@ -411,13 +420,13 @@ export class FileLock {
   }
 
   /** A write must reach a good copy, and not an arbiter alone; `held` are locked for it. */
-  async #refuse(ctx: Ctx, held: Members = this.#set.all): Promise<Failure | undefined> {
+  async #refuse(ctx: Ctx, held: ChildMask = this.#set.all): Promise<Failure | undefined> {
     const set = this.#set
-    const reached = (): Members => held & set.up
+    const reached = (): ChildMask => held & set.up
     if (!set.hasQuorum(reached())) return NO_QUORUM
     let state = this.#copies.current(this.#inode) ?? (await this.#copies.state(ctx, this.#inode))
     const isBad = (found: InodeState): boolean =>
-      found.disputed || (found.data & reached()) === NOBODY
+      found.disputed || (found.data & reached()) === NO_CHILDREN
     if (!('ok' in state) && isBad(state)) state = await this.#copies.refresh(ctx, this.#inode)
     if ('ok' in state) return state
     if (isBad(state)) return failure(Errno.EIO)
@@ -427,7 +436,7 @@ export class FileLock {
   }
 
   /** dirty, and blame of those who are not there; `asks`: who is blamed by now is answered. */
-  #beginning(absent: Members, asks = false): Step {
+  #beginning(absent: ChildMask, asks = false): Step {
     return markStep(this.#set, this.#owner, {
       ...this.#subject,
       blamed: absent,
@@ -448,9 +457,9 @@ export class FileLock {
    * What to answer when `done` are too few. Those that say there is no such file may only have missed
    * that it was made, unless most say so.
    */
-  #unmet(done: Members, replies: readonly ({ readonly ok: boolean } | undefined)[]): Failure {
+  #unmet(done: ChildMask, replies: readonly ({ readonly ok: boolean } | undefined)[]): Failure {
     const said = worstOf(failuresIn(replies))
-    if (done === NOBODY || !OF_CONTENT.has(said.errno)) return said
+    if (done === NO_CHILDREN || !OF_CONTENT.has(said.errno)) return said
     const failures = replies.map(reply => (reply?.ok === false ? (reply as Failure) : undefined))
     return goneBy(this.#set, done, failures) ?? NO_QUORUM
   }
@@ -459,7 +468,7 @@ export class FileLock {
   async #settle<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: DataOperation<R>,
-    members: Members,
+    members: ChildMask,
     replies: readonly (R | Failure | undefined)[],
   ): Promise<R | Failure> {
     const set = this.#set
@@ -469,21 +478,23 @@ export class FileLock {
     const judged = judge(whole, members)
     if (judged.kind === 'refused') return judged.failure
     const { done, failed } = judged
-    const kept = failed === NOBODY || (await this.#copies.keeps(ctx, this.#inode, 'data', done))
+    const kept =
+      failed === NO_CHILDREN || (await this.#copies.keeps(ctx, this.#inode, 'data', done))
     const counts = kept && set.hasQuorum(done)
     if (!counts) {
       this.#spoiled = true
       this.#leaveSoon = true
       // Nobody is blamed for this one; but who was lost may not have what was acknowledged before it.
       const lost = this.#members & set.lostSince(this.#losses)
-      if (unsynced && lost !== NOBODY) await this.#blameLost(lost, without(this.#members, lost))
+      if (unsynced && lost !== NO_CHILDREN)
+        await this.#blameLost(lost, without(this.#members, lost))
     }
-    if (failed !== NOBODY) {
+    if (failed !== NO_CHILDREN) {
       this.#members = without(this.#members, failed)
       this.#copies.blame(this.#inode, failed, 'data')
     }
     if (!counts) return this.#unmet(done, whole)
-    if (failed !== NOBODY) {
+    if (failed !== NO_CHILDREN) {
       const noted = await this.#blame(failed, done)
       if (!set.hasQuorum(noted)) {
         this.#leaveSoon = true
@@ -497,7 +508,7 @@ export class FileLock {
   }
 
   /** Blames `failed` on `done`; gives those that have it. */
-  async #blame(failed: Members, done: Members): Promise<Members> {
+  async #blame(failed: ChildMask, done: ChildMask): Promise<ChildMask> {
     const mark: Mark = {
       ...this.#subject,
       blamed: failed,
@@ -541,16 +552,16 @@ export class FileLock {
     }
     const lost = this.#set.lostSince(this.#losses)
     const locked = without(this.#locked, lost)
-    this.#locked = NOBODY
+    this.#locked = NO_CHILDREN
     const flushes = this.#unstable && this.#set.options['ensure-durability']
-    const doubtful = flushes && !this.#spoiled ? this.#members & lost : NOBODY
-    let members = this.#spoiled ? NOBODY : without(this.#members & this.#set.up, lost)
-    if (doubtful !== NOBODY) members = await this.#blameLost(doubtful, members)
+    const doubtful = flushes && !this.#spoiled ? this.#members & lost : NO_CHILDREN
+    let members = this.#spoiled ? NO_CHILDREN : without(this.#members & this.#set.up, lost)
+    if (doubtful !== NO_CHILDREN) members = await this.#blameLost(doubtful, members)
     await new Promise<void>(done => {
       this.#set.leaving.add({
         locked,
         members,
-        unsynced: flushes ? members & this.#set.dataBricks : NOBODY,
+        unsynced: flushes ? members & this.#set.dataBricks : NO_CHILDREN,
         durable: () => this.#durable(members),
         steps: (index, clean) => this.#lastSteps(index, clean),
         done,
@@ -563,21 +574,21 @@ export class FileLock {
    * anything is called clean. Gives those that have. Its own dirty stays: without the lock we might
    * take back what a healer has taken back already.
    */
-  async #blameLost(doubtful: Members, members: Members): Promise<Members> {
+  async #blameLost(doubtful: ChildMask, members: ChildMask): Promise<ChildMask> {
     const set = this.#set
     // Those that are too few to call anything clean tell, too, or nobody knew who has it all. But
     // with nobody to make up for them they must have it on their own disks before.
     const sure = set.hasQuorum(members) ? members : (await this.#flush(members)).synced
     // If no other has a good copy the lost one is the best there is: it stays dirty, like all.
-    if (!(await this.#copies.keeps(this.#owner, this.#inode, 'data', sure))) return NOBODY
+    if (!(await this.#copies.keeps(this.#owner, this.#inode, 'data', sure))) return NO_CHILDREN
     this.#copies.blame(this.#inode, doubtful, 'data')
     const noted = await this.#blame(doubtful, sure)
-    return set.hasQuorum(noted) ? noted : NOBODY
+    return set.hasQuorum(noted) ? noted : NO_CHILDREN
   }
 
   #lastSteps(index: number, clean: boolean): { mark: Step | undefined; unlock: Step } {
     const mark: Mark = {
-      blamed: NOBODY,
+      blamed: NO_CHILDREN,
       blame: ZERO_COUNTERS,
       dirty: countersOf(ChangeKind.DATA, -(this.#dirty[index] ?? 0)),
       ...this.#subject,
@@ -595,19 +606,19 @@ export class FileLock {
   }
 
   /** Brings what was written to the disks; gives the bricks whose dirty may be taken back. */
-  async #durable(members: Members): Promise<Members> {
+  async #durable(members: ChildMask): Promise<ChildMask> {
     const { synced, gone } = await this.#flush(members)
     // A file that was removed meanwhile needs no care; its bricks forget it when they are told.
     if (gone) return members
     const failed = without(members, synced)
-    if (!(await this.#copies.keeps(this.#owner, this.#inode, 'data', synced))) return NOBODY
+    if (!(await this.#copies.keeps(this.#owner, this.#inode, 'data', synced))) return NO_CHILDREN
     const noted = await this.#blame(failed, synced)
     this.#copies.blame(this.#inode, failed, 'data')
     return noted
   }
 
   /** Who has everything on disk now; `gone`: all others, if any, do not have the file any more. */
-  async #flush(members: Members): Promise<{ synced: Members; gone: boolean }> {
+  async #flush(members: ChildMask): Promise<{ synced: ChildMask; gone: boolean }> {
     const set = this.#set
     const open = this.#openFd
     const fd = open?.ref() ?? set.self.anonymousFd(this.#inode, 0)
@@ -631,7 +642,7 @@ export class FileLock {
     return { loc: gfidLoc(this.#inode), fd: this.#openFd }
   }
 
-  #lacking(away: Members): { away: Members; of: readonly Inode[]; what: 'data' } {
+  #lacking(away: ChildMask): { away: ChildMask; of: readonly Inode[]; what: 'data' } {
     return { away, of: [this.#inode], what: 'data' }
   }
 

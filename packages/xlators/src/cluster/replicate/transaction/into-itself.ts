@@ -4,9 +4,10 @@
  */
 
 import { type Ctx, Errno, type Failure, failure, type Step } from '@ashlar/core'
-import { has, type Members, where } from '../members.ts'
-import { isWithin } from '../paths-on-brick.ts'
-import { internalCtx, type ReplicaSet } from '../replica-set.ts'
+import { type ChildMask, has, where } from '../../shared/child-mask.ts'
+import { internalCtx } from '../../shared/child-set.ts'
+import { isWithin } from '../../shared/paths-on-brick.ts'
+import type { ReplicaSet } from '../replica-set.ts'
 
 /**
  * Why bricks of GlusterFS are not to be asked for the step: they cannot do it, and would lose the directory's
@@ -16,7 +17,7 @@ export async function intoItself(
   set: ReplicaSet,
   ctx: Ctx,
   step: Step,
-  members: Members,
+  members: ChildMask,
 ): Promise<readonly (Failure | undefined)[]> {
   if (step.fop !== 'rename') return []
   const { oldloc, newloc } = step.args

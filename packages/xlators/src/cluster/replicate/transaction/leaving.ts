@@ -15,20 +15,27 @@ import {
   SYNC_BATCHED,
   SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
-import { has, indices, type Members, NOBODY, only, without } from '../members.ts'
+import {
+  type ChildMask,
+  has,
+  indices,
+  NO_CHILDREN,
+  only,
+  without,
+} from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
 /** One file that is left. */
 export interface Departure {
   /** Bricks whose disk must have what was written before their dirty may be taken back. */
-  readonly unsynced: Members
+  readonly unsynced: ChildMask
   /** Flushes the file by itself; gives the bricks whose dirty may be taken back. */
-  durable(): Promise<Members>
+  durable(): Promise<ChildMask>
   /** Dirty taken back and lock returned on one brick: the second must be done whatever the first says. */
   steps(index: number, clean: boolean): { readonly mark: Step | undefined; readonly unlock: Step }
-  readonly locked: Members
+  readonly locked: ChildMask
   /** Bricks whose dirty may be taken back once everything is on their disks. */
-  readonly members: Members
+  readonly members: ChildMask
   readonly done: () => void
 }
 
@@ -68,12 +75,14 @@ export class Leaving {
     const synced = await this.#syncBricks(batch)
     const clean = await Promise.all(
       batch.map(each =>
-        without(each.unsynced, synced) === NOBODY ? Promise.resolve(each.members) : each.durable(),
+        without(each.unsynced, synced) === NO_CHILDREN
+          ? Promise.resolve(each.members)
+          : each.durable(),
       ),
     )
     await this.#set.onAll(this.#set.all, async (child, index) => {
       const files = batch
-        .map((each, i) => ({ each, clean: has(clean[i] as Members, index) }))
+        .map((each, i) => ({ each, clean: has(clean[i] as ChildMask, index) }))
         .filter(({ each }) => has(each.locked, index))
         .map(file => file.each.steps(index, file.clean))
       if (files.length > 0) await settle(child, files)
@@ -82,22 +91,22 @@ export class Leaving {
   }
 
   /** The bricks that have flushed everything. */
-  async #syncBricks(batch: readonly Departure[]): Promise<Members> {
+  async #syncBricks(batch: readonly Departure[]): Promise<ChildMask> {
     const set = this.#set
-    let wanted = NOBODY
+    let wanted = NO_CHILDREN
     let files = 0
     for (const { unsynced } of batch) {
       wanted |= unsynced
-      if (unsynced !== NOBODY) files += 1
+      if (unsynced !== NO_CHILDREN) files += 1
     }
-    if (files < WHOLE_FROM) return NOBODY
+    if (files < WHOLE_FROM) return NO_CHILDREN
     const fd = set.self.anonymousFd(set.self.inodes.root, 0)
     const xdata = new Dict().setInt(SYNC_BATCHED, 1).setInt(SYNC_WHOLE_BRICK, 1)
     const replies = await set.onAll(wanted & set.up, child =>
       child.fsync(ROOT_CTX, { fd, datasync: true, xdata }),
     )
     fd.unref()
-    let synced = NOBODY
+    let synced = NO_CHILDREN
     for (const index of indices(wanted)) {
       const reply = replies[index]
       if (reply?.ok === true && reply.xdata?.has(SYNC_WHOLE_BRICK) === true) synced |= only(index)

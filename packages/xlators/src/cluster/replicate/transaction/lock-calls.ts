@@ -25,14 +25,18 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
-import { has, indices, type Members, NOBODY, only, without } from '../members.ts'
-import type { Losses, ReplicaSet } from '../replica-set.ts'
-
-/** How a lock is asked for. */
-export type LockHow = 'try' | 'wait' | 'unlock'
-
-/** First byte of the range that stands for an inode's metadata (LLONG_MAX − 1, to the end). */
-export const METADATA_START = 0x7fff_ffff_ffff_fffen
+import { METADATA_START } from '../../../afr-changelog.ts'
+import {
+  type ChildMask,
+  has,
+  indices,
+  NO_CHILDREN,
+  only,
+  without,
+} from '../../shared/child-mask.ts'
+import type { Losses } from '../../shared/child-set.ts'
+import type { LockHow } from '../../shared/lock-forwarding.ts'
+import type { ReplicaSet } from '../replica-set.ts'
 
 /** What locks say of themselves (core/changing-lock.ts). */
 export const CHANGES = new Dict().setInt(LOCK_CHANGES, 1)
@@ -99,9 +103,9 @@ export function callLock(
 
 /** What asking everybody at once has given. */
 export interface Asked {
-  readonly granted: Members
+  readonly granted: ChildMask
   /** Somebody else has it there. */
-  readonly taken: Members
+  readonly taken: ChildMask
   /** Why a brick refused otherwise, by child. */
   readonly failures: readonly (Failure | undefined)[]
 }
@@ -109,7 +113,7 @@ export interface Asked {
 /** Asks all `members` at once, without waiting. */
 export async function askAll(
   set: ReplicaSet,
-  members: Members,
+  members: ChildMask,
   ctx: Ctx,
   request: LockRequest,
 ): Promise<Asked> {
@@ -122,8 +126,8 @@ export async function askAll(
 
 /** Sorts the replies of lock calls. */
 export function sortReplies(replies: readonly (LockReply | undefined)[]): Asked {
-  let granted = NOBODY
-  let taken = NOBODY
+  let granted = NO_CHILDREN
+  let taken = NO_CHILDREN
   const failures: (Failure | undefined)[] = []
   for (const [index, reply] of replies.entries()) {
     if (reply === undefined) continue
@@ -137,7 +141,7 @@ export function sortReplies(replies: readonly (LockReply | undefined)[]): Asked 
 /** Gives locks back; nobody waits for the answers. */
 export function unlockAll(
   set: ReplicaSet,
-  members: Members,
+  members: ChildMask,
   ctx: Ctx,
   requests: readonly LockRequest[],
 ): void {
@@ -157,10 +161,10 @@ export function unlockAll(
  */
 export async function waitForAll(
   set: ReplicaSet,
-  members: Members,
+  members: ChildMask,
   ctx: Ctx,
   requests: readonly LockRequest[],
-): Promise<Members | Failure> {
+): Promise<ChildMask | Failure> {
   let left = members
   const failures: Failure[] = []
   const held: { index: number; request: LockRequest; losses: Losses }[] = []
@@ -181,13 +185,15 @@ export async function waitForAll(
   }
   dropLost()
   const gone = goneBy(set, left, failures)
-  if (gone !== undefined) left = NOBODY
+  if (gone !== undefined) left = NO_CHILDREN
   const lazy: Ctx = { ...ctx, lazy: true }
   for (const { index, request } of held) {
     if (has(left, index)) continue
     callLock(set.child(index), set.name, lazy, request, 'unlock').catch(() => undefined)
   }
-  return left === NOBODY ? (gone ?? failures.findLast(Boolean) ?? failure(Errno.ENOTCONN)) : left
+  return left === NO_CHILDREN
+    ? (gone ?? failures.findLast(Boolean) ?? failure(Errno.ENOTCONN))
+    : left
 }
 
 /**
@@ -196,7 +202,7 @@ export async function waitForAll(
  */
 export function goneBy(
   set: ReplicaSet,
-  left: Members,
+  left: ChildMask,
   failures: readonly (Failure | undefined)[],
 ): Failure | undefined {
   const saying = failures.filter(

@@ -10,8 +10,8 @@ import {
   encodeCounters,
   isZero,
   ZERO_COUNTERS,
-} from '../changelog.ts'
-import { indices, type Members, NOBODY } from '../members.ts'
+} from '../../../afr-changelog.ts'
+import { type ChildMask, indices, NO_CHILDREN } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
 const ENTRY_CREATE = 'glusterfs.xattrop-entry-create'
@@ -23,7 +23,7 @@ export interface Mark {
   /** An open fd of it, by which it is reached even when it has no name any more. */
   readonly fd?: Fd | undefined
   /** Bricks that are blamed, or of which blame is taken back, and by how much. */
-  readonly blamed: Members
+  readonly blamed: ChildMask
   readonly blame: Counters
   readonly dirty: Counters
   /**
@@ -38,7 +38,7 @@ export interface Mark {
 /** The mark as a step in `ctx`'s name; undefined when there is nothing to write. */
 export function markStep(set: ReplicaSet, ctx: Ctx, mark: Mark): Step | undefined {
   const dict = new Dict()
-  if (mark.blamed !== NOBODY && !isZero(mark.blame)) {
+  if (mark.blamed !== NO_CHILDREN && !isZero(mark.blame)) {
     for (const index of indices(mark.blamed)) {
       dict.setBytes(set.pendingKeys[index] as string, encodeCounters(mark.blame))
     }

@@ -13,11 +13,13 @@ import {
   countersOf,
   negated,
   ZERO_COUNTERS,
-} from '../changelog.ts'
+} from '../../../afr-changelog.ts'
+import { type ChildMask, has, NO_CHILDREN, size, without } from '../../shared/child-mask.ts'
+import { internalCtx } from '../../shared/child-set.ts'
+import { NO_QUORUM, succeeded } from '../../shared/replies.ts'
 import type { Copies } from '../copies.ts'
 import { noneGood, tellers } from '../direction.ts'
-import { has, type Members, NOBODY, size, without } from '../members.ts'
-import { internalCtx, NO_QUORUM, type ReplicaSet, succeeded } from '../replica-set.ts'
+import type { ReplicaSet } from '../replica-set.ts'
 import {
   askAll,
   gfidLoc,
@@ -46,7 +48,7 @@ type Replies<R> = readonly (R | Failure | undefined)[]
 
 /** What `members` have answered, by brick. */
 interface Asked<R> {
-  readonly members: Members
+  readonly members: ChildMask
   /** To the first step before the operation. */
   readonly opening: Replies<R>
   /** To the operation, or to what has kept a brick from it. */
@@ -76,32 +78,32 @@ export class MetadataTransactions {
     const { up } = set
     if (operation.once) {
       const asked = await askAll(set, up, owner, request)
-      if (asked.taken === NOBODY && asked.granted !== NOBODY) {
+      if (asked.taken === NO_CHILDREN && asked.granted !== NO_CHILDREN) {
         return this.#underLock(ctx, operation, owner, request, asked.granted)
       }
-      if (asked.granted !== NOBODY) unlockAll(set, asked.granted, owner, [request])
+      if (asked.granted !== NO_CHILDREN) unlockAll(set, asked.granted, owner, [request])
       return this.#underLock(ctx, operation, owner, request, await this.#wait(up, owner, request))
     }
     const lock = lockStep(set.name, owner, request, 'try')
     const tried = await this.#ask<R>(ctx, operation, owner, up, [lock])
     const { granted, taken } = sortReplies(tried.opening as (LockReply | undefined)[])
-    if (taken === NOBODY) {
+    if (taken === NO_CHILDREN) {
       const reply = await this.#conclude(ctx, operation, owner, tried)
-      if (granted !== NOBODY) unlockAll(set, granted, owner, [request])
+      if (granted !== NO_CHILDREN) unlockAll(set, granted, owner, [request])
       return reply
     }
     // It is noted again when it is done again, by others maybe, of which none may have good attributes.
     if (tried.logs !== undefined) await this.#takeBlameBack(operation.inode, owner, tried)
-    if (granted !== NOBODY) unlockAll(set, granted, owner, [request])
+    if (granted !== NO_CHILDREN) unlockAll(set, granted, owner, [request])
     const held = await this.#wait(up, owner, request)
     const reply = await this.#underLock<R>(ctx, operation, owner, request, held)
     // What some have done alone has come to nothing, and a healer is to see that.
     const alone = succeeded(tried.replies)
-    if (!reply.ok && alone !== NOBODY) await this.#markDirty(operation.inode, owner, alone)
+    if (!reply.ok && alone !== NO_CHILDREN) await this.#markDirty(operation.inode, owner, alone)
     return reply
   }
 
-  #wait(members: Members, owner: Ctx, request: LockRequest): Promise<Members | Failure> {
+  #wait(members: ChildMask, owner: Ctx, request: LockRequest): Promise<ChildMask | Failure> {
     return waitForAll(this.#set, members, owner, [request])
   }
 
@@ -109,17 +111,17 @@ export class MetadataTransactions {
   async #refuse(
     ctx: Ctx,
     inode: Inode,
-    held: Members = this.#set.all,
+    held: ChildMask = this.#set.all,
   ): Promise<Failure | undefined> {
     const set = this.#set
-    const reached = (): Members => held & set.up
+    const reached = (): ChildMask => held & set.up
     if (!set.hasQuorum(reached())) return NO_QUORUM
     let state = await this.#copies.state(ctx, inode)
-    if (!('ok' in state) && (state.metadata & reached()) === NOBODY) {
+    if (!('ok' in state) && (state.metadata & reached()) === NO_CHILDREN) {
       state = await this.#copies.refresh(ctx, inode)
     }
     if ('ok' in state) return state
-    if ((state.metadata & reached()) === NOBODY) return failure(Errno.EIO)
+    if ((state.metadata & reached()) === NO_CHILDREN) return failure(Errno.EIO)
     const { arbiter } = set
     if (arbiter >= 0 && size(reached()) < 2 && has(reached(), arbiter)) return NO_QUORUM
     return undefined
@@ -133,12 +135,12 @@ export class MetadataTransactions {
     ctx: Ctx,
     { inode, step }: MetadataOperation,
     owner: Ctx,
-    members: Members,
+    members: ChildMask,
     opening: readonly Step[],
   ): Promise<Asked<R>> {
     const set = this.#set
     const absent = without(set.all, members)
-    const marked = absent !== NOBODY || !set.options['optimistic-change-log']
+    const marked = absent !== NO_CHILDREN || !set.options['optimistic-change-log']
     const mark = marked ? [this.#mark(inode, owner, absent, ONCE, ONCE)] : []
     const steps = [...opening, ...mark, step]
     if (steps.length === 1) {
@@ -164,7 +166,7 @@ export class MetadataTransactions {
     operation: MetadataOperation,
     owner: Ctx,
     request: LockRequest,
-    members: Members | Failure,
+    members: ChildMask | Failure,
   ): Promise<R | Failure> {
     if (typeof members !== 'number') return members
     const set = this.#set
@@ -172,7 +174,7 @@ export class MetadataTransactions {
       const absent = without(set.all, members)
       // A brick that was lost while the lock was waited for may have had the only good copy.
       const refused =
-        absent === NOBODY ? undefined : await this.#refuse(ctx, operation.inode, members)
+        absent === NO_CHILDREN ? undefined : await this.#refuse(ctx, operation.inode, members)
       if (refused !== undefined) return refused
       const asked = await this.#ask<R>(ctx, operation, owner, members, [])
       return await this.#conclude(ctx, operation, owner, asked)
@@ -204,9 +206,9 @@ export class MetadataTransactions {
     ctx: Ctx,
     operation: MetadataOperation,
     owner: Ctx,
-    members: Members,
+    members: ChildMask,
     replies: Replies<R>,
-    noted?: Members,
+    noted?: ChildMask,
   ): Promise<R | Failure> {
     const set = this.#set
     const { inode } = operation
@@ -222,15 +224,15 @@ export class MetadataTransactions {
       return judged.failure
     }
     const { done, failed } = judged
-    const kept = failed === NOBODY || (await this.#copies.keeps(ctx, inode, 'metadata', done))
+    const kept = failed === NO_CHILDREN || (await this.#copies.keeps(ctx, inode, 'metadata', done))
     if (!kept || !set.hasQuorum(done)) {
       // Those that did it differ from the others, and a healer is to see that.
       if (!marked) await this.#markDirty(inode, owner, done)
       // Where some have done it those that say there is nothing to do have missed something before.
       const { failure: said = NO_QUORUM } = judged
-      return done !== NOBODY && OF_CONTENT.has(said.errno) ? NO_QUORUM : said
+      return done !== NO_CHILDREN && OF_CONTENT.has(said.errno) ? NO_QUORUM : said
     }
-    if (failed !== NOBODY) {
+    if (failed !== NO_CHILDREN) {
       const dirty = marked ? negated(ONCE) : ZERO_COUNTERS
       const blame = this.#mark(inode, owner, failed, ONCE, dirty)
       const blamed = await this.#copies.blaming(
@@ -240,7 +242,7 @@ export class MetadataTransactions {
       )
       if (!set.hasQuorum(succeeded(blamed))) return NO_QUORUM
     } else if (marked) {
-      const clear = this.#mark(inode, lazy, NOBODY, ZERO_COUNTERS, negated(ONCE))
+      const clear = this.#mark(inode, lazy, NO_CHILDREN, ZERO_COUNTERS, negated(ONCE))
       set.onAll(done, child => callStep(child, lazy, clear)).catch(() => undefined)
     }
     return replies[await this.#copies.teller(ctx, inode, done)] as R
@@ -253,18 +255,18 @@ export class MetadataTransactions {
     { members, logs = [] }: Asked<unknown>,
   ): Promise<void> {
     const absent = without(this.#set.all, members)
-    if (absent === NOBODY) return
+    if (absent === NO_CHILDREN) return
     const back = this.#mark(inode, owner, absent, negated(ONCE), ZERO_COUNTERS)
     await this.#set.onAll(tellers(logs), child => callStep(child, owner, back))
   }
 
-  async #markDirty(inode: Inode, owner: Ctx, members: Members): Promise<void> {
-    const dirty = this.#mark(inode, owner, NOBODY, ZERO_COUNTERS, ONCE)
+  async #markDirty(inode: Inode, owner: Ctx, members: ChildMask): Promise<void> {
+    const dirty = this.#mark(inode, owner, NO_CHILDREN, ZERO_COUNTERS, ONCE)
     await this.#set.onAll(members, child => callStep(child, owner, dirty))
   }
 
-  #mark(inode: Inode, ctx: Ctx, blamed: Members, blame: typeof ONCE, dirty: typeof ONCE): Step {
-    const mark = { loc: gfidLoc(inode), blamed, blame, dirty, asks: blamed !== NOBODY }
+  #mark(inode: Inode, ctx: Ctx, blamed: ChildMask, blame: typeof ONCE, dirty: typeof ONCE): Step {
+    const mark = { loc: gfidLoc(inode), blamed, blame, dirty, asks: blamed !== NO_CHILDREN }
     return markStep(this.#set, ctx, mark) as Step
   }
 }

@@ -1,6 +1,7 @@
 import { Errno, failure } from '@ashlar/core'
 import { describe, expect, it } from 'vitest'
-import { judge, worstOf } from './outcome.ts'
+import { worstOf } from '../../shared/replies.ts'
+import { judge } from './outcome.ts'
 
 const ok = { ok: true } as const
 const { ENOTCONN, ENOSPC, EEXIST, ENOENT, EIO } = Errno

@@ -3,7 +3,15 @@
  */
 
 import { Errno, type Failure, failure, isUnanswered } from '@ashlar/core'
-import { has, indices, type Members, NOBODY, only, where, without } from '../members.ts'
+import {
+  type ChildMask,
+  has,
+  indices,
+  NO_CHILDREN,
+  where,
+  without,
+} from '../../shared/child-mask.ts'
+import { worstOf } from '../../shared/replies.ts'
 
 export type Outcome =
   /** All answered, and all with the same refusal: nothing has changed anywhere. */
@@ -11,18 +19,18 @@ export type Outcome =
   /** Some did it, or it is not known who did. `failure` is what to answer when they are too few. */
   | {
       readonly kind: 'mixed'
-      readonly done: Members
-      readonly failed: Members
+      readonly done: ChildMask
+      readonly failed: ChildMask
       readonly failure: Failure | undefined
     }
 
 /** Judges the replies of `members`. */
 export function judge(
   replies: readonly ({ readonly ok: true } | Failure | undefined)[],
-  members: Members,
+  members: ChildMask,
 ): Outcome {
   const done = members & where(replies.length, index => replies[index]?.ok === true)
-  if (done === members) return { kind: 'mixed', done, failed: NOBODY, failure: undefined }
+  if (done === members) return { kind: 'mixed', done, failed: NO_CHILDREN, failure: undefined }
   const failures: Failure[] = []
   for (const index of indices(members)) {
     const reply = replies[index] ?? failure(Errno.ENOTCONN)
@@ -30,7 +38,7 @@ export function judge(
   }
   const worst = failures.length === 0 ? undefined : worstOf(failures)
   const alike = failures.every(each => each.errno === failures[0]?.errno)
-  if (done === NOBODY && worst !== undefined && alike && !isUnanswered(worst)) {
+  if (done === NO_CHILDREN && worst !== undefined && alike && !isUnanswered(worst)) {
     return { kind: 'refused', failure: worst }
   }
   return { kind: 'mixed', done, failed: without(members, done), failure: worst }
@@ -39,8 +47,8 @@ export function judge(
 /** Members of which it is not known whether they have done it, or will: one that hangs may yet. */
 export function undecided(
   replies: readonly ({ readonly ok: true } | Failure | undefined)[],
-  members: Members,
-): Members {
+  members: ChildMask,
+): ChildMask {
   return where(replies.length, index => {
     const reply = replies[index]
     return has(members, index) && (reply === undefined || (!reply.ok && isUnanswered(reply)))
@@ -58,35 +66,3 @@ export const OF_CONTENT: ReadonlySet<Errno> = new Set([
   Errno.ESTALE,
   Errno.ENOTEMPTY,
 ])
-
-/** The failures among replies; a brick that was not asked, or whose answer was lost, has none. */
-export function failuresIn(replies: readonly ({ readonly ok: boolean } | undefined)[]): Failure[] {
-  return replies.filter((reply): reply is Failure => reply?.ok === false)
-}
-
-/** What says most first (xlators/cluster/afr/src/afr-common.c). */
-const TELLING: readonly Errno[] = [Errno.ENODATA, Errno.ENOENT, Errno.ESTALE, Errno.ENOSPC]
-
-/** Of several failures the one that says most; ENOTCONN of none, as nobody answered. */
-export function worstOf(failures: readonly Failure[]): Failure {
-  for (const errno of TELLING) {
-    const found = failures.find(each => each.errno === errno)
-    if (found !== undefined) return found
-  }
-  return (
-    failures.find(each => each.errno !== Errno.ENOTCONN) ?? failures[0] ?? failure(Errno.ENOTCONN)
-  )
-}
-
-/** The members that satisfy a test of their reply. */
-export function whose<R>(
-  replies: readonly (R | undefined)[],
-  members: Members,
-  test: (reply: R) => boolean,
-): Members {
-  let found = NOBODY
-  for (const [index, reply] of replies.entries()) {
-    if (reply !== undefined && has(members, index) && test(reply)) found |= only(index)
-  }
-  return found
-}

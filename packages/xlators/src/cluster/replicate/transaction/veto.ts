@@ -5,10 +5,10 @@
  */
 
 import { type Ctx, Errno, type Failure, type Inode, type Step } from '@ashlar/core'
+import { type ChildMask, NO_CHILDREN, without } from '../../shared/child-mask.ts'
+import { succeeded, whose } from '../../shared/replies.ts'
 import type { Copies } from '../copies.ts'
-import { type Members, NOBODY, without } from '../members.ts'
-import { type ReplicaSet, succeeded } from '../replica-set.ts'
-import { whose } from './outcome.ts'
+import type { ReplicaSet } from '../replica-set.ts'
 
 /** An operation that some bricks have done and others have not. */
 export interface Disputed {
@@ -17,7 +17,7 @@ export interface Disputed {
   readonly directories: readonly Inode[]
   readonly replies: readonly ({ readonly ok: true } | Failure | undefined)[]
   /** Bricks that have missed names of these directories: what they say does not count. */
-  readonly accused: Members
+  readonly accused: ChildMask
 }
 
 /** True when the operation must fail, and nobody be blamed for it. */
@@ -49,11 +49,11 @@ async function mayHaveMissedRemoval(
   copies: Copies,
   ctx: Ctx,
   directory: Inode,
-  holders: Members,
+  holders: ChildMask,
 ): Promise<boolean> {
   for (let above = directory.firstDentry; above !== undefined; above = above.parent.firstDentry) {
     const state = await copies.refresh(ctx, above.parent)
-    if (!('ok' in state) && without(holders, state.accused) === NOBODY) return true
+    if (!('ok' in state) && without(holders, state.accused) === NO_CHILDREN) return true
   }
   return false
 }

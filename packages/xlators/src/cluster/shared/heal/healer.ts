@@ -1,6 +1,6 @@
 /**
- * Healer: what a replicate translator offers to those who look after its volume: the self-heal
- * daemon, `volume heal … info` and the commands that resolve a split-brain.
+ * Healer: the interface of a replicate or disperse translator for the self-heal daemon,
+ * `volume heal … info` and the commands that resolve a split-brain.
  */
 
 import type { Failure, Gfid, Xlator } from '@ashlar/core'

@@ -1,4 +1,4 @@
-/** Where one brick has an object, which may be elsewhere than the others have it until it is healed. */
+/** Finds an inode's path on one brick. Until it is healed, the path may differ from the other bricks'. */
 
 import {
   type Ctx,

@@ -4,7 +4,11 @@
  */
 
 import { Errno, type Gfid } from '@ashlar/core'
-import type { Unhealed } from './job.ts'
+
+interface Unhealed {
+  readonly errno: Errno
+  readonly reason: string
+}
 
 const REMEMBERED_MAX = 4096
 

@@ -1,13 +1,12 @@
 /**
- * Locks of programs that move to the next graph's connections: every brick names the fd that has them
- * by its own name, and takes its own out of what all have said. Nothing on the disks changes, so it
- * is no transaction: a brick that misses it has nothing to be healed.
+ * Migrates POSIX locks to the connections of a new graph. Each brick reports its fd under its own name,
+ * and picks its own from the merged dict. Nothing changes on disk, so no transaction is needed.
  */
 
 import { type Ctx, Dict, type FopArgs, LOCK_INFO, type Reply } from '@ashlar/core'
 import { parseDict, serialiseDict, WireError } from '@ashlar/wire'
-import { type ReplicaSet, succeeded } from './replica-set.ts'
-import { failuresIn, worstOf } from './transaction/outcome.ts'
+import type { ChildSet } from './child-set.ts'
+import { failuresIn, succeeded, worstOf } from './replies.ts'
 
 /** What the bricks have answered as one answer; the worst failure when none has. */
 export function mergeLockInfo(
@@ -34,7 +33,7 @@ function fdsIn(dict: Dict): Dict {
 
 /** Claims the locks on all bricks that are up; enough when a quorum has handed them over. */
 export async function claimLocks(
-  set: ReplicaSet,
+  set: ChildSet,
   ctx: Ctx,
   args: FopArgs['fsetxattr'],
 ): Promise<Reply<'fsetxattr'>> {

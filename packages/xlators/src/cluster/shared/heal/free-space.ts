@@ -1,18 +1,18 @@
-/** Room: how much space bricks have, as a brick that was full does not tell of itself when it is not. */
+/** FreeSpaceWatch: polls the bricks, because a full brick sends no event when space is freed. */
 
 import { inodeLoc } from '@ashlar/core'
-import type { ReplicaSet } from '../replica-set.ts'
-import { HEAL_CTX } from './job.ts'
+import type { ChildSet } from '../child-set.ts'
+import { HEAL_CTX } from './context.ts'
 
 /** Space that has come free counts from such a part of a brick. */
 const GROWTH_PART = 1 / 128
 
-export class Room {
-  readonly #set: ReplicaSet
+export class FreeSpaceWatch {
+  readonly #set: ChildSet
   /** By brick: bytes that were free; undefined: not known. */
   #free: readonly (number | undefined)[] = []
 
-  constructor(set: ReplicaSet) {
+  constructor(set: ChildSet) {
     this.#set = set
   }
 

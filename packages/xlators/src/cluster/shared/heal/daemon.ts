@@ -1,25 +1,19 @@
 /**
- * HealDaemon: the self-heal daemon's part in one set. It sweeps the heal indices of this server's
- * bricks when it starts, when a brick comes back, when something has come into an index, when
- * somebody asks, and every heal-timeout; and crawls the whole set when asked. One of these at a time.
+ * HealDaemon: schedules the self-heal daemon's work on one set. It sweeps the heal indices of this
+ * server's bricks when a brick connects, when an index grows, on request and every heal-timeout, and
+ * crawls the whole set on request. One pass runs at a time.
  * Source: xlators/cluster/afr/src/afr-self-heald.c.
  */
 
 import { inodeLoc, type Timer } from '@ashlar/core'
-import type { CrawlStatistics } from '../healer.ts'
-import { indices } from '../members.ts'
-import type { ReplicaSet } from '../replica-set.ts'
-import { tidyAside } from './aside-tidy.ts'
-import { crawl } from './crawl.ts'
+import { indices } from '../child-mask.ts'
+import type { ChildSet } from '../child-set.ts'
+import { HEAL_CTX } from './context.ts'
+import { FreeSpaceWatch } from './free-space.ts'
+import type { CrawlStatistics } from './healer.ts'
 import { IndexKind, IndexView } from './index-view.ts'
-import { HEAL_CTX } from './job.ts'
 import type { HealMemory } from './memory.ts'
-import { Room } from './room.ts'
-import { type Sweeper, sweepIndex, type Tally } from './sweep.ts'
 
-/** Files healed at a time when the volume does not say. */
-const AT_ONCE_DEFAULT = 16
-const NEW_AT_ONCE_DEFAULT = 64
 /** Crawls of a brick that are remembered (AFR_STATISTICS_HISTORY_SIZE). */
 const HISTORY_MAX = 50
 /** After a sweep that could not heal everything; doubled each time, up to heal-timeout. */
@@ -36,10 +30,37 @@ const NODE_UUID = 'trusted.glusterfs.node-uuid'
 
 type Crawl = { -readonly [K in keyof CrawlStatistics]: CrawlStatistics[K] }
 
+export interface Tally {
+  healed: number
+  splitBrain: number
+  failed: number
+}
+
+/** The part that depends on the translator. */
+export interface HealWork {
+  /** The translator's options, which can change at any time. */
+  readonly options: {
+    readonly 'heal-timeout': number
+    readonly 'self-heal-daemon': boolean
+    readonly 'node-uuid': string | undefined
+  }
+  /** Enough bricks are up. If not, the next connection triggers a sweep. */
+  canHeal(): boolean
+  heal(
+    type: CrawlStatistics['type'],
+    brick: number,
+    tally: Tally,
+    stopped: () => boolean,
+  ): Promise<void>
+  /** Runs after the passes over all local bricks. Returns true if it should be retried soon. */
+  finish?(): Promise<boolean>
+}
+
 export class HealDaemon {
-  readonly #set: ReplicaSet
+  readonly #job: HealWork
+  readonly #set: ChildSet
   readonly #memory: HealMemory
-  readonly #room: Room
+  readonly #room: FreeSpaceWatch
   readonly #history: Crawl[] = []
   #timer: Timer | undefined
   #watch: Timer | undefined
@@ -53,10 +74,11 @@ export class HealDaemon {
   #fullWanted = false
   #working: Promise<void> | undefined
 
-  constructor(set: ReplicaSet, memory: HealMemory) {
+  constructor(set: ChildSet, memory: HealMemory, work: HealWork) {
+    this.#job = work
     this.#set = set
     this.#memory = memory
-    this.#room = new Room(set)
+    this.#room = new FreeSpaceWatch(set)
   }
 
   get history(): readonly CrawlStatistics[] {
@@ -104,11 +126,11 @@ export class HealDaemon {
   }
 
   get #timeoutMs(): number {
-    return this.#set.options['heal-timeout'] * 1000
+    return this.#job.options['heal-timeout'] * 1000
   }
 
   get #enabled(): boolean {
-    return !this.#stopped && this.#set.options['self-heal-daemon']
+    return !this.#stopped && this.#job.options['self-heal-daemon']
   }
 
   #arm(ms = this.#timeoutMs): void {
@@ -135,8 +157,7 @@ export class HealDaemon {
 
   /** Sweeps when an index has more in it than the last sweep had to leave there, or where it can go. */
   async #lookForMore(): Promise<void> {
-    const set = this.#set
-    if (this.working || !this.#enabled || set.up !== set.all) return
+    if (this.working || !this.#enabled || !this.#job.canHeal()) return
     for (const index of await this.#ownBricks()) {
       const count = await this.#count(index)
       if (count !== undefined && count > (this.#left.get(index) ?? 0)) return this.sweep()
@@ -179,15 +200,14 @@ export class HealDaemon {
       const full = this.#fullWanted
       this.#indexWanted = false
       this.#fullWanted = false
-      // A heal needs every brick: the one that is missing brings the next sweep.
-      if (this.#set.up !== this.#set.all) continue
+      if (!this.#job.canHeal()) continue
       let again = false
       for (const index of await this.#ownBricks()) {
         if (!this.#enabled) return
         again = (await this.#crawlBrick(index, 'INDEX')) || again
         if (full) again = (await this.#crawlBrick(index, 'FULL')) || again
       }
-      if (this.#enabled) again = (await tidyAside(this.#set)) || again
+      if (this.#enabled) again = (await this.#job.finish?.()) || again
       if (this.#enabled && this.#memory.lacksRoom) await this.#room.note()
       this.#armRetry(again)
     }
@@ -207,7 +227,7 @@ export class HealDaemon {
     this.#retryMs = Math.min(this.#retryMs * 2, this.#timeoutMs)
   }
 
-  /** True when something was healed, or could not be though it is not torn. */
+  /** True when something was healed, or could not be for a reason other than split-brain. */
   async #crawlBrick(index: number, type: CrawlStatistics['type']): Promise<boolean> {
     const tally: Tally = { healed: 0, splitBrain: 0, failed: 0 }
     const record: Crawl = {
@@ -218,8 +238,7 @@ export class HealDaemon {
       ...tally,
     }
     this.#remember(record)
-    const sweeper = this.#sweeper()
-    await (type === 'INDEX' ? sweepIndex(sweeper, index, tally) : crawl(sweeper, index, tally))
+    await this.#job.heal(type, index, tally, () => !this.#enabled)
     Object.assign(record, tally, { ended: this.#now() })
     if (type === 'INDEX') {
       // What came in since is not among those that could not be healed.
@@ -231,18 +250,6 @@ export class HealDaemon {
       this.#dirty.set(index, { watches: 0, met })
     }
     return tally.failed > 0 || tally.healed > 0
-  }
-
-  #sweeper(): Sweeper {
-    const { options, self } = this.#set
-    const asked = self.texts.has('shd-max-threads') ? options['shd-max-threads'] : undefined
-    return {
-      set: this.#set,
-      memory: this.#memory,
-      atOnce: asked ?? AT_ONCE_DEFAULT,
-      newAtOnce: asked ?? NEW_AT_ONCE_DEFAULT,
-      stopped: () => !this.#enabled,
-    }
   }
 
   #remember(record: Crawl): void {
@@ -259,7 +266,7 @@ export class HealDaemon {
   /** Connected bricks of this server; all, when it is not known which server this is. */
   async #ownBricks(): Promise<number[]> {
     const set = this.#set
-    const uuid = set.options['node-uuid']
+    const uuid = this.#job.options['node-uuid']
     const up = indices(set.up)
     if (uuid === undefined) return up
     const loc = inodeLoc(set.self.inodes.root)

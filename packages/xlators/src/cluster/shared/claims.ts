@@ -1,7 +1,6 @@
 /**
- * Claims: what operations of this process are working on — names of a directory, ranges of a file.
- * Two that conflict would reach the bricks in different orders, so the later one waits; others go
- * side by side.
+ * Claims: an in-process queue for entries of a directory or ranges of a file. Conflicting operations
+ * could reach the bricks in different orders, so the later one waits; others run concurrently.
  */
 
 export interface Claim<T> {

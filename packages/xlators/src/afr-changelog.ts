@@ -1,12 +1,15 @@
 /**
- * The changelog: what bricks remember of operations that not all of them did. Brick i keeps, per
- * inode, twelve bytes for each brick j of the set (`trusted.afr.<key of j>`) and twelve for `dirty`:
- * three big-endian 32-bit counters, of data, metadata and entry operations. A counter for j that is
- * not zero says "I did what j did not"; dirty says "I began, and do not know how it ended".
+ * The AFR changelog, which cluster/replicate and the brick's index both use. For each inode, a brick
+ * stores twelve bytes for each brick j of the set (`trusted.afr.<key of j>`) and twelve for `dirty`:
+ * big-endian 32-bit counters of data, metadata and entry operations. A pending counter for j means that
+ * j missed an operation; dirty means that the outcome of an operation is unknown.
  * Source: xlators/cluster/afr/src/afr.h, afr-self-heal-common.c.
  */
 
 import { COPY_TORN, type Dict } from '@ashlar/core'
+
+/** Start of the lock range that stands for an inode's metadata (LLONG_MAX − 1, to the end). */
+export const METADATA_START = 0x7fff_ffff_ffff_fffen
 
 /** What an operation changes, by its counter's position. */
 export const ChangeKind = { DATA: 0, METADATA: 1, ENTRY: 2 } as const

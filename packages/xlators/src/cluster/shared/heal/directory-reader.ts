@@ -15,14 +15,14 @@ import {
   OpenFlag,
   type Subvolume,
 } from '@ashlar/core'
-import type { ReplicaSet } from '../replica-set.ts'
+import type { ChildSet } from '../child-set.ts'
 
 const PAGE_BYTES = 128 * 1024
 /** More pages than this: the listing runs in circles. */
 const PAGES_MAX = 1_000_000
 
 export interface Reading {
-  readonly set: ReplicaSet
+  readonly set: ChildSet
   readonly child: Subvolume
   readonly ctx: Ctx
   readonly directory: Inode

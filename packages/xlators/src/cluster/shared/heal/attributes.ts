@@ -4,8 +4,12 @@
  * Source: xlators/cluster/afr/src/afr-self-heal-metadata.c, afr-self-heal-common.c.
  */
 
-import type { Iatt } from '@ashlar/core'
-import type { Copy } from './copies.ts'
+import type { Dict, Iatt } from '@ashlar/core'
+
+/** The reply to a lookup with LIST_XATTRS. */
+interface Listed {
+  readonly xdata?: Dict | undefined
+}
 
 /** xdata key by which a lookup brings all xattrs. */
 export const LIST_XATTRS = 'list-xattr'
@@ -38,7 +42,7 @@ export function isShared(name: string): boolean {
 }
 
 /** The extended attributes of a copy that was looked up with LIST_XATTRS. */
-export function sharedXattrs(copy: Copy): Map<string, Buffer> {
+export function sharedXattrs(copy: Listed): Map<string, Buffer> {
   const found = new Map<string, Buffer>()
   for (const [name] of copy.xdata ?? []) {
     const value = isShared(name) ? copy.xdata?.getBytes(name) : undefined
@@ -80,7 +84,7 @@ export function xattrChange(
   return { remove: [...from.keys()].filter(name => !to.has(name)), set }
 }
 
-export function sameXattrs(one: Copy, other: Copy): boolean {
+export function sameXattrs(one: Listed, other: Listed): boolean {
   const { remove, set } = xattrChange(sharedXattrs(one), sharedXattrs(other))
   return remove.length === 0 && set.size === 0
 }

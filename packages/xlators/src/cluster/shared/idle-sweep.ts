@@ -1,7 +1,6 @@
 /**
- * IdleSweep: one timer for all locks that are kept a while after their use. Those that were idle for
- * a whole period are given back together, so that what bricks have to do for it they do in one go:
- * one flush of their disk for hundreds of files.
+ * IdleSweep: one timer for all eager locks. Locks that were idle for a whole period are released
+ * together, so that a brick can flush hundreds of files with one sync.
  */
 
 import type { Clock, Timer } from '@ashlar/core'

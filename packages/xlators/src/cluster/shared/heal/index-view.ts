@@ -21,7 +21,8 @@ import {
   type Subvolume,
   WITHOUT_LOCKED,
 } from '@ashlar/core'
-import type { ReplicaSet } from '../replica-set.ts'
+import type { ChildSet } from '../child-set.ts'
+import { HEAL_CTX } from './context.ts'
 import { readDirectory } from './directory-reader.ts'
 
 /** getxattr of the root: the gfid of the directory that lists them. */
@@ -47,11 +48,11 @@ export interface Indexed {
 }
 
 export class IndexView {
-  readonly #set: ReplicaSet
+  readonly #set: ChildSet
   readonly #child: Subvolume
   readonly #ctx: Ctx
 
-  constructor(set: ReplicaSet, index: number, ctx: Ctx) {
+  constructor(set: ChildSet, index: number, ctx: Ctx) {
     this.#set = set
     this.#child = set.child(index)
     this.#ctx = ctx
@@ -185,3 +186,11 @@ export class IndexView {
 
 /** DT_DIR of readdir. */
 const DT_DIR = 4
+
+/** Number of entries of each brick's index. */
+export async function indexCounts(set: ChildSet): Promise<(number | undefined)[]> {
+  const counts = await set.onAll(set.up, (_child, index) =>
+    new IndexView(set, index, HEAL_CTX).count(),
+  )
+  return counts.map(count => (typeof count === 'number' ? count : undefined))
+}

@@ -1,7 +1,6 @@
 /**
- * Progress: what has been listed of an open directory. A place in a listing means something to the
- * brick alone that gave it. When that one is lost another lists from the beginning, less the names
- * that had been told up to that place.
+ * ListingProgress: the entries returned so far from an open directory. An offset is valid only on the
+ * brick that issued it. If that brick disconnects, another lists from the start, skipping these entries.
  */
 
 import type { Dirent } from '@ashlar/core'
@@ -9,26 +8,26 @@ import type { Dirent } from '@ashlar/core'
 /** Names that are kept of one listing: some 30 MB. A longer one cannot be taken over. */
 const NAMES_MAX = 300_000
 
-export class Progress {
+export class ListingProgress {
   /** Names that other bricks have told, and their listing. */
   readonly #earlier: ReadonlySet<string> | undefined
-  readonly #before: Progress | undefined
+  readonly #before: ListingProgress | undefined
   /** What this brick has told: names with the places after them, in its order. */
   #told: Map<string, bigint> | undefined = new Map()
 
-  private constructor(earlier?: ReadonlySet<string>, before?: Progress) {
+  private constructor(earlier?: ReadonlySet<string>, before?: ListingProgress) {
     this.#earlier = earlier
     this.#before = before
   }
 
-  static begin(): Progress {
-    return new Progress()
+  static begin(): ListingProgress {
+    return new ListingProgress()
   }
 
   /** The listing of another brick in place of this one's from `offset` on; undefined: not known. */
-  takeOver(offset: bigint): Progress | undefined {
+  takeOver(offset: bigint): ListingProgress | undefined {
     const names = this.#upTo(offset)
-    return names === undefined ? undefined : new Progress(names, this)
+    return names === undefined ? undefined : new ListingProgress(names, this)
   }
 
   /** Whether `offset` is this brick's: a reader may go back to what the one before has told. */

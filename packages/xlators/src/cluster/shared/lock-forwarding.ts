@@ -1,7 +1,7 @@
 /**
- * Locks that layers above take: file locks of programs, and the locks of cluster/distribute. They are
- * taken on all bricks; those that wait are asked for without waiting first, and when somebody has one
- * of them, one brick after the other, so that two clients never wait for each other.
+ * Takes one lock on all children, and forwards the lock fops of upper layers that way. A blocking lock is
+ * first tried on all children in parallel. After a conflict it is released and then awaited on one child
+ * after another, so that two clients cannot deadlock.
  */
 
 import {
@@ -17,14 +17,16 @@ import {
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
-import { first, indices, type Members, NOBODY, only } from './members.ts'
-import { NO_QUORUM, type ReplicaSet, succeeded } from './replica-set.ts'
-import { failuresIn, worstOf } from './transaction/outcome.ts'
+import { type ChildMask, first, indices, NO_CHILDREN, only } from './child-mask.ts'
+import type { ChildSet } from './child-set.ts'
+import { failuresIn, NO_QUORUM, succeeded, worstOf } from './replies.ts'
 
-/** One lock, as each brick is asked for it. */
-interface LockAsking<R> {
+export type LockHow = 'try' | 'wait' | 'unlock'
+
+/** The requests for one lock on one child. */
+export interface LockRequests<R> {
   readonly waits: boolean
-  readonly ask: (child: Subvolume, how: 'try' | 'wait' | 'unlock') => Promise<R | Failure>
+  readonly ask: (child: Subvolume, how: LockHow) => Promise<R | Failure>
   /** For the bricks that did not grant it, once others have. */
   readonly whenBack?: (child: Subvolume) => Promise<unknown>
 }
@@ -32,91 +34,92 @@ interface LockAsking<R> {
 /** Attempts of a lock while bricks keep connecting and disconnecting; then ENOTCONN. */
 const ATTEMPTS_MAX = 32
 
-async function lockAll<R extends { readonly ok: true }>(
-  set: ReplicaSet,
-  asking: LockAsking<R>,
+/** Succeeds if a quorum grants the lock and no child reports a conflict. */
+export async function lockAll<R extends { readonly ok: true }>(
+  set: ChildSet,
+  requests: LockRequests<R>,
 ): Promise<R | Failure> {
   for (let attempt = 1; ; attempt++) {
     const { losses, up } = set
-    const reply = await askOnce(set, asking, up)
+    const reply = await lockOnce(set, requests, up)
     // Bricks that came and went while the lock was waited for may make up a quorum that was not asked.
-    const changed = set.up !== up || set.lostSince(losses) !== NOBODY
+    const changed = set.up !== up || set.lostSince(losses) !== NO_CHILDREN
     const unreached = !reply.ok && reply.errno === Errno.ENOTCONN
     if (!unreached || !changed || !set.hasQuorum(set.up) || attempt === ATTEMPTS_MAX) return reply
   }
 }
 
-async function askOnce<R extends { readonly ok: true }>(
-  set: ReplicaSet,
-  asking: LockAsking<R>,
-  members: Members,
+async function lockOnce<R extends { readonly ok: true }>(
+  set: ChildSet,
+  requests: LockRequests<R>,
+  members: ChildMask,
 ): Promise<R | Failure> {
   if (!set.hasQuorum(members)) return NO_QUORUM
-  const replies = await set.onAll(members, child => asking.ask(child, 'try'))
+  const replies = await set.onAll(members, child => requests.ask(child, 'try'))
   const granted = succeeded(replies)
   const failures = failuresIn(replies)
   const taken = failures.some(each => each.errno === Errno.EAGAIN)
   if (!taken && set.hasQuorum(granted)) {
-    await askWhenBack(set, asking, granted)
+    await requestOnReconnect(set, requests, granted)
     return replies[first(granted)] as R
   }
-  await giveBack(set, asking, granted)
+  await release(set, requests, granted)
   if (!taken) return worstOf(failures)
-  if (!asking.waits) return failure(Errno.EAGAIN)
-  return waitInTurn(set, asking, members)
+  if (!requests.waits) return failure(Errno.EAGAIN)
+  return waitInOrder(set, requests, members)
 }
 
-async function waitInTurn<R extends { readonly ok: true }>(
-  set: ReplicaSet,
-  asking: LockAsking<R>,
-  members: Members,
+async function waitInOrder<R extends { readonly ok: true }>(
+  set: ChildSet,
+  requests: LockRequests<R>,
+  members: ChildMask,
 ): Promise<R | Failure> {
-  let held = NOBODY
+  let held = NO_CHILDREN
   let reply: R | Failure = NO_QUORUM
   for (const index of indices(members)) {
-    const answer = await asking.ask(set.child(index), 'wait')
-    if (answer.ok) {
+    const result = await requests.ask(set.child(index), 'wait')
+    if (result.ok) {
       held |= only(index)
-      reply = answer
-    } else if (answer.errno === Errno.EINTR || answer.errno === Errno.EDEADLK) {
+      reply = result
+    } else if (result.errno === Errno.EINTR || result.errno === Errno.EDEADLK) {
       // The caller has given up.
-      await giveBack(set, asking, held)
-      return answer
+      await release(set, requests, held)
+      return result
     }
   }
   if (set.hasQuorum(held)) {
-    await askWhenBack(set, asking, held)
+    await requestOnReconnect(set, requests, held)
     return reply
   }
-  await giveBack(set, asking, held)
+  await release(set, requests, held)
   return reply.ok ? NO_QUORUM : reply
 }
 
-/** Else the lock would be nowhere when those that have it now are lost, and somebody else could get it. */
-async function askWhenBack<R>(
-  set: ReplicaSet,
-  { whenBack }: LockAsking<R>,
-  granted: Members,
+/** Otherwise the lock would vanish once the children that granted it disconnect. */
+async function requestOnReconnect<R>(
+  set: ChildSet,
+  { whenBack }: LockRequests<R>,
+  granted: ChildMask,
 ): Promise<void> {
   if (whenBack !== undefined) await set.onAll(set.all & ~granted, whenBack)
 }
 
-async function giveBack<R>(
-  set: ReplicaSet,
-  asking: LockAsking<R>,
-  members: Members,
+async function release<R>(
+  set: ChildSet,
+  requests: LockRequests<R>,
+  members: ChildMask,
 ): Promise<void> {
-  await set.onAll(members, child => asking.ask(child, 'unlock'))
+  await set.onAll(members, child => requests.ask(child, 'unlock'))
 }
 
-/** An unlock goes to everybody: a client takes locks again, for a brick that was away, unless it knows. */
+/** Sent to children that are down too: protocol/client would otherwise restore the lock on reconnect. */
 async function unlockEverywhere<R extends { readonly ok: true }>(
-  set: ReplicaSet,
+  set: ChildSet,
   call: (child: Subvolume) => Promise<R | Failure>,
 ): Promise<R | Failure> {
   const replies = await set.onAll(set.all, call)
   const done = succeeded(replies)
-  if (done !== NOBODY) return replies[first(done)] as R
+  if (done !== NO_CHILDREN) return replies[first(done)] as R
   return worstOf(failuresIn(replies))
 }
 
@@ -124,8 +127,8 @@ function unlocking(flock: Flock): Flock {
   return { ...flock, type: LockType.UNLCK }
 }
 
-/** Who is in the way of a lock. A brick that was away when that one was taken does not know of it. */
-async function holderOf(set: ReplicaSet, ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
+/** F_GETLK. A brick that was down when the conflicting lock was taken does not report it. */
+async function holderOf(set: ChildSet, ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
   const replies = await set.onAll(set.up, child => child.lk(ctx, args))
   const told = replies.filter(reply => reply?.ok === true)
   const holder = told.find(({ flock }) => flock.type !== LockType.UNLCK)
@@ -133,7 +136,7 @@ async function holderOf(set: ReplicaSet, ctx: Ctx, args: FopArgs['lk']): Promise
 }
 
 /** File locks of programs. */
-export async function lk(set: ReplicaSet, ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
+export async function lk(set: ChildSet, ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
   const { flock, command } = args
   if (command === LockCommand.GETLK) return holderOf(set, ctx, args)
   if (flock.type === LockType.UNLCK) {
@@ -158,7 +161,7 @@ export async function lk(set: ReplicaSet, ctx: Ctx, args: FopArgs['lk']): Promis
 type InodeLockArgs = FopArgs['inodelk'] | FopArgs['finodelk']
 
 function inodeLock(
-  set: ReplicaSet,
+  set: ChildSet,
   args: InodeLockArgs,
   call: (child: Subvolume, args: { command: number; flock: Flock }) => Promise<Reply<'inodelk'>>,
 ): Promise<Reply<'inodelk'>> {
@@ -175,7 +178,7 @@ function inodeLock(
 }
 
 export function inodelk(
-  set: ReplicaSet,
+  set: ChildSet,
   ctx: Ctx,
   args: FopArgs['inodelk'],
 ): Promise<Reply<'inodelk'>> {
@@ -185,7 +188,7 @@ export function inodelk(
 }
 
 export function finodelk(
-  set: ReplicaSet,
+  set: ChildSet,
   ctx: Ctx,
   args: FopArgs['finodelk'],
 ): Promise<Reply<'finodelk'>> {
@@ -197,7 +200,7 @@ export function finodelk(
 type EntryLockArgs = FopArgs['entrylk'] | FopArgs['fentrylk']
 
 function entryLock(
-  set: ReplicaSet,
+  set: ChildSet,
   args: EntryLockArgs,
   call: (child: Subvolume, command: number) => Promise<Reply<'entrylk'>>,
 ): Promise<Reply<'entrylk'>> {
@@ -219,7 +222,7 @@ function entryLock(
 }
 
 export function entrylk(
-  set: ReplicaSet,
+  set: ChildSet,
   ctx: Ctx,
   args: FopArgs['entrylk'],
 ): Promise<Reply<'entrylk'>> {
@@ -227,7 +230,7 @@ export function entrylk(
 }
 
 export function fentrylk(
-  set: ReplicaSet,
+  set: ChildSet,
   ctx: Ctx,
   args: FopArgs['fentrylk'],
 ): Promise<Reply<'fentrylk'>> {

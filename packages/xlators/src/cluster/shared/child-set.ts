@@ -1,0 +1,172 @@
+/**
+ * ChildSet: the children of a translator that sends each fop to several of them. Tracks which are
+ * connected, fans requests out, and issues lock owners. A subclass defines the quorum.
+ */
+
+import {
+  type Capabilities,
+  type Ctx,
+  type Env,
+  readLatin1,
+  ROOT_CTX,
+  type Subvolume,
+  type XlatorSelf,
+} from '@ashlar/core'
+import { onBehalfOf } from '../../delegation.ts'
+import {
+  allChildren,
+  type ChildMask,
+  has,
+  NO_CHILDREN,
+  only,
+  where,
+  without,
+} from './child-mask.ts'
+
+/** By child: the number of disconnects so far. */
+export type Losses = readonly number[]
+
+type AnySelf = Omit<XlatorSelf, 'options'>
+
+export abstract class ChildSet<Self extends AnySelf = AnySelf> {
+  readonly self: Self
+  readonly children: readonly Subvolume[]
+  readonly count: number
+  readonly all: ChildMask
+  /** The connected children. */
+  up: ChildMask = NO_CHILDREN
+  /** By child, as of its last connection. */
+  readonly capabilities: Capabilities[] = []
+  /** Incremented when a child connects or disconnects, which invalidates cached state. */
+  generation = 0
+  /** Incremented when a child connects. That child has none of the locks held on the others. */
+  arrivals = 0
+  readonly #losses: number[]
+  #lostAt = Number.NEGATIVE_INFINITY
+  #owners = 0
+  readonly #owner = Buffer.alloc(8)
+  #reported: ChildMask = NO_CHILDREN
+  #announced = false
+
+  constructor(self: Self) {
+    this.self = self
+    this.children = self.children
+    this.count = self.children.length
+    this.all = allChildren(this.count)
+    this.#losses = this.children.map(() => 0)
+  }
+
+  /** Whether an operation that succeeded on `members` is valid. */
+  abstract hasQuorum(members: ChildMask): boolean
+
+  get name(): string {
+    return this.self.name
+  }
+
+  get env(): Env {
+    return this.self.env
+  }
+
+  child(index: number): Subvolume {
+    return this.children[index] as Subvolume
+  }
+
+  supports(index: number, capability: keyof Capabilities): boolean {
+    return this.capabilities[index]?.[capability] === true
+  }
+
+  /** A compound takes one round trip to each of `members`. */
+  knowCompounds(members: ChildMask): boolean {
+    const capable = where(this.count, index => this.supports(index, 'compounds'))
+    return without(members, capable) === NO_CHILDREN
+  }
+
+  isUp(index: number): boolean {
+    return has(this.up, index)
+  }
+
+  /** A child has connected. */
+  gained(index: number): void {
+    this.up |= only(index)
+    this.generation += 1
+    this.arrivals += 1
+  }
+
+  /** A child has disconnected, which releases its locks and may lose its unsynced data. */
+  lost(index: number): void {
+    this.up = without(this.up, only(index))
+    this.generation += 1
+    this.#losses[index] = (this.#losses[index] as number) + 1
+    this.#lostAt = this.env.clock.monotonic()
+  }
+
+  lostWithin(ms: number): boolean {
+    return this.env.clock.monotonic() - this.#lostAt < ms
+  }
+
+  /** A snapshot for `lostSince`. */
+  get losses(): Losses {
+    return [...this.#losses]
+  }
+
+  /** The children that have disconnected since the snapshot, even if they have reconnected. */
+  lostSince(losses: Losses): ChildMask {
+    return where(this.count, index => this.#losses[index] !== losses[index])
+  }
+
+  /**
+   * Notifies the parents after an event of `from`. They get the first event once every child has
+   * reported, according to `serving`. After the first child-up they get `kind`.
+   */
+  report(
+    from: Subvolume,
+    serving: boolean,
+    kind: 'child-up' | 'child-down' | 'some-descendent-down' | undefined,
+  ): void {
+    this.#reported |= only(from.index)
+    if (this.#announced) {
+      if (kind !== undefined) this.self.notify({ kind })
+    } else if (this.#reported === this.all) {
+      this.#announced = serving
+      this.self.notify({ kind: serving ? 'child-up' : 'child-down' })
+    }
+  }
+
+  /** A lock owner that is unique in this process. */
+  nextOwner(): string {
+    this.#owners += 1
+    const owner = this.#owner
+    owner.writeUIntLE(this.#owners, 0, 6)
+    owner[6] = 0x52 // distinct from the kernel's owners and distribute's
+    owner[7] = this.self.graph.id & 0xff
+    return readLatin1(owner, 0, owner.length)
+  }
+
+  /** Calls all of `members` concurrently. Returns the replies by child, undefined for the others. */
+  onAll<R>(
+    members: ChildMask,
+    call: (child: Subvolume, index: number) => Promise<R>,
+  ): Promise<(R | undefined)[]> {
+    return new Promise((resolve, reject) => {
+      const replies: (R | undefined)[] = []
+      let left = 0
+      for (let index = 0; index < this.count; index += 1) {
+        replies.push(undefined)
+        if (!has(members, index)) continue
+        left += 1
+        call(this.child(index), index).then(reply => {
+          replies[index] = reply
+          left -= 1
+          if (left === 0) resolve(replies)
+        }, reject)
+      }
+      if (left === 0) resolve(replies)
+    })
+  }
+}
+
+/** The caller of a translator's own fops: root, acting for the user of `ctx`. */
+export function internalCtx(ctx: Ctx, lkOwner: string): Ctx {
+  const { pid, priority, client } = ctx
+  return { ...ROOT_CTX, groups: onBehalfOf(ctx), pid, priority, client, lkOwner }
+}
