@@ -9,10 +9,12 @@ import { TestVolume } from '../test-volume.ts'
 import { Dice } from '../dice.ts'
 import { Disk } from './disk.ts'
 import { healIndex } from './heal-index.ts'
+import { modelOf } from './models/index.ts'
 import { SimulatedNetwork } from './network.ts'
 import type { Plan } from './plan.ts'
 import { simulatedStorage } from './storage.ts'
 import { Timeline } from './timeline.ts'
+import { type Layer, layerText, type VolumeModel } from './volume-model.ts'
 
 const VOLUME = 'gv0'
 const PORT = 49_152
@@ -38,6 +40,7 @@ export interface SimulatedClient extends Host {
 
 export class SimulatedCluster {
   readonly plan: Plan
+  readonly model: VolumeModel
   readonly timeline = new Timeline()
   readonly network: SimulatedNetwork
   readonly bricks: SimulatedBrick[] = []
@@ -52,6 +55,7 @@ export class SimulatedCluster {
   /** `trace` gets a line for everything that is logged. */
   constructor(plan: Plan, trace: (text: string) => void) {
     this.plan = plan
+    this.model = modelOf(plan)
     this.#trace = trace
     this.network = new SimulatedNetwork({
       timeline: this.timeline,
@@ -72,7 +76,7 @@ export class SimulatedCluster {
       this.bricks.push(brick)
       await this.startBrick(i)
     }
-    this.#daemon = await this.#join('healer', 'yes')
+    this.#daemon = await this.#join('healer', true)
     for (let i = 0; i < this.plan.clients; i++) await this.addClient()
   }
 
@@ -90,11 +94,10 @@ export class SimulatedCluster {
     if (brick.volume !== undefined) return
     brick.up = true
     brick.life += 1
-    const arbiter = this.plan.arbiter && index % this.plan.setSize === this.plan.setSize - 1
-    const below = arbiter ? 'arbiter' : 'storage'
-    const layer = arbiter
-      ? 'volume arbiter\n  type features/arbiter\n  subvolumes storage\nend-volume\n'
-      : ''
+    const type = this.model.brickLayer(index)
+    const below = type?.split('/')[1] ?? 'storage'
+    const layer =
+      type === undefined ? '' : `${layerText({ name: below, type, subvolumes: ['storage'] })}\n`
     brick.volume = await TestVolume.start({
       brick: true,
       env: this.#env(brick),
@@ -143,7 +146,7 @@ end-volume`,
   }
 
   async addClient(): Promise<SimulatedClient> {
-    const client = await this.#join(`client-${this.#joined++}`, 'off')
+    const client = await this.#join(`client-${this.#joined++}`, false)
     this.clients.push(client)
     return client
   }
@@ -162,8 +165,8 @@ end-volume`,
   /** The healers of all sets, as the daemon has them. */
   get healers(): Healer[] {
     const { graph } = this.healer.volume
-    return Array.from({ length: this.plan.sets }, (_, set) => {
-      const xlator = graph.xlator(`${VOLUME}-replicate-${set}`)
+    return this.#setLayers(true).map(({ name }) => {
+      const xlator = graph.xlator(name)
       return (xlator === undefined ? undefined : healerOf(xlator)) as Healer
     })
   }
@@ -213,7 +216,7 @@ end-volume`,
     }
   }
 
-  async #join(name: string, daemon: 'yes' | 'off'): Promise<SimulatedClient> {
+  async #join(name: string, daemon: boolean): Promise<SimulatedClient> {
     const host = this.#host(name)
     host.life = 1
     const volume = new TestVolume({
@@ -228,49 +231,45 @@ end-volume`,
     return Object.assign(host, { volume })
   }
 
-  #clientVolfile(daemon: 'yes' | 'off'): string {
-    const { plan } = this
-    const parts = this.bricks.map(
-      (brick, index) => `volume ${this.childName(index)}
-  type protocol/client
-  option remote-host ${brick.name}
-  option remote-port ${PORT}
-  option remote-subvolume index
-  option ping-timeout ${PING_TIMEOUT_SEC}
-end-volume`,
-    )
-    const options = Object.entries(plan.options).map(([key, value]) => `  option ${key} ${value}`)
-    const sets: string[] = []
-    for (let set = 0; set < plan.sets; set++) {
-      const first = set * plan.setSize
-      const members = Array.from({ length: plan.setSize }, (_, i) => this.childName(first + i))
-      sets.push(`${VOLUME}-replicate-${set}`)
-      parts.push(`volume ${VOLUME}-replicate-${set}
-  type cluster/replicate
-  option afr-pending-xattr ${members.join(',')}
-  option volume-id ${this.#volumeId}
-  option iam-self-heal-daemon ${daemon}
-${options.join('\n')}
-  subvolumes ${members.join(' ')}
-end-volume`)
+  #setLayers(daemon: boolean): Layer[] {
+    const { sets, setSize } = this.plan
+    return Array.from({ length: sets }, (_, index) => {
+      const members = Array.from({ length: setSize }, (_, i) => this.childName(index * setSize + i))
+      return this.model.setLayer({
+        volume: VOLUME,
+        volumeId: this.#volumeId,
+        index,
+        members,
+        daemon,
+      })
+    })
+  }
+
+  #clientVolfile(daemon: boolean): string {
+    const layers: Layer[] = this.bricks.map((brick, index) => ({
+      name: this.childName(index),
+      type: 'protocol/client',
+      options: {
+        'remote-host': brick.name,
+        'remote-port': String(PORT),
+        'remote-subvolume': 'index',
+        'ping-timeout': String(PING_TIMEOUT_SEC),
+      },
+      subvolumes: [],
+    }))
+    let tops: string[] = []
+    const stack = (next: readonly Layer[]): void => {
+      layers.push(...next)
+      if (next.length > 0) tops = next.map(layer => layer.name)
     }
-    if (daemon === 'yes') {
-      parts.push(`volume glustershd
-  type debug/io-stats
-  subvolumes ${sets.join(' ')}
-end-volume`)
-      return parts.join('\n')
+    const over = (name: string, type: string): void => stack([{ name, type, subvolumes: tops }])
+    stack(this.#setLayers(daemon))
+    if (daemon) over('glustershd', 'debug/io-stats')
+    else {
+      stack(this.model.groupLayers(VOLUME, tops))
+      if (tops.length > 1) over(`${VOLUME}-dht`, 'cluster/distribute')
+      over(`${VOLUME}-utime`, 'features/utime')
     }
-    if (plan.sets > 1) {
-      parts.push(`volume ${VOLUME}-dht
-  type cluster/distribute
-  subvolumes ${sets.join(' ')}
-end-volume`)
-    }
-    parts.push(`volume ${VOLUME}-utime
-  type features/utime
-  subvolumes ${plan.sets > 1 ? `${VOLUME}-dht` : sets[0]}
-end-volume`)
-    return parts.join('\n')
+    return layers.map(layerText).join('\n')
   }
 }

@@ -11,6 +11,7 @@ export const SHAPES = ['replica-2', 'replica-2-quorum', 'replica-3', 'arbiter', 
  * and an arbiter, where an empty brick takes the place of one before anything else goes wrong.
  * `blackout`: three copies, or two and an arbiter; all bricks and all clients are killed at one moment.
  * `server`: three copies, and a machine that has one of them and the clients loses its power.
+ * `striped`: a stripe of two or three replica sets. `striped-distributed`: two such stripes.
  */
 export const ASKED_SHAPES = [
   'replica-4',
@@ -19,6 +20,8 @@ export const ASKED_SHAPES = [
   'replaced',
   'blackout',
   'server',
+  'striped',
+  'striped-distributed',
 ] as const
 export type Shape = (typeof SHAPES)[number] | (typeof ASKED_SHAPES)[number]
 
@@ -35,6 +38,12 @@ export const TROUBLES = [
 ] as const
 export type Trouble = (typeof TROUBLES)[number]
 
+export interface StripePlan {
+  /** Sets under one stripe translator. */
+  readonly count: number
+  readonly coalesce: boolean
+}
+
 export interface Plan {
   readonly seed: number
   readonly shape: Shape
@@ -47,6 +56,7 @@ export interface Plan {
   /** Bricks of each set. */
   readonly setSize: number
   readonly sets: number
+  readonly stripe: StripePlan | undefined
   readonly arbiter: boolean
   readonly quorum: boolean
   readonly crowded: boolean
@@ -77,6 +87,8 @@ const SET_SIZES: Readonly<Record<Shape, number>> = {
   replaced: 3,
   blackout: 3,
   server: 3,
+  striped: 3,
+  'striped-distributed': 3,
 }
 
 /** Kinds of which the seed does not choose the troubles. */
@@ -109,10 +121,14 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
     options['metadata-self-heal'] = 'on'
     options['entry-self-heal'] = 'on'
   }
-  const arbiter = shape === 'arbiter' || ((replaced || blackout) && dice.chance(0.4))
+  const stripe = shape.startsWith('striped')
+    ? { count: dice.chance(0.8) ? 2 : 3, coalesce: dice.chance(0.7) }
+    : undefined
+  const arbiter =
+    shape === 'arbiter' || ((replaced || blackout || stripe !== undefined) && dice.chance(0.4))
   if (arbiter) options['arbiter-count'] = '1'
   // A write that half of four bricks have is acknowledged: one of those may not lose it.
-  const sturdy = shape === 'replica-3' || shape === 'replica-5'
+  const sturdy = shape === 'replica-3' || shape === 'replica-5' || (shape === 'striped' && !arbiter)
   const possible = TROUBLES.filter(each => each !== 'power' || sturdy)
   const usual = OWN_TROUBLES[shape] ?? possible.filter(() => dice.chance(0.45))
   const chosen = wishes.troubles ?? usual
@@ -127,7 +143,8 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
     troubles,
     incidents: troubles.length === 0 ? 0 : (crowded ? 5 : 1) + dice.integer(6),
     setSize,
-    sets: shape === 'two-sets' ? 2 : 1,
+    sets: (shape === 'two-sets' || shape === 'striped-distributed' ? 2 : 1) * (stripe?.count ?? 1),
+    stripe,
     arbiter,
     quorum,
     crowded,
@@ -141,5 +158,7 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
 /** One line for people. */
 export function planText(plan: Plan): string {
   const options = Object.entries(plan.options).map(([key, value]) => `${key}=${value}`)
+  if (plan.stripe !== undefined)
+    options.push(`stripe-count=${plan.stripe.count}`, `coalesce=${plan.stripe.coalesce}`)
   return `${plan.shape}, ${plan.clients} clients, ~${plan.operations} operations each, ${plan.incidents} incidents of ${plan.troubles.join('+') || 'nothing'}; ${options.join(' ')}`
 }

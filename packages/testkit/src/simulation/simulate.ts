@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto'
 import { type SimulatedClient, SimulatedCluster } from './cluster.ts'
-import { differences, heldLocks, treeOf } from './copies.ts'
+import { heldLocks, treeOf } from './copies.ts'
 import { Dice } from '../dice.ts'
 import { blockRegister, History, nameRegister, valuesOf } from './history.ts'
 import { Incidents } from './incidents.ts'
@@ -69,7 +69,7 @@ class Run {
     this.#history.note(`seed ${this.#plan.seed}: ${planText(this.#plan)}`)
     await this.#cluster.start()
     await timeline.run(timeline.now + 200)
-    if (this.#plan.sets > 1) await this.#layRoot()
+    if (this.#cluster.model.subvolumes > 1) await this.#layRoot()
     for (const client of this.#cluster.clients) this.#work(client)
     const incidents = new Incidents({
       cluster: this.#cluster,
@@ -114,7 +114,7 @@ class Run {
       history: this.#history,
       dice,
       operations: Math.ceil(this.#plan.operations * dice.between(0.6, 1.2)),
-      complete: this.#plan.sets === 1 && !this.#plan.arbiter,
+      complete: this.#cluster.model.subvolumes === 1 && !this.#plan.arbiter,
       manner: this.#plan.manner,
     })
     this.#workloads.push(workload)
@@ -140,17 +140,21 @@ class Run {
       .catch((bug: unknown) => this.#log(` C ${String(bug)}`))
   }
 
+  #differences(): string[] {
+    return this.#cluster.model.differences(this.#cluster)
+  }
+
   /** Lets the healer do its work, until nothing differs any more. */
   async #settle(): Promise<void> {
     const { timeline } = this.#cluster
     for (let look = 0; look < LOOKS_MAX; look++) {
       await timeline.run(timeline.now + LOOK_MS)
-      if (differences(this.#cluster).length === 0 && heldLocks(this.#cluster).length === 0) return
+      if (this.#differences().length === 0 && heldLocks(this.#cluster).length === 0) return
       if (look === FULL_AFTER) {
         this.#history.note('--- full heal')
         if (this.#plan.blackout)
           this.#problems.push('without a full heal the copies stay different')
-        for (const found of differences(this.#cluster)) this.#history.note(`  ${found}`)
+        for (const found of this.#differences()) this.#history.note(`  ${found}`)
         for (const healer of this.#cluster.healers) healer.healFull()
       }
     }
@@ -160,7 +164,7 @@ class Run {
     const problems = this.#problems
     problems.push(...checkReads(this.#history, this.#slackMs))
     problems.push(...heldLocks(this.#cluster))
-    const differing = differences(this.#cluster)
+    const differing = this.#differences()
     if (!this.#promises) problems.push(...(await this.#untold(differing)))
     else if (differing.length > 0) problems.push(...differing)
     else problems.push(...this.#checkState())
@@ -211,23 +215,19 @@ class Run {
     const names = new Set<string>()
     for (const operation of this.#history.operations)
       for (const register of operation.writes.keys()) names.add(register)
-    for (let set = 0; set < this.#plan.sets; set++) {
-      const brick = this.#cluster.brick(set * this.#plan.setSize)
-      for (const file of brick.disk.store.files()) {
-        const gfid = file.gfidText
-        // Distribute's pointers to a file of another set have its gfid and none of its content.
-        const pointer = file.xattrs.has('trusted.glusterfs.dht.linkto')
-        if (file.isRegular && !pointer) {
-          const content = file.pages.read(0, file.pages.size)
-          for (const [block, value] of valuesOf(content).entries())
-            if (names.has(blockRegister(gfid, block))) look(blockRegister(gfid, block), value)
-        }
-        if (!file.isDirectory || this.#plan.sets > 1) continue
-        for (const register of names) {
-          const [directory, , name] = register.split(' ') as [string, string, string]
-          if (directory !== gfid || register !== nameRegister(gfid, name)) continue
-          look(register, file.entries.get(name)?.file.gfidText ?? '-')
-        }
+    const { model } = this.#cluster
+    const { contents, directories, problems } = model.stored(this.#cluster)
+    found.push(...problems)
+    for (const [gfid, content] of contents) {
+      for (const [block, value] of valuesOf(content).entries())
+        if (names.has(blockRegister(gfid, block))) look(blockRegister(gfid, block), value)
+    }
+    // With several subvolumes, no one of them has all entries of a directory.
+    for (const { gfidText: gfid, entries } of model.subvolumes > 1 ? [] : directories) {
+      for (const register of names) {
+        const [directory, , name] = register.split(' ') as [string, string, string]
+        if (directory !== gfid || register !== nameRegister(gfid, name)) continue
+        look(register, entries.get(name)?.file.gfidText ?? '-')
       }
     }
     return found

@@ -17,6 +17,7 @@ import {
   type Fd,
   type FopArgs,
   type FopName,
+  globRegExp,
   type Iatt,
   inodeLoc,
   type Loc,
@@ -382,6 +383,10 @@ function answer(file: MemoryFile, xdata: Dict | undefined): Dict | undefined {
     const value = file.xattrs.get(key)
     if (value !== undefined) reply.setBytes(key, value)
     else if (key === SIZE) reply.setUint(key, file.pages.size)
+    else if (key.includes('*')) {
+      const pattern = globRegExp(key)
+      for (const [name, bytes] of file.xattrs) if (pattern.test(name)) reply.setBytes(name, bytes)
+    }
   }
   return reply.size === 0 ? undefined : reply
 }

@@ -282,7 +282,7 @@ export class Workload {
     if (reply.ok && gfidText(reply.stat.gfid) !== gfid)
       operation.writes.set(target, gfidText(reply.stat.gfid))
     // If both are names of one file nothing is renamed, and the answer does not tell.
-    operation.unsure = reply.ok && !reply.stat.isDirectory && reply.stat.nlink > 1
+    operation.unsure = reply.ok && !reply.stat.isDirectory && reply.stat.nlink !== 1
     this.#end(operation, errnoOf(reply), gfid.slice(0, 8))
   }
 
