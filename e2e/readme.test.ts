@@ -26,8 +26,8 @@ async function inMachine(script: string): Promise<string> {
 
 describe('README', () => {
   test('has the commands that are tested', () => {
-    expect(BLOCKS).toHaveLength(3)
-    // e2e/quick-start.test.ts runs the first, and the second is what runs this test.
+    expect(BLOCKS).toHaveLength(4)
+    // e2e/quick-start.test.ts runs the first, e2e/pool.test.ts the last, and the second is what runs this test.
     expect(BLOCKS[0]).toBe('npm start\n')
     expect(BLOCKS[1]).toBe('npm test\n')
   })

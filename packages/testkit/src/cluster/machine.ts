@@ -90,6 +90,11 @@ export class Machine implements AsyncDisposable {
     }
   }
 
+  /** Pid of the machine's first process, which has its namespaces. */
+  get pid(): number {
+    return this.#first
+  }
+
   /** Where the outside finds a path of the machine. */
   path(inside: string): string {
     return `/proc/${this.#first}/root${inside}`

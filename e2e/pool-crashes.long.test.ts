@@ -1,0 +1,171 @@
+/** glusterd is killed at every step of a command. The command must end up finished or undone. */
+
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { describe, expect, test } from 'vitest'
+
+const WAIT_MS_MAX = 60_000
+const WITH_CRASH_POINT = 'NODE_OPTIONS="--import $PWD/e2e/crash-point.mjs"'
+
+async function boot(pool: TestPool, count: number) {
+  const servers = Array.from({ length: count }, (_, n) => pool.server(n + 1))
+  await Promise.all(servers.map(server => server.powerOn()))
+  await Promise.all(servers.map(server => server.startGlusterd('', WITH_CRASH_POINT)))
+  return servers as [TestServer, TestServer, TestServer]
+}
+
+/**
+ * Runs `command` with the victim's crash point at 1, 2, … until it passes them all. `check` runs
+ * after each restart and must restore the starting state. Returns what the checks returned.
+ */
+async function atEveryStep(
+  victim: TestServer,
+  command: (step: number) => Promise<unknown>,
+  check: (step: number) => Promise<'finished' | 'undone'>,
+) {
+  const countdown = victim.machine.path('/run/crash-point')
+  const outcomes = new Set<string>()
+  for (let step = 1; ; step++) {
+    writeFileSync(countdown, String(step))
+    await command(step)
+    const crashed = !existsSync(countdown)
+    rmSync(countdown, { force: true })
+    if (crashed) await victim.startGlusterd('', WITH_CRASH_POINT)
+    const outcome = await check(step)
+    if (crashed) outcomes.add(outcome)
+    else {
+      expect(outcome).toBe('finished')
+      return [...outcomes].toSorted()
+    }
+  }
+}
+
+/** Waits until no operation or claim is left and all copies are the same. */
+function quiet(servers: readonly TestServer[]) {
+  return until('no operation is left', WAIT_MS_MAX, async () => {
+    const statuses = await Promise.all(servers.map(server => server.status()))
+    const busy = servers.some(({ disk }) => {
+      const copy = `${disk}/state/pool/state.json`
+      const operation = existsSync(copy) && readFileSync(copy, 'utf8').includes('"ops/')
+      return operation || existsSync(`${disk}/state/pool/claims.json`)
+    })
+    const connected = statuses.every(status => status.servers.every(each => each.connected))
+    return !busy && connected && new Set(statuses.map(status => status.generation)).size === 1
+  })
+}
+
+/** Waits until the two servers agree on whether `other` is a member, and returns that. */
+async function membership(member: TestServer, other: TestServer, others: number) {
+  type Peers = { state: number; connected: boolean }[]
+  const { joined } = await until('both agree', WAIT_MS_MAX, async () => {
+    const [here, there] = [await member.get<Peers>('/peers'), await other.get<Peers>('/peers')]
+    if ([...here, ...there].some(peer => peer.state !== 3 || !peer.connected)) return false
+    if (here.length === others + 1 && there.length === others + 1) return { joined: true }
+    const alone = (await other.status()).store === 'files'
+    const dissolved = others > 0 || (await member.status()).store === 'files'
+    return here.length === others && alone && dissolved && { joined: false }
+  })
+  return joined
+}
+
+describe.skipIf(poolSkipReason() !== undefined)('a crash of glusterd', { timeout: 900_000 }, () => {
+  test.each([1, 2])('on server%i during the first probe', async victim => {
+    await using pool = await TestPool.create()
+    const [first, second] = await boot(pool, 2)
+    const outcomes = await atEveryStep(
+      pool.server(victim),
+      () => first.attempt('peer probe server2'),
+      async () => {
+        if (!(await membership(first, second, 0))) return 'undone'
+        await first.gluster('peer detach server2')
+        return 'finished'
+      },
+    )
+    expect(outcomes).toEqual(['finished', 'undone'])
+  })
+
+  test.each([1, 3])('on server%i during the detach of a voter', async victim => {
+    await using pool = await TestPool.create()
+    const [first, , third] = await boot(pool, 3)
+    await first.gluster('peer probe server2')
+    const join = async () => {
+      await first.gluster('peer probe server3')
+      await first.settled(3, 3)
+    }
+    await join()
+    const outcomes = await atEveryStep(
+      pool.server(victim),
+      () => first.attempt('peer detach server3'),
+      async () => {
+        if (await membership(first, third, 1)) return 'undone'
+        await first.settled(2, 1)
+        await join()
+        return 'finished'
+      },
+    )
+    expect(outcomes).toContain('finished')
+  })
+
+  test.each([1, 2])('on server%i during create', async victim => {
+    await using pool = await TestPool.create()
+    const [first, second] = await boot(pool, 2)
+    await first.gluster('peer probe server2')
+    const create = (step: number) =>
+      `volume create v${step} replica 2 server1:/data/v${step} server2:/data/v${step}`
+    const outcomes = await atEveryStep(
+      pool.server(victim),
+      step => first.attempt(create(step)),
+      async step => {
+        await quiet([first, second])
+        const listed = (await second.gluster('volume list')).split('\n').includes(`v${step}`)
+        const directories = [first, second].map(({ disk }) => existsSync(`${disk}/data/v${step}`))
+        expect(directories).toEqual([listed, listed])
+        if (!listed) await first.gluster(create(step))
+        return listed ? 'finished' : 'undone'
+      },
+    )
+    expect(outcomes).toEqual(['finished', 'undone'])
+  })
+
+  test.each([
+    { servers: 1, victim: 1 },
+    { servers: 2, victim: 1 },
+    { servers: 2, victim: 2 },
+  ])('on server$victim of $servers during replace-brick', async ({ servers: count, victim }) => {
+    await using pool = await TestPool.create()
+    const servers = await boot(pool, count)
+    const [first, host] = [pool.server(1), pool.server(count)]
+    if (count > 1) await first.gluster('peer probe server2')
+    let current = '/data/b0'
+    await first.gluster(
+      `volume create gv0 replica 2 ${host.name}:${current} server1:/data/other force`,
+    )
+    await first.gluster('volume start gv0')
+    await first.sh(
+      'glusterfs -s server1 --volfile-id gv0 /mnt; mkdir /mnt/d; echo kept > /mnt/d/f; sync /mnt/d/f',
+    )
+    const outcomes = await atEveryStep(
+      pool.server(victim),
+      step =>
+        first.attempt(
+          `volume replace-brick gv0 ${host.name}:${current} ${host.name}:/data/b${step} commit force`,
+        ),
+      async step => {
+        await quiet(servers)
+        const { bricks } = await first.get<{ bricks: { path: string }[] }>('/volumes/gv0')
+        const finished = bricks[0]?.path === `/data/b${step}`
+        if (finished) current = `/data/b${step}`
+        else expect(existsSync(`${host.disk}/data/b${step}`)).toBe(false)
+        await until('both bricks run', WAIT_MS_MAX, async () =>
+          (await first.online('gv0')).every(Boolean),
+        )
+        await first.healed('gv0')
+        expect(readFileSync(`${host.disk}${current}/d/f`, 'utf8')).toBe('kept\n')
+        expect(await first.sh('cat /mnt/d/f')).toBe('kept\n')
+        expect(Number(await host.sh("pgrep -fc -- '--brick-name /data/[b]'"))).toBe(1)
+        return finished ? 'finished' : 'undone'
+      },
+    )
+    expect(outcomes).toEqual(['finished', 'undone'])
+  })
+})

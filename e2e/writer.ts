@@ -1,0 +1,38 @@
+/** A program that writes to a mount of a TestPool while servers fail, and what it was acknowledged. */
+
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type TestServer, until } from '@ashlar/testkit'
+
+export function startWriter(client: TestServer, directory = '/mnt') {
+  const [log, stop] = [join(client.disk, 'writer.log'), join(client.disk, 'writer.stop')]
+  writeFileSync(log, '')
+  const timeoutMs = 600_000
+  const done = client.machine.script(`node e2e/writer.mjs ${directory} ${log} ${stop}`, {
+    timeoutMs,
+  })
+  // A failed test powers the client off under the writer.
+  done.catch(() => undefined)
+  const lines = () => readFileSync(log, 'utf8').split('\n').slice(0, -1)
+  const acknowledged = () => lines().filter(line => !line.startsWith('error'))
+  return {
+    /** Waits for some more acknowledged files. */
+    async progress() {
+      const before = acknowledged().length
+      await until('the writer makes progress', 90_000, () => acknowledged().length >= before + 5)
+    },
+    async stop() {
+      writeFileSync(stop, '')
+      await done
+      return { names: acknowledged(), errors: lines().filter(line => line.startsWith('error')) }
+    },
+  }
+}
+
+/** The files that a brick lacks or has with wrong content. `brick` is below /data. */
+export function damagedFiles(server: TestServer, brick: string, names: readonly string[]) {
+  return names.filter(name => {
+    const file = join(server.disk, brick, name)
+    return !existsSync(file) || readFileSync(file, 'utf8') !== name.repeat(1000)
+  })
+}
