@@ -7,8 +7,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import {
+  etcdSkipReason,
   isMounted,
   longOnly,
+  mountsBelow,
   processesOf,
   run,
   signal,
@@ -106,7 +108,7 @@ async function started(quick: Started): Promise<void> {
 afterEach(async () => {
   for (const child of running.splice(0)) if (child.exitCode === null) signal(child.pid, 'SIGKILL')
   for (const home of homes.splice(0)) {
-    if (isMounted(join(home, 'mnt'))) await unmountPath(join(home, 'mnt'), true)
+    for (const path of mountsBelow(home)) await unmountPath(path, true)
     for (const pid of processesOf(home)) signal(pid, 'SIGKILL')
     rmSync(home, { recursive: true, force: true })
   }
@@ -341,4 +343,30 @@ exec setpriv --reuid=${NOBODY} --regid=${NOBODY} --clear-groups bash -c '
     expect(out.trim().split('\n')).toEqual(['mine', String(NOBODY), 'ended 0', '0'])
     expect(processesOf(join(home, 'state'))).toEqual([])
   })
+})
+
+longOnly(describe)('npm start -- --servers 3', () => {
+  test.skipIf((obstacle ?? etcdSkipReason()) !== undefined)(
+    'runs a pool whose printed commands work, and finds it again',
+    async () => {
+      const home = makeHome()
+      const pool = join(home, 'pool-of-3')
+      const first = start(home, [...QUICK, '--servers', '3'])
+      await started(first)
+      const commands = first.output().match(/^ {2}\S.*$/gm) as string[]
+      expect(await succeed('bash', ['-ec', commands.join('\n')])).toContain('Quorum: yes')
+      await until('the restarted server is healed', START_MS_MAX, () =>
+        fs
+          .readFile(join(pool, 'server3/brick/meanwhile'), 'utf8')
+          .then(text => text === 'written\n'),
+      )
+      expect(await first.end('SIGINT')).toBe(0)
+      expect(processesOf(home)).toEqual([])
+
+      const second = start(home, [...QUICK, '--servers', '3'])
+      await started(second)
+      expect(await fs.readFile(join(pool, 'mnt/meanwhile'), 'utf8')).toBe('written\n')
+      expect(await second.end('SIGINT')).toBe(0)
+    },
+  )
 })

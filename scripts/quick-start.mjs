@@ -2,12 +2,21 @@
 //
 // Starts glusterd with all its state in one folder, creates a volume of three copies there (or finds
 // it again), mounts it, and says what to do next. At the end everything is taken down: no
-// mount and no process is left, the data stays for the next start.
+// mount and no process is left, the data stays for the next start. With `--servers N` it runs a pool
+// of N servers instead of one.
+import { parseArgs } from 'node:util'
 import { openHome } from './quick-start/home.mjs'
 import { brickHost, isFree, listeningPort } from './quick-start/network.mjs'
 import { Problem, startDaemon } from './quick-start/programs.mjs'
 import { checkFuse, mountVolume, unmountVolume } from './quick-start/mount.mjs'
 import { nextSteps } from './quick-start/next-steps.mjs'
+import {
+  closePool,
+  openPool,
+  poolNextSteps,
+  poolServers,
+  SERVERS_MAX,
+} from './quick-start/pool.mjs'
 import { claim, clearLeftovers } from './quick-start/running.mjs'
 import { closeVolumes, openVolumes, VOLUME } from './quick-start/volumes.mjs'
 
@@ -23,14 +32,40 @@ const undo = []
 let ending
 
 async function main() {
+  const { servers } = parseOptions()
   checkFuse()
-  const home = openHome()
+  const home = openHome(servers)
   const release = claim(home)
   undo.push(release)
   await clearLeftovers(home)
-
-  const host = await brickHost()
   say(`State and data: ${home.path}`)
+  return servers === 1 ? runServer(home) : runPool(home, poolServers(home, servers))
+}
+
+function parseOptions() {
+  const usage = `Usage: npm start -- [--servers 1..${SERVERS_MAX}]`
+  let values
+  try {
+    ;({ values } = parseArgs({ options: { servers: { type: 'string', default: '1' } } }))
+  } catch (error) {
+    throw new Problem(`${error.message}\n${usage}`)
+  }
+  const servers = Number(values.servers)
+  if (Number.isInteger(servers) && servers >= 1 && servers <= SERVERS_MAX) return { servers }
+  throw new Problem(usage)
+}
+
+async function runPool(home, servers) {
+  await closePool(servers)
+  undo.push(() => closePool(servers))
+  const port = await openPool(home, servers, say)
+  undo.push(() => unmountVolume(home, say))
+  await mountVolume(home, { host: servers[0].address, port, volume: VOLUME })
+  if (ending === undefined) say(poolNextSteps(home, servers, port))
+}
+
+async function runServer(home) {
+  const host = await brickHost()
   const first = await startListening(home)
   const { port } = first
   let { daemon } = first

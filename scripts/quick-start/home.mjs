@@ -11,34 +11,48 @@ const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url)).replace(/\/$/,
 /** Bytes that a unix socket's path may have, less the longest name that we put into a folder. */
 const SOCKET_FOLDER_BYTES_MAX = 107 - '/0123456789abcdef0123456789abcdef.socket'.length
 
-/** Where everything is; makes the folders that are missing. */
-export function openHome() {
-  const path = resolve(process.env.ASHLAR_HOME ?? join(CHECKOUT, '.ashlar'))
+/** All paths of a run; creates the directories. A pool has a subdirectory for each size. */
+export function openHome(servers = 1) {
+  const root = resolve(process.env.ASHLAR_HOME ?? join(CHECKOUT, '.ashlar'))
+  const path = servers === 1 ? root : join(root, `pool-of-${servers}`)
   const home = {
-    path,
-    bin: join(CHECKOUT, 'bin'),
-    work: join(path, 'glusterd'),
-    run: runFolder(path),
-    log: join(path, 'log'),
+    ...serverHome(path),
     bricks: ['bricks/1', 'bricks/2', 'bricks/3'].map(brick => join(path, brick)),
     mount: join(path, 'mnt'),
     pidFile: join(path, 'quick-start.pid'),
     stoppedFile: join(path, 'stopped-volumes'),
-    daemonPidFile: join(path, 'glusterd.pid'),
-    daemonLog: join(path, 'log/glusterd.log'),
     mountPidFile: join(path, 'mount.pid'),
     mountLog: join(path, 'log/mount.log'),
   }
-  home.apiSocket = join(home.run, 'glusterd-api.sock')
+  if (servers === 1) createFolders(path, home.bricks)
+  return home
+}
+
+/** The paths of one glusterd below `path`; creates the directories. */
+export function serverHome(path) {
+  const run = runFolder(path)
+  const server = {
+    path,
+    bin: join(CHECKOUT, 'bin'),
+    work: join(path, 'glusterd'),
+    run,
+    log: join(path, 'log'),
+    apiSocket: join(run, 'glusterd-api.sock'),
+    daemonPidFile: join(path, 'glusterd.pid'),
+    daemonLog: join(path, 'log/glusterd.log'),
+  }
+  createFolders(path, [server.work, server.run, server.log])
+  return server
+}
+
+function createFolders(path, folders) {
   try {
-    for (const folder of [home.work, home.run, home.log, ...home.bricks])
-      mkdirSync(folder, { recursive: true })
+    for (const folder of folders) mkdirSync(folder, { recursive: true })
   } catch (error) {
     throw new Problem(
       `${path} cannot be used: ${error.code}. Name another folder with ASHLAR_HOME=/some/folder`,
     )
   }
-  return home
 }
 
 /** Sockets need a short path: a deep home keeps them in the system's temporary folder. */

@@ -11,6 +11,15 @@ export async function listeningPort() {
   return (await tryPort(GLUSTERD_PORT)) ?? (await tryPort(0))
 }
 
+/** The first of four consecutive free ports, as the glusterds of a pool need them. */
+export async function freePortBlock() {
+  for (let port = GLUSTERD_PORT; port < GLUSTERD_PORT + 1000; port += 10) {
+    const free = await Promise.all([0, 1, 2, 3].map(offset => isFree(port + offset)))
+    if (free.every(Boolean)) return port
+  }
+  throw new Problem(`There are no four consecutive free ports near ${GLUSTERD_PORT}.`)
+}
+
 /** Nobody listens on the port. */
 export async function isFree(port) {
   return (await tryPort(port)) !== undefined

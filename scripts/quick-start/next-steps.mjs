@@ -37,6 +37,6 @@ Ctrl-C ends it. The data stays in ${home.path}.`
 }
 
 /** A path as one word of a shell. */
-function word(path) {
-  return /^[\w./+:@-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`
+export function word(path) {
+  return /^[\w./+:@=-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`
 }
