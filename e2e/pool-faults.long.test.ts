@@ -51,6 +51,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     await first.boot()
     await until('server1 catches up', WAIT_MS_MAX, async () => (await note(first)) === 'while-away')
     await first.settled(count, count)
+    await first.healed('gv0')
 
     // A minority changes nothing, and keeps serving its bricks and volfiles.
     const minority = servers.slice(0, (count - 1) / 2)

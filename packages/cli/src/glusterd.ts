@@ -5,7 +5,7 @@
 
 import { spawn } from 'node:child_process'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { dirname, join, resolve as resolvePath } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type Env, type Log, parseLogLevel, systemClock, systemRandom } from '@ashlar/core'
 import { Glusterd, type Settings } from '@ashlar/glusterd'
@@ -75,7 +75,8 @@ async function serve(flags: Flags, terminal: Terminal): Promise<number> {
     return 1
   }
   const { settings, unknown } = configured
-  const logFile = flags.debug === true ? '-' : (flags['log-file'] ?? defaultLog(settings))
+  const named = flags.debug === true ? '-' : (flags['log-file'] ?? defaultLog(settings))
+  const logFile = named === '-' ? named : resolvePath(named)
   const level = flags.debug === true ? 'debug' : parseLogLevel(flags['log-level'] ?? 'INFO')
   if (level === undefined) {
     terminal.err(`glusterd: '${flags['log-level']}' is not a log level`)
@@ -96,7 +97,9 @@ async function serve(flags: Flags, terminal: Terminal): Promise<number> {
     network: tcpNetwork(socketCalls),
     log,
   }
-  const pidFile = flags['pid-file'] ?? join(dirname(settings.runDirectory), 'glusterd.pid')
+  const pidFile = resolvePath(flags['pid-file'] ?? join(settings.runDirectory, '../glusterd.pid'))
+  // All paths are absolute by now. The caller's directory must remain free to be unmounted.
+  process.chdir('/')
   let daemon: Glusterd
   try {
     daemon = await Glusterd.start({ settings, env })

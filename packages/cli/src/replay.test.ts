@@ -53,8 +53,8 @@ const COMMANDS =
 /** Recordings that cannot be the same here, by their number in the recording. */
 const SKIPPED = new Map<number, string>([
   ...range(0, 1, 'the version is our own, and so is the wording of help'),
-  ...range(44, 51, 'there are no peers yet'),
   ...range(75, 75, 'GlusterFS 10 has no striped volumes'),
+  ...range(44, 51, 'needs peers; see e2e/pool.test.ts'),
   ...range(130, 141, 'facts of the file system and of brick processes'),
   ...range(144, 145, 'clients of real bricks'),
   ...range(154, 155, 'facts of the file system'),
@@ -72,9 +72,9 @@ const SKIPPED = new Map<number, string>([
   ...range(416, 430, 'a peer was down'),
   ...range(454, 454, 'the same name on two servers'),
   ...range(458, 458, 'the same name on two servers'),
-  ...range(450, 452, 'there are no peers yet'),
-  ...range(464, 468, 'there are no peers yet'),
-  ...range(472, 472, 'there are no peers yet'),
+  ...range(450, 452, 'needs peers; see e2e/pool.test.ts'),
+  ...range(464, 468, 'needs peers; see e2e/pool.test.ts'),
+  ...range(472, 472, 'needs peers; see e2e/pool.test.ts'),
 ])
 
 /** Sets over several servers: here all bricks are on one, which takes `force`. */
@@ -86,6 +86,8 @@ const BETWEEN = new Map([
 ])
 /** A rebalance had moved the files: the brick goes without. */
 const COMMITTED = 338
+/** Creates a volume with transport rdma, which gets a warning here. */
+const RDMA = 85
 /** From here on the daemon was stopped. */
 const DAEMON_STOPPED = 476
 
@@ -344,7 +346,10 @@ describe('recorded sessions', () => {
       expect({ ...ours, stdout: normalise(ours.stdout) }).toEqual({
         exit: recorded.exit,
         stdout: normalise(translate(recorded.stdout)),
-        stderr: translate(recorded.stderr),
+        stderr:
+          number === RDMA
+            ? 'Warning: RDMA is not available: TCP is used.\n'
+            : translate(recorded.stderr),
       })
     })
   }

@@ -49,7 +49,7 @@ export const volumeView = z.object({
   version: z.number().int(),
   bricks: z.array(brickView),
   options: z.array(optionSetting),
-  /** In the reply to a change: the servers that have not applied it yet. */
+  /** In the reply to a change: for example, the servers that have not applied it yet. */
   warnings: z.array(z.string()).optional(),
 })
 export type VolumeView = z.infer<typeof volumeView>

@@ -57,6 +57,12 @@ export function poolPorts({ port }: Settings): PoolPorts {
   return { api: port + 1, etcdClient: port + 2, etcdPeer: port + 3 }
 }
 
+/** The host at which this server's own daemons reach glusterd. */
+export function ownHost({ bindAddress, addressFamily }: Settings): string {
+  // Without an IPv4 address, `localhost` resolves only if /etc/hosts lists it for ::1.
+  return bindAddress ?? (addressFamily === 'inet6' ? '::1' : 'localhost')
+}
+
 /** What the command line gives; absent members come from the environment, else are the defaults. */
 export type SettingsInput = { readonly [K in keyof Settings]?: Settings[K] | undefined }
 
@@ -96,20 +102,20 @@ export function resolveSettings(
     port: given('port') ?? GLUSTERD_PORT,
     bindAddress: bindAddress === '0.0.0.0' || bindAddress === '::' ? undefined : bindAddress,
     addressFamily: given('addressFamily') ?? 'inet',
-    apiSocket: given('apiSocket') ?? join(runDirectory, API_SOCKET_NAME),
+    apiSocket: path(given('apiSocket')) ?? join(runDirectory, API_SOCKET_NAME),
     basePort: given('basePort') ?? BASE_PORT,
     maxPort: given('maxPort') ?? MAX_PORT,
-    brickProgram: given('brickProgram') ?? brickProgram,
-    clientProgram: given('clientProgram') ?? join(dirname(brickProgram), 'glusterfs'),
-    healProgram: given('healProgram') ?? join(dirname(brickProgram), 'glfsheal'),
+    brickProgram: program(given('brickProgram')) ?? brickProgram,
+    clientProgram: program(given('clientProgram')) ?? join(dirname(brickProgram), 'glusterfs'),
+    healProgram: program(given('healProgram')) ?? join(dirname(brickProgram), 'glfsheal'),
     hostnames: given('hostnames') ?? [],
     rootPath: given('rootPath') ?? '/',
-    joinTokenFile: given('joinTokenFile') ?? join(workDirectory, 'join-token'),
-    etcdProgram: given('etcdProgram') ?? 'etcd',
+    joinTokenFile: path(given('joinTokenFile')) ?? join(workDirectory, 'join-token'),
+    etcdProgram: program(given('etcdProgram')) ?? 'etcd',
     etcdEndpoints: (given('etcdEndpoints') ?? []).map(etcdEndpoint),
-    etcdCaFile: given('etcdCaFile'),
-    etcdCertFile: given('etcdCertFile'),
-    etcdKeyFile: given('etcdKeyFile'),
+    etcdCaFile: path(given('etcdCaFile')),
+    etcdCertFile: path(given('etcdCertFile')),
+    etcdKeyFile: path(given('etcdKeyFile')),
   }
   if (settings.basePort > settings.maxPort) {
     throw new Error(`base-port ${settings.basePort} is above max-port ${settings.maxPort}`)
@@ -125,6 +131,16 @@ export function resolveSettings(
 export function parsePort(setting: string, text: string): number {
   if (/^\d+$/.test(text) && Number(text) < 65_536) return Number(text)
   throw new Error(`${setting}: '${text}' is not a port`)
+}
+
+/** glusterd changes to the root directory, so relative paths are resolved first. */
+function path(given: string | undefined): string | undefined {
+  return given === undefined ? undefined : resolve(given)
+}
+
+/** A name without a slash is searched for in PATH. */
+function program(given: string | undefined): string | undefined {
+  return given?.includes('/') === true ? resolve(given) : given
 }
 
 function fromEnvironment(environment: Environment): SettingsInput {

@@ -7,7 +7,7 @@ import { spawn } from 'node:child_process'
 import { basename } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import type { Env } from '@ashlar/core'
-import { GLUSTERD_PORT, type Settings } from '../settings.ts'
+import { GLUSTERD_PORT, ownHost, type Settings } from '../settings.ts'
 
 /** What the process may be asked. */
 export type HealQuestion =
@@ -37,9 +37,9 @@ export class ProcessHealProgram implements HealProgram {
   }
 
   run(volume: string, question: HealQuestion): Promise<unknown> {
-    const { healProgram, port, bindAddress, logDirectory } = this.#settings
+    const { healProgram, port, logDirectory } = this.#settings
     const words = [volume, ...questionWords(question), '--json']
-    words.push('--volfile-server', bindAddress ?? 'localhost')
+    words.push('--volfile-server', ownHost(this.#settings))
     if (port !== GLUSTERD_PORT) words.push('--volfile-server-port', String(port))
     words.push('--log-file', `${logDirectory}/glfsheal-${basename(volume)}.log`)
     return new Promise((resolve, reject) => {

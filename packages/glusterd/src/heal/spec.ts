@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { parseBoolean } from '@ashlar/core'
 import type { ProcessSpec } from '../bricks/launcher.ts'
 import type { SocketNamer } from '../bricks/socket-name.ts'
-import { GLUSTERD_PORT, type Settings } from '../settings.ts'
 import { isReplicated, type Volume } from '../volume/volume.ts'
+import { GLUSTERD_PORT, ownHost, type Settings } from '../settings.ts'
 
 /** Name of the process, by which it is known again. */
 export const HEAL_DAEMON = 'glustershd'
@@ -35,7 +35,7 @@ export function healSpec(
     settings.runDirectory,
     nameSocket(join(settings.runDirectory, 'shd', volume, `run-${serverId}`)),
   )
-  const words = ['-s', settings.bindAddress ?? 'localhost']
+  const words = ['-s', ownHost(settings)]
   if (settings.port !== GLUSTERD_PORT) words.push('--volfile-server-port', String(settings.port))
   words.push('--volfile-id', healVolfileId(volume))
   words.push('-p', pidFile)

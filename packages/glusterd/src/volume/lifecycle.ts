@@ -46,7 +46,8 @@ export function createVolume(
       replicas: false,
       hook,
     })
-    return context.view(volume, applied)
+    const rdma = volume.transport === 'tcp' ? [] : ['RDMA is not available: TCP is used.']
+    return context.view(volume, { warnings: [...rdma, ...applied.warnings] })
   })
 }
 

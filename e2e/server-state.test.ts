@@ -1,0 +1,161 @@
+/** One server's settings and state: glusterd.vol, IPv6, full disks, moved and removed bricks. */
+
+import { readFileSync, writeFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { longOnly, poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+
+const MOUNT = 'glusterfs -s server1 --volfile-id gv0 /mnt'
+
+describe.skipIf(poolSkipReason() !== undefined)('a server', () => {
+  let pool: TestPool
+  let server: TestServer
+  beforeEach(async () => {
+    pool = await TestPool.create()
+    server = pool.server(1)
+    await server.powerOn()
+  })
+  afterEach(() => pool[Symbol.asyncDispose]())
+
+  async function configure(...options: string[]) {
+    await server.sh('mkdir -p /etc/glusterfs')
+    const lines = [
+      'volume management',
+      'type mgmt/glusterd',
+      ...options.map(each => `option ${each}`),
+    ]
+    writeFileSync(
+      server.machine.path('/etc/glusterfs/glusterd.vol'),
+      `${lines.join('\n')}\nend-volume\n`,
+    )
+  }
+
+  async function startVolume(shape: string) {
+    await server.gluster(`volume create gv0 ${shape} force`)
+    await server.gluster('volume start gv0')
+  }
+
+  // The archive holds /var/lib/glusterd and /data as commit 7b3ce85 wrote them. Never regenerate it.
+  test('opens the state and bricks of format 1', async () => {
+    const archive = fileURLToPath(new URL('fixtures/format-1.tar.gz', import.meta.url))
+    await server.sh(`tar -xzf ${archive} --xattrs --xattrs-include='*' --numeric-owner -C /`)
+    await server.startGlusterd()
+    await until('the bricks run', 60_000, async () => (await server.online('gv0')).every(Boolean))
+    const expected = readFileSync(new URL('fixtures/format-1.txt', import.meta.url), 'utf8')
+    const listing = `gluster volume info; ${MOUNT}; cd /mnt
+      find . -mindepth 1 -printf '%p %y %m %U %l\\n' | LC_ALL=C sort; cat docs/* missed; getfattr -d docs/a`
+    expect(await server.sh(listing)).toBe(expected)
+    // The third brick was down when this file was written.
+    await server.healed('gv0')
+    expect(await server.sh('cat /data/3/missed')).toBe('pending heal\n')
+  })
+
+  test('obeys glusterd.vol, and does not start with secure-access', async () => {
+    await configure('transport.socket.bind-address 10.99.0.1', 'base-port 50000', 'max-port 50000')
+    await server.sh('touch /var/lib/glusterd/secure-access')
+    await expect(server.startGlusterd()).rejects.toThrow('secure-access requires TLS')
+    await server.sh(`rm /var/lib/glusterd/secure-access
+      printf 'UUID=%s\\noperating-version=90000\\n' $(cat /proc/sys/kernel/random/uuid) > /var/lib/glusterd/glusterd.info`)
+    await server.startGlusterd()
+    await startVolume('server1:/data/1')
+    expect(await server.sh("ss -ltnH | awk '{print $4}' | sort")).toBe(
+      '10.99.0.1:24007\n10.99.0.1:24008\n10.99.0.1:50000\n',
+    )
+    expect((await server.attempt('volume set all cluster.op-version 110000')).err).toContain(
+      'is 100000',
+    )
+    await server.gluster('volume set all cluster.op-version 100000')
+    expect(await server.sh('cat /var/lib/glusterd/glusterd.info')).toContain(
+      'operating-version=100000\n',
+    )
+  })
+
+  test('identifies a brick by its server and real directory', async () => {
+    await server.startGlusterd()
+    await server.sh(
+      'mkdir -p /data/real /data/bound /data/a; ln -s real /data/link; mount --bind /data/real /data/bound',
+    )
+    for (const other of [
+      'SERVER1:/data/real/b',
+      '10.99.0.1:/data/./real//b',
+      'server1:/data/link/b',
+      'server1:/data/bound/b/c',
+    ]) {
+      const { err } = await server.attempt(`volume create gv0 server1:/data/real/b ${other} force`)
+      expect(err).toContain('may be containing or be contained')
+    }
+    const { err } = await server.attempt(
+      'volume create gv0 server1:/data/a/b server1:/data/a-b force',
+    )
+    expect(err).toContain('same names')
+    expect(await server.sh('find /data/real /data/a -mindepth 1')).toBe('')
+    await startVolume('server1:/data/real/b')
+    expect(await server.gluster('volume status gv0 10.99.0.1:/data/link/b/')).toMatch(
+      /real\/b .* Y /,
+    )
+
+    await server.sh('rm -r /data/real/b')
+    expect(await server.online('gv0')).toEqual([false])
+    expect((await server.attempt('volume start gv0 force')).status).toBe(1)
+  })
+
+  longOnly(test)('forms a pool and serves a volume over IPv6 alone', async () => {
+    const other = pool.server(2)
+    await other.powerOn()
+    for (const [n, each] of [server, other].entries()) {
+      await each.sh(`ip addr flush dev eth0; ip addr add fd00:99::${n + 1}/64 dev eth0 nodad`)
+      await each.startGlusterd('--xlator-option management.transport.address-family=inet6')
+    }
+    await server.gluster('peer probe fd00:99::2')
+    await other.gluster('volume create gv0 replica 2 fd00:99::1:/data/1 fd00:99:0::2:/data/1')
+    expect(await other.gluster('volume info')).toContain('transport.address-family: inet6')
+    await other.gluster('volume start gv0')
+    await other.sh('mount.glusterfs fd00:99::1:/gv0 /mnt; echo six > /mnt/f; sync /mnt/f')
+    for (const each of [server, other]) expect(await each.sh('cat /data/1/f')).toBe('six\n')
+  })
+
+  longOnly(test)('keeps its state whole, and starts, on a full disk', async () => {
+    await server.sh('mount -t tmpfs -o size=1M tmpfs /var/lib/glusterd')
+    await server.startGlusterd()
+    await startVolume('replica 2 server1:/data/1 server1:/data/2')
+    await server.sh('cat /dev/zero > /var/lib/glusterd/ballast || true')
+    expect((await server.attempt('volume set gv0 user.note lost')).err).toMatch(
+      /Nothing was changed.*ENOSPC/,
+    )
+    await server.stopGlusterd('KILL')
+    await server.sh('kill -9 $(cat /run/gluster/vols/gv0/*.pid)')
+    await server.startGlusterd()
+    await until('the bricks run', 60_000, async () => (await server.online('gv0')).every(Boolean))
+    expect(await server.sh(`${MOUNT}; echo kept > /mnt/f; cat /mnt/f`)).toBe('kept\n')
+
+    // There is room for the commit, but not for the volfiles.
+    await server.sh('truncate -s -4K /var/lib/glusterd/ballast')
+    await server.gluster('volume set gv0 network.ping-timeout 20')
+    await server.stopGlusterd('KILL')
+    await server.sh('rm /var/lib/glusterd/ballast')
+    await server.startGlusterd()
+    expect(await server.sh('cat /var/lib/glusterd/vols/gv0/gv0.tcp-fuse.vol')).toContain(
+      'ping-timeout 20',
+    )
+    expect(await server.gluster('volume info')).not.toContain('user.note')
+  })
+
+  longOnly(test)('counts a brick that has moved to another disk in df', async () => {
+    const disk = (path: string) => `mkdir -p ${path}; truncate -s 64M ${path}.img
+      mkfs.ext4 -q -m0 -I 256 ${path}.img; mount -o loop ${path}.img ${path}`
+    const size = async (path: string) =>
+      Number(await server.sh(`df -m --output=size ${path} | tail -1`))
+    await server.sh(`${disk('/data/one')}; mkdir /data/one/a /data/one/b`)
+    await server.startGlusterd()
+    await startVolume('server1:/data/one/a/brick server1:/data/one/b/brick')
+    await server.sh(MOUNT)
+    const one = await size('/data/one')
+    expect(Math.abs((await size('/mnt')) - one)).toBeLessThan(3)
+    await server.gluster('volume stop gv0')
+    await server.sh(`umount /mnt; ${disk('/data/two')}
+      cp -a /data/one/b/brick /data/two; mount --bind /data/two /data/one/b`)
+    await server.gluster('volume start gv0')
+    await server.sh(MOUNT)
+    expect(Math.abs((await size('/mnt')) - 2 * one)).toBeLessThan(3)
+  })
+})

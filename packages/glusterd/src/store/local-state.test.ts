@@ -1,0 +1,149 @@
+/** State files of GlusterFS 10.3, as they are and as editors and crashes leave them. */
+
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { gunzipSync } from 'node:zlib'
+import { offlineNetwork, silentLog, systemClock, systemRandom } from '@ashlar/core'
+import { afterEach, describe, expect, it } from 'vitest'
+import { mergeCensus } from '../pool/takeover-merge.ts'
+import { changed, type Volume } from '../volume/volume.ts'
+import { withVolume } from './definition.ts'
+import { readIdentity, readLayout } from './layout-reader.ts'
+import { createLayout } from './layout-writer.ts'
+import { LocalState } from './local-state.ts'
+import { deserialize, serialize } from './records.ts'
+
+const RECORDED = JSON.parse(
+  gunzipSync(
+    readFileSync(new URL('../../fixtures/glusterd-state.json.gz', import.meta.url)),
+  ).toString(),
+) as Record<string, string>
+const env = { clock: systemClock, random: systemRandom(), network: offlineNetwork, log: silentLog }
+const directories: string[] = []
+afterEach(() => directories.splice(0).forEach(each => rmSync(each, { recursive: true })))
+
+/** One recorded server, with only the volume rep3. */
+function recorded(server = 'server1', edit = (text: string) => text) {
+  const directory = mkdtempSync(join(tmpdir(), 'ashlar-state-'))
+  directories.push(directory)
+  createLayout(directory)
+  for (const [path, text] of Object.entries(RECORDED)) {
+    if (!path.startsWith(`${server}/`) || /vols\/(?!rep3\/)/.test(path)) continue
+    const file = join(directory, path.slice(server.length))
+    mkdirSync(dirname(file), { recursive: true })
+    writeFileSync(file, edit(text))
+  }
+  return directory
+}
+
+function read(directory: string) {
+  const identity = readIdentity(directory)
+  return { uuid: identity.uuid, ...serialize(readLayout(directory, identity.opVersion, silentLog)) }
+}
+
+describe('state files', () => {
+  it('are read the same with a byte order mark and CRLF line ends', () => {
+    expect(read(recorded('server1', text => `\uFEFF${text.replaceAll('\n', '\r\n')}`))).toEqual(
+      read(recorded()),
+    )
+  })
+
+  it.each(['glusterd.info', 'vols/rep3/info', 'vols/rep3/bricks/', 'peers/', 'options'])(
+    '%s is refused by name when it is truncated at any byte',
+    name => {
+      const directory = recorded()
+      const last = name.endsWith('/') ? (readdirSync(join(directory, name))[0] as string) : ''
+      const file = join(directory, name, last)
+      const text = readFileSync(file, 'utf8')
+      // A brick file is complete after its brick-id; glusterd derives the remaining lines itself.
+      const needed = /^[^]*brick-id=.*\n/.exec(text)?.[0].length ?? text.length
+      for (let length = 0; length < needed; length++) {
+        writeFileSync(file, text.slice(0, length))
+        expect(() => read(directory), `${length} bytes`).toThrow(file)
+      }
+    },
+  )
+
+  it('are refused when the server has volumes but no UUID', () => {
+    const directory = recorded()
+    rmSync(join(directory, 'glusterd.info'))
+    expect(() => new LocalState(directory, env)).toThrow('glusterd.info has no UUID')
+  })
+
+  it('survive serialization', () => {
+    const { uuid: _, ...serialized } = read(recorded())
+    expect(serialize(deserialize(serialized))).toEqual(serialized)
+    const records = {
+      ...serialized.records,
+      'vols/../x': serialized.records['vols/rep3'] as string,
+    }
+    expect(() => deserialize({ generation: 0, records })).toThrow('vols/../x')
+  })
+})
+
+describe('a commit', () => {
+  const noted = (state: LocalState, epoch = state.epoch) => {
+    const volume = state.volume('rep3') as Volume
+    const options = new Map(volume.options).set('user.note', 'new')
+    return { definition: withVolume(state.definition, changed(volume, { options })), epoch }
+  }
+
+  it('changes nothing if the copy cannot be written', () => {
+    const directory = recorded()
+    const state = new LocalState(directory, env)
+    const before = read(directory)
+    rmSync(join(directory, 'pool'), { recursive: true })
+    expect(() => state.commit(noted(state))).toThrow('state.json cannot be written')
+    expect(state.volume('rep3')?.options.get('user.note')).not.toBe('new')
+    expect(read(directory)).toEqual(before)
+  })
+
+  it('survives a restart before the layout is written, and then leaves only the layout', () => {
+    const directory = recorded()
+    const state = new LocalState(directory, env)
+    state.copyFile.write(noted(state))
+    expect(new LocalState(directory, env).volume('rep3')?.options.get('user.note')).toBe('new')
+    expect(readFileSync(join(directory, 'vols/rep3/info'), 'utf8')).toContain('user.note=new\n')
+    expect(readdirSync(join(directory, 'pool'))).toEqual([])
+  })
+
+  it("in a pool rewrites a damaged layout, but not GlusterFS's later changes", () => {
+    const directory = recorded()
+    const state = new LocalState(directory, env)
+    const etcd = { kind: 'external' as const, endpoints: ['http://127.0.0.1:1'] }
+    state.commit(noted(state, { number: 1, id: 'ab', ancestors: [], etcd }))
+    const info = join(directory, 'vols/rep3/info')
+    const text = readFileSync(info, 'utf8')
+    writeFileSync(info, '')
+    expect(new LocalState(directory, env).epoch?.id).toBe('ab')
+    expect(readFileSync(info, 'utf8')).toBe(text)
+    writeFileSync(info, text.replace(/^version=.*/m, 'version=999'))
+    expect(() => new LocalState(directory, env)).toThrow('GlusterFS has changed it')
+  })
+})
+
+describe('the definitions of a GlusterFS pool', () => {
+  const entry = (name: string, edit?: (text: string) => string) => {
+    const { uuid, ...serialized } = read(recorded(name, edit))
+    return { uuid: uuid as string, name, fingerprint: name, definition: deserialize(serialized) }
+  }
+
+  it('merge to the highest version of each volume', () => {
+    const newer = entry('server3', text => text.replace(/^version=.*/m, 'version=99'))
+    const merged = mergeCensus([entry('server1'), entry('server2'), newer])
+    expect(merged.volumes.get('rep3')?.version).toBe(99)
+    expect([...merged.peers.values()].map(peer => peer.fingerprint as string).toSorted()).toEqual([
+      'server1',
+      'server2',
+      'server3',
+    ])
+  })
+
+  it('do not merge if equal versions differ', () => {
+    const other = entry('server2', text => text.replace('nfs.disable=on', 'nfs.disable=off'))
+    expect(() => mergeCensus([entry('server1'), other])).toThrow(
+      'different definitions of volume rep3',
+    )
+  })
+})
