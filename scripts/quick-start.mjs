@@ -21,6 +21,7 @@ import { claim, clearLeftovers } from './quick-start/running.mjs'
 import { closeVolumes, openVolumes, VOLUME } from './quick-start/volumes.mjs'
 
 const PORTS_TRIED = 3
+const KEEP_ALIVE_MS = 60_000
 
 const say = (text = '') => process.stdout.write(`${text}\n`)
 // Whoever read along may have gone: what was started is to be taken down all the same.
@@ -62,6 +63,8 @@ async function runPool(home, servers) {
   undo.push(() => unmountVolume(home, say))
   await mountVolume(home, { host: servers[0].address, port, volume: VOLUME })
   if (ending === undefined) say(poolNextSteps(home, servers, port))
+  // The servers are daemons, which the user may stop and restart; nothing else keeps this process alive.
+  setInterval(() => undefined, KEEP_ALIVE_MS)
 }
 
 async function runServer(home) {

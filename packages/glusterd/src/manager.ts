@@ -25,7 +25,13 @@ import type { HookCall } from './pool/transport/procedures.ts'
 import { findVolfile } from './rpc/volfile-id.ts'
 import type { Definition } from './store/definition.ts'
 import type { LocalState } from './store/local-state.ts'
-import { createVolume, deleteVolume, startVolume, stopVolume } from './volume/lifecycle.ts'
+import {
+  ADDRESS_FAMILY,
+  createVolume,
+  deleteVolume,
+  startVolume,
+  stopVolume,
+} from './volume/lifecycle.ts'
 import { type StatusQuery, volumeProcesses } from './volume/status.ts'
 import { allOptionViews, optionView, poolOptionViews } from './volume/view.ts'
 import type { Volume } from './volume/volume.ts'
@@ -100,9 +106,14 @@ export class Manager {
         const words = ['--version=1', '--volume-op=reset']
         const hook: HookCall = { operation: 'reset', volume: name, words }
         await context.prepare({ hook })
-        await context.updateVolume(name, volume =>
-          withOptions(volume, resetOptions(volume, key, force).options),
-        )
+        await context.updateVolume(name, volume => {
+          const { options } = resetOptions(volume, key, force)
+          // The default of this option is the server's own setting.
+          if (options.get(ADDRESS_FAMILY) !== volume.options.get(ADDRESS_FAMILY)) {
+            options.set(ADDRESS_FAMILY, context.pool.settings.addressFamily)
+          }
+          return withOptions(volume, options)
+        })
         await context.apply({ hook })
         return message
       },

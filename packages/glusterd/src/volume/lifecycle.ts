@@ -12,6 +12,8 @@ import { placeBricks, refuseOneServer, setsOf } from './placement.ts'
 import { newVolume } from './shape.ts'
 import { changed, type Volume } from './volume.ts'
 
+export const ADDRESS_FAMILY = 'transport.address-family'
+
 /** The name becomes part of file names and volfile ids. */
 const VOLUME_NAME = /^\w[\w-]*$/
 
@@ -37,7 +39,7 @@ export function createVolume(
       refuseOneServer(kind, setsOf(request, bricks))
     }
     const pending = newVolume(request, bricks, pool.env)
-    pending.options.set('transport.address-family', pool.settings.addressFamily)
+    pending.options.set(ADDRESS_FAMILY, pool.settings.addressFamily)
     const hook: HookCall = { operation: 'create', volume: name, words: [] }
     const { volume, applied } = await runOperation(context, {
       current: undefined,
