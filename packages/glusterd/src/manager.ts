@@ -40,6 +40,7 @@ import { withOptions } from './volume/with-options.ts'
 /** Types whose client translators this release has; others can be defined but not started. */
 export const SERVED_KINDS: ReadonlySet<Volume['kind']> = new Set([
   'distribute',
+  'disperse',
   'replicate',
   'stripe',
   'stripe-replicate',

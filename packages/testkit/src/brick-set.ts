@@ -280,6 +280,7 @@ volume index
   option index-base ${root}/.glusterfs/indices
   option xattrop-pending-watchlist trusted.afr.${this.name}-
   option xattrop-dirty-watchlist trusted.afr.dirty
+  option xattrop64-watchlist trusted.ec.dirty
   subvolumes locks
 end-volume
 volume server

@@ -4,6 +4,7 @@
  */
 
 import type { AnyXlatorDefinition } from '@ashlar/core'
+import { disperse } from './cluster/disperse/index.ts'
 import { distribute } from './cluster/distribute/index.ts'
 import { replicate } from './cluster/replicate/index.ts'
 import { stripe } from './cluster/stripe/index.ts'
@@ -36,6 +37,7 @@ export const xlators: ReadonlyMap<string, AnyXlatorDefinition> = new Map(
     accessControl,
     arbiter,
     client,
+    disperse,
     distribute,
     index,
     ioCache,

@@ -13,6 +13,7 @@ import {
   type VolumeView,
 } from '@ashlar/contract'
 import { type CommandContext, notConnected } from '../command-context.ts'
+import { canHeal } from '../heal/spec.ts'
 import { updateOpVersions } from '../options/op-version.ts'
 import type { HookCall } from '../pool/transport/procedures.ts'
 import { findBrick, inSets, placeBricks, refuseOneServer } from '../volume/placement.ts'
@@ -124,7 +125,7 @@ export class BrickChanges {
       current,
       pending: changed(current, { bricks }),
       force: true,
-      replicas: isReplicated(current),
+      replicas: canHeal(current),
     })
     return this.#context.view(volume, applied)
   }

@@ -42,6 +42,7 @@ export function healSpec(
   words.push('-l', logFile)
   words.push('-S', socket)
   words.push('--xlator-option', `*replicate*.node-uuid=${serverId}`)
+  words.push('--xlator-option', `*disperse*.node-uuid=${serverId}`)
   words.push('--process-name', HEAL_DAEMON)
   words.push('--client-pid=-6')
   return { program: 'client', sign: HEAL_DAEMON, pidFile, socket, logFile, words }

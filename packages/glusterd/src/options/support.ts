@@ -64,7 +64,6 @@ const MISSING: ReadonlyMap<string, MissingFeature> = new Map(
 
 /** Translators that Ashlar lacks. Apart from a switch in `MISSING`, their keys only tune them. */
 const ABSENT_TRANSLATORS: ReadonlySet<string> = new Set([
-  'cluster/disperse',
   'cluster/nufa',
   'cluster/switch',
   'debug/delay-gen',
@@ -111,6 +110,8 @@ const NO_EFFECT: ReadonlySet<string> = new Set(
   diagnostics.client-log-flush-timeout diagnostics.client-log-format
   diagnostics.client-sys-log-level diagnostics.fop-sample-buf-size
   diagnostics.stats-dnscache-ttl-sec diagnostics.stats-dump-format
+  disperse.background-heals disperse.cpu-extensions disperse.heal-wait-qlength
+  disperse.optimistic-change-log disperse.shd-wait-qlength
   features.locks-revocation-clear-all glusterd.vol_count_per_thread
   network.remote-dio network.tcp-window-size
   performance.md-cache-statfs performance.nfs.io-cache performance.nfs.quick-read

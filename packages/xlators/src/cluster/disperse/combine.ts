@@ -1,0 +1,141 @@
+/** Pure functions that derive one result from the replies or states of several bricks. */
+
+import { Errno, type Failure, failure, type Iatt } from '@ashlar/core'
+import {
+  type ChildMask,
+  first,
+  has,
+  indices,
+  NO_CHILDREN,
+  only,
+  size,
+  where,
+} from '../shared/child-mask.ts'
+import { failuresIn, isGone } from '../shared/replies.ts'
+import { CHUNK_BYTES } from './code/kernel.ts'
+import { type FragmentState, isZero, type Pair } from './format.ts'
+
+export interface Geometry {
+  readonly count: number
+  readonly dataCount: number
+}
+
+export type Replies<R> = readonly (R | Failure | undefined)[]
+export type States = readonly (FragmentState | undefined)[]
+export interface Success {
+  readonly ok: true
+}
+
+/** Partitions `members` by key, largest group first. Members without a key are left out. */
+export function groupBy(members: ChildMask, keyOf: (index: number) => unknown): ChildMask[] {
+  const groups = new Map<unknown, ChildMask>()
+  for (const index of indices(members)) {
+    const key = keyOf(index)
+    if (key !== undefined) groups.set(key, (groups.get(key) ?? NO_CHILDREN) | only(index))
+  }
+  return [...groups.values()].sort((a, b) => size(b) - size(a))
+}
+
+/** Successes match if `keyOf` does, failures if their errno does. ENOTCONN matches nothing. */
+export function groupReplies<R extends Success>(
+  replies: Replies<R>,
+  members: ChildMask,
+  keyOf: (reply: R) => string = () => '',
+): ChildMask[] {
+  return groupBy(members, index => {
+    const reply = replies[index]
+    if (reply === undefined) return undefined
+    if (reply.ok) return keyOf(reply)
+    if (reply.errno === Errno.ENOTCONN) return undefined
+    return isGone(reply) ? Errno.ENOENT : reply.errno
+  })
+}
+
+export interface Verdict<R> {
+  readonly reply: R | Failure
+  /** The bricks that returned it; none if too few agree. */
+  readonly agreeing: ChildMask
+}
+
+/** Errors that explain a missing majority better than EIO. */
+const CAUSES: ReadonlySet<Errno> = new Set([Errno.ENOSPC, Errno.EDQUOT, Errno.EROFS])
+
+/** The reply on which `dataCount` of `members` agree. That is a majority, so there is at most one. */
+export function vote<R extends Success>(
+  { dataCount }: Geometry,
+  replies: Replies<R>,
+  members: ChildMask,
+  keyOf?: (reply: R) => string,
+): Verdict<R> {
+  const [agreeing = NO_CHILDREN] = groupReplies(replies, members, keyOf)
+  if (size(agreeing) >= dataCount)
+    return { reply: replies[first(agreeing)] as R | Failure, agreeing }
+  const failures = failuresIn(replies)
+  const reached = replies.filter(reply => reply && (reply.ok || reply.errno !== Errno.ENOTCONN))
+  const fallback = failure(reached.length < dataCount ? Errno.ENOTCONN : Errno.EIO)
+  return { reply: failures.find(each => CAUSES.has(each.errno)) ?? fallback, agreeing: NO_CHILDREN }
+}
+
+/** One of the `members` with the most common attributes: a brick may have missed a hard link. */
+export function typical(members: ChildMask, statOf: (index: number) => Iatt): number {
+  const [common = members] = groupBy(members, index => {
+    const { mode, uid, gid, nlink } = statOf(index)
+    return `${mode} ${uid} ${gid} ${nlink}`
+  })
+  return first(common)
+}
+
+/** The length of each fragment of a file of `size` bytes. */
+export function fragmentBytes({ dataCount }: Geometry, size: number): number {
+  return Math.ceil(size / (dataCount * CHUNK_BYTES)) * CHUNK_BYTES
+}
+
+/** The authoritative state of an inode. */
+export interface Resolved {
+  /** Bricks with every acknowledged change. */
+  readonly good: ChildMask
+  /** Bricks being rebuilt: they receive changes, but are not read and do not count for quorum. */
+  readonly healing: ChildMask
+  readonly version: Pair
+  readonly size: number
+  /** A data change may have been interrupted, so the good fragments may differ in some stripes. */
+  readonly suspect: boolean
+}
+
+/** Returns undefined if no `dataCount` fragments are known to belong together. */
+export function resolve(geometry: Geometry, states: States): Resolved | undefined {
+  const { count, dataCount } = geometry
+  const of = (index: number): FragmentState => states[index] as FragmentState
+  const healing = where(count, index => states[index]?.healing === true)
+  const complete = where(count, index => states[index]?.healing === false)
+  const dirty = where(count, index => states[index] !== undefined && !isZero(of(index).dirty))
+
+  const versions = groupBy(complete, index => of(index).version.join())
+  let good = versions[0] ?? NO_CHILDREN
+  let newest = first(good)
+  if (size(good) < dataCount) {
+    if (size(complete) < count) return undefined
+    // An interrupted version update. Nothing is acknowledged until an update has reached a quorum, so
+    // the bricks with the preceding version have lost nothing. This holds only if every brick is seen,
+    // and none is an empty replacement, which has version 0 and is not dirty.
+    const versionOf = (group: ChildMask): Pair => of(first(group)).version
+    if (indices(complete & ~dirty).some(index => isZero(of(index).version))) return undefined
+    versions.sort((a, b) => versionOf(b)[0] - versionOf(a)[0] || versionOf(b)[1] - versionOf(a)[1])
+    newest = first(versions[0] as ChildMask)
+    good = NO_CHILDREN
+    for (const group of versions) if (size(good) < dataCount) good |= group
+    if ((good & ~dirty) !== NO_CHILDREN) return undefined
+  }
+
+  const [sameSize = NO_CHILDREN] = groupBy(good, index => of(index).size)
+  if (size(sameSize) >= dataCount) good = sameSize
+  // An interrupted size update. Fragments grow before it and shrink after it, so the smaller size is valid.
+  else if ((good & dirty) === NO_CHILDREN) return undefined
+  const fileSize = Math.min(...indices(good).map(index => of(index).size))
+
+  const expected = fragmentBytes(geometry, fileSize)
+  const whole = where(count, i => has(good, i) && (of(i).fragmentBytes ?? expected) >= expected)
+  if (size(whole) >= dataCount) good = whole
+  const suspect = indices(good).some(index => of(index).dirty[0] !== 0)
+  return { good, healing, version: of(newest).version, size: fileSize, suspect }
+}

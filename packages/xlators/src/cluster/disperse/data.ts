@@ -1,0 +1,414 @@
+/**
+ * The fops on a file's data. A write that covers part of a stripe reads the stripe first. The last
+ * stripe is padded with zeros, so extending a file never exposes old data.
+ * Facts: xlators/cluster/ec/src/ec-inode-read.c, ec-inode-write.c.
+ */
+
+import {
+  type ChangeReply,
+  type Ctx,
+  type Dict,
+  Errno,
+  type Failure,
+  failure,
+  type Fd,
+  type FopArgs,
+  type Inode,
+  internalFop,
+  isAppend,
+  isInternal,
+  OpenFlag,
+  type Reply,
+} from '@ashlar/core'
+import { NO_CHILDREN } from '../shared/child-mask.ts'
+import { internalCtx } from '../shared/child-set.ts'
+import { succeeded, whose } from '../shared/replies.ts'
+import { fragmentBytes, type Success } from './combine.ts'
+import type { DisperseSet } from './disperse-set.ts'
+import type { Extent } from './eager-lock.ts'
+import { Change, type InodeLock } from './inode-lock.ts'
+import { readStripes, writeStripes } from './stripes.ts'
+import { type Call, EVERYTHING, READ_ALL, type Transactions } from './transactions.ts'
+
+/** fallocate's FALLOC_FL_KEEP_SIZE. */
+const KEEP_SIZE = 1
+const SEEK_HOLE = 1
+/** Offsets stay exact integers when rounded up to a stripe. */
+const FILE_BYTES_MAX = Number.MAX_SAFE_INTEGER - 16_384
+/** A write that fails like this may have been applied in part. */
+const PARTIAL: ReadonlySet<Errno> = new Set([Errno.EIO, Errno.ENOSPC, Errno.EDQUOT])
+
+interface Write {
+  readonly fd: Fd
+  readonly data: Buffer
+  readonly offset: number
+  readonly flags: number
+  readonly xdata?: Dict | undefined
+}
+
+export class DataFops {
+  readonly #set: DisperseSet
+  readonly #transactions: Transactions
+
+  constructor(set: DisperseSet, transactions: Transactions) {
+    this.#set = set
+    this.#transactions = transactions
+  }
+
+  readv(ctx: Ctx, { fd, offset, size, flags, xdata }: FopArgs['readv']): Promise<Reply<'readv'>> {
+    const set = this.#set
+    const extent = this.#extent(offset, size, false)
+    return this.#transactions.run(ctx, fd.inode, Change.NONE, extent, async lock => {
+      const fileSize = lock.size
+      const end = Math.min(offset + size, fileSize)
+      if (end <= offset) {
+        const reply = await this.#transactions.fromOne(fd.inode.gfid, lock.good, child =>
+          child.readv(ctx, { fd, offset: 0, size: 0, flags }),
+        )
+        if (!reply.ok) return reply
+        const stat = set.fileStat(reply.stat, fileSize)
+        return { ok: true, data: Buffer.alloc(0), stat, eof: offset >= fileSize, done: undefined }
+      }
+      const { start } = extent
+      const { bytes, release } = set.scratch(set.stripeCeiling(end) - start)
+      const read = await readStripes(set, lock, {
+        ctx,
+        fd,
+        offset: start,
+        data: bytes,
+        flags,
+        xdata,
+      })
+      if (!read.ok) return read
+      const data = bytes.subarray(offset - start, end - start)
+      const stat = set.fileStat(read.stat, fileSize)
+      return { ok: true, data, stat, eof: end === fileSize, done: release }
+    })
+  }
+
+  writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
+    const { fd, data, flags, xdata } = args
+    const appends = isAppend(args)
+    if (!appends && args.offset + data.length > FILE_BYTES_MAX) return tooLarge()
+    const alone = appends || !this.#set.options['parallel-writes']
+    const extent = alone ? EVERYTHING : this.#extent(args.offset, data.length, true)
+    return this.#change(ctx, fd.inode, extent, async lock => {
+      const offset = appends ? lock.size : args.offset
+      const reply = await this.#write(ctx, lock, { fd, data, offset, flags, xdata })
+      if (!reply.ok) return reply
+      const grows = data.length > 0 && offset + data.length > lock.size
+      if (grows) lock.size = offset + data.length
+      // The brick has synced the data, but not the size that follows it.
+      if (grows && ((flags | fd.flags) & OpenFlag.DSYNC) !== 0) {
+        const synced =
+          (await lock.record()) ?? (await this.#sync(ctx, lock, { fd, datasync: false }))
+        if (!synced.ok) return synced
+      }
+      return { ...reply, written: data.length }
+    })
+  }
+
+  truncate(ctx: Ctx, args: FopArgs['truncate']): Promise<Reply<'truncate'>> {
+    return this.#transactions.at(args.loc, inode =>
+      this.#resize(
+        ctx,
+        inode,
+        args.offset,
+        offset => child => child.truncate(ctx, { ...args, offset }),
+      ),
+    )
+  }
+
+  ftruncate(ctx: Ctx, args: FopArgs['ftruncate']): Promise<Reply<'ftruncate'>> {
+    const cut =
+      (offset: number): Call<ChangeReply> =>
+      child =>
+        child.ftruncate(ctx, { ...args, offset })
+    return this.#resize(ctx, args.fd.inode, args.offset, cut)
+  }
+
+  fallocate(ctx: Ctx, args: FopArgs['fallocate']): Promise<Reply<'fallocate'>> {
+    const { fd, flags, offset, length } = args
+    if ((flags & ~KEEP_SIZE) !== 0) return Promise.resolve(failure(Errno.EOPNOTSUPP))
+    if (offset + length > FILE_BYTES_MAX) return tooLarge()
+    const { start, end } = this.#extent(offset, length, true)
+    return this.#change(ctx, fd.inode, EVERYTHING, async lock => {
+      const request = { ...args, ...this.#onBricks(start, end) }
+      const reply = await this.#apply(lock, child => child.fallocate(ctx, request))
+      if (reply.ok && flags === 0) lock.size = Math.max(lock.size, offset + length)
+      return reply
+    })
+  }
+
+  /** discard keeps the file's size; zerofill extends the file. */
+  clear(
+    fop: 'discard' | 'zerofill',
+    ctx: Ctx,
+    args: FopArgs['discard'],
+  ): Promise<Reply<'discard'>> {
+    const set = this.#set
+    const { fd, offset } = args
+    const end = offset + args.length
+    if (fop === 'zerofill' && end > FILE_BYTES_MAX) return tooLarge()
+    return this.#change(ctx, fd.inode, EVERYTHING, async lock => {
+      // Bytes past the end of the file are zero already, so a stripe counts as covered without them.
+      const first = offset >= lock.size ? set.stripeCeiling(lock.size) : 0
+      const start = Math.max(
+        first,
+        offset >= lock.size ? set.stripeFloor(offset) : set.stripeCeiling(offset),
+      )
+      const stop =
+        end >= lock.size ? set.stripeCeiling(Math.min(end, FILE_BYTES_MAX)) : set.stripeFloor(end)
+      const edges = [
+        [offset, Math.min(start, end, lock.size)],
+        [Math.max(start, stop), Math.min(end, lock.size)],
+      ] as const
+      let reply: Reply<'discard'> | undefined
+      if (start < stop) {
+        const request = { ...args, ...this.#onBricks(start, stop) }
+        reply = await this.#apply(lock, child => child[fop](ctx, request))
+      }
+      for (const [from, to] of edges) {
+        if (from >= to || reply?.ok === false) continue
+        const data = Buffer.alloc(to - from)
+        reply = await this.#write(ctx, lock, { fd, data, offset: from, flags: 0 })
+      }
+      reply ??= await this.#write(ctx, lock, { fd, data: Buffer.alloc(0), offset: 0, flags: 0 })
+      if (reply.ok && fop === 'zerofill') lock.size = Math.max(lock.size, end)
+      return reply
+    })
+  }
+
+  /** Holes are found with the precision of a stripe, or of `dataCount` blocks of a brick. */
+  seek(ctx: Ctx, args: FopArgs['seek']): Promise<Reply<'seek'>> {
+    const set = this.#set
+    const { fd, offset, what } = args
+    return this.#transactions.run(ctx, fd.inode, Change.NONE, READ_ALL, async lock => {
+      if (offset >= lock.size) return failure(Errno.ENXIO)
+      const request = { ...args, offset: set.stripeFloor(offset) / set.dataCount }
+      const reply = await this.#transactions.fromOne(fd.inode.gfid, lock.good, child =>
+        child.seek(ctx, request),
+      )
+      if (!reply.ok) return reply
+      const found = Math.max(offset, reply.offset * set.dataCount)
+      if (found >= lock.size && what !== SEEK_HOLE) return failure(Errno.ENXIO)
+      return { ok: true, offset: Math.min(found, lock.size) }
+    })
+  }
+
+  fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
+    return this.#transactions.run(ctx, args.fd.inode, Change.NONE, READ_ALL, async lock => {
+      // The size is an xattr, which fdatasync need not flush.
+      const reply = await this.#sync(ctx, lock, { ...args, datasync: false })
+      return reply.ok ? this.#withSizes(reply, lock.size, lock.size) : reply
+    })
+  }
+
+  fsyncdir(ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {
+    return this.#transactions.run(ctx, args.fd.inode, Change.NONE, READ_ALL, lock =>
+      this.#flush(lock, child => child.fsyncdir(ctx, args)),
+    )
+  }
+
+  #sync(ctx: Ctx, lock: InodeLock, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
+    return this.#flush(lock, child => child.fsync(ctx, args))
+  }
+
+  /** A brick that fails to flush has lost data, and is outdated like one that missed a write. */
+  async #flush<R extends Success>(lock: InodeLock, call: Call<R>): Promise<R | Failure> {
+    const set = this.#set
+    const { members } = lock
+    const synced = lock.syncing()
+    const replies = await set.onAll(members, call)
+    const done = succeeded(replies)
+    if (!set.hasQuorum(done & lock.good)) {
+      lock.interrupted()
+      return replies.find(reply => reply?.ok === false) ?? set.noQuorum
+    }
+    synced()
+    lock.drop(members & ~done)
+    const failed = done === members ? undefined : await lock.prepare(Change.DATA)
+    return failed ?? (replies.find(reply => reply?.ok === true) as R)
+  }
+
+  #extent(offset: number, length: number, exclusive: boolean): Extent {
+    const set = this.#set
+    return { start: set.stripeFloor(offset), end: set.stripeCeiling(offset + length), exclusive }
+  }
+
+  #onBricks(start: number, end: number): { offset: number; length: number } {
+    const { dataCount } = this.#set
+    return { offset: start / dataCount, length: (end - start) / dataCount }
+  }
+
+  #withSizes<R extends ChangeReply>(reply: R, before: number, after: number): R {
+    const set = this.#set
+    return {
+      ...reply,
+      prestat: set.fileStat(reply.prestat, before),
+      poststat: set.fileStat(reply.poststat, after),
+    }
+  }
+
+  /** A data transaction. `body` updates `lock.size`. */
+  #change<R extends ChangeReply>(
+    ctx: Ctx,
+    inode: Inode,
+    extent: Extent,
+    body: (lock: InodeLock) => Promise<R | Failure>,
+  ): Promise<R | Failure> {
+    let claimed = extent
+    const claim = (lock: InodeLock): Extent => (claimed = lock.untrimmed ? EVERYTHING : extent)
+    return this.#transactions.run(ctx, inode, Change.DATA, claim, async lock => {
+      if (lock.untrimmed && claimed === EVERYTHING) {
+        const failed = await this.#trim(ctx, lock)
+        if (failed !== undefined) return failed
+      }
+      const before = lock.size
+      const reply = await body(lock)
+      return reply.ok ? this.#withSizes(reply, before, lock.size) : reply
+    })
+  }
+
+  /** Removes what an interrupted change has left past the end of the file. */
+  async #trim(caller: Ctx, lock: InodeLock): Promise<Failure | undefined> {
+    const set = this.#set
+    const ctx = { ...internalCtx(caller, lock.ctx.lkOwner), time: caller.time }
+    const fd = set.self.anonymousFd(lock.inode, OpenFlag.RDWR)
+    if (lock.oversized) {
+      const args = { fd, offset: fragmentBytes(set, lock.size) }
+      const reply = await this.#apply(lock, child => child.ftruncate(ctx, args))
+      if (!reply.ok) return reply
+    }
+    lock.untrimmed = false
+    const offset = set.stripeFloor(lock.size)
+    if (offset === lock.size) return undefined
+    const data = Buffer.allocUnsafe(set.stripeBytes)
+    const read = await readStripes(set, lock, { ctx, fd, offset, data })
+    // An unreadable last stripe must not prevent the truncation or overwrite that repairs it.
+    if (!read.ok || data.subarray(lock.size - offset).every(byte => byte === 0)) return undefined
+    data.fill(0, lock.size - offset)
+    const reply = await this.#write(ctx, lock, { fd, data, offset, flags: 0, xdata: internalFop() })
+    return reply.ok ? undefined : reply
+  }
+
+  #resize(
+    ctx: Ctx,
+    inode: Inode,
+    size: number,
+    cut: (fragmentBytes: number) => Call<ChangeReply>,
+  ): Promise<Reply<'truncate'>> {
+    const set = this.#set
+    if (size > FILE_BYTES_MAX) return tooLarge()
+    return this.#change(ctx, inode, EVERYTHING, async lock => {
+      // When shrinking, this only lets the bricks check the caller's permission.
+      const grown = await this.#apply(lock, cut(fragmentBytes(set, Math.max(size, lock.size))))
+      if (!grown.ok) return grown
+      if (size >= lock.size) {
+        lock.size = size
+        return grown
+      }
+      const offset = set.stripeFloor(size)
+      const data = Buffer.alloc(offset < size ? set.stripeBytes : 0)
+      const unread = offset < size ? await this.#readStripe(ctx, lock, offset, data) : undefined
+      if (unread !== undefined) return unread
+      // The size is stored first: after a crash, a fragment may be too long but never too short.
+      lock.size = size
+      const reply =
+        (await lock.record()) ?? (await this.#apply(lock, cut(fragmentBytes(set, size))))
+      if (!reply.ok) lock.interrupted()
+      if (!reply.ok || offset === size) return reply
+      const root = { ...internalCtx(ctx, lock.ctx.lkOwner), time: ctx.time }
+      const fd = set.self.anonymousFd(inode, OpenFlag.RDWR)
+      data.fill(0, size - offset)
+      const padded = await this.#write(root, lock, {
+        fd,
+        data,
+        offset,
+        flags: 0,
+        xdata: internalFop(),
+      })
+      if (!padded.ok) lock.interrupted()
+      return padded.ok ? { ...grown, poststat: padded.poststat } : padded
+    })
+  }
+
+  async #apply(lock: InodeLock, call: Call<ChangeReply>): Promise<ChangeReply | Failure> {
+    lock.stripes.clear()
+    const reply = await this.#transactions.apply([lock], call)
+    if (!reply.ok && PARTIAL.has(reply.errno)) lock.interrupted()
+    return reply
+  }
+
+  /** Writes any range. The caller has claimed its stripes, and updates the size. */
+  async #write(ctx: Ctx, lock: InodeLock, write: Write): Promise<Reply<'writev'>> {
+    const set = this.#set
+    const { stripeBytes } = set
+    const { fd, offset, flags, xdata } = write
+    const end = offset + write.data.length
+    const start = set.stripeFloor(offset)
+    const stop = end === offset ? start : set.stripeCeiling(end)
+    const edges = new Set<number>()
+    if (start < offset && start < stop) edges.add(start)
+    if (end < stop) edges.add(stop - stripeBytes)
+
+    const merged = edges.size === 0 ? undefined : set.scratch(stop - start)
+    const data = merged?.bytes ?? write.data
+    const stripeAt = (at: number): Buffer => data.subarray(at - start, at - start + stripeBytes)
+    if (merged !== undefined) {
+      const failures = await Promise.all(
+        [...edges].map(async at => {
+          // A stripe is not needed if the write replaces all of it that lies within the file.
+          if (at < lock.size && (at < offset || end < lock.size))
+            return this.#readStripe(ctx, lock, at, stripeAt(at))
+          stripeAt(at).fill(0)
+          return undefined
+        }),
+      )
+      const failed = failures.find(each => each !== undefined)
+      if (failed !== undefined) return failed
+      write.data.copy(data, offset - start)
+    }
+    if (!set.hasWriteQuorum(lock.good)) return set.noQuorum
+
+    for (const at of lock.stripes.keys()) if (at >= start && at < stop) lock.stripes.delete(at)
+    const request = { ctx, fd, offset: start, data, flags, xdata }
+    const replies = await writeStripes(set, lock.members, request)
+    const reply = this.#transactions.settle([lock], replies)
+    if (reply.ok && end < stop) this.#cache(lock, stop - stripeBytes, stripeAt(stop - stripeBytes))
+    if (!reply.ok && PARTIAL.has(reply.errno)) {
+      lock.interrupted()
+      // Only some bricks were full. They may use their reserve, or the stripes would be undecodable.
+      const full = whose(replies, lock.members, each => !each.ok && each.errno === Errno.ENOSPC)
+      if ((succeeded(replies) & lock.good) !== NO_CHILDREN && !isInternal(ctx, xdata))
+        await writeStripes(set, full, { ...request, xdata: internalFop() })
+    }
+    merged?.release?.()
+    return reply
+  }
+
+  /** Reads as root through an anonymous fd, because the caller's fd may be write-only. */
+  async #readStripe(
+    caller: Ctx,
+    lock: InodeLock,
+    offset: number,
+    data: Buffer,
+  ): Promise<Failure | undefined> {
+    const set = this.#set
+    if (lock.stripes.get(offset)?.copy(data) !== undefined) return undefined
+    const ctx = internalCtx(caller, lock.ctx.lkOwner)
+    const fd = set.self.anonymousFd(lock.inode, OpenFlag.RDWR)
+    const read = await readStripes(set, lock, { ctx, fd, offset, data, xdata: internalFop() })
+    return read.ok ? undefined : read
+  }
+
+  #cache({ stripes }: InodeLock, offset: number, stripe: Buffer): void {
+    stripes.set(offset, Buffer.from(stripe))
+    for (const oldest of stripes.keys())
+      if (stripes.size > this.#set.options['stripe-cache']) stripes.delete(oldest)
+  }
+}
+
+function tooLarge(): Promise<Failure> {
+  return Promise.resolve(failure(Errno.EFBIG))
+}

@@ -1,0 +1,374 @@
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { Errno, failure, type Fd, INTERNAL_FOP, OpenFlag, SetAttr } from '@ashlar/core'
+import {
+  BrickSet,
+  Dice,
+  errnoOf,
+  good,
+  type SetGraph,
+  sized,
+  type TestVolume,
+  until,
+} from '@ashlar/testkit'
+import { afterEach, expect, test } from 'vitest'
+import { healerOf } from '../shared/heal/healer.ts'
+import { disperse } from './index.ts'
+
+const dice = new Dice(1, 'content')
+let bricks: BrickSet
+let options: Record<string, string>
+let client: SetGraph
+let volume: TestVolume
+
+async function start(data = 4, redundancy = 2): Promise<void> {
+  bricks = await BrickSet.start({ count: data + redundancy })
+  options = { redundancy: String(redundancy) }
+  await join()
+}
+
+async function join(): Promise<void> {
+  client = await bricks.join(disperse, options)
+  volume = client.volume
+}
+
+afterEach(() => bricks.stop())
+
+const write = (fd: Fd, data: Buffer, offset = 0, on = volume) =>
+  on.top.writev(on.ctx, { fd, data, offset, flags: 0 })
+
+async function put(path: string, data: Buffer): Promise<Fd> {
+  const { fd } = await volume.create(path)
+  good(await write(fd, data))
+  return fd
+}
+
+async function read(path: string): Promise<Buffer | number> {
+  const fd = await volume.open(path, OpenFlag.RDONLY)
+  const reply = await volume.top.readv(volume.ctx, { fd, size: 1 << 22, offset: 0, flags: 0 })
+  fd.unref()
+  return reply.ok ? reply.data : reply.errno
+}
+
+async function expectContent(path: string, expected: Buffer): Promise<void> {
+  const found = await read(path)
+  expect(typeof found === 'number' ? found : found.equals(expected)).toBe(true)
+  expect((await volume.stat(path)).size).toBe(expected.length)
+}
+
+async function cut(...indices: number[]): Promise<void> {
+  for (const index of indices) await client.cut(index)
+}
+
+/** A new client, which is connected to all bricks. */
+async function rejoin(): Promise<void> {
+  await bricks.leave()
+  await join()
+}
+
+const startDaemon = () =>
+  bricks.join(disperse, { ...options, 'iam-self-heal-daemon': 'yes', 'self-heal-window-size': '1' })
+
+async function heal(): Promise<void> {
+  const daemon = await startDaemon()
+  const healer = healerOf(daemon.top)!
+  await until('all is healed', 15_000, () => {
+    healer.healIndex()
+    return bricks.roots.every((_, i) => bricks.indices(i).xattrop.length === 0)
+  }).catch(async error => {
+    throw new Error(`${error} ${JSON.stringify(await healer.info())}`)
+  })
+  await bricks.leave(daemon)
+}
+
+function tree(index: number): string[] {
+  const names = readdirSync(bricks.roots[index]!, { recursive: true }) as string[]
+  return names.filter(name => !name.startsWith('.glusterfs')).sort()
+}
+
+function failFops(indices: number[], errno: number, ...fops: string[]): void {
+  for (const index of indices)
+    client.meddler(index).interfere(fop => (fops.includes(fop) ? failure(errno) : undefined))
+}
+
+test.each([
+  [2, 1],
+  [3, 2],
+])('%i+%i behaves like a buffer while bricks fail and heal', async (k, m) => {
+  await start(k, m)
+  const random = new Dice(k, 'operations')
+  let model = Buffer.alloc(0)
+  const resize = (size: number) => (model = Buffer.concat([model], size))
+  await put('/f', model)
+  for (let round = 0; round < sized(3, 30); round++) {
+    const { top, ctx } = volume
+    const fd = await volume.open('/f')
+    for (let step = 0; step < 60; step++) {
+      if (step % 20 === 10 && step < 20 * m) await cut((round + (step - 10) / 20) % (k + m))
+      const unit = random.pick([1, 512, 512 * k])
+      const offset = unit * random.integer(12_000 / unit)
+      const length = unit * (1 + random.integer(random.pick([100, 5000]) / unit))
+      const end = offset + length
+      const kind = random.pick([
+        'write',
+        'write',
+        'truncate',
+        'discard',
+        'zerofill',
+        'fallocate',
+      ] as const)
+      if (kind === 'write') {
+        const data = random.bytes(length)
+        good(await write(fd, data, offset))
+        data.copy(resize(Math.max(end, model.length)), offset)
+      } else if (kind === 'truncate') {
+        good(await top.ftruncate(ctx, { fd, offset }))
+        resize(offset)
+      } else {
+        const flags = random.integer(2)
+        good(await top[kind](ctx, { fd, offset, length, flags }))
+        if (kind === 'zerofill' || (kind === 'fallocate' && flags === 0))
+          resize(Math.max(end, model.length))
+        if (kind !== 'fallocate') model.subarray(offset, end).fill(0)
+      }
+      await expectContent('/f', model)
+    }
+    await rejoin()
+    await heal()
+  }
+})
+
+test('4+2 is filled without two bricks, healed, and read without two others', async () => {
+  await start()
+  await cut(0, 1)
+  const data = dice.bytes(700_001)
+  good(await volume.mkdir('/d'))
+  await put('/d/f', data)
+  await put('/d/empty', Buffer.alloc(0))
+  good(await volume.link('/d/f', '/hard'))
+  good(await volume.symlink('/soft', 'd/f'))
+  good(await volume.mknod('/fifo', 0o010600))
+  good(await volume.setattr('/d/f', SetAttr.MODE | SetAttr.UID, { mode: 0o4750, uid: 7 }))
+  good(await volume.setxattr('/d/f', { 'user.k': Buffer.from('v') }))
+  const before = await volume.stat('/d/f')
+  await rejoin()
+  const [info] = (await healerOf(client.top)!.info()).slice(2)
+  expect(info?.entries).toContainEqual(expect.objectContaining({ path: '/d' }))
+  await heal()
+  expect(tree(0)).toEqual(tree(5))
+  expect(bricks.xattr(0, '/d/f', 'user.k')?.toString()).toBe('v')
+  await cut(2, 3)
+  await expectContent('/hard', data)
+  const { mode, uid, nlink, mtime, mtimeNsec } = before
+  expect(await bricks.brick(0).stat('/d/f')).toMatchObject({ mode, uid, nlink, mtime, mtimeNsec })
+  await cut(4)
+  expect(errnoOf(await volume.lookup('/'))).toBe(Errno.ENOTCONN)
+})
+
+test('too few current fragments give EIO, not old data', async () => {
+  await start(2, 1)
+  const fd = await put('/f', dice.bytes(5000))
+  await cut(0)
+  good(await write(fd, dice.bytes(5000)))
+  await rejoin()
+  await volume.inode('/f')
+  await cut(1)
+  expect(await read('/f')).toBe(Errno.EIO)
+})
+
+test('a brick that fails a write is outdated before the write is acknowledged', async () => {
+  await start()
+  const fd = await put('/f', dice.bytes(5000))
+  failFops([2], Errno.EIO, 'writev')
+  good(await write(fd, dice.bytes(100)))
+  const version = (i: number) => bricks.xattr(i, '/f', 'trusted.ec.version')
+  expect(version(2)).not.toEqual(version(3))
+})
+
+test('a torn stripe is reported, and an overwrite repairs it', async () => {
+  await start()
+  const data = dice.bytes(8192)
+  const fd = await put('/f', data)
+  failFops([0, 1, 2], Errno.ENOTCONN, 'writev')
+  expect(errnoOf(await write(fd, dice.bytes(2048), 2048))).not.toBe(0)
+  await rejoin()
+  expect(await read('/f')).toBe(Errno.EIO)
+  const again = await volume.open('/f')
+  const rest = await volume.top.readv(volume.ctx, { fd: again, offset: 4096, size: 4096, flags: 0 })
+  expect(good(rest).data).toEqual(data.subarray(4096))
+  good(await write(again, data.subarray(2048, 4096), 2048))
+  await rejoin()
+  await heal()
+  await expectContent('/f', data)
+})
+
+test('an interrupted append leaves nothing behind the end of the file', async () => {
+  await start()
+  const data = dice.bytes(1000)
+  const fd = await put('/f', data)
+  failFops([0, 1, 2], Errno.ENOTCONN, 'fxattrop')
+  expect(errnoOf(await write(fd, dice.bytes(9000), 1000))).not.toBe(0)
+  await rejoin()
+  await expectContent('/f', data)
+  good(await volume.top.truncate(volume.ctx, { loc: await volume.loc('/f'), offset: 20_000 }))
+  await expectContent('/f', Buffer.concat([data], 20_000))
+})
+
+test('bricks that fill up at different times lose no acknowledged data', async () => {
+  await start()
+  const data = dice.bytes(1000)
+  const fd = await put('/f', data)
+  for (const index of [0, 1, 2])
+    client
+      .meddler(index)
+      .interfere((fop, { xdata }) =>
+        fop === 'writev' && !xdata?.has(INTERNAL_FOP) ? failure(Errno.ENOSPC) : undefined,
+      )
+  expect(errnoOf(await write(fd, dice.bytes(9000), 1000))).toBe(Errno.ENOSPC)
+  await expectContent('/f', data)
+})
+
+test('self-heal repairs a fragment that lost unsynced data', async () => {
+  await start()
+  const data = dice.bytes(8192)
+  await put('/f', data)
+  failFops([0, 1, 2, 3, 4, 5], Errno.EIO, 'fsync')
+  await rejoin()
+  const fragment = readFileSync(`${bricks.roots[1]}/f`)
+  await bricks.overwrite(1, '/f', Buffer.alloc(512), 512)
+  await expectContent('/f', data)
+  await heal()
+  expect(readFileSync(`${bricks.roots[1]}/f`)).toEqual(fragment)
+})
+
+test('two clients append without overwriting each other', async () => {
+  await start()
+  await put('/log', Buffer.alloc(0))
+  const other = (await bricks.join(disperse, options)).volume
+  await Promise.all(
+    [volume, other].map(async (on, n) => {
+      const fd = await on.open('/log', OpenFlag.WRONLY | OpenFlag.APPEND)
+      for (let i = 0; i < 25; i++)
+        good(await write(fd, Buffer.from(`${n} ${i} ${'x'.repeat(99)}\n`), 0, on))
+    }),
+  )
+  expect(
+    new Set(
+      String(await read('/log'))
+        .trimEnd()
+        .split('\n'),
+    ).size,
+  ).toBe(50)
+})
+
+test('concurrent writes that share stripes keep each other’s bytes', async () => {
+  await start()
+  const data = dice.bytes(30_000)
+  const fd = await put('/f', Buffer.alloc(0))
+  const pieces = Array.from({ length: 20 }, (_, i) => ((i * 7) % 20) * 1500)
+  for (const reply of await Promise.all(
+    pieces.map(at => write(fd, data.subarray(at, at + 1500), at)),
+  ))
+    good(reply)
+  await expectContent('/f', data)
+})
+
+test('a file is healed while it is written', async () => {
+  await start()
+  await cut(5)
+  const data = dice.bytes(2_000_000)
+  await put('/f', data)
+  await rejoin()
+  const fd = await volume.open('/f')
+  let healed = false
+  const healing = heal().finally(() => (healed = true))
+  for (let i = 0; i < 100 && !healed; i++) {
+    const offset = dice.integer(data.length - 3000)
+    dice.bytes(3000).copy(data, offset)
+    good(await write(fd, data.subarray(offset, offset + 3000), offset))
+  }
+  await healing
+  await cut(0, 1)
+  await expectContent('/f', data)
+})
+
+test('renames and removals are replayed on a stale brick, which keeps its fragments', async () => {
+  await start(2, 1)
+  for (const path of ['/a', '/a/b', '/dead', '/dead/sub', '/x']) good(await volume.mkdir(path))
+  for (const path of ['/a/b/f', '/dead/sub/rescued', '/dead/g', '/x/h', '/old'])
+    await volume.write(path, path)
+  const inodes = (...paths: string[]) => paths.map(path => statSync(bricks.roots[0] + path).ino)
+  const before = inodes('/a/b/f', '/dead/sub/rescued', '/x/h')
+  await rejoin()
+  await cut(0)
+  good(await volume.rename('/a/b', '/b'))
+  good(await volume.rename('/a', '/b/a'))
+  good(await volume.rename('/dead/sub/rescued', '/old'))
+  good(await volume.unlink('/dead/g'))
+  good(await volume.rmdir('/dead/sub'))
+  good(await volume.rmdir('/dead'))
+  good(await volume.rename('/x', '/y'))
+  good(await volume.mkdir('/x'))
+  good(await volume.rename('/y', '/x/y'))
+  await rejoin()
+  expect(await volume.names('/')).toEqual(['b', 'old', 'x'])
+  await heal()
+  expect(tree(0)).toEqual(tree(1))
+  expect(inodes('/b/f', '/old', '/x/y/h')).toEqual(before)
+})
+
+test('a rename that reached half of the bricks loses no file', async () => {
+  await start()
+  await volume.write('/old', 'content')
+  failFops([0, 1, 2], Errno.ENOTCONN, 'rename')
+  expect(errnoOf(await volume.rename('/old', '/new'))).not.toBe(0)
+  await rejoin()
+  await heal()
+  expect(tree(0)).toEqual(tree(5))
+  expect(await volume.read(`/${tree(0)[0]}`)).toBe('content')
+})
+
+test('an empty replacement is filled, and a full heal restores a deleted fragment', async () => {
+  await start(2, 1)
+  good(await volume.mkdir('/d'))
+  await volume.write('/d/f', 'content')
+  const fragment = readFileSync(`${bricks.roots[2]}/d/f`)
+  await bricks.replace(2)
+  await join()
+  expect(await healerOf(client.top)!.markEmpty(bricks.childName(2))).toBeUndefined()
+  await heal()
+  expect(readFileSync(`${bricks.roots[2]}/d/f`)).toEqual(fragment)
+
+  good(await bricks.brick(2).unlink('/d/f'))
+  const path = `${bricks.roots[2]}/d/f`
+  healerOf((await startDaemon()).top)!.healFull()
+  await until(
+    'the fragment is back',
+    10_000,
+    () => existsSync(path) && readFileSync(path).equals(fragment),
+  )
+})
+
+test('listings and links report the size of the file, and hide the xattrs of disperse', async () => {
+  await start()
+  await volume.write('/f', 'abc')
+  expect(good(await volume.link('/f', '/g')).stat.size).toBe(3)
+  expect(good(await volume.rename('/g', '/h')).stat.size).toBe(3)
+  await rejoin()
+  expect((await volume.list('/')).find(entry => entry.name === 'f')?.stat.size).toBe(3)
+  expect([...good(await volume.getxattr('/f', '')).dict.keys()].join()).not.toContain('.ec.')
+  expect(errnoOf(await volume.setxattr('/f', { 'trusted.ec.size': Buffer.alloc(8) }))).toBe(
+    Errno.EPERM,
+  )
+  await cut(0)
+  expect((await volume.list('/')).find(entry => entry.name === 'f')?.stat.isEmpty).toBe(true)
+})
+
+test('quorum-count rejects changes but allows reads', async () => {
+  await start()
+  await volume.write('/f', 'abc')
+  options['quorum-count'] = '5'
+  await rejoin()
+  await cut(0, 1)
+  expect(errnoOf(await volume.writeFd(await volume.open('/f'), 'x'))).toBe(Errno.EIO)
+  expect(await volume.read('/f')).toBe('abc')
+})

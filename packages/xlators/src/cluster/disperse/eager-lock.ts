@@ -1,0 +1,141 @@
+/**
+ * EagerLock: shares one InodeLock among this client's operations on an inode, and holds it while idle.
+ * It is released after the idle timeout, on contention, and whenever a brick connects or disconnects.
+ */
+
+import { type Ctx, Dict, type Failure, type Inode, inodeLoc } from '@ashlar/core'
+import { only } from '../shared/child-mask.ts'
+import { internalCtx } from '../shared/child-set.ts'
+import { Claims, rangesConflict } from '../shared/claims.ts'
+import type { Idle, IdleSweep } from '../shared/idle-sweep.ts'
+import type { DisperseSet } from './disperse-set.ts'
+import { type Change, InodeLock } from './inode-lock.ts'
+
+/** A busy lock polls for waiters this often, because contention notices can be switched off. */
+const POLL_MS = 2000
+export const COUNT_REQUEST = 'glusterfs.inodelk-dom-count'
+export const COUNT_REPLY = 'glusterfs.inodelk-count'
+
+/** The part of an inode that an operation uses. Conflicting operations run in order of arrival. */
+export interface Extent {
+  readonly start: number
+  readonly end: number
+  readonly exclusive: boolean
+  /** In a directory: only these entries. */
+  readonly names?: readonly string[]
+}
+
+function conflict(one: Extent, other: Extent): boolean {
+  if (!one.exclusive && !other.exclusive) return false
+  const { names } = other
+  if (one.names === undefined || names === undefined) return rangesConflict(one, other)
+  return one.names.some(name => names.includes(name))
+}
+
+export interface EagerLockDeps {
+  readonly set: DisperseSet
+  /** Undefined if eager locking is off. */
+  readonly idle: IdleSweep | undefined
+  readonly onClosed: () => void
+}
+
+export class EagerLock implements Idle {
+  readonly claims = new Claims(conflict)
+  readonly ready: Promise<InodeLock | Failure>
+  /** Resolves when the lock has been released. */
+  readonly closed: Promise<void>
+  /** Undefined until the lock is granted. */
+  lock: InodeLock | undefined
+  /** No further operation may enter. */
+  retiring = false
+  readonly #deps: EagerLockDeps
+  #resolveClosed: () => void = () => {}
+  #users = 0
+  #entries = 0
+  #closing = false
+  #polledAt: number
+
+  constructor(deps: EagerLockDeps, caller: Ctx, inode: Inode, change: Change) {
+    const { set } = deps
+    this.#deps = deps
+    this.#polledAt = set.env.clock.monotonic()
+    inode.table.ref(inode)
+    this.closed = new Promise(resolve => {
+      this.#resolveClosed = () => {
+        inode.table.unref(inode)
+        resolve()
+      }
+    })
+    const ctx = internalCtx(caller, set.nextOwner())
+    this.ready = InodeLock.take(set, ctx, inode, change).then(lock => {
+      if (lock.ok) this.lock = lock
+      else this.retiring = true
+      return lock
+    })
+  }
+
+  enter(): void {
+    this.#users += 1
+    this.#entries += 1
+    this.#deps.idle?.remove(this)
+  }
+
+  leave(): void {
+    const { set, idle } = this.#deps
+    const { lock } = this
+    this.#users -= 1
+    if (lock === undefined || idle === undefined || !set.hasQuorum(lock.good)) this.retiring = true
+    if (this.retiring) return this.retire()
+    if (this.#users === 0) idle?.add(this)
+    const now = set.env.clock.monotonic()
+    if (lock === undefined || now - this.#polledAt < POLL_MS) return
+    this.#polledAt = now
+    void this.#poll(lock)
+  }
+
+  /** Releases the lock as soon as the running operations have finished. */
+  retire(): void {
+    this.retiring = true
+    if (this.#users > 0 || this.#closing) return
+    this.#closing = true
+    this.#deps.idle?.remove(this)
+    void this.#close()
+  }
+
+  disconnected(index: number): void {
+    this.lock?.drop(only(index))
+    this.retire()
+  }
+
+  /** The idle timeout. The lock stays usable during the flush, which can take seconds. */
+  giveBack(): void {
+    const entries = this.#entries
+    void this.lock?.sync(true).then(() => {
+      if (this.#entries === entries) this.retire()
+    })
+  }
+
+  brickLost(): void {
+    this.retire()
+  }
+
+  left(): Promise<void> {
+    this.retire()
+    return this.closed
+  }
+
+  async #close(): Promise<void> {
+    await this.lock?.release()
+    this.#deps.onClosed()
+    this.#resolveClosed()
+  }
+
+  async #poll({ ctx, inode, good }: InodeLock): Promise<void> {
+    const { set } = this.#deps
+    const xdata = new Dict().setString(COUNT_REQUEST, set.name)
+    const replies = await set.onAll(good, child =>
+      child.lookup(ctx, { loc: inodeLoc(inode), xdata }),
+    )
+    if (replies.some(reply => (reply?.xdata?.getNumber(COUNT_REPLY) ?? 0) > 1)) this.retire()
+  }
+}

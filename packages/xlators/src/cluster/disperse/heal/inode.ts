@@ -1,0 +1,189 @@
+/**
+ * Heals one inode: its data or entries, then its metadata, then the versions and dirty counters.
+ * A lock in the domain `<name>:self-heal` excludes other healers, GlusterFS's included.
+ */
+
+import { Errno, type Gfid, type Inode, OpenFlag, S_IFDIR, S_IFREG } from '@ashlar/core'
+import { type ChildMask, first, has, NO_CHILDREN, only, where } from '../../shared/child-mask.ts'
+import type { Losses } from '../../shared/child-set.ts'
+import { HEAL_CTX } from '../../shared/heal/context.ts'
+import { namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
+import { failuresIn, succeeded } from '../../shared/replies.ts'
+import { lockStep } from '../acquire.ts'
+import type { DisperseSet } from '../disperse-set.ts'
+import { difference, type FragmentState, ZERO } from '../format.ts'
+import type { InodeLock } from '../inode-lock.ts'
+import { dataSinks, prepareSinks, rebuild } from './data.ts'
+import { healEntries } from './entry.ts'
+import { healMetadata } from './metadata.ts'
+import { NameHealer } from './name.ts'
+import { brickNames, firstFailure, locked, type Unhealed, unhealed } from './outcome.ts'
+import { type Survey, survey } from './survey.ts'
+
+export type Outcome =
+  | { readonly kind: 'gone' | 'clean' | 'busy' | 'healed' }
+  /** `progress`: a brick was changed, which may let other heals proceed. */
+  | ({ readonly kind: 'failed'; readonly progress: boolean } & Unhealed)
+
+export interface HealRequest {
+  /** Compare the entries of a directory even if its xattrs show no damage. */
+  readonly thorough: boolean
+  readonly stopped: () => boolean
+}
+
+export function healInode(set: DisperseSet, gfid: Gfid, request: HealRequest): Promise<Outcome> {
+  return set.withInode(gfid, 0, async inode => {
+    const found = await survey(set, inode)
+    if (found.kind === 'gone' || found.kind === 'busy') return { kind: found.kind }
+    if (found.stat !== undefined) inode.table.link(inode, found.stat)
+    if (found.kind === 'clean' && !(request.thorough && inode.isDirectory)) return { kind: 'clean' }
+    const heal = new InodeHeal(set, inode, request)
+    const failed = await heal.run(found)
+    if (failed === BUSY) return { kind: 'busy' }
+    if (failed !== undefined) return { kind: 'failed', progress: heal.progress, ...failed }
+    return { kind: found.kind === 'clean' && !heal.progress ? 'clean' : 'healed' }
+  })
+}
+
+const BUSY = unhealed(Errno.EAGAIN, 'another process is healing it')
+
+class InodeHeal {
+  readonly #set: DisperseSet
+  readonly #inode: Inode
+  readonly #stopped: () => boolean
+  readonly #names: NameHealer
+  readonly #losses: Losses
+  #promoted = false
+
+  constructor(set: DisperseSet, inode: Inode, { stopped }: HealRequest) {
+    this.#set = set
+    this.#inode = inode
+    this.#stopped = stopped
+    this.#names = new NameHealer(set)
+    this.#losses = set.losses
+  }
+
+  get progress(): boolean {
+    return this.#promoted || this.#names.progress
+  }
+
+  async run({ present, missing, stale }: Survey): Promise<Unhealed | undefined> {
+    const set = this.#set
+    if (missing !== NO_CHILDREN && set.hasQuorum(present)) {
+      const failed = await this.#healOwnEntry(present)
+      if (failed !== undefined && stale === NO_CHILDREN) return failed
+    } else if (set.up !== set.all && stale === NO_CHILDREN) {
+      return this.#incomplete(set.up)
+    }
+    const ctx = { ...HEAL_CTX, lkOwner: set.nextOwner() }
+    const send = (bricks: ChildMask, how: 'try' | 'unlock') => {
+      const { args } = lockStep(`${set.name}:self-heal`, ctx, this.#inode, how)
+      return set.onAll(bricks, child => child.inodelk(ctx, args))
+    }
+    // The first brick breaks the tie, so that two healers do not both give up.
+    const leader = present === NO_CHILDREN ? NO_CHILDREN : only(first(present))
+    let held = NO_CHILDREN
+    try {
+      for (const bricks of [leader, set.up & ~leader]) {
+        const replies = await send(bricks, 'try')
+        held |= succeeded(replies)
+        if (failuresIn(replies).some(({ errno }) => errno === Errno.EAGAIN)) return BUSY
+      }
+      if (!set.hasQuorum(held))
+        return unhealed(Errno.EIO, `fewer than ${set.dataCount} bricks have it`)
+      return await this.#heal()
+    } finally {
+      await send(held, 'unlock')
+    }
+  }
+
+  /** The parent need not be in any index, for example if a brick's disk lost the file. */
+  async #healOwnEntry(present: ChildMask): Promise<Unhealed | undefined> {
+    const set = this.#set
+    const child = set.child(first(present))
+    const names = await namesOn(child, HEAL_CTX, this.#inode)
+    const place = await placeByNames(child, HEAL_CTX, this.#inode, names)
+    if ('ok' in place) return this.#incomplete(present)
+    return set.withInode(place.parent, S_IFDIR, parent =>
+      locked(set, parent, lock => this.#names.heal(lock, place.name)),
+    )
+  }
+
+  async #heal(): Promise<Unhealed | undefined> {
+    const set = this.#set
+    const inode = this.#inode
+    const stopped = this.#stopped
+    let sinks = NO_CHILDREN
+    const start = await locked(set, inode, async lock => {
+      await lock.level()
+      if (inode.type !== S_IFREG) return lock
+      sinks = dataSinks(set, lock)
+      return (await prepareSinks(set, lock, sinks)) ?? lock
+    })
+    if (!start.ok) return start
+    const bricks = start.present
+    const entries = { bricks, names: this.#names, stopped }
+    let failed: Unhealed | undefined
+    if (inode.isDirectory) failed = await healEntries(set, inode, entries)
+    else if (inode.type === S_IFREG && (sinks !== NO_CHILDREN || start.suspect))
+      failed = await rebuild(set, inode, { size: start.size, sinks, bricks, stopped })
+    if (failed !== undefined) return failed
+
+    return locked(set, inode, async end => {
+      if (inode.isDirectory) {
+        // Clients do not send entry operations to a stale brick, so repeat with the lock held.
+        if (end.initial.version[0] !== start.initial.version[0])
+          failed = await healEntries(set, inode, { ...entries, held: end })
+        failed ??= await this.#syncDirectory(bricks)
+      }
+      return failed ?? this.#finish(start, end, sinks)
+    })
+  }
+
+  async #syncDirectory(bricks: ChildMask): Promise<Unhealed | undefined> {
+    const set = this.#set
+    const args = { fd: set.self.anonymousFd(this.#inode, OpenFlag.RDONLY), datasync: false }
+    const replies = await set.onAll(bricks, child => child.fsyncdir(HEAL_CTX, args))
+    return firstFailure(set, replies, 'flush')
+  }
+
+  /** Gives the healed bricks the current version and size, and removes the dirty marks seen at the start. */
+  async #finish(start: InodeLock, end: InodeLock, sinks: ChildMask): Promise<Unhealed | undefined> {
+    const set = this.#set
+    const inode = this.#inode
+    const before = (index: number): FragmentState => start.states[index] as FragmentState
+    const now = (index: number): FragmentState => end.states[index] as FragmentState
+    const target = end.initial
+    const advance = target.version[0] - start.initial.version[0]
+    // A brick that reconnected may have lost what was written to it.
+    const steady = start.present & end.present & ~set.lostSince(this.#losses)
+    const current = where(set.count, index => {
+      if (!has(steady, index)) return false
+      if (has(end.good, index) || inode.type !== S_IFREG) return true
+      // A sink that missed a client's write has also missed a version update.
+      if (has(sinks, index))
+        return now(index).healing && now(index).version[0] - before(index).version[0] === advance
+      return !has(dataSinks(set, end), index)
+    })
+    const unhealedMetadata = await healMetadata(set, end, current)
+    if (unhealedMetadata !== undefined) return unhealedMetadata
+    const promoted = await set.addTo(current & ~end.good, end.ctx, inode, index => ({
+      version: difference(target.version, now(index).version),
+      healing: now(index).healing ? -1 : 0,
+      size: inode.type === S_IFREG ? target.size - now(index).size : undefined,
+    }))
+    this.#promoted = succeeded(promoted) !== NO_CHILDREN
+    const unpromoted = firstFailure(set, promoted, 'store the version')
+    if (unpromoted !== undefined) return unpromoted
+    if (current !== set.all) return this.#incomplete(current)
+    const cleaned = await set.addTo(set.all, end.ctx, inode, index => ({
+      dirty: difference(ZERO, before(index).dirty),
+    }))
+    return firstFailure(set, cleaned, 'clear the dirty mark')
+  }
+
+  #incomplete(healthy: ChildMask): Unhealed {
+    const set = this.#set
+    return unhealed(Errno.ENOTCONN, `waits for ${brickNames(set, set.all & ~healthy)}`)
+  }
+}

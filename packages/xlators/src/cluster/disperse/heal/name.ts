@@ -1,0 +1,239 @@
+/**
+ * Heals one entry of a locked directory. A fragment is never deleted while its inode may still exist:
+ * a renamed file or directory is linked or moved on the stale brick, and keeps its fragments.
+ */
+
+import {
+  Dict,
+  entryLoc,
+  Errno,
+  type Failure,
+  failure,
+  gfidText,
+  type Iatt,
+  type Inode,
+  inodeLoc,
+  internalFop,
+  type Loc,
+  type LookupReply,
+  type Reply,
+  S_IFDIR,
+  SetAttr,
+  type Subvolume,
+} from '@ashlar/core'
+import { type ChildMask, first, indices, NO_CHILDREN, size } from '../../shared/child-mask.ts'
+import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
+import { HEAL_CTX, untouched } from '../../shared/heal/context.ts'
+import { readDirectory } from '../../shared/heal/directory-reader.ts'
+import { isWithin, namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
+import { isGone, succeeded, whose } from '../../shared/replies.ts'
+import { groupReplies, type Replies } from '../combine.ts'
+import type { DisperseSet } from '../disperse-set.ts'
+import { isZero, withInitialState } from '../format.ts'
+import { Change, type InodeLock } from '../inode-lock.ts'
+import { volumeXattrs } from './metadata.ts'
+import { firstFailure, type Unhealed, unhealed } from './outcome.ts'
+
+const TARGET_BYTES_MAX = 4096
+/** The object was renamed, and the heal of its new parent must claim it first. */
+const DEFERRED = failure(Errno.EAGAIN)
+
+export class NameHealer {
+  /** Some brick was changed. */
+  progress = false
+  readonly #set: DisperseSet
+
+  constructor(set: DisperseSet) {
+    this.#set = set
+  }
+
+  async heal(lock: InodeLock, name: string): Promise<Unhealed | undefined> {
+    const set = this.#set
+    const { inode: parent, present } = lock
+    const xdata = new Dict().setInt(LIST_XATTRS, 1)
+    const replies = await set.onAll(present, child =>
+      child.lookup(HEAL_CTX, { loc: this.#entry(parent, name), xdata }),
+    )
+    const errors = replies.map(reply => (reply?.ok === false && !isGone(reply) ? reply : undefined))
+    const unread = firstFailure(set, errors, `look up ${name}`)
+    if (unread !== undefined) return unread
+    const sources = await this.#decide(lock, replies)
+    if (sources === undefined)
+      return unhealed(Errno.EIO, `the bricks do not show whether ${name} should exist`)
+    const source = replies[first(sources)]
+    const results = await set.onAll(present & ~sources, async (child, index) => {
+      const found = replies[index]
+      let failed =
+        found?.ok === true ? await this.#remove(child, parent, name, found.stat) : undefined
+      if (source?.ok !== true) return failed
+      if (failed === DEFERRED && found?.ok === true) {
+        const aside = this.#entry(parent, `.heal-${gfidText(found.stat.gfid)}`)
+        const moved = await this.#rename(child, parent, name, found.stat, aside)
+        if (moved !== undefined) return moved
+      } else if (failed !== undefined) return failed
+      failed = (await this.#create(child, parent, name, source, sources)) ?? failed
+      return failed
+    })
+    if (results.includes(DEFERRED))
+      return unhealed(Errno.EAGAIN, `${name} waits for the heal of another directory`)
+    return firstFailure(set, results, `repair ${name}`)
+  }
+
+  /** The bricks whose entry, or lack of one, is right. NO_CHILDREN: the entry must be removed. */
+  async #decide(lock: InodeLock, replies: Replies<LookupReply>): Promise<ChildMask | undefined> {
+    const set = this.#set
+    const groups = groupReplies(replies, lock.present, ({ stat }) => stat.gfid)
+    const exists = (group: ChildMask): boolean => replies[first(group)]?.ok === true
+    const [largest = NO_CHILDREN] = groups
+    if (set.hasQuorum(largest)) {
+      // Empty replacements are no evidence of a deletion, however many there are.
+      const blank = indices(largest).every(index => {
+        const state = lock.states[index]
+        return state !== undefined && isZero(state.version) && isZero(state.dirty)
+      })
+      return blank && !exists(largest) && groups.length > 1 ? undefined : largest
+    }
+    // An interrupted operation. The entry is kept if its inode can still be decoded.
+    if (lock.present !== set.all) return undefined
+    for (const group of groups.filter(each => exists(each) && (each & lock.good) !== NO_CHILDREN)) {
+      const { stat } = replies[first(group)] as LookupReply
+      if (await this.#mayExist(stat)) return group
+    }
+    return groups.find(group => !exists(group)) ?? NO_CHILDREN
+  }
+
+  /** False only if more bricks lack the inode than the redundancy covers. */
+  #mayExist({ gfid, type }: Iatt): Promise<boolean> {
+    const set = this.#set
+    return set.withInode(gfid, type, async inode => {
+      const replies = await set.onAll(set.up, child =>
+        child.lookup(HEAL_CTX, { loc: inodeLoc(inode) }),
+      )
+      return size(whose(replies, set.all, reply => !reply.ok && isGone(reply))) <= set.redundancy
+    })
+  }
+
+  #entry(parent: Inode, name: string, inode = this.#set.self.inodes.create()): Loc {
+    return entryLoc(parent, name, inode)
+  }
+
+  #changed(reply: { readonly ok: true } | Failure): Failure | undefined {
+    if (!reply.ok) return reply
+    this.progress = true
+    return undefined
+  }
+
+  async #remove(
+    child: Subvolume,
+    parent: Inode,
+    name: string,
+    stat: Iatt,
+  ): Promise<Failure | undefined> {
+    const set = this.#set
+    if ((stat.isDirectory || stat.nlink <= 1) && (await this.#mayExist(stat))) return DEFERRED
+    return set.withInode(stat.gfid, stat.type, async inode => {
+      const args = { loc: this.#entry(parent, name, inode), xflags: 0 }
+      if (!stat.isDirectory) return this.#changed(await child.unlink(HEAL_CTX, args))
+      const names: string[] = []
+      let failed = await readDirectory(
+        { set, child, ctx: HEAL_CTX, directory: inode },
+        async page => {
+          for (const entry of page) names.push(entry.name)
+          return true
+        },
+      )
+      for (const inner of names) {
+        const found = await child.lookup(HEAL_CTX, { loc: this.#entry(inode, inner) })
+        if (found.ok) failed = (await this.#remove(child, inode, inner, found.stat)) ?? failed
+        else if (!isGone(found)) failed = found
+      }
+      return failed ?? this.#changed(await child.rmdir(HEAL_CTX, args))
+    })
+  }
+
+  #rename(
+    child: Subvolume,
+    parent: Inode,
+    name: string,
+    stat: Iatt,
+    newloc: Loc,
+  ): Promise<Failure | undefined> {
+    return this.#set.withInode(stat.gfid, stat.type, async inode =>
+      this.#changed(
+        await child.rename(HEAL_CTX, { oldloc: this.#entry(parent, name, inode), newloc }),
+      ),
+    )
+  }
+
+  #create(
+    child: Subvolume,
+    parent: Inode,
+    name: string,
+    source: LookupReply,
+    sources: ChildMask,
+  ): Promise<Failure | undefined> {
+    const set = this.#set
+    const { stat } = source
+    return set.withInode(stat.gfid, stat.type, async inode => {
+      const loc = inodeLoc(inode)
+      const existing = await child.lookup(HEAL_CTX, { loc })
+      if (existing.ok && stat.isDirectory) return this.#move(child, inode, stat, parent, name)
+      if (existing.ok) {
+        const newloc = this.#entry(parent, name, inode)
+        return this.#changed(await child.link(HEAL_CTX, { oldloc: loc, newloc }))
+      }
+      if (!isGone(existing)) return existing
+      // The dirty mark puts the inode into the heal index before an empty one appears.
+      const dirty = stat.isRegular || stat.isDirectory ? Change.DATA : Change.METADATA
+      const marks = await set.addTo(sources, HEAL_CTX, inode, () => ({ dirty }))
+      if (succeeded(marks) === NO_CHILDREN) return failure(Errno.EIO)
+      const made = await this.#make(child, this.#entry(parent, name), inode, source, sources)
+      if (!made.ok) return made
+      const valid = SetAttr.UID | SetAttr.GID | (stat.isSymlink ? 0 : SetAttr.MODE)
+      return this.#changed(await child.setattr(HEAL_CTX, { loc, stat, valid }))
+    })
+  }
+
+  async #make(
+    child: Subvolume,
+    loc: Loc,
+    inode: Inode,
+    source: LookupReply,
+    sources: ChildMask,
+  ): Promise<Reply<'mknod'>> {
+    const set = this.#set
+    const { stat } = source
+    const { mode, rdev, gfid } = stat
+    const ctx = { ...HEAL_CTX, time: untouched(stat) }
+    // Distribute's layouts and linkto xattrs must be present from the start.
+    const own = [...volumeXattrs(source)].filter(([key]) => key.startsWith('trusted.'))
+    const base = internalFop(Dict.from(Object.fromEntries(own))).setGfid('gfid-req', gfid)
+    if (stat.isDirectory)
+      return child.mkdir(ctx, { loc, mode, umask: 0, xdata: withInitialState(base) })
+    if (!stat.isSymlink) {
+      const xdata = stat.isRegular ? withInitialState(base, set.config) : base
+      return child.mknod(ctx, { loc, mode, rdev, umask: 0, xdata })
+    }
+    const link = await set
+      .child(first(sources))
+      .readlink(ctx, { loc: inodeLoc(inode), size: TARGET_BYTES_MAX })
+    return link.ok ? child.symlink(ctx, { loc, target: link.target, umask: 0, xdata: base }) : link
+  }
+
+  /** Moves a directory that the brick has under its former name. */
+  async #move(
+    child: Subvolume,
+    directory: Inode,
+    stat: Iatt,
+    parent: Inode,
+    name: string,
+  ): Promise<Failure | undefined> {
+    if (await isWithin(child, HEAL_CTX, parent, directory)) return DEFERRED
+    const names = await namesOn(child, HEAL_CTX, directory)
+    const place = await placeByNames(child, HEAL_CTX, directory, names)
+    if ('ok' in place) return place
+    return this.#set.withInode(place.parent, S_IFDIR, from =>
+      this.#rename(child, from, place.name, stat, this.#entry(parent, name)),
+    )
+  }
+}

@@ -1,0 +1,61 @@
+/** How the heal of one inode ended, and the helpers that its steps share. */
+
+import { errnoText, Errno, type Failure, type Inode } from '@ashlar/core'
+import { type ChildMask, indices } from '../../shared/child-mask.ts'
+import { HEAL_CTX } from '../../shared/heal/context.ts'
+import type { DisperseSet } from '../disperse-set.ts'
+import { Change, InodeLock } from '../inode-lock.ts'
+
+export interface Unhealed extends Failure {
+  /** A sentence for `heal info` and the log. */
+  readonly reason: string
+}
+
+export function unhealed(errno: Errno, reason: string): Unhealed {
+  return { ok: false, errno, reason }
+}
+
+export const STOPPED = unhealed(Errno.ECANCELED, 'healing was stopped')
+
+export function brickNames(set: DisperseSet, bricks: ChildMask): string {
+  return indices(bricks)
+    .map(index => set.child(index).name)
+    .join(', ')
+}
+
+/** The first failure among the replies, as `<brick> cannot <action>: <error>`. */
+export function firstFailure(
+  set: DisperseSet,
+  replies: readonly ({ readonly ok: true } | Failure | undefined)[],
+  action: string,
+): Unhealed | undefined {
+  for (const [index, reply] of replies.entries()) {
+    if (reply?.ok !== false) continue
+    const reason = `${set.child(index).name} cannot ${action}: ${errnoText(reply.errno)}`
+    return unhealed(reply.errno, reason)
+  }
+  return undefined
+}
+
+/** Runs `action` under the lock that clients take. */
+export async function locked<R>(
+  set: DisperseSet,
+  inode: Inode,
+  action: (lock: InodeLock) => Promise<R>,
+): Promise<R | Unhealed> {
+  const lock = await InodeLock.take(
+    set,
+    { ...HEAL_CTX, lkOwner: set.nextOwner() },
+    inode,
+    Change.NONE,
+  )
+  if (!lock.ok) {
+    const tooFew = `fewer than ${set.dataCount} bricks have matching fragments`
+    return unhealed(lock.errno, lock.errno === Errno.EIO ? tooFew : errnoText(lock.errno))
+  }
+  try {
+    return await action(lock)
+  } finally {
+    await lock.release()
+  }
+}

@@ -1,0 +1,88 @@
+/** The self-heal daemon's two passes over a brick: its heal index, or its whole tree. */
+
+import { eachAtOnce, type Gfid, gfidText, NULL_GFID, ROOT_GFID, S_IFDIR } from '@ashlar/core'
+import { HEAL_CTX } from '../../shared/heal/context.ts'
+import type { Tally } from '../../shared/heal/daemon.ts'
+import { readDirectory } from '../../shared/heal/directory-reader.ts'
+import { IndexKind, IndexView } from '../../shared/heal/index-view.ts'
+import type { HealMemory } from '../../shared/heal/memory.ts'
+import type { DisperseSet } from '../disperse-set.ts'
+import { ZERO } from '../format.ts'
+import { healInode, type Outcome } from './inode.ts'
+
+/** Passes over the index in one sweep. A new directory tree needs one for each level. */
+const PASSES_MAX = 1000
+
+export interface Sweep {
+  readonly set: DisperseSet
+  readonly memory: HealMemory
+  readonly brick: number
+  readonly tally: Tally
+  readonly stopped: () => boolean
+}
+
+/** Repeats while heals make progress. `tally.failed` counts the failures of the last pass. */
+export async function sweepIndex(sweep: Sweep): Promise<void> {
+  const { set, brick, tally, stopped } = sweep
+  const view = new IndexView(set, brick, HEAL_CTX)
+  let progress = true
+  for (let pass = 0; progress && pass < PASSES_MAX && !stopped(); pass++) {
+    progress = false
+    tally.failed = 0
+    // Directories come first, so that files exist on the sinks. They are healed one at a time, because
+    // two of them can hold links to one missing file.
+    for (const directories of [true, false]) {
+      const limit = directories ? 1 : set.options['shd-max-threads']
+      const failed = await view.each(IndexKind.PENDING, async page => {
+        const entries = page.filter(entry => entry.directory === directories)
+        await eachAtOnce(entries, limit, async ({ gfid }) => {
+          if (stopped()) return
+          const outcome = await heal(sweep, gfid, false)
+          if (outcome.kind === 'gone') await view.remove(IndexKind.PENDING, gfid)
+          // An xattrop that leaves the dirty counters at zero removes the index entry.
+          if (outcome.kind === 'clean')
+            await set.withInode(gfid, 0, inode =>
+              set.addTo(set.up, HEAL_CTX, inode, () => ({ dirty: ZERO })),
+            )
+          progress ||= outcome.kind === 'healed' || (outcome.kind === 'failed' && outcome.progress)
+        })
+        return !stopped()
+      })
+      if (failed !== undefined) tally.failed += 1
+    }
+  }
+}
+
+/** Finds damage that no index records, such as a file deleted from a brick. */
+export async function crawl(sweep: Sweep): Promise<void> {
+  const { set, brick, tally, stopped } = sweep
+  const waiting: Gfid[] = [ROOT_GFID]
+  for (let gfid = waiting.pop(); gfid !== undefined && !stopped(); gfid = waiting.pop()) {
+    await heal(sweep, gfid, true)
+    const failed = await set.withInode(gfid, S_IFDIR, directory => {
+      const reading = { set, child: set.child(brick), ctx: HEAL_CTX, directory, plus: true }
+      return readDirectory(reading, async page => {
+        const stats = page.flatMap(({ stat }) => (stat && stat.gfid !== NULL_GFID ? [stat] : []))
+        await eachAtOnce(stats, set.options['shd-max-threads'], async stat => {
+          if (stat.isDirectory) waiting.push(stat.gfid)
+          else if (!stopped()) await heal(sweep, stat.gfid, true)
+        })
+        return !stopped()
+      })
+    })
+    if (failed !== undefined) tally.failed += 1
+  }
+}
+
+async function heal(sweep: Sweep, gfid: Gfid, thorough: boolean): Promise<Outcome> {
+  const { set, memory, tally, stopped } = sweep
+  const outcome = await healInode(set, gfid, { thorough, stopped })
+  if (outcome.kind === 'healed') tally.healed += 1
+  if (outcome.kind === 'failed') {
+    tally.failed += 1
+    if (outcome.reason !== memory.reason(gfid))
+      set.env.log.info('not healed', { gfid: gfidText(gfid), reason: outcome.reason })
+  }
+  memory.note(gfid, outcome)
+  return outcome
+}

@@ -1,0 +1,269 @@
+/**
+ * InodeLock: a held lock on an inode, and the bookkeeping of the changes made under it. Invariants:
+ *
+ *   - A brick is dirty before it is changed.
+ *   - Before a change is acknowledged, its size is stored, and every brick that missed it has a
+ *     different version from the bricks that have it.
+ *   - The dirty mark is removed only when every brick has every data change on its disk.
+ */
+
+import {
+  assert,
+  type Ctx,
+  Dict,
+  type Failure,
+  type Inode,
+  Mutex,
+  OpenFlag,
+  S_IFREG,
+  SYNC_BATCHED,
+} from '@ashlar/core'
+import { type ChildMask, has, indices, NO_CHILDREN, where } from '../shared/child-mask.ts'
+import { isGone, succeeded } from '../shared/replies.ts'
+import { type Acquired, acquire, unlock } from './acquire.ts'
+import { fragmentBytes, type Resolved, resolve, type States, vote } from './combine.ts'
+import type { DisperseSet } from './disperse-set.ts'
+import { type Delta, difference, type FragmentState, isZero, type Pair, ZERO } from './format.ts'
+
+/** The counters that an operation affects. Entry operations are data changes of the directory. */
+export const Change = { NONE: ZERO, DATA: [1, 1], METADATA: [0, 1] } as const
+export type Change = Pair
+
+/**
+ * Versions advance by a random amount up to this. With a fixed step, a brick that alone received an
+ * interrupted update would match the next update, which it missed.
+ */
+const VERSION_STEP_MAX = 65_536
+export const BATCHED = new Dict().setInt(SYNC_BATCHED, 1)
+
+export class InodeLock {
+  readonly ok = true
+  readonly inode: Inode
+  /** Root, with the lock's owner. */
+  readonly ctx: Ctx
+  /** As read when the lock was taken. */
+  readonly states: States
+  readonly initial: Resolved
+  good: ChildMask
+  healing: ChildMask
+  /** The file's size. `record` stores it. */
+  size: number
+  /** Reads must be verified: see `Resolved.suspect`. */
+  suspect: boolean
+  /** Fragments may extend past the end of the file, or hold data in the padding of the last stripe. */
+  untrimmed: boolean
+  /** Decoded stripes by offset, oldest first. */
+  readonly stripes = new Map<number, Buffer>()
+
+  readonly #set: DisperseSet
+  readonly #locked: ChildMask
+  readonly #updates = new Mutex()
+  #version: Pair
+  #storedSize: number
+  /** What this lock has added to the dirty counters. */
+  #mark: Pair
+  /** The members and the mark at the last version update. */
+  #versioned = ''
+  #level: boolean
+  #keepDirty = false
+  #changes = 0
+  #synced = 0
+
+  /** `ctx` must have a lock owner of its own. */
+  static async take(
+    set: DisperseSet,
+    ctx: Ctx,
+    inode: Inode,
+    change: Change,
+  ): Promise<InodeLock | Failure> {
+    const acquired = await acquire(set, ctx, inode, change)
+    if (!acquired.ok) return acquired
+    const resolved = resolve(set, acquired.states)
+    if (resolved !== undefined) return new InodeLock(set, ctx, inode, change, acquired, resolved)
+    await set.onAll(acquired.locked, (child, index) =>
+      unlock(set, child, ctx, inode, acquired.states[index] === undefined ? ZERO : change),
+    )
+    return acquired.failure
+  }
+
+  private constructor(
+    set: DisperseSet,
+    ctx: Ctx,
+    inode: Inode,
+    mark: Pair,
+    { locked, states }: Acquired,
+    resolved: Resolved,
+  ) {
+    this.#set = set
+    this.ctx = ctx
+    this.inode = inode
+    this.states = states
+    this.initial = resolved
+    this.good = resolved.good
+    this.healing = resolved.healing
+    this.size = resolved.size
+    this.suspect = resolved.suspect
+    this.untrimmed = resolved.suspect
+    this.#locked = locked
+    this.#version = resolved.version
+    this.#storedSize = resolved.size
+    this.#mark = mark
+    this.#level = indices(this.good).every(index => {
+      const { version, size } = this.#skew(index)
+      return isZero(version) && size === 0
+    })
+  }
+
+  /** The bricks that receive changes. */
+  get members(): ChildMask {
+    return this.good | this.healing
+  }
+
+  /** The bricks that had the inode when the lock was taken. */
+  get present(): ChildMask {
+    return where(this.#set.count, index => this.states[index] !== undefined)
+  }
+
+  /** Some fragment may be longer than the size requires. */
+  get oversized(): boolean {
+    const expected = fragmentBytes(this.#set, this.initial.size)
+    return this.#keepDirty || this.states.some(state => (state?.fragmentBytes ?? 0) > expected)
+  }
+
+  /** Excludes bricks that missed a change or lost the lock. `record` makes that persistent. */
+  drop(bricks: ChildMask): void {
+    this.good &= ~bricks
+    this.healing &= ~bricks
+  }
+
+  /** A change was sent to the bricks. */
+  changed(): void {
+    this.#changes += 1
+  }
+
+  /** A change may have been applied in part. The inode stays dirty, for self-heal. */
+  interrupted(): void {
+    this.#keepDirty = true
+    this.suspect = true
+    this.untrimmed = true
+    this.stripes.clear()
+  }
+
+  /** The pre-op: marks the inode dirty, and outdates the bricks that will miss the change. */
+  async prepare(change: Change): Promise<Failure | undefined> {
+    if (!this.#set.hasWriteQuorum(this.good)) return this.#set.noQuorum
+    const marked = change[0] <= this.#mark[0] && change[1] <= this.#mark[1]
+    if (marked && this.#level && !this.#mustOutdate) return undefined
+    return this.#updates.run(async () => {
+      await this.level()
+      const dirty: Pair = [change[0] & ~this.#mark[0], change[1] & ~this.#mark[1]]
+      if (!isZero(dirty)) {
+        await this.#add(this.members, () => ({ dirty }))
+        this.#mark = [this.#mark[0] | dirty[0], this.#mark[1] | dirty[1]]
+      }
+      return this.#store(false)
+    })
+  }
+
+  /** The post-op. Concurrent callers share one update. */
+  record(): Promise<Failure | undefined> {
+    return this.#updates.run(() => this.#store(this.#changes > 0))
+  }
+
+  /** Completes an interrupted update of version or size on the good bricks. */
+  async level(): Promise<void> {
+    if (!this.#level) await this.#add(this.good, index => this.#skew(index))
+    this.#level = true
+  }
+
+  /** Returns a function to call once an fsync, sent after this call, has succeeded on all members. */
+  syncing(): () => void {
+    const changes = this.#changes
+    return () => {
+      this.#synced = Math.max(this.#synced, changes)
+    }
+  }
+
+  /** Flushes data changes if that allows the dirty mark to be removed. */
+  async sync(batched: boolean): Promise<void> {
+    const set = this.#set
+    const { inode, ctx } = this
+    if (this.#synced === this.#changes || this.#mark[0] === 0 || !this.#cleanable) return
+    const synced = this.syncing()
+    const fd = set.self.anonymousFd(inode, inode.type === S_IFREG ? OpenFlag.RDWR : 0)
+    const args = { fd, datasync: false, xdata: batched ? BATCHED : undefined }
+    const replies = await set.onAll<Failure | { readonly ok: true }>(set.all, child =>
+      inode.isDirectory ? child.fsyncdir(ctx, args) : child.fsync(ctx, args),
+    )
+    const { reply, agreeing } = vote(set, replies, set.all)
+    if (reply.ok) this.drop(set.all & ~agreeing)
+    else if (!isGone(reply)) this.#keepDirty = true
+    synced()
+  }
+
+  async release(): Promise<void> {
+    const set = this.#set
+    await this.sync(false)
+    // A brick that disconnected may have lost what it had not synced.
+    if (this.#changes > 0) await this.record()
+    const clean = this.#cleanable || (this.#changes === 0 && this.#versioned === '')
+    await set.onAll(this.#locked, (child, index) => {
+      const marked = clean && has(this.members, index)
+      return unlock(set, child, this.ctx, this.inode, marked ? this.#mark : ZERO)
+    })
+  }
+
+  get #cleanable(): boolean {
+    return this.good === this.#set.all && !this.#keepDirty
+  }
+
+  get #versionKey(): string {
+    return `${this.members} ${this.#mark[0]}`
+  }
+
+  get #mustOutdate(): boolean {
+    return this.good !== this.#set.all && this.#versioned !== this.#versionKey
+  }
+
+  #skew(index: number): { version: Pair; size: number } {
+    const { version, size } = this.states[index] as FragmentState
+    return { version: difference(this.initial.version, version), size: this.initial.size - size }
+  }
+
+  /** Repeats until no further brick has failed. Each round drops a brick or ends the loop. */
+  async #store(changed: boolean): Promise<Failure | undefined> {
+    const set = this.#set
+    for (;;) {
+      if (!set.hasWriteQuorum(this.good)) {
+        this.interrupted()
+        return set.noQuorum
+      }
+      const [data, metadata] = this.#mark
+      // Version 0 means "never changed": self-heal creates missing inodes with it.
+      const isNew = this.#version[0] < data || this.#version[1] < metadata
+      const size = this.size - this.#storedSize
+      let step = changed && isNew ? 1 : 0
+      if (this.#mustOutdate) step = 1 + set.env.random.integer(VERSION_STEP_MAX)
+      if (step === 0 && size === 0) return undefined
+      assert(metadata === 1, 'an inode is updated without a dirty mark')
+      const version: Pair = [data * step, metadata * step]
+      if (step > 0) this.#versioned = this.#versionKey
+      this.#version = [this.#version[0] + version[0], this.#version[1] + version[1]]
+      this.#storedSize += size
+      const { members } = this
+      await this.#add(members, () => ({
+        version: step === 0 ? undefined : version,
+        size: size === 0 ? undefined : size,
+      }))
+      if (this.members === members) return undefined
+    }
+  }
+
+  async #add(bricks: ChildMask, deltaOf: (index: number) => Delta): Promise<void> {
+    if (bricks === NO_CHILDREN) return
+    const replies = await this.#set.addTo(bricks, this.ctx, this.inode, deltaOf)
+    // An inode that was deleted meanwhile has no state to keep.
+    const { reply } = vote(this.#set, replies, bricks)
+    if (reply.ok || !isGone(reply)) this.drop(bricks & ~succeeded(replies))
+  }
+}

@@ -1,0 +1,163 @@
+/**
+ * lookup and stat. They run without a lock if a majority of the bricks agrees, and under the lock if
+ * a change in progress makes the replies differ.
+ */
+
+import {
+  type Ctx,
+  type Dict,
+  Errno,
+  type Failure,
+  failure,
+  type FopArgs,
+  type Iatt,
+  type Inode,
+  inodeLoc,
+  type LookupReply,
+  type Reply,
+  S_IFDIR,
+  type StatReply,
+} from '@ashlar/core'
+import { type ChildMask, has, NO_CHILDREN } from '../shared/child-mask.ts'
+import { type Replies, type Resolved, resolve, typical, vote } from './combine.ts'
+import type { DisperseSet } from './disperse-set.ts'
+import { decodeState, requestState, withoutReserved } from './format.ts'
+import { Change } from './inode-lock.ts'
+import { READ_ALL, type Transactions } from './transactions.ts'
+
+/** Claims no bytes, so it waits for no write. */
+const ATTRIBUTES = { start: 0, end: 0, exclusive: false }
+
+const gfidOf = (reply: StatReply): string => reply.stat.gfid
+
+/** The state of the inode that `holders` have returned. */
+export function resolveReplies(
+  set: DisperseSet,
+  replies: Replies<StatReply>,
+  holders: ChildMask,
+): Resolved | undefined {
+  const states = replies.map((reply, index) =>
+    has(holders, index) && reply?.ok === true ? decodeState(reply.xdata) : undefined,
+  )
+  return resolve(set, states)
+}
+
+export class Inspector {
+  readonly #set: DisperseSet
+  readonly #transactions: Transactions
+
+  constructor(set: DisperseSet, transactions: Transactions) {
+    this.#set = set
+    this.#transactions = transactions
+  }
+
+  async lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
+    const set = this.#set
+    const { loc } = args
+    const request = { loc, xdata: requestState(args.xdata) }
+    const ask = (bricks: ChildMask): Promise<Replies<LookupReply>> =>
+      set.onAll(bricks, child => child.lookup(ctx, request))
+    let replies = await ask(set.up)
+    let verdict = vote(set, replies, set.all, gfidOf)
+    if (verdict.agreeing === NO_CHILDREN && loc.name !== '') {
+      const extent = { ...READ_ALL, names: [loc.name] }
+      await set.withInode(loc.parent?.gfid ?? loc.pargfid, S_IFDIR, parent =>
+        this.#transactions.run(ctx, parent, Change.NONE, extent, async () => {
+          replies = await ask(set.up)
+          return { ok: true }
+        }),
+      )
+      verdict = vote(set, replies, set.all, gfidOf)
+    }
+    const { reply, agreeing } = verdict
+    if (!reply.ok) return reply
+    const resolved = resolveReplies(set, replies, agreeing)
+    if (resolved !== undefined) return this.#merge(replies, resolved)
+    const locked = await set.withInode(reply.stat.gfid, reply.stat.type, inode =>
+      this.#transactions.run(ctx, inode, Change.NONE, ATTRIBUTES, async lock => {
+        const again = await ask(lock.good)
+        const found = vote(set, again, lock.good, gfidOf)
+        if (!found.reply.ok) return found.reply
+        if (found.reply.stat.gfid !== inode.gfid) return failure(Errno.ESTALE)
+        return this.#merge(again, { good: found.agreeing, size: lock.size })
+      }),
+    )
+    if (locked.ok || locked.errno !== Errno.EIO) return locked
+    // The fragments cannot be decoded, and reads fail. The lookup succeeds so that unlink is possible.
+    const size = Math.max(...replies.map(each => decodeState(each?.xdata).size))
+    return this.#merge(replies, { good: agreeing, size })
+  }
+
+  stat(ctx: Ctx, args: FopArgs['stat']): Promise<Reply<'stat'>> {
+    return this.#transactions.at(args.loc, inode =>
+      this.#stat(ctx, inode, args.xdata, (index, xdata) =>
+        this.#set.child(index).stat(ctx, { loc: args.loc, xdata }),
+      ),
+    )
+  }
+
+  fstat(ctx: Ctx, { fd, xdata: asked }: FopArgs['fstat']): Promise<Reply<'fstat'>> {
+    return this.#stat(ctx, fd.inode, asked, (index, xdata) =>
+      this.#set.child(index).fstat(ctx, { fd, xdata }),
+    )
+  }
+
+  /** The attributes of a file, given those of a fragment from the reply to an entry operation. */
+  async complete(ctx: Ctx, fragment: Iatt): Promise<Iatt> {
+    if (!fragment.isRegular || fragment.size === 0) return fragment
+    const set = this.#set
+    const found = await set.withInode(fragment.gfid, fragment.type, inode =>
+      this.lookup(ctx, { loc: inodeLoc(inode) }),
+    )
+    // The file was deleted, or its bricks are down: no caller can read up to the rounded size.
+    return set.fileStat(fragment, found.ok ? found.stat.size : fragment.size * set.dataCount)
+  }
+
+  /** The bricks on which a directory is up to date. */
+  async goodBricks(ctx: Ctx, inode: Inode): Promise<{ ok: true; good: ChildMask } | Failure> {
+    const set = this.#set
+    if (!this.#transactions.holds(inode)) {
+      const request = { loc: inodeLoc(inode), xdata: requestState() }
+      const replies = await set.onAll(set.up, child => child.lookup(ctx, request))
+      const resolved = resolveReplies(set, replies, set.all)
+      if (resolved !== undefined) return { ok: true, good: resolved.good }
+    }
+    return this.#transactions.run(ctx, inode, Change.NONE, ATTRIBUTES, async ({ good }) => ({
+      ok: true,
+      good,
+    }))
+  }
+
+  async #stat(
+    ctx: Ctx,
+    inode: Inode,
+    xdata: Dict | undefined,
+    ask: (index: number, xdata: Dict | undefined) => Promise<Reply<'stat'>>,
+  ): Promise<Reply<'stat'>> {
+    const set = this.#set
+    if (!this.#transactions.holds(inode)) {
+      const request = requestState(xdata)
+      const replies = await set.onAll(set.up, (_, index) => ask(index, request))
+      const { reply, agreeing } = vote(set, replies, set.all)
+      if (!reply.ok && agreeing !== NO_CHILDREN) return reply
+      const resolved = resolveReplies(set, replies, agreeing)
+      // A GlusterFS client stores the size of a dirty file only when it releases the lock.
+      if (reply.ok && resolved !== undefined && !(reply.stat.isRegular && resolved.suspect))
+        return this.#merge(replies, resolved)
+    }
+    return this.#transactions.run(ctx, inode, Change.NONE, ATTRIBUTES, async lock => {
+      const replies = await set.onAll(lock.good, (_, index) => ask(index, xdata))
+      const { reply, agreeing } = vote(set, replies, lock.good)
+      return reply.ok ? this.#merge(replies, { good: agreeing, size: lock.size }) : reply
+    })
+  }
+
+  #merge<R extends StatReply>(
+    replies: Replies<R>,
+    { good, size }: Pick<Resolved, 'good' | 'size'>,
+  ): R {
+    const reply = replies[typical(good, index => (replies[index] as R).stat)] as R
+    const xdata = reply.xdata && withoutReserved(reply.xdata)
+    return { ...reply, stat: this.#set.fileStat(reply.stat, size), xdata }
+  }
+}

@@ -1,0 +1,156 @@
+/**
+ * Directory listings come from one brick on which the directory is up to date. If that brick
+ * disconnects, another restarts the listing and the entries already returned are skipped.
+ */
+
+import {
+  type ContextKey,
+  type Ctx,
+  Dict,
+  type Dirent,
+  type DirentPlus,
+  EMPTY_IATT,
+  Errno,
+  type Failure,
+  failure,
+  type Fd,
+  type FopArgs,
+  inodeLoc,
+  type Reply,
+} from '@ashlar/core'
+import { type ChildMask, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
+import { internalCtx } from '../shared/child-set.ts'
+import { IndexView } from '../shared/heal/index-view.ts'
+import { ListingProgress } from '../shared/listing-progress.ts'
+import { vote } from './combine.ts'
+import type { DisperseSet } from './disperse-set.ts'
+import { decodeState, SIZE_KEY, withoutReserved } from './format.ts'
+import type { Inspector } from './inspect.ts'
+import { BRICK_FAULTS } from './transactions.ts'
+
+interface OpenDirectory {
+  opened: ChildMask
+  /** The brick that the offsets belong to. */
+  brick: number | undefined
+  progress: ListingProgress
+}
+
+interface Page<E> {
+  readonly ok: true
+  readonly entries: readonly E[]
+  readonly eof: boolean
+}
+
+export class Listings {
+  readonly #set: DisperseSet
+  readonly #inspector: Inspector
+  readonly #open: ContextKey<OpenDirectory>
+
+  constructor(set: DisperseSet, inspector: Inspector) {
+    this.#set = set
+    this.#inspector = inspector
+    this.#open = set.self.contextKey()
+  }
+
+  async opendir(ctx: Ctx, args: FopArgs['opendir']): Promise<Reply<'opendir'>> {
+    const set = this.#set
+    const replies = await set.onAll(set.up, child => child.opendir(ctx, args))
+    const { reply, agreeing } = vote(set, replies, set.all)
+    if (reply.ok) this.#state(args.fd).opened = agreeing
+    return reply
+  }
+
+  readdir(ctx: Ctx, args: FopArgs['readdir']): Promise<Reply<'readdir'>> {
+    return this.#list(ctx, args, (index, offset) =>
+      this.#set.child(index).readdir(ctx, { ...args, offset }),
+    )
+  }
+
+  /** The listing brick may have a stale fragment of any entry, unless nothing awaits healing. */
+  async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
+    const set = this.#set
+    const xdata = (args.xdata?.clone() ?? new Dict()).setUint(SIZE_KEY, 0)
+    const inSync = await this.#inSync(ctx)
+    const reply = await this.#list(ctx, args, (index, offset) =>
+      set.child(index).readdirp(ctx, { ...args, offset, xdata }),
+    )
+    if (!reply.ok) return reply
+    const entries = reply.entries.map((entry): DirentPlus => {
+      const { stat } = entry
+      const dict = entry.dict && withoutReserved(entry.dict)
+      if (inSync && (!stat.isRegular || entry.dict?.has(SIZE_KEY) === true))
+        return { ...entry, stat: set.fileStat(stat, decodeState(entry.dict).size), dict }
+      // Distribute recognizes linkto files by their mode.
+      return { ...entry, stat: EMPTY_IATT, mode: stat.isEmpty ? entry.mode : stat.mode, dict }
+    })
+    return { ...reply, entries }
+  }
+
+  async #inSync(caller: Ctx): Promise<boolean> {
+    const set = this.#set
+    if (set.up !== set.all) return false
+    const ctx = internalCtx(caller, '')
+    const counts = await set.onAll(set.all, (_, index) => new IndexView(set, index, ctx).count())
+    return counts.every(count => count === 0)
+  }
+
+  #state(fd: Fd): OpenDirectory {
+    return this.#open.obtain(fd, () => ({
+      opened: NO_CHILDREN,
+      brick: undefined,
+      progress: ListingProgress.begin(),
+    }))
+  }
+
+  async #list<E extends Dirent>(
+    ctx: Ctx,
+    args: FopArgs['readdir'],
+    read: (index: number, offset: bigint) => Promise<Page<E> | Failure>,
+  ): Promise<Page<E> | Failure> {
+    const state = this.#state(args.fd)
+    let { offset } = args
+    let failed = NO_CHILDREN
+    const restart = (progress: ListingProgress | undefined): boolean => {
+      if (progress === undefined) return false
+      state.progress = progress
+      state.brick = undefined
+      offset = 0n
+      return true
+    }
+    if (offset === 0n) restart(ListingProgress.begin())
+    else if (!state.progress.knows(offset) && !restart(state.progress.takeOver(offset)))
+      return failure(Errno.ENOTCONN)
+    for (;;) {
+      const brick = state.brick ?? (await this.#choose(ctx, args.fd, failed))
+      if (typeof brick !== 'number') return brick
+      state.brick = brick
+      const reply = await read(brick, offset)
+      if (reply.ok) {
+        const entries = state.progress.tell(reply.entries)
+        const last = reply.entries.at(-1)
+        if (entries.length > 0 || reply.eof || last === undefined) return { ...reply, entries }
+        if (last.offset === offset) return failure(Errno.EIO)
+        offset = last.offset
+        continue
+      }
+      if (!BRICK_FAULTS.has(reply.errno)) return reply
+      failed |= only(brick)
+      if (!restart(offset === 0n ? state.progress : state.progress.takeOver(offset))) return reply
+    }
+  }
+
+  async #choose(ctx: Ctx, fd: Fd, excluded: ChildMask): Promise<number | Failure> {
+    const set = this.#set
+    const state = this.#state(fd)
+    const found = await this.#inspector.goodBricks(ctx, fd.inode)
+    if (!found.ok) return found
+    for (const index of set.readOrder(found.good & ~excluded, fd.inode.gfid)) {
+      if (has(state.opened, index)) return index
+      const reply = await set.child(index).opendir(ctx, { loc: inodeLoc(fd.inode), fd })
+      if (!reply.ok) continue
+      state.opened |= only(index)
+      return index
+    }
+    return set.noQuorum
+  }
+}

@@ -1,0 +1,187 @@
+/** Transactions: lock, read version and size, operate, combine the replies, update, unlock. */
+
+import {
+  type Ctx,
+  Errno,
+  type Failure,
+  failure,
+  type Gfid,
+  type Inode,
+  type Loc,
+  NULL_GFID,
+  S_IFREG,
+  type Subvolume,
+} from '@ashlar/core'
+import type { ChildMask } from '../shared/child-mask.ts'
+import { IdleSweep } from '../shared/idle-sweep.ts'
+import { groupReplies, type Replies, type Success, vote } from './combine.ts'
+import type { DisperseSet } from './disperse-set.ts'
+import { EagerLock, type Extent } from './eager-lock.ts'
+import { isZero } from './format.ts'
+import type { Change, InodeLock } from './inode-lock.ts'
+
+export const EVERYTHING: Extent = { start: 0, end: Number.POSITIVE_INFINITY, exclusive: true }
+export const READ_ALL: Extent = { start: 0, end: Number.POSITIVE_INFINITY, exclusive: false }
+
+export type Call<R> = (child: Subvolume, index: number) => Promise<R | Failure>
+
+export class Transactions {
+  readonly #set: DisperseSet
+  readonly #locks = new Map<Gfid, EagerLock>()
+  readonly #idleFiles: IdleSweep
+  readonly #idleOthers: IdleSweep
+
+  constructor(set: DisperseSet) {
+    const { options, env } = set
+    this.#set = set
+    this.#idleFiles = new IdleSweep(env.clock, () => options['eager-lock-timeout'] * 1000)
+    this.#idleOthers = new IdleSweep(env.clock, () => options['other-eager-lock-timeout'] * 1000)
+  }
+
+  get heldCount(): number {
+    return this.#locks.size
+  }
+
+  /** This client holds the inode's lock, so a transaction needs no round trip to start. */
+  holds(inode: Inode): boolean {
+    const eager = this.#locks.get(inode.gfid)
+    return eager?.lock !== undefined && !eager.retiring
+  }
+
+  /**
+   * Runs `body` under the inode's lock, and then the post-op if `change` is not NONE. Nested calls must
+   * lock in descending order of gfid, as GlusterFS does, or clients deadlock.
+   */
+  async run<R extends Success>(
+    ctx: Ctx,
+    inode: Inode,
+    change: Change,
+    extent: Extent | ((lock: InodeLock) => Extent),
+    body: (lock: InodeLock) => Promise<R | Failure>,
+  ): Promise<R | Failure> {
+    const set = this.#set
+    if (!inode.linked) return failure(Errno.ESTALE)
+    let eager = this.#locks.get(inode.gfid)
+    while (eager?.retiring === true) {
+      await eager.closed
+      eager = this.#locks.get(inode.gfid)
+    }
+    if (!set.hasQuorum(set.up)) return set.noQuorum
+    eager ??= this.#open(ctx, inode, change)
+    eager.enter()
+    try {
+      const lock = await eager.ready
+      if (!lock.ok) return lock
+      const claim = await eager.claims.claim(typeof extent === 'function' ? extent(lock) : extent)
+      try {
+        if (isZero(change)) return await body(lock)
+        const refused = await lock.prepare(change)
+        if (refused !== undefined) return refused
+        const reply = await body(lock)
+        const unrecorded = await lock.record()
+        return reply.ok ? (unrecorded ?? reply) : reply
+      } finally {
+        eager.claims.release(claim)
+      }
+    } finally {
+      eager.leave()
+    }
+  }
+
+  /** Runs `action` on the inode of `loc`. Distribute passes some locs with a gfid but no linked inode. */
+  at<R>(loc: Loc, action: (inode: Inode) => Promise<R>): Promise<R> {
+    const { inode, gfid } = loc
+    return inode.linked || gfid === NULL_GFID ? action(inode) : this.#set.withInode(gfid, 0, action)
+  }
+
+  /** Sends a change to the bricks that are members of all `locks`, and combines the replies. */
+  async apply<R extends Success>(
+    locks: readonly InodeLock[],
+    call: Call<R>,
+    keyOf?: (reply: R) => string,
+  ): Promise<R | Failure> {
+    const set = this.#set
+    const good = locks.reduce((mask, lock) => mask & lock.good, set.all)
+    if (!set.hasWriteQuorum(good)) return set.noQuorum
+    const members = locks.reduce((mask, lock) => mask & lock.members, set.all)
+    return this.settle(locks, await set.onAll(members, call), keyOf)
+  }
+
+  /** Combines the replies to a change, and drops the bricks that deviate from the result. */
+  settle<R extends Success>(
+    locks: readonly InodeLock[],
+    replies: Replies<R>,
+    keyOf?: (reply: R) => string,
+  ): R | Failure {
+    const set = this.#set
+    const good = locks.reduce((mask, lock) => mask & lock.good, set.all)
+    const { reply, agreeing } = vote(set, replies, good, keyOf)
+    const matching = groupReplies(replies, set.all, keyOf).find(group => (group & agreeing) !== 0)
+    for (const lock of locks) {
+      if (reply.ok || matching !== set.all) lock.changed()
+      if (matching === undefined) lock.interrupted()
+      else lock.drop(set.all & ~matching)
+    }
+    return reply
+  }
+
+  /** Sends a query to one good brick, or to the next if that brick fails. */
+  async fromOne<R extends Success>(
+    gfid: Gfid,
+    good: ChildMask,
+    call: Call<R>,
+  ): Promise<R | Failure> {
+    const set = this.#set
+    let last = set.noQuorum
+    if (!set.hasQuorum(good)) return last
+    for (const index of set.readOrder(good, gfid)) {
+      const reply = await call(set.child(index), index)
+      if (reply.ok || !BRICK_FAULTS.has(reply.errno)) return reply
+      last = reply
+    }
+    return last
+  }
+
+  contended(gfid: Gfid): void {
+    this.#locks.get(gfid)?.retire()
+  }
+
+  /** The new brick has none of the locks, and would miss changes for as long as they are held. */
+  connected(): void {
+    for (const eager of this.#locks.values()) eager.retire()
+  }
+
+  disconnected(index: number): void {
+    for (const eager of this.#locks.values()) eager.disconnected(index)
+  }
+
+  async drain(): Promise<void> {
+    await Promise.all([...this.#locks.values()].map(eager => eager.left()))
+    await Promise.all([this.#idleFiles.drain(), this.#idleOthers.drain()])
+  }
+
+  #open(ctx: Ctx, inode: Inode, change: Change): EagerLock {
+    const set = this.#set
+    const isFile = inode.type === S_IFREG
+    const enabled = set.options[isFile ? 'eager-lock' : 'other-eager-lock']
+    const idle = isFile ? this.#idleFiles : this.#idleOthers
+    const onClosed = (): void => void this.#locks.delete(inode.gfid)
+    const eager = new EagerLock(
+      { set, idle: enabled ? idle : undefined, onClosed },
+      ctx,
+      inode,
+      change,
+    )
+    this.#locks.set(inode.gfid, eager)
+    return eager
+  }
+}
+
+/** Errors that another brick may not have. */
+export const BRICK_FAULTS: ReadonlySet<Errno> = new Set([
+  Errno.ENOTCONN,
+  Errno.EIO,
+  Errno.ENOENT,
+  Errno.ESTALE,
+  Errno.EBADFD,
+])
