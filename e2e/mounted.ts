@@ -11,12 +11,13 @@ if (obstacle !== undefined) process.stderr.write(`no mounts in this test: ${obst
 export function mountedVolume(
   bricks: number,
   options: Readonly<Record<string, string>> = {},
+  shape: readonly string[] = [],
 ): { readonly cluster: Cluster; readonly mount: Mount; at: (...names: string[]) => string } {
   let cluster: Cluster | undefined
   let mount: Mount | undefined
   beforeAll(async () => {
     cluster = await Cluster.start()
-    await cluster.volume('gv0', bricks, options)
+    await cluster.volume('gv0', bricks, options, shape)
     mount = await cluster.mount('gv0')
   })
   afterAll(async () => {

@@ -1,12 +1,15 @@
 // How a mounted volume behaves to programs: what POSIX says of names, attributes, links, locks,
 // holes and open files. The whole of pjdfstest is run by hand: HACKING.md.
 import * as fs from 'node:fs/promises'
-import { sized, succeed } from '@ashlar/testkit'
+import { longCases, sized, succeed } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
+import { DISTRIBUTED, VOLUME_TYPES } from './volume-types.ts'
 
-describe.skipIf(obstacle !== undefined)('a mount', () => {
-  const volume = mountedVolume(2)
+const TYPES = [DISTRIBUTED, ...longCases(...VOLUME_TYPES.filter(type => type !== DISTRIBUTED))]
+
+describe.skipIf(obstacle !== undefined).each(TYPES)('a mount of a $name volume', type => {
+  const volume = mountedVolume(type.bricks, {}, type.shape)
   /** A script in a directory of its own; its last line must be as expected. */
   const shell = async (script: string): Promise<string> => {
     const directory = await fs.mkdtemp(volume.at('case-'))

@@ -60,7 +60,7 @@ export type OptionNotices = z.infer<typeof optionNotices>
 
 /** How bricks are grouped; absent members have GlusterFS's defaults. */
 export const volumeShape = z.object({
-  stripe: z.number().int().min(2).max(256).optional(),
+  stripe: z.number().int().min(2).max(31).optional(),
   replica: z.number().int().min(2).optional(),
   arbiter: z.number().int().min(1).max(1).optional(),
   thinArbiter: z.number().int().min(1).max(1).optional(),

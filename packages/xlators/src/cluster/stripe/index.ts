@@ -34,7 +34,8 @@ import { readv, seek } from './read.ts'
 import { type Self, StripeSet } from './stripe-set.ts'
 import { allocate, writev } from './write.ts'
 
-const CHILDREN_MAX = 256
+/** The width of a ChildMask. */
+const CHILDREN_MAX = 31
 
 /** The first child evaluates these conditions, and the others follow its result. */
 const HANDLED_EXTENSIONS = [
@@ -152,23 +153,16 @@ function removedKeys({ name, xdata }: Omit<FopArgs['removexattr'], 'loc'>): stri
   return name === '' ? [...(xdata?.keys() ?? [])] : [name]
 }
 
-/** The stripe is up while its first child is: directories can be listed, and files fail one by one. */
-function notifier(set: StripeSet): (event: GraphEvent, from: Subvolume) => void {
-  const { self, up } = set
-  const silent = new Set(set.children)
-  let announced = false
-  return (event, from) => {
-    if (event.kind === 'cache-invalidation' && event.change.stat.isRegular)
-      return self.notify({ ...event, change: { ...event.change, stat: EMPTY_IATT } })
-    if (event.kind !== 'child-up' && event.kind !== 'child-down') return self.notify(event)
-    up[from.index] = event.kind === 'child-up'
-    silent.delete(from)
-    if (silent.size > 0) return
-    if (!announced || from === set.first)
-      self.notify({ kind: up[0] === true ? 'child-up' : 'child-down' })
-    else if (event.kind === 'child-down') self.notify({ kind: 'some-descendent-down' })
-    announced = true
-  }
+function notify(set: StripeSet, event: GraphEvent, from: Subvolume): void {
+  const { self } = set
+  if (event.kind === 'cache-invalidation' && event.change.stat.isRegular)
+    return self.notify({ ...event, change: { ...event.change, stat: EMPTY_IATT } })
+  if (event.kind !== 'child-up' && event.kind !== 'child-down') return self.notify(event)
+  const up = event.kind === 'child-up'
+  if (up) set.gained(from.index)
+  else set.lost(from.index)
+  const ofOther = up ? undefined : 'some-descendent-down'
+  set.report(from, set.hasQuorum(set.up), from === set.first ? event.kind : ofOther)
 }
 
 function create(self: Self): Xlator {
@@ -180,7 +174,7 @@ function create(self: Self): Xlator {
     ...entryFops(set),
     ...dataFops(set),
     ...metadataFops(set),
-    notify: notifier(set),
+    notify: (event, from) => notify(set, event, from),
     reconfigure: () => set.reconfigure(),
     capabilities: () =>
       sharedCapabilities(
@@ -189,7 +183,7 @@ function create(self: Self): Xlator {
       ),
     dump: () => ({
       subvolumes: set.children.map(
-        ({ name, index }) => `${name} ${set.up[index] === true ? 'up' : 'down'}`,
+        ({ name, index }) => `${name} ${set.isUp(index) ? 'up' : 'down'}`,
       ),
     }),
   }

@@ -4,7 +4,6 @@ import {
   BufferPool,
   type ContextKey,
   type Ctx,
-  Errno,
   type Failure,
   type Gfid,
   type Inode,
@@ -13,6 +12,9 @@ import {
   type Subvolume,
   type XlatorSelf,
 } from '@ashlar/core'
+import { type ChildMask, has } from '../shared/child-mask.ts'
+import { ChildSet, internalCtx } from '../shared/child-set.ts'
+import { isGone } from '../shared/replies.ts'
 import type { Geometry } from './geometry.ts'
 import {
   type BlockSizeRule,
@@ -32,31 +34,29 @@ export interface Pieces extends Geometry {
   readonly primary: number
 }
 
-export class StripeSet {
-  readonly self: Self
+export class StripeSet extends ChildSet<Self> {
   /** Authoritative for names, attributes, xattrs and locks. */
   readonly first: Subvolume
   readonly rest: readonly Subvolume[]
-  readonly children: readonly Subvolume[]
-  /** By child. */
-  readonly up: boolean[]
   /** The result of the last lookup of a regular file: its pieces, or EIO if one is missing. */
   readonly pieces: ContextKey<Pieces | Failure>
   /** The last append of this client to a file. */
   readonly appending: ContextKey<Promise<unknown>>
   readonly buffers = new BufferPool()
   #blockSizes: readonly BlockSizeRule[]
-  #owners = 0
 
   constructor(self: Self) {
-    this.self = self
+    super(self)
     this.first = self.child
     this.rest = self.children.slice(1)
-    this.children = self.children
-    this.up = self.children.map(() => false)
     this.pieces = self.contextKey()
     this.appending = self.contextKey()
     this.#blockSizes = parseStripeBlockSizes(self.options['block-size'])
+  }
+
+  /** With its first child a stripe can list directories; its files then fail one by one. */
+  hasQuorum(members: ChildMask): boolean {
+    return has(members, this.first.index)
   }
 
   reconfigure(): void {
@@ -64,7 +64,7 @@ export class StripeSet {
   }
 
   areUp(children: readonly Subvolume[]): boolean {
-    return children.every(child => this.up[child.index] === true)
+    return children.every(child => this.isUp(child.index))
   }
 
   /** The pieces that a new file at `path` gets. */
@@ -84,7 +84,7 @@ export class StripeSet {
 
   /** The caller with a lock owner of its own. Its signal is dropped, so that an unlock is always sent. */
   lockOwner(ctx: Ctx): Ctx {
-    return { ...ctx, lkOwner: `stripe-${++this.#owners}`, signal: undefined }
+    return { ...ctx, lkOwner: this.nextOwner(), signal: undefined }
   }
 
   /** Addresses an object by gfid. `unlinked` stands in for an inode that the table lacks. */
@@ -102,7 +102,7 @@ export class StripeSet {
 
 /** ENOENT by name, ESTALE by gfid. */
 export function isAbsent(reply: { readonly ok: true } | Failure): boolean {
-  return !reply.ok && (reply.errno === Errno.ENOENT || reply.errno === Errno.ESTALE)
+  return !reply.ok && isGone(reply)
 }
 
 export function firstFailure(replies: readonly ({ ok: true } | Failure)[]): Failure | undefined {
@@ -111,7 +111,7 @@ export function firstFailure(replies: readonly ({ ok: true } | Failure)[]): Fail
 
 /** The caller for repairs and for the translator's own queries. */
 export function asRoot(ctx: Ctx): Ctx {
-  return { ...ctx, uid: 0, gid: 0, groups: [], signal: undefined }
+  return { ...internalCtx(ctx, ctx.lkOwner), time: ctx.time }
 }
 
 export function gfidOf(loc: Loc): Gfid {
