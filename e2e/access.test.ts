@@ -8,7 +8,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs'
-import { Cluster, type Mount, run, until } from '@ashlar/testkit'
+import { Cluster, longOnly, type Mount, run, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
@@ -165,6 +165,19 @@ describe.skipIf(obstacle !== undefined)('access rules', () => {
       async () => (await sh(36, path, 'touch f')).status === 0,
     )
     expect(statSync(path)).toMatchObject({ uid: 36, gid: 37 })
+  })
+
+  longOnly(test)('a squashed user creates files in new directories after add-brick', async () => {
+    await cluster.volume('grown', 2)
+    const { path: admin } = await cluster.mount('grown')
+    mkdirSync(`${admin}/home/user`, { recursive: true })
+    chownSync(`${admin}/home/user`, USER, USER)
+    await cluster.command('volume', 'set', 'grown', 'server.root-squash', 'on')
+    const brick = `${cluster.host}:${cluster.brickPath('grown', 3)}`
+    await cluster.command('volume', 'add-brick', 'grown', brick, 'force')
+    const { path } = await cluster.mount('grown', { words: OUTSIDE })
+    const script = 'mkdir d{1..6}; touch d{1..6}/f{1..9}; rm -r d?'
+    expect(await sh(USER, `${path}/home/user`, script)).toEqual(OK)
   })
 
   test('the umask applies without features.acl', async () => {

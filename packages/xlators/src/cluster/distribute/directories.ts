@@ -30,6 +30,7 @@ import { newLayout, writeLayout } from './heal.ts'
 import { COMMIT_HASH_INVALID, type Layout, NO_LAYOUT, printRange, type Range } from './layout.ts'
 import { isFailure, leaderOf, locate } from './locate.ts'
 import { acquire, type Work } from './held-locks.ts'
+import { hashesElsewhere, rangeLookup } from './layout-check.ts'
 import { isLinkto, makeLinkto } from './linkto.ts'
 import { namespaceLocks } from './locks.ts'
 import { refreshLayout } from './lookup.ts'
@@ -87,6 +88,22 @@ export async function onHashed<R extends { ok: true; xdata?: Dict | undefined }>
     if (attempt === LAYOUT_RETRIES_MAX || loc.parent === undefined) return reply
     await refreshLayout(volume, ctx, loc.parent)
   }
+}
+
+/** As `onHashed`, for a fop whose brick does not check the parent's layout itself. */
+export function onVerifiedHashed<R extends { ok: true; xdata?: Dict | undefined }>(
+  volume: Distribution,
+  ctx: Ctx,
+  loc: Loc,
+  operation: (hashed: Subvolume) => Promise<R | Failure>,
+): Promise<R | Failure> {
+  const { parent, name } = loc
+  if (volume.single || parent === undefined) return onHashed(volume, ctx, loc, operation)
+  return onHashed<R>(volume, ctx, loc, async hashed => {
+    const range = await hashed.lookup(internalCtx(ctx), rangeLookup(volume, parent).args)
+    if (!hashesElsewhere(volume, name, hashed, range)) return operation(hashed)
+    return failure(Errno.EIO, new Dict().setInt(PREOP_FAILED, 1))
+  })
 }
 
 export function parentLoc(loc: Loc): Loc {
@@ -204,6 +221,15 @@ async function mkdirElsewhere(
   if (taken.length > 0 && (await yieldToFile(volume, internalCtx(ctx), loc, { hashed, taken })))
     return failure(Errno.EEXIST)
   const made = [first, ...others.filter((reply): reply is EntryReply => reply.ok)]
+  const lacking = elsewhere.filter((child, i) => !others[i]?.ok && lacksParent(volume, loc, child))
+  if (lacking.length > 0) {
+    // A squashed client may be unable to create the parent on a new brick. The ranges that were
+    // meant for that brick would be holes, in which every create fails with EIO.
+    const present = volume.children.map(child => !lacking.includes(child))
+    const directory = { gfid: first.stat.gfid, present, commitHash: COMMIT_HASH_INVALID }
+    const narrower = newLayout(volume, loc, directory)
+    if (narrower !== undefined) await writeLayout(volume, internalCtx(ctx), target, narrower)
+  }
   // What could not be made is made by the next lookup, which sees the directory missing there.
   const whole = made.length === volume.children.length
   volume.remember(loc.inode, first.stat.gfid, whole ? { layout, mds: hashed } : {})
@@ -217,6 +243,11 @@ async function mkdirElsewhere(
     postparent: mergeDirectoryStats(made.map(reply => reply.postparent)),
     preparent: mergeDirectoryStats(made.map(reply => reply.preparent)),
   })
+}
+
+function lacksParent(volume: Distribution, { parent }: Loc, child: Subvolume): boolean {
+  const state = parent && volume.states.get(parent)?.layout?.ranges[child.index]?.state
+  return state === Errno.ENOENT || state === Errno.ESTALE
 }
 
 /**

@@ -20,7 +20,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { asDirectory } from './directory-stats.ts'
-import { onHashed, parentLoc, withParentCheck } from './directories.ts'
+import { onHashed, onVerifiedHashed, parentLoc, withParentCheck } from './directories.ts'
 import { acquire } from './held-locks.ts'
 import { makeLinkto, removeLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
@@ -161,7 +161,7 @@ export async function symlink(
   ctx: Ctx,
   args: FopArgs['symlink'],
 ): Promise<Reply<'symlink'>> {
-  return onHashed<EntryReply>(volume, ctx, args.loc, async hashed =>
+  return onVerifiedHashed<EntryReply>(volume, ctx, args.loc, async hashed =>
     remembered(volume, args.loc, hashed, await hashed.symlink(ctx, args)),
   )
 }
@@ -197,7 +197,7 @@ function linkOn(
   cached: Subvolume,
 ): Promise<Reply<'link'>> {
   const { newloc, oldloc } = args
-  return onHashed<EntryReply>(volume, ctx, newloc, async hashed => {
+  return onVerifiedHashed<EntryReply>(volume, ctx, newloc, async hashed => {
     if (hashed === cached) return remembered(volume, newloc, cached, await cached.link(ctx, args))
     return withName(volume, ctx, newloc, hashed, async () => {
       const loc = { ...newloc, inode: oldloc.inode }

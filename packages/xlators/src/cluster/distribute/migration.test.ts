@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import {
   Dict,
+  entryLoc,
   Errno,
   type Fd,
   Iatt,
@@ -22,6 +23,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { locks } from '../../features/locks/index.ts'
 import { xlators } from '../../index.ts'
 import { posix } from '../../storage/posix/index.ts'
+import { NameHash } from './hash.ts'
 
 const WHOLE = { whence: 0, start: 0n, len: 0n, pid: 1, lkOwner: 'owner', type: LockType.WRLCK }
 
@@ -213,3 +215,37 @@ it.each([0o3755, 0o1000])('a mode of %i that a user has set is not a migration',
   const { data, stat } = await read(fd)
   expect([data.toString(), stat.mode & 0o7777]).toEqual(['ab23456789', mode])
 })
+
+it.each(['stub', 'unlinked'])('rename finds a file that has migrated: %s', async stage => {
+  const { client, migrator } = await setUp()
+  const { inode } = await client.loc('/f')
+  const oldloc = entryLoc(inode.table.root, 'f', inode)
+  const newloc = entryLoc(oldloc.inode.table.root, 'g', oldloc.inode.table.create())
+  await migrator.begin()
+  await migrator.switchOver()
+  if (stage !== 'stub') await migrator.finish()
+  good(await client.top.rename(client.ctx, { oldloc, newloc }))
+  expect(await client.read('/g')).toBe('0123456789')
+})
+
+it.each(['rename', 'link'] as const)(
+  '%s places the new entry by a layout that has changed',
+  async fop => {
+    const { client, direct } = await setUp()
+    const { inode } = await client.loc('/f')
+    const oldloc = entryLoc(inode.table.root, 'f', inode)
+    const newloc = entryLoc(oldloc.inode.table.root, 'g', oldloc.inode.table.create())
+    const key = 'trusted.glusterfs.dht'
+    const ranges = await Promise.all(
+      direct.map(async on => good(await on.getxattr('/', key)).dict.getBytes(key)!),
+    )
+    ranges.reverse()
+    for (const [i, on] of direct.entries()) good(await on.setxattr('/', { [key]: ranges[i]! }))
+    good(await client.top[fop](client.ctx, { oldloc, newloc }))
+    const hash = new NameHash({}).hash('g')
+    const hashed = ranges.findIndex(
+      range => hash >= range.readUInt32BE(8) && hash <= range.readUInt32BE(12),
+    )
+    good(await direct[hashed]!.lookup('/g'))
+  },
+)

@@ -8,6 +8,7 @@
 import {
   callFop,
   type Ctx,
+  Dict,
   EMPTY_IATT,
   Errno,
   failure,
@@ -15,6 +16,7 @@ import {
   type Failure,
   type FopArgs,
   type Gfid,
+  type Inode,
   type Loc,
   type LookupReply,
   type RenameReply,
@@ -24,11 +26,19 @@ import {
 import { parentLoc } from './directories.ts'
 import { lookupXdata } from './directory-view.ts'
 import type { HeldLocks, Work } from './held-locks.ts'
+import { hashesElsewhere, rangeLookup } from './layout-check.ts'
 import { isLinkto } from './linkto.ts'
 import { lookup } from './lookup.ts'
-import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
+import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
+
+/** In the xdata of a failure: nothing was changed, and the rename may succeed with fresh places. */
+export const STALE_PLACES = 'dht.rename.stale-places'
+
+export function stalePlaces(errno: Errno): Failure {
+  return failure(errno, new Dict().setInt(STALE_PLACES, 1))
+}
 
 /** Where both names hash, and where their data lies. */
 export interface Places {
@@ -49,6 +59,7 @@ export class Questions {
   readonly #ctx: Ctx
   readonly #source: Work
   readonly #target: Work
+  readonly #range: Work
   readonly #rights: readonly Work[]
   /** The target's name with an inode of its own: looking it up changes nothing that is known. */
   readonly target: Loc
@@ -70,11 +81,14 @@ export class Questions {
       on: there,
       step: { fop: 'lookup', args: { loc: this.target, xdata }, ctx: root },
     }
+    const directory = args.newloc.parent as Inode
+    this.#range = { on: targetHashed, step: { ...rangeLookup(volume, directory), ctx: root } }
     this.#rights = isFree(ctx)
       ? []
       : [access(sourceHashed, args.oldloc), access(targetHashed, args.newloc)]
     // Names that are free fail: nothing stands behind the target's lookup.
     this.early = [
+      this.#range,
       ...this.#rights,
       ...(sourceCached === sourceHashed ? [this.#source] : []),
       ...(there === targetHashed ? [this.#target] : []),
@@ -85,14 +99,21 @@ export class Questions {
   async answers(locks: HeldLocks): Promise<{
     source: Reply<'lookup'>
     there: Reply<'lookup'>
+    range: Reply<'lookup'>
     forbidden: Failure | undefined
   }> {
     const rights = await Promise.all(this.#rights.map(work => this.#answer(locks, work, 'access')))
-    const [source, there] = await Promise.all([
+    const [source, there, range] = await Promise.all([
       this.#answer(locks, this.#source, 'lookup'),
       this.#answer(locks, this.#target, 'lookup'),
+      this.#answer(locks, this.#range, 'lookup'),
     ])
-    return { source, there, forbidden: rights.find(reply => !reply.ok) as Failure | undefined }
+    return {
+      source,
+      there,
+      range,
+      forbidden: rights.find(reply => !reply.ok) as Failure | undefined,
+    }
   }
 
   async #answer<F extends 'lookup' | 'access'>(
@@ -128,9 +149,12 @@ export async function settle(
   asked: { questions: Questions; locks: HeldLocks },
 ): Promise<Places | { same: LookupReply } | Failure> {
   const { target } = asked.questions
-  const { source, there, forbidden } = await asked.questions.answers(asked.locks)
-  if (!source.ok) return source
-  if (isLinkto(volume, source.stat, source.xdata)) return failure(Errno.EBUSY)
+  const { source, there, range, forbidden } = await asked.questions.answers(asked.locks)
+  // Rebalance may have migrated the source, or changed the layout of the target's directory.
+  if (!source.ok) return isGone(source) ? stalePlaces(source.errno) : source
+  if (isLinkto(volume, source.stat, source.xdata)) return stalePlaces(Errno.EBUSY)
+  if (hashesElsewhere(volume, args.newloc.name, places.targetHashed, range))
+    return stalePlaces(Errno.EIO)
   if (source.stat.gfid !== args.oldloc.gfid) return failure(Errno.ESTALE)
   const { uid, gid } = source.stat
   const settled: Places = { ...places, owner: { uid, gid } }

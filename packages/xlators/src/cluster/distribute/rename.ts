@@ -21,6 +21,7 @@ import {
   isUnanswered,
   type Failure,
   type FopArgs,
+  type Inode,
   type Loc,
   type RenameReply,
   type Reply,
@@ -31,8 +32,16 @@ import { acquire, type HeldLocks } from './held-locks.ts'
 import { makeLinkto, removeLinkto, removeStaleLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { migrateLock, namespaceLocks, namespaceOrder } from './locks.ts'
+import { refreshLayout } from './lookup.ts'
 import { releaseInTime } from './patience.ts'
-import { type Places, Questions, settle, unchanged } from './rename-check.ts'
+import {
+  type Places,
+  Questions,
+  settle,
+  STALE_PLACES,
+  stalePlaces,
+  unchanged,
+} from './rename-check.ts'
 import { renameDirectory } from './rename-directory.ts'
 import { takeBackLink, takeBackRename } from './rename-undo.ts'
 import { tidy } from './renamed-copies.ts'
@@ -43,6 +52,8 @@ type RenameArgs = FopArgs['rename']
 
 /** Attempts of a rename whose target other clients keep replacing; then EBUSY. */
 const ATTEMPTS_MAX = 1000
+/** Retries of a rename whose file or directory layout rebalance keeps changing. */
+const RELOCATIONS_MAX = 3
 
 export async function rename(
   volume: Distribution,
@@ -50,10 +61,31 @@ export async function rename(
   args: RenameArgs,
 ): Promise<Reply<'rename'>> {
   if (volume.single) return tidy(await (volume.children[0] as Subvolume).rename(ctx, args))
-  const source = await locate(volume, ctx, args.oldloc.inode)
+  const { oldloc, newloc } = args
+  let source = await locate(volume, ctx, oldloc.inode)
   if (isFailure(source)) return source
   if (source.cached === undefined) return renameDirectory(volume, ctx, args)
+  for (let cached = source.cached, attempt = 0; ; attempt++) {
+    const reply = await placeAndRename(volume, ctx, args, cached)
+    if (reply.ok || reply.xdata?.has(STALE_PLACES) !== true) return reply
+    if (attempt === RELOCATIONS_MAX) return failure(reply.errno)
+    volume.states.set(oldloc.inode, undefined)
+    source = await locate(volume, ctx, oldloc.inode)
+    if (isFailure(source) || source.cached === undefined) return failure(reply.errno)
+    // The file has not migrated, so it has really lost this name.
+    if (source.cached === cached && isGone(reply)) return failure(reply.errno)
+    cached = source.cached
+    const directories = [...new Set([oldloc.parent, newloc.parent])] as Inode[]
+    await Promise.all(directories.map(directory => refreshLayout(volume, ctx, directory)))
+  }
+}
 
+async function placeAndRename(
+  volume: Distribution,
+  ctx: Ctx,
+  args: RenameArgs,
+  sourceCached: Subvolume,
+): Promise<Reply<'rename'>> {
   const sourceHashed = await placeOf(volume, ctx, args.oldloc)
   if ('ok' in sourceHashed) return sourceHashed
   const targetHashed = await placeOf(volume, ctx, args.newloc)
@@ -70,7 +102,7 @@ export async function rename(
     }
   }
   return renameFile(volume, ctx, args, {
-    sourceCached: source.cached,
+    sourceCached,
     sourceHashed,
     targetCached,
     targetHashed,
@@ -102,7 +134,8 @@ async function renameFile(
     ...names.flatMap(({ on, loc, name }) => namespaceLocks(on, loc, name)),
   ]
   const locks = await acquire(volume, ctx, requests, { work: questions.early })
-  if (!locks.ok) return locks
+  // The lock on the source fails where it no longer is.
+  if (!locks.ok) return isGone(locks) ? stalePlaces(locks.errno) : locks
   const release = releaseInTime(volume, ctx, locks, [oldloc, newloc])
   let settled: Awaited<ReturnType<typeof settle>>
   try {

@@ -1,0 +1,29 @@
+/**
+ * Verifies a cached layout before a new entry is placed by it. Bricks do this themselves for create
+ * and mkdir (`withParentCheck`), but not for rename, link and symlink. After a fix-layout such an
+ * entry would be on a subvolume where no other client looks for it.
+ */
+
+import { Dict, type Inode, inodeLoc, type Reply, type Step, type Subvolume } from '@ashlar/core'
+import { LAYOUT_BYTES, parseRange } from './layout.ts'
+import type { Distribution } from './volume.ts'
+
+/** The lookup that returns the directory's range on one subvolume. */
+export function rangeLookup(volume: Distribution, directory: Inode): Step & { fop: 'lookup' } {
+  const xdata = new Dict().setUint(volume.layoutKey, LAYOUT_BYTES)
+  return { fop: 'lookup', args: { loc: inodeLoc(directory), xdata } }
+}
+
+/** True if the reply to `rangeLookup` shows that `name` no longer hashes to `child`. */
+export function hashesElsewhere(
+  volume: Distribution,
+  name: string,
+  child: Subvolume,
+  reply: Reply<'lookup'>,
+): boolean {
+  const value = reply.ok ? reply.xdata?.getBytes(volume.layoutKey) : undefined
+  const range = value === undefined ? undefined : parseRange(child.index, value)
+  if (range === undefined) return false
+  const hash = volume.names.hash(name)
+  return range.start === range.stop || hash < range.start || hash > range.stop
+}
