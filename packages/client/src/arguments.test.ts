@@ -18,7 +18,31 @@ type Case = (on: { fs: Fs; f: string; h: Handle }) => unknown
 const B = (size: number) => Buffer.alloc(size)
 const ab = Buffer.from('ab')
 
+/** Runs `call` beside `f` on the directory `d`, which has an entry, and the link `l` to it. */
+async function onTree(fs: Fs, f: string, call: (at: string) => Promise<unknown>) {
+  const at = dirname(f)
+  await fs.mkdir(`${at}/d/kept`, { recursive: true })
+  await fs.symlink('d', `${at}/l`)
+  const code = await call(at).catch((error: NodeJS.ErrnoException) => error.code)
+  return [code, (await fs.readdir(at)).toSorted(), await fs.readdir(`${at}/d`)]
+}
+
 const CASES: Case[] = [
+  ({ fs, f }) => onTree(fs, f, at => fs.rm(`${at}/d/.`, { recursive: true })),
+  ({ fs, f }) => onTree(fs, f, at => fs.rm(`${at}/l/`, { recursive: true })),
+  ({ fs, f }) => onTree(fs, f, at => fs.rm(`${at}/l/.`, { recursive: true })),
+  ({ fs, f }) => onTree(fs, f, at => fs.rmdir(`${at}/d/kept/.`)),
+  ({ fs, f }) => onTree(fs, f, at => fs.rmdir(`${at}/d/kept/..`)),
+  ({ fs, f }) => onTree(fs, f, at => fs.unlink(`${at}/l/`)),
+  ({ fs, f }) => onTree(fs, f, at => fs.rename(`${at}/l/`, `${at}/z`)),
+  ({ fs, f }) => onTree(fs, f, at => fs.rename(`${at}/d/.`, `${at}/z`)),
+  ({ fs, f }) => fs.unlink(`${f}/.`),
+  ({ fs, f }) => fs.writeFile(f, { [Symbol.iterator]: 1 }),
+  ({ fs, f }) => fs.writeFile(f, { [Symbol.asyncIterator]: null }),
+  async ({ fs, f }) =>
+    (await fs.open(f, 0o10_000_000 | constants.O_WRONLY | constants.O_TRUNC)).close(),
+  ({ h }) => Promise.all([h.writeFile(['a', 'b', 'c']), h.close()]),
+  ({ h }) => Promise.all([h.readFile('utf8'), h.close()]),
   ({ h }) => h.read(B(4), { position: 5 }),
   ({ h }) => h.read(B(4), { offset: 1, length: 2, position: null }),
   ({ h }) => h.read({ buffer: B(4), position: -1 }),

@@ -34,8 +34,8 @@ export function writable(
 ): WholeData {
   if (isData(data)) return toBytes(data, encoding)
   const pieces = data as Partial<Iterable<Data> & AsyncIterable<Data>> | null | undefined
-  if (pieces?.[Symbol.asyncIterator] === undefined && pieces?.[Symbol.iterator] === undefined)
-    throw invalidType('data', DATA, data)
+  const iterate = pieces?.[Symbol.asyncIterator] ?? pieces?.[Symbol.iterator]
+  if (typeof iterate !== 'function') throw invalidType('data', DATA, data)
   return data
 }
 

@@ -65,6 +65,8 @@ export class FileHandle implements AsyncDisposable {
   #sequential: Promise<void> = Promise.resolve()
   /** Reads and writes in progress: `close` waits for them. */
   readonly #pending = new Set<Promise<void>>()
+  /** Calls of `readFile` and `writeFile` in progress. They take several transfers. */
+  readonly #wholeFile = new Set<Promise<void>>()
 
   constructor(file: OpenFile) {
     this.#file = file
@@ -165,7 +167,11 @@ export class FileHandle implements AsyncDisposable {
       | { readonly encoding: BufferEncoding; readonly signal?: AbortSignal | undefined },
   ): Promise<string>
   /** From the handle's position to the end of the file. */
-  async readFile(options?: EncodingOption): Promise<Buffer | string> {
+  readFile(options?: EncodingOption): Promise<Buffer | string> {
+    return this.#delayingClose(this.#readFile(options))
+  }
+
+  async #readFile(options?: EncodingOption): Promise<Buffer | string> {
     const { encoding, signal } = optionsOf(options)
     checkSignal(signal)
     const { size } = await this.stat()
@@ -197,7 +203,21 @@ export class FileHandle implements AsyncDisposable {
   }
 
   /** Writes at the handle's position all that is given. */
-  async writeFile(data: WholeData, options?: WriteFileOptions): Promise<void> {
+  writeFile(data: WholeData, options?: WriteFileOptions): Promise<void> {
+    return this.#delayingClose(this.#writeFile(data, options))
+  }
+
+  async #delayingClose<T>(running: Promise<T>): Promise<T> {
+    const settled = running.then(ignore, ignore)
+    this.#wholeFile.add(settled)
+    try {
+      return await running
+    } finally {
+      this.#wholeFile.delete(settled)
+    }
+  }
+
+  async #writeFile(data: WholeData, options?: WriteFileOptions): Promise<void> {
     const { encoding, signal, flush } = optionsOf(options)
     const flushes = boolean('options.flush', flush ?? false)
     const whole = writable(data, encoding ?? undefined)
@@ -277,7 +297,7 @@ export class FileHandle implements AsyncDisposable {
 
   /** Rejects when what was written could not be brought to the brick. Closed again it stays so. */
   async close(): Promise<void> {
-    await Promise.all(this.#pending)
+    await Promise.all([...this.#pending, ...this.#wholeFile])
     if (this.#file.closed) return
     const problem = await this.#file.close()
     if (problem !== undefined) throw this.#error('close', problem)

@@ -47,11 +47,16 @@ const MEANINGS: readonly (readonly [number, number])[] = [
   [constants.O_SYNC, SYNC],
 ]
 
+/** Node has no constant for it. With it, Linux ignores the access mode, O_CREAT and O_TRUNC. */
+const O_PATH = 0o10_000_000
+
 /** Throws TypeError for a text that is no flag. */
 export function openFlags(flags: string | number | null | undefined, otherwise: string): number {
   if (typeof flags === 'number') {
-    let result = int32('flags', flags) & OpenFlag.ACCMODE
-    for (const [own, wire] of MEANINGS) if ((flags & own) === own) result |= wire
+    const path = (int32('flags', flags) & O_PATH) !== 0
+    const effective = path ? flags & (constants.O_DIRECTORY | constants.O_NOFOLLOW) : flags
+    let result = effective & OpenFlag.ACCMODE
+    for (const [own, wire] of MEANINGS) if ((effective & own) === own) result |= wire
     return result
   }
   const text = flags ?? otherwise

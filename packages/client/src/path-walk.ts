@@ -64,6 +64,8 @@ export function withoutNul(argument: string, value: string): string {
 export interface WalkOptions {
   /** A symbolic link at the end is followed. */
   readonly follow?: boolean
+  /** The call removes or renames the last entry itself: a slash after a symbolic link is ENOTDIR. */
+  readonly entry?: boolean
   /** The last name need not exist. */
   readonly mayMiss?: boolean
   /** Nothing that the table remembers is believed. */
@@ -76,7 +78,7 @@ export interface Place {
   readonly parent: Inode
   /** The directories on the way to it, from the root to `parent`. */
   readonly above: readonly { readonly inode: Inode }[]
-  /** '' for the root, and for a path that ends in `..`. */
+  /** '' for the root, and for a path that ends in `.` or `..`. */
   readonly name: string
   /** Undefined when there is nothing (`mayMiss`). */
   readonly inode: Inode | undefined
@@ -122,9 +124,9 @@ export async function walk(
   for (let name = pending.pop(); name !== undefined; name = pending.pop()) {
     const { inode: parent } = steps.at(-1) as Step
     if (parent.type !== S_IFDIR) return fail(failure(Errno.ENOTDIR))
-    dots = name === '..'
+    dots = name === '.' || name === '..'
     if (dots) {
-      if (steps.length > 1) steps.pop()
+      if (name === '..' && steps.length > 1) steps.pop()
       continue
     }
     if (nameByteLength(name) > NAME_BYTES_MAX) return fail(failure(Errno.ENAMETOOLONG))
@@ -145,7 +147,8 @@ export async function walk(
       }
     }
     held.push(found.inode)
-    if (found.stat.isSymlink && (!last || options.follow === true || slash)) {
+    const follows = !last || options.follow === true || (slash && options.entry !== true)
+    if (found.stat.isSymlink && follows) {
       links += 1
       if (links > LINKS_MAX) return fail(failure(Errno.ELOOP))
       const link = await graph.top.readlink(session.ctx, {
@@ -173,11 +176,11 @@ export async function walk(
   }
 }
 
-/** Names of a path, the last one first; `.` and empty ones mean nothing. */
+/** Names of a path, the last one first. */
 function components(path: string): string[] {
   return path
     .split('/')
-    .filter(name => name !== '' && name !== '.')
+    .filter(name => name !== '')
     .reverse()
 }
 

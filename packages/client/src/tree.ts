@@ -83,10 +83,21 @@ export async function remove(
   try {
     const stats = await volume.lstat(path)
     if (!stats.isDirectory()) await volume.unlink(path)
-    else if (options.recursive === true) await removeDirectory(volume, path)
+    else if (options.recursive === true) await removeTree(volume, path)
     else throw new DirectoryRemovalError(path)
   } catch (error) {
     if (options.force !== true || !hasCode(error, 'ENOENT')) throw error
+  }
+}
+
+/** As Node: only ENOTEMPTY starts the recursion, so `dir/.` and `link/` delete nothing. */
+async function removeTree(volume: Volume, path: string): Promise<void> {
+  try {
+    await volume.rmdir(path)
+  } catch (error) {
+    const isRoot = hasCode(error, 'EBUSY')
+    if (isRoot || hasCode(error, 'ENOTEMPTY')) await removeDirectory(volume, path)
+    else if (!hasCode(error, 'ENOTDIR')) throw error
   }
 }
 

@@ -368,21 +368,28 @@ export class Volume implements AsyncDisposable {
   }
 
   async rename(from: PathLike, to: PathLike): Promise<void> {
-    await this.#pair('rename', from, to, { mayMiss: true }, async (graph, source, target) => {
-      if (source.name === '' || target.name === '') return failure(Errno.EBUSY)
-      if ((source.slash || target.slash) && source.inode?.isDirectory !== true)
-        return failure(Errno.ENOTDIR)
-      // The kernel judges these for a mount. Bricks do not: those of GlusterFS lose the gfid handle.
-      if (source.parent === target.parent && source.name === target.name) return true
-      if (target.above.some(({ inode }) => inode === source.inode)) return failure(Errno.EINVAL)
-      if (source.above.some(({ inode }) => inode === target.inode)) return failure(Errno.ENOTEMPTY)
-      const { inodes } = graph
-      const oldloc = placeLoc(source)
-      const newloc = target.inode === undefined ? newEntry(graph, target) : placeLoc(target)
-      const reply = await graph.top.rename(this.#session.ctx, { oldloc, newloc })
-      if (reply.ok) inodes.rename(source.parent, source.name, target.parent, target.name)
-      return reply
-    })
+    await this.#pair(
+      'rename',
+      from,
+      to,
+      { mayMiss: true, entry: true },
+      async (graph, source, target) => {
+        if (source.name === '' || target.name === '') return failure(Errno.EBUSY)
+        if ((source.slash || target.slash) && source.inode?.isDirectory !== true)
+          return failure(Errno.ENOTDIR)
+        // The kernel judges these for a mount. Bricks do not: those of GlusterFS lose the gfid handle.
+        if (source.parent === target.parent && source.name === target.name) return true
+        if (target.above.some(({ inode }) => inode === source.inode)) return failure(Errno.EINVAL)
+        if (source.above.some(({ inode }) => inode === target.inode))
+          return failure(Errno.ENOTEMPTY)
+        const { inodes } = graph
+        const oldloc = placeLoc(source)
+        const newloc = target.inode === undefined ? newEntry(graph, target) : placeLoc(target)
+        const reply = await graph.top.rename(this.#session.ctx, { oldloc, newloc })
+        if (reply.ok) inodes.rename(source.parent, source.name, target.parent, target.name)
+        return reply
+      },
+    )
   }
 
   /** A hard link. */
@@ -430,7 +437,7 @@ export class Volume implements AsyncDisposable {
   }
 
   async unlink(path: PathLike): Promise<void> {
-    await this.#at('unlink', path, {}, async (graph, place) => {
+    await this.#at('unlink', path, { entry: true }, async (graph, place) => {
       if (place.inode?.isDirectory !== false) return failure(Errno.EISDIR)
       const loc = placeLoc(place)
       const reply = await graph.top.unlink(this.#session.ctx, { loc, xflags: 0 })
@@ -442,8 +449,10 @@ export class Volume implements AsyncDisposable {
   async rmdir(path: PathLike, options?: Omit<tree.RemoveOptions, 'force'>): Promise<void> {
     const { recursive } = tree.removeOptions(options)
     if (recursive && (await this.lstat(path)).isDirectory()) return this.rm(path, { recursive })
-    await this.#at('rmdir', path, {}, async (graph, place) => {
+    await this.#at('rmdir', path, { entry: true }, async (graph, place) => {
       if (place.inode?.isDirectory !== true) return failure(Errno.ENOTDIR)
+      const dots = /(?:^|\/)(\.\.?)\/*$/.exec(pathText(path))?.[1]
+      if (dots !== undefined) return failure(dots === '.' ? Errno.EINVAL : Errno.ENOTEMPTY)
       if (place.name === '') return failure(Errno.EBUSY)
       const loc = placeLoc(place)
       const reply = await graph.top.rmdir(this.#session.ctx, { loc, xflags: 0 })
@@ -667,7 +676,7 @@ export class Volume implements AsyncDisposable {
     const dest = pathText(second)
     const result = await this.#look(({ fresh, last }) =>
       this.#session.run(async graph => {
-        const one = await walk(this.#session, graph, path, { fresh })
+        const one = await walk(this.#session, graph, path, { fresh, entry: options.entry === true })
         if ('ok' in one) return one
         try {
           const two = await walk(this.#session, graph, dest, { ...options, fresh })
