@@ -29,13 +29,19 @@ describe.skipIf(obstacle !== undefined)('a file opened with O_APPEND', () => {
     expect(await readFile(`${other.path}/in-place`, 'utf8')).toBe('ab23cd6789+')
   })
 
-  it('keeps the appends of every mount, with the write-back cache too', async () => {
-    const cached = await volume.cluster.mount('gv0', { words: ['--kernel-writeback-cache=yes'] })
-    const files = [await open(`${cached.path}/log`, 'as'), await open(volume.at('log'), 'as')]
-    for (const text of ['a', 'b'])
-      for (const [i, file] of files.entries()) await file.write(`${text}${i} `)
-    for (const file of files) await file.close()
-    const other = await volume.cluster.mount('gv0')
-    expect(await readFile(`${other.path}/log`, 'utf8')).toBe('a0 a1 b0 b1 ')
-  })
+  it.each(['as', 'as+'])(
+    'keeps the appends of every mount, with the write-back cache too: %s',
+    async flags => {
+      const cached = await volume.cluster.mount('gv0', { words: ['--kernel-writeback-cache=yes'] })
+      const files = [
+        await open(`${cached.path}/${flags}`, flags),
+        await open(volume.at(flags), flags),
+      ]
+      for (const text of ['a', 'b'])
+        for (const [i, file] of files.entries()) await file.write(`${text}${i} `)
+      for (const file of files) await file.close()
+      const other = await volume.cluster.mount('gv0')
+      expect(await readFile(`${other.path}/${flags}`, 'utf8')).toBe('a0 a1 b0 b1 ')
+    },
+  )
 })

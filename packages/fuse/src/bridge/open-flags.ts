@@ -2,7 +2,7 @@
 
 import { type Fd, inPlace, OpenFlag } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { Fopen, Init } from '../protocol/constants.ts'
+import { Fopen, Init, Init2 } from '../protocol/constants.ts'
 import type { Node } from './nodes.ts'
 import type { BridgeState } from './state.ts'
 
@@ -23,7 +23,7 @@ const SAME_NUMBERS = PERMUTED.every(([own, wire]) => own === (wire as number))
 export function graphOpenFlags(state: BridgeState, flags: number): number {
   const mapped = portable(flags)
   const writeOnly = (mapped & OpenFlag.ACCMODE) === OpenFlag.WRONLY
-  if (!writeOnly || !cachesWrites(state) || isAppendOnly(mapped)) return mapped
+  if (!writeOnly || !cachesWrites(state) || isAppender(state, mapped)) return mapped
   return (mapped & ~OpenFlag.ACCMODE) | OpenFlag.RDWR
 }
 
@@ -41,7 +41,7 @@ export function graphWriteFlags(
   if (((mapped | fd.flags) & OpenFlag.APPEND) === 0) return mapped
   if (writeBack || (mapped & OpenFlag.APPEND) === 0) return inPlace(mapped)
   // Dirty pages may extend the file beyond its size on the brick, and would overwrite an append.
-  return cachesWrites(state) && hasCachedWriter(fd) ? inPlace(mapped) : mapped
+  return cachesWrites(state) && hasCachedWriter(state, fd) ? inPlace(mapped) : mapped
 }
 
 function cachesWrites(state: BridgeState): boolean {
@@ -49,13 +49,17 @@ function cachesWrites(state: BridgeState): boolean {
   return agreed && state.options.directIoMode !== 'on'
 }
 
-function isAppendOnly(flags: number): boolean {
-  return (flags & (OpenFlag.ACCMODE | OpenFlag.APPEND)) === (OpenFlag.WRONLY | OpenFlag.APPEND)
+/** A file that is also open for reading may be mapped, which direct I/O allows since Linux 6.6. */
+function isAppender(state: BridgeState, flags: number): boolean {
+  const access = flags & OpenFlag.ACCMODE
+  if ((flags & OpenFlag.APPEND) === 0 || access === OpenFlag.RDONLY) return false
+  const mappable = ((state.session?.flags2 ?? 0) & Init2.DIRECT_IO_ALLOW_MMAP) !== 0
+  return access === OpenFlag.WRONLY || mappable
 }
 
-function hasCachedWriter(fd: Fd): boolean {
+function hasCachedWriter(state: BridgeState, fd: Fd): boolean {
   for (const other of fd.inode.fds)
-    if ((other.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY && !isAppendOnly(other.flags))
+    if ((other.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY && !isAppender(state, other.flags))
       return true
   return false
 }
@@ -70,14 +74,14 @@ function portable(flags: number): number {
 /**
  * How the kernel shall treat a file that was just opened (`FOPEN_*`). All files open on one inode
  * go through the page cache, or none does: the first one decides. The exception is a file opened
- * only to append: it bypasses the write-back cache, which would write at the kernel's stale size and
+ * to append: it bypasses the write-back cache, which would write at the kernel's stale size and
  * overwrite the appends of other clients.
  */
 export function kernelOpenFlags(state: BridgeState, node: Node, fd: Fd): number {
   const { directIoMode, fopenKeepCache, autoInvalidation } = state.options
   if (node.opened <= 1) node.directIo = directIoMode === 'on'
   if (node.directIo) return Fopen.DIRECT_IO | Fopen.PARALLEL_DIRECT_WRITES
-  if (cachesWrites(state) && isAppendOnly(fd.flags)) return Fopen.DIRECT_IO
+  if (cachesWrites(state) && isAppender(state, fd.flags)) return Fopen.DIRECT_IO
   const kernelDrops = autoInvalidation && ((state.session?.flags ?? 0) & Init.AUTO_INVAL_DATA) !== 0
   const keep = fopenKeepCache === 'on' || (fopenKeepCache === 'auto' && kernelDrops)
   return keep ? Fopen.KEEP_CACHE : 0
