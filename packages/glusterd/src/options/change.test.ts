@@ -98,6 +98,13 @@ describe('settings', () => {
     expect(refusal('auth.allow', list)).toBeUndefined()
   })
 
+  it.each(['10.098.0.2', '10.98.', 'fd00:::1', '/d(300)'])(
+    'auth.reject %s could never match',
+    list => {
+      expect(refusal('auth.reject', list)).toContain('is not a valid internet-address-list')
+    },
+  )
+
   it.each(['1.2.3.4;5', '/d(1.2.3.4|,)', '-bad', '10.0.0.0/99', ',', '/d()'])(
     'auth.allow %s is none',
     list => {

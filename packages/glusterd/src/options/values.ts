@@ -64,7 +64,9 @@ const OWN_CHECKS: Partial<Record<ValueKind, (name: string, value: string) => str
     },
     'address-list'(name, value) {
       const items = value.split(',').filter(item => item !== '')
-      if (items.length > 0 && items.every(isListItem)) return undefined
+      // GlusterFS takes a malformed address for a host name. In a reject list that admits the client.
+      const fails = name.endsWith('reject') && value.split(/[,|()]/).some(isMalformedAddress)
+      if (items.length > 0 && items.every(isListItem) && !fails) return undefined
       return `option ${name} ${value}: '${value}' is not a valid internet-address-list`
     },
     'priority-list'(name, value) {
@@ -76,6 +78,10 @@ const OWN_CHECKS: Partial<Record<ValueKind, (name: string, value: string) => str
       return fits ? undefined : `option ${name} ${value}: '${value}' is not a valid size-list`
     },
   }
+
+function isMalformedAddress(text: string): boolean {
+  return /^[\d.]+$|^[\w.]*:[\w.:]*$/.test(text) && isIP(text) === 0
+}
 
 /** Of a list: an address, a directory, or a directory with the addresses that may mount it. */
 function isListItem(item: string): boolean {

@@ -43,7 +43,9 @@ export function addressMatches(pattern: string, host: string): boolean {
   if (pattern === 'localhost') return host === '::1' || host.startsWith('127.')
   const [written = '', bits] = pattern.split('/')
   const network = plainHost(written)
-  if (isIP(network) !== 0) return inSubnet(host, network, bits)
+  // The prefix of an IPv4-mapped subnet includes the 96 bits before the IPv4 address.
+  const mapped = bits !== undefined && isIP(network) === 4 && written.includes(':')
+  if (isIP(network) !== 0) return inSubnet(host, network, mapped ? String(Number(bits) - 96) : bits)
   return hasWildcard(pattern) && globMatches(pattern, host)
 }
 
