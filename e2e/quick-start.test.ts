@@ -20,6 +20,7 @@ import {
 } from '@ashlar/testkit'
 import { afterEach, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
+import { VOLUME_TYPES } from './volume-types.ts'
 
 const CHECKOUT = fileURLToPath(new URL('..', import.meta.url))
 const NOBODY = 65_534
@@ -147,6 +148,20 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(await second.end('SIGTERM')).toBe(0)
     expect(isMounted(mount)).toBe(false)
     expect(processesOf(home)).toEqual([])
+  })
+
+  longOnly(describe)('--type', () => {
+    test.each(VOLUME_TYPES)('$name', async ({ name, label }) => {
+      const home = makeHome()
+      const quick = start(home, [...QUICK, '--type', name])
+      await started(quick)
+      await fs.writeFile(join(home, name, 'mnt/file'), 'written')
+      const exported = /^ {2}export (.*)$/m.exec(quick.output())?.[1] as string
+      const info = await succeed('bash', ['-ec', `export ${exported}\ngluster volume info gv0`])
+      expect(info).toContain(`Type: ${label}\n`)
+      expect(await quick.end('SIGINT')).toBe(0)
+      expect(processesOf(home)).toEqual([])
+    })
   })
 
   longOnly(test)('ends without a trace however often Ctrl-C is pressed', async () => {

@@ -21,6 +21,8 @@ export const VOLUME_TYPES: readonly VolumeType[] = [
   DISTRIBUTED,
   type('replicated', 'replica 3', 'Replicate', '1 x 3 = 3'),
   type('distributed-replicated', 'replica 2', 'Distributed-Replicate', '2 x 2 = 4'),
+  type('dispersed', 'disperse 3 redundancy 1', 'Disperse', '1 x (2 + 1) = 3'),
+  type('distributed-dispersed', 'disperse 3 redundancy 1', 'Distributed-Disperse', '2 x (2 + 1) = 6'),
   type('striped', 'stripe 2', 'Stripe', '1 x 2 = 2'),
   type('distributed-striped', 'stripe 2', 'Distributed-Stripe', '2 x 2 = 4'),
   type('striped-replicated', 'stripe 2 replica 2', 'Striped-Replicate', '1 x 2 x 2 = 4'),

@@ -3,7 +3,7 @@
 // Starts glusterd with all its state in one folder, creates a volume of three copies there (or finds
 // it again), mounts it, and says what to do next. At the end everything is taken down: no
 // mount and no process is left, the data stays for the next start. With `--servers N` it runs a pool
-// of N servers instead of one.
+// of N servers instead of one, and with `--type NAME` the volume is of that type.
 import { parseArgs } from 'node:util'
 import { openHome } from './quick-start/home.mjs'
 import { brickHost, isFree, listeningPort } from './quick-start/network.mjs'
@@ -18,6 +18,7 @@ import {
   SERVERS_MAX,
 } from './quick-start/pool.mjs'
 import { claim, clearLeftovers } from './quick-start/running.mjs'
+import { TYPES } from './quick-start/types.mjs'
 import { closeVolumes, openVolumes, VOLUME } from './quick-start/volumes.mjs'
 
 const PORTS_TRIED = 3
@@ -33,9 +34,9 @@ const undo = []
 let ending
 
 async function main() {
-  const { servers } = parseOptions()
+  const { servers, type } = parseOptions()
   checkFuse()
-  const home = openHome(servers)
+  const home = openHome(servers, type)
   const release = claim(home)
   undo.push(release)
   await clearLeftovers(home)
@@ -44,15 +45,20 @@ async function main() {
 }
 
 function parseOptions() {
-  const usage = `Usage: npm start -- [--servers 1..${SERVERS_MAX}]`
+  const usage = `Usage: npm start -- [--servers 1..${SERVERS_MAX}] [--type TYPE]
+Types: ${[...TYPES.keys()].join(', ')}`
   let values
   try {
-    ;({ values } = parseArgs({ options: { servers: { type: 'string', default: '1' } } }))
+    const options = { servers: { type: 'string', default: '1' }, type: { type: 'string' } }
+    ;({ values } = parseArgs({ options }))
   } catch (error) {
     throw new Problem(`${error.message}\n${usage}`)
   }
+  const { type } = values
+  if (type !== undefined && !TYPES.has(type))
+    throw new Problem(`Unknown volume type '${String(type)}'\n${usage}`)
   const servers = Number(values.servers)
-  if (Number.isInteger(servers) && servers >= 1 && servers <= SERVERS_MAX) return { servers }
+  if (Number.isInteger(servers) && servers >= 1 && servers <= SERVERS_MAX) return { servers, type }
   throw new Problem(usage)
 }
 

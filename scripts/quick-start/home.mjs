@@ -5,19 +5,23 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Problem } from './programs.mjs'
+import { typeNamed } from './types.mjs'
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url)).replace(/\/$/, '')
 
 /** Bytes that a unix socket's path may have, less the longest name that we put into a folder. */
 const SOCKET_FOLDER_BYTES_MAX = 107 - '/0123456789abcdef0123456789abcdef.socket'.length
 
-/** All paths of a run; creates the directories. A pool has a subdirectory for each size. */
-export function openHome(servers = 1) {
+/** All paths of a run; creates the directories. Each pool size and named type has a subdirectory. */
+export function openHome(servers = 1, typeName) {
   const root = resolve(process.env.ASHLAR_HOME ?? join(CHECKOUT, '.ashlar'))
-  const path = servers === 1 ? root : join(root, `pool-of-${servers}`)
+  const path = join(root, typeName ?? '', servers === 1 ? '' : `pool-of-${servers}`)
+  const type = typeNamed(typeName)
   const home = {
     ...serverHome(path),
-    bricks: ['bricks/1', 'bricks/2', 'bricks/3'].map(brick => join(path, brick)),
+    type,
+    typeIsNamed: typeName !== undefined,
+    bricks: Array.from({ length: type.bricks }, (_, n) => join(path, `bricks/${n + 1}`)),
     mount: join(path, 'mnt'),
     pidFile: join(path, 'quick-start.pid'),
     stoppedFile: join(path, 'stopped-volumes'),

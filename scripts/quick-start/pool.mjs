@@ -35,7 +35,15 @@ export async function openPool(home, servers, say) {
 
   const { volumes } = JSON.parse(await gluster('volume', 'info', '--json'))
   const volume = volumes.find(({ name }) => name === VOLUME)
-  if (volume === undefined) {
+  if (volume === undefined && home.typeIsNamed) {
+    const { name, shape, bricks: count } = home.type
+    const bricks = Array.from({ length: count }, (_, n) => {
+      const { address, path } = servers[n % servers.length]
+      return `${address}:${join(path, `brick${n + 1}`)}`
+    })
+    await gluster('volume', 'create', VOLUME, ...shape, ...bricks, 'force')
+    say(`Volume ${VOLUME} is ${name}, with ${count} bricks dealt out to the servers in turn.`)
+  } else if (volume === undefined) {
     const replicas = Math.min(servers.length, REPLICAS_MAX)
     const hosts = servers.slice(0, servers.length - (servers.length % replicas))
     const bricks = hosts.map(({ address, path }) => `${address}:${join(path, 'brick')}`)
@@ -64,6 +72,14 @@ export function poolNextSteps(home, servers, port) {
   const [first, last] = [servers[0], servers.at(-1)]
   const mount = word(home.mount)
   const directory = word(last.run)
+  // A named type may have more bricks on one server than it can lose.
+  const outage = `
+Stop the server ${last.address}, write without it, and restart it:
+  kill -9 $(cat ${word(last.daemonPidFile)}) $(find ${directory} -name '*.pid' -exec cat {} +)
+  echo written > ${mount}/meanwhile
+  gluster volume heal ${VOLUME} info
+  glusterd ${daemonFlags(last, port).map(word).join(' ')}
+`
   return `
 Mounted: ${home.mount}
 
@@ -71,13 +87,7 @@ Manage the pool, in another shell:
   export PATH=${word(home.bin)}:"$PATH" ASHLAR_RUNDIR=${word(first.run)}
   gluster pool status
   gluster volume status ${VOLUME}
-
-Stop the server ${last.address}, write without it, and restart it:
-  kill -9 $(cat ${word(last.daemonPidFile)}) $(find ${directory} -name '*.pid' -exec cat {} +)
-  echo written > ${mount}/meanwhile
-  gluster volume heal ${VOLUME} info
-  glusterd ${daemonFlags(last, port).map(word).join(' ')}
-
+${home.typeIsNamed ? '' : outage}
 Ctrl-C ends it. The data stays in ${home.path}.`
 }
 

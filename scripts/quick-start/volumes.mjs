@@ -11,9 +11,9 @@ export async function openVolumes(home, host, say) {
   } else {
     for (const brick of home.bricks) mkdirSync(brick, { recursive: true })
     const bricks = home.bricks.map(brick => `${host}:${brick}`)
-    const shape = ['replica', String(bricks.length)]
+    const { name, shape } = home.type
     await volume(home, 'create', VOLUME, ...shape, ...bricks, 'force')
-    say(`Volume ${VOLUME} keeps each file three times: in ${home.bricks.join(', ')}`)
+    say(`Volume ${VOLUME} is ${name}, on the bricks ${home.bricks.join(', ')}`)
   }
   const wanted = new Set([VOLUME, ...stoppedByUs(home)])
   for (const { name, status } of await volumesOf(home)) {
