@@ -20,7 +20,8 @@ const USAGE = `Usage: npm run bench -- [OPTIONS]             what they do in a s
   --directory DIR      where bricks and mounts are [/tmp]
 
   --rows BEGINNING,... rows of the table, by the beginnings of their names [all]
-  --volume SHAPE       'distribute 2', 'replica 2', 'replica 3' or 'replica 3 arbiter 1' [distribute 2]
+  --volume SHAPE       such as 'replica 3 arbiter 1' or 'disperse 6 redundancy 2' [distribute 2]
+  --processor          divide by the processor time of all processes instead of the elapsed time
   --files N            files of the rows of small files [1000]
   --listing N          files of ls -l [5000]
   --tree N             files of untar, find and rm -r [2000]

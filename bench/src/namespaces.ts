@@ -4,7 +4,7 @@
  */
 
 import { spawnSync } from 'node:child_process'
-import { mkdirSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { run } from './command.ts'
 
 const INSIDE = 'ASHLAR_BENCH_INSIDE'
@@ -41,4 +41,22 @@ export function prepareNamespaces(): void {
     mkdirSync(path, { recursive: true })
     run('mount', ['-t', 'tmpfs', 'none', path])
   }
+}
+
+/** USER_HZ, the unit of the times in /proc. */
+const TICKS_PER_SECOND = 100
+
+/** User and system time of all processes in the pid namespace, and of their reaped children. */
+export function processorSeconds(): number {
+  let ticks = 0
+  for (const pid of readdirSync('/proc').filter(name => /^\d+$/.test(name))) {
+    try {
+      const stat = readFileSync(`/proc/${pid}/stat`, 'latin1')
+      const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+      for (const field of fields.slice(11, 15)) ticks += Number(field)
+    } catch {
+      // The process has exited, and its time has gone to its parent.
+    }
+  }
+  return ticks / TICKS_PER_SECOND
 }

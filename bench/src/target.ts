@@ -30,15 +30,15 @@ export interface VolumeShape {
   readonly bricks: number
 }
 
-/** `distribute 2`, `replica 3`, `replica 3 arbiter 1`; throws for anything else. */
+/** `distribute 2`, `replica 3`, `replica 3 arbiter 1`, `disperse 6 redundancy 2`; throws for anything else. */
 export function volumeShape(text: string): VolumeShape {
-  const match = /^(distribute|replica) (\d+)( arbiter 1)?$/.exec(text)
+  const match = /^(distribute|replica|disperse) (\d+)( arbiter 1| redundancy \d+)?$/.exec(text)
   if (match === null)
     throw new ArgumentError(
-      `--volume takes 'distribute N' or 'replica N [arbiter 1]', not '${text}'`,
+      `--volume takes 'distribute N', 'replica N [arbiter 1]' or 'disperse N redundancy M', not '${text}'`,
     )
   const bricks = Number(match[2])
-  return { bricks, words: match[1] === 'replica' ? text.split(' ') : [] }
+  return { bricks, words: match[1] === 'distribute' ? [] : text.split(' ') }
 }
 
 /** A target that is not to be had on this machine, with the reason. */

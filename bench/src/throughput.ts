@@ -7,9 +7,11 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { ArgumentError, countOf, namesOf } from './arguments.ts'
 import { run } from './command.ts'
+import { processorSeconds } from './namespaces.ts'
 import { keepResults, type Result, say, table } from './report.ts'
 import { startAll, type Target, volumeShape } from './target.ts'
 import { ashlar, PORT } from './targets/ashlar.ts'
@@ -19,6 +21,9 @@ import { type Row, ROWS, type Sizes } from './workloads.ts'
 
 /** Attributes that the kernel and md-cache keep expire within a second. */
 const EXPIRY_MS = 1500
+
+/** Eager locks are released within two seconds. That work belongs to the row that took them. */
+const SETTLE_MS = 3000
 
 const OPTIONS = {
   rounds: { type: 'string', default: '3' },
@@ -33,6 +38,7 @@ const OPTIONS = {
   rows: { type: 'string' },
   volume: { type: 'string', default: 'distribute 2' },
   directory: { type: 'string' },
+  processor: { type: 'boolean', default: false },
 } as const
 
 const COUNTS = ['rounds', 'files', 'listing', 'tree', 'mebibytes', 'seconds', 'warm-up'] as const
@@ -54,12 +60,24 @@ function makeArchive(directory: string, files: number): string {
 async function dropCaches(): Promise<void> {
   run('sync', [])
   writeFileSync('/proc/sys/vm/drop_caches', '3')
-  await new Promise(resolve => setTimeout(resolve, EXPIRY_MS))
+  await setTimeout(EXPIRY_MS)
 }
 
-async function measure(row: Row, directory: string, sizes: Sizes): Promise<number> {
+async function measure(
+  row: Row,
+  directory: string,
+  sizes: Sizes,
+  processor: boolean,
+): Promise<number> {
   row.before?.(directory, sizes)
   if (row.cold === true) await dropCaches()
+  if (processor) {
+    await setTimeout(SETTLE_MS)
+    const before = processorSeconds()
+    const done = await row.work(directory, sizes)
+    await setTimeout(SETTLE_MS)
+    return done / (processorSeconds() - before)
+  }
   const start = performance.now()
   const done = await row.work(directory, sizes)
   return done / ((performance.now() - start) / 1000)
@@ -133,7 +151,7 @@ export async function throughput(words: readonly string[]): Promise<void> {
         for (const [target, path] of order) {
           const home = `${path}/round${round}`
           mkdirSync(home, { recursive: true })
-          const value = await measure(row, home, sizes)
+          const value = await measure(row, home, sizes, flags.processor)
           const own = values.get(row) as Record<string, number[]>
           own[target.name] = [...(own[target.name] ?? []), value]
           say(`round ${round + 1}  ${row.name}  ${target.name}  ${Math.round(value)} ${row.unit}`)
