@@ -62,8 +62,9 @@ export class DataFops {
       const fileSize = lock.size
       const end = Math.min(offset + size, fileSize)
       if (end <= offset) {
+        // Only for the attributes and the permission check. GlusterFS rejects a size of 0.
         const reply = await this.#transactions.fromOne(fd.inode.gfid, lock.good, child =>
-          child.readv(ctx, { fd, offset: 0, size: 0, flags }),
+          child.readv(ctx, { fd, offset: fragmentBytes(set, fileSize), size: 1, flags }),
         )
         if (!reply.ok) return reply
         const stat = set.fileStat(reply.stat, fileSize)
@@ -152,11 +153,8 @@ export class DataFops {
     if (fop === 'zerofill' && end > FILE_BYTES_MAX) return tooLarge()
     return this.#change(ctx, fd.inode, EVERYTHING, async lock => {
       // Bytes past the end of the file are zero already, so a stripe counts as covered without them.
-      const first = offset >= lock.size ? set.stripeCeiling(lock.size) : 0
-      const start = Math.max(
-        first,
-        offset >= lock.size ? set.stripeFloor(offset) : set.stripeCeiling(offset),
-      )
+      const start =
+        set.stripeFloor(offset) >= lock.size ? set.stripeFloor(offset) : set.stripeCeiling(offset)
       const stop =
         end >= lock.size ? set.stripeCeiling(Math.min(end, FILE_BYTES_MAX)) : set.stripeFloor(end)
       const edges = [

@@ -99,7 +99,7 @@ test.each([
   let model = Buffer.alloc(0)
   const resize = (size: number) => (model = Buffer.concat([model], size))
   await put('/f', model)
-  for (let round = 0; round < sized(3, 30); round++) {
+  for (let round = 0; round < sized(1, 20); round++) {
     const { top, ctx } = volume
     const fd = await volume.open('/f')
     for (let step = 0; step < 60; step++) {

@@ -19,6 +19,7 @@ import {
   SYNC_BATCHED,
 } from '@ashlar/core'
 import { type ChildMask, has, indices, NO_CHILDREN, where } from '../shared/child-mask.ts'
+import type { Losses } from '../shared/child-set.ts'
 import { isGone, succeeded } from '../shared/replies.ts'
 import { type Acquired, acquire, unlock } from './acquire.ts'
 import { fragmentBytes, type Resolved, resolve, type States, vote } from './combine.ts'
@@ -57,6 +58,7 @@ export class InodeLock {
 
   readonly #set: DisperseSet
   readonly #locked: ChildMask
+  readonly #losses: Losses
   readonly #updates = new Mutex()
   #version: Pair
   #storedSize: number
@@ -105,6 +107,7 @@ export class InodeLock {
     this.suspect = resolved.suspect
     this.untrimmed = resolved.suspect
     this.#locked = locked
+    this.#losses = set.losses
     this.#version = resolved.version
     this.#storedSize = resolved.size
     this.#mark = mark
@@ -122,6 +125,11 @@ export class InodeLock {
   /** The bricks that had the inode when the lock was taken. */
   get present(): ChildMask {
     return where(this.#set.count, index => this.states[index] !== undefined)
+  }
+
+  /** No brick has disconnected, and thereby released the lock, since it was taken. */
+  get intact(): boolean {
+    return (this.#set.lostSince(this.#losses) & this.#locked) === NO_CHILDREN
   }
 
   /** Some fragment may be longer than the size requires. */
@@ -184,15 +192,15 @@ export class InodeLock {
     }
   }
 
-  /** Flushes data changes if that allows the dirty mark to be removed. */
+  /** Flushes data changes. Once the lock is released, nothing would notice that a brick lost them. */
   async sync(batched: boolean): Promise<void> {
     const set = this.#set
     const { inode, ctx } = this
-    if (this.#synced === this.#changes || this.#mark[0] === 0 || !this.#cleanable) return
+    if (this.#synced === this.#changes || this.#mark[0] === 0 || !set.hasQuorum(this.good)) return
     const synced = this.syncing()
     const fd = set.self.anonymousFd(inode, inode.type === S_IFREG ? OpenFlag.RDWR : 0)
     const args = { fd, datasync: false, xdata: batched ? BATCHED : undefined }
-    const replies = await set.onAll<Failure | { readonly ok: true }>(set.all, child =>
+    const replies = await set.onAll<Failure | { readonly ok: true }>(this.members, child =>
       inode.isDirectory ? child.fsyncdir(ctx, args) : child.fsync(ctx, args),
     )
     const { reply, agreeing } = vote(set, replies, set.all)
@@ -234,7 +242,7 @@ export class InodeLock {
   async #store(changed: boolean): Promise<Failure | undefined> {
     const set = this.#set
     for (;;) {
-      if (!set.hasWriteQuorum(this.good)) {
+      if (!set.hasQuorum(this.good)) {
         this.interrupted()
         return set.noQuorum
       }
@@ -244,7 +252,7 @@ export class InodeLock {
       const size = this.size - this.#storedSize
       let step = changed && isNew ? 1 : 0
       if (this.#mustOutdate) step = 1 + set.env.random.integer(VERSION_STEP_MAX)
-      if (step === 0 && size === 0) return undefined
+      if (step === 0 && size === 0) break
       assert(metadata === 1, 'an inode is updated without a dirty mark')
       const version: Pair = [data * step, metadata * step]
       if (step > 0) this.#versioned = this.#versionKey
@@ -255,8 +263,9 @@ export class InodeLock {
         version: step === 0 ? undefined : version,
         size: size === 0 ? undefined : size,
       }))
-      if (this.members === members) return undefined
+      if (this.members === members) break
     }
+    return set.hasWriteQuorum(this.good) ? undefined : set.noQuorum
   }
 
   async #add(bricks: ChildMask, deltaOf: (index: number) => Delta): Promise<void> {

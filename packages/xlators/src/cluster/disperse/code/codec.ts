@@ -12,10 +12,14 @@ import { createMemory, type Memory } from './wasm.ts'
 export const DATA_BRICKS_MAX = 16
 /** User data in one block, at most. */
 const BLOCK_BYTES = 64 * 1024
-/** The output area follows the input area. */
-const OUTPUT = 2 * BLOCK_BYTES
+/**
+ * The areas do not start on a page boundary, as large Buffers almost do: on AMD Zen, memcpy is ten
+ * times slower if the target lies a few bytes after the source modulo 4096.
+ */
+const INPUT = 256
+const OUTPUT = INPUT + 2 * BLOCK_BYTES
 /** Keeps the fragments of a block from mapping to the same cache sets. */
-const PADDING_BYTES = 64
+const PADDING_BYTES = 512
 /** Decoding kernels cached for one volume; 16+4 has 4,845 combinations of bricks. */
 const DECODERS_MAX = 256
 
@@ -64,11 +68,11 @@ export class Codec {
     for (let at = 0; at < stripes; at += this.#blockStripes) {
       const count = Math.min(this.#blockStripes, stripes - at)
       const end = OUTPUT + count * CHUNK_BYTES
-      data.copy(this.#bytes, 0, at * stripeBytes, (at + count) * stripeBytes)
+      data.copy(this.#bytes, INPUT, at * stripeBytes, (at + count) * stripeBytes)
       for (const [brick, row] of this.#encoder.entries()) {
         const fragment = fragments[brick]
         if (fragment === undefined) continue
-        row(0, OUTPUT, end)
+        row(INPUT, OUTPUT, end)
         this.#bytes.copy(fragment, at * CHUNK_BYTES, OUTPUT, end)
       }
     }
@@ -88,10 +92,10 @@ export class Codec {
       const end = OUTPUT + count * stripeBytes
       for (const [slot, brick] of bricks.entries()) {
         const fragment = fragments[brick] as Buffer
-        const target = slot * this.#slotBytes
+        const target = INPUT + slot * this.#slotBytes
         fragment.copy(this.#bytes, target, at * CHUNK_BYTES, (at + count) * CHUNK_BYTES)
       }
-      for (const [chunk, row] of rows.entries()) row(0, OUTPUT + chunk * CHUNK_BYTES, end)
+      for (const [chunk, row] of rows.entries()) row(INPUT, OUTPUT + chunk * CHUNK_BYTES, end)
       this.#bytes.copy(data, at * stripeBytes, OUTPUT, end)
     }
   }

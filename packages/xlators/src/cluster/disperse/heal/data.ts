@@ -12,7 +12,15 @@ import type { DisperseSet } from '../disperse-set.ts'
 import { ZERO } from '../format.ts'
 import { BATCHED, type InodeLock } from '../inode-lock.ts'
 import { readStripes, writeStripes } from '../stripes.ts'
-import { brickNames, firstFailure, locked, STOPPED, type Unhealed, unhealed } from './outcome.ts'
+import {
+  brickNames,
+  DISCONNECTED,
+  firstFailure,
+  locked,
+  STOPPED,
+  type Unhealed,
+  unhealed,
+} from './outcome.ts'
 
 const WINDOW_UNIT_BYTES = 128 * 1024
 /** The most that one brick reads or writes for a window. */
@@ -94,6 +102,7 @@ async function healWindow(
     const range = `bytes ${offset} to ${Math.min(offset + data.length, lock.size) - 1}`
     return unhealed(read.errno, `${range} cannot be decoded: ${errnoText(read.errno)}`)
   }
+  if (!lock.intact) return DISCONNECTED
   let targets = read.damaged & lock.good
   const padding = data.subarray(lock.size - offset)
   if (!isAllZero(padding)) targets = lock.good

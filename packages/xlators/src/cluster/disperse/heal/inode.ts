@@ -17,7 +17,14 @@ import { dataSinks, prepareSinks, rebuild } from './data.ts'
 import { healEntries } from './entry.ts'
 import { healMetadata } from './metadata.ts'
 import { NameHealer } from './name.ts'
-import { brickNames, firstFailure, locked, type Unhealed, unhealed } from './outcome.ts'
+import {
+  brickNames,
+  DISCONNECTED,
+  firstFailure,
+  locked,
+  type Unhealed,
+  unhealed,
+} from './outcome.ts'
 import { type Survey, survey } from './survey.ts'
 
 export type Outcome =
@@ -167,6 +174,7 @@ class InodeHeal {
     })
     const unhealedMetadata = await healMetadata(set, end, current)
     if (unhealedMetadata !== undefined) return unhealedMetadata
+    if (!end.intact) return DISCONNECTED
     const promoted = await set.addTo(current & ~end.good, end.ctx, inode, index => ({
       version: difference(target.version, now(index).version),
       healing: now(index).healing ? -1 : 0,

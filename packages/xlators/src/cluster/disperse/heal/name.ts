@@ -32,7 +32,7 @@ import type { DisperseSet } from '../disperse-set.ts'
 import { isZero, withInitialState } from '../format.ts'
 import { Change, type InodeLock } from '../inode-lock.ts'
 import { volumeXattrs } from './metadata.ts'
-import { firstFailure, type Unhealed, unhealed } from './outcome.ts'
+import { DISCONNECTED, firstFailure, type Unhealed, unhealed } from './outcome.ts'
 
 const TARGET_BYTES_MAX = 4096
 /** The object was renamed, and the heal of its new parent must claim it first. */
@@ -60,6 +60,7 @@ export class NameHealer {
     const sources = await this.#decide(lock, replies)
     if (sources === undefined)
       return unhealed(Errno.EIO, `the bricks do not show whether ${name} should exist`)
+    if (!lock.intact) return DISCONNECTED
     const source = replies[first(sources)]
     const results = await set.onAll(present & ~sources, async (child, index) => {
       const found = replies[index]

@@ -15,6 +15,7 @@ export function unhealed(errno: Errno, reason: string): Unhealed {
   return { ok: false, errno, reason }
 }
 
+export const DISCONNECTED = unhealed(Errno.ENOTCONN, 'a brick disconnected during the heal')
 export const STOPPED = unhealed(Errno.ECANCELED, 'healing was stopped')
 
 export function brickNames(set: DisperseSet, bricks: ChildMask): string {

@@ -1,13 +1,23 @@
 /** The self-heal daemon's two passes over a brick: its heal index, or its whole tree. */
 
-import { eachAtOnce, type Gfid, gfidText, NULL_GFID, ROOT_GFID, S_IFDIR } from '@ashlar/core'
+import {
+  eachAtOnce,
+  type Gfid,
+  gfidText,
+  inodeLoc,
+  NULL_GFID,
+  ROOT_GFID,
+  S_IFDIR,
+} from '@ashlar/core'
+import { only } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { Tally } from '../../shared/heal/daemon.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { IndexKind, IndexView } from '../../shared/heal/index-view.ts'
 import type { HealMemory } from '../../shared/heal/memory.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { ZERO } from '../format.ts'
+import { COUNT_REPLY, COUNT_REQUEST } from '../eager-lock.ts'
+import { decodeState, isZero, requestState, ZERO } from '../format.ts'
 import { healInode, type Outcome } from './inode.ts'
 
 /** Passes over the index in one sweep. A new directory tree needs one for each level. */
@@ -36,14 +46,9 @@ export async function sweepIndex(sweep: Sweep): Promise<void> {
       const failed = await view.each(IndexKind.PENDING, async page => {
         const entries = page.filter(entry => entry.directory === directories)
         await eachAtOnce(entries, limit, async ({ gfid }) => {
-          if (stopped()) return
+          if (stopped() || (await isTransient(sweep, gfid))) return
           const outcome = await heal(sweep, gfid, false)
           if (outcome.kind === 'gone') await view.remove(IndexKind.PENDING, gfid)
-          // An xattrop that leaves the dirty counters at zero removes the index entry.
-          if (outcome.kind === 'clean')
-            await set.withInode(gfid, 0, inode =>
-              set.addTo(set.up, HEAL_CTX, inode, () => ({ dirty: ZERO })),
-            )
           progress ||= outcome.kind === 'healed' || (outcome.kind === 'failed' && outcome.progress)
         })
         return !stopped()
@@ -51,6 +56,24 @@ export async function sweepIndex(sweep: Sweep): Promise<void> {
       if (failed !== undefined) tally.failed += 1
     }
   }
+}
+
+/**
+ * Every inode that a client is changing is in the index. This skips those, and removes leftover entries,
+ * with requests to the one brick only.
+ */
+function isTransient({ set, brick }: Sweep, gfid: Gfid): Promise<boolean> {
+  return set.withInode(gfid, 0, async inode => {
+    const xdata = requestState().setString(COUNT_REQUEST, set.name)
+    const reply = await set.child(brick).lookup(HEAL_CTX, { loc: inodeLoc(inode), xdata })
+    if (!reply.ok) return false
+    const { dirty } = decodeState(reply.xdata)
+    if (!isZero(dirty))
+      return (reply.xdata?.getNumber(COUNT_REPLY) ?? 0) > 0 && dirty.every(count => count <= 1)
+    // An xattrop that leaves the dirty counters at zero removes the index entry.
+    await set.addTo(only(brick), HEAL_CTX, inode, () => ({ dirty: ZERO }))
+    return true
+  })
 }
 
 /** Finds damage that no index records, such as a file deleted from a brick. */
