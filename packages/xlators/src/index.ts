@@ -27,6 +27,7 @@ import { utime } from './features/utime/index.ts'
 import { posix } from './storage/posix/index.ts'
 
 export * from './cluster/shared/heal/healer.ts'
+export { Codec } from './cluster/disperse/code/codec.ts'
 export * from './protocol/server/serving.ts'
 export { BrickError } from './storage/posix/index.ts'
 export * from './passive.ts'

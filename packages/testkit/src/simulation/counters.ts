@@ -12,3 +12,12 @@ export function addCounters(stored: Buffer | undefined, added: Buffer): Buffer {
 export function isZero(bytes: Buffer): boolean {
   return bytes.every(byte => byte === 0)
 }
+
+/** `addCounters` for the 64-bit counters of disperse. */
+export function addCounters64(stored: Buffer | undefined, added: Buffer): Buffer {
+  const sum = Buffer.alloc(added.length)
+  stored?.copy(sum)
+  for (let at = 0; at < added.length; at += 8)
+    sum.writeBigInt64BE(BigInt.asIntN(64, sum.readBigInt64BE(at) + added.readBigInt64BE(at)), at)
+  return sum
+}

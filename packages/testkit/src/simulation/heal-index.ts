@@ -49,6 +49,7 @@ const ENTRY_CREATE = 'glusterfs.xattrop-entry-create'
 const ENTRY_DELETE = 'glusterfs.xattrop-entry-delete'
 const DIRTY_PREFIX = 'trusted.afr.dirty'
 const PENDING_PREFIX = 'trusted.afr.'
+const DISPERSE_DIRTY = 'trusted.ec.dirty'
 const ENTRY_BYTES = 48
 
 type View =
@@ -221,7 +222,7 @@ function list(disk: Disk, gfid: Gfid, counters: Dict, all: boolean): boolean {
   let blames = false
   for (const key of counters.keys()) {
     const bytes = counters.getBytes(key)
-    if (bytes === undefined || !key.startsWith(PENDING_PREFIX)) continue
+    if (bytes === undefined || !(key.startsWith(PENDING_PREFIX) || key === DISPERSE_DIRTY)) continue
     if (key.startsWith(DIRTY_PREFIX)) {
       if (!isZero(bytes)) disk.dirty.add(gfid)
       else if (all) disk.dirty.delete(gfid)

@@ -114,3 +114,17 @@ export function valuesOf(data: Buffer): Value[] {
     return valueOf(bytes)
   })
 }
+
+/** Reduces each run of `repeat` blocks to one. A run of differing blocks becomes a value never written. */
+export function condensed(content: Buffer, repeat: number): Buffer {
+  if (repeat === 1) return content
+  const blocks: Buffer[] = []
+  for (let at = 0; at < content.length; at += repeat * BLOCK_BYTES) {
+    const block = content.subarray(at, at + BLOCK_BYTES)
+    const uniform = Buffer.alloc(repeat * BLOCK_BYTES, block).equals(
+      content.subarray(at, at + repeat * BLOCK_BYTES),
+    )
+    blocks.push(uniform ? block : blockOf('torn'))
+  }
+  return Buffer.concat(blocks)
+}

@@ -31,7 +31,7 @@ export class Incidents {
     this.#dice = options.dice
     this.#note = options.note
     this.#clientDied = options.clientDied
-    this.#weak = this.#dice.integer(this.#cluster.bricks.length)
+    this.#weak = this.#fallible()
   }
 
   /** Spreads the plan's incidents over `span` ms. */
@@ -58,6 +58,14 @@ export class Incidents {
     }
   }
 
+  /** A brick that may fail. */
+  #fallible(): number {
+    const { plan, bricks } = this.#cluster
+    return plan.disperse === undefined
+      ? this.#dice.integer(bricks.length)
+      : this.#dice.pick(plan.disperse.fallible)
+  }
+
   #hosts(): string[] {
     const { clients, healer } = this.#cluster
     return [...clients, healer].map(client => client.name)
@@ -65,7 +73,7 @@ export class Incidents {
 
   #happen(trouble: Trouble): void {
     const { bricks, timeline, network, clients, plan } = this.#cluster
-    const any = this.#dice.integer(bricks.length)
+    const any = trouble === 'slow' ? this.#dice.integer(bricks.length) : this.#fallible()
     // What has been killed for a moment is not healed yet: another one would be one too many.
     const index = plan.crowded ? this.#weak : any
     const brick = this.#cluster.brick(index)
@@ -104,7 +112,11 @@ export class Incidents {
       default: {
         // One client, or everybody: some bricks are out of reach.
         const hosts = this.#dice.chance(0.3) ? this.#hosts() : [this.#dice.pick(this.#hosts())]
-        const out = bricks.filter(each => each === brick || this.#dice.chance(0.25))
+        const out = bricks.filter(
+          (each, i) =>
+            each === brick ||
+            (plan.disperse?.fallible.includes(i) !== false && this.#dice.chance(0.25)),
+        )
         const state = trouble === 'silence' ? 'silent' : 'cut'
         const names = out.map(each => each.name).join(', ')
         this.#note(`--- ${names} ${state} for ${hosts.join(', ')}`)
@@ -132,8 +144,8 @@ export class Incidents {
 
   /** Its heal may take as long as if there were much to be healed. */
   #replace(): void {
-    const { network, healer, timeline, bricks } = this.#cluster
-    const index = this.#dice.integer(bricks.length)
+    const { network, healer, timeline } = this.#cluster
+    const index = this.#fallible()
     const { name } = this.#cluster.brick(index)
     const waits = this.#dice.chance(0.7) ? this.#dice.between(0, LASTS_MS) : 0
     this.#note(

@@ -12,6 +12,8 @@ export const SHAPES = ['replica-2', 'replica-2-quorum', 'replica-3', 'arbiter', 
  * `blackout`: three copies, or two and an arbiter; all bricks and all clients are killed at one moment.
  * `server`: three copies, and a machine that has one of them and the clients loses its power.
  * `striped`: a stripe of two or three replica sets. `striped-distributed`: two such stripes.
+ * `dispersed`: one or two disperse sets, in each of which as many bricks fail as the redundancy allows.
+ * `dispersed-crash`: one disperse set whose clients crash. The write hole may leave files unreadable.
  */
 export const ASKED_SHAPES = [
   'replica-4',
@@ -22,6 +24,8 @@ export const ASKED_SHAPES = [
   'server',
   'striped',
   'striped-distributed',
+  'dispersed',
+  'dispersed-crash',
 ] as const
 export type Shape = (typeof SHAPES)[number] | (typeof ASKED_SHAPES)[number]
 
@@ -44,6 +48,12 @@ export interface StripePlan {
   readonly coalesce: boolean
 }
 
+export interface DispersePlan {
+  readonly redundancy: number
+  /** The only bricks that fail, other than by being slow. */
+  readonly fallible: readonly number[]
+}
+
 export interface Plan {
   readonly seed: number
   readonly shape: Shape
@@ -57,6 +67,9 @@ export interface Plan {
   readonly setSize: number
   readonly sets: number
   readonly stripe: StripePlan | undefined
+  readonly disperse: DispersePlan | undefined
+  /** How often each block of the workload is repeated in a file. */
+  readonly repeat: number
   readonly arbiter: boolean
   readonly quorum: boolean
   readonly crowded: boolean
@@ -64,7 +77,7 @@ export interface Plan {
   readonly manner: 'calm' | 'hasty' | 'crowded'
   readonly replaced: boolean
   readonly blackout: boolean
-  /** Options of cluster/replicate. */
+  /** Options of cluster/replicate or cluster/disperse. */
   readonly options: Readonly<Record<string, string>>
 }
 
@@ -75,7 +88,7 @@ export interface PlanWishes {
 }
 
 /** Bricks of a set, by the kind of volume. */
-const SET_SIZES: Readonly<Record<Shape, number>> = {
+const SET_SIZES: Readonly<Record<Exclude<Shape, `dispersed${string}`>, number>> = {
   'replica-2': 2,
   'replica-2-quorum': 2,
   'replica-3': 3,
@@ -101,6 +114,8 @@ const OWN_TROUBLES: Partial<Record<Shape, readonly Trouble[]>> = {
 export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
   const dice = new Dice(seed, 'plan')
   const shape = wishes.shape ?? dice.pick(SHAPES)
+  if (shape === 'dispersed' || shape === 'dispersed-crash')
+    return dispersedPlan(seed, shape, dice, wishes)
   const setSize = SET_SIZES[shape]
   const quorum = shape !== 'replica-2'
   const crowded = shape === 'crowd'
@@ -145,6 +160,8 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
     setSize,
     sets: (shape === 'two-sets' || shape === 'striped-distributed' ? 2 : 1) * (stripe?.count ?? 1),
     stripe,
+    disperse: undefined,
+    repeat: 1,
     arbiter,
     quorum,
     crowded,
@@ -155,10 +172,53 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
   }
 }
 
+function dispersedPlan(seed: number, shape: Shape, dice: Dice, wishes: PlanWishes): Plan {
+  const [setSize, redundancy] = dice.pick([
+    [3, 1],
+    [5, 2],
+    [6, 2],
+    [6, 2],
+  ] as const)
+  const crashes = shape === 'dispersed-crash'
+  const sets = !crashes && dice.chance(0.2) ? 2 : 1
+  const start = dice.integer(setSize)
+  const fallible = Array.from({ length: sets * setSize }, (_, brick) => brick).filter(
+    brick => (start + brick) % setSize < redundancy,
+  )
+  const usual = TROUBLES.filter(each => each !== 'client' && dice.chance(0.45))
+  const troubles = wishes.troubles ?? (crashes ? (['client'] as const) : usual)
+  const options: Record<string, string> = { redundancy: String(redundancy), 'heal-timeout': '60' }
+  if (dice.chance(0.2)) options['eager-lock'] = 'off'
+  if (dice.chance(0.2)) options['other-eager-lock'] = 'off'
+  if (dice.chance(0.5)) options['read-policy'] = 'round-robin'
+  return {
+    seed,
+    shape,
+    clients: 1 + dice.integer(3),
+    operations: 20 + dice.integer(50),
+    troubles,
+    incidents: troubles.length === 0 ? 0 : 1 + dice.integer(6),
+    setSize,
+    sets,
+    stripe: undefined,
+    disperse: { redundancy, fallible },
+    // Files span several stripes, and most writes cover part of one.
+    repeat: dice.pick([1, 7, 16]),
+    arbiter: false,
+    quorum: true,
+    crowded: false,
+    manner: crashes || dice.chance(0.4) ? 'hasty' : 'calm',
+    replaced: !crashes && dice.chance(0.2),
+    blackout: false,
+    options,
+  }
+}
+
 /** One line for people. */
 export function planText(plan: Plan): string {
   const options = Object.entries(plan.options).map(([key, value]) => `${key}=${value}`)
   if (plan.stripe !== undefined)
     options.push(`stripe-count=${plan.stripe.count}`, `coalesce=${plan.stripe.coalesce}`)
+  if (plan.disperse !== undefined) options.push(`bricks=${plan.sets}x${plan.setSize}`)
   return `${plan.shape}, ${plan.clients} clients, ~${plan.operations} operations each, ${plan.incidents} incidents of ${plan.troubles.join('+') || 'nothing'}; ${options.join(' ')}`
 }

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto'
 import { type SimulatedClient, SimulatedCluster } from './cluster.ts'
 import { heldLocks, treeOf } from './copies.ts'
 import { Dice } from '../dice.ts'
-import { blockRegister, History, nameRegister, valuesOf } from './history.ts'
+import { blockRegister, condensed, History, nameRegister, valuesOf } from './history.ts'
 import { Incidents } from './incidents.ts'
 import { makePlan, type Plan, type PlanWishes, planText } from './plan.ts'
 import { checkReads, Registers } from './registers.ts'
@@ -116,6 +116,7 @@ class Run {
       operations: Math.ceil(this.#plan.operations * dice.between(0.6, 1.2)),
       complete: this.#cluster.model.subvolumes === 1 && !this.#plan.arbiter,
       manner: this.#plan.manner,
+      repeat: this.#plan.repeat,
     })
     this.#workloads.push(workload)
     workload.done.catch((bug: unknown) => {
@@ -165,7 +166,8 @@ class Run {
     problems.push(...checkReads(this.#history, this.#slackMs))
     problems.push(...heldLocks(this.#cluster))
     const differing = this.#differences()
-    if (!this.#promises) problems.push(...(await this.#untold(differing)))
+    const writeHole = this.#plan.shape === 'dispersed-crash' && differing.length > 0
+    if (!this.#promises || writeHole) problems.push(...(await this.#untold(differing)))
     else if (differing.length > 0) problems.push(...differing)
     else problems.push(...this.#checkState())
     if (problems.length > 0) this.#history.note(`--- wrong: ${problems.join('\n')}`)
@@ -184,7 +186,7 @@ class Run {
     if (!this.#promises) return Number.POSITIVE_INFINITY
     // While heal indices are empty one brick speaks for all; other clients' blame is seen after 1 s.
     const calm = this.#plan.troubles.length === 0 && !this.#plan.blackout
-    return calm ? 0 : SLACK_MS
+    return calm || this.#plan.disperse !== undefined ? 0 : SLACK_MS
   }
 
   /** Copies differ, and `heal info` says nothing of it. */
@@ -219,7 +221,7 @@ class Run {
     const { contents, directories, problems } = model.stored(this.#cluster)
     found.push(...problems)
     for (const [gfid, content] of contents) {
-      for (const [block, value] of valuesOf(content).entries())
+      for (const [block, value] of valuesOf(condensed(content, this.#plan.repeat)).entries())
         if (names.has(blockRegister(gfid, block))) look(blockRegister(gfid, block), value)
     }
     // With several subvolumes, no one of them has all entries of a directory.

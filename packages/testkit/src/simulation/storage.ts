@@ -26,13 +26,14 @@ import {
   type Reply,
   RMDIR_GFID,
   SetAttr,
+  Xattrop,
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
 import { memoryFops } from '../memory/index.ts'
 import type { MemoryFile } from '../memory/memory-file.ts'
 import { type Disk, SECTOR_BYTES } from './disk.ts'
-import { addCounters } from './counters.ts'
+import { addCounters, addCounters64 } from './counters.ts'
 
 const PATH_INFO = 'trusted.glusterfs.pathinfo'
 /** Keys of a creating request that are instructions; the others are xattrs of the new object. */
@@ -249,14 +250,15 @@ class Storage {
 
   #xattrop(
     file: MemoryFile | Failure,
-    { dict, xdata }: { dict: Dict; xdata?: Dict | undefined },
+    { op, dict, xdata }: { op: number; dict: Dict; xdata?: Dict | undefined },
   ): Reply<'xattrop'> {
     if ('ok' in file) return file
     const reply = new Dict()
     for (const key of dict.keys()) {
       const operand = dict.getBytes(key)
       if (operand === undefined) return failure(Errno.EINVAL)
-      const sum = addCounters(file.xattrs.get(key), operand)
+      const add = op === Xattrop.ADD_ARRAY64 ? addCounters64 : addCounters
+      const sum = add(file.xattrs.get(key), operand)
       if (operand.some(byte => byte !== 0)) file.xattrs.set(key, sum)
       reply.setBytes(key, sum)
     }

@@ -21,6 +21,7 @@ import {
   blockOf,
   blockRegister,
   BLOCKS,
+  condensed,
   EMPTY,
   type History,
   nameRegister,
@@ -91,6 +92,7 @@ export class Workload {
   readonly #fds: Fd[] = []
   readonly #complete: boolean
   readonly #manner: Manner
+  readonly #repeat: number
   #serial = 0
   /** Resolves never when the client dies. */
   readonly done: Promise<void>
@@ -104,8 +106,11 @@ export class Workload {
     /** What a listing does not show is not there. */
     complete: boolean
     manner: keyof typeof MANNERS
+    /** See `Plan.repeat`. */
+    repeat?: number
   }) {
     const { client, history, dice, operations, complete, manner } = options
+    this.#repeat = options.repeat ?? 1
     this.#complete = complete
     this.#manner = MANNERS[manner]
     this.#client = client
@@ -212,8 +217,8 @@ export class Workload {
     const fd = await this.#file(operation, `write ${value} to ${first}+${count} of`)
     for (let block = first; block < first + count; block++)
       operation.writes.set(blockRegister(gfidText(fd.inode.gfid), block), value)
-    const data = Buffer.concat(Array.from({ length: count }, () => blockOf(value)))
-    const offset = first * BLOCK_BYTES
+    const data = Buffer.concat(Array.from({ length: count * this.#repeat }, () => blockOf(value)))
+    const offset = first * BLOCK_BYTES * this.#repeat
     const args = { fd, data, offset, flags: 0 }
     const reply = await this.#volume.top.writev(this.#volume.ctx, args)
     const short = reply.ok && reply.written < data.length
@@ -222,10 +227,10 @@ export class Workload {
 
   async read(operation: Operation): Promise<void> {
     const fd = await this.#file(operation, 'read')
-    const args = { fd, size: BLOCKS * BLOCK_BYTES, offset: 0, flags: 0 }
+    const args = { fd, size: BLOCKS * BLOCK_BYTES * this.#repeat, offset: 0, flags: 0 }
     const reply = await this.#volume.top.readv(this.#volume.ctx, args)
     if (!reply.ok) return this.#end(operation, reply.errno)
-    const values = valuesOf(reply.data)
+    const values = valuesOf(condensed(reply.data, this.#repeat))
     const gfid = gfidText(fd.inode.gfid)
     for (const [block, value] of values.entries())
       operation.reads.set(blockRegister(gfid, block), value)
@@ -237,7 +242,7 @@ export class Workload {
     const fd = await this.#file(operation, `truncate to ${blocks}`)
     for (let block = blocks; block < BLOCKS; block++)
       operation.writes.set(blockRegister(gfidText(fd.inode.gfid), block), EMPTY)
-    const offset = blocks * BLOCK_BYTES
+    const offset = blocks * BLOCK_BYTES * this.#repeat
     this.#end(
       operation,
       errnoOf(await this.#volume.top.ftruncate(this.#volume.ctx, { fd, offset })),
