@@ -68,8 +68,13 @@ export function vote<R extends Success>(
   keyOf?: (reply: R) => string,
 ): Verdict<R> {
   const [agreeing = NO_CHILDREN] = groupReplies(replies, members, keyOf)
-  if (size(agreeing) >= dataCount)
-    return { reply: replies[first(agreeing)] as R | Failure, agreeing }
+  if (size(agreeing) >= dataCount) {
+    const reply = replies[first(agreeing)] as R | Failure
+    if (reply.ok || !isGone(reply)) return { reply, agreeing }
+    // ESTALE can mean that the name has another gfid now, which a stale brick reports as ENOENT.
+    const [common = agreeing] = groupBy(agreeing, index => (replies[index] as Failure).errno)
+    return { reply: replies[first(common)] as Failure, agreeing }
+  }
   const failures = failuresIn(replies)
   const reached = replies.filter(reply => reply && (reply.ok || reply.errno !== Errno.ENOTCONN))
   const fallback = failure(reached.length < dataCount ? Errno.ENOTCONN : Errno.EIO)
