@@ -124,6 +124,45 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     )
   })
 
+  test('reports no success for a start that leaves files unavailable', async () => {
+    await using pool = await TestPool.create()
+    const [first, second] = (await pool.form(2)) as [TestServer, TestServer]
+    await createVolume([first, second])
+    await first.gluster('volume create spread server1:/data/spread server2:/data/spread')
+    await second.powerOff()
+    await until(
+      'server2 is down',
+      WAIT_MS_MAX,
+      async () => !(await first.status()).servers[0]?.connected,
+    )
+    for (const force of ['', ' force']) {
+      expect(await first.attempt(`volume start spread${force}`)).toMatchObject({
+        status: 1,
+        err: expect.stringContaining('Host server2 not connected'),
+      })
+    }
+    expect(await first.online('spread')).toEqual([true, false])
+    await first.gluster('volume start gv0 force')
+
+    // The voter dies while replace-brick has stopped the other server's brick.
+    await second.boot()
+    await first.stopGlusterd()
+    await first.sh(
+      'printf "#!/bin/sh\\nexec tail -f /dev/null" > /data/stuck; chmod +x /data/stuck',
+    )
+    await first.startGlusterd('', 'ASHLAR_HEAL_PROGRAM=/data/stuck')
+    await first.settled(2, 1)
+    await until('both bricks run', WAIT_MS_MAX, async () =>
+      (await first.online('gv0')).every(Boolean),
+    )
+    void first.attempt('volume replace-brick gv0 server2:/data/gv0 server2:/data/new commit force')
+    await until('the old brick stops', WAIT_MS_MAX, async () => !(await second.online('gv0'))[1])
+    await first.powerOff()
+    expect((await second.attempt('volume start gv0 force')).err).toContain('pool recover')
+    await second.gluster('pool recover')
+    expect(await second.online('gv0')).toEqual([false, true])
+  })
+
   test('replaces an etcd member that has lost its data', async () => {
     await using pool = await TestPool.create()
     const [first, second, third] = (await pool.form(3)) as [TestServer, TestServer, TestServer]

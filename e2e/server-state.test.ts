@@ -53,7 +53,9 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', () => {
   test('obeys glusterd.vol, and does not start with secure-access', async () => {
     await configure('transport.socket.bind-address 10.99.0.1', 'base-port 50000', 'max-port 50000')
     await server.sh('touch /var/lib/glusterd/secure-access')
-    await expect(server.startGlusterd()).rejects.toThrow('secure-access requires TLS')
+    for (const flags of ['', '--working-directory /data/elsewhere']) {
+      await expect(server.startGlusterd(flags)).rejects.toThrow('secure-access requires TLS')
+    }
     await server.sh(`rm /var/lib/glusterd/secure-access
       printf 'UUID=%s\\noperating-version=90000\\n' $(cat /proc/sys/kernel/random/uuid) > /var/lib/glusterd/glusterd.info`)
     await server.startGlusterd()

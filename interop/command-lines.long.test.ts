@@ -41,9 +41,11 @@ done < interop/fixtures/command-lines.txt`,
   return new Map(LINES.map((line, i) => [line, plain(said[i] as string)]))
 }
 
-/** Identities are the volume's own. */
+/** Without UUIDs, and without Ashlar's notices about options that have no effect. */
 function plain(text: string): string {
-  return text.replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, 'UUID')
+  return text
+    .replace(/^! (volume set: notice|Warning: RDMA).*\n/gm, '')
+    .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, 'UUID')
 }
 
 describe.skipIf(obstacle !== undefined)('wrong command lines', () => {

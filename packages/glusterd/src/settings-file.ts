@@ -6,7 +6,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseBoolean, parseVolfile } from '@ashlar/core'
-import { parsePort, type SettingsInput } from './settings.ts'
+import { DEFAULT_WORK_DIRECTORY, parsePort, type SettingsInput } from './settings.ts'
 
 export const DEFAULT_SETTINGS_FILE = '/etc/glusterfs/glusterd.vol'
 
@@ -86,10 +86,15 @@ export function settingsFromOptions(options: ReadonlyMap<string, string>): {
   return { input, unknown }
 }
 
-/** Throws if GlusterFS's marker file asks for TLS on the management port. */
+/**
+ * Throws if GlusterFS's marker file asks for TLS on the management port. Its usual place counts
+ * even when the working directory is elsewhere.
+ */
 export function refuseSecureAccess(workDirectory: string): void {
-  const file = join(workDirectory, 'secure-access')
-  if (!existsSync(file)) return
+  const file = [workDirectory, DEFAULT_WORK_DIRECTORY]
+    .map(directory => join(directory, 'secure-access'))
+    .find(each => existsSync(each))
+  if (file === undefined) return
   throw new Error(
     `${file} requires TLS from clients on the management port, which Ashlar does not support. ` +
       'Restrict the port with a firewall, then remove the file on all servers and clients',

@@ -82,6 +82,8 @@ export class Pool implements PoolContext {
   async start(agent: Handlers<AgentProcedure>): Promise<void> {
     const { env, settings, state } = this
     this.#agent = agent
+    // A damaged key file must stop a member now, and not fail every heartbeat later.
+    if (state.epoch !== undefined) await this.identity.credentials()
     this.#server = new PoolServer({
       log: env.log,
       identity: this.identity,

@@ -44,7 +44,7 @@ export async function poolView(pool: Pool): Promise<PoolView> {
       ...server,
       role: roleOf(server.uuid),
     })),
-    problems: problemsOf(pool, members !== undefined),
+    problems: problemsOf(pool, members),
   }
 }
 
@@ -60,11 +60,22 @@ async function etcdMembers({ state, store }: Pool): Promise<Member[] | undefined
   }
 }
 
-function problemsOf(pool: Pool, quorum: boolean): string[] {
+function problemsOf(pool: Pool, members: readonly Member[] | undefined): string[] {
   const { state, links, takeover } = pool
   const problems = state.frozen ? [...takeover.obstacles] : []
-  if (state.epoch !== undefined && !quorum) {
+  if (state.epoch !== undefined && members === undefined) {
     problems.push("etcd has no quorum: bring servers back, or run 'gluster pool recover'")
+  }
+  for (const { server } of members?.filter(member => member.learner) ?? []) {
+    const name = pool.nameOf(server ?? 'a removed server')
+    problems.push(`${name} has no vote yet. If this lasts, see its etcd.log and check its ports`)
+  }
+  for (const [volume, { owner }] of state.definition.operations) {
+    if (links.isConnected(owner)) continue
+    problems.push(
+      `a command of ${pool.nameOf(owner)} on volume ${volume} was interrupted, and may hold a ` +
+        'brick down; it is undone once the pool has quorum',
+    )
   }
   if (!hasServerQuorum(pool) && state.volumes().some(usesServerQuorum)) {
     problems.push('server quorum is not met: the bricks of the volumes that use it are stopped')

@@ -4,13 +4,13 @@
 
 import { type CreateVolumeRequest, ManagementError, type VolumeView } from '@ashlar/contract'
 import { runOperation } from '../bricks/operation.ts'
-import type { CommandContext } from '../command-context.ts'
+import { type CommandContext, notConnected } from '../command-context.ts'
 import type { HookCall } from '../pool/transport/procedures.ts'
 import { requireServerQuorum } from '../pool/server-quorum.ts'
 import { withoutVolume } from '../store/definition.ts'
-import { placeBricks, refuseOneServer, setsOf } from './placement.ts'
+import { inSets, placeBricks, refuseOneServer, setsOf } from './placement.ts'
 import { newVolume } from './shape.ts'
-import { changed, type Volume } from './volume.ts'
+import { type Brick, brickName, changed, type Volume } from './volume.ts'
 
 export const ADDRESS_FAMILY = 'transport.address-family'
 
@@ -85,8 +85,10 @@ export function startVolume(
   name: string,
   force: boolean,
 ): Promise<VolumeView> {
-  const known = context.pool.state.volume(name)
-  if (force && known !== undefined && isFullyStarted(known)) {
+  const { volumes, operations } = context.pool.state.definition
+  const known = volumes.get(name)
+  // An operation may hold a brick down, and ending it is a change.
+  if (force && known !== undefined && isFullyStarted(known) && !operations.has(name)) {
     return context.exclusively(() => {
       if (!context.pool.state.frozen) requireServerQuorum(context.pool)
       return start(context, name, true)
@@ -115,8 +117,8 @@ export function stopVolume(context: CommandContext, name: string): Promise<Volum
 }
 
 /**
- * If a brick does not start, the command fails. Without `force` the volume is then stopped again;
- * with it the other bricks keep running.
+ * The command fails if a brick does not start, or if servers are down without which some files are
+ * unavailable. Without `force` the volume then stays stopped; with it the other bricks keep running.
  */
 async function start(context: CommandContext, name: string, force: boolean): Promise<VolumeView> {
   const started = (volume: Volume): Volume => {
@@ -134,12 +136,16 @@ async function start(context: CommandContext, name: string, force: boolean): Pro
   }
   const before = context.find(name)
   started(before)
+  context.requireIdle(context.pool.state.definition, name)
   if (!context.deps.servedKinds.has(before.kind)) {
     throw new ManagementError(
       'NOT_AVAILABLE',
       `Volume ${name} is of type ${before.kind}, which this release can define but not serve yet.`,
     )
   }
+  const { links } = context.pool
+  const missing = indispensable(before, server => !links.isConnected(server))
+  if (missing !== undefined && !force) throw notConnected(missing)
   await context.prepare({ verify: { volume: name, force }, hook: hook(0) })
   const volume = isFullyStarted(before) ? before : await context.updateVolume(name, started)
   const applied = await context.apply({ volume: name, restart: before.status === 'started' })
@@ -149,7 +155,29 @@ async function start(context: CommandContext, name: string, force: boolean): Pro
     await context.apply()
   } else await context.apply({ hook: hook(1) })
   context.throwFailures(applied.failures, 'BRICK_START_FAILED')
+  // During a takeover, servers that run GlusterFS are connected but cannot confirm.
+  const silent = context.pool.state.frozen
+    ? missing
+    : indispensable(volume, server => applied.unconfirmed.includes(server))
+  if (silent !== undefined) {
+    throw new ManagementError(
+      'PEER_UNREACHABLE',
+      `Host ${silent.hostname} not connected. The other bricks are running, but the files of ` +
+        `${brickName(silent)} are unavailable until it returns.`,
+    )
+  }
   return context.view(volume, applied)
+}
+
+/** A brick of a server that is down, in a set that has too few other bricks to serve its files. */
+function indispensable(volume: Volume, isDown: (server: string) => boolean): Brick | undefined {
+  const dispersed = volume.kind === 'disperse'
+  const width = dispersed ? volume.disperseCount : volume.replicaCount
+  const needed = dispersed ? width - volume.redundancyCount : 1
+  return inSets(volume.bricks, width)
+    .map(set => set.slice(0, width - volume.arbiterCount))
+    .find(set => set.filter(brick => !isDown(brick.peer)).length < needed)
+    ?.find(brick => isDown(brick.peer))
 }
 
 function isFullyStarted(volume: Volume): boolean {

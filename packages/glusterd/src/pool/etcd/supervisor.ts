@@ -81,7 +81,7 @@ export class EtcdSupervisor {
       const { epoch, self, directory } = current
       const own = members.find(member => member.server === self.uuid)
       const idFile = join(directory, 'member-id')
-      const storedId = readIfPresent(idFile)
+      const storedId = /\d+/.exec(readIfPresent(idFile) ?? '')?.[0]
       if (own === undefined || (storedId !== undefined && storedId !== own.id)) {
         await this.#discard(directory)
       }
@@ -94,7 +94,7 @@ export class EtcdSupervisor {
         await cluster.remove(own)
         return this.#discard(directory)
       }
-      if (!existsSync(idFile)) {
+      if (readIfPresent(idFile) !== own.id) {
         mkdirSync(directory, { recursive: true, mode: 0o700 })
         commitFile(idFile, own.id)
       }

@@ -4,6 +4,7 @@
  * never becomes valid again.
  */
 
+import { createPrivateKey } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clock } from '@ashlar/core'
@@ -49,6 +50,7 @@ export class ServerIdentity {
       commitFile(this.#file, pem)
     }
     try {
+      createPrivateKey(pem)
       return { cert: pem, key: pem, fingerprint: fingerprintOf(pem) }
     } catch (error) {
       throw new StoreError(`${this.#file} is not a certificate and key`, { cause: error })
