@@ -1,7 +1,8 @@
 // Striped volumes with real processes: dead bricks, healing, and changes of their bricks.
 import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs/promises'
-import { Cluster, isAlive, signal, until } from '@ashlar/testkit'
+import { lgetxattr } from '@ashlar/sys'
+import { Cluster, isAlive, signal, succeed, until } from '@ashlar/testkit'
 import { connect } from 'ashlar'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
@@ -75,7 +76,7 @@ describe.skipIf(obstacle !== undefined)('striped volumes', () => {
     },
   )
 
-  test('a plain stripe with a dead brick returns errors, not zeros', async () => {
+  test('a plain stripe with a dead brick or a missing piece returns errors, not zeros', async () => {
     await cluster.volume('plain', 2, {}, ['stripe', '2'])
     await fill('plain')
     await kill('plain', [2])
@@ -84,6 +85,20 @@ describe.skipIf(obstacle !== undefined)('striped volumes', () => {
     await expect(fs.readFile(`${mount.path}/a`)).rejects.toMatchObject({ code: 'ENOTCONN' })
     await volume('start', 'plain', 'force')
     await expectWhole('plain')
+
+    const piece = `${cluster.brickPath('plain', 2)}/b`
+    const gfid = (lgetxattr(piece, 'trusted.gfid') as Buffer).toString('hex')
+    const handles = `${cluster.brickPath('plain', 2)}/.glusterfs/${gfid.slice(0, 2)}/${gfid.slice(2, 4)}`
+    await succeed('find', [handles, '-samefile', piece, '-delete'])
+    await fs.rm(piece)
+    await until('the missing piece is noticed', WAIT_MS_MAX, () =>
+      fs.readFile(`${mount.path}/b`).then(
+        () => Promise.reject(new Error('a file with a missing piece was read')),
+        (error: NodeJS.ErrnoException) => error.code === 'EIO',
+      ),
+    )
+    await succeed('rm', [`${mount.path}/b`])
+    expect(await fs.readdir(mount.path)).not.toContain('b')
     await mount.unmount()
     expect(
       await errorOf(
