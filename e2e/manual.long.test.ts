@@ -23,7 +23,8 @@ stop 1
 write 'written to the second brick'
 stop 2
 mv /data/brick2/pair /data/brick2/unplugged
-gluster volume start pair force
+# This starts the first brick, and fails because the second one stays down.
+gluster volume start pair force && exit 1
 write 'written to the first brick'
 mv /data/brick2/unplugged /data/brick2/pair
 gluster volume start pair force
