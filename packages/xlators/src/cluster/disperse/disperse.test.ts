@@ -372,3 +372,21 @@ test('quorum-count rejects changes but allows reads', async () => {
   expect(errnoOf(await volume.writeFd(await volume.open('/f'), 'x'))).toBe(Errno.EIO)
   expect(await volume.read('/f')).toBe('abc')
 })
+
+// Otherwise the bricks wait for a client that holds that directory and waits for the parent.
+test('rmdir with a stale inode locks the directory that has the name now', async () => {
+  await start(2, 1)
+  good(await volume.mkdir('/p'))
+  const loc = await volume.entry('/p')
+  const { volume: other } = await bricks.join(disperse, options)
+  good(await other.rmdir('/p'))
+  const { gfid } = good(await other.mkdir('/p')).stat
+  const locked = new Set<string>()
+  client.meddler(0).interfere((fop, args) => {
+    if (fop === 'inodelk') locked.add((args as { loc: { gfid: string } }).loc.gfid)
+    return undefined
+  })
+  good(await volume.top.rmdir(volume.ctx, { loc, xflags: 0 }))
+  expect(loc.gfid).not.toBe(gfid)
+  expect([...locked]).toContain(gfid)
+})

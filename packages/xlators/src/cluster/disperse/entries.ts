@@ -13,6 +13,7 @@ import {
   type Gfid,
   type Loc,
   NULL_GFID,
+  type RenameReply,
   type Reply,
   S_IFDIR,
   S_IFMT,
@@ -25,6 +26,9 @@ import { withInitialState } from './format.ts'
 import { Change, type InodeLock } from './inode-lock.ts'
 import type { Inspector } from './inspect.ts'
 import { type Call, EVERYTHING, type Transactions } from './transactions.ts'
+
+/** Attempts to remove a directory that other clients keep replacing; then EBUSY. */
+const VICTIM_ATTEMPTS_MAX = 16
 
 export class EntryFops {
   readonly #set: DisperseSet
@@ -70,12 +74,15 @@ export class EntryFops {
   }
 
   rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
-    return this.#run(ctx, [args.loc], child => child.rmdir(ctx, args), args.loc)
+    return this.#removeDirectory(ctx, [args.loc], args.loc, child => child.rmdir(ctx, args))
   }
 
   async rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
     const { oldloc, newloc } = args
-    const reply = await this.#run(ctx, [oldloc, newloc], child => child.rename(ctx, args), newloc)
+    const call: Call<RenameReply> = child => child.rename(ctx, args)
+    const reply = await (oldloc.inode.isDirectory
+      ? this.#removeDirectory(ctx, [oldloc, newloc], newloc, call)
+      : this.#run(ctx, [oldloc, newloc], call))
     return this.#sized(ctx, reply)
   }
 
@@ -94,14 +101,49 @@ export class EntryFops {
   }
 
   /**
-   * A directory that is `removed` is locked too. A brick delays its removal while another client has
-   * it locked, and that client could be waiting for the parent.
+   * Also locks the directory that loses the name `removed`. A brick delays the removal while another
+   * client has that directory locked, and that client could be waiting for the parent: a deadlock.
+   * The caller's inode may be stale, so the name is looked up again under the parent's lock.
    */
-  #run<R extends Success>(
+  async #removeDirectory<R extends Success>(
     ctx: Ctx,
     entries: readonly Loc[],
+    removed: Loc,
     call: Call<R>,
-    removed?: Loc,
+  ): Promise<R | Failure> {
+    const { inode } = removed
+    let victim = inode.linked && inode.isDirectory ? inode.gfid : undefined
+    for (let attempt = 0; attempt < VICTIM_ATTEMPTS_MAX; attempt++) {
+      const locked = victim
+      const reply = await this.#locked<R>(ctx, entries, locked, async locks => {
+        victim = (await this.#directoryAt(removed, locks)) ?? locked
+        return victim === locked ? this.#transactions.apply(locks, call) : failure(Errno.EAGAIN)
+      })
+      if (victim === locked) return reply
+    }
+    return failure(Errno.EBUSY)
+  }
+
+  /** The gfid of the directory that has this name on the good bricks, if any. */
+  async #directoryAt(entry: Loc, locks: readonly InodeLock[]): Promise<Gfid | undefined> {
+    const good = locks.reduce((mask, lock) => mask & lock.good, this.#set.all)
+    const { ctx } = locks[0] as InodeLock
+    const loc = { ...entry, gfid: NULL_GFID, inode: entry.inode.table.create() }
+    const replies = await this.#set.onAll(good, child => child.lookup(ctx, { loc }))
+    const found = replies.find(reply => reply?.ok === true && reply.stat.isDirectory)
+    return found?.ok === true ? found.stat.gfid : undefined
+  }
+
+  #run<R extends Success>(ctx: Ctx, entries: readonly Loc[], call: Call<R>): Promise<R | Failure> {
+    return this.#locked(ctx, entries, undefined, locks => this.#transactions.apply(locks, call))
+  }
+
+  /** Runs `body` with the locks of the parents, while the `victim` directory is locked too. */
+  #locked<R extends Success>(
+    ctx: Ctx,
+    entries: readonly Loc[],
+    victim: Gfid | undefined,
+    body: (locks: readonly InodeLock[]) => Promise<R | Failure>,
   ): Promise<R | Failure> {
     const names = new Map<Gfid, string[]>()
     for (const { parent, pargfid, name } of entries) {
@@ -110,14 +152,12 @@ export class EntryFops {
       names.set(gfid, [...(names.get(gfid) ?? []), name])
     }
     const order = [...names.keys()]
-    const victim = removed?.inode
-    if (victim?.linked === true && victim.isDirectory && !names.has(victim.gfid))
-      order.push(victim.gfid)
+    if (victim !== undefined && !names.has(victim)) order.push(victim)
     order.sort().reverse()
 
     const next = (position: number, locks: readonly InodeLock[]): Promise<R | Failure> => {
       const gfid = order[position]
-      if (gfid === undefined) return this.#transactions.apply(locks, call)
+      if (gfid === undefined) return body(locks)
       const changed = names.get(gfid)
       return this.#set.withInode(gfid, S_IFDIR, async inode => {
         if (changed !== undefined) {
