@@ -184,7 +184,8 @@ describe('the self-heal daemon', () => {
       new RegExp(
         `^-s 127.0.0.1 --volfile-server-port 0 --volfile-id shd/one -p ${runDirectory}/shd/one/` +
           `one-shd.pid -l ${logDirectory}/glustershd.log -S ${runDirectory}/[0-9a-f]+.socket ` +
-          '--xlator-option \\*replicate\\*.node-uuid=[0-9a-f-]{36} --process-name glustershd ' +
+          '--xlator-option \\*replicate\\*.node-uuid=[0-9a-f-]{36} ' +
+          '--xlator-option \\*disperse\\*.node-uuid=[0-9a-f-]{36} --process-name glustershd ' +
           '--client-pid=-6$',
       ),
     )
