@@ -30,12 +30,14 @@ export interface VolumeShape {
   readonly bricks: number
 }
 
-/** `distribute 2`, `replica 3`, `replica 3 arbiter 1`, `disperse 6 redundancy 2`; throws for anything else. */
+/** `distribute 2`, `replica 3`, `replica 3 arbiter 1`, `disperse 6 redundancy 2`, `stripe 2`; throws for anything else. */
 export function volumeShape(text: string): VolumeShape {
-  const match = /^(distribute|replica|disperse) (\d+)( arbiter 1| redundancy \d+)?$/.exec(text)
+  const match = /^(distribute|replica|disperse|stripe) (\d+)( arbiter 1| redundancy \d+)?$/.exec(
+    text,
+  )
   if (match === null)
     throw new ArgumentError(
-      `--volume takes 'distribute N', 'replica N [arbiter 1]' or 'disperse N redundancy M', not '${text}'`,
+      `--volume takes 'distribute N', 'replica N [arbiter 1]', 'stripe N' or 'disperse N redundancy M', not '${text}'`,
     )
   const bricks = Number(match[2])
   return { bricks, words: match[1] === 'distribute' ? [] : text.split(' ') }
