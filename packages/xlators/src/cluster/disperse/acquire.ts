@@ -58,17 +58,18 @@ export function lockStep(
   return { fop: 'inodelk', args: { loc: inodeLoc(inode), domain, command, flock } }
 }
 
-/** Subtracts `mark` from the dirty counters, then unlocks. */
+/** Subtracts `mark` from the dirty counters, adds `version` in the same update, then unlocks. */
 export async function unlock(
   set: DisperseSet,
   child: Subvolume,
   ctx: Ctx,
   inode: Inode,
   mark: Pair,
+  version?: Pair,
 ): Promise<void> {
   const release = lockStep(set.name, ctx, inode, 'unlock')
   if (!isZero(mark)) {
-    const clean = set.xattropStep(inode, encodeDelta({ dirty: difference(ZERO, mark) }))
+    const clean = set.xattropStep(inode, encodeDelta({ version, dirty: difference(ZERO, mark) }))
     const reply = await child.compound(ctx, { steps: [clean, release] })
     if (!reply.ok || reply.replies.length === 2) return
   }

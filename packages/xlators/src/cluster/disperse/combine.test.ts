@@ -29,6 +29,8 @@ test.each([
   ['a short fragment is stale', '1s 1 1 1 1 1', 0b111110, 100],
   ['an interrupted size update', '1d 1d 1d 1d:900 1d:900 1d:900', 0b111111, 100],
   ['an interrupted version update', '1 2d 2d 3d 3d 3d', 0b111110, 100],
+  ['an interrupted unlock', '1d 1d 1d 2 2 2', 0b111111, 100],
+  ['dirty bricks are more than one unlock behind', '1d 1d 1d 3 3 3', undefined, undefined],
   ['too few match', '1 1 2d 2d 2d -', undefined, undefined],
   ['a healing brick gives no quorum', '2h 2 2 2 - -', undefined, undefined],
   ['a clean brick has missed the change', '1 1 1 2d 2d 2d', undefined, undefined],

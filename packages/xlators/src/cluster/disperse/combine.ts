@@ -13,7 +13,7 @@ import {
 } from '../shared/child-mask.ts'
 import { failuresIn, isGone } from '../shared/replies.ts'
 import { CHUNK_BYTES } from './code/kernel.ts'
-import { type FragmentState, isZero, type Pair } from './format.ts'
+import { difference, type FragmentState, isZero, type Pair } from './format.ts'
 
 export interface Geometry {
   readonly count: number
@@ -129,7 +129,12 @@ export function resolve(geometry: Geometry, states: States): Resolved | undefine
     newest = first(versions[0] as ChildMask)
     good = NO_CHILDREN
     for (const group of versions) if (size(good) < dataCount) good |= group
-    if ((good & ~dirty) !== NO_CHILDREN) return undefined
+    // An interrupted unlock, which adds 1 and clears the mark after every brick has synced.
+    const latest = versions[0] as ChildMask
+    const isUnlock = indices(good & ~latest).every(index =>
+      difference(of(newest).version, of(index).version).every(step => step === 0 || step === 1),
+    )
+    if ((good & ~dirty & ~(isUnlock ? latest : NO_CHILDREN)) !== NO_CHILDREN) return undefined
   }
 
   const [sameSize = NO_CHILDREN] = groupBy(good, index => of(index).size)

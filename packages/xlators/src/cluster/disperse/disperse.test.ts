@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { Errno, failure, type Fd, INTERNAL_FOP, OpenFlag, SetAttr } from '@ashlar/core'
 import {
   BrickSet,
@@ -389,4 +389,44 @@ test('rmdir with a stale inode locks the directory that has the name now', async
   good(await volume.top.rmdir(volume.ctx, { loc, xflags: 0 }))
   expect(loc.gfid).not.toBe(gfid)
   expect([...locked]).toContain(gfid)
+})
+
+// Otherwise an old copy of a brick, put back by an operator, is combined with current fragments.
+test('an overwrite raises the version although every brick is up', async () => {
+  await start(2, 1)
+  await volume.write('/f', 'old')
+  await rejoin()
+  const version = async () =>
+    good(await bricks.brick(0).getxattr('/f', 'trusted.ec.version'))
+      .dict.getBytes('trusted.ec.version')
+      .readBigUInt64BE()
+  const before = await version()
+  const fd = await volume.open('/f')
+  good(await volume.writeFd(fd, 'new'))
+  fd.unref()
+  await until('the version rises', 10_000, async () => (await version()) === before + 1n)
+})
+
+test('a change of metadata is flushed before the unlock', async () => {
+  await start(2, 1)
+  await volume.write('/f', 'abc')
+  await rejoin()
+  let flushed = false
+  client.meddler(0).interfere(fop => void (flushed ||= fop === 'fsync'))
+  good(await volume.setxattr('/f', { 'user.k': Buffer.from('v') }))
+  await until('the brick is flushed', 10_000, () => flushed)
+  expect(await volume.read('/f')).toBe('abc')
+})
+
+test('a brick that lost a write together with its dirty mark is left out', async () => {
+  await start(2, 1)
+  const content = dice.bytes(4096)
+  await put('/f', content).then(fd => fd.unref())
+  await rejoin()
+  writeFileSync(`${bricks.roots[0]}/f`, Buffer.alloc(2048))
+  const dirty = Buffer.alloc(16)
+  dirty[7] = dirty[15] = 1
+  for (const index of [1, 2])
+    good(await bricks.brick(index).setxattr('/f', { 'trusted.ec.dirty': dirty }))
+  await expectContent('/f', content)
 })

@@ -4,7 +4,8 @@
  *   - A brick is dirty before it is changed.
  *   - Before a change is acknowledged, its size is stored, and every brick that missed it has a
  *     different version from the bricks that have it.
- *   - The dirty mark is removed only when every brick has every data change on its disk.
+ *   - The dirty mark is removed only when every brick has every change on its disk.
+ *   - A changed file or directory that is clean has a new version, so an old copy of a brick is stale.
  */
 
 import {
@@ -192,11 +193,11 @@ export class InodeLock {
     }
   }
 
-  /** Flushes data changes. Once the lock is released, nothing would notice that a brick lost them. */
+  /** Flushes changes. Once the lock is released, nothing would notice that a brick lost them. */
   async sync(batched: boolean): Promise<void> {
     const set = this.#set
     const { inode, ctx } = this
-    if (this.#synced === this.#changes || this.#mark[0] === 0 || !set.hasQuorum(this.good)) return
+    if (this.#synced === this.#changes || !this.#flushable || !set.hasQuorum(this.good)) return
     const synced = this.syncing()
     const fd = set.self.anonymousFd(inode, inode.type === S_IFREG ? OpenFlag.RDWR : 0)
     const args = { fd, datasync: false, xdata: batched ? BATCHED : undefined }
@@ -215,10 +216,17 @@ export class InodeLock {
     // A brick that disconnected may have lost what it had not synced.
     if (this.#changes > 0) await this.record()
     const clean = this.#cleanable || (this.#changes === 0 && this.#versioned === '')
+    const unversioned = this.#changes > 0 && this.#versioned === '' && this.#flushable
+    const version = unversioned ? this.#mark : undefined
     await set.onAll(this.#locked, (child, index) => {
       const marked = clean && has(this.members, index)
-      return unlock(set, child, this.ctx, this.inode, marked ? this.#mark : ZERO)
+      return unlock(set, child, this.ctx, this.inode, marked ? this.#mark : ZERO, version)
     })
+  }
+
+  /** Symbolic links and special files cannot be opened for fsync. */
+  get #flushable(): boolean {
+    return this.inode.type === S_IFREG || this.inode.isDirectory
   }
 
   get #cleanable(): boolean {

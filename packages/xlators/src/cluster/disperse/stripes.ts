@@ -15,7 +15,7 @@ import {
   type ReadReply,
   type Reply,
 } from '@ashlar/core'
-import { type ChildMask, has, NO_CHILDREN, only, size } from '../shared/child-mask.ts'
+import { type ChildMask, has, indices, NO_CHILDREN, only, size } from '../shared/child-mask.ts'
 import { decodeVerified } from './code/verify.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
@@ -75,7 +75,8 @@ export async function readStripes(
     const { reply, agreeing } = vote(set, replies, set.all)
     return reply.ok || agreeing === NO_CHILDREN ? set.noQuorum : reply
   }
-  const outliers = decodeVerified(codec, fragments, data)
+  const outliers =
+    decodeVerified(codec, fragments, data) ?? decodeMarked(set, lock, fragments, data)
   for (const reply of read) reply.done?.()
   if (outliers === undefined) {
     set.env.log.error('fragments do not match after an interrupted write', {
@@ -87,6 +88,23 @@ export async function readStripes(
   }
   for (const index of outliers) damaged |= only(index)
   return { ok: true, stat: (read[0] as ReadReply).stat, damaged }
+}
+
+/**
+ * Decodes without the bricks that lack the dirty mark of the others: they lost power, and with it
+ * the mark and unsynced writes. Returns the bricks left out or in disagreement.
+ */
+function decodeMarked(
+  set: DisperseSet,
+  lock: InodeLock,
+  fragments: readonly (Buffer | undefined)[],
+  data: Buffer,
+): number[] | undefined {
+  const unmarked = indices(lock.good).filter(index => lock.states[index]?.dirty[0] === 0)
+  const marked = fragments.map((each, index) => (unmarked.includes(index) ? undefined : each))
+  if (unmarked.length === 0 || marked.filter(Boolean).length < set.dataCount) return undefined
+  const outliers = decodeVerified(set.codec, marked, data)
+  return outliers && [...unmarked, ...outliers]
 }
 
 /** Encodes `data` and writes the fragments of `bricks`. A short write is returned as ENOSPC. */
