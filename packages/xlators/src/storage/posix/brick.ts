@@ -280,10 +280,13 @@ export class Brick {
     this.#touchTimes(inode, this.mdata(inode, subject), touch)
   }
 
-  /** Without `stored` times it begins with those in `stat`. */
+  /**
+   * Without `stored` times it begins with those in `stat`. The root begins with the client's time:
+   * each brick's root has its own age, and GlusterFS's disperse heal needs identical xattrs.
+   */
   #touchTimes(inode: Inode, stored: Mdata | null, touch: Touch): void {
     const state = this.state(inode)
-    state.mdata = stored ?? mdataOf(this.stat)
+    state.mdata = stored ?? (inode.isRoot ? freshMdata(touch) : mdataOf(this.stat))
     if (applyTouch(state.mdata, touch, this.self.env.clock.wall().sec))
       this.#markDirty(inode, state, state.mdata)
   }
