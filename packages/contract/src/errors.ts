@@ -70,7 +70,7 @@ export const MANAGEMENT_ERRORS = {
   HEAL_UNAVAILABLE: {
     httpStatus: 409,
     exitStatus: 1,
-    meaning: 'The volume keeps no copies, or nobody looks after them now.',
+    meaning: 'The volume has no redundancy, or self-heal is not running for it.',
   },
   HEAL_FAILED: { httpStatus: 500, exitStatus: 1, meaning: 'Bricks could not be looked at.' },
   VOLFILE_NOT_FOUND: { httpStatus: 404, exitStatus: 1, meaning: 'No volfile has this id.' },

@@ -49,7 +49,7 @@ const options = defineOptions({
     kind: 'bool',
     default: 'yes',
     since: 40000,
-    doc: 'Tell the holder of a lock that somebody waits for it.',
+    doc: 'Notify the holder of a lock when another client requests it.',
   },
   'notify-contention-delay': {
     kind: 'int',

@@ -21,7 +21,7 @@ export const mdCacheOptions = defineOptions({
     kind: 'bool',
     default: 'true',
     since: 60000,
-    doc: 'Have all caches above drop their data of a file that somebody else has changed.',
+    doc: 'Invalidate all client caches of a file when another client changes it.',
   },
   'force-readdirp': {
     kind: 'bool',

@@ -7,7 +7,7 @@ export const openBehindOptions = defineOptions({
     kind: 'bool',
     default: 'yes',
     since: 3,
-    doc: 'Open files on bricks when that is needed; else at once, though nobody waits for it.',
+    doc: 'Defer the open on the brick until a fop needs it. If off, open in the background.',
   },
   'read-after-open': {
     kind: 'bool',
