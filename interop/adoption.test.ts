@@ -65,7 +65,7 @@ describe.skipIf(obstacle !== undefined)('a replicated volume goes on', () => {
         const now = await processes(site)
         expect(now.bricks).toEqual(before.bricks)
         expect(now.healer).toContain('--process-name glustershd')
-        if (kind === 'ours') expect(now.healer).toMatch(/node/)
+        if (kind === 'ours') expect(now.healer).toMatch(/^\S*\/bin\/glusterfs /)
         if (first === 'ours') {
           const expected = told
           told = await until('what a brick tells reads the same', ONLINE_MS_MAX, async () => {
