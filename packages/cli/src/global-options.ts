@@ -13,6 +13,8 @@ export interface GlobalOptions {
   readonly ignoreWarnings: boolean
   /** How long an answer may take. */
   readonly timeoutSeconds: number | undefined
+  /** A command that starts a job waits for it, and exits with its result. */
+  readonly wait?: boolean
 }
 
 /** What the command line asks for besides commands. */
@@ -114,6 +116,9 @@ function applyOption(
     case 'api-socket':
       if (value === undefined) break
       options.socket = value
+      return undefined
+    case 'wait':
+      options.wait = true
       return undefined
     case 'wignore':
     case 'wignore-partition':

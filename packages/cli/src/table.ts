@@ -13,6 +13,7 @@ import { addBrick, removeBrick, replaceBrick, resetBrick } from './commands/volu
 import { volumeHeal } from './commands/volume-heal.ts'
 import { volumeInfo, volumeList } from './commands/volume-info.ts'
 import { volumeStatus } from './commands/volume-status.ts'
+import { DIAGNOSTIC_ROWS } from './diagnostics/rows.ts'
 import type { GrammarRow, HelpClass } from './grammar.ts'
 import { classHelp, overview } from './help.ts'
 
@@ -213,6 +214,7 @@ const AVAILABLE: readonly GrammarRow[] = [
     helpClass: undefined,
     run: uuidGet,
   },
+  ...DIAGNOSTIC_ROWS,
 ]
 
 /** Shown in help besides the rows above. */
@@ -269,7 +271,9 @@ const MISSING: readonly string[] = [
   'system:: execute',
 ]
 
-const missingRows: readonly GrammarRow[] = MISSING.map(words => ({
+const missingRows: readonly GrammarRow[] = MISSING.filter(
+  words => !AVAILABLE.some(row => row.words === words),
+).map(words => ({
   words,
   pattern: words,
   help: '',

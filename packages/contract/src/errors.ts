@@ -73,6 +73,27 @@ export const MANAGEMENT_ERRORS = {
     meaning: 'The volume has no redundancy, or self-heal is not running for it.',
   },
   HEAL_FAILED: { httpStatus: 500, exitStatus: 1, meaning: 'Bricks could not be looked at.' },
+  DIAGNOSTIC_FAILED: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning: 'A log, profile, state dump or lock command could not be carried out.',
+  },
+  JOB_NOT_FOUND: { httpStatus: 404, exitStatus: 1, meaning: 'There is no such job.' },
+  JOB_CONFLICT: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning: 'A rebalance, remove-brick or replace-brick job is in the way.',
+  },
+  JOB_INCOMPLETE: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning: 'The job has not moved all its data.',
+  },
+  SPACE_INSUFFICIENT: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning: 'The destination bricks lack the space for the data.',
+  },
   VOLFILE_NOT_FOUND: { httpStatus: 404, exitStatus: 1, meaning: 'No volfile has this id.' },
   NOT_AVAILABLE: {
     httpStatus: 501,

@@ -5,6 +5,7 @@
  */
 
 export * from './bricks.ts'
+export * from './diagnostics.ts'
 export * from './errors.ts'
 export * from './heal.ts'
 export * from './pool.ts'

@@ -6,6 +6,7 @@ import { ManagementError } from '@ashlar/contract'
 import { HealOperation } from '@ashlar/host'
 import type { Claims } from './bricks/claims.ts'
 import type { BrickSupervisor } from './bricks/supervisor.ts'
+import { diagnosticHandlers } from './diagnostics/agent.ts'
 import { crawlsOf } from './heal/crawls.ts'
 import { healRequest } from './heal/request.ts'
 import { canHeal, healIsEnabled } from './heal/spec.ts'
@@ -43,6 +44,7 @@ export function agentHandlers(deps: AgentDeps): Handlers<AgentProcedure> {
     status: request =>
       localProcesses(volumeNamed(deps, request.volume), request, { ...deps, env, state }),
     heal: request => heal(deps, request),
+    ...diagnosticHandlers(deps),
   }
 }
 

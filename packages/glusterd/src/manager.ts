@@ -50,43 +50,43 @@ export class Manager {
   readonly heal: HealCommands
   readonly bricks: BrickChanges
   readonly peers: PeerCommands
-  readonly #context: CommandContext
+  readonly context: CommandContext
   readonly #state: LocalState
 
   constructor(deps: CommandDeps) {
-    this.#context = new CommandContext(deps)
+    this.context = new CommandContext(deps)
     this.#state = deps.pool.state
-    this.heal = new HealCommands(this.#context)
-    this.bricks = new BrickChanges(this.#context)
-    this.peers = new PeerCommands(this.#context)
+    this.heal = new HealCommands(this.context)
+    this.bricks = new BrickChanges(this.context)
+    this.peers = new PeerCommands(this.context)
   }
 
   volumes(): VolumeView[] {
-    return this.#state.volumes().map(volume => this.#context.view(volume))
+    return this.#state.volumes().map(volume => this.context.view(volume))
   }
 
   volume(name: string): VolumeView {
-    return this.#context.view(this.#context.find(name))
+    return this.context.view(this.context.find(name))
   }
 
   create(request: CreateVolumeRequest): Promise<VolumeView> {
-    return createVolume(this.#context, request)
+    return createVolume(this.context, request)
   }
 
   delete(name: string): Promise<VolumeView> {
-    return deleteVolume(this.#context, name)
+    return deleteVolume(this.context, name)
   }
 
   start(name: string, force: boolean): Promise<VolumeView> {
-    return startVolume(this.#context, name, force)
+    return startVolume(this.context, name, force)
   }
 
   stop(name: string): Promise<VolumeView> {
-    return stopVolume(this.#context, name)
+    return stopVolume(this.context, name)
   }
 
   set(name: string, settings: readonly OptionSetting[]): Promise<VolumeView> {
-    const context = this.#context
+    const context = this.context
     const keys = settings.map(({ key }) => key)
     return context.change(async () => {
       const plan = (volume: Volume): Volume => withOptions(volume, changedOptions(volume, settings))
@@ -100,7 +100,7 @@ export class Manager {
   }
 
   reset(name: string, key: string | undefined, force: boolean): Promise<string> {
-    const context = this.#context
+    const context = this.context
     return context.change(
       async () => {
         const { message } = resetOptions(context.find(name), key, force)
@@ -149,7 +149,7 @@ export class Manager {
   }
 
   option(name: string, word: string): OptionValueView {
-    const volume = this.#context.find(name)
+    const volume = this.context.find(name)
     const set = volume.options.get(word)
     if (isUserKey(word) && set !== undefined) return { key: word, value: set, isDefault: false }
     const key = completeKey(word)
@@ -167,7 +167,7 @@ export class Manager {
   }
 
   options(name: string): OptionValueView[] {
-    const volume = this.#context.find(name)
+    const volume = this.context.find(name)
     const options = new Map([...this.#state.definition.options, ...volume.options])
     return allOptionViews(options, volume)
   }
@@ -195,15 +195,15 @@ export class Manager {
   }
 
   group(name: string): OptionSetting[] {
-    return readGroup(this.#context.pool.settings.workDirectory, name)
+    return readGroup(this.context.pool.settings.workDirectory, name)
   }
 
   async status(name: string, query: StatusQuery): Promise<VolumeProcesses> {
-    const volume = this.#context.find(name)
+    const volume = this.context.find(name)
     if (volume.status !== 'started') {
       throw new ManagementError('VOLUME_NOT_STARTED', `Volume ${name} is not started`)
     }
-    return volumeProcesses(this.#context, volume, query)
+    return volumeProcesses(this.context, volume, query)
   }
 
   /** The volfile that a process on this server would get. */
@@ -219,7 +219,7 @@ export class Manager {
     key: string | undefined,
     plan: (definition: Definition) => Definition,
   ): Promise<void> {
-    const context = this.#context
+    const context = this.context
     return context.change(
       async () => {
         await context.pool.store.update(plan)

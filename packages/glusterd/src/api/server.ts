@@ -14,6 +14,7 @@ import {
   validatorCompiler,
   type ZodTypeProvider,
 } from 'fastify-type-provider-zod'
+import { diagnosticRoutes } from '../diagnostics/routes.ts'
 import { healRoutes } from './heal-routes.ts'
 import { optionRoutes } from './option-routes.ts'
 import { peerRoutes } from './peer-routes.ts'
@@ -58,6 +59,7 @@ export async function buildApi(parts: ApiParts): Promise<FastifyInstance> {
       brickRoutes(api, parts.manager)
       healRoutes(api, parts.manager)
       optionRoutes(api, parts.manager)
+      diagnosticRoutes(api, parts.manager.context)
       api.get('/openapi.json', { schema: { hide: true } }, () => app.swagger())
     },
     { prefix: '/v1' },

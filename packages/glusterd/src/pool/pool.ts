@@ -22,11 +22,14 @@ import { recover } from './recovery.ts'
 import { Takeover } from './takeover.ts'
 import { PoolClient, UnreachableError } from './transport/client.ts'
 import { ServerIdentity } from './transport/identity.ts'
-import type { Handlers, ReplyOf, RequestOf } from './transport/procedures.ts'
+import type { Handlers, ProcedureName, ReplyOf, RequestOf } from './transport/procedures.ts'
 import { PoolServer } from './transport/server.ts'
 
 /** The procedures that act on a server's own bricks and daemons. */
-export type AgentProcedure = 'prepare' | 'apply' | 'realPath' | 'status' | 'heal'
+export type AgentProcedure = Exclude<
+  ProcedureName,
+  'hello' | 'join' | 'census' | 'ping' | 'fetch' | 'recheck'
+>
 
 export class Pool implements PoolContext {
   readonly env: Env

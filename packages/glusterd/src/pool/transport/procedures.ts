@@ -5,6 +5,7 @@
 
 import { brickCrawls, brickStatus, daemonStatus, healCount, statusDetail } from '@ashlar/contract'
 import { z } from 'zod'
+import { DIAGNOSTIC_PROCEDURES } from '../../diagnostics/procedures.ts'
 import { HOOKED_OPERATIONS } from '../../hooks.ts'
 import { epochSchema, positionSchema } from '../../store/epoch.ts'
 import { serializedDefinition } from '../../store/records.ts'
@@ -132,6 +133,7 @@ export const PROCEDURES = {
     }),
     reply: z.object({ bricks: z.array(healCount.extend(brickCrawls.shape)) }),
   },
+  ...DIAGNOSTIC_PROCEDURES,
 } as const
 
 export type ProcedureName = keyof typeof PROCEDURES
