@@ -4,10 +4,16 @@
  */
 
 import { rmSync } from 'node:fs'
-import { Dict, type Env, Errno, type TcpAddress } from '@ashlar/core'
+import { Dict, type Env, Errno, type TcpAddress, type Timer } from '@ashlar/core'
 import { RpcServer } from '@ashlar/transport'
 import { brickProgram } from '@ashlar/wire'
-import { servingOf } from '@ashlar/xlators'
+import {
+  MOVE_REPORT_KEY,
+  MOVE_REQUEST_KEY,
+  moveControlOf,
+  type MoveRequest,
+  servingOf,
+} from '@ashlar/xlators'
 import { listenForControl } from './control-socket.ts'
 import { claimBrickDirectory } from './brick-claim.ts'
 import { GraphHost } from './graph-host.ts'
@@ -31,6 +37,8 @@ export interface BrickProcessOptions {
 }
 
 const LRU_LIMIT_DEFAULT = 16_384
+/** A sealed brick holds all fops. If glusterd does not end the commit in this time, the brick exits. */
+const SEALED_MS_MAX = 30_000
 
 export class BrickProcess {
   readonly #options: BrickProcessOptions
@@ -38,6 +46,7 @@ export class BrickProcess {
   readonly #source: VolfileSource
   readonly #control: RpcServer
   #stopped = false
+  #sealTimer: Timer | undefined
   /** Ends our claim to the brick's directory. */
   #giveBack: () => void = () => {}
   #onStopped: () => void = () => {}
@@ -100,6 +109,7 @@ export class BrickProcess {
   async stop(): Promise<void> {
     if (this.#stopped) return
     this.#stopped = true
+    this.#sealTimer?.cancel()
     if (this.#source instanceof ServerVolfileSource) {
       await Promise.race([
         this.#source.signOut(this.#options.brickName, this.#options.port),
@@ -156,8 +166,15 @@ export class BrickProcess {
     const { procedures } = brickProgram
     if (call.row === procedures.TERMINATE) {
       call.reply({ ret: 0, errno: 0, output: new Dict(), errstr: '' })
-      this.stop().catch((error: unknown) =>
-        this.#options.env.log.error('stopping failed', { error: String(error) }),
+      this.#exit()
+      return
+    }
+    const move = call.row === procedures.XLATOR_OP && call.args.input?.getString(MOVE_REQUEST_KEY)
+    if (typeof move === 'string') {
+      this.#move(move).then(
+        output => call.reply({ ret: 0, errno: 0, output, errstr: '' }),
+        (error: Error) =>
+          call.reply({ ret: -1, errno: Errno.EIO, output: new Dict(), errstr: error.message }),
       )
       return
     }
@@ -180,6 +197,30 @@ export class BrickProcess {
       output: new Dict(),
       errstr: `${call.row.name} is not supported`,
     })
+  }
+
+  #exit(): void {
+    this.stop().catch((error: unknown) =>
+      this.#options.env.log.error('stopping failed', { error: String(error) }),
+    )
+  }
+
+  async #move(text: string): Promise<Dict> {
+    const { env } = this.#options
+    const xlators = [...(this.#host.graph?.xlators() ?? [])]
+    const [control] = xlators.flatMap(({ xlator }) => moveControlOf(xlator) ?? [])
+    if (control === undefined || this.#stopped) throw new Error('the brick is not running')
+    const request = JSON.parse(text) as MoveRequest
+    const report = await control.request(request)
+    if (request.action === 'seal') {
+      this.#sealTimer?.cancel()
+      this.#sealTimer = env.clock.after(SEALED_MS_MAX, () => {
+        if (!control.sealed) return
+        env.log.error('exiting, because the outcome of replace-brick commit is unknown')
+        this.#exit()
+      })
+    }
+    return new Dict().setString(MOVE_REPORT_KEY, JSON.stringify(report))
   }
 
   /** Undefined when it is not asked for anything that there is. */

@@ -24,11 +24,19 @@ import { writeBehind } from './performance/write-behind/index.ts'
 import { ioStats } from './debug/io-stats/index.ts'
 import { upcall } from './features/upcall/index.ts'
 import { utime } from './features/utime/index.ts'
-import { posix } from './storage/posix/index.ts'
+import { movablePosix } from './storage/brick-move/index.ts'
 
 export * from './cluster/shared/heal/healer.ts'
 export { Codec } from './cluster/disperse/code/codec.ts'
 export * from './protocol/server/serving.ts'
+export { moveControlOf } from './storage/brick-move/index.ts'
+export {
+  INCOMING_MARKER,
+  MOVE_REPORT_KEY,
+  MOVE_REQUEST_KEY,
+  type MoveReport,
+  type MoveRequest,
+} from './storage/brick-move/protocol.ts'
 export { BrickError } from './storage/posix/index.ts'
 export * from './passive.ts'
 
@@ -46,7 +54,7 @@ export const xlators: ReadonlyMap<string, AnyXlatorDefinition> = new Map(
     locks,
     mdCache,
     openBehind,
-    posix,
+    movablePosix,
     posixAcl,
     quickRead,
     readAhead,

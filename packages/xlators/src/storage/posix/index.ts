@@ -49,14 +49,15 @@ function bind<F extends FopName>(
   return async (ctx, args) => section(brick, ctx, args)
 }
 
-function createPosix(self: Self): Xlator {
+/** Throws BrickError. */
+export function openPosixBrick(self: Self): Brick {
   const root = self.options.directory
   if (root === undefined)
     throw new BrickError('storage/posix has no directory: set its option "directory"')
-  const brick = new Brick(
-    self,
-    openBrick(root.replace(/\/+$/, '') || '/', self.options['volume-id']),
-  )
+  return new Brick(self, openBrick(root.replace(/\/+$/, '') || '/', self.options['volume-id']))
+}
+
+export function createPosix(self: Self, brick: Brick = openPosixBrick(self)): Xlator {
   const data = new DataPath(brick)
   const listing = new Listing(brick)
   const caretaker = new Caretaker(brick)

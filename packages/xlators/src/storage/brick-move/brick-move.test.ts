@@ -1,0 +1,221 @@
+// Two bricks on real directories and sockets. After a seal their trees must be identical.
+import { createHash } from 'node:crypto'
+import * as fs from 'node:fs'
+import { Dict, Errno, ROOT_CTX } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
+import { Dice, errnoOf, good, scratchParent, sized, SocketBrick, until } from '@ashlar/testkit'
+import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { movablePosix, moveControlOf } from './index.ts'
+import { COMMAND_KEY, INCOMING_MARKER, IPC_BRICK_MOVE } from './protocol.ts'
+
+const WAIT_MS = 20_000
+
+/** Entries, handles, attributes and data. Directory times change with the order of renames. */
+function snapshot(root: string) {
+  const tree: Record<string, unknown> = {}
+  const visit = (path: string) => {
+    const stat = fs.lstatSync(root + path)
+    const names = (sys.llistxattr(root + path) as string[]).sort()
+    const xattrs = names.map(name => [name, sys.lgetxattr(root + path, name).toString('hex')])
+    const common = { mode: stat.mode, uid: stat.uid, gid: stat.gid, xattrs }
+    if (stat.isDirectory()) {
+      if (!path.startsWith('/.glusterfs')) tree[path] = common
+      const all = fs.readdirSync(root + path)
+      for (const name of all) {
+        if (path !== '/.glusterfs' || name.length === 2) visit(`${path}/${name}`)
+      }
+    } else if (stat.isSymbolicLink()) {
+      tree[path] = { xattrs, target: fs.readlinkSync(root + path) }
+    } else {
+      const data = stat.isFile() ? fs.readFileSync(root + path) : ''
+      const sum = createHash('md5').update(data).digest('hex')
+      tree[path] = { ...common, sum, links: stat.nlink, mtime: stat.mtimeMs }
+    }
+  }
+  visit('')
+  return tree
+}
+
+describe('a brick move', () => {
+  let home: string
+  let source: SocketBrick
+  let target: SocketBrick
+  let generation: number
+  const serve = (name: string, port = 0) =>
+    SocketBrick.start({
+      layers: [[movablePosix, { directory: `${home}/${name}` }]],
+      options: { 'transport.socket.listen-port': `${port}` },
+    })
+  const request = (brick: SocketBrick, action, position = ++generation) =>
+    moveControlOf(brick.volume.graph.xlator('/b')!)!.request({
+      action,
+      secret: 'secret',
+      position: [0, position],
+      destination: {
+        'remote-host': '127.0.0.1',
+        'remote-port': `${target.address.port}`,
+        'remote-subvolume': '/b',
+      },
+    })
+  const reaches = (state: string) =>
+    until(state, WAIT_MS, async () => {
+      const report = await request(source, 'report')
+      if (report.state === state) return report
+      throw new Error(JSON.stringify(report))
+    })
+  const start = async () => {
+    await request(target, 'receive')
+    await request(source, 'copy')
+  }
+  const sealAndCompare = async () => {
+    await reaches('complete')
+    await request(source, 'seal')
+    expect(snapshot(`${home}/target`)).toEqual(snapshot(`${home}/source`))
+    expect(fs.readdirSync(`${home}/target/.glusterfs`).join()).not.toContain('incoming')
+  }
+
+  beforeEach(async () => {
+    home = fs.mkdtempSync(`${scratchParent()}/ashlar-move-`)
+    fs.mkdirSync(`${home}/source`)
+    fs.mkdirSync(`${home}/target/.glusterfs`, { recursive: true })
+    fs.writeFileSync(`${home}/target/${INCOMING_MARKER}`, '{}')
+    generation = 0
+    ;[source, target] = await Promise.all([serve('source'), serve('target')])
+  })
+  afterEach(async () => {
+    await source.stop()
+    await target.stop()
+    fs.rmSync(home, { recursive: true })
+  })
+
+  /** One random fop on a small set of paths. Most of them fail, which must do no harm either. */
+  async function change(dice: Dice) {
+    const { volume } = source
+    const path = () =>
+      Array.from({ length: dice.between(1, 3) }, () => `/${dice.pick(['a', 'b', 'c', 'd'])}`).join(
+        '',
+      )
+    const onFile = async action => {
+      if (((await volume.stat(at)).mode & 0o170000) !== 0o100000) return
+      const fd = await volume.open(at)
+      await action(fd, dice.integer(1_500_000))
+      fd.unref()
+    }
+    const at = path()
+    const { top } = volume
+    const actions = [
+      () => volume.mkdir(at),
+      () => volume.mkdir(at),
+      () => volume.write(at, 'x'.repeat(dice.integer(5000))),
+      () => volume.symlink(at, path()),
+      () => volume.mknod(at, 0o010644),
+      () => volume.link(at, path()),
+      () => volume.rename(at, path()),
+      () => volume.rename(at, path()),
+      () => volume.unlink(at),
+      () => volume.rmdir(at),
+      () => volume.setxattr(at, { [`user.${dice.integer(3)}`]: dice.bytes(9) }),
+      () => onFile((fd, offset) => volume.writeFd(fd, dice.bytes(40_000).toString('hex'), offset)),
+      () => onFile((fd, offset) => top.ftruncate(ROOT_CTX, { fd, offset })),
+      () => onFile((fd, offset) => top.discard(ROOT_CTX, { fd, offset, length: 300_000 })),
+    ]
+    await Promise.resolve(dice.pick(actions)()).catch(() => undefined)
+  }
+
+  test.each(Array.from({ length: sized(1, 25) }, (_, n) => n + 5))(
+    'mirrors random changes across restarts of either brick (seed %i)',
+    async seed => {
+      const dice = new Dice(seed, 'changes')
+      const work = async (count: number) => {
+        for (let n = 0; n < count; n++) {
+          await change(dice)
+          await new Promise(resolve => setImmediate(resolve))
+        }
+      }
+      await work(300)
+      await start()
+      for (const restarted of ['none', dice.pick(['source', 'target']), 'none']) {
+        if (restarted === 'source') {
+          await source.stop()
+          source = await serve('source')
+        } else if (restarted === 'target') {
+          await target.stop()
+          await reaches('connecting')
+          target = await serve('target', target.address.port)
+        }
+        await work(200)
+        await start()
+        await until('a round under load', WAIT_MS, async () => {
+          await work(150)
+          return (await request(source, 'report')).state === 'complete'
+        })
+      }
+      await work(200)
+      await sealAndCompare()
+      expect(Object.keys(snapshot(`${home}/target`)).length).toBeGreaterThan(4)
+    },
+  )
+
+  test('keeps holes and heal indices, and follows a rename without copying again', async () => {
+    const { volume } = source
+    good(await volume.mkdir('/a'))
+    good(await volume.mkdir('/a/b'))
+    await volume.write('/a/b/sparse', 'start')
+    const fd = await volume.open('/a/b/sparse')
+    good(await volume.writeFd(fd, 'end', 8_000_000))
+    fd.unref()
+    const index = '.glusterfs/indices/entry-changes/00000000-0000-0000-0000-000000000001'
+    fs.mkdirSync(`${home}/source/${index}`, { recursive: true })
+    fs.mkdirSync(`${home}/target/.glusterfs/indices`)
+    fs.writeFileSync(`${home}/source/${index}/a`, '')
+    await start()
+    await reaches('complete')
+    const before = fs.statSync(`${home}/target/a/b/sparse`)
+    expect(before.blocks).toBeLessThan(1000)
+    await request(source, 'pause')
+    good(await volume.rename('/a/b', '/b'))
+    good(await volume.rename('/a', '/b/a'))
+    await sealAndCompare()
+    expect(fs.statSync(`${home}/target/b/sparse`).birthtimeMs).toBe(before.birthtimeMs)
+    expect(fs.readdirSync(`${home}/target/${index}`)).toEqual(['a'])
+  })
+
+  test('holds fops after the seal, and runs them on the brick that wins', async () => {
+    await source.volume.write('/file', 'old')
+    const fd = await source.volume.open('/file')
+    await start()
+    await sealAndCompare()
+    const undone = source.volume.writeFd(fd, 'one')
+    await expect(request(source, 'copy', 1)).rejects.toThrow('older')
+    expect(fs.readFileSync(`${home}/source/file`, 'utf8')).toBe('old')
+    await start()
+    good(await undone)
+    await sealAndCompare()
+
+    const forwarded = source.volume.writeFd(fd, 'two')
+    void request(source, 'forward')
+    good(await forwarded)
+    expect(fs.readFileSync(`${home}/source/file`, 'utf8')).toBe('one')
+    expect(fs.readFileSync(`${home}/target/file`, 'utf8')).toBe('two')
+    fd.unref()
+  })
+
+  test('fails on a file without a gfid, and refuses to seal', async () => {
+    fs.writeFileSync(`${home}/source/stray`, 'data')
+    await start()
+    expect((await reaches('failed')).error).toContain('/stray has no gfid')
+    await expect(request(source, 'seal')).rejects.toThrow('no gfid')
+    fs.rmSync(`${home}/source/stray`)
+    await start()
+    await sealAndCompare()
+  })
+
+  test('rejects commands without the secret', async () => {
+    const command = JSON.stringify({ secret: 'other', session: '', name: 'begin', args: {} })
+    const xdata = new Dict().setBytes(COMMAND_KEY, Buffer.from(command))
+    const send = () => target.volume.top.ipc(ROOT_CTX, { op: IPC_BRICK_MOVE, xdata })
+    expect(errnoOf(await send())).toBe(Errno.EOPNOTSUPP)
+    await request(target, 'receive')
+    expect(errnoOf(await send())).toBe(Errno.EPERM)
+  })
+})

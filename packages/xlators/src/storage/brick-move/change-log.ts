@@ -1,0 +1,78 @@
+/**
+ * ChangeLog: the entries, attributes and byte ranges of the source that changed since they were
+ * copied. It records where to read again, not what was written, so replaying it is idempotent.
+ */
+
+import type { Gfid } from '@ashlar/core'
+
+/** Granularity of changed ranges. */
+export const BLOCK_BYTES = 64 * 1024
+/** A longer range is recorded as reaching the end of the file. */
+const RANGE_BLOCKS_MAX = 16_384
+
+export interface DataChange {
+  /** Everything from this offset on has changed; Infinity if nothing has. */
+  from: number
+  readonly blocks: Set<number>
+}
+
+export class ChangeLog {
+  /** By directory. */
+  readonly entries = new Map<Gfid, Set<string>>()
+  /** Objects whose attributes, and perhaps data, have changed. */
+  readonly objects = new Map<Gfid, DataChange>()
+  /** Number of entries, objects and blocks. */
+  size = 0
+
+  entry(directory: Gfid, name: string): void {
+    const names = this.entries.get(directory) ?? new Set()
+    this.entries.set(directory, names)
+    this.#add(names, name)
+    this.object(directory)
+  }
+
+  object(gfid: Gfid): DataChange {
+    let change = this.objects.get(gfid)
+    if (change === undefined) {
+      change = { from: Number.POSITIVE_INFINITY, blocks: new Set() }
+      this.objects.set(gfid, change)
+      this.size += 1
+    }
+    return change
+  }
+
+  tail(gfid: Gfid, offset: number): void {
+    const change = this.object(gfid)
+    change.from = Math.max(0, Math.min(change.from, offset))
+  }
+
+  range(gfid: Gfid, offset: number, length: number): void {
+    if (length > RANGE_BLOCKS_MAX * BLOCK_BYTES) return this.tail(gfid, offset)
+    const { from, blocks } = this.object(gfid)
+    const end = Math.min(from, offset + length)
+    for (let block = Math.floor(offset / BLOCK_BYTES); block * BLOCK_BYTES < end; block++) {
+      this.#add(blocks, block)
+    }
+  }
+
+  #add<T>(set: Set<T>, member: T): void {
+    this.size -= set.size
+    this.size += set.add(member).size
+  }
+}
+
+/** The changed ranges of a file of `size` bytes: start and end, ascending and disjoint. */
+export function rangesOf({ from, blocks }: DataChange, size: number): [number, number][] {
+  const ranges: [number, number][] = []
+  const add = (start: number, end: number): void => {
+    if (start >= end) return
+    const last = ranges.at(-1)
+    if (last?.[1] === start) last[1] = end
+    else ranges.push([start, end])
+  }
+  for (const block of [...blocks].sort((a, b) => a - b)) {
+    add(block * BLOCK_BYTES, Math.min((block + 1) * BLOCK_BYTES, from, size))
+  }
+  add(from, size)
+  return ranges
+}

@@ -1,0 +1,87 @@
+/**
+ * Connection: the source's protocol/client to the destination. It shares the source's inodes and fds,
+ * so that fops can be forwarded over it after the commit.
+ */
+
+import {
+  Dict,
+  Errno,
+  errnoText,
+  gfidText,
+  parseOptions,
+  ROOT_CTX,
+  type Xlator,
+  type XlatorSelf,
+} from '@ashlar/core'
+import { makeClient } from '../../protocol/client/client.ts'
+import { type ClientOptions, clientOptions } from '../../protocol/client/options.ts'
+import type { Self } from '../posix/brick.ts'
+import {
+  type Command,
+  COMMAND_KEY,
+  type CommandName,
+  type CommandResult,
+  type Commands,
+  DATA_KEY,
+  IPC_BRICK_MOVE,
+  type MoveRequest,
+  RESULT_KEY,
+  SessionError,
+} from './protocol.ts'
+
+export class Connection {
+  readonly client: Xlator
+  up = false
+  readonly #self: Self
+  readonly #secret: string
+
+  constructor(self: Self, { destination, secret }: MoveRequest) {
+    this.#self = self
+    this.#secret = secret
+    const name = `${self.name}-move`
+    const texts = new Map(Object.entries(destination))
+    this.client = makeClient({
+      ...self,
+      name,
+      type: 'protocol/client',
+      options: parseOptions(clientOptions, texts),
+      texts,
+      graph: { ...self.graph, leaves: [name] },
+      notify: ({ kind }) => {
+        if (kind === 'child-up' || kind === 'child-down') this.up = kind === 'child-up'
+      },
+    } as XlatorSelf<ClientOptions>)
+    void this.client.start?.()
+  }
+
+  close(): void {
+    this.up = false
+    void this.client.stop?.()
+  }
+
+  /** Returns the function that sends the commands of a new session. */
+  session(): Send {
+    const session = gfidText(this.#self.env.random.uuid())
+    return async (name, args, data) => {
+      const command: Command = { secret: this.#secret, session, name, args }
+      const xdata = new Dict().setBytes(COMMAND_KEY, Buffer.from(JSON.stringify(command)))
+      if (data !== undefined) xdata.setBytes(DATA_KEY, data)
+      const reply = await this.client.ipc?.(ROOT_CTX, { op: IPC_BRICK_MOVE, xdata })
+      if (reply?.ok !== true) {
+        const reason = errnoText(reply?.errno ?? Errno.EIO)
+        throw new SessionError(`the destination brick is not available: ${reason}`)
+      }
+      const result = JSON.parse(String(reply.xdata?.getBytes(RESULT_KEY))) as CommandResult
+      if ('value' in result) return result.value as never
+      const message = `destination brick: ${result.error}`
+      throw result.transient ? new SessionError(message) : new Error(message)
+    }
+  }
+}
+
+/** Rejects with SessionError if the destination is down or has restarted. */
+export type Send = <N extends CommandName>(
+  name: N,
+  args: Commands[N][0],
+  data?: Buffer,
+) => Promise<Commands[N][1]>

@@ -1,0 +1,152 @@
+/**
+ * Direct access to a brick's objects for both ends of a move. Unlike fops, these functions throw.
+ */
+
+import { createHash } from 'node:crypto'
+import { Errno, errnoText, type Gfid, ROOT_GFID, S_IFDIR, S_IFMT } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
+import type { Brick } from '../posix/brick.ts'
+import { NAME_RECORD_PREFIX } from '../posix/xattr-space.ts'
+import type { Attributes } from './protocol.ts'
+
+const PERMISSION_BITS = 0o7777
+const OWNER_BITS = 0o700
+/** Belongs to the server, not to the file. */
+const SELINUX_LABEL = 'security.selinux'
+
+/** Returns `result`, or throws if it is −errno. */
+export function must<T>(result: T | number, action: string): T {
+  if (typeof result !== 'number' || result >= 0) return result as T
+  throw new Error(`cannot ${action}: ${errnoText(-result)}`)
+}
+
+export function isMissing(result: unknown): boolean {
+  return result === -Errno.ENOENT || result === -Errno.ESTALE
+}
+
+export function isDirectory(mode: number): boolean {
+  return (mode & S_IFMT) === S_IFDIR
+}
+
+/** Undefined if there is no such entry. */
+export function statOf(directoryFd: number, name: string): sys.Stat | undefined {
+  const stat = new sys.Stat()
+  const result = sys.statat(directoryFd, name, stat)
+  if (isMissing(result)) return undefined
+  must(result, `stat ${name}`)
+  return stat
+}
+
+export function stampOf(stat: sys.Stat): string {
+  return `${stat.size}:${stat.mtime}.${stat.mtimeNsec}`
+}
+
+export function checksumOf(data: Buffer): string {
+  return createHash('sha256').update(data).digest('base64')
+}
+
+/** Undefined if the gfid is no directory of the brick. Valid only until the next await. */
+export function directoryFd(brick: Brick, gfid: Gfid): number | undefined {
+  const fd = brick.handles.directory(gfid)
+  return isMissing(fd) || fd === -Errno.ENOTDIR ? undefined : must(fd, 'open a directory')
+}
+
+export interface Located {
+  /** Of a directory: valid only until the next await. */
+  readonly path: string
+  readonly stat: sys.Stat
+}
+
+/** Undefined if the brick has no such object. */
+export function locate(brick: Brick, gfid: Gfid): Located | undefined {
+  const { handles } = brick
+  let path = handles.path(gfid)
+  if (gfid === ROOT_GFID || typeof handles.readDirectoryHandle(gfid) !== 'number') {
+    const fd = directoryFd(brick, gfid)
+    if (fd === undefined) return undefined
+    path = handles.directoryPath(fd, gfid)
+  }
+  const stat = statOf(sys.AT_FDCWD, path)
+  return stat === undefined ? undefined : { path, stat }
+}
+
+/** A brick that runs without root needs the owner's permission bits for the duration of `action`. */
+export function withAccess<T>(brick: Brick, path: string, action: () => T): T {
+  if (brick.isRoot) return action()
+  const stat = new sys.Stat()
+  const found = sys.statat(sys.AT_FDCWD, path, stat, true)
+  const needed = isDirectory(stat.mode) ? OWNER_BITS : 0o600
+  if (found < 0 || (stat.mode & needed) === needed) return action()
+  sys.fchmodat(sys.AT_FDCWD, path, (stat.mode & PERMISSION_BITS) | needed)
+  try {
+    return action()
+  } finally {
+    sys.fchmodat(sys.AT_FDCWD, path, stat.mode & PERMISSION_BITS)
+  }
+}
+
+export function fdPath(fd: number): string {
+  return `/proc/self/fd/${fd}`
+}
+
+export function openFile(brick: Brick, path: string, access: number): number {
+  const flags = access | sys.O.NOFOLLOW | sys.O.CLOEXEC
+  const open = (): number => sys.openat(sys.AT_FDCWD, path, flags)
+  return must(withAccess(brick, path, open), `open ${path}`)
+}
+
+/** The entries of a directory, about a thousand at a time; none if it does not exist. */
+export function* pagesOf(brick: Brick, path: string): Generator<string[]> {
+  const flags = sys.O.RDONLY | sys.O.DIRECTORY | sys.O.CLOEXEC
+  const fd = withAccess(brick, path, () => sys.openat(sys.AT_FDCWD, path, flags))
+  if (isMissing(fd)) return
+  must(fd, `open ${path}`)
+  try {
+    const reader = new sys.DirectoryReader()
+    for (;;) {
+      const read = reader.read(fd)
+      if (isMissing(read)) return
+      const entries = must(read, `list ${path}`)
+      if (entries.length === 0) return
+      yield entries.map(({ name }) => name).filter(name => name !== '.' && name !== '..')
+    }
+  } finally {
+    sys.close(fd)
+  }
+}
+
+export function readAttributes(brick: Brick, { path, stat }: Located): Attributes {
+  const xattrs = must(brick.xattrs.list(path), `list the xattrs of ${path}`).map(name => {
+    const value = must(brick.xattrs.get(path, name), `read the xattr ${name} of ${path}`)
+    return [name, value.toString('base64')] as const
+  })
+  const { mode, uid, gid, atime, atimeNsec, mtime, mtimeNsec } = stat
+  return { mode, uid, gid, atime, atimeNsec, mtime, mtimeNsec, xattrs }
+}
+
+/** The owner comes first, because chown clears set-id bits and file capabilities. */
+export function writeAttributes(brick: Brick, { path, stat }: Located, wanted: Attributes): void {
+  const { xattrs } = brick
+  if (stat.uid !== wanted.uid || stat.gid !== wanted.gid) {
+    must(sys.fchownat(sys.AT_FDCWD, path, wanted.uid, wanted.gid), 'set an owner')
+  }
+  const values = new Map(wanted.xattrs)
+  for (const name of must(xattrs.list(path), 'list xattrs')) {
+    if (values.has(name) || name === SELINUX_LABEL) continue
+    must(xattrs.remove(path, name), `remove the xattr ${name}`)
+  }
+  for (const [name, value] of values) {
+    const result = xattrs.set(path, name, Buffer.from(value, 'base64'), 0)
+    // Name records are hints, and ext4 has room for fewer of them than XFS.
+    const optional = name === SELINUX_LABEL || name.startsWith(NAME_RECORD_PREFIX)
+    if (!optional) must(result, `set the xattr ${name}`)
+  }
+  if (!isSymlink(stat.mode)) {
+    must(sys.fchmodat(sys.AT_FDCWD, path, wanted.mode & PERMISSION_BITS), 'set a mode')
+  }
+  must(sys.utimensat(sys.AT_FDCWD, path, wanted), 'set times')
+}
+
+export function isSymlink(mode: number): boolean {
+  return (mode & S_IFMT) === 0o120000
+}

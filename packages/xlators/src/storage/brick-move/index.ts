@@ -1,0 +1,122 @@
+/**
+ * storage/posix with the ability to move its brick to another directory or server while it is in use
+ * (README.md beside this file). It is no translator of its own, because a running brick cannot change
+ * its topology and its volfile must remain loadable by GlusterFS.
+ */
+
+import { defineXlator, Errno, failure, type FopArgs, type Reply, type Xlator } from '@ashlar/core'
+import type { Brick } from '../posix/brick.ts'
+import { createPosix, openPosixBrick, posix } from '../posix/index.ts'
+import { Gate } from './gate.ts'
+import { IPC_BRICK_MOVE, type MoveReport, type MoveRequest } from './protocol.ts'
+import { Receiver } from './receiver.ts'
+import { Source } from './source.ts'
+
+const IDLE: MoveReport = {
+  state: 'idle',
+  files: 0,
+  bytes: 0,
+  filesTotal: null,
+  bytesTotal: null,
+  currentFile: '',
+  error: null,
+}
+
+/** Executes glusterd's requests. Repeating a request changes nothing. */
+export class MoveControl {
+  readonly #brick: Brick
+  readonly #gate: Gate
+  #source: Source | undefined
+  #receiver: Receiver | undefined
+  #position: MoveRequest['position'] = [0, 0]
+
+  constructor(brick: Brick, gate: Gate) {
+    this.#brick = brick
+    this.#gate = gate
+  }
+
+  /** True while every fop is held until glusterd reports the outcome of a commit. */
+  get sealed(): boolean {
+    return this.#source?.sealed === true
+  }
+
+  /** Rejects if the request cannot be met. */
+  async request(request: MoveRequest): Promise<MoveReport> {
+    const { action, secret, position } = request
+    if (action !== 'report') {
+      const age = position[0] - this.#position[0] || position[1] - this.#position[1]
+      if (age < 0) throw new Error('the request is older than one that was executed')
+      this.#position = position
+      await this.#execute(request, age > 0)
+    }
+    return this.#source?.secret === secret ? this.#source.report() : IDLE
+  }
+
+  async ipc(args: FopArgs['ipc']): Promise<Reply<'ipc'>> {
+    return (await this.#receiver?.ipc(args)) ?? failure(Errno.EOPNOTSUPP)
+  }
+
+  stop(): void {
+    this.#source?.end()
+    this.#source = undefined
+    this.#receiver = undefined
+  }
+
+  /** `newer`: the definition has changed since the last request. */
+  async #execute(request: MoveRequest, newer: boolean): Promise<void> {
+    const { action, secret } = request
+    const source = this.#source?.secret === secret ? this.#source : undefined
+    switch (action) {
+      case 'receive':
+        if (this.#receiver?.secret !== secret) this.#receiver = new Receiver(this.#brick, secret)
+        return
+      case 'seal':
+        if (source === undefined) throw new Error('the source brick has restarted')
+        return source.seal()
+      case 'forward':
+        return source?.forward()
+      default:
+    }
+    if (source === undefined || action === 'end') {
+      this.stop()
+      this.#gate.open()
+      if (action !== 'end') this.#source = new Source(this.#brick, this.#gate, request)
+    } else if (newer) source.resume()
+    if (this.#source !== undefined) this.#source.paused = action === 'pause'
+  }
+}
+
+const controls = new WeakMap<Xlator, MoveControl>()
+
+/** Undefined for every translator but storage/posix. */
+export function moveControlOf(xlator: Xlator): MoveControl | undefined {
+  return controls.get(xlator)
+}
+
+export const movablePosix = defineXlator({
+  ...posix,
+  create(self) {
+    const brick = openPosixBrick(self)
+    const inner = createPosix(self, brick)
+    const gate = new Gate(brick)
+    const control = new MoveControl(brick, gate)
+    const xlator: Xlator = {
+      ...inner,
+      ...gate.wrap(inner),
+      ipc: async (ctx, args) =>
+        args.op === IPC_BRICK_MOVE || inner.ipc === undefined
+          ? control.ipc(args)
+          : inner.ipc(ctx, args),
+      release(fd) {
+        gate.release(fd)
+        inner.release?.(fd)
+      },
+      stop() {
+        control.stop()
+        return inner.stop?.()
+      },
+    }
+    controls.set(xlator, control)
+    return xlator
+  },
+})

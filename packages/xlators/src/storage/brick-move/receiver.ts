@@ -1,0 +1,201 @@
+/**
+ * Receiver: runs the source's commands on the destination's disk. No client uses the destination
+ * meanwhile, so the commands block. They bypass the translators, whose state is therefore stale:
+ * glusterd restarts the brick before clients learn of it.
+ */
+
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { Dict, Errno, failure, type FopArgs, type Reply, ROOT_GFID } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
+import { LinkDirectory } from '../../features/index/link-directory.ts'
+import { type Brick, isRegular } from '../posix/brick.ts'
+import {
+  checksumOf,
+  directoryFd,
+  fdPath,
+  type Located,
+  locate,
+  must,
+  openFile,
+  pagesOf,
+  writeAttributes,
+} from './disk.ts'
+import { checkName, gfidFrom, Namespace } from './namespace.ts'
+import {
+  type Command,
+  COMMAND_KEY,
+  type CommandName,
+  type CommandResult,
+  type Commands,
+  DATA_KEY,
+  INCOMING_MARKER,
+  INDEX_KINDS,
+  RESULT_KEY,
+  SessionError,
+  type Update,
+} from './protocol.ts'
+
+const NAMES_PER_PAGE = 1024
+/** File times come from a coarser clock than the source's `now`. */
+const CLOCK_MARGIN_S = 2
+const PUNCH = sys.FALLOC_FL_PUNCH_HOLE | sys.FALLOC_FL_KEEP_SIZE
+
+type Handlers = {
+  readonly [N in CommandName]: (
+    args: Commands[N][0],
+    data: Buffer | undefined,
+  ) => Commands[N][1] | Promise<Commands[N][1]>
+}
+
+export class Receiver {
+  readonly secret: string
+  readonly #brick: Brick
+  readonly #namespace: Namespace
+  readonly #indices = new Map<string, LinkDirectory>()
+  #session: string | undefined
+  /** The directory that is being listed. */
+  #listing: string[] = []
+
+  constructor(brick: Brick, secret: string) {
+    this.#brick = brick
+    this.secret = secret
+    this.#namespace = new Namespace(brick)
+  }
+
+  async ipc({ xdata }: FopArgs['ipc']): Promise<Reply<'ipc'>> {
+    const command = parseCommand(xdata?.getBytes(COMMAND_KEY))
+    if (command?.secret !== this.secret) return failure(Errno.EPERM)
+    if (!Object.hasOwn(this.#handlers, command.name)) return failure(Errno.EINVAL)
+    let result: CommandResult
+    try {
+      if (command.name === 'begin') this.#session = command.session
+      if (command.session !== this.#session) throw new SessionError('it has restarted')
+      const handler = this.#handlers[command.name]
+      result = { value: await handler(command.args as never, xdata?.getBytes(DATA_KEY)) }
+    } catch (error) {
+      result = { error: (error as Error).message, transient: error instanceof SessionError }
+    }
+    return { ok: true, xdata: new Dict().setBytes(RESULT_KEY, Buffer.from(JSON.stringify(result))) }
+  }
+
+  readonly #handlers: Handlers = {
+    begin: ({ now }) => this.#begin(now),
+    entries: ({ directory, entries }) => this.#namespace.apply(gfidFrom(directory), entries),
+    names: ({ directory, first }) => {
+      const gfid = gfidFrom(directory)
+      const fd = directoryFd(this.#brick, gfid)
+      if (fd === undefined) return null
+      if (first === 0) {
+        const names = [...pagesOf(this.#brick, fdPath(fd))].flat()
+        this.#listing = names.filter(name => gfid !== ROOT_GFID || name !== '.glusterfs')
+      }
+      return this.#listing.slice(first, first + NAMES_PER_PAGE)
+    },
+    update: (update, data) => this.#update(update, data),
+    checksum: ({ gfid, offset, length }) => {
+      const object = locate(this.#brick, gfidFrom(gfid))
+      if (object === undefined) return null
+      return this.#withFile(object, fd => {
+        const data = Buffer.allocUnsafe(length)
+        return checksumOf(data.subarray(0, must(sys.pread(fd, data, offset), 'read')))
+      })
+    },
+    remove: ({ gfid }) => {
+      this.#namespace.remove(gfidFrom(gfid))
+      return true
+    },
+    purge: () => this.#namespace.purge(),
+    clearIndices: () => this.#clearIndices(),
+    addToIndex: ({ kind, folder, names }) => {
+      const index = this.#indices.get(kind)
+      if (index === undefined) throw new Error(`there is no index ${kind}`)
+      if (folder !== '') checkName(folder)
+      for (const name of names) must(index.add(checkName(name), folder), 'add to a heal index')
+      return true
+    },
+    sync: () => this.#sync(),
+    seal: () => {
+      this.#session = undefined
+      this.#namespace.close()
+      rmSync(`${this.#brick.root}/${INCOMING_MARKER}`, { force: true })
+      return this.#sync()
+    },
+  }
+
+  /** After a reboot a file may have the right size and mtime but not its data: no stamp is trusted. */
+  #begin(now: number): number {
+    const file = `${this.#brick.root}/${INCOMING_MARKER}`
+    const boot = sys.bootId()
+    let since = 0
+    try {
+      const marker = JSON.parse(readFileSync(file, 'utf8')) as { boot?: string; since?: number }
+      if (marker.boot === boot) since = marker.since ?? 0
+      else if (marker.boot === undefined) since = now - CLOCK_MARGIN_S
+    } catch {
+      // An earlier session was sealed, or the marker is torn.
+    }
+    writeFileSync(file, JSON.stringify({ boot, since }))
+    this.#namespace.open()
+    this.#brick.handles.dropAllDirectories()
+    return since
+  }
+
+  #update({ gfid, size, holes = [], offset = 0, attributes }: Update, data?: Buffer): true | null {
+    const object = locate(this.#brick, gfidFrom(gfid))
+    if (object === undefined) return null
+    const resized = size !== undefined && size !== object.stat.size
+    if (data !== undefined && this.#brick.reserveReached) {
+      throw new Error('its file system is full up to storage.reserve')
+    }
+    if (resized || holes.length > 0 || data !== undefined) {
+      this.#withFile(object, fd => {
+        if (resized) must(sys.ftruncate(fd, size), 'set the size of a file')
+        for (const [start, length] of holes) {
+          const next = sys.lseek(fd, start, sys.SEEK_DATA)
+          if (next === -Errno.ENXIO || next >= start + length) continue
+          must(sys.fallocate(fd, PUNCH, start, length), 'punch a hole')
+        }
+        for (let done = 0; data !== undefined && done < data.length; ) {
+          done += must<number>(sys.pwrite(fd, data.subarray(done), offset + done), 'write')
+        }
+      })
+    }
+    if (attributes !== undefined) writeAttributes(this.#brick, object, attributes)
+    return true
+  }
+
+  #withFile<T>({ path, stat }: Located, action: (fd: number) => T): T {
+    if (!isRegular(stat.mode)) throw new Error(`${path} is not a regular file`)
+    const fd = openFile(this.#brick, path, sys.O.RDWR)
+    try {
+      return action(fd)
+    } finally {
+      sys.close(fd)
+    }
+  }
+
+  #clearIndices(): true {
+    const { root, isRoot, self } = this.#brick
+    const { random } = self.env
+    const mode = isRoot ? 0o600 : 0o700
+    for (const kind of INDEX_KINDS) {
+      const path = `${root}/.glusterfs/indices/${kind}`
+      rmSync(path, { recursive: true, force: true })
+      this.#indices.set(kind, new LinkDirectory({ path, kind, start: random.uuid(), random, mode }))
+    }
+    return true
+  }
+
+  async #sync(): Promise<true> {
+    must(await sys.syncfsAsync(this.#brick.handles.rootFd), 'sync the file system')
+    return true
+  }
+}
+
+function parseCommand(bytes: Buffer | undefined): Command | undefined {
+  try {
+    return JSON.parse(bytes?.toString() ?? '') as Command
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,243 @@
+/**
+ * Session: makes the destination identical to the source, from one connection to its end. It crawls
+ * the source once, whatever the destination holds, and replays the change log. The steps run one
+ * after the other and copy no object twice at a time, so older data never overwrites newer data.
+ */
+
+import { setImmediate } from 'node:timers/promises'
+import { decodeName, type Gfid, gfidText, NULL_GFID, ROOT_GFID } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
+import { type Brick, isRegular } from '../posix/brick.ts'
+import { ChangeLog, type DataChange } from './change-log.ts'
+import type { Send } from './connection.ts'
+import {
+  directoryFd,
+  fdPath,
+  isDirectory,
+  isSymlink,
+  must,
+  pagesOf,
+  stampOf,
+  statOf,
+  withAccess,
+} from './disk.ts'
+import { CHUNK_BYTES, copyObject, type ObjectCopy } from './object-copy.ts'
+import { type Entry, INDEX_KINDS } from './protocol.ts'
+
+const ENTRIES_PER_COMMAND = 128
+const PARALLEL_COPIES = 8
+/** The crawl stops to replay the log when it has so many records. */
+const REPLAY_RECORDS = 50_000
+/** An object that is forgotten is only compared once more. */
+const VERIFIED_MAX = 1_000_000
+const TARGET_BYTES_MAX = 4096
+
+const UNCHANGED: DataChange = { from: Number.POSITIVE_INFINITY, blocks: new Set() }
+const WHOLE: DataChange = { from: 0, blocks: new Set() }
+
+interface Found extends Entry {
+  readonly gfid?: Gfid
+  readonly stat?: sys.Stat
+}
+
+export class Session {
+  log = new ChangeLog()
+  files = 0
+  bytes = 0
+  total: { files: number; bytes: number } | undefined
+  currentFile = ''
+  readonly #brick: Brick
+  readonly #send: Send
+  /** Directories that are still to be crawled. */
+  readonly #directories: Gfid[] = [ROOT_GFID]
+  /** Directories and large files that this session has compared, or queued. */
+  readonly #verified = new Set<Gfid>()
+  #trustedBefore = 0
+
+  constructor(brick: Brick, send: Send) {
+    this.#brick = brick
+    this.#send = send
+  }
+
+  /** True if the destination has every change that is complete on the source. */
+  get drained(): boolean {
+    return this.log.size === 0 && this.#directories.length === 0
+  }
+
+  async begin(): Promise<void> {
+    this.#trustedBefore = await this.#send('begin', { now: this.#brick.self.env.clock.wall().sec })
+  }
+
+  /** Copies everything that has changed so far, or was never copied. */
+  async round(): Promise<void> {
+    await this.#crawlQueued()
+    await this.#replay()
+    await this.#crawlQueued()
+    // With changes outstanding, a staged object may be about to get a new entry.
+    while (this.drained && !(await this.#send('purge', {})));
+  }
+
+  /** Shortens the sync that `seal` needs while clients are held. */
+  async sync(): Promise<void> {
+    await this.#send('sync', {})
+  }
+
+  /** The caller holds all fops. */
+  async seal(): Promise<void> {
+    do await this.round()
+    while (!this.drained)
+    await this.#send('clearIndices', {})
+    for (const kind of INDEX_KINDS) await this.#copyIndex(kind, '')
+    await this.#send('seal', {})
+  }
+
+  /** Counts the source's files through their handles, for the progress report. */
+  async count(cancelled: () => boolean): Promise<void> {
+    const total = { files: 0, bytes: 0 }
+    const home = `${this.#brick.root}/.glusterfs`
+    const list = (path: string): string[] => [...pagesOf(this.#brick, path)].flat()
+    for (const first of list(home).filter(name => /^[0-9a-f]{2}$/.test(name))) {
+      for (const second of list(`${home}/${first}`)) {
+        for (const name of list(`${home}/${first}/${second}`)) {
+          const stat = statOf(sys.AT_FDCWD, `${home}/${first}/${second}/${name}`)
+          if (stat === undefined || stat.nlink < 2) continue
+          total.files += stat.nlink - 1
+          if (isRegular(stat.mode)) total.bytes += stat.size
+        }
+        await setImmediate()
+        if (cancelled()) return
+      }
+    }
+    this.total = total
+  }
+
+  async #crawlQueued(): Promise<void> {
+    for (let gfid; (gfid = this.#directories.pop()) !== undefined; ) await this.#crawl(gfid)
+  }
+
+  async #crawl(gfid: Gfid): Promise<void> {
+    const directory = gfidText(gfid)
+    const extra = new Set<string>()
+    for (let first = 0; ; first = extra.size) {
+      const page = await this.#send('names', { directory, first })
+      if (page === null) return
+      if (page.length === 0) break
+      for (const name of page) extra.add(name)
+    }
+    const fd = directoryFd(this.#brick, gfid)
+    if (fd === undefined) return void this.#verified.delete(gfid)
+    for (const page of pagesOf(this.#brick, fdPath(fd))) {
+      for (const name of page) extra.delete(name)
+      await this.#copyEntries(gfid, page)
+      if (this.log.size > REPLAY_RECORDS) await this.#replay()
+    }
+    await this.#copyEntries(gfid, [...extra])
+    await copyObject(this.#brick, this.#send, { gfid, change: UNCHANGED })
+  }
+
+  async #replay(): Promise<void> {
+    const { entries, objects } = this.log
+    this.log = new ChangeLog()
+    for (const [directory, names] of entries)
+      await this.#copyEntries(directory, [...names], objects)
+    await this.#copyAll([...objects].map(([gfid, change]) => ({ gfid, change })))
+  }
+
+  /** Files that are copied whole are removed from `logged`, the changes that are about to be replayed. */
+  async #copyEntries(
+    parent: Gfid,
+    names: readonly string[],
+    logged?: Map<Gfid, DataChange>,
+  ): Promise<void> {
+    for (let at = 0; at < names.length; at += ENTRIES_PER_COMMAND) {
+      const found = this.#inspect(parent, names.slice(at, at + ENTRIES_PER_COMMAND))
+      const entries = found.map(({ name, object }) => ({ name, object }))
+      const results = await this.#send('entries', { directory: gfidText(parent), entries })
+      // The directory is crawled when its own entry is created.
+      if (results === null) return
+      const copies = new Map<Gfid, ObjectCopy>()
+      const path = this.#brick.handles.pathOf(parent)?.replace(/\/?$/, '/') ?? ''
+      for (const [n, result] of results.entries()) {
+        const { name, gfid, stat } = found[n] as Found
+        if (result.outcome === 'retry') this.log.entry(parent, name)
+        if (gfid === undefined || stat === undefined || result.outcome === 'retry') continue
+        const directory = isDirectory(stat.mode)
+        if (!directory && logged === undefined) this.files += 1
+        if (result.outcome !== 'created' && this.#verified.has(gfid)) continue
+        const large = stat.size > CHUNK_BYTES
+        if (this.#verified.size === VERIFIED_MAX) this.#verified.clear()
+        if (directory || large) this.#verified.add(gfid)
+        if (directory) this.#directories.push(gfid)
+        if (directory || copies.has(gfid)) continue
+        const existed = result.outcome === 'existed'
+        const same = existed && stat.ctime < this.#trustedBefore && result.stamp === stampOf(stat)
+        if (same) this.bytes += stat.size
+        else logged?.delete(gfid)
+        const progress = (bytes: number): void => {
+          if (logged === undefined) this.bytes += bytes
+          this.currentFile = path + name
+        }
+        const change = same ? UNCHANGED : WHOLE
+        copies.set(gfid, { gfid, change, compare: existed && large, progress })
+      }
+      await this.#copyAll([...copies.values()])
+    }
+  }
+
+  /** Rejects only when no copy is running any more. */
+  async #copyAll(copies: readonly ObjectCopy[]): Promise<void> {
+    const queue = copies.values()
+    const worker = async (): Promise<void> => {
+      for (const copy of queue) await copyObject(this.#brick, this.#send, copy)
+    }
+    const outcomes = await Promise.allSettled(Array.from({ length: PARALLEL_COPIES }, worker))
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
+  }
+
+  #inspect(parent: Gfid, names: readonly string[]): Found[] {
+    const brick = this.#brick
+    const visible = names.filter(name => parent !== ROOT_GFID || name !== '.glusterfs')
+    return visible.map(name => {
+      // Repairing a handle can evict the descriptor from the cache, so it is fetched for each entry.
+      const fd = directoryFd(brick, parent)
+      if (fd === undefined) return { name }
+      return withAccess(brick, fdPath(fd), () => this.#inspectEntry(parent, fd, name))
+    })
+  }
+
+  /** Objects are copied by their handles, so a missing handle is repaired as a lookup would. */
+  #inspectEntry(parent: Gfid, fd: number, name: string): Found {
+    const { handles } = this.#brick
+    const stat = statOf(fd, name)
+    if (stat === undefined) return { name }
+    const path = (): string => `${handles.pathOf(parent)?.replace(/\/$/, '')}/${name}`
+    const gfid = this.#brick.storedGfid({ directoryFd: fd, name })
+    if (gfid === NULL_GFID) {
+      if (parent === ROOT_GFID && name === 'lost+found') return { name }
+      throw new Error(
+        `${path()} has no gfid. Access it through a mount, or delete it from the brick`,
+      )
+    }
+    let target = ''
+    if (isSymlink(stat.mode)) {
+      const bytes = Buffer.alloc(TARGET_BYTES_MAX)
+      target = decodeName(bytes, 0, must(sys.readlinkat(fd, name, bytes), `read the link ${name}`))
+    }
+    const linked = isDirectory(stat.mode)
+      ? handles.repairDirectory(gfid, parent, name) === 0 && handles.leadsTo(gfid, parent, name)
+      : handles.linkFile(gfid, fd, name) === 0
+    if (!linked) throw new Error(`${path()} has no gfid handle, or the gfid of another file`)
+    const { mode, rdev } = stat
+    return { name, gfid, stat, object: { gfid: gfidText(gfid), mode, rdev, target } }
+  }
+
+  async #copyIndex(kind: string, folder: string): Promise<void> {
+    const path = `${this.#brick.root}/.glusterfs/indices/${kind}/${folder}`
+    for (const page of pagesOf(this.#brick, path)) {
+      const names = page.filter(name => folder !== '' || !name.startsWith(`${kind}-`))
+      if (kind !== 'entry-changes' || folder !== '') {
+        await this.#send('addToIndex', { kind, folder, names })
+      } else for (const name of names) await this.#copyIndex(kind, name)
+    }
+  }
+}
