@@ -1,11 +1,11 @@
-// Loads a program of packages/cli as it was built last, or says what to do when it was not.
+// Loads a program of packages/cli: its bundle, or in a checkout the compiled modules if they are newer.
 import { existsSync, readdirSync, statSync } from 'node:fs'
 
 const PACKAGES = new URL('../packages/', import.meta.url)
 
-/** Compiled since the programs were put together (by `tsc -b` alone): the modules are newer, if slower to load. */
-function isOutdated(program) {
-  const { mtimeMs } = statSync(program)
+/** True after `tsc -b` alone. */
+function isOutdated(bundle) {
+  const { mtimeMs } = statSync(bundle)
   return readdirSync(PACKAGES).some(name => {
     const built = statSync(new URL(`${name}/dist/.tsbuildinfo`, PACKAGES), {
       throwIfNoEntry: false,
@@ -15,11 +15,10 @@ function isOutdated(program) {
 }
 
 export function load(name) {
+  const bundle = new URL(`cli/programs/${name.replace('/', '-')}.js`, PACKAGES)
+  if (existsSync(bundle) && !isOutdated(bundle)) return import(bundle.href)
   const compiled = new URL(`cli/dist/${name}.js`, PACKAGES)
-  if (!existsSync(compiled)) {
-    process.stderr.write('Ashlar is not built. Run: npm ci && npm run build\n')
-    process.exit(1)
-  }
-  const whole = new URL(`cli/programs/${name}.js`, PACKAGES)
-  return import((existsSync(whole) && !isOutdated(whole) ? whole : compiled).href)
+  if (existsSync(compiled)) return import(compiled.href)
+  process.stderr.write('Ashlar is not built. Run: npm ci && npm run build\n')
+  process.exit(1)
 }

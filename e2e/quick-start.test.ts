@@ -97,7 +97,7 @@ function start(home: string, words: readonly string[] = ['npm', 'start']): Start
   }
 }
 
-const QUICK = [process.execPath, 'scripts/quick-start.mjs']
+const QUICK = [process.execPath, 'bin/ashlar', 'demo']
 
 async function started(quick: Started): Promise<void> {
   await until('the volume is mounted', START_MS_MAX, () => {
@@ -267,7 +267,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
 
   longOnly(test)('works on a machine that is called localhost', async () => {
     const home = makeHome()
-    const named = 'hostname localhost; exec node scripts/quick-start.mjs'
+    const named = 'hostname localhost; exec bin/ashlar demo'
     const quick = start(home, ['unshare', '--uts', 'bash', '-c', named])
     await started(quick)
     expect(await quick.end('SIGINT')).toBe(0)
@@ -323,7 +323,7 @@ mount --make-rprivate /
 mount --bind ${device} /dev/fuse
 exec setpriv --reuid=${NOBODY} --regid=${NOBODY} --clear-groups bash -c '
   set -e
-  node scripts/quick-start.mjs > ${home}/state/out 2>&1 &
+  bin/ashlar demo > ${home}/state/out 2>&1 &
   quick=$!
   for i in $(seq 300); do
     if grep -q "Ctrl-C ends it" ${home}/state/out; then break; fi
@@ -369,6 +369,10 @@ longOnly(describe)('npm start -- --servers 3', () => {
       const first = start(home, [...QUICK, '--servers', '3'])
       await started(first)
       const commands = first.output().match(/^ {2}\S.*$/gm) as string[]
+      const port = /--port=\d+/.exec(first.output())?.[0] as string
+      const doctor = await succeed('bash', ['-ec', `${commands[0]}\nashlar doctor ${port}`])
+      expect(doctor.match(/^ok +clock /gm)).toHaveLength(2)
+      expect(doctor.match(/^ok +ports /gm)).toHaveLength(3)
       expect(await succeed('bash', ['-ec', commands.join('\n')])).toContain('Quorum: yes')
       await until('the restarted server is healed', START_MS_MAX, () =>
         fs

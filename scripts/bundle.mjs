@@ -1,38 +1,58 @@
-// Puts each program behind bin/ together from the hundreds of modules that it is made of, which Node takes most of a
-// second to find and load one by one.
-import { readdirSync, rmSync, statSync } from 'node:fs'
+// Bundles the programs and the library into packages/cli/programs, which is what the npm package ships.
+// Unbundled, Node needs most of a second to load a program's hundreds of modules.
+import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
+import { collectDeclarations } from './declarations.mjs'
+import { licenseNotices } from './licenses.mjs'
 
-const PROGRAMS = ['gluster', 'glusterd', 'glfsheal', 'glusterfs/main', 'glusterfs/mount-helper']
-const COMPILED = fileURLToPath(new URL('../packages/cli/dist/', import.meta.url))
-// As deep as `dist`: what lies beside it is found from both.
-const TOGETHER = fileURLToPath(new URL('../packages/cli/programs/', import.meta.url))
+const ROOT = fileURLToPath(new URL('..', import.meta.url))
+const PACKAGES = join(ROOT, 'packages')
+// Flat, and as deep as packages/cli/dist, so that paths relative to a module work in both.
+const OUTPUT = join(PACKAGES, 'cli/programs')
+const NOTICES = join(OUTPUT, 'THIRD-PARTY-LICENSES.txt')
+
+const PROGRAMS = [
+  'ashlar/main',
+  'gluster',
+  'glusterd',
+  'glfsheal',
+  'glusterfs/main',
+  'glusterfs/mount-helper',
+]
+const ENTRY_POINTS = {
+  ...Object.fromEntries(
+    PROGRAMS.map(name => [name.replace('/', '-'), join(PACKAGES, `cli/dist/${name}.js`)]),
+  ),
+  library: join(PACKAGES, 'client/dist/index.js'),
+  'warm-worker': join(PACKAGES, 'sys/dist/warm-worker.js'),
+}
 
 const mtimeOf = path => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
-const PACKAGES = new URL('../packages/', import.meta.url)
 const inputs = [
-  new URL(import.meta.url),
-  new URL('../package-lock.json', import.meta.url),
-  ...readdirSync(PACKAGES).map(name => new URL(`${name}/dist/.tsbuildinfo`, PACKAGES)),
+  ...['bundle', 'declarations', 'licenses'].map(name => join(ROOT, `scripts/${name}.mjs`)),
+  join(ROOT, 'package-lock.json'),
+  ...readdirSync(PACKAGES).map(name => join(PACKAGES, name, 'dist/.tsbuildinfo')),
 ]
-const outputs = PROGRAMS.map(program => `${TOGETHER}${program}.js`)
-// Rewriting current bundles would break programs that are just loading them, such as those of parallel tests.
-if (Math.min(...outputs.map(mtimeOf)) > Math.max(...inputs.map(mtimeOf))) process.exit(0)
+// The notices are written last. Rewriting current bundles would break programs that are just loading them,
+// such as those of parallel tests.
+if (mtimeOf(NOTICES) > Math.max(...inputs.map(mtimeOf))) process.exit(0)
 
-rmSync(TOGETHER, { recursive: true, force: true })
-await build({
-  entryPoints: PROGRAMS.map(program => `${COMPILED}${program}.js`),
-  outbase: COMPILED,
-  outdir: TOGETHER,
+rmSync(OUTPUT, { recursive: true, force: true })
+const { metafile } = await build({
+  absWorkingDir: ROOT,
+  entryPoints: ENTRY_POINTS,
+  outdir: OUTPUT,
   bundle: true,
   splitting: true,
+  metafile: true,
   format: 'esm',
   platform: 'node',
   target: 'node20',
-  // They load files of their own.
+  // They load files of their own, so they are the npm package's dependencies.
   external: ['koffi', 'pino'],
-  // `require` is for modules of others that are not ESM yet. The global `Buffer` is a getter, called at each use.
+  // `require` is for CommonJS dependencies. The global `Buffer` is a getter, called at each use.
   banner: {
     js: `import { createRequire as requireFrom } from 'node:module'
 const require = requireFrom(import.meta.url)
@@ -40,3 +60,5 @@ const { Buffer } = globalThis`,
   },
   logLevel: 'warning',
 })
+collectDeclarations(PACKAGES, 'client', join(OUTPUT, 'types'))
+writeFileSync(NOTICES, licenseNotices(ROOT, Object.keys(metafile.inputs)))

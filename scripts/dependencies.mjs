@@ -16,7 +16,9 @@ if (!complete) {
   process.stderr.write('Installing dependencies (npm ci) …\n')
   // `npm run --silent` exports its log level, which would hide the cause of a failure.
   const flags = ['--include=dev', '--no-audit', '--no-fund', '--loglevel=error']
-  const { status, error } = spawnSync('npm', ['ci', ...flags], {
+  // `npm install --global GIT-URL` exports these settings to the build in its temporary clone.
+  const local = ['--global=false', '--install-links=false', `--prefix=${ROOT}`]
+  const { status, error } = spawnSync('npm', ['ci', ...flags, ...local], {
     cwd: ROOT,
     stdio: ['ignore', 2, 2],
   })

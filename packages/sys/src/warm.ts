@@ -4,7 +4,6 @@
  * its end costs as much as reading it does.
  */
 
-import { createRequire } from 'node:module'
 import { Worker } from 'node:worker_threads'
 import { text } from './text.ts'
 
@@ -13,8 +12,11 @@ const THREADS = 2
 /** Objects to a message: few enough that all threads have some of what is asked for at once. */
 const BATCH = 16
 
-// Compiled, also where this file is run as it is.
-const WORKER = createRequire(import.meta.url).resolve('@ashlar/sys/warm-worker')
+/** Next to this module in dist/ and in the bundle. Tests that run the source use the compiled worker. */
+const WORKER = new URL(
+  import.meta.url.endsWith('.ts') ? '../dist/warm-worker.js' : './warm-worker.js',
+  import.meta.url,
+)
 
 let threads: readonly Thread[] | undefined
 /** Messages sent so far: they go to the threads in turn. */

@@ -1,12 +1,15 @@
-// What the quick start tells to do next. Each command works as it stands there, in any other shell.
-import { join } from 'node:path'
+/** The commands that the demo suggests. Each works as printed, in any other shell. */
 
-/** The text, for this folder and this user. */
-export function nextSteps(home, { host, port, volume }) {
-  const mount = word(home.mount)
+import { join } from 'node:path'
+import { isRoot } from '../executables.ts'
+import type { Home } from './home.ts'
+import type { MountSource } from './mount.ts'
+
+export function nextSteps(home: Home, { host, port, volume }: MountSource): string {
+  const mount = quote(home.mount)
   const options = port === 24_007 ? '' : `-o server-port=${port} `
   const source = `${options}${host}:/${volume}`
-  const unmount = process.getuid() === 0 ? 'umount' : 'fusermount3 -u'
+  const unmount = isRoot() ? 'umount' : 'fusermount3 -u'
   const outage = `
 Kill a brick, and bring it back:
   kill -9 PID                          # of a brick, from: gluster volume status ${volume}
@@ -14,22 +17,22 @@ Kill a brick, and bring it back:
   gluster volume heal ${volume} info
   gluster volume start ${volume} force   # the brick is back, and is healed
 `
-  const client = home.type.shape.includes('stripe')
+  const client = home.type.topology.includes('stripe')
     ? 'this client'
     : "GlusterFS's own client or this one"
   return `
 Mounted: ${home.mount}
 
-Use it as any folder:
-  cp -r ${word(join(home.bin, '../docs'))} ${mount}/
+Use it like any directory:
+  cp -r ${quote(join(home.bin, '../docs'))} ${mount}/
   df -h ${mount}
 
-Look after it, in another shell:
-  export PATH=${word(home.bin)}:"$PATH" ASHLAR_RUNDIR=${word(home.run)} ASHLAR_LOGDIR=${word(home.log)}
+Manage it, in another shell:
+  export PATH=${quote(home.bin)}:"$PATH" ASHLAR_RUNDIR=${quote(home.run)} ASHLAR_LOGDIR=${quote(home.log)}
   gluster volume info ${volume}
   gluster volume set ${volume} performance.cache-size 256MB
 ${home.type.heals ? outage : ''}
-Mount it a second time, and end that:
+Mount it a second time, and unmount that:
   mkdir -p ~/${volume}
   mount.glusterfs ${source} ~/${volume}
   ${unmount} ~/${volume}
@@ -40,7 +43,7 @@ Mount it on another machine, with ${client}, as root:
 Ctrl-C ends it. The data stays in ${home.path}.`
 }
 
-/** A path as one word of a shell. */
-export function word(path) {
+/** Quotes a path for the shell, if necessary. */
+export function quote(path: string): string {
   return /^[\w./+:@=-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`
 }

@@ -1,0 +1,125 @@
+/** `ashlar doctor`: checks this machine and its pool, and prints a fix for each finding. */
+
+import { readFileSync } from 'node:fs'
+import { release } from 'node:os'
+import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import type { PoolView, ServerView, VolumeView } from '@ashlar/contract'
+import type { Settings } from '@ashlar/glusterd'
+import { type ApiClient, apiClient } from '../../api-client.ts'
+import { configure } from '../../glusterd-flags.ts'
+import type { Terminal } from '../../terminal.ts'
+import { checkBrick, checkBrickDirectory } from './bricks.ts'
+import { failure, type Finding, ok, warning } from './finding.ts'
+import { checkEtcd, checkFuse, checkKernel, checkMountHelper, checkOpenFiles } from './machine.ts'
+import { checkClock, checkFreePorts, checkServerPorts } from './network.ts'
+
+const API_MS_MAX = 20_000
+
+export const DOCTOR_USAGE = `Usage: ashlar doctor [--json] [--port N] [DIRECTORY ...]
+Checks this machine, its bricks and its pool, and whether each DIRECTORY could hold a brick.
+Finds glusterd through glusterd.vol and the ASHLAR_* variables. Exits with 1 if a check fails.`
+
+/** Resolves with the exit status: 0 without failures, 1 with failures, 2 for bad arguments. */
+export async function runDoctor(args: readonly string[], terminal: Terminal): Promise<number> {
+  const options = { json: { type: 'boolean' }, port: { type: 'string' } } as const
+  let parsed
+  let settings: Settings
+  try {
+    parsed = parseArgs({ args: [...args], options, allowPositionals: true })
+    const { port } = parsed.values
+    settings = configure(port === undefined ? {} : { port }, process.env).settings
+  } catch (error) {
+    terminal.err(`ashlar doctor: ${(error as Error).message}\n${DOCTOR_USAGE}`)
+    return 2
+  }
+  const findings = [
+    checkKernel(release()),
+    checkFuse(),
+    checkMountHelper(),
+    checkOpenFiles(glusterdPid(settings)),
+    ...parsed.positionals.map(checkBrickDirectory),
+    ...(await checkServer(settings)),
+  ]
+  terminal.out(parsed.values.json ? JSON.stringify({ findings }, null, 2) : report(findings))
+  return findings.some(({ level }) => level === 'failure') ? 1 : 0
+}
+
+async function checkServer(settings: Settings): Promise<Finding[]> {
+  const api = apiClient(settings.apiSocket, API_MS_MAX)
+  let server: ServerView
+  try {
+    server = await api.get<ServerView>('/server')
+  } catch (error) {
+    const { message } = error as Error
+    const unchecked = `Bricks, peers and clocks were not checked: ${message}`
+    const etcd = checkEtcd(settings.etcdProgram, false)
+    if (!/\b(ENOENT|ECONNREFUSED)\b/.test(message)) {
+      const fix = `Run as the user that runs glusterd, and read ${settings.logDirectory}/glusterd.log`
+      return [etcd, failure('glusterd', unchecked, fix)]
+    }
+    const fix = "On a server, run 'systemctl start glusterd' or 'glusterd'. A client needs none."
+    return [etcd, await checkFreePorts(settings), warning('glusterd', unchecked, fix)]
+  }
+  const running = ok('glusterd', `version ${server.version}, on ${settings.apiSocket}`)
+  const log = `Read ${server.logDirectory}/glusterd.log`
+  const unavailable = (error: Error): Finding[] => [failure('glusterd', error.message, log)]
+  return [
+    running,
+    ...(await checkBricks(api, server).catch(unavailable)),
+    ...(await checkPool(api, server, settings).catch(unavailable)),
+  ]
+}
+
+async function checkBricks(api: ApiClient, server: ServerView): Promise<Finding[]> {
+  return (await api.get<VolumeView[]>('/volumes')).flatMap(volume =>
+    volume.bricks
+      .filter(({ peer }) => peer === server.uuid)
+      .map(({ path }) => checkBrick(volume, path)),
+  )
+}
+
+async function checkPool(api: ApiClient, self: ServerView, settings: Settings): Promise<Finding[]> {
+  const pool = await api.get<PoolView>('/pool')
+  const peers = pool.servers.filter(({ uuid }) => uuid !== self.uuid)
+  const quorum = pool.quorum
+    ? ok('pool', `${pool.servers.length} server(s), with quorum`)
+    : failure(
+        'pool',
+        'The pool has no quorum, so volumes cannot be changed.',
+        "Start the servers that are down. If they are lost for good, run 'gluster pool recover'.",
+      )
+  return [
+    ...(pool.store === 'external-etcd'
+      ? []
+      : [checkEtcd(settings.etcdProgram, pool.store === 'managed-etcd')]),
+    quorum,
+    ...pool.problems.map(problem => warning('pool', problem, "See 'gluster pool status'.")),
+    ...(await Promise.all([
+      ...pool.servers.map(server => checkServerPorts(settings, pool, server)),
+      ...peers.map(({ hostname }) => checkClock(settings, hostname)),
+    ])),
+  ]
+}
+
+/** The pid in glusterd's default pid file, if that process is a glusterd. */
+function glusterdPid({ runDirectory }: Settings): number | undefined {
+  try {
+    const pid = Number.parseInt(readFileSync(join(runDirectory, '../glusterd.pid'), 'utf8'), 10)
+    return readFileSync(`/proc/${pid}/comm`, 'utf8') === 'glusterd\n' ? pid : undefined
+  } catch {
+    return undefined
+  }
+}
+
+function report(findings: readonly Finding[]): string {
+  const count = (wanted: string): number => findings.filter(({ level }) => level === wanted).length
+  return [
+    ...findings.flatMap(({ level, check, message, fix }) => [
+      `${level.padEnd(8)} ${check.padEnd(13)} ${message}`,
+      ...(fix === undefined ? [] : [`${''.padEnd(22)} Fix: ${fix}`]),
+    ]),
+    '',
+    `Failures: ${count('failure')}. Warnings: ${count('warning')}.`,
+  ].join('\n')
+}

@@ -1,0 +1,68 @@
+/** Checks of this machine that need no running glusterd. */
+
+import { constants, existsSync, readFileSync } from 'node:fs'
+import { canAccess, findProgram, isRoot } from '../executables.ts'
+import { failure, type Finding, ok, warning } from './finding.ts'
+
+const KERNEL_MIN = [4, 18] as const
+/** A brick holds one descriptor for each file that a client has open. */
+const OPEN_FILES_MIN = 65_536
+
+export function checkKernel(release: string): Finding {
+  const [major = 0, minor = 0] = release.split('.').map(part => Number.parseInt(part, 10))
+  if (major > KERNEL_MIN[0] || (major === KERNEL_MIN[0] && minor >= KERNEL_MIN[1]))
+    return ok('kernel', `Linux ${release}`)
+  const fix = `Upgrade to Linux ${KERNEL_MIN.join('.')} or later.`
+  return failure('kernel', `Linux ${release} is not supported.`, fix)
+}
+
+/** Bricks and the library work without FUSE, so these findings are warnings. */
+export function checkFuse(): Finding {
+  if (!existsSync('/dev/fuse')) {
+    const fix = "Run 'modprobe fuse', or pass the device to the container."
+    return warning('fuse', 'Mounts need /dev/fuse, which does not exist.', fix)
+  }
+  if (!canAccess('/dev/fuse', constants.R_OK | constants.W_OK))
+    return warning(
+      'fuse',
+      'This user cannot open /dev/fuse.',
+      'Run as root, or chmod 666 /dev/fuse',
+    )
+  if (!isRoot() && findProgram('fusermount3') === undefined)
+    return warning('fuse', 'Mounting without root needs fusermount3.', 'Install the package fuse3.')
+  return ok('fuse', '/dev/fuse is accessible')
+}
+
+export function checkMountHelper(): Finding {
+  if (canAccess('/sbin/mount.glusterfs', constants.X_OK))
+    return ok('mount helper', '/sbin/mount.glusterfs exists')
+  return warning(
+    'mount helper',
+    "'mount -t glusterfs' and fstab entries need /sbin/mount.glusterfs.",
+    'As root: ln -s "$(command -v mount.glusterfs)" /sbin/mount.glusterfs',
+  )
+}
+
+/** Bricks inherit glusterd's hard limit. Without a running glusterd, this process's is checked. */
+export function checkOpenFiles(glusterdPid: number | undefined): Finding {
+  const limits = readFileSync(`/proc/${glusterdPid ?? 'self'}/limits`, 'utf8')
+  const hard = Number(/^Max open files +\S+ +(\d+)/m.exec(limits)?.[1] ?? Infinity)
+  const message = `${glusterdPid === undefined ? 'This shell' : 'glusterd'} may open ${hard} files`
+  if (hard >= OPEN_FILES_MIN) return ok('open files', message)
+  return warning(
+    'open files',
+    `${message}. A brick that reaches the limit fails opens with EMFILE.`,
+    `Start glusterd with LimitNOFILE=${OPEN_FILES_MIN} (systemd) or after 'ulimit -n ${OPEN_FILES_MIN}'.`,
+  )
+}
+
+/** `required`: the pool runs its own etcd. */
+export function checkEtcd(program: string, required: boolean): Finding {
+  const path = findProgram(program)
+  if (path !== undefined) return ok('etcd', path)
+  return (required ? failure : warning)(
+    'etcd',
+    `'${program}' was not found. A pool of several servers needs it; a single server does not.`,
+    "Run 'apt install etcd-server' or 'dnf install etcd'.",
+  )
+}
