@@ -1,7 +1,6 @@
 /**
- * debug/io-stats: the top of every graph. Counts and times what passes when it is told to
- * (`volume profile`), and carries the process's log level. With nothing to count a call passes it
- * straight through.
+ * debug/io-stats: the top of every graph. Counts and times fops while `volume profile` is on, keeps
+ * a brick's lists for `volume top`, and sets the process's log level.
  */
 
 import {
@@ -9,16 +8,30 @@ import {
   type Ctx,
   defineOptions,
   defineXlator,
+  Errno,
   type Fd,
   FOP_NAMES,
   type FopArgs,
   type FopName,
+  type Gfid,
+  gfidText,
+  type Graph,
+  inodeLoc,
   parseLogLevel,
   type Reply,
+  ROOT_CTX,
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { Interval } from './statistics.ts'
+import { namesOn } from '../../cluster/shared/paths-on-brick.ts'
+import {
+  type CallCounts,
+  type CountedList,
+  FileRankings,
+  type Score,
+  type ThroughputList,
+} from './file-rankings.ts'
+import { Interval, type PeriodReport } from './statistics.ts'
 
 const options = defineOptions({
   'latency-measurement': {
@@ -36,31 +49,66 @@ const options = defineOptions({
   },
 })
 
-const OPENS: ReadonlySet<FopName> = new Set<FopName>(['open', 'create', 'opendir'])
+const TYPE = 'debug/io-stats'
+const COUNTED_IN: Partial<Record<FopName, CountedList>> = {
+  open: 'open',
+  opendir: 'opendir',
+  readv: 'read',
+  writev: 'write',
+  readdir: 'readdir',
+  readdirp: 'readdir',
+}
 
 type Self = XlatorSelf<typeof options>
 type AnyFop = (ctx: Ctx, args: FopArgs[FopName]) => Promise<Reply<FopName>>
 
-class IoStats {
+export type TopListName = CountedList | ThroughputList
+
+export interface ProfileReport {
+  readonly cumulative: PeriodReport
+  readonly interval: PeriodReport
+  readonly intervalNumber: number
+}
+
+export interface TopReport {
+  readonly files: readonly (Score & { readonly path: string })[]
+  readonly openFds: number
+  readonly openFdsMax: number
+  readonly openFdsMaxTime: string | null
+}
+
+export class IoStats {
+  /** Whether fops are counted and timed. */
+  measuring = false
   readonly #self: Self
-  readonly #counted: ContextKey<boolean>
-  /** Open fds, of those opened while there was something to count. */
+  readonly #isOpen: ContextKey<boolean>
+  readonly #callCounts: ContextKey<CallCounts>
+  #rankings: FileRankings
+  /** Open regular files. Only a brick counts them. */
   #openFds = 0
   #openFdsMax = 0
+  #openFdsMaxTime: string | null = null
   /** The log level comes from the volume. */
   #levelled = false
-  #cumulative: Interval
-  #interval: Interval
+  #cumulative = new Interval(0)
+  #interval = new Interval(0)
+  #intervalNumber = 0
 
   constructor(self: Self) {
     this.#self = self
-    this.#counted = self.contextKey<boolean>()
-    this.#cumulative = new Interval(self.env.clock.monotonic())
-    this.#interval = new Interval(self.env.clock.monotonic())
+    this.#isOpen = self.contextKey()
+    this.#callCounts = self.contextKey()
+    this.#rankings = new FileRankings(this.#callCounts)
+    this.clearProfile()
   }
 
-  get measuring(): boolean {
-    return this.#self.options['latency-measurement'] || this.#self.options['count-fop-hits']
+  configure(): void {
+    const { options: values } = this.#self
+    const measuring = values['latency-measurement'] || values['count-fop-hits']
+    // The duration must not include a time in which nothing was counted.
+    if (measuring && !this.measuring) this.clearProfile()
+    this.measuring = measuring
+    this.#setLogLevel()
   }
 
   async measured(
@@ -73,18 +121,40 @@ class IoStats {
     const start = clock.monotonic()
     const reply = await call(ctx, args)
     const microseconds = (clock.monotonic() - start) * 1000
-    if (reply.ok && OPENS.has(fop)) this.opened((args as FopArgs['open']).fd)
+    this.#cumulative.called(fop, microseconds, reply.ok)
+    this.#interval.called(fop, microseconds, reply.ok)
+    if (!reply.ok || (fop !== 'readv' && fop !== 'writev')) return reply
+    const reading = fop === 'readv'
+    const bytes = reading
+      ? (reply as { data: Buffer }).data.length
+      : (reply as { written: number }).written
     for (const interval of [this.#cumulative, this.#interval]) {
-      interval.called(fop, microseconds, reply.ok)
-      if (!reply.ok) continue
-      if (fop === 'readv') interval.read((reply as { data: Buffer }).data.length)
-      else if (fop === 'writev') interval.wrote((reply as { written: number }).written)
+      if (reading) interval.read(bytes)
+      else interval.wrote(bytes)
+    }
+    if (microseconds > 0) {
+      const { inode } = (args as FopArgs['readv']).fd
+      const list = reading ? 'read-perf' : 'write-perf'
+      this.#rankings.measure(list, inode, bytes / microseconds, this.#now())
     }
     return reply
   }
 
+  /** Adds the accounting for `volume top` to a fop. It counts requests, so it awaits no reply. */
+  ranked(fop: FopName, call: AnyFop): AnyFop {
+    const list = COUNTED_IN[fop]
+    const opensFile = fop === 'open' || fop === 'create'
+    if (list === undefined && !opensFile) return call
+    return (ctx, args) => {
+      const { fd } = args as FopArgs['open']
+      if (list !== undefined) this.#rankings.count(list, fd.inode)
+      const reply = call(ctx, args)
+      return opensFile ? reply.then(result => this.#opened(fd, result)) : reply
+    }
+  }
+
   /** The process's own level, from its command line, stands until the volume has one. */
-  setLogLevel(): void {
+  #setLogLevel(): void {
     const given = this.#self.texts.has('log-level')
     if (!given && !this.#levelled) return
     this.#levelled = given
@@ -92,44 +162,113 @@ class IoStats {
     if (level !== undefined) this.#self.env.log.setLevel(level)
   }
 
-  opened(fd: Fd): void {
-    if (this.#counted.get(fd) === true) return
-    this.#counted.set(fd, true)
+  #opened(fd: Fd, reply: Reply<FopName>): Reply<FopName> {
+    if (!reply.ok || this.#isOpen.get(fd) === true) return reply
+    this.#isOpen.set(fd, true)
     this.#openFds += 1
-    if (this.#openFds > this.#openFdsMax) this.#openFdsMax = this.#openFds
+    if (this.#openFds > this.#openFdsMax) {
+      this.#openFdsMax = this.#openFds
+      this.#openFdsMaxTime = this.#now()
+    }
+    return reply
   }
 
   closed(fd: Fd): void {
-    if (this.#counted.get(fd) === true) this.#openFds -= 1
+    if (this.#isOpen.get(fd) === true) this.#openFds -= 1
   }
 
-  report(): Readonly<Record<string, unknown>> {
+  /** With `advance`, ends the current interval and begins the next. */
+  profile(advance: boolean): ProfileReport {
     const now = this.#self.env.clock.monotonic()
     const report = {
-      openFds: this.#openFds,
-      openFdsMax: this.#openFdsMax,
       cumulative: this.#cumulative.report(now),
       interval: this.#interval.report(now),
+      intervalNumber: this.#intervalNumber,
     }
-    this.#interval = new Interval(now)
+    if (advance) {
+      this.#interval = new Interval(now)
+      this.#intervalNumber += 1
+    }
     return report
+  }
+
+  clearProfile(): void {
+    const now = this.#self.env.clock.monotonic()
+    this.#cumulative = new Interval(now)
+    this.#interval = new Interval(now)
+    this.#intervalNumber = 0
+  }
+
+  async top(list: TopListName, limit: number): Promise<TopReport> {
+    const files: (Score & { path: string })[] = []
+    for (const [gfid, score] of this.#rankings.list(list)) {
+      if (files.length === limit) break
+      const path = await this.#pathOf(gfid)
+      if (path === undefined) this.#rankings.remove(gfid)
+      else files.push({ path, ...score })
+    }
+    return {
+      files,
+      openFds: this.#openFds,
+      openFdsMax: this.#openFdsMax,
+      openFdsMaxTime: this.#openFdsMaxTime,
+    }
+  }
+
+  clearTop(): void {
+    this.#rankings = new FileRankings(this.#callCounts)
+    this.#openFdsMax = this.#openFds
+    this.#openFdsMaxTime = this.#openFds === 0 ? null : this.#now()
+  }
+
+  dump(): Readonly<Record<string, unknown>> {
+    return { openFds: this.#openFds, openFdsMax: this.#openFdsMax, ...this.profile(false) }
+  }
+
+  /** A brick's inode table has no names, so this reads the disk. Undefined for a deleted file. */
+  async #pathOf(gfid: Gfid): Promise<string | undefined> {
+    const { child, inodes } = this.#self
+    const inode = inodes.ref(inodes.obtain(gfid))
+    try {
+      const found = await child.lookup(ROOT_CTX, { loc: inodeLoc(inode) })
+      if (!found.ok && (found.errno === Errno.ENOENT || found.errno === Errno.ESTALE))
+        return undefined
+      const names = await namesOn(child, ROOT_CTX, inode)
+      return names === undefined ? `<gfid:${gfidText(gfid)}>` : `/${names.join('/')}`
+    } finally {
+      inodes.unref(inode)
+    }
+  }
+
+  #now(): string {
+    const { sec, nsec } = this.#self.env.clock.wall()
+    return new Date(sec * 1000 + nsec / 1e6).toISOString()
   }
 }
 
 function create(self: Self): Xlator {
   const stats = new IoStats(self)
+  const onBrick = self.graph.process.name === 'brick'
   const fops: Record<string, unknown> = {}
   for (const fop of FOP_NAMES) {
-    const call = self.child[fop] as AnyFop
+    const plain = self.child[fop] as AnyFop
+    const call = onBrick ? stats.ranked(fop, plain) : plain
     fops[fop] = (ctx: Ctx, args: FopArgs[FopName]) =>
       stats.measuring ? stats.measured(fop, call, ctx, args) : call(ctx, args)
   }
   return Object.assign(fops as Xlator, {
-    start: () => stats.setLogLevel(),
-    reconfigure: () => stats.setLogLevel(),
+    stats,
+    start: () => stats.configure(),
+    reconfigure: () => stats.configure(),
     release: (fd: Fd) => stats.closed(fd),
-    dump: () => stats.report(),
+    dump: () => stats.dump(),
   })
 }
 
-export const ioStats = defineXlator({ type: 'debug/io-stats', options, create })
+/** The statistics of the graph's io-stats translator, if it has one. */
+export function ioStatsOf(graph: Graph): IoStats | undefined {
+  const node = [...graph.xlators()].findLast(({ type }) => type === TYPE)
+  return (node?.xlator as { stats?: IoStats } | undefined)?.stats
+}
+
+export const ioStats = defineXlator({ type: TYPE, options, create })

@@ -1,7 +1,8 @@
 import { Errno, parseVolfile, silentLog, type LogLevel } from '@ashlar/core'
 import { errnoOf, good, memoryStorage, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { ioStats } from './index.ts'
+import { ioStats, ioStatsOf } from './index.ts'
+import type { PeriodReport } from './statistics.ts'
 
 let volume: TestVolume
 let time = 0
@@ -18,24 +19,9 @@ volume s
 end-volume`
 const MEASURE = 'option latency-measurement on\n option count-fop-hits on'
 
-interface Report {
-  bytesRead: number
-  bytesWritten: number
-  seconds: number
-  fops: Record<
-    string,
-    { calls: number; failures: number; min: number; max: number; average: number }
-  >
-  reads: Record<string, number>
-  writes: Record<string, number>
-}
-const dump = () =>
-  volume.graph.xlator('s')?.dump?.() as {
-    cumulative: Report
-    interval: Report
-    openFds: number
-    openFdsMax: number
-  }
+const stats = () => ioStatsOf(volume.graph)!
+const callsOf = (period: PeriodReport, name: string) =>
+  period.fops.find(fop => fop.name === name)?.calls
 
 async function start(options: string): Promise<void> {
   levels.length = 0
@@ -61,8 +47,10 @@ describe('debug/io-stats', () => {
     good(await volume.mkdir('/a'))
     good(await volume.mkdir('/b'))
     expect(errnoOf(await volume.mkdir('/a'))).toBe(Errno.EEXIST)
-    const { mkdir } = dump().cumulative.fops
-    expect(mkdir).toMatchObject({ calls: 3, failures: 1, min: 1000, max: 1000, average: 1000 })
+    const mkdir = stats()
+      .profile(false)
+      .cumulative.fops.find(fop => fop.name === 'MKDIR')
+    expect(mkdir).toMatchObject({ calls: 3, failures: 1, minNs: 1e6, maxNs: 1e6, averageNs: 1e6 })
   })
 
   it('counts bytes, and blocks by powers of two', async () => {
@@ -70,30 +58,25 @@ describe('debug/io-stats', () => {
     await volume.write('/g', 'x'.repeat(4096))
     await volume.write('/h', 'x')
     await volume.read('/f')
-    const { cumulative } = dump()
+    const { cumulative } = stats().profile(false)
     expect([cumulative.bytesWritten, cumulative.bytesRead]).toEqual([9097, 5000])
-    expect(cumulative.writes).toEqual({ 1: 1, 4096: 2 })
-    expect(cumulative.reads).toEqual({ 4096: 1 })
+    expect(cumulative.blocks).toEqual([
+      { size: 1, reads: 0, writes: 1 },
+      { size: 4096, reads: 1, writes: 2 },
+    ])
   })
 
-  it('tells what came since it was last asked apart', async () => {
+  it('begins a new interval only on request, and not for a statedump', async () => {
     good(await volume.mkdir('/a'))
-    expect(dump().interval.fops['mkdir']?.calls).toBe(1)
+    volume.graph.xlator('s')?.dump?.()
+    expect(callsOf(stats().profile(true).interval, 'MKDIR')).toBe(1)
     good(await volume.mkdir('/b'))
     good(await volume.mkdir('/c'))
-    const report = dump()
-    expect([report.interval, report.cumulative].map(each => each.fops['mkdir']?.calls)).toEqual([
-      2, 3,
+    const { interval, cumulative, intervalNumber } = stats().profile(true)
+    expect([callsOf(interval, 'MKDIR'), callsOf(cumulative, 'MKDIR'), intervalNumber]).toEqual([
+      2, 3, 1,
     ])
-    expect(dump().interval.fops).toEqual({})
-  })
-
-  it('counts open fds', async () => {
-    await volume.write('/f', 'x')
-    const fds = [await volume.open('/f'), await volume.open('/f')]
-    expect(dump()).toMatchObject({ openFds: 2, openFdsMax: 2 })
-    for (const fd of fds) fd.unref()
-    expect(dump()).toMatchObject({ openFds: 0, openFdsMax: 2 })
+    expect(stats().profile(false).interval.fops).toEqual([])
   })
 
   it('counts nothing, and looks at no clock, unless it is told to', async () => {
@@ -102,13 +85,13 @@ describe('debug/io-stats', () => {
     const before = time
     good(await volume.lookup('/'))
     expect(time).toBe(before)
-    expect(dump().cumulative.fops).toEqual({})
+    expect(stats().profile(false).cumulative.fops).toEqual([])
     volume.graph.reconfigure(parseVolfile(volfile(MEASURE)))
     good(await volume.lookup('/'))
-    expect(dump().cumulative.fops['lookup']?.calls).toBe(1)
+    expect(callsOf(stats().profile(false).cumulative, 'LOOKUP')).toBe(1)
     volume.graph.reconfigure(parseVolfile(volfile('')))
     good(await volume.lookup('/'))
-    expect(dump().cumulative.fops['lookup']?.calls).toBe(1)
+    expect(callsOf(stats().profile(false).cumulative, 'LOOKUP')).toBe(1)
   })
 
   it("sets the process's log level as the volume has it, and only then", () => {

@@ -1,7 +1,4 @@
-/**
- * Statistics: calls, latencies and block sizes as `volume profile` shows them, since the start and
- * since they were last asked for.
- */
+/** Calls, latencies and block sizes of one period, for `volume profile`. */
 
 import type { FopName } from '@ashlar/core'
 
@@ -12,6 +9,22 @@ export interface FopStatistics {
   total: number
   min: number
   max: number
+}
+
+export interface PeriodReport {
+  readonly seconds: number
+  readonly bytesRead: number
+  readonly bytesWritten: number
+  readonly blocks: readonly { size: number; reads: number; writes: number }[]
+  /** Under GlusterFS's names: `READ`, `LOOKUP`. */
+  readonly fops: readonly {
+    name: string
+    calls: number
+    failures: number
+    averageNs: number
+    minNs: number
+    maxNs: number
+  }[]
 }
 
 export class Interval {
@@ -50,25 +63,31 @@ export class Interval {
     count(this.writes, bytes)
   }
 
-  /** For statedumps and the profile command. */
-  report(now: number): Readonly<Record<string, unknown>> {
+  report(now: number): PeriodReport {
+    const sizes = [...new Set([...this.reads.keys(), ...this.writes.keys()])].sort((a, b) => a - b)
     return {
       seconds: Math.round((now - this.startedAt) / 1000),
       bytesRead: this.bytesRead,
       bytesWritten: this.bytesWritten,
-      fops: Object.fromEntries(
-        [...this.fops].map(([fop, entry]) => [
-          fop,
-          { ...entry, average: entry.total / entry.calls },
-        ]),
-      ),
-      reads: Object.fromEntries(this.reads),
-      writes: Object.fromEntries(this.writes),
+      blocks: sizes.map(size => ({
+        size,
+        reads: this.reads.get(size) ?? 0,
+        writes: this.writes.get(size) ?? 0,
+      })),
+      fops: [...this.fops].map(([fop, { calls, failures, total, min, max }]) => ({
+        name: fop.replace(/^(read|write)v$/, '$1').toUpperCase(),
+        calls,
+        failures,
+        averageNs: Math.round((total / calls) * 1000),
+        minNs: Math.round(min * 1000),
+        maxNs: Math.round(max * 1000),
+      })),
     }
   }
 }
 
 function count(sizes: Map<number, number>, bytes: number): void {
-  const size = bytes === 0 ? 0 : 2 ** Math.floor(Math.log2(bytes))
+  if (bytes === 0) return
+  const size = 2 ** Math.floor(Math.log2(bytes))
   sizes.set(size, (sizes.get(size) ?? 0) + 1)
 }
