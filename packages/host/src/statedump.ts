@@ -20,19 +20,22 @@ export function writeStatedumpText(
   options: { directory: string; name: string },
 ): string {
   mkdirSync(options.directory, { recursive: true, mode: 0o755 })
-  const { sec } = env.clock.wall()
+  const { sec, nsec } = env.clock.wall()
+  const iso = new Date(sec * 1000 + nsec / 1e6).toISOString()
+  const time = iso.replace('T', ' ').replace('Z', '000 +0000')
   const path = join(
     options.directory,
     `${options.name.replaceAll('/', '-').replace(/^-/, '')}.${process.pid}.dump.${sec}`,
   )
   // The name is predictable and the directory may be /tmp: never write through an existing link.
   rmSync(path, { force: true })
-  writeFileSync(path, text, { mode: 0o600, flag: 'wx' })
+  const framed = `DUMP-START-TIME: ${time}\n${text}\nDUMP-END-TIME: ${time}\n`
+  writeFileSync(path, framed, { mode: 0o600, flag: 'wx' })
   return path
 }
 
 export function dumpText(graph: Graph | undefined): string {
-  const lines: string[] = ['DUMP-START']
+  const lines: string[] = []
   const section = (title: string, values: Readonly<Record<string, unknown>>): void => {
     lines.push('', `[${title}]`)
     for (const [key, value] of Object.entries(values)) {
@@ -45,6 +48,5 @@ export function dumpText(graph: Graph | undefined): string {
     for (const { name, type, xlator } of graph.xlators())
       section(`${type}.${name}`, xlator.dump?.() ?? {})
   }
-  lines.push('', 'DUMP-END', '')
-  return lines.join('\n')
+  return `${lines.join('\n')}\n`
 }

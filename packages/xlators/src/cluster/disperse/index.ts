@@ -279,7 +279,12 @@ class Disperse implements HealingXlator {
 
   dump(): Readonly<Record<string, unknown>> {
     const set = this.#set
+    const up = set.children.map((_, i) => Number(set.isUp(i)))
     return {
+      // GlusterFS's keys. The last digit of the mask is the first child.
+      nodes: up.length,
+      childs_up: up.filter(Boolean).length,
+      childs_up_mask: up.toReversed().join(''),
       subvolumes: set.children.map((child, i) => `${child.name} ${set.isUp(i) ? 'up' : 'down'}`),
       redundancy: set.redundancy,
       hasQuorum: set.hasQuorum(set.up),

@@ -505,7 +505,15 @@ class Replicate implements HealingXlator {
     const set = this.#set
     return {
       subvolumes: set.children.map((child, i) => `${child.name} ${set.isUp(i) ? 'up' : 'down'}`),
-      pendingKeys: set.pendingKeys,
+      child_count: set.children.length,
+      // GlusterFS's keys. Its scripts read the line before the first mention of a pending key.
+      ...Object.fromEntries(
+        set.children.flatMap((_, i) => [
+          [`child_up[${i}]`, Number(set.isUp(i))],
+          [`pending_key[${i}]`, set.pendingKeys[i]],
+        ]),
+      ),
+      up: Number(set.hasQuorum(set.up)),
       arbiter: set.arbiter,
       quorum: set.quorum,
       hasQuorum: set.hasQuorum(set.up),

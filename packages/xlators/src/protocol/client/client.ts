@@ -111,6 +111,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     release: fd => releaseRemote(link, fd),
 
     dump: () => ({
+      connected: Number(peer.ready),
       address: peer.rpc.address,
       ready: peer.ready,
       outstanding: peer.rpc.outstanding,
