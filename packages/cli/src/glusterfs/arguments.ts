@@ -255,7 +255,6 @@ function normalise(words: readonly string[]): string[] {
 /** Flags that promise a behaviour which is missing here. They are accepted with a warning. */
 const UNSUPPORTED = [
   'worm',
-  'aux-gfid-mount',
   'thin-client',
   'dump-fuse',
   'volume-name',
@@ -312,6 +311,7 @@ function bridgeOptions(values: Values): BridgeOptions {
     kernelWritebackCache: optional(values['kernel-writeback-cache']),
     useReaddirp: optional(values['use-readdirp']),
     acl: values.acl,
+    auxGfidMount: values['aux-gfid-mount'],
     selinux: values.selinux,
     capability: values.capability,
     gidTimeout: numberOf('gid-timeout', values['gid-timeout']),

@@ -20,6 +20,7 @@ import { raiseReadAhead } from './read-ahead.ts'
 import { Request } from './request.ts'
 import { negotiate } from './session.ts'
 import { BridgeState } from './state.ts'
+import { FIRST_VIRTUAL_NODEID, VirtualNodes } from './virtual-nodes.ts'
 
 /** How long a change of graph waits for requests that are in progress, and how often it looks. */
 const QUIET_MS = 10_000
@@ -44,6 +45,7 @@ export interface BridgeStatus {
 
 export class FuseBridge {
   readonly #state: BridgeState
+  readonly #virtual: VirtualNodes
   readonly #linger: Linger
   #tenure: Tenure
   /** Requests that have gone over to another graph, by their number: those that wait for a lock. */
@@ -68,6 +70,8 @@ export class FuseBridge {
       env: { ...env, log: env.log.child('fuse') },
       options: completeOptions(options.options ?? {}),
     })
+    this.#virtual = new VirtualNodes(this.#state)
+    this.#state.virtualLookup = (request, name) => this.#virtual.lookupInRoot(request, name)
     this.#tenure = { graph, running: 0, whenIdle: undefined }
     this.ready = new Promise(resolve => {
       this.#markReady = resolve
@@ -188,7 +192,10 @@ export class FuseBridge {
     }
     const tenure = this.#tenure
     if (CHANGING.has(request.opcode)) this.#state.changes += 1
-    const running = handler(this.#state, request)
+    const running =
+      request.nodeid >= FIRST_VIRTUAL_NODEID && this.#virtual.serves(request)
+        ? this.#virtual.handle(request)
+        : handler(this.#state, request)
     if (running === undefined) return
     tenure.running += 1
     running.then(

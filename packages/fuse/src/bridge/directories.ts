@@ -24,6 +24,7 @@ import {
   RELEASE_IN,
 } from '../protocol/table.ts'
 import { DirectoryStream, type PieceSource } from './directory-stream.ts'
+import { DIRENT_BYTES, padded } from './dirent-layout.ts'
 import type { OpenFile } from './files.ts'
 import type { Request } from './request.ts'
 import type { BridgeState } from './state.ts'
@@ -79,8 +80,6 @@ export async function readdirplus(state: BridgeState, request: Request): Promise
 
 /** Replies of listings are put together here: the graph answers, then all is synchronous. */
 const listing = Buffer.allocUnsafeSlow(MAX_REQUEST_BYTES)
-/** `struct fuse_dirent` before its name. */
-const DIRENT_BYTES = 24
 
 async function list(state: BridgeState, request: Request, plus: boolean): Promise<void> {
   const { fh, offset, size } = request.take(READDIR_IN)
@@ -142,10 +141,6 @@ function writeDirent(state: BridgeState, entry: Dirent, at: number, limit: numbe
   listing.writeUInt32LE(length, at + 16)
   listing.writeUInt32LE(entry.type, at + 20)
   return end
-}
-
-function padded(length: number): number {
-  return (length + 7) & ~7
 }
 
 /** An entry with its attributes; one whose attributes are not known is looked up by the kernel. */

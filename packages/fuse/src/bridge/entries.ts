@@ -75,6 +75,8 @@ export async function lookup(state: BridgeState, request: Request): Promise<void
   }
   if (reply.ok) {
     state.entryReply(request, loc, reply.stat, false)
+  } else if (parent.isRoot && state.virtualLookup(request, name)) {
+    return
   } else if (reply.errno === Errno.ENOENT && state.options.negativeTimeout > 0) {
     negativeReply(state, request)
   } else {

@@ -37,10 +37,11 @@ export interface Node {
 export class NodeTable {
   readonly #byId = new Map<number, Node>()
   readonly #byGfid = new Map<Gfid, Node>()
+  readonly #aliases = new Map<Gfid, Node>()
   #next = ROOT_NODEID + 1
 
   constructor(root: Inode) {
-    this.#add(ROOT_NODEID, ROOT_GFID, root)
+    this.#add(ROOT_NODEID, ROOT_GFID, root, this.#byGfid)
   }
 
   get root(): Node {
@@ -61,9 +62,21 @@ export class NodeTable {
 
   /** The node of a linked inode, told to the kernel once more. */
   tell(inode: Inode, stat: Iatt): Node {
+    return this.#tell(inode, stat, this.#byGfid)
+  }
+
+  /**
+   * A second node of a directory, for `/.gfid`. The kernel allows a directory one name only, and
+   * would move the first node away from its real path.
+   */
+  tellAlias(inode: Inode, stat: Iatt): Node {
+    return this.#tell(inode, stat, this.#aliases)
+  }
+
+  #tell(inode: Inode, stat: Iatt, index: Map<Gfid, Node>): Node {
     assert(inode.linked, 'a node needs an identity')
-    let node = this.#byGfid.get(inode.gfid)
-    if (node === undefined) node = this.#add(this.#next++, inode.gfid, inode)
+    let node = index.get(inode.gfid)
+    if (node === undefined) node = this.#add(this.#next++, inode.gfid, inode, index)
     else if (node.inode !== inode) this.rebind(node, inode)
     node.mode = stat.mode
     node.uid = stat.uid
@@ -92,14 +105,15 @@ export class NodeTable {
     node.inode.table.forget(node.inode, count)
     if (node.lookups > 0) return
     this.#byId.delete(id)
-    this.#byGfid.delete(node.gfid)
+    if (this.#byGfid.get(node.gfid) === node) this.#byGfid.delete(node.gfid)
+    else this.#aliases.delete(node.gfid)
   }
 
   *[Symbol.iterator](): IterableIterator<Node> {
     yield* this.#byId.values()
   }
 
-  #add(id: number, gfid: Gfid, inode: Inode): Node {
+  #add(id: number, gfid: Gfid, inode: Inode, index: Map<Gfid, Node>): Node {
     const node: Node = {
       id,
       gfid,
@@ -115,7 +129,7 @@ export class NodeTable {
       madeUntil: 0,
     }
     this.#byId.set(id, node)
-    this.#byGfid.set(gfid, node)
+    index.set(gfid, node)
     return node
   }
 }

@@ -19,6 +19,8 @@ export interface BridgeOptions {
   readonly useReaddirp?: boolean
   /** POSIX access control lists. */
   readonly acl?: boolean
+  /** `/.gfid/GFID` names the file or directory with that gfid. */
+  readonly auxGfidMount?: boolean
   readonly selinux?: boolean
   readonly capability?: boolean
   /** Seconds for which the groups of a process are remembered; 0: never. */
@@ -53,6 +55,7 @@ const DEFAULTS: FullBridgeOptions = {
   kernelWritebackCache: false,
   useReaddirp: true,
   acl: false,
+  auxGfidMount: false,
   selinux: false,
   capability: false,
   gidTimeout: 300,

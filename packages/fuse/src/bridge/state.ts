@@ -82,6 +82,8 @@ export class BridgeState {
   moved: Promise<void> = Promise.resolve()
   /** The graph is not the one that the kernel's names were looked up in. */
   switched = false
+  /** Replies for `/.meta` or `/.gfid` after the volume has failed the lookup; false for other names. */
+  virtualLookup: (request: Request, name: string) => boolean = () => false
   /** Undefined before INIT. */
   session: Session | undefined
 
