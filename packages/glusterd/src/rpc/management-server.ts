@@ -7,7 +7,13 @@ import { isIPv6 } from 'node:net'
 import { type Address, Dict, type Env, Errno } from '@ashlar/core'
 import { openFilesMax } from '@ashlar/sys'
 import { type IncomingCall, RpcServer, type ServerConnection } from '@ashlar/transport'
-import { AcceptStatus, callbackProgram, handshakeProgram, portmapProgram } from '@ashlar/wire'
+import {
+  AcceptStatus,
+  callbackProgram,
+  cliProgram,
+  handshakeProgram,
+  portmapProgram,
+} from '@ashlar/wire'
 import type { Portmap } from '../bricks/portmap.ts'
 import { isLocalAddress } from '../pool/hosts.ts'
 import type { PeerLinks } from '../pool/peer-links.ts'
@@ -16,6 +22,7 @@ import type { LocalState } from '../store/local-state.ts'
 import type { Brick } from '../volume/volume.ts'
 import { withRemotePorts } from './relocated.ts'
 import { findVolfile, VOLFILE_ID_BYTES_MAX } from './volfile-id.ts'
+import { handleVolumeQuery } from './volume-queries.ts'
 
 const { GETSPEC, EVENT_NOTIFY, GET_VOLUME_INFO, GET_SNAPSHOT_INFO, PING, SET_LK_VER } =
   handshakeProgram.procedures
@@ -49,6 +56,7 @@ export class ManagementServer {
       programs: [
         { program: handshakeProgram, handle: call => this.#handshake(call) },
         { program: portmapProgram, handle: call => this.#portmap(call) },
+        { program: cliProgram, handle: call => handleVolumeQuery(parts.state, call) },
       ],
       disconnected: connection => parts.portmap.drop(connection),
       recordBytesMax: RECORD_BYTES_MAX,
@@ -113,7 +121,8 @@ export class ManagementServer {
     const { remote } = call.connection
     const member = 'host' in remote && links.isMemberAddress(remote.host)
     const spec = findVolfile(state, key, member || isLocal(call.connection))
-    if (spec === undefined) {
+    // A client gets no volfile of a stopped volume, so that its mount fails without a timeout.
+    if (spec === undefined || (!spec.internal && spec.volume.status !== 'started')) {
       this.#parts.env.log.warning('no volfile for this id', { id: key })
       return refuse(Errno.ENOENT)
     }

@@ -61,10 +61,9 @@ export function findVolfile(
   )
 }
 
-/** `VOL`, `VOL.tcp`, `VOL/subdirectory`: only of a volume that is started. */
+/** `VOL`, `VOL.tcp`, `VOL/subdirectory`. */
 function clientVolfile(state: LocalState, key: string, prefix: string): FoundVolfile | undefined {
   const name = (key.split('/')[0] as string).replace(/\.(tcp|rdma)$/, '')
-  if (state.volume(name)?.status !== 'started') return undefined
   return published(state, name, `${prefix}${name}.tcp-fuse.vol`, 'client')
 }
 

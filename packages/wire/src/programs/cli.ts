@@ -18,6 +18,9 @@ function special<Q, R>(num: number, name: string, q: Codec<Q>, r: Codec<R>): Pro
   return { num, name, request: q, reply: r }
 }
 
+/** `flags` of GET_VOLUME: the volume `volname`, or the one after it (the first, without a name). */
+export const GetVolume = { NAMED: 2, NEXT: 3 } as const
+
 /** Names as GLUSTER_CLI_* in rpc/rpc-lib/src/protocol-common.h. */
 export const cliProgram = defineProgram(
   { number: 1_238_463, version: 2, name: 'GlusterD svc cli' },
