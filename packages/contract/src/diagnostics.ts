@@ -1,4 +1,135 @@
-/** Requests and replies of the diagnostic commands. */
+/** Requests and replies of the diagnostic commands: logs, profile, top, statedumps and locks. */
 
-/** The name of a diagnostic command. */
-export type DiagnosticCommand = 'log' | 'profile' | 'top' | 'statedump' | 'clear-locks'
+import { z } from 'zod'
+
+const PATH_BYTES_MAX = 4095
+/** Files in one list of `volume top`. */
+export const TOP_FILES_MAX = 100
+/** Limits of the throughput test of `volume top`, for one block and for all blocks together. */
+export const TEST_BLOCK_BYTES_MAX = 128 * 1024 ** 2
+export const TEST_BYTES_MAX = 1024 ** 3
+
+const absolutePath = z
+  .string()
+  .max(PATH_BYTES_MAX)
+  .regex(/^\/\P{Cc}*$/u, 'must be an absolute path without control characters')
+
+/** `HOST:/PATH` of one brick. Without it, a request is for every brick of the volume. */
+export const brickChoice = z.object({ brick: z.string().optional() })
+
+/** A result for each brick that replied, in the volume's order. The warnings name the others. */
+export interface BrickResults<T> {
+  volume: string
+  bricks: ({ host: string; path: string } & T)[]
+  warnings?: string[]
+}
+
+/** The schema of `BrickResults`. */
+export function brickResults<S extends z.ZodRawShape>(result: z.ZodObject<S>) {
+  return z.object({
+    volume: z.string(),
+    bricks: z.array(z.object({ host: z.string(), path: z.string(), ...result.shape })),
+    warnings: z.array(z.string()).optional(),
+  })
+}
+
+/** A log file, rotated log file or statedump, on the brick's server. */
+export const fileResult = z.object({ file: z.string() })
+export type FileResult = z.infer<typeof fileResult>
+
+export const emptyResult = z.object({})
+
+export const logFileRequest = brickChoice.extend({ path: absolutePath })
+
+export const profileSwitch = z.object({ enabled: z.boolean() })
+
+/** The fops and the data transfers of one brick over a period. */
+export const profilePeriod = z.object({
+  seconds: z.number(),
+  bytesRead: z.number(),
+  bytesWritten: z.number(),
+  /** By size in bytes, rounded down to a power of two. */
+  blocks: z.array(z.object({ size: z.number(), reads: z.number(), writes: z.number() })),
+  fops: z.array(
+    z.object({
+      name: z.string(),
+      calls: z.number(),
+      failures: z.number(),
+      averageNs: z.number(),
+      minNs: z.number(),
+      maxNs: z.number(),
+    }),
+  ),
+})
+export type ProfilePeriod = z.infer<typeof profilePeriod>
+
+export const profileResult = z.object({
+  cumulative: profilePeriod,
+  interval: profilePeriod,
+  /** Counts from 0. */
+  intervalNumber: z.number().int(),
+})
+export type ProfileResult = z.infer<typeof profileResult>
+
+export const topList = z.enum([
+  'open',
+  'read',
+  'write',
+  'opendir',
+  'readdir',
+  'read-perf',
+  'write-perf',
+])
+export type TopList = z.infer<typeof topList>
+
+export const topQuery = brickChoice.extend({
+  list: topList,
+  limit: z.coerce.number().int().min(0).max(TOP_FILES_MAX).default(TOP_FILES_MAX),
+})
+
+export const topResult = z.object({
+  /** `value` is a number of calls, or MB/s in the two `-perf` lists. Times are ISO 8601. */
+  files: z.array(z.object({ path: z.string(), value: z.number(), time: z.string().optional() })),
+  openFds: z.number(),
+  openFdsMax: z.number(),
+  openFdsMaxTime: z.string().nullable(),
+})
+export type TopResult = z.infer<typeof topResult>
+
+export const throughputTest = z.object({
+  direction: z.enum(['read', 'write']),
+  blockSize: z.number().int().min(1).max(TEST_BLOCK_BYTES_MAX),
+  count: z.number().int().min(1),
+})
+export type ThroughputTest = z.infer<typeof throughputTest>
+
+export const throughputResult = z.object({ megabytesPerSecond: z.number(), seconds: z.number() })
+export type ThroughputResult = z.infer<typeof throughputResult>
+
+export const clearLocksRequest = z.object({
+  /** From the root of the volume. */
+  path: z.string().min(1).max(PATH_BYTES_MAX),
+  kind: z.enum(['blocked', 'granted', 'all']),
+  type: z.enum(['inode', 'entry', 'posix']),
+  /** `WHENCE,START-LENGTH` of an inode or posix lock, or the name of an entry lock. */
+  only: z.string().min(1).max(255).optional(),
+})
+export type ClearLocksRequest = z.infer<typeof clearLocksRequest>
+
+/** The locks that a brick has removed. */
+export const clearedLocks = z.object({ blocked: z.number(), granted: z.number() })
+export type ClearedLocks = z.infer<typeof clearedLocks>
+
+export const stateFileRequest = z.object({
+  /** Default: the run directory. */
+  directory: absolutePath.optional(),
+  /** Default: `glusterd_state_DATE_TIME`. */
+  name: z
+    .string()
+    .regex(/^[^/\p{Cc}]{1,255}$/u, 'must be a file name without a slash')
+    .optional(),
+  content: z.enum(['summary', 'detail', 'volumeoptions']).default('summary'),
+})
+export type StateFileRequest = z.infer<typeof stateFileRequest>
+
+export const stateFileResult = fileResult.extend({ warnings: z.array(z.string()).optional() })

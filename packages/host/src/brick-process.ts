@@ -16,6 +16,7 @@ import {
 } from '@ashlar/xlators'
 import { listenForControl } from './control-socket.ts'
 import { claimBrickDirectory } from './brick-claim.ts'
+import { BrickDiagnostics } from './brick-diagnostics.ts'
 import { GraphHost } from './graph-host.ts'
 import { processInfo } from './process-environment.ts'
 import { dumpText } from './statedump.ts'
@@ -45,6 +46,7 @@ export class BrickProcess {
   readonly #host: GraphHost
   readonly #source: VolfileSource
   readonly #control: RpcServer
+  readonly #diagnostics: BrickDiagnostics
   #stopped = false
   #sealTimer: Timer | undefined
   /** Ends our claim to the brick's directory. */
@@ -78,6 +80,7 @@ export class BrickProcess {
             connected: () => this.#register(),
           })
         : new FileVolfileSource(options.volfile)
+    this.#diagnostics = new BrickDiagnostics(env, options.brickName, this)
     this.#control = new RpcServer({
       env,
       programs: [{ program: brickProgram, handle: call => this.#operate(call as BrickCall) }],
@@ -93,6 +96,7 @@ export class BrickProcess {
       this.#source.start({
         volfile: text => {
           this.#host.apply(text).then(() => {
+            this.#diagnostics.followLogFile()
             this.#register()
             resolve()
           }, reject)
@@ -164,7 +168,17 @@ export class BrickProcess {
 
   #operate(call: BrickCall): void {
     const { procedures } = brickProgram
+    if (call.row === procedures.XLATOR_INFO) {
+      void this.#diagnostics.handle(call.args.input).then(reply => call.reply(reply))
+      return
+    }
     if (call.row === procedures.TERMINATE) {
+      const { name } = call.args
+      if (name !== '' && name !== this.#options.brickName) {
+        const errstr = `this process serves ${this.#options.brickName}, not ${name}`
+        call.reply({ ret: -1, errno: Errno.ENOENT, output: new Dict(), errstr })
+        return
+      }
       call.reply({ ret: 0, errno: 0, output: new Dict(), errstr: '' })
       this.#exit()
       return
@@ -237,6 +251,6 @@ export class BrickProcess {
 
 interface BrickCall {
   readonly row: { readonly name: string }
-  readonly args: { readonly input: Dict | undefined }
+  readonly args: { readonly name: string; readonly input: Dict | undefined }
   reply(value: unknown): void
 }

@@ -4,6 +4,7 @@
  * ends cleanly. Bricks and mounts are this with different volfiles.
  */
 
+export * from './brick-diagnostics.ts'
 export * from './brick-process.ts'
 export * from './daemonize.ts'
 export * from './definitions.ts'
@@ -13,6 +14,7 @@ export * from './heal-process.ts'
 export * from './heal-session.ts'
 export * from './heal-view.ts'
 export * from './heal-volume.ts'
+export * from './log-file.ts'
 export * from './mount-process.ts'
 export * from './pid-file.ts'
 export * from './process-environment.ts'

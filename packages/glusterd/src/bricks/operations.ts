@@ -19,6 +19,7 @@ export interface ProcessAnswer {
 export type ProcessOperation =
   | 'TERMINATE'
   | 'STATUS'
+  | 'XLATOR_INFO'
   | 'XLATOR_OP'
   | 'NODE_STATUS'
   | 'SVC_ATTACH'

@@ -1,6 +1,213 @@
 /** HTTP routes of the diagnostic commands. */
 
+import {
+  brickChoice,
+  brickResults,
+  clearedLocks,
+  clearLocksRequest,
+  emptyResult,
+  fileResult,
+  logFileRequest,
+  profileResult,
+  profileSwitch,
+  stateFileRequest,
+  stateFileResult,
+  throughputResult,
+  throughputTest,
+  topQuery,
+  topResult,
+  volumeView,
+} from '@ashlar/contract'
+import { z } from 'zod'
+import { failures } from '../api/failures.ts'
 import type { Api } from '../api/routes.ts'
 import type { CommandContext } from '../command-context.ts'
+import { DiagnosticCommands } from './commands.ts'
+import { writeStateFile } from './state-file.ts'
 
-export function diagnosticRoutes(_api: Api, _context: CommandContext): void {}
+const named = z.object({ name: z.string() })
+const tags = ['diagnostics']
+
+export function diagnosticRoutes(api: Api, context: CommandContext): void {
+  const commands = new DiagnosticCommands(context)
+  logRoutes(api, commands)
+  profileRoutes(api, commands)
+  topRoutes(api, commands)
+  lockAndDumpRoutes(api, commands)
+  api.post(
+    '/server/state-files',
+    {
+      schema: {
+        tags,
+        summary: 'Writes the state of the pool to a file on this server.',
+        body: stateFileRequest,
+        response: { 200: stateFileResult, ...failures },
+      },
+    },
+    ({ body }) => writeStateFile(context, body),
+  )
+}
+
+function logRoutes(api: Api, commands: DiagnosticCommands): void {
+  api.get(
+    '/volumes/:name/logs',
+    {
+      schema: {
+        tags,
+        summary: 'The log file of each brick.',
+        params: named,
+        querystring: brickChoice,
+        response: { 200: brickResults(fileResult), ...failures },
+      },
+    },
+    ({ params, query }) => commands.locateLogs(params.name, query.brick),
+  )
+  api.patch(
+    '/volumes/:name/logs',
+    {
+      schema: {
+        tags,
+        summary: 'Moves the logs of bricks to another file or directory, also after restarts.',
+        params: named,
+        body: logFileRequest,
+        response: { 200: brickResults(fileResult), ...failures },
+      },
+    },
+    ({ params, body }) => commands.setLogFile(params.name, body.path, body.brick),
+  )
+  api.post(
+    '/volumes/:name/logs/rotate',
+    {
+      schema: {
+        tags,
+        summary: 'Renames the logs of bricks and starts new ones. Returns the renamed files.',
+        params: named,
+        body: brickChoice.default({}),
+        response: { 200: brickResults(fileResult), ...failures },
+      },
+    },
+    ({ params, body }) => commands.rotateLogs(params.name, body.brick),
+  )
+}
+
+function profileRoutes(api: Api, commands: DiagnosticCommands): void {
+  api.patch(
+    '/volumes/:name/profile',
+    {
+      schema: {
+        tags,
+        summary: 'Starts or stops profiling.',
+        params: named,
+        body: profileSwitch,
+        response: { 200: volumeView, ...failures },
+      },
+    },
+    ({ params, body }) => commands.switchProfile(params.name, body.enabled),
+  )
+  api.get(
+    '/volumes/:name/profile',
+    {
+      schema: {
+        tags,
+        summary: 'The fop statistics of each brick. The current interval continues.',
+        params: named,
+        response: { 200: brickResults(profileResult), ...failures },
+      },
+    },
+    ({ params }) => commands.profile(params.name, false),
+  )
+  api.post(
+    '/volumes/:name/profile/intervals',
+    {
+      schema: {
+        tags,
+        summary: 'Returns the fop statistics of each brick, and begins a new interval.',
+        params: named,
+        response: { 200: brickResults(profileResult), ...failures },
+      },
+    },
+    ({ params }) => commands.profile(params.name, true),
+  )
+  api.delete(
+    '/volumes/:name/profile',
+    {
+      schema: {
+        tags,
+        summary: 'Resets the fop statistics.',
+        params: named,
+        response: { 200: brickResults(emptyResult), ...failures },
+      },
+    },
+    ({ params }) => commands.clearProfile(params.name),
+  )
+}
+
+function topRoutes(api: Api, commands: DiagnosticCommands): void {
+  api.get(
+    '/volumes/:name/top',
+    {
+      schema: {
+        tags,
+        summary: 'The busiest files of each brick.',
+        params: named,
+        querystring: topQuery,
+        response: { 200: brickResults(topResult), ...failures },
+      },
+    },
+    ({ params, query }) => commands.top(params.name, query.list, query.limit, query.brick),
+  )
+  api.delete(
+    '/volumes/:name/top',
+    {
+      schema: {
+        tags,
+        summary: 'Resets the lists of the busiest files.',
+        params: named,
+        querystring: brickChoice,
+        response: { 200: brickResults(emptyResult), ...failures },
+      },
+    },
+    ({ params, query }) => commands.clearTop(params.name, query.brick),
+  )
+  api.post(
+    '/volumes/:name/top/throughput',
+    {
+      schema: {
+        tags,
+        summary: 'Measures the throughput of each brick with a temporary file.',
+        params: named,
+        body: throughputTest.extend(brickChoice.shape),
+        response: { 200: brickResults(throughputResult), ...failures },
+      },
+    },
+    ({ params, body: { brick, ...test } }) => commands.testThroughput(params.name, test, brick),
+  )
+}
+
+function lockAndDumpRoutes(api: Api, commands: DiagnosticCommands): void {
+  api.post(
+    '/volumes/:name/statedumps',
+    {
+      schema: {
+        tags,
+        summary: 'Writes a statedump of each brick, on its server.',
+        params: named,
+        response: { 200: brickResults(fileResult), ...failures },
+      },
+    },
+    ({ params }) => commands.statedump(params.name),
+  )
+  api.post(
+    '/volumes/:name/clear-locks',
+    {
+      schema: {
+        tags,
+        summary: 'Removes locks of a file or directory on all bricks that have it.',
+        params: named,
+        body: clearLocksRequest,
+        response: { 200: brickResults(clearedLocks), ...failures },
+      },
+    },
+    ({ params, body }) => commands.clearLocks(params.name, body),
+  )
+}

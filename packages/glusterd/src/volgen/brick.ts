@@ -4,7 +4,7 @@
 
 import { isArbiter, type Brick, type Volume } from '../volume/volume.ts'
 import { GraphDraft, type NodeDraft } from './draft.ts'
-import { setIoStats } from './io-stats.ts'
+import { setBrickLogFile, setIoStats } from './io-stats.ts'
 import { isOn } from './switches.ts'
 import { setTls } from './tls.ts'
 
@@ -76,6 +76,7 @@ export function brickVolfile(volume: Volume, index: number, place: BrickPlace): 
     .set('unique-id', brick.path)
     .set('volume-id', volume.id)
   setIoStats(stats, 'brick', options)
+  setBrickLogFile(stats, options, brick)
   setServer(graph.over('protocol/server', `${name}-server`), volume, brick.path)
   graph.applyTable(options)
   return graph.print()

@@ -3,6 +3,9 @@
  * number of threads have one key for bricks and one for clients.
  */
 
+import { LOG_FILE_OPTION } from '@ashlar/host'
+import { chosenLogFile } from '../diagnostics/log-options.ts'
+import type { Brick } from '../volume/volume.ts'
 import type { NodeDraft } from './draft.ts'
 
 /** [key after `diagnostics.SIDE-`, default] in the order in which they are written. */
@@ -26,4 +29,15 @@ export function setIoStats(
     if (value !== undefined) node.set(name, value)
   }
   node.set('threads', options.get(`config.${side}-threads`) ?? '16')
+}
+
+/** Names the log file that `volume log filename` has chosen for the brick, if any. */
+export function setBrickLogFile(
+  node: NodeDraft,
+  options: ReadonlyMap<string, string>,
+  brick: Brick,
+): void {
+  const file = chosenLogFile(options, brick)
+  if (file === undefined) return
+  node.set(LOG_FILE_OPTION, encodeURIComponent(file.toWellFormed()).replaceAll('%2F', '/'))
 }

@@ -1,0 +1,158 @@
+/**
+ * A brick's part of the diagnostic commands. glusterd sends a request as JSON under the key
+ * `ashlar.request` of the brick operation XLATOR_INFO, and the result returns under `ashlar.result`.
+ */
+
+import {
+  Dict,
+  entryLoc,
+  type Env,
+  Errno,
+  errnoText,
+  type Failure,
+  type Graph,
+  inodeLoc,
+  ROOT_CTX,
+} from '@ashlar/core'
+import { type IoStats, ioStatsOf, type TopListName } from '@ashlar/xlators'
+import { type LogFile, logFiles } from './log-file.ts'
+import { writeStatedump } from './statedump.ts'
+
+export const DIAGNOSTIC_REQUEST_KEY = 'ashlar.request'
+export const DIAGNOSTIC_RESULT_KEY = 'ashlar.result'
+/** The option of a brick's io-stats that overrides `--log-file`. Its value is percent-encoded. */
+export const LOG_FILE_OPTION = 'brick-log-file'
+
+export type BrickDiagnostic =
+  | { readonly kind: 'locate-log' | 'rotate-log' | 'clear-profile' | 'clear-top' }
+  | { readonly kind: 'profile'; readonly advance: boolean }
+  | { readonly kind: 'top'; readonly list: TopListName; readonly limit: number }
+  /** `directory` applies unless server.statedump-path is set. */
+  | { readonly kind: 'statedump'; readonly directory: string }
+  /** The result is null if the brick does not have the file. */
+  | { readonly kind: 'clear-locks'; readonly names: readonly string[]; readonly xattr: string }
+
+interface DiagnosedBrick {
+  readonly graph: Graph | undefined
+  readonly statedumpDirectory: string | undefined
+}
+
+interface OperationReply {
+  readonly ret: number
+  readonly errno: number
+  readonly output: Dict
+  readonly errstr: string
+}
+
+export class BrickDiagnostics {
+  readonly #env: Env
+  readonly #name: string
+  readonly #brick: DiagnosedBrick
+
+  constructor(env: Env, name: string, brick: DiagnosedBrick) {
+    this.#env = env
+    this.#name = name
+    this.#brick = brick
+  }
+
+  /** Moves the log to the file that the volfile names. The old file stays in use if that fails. */
+  followLogFile(): void {
+    const { log } = this.#env
+    const file = logFiles.get(log)
+    if (file === undefined) return
+    const stats = this.#brick.graph?.volfile.nodes.find(node => node.type === 'debug/io-stats')
+    const option = stats?.options.get(LOG_FILE_OPTION)
+    try {
+      const path = option === undefined ? file.initialPath : decodeURIComponent(option)
+      const previous = file.path
+      if (path === previous) return
+      log.info('the log moves to another file', { path })
+      file.reopen(path)
+      log.info('the log continues from another file', { previous })
+    } catch (error) {
+      log.error('the log cannot be moved', { reason: (error as Error).message })
+    }
+  }
+
+  /** Never rejects: a failure is in the reply. */
+  async handle(input: Dict | undefined): Promise<OperationReply> {
+    const output = new Dict()
+    try {
+      const request = JSON.parse(input?.getString(DIAGNOSTIC_REQUEST_KEY) ?? '{}')
+      output.setString(DIAGNOSTIC_RESULT_KEY, JSON.stringify(await this.#run(request)))
+      return { ret: 0, errno: 0, output, errstr: '' }
+    } catch (error) {
+      return { ret: -1, errno: Errno.EINVAL, output, errstr: (error as Error).message }
+    }
+  }
+
+  async #run(request: BrickDiagnostic): Promise<object | null> {
+    switch (request.kind) {
+      case 'locate-log':
+        return { file: this.#logFile.path }
+      case 'rotate-log': {
+        const file = this.#logFile.rotate(this.#env.clock.wall().sec)
+        this.#env.log.info('the log is rotated', { previous: file })
+        return { file }
+      }
+      case 'profile':
+        return this.#stats.profile(request.advance)
+      case 'clear-profile':
+        this.#stats.clearProfile()
+        return {}
+      case 'top':
+        return await this.#stats.top(request.list, request.limit)
+      case 'clear-top':
+        this.#stats.clearTop()
+        return {}
+      case 'statedump': {
+        const directory = this.#brick.statedumpDirectory ?? request.directory
+        return { file: writeStatedump(this.#env, this.#graph, { directory, name: this.#name }) }
+      }
+      case 'clear-locks':
+        return await this.#clearLocks(request.names, request.xattr)
+      default:
+        throw new Error('the brick does not know this request')
+    }
+  }
+
+  /** Resolves the path on the brick itself, so that the locks cannot block the request. */
+  async #clearLocks(names: readonly string[], xattr: string): Promise<object | null> {
+    const { inodes, top } = this.#graph
+    let inode = inodes.root
+    for (const name of names) {
+      const found = await top.lookup(ROOT_CTX, { loc: entryLoc(inode, name, inodes.create()) })
+      if (!found.ok) return absent(found)
+      inode = inodes.obtain(found.stat.gfid)
+    }
+    const reply = await top.getxattr(ROOT_CTX, { loc: inodeLoc(inode), name: xattr })
+    if (!reply.ok) throw new Error(errnoText(reply.errno))
+    const summary = reply.dict.getString(xattr) ?? ''
+    const [, blocked = 0, granted = 0] =
+      /blocked locks=(\d+) granted locks=(\d+)$/.exec(summary) ?? []
+    this.#env.log.warning('clear-locks', { path: `/${names.join('/')}`, xattr, summary })
+    return { blocked: Number(blocked), granted: Number(granted) }
+  }
+
+  get #graph(): Graph {
+    return required(this.#brick.graph, 'the brick has no volfile yet')
+  }
+
+  get #stats(): IoStats {
+    return required(ioStatsOf(this.#graph), 'the brick has no io-stats translator')
+  }
+
+  get #logFile(): LogFile {
+    return required(logFiles.get(this.#env.log), 'the brick logs to standard error')
+  }
+}
+
+function absent({ errno }: Failure): null {
+  if (errno === Errno.ENOENT || errno === Errno.ENOTDIR || errno === Errno.ESTALE) return null
+  throw new Error(errnoText(errno))
+}
+
+function required<T>(value: T | undefined, problem: string): T {
+  if (value === undefined) throw new Error(problem)
+  return value
+}
