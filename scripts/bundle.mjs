@@ -18,6 +18,7 @@ const PROGRAMS = [
   'gluster',
   'glusterd',
   'glfsheal',
+  'gf-attach/main',
   'glusterfs/main',
   'glusterfs/mount-helper',
 ]

@@ -35,7 +35,7 @@ export interface ApiClient {
 }
 
 /** GlusterFS's CLI waits two minutes. */
-const TIMEOUT_MS = 120_000
+export const TIMEOUT_MS = 120_000
 const SOCKET_NAME = 'glusterd-api.sock'
 const RUN_DIRECTORY = '/var/run/gluster'
 

@@ -9,6 +9,8 @@ export interface GlobalOptions {
   readonly script: boolean
   /** Unix socket of glusterd's API; undefined: the default. */
   readonly socket: string | undefined
+  /** The server whose volumes `volume info` and `volume list` show. */
+  readonly remoteHost?: string
   /** Checks of bricks are skipped, as with `force`. */
   readonly ignoreWarnings: boolean
   /** How long an answer may take. */
@@ -135,7 +137,9 @@ function applyOption(
       return undefined
     }
     case 'remote-host':
-      return { text: 'Managing another host is not available yet.', usage: false }
+      if (value === undefined || value === '') break
+      options.remoteHost = value
+      return undefined
     case 'log-level':
       if (!LOG_LEVELS.has(value ?? '')) break
       return undefined

@@ -14,5 +14,5 @@ export async function main(argv: readonly string[]): Promise<number> {
   if (words.length > 0 || immediate !== undefined || problem !== undefined) {
     return runLine(argv, terminal, process.env)
   }
-  return runInteractive(terminal, process.env, process.stdin.isTTY === true)
+  return runInteractive(terminal, process.env, process.stdin.isTTY === true, argv)
 }

@@ -32,7 +32,7 @@ export function matchLine(rows: readonly GrammarRow[], line: readonly string[]):
     const complete = candidates.filter(({ fixed }) => fixed.length === depth)
     const deeper = candidates.filter(({ fixed }) => fixed.length > depth)
     const word = line[depth]
-    const next = word === undefined ? [] : choose(deeper, depth, word)
+    const next = word === undefined ? [] : choose(deeper, depth, word, complete.length > 0)
     const [row] = complete
     if (next.length === 0) {
       if (row !== undefined) return { kind: 'found', row: row.row, rest: line.slice(depth) }
@@ -47,9 +47,11 @@ function choose<T extends { readonly fixed: readonly string[] }>(
   candidates: readonly T[],
   depth: number,
   word: string,
+  /** The word may be an argument, such as the volume `r` in `volume log r rotate`. */
+  exactly: boolean,
 ): T[] {
   const exact = candidates.filter(({ fixed }) => fixed[depth] === word)
-  if (exact.length > 0) return exact
+  if (exact.length > 0 || exactly) return exact
   const begun = candidates.filter(({ fixed }) => fixed[depth]?.startsWith(word) === true)
   return new Set(begun.map(({ fixed }) => fixed[depth])).size === 1 ? begun : []
 }

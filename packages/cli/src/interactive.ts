@@ -10,11 +10,12 @@ import type { Terminal } from './terminal.ts'
 const BANNER = "Welcome to gluster prompt, type 'help' to see the available commands."
 const PROMPT = 'gluster> '
 
-/** Resolves with the exit status of the last command. */
+/** Resolves with the exit status of the last command. `flags`, such as `--xml`, apply to all. */
 export async function runInteractive(
   terminal: Terminal,
   environment: Readonly<Record<string, string | undefined>>,
   isTerminal: boolean,
+  flags: readonly string[] = [],
 ): Promise<number> {
   if (isTerminal) terminal.out(BANNER)
   else terminal.err(BANNER)
@@ -30,7 +31,7 @@ export async function runInteractive(
     const words = splitWords(line)
     if (words.length === 0) continue
     if (words.length === 1 && (words[0] === 'quit' || words[0] === 'exit')) return status
-    status = await runLine(words, terminal, environment, forced)
+    status = await runLine([...flags, ...words], terminal, environment, forced)
     if (status !== 0 && !isTerminal) return status
   }
 }

@@ -2,7 +2,13 @@
  * One command line from its words to its exit status.
  */
 
-import { apiClient, ConnectionError, defaultSocket, TimeoutError } from './api-client.ts'
+import {
+  apiClient,
+  ConnectionError,
+  defaultSocket,
+  TIMEOUT_MS,
+  TimeoutError,
+} from './api-client.ts'
 import { UsageError } from './command.ts'
 import { type GlobalOptions, type Immediate, parseLine } from './global-options.ts'
 import { matchLine } from './grammar.ts'
@@ -22,6 +28,9 @@ const USAGE = [
   ' --print-statedumpdir Shows the state dump directory',
   '',
 ].join('\n')
+
+const REMOTE_COMMANDS: ReadonlySet<string> = new Set(['volume info', 'volume list'])
+const GLUSTERD_PORT = 24_007
 
 /** Exit status of an option that is not known. */
 const BAD_OPTION = 255
@@ -93,14 +102,24 @@ async function runWords(
     terminal.err(`gluster ${row.words}: not available yet in this release of Ashlar`)
     return 1
   }
+  const { remoteHost } = options
+  if (remoteHost !== undefined && !REMOTE_COMMANDS.has(row.words)) {
+    terminal.err(`gluster ${row.words}: --remote-host is only for volume info and volume list`)
+    return 1
+  }
   const socket = options.socket ?? defaultSocket(environment)
   const seconds = options.timeoutSeconds ?? row.timeoutSeconds
-  const timeoutMs = seconds === undefined ? undefined : seconds * 1000
+  const timeoutMs = seconds === undefined ? TIMEOUT_MS : seconds * 1000
   const warned = new Set<string>()
-  const api = apiClient(socket, timeoutMs, warning => {
+  let api = apiClient(socket, timeoutMs, warning => {
     if (!warned.has(warning)) terminal.err(`Warning: ${warning}`)
     warned.add(warning)
   })
+  if (remoteHost !== undefined) {
+    // Loaded on demand: the RPC stack would slow the start of every other command.
+    const { remoteApi } = await import('./diagnostics/remote-host.ts')
+    api = remoteApi(remoteHost, Number(environment['ASHLAR_PORT'] ?? GLUSTERD_PORT), timeoutMs)
+  }
   try {
     return await row.run({ words: rest, options, terminal, api })
   } catch (error) {
