@@ -104,6 +104,9 @@ describe.skipIf(poolSkipReason() !== undefined)('diagnostics in a pool of two', 
       `Volume clear-locks successful\n${BRICKS.map(brick => `${brick}: posix blocked locks=0 granted locks=1\n`).join('')}`,
     )
     await one.sh('flock -n -x /mnt/v/f true')
+    const byGfid = `gfid=$(getfattr --only-values -n glusterfs.gfid.string /mnt/v/f)
+      flock -x /mnt/v/f gluster volume clear-locks v gfid:$gfid kind all posix 0,0-0`
+    expect(await one.sh(byGfid)).toContain('granted locks=1')
   })
 
   test('writes the state of the pool', async () => {

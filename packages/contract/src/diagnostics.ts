@@ -107,7 +107,7 @@ export const throughputResult = z.object({ megabytesPerSecond: z.number(), secon
 export type ThroughputResult = z.infer<typeof throughputResult>
 
 export const clearLocksRequest = z.object({
-  /** From the root of the volume. */
+  /** From the root of the volume, or `gfid:GFID`. */
   path: z.string().min(1).max(PATH_BYTES_MAX),
   kind: z.enum(['blocked', 'granted', 'all']),
   type: z.enum(['inode', 'entry', 'posix']),

@@ -12,6 +12,8 @@ import {
   type Failure,
   type Graph,
   inodeLoc,
+  NULL_GFID,
+  parseGfid,
   ROOT_CTX,
 } from '@ashlar/core'
 import { type IoStats, ioStatsOf, type TopListName } from '@ashlar/xlators'
@@ -120,8 +122,12 @@ export class BrickDiagnostics {
   async #clearLocks(names: readonly string[], xattr: string): Promise<object | null> {
     const { inodes, top } = this.#graph
     let inode = inodes.root
+    // A statedump names a locked file only by its gfid.
+    const gfid = parseGfid(/^<?gfid:([^>]*)>?$/.exec(names.join('/'))?.[1] ?? '') ?? NULL_GFID
     for (const name of names) {
-      const found = await top.lookup(ROOT_CTX, { loc: entryLoc(inode, name, inodes.create()) })
+      const loc =
+        gfid === NULL_GFID ? entryLoc(inode, name, inodes.create()) : inodeLoc(inodes.obtain(gfid))
+      const found = await top.lookup(ROOT_CTX, { loc })
       if (!found.ok) return absent(found)
       inode = inodes.obtain(found.stat.gfid)
     }
