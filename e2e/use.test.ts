@@ -126,12 +126,9 @@ print(won)
 
   test('the example of the library writes what the mount reads', async () => {
     const { cluster } = volume
-    const out = await succeed(process.execPath, [
-      EXAMPLE,
-      'gv0',
-      cluster.host,
-      String(cluster.port),
-    ])
+    const args = [EXAMPLE, 'gv0', cluster.host, String(cluster.port)]
+    const out = await succeed(process.execPath, args)
+    expect(await succeed(process.execPath, args)).toBe(out)
     const { size } = await fs.stat(EXAMPLE)
     expect(out).toBe(`Written 10 bytes\nWritten ${size} bytes\nsome data\n`)
     expect(await fs.readFile(volume.at('some_dir/copy'))).toEqual(await fs.readFile(EXAMPLE))

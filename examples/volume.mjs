@@ -1,4 +1,4 @@
-// What libgfapi's bindings show first, with Ashlar's library: no mount, no native library.
+// The introductory example of libgfapi's bindings, with Ashlar's library.
 //
 //   node examples/volume.mjs VOLUME [SERVER [PORT]]
 import { fileURLToPath } from 'node:url'
@@ -9,9 +9,11 @@ const [name = 'gv0', server = 'localhost', port = '24007'] = process.argv.slice(
 // Create virtual mount
 const volume = await connect({ server, port: Number(port), volume: name })
 
-// Create a new directory
+// Create a directory, unless an earlier run has
 const directory = new Directory(volume, '/some_dir')
-await directory.create()
+await directory.create().catch(error => {
+  if (error.code !== 'EEXIST') throw error
+})
 
 // Create a file from string or bytes
 const file = new File(volume, '/some_dir/path')

@@ -6,6 +6,7 @@ import {
   Errno,
   type Graph,
   type GraphEvent,
+  gfidText,
   type Log,
   silentLog,
 } from '@ashlar/core'
@@ -46,11 +47,22 @@ export interface ConnectOptions {
 
 const GLUSTERD_PORT = 24_007
 const TIMEOUT_MS_DEFAULT = 30_000
+/** A watcher's lookups must reach the bricks, and need no file data. */
+const OBSERVER_XLATOR_OPTIONS = ['*-md-cache.md-cache-timeout=0', '*-quick-read.max-file-size=0']
+
+type UpcallListener = (gfid: string) => void
 
 /** Rejects with ConnectError when the volume cannot be had within `timeoutMs`, AbortError by `signal`. */
-export async function connect(options: ConnectOptions): Promise<Volume> {
+export function connect(options: ConnectOptions): Promise<Volume> {
+  return open(options, undefined)
+}
+
+async function open(
+  options: ConnectOptions,
+  onUpcall: UpcallListener | undefined,
+): Promise<Volume> {
   const env = processEnv(options.log ?? silentLog)
-  const link = new Link(env, options)
+  const link = new Link(env, options, onUpcall)
   try {
     return await link.volume()
   } catch (error) {
@@ -63,6 +75,7 @@ export async function connect(options: ConnectOptions): Promise<Volume> {
 class Link {
   readonly #env: Env
   readonly #options: ConnectOptions
+  readonly #onUpcall: UpcallListener | undefined
   readonly #host: GraphHost
   readonly #source: VolfileSource
   readonly #nextUp = new Map<Graph, () => void>()
@@ -72,7 +85,8 @@ class Link {
   #up: () => void = () => {}
   #down: (error: Error) => void = () => {}
 
-  constructor(env: Env, options: ConnectOptions) {
+  constructor(env: Env, options: ConnectOptions, onUpcall: UpcallListener | undefined) {
+    this.#onUpcall = onUpcall
     this.#env = env
     this.#options = options
     this.#alive = setInterval(() => undefined, 60_000)
@@ -141,7 +155,13 @@ class Link {
       ctx: callerOf(this.#env, this.#options),
       umask: this.#options.umask ?? process.umask(),
     })
-    return new Volume({ session: this.#session, disconnect: () => this.close() })
+    const xlatorOptions = [...(this.#options.xlatorOptions ?? []), ...OBSERVER_XLATOR_OPTIONS]
+    return new Volume({
+      session: this.#session,
+      disconnect: () => this.close(),
+      connectObserver: (onUpcall, closed) =>
+        open({ ...this.#options, xlatorOptions, signal: closed }, onUpcall),
+    })
   }
 
   async close(): Promise<void> {
@@ -154,6 +174,8 @@ class Link {
     if (event.kind === 'child-up') {
       this.#up()
       this.#nextUp.get(graph)?.()
+    } else if (event.kind === 'cache-invalidation') {
+      this.#onUpcall?.(gfidText(event.change.gfid))
     } else if (event.kind === 'auth-failed') {
       this.#down(new ConnectError(Errno.EACCES, `the volume refused us: ${event.reason}`))
     }

@@ -81,6 +81,23 @@ export function checkSignal(signal: AbortSignal | undefined): void {
   if (signal?.aborted === true) throw new AbortError(signal.reason)
 }
 
+/** A failure for which node:fs has a code of its own, such as ERR_FS_CP_EEXIST. Its errno is positive. */
+export class SystemError extends Error implements NodeJS.ErrnoException {
+  override name = 'SystemError'
+  readonly code: string
+  readonly errno: number
+  readonly syscall: string
+  readonly path: string
+
+  constructor(code: string, errno: Errno, cause: string, at: { syscall: string; path: string }) {
+    super(`${at.syscall} returned ${errnoName(errno)} (${cause}) ${at.path}`)
+    this.code = code
+    this.errno = errno
+    this.syscall = at.syscall
+    this.path = at.path
+  }
+}
+
 /** rm(1) of a directory without `recursive`, for which node:fs has a code of its own. */
 export class DirectoryRemovalError extends Error implements NodeJS.ErrnoException {
   override name = 'SystemError'

@@ -1,6 +1,8 @@
-/** FileHandle: an open file with the face of node:fs/promises' FileHandle. */
+/** FileHandle: an open file with the interface of node:fs/promises' FileHandle. */
 
+import { EventEmitter } from 'node:events'
 import { createInterface, type Interface } from 'node:readline'
+import type { ReadableStream } from 'node:stream/web'
 import {
   Errno,
   type Failure,
@@ -31,6 +33,7 @@ import {
   type WriteStreamOptions,
   writeStreamOptions,
 } from './streams.ts'
+import { webStream } from './web-stream.ts'
 import { owner, type TimeLike, timesOf } from './attributes.ts'
 import { boolean, lengthOf, modeOf, optionsOf, positionOf, views } from './arguments.ts'
 import { isWritable } from './flags.ts'
@@ -58,7 +61,8 @@ export type WriteFileOptions =
   | Exclude<EncodingOption, object>
   | (Extract<EncodingOption, object> & { readonly flush?: boolean })
 
-export class FileHandle implements AsyncDisposable {
+/** Emits `close` once, when it is closed. */
+export class FileHandle extends EventEmitter implements AsyncDisposable {
   readonly #file: OpenFile
   #position = 0
   /** The last read or write at the handle's own position. */
@@ -67,9 +71,12 @@ export class FileHandle implements AsyncDisposable {
   readonly #pending = new Set<Promise<void>>()
   /** Calls of `readFile` and `writeFile` in progress. They take several transfers. */
   readonly #wholeFile = new Set<Promise<void>>()
+  #hasWebStream = false
 
   constructor(file: OpenFile) {
+    super()
     this.#file = file
+    this.close = this.close.bind(this)
   }
 
   /** A number of this process for the open file; no descriptor of the system. */
@@ -290,6 +297,16 @@ export class FileHandle implements AsyncDisposable {
     return new WriteStream(Promise.resolve(this), writeStreamOptions(options))
   }
 
+  /** A byte stream from the handle's position. It leaves the handle open, and ends when that is closed. */
+  readableWebStream(_options?: { readonly type?: 'bytes' }): ReadableStream<Uint8Array> {
+    if (this.#file.closed || this.#hasWebStream) {
+      const message = `Invalid state: The FileHandle is ${this.#file.closed ? 'closed' : 'locked'}`
+      throw Object.assign(new Error(message), { code: 'ERR_INVALID_STATE' })
+    }
+    this.#hasWebStream = true
+    return webStream(this)
+  }
+
   /** The lines of the file; it is closed at the end. */
   readLines(options: ReadStreamOptions = {}): Interface {
     return createInterface({ input: this.createReadStream(options), crlfDelay: Infinity })
@@ -300,6 +317,7 @@ export class FileHandle implements AsyncDisposable {
     await Promise.all([...this.#pending, ...this.#wholeFile])
     if (this.#file.closed) return
     const problem = await this.#file.close()
+    this.emit('close')
     if (problem !== undefined) throw this.#error('close', problem)
   }
 

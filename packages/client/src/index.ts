@@ -8,8 +8,10 @@
  *     await volume.writeFile('/hello.txt', 'hello')
  */
 
+export { constants } from 'node:fs'
 export type { Data, EncodingOption, WholeData } from './bytes.ts'
 export * from './connect.ts'
+export type { CopyOptions } from './copy.ts'
 export { Dir } from './dir.ts'
 export { AbortError, ConnectError, FsError } from './errors.ts'
 export * from './file-handle.ts'
@@ -25,4 +27,5 @@ export type {
 export type { TimeLike } from './attributes.ts'
 export { type FileOptions, type OpenOptions, Volume, type VolumeParts } from './volume.ts'
 export { Session, type SessionOptions } from './session.ts'
+export type { Watcher, WatchEvent, WatchOptions } from './watch.ts'
 export type { SetXattrOptions, XattrOptions, Xattrs } from './xattrs.ts'

@@ -1,8 +1,9 @@
 /** Streams over files: they open when they are first used, and close at their end. */
 
-import { Readable, Writable } from 'node:stream'
+import { finished, Readable, Writable } from 'node:stream'
 import { boolean, integer, invalidValue, optionsOf, outOfRange } from './arguments.ts'
 import type { FileHandle } from './file-handle.ts'
+import type { PathLike } from './path-walk.ts'
 
 export interface ReadStreamOptions {
   readonly encoding?: BufferEncoding
@@ -59,22 +60,35 @@ const WRITE_BYTES = 1024 * 1024
 /** A stream of an open file's bytes. */
 export class ReadStream extends Readable {
   bytesRead = 0
+  /** Undefined for the stream of a FileHandle. */
+  readonly path: PathLike | undefined
+  /** True until the file is open. */
+  pending = true
   readonly #opening: Promise<FileHandle>
-  readonly #autoClose: boolean
+  #autoClose: boolean
   #position: number | undefined
   #left: number
 
-  constructor(opening: Promise<FileHandle>, options: ReadStreamOptions) {
+  constructor(opening: Promise<FileHandle>, options: ReadStreamOptions, path?: PathLike) {
     const { start, end = Infinity, highWaterMark = READ_BYTES, autoClose = true } = options
     super({
       highWaterMark,
       ...(options.encoding === undefined ? {} : { encoding: options.encoding }),
       ...(options.signal === undefined ? {} : { signal: options.signal }),
     })
+    this.path = path
     this.#opening = opening
     this.#autoClose = autoClose
     this.#position = start
     this.#left = end - (start ?? 0) + 1
+    onHandleClose(this, opening, () => this.destroy())
+  }
+
+  /** Stops reading and closes the file, even without `autoClose`. */
+  close(callback?: Done): void {
+    this.#autoClose = true
+    this.destroy()
+    closeAfter(this, this.#opening, callback)
   }
 
   override _construct(done: Done): void {
@@ -111,22 +125,39 @@ export class ReadStream extends Readable {
 export class WriteStream extends Writable {
   /** Those that the bricks have. */
   bytesWritten = 0
+  /** Undefined for the stream of a FileHandle. */
+  readonly path: PathLike | undefined
+  /** True until the file is open. */
+  pending = true
   readonly #opening: Promise<FileHandle>
-  readonly #autoClose: boolean
+  #autoClose: boolean
   readonly #flush: boolean
   #position: number | undefined
 
-  constructor(opening: Promise<FileHandle>, options: WriteStreamOptions) {
+  constructor(opening: Promise<FileHandle>, options: WriteStreamOptions, path?: PathLike) {
     const { highWaterMark = WRITE_BYTES, autoClose = true } = options
     super({
       highWaterMark,
       ...(options.encoding === undefined ? {} : { defaultEncoding: options.encoding }),
       ...(options.signal === undefined ? {} : { signal: options.signal }),
     })
+    this.path = path
     this.#opening = opening
     this.#autoClose = autoClose
     this.#flush = options.flush === true
     this.#position = options.start
+    onHandleClose(this, opening, () => this.#end())
+  }
+
+  /** Writes the buffered data and closes the file, even without `autoClose`. */
+  close(callback?: Done): void {
+    this.#autoClose = true
+    this.#end()
+    closeAfter(this, this.#opening, callback)
+  }
+
+  #end(): void {
+    if (!this.writableEnded && !this.destroyed) this.end()
   }
 
   override _construct(done: Done): void {
@@ -171,11 +202,38 @@ export class WriteStream extends Writable {
 
 type Done = (error?: Error | null) => void
 
-/** Tells who waits for the file, too, as streams of `node:fs` do. */
-function opened(stream: Readable | Writable, opening: Promise<FileHandle>, done: Done): void {
-  opening.then(({ fd }) => {
+/** Closes the file once the stream has ended. A stream without `autoClose` may have ended long ago. */
+function closeAfter(
+  stream: ReadStream | WriteStream,
+  opening: Promise<FileHandle>,
+  callback: Done = () => {},
+): void {
+  finished(stream, error =>
+    closed(opening, true, error ?? null, problem => callback(problem ?? undefined)),
+  )
+}
+
+/** Runs `stop` if the handle is closed before the stream. */
+function onHandleClose(
+  stream: ReadStream | WriteStream,
+  opening: Promise<FileHandle>,
+  stop: () => void,
+): void {
+  opening.then(
+    handle => {
+      handle.once('close', stop)
+      stream.once('close', () => handle.off('close', stop))
+    },
+    () => undefined, // `opened` reports the failure
+  )
+}
+
+/** Emits `open` and `ready` as streams of node:fs do. */
+function opened(stream: ReadStream | WriteStream, opening: Promise<FileHandle>, done: Done): void {
+  opening.then(handle => {
+    stream.pending = false
     done()
-    stream.emit('open', fd)
+    stream.emit('open', handle.fd)
     stream.emit('ready')
   }, done)
 }

@@ -1,5 +1,5 @@
 /**
- * Volume: a volume in use, with the face of node:fs/promises. Paths start at the root of the volume
+ * Volume: a volume in use, with the interface of node:fs/promises. Paths start at the root of the volume
  * and are resolved here. Whatever the volume refuses is thrown as FsError.
  */
 
@@ -17,6 +17,7 @@ import {
   SetAttr,
 } from '@ashlar/core'
 import { encoded, type EncodingOption, type WholeData, writable } from './bytes.ts'
+import { copy, type CopyOptions } from './copy.ts'
 import { Dir, Listing } from './dir.ts'
 import { checkSignal, FsError, hasCode, type Operation } from './errors.ts'
 import { FileHandle } from './file-handle.ts'
@@ -54,6 +55,7 @@ import {
 } from './streams.ts'
 import { owner, type TimeLike, timesOf } from './attributes.ts'
 import * as tree from './tree.ts'
+import { type ConnectObserver, Watcher, type WatcherDeps, type WatchOptions } from './watch.ts'
 import { Xattrs } from './xattrs.ts'
 import {
   boolean,
@@ -102,6 +104,8 @@ export interface VolumeParts {
   readonly session: Session
   /** Ends the connection. */
   readonly disconnect: () => Promise<void>
+  /** Without it, `watch` fails with ENOSYS. */
+  readonly connectObserver?: ConnectObserver
 }
 
 interface ReaddirOptions {
@@ -113,6 +117,9 @@ interface ReaddirOptions {
 export class Volume implements AsyncDisposable {
   readonly #session: Session
   readonly #disconnect: () => Promise<void>
+  readonly #watchers: WatcherDeps
+  /** The constants of node:fs. */
+  readonly constants: typeof constants = constants
   /** Extended attributes. */
   readonly xattrs: Xattrs
 
@@ -122,6 +129,12 @@ export class Volume implements AsyncDisposable {
     this.xattrs = new Xattrs(parts.session, (operation, path, options, work) =>
       this.#at(operation, path, options, work),
     )
+    const unsupported = (): never => {
+      throw new FsError(Errno.ENOSYS, { syscall: 'watch' })
+    }
+    const { connectObserver: connect = unsupported, session } = parts
+    this.#watchers = { connect, clock: session.env.clock, active: new Set() }
+    bindMethods(this, Volume.prototype)
   }
 
   // Files
@@ -207,7 +220,11 @@ export class Volume implements AsyncDisposable {
 
   createReadStream(path: PathLike, given?: OpenOptions | BufferEncoding): ReadStream {
     const options = readStreamOptions<OpenOptions>(given)
-    return new ReadStream(this.#openForStream(path, options, 'r'), options)
+    return new ReadStream(
+      this.#openForStream(path, options, 'r'),
+      options,
+      options.fd ? undefined : path,
+    )
   }
 
   createWriteStream(
@@ -215,7 +232,11 @@ export class Volume implements AsyncDisposable {
     given?: (WriteStreamOptions & StreamFile) | BufferEncoding,
   ): WriteStream {
     const options = writeStreamOptions<WriteStreamOptions & StreamFile>(given)
-    return new WriteStream(this.#openForStream(path, options, 'w'), options)
+    return new WriteStream(
+      this.#openForStream(path, options, 'w'),
+      options,
+      options.fd ? undefined : path,
+    )
   }
 
   /** With `fd` the path is ignored. A descriptor number would name a local file, and is rejected. */
@@ -262,6 +283,22 @@ export class Volume implements AsyncDisposable {
     })
   }
 
+  /** Copies a file, a symbolic link or, with `recursive`, a tree. */
+  async cp(source: PathLike, destination: PathLike, options?: CopyOptions): Promise<void> {
+    await copy(this, pathText(source), pathText(destination), options)
+  }
+
+  watch(
+    path: PathLike,
+    options: 'buffer' | (WatchOptions & { readonly encoding: 'buffer' }),
+  ): Watcher<Buffer>
+  watch(path: PathLike, options?: WatchOptions | BufferEncoding): Watcher
+  /** Reports the changes that any client makes to a file, or to the entries of a directory. */
+  watch(path: PathLike, options?: WatchOptions | string): Watcher<string | Buffer> {
+    if (this.#session.closed) throw new FsError(Errno.EBADF, { syscall: 'volume' })
+    return new Watcher(this.#watchers, pathText(path), options)
+  }
+
   // Names
 
   /** With `recursive` the first directory that was made, or undefined when all were there. */
@@ -300,7 +337,11 @@ export class Volume implements AsyncDisposable {
   readdir(
     path: PathLike,
     options?:
-      | { readonly recursive?: boolean; readonly withFileTypes?: false }
+      | {
+          readonly encoding?: BufferEncoding | null
+          readonly recursive?: boolean
+          readonly withFileTypes?: false
+        }
       | BufferEncoding
       | null,
   ): Promise<string[]>
@@ -316,7 +357,11 @@ export class Volume implements AsyncDisposable {
   ): Promise<Buffer[]>
   readdir(
     path: PathLike,
-    options: { readonly recursive?: boolean; readonly withFileTypes: true },
+    options: {
+      readonly encoding?: BufferEncoding | null
+      readonly recursive?: boolean
+      readonly withFileTypes: true
+    },
   ): Promise<Dirent[]>
   async readdir(
     path: PathLike,
@@ -497,6 +542,17 @@ export class Volume implements AsyncDisposable {
     await this.#setattr('chmod', path, true, stat, SetAttr.MODE)
   }
 
+  /** Fails with EOPNOTSUPP for a symbolic link, whose mode Linux cannot change. */
+  async lchmod(path: PathLike, mode: Mode): Promise<void> {
+    const stat = new Iatt()
+    stat.mode = modeOf(mode)
+    await this.#at('lchmod', path, {}, async (graph, place) => {
+      if (place.stat?.isSymlink === true) return failure(Errno.EOPNOTSUPP)
+      const loc = placeInode(place)
+      return graph.top.setattr(this.#session.ctx, { loc, stat, valid: SetAttr.MODE })
+    })
+  }
+
   async chown(path: PathLike, uid: number, gid: number): Promise<void> {
     await this.#setattr('chown', path, true, ...owner(uid, gid))
   }
@@ -548,6 +604,7 @@ export class Volume implements AsyncDisposable {
   /** Closes what is open and ends the connection. */
   async unmount(): Promise<void> {
     if (this.#session.closed) return
+    await Promise.all([...this.#watchers.active].map(watcher => watcher.close()))
     await this.#session.close()
     await this.#disconnect()
   }
@@ -700,6 +757,15 @@ export class Volume implements AsyncDisposable {
     for (let looks = 2; isStale(result) && looks <= LOOKS_MAX; looks++)
       result = await attempt({ fresh: true, last: looks === LOOKS_MAX })
     return result
+  }
+}
+
+/** Lets methods be called without their object, as the functions of node:fs/promises can. */
+function bindMethods(instance: object, prototype: object): void {
+  for (const name of Object.getOwnPropertyNames(prototype)) {
+    const method: unknown = Reflect.get(instance, name)
+    if (name !== 'constructor' && typeof method === 'function')
+      Reflect.set(instance, name, method.bind(instance))
   }
 }
 
