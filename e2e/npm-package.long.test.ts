@@ -115,7 +115,8 @@ describe.skipIf((obstacle ?? machineObstacle()) !== undefined)(
       test('a project serves, mounts, reads and type-checks', () => checkProject(gitUrl))
 
       test('a global installation serves and mounts', async () => {
-        await serve(await checkGlobal(gitUrl))
+        // Without this flag npm links its temporary clone into the prefix, and then deletes the clone.
+        await serve(await checkGlobal('--install-links', gitUrl))
       })
     })
   },

@@ -1,0 +1,141 @@
+// The .deb in a fresh Debian root without Node, and the .rpm's file list. Needs root, debootstrap, rpmbuild and
+// a Debian mirror. ASHLAR_DEBIAN_ROOT names an existing debootstrap root to copy instead.
+import { spawnSync } from 'node:child_process'
+import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { succeed } from '@ashlar/testkit'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { obstacle } from './mounted.ts'
+
+const CHECKOUT = fileURLToPath(new URL('..', import.meta.url))
+const STEP_MS_MAX = 900_000
+const DEBIAN_PACKAGES = 'procps,logrotate,systemd,man-db'
+
+const missing = ['debootstrap', 'rpmbuild', 'dpkg-deb'].filter(
+  tool => spawnSync(tool, ['--version']).status !== 0,
+)
+if (missing.length > 0) process.stderr.write(`no system packages: ${missing.join(', ')} missing\n`)
+const skipped = obstacle !== undefined || process.getuid?.() !== 0 || missing.length > 0
+
+const LIFE_CYCLE = `
+set -eux
+export PATH=/usr/sbin:/usr/bin:/sbin:/bin
+state() { find /data /var/lib/glusterd -type f -exec sha256sum {} + | sort; }
+gone() { for i in $(seq 200); do pidof "$@" > /dev/null || return 0; sleep 0.1; done; return 1; }
+start() { glusterd --pid-file /run/glusterd.pid --log-level INFO; }
+stop() { kill "$(cat /run/glusterd.pid)"; gone glusterd; }
+
+test -z "$(command -v node nodejs)"
+dpkg -i /first.deb
+test -z "$(command -v node nodejs)"
+test -z "$(systemd-analyze verify /usr/lib/systemd/system/glusterd.service 2>&1)"
+for page in ashlar gluster glusterd glusterfs glusterfsd glfsheal mount.glusterfs; do
+  man 8 $page | grep SEE > /dev/null
+done
+echo performance.cache-size=64MB > /var/lib/glusterd/groups/db-workload
+
+start
+gluster volume create gv0 replica 3 server1:/data/{1,2,3} force
+gluster volume start gv0
+gluster volume set gv0 group metadata-cache
+mount -t glusterfs server1:/gv0 /mnt
+echo first > /mnt/file
+ashlar doctor /data
+
+. /usr/share/bash-completion/completions/gluster
+complete_line() { COMP_LINE=$1 COMP_POINT=\${#1}; _gluster gluster "\${1##* }"; echo "\${COMPREPLY[*]}"; }
+test "$(complete_line 'gluster vol')" = volume
+test "$(complete_line 'gluster --mode=script volume stop ')" = gv0
+
+bricks=$(pidof glusterfsd)
+logrotate --force /etc/logrotate.d/ashlar
+for i in $(seq 100); do test -s /var/log/glusterfs/bricks/data-1.log && break; sleep 0.1; done
+grep SIGHUP /var/log/glusterfs/bricks/data-1.log
+
+dpkg -i /second.deb
+stop
+start
+test "$(pidof glusterfsd)" = "$bricks"
+echo second >> /mnt/file
+grep -x performance.cache-size=64MB /var/lib/glusterd/groups/db-workload
+umount /mnt
+gluster --mode=script volume stop gv0
+stop
+gone glusterfsd glusterfs
+
+before=$(state)
+dpkg --purge ashlar
+test "$(state)" = "$before"
+test ! -e /usr/lib/ashlar
+
+dpkg -i /second.deb
+start
+gluster volume start gv0
+mount -t glusterfs server1:/gv0 /mnt
+echo "read back:" $(cat /mnt/file)
+umount /mnt
+`
+
+describe.skipIf(skipped)('system packages', { timeout: STEP_MS_MAX }, () => {
+  let scratch: string
+  let deb: string
+  let rpm: string
+
+  async function build(...args: string[]): Promise<string[]> {
+    const script = join(CHECKOUT, 'packaging/main.mjs')
+    const options = { timeoutMs: STEP_MS_MAX }
+    const output = await succeed(process.execPath, [script, '--output', scratch, ...args], options)
+    return output.trim().split('\n')
+  }
+
+  beforeAll(async () => {
+    scratch = mkdtempSync(join(tmpdir(), 'ashlar-system-'))
+    ;[deb, rpm] = (await build()) as [string, string]
+  }, STEP_MS_MAX)
+  afterAll(() => rmSync(scratch, { recursive: true, force: true }))
+
+  test('the .rpm has the files of the .deb', async () => {
+    const files = (listing: string): string[] =>
+      listing
+        .split('\n')
+        .filter(line => /^[-l]/.test(line))
+        .map(
+          line => `${line.slice(0, 10)} ${line.slice(line.search(/ \.?\//)).replace(/^ \.?/, '')}`,
+        )
+        .toSorted()
+    const inDeb = files(await succeed('dpkg-deb', ['--contents', deb]))
+    expect(files(await succeed('rpm', ['--dbpath', scratch, '-qplv', rpm]))).toEqual(inDeb)
+    expect(inDeb).toContain('-rwxr-xr-x /usr/lib/ashlar/node')
+    expect(inDeb).toContain('-rw-r--r-- /usr/lib/systemd/system/glusterd.service')
+  })
+
+  test('the .deb installs, serves, upgrades, and is removed without touching data', async () => {
+    const root = join(scratch, 'root')
+    const options = { timeoutMs: STEP_MS_MAX }
+    const prepared = process.env['ASHLAR_DEBIAN_ROOT']
+    const bootstrap = ['--variant=minbase', `--include=${DEBIAN_PACKAGES}`, 'bookworm', root]
+    if (prepared !== undefined) await succeed('cp', ['-a', prepared, root], options)
+    else await succeed('unshare', ['-pfm', '--mount-proc', 'debootstrap', ...bootstrap], options)
+    copyFileSync(deb, join(root, 'first.deb'))
+    copyFileSync((await build('--release', '2', 'deb'))[0] as string, join(root, 'second.deb'))
+    writeFileSync(join(root, 'etc/hosts'), '127.0.0.1 localhost\n127.0.1.1 server1\n')
+    writeFileSync(join(root, 'life-cycle.sh'), LIFE_CYCLE)
+
+    const enter = `
+mount --bind ${root} ${root}
+mount -t proc proc ${root}/proc
+mount -t tmpfs tmpfs ${root}/run
+mknod ${root}/dev/fuse c 10 229
+mkdir ${root}/data
+hostname server1
+ip link set lo up
+env -i "$(command -v chroot)" ${root} /bin/bash /life-cycle.sh
+exit`
+    const flags = ['--mount', '--net', '--uts', '--pid', '--fork', '--kill-child']
+    const output = await succeed('unshare', [...flags, 'bash', '-ec', enter], options)
+    expect(output).toMatch(/Unpacking ashlar \(.*-2\) over \(.*-1\)/)
+    expect(output).toContain('read back: first second')
+  })
+})

@@ -1,0 +1,7 @@
+# Runs before removal, but not before an upgrade. Bricks, mounts, state and logs are left alone.
+if [ -d /run/systemd/system ]; then
+  systemctl disable --now glusterd.service || true
+fi
+if [ -f /etc/logrotate.d/glusterfs-common.ashlar.disabled ]; then
+  mv /etc/logrotate.d/glusterfs-common.ashlar.disabled /etc/logrotate.d/glusterfs-common
+fi

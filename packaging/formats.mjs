@@ -1,0 +1,116 @@
+// Turns the staged tree into a .deb or an .rpm. Each function returns the path of its package.
+import { execFileSync } from 'node:child_process'
+import * as fs from 'node:fs'
+import { machine } from 'node:os'
+import { join, relative } from 'node:path'
+import { LOGROTATE_RULE, MANIFEST, PREFIX, packagingFile } from './stage.mjs'
+
+const SUMMARY = 'Scale-out network file system, compatible with GlusterFS'
+const DESCRIPTION = [
+  'Ashlar has the volumes, commands, protocol and brick format of GlusterFS 10.',
+  'This package contains the server, the FUSE client and their own Node.js.',
+]
+/** The GlusterFS release that the packages stand in for. */
+const PROVIDED_VERSION = '10.3'
+
+const run = (program, args) => execFileSync(program, args, { encoding: 'utf8', stdio: 'pipe' })
+
+/** What the bundled Node needs of the system: its newest glibc symbol version, and libatomic. */
+function nodeRequirements() {
+  const binary = fs.readFileSync(process.execPath, 'latin1')
+  const minors = [...binary.matchAll(/\0GLIBC_2\.(\d+)/g)].map(match => Number(match[1]))
+  return {
+    glibc: `2.${Math.max(28, ...minors)}`,
+    atomic: run('ldd', [process.execPath]).includes('libatomic.'),
+  }
+}
+
+export function buildDeb({ root, output, release }) {
+  const architecture = process.arch === 'x64' ? 'amd64' : process.arch
+  const { glibc, atomic } = nodeRequirements()
+  const script = (action, name) =>
+    `#!/bin/sh\nset -e\n[ "$1" = ${action} ] || exit 0\n${packagingFile(name)}`
+  const control = `Package: ashlar
+Version: ${MANIFEST.version}-${release}
+Architecture: ${architecture}
+Maintainer: Ashlar <root@localhost>
+Section: admin
+Priority: optional
+Installed-Size: ${Number.parseInt(run('du', ['-sk', root]), 10)}
+Depends: libc6 (>= ${glibc}), libstdc++6, libgcc-s1 | libgcc1, procps${atomic ? ', libatomic1' : ''}
+Recommends: fuse3, logrotate
+Suggests: etcd-server, bash-completion
+Provides: glusterfs-server (= ${PROVIDED_VERSION}), glusterfs-client (= ${PROVIDED_VERSION})
+Conflicts: glusterfs-server, glusterfs-client, glusterfs-cli, glusterfs-common
+Description: ${SUMMARY}
+${DESCRIPTION.map(line => ` ${line}\n`).join('')}`
+
+  const metadata = join(root, 'DEBIAN')
+  fs.mkdirSync(metadata)
+  fs.writeFileSync(join(metadata, 'control'), control)
+  fs.writeFileSync(join(metadata, 'conffiles'), `${LOGROTATE_RULE}\n`)
+  const mode = 0o755
+  fs.writeFileSync(join(metadata, 'postinst'), script('configure', 'after-install.sh'), { mode })
+  fs.writeFileSync(join(metadata, 'prerm'), script('remove', 'before-remove.sh'), { mode })
+  const file = join(output, `ashlar_${MANIFEST.version}-${release}_${architecture}.deb`)
+  run('dpkg-deb', ['--root-owner-group', '-Zgzip', '-z6', '--build', root, file])
+  fs.rmSync(metadata, { recursive: true })
+  return file
+}
+
+export function buildRpm({ root, scratch, output, release }) {
+  const { glibc, atomic } = nodeRequirements()
+  const scriptlet = name => packagingFile(name).replaceAll('%', '%%')
+  const ownDirectories = [PREFIX, '/usr/share/doc/ashlar']
+  const otherFiles = fs
+    .readdirSync(root, { recursive: true, withFileTypes: true })
+    .filter(entry => !entry.isDirectory())
+    .map(entry => `/${relative(root, join(entry.parentPath, entry.name))}`)
+    .filter(path => !ownDirectories.some(directory => path.startsWith(`${directory}/`)))
+    .map(path => (path === LOGROTATE_RULE ? `%config(noreplace) ${path}` : path))
+  const spec = `# The files are packaged as staged: no stripping, no debug package, no changed shebangs.
+%global __os_install_post %{nil}
+%global debug_package %{nil}
+%global _build_id_links none
+%global _binary_payload w6.gzdio
+Name: ashlar
+Version: ${MANIFEST.version}
+Release: ${release}
+Summary: ${SUMMARY}
+License: ${MANIFEST.license}
+AutoReqProv: no
+Requires: glibc >= ${glibc}, libstdc++, libgcc, coreutils >= 8.30, procps-ng${atomic ? ', libatomic' : ''}
+Recommends: fuse3, logrotate
+Suggests: etcd
+Provides: ${['server', 'client', 'fuse'].map(name => `glusterfs-${name} = ${PROVIDED_VERSION}`).join(', ')}
+Conflicts: glusterfs, glusterfs-server, glusterfs-fuse, glusterfs-cli
+
+%description
+${DESCRIPTION.join('\n')}
+
+%install
+mkdir -p '%{buildroot}'
+cp -a '${root}/.' '%{buildroot}/'
+
+%post
+${scriptlet('after-install.sh')}
+%preun
+[ "$1" = 0 ] || exit 0
+${scriptlet('before-remove.sh')}
+%files
+%defattr(-,root,root,-)
+${[...ownDirectories, ...otherFiles].join('\n')}
+`
+  const specFile = join(scratch, 'ashlar.spec')
+  fs.writeFileSync(specFile, spec)
+  const name = `ashlar-${MANIFEST.version}-${release}.${machine()}.rpm`
+  const macros = {
+    _topdir: join(scratch, 'rpm'),
+    _dbpath: join(scratch, 'rpmdb'),
+    _rpmdir: output,
+    _build_name_fmt: name,
+  }
+  const defines = Object.entries(macros).flatMap(pair => ['--define', pair.join(' ')])
+  run('rpmbuild', ['-bb', '--quiet', ...defines, specFile])
+  return join(output, name)
+}

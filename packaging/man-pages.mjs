@@ -1,0 +1,61 @@
+// Generates the man pages from the programs' `--help` and from the grammar of `gluster`.
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
+import { GRAMMAR } from '../packages/cli/dist/table.js'
+
+const MANUAL = '/usr/share/doc/ashlar/manual'
+
+/** For each program: its one-line summary, and its page of the manual. */
+const PROGRAMS = {
+  ashlar: ['run a demo volume, or check a machine and its pool', 'installing'],
+  glfsheal: ['list the files that need healing, and resolve split-brains', 'healing'],
+  gluster: ['manage the volumes and servers of a pool', 'commands'],
+  glusterd: ['management daemon', 'installing'],
+  glusterfs: ['FUSE client and self-heal daemon', 'mounting'],
+  glusterfsd: ['brick process, started by glusterd', 'concepts'],
+  'mount.glusterfs': ['mount a volume', 'mounting'],
+}
+
+function roff(text) {
+  return text
+    .replaceAll('\\', '\\e')
+    .replaceAll('-', '\\-')
+    .replaceAll('…', '...')
+    .replace(/^[.']/gm, '\\&$&')
+}
+
+function glusterUsage() {
+  const commands = GRAMMAR.filter(row => row.run !== undefined).map(
+    row => `.TP\n\\fB${roff(row.pattern)}\\fR\n${roff(row.help)}`,
+  )
+  return `.SH SYNOPSIS
+${roff('gluster [--mode=script] [--xml | --json] [--timeout=SECONDS] [COMMAND]')}
+.PP
+Without a command, gluster reads commands from standard input.
+.SH COMMANDS
+.ad l
+${commands.join('\n')}`
+}
+
+function helpText(program) {
+  const help = execFileSync(program, ['--help'], { encoding: 'utf8' })
+  return `.SH USAGE\n.nf\n${roff(help.trimEnd())}\n.fi`
+}
+
+/** Returns pairs of a program's name and its page. */
+export function manPages(checkout, { bin, version }) {
+  return Object.entries(bin).map(([name, path]) => {
+    const [summary, topic] = PROGRAMS[name]
+    const others = Object.keys(bin).filter(other => other !== name)
+    const page = `.TH ${name.toUpperCase()} 8 "" "Ashlar ${version}" "System Administration"
+.SH NAME
+${name} \\- ${roff(summary)}
+${name === 'gluster' ? glusterUsage() : helpText(join(checkout, path))}
+.SH SEE ALSO
+${MANUAL}/${topic}.md
+.PP
+${others.map(other => `\\fB${other}\\fR(8)`).join(', ')}
+`
+    return [name, page]
+  })
+}

@@ -1,0 +1,99 @@
+// Builds the file tree that both system packages install.
+import { execFileSync } from 'node:child_process'
+import * as fs from 'node:fs'
+import { dirname, join, relative } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { gzipSync } from 'node:zlib'
+import { GROUP_PROFILES } from '../packages/glusterd/dist/options/groups.js'
+import { bashCompletion } from './completion.mjs'
+import { manPages } from './man-pages.mjs'
+
+const CHECKOUT = fileURLToPath(new URL('..', import.meta.url))
+export const MANIFEST = JSON.parse(fs.readFileSync(join(CHECKOUT, 'package.json'), 'utf8'))
+/** Holds the npm package, its dependencies and Node. */
+export const PREFIX = '/usr/lib/ashlar'
+export const LOGROTATE_RULE = '/etc/logrotate.d/ashlar'
+/** The libraries that the packages depend on. */
+const SYSTEM_LIBRARY = /^(linux-vdso|lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+))\.so|ld-linux/
+
+export function packagingFile(name) {
+  return fs.readFileSync(new URL(name, import.meta.url), 'utf8')
+}
+
+export function stage(root) {
+  const create = (path, action) => {
+    fs.mkdirSync(dirname(join(root, path)), { recursive: true })
+    action(join(root, path))
+  }
+  const write = (path, content) => create(path, file => fs.writeFileSync(file, content))
+  const copy = (source, path) => create(path, file => fs.cpSync(source, file, { recursive: true }))
+  const link = (target, path) => create(path, file => fs.symlinkSync(target, file))
+
+  checkNodeIsSelfContained()
+  copy(process.execPath, `${PREFIX}/node`)
+  copy(nodeLicense(), '/usr/share/doc/ashlar/LICENSE.node')
+  copy(join(CHECKOUT, 'LICENSE'), '/usr/share/doc/ashlar/copyright')
+  link(`../../../lib/ashlar/docs`, '/usr/share/doc/ashlar/manual')
+  for (const path of ['package.json', 'README.md', ...MANIFEST.files, ...runtimeDependencies()])
+    copy(join(CHECKOUT, path), join(PREFIX, path))
+
+  for (const [name, path] of Object.entries(MANIFEST.bin)) {
+    const script = fs.readFileSync(join(CHECKOUT, path), 'utf8')
+    write(join(PREFIX, path), script.replace(/^(#!.* |exec )node\b/m, `$1${PREFIX}/node`))
+    // mount(8) searches /sbin for helpers.
+    const directory = { ashlar: '/usr/bin', 'mount.glusterfs': '/sbin' }[name] ?? '/usr/sbin'
+    link(join(PREFIX, path), join(directory, name))
+  }
+
+  write('/usr/lib/systemd/system/glusterd.service', packagingFile('glusterd.service'))
+  write(LOGROTATE_RULE, packagingFile('logrotate'))
+  write('/usr/share/bash-completion/completions/gluster', bashCompletion())
+  link('gluster', '/usr/share/bash-completion/completions/ashlar')
+  for (const [name, settings] of Object.entries(GROUP_PROFILES))
+    write(`${PREFIX}/groups/${name}`, settings.map(pair => `${pair.join('=')}\n`).join(''))
+  for (const [name, page] of manPages(CHECKOUT, MANIFEST))
+    write(`/usr/share/man/man8/${name}.8.gz`, gzipSync(page))
+  // The checkout's modes depend on its owner's umask.
+  execFileSync('chmod', ['-R', 'u=rwX,go=rX', root])
+}
+
+/** The directories of the npm package's dependencies and of theirs, relative to the checkout. */
+function runtimeDependencies() {
+  const directories = new Set([CHECKOUT])
+  for (const directory of directories) {
+    const manifest = JSON.parse(fs.readFileSync(join(directory, 'package.json'), 'utf8'))
+    const { dependencies, optionalDependencies = {} } = manifest
+    for (const name of Object.keys({ ...dependencies, ...optionalDependencies })) {
+      const found = findInstalled(directory, name)
+      if (found !== undefined) directories.add(found)
+      else if (!(name in optionalDependencies)) throw new Error(`${name} is missing: run npm ci`)
+    }
+  }
+  return [...directories].slice(1).map(directory => relative(CHECKOUT, directory))
+}
+
+function findInstalled(directory, name) {
+  const candidate = join(directory, 'node_modules', name)
+  if (fs.existsSync(candidate)) return candidate
+  return relative(CHECKOUT, directory) === '' ? undefined : findInstalled(dirname(directory), name)
+}
+
+/** A distribution's Node links to libnode, ICU and others, which the target machine would lack. */
+function checkNodeIsSelfContained() {
+  const others = execFileSync('ldd', [process.execPath], { encoding: 'utf8' })
+    .match(/^\s*\S+/gm)
+    .map(name => name.trim())
+    .filter(name => !SYSTEM_LIBRARY.test(name) && !name.startsWith('libatomic.'))
+  if (others.length > 0)
+    throw new Error(
+      `${process.execPath} needs ${others.join(', ')}. Build with a Node from nodejs.org.`,
+    )
+}
+
+function nodeLicense() {
+  const prefix = dirname(dirname(process.execPath))
+  const candidates = ['LICENSE', 'share/doc/nodejs/LICENSE', 'share/doc/nodejs/copyright']
+  const found = candidates.map(path => join(prefix, path)).find(path => fs.existsSync(path))
+  if (found === undefined) throw new Error(`Node's LICENSE file was not found below ${prefix}`)
+  return found
+}
