@@ -15,7 +15,7 @@ describe.skipIf(obstacle !== undefined)('ashlar doctor', () => {
     const healthy = await doctor(cluster.path)
     expect(healthy.out).toMatch(/^ok +brick +.* has the id of volume gv0$/m)
     expect(healthy.out).toMatch(/^ok +xattrs /m)
-    expect(healthy.out).toMatch(/^ok +ports +.* accepts connections/m)
+    expect(healthy.out).toMatch(/^ok +pool /m)
     expect(healthy.status).toBe(0)
 
     renameSync(brick, `${brick}.unmounted`)

@@ -156,7 +156,7 @@ const HANDLE_METHODS: Record<string, HandleCase[]> = {
     async h => {
       let events = 0
       ;(h as unknown as NodeJS.EventEmitter).on('close', () => events++)
-      const { close } = h
+      const { close } = h as { close: () => Promise<void> }
       await close()
       await close()
       return [events, h.fd, await attempt(() => h.stat())]

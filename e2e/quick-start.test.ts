@@ -372,7 +372,7 @@ longOnly(describe)('npm start -- --servers 3', () => {
       const port = /--port=\d+/.exec(first.output())?.[0] as string
       const doctor = await succeed('bash', ['-ec', `${commands[0]}\nashlar doctor ${port}`])
       expect(doctor.match(/^ok +clock /gm)).toHaveLength(2)
-      expect(doctor.match(/^ok +ports /gm)).toHaveLength(3)
+      expect(doctor.match(/^ok +ports /gm)).toHaveLength(2)
       expect(await succeed('bash', ['-ec', commands.join('\n')])).toContain('Quorum: yes')
       await until('the restarted server is healed', START_MS_MAX, () =>
         fs

@@ -81,6 +81,7 @@ async function checkBricks(api: ApiClient, server: ServerView): Promise<Finding[
 
 async function checkPool(api: ApiClient, self: ServerView, settings: Settings): Promise<Finding[]> {
   const pool = await api.get<PoolView>('/pool')
+  // The running glusterd has bound its own ports. Whether they are reachable shows on the peers.
   const peers = pool.servers.filter(({ uuid }) => uuid !== self.uuid)
   const quorum = pool.quorum
     ? ok('pool', `${pool.servers.length} server(s), with quorum`)
@@ -96,7 +97,7 @@ async function checkPool(api: ApiClient, self: ServerView, settings: Settings): 
     quorum,
     ...pool.problems.map(problem => warning('pool', problem, "See 'gluster pool status'.")),
     ...(await Promise.all([
-      ...pool.servers.map(server => checkServerPorts(settings, pool, server)),
+      ...peers.map(server => checkServerPorts(settings, pool, server)),
       ...peers.map(({ hostname }) => checkClock(settings, hostname)),
     ])),
   ]
