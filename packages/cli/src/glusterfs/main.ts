@@ -13,6 +13,8 @@ import {
   isBackgroundChild,
   MountProcess,
   processEnv,
+  REBALANCE_PROCESS,
+  RebalanceProcess,
   removePidFile,
   runInBackground,
   sayReady,
@@ -86,6 +88,7 @@ export async function runGlusterfs(script: string, words: readonly string[]): Pr
   adjustOomScore(log, args.oomScoreAdjustment)
   const env = processEnv(log)
   if (isHealDaemon(args)) return runHealDaemon(env, args)
+  if (args.processName === REBALANCE_PROCESS) return runRebalance(env, args)
   return args.brickName === undefined ? runMount(env, args) : runBrick(env, args, args.brickName)
 }
 
@@ -134,7 +137,7 @@ function checkArguments(args: GlusterfsArguments): void {
     throw new UsageError('name a server (--volfile-server) or a volume file (--volfile)')
   if (args.volfile === undefined && args.volfileId === undefined)
     throw new UsageError('name a volume (--volfile-id)')
-  if (isHealDaemon(args)) return
+  if (isHealDaemon(args) || args.processName === REBALANCE_PROCESS) return
   if (args.brickName === undefined && args.mountpoint === undefined)
     throw new UsageError('name a mount point, or a brick (--brick-name)')
 }
@@ -246,6 +249,27 @@ async function runHealDaemon(env: Env, args: GlusterfsArguments): Promise<number
   detach(args)
   await daemon.stopped
   env.log.info('stopped')
+  return 0
+}
+
+async function runRebalance(env: Env, args: GlusterfsArguments): Promise<number> {
+  let job: RebalanceProcess
+  try {
+    const volfileServers = args.servers.filter(server => 'host' in server)
+    job = new RebalanceProcess({ ...args, env, volfileServers, volfileId: args.volfileId ?? '' })
+    await job.start()
+  } catch (error) {
+    return failed(env.log, 'the rebalance cannot start', error)
+  }
+  writePidFile(args.pidFile)
+  onSignals(
+    env,
+    () => Promise.resolve(job.stop()),
+    () => writeStatedump(env, job.graph, { directory: STATEDUMP_DIRECTORY, name: 'glusterdump' }),
+  )
+  detach(args)
+  await job.run()
+  removePidFile(args.pidFile)
   return 0
 }
 

@@ -39,7 +39,7 @@ import { type Distribution, internalCtx, namelessLoc, newInodeLoc, worstFailure 
 const PREOP_KEY = 'glusterfs.preop.parent.key'
 const PREOP_FAILED = 'glusterfs.preop.check.failed'
 /** How often an operation is tried again after its parent's layout changed under it. */
-const LAYOUT_RETRIES_MAX = 2
+const LAYOUT_RETRIES_MAX = 5
 
 /**
  * Asks the brick to make an entry only if the parent's range there is still the one we know: then

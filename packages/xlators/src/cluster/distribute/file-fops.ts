@@ -27,7 +27,7 @@ import { markedPhase } from './migration-marks.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
 /** Makes the destination brick fail the migrator's later writes, which could carry older data. */
-const PROTECT_WRITES = 'trusted.glusterfs.protect.writes'
+export const PROTECT_WRITES = 'trusted.glusterfs.protect.writes'
 
 function protecting(xdata: Dict | undefined): Dict {
   return (xdata?.clone() ?? new Dict()).setInt(PROTECT_WRITES, 1)

@@ -76,6 +76,18 @@ export class FreeSpace {
     return space !== undefined && this.#isShort(space)
   }
 
+  /** True if the subvolume stays above its reserve after it has stored `bytes` more. */
+  hasRoom(child: Subvolume, bytes: number): boolean {
+    const space = this.#spaces[child.index]
+    return space === undefined || !this.#isShort(afterStoring(space, bytes))
+  }
+
+  /** The subvolume's free space after it has stored `bytes` more. */
+  freePercent(child: Subvolume, bytes: number): number {
+    const space = this.#spaces[child.index]
+    return space === undefined ? 100 : afterStoring(space, bytes).freePercent
+  }
+
   /** Where a file goes whose own subvolume is full: the emptiest with room, else the emptiest of all. */
   alternative(hashed: Subvolume): Subvolume {
     let best: Subvolume | undefined
@@ -110,6 +122,12 @@ export class FreeSpace {
 
 function isBelow(space: Space, limit: PercentOrSize): boolean {
   return 'percent' in limit ? space.freePercent < limit.percent : space.availableBytes < limit.bytes
+}
+
+function afterStoring(space: Space, bytes: number): Space {
+  const availableBytes = space.availableBytes - bytes
+  const freePercent = space.totalBytes === 0 ? 100 : (availableBytes / space.totalBytes) * 100
+  return { ...space, availableBytes, freePercent }
 }
 
 function measure(statfs: Statfs): Space {

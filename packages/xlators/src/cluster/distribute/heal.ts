@@ -173,9 +173,9 @@ async function evenOut(
   )
 }
 
-/** What gives a copy its owner and mode. */
-function ownerAndMode(loc: Loc, gfid: Gfid, stat: Iatt) {
-  const valid = SetAttr.UID | SetAttr.GID | SetAttr.MODE
+/** The step that gives a directory the owner, the mode and the `more` attributes of `stat`. */
+function ownerAndMode(loc: Loc, gfid: Gfid, stat: Iatt, more = 0) {
+  const valid = SetAttr.UID | SetAttr.GID | SetAttr.MODE | more
   return { fop: 'setattr', args: { loc: namelessLoc(loc, gfid), stat, valid } } as const
 }
 
@@ -197,7 +197,8 @@ export async function makeCopy(
   const steps = [
     ...first,
     { fop: 'mkdir', args: mkdir } as const,
-    ownerAndMode(loc, loc.gfid, like),
+    // The volume reports the latest times of any subvolume.
+    ownerAndMode(loc, loc.gfid, like, SetAttr.ATIME | SetAttr.MTIME | SetAttr.CTIME),
   ]
   const done = await on.compound(ctx, { steps })
   return done.ok ? (done.replies.at(-1) ?? failure(Errno.EIO)) : done

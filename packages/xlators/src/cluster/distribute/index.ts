@@ -31,6 +31,8 @@ import { lookup, refreshLayout } from './lookup.ts'
 import { onFile } from './migration.ts'
 import { markedPhase } from './migration-marks.ts'
 import { distributeOptions } from './options.ts'
+import type { Checkpoint, RebalanceJob } from './rebalance/job.ts'
+import { Rebalancer } from './rebalance/rebalancer.ts'
 import { rmdir } from './remove-directory.ts'
 import { unlink } from './remove-file.ts'
 import { rename } from './rename.ts'
@@ -47,6 +49,10 @@ class Distribute implements Xlator {
     this.#volume = new Distribution(self)
     this.#reported = self.children.map(() => false)
     for (const fop of MODIFYING_FOPS) this.#countChanges(fop)
+  }
+
+  rebalancer(job: RebalanceJob, checkpoint: Checkpoint | undefined): Rebalancer {
+    return new Rebalancer(this.#volume, job, checkpoint)
   }
 
   /** Listings that were read ahead must know of changes made meanwhile. */
@@ -302,7 +308,7 @@ class Distribute implements Xlator {
         return
       case 'child-down':
       case 'some-descendent-down':
-        if (event.kind === 'child-down') volume.childUp[from.index] = false
+        if (event.kind === 'child-down') volume.childDown(from)
         this.#report(from, volume.firstUp() === undefined ? 'child-down' : 'some-descendent-down')
         return
       case 'cache-invalidation': {
@@ -370,6 +376,15 @@ class Distribute implements Xlator {
   ): Promise<Reply<F>> {
     return onFile<F>(this.#volume, ctx, { inode: fd.inode, fd, probe, call })
   }
+}
+
+/** Returns undefined unless `xlator` is cluster/distribute. */
+export function rebalancerOf(
+  xlator: Xlator,
+  job: RebalanceJob,
+  checkpoint?: Checkpoint,
+): Rebalancer | undefined {
+  return xlator instanceof Distribute ? xlator.rebalancer(job, checkpoint) : undefined
 }
 
 export const distribute = defineXlator({

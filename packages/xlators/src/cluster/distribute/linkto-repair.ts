@@ -6,6 +6,7 @@
 import { type Ctx, Errno, inodeLoc, type Loc, type LookupReply, type Subvolume } from '@ashlar/core'
 import { lookupXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
+import { hashesElsewhere, rangeLookup } from './layout-check.ts'
 import { isLinkto, linktoTarget, makeLinkto, removeStaleLinkto } from './linkto.ts'
 import { namespaceLocks } from './locks.ts'
 import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
@@ -37,6 +38,7 @@ export async function dropStaleLinks(
   const locks = await acquire(volume, ctx, name, { wait: false })
   if (!locks.ok) return
   try {
+    if (await layoutIsStale(volume, ctx, loc, hashed)) return
     await Promise.all(
       unused.map(async ({ child }) => {
         if (await isStale(volume, ctx, loc, { child, hashed }))
@@ -46,6 +48,18 @@ export async function dropStaleLinks(
   } finally {
     locks.release()
   }
+}
+
+/** After a fix-layout, a repair by the cached layout would remove the linkto file that is needed. */
+async function layoutIsStale(
+  volume: Distribution,
+  ctx: Ctx,
+  { parent, name }: Loc,
+  hashed: Subvolume,
+): Promise<boolean> {
+  if (parent === undefined) return true
+  const range = await hashed.lookup(internalCtx(ctx), rangeLookup(volume, parent).args)
+  return hashesElsewhere(volume, name, hashed, range)
 }
 
 /**
@@ -95,6 +109,7 @@ export async function repairLinkto(
   const locks = await acquire(volume, ctx, name, { wait: false })
   if (!locks.ok) return
   try {
+    if (await layoutIsStale(volume, ctx, loc, hashed)) return
     const args = { loc, xdata: lookupXdata(volume, undefined) }
     const [there, still] = await Promise.all([
       hashed.lookup(internalCtx(ctx), args),

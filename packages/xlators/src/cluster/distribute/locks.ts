@@ -40,8 +40,12 @@ export type LockRequest =
 export function namespaceLocks(on: Subvolume, parent: Loc, name: string): LockRequest[] {
   return [
     { kind: 'inode', on, loc: parent, domain: LAYOUT_DOMAIN, write: false },
-    { kind: 'entry', on, loc: parent, name },
+    entryLock(on, parent, name),
   ]
+}
+
+export function entryLock(on: Subvolume, parent: Loc, name: string): LockRequest {
+  return { kind: 'entry', on, loc: parent, name }
 }
 
 export function migrateLock(on: Subvolume, loc: Loc, optional = false): LockRequest {

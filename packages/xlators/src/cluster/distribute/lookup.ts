@@ -18,6 +18,7 @@
 
 import {
   type Ctx,
+  Dict,
   EMPTY_IATT,
   entryLoc,
   Errno,
@@ -40,7 +41,14 @@ import { isLinkto, linktoTarget } from './linkto.ts'
 import { dropStaleLinks, type Found, repairLinkto } from './linkto-repair.ts'
 import { hideMarks, markedPhase } from './migration-marks.ts'
 import { bringSubdirectories } from './subdirectories.ts'
-import { type Distribution, internalCtx, isGone, namelessLoc, worstFailure } from './volume.ts'
+import {
+  COMMIT_HASH_MS_MAX,
+  type Distribution,
+  internalCtx,
+  isGone,
+  namelessLoc,
+  worstFailure,
+} from './volume.ts'
 
 type LookupArgs = FopArgs['lookup']
 
@@ -99,10 +107,13 @@ async function lookupFresh(
     if (reply.errno === Errno.ENOTCONN || reply.errno === Errno.ENODATA) {
       return lookupEverywhere(volume, ctx, args, [answer])
     }
-    if (reply.errno !== Errno.ENOENT || !mayLieElsewhere(volume, loc)) return reply
+    if (reply.errno !== Errno.ENOENT) return reply
+    if (!mayLieElsewhere(volume, loc)) await confirmCommitHash(volume, ctx, hashed)
+    if (!mayLieElsewhere(volume, loc)) return reply
     return lookupEverywhere(volume, ctx, args, [answer])
   }
   if (reply.stat.isDirectory) return lookupDirectory(volume, ctx, args, [answer])
+  if (isUnfinishedCopy(volume, reply)) return lookupEverywhere(volume, ctx, args, [answer])
   if (!isLinkto(volume, reply.stat, reply.xdata)) return found(volume, loc, hashed, reply)
   return followLinkto(volume, ctx, args, answer as Answer & { reply: LookupReply })
 }
@@ -115,6 +126,25 @@ function mayLieElsewhere(volume: Distribution, loc: Loc): boolean {
     return layout === undefined || layout.commitHash !== volume.volumeCommitHash
   }
   return options['lookup-unhashed'] !== 'off' && options['lookup-unhashed'] !== 'no'
+}
+
+/**
+ * Rebalance changes the commit hash before it changes any layout. A client that works inside a
+ * directory may not look up the root again, and would report every migrated file as missing.
+ */
+async function confirmCommitHash(volume: Distribution, ctx: Ctx, on: Subvolume): Promise<void> {
+  const now = volume.self.env.clock.monotonic()
+  if (now - volume.commitHashReadAt < COMMIT_HASH_MS_MAX) return
+  const xdata = new Dict().setUint(volume.commitHashKey, MDS_BYTES)
+  const reply = await on.lookup(internalCtx(ctx), { loc: inodeLoc(volume.self.inodes.root), xdata })
+  if (!reply.ok) return
+  learnCommitHash(volume, [reply])
+  volume.commitHashReadAt = now
+}
+
+/** True for a destination that has its final mode while the source may still be authoritative. */
+function isUnfinishedCopy(volume: Distribution, { stat, xdata }: LookupReply): boolean {
+  return markedPhase(stat) === undefined && xdata?.has(volume.linktoKey) === true
 }
 
 async function followLinkto(
@@ -233,11 +263,15 @@ async function lookupEverywhere(
     const moving =
       links.length > 0 &&
       failures.every(each => (args.loc.name === '' ? isGone(each) : each.errno === Errno.ENOENT))
-    if (moving && looks < LOOKS_MAX) return lookupEverywhere(volume, ctx, args, [], looks + 1)
+    // A migration can finish between the replies of its destination and its source.
+    const missed = looks === 1 && volume.volumeCommitHash !== 0 && failures.every(isGone)
+    if (missed || (moving && looks < LOOKS_MAX))
+      return lookupEverywhere(volume, ctx, args, [], looks + 1)
     await dropStaleLinks(volume, ctx, args.loc, links)
     return worstFailure(failures.length > 0 ? failures : [failure(Errno.ENOENT)])
   }
-  await repairLinkto(volume, ctx, args.loc, file, links)
+  if (files.length === 1 || !isCopying(volume, file.reply))
+    await repairLinkto(volume, ctx, args.loc, file, links)
   return found(volume, args.loc, file.child, file.reply)
 }
 

@@ -11,7 +11,7 @@
 
 import { hasLinktoMode, type Iatt, S_IFMT, S_IFREG } from '@ashlar/core'
 
-const COPYING_BITS = 0o3000
+export const COPYING_BITS = 0o3000
 
 export type MigrationPhase = 'copying' | 'moved'
 

@@ -154,6 +154,7 @@ async function attemptOn<F extends FopName>(
   if ('ok' in destination) return destination
   if (phase === 'moved') {
     if (fd !== undefined) volume.files.leadsToStub(fd, child)
+    if (fop.once === true && !locked) await migratorDone(volume, ctx, inode, child)
     return retryOn(destination)
   }
   const state = volume.states.get(inode)
@@ -168,6 +169,17 @@ async function attemptOn<F extends FopName>(
   })
   for (const each of attributesOf(reply)) if (each !== undefined) hideMarks(each)
   return failed ?? reply
+}
+
+/** Until then the destination may lack another client's append, whose place this one would take. */
+async function migratorDone(
+  volume: Distribution,
+  ctx: Ctx,
+  inode: Inode,
+  source: Subvolume,
+): Promise<void> {
+  const lock = await acquire(volume, ctx, [migrateLock(source, inodeLoc(inode), true)])
+  if (lock.ok) lock.release()
 }
 
 /** A failure on the destination matters only while the migration has not been aborted. */

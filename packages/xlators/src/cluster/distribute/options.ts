@@ -74,6 +74,12 @@ export const distributeOptions = defineOptions({
     since: 2,
     doc: 'Subvolumes that are being removed: they get no new files.',
   },
+  'rebal-throttle': {
+    kind: 'string',
+    default: 'normal',
+    since: 30700,
+    doc: 'Files that a rebalance process moves concurrently: lazy, normal, aggressive or a number.',
+  },
   'assert-no-child-down': {
     kind: 'bool',
     default: 'off',

@@ -43,10 +43,15 @@ export interface InodeState {
 
 export type Self = XlatorSelf<typeof distributeOptions>
 
+/** A client trusts the volume's commit hash for this long. Rebalance waits as long after changing it. */
+export const COMMIT_HASH_MS_MAX = 1000
+
 export class Distribution {
   readonly self: Self
   readonly children: readonly Subvolume[]
   readonly childUp: boolean[]
+  /** By subvolume: how often it has gone down, which releases this client's locks there. */
+  readonly outages: number[]
   readonly states: ContextKey<InodeState>
   readonly files: OpenFiles
   readonly space: FreeSpace
@@ -62,6 +67,8 @@ export class Distribution {
   decommissioned: ReadonlySet<string> = new Set()
   /** From the root's `…dht.commithash`: what a directory's ranges carry when they are current. */
   volumeCommitHash = 0
+  /** When the latest request that returned `volumeCommitHash` was sent. */
+  commitHashReadAt = Number.NEGATIVE_INFINITY
   /** Whether all names of the root are in their places has been looked at. */
   rootAudited = false
   /** Aborted when the volume stops: for what is done later. */
@@ -72,6 +79,7 @@ export class Distribution {
     this.self = self
     this.children = self.children
     this.childUp = self.children.map(() => false)
+    this.outages = self.children.map(() => 0)
     this.states = self.contextKey<InodeState>()
     this.files = new OpenFiles(self.contextKey(), self.env.log)
     this.space = new FreeSpace(this)
@@ -130,6 +138,11 @@ export class Distribution {
       })
       return new NameHash({ rsyncRegex: undefined })
     }
+  }
+
+  childDown({ index }: Subvolume): void {
+    this.childUp[index] = false
+    this.outages[index] = (this.outages[index] ?? 0) + 1
   }
 
   childByName(name: string): Subvolume | undefined {

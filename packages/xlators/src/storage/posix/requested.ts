@@ -41,14 +41,9 @@ const IGNORED = new Set([
 
 /** Distribute's xattrs of directories: a file has none. */
 const OF_DIRECTORIES = new Set(['trusted.glusterfs.dht', 'trusted.glusterfs.dht.mds'])
-const S_ISVTX = 0o1000
-/** How its xattr of linkto files ends: they, and files that are just moved, are sticky. */
-const OF_LINKTO_FILES = '.linkto'
 
-/** It need not be looked for: asked of every file, it is on few. */
-function isAbsent(key: string, { mode, isDirectory }: Iatt): boolean {
-  if (isDirectory) return false
-  return OF_DIRECTORIES.has(key) || (key.endsWith(OF_LINKTO_FILES) && (mode & S_ISVTX) === 0)
+function isAbsent(key: string, { isDirectory }: Iatt): boolean {
+  return !isDirectory && OF_DIRECTORIES.has(key)
 }
 
 /** Never sent in a listing. */

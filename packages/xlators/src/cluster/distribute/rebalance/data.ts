@@ -1,0 +1,200 @@
+/**
+ * Copies a file's data while clients write to it, and verifies the copy.
+ *
+ * A client writes to the source and then repeats the write on the destination. The migrator can
+ * read a block before such a write and store it after the repeat, which would lose the write. So a
+ * second pass reads both files, and rewrites what differs. A byte is right once, after the
+ * migrator's last write to it, it is either equal in both files or seen to change on the source:
+ * in that case a client's repeat comes later still.
+ */
+
+import { delay, Errno, failure, type Fd, type Iatt, type Subvolume } from '@ashlar/core'
+import { MigrationError, type Move, must, stepError, throwIfStopped, together } from './steps.ts'
+
+const BLOCK_BYTES = 1024 * 1024
+/** Blocks of one file in flight. */
+const WINDOW_BLOCKS = 4
+/** A run of zeros of this size stays a hole. */
+const PAGE_BYTES = 4096
+const ZERO_PAGE = Buffer.alloc(PAGE_BYTES)
+const SECTOR_BYTES = 512
+const SEEK_DATA = 0
+/** Comparisons of one block, or of the sizes, before the attempt is given up. */
+const ROUNDS_MAX = 60
+/** Gives a repeat that is in flight time to arrive. */
+const SETTLE_MS = 20
+
+export interface OpenCopies {
+  readonly sourceFd: Fd
+  readonly destinationFd: Fd
+}
+
+type Copy = Move & OpenCopies
+type End = readonly [subvolume: Subvolume, fd: Fd]
+
+/** `stat`: the source when it was marked. Later changes reach the destination through clients. */
+export async function copyData(copy: Copy, stat: Iatt): Promise<void> {
+  const sparse = isSparse(stat)
+  const source: End = [copy.source, copy.sourceFd]
+  await eachBlock(copy, stat.size, sparse ? [source] : [], async (offset, length) => {
+    const data = await read(copy, source, offset, length)
+    for (const [from, to] of sparse ? nonZeroRuns(data) : [[0, data.length] as const]) {
+      await write(copy, data.subarray(from, to), offset + from)
+    }
+    copy.copied(length)
+  })
+}
+
+/** Returns the attributes of the source that the verification covers. */
+export async function verifyData(copy: Copy): Promise<Iatt> {
+  const stat = await sourceOnceNotShorter(copy)
+  const ends: End[] = [
+    [copy.source, copy.sourceFd],
+    [copy.destination, copy.destinationFd],
+  ]
+  // A client may have punched a hole into the source before the migrator stored that range.
+  const sought = isSparse(stat) ? ends : []
+  let repaired = false
+  await eachBlock(copy, stat.size, sought, async (offset, length) => {
+    if (await verifyBlock(copy, offset, length)) repaired = true
+  })
+  // A repair that races with a truncation extends the destination.
+  if (repaired) await sourceOnceNotShorter(copy)
+  // The files may end in a hole, where no block was compared.
+  if (sought.length > 0) await verifyBlock(copy, stat.size - 1, 1)
+  return stat
+}
+
+/** Waits for the repeats of appends, without which the next append would overwrite them. */
+export async function awaitSize(copy: Copy, size: number): Promise<void> {
+  for (let round = 0; round < ROUNDS_MAX; round++) {
+    const reply = await copy.destination.fstat(copy.ctx, { fd: copy.destinationFd })
+    if (!reply.ok || reply.stat.size >= size) return
+    await delay(copy.volume.self.env.clock, SETTLE_MS)
+  }
+}
+
+/** The destination is longer if the migrator has stored a block behind a client's truncation. */
+async function sourceOnceNotShorter(copy: Copy): Promise<Iatt> {
+  const { ctx, source, destination } = copy
+  for (let round = 0; round < ROUNDS_MAX; round++) {
+    const there = await must('stat of the copy', destination.fstat(ctx, { fd: copy.destinationFd }))
+    const { stat } = await must('stat', source.fstat(ctx, { fd: copy.sourceFd }))
+    if (there.stat.size <= stat.size) return stat
+    await delay(copy.volume.self.env.clock, SETTLE_MS)
+  }
+  throw new MigrationError('retry', 'the file was truncated during the copy')
+}
+
+/** Returns true if it had to write. */
+async function verifyBlock(copy: Copy, start: number, length: number): Promise<boolean> {
+  let [offset, end] = [start, start + length]
+  let repaired = false
+  /** The source's bytes at `offset`, as read since the last write. */
+  let previous: Buffer | undefined
+  for (let round = 0; round < ROUNDS_MAX; round++) {
+    throwIfStopped(copy)
+    const [wanted, stored] = await together([
+      read(copy, [copy.source, copy.sourceFd], offset, end - offset),
+      read(copy, [copy.destination, copy.destinationFd], offset, end - offset),
+    ])
+    const span = wanted.equals(stored) ? undefined : wrongSpan(wanted, stored, previous)
+    if (span === undefined) return repaired
+    const [from, to] = span
+    const data = wanted.subarray(from, to)
+    // Never beyond the destination's end: a GlusterFS client repeats an append with O_APPEND.
+    const writable = Math.min(to, stored.length) - from
+    if (previous !== undefined && writable > 0) {
+      await write(copy, data.subarray(0, writable), offset + from)
+      repaired = true
+      previous = undefined
+    } else {
+      if (previous !== undefined) await delay(copy.volume.self.env.clock, SETTLE_MS)
+      previous = data
+    }
+    ;[offset, end] = [offset + from, offset + to]
+  }
+  throw new MigrationError('retry', `the copy keeps differing at offset ${offset}`)
+}
+
+/** The range of the bytes that differ, and that the source has not changed since `previous`. */
+function wrongSpan(
+  wanted: Buffer,
+  stored: Buffer,
+  previous: Buffer | undefined,
+): [from: number, to: number] | undefined {
+  const isWrong = (at: number): boolean =>
+    wanted[at] !== stored[at] && (previous === undefined || previous[at] === wanted[at])
+  let from = 0
+  while (from < wanted.length && !isWrong(from)) from++
+  if (from === wanted.length) return undefined
+  let to = wanted.length
+  while (!isWrong(to - 1)) to--
+  return [from, to]
+}
+
+/** Runs `work` on the blocks below `size`. With `sought`, only where one of these files has data. */
+async function eachBlock(
+  copy: Copy,
+  size: number,
+  sought: readonly End[],
+  work: (offset: number, length: number) => Promise<void>,
+): Promise<void> {
+  const running: Promise<void>[] = []
+  try {
+    for (let offset = 0; offset < size; offset += BLOCK_BYTES) {
+      throwIfStopped(copy)
+      if (sought.length > 0) {
+        const starts = await Promise.all(sought.map(end => nextData(copy, end, offset)))
+        offset = Math.floor(Math.min(size, ...starts) / BLOCK_BYTES) * BLOCK_BYTES
+      }
+      if (running.length === WINDOW_BLOCKS) await running.shift()
+      const block = work(offset, Math.min(BLOCK_BYTES, size - offset))
+      block.catch(() => undefined)
+      running.push(block)
+    }
+  } finally {
+    await Promise.allSettled(running)
+  }
+  await Promise.all(running)
+}
+
+/** A subvolume that cannot seek is read whole. */
+async function nextData({ ctx }: Copy, [subvolume, fd]: End, offset: number): Promise<number> {
+  const reply = await subvolume.seek(ctx, { fd, offset, what: SEEK_DATA })
+  if (reply.ok) return Math.max(offset, reply.offset)
+  return reply.errno === Errno.ENXIO ? Number.POSITIVE_INFINITY : offset
+}
+
+/** Returns fewer bytes only at the end of the file. */
+async function read(copy: Copy, end: End, offset: number, size: number): Promise<Buffer> {
+  const [subvolume, fd] = end
+  if (size === 0) return Buffer.alloc(0)
+  const step = subvolume === copy.source ? 'read' : 'read of the copy'
+  const { data, eof } = await must(step, subvolume.readv(copy.ctx, { fd, size, offset, flags: 0 }))
+  if (eof || data.length === 0 || data.length >= size) return data
+  return Buffer.concat([data, await read(copy, end, offset + data.length, size - data.length)])
+}
+
+async function write(copy: Copy, data: Buffer, offset: number): Promise<void> {
+  if (data.length === 0) return
+  const args = { fd: copy.destinationFd, data, offset, flags: 0 }
+  const { written } = await must('write', copy.destination.writev(copy.ctx, args))
+  if (written < data.length) throw stepError('write', failure(Errno.ENOSPC))
+}
+
+function isSparse({ blocks, size }: Iatt): boolean {
+  return blocks * SECTOR_BYTES < size
+}
+
+function nonZeroRuns(data: Buffer): [from: number, to: number][] {
+  const runs: [number, number][] = []
+  for (let from = 0; from < data.length; from += PAGE_BYTES) {
+    const to = Math.min(from + PAGE_BYTES, data.length)
+    if (data.compare(ZERO_PAGE, 0, to - from, from, to) === 0) continue
+    const last = runs.at(-1)
+    if (last?.[1] === from) last[1] = to
+    else runs.push([from, to])
+  }
+  return runs
+}

@@ -1,0 +1,299 @@
+/** FileMover: finds the files of a directory that this server must move, and moves them. */
+
+import {
+  type Ctx,
+  type DirentPlus,
+  entryLoc,
+  type Gfid,
+  gfidToBytes,
+  type Iatt,
+  type Inode,
+  inodeLoc,
+  type Loc,
+  type Subvolume,
+} from '@ashlar/core'
+import { listCopy } from '../copy-listing.ts'
+import { lookupXdata } from '../directory-view.ts'
+import { hashBytes } from '../hash.ts'
+import { isLinkto, isLinktoEntry } from '../linkto.ts'
+import { mendName } from '../lookup.ts'
+import { type Distribution, isGone, newInodeLoc } from '../volume.ts'
+import type { RebalanceJob, Share, Tally } from './job.ts'
+import { settleLayout } from './layouts.ts'
+import { migrate } from './migrate.ts'
+import type { Retrier } from './retry.ts'
+import { MigrationError, stepError, together, unlessGone } from './steps.ts'
+import { addProblem } from './tally.ts'
+import { Throttle } from './throttle.ts'
+
+/** Names of hard-linked files that wait for their other names. Further files wait for the next pass. */
+const PENDING_LINKS_MAX = 200_000
+
+export interface FileMoverDeps {
+  readonly volume: Distribution
+  readonly ctx: Ctx
+  readonly job: RebalanceJob
+  readonly retrier: Retrier
+  readonly signal: AbortSignal
+}
+
+/** An entry that has a reason to be migrated or removed. */
+interface Candidate {
+  readonly directory: Inode
+  readonly name: string
+  readonly stat: Iatt
+  readonly source: Subvolume
+  readonly isStub: boolean
+}
+
+export class FileMover {
+  files = 0
+  bytes = 0
+  /** Copied so far by the migrations in flight. */
+  bytesInFlight = 0
+  readonly #deps: FileMoverDeps
+  readonly #throttle: Throttle
+  /** Each candidate holds a reference on its directory. */
+  readonly #links = new Map<Gfid, Candidate[]>()
+  #pendingLinks = 0
+
+  constructor(deps: FileMoverDeps) {
+    this.#deps = deps
+    this.#throttle = new Throttle(() => deps.volume.self.options['rebal-throttle'])
+  }
+
+  /** Adds up the files that `move` would move. */
+  async count(directory: Inode, tally: Tally): Promise<void> {
+    let [files, bytes] = [0, 0]
+    for (const share of this.#sharesOf(directory)) {
+      await this.#scan(directory, share, undefined, ({ stat, isStub }) => {
+        files += isStub ? 0 : 1 / Math.max(1, stat.nlink)
+        bytes += isStub ? 0 : stat.size / Math.max(1, stat.nlink)
+      })
+    }
+    Object.assign(tally, { filesFound: files, bytesFound: bytes })
+  }
+
+  /** Throws MigrationError if a listing fails. Errors of single files go to `tally`. */
+  async move(directory: Inode, tally: Tally): Promise<void> {
+    await together(this.#sharesOf(directory).map(share => this.#moveShare(directory, share, tally)))
+  }
+
+  /** Ends a pass: reports the hard-linked files of which some names were not found. */
+  flushLinks(tally: Tally): void {
+    for (const links of this.#links.values()) {
+      const [first] = links as [Candidate]
+      const reason = `only ${links.length} of its ${first.stat.nlink} hard links were found`
+      this.#report(tally, first, new MigrationError('skipped', reason))
+      for (const { directory } of links) directory.table.unref(directory)
+    }
+    this.#links.clear()
+    this.#pendingLinks = 0
+  }
+
+  async #moveShare(directory: Inode, share: Share, tally: Tally): Promise<void> {
+    const { volume, ctx, job } = this.#deps
+    const scanned = volume.states.get(directory)?.layout
+    const running = new Set<Promise<void>>()
+    let reachable = true
+    try {
+      await this.#scan(directory, share, tally, async candidate => {
+        const links = this.#withLinks(candidate, tally)
+        if (links === undefined) return
+        await this.#throttle.enter()
+        const task: Promise<void> = this.#moveFile(links, tally)
+          .then(found => {
+            reachable &&= found
+            running.delete(task)
+          })
+          .finally(() => this.#throttle.leave())
+        task.catch(() => undefined)
+        running.add(task)
+      })
+    } finally {
+      await together([...running])
+    }
+    if (job.kind !== 'rebalance' || !reachable || scanned === undefined) return
+    const child = volume.children[share.subvolume] as Subvolume
+    await settleLayout(volume, ctx, directory, { child, scanned })
+  }
+
+  /**
+   * A rebalance divides the work by directory, so that one server can settle each range. A drain
+   * divides it by file, so that one server sees all the hard links of a file.
+   */
+  #sharesOf(directory: Inode): Share[] {
+    const { kind, shares } = this.#deps.job
+    return shares.filter(share => kind === 'remove-brick' || isInShare(directory.gfid, share))
+  }
+
+  async #scan(
+    directory: Inode,
+    share: Share,
+    tally: Tally | undefined,
+    visit: (candidate: Candidate) => Promise<void> | void,
+  ): Promise<void> {
+    const { volume, ctx, job, signal } = this.#deps
+    const source = volume.children[share.subvolume] as Subvolume
+    const listing = listCopy(volume, ctx, { child: source, loc: inodeLoc(directory) })
+    for await (const entries of listing) {
+      if ('ok' in entries) {
+        if (isGone(entries)) return
+        throw stepError(`listing on ${source.name}`, entries)
+      }
+      for (const entry of entries) {
+        if (signal.aborted) throw new MigrationError('retry', 'the job was stopped')
+        const candidate = await this.#describe(directory, source, entry)
+        if (candidate === undefined || candidate.stat.isDirectory) continue
+        const { stat, isStub, name } = candidate
+        if (job.kind === 'remove-brick' && !isInShare(stat.gfid, share)) continue
+        if (tally !== undefined && !isStub) tally.scanned += 1
+        const misplaced = volume.hashedChild(directory, name) !== source
+        const interrupted = !isStub && entry.dict?.has(volume.linktoKey) === true
+        if (misplaced || interrupted) await visit(candidate)
+      }
+    }
+  }
+
+  /** A listing omits the attributes of a file that is being changed or healed. */
+  async #describe(
+    directory: Inode,
+    source: Subvolume,
+    entry: DirentPlus,
+  ): Promise<Candidate | undefined> {
+    const { volume, ctx } = this.#deps
+    const { name, stat } = entry
+    if (!stat.isEmpty)
+      return { directory, name, stat, source, isStub: isLinktoEntry(volume, entry) }
+    const loc = entryLoc(directory, name, volume.self.inodes.create())
+    const reply = await source.lookup(ctx, { loc, xdata: lookupXdata(volume, undefined) })
+    if (reply.ok) {
+      const isStub = isLinkto(volume, reply.stat, reply.xdata)
+      return { directory, name, stat: reply.stat, source, isStub }
+    }
+    if (isGone(reply)) return undefined
+    return { directory, name, stat, source, isStub: false }
+  }
+
+  /** Returns all names of the file, with references on their directories, once the last is found. */
+  #withLinks(candidate: Candidate, tally: Tally): Candidate[] | undefined {
+    const { directory, stat, isStub } = candidate
+    const known = this.#links.get(stat.gfid)
+    const collects = this.#deps.job.kind === 'remove-brick' && !isStub && stat.nlink > 1
+    if (collects && known === undefined && this.#pendingLinks >= PENDING_LINKS_MAX) {
+      this.#report(
+        tally,
+        candidate,
+        new MigrationError('skipped', 'too many hard links are pending'),
+      )
+      return undefined
+    }
+    const isRepeat = (other: Candidate): boolean =>
+      other.directory === directory && other.name === candidate.name
+    if (collects && known?.some(isRepeat) === true) return undefined
+    directory.table.ref(directory)
+    if (!collects) return [candidate]
+    const links = known ?? []
+    links.push(candidate)
+    this.#pendingLinks += 1
+    this.#links.set(stat.gfid, links)
+    if (links.length < stat.nlink) return undefined
+    this.#links.delete(stat.gfid)
+    this.#pendingLinks -= links.length
+    return links
+  }
+
+  /** Returns false if the file may not be reachable through its hashed subvolume. */
+  async #moveFile(links: readonly Candidate[], tally: Tally): Promise<boolean> {
+    const { volume, retrier } = this.#deps
+    const { inodes } = volume.self
+    const [first] = links as [Candidate]
+    try {
+      const result = await retrier.run(() => this.#attempt(links))
+      if (typeof result === 'number') {
+        this.files += 1
+        this.bytes += result
+        return true
+      }
+      if (result !== undefined) this.#report(tally, first, result)
+      return await this.#ensureLinkto(first)
+    } finally {
+      for (const { directory } of links) inodes.unref(directory)
+    }
+  }
+
+  async #attempt(links: readonly Candidate[]): Promise<number | undefined> {
+    const { volume, ctx, signal } = this.#deps
+    const { inodes } = volume.self
+    const [{ directory, name, source, stat: listed, isStub }] = links as [Candidate]
+    const unnamed = { loc: entryLoc(directory, name, inodes.create()) }
+    const stat = listed.isEmpty
+      ? (await unlessGone('lookup', source.lookup(ctx, unnamed)))?.stat
+      : listed
+    const hashed = volume.hashedChild(directory, name)
+    if (stat === undefined || stat.isDirectory) return undefined
+    if (hashed === undefined) throw new MigrationError('failed', 'the layout has a hole')
+    // The hashed subvolume must lead to the file before its old linkto file is removed.
+    if (isStub) await mendName(volume, ctx, unnamed.loc)
+    volume.space.refreshSoon()
+    const inode = inodes.ref(inodes.link(inodes.create(), stat))
+    const names = links.map(link => entryLoc(link.directory, link.name, inode)) as [Loc, ...Loc[]]
+    let copied = 0
+    try {
+      return await migrate(volume, ctx, {
+        inode,
+        source,
+        hashed,
+        names,
+        signal,
+        destinationFor: found => this.#destination(source, hashed, found.stat),
+        copied: bytes => {
+          copied += bytes
+          this.bytesInFlight += bytes
+        },
+      })
+    } finally {
+      this.bytesInFlight -= copied
+      inodes.unref(inode)
+    }
+  }
+
+  #destination(source: Subvolume, hashed: Subvolume, stat: Iatt): Subvolume {
+    const { job, volume } = this.#deps
+    const { space } = volume
+    if (hashed === source) return source
+    const draining = job.kind === 'remove-brick'
+    if (stat.nlink > 1 && !draining) throw new MigrationError('skipped', 'it has hard links')
+    const bytes = Math.min(stat.size, stat.blocks * 512)
+    const chosen = draining && !space.hasRoom(hashed, bytes) ? space.alternative(hashed) : hashed
+    if (!space.hasRoom(chosen, bytes)) {
+      throw new MigrationError('skipped', 'the destination is full (cluster.min-free-disk)')
+    }
+    if (!job.force && space.freePercent(chosen, bytes) + 1 < space.freePercent(source, -bytes)) {
+      throw new MigrationError('skipped', "the destination is fuller than the source; use 'force'")
+    }
+    return chosen
+  }
+
+  /** For a file that has not moved. True if it is deleted, or its hashed subvolume has its name. */
+  async #ensureLinkto({ directory, name }: Candidate): Promise<boolean> {
+    const { volume, ctx } = this.#deps
+    const loc = entryLoc(directory, name, volume.self.inodes.create())
+    const found = await mendName(volume, ctx, loc)
+    if (!found.ok) return isGone(found)
+    const hashed = volume.hashedChild(directory, name)
+    return (await hashed?.lookup(ctx, { loc: newInodeLoc(loc) }))?.ok === true
+  }
+
+  #report(tally: Tally, { directory, name, stat }: Candidate, error: MigrationError): void {
+    const { path } = entryLoc(directory, name, directory)
+    const outcome = error.verdict === 'skipped' ? 'skipped' : 'failed'
+    this.#deps.volume.self.env.log.warning(`migration ${outcome}`, { path, reason: error.message })
+    addProblem(tally, { path, outcome, reason: error.message })
+    tally.bytesPassed += stat.size
+  }
+}
+
+function isInShare(gfid: Gfid, { part, parts }: Share): boolean {
+  return hashBytes(gfidToBytes(gfid)) % parts === part
+}

@@ -1,0 +1,113 @@
+/**
+ * One attempt to move a file: takes its locks, checks what the crawl has seen, and chooses between
+ * a new migration and the completion of an interrupted one.
+ */
+
+import {
+  type Ctx,
+  Dict,
+  hasLinktoMode,
+  type Inode,
+  inodeLoc,
+  type Loc,
+  type LookupReply,
+  type Subvolume,
+} from '@ashlar/core'
+import { parentLoc } from '../directories.ts'
+import { lookupXdata } from '../directory-view.ts'
+import { acquire } from '../held-locks.ts'
+import { isLinkto, linktoTarget } from '../linkto.ts'
+import { entryLock, migrateLock } from '../locks.ts'
+import { type Distribution, newInodeLoc } from '../volume.ts'
+import { migrateRegular, recoverRegular, removeStub } from './regular-file.ts'
+import { migrateSpecial } from './special-file.ts'
+import { lockedError, MigrationError, type Move, unlessGone } from './steps.ts'
+
+const POSIX_LOCK_COUNT = 'glusterfs.posixlk-count'
+
+export interface MigrationRequest extends Pick<Move, 'inode' | 'source' | 'signal' | 'copied'> {
+  /** Every known name of the file. */
+  readonly names: readonly [Loc, ...Loc[]]
+  /** The hashed subvolume of the first name, where clients lock it. */
+  readonly hashed: Subvolume
+  /** Returns the source itself if the file is to stay. Throws MigrationError to skip the file. */
+  readonly destinationFor: (found: LookupReply) => Subvolume
+}
+
+/** Returns the size of the file, or undefined if there was nothing to move. Throws MigrationError. */
+export async function migrate(
+  volume: Distribution,
+  caller: Ctx,
+  request: MigrationRequest,
+): Promise<number | undefined> {
+  const { inode, source, hashed, names } = request
+  const [name] = names
+  const ctx = { ...caller, lkOwner: volume.transactionOwner() }
+  const locks = await unlessGone(
+    'locking',
+    acquire(volume, ctx, [
+      migrateLock(source, inodeLoc(inode)),
+      entryLock(hashed, parentLoc(name), name.name),
+    ]),
+  )
+  if (locks === undefined) return undefined
+  try {
+    const found = await lookupName(volume, ctx, source, name, inode)
+    if (found === undefined) return undefined
+    const to = (destination: Subvolume): Move => ({ ...request, volume, ctx, destination })
+    return await migrateLocked(request, found, to)
+  } finally {
+    locks.release()
+  }
+}
+
+async function migrateLocked(
+  request: MigrationRequest,
+  first: LookupReply,
+  to: (destination: Subvolume) => Move,
+): Promise<number | undefined> {
+  const { source, names, inode } = request
+  const { volume, ctx } = to(source)
+  let found: LookupReply | undefined = first
+  const former = linktoTarget(volume, found.xdata)
+  if (former !== undefined && former !== source) {
+    if (hasLinktoMode(found.stat)) {
+      await removeStub(to(former), names, request.hashed)
+      return undefined
+    }
+    if (await recoverRegular(to(former), names)) return found.stat.size
+    found = await lookupName(volume, ctx, source, names[0], inode)
+  }
+  if (found === undefined || isLinkto(volume, found.stat, found.xdata)) return undefined
+  const move = to(request.destinationFor(found))
+  if (move.destination === source) return undefined
+  if ((found.xdata?.getNumber(POSIX_LOCK_COUNT) ?? 0) > 0) throw lockedError()
+  await requireAllNames(move, names, found.stat.nlink)
+  if (!found.stat.isRegular) return migrateSpecial(move, names, found.stat)
+  return migrateRegular(move, names, found.stat)
+}
+
+/** A name that stayed behind would lead to the stub. */
+async function requireAllNames(move: Move, names: readonly Loc[], nlink: number): Promise<void> {
+  const { volume, ctx, source, inode } = move
+  let present = 1
+  for (const name of names.slice(1)) {
+    if ((await lookupName(volume, ctx, source, name, inode)) !== undefined) present++
+  }
+  if (present !== names.length || present !== nlink) {
+    throw new MigrationError('skipped', `only ${present} of its ${nlink} hard links were found`)
+  }
+}
+
+/** Returns undefined unless `name` leads to `inode` on that subvolume. */
+async function lookupName(
+  volume: Distribution,
+  ctx: Ctx,
+  on: Subvolume,
+  name: Loc,
+  inode: Inode,
+): Promise<LookupReply | undefined> {
+  const xdata = lookupXdata(volume, new Dict().setUint(POSIX_LOCK_COUNT, 0))
+  const found = await unlessGone('lookup', on.lookup(ctx, { loc: newInodeLoc(name), xdata }))
+  return found?.stat.gfid === inode.gfid ? found : undefined
+}

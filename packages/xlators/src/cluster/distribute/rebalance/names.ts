@@ -1,0 +1,61 @@
+/** Creates and removes the names of a migrating file. Directories keep their times. */
+
+import {
+  Dict,
+  internalFop,
+  type Loc,
+  type LookupReply,
+  type Subvolume,
+  UNLINK_GFID,
+} from '@ashlar/core'
+import { lookupXdata } from '../directory-view.ts'
+import { isLinkto, removeLinkto } from '../linkto.ts'
+import { newInodeLoc } from '../volume.ts'
+import { MigrationError, type Move, must, unlessGone } from './steps.ts'
+
+/**
+ * Returns what the destination has of the file under `name`. The linkto file of another file is
+ * removed; any other file is never touched.
+ */
+export async function claimName(move: Move, name: Loc): Promise<LookupReply | undefined> {
+  const { volume, ctx, destination, inode } = move
+  const loc = newInodeLoc(name)
+  const xdata = lookupXdata(volume, undefined)
+  const found = await unlessGone('lookup of the copy', destination.lookup(ctx, { loc, xdata }))
+  if (found === undefined || found.stat.gfid === inode.gfid) return found
+  if (!isLinkto(volume, found.stat, found.xdata)) {
+    throw new MigrationError('failed', `another file has this name on ${destination.name}`)
+  }
+  await removeLinkto(ctx, loc, destination, found.stat.gfid)
+  return undefined
+}
+
+/** Gives the copy the names that it lacks. */
+export async function linkNames(move: Move, names: readonly Loc[]): Promise<void> {
+  const [oldloc] = names
+  for (const name of names.slice(1)) {
+    if (oldloc === undefined || (await claimName(move, name)) !== undefined) continue
+    const args = { oldloc, newloc: name, xdata: internalFop() }
+    await must('link', move.destination.link(move.ctx, args))
+  }
+}
+
+/** Removes `name` if it leads to the file. Returns false if it did not. */
+export async function removeName(move: Move, on: Subvolume, name: Loc): Promise<boolean> {
+  const { ctx, inode } = move
+  if (!on.capabilities().conditionalUnlink && !(await hasName(move, on, name))) return false
+  const xdata = internalFop(new Dict().setGfid(UNLINK_GFID, inode.gfid))
+  return (await unlessGone('unlink', on.unlink(ctx, { loc: name, xflags: 0, xdata }))) !== undefined
+}
+
+export async function hasName({ ctx, inode }: Move, on: Subvolume, name: Loc): Promise<boolean> {
+  const found = await unlessGone('lookup', on.lookup(ctx, { loc: newInodeLoc(name) }))
+  return found?.stat.gfid === inode.gfid
+}
+
+/** Removes from the destination the names that a client has unlinked on the source. */
+export async function dropDeletedNames(move: Move, names: readonly Loc[]): Promise<void> {
+  for (const name of names) {
+    if (!(await hasName(move, move.source, name))) await removeName(move, move.destination, name)
+  }
+}

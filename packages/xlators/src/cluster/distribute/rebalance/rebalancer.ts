@@ -1,0 +1,256 @@
+/**
+ * Rebalancer: one server's part of a rebalance, fix-layout or remove-brick job.
+ *
+ * The first pass over the directories fixes their layouts and counts the files to move. The second
+ * moves them. A drain repeats that pass until it moves nothing, because a client can rename a file
+ * into a directory that is already done. A pass resumes after its last finished directory.
+ */
+
+import { type Ctx, delay, type Inode, inodeLoc, ROOT_CTX, SpecialPid } from '@ashlar/core'
+import { lookup } from '../lookup.ts'
+import { COMMIT_HASH_MS_MAX, type Distribution } from '../volume.ts'
+import { FileMover } from './files.ts'
+import type { Checkpoint, RebalanceJob, RebalanceProgress, Tally } from './job.ts'
+import { fixedLayout, fixLayout, setCommitHash } from './layouts.ts'
+import { JobEnded, Retrier } from './retry.ts'
+import { MigrationError, must } from './steps.ts'
+import { addProblem, emptyTally, sumTallies } from './tally.ts'
+import {
+  compareToCheckpoint,
+  healSubdirectories,
+  listSubdirectories,
+  openDirectory,
+} from './walk.ts'
+
+const CTX: Ctx = { ...ROOT_CTX, pid: SpecialPid.DEFRAG, priority: 'rebalance' }
+/** Directories whose files are being processed, or that are finished but follow one that is not. */
+const DIRECTORIES_MAX = 16
+const PASSES_MAX = 100
+/** For the estimate: a file costs about as much time as this many bytes of data. */
+const FILE_COST_BYTES = 1024 * 1024
+
+interface Visit {
+  readonly path: readonly string[]
+  readonly tally: Tally
+  readonly done: Promise<void>
+}
+
+export class Rebalancer {
+  readonly #volume: Distribution
+  readonly #job: RebalanceJob
+  readonly #stop = new AbortController()
+  readonly #retrier: Retrier
+  readonly #mover: FileMover
+  readonly #visits: Visit[] = []
+  readonly #startedAt: number
+  #pass: number
+  #after: readonly string[] | null
+  /** Of the directories up to the checkpoint. */
+  #tally: Tally
+  #ending: Pick<RebalanceProgress, 'state' | 'reason' | 'seconds'> | undefined
+  /** When this process began to migrate, and the work that was done by then. */
+  #baseline: { readonly at: number; readonly work: number } | undefined
+
+  /** A checkpoint of other layouts is ignored. */
+  constructor(volume: Distribution, job: RebalanceJob, checkpoint?: Checkpoint) {
+    const saved = checkpoint?.commitHash === job.commitHash ? checkpoint : undefined
+    const { signal } = this.#stop
+    this.#volume = volume
+    this.#job = job
+    this.#retrier = new Retrier(volume, signal)
+    this.#mover = new FileMover({ volume, ctx: CTX, job, retrier: this.#retrier, signal })
+    this.#mover.files = saved?.files ?? 0
+    this.#mover.bytes = saved?.bytes ?? 0
+    this.#pass = saved?.pass ?? 0
+    this.#after = saved?.after ?? null
+    this.#tally = saved?.tally ?? emptyTally()
+    this.#startedAt = volume.self.env.clock.monotonic() - (saved?.seconds ?? 0) * 1000
+  }
+
+  /** Resolves when the job has ended; `progress` says how. */
+  async run(): Promise<void> {
+    try {
+      await this.#begin()
+      await this.#runPasses()
+      this.#ending = { state: 'completed', seconds: this.#seconds }
+    } catch (error) {
+      const stopped = this.#stop.signal.aborted
+      this.#stop.abort()
+      await Promise.allSettled(this.#visits.map(({ done }) => done))
+      if (!(error instanceof JobEnded)) throw error
+      const seconds = this.#seconds
+      this.#ending = stopped
+        ? { state: 'stopped', seconds }
+        : { state: 'failed', reason: error.message, seconds }
+    }
+  }
+
+  /** Migrations that have not reached their commit point are rolled back. */
+  stop(): void {
+    this.#stop.abort()
+  }
+
+  get checkpoint(): Checkpoint {
+    const { files, bytes } = this.#mover
+    const { commitHash } = this.#job
+    const position = { pass: this.#pass, after: this.#after, tally: this.#tally }
+    return { commitHash, ...position, files, bytes, seconds: this.#seconds }
+  }
+
+  get progress(): RebalanceProgress {
+    const tally = this.#visits.reduce((sum, visit) => sumTallies(sum, visit.tally), this.#tally)
+    const { scanned, failures, skipped, problems } = tally
+    const { files } = this.#mover
+    const bytes = this.#mover.bytes + this.#mover.bytesInFlight
+    const left = (amount: number): number | null => {
+      if (this.#ending?.state === 'completed') return 0
+      return this.#pass === 0 ? null : Math.max(0, Math.round(amount))
+    }
+    const filesLeft = left(tally.filesFound - files - failures - skipped)
+    const bytesLeft = left(tally.bytesFound - bytes - tally.bytesPassed)
+    const { waitingFor } = this.#retrier
+    const waiting = waitingFor === undefined ? undefined : `waiting: ${waitingFor}`
+    return {
+      ...(this.#ending ?? { state: 'running', reason: waiting, seconds: this.#seconds }),
+      ...{ files, bytes, filesLeft, bytesLeft, scanned, failures, skipped, problems },
+      secondsLeft: this.#secondsLeft(filesLeft, bytesLeft),
+    }
+  }
+
+  get #seconds(): number {
+    return (this.#volume.self.env.clock.monotonic() - this.#startedAt) / 1000
+  }
+
+  get #work(): number {
+    const { files, bytes, bytesInFlight } = this.#mover
+    return files * FILE_COST_BYTES + bytes + bytesInFlight
+  }
+
+  #secondsLeft(filesLeft: number | null, bytesLeft: number | null): number | null {
+    if (this.#ending !== undefined) return 0
+    const baseline = this.#baseline
+    if (filesLeft === null || bytesLeft === null || baseline === undefined) return null
+    const left = filesLeft * FILE_COST_BYTES + bytesLeft
+    const done = this.#work - baseline.work
+    if (left === 0) return 0
+    return done <= 0 ? null : Math.round(((this.#seconds - baseline.at) * left) / done)
+  }
+
+  async #begin(): Promise<void> {
+    const volume = this.#volume
+    const { commitHash } = this.#job
+    // The audit would confirm the root's old layout under the new commit hash.
+    volume.rootAudited = true
+    const begun = await this.#retrier.run(async () => {
+      await setCommitHash(volume, CTX, commitHash)
+      await volume.space.refresh()
+      if (volume.space.weights().includes(0)) throw new MigrationError('retry', 'statfs failed')
+    })
+    if (begun instanceof MigrationError) throw new JobEnded(`cannot begin: ${begun.message}`)
+    // Until then a client may still trust its cached layouts.
+    await delay(volume.self.env.clock, COMMIT_HASH_MS_MAX, this.#stop.signal)
+  }
+
+  async #runPasses(): Promise<void> {
+    const { kind } = this.#job
+    const { root } = this.#volume.self.inodes
+    for (;;) {
+      if (this.#pass > 0) this.#baseline ??= { at: this.#seconds, work: this.#work }
+      const resumed = this.#after !== null
+      const moved = this.#mover.files
+      await this.#walk([], async () => {
+        await must('lookup', lookup(this.#volume, CTX, { loc: inodeLoc(root) }))
+        return root
+      })
+      while (this.#visits.length > 0) await this.#finishOldest()
+      this.#mover.flushLinks(this.#tally)
+      const drained = !resumed && this.#mover.files === moved
+      const last = { 'fix-layout': 0, rebalance: 1, 'remove-brick': drained ? 1 : PASSES_MAX }[kind]
+      if (this.#pass >= last) return
+      // The next pass meets the same problems again, unless they are gone.
+      const { filesFound, bytesFound } = this.#tally
+      const scanned = this.#pass === 0 ? 0 : this.#mover.files
+      this.#tally = { ...emptyTally(), filesFound, bytesFound, scanned }
+      this.#pass += 1
+      this.#after = null
+    }
+  }
+
+  /** `open` returns the directory at `path` with a reference, or undefined if it was deleted. */
+  async #walk(path: readonly string[], open: () => Promise<Inode | undefined>): Promise<void> {
+    const volume = this.#volume
+    const position = compareToCheckpoint(path, this.#after)
+    if (position < 0) return
+    const opened = await this.#retrier.run(async () => {
+      const directory = await open()
+      if (directory === undefined) return undefined
+      try {
+        const names = await listSubdirectories(volume, CTX, directory)
+        if (position > 0) await this.#fixLayout(directory, names)
+        return { directory, names }
+      } catch (error) {
+        volume.self.inodes.unref(directory)
+        throw error
+      }
+    })
+    if (opened === undefined) return
+    if (opened instanceof MigrationError) return this.#visit(path, () => Promise.resolve(opened))
+    const { directory, names } = opened
+    try {
+      if (position > 0) await this.#visit(path, tally => this.#processFiles(directory, tally))
+      for (const name of names) {
+        await this.#walk([...path, name], () => openDirectory(volume, CTX, directory, name))
+      }
+    } finally {
+      volume.self.inodes.unref(directory)
+    }
+  }
+
+  async #fixLayout(directory: Inode, subdirectories: readonly string[]): Promise<void> {
+    const volume = this.#volume
+    const layout = volume.states.get(directory)?.layout
+    if (layout !== undefined && fixedLayout(volume, directory, layout) === layout) return
+    await healSubdirectories(volume, CTX, directory, subdirectories)
+    await fixLayout(volume, CTX, directory)
+  }
+
+  async #processFiles(directory: Inode, tally: Tally): Promise<MigrationError | void> {
+    if (this.#job.kind === 'fix-layout') return
+    const { inodes } = this.#volume.self
+    inodes.ref(directory)
+    try {
+      return await this.#retrier.run(() => {
+        Object.assign(tally, emptyTally())
+        const mover = this.#mover
+        return this.#pass === 0 ? mover.count(directory, tally) : mover.move(directory, tally)
+      })
+    } finally {
+      inodes.unref(directory)
+    }
+  }
+
+  /** Starts the work on a directory. Waits only while too many others are unfinished. */
+  async #visit(
+    path: readonly string[],
+    work: (tally: Tally) => Promise<MigrationError | void>,
+  ): Promise<void> {
+    const tally = emptyTally()
+    const done = work(tally).then(error => {
+      if (error === undefined) return
+      const problem = { path: `/${path.join('/')}`, reason: error.message }
+      this.#volume.self.env.log.warning('directory failed', problem)
+      addProblem(tally, { ...problem, outcome: 'failed' })
+    })
+    done.catch(() => undefined)
+    this.#visits.push({ path, tally, done })
+    if (this.#visits.length >= DIRECTORIES_MAX) await this.#finishOldest()
+  }
+
+  async #finishOldest(): Promise<void> {
+    const [oldest] = this.#visits as [Visit]
+    await oldest.done
+    this.#visits.shift()
+    this.#tally = sumTallies(this.#tally, oldest.tally)
+    this.#after = oldest.path
+  }
+}

@@ -1,0 +1,328 @@
+/**
+ * Moves a regular file in GlusterFS's two phases (../migration-marks.ts), under its migration lock:
+ *
+ *   1. Create the destination as a linkto file, and mark the source (phase 1).
+ *   2. Copy and verify the data and xattrs. Sync both files.
+ *   3. Flag the destination as verified. This is the commit point.
+ *   4. Give the destination its mode, and sync it. GlusterFS clients may now write to it alone.
+ *   5. Turn the source into a stub (phase 2), clean the destination, and unlink the stub.
+ *
+ * A failure before step 3 is rolled back. After it the migration is only ever completed, by this
+ * attempt or by `recoverRegular`. At every step a synced, complete file is reachable by its name.
+ */
+
+import {
+  Dict,
+  Errno,
+  type Fd,
+  hasLinktoMode,
+  type Iatt,
+  inodeLoc,
+  LINKTO_MODE,
+  type Loc,
+  LockCommand,
+  LockType,
+  OpenFlag,
+  SetAttr,
+  type Subvolume,
+} from '@ashlar/core'
+import { lookupXdata } from '../directory-view.ts'
+import { PROTECT_WRITES } from '../file-fops.ts'
+import { isLinkto, makeLinkto } from '../linkto.ts'
+import { COPYING_BITS, markedPhase } from '../migration-marks.ts'
+import { awaitSize, copyData, type OpenCopies, verifyData } from './data.ts'
+import {
+  copyAcl,
+  copyXattrs,
+  listXattrs,
+  OWNER,
+  removeXattrs,
+  setAttributes,
+  TIMES,
+  withPermissions,
+} from './metadata.ts'
+import { claimName, dropDeletedNames, hasName, linkNames, removeName } from './names.ts'
+import {
+  lockedError,
+  MigrationError,
+  type Move,
+  must,
+  stepError,
+  throwIfStopped,
+  together,
+  unlessGone,
+} from './steps.ts'
+
+/** On the source: its permission bits in octal, since the marks overwrite two of them. */
+const MODE_KEY = 'trusted.ashlar.migration.mode'
+/** On the destination. The mode cannot be the commit point: a crash may set it on some replicas only. */
+const VERIFIED_KEY = 'trusted.ashlar.migration.verified'
+const PERMISSION_BITS = 0o7777
+/** A larger stub is truncated, so that a client's open fd does not keep its space. */
+const STUB_BYTES_MAX = 1024 * 1024
+
+type Names = readonly [Loc, ...Loc[]]
+type Copy = Move & OpenCopies
+
+/** What the commit gives the destination. */
+interface Original {
+  /** With the permission bits that the file has without marks. */
+  readonly stat: Iatt
+  readonly xattrs: Dict
+}
+
+/** Returns the size of the file. */
+export async function migrateRegular(move: Move, names: Names, stat: Iatt): Promise<number> {
+  const { volume, source, destination } = move
+  const outages = (): string =>
+    `${volume.outages[source.index]} ${volume.outages[destination.index]}`
+  const outagesBefore = outages()
+  const reused = await createDestination(move, names, stat)
+  let committing = false
+  try {
+    return await withOpenCopies(move, async copy => {
+      await prepareDestination(copy, stat, reused)
+      const marked = await mark(move, stat)
+      await copyData(copy, marked)
+      await verifyData(copy)
+      const xattrs = await copyXattrs(move)
+      const [{ poststat: there }] = await together([
+        sync(move, destination, copy.destinationFd),
+        sync(move, source, copy.sourceFd),
+      ])
+      await excludeLocks(copy)
+      const now = (await must('stat', source.fstat(move.ctx, { fd: copy.sourceFd }))).stat
+      requireUndisturbed(marked, now, names.length, there.nlink)
+      // A brick that has restarted has lost the migration lock, and perhaps unsynced data.
+      if (outages() !== outagesBefore) throw new MigrationError('retry', 'a brick disconnected')
+      throwIfStopped(move)
+      committing = true
+      await setXattrs(move, destination, new Dict().setString(VERIFIED_KEY, '1'))
+      const original = withPermissions(now, stat.mode & PERMISSION_BITS)
+      await complete(copy, names, { stat: original, xattrs: xattrs.source })
+      return now.size
+    })
+  } catch (error) {
+    if (!committing) await rollBack(move, names).catch(() => undefined)
+    throw error
+  }
+}
+
+/** For a source that has a linkto xattr. Completes its migration and returns true, or rolls it back. */
+export async function recoverRegular(move: Move, names: Names): Promise<boolean> {
+  const { volume, ctx, source, destination, inode } = move
+  const args = { loc: inodeLoc(inode), xdata: lookupXdata(volume, undefined) }
+  const { stat } = await must('lookup', source.lookup(ctx, args))
+  const copy = await unlessGone('lookup of the copy', destination.lookup(ctx, args))
+  const verified = copy !== undefined && (await listXattrs(move, destination)).has(VERIFIED_KEY)
+  const inUse = copy !== undefined && !isLinkto(volume, copy.stat, copy.xdata)
+  if (markedPhase(stat) !== 'copying') {
+    // The xattr is a leftover: of a crash before the marks, or of the migration that brought it here.
+    if (inUse && markedPhase(copy.stat) === 'copying') {
+      throw new MigrationError('retry', `it is still arriving from ${destination.name}`)
+    }
+    if (inUse) throw new MigrationError('failed', `a second copy is on ${destination.name}`)
+    await unmark(move)
+    return false
+  }
+  if (!inUse && !(verified && copy?.stat.nlink === stat.nlink)) {
+    await rollBack(move, names)
+    return false
+  }
+  if (!(await hasName(move, destination, names[0]))) {
+    throw new MigrationError('failed', `its copy on ${destination.name} has another name`)
+  }
+  const xattrs = await listXattrs(move, source)
+  const original = { stat: withPermissions(stat, originalPermissions(stat, xattrs)), xattrs }
+  await withOpenCopies(move, async open => {
+    // A client may have changed the times of a copy that is in use.
+    await complete(open, names, original, !inUse)
+  })
+  return true
+}
+
+/** For a linkto file: removes it if the file is complete on the subvolume to which it points. */
+export async function removeStub(move: Move, names: Names, hashed: Subvolume): Promise<void> {
+  const { volume, ctx, source, destination, inode } = move
+  const args = { loc: inodeLoc(inode), xdata: lookupXdata(volume, undefined) }
+  const copy = await unlessGone('lookup of the copy', destination.lookup(ctx, args))
+  if (copy === undefined || isLinkto(volume, copy.stat, copy.xdata)) return
+  if (markedPhase(copy.stat) === 'copying' || source === hashed) return
+  if (copy.xdata?.has(volume.linktoKey) === true) await cleanDestination(move)
+  if (await hasName(move, hashed, names[0])) await removeName(move, source, names[0])
+}
+
+/** Returns true if the destination already had a linkto file, which may hold an earlier attempt. */
+async function createDestination(move: Move, names: Names, stat: Iatt): Promise<boolean> {
+  const { volume, ctx, source, destination } = move
+  const found = await claimName(move, names[0])
+  if (found !== undefined && !isLinkto(volume, found.stat, found.xdata)) {
+    throw new MigrationError('failed', `a second copy is on ${destination.name}`)
+  }
+  if (found === undefined) {
+    const link = { loc: names[0], gfid: stat.gfid, on: destination, to: source }
+    const failed = await makeLinkto(volume, ctx, link)
+    if (failed !== undefined) throw stepError('creating the copy', failed)
+  }
+  await linkNames(move, names)
+  return found !== undefined
+}
+
+/** The open fd also keeps clients from removing the destination as a stale linkto file. */
+async function withOpenCopies<T>(move: Move, use: (copy: Copy) => Promise<T>): Promise<T> {
+  const { volume, ctx, inode } = move
+  const flags = OpenFlag.RDWR
+  const sourceFd = volume.self.openFd(inode, { flags, pid: ctx.pid })
+  const destinationFd = volume.self.openFd(inode, { flags, pid: ctx.pid })
+  const open = async (on: Subvolume, fd: Fd): Promise<void> => {
+    await must('open', on.open(ctx, { loc: inodeLoc(inode), fd, flags }))
+    fd.bind()
+  }
+  try {
+    await together([open(move.source, sourceFd), open(move.destination, destinationFd)])
+    return await use({ ...move, sourceFd, destinationFd })
+  } finally {
+    // Closing the source releases the lock of `excludeLocks`.
+    sourceFd.unref()
+    destinationFd.unref()
+  }
+}
+
+/** The size is set before the marks: a GlusterFS client repeats an append at the end of the copy. */
+async function prepareDestination(copy: Copy, stat: Iatt, reused: boolean): Promise<void> {
+  const { volume, ctx, source, destination, destinationFd: fd } = copy
+  if (reused) {
+    await removeXattrs(copy, destination, [VERIFIED_KEY])
+    await setXattrs(copy, destination, new Dict().setString(volume.linktoKey, source.name))
+    await must('truncate', destination.ftruncate(ctx, { fd, offset: 0 }))
+  }
+  if (reused || stat.uid !== 0 || stat.gid !== 0)
+    await setAttributes(copy, destination, stat, OWNER)
+  if (stat.size > 0) await must('truncate', destination.ftruncate(ctx, { fd, offset: stat.size }))
+}
+
+/** Phase 1. Returns the attributes from which on clients repeat their changes. */
+async function mark(move: Move, stat: Iatt): Promise<Iatt> {
+  const { volume, ctx, source, destination, inode } = move
+  const permissions = stat.mode & PERMISSION_BITS
+  const record = new Dict().setString(MODE_KEY, permissions.toString(8))
+  const linkto = new Dict().setString(volume.linktoKey, destination.name)
+  // A user's file of mode 01000 would be a linkto file between the xattr and the marks.
+  const late = hasLinktoMode(stat)
+  await setXattrs(move, source, late ? record : record.merge(linkto))
+  const marked = withPermissions(stat, permissions | COPYING_BITS)
+  const before = await setAttributes(move, source, marked, SetAttr.MODE)
+  if (!before.isEmpty && before.mode !== stat.mode) {
+    await setXattrs(
+      move,
+      source,
+      record.setString(MODE_KEY, (before.mode & PERMISSION_BITS).toString(8)),
+    )
+    await setAttributes(move, source, before, SetAttr.MODE)
+    throw new MigrationError('retry', 'its mode changed')
+  }
+  if (late) await setXattrs(move, source, linkto)
+  if (!late && !before.isEmpty) return withPermissions(before, permissions | COPYING_BITS)
+  return (await must('stat', source.stat(ctx, { loc: inodeLoc(inode) }))).stat
+}
+
+/** A client that locks the source from now on waits, and then finds the stub. */
+async function excludeLocks({ ctx, source, sourceFd: fd }: Copy): Promise<void> {
+  const { pid, lkOwner } = ctx
+  const flock = { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid, lkOwner }
+  const reply = await source.lk(ctx, { fd, command: LockCommand.SETLK, flock })
+  if (!reply.ok) throw reply.errno === Errno.EAGAIN ? lockedError() : stepError('locking', reply)
+}
+
+/** GlusterFS's clients change the mode, owner and links without waiting for the migration lock. */
+function requireUndisturbed(marked: Iatt, now: Iatt, names: number, linksOfCopy: number): void {
+  if (now.mode !== marked.mode || now.uid !== marked.uid || now.gid !== marked.gid) {
+    throw new MigrationError('retry', 'its mode or owner changed')
+  }
+  if (now.nlink !== names) throw new MigrationError('retry', 'its links changed')
+  if (linksOfCopy > names) {
+    throw new MigrationError('retry', 'the destination has a stale linkto file under another name')
+  }
+}
+
+/** Steps 4 and 5. Each of them can be repeated. */
+async function complete(copy: Copy, names: Names, original: Original, times = true): Promise<void> {
+  const { volume, ctx, source, destination, sourceFd } = copy
+  const { stat } = original
+  await copyAcl(copy, original.xattrs)
+  await setAttributes(copy, destination, stat, SetAttr.MODE | (times ? TIMES : 0))
+  if (hasLinktoMode(stat)) await removeXattrs(copy, destination, [volume.linktoKey])
+  const { poststat } = await sync(copy, destination, copy.destinationFd)
+
+  const stub = { fd: sourceFd, stat: withPermissions(stat, LINKTO_MODE), valid: SetAttr.MODE }
+  const last = (await unlessGone('setattr', source.fsetattr(ctx, stub)))?.prestat
+  if (last !== undefined && !last.isEmpty) await catchUp(copy, stat, last, poststat)
+  // A client unlinks a file's last name without taking the migration lock.
+  if (last?.nlink !== names.length) await dropDeletedNames(copy, names)
+  await cleanDestination(copy).catch((error: unknown) => {
+    if (last?.nlink === names.length) throw error
+  })
+  if (stat.size > STUB_BYTES_MAX) await source.ftruncate(ctx, { fd: sourceFd, offset: 0 })
+  for (const name of names) await removeName(copy, source, name)
+}
+
+/** Applies what a client has changed between `seen` and `last`, the source just before phase 2. */
+async function catchUp(copy: Copy, seen: Iatt, last: Iatt, there: Iatt): Promise<void> {
+  if (last.size > there.size) await awaitSize(copy, last.size)
+  let valid = 0
+  if (last.uid !== seen.uid || last.gid !== seen.gid) valid |= OWNER
+  if (last.mode !== (seen.mode | COPYING_BITS)) valid |= SetAttr.MODE
+  // The commit may have overwritten times that the client had already repeated.
+  const touched = last.mtime !== seen.mtime || last.mtimeNsec !== seen.mtimeNsec
+  if (touched && there.mtime === seen.mtime && there.mtimeNsec === seen.mtimeNsec) valid |= TIMES
+  const like = withPermissions(last, originalPermissions(last, new Dict()))
+  if (valid !== 0) await setAttributes(copy, copy.destination, like, valid)
+}
+
+/** The linkto xattr goes last: it tells a later attempt that there is something to clean. */
+async function cleanDestination(move: Move): Promise<void> {
+  const keys = [VERIFIED_KEY, PROTECT_WRITES, move.volume.linktoKey]
+  await removeXattrs(move, move.destination, keys)
+}
+
+/** The destination stays as an empty linkto file, unless the file has been deleted. */
+async function rollBack(move: Move, names: Names): Promise<void> {
+  const { ctx, destination, inode } = move
+  const [unmarked] = await Promise.allSettled([unmark(move)])
+  await dropDeletedNames(move, names)
+  if (unmarked.status === 'rejected') throw unmarked.reason
+  const loc = inodeLoc(inode)
+  const there = await unlessGone('stat of the copy', destination.stat(ctx, { loc }))
+  if (there !== undefined && hasLinktoMode(there.stat)) {
+    await must('truncate', destination.truncate(ctx, { loc, offset: 0 }))
+  }
+}
+
+/** Keeps a mode that a client has set meanwhile. */
+async function unmark(move: Move): Promise<void> {
+  const { volume, ctx, source, inode } = move
+  const { stat } = await must('stat', source.stat(ctx, { loc: inodeLoc(inode) }))
+  const xattrs = await listXattrs(move, source)
+  const original = withPermissions(stat, originalPermissions(stat, xattrs))
+  if (hasLinktoMode(original)) await removeXattrs(move, source, [volume.linktoKey])
+  // A crash may have left the marks on other replicas than the one that has replied.
+  if (xattrs.has(MODE_KEY) || original.mode !== stat.mode) {
+    await setAttributes(move, source, original, SetAttr.MODE)
+  }
+  await removeXattrs(move, source, [volume.linktoKey, MODE_KEY, VERIFIED_KEY])
+}
+
+function originalPermissions(stat: Iatt, xattrs: Dict): number {
+  const permissions = stat.mode & PERMISSION_BITS
+  if (markedPhase(stat) !== 'copying') return permissions
+  const recorded = Number.parseInt(xattrs.getString(MODE_KEY) ?? '0', 8)
+  return (permissions & ~COPYING_BITS) | (recorded & COPYING_BITS)
+}
+
+async function setXattrs({ ctx, inode }: Move, on: Subvolume, dict: Dict): Promise<void> {
+  await must('setxattr', on.setxattr(ctx, { loc: inodeLoc(inode), dict, flags: 0 }))
+}
+
+function sync({ ctx }: Move, on: Subvolume, fd: Fd): Promise<{ readonly poststat: Iatt }> {
+  return must('fsync', on.fsync(ctx, { fd, datasync: false }))
+}

@@ -1,0 +1,75 @@
+/**
+ * Moves a symbolic link, FIFO, socket or device. It has no data and cannot carry migration marks,
+ * so it is created complete on the destination and then unlinked on the source. An attempt that
+ * finds it on both subvolumes continues from there.
+ */
+
+import {
+  type Iatt,
+  inodeLoc,
+  internalFop,
+  type Loc,
+  MdataFlag,
+  OpenFlag,
+  SetAttr,
+} from '@ashlar/core'
+import { parentLoc } from '../directories.ts'
+import { isLinkto } from '../linkto.ts'
+import { copyAcl, copyXattrs, OWNER, setAttributes, TIMES } from './metadata.ts'
+import { claimName, dropDeletedNames, linkNames, removeName } from './names.ts'
+import { type Move, must } from './steps.ts'
+
+const TARGET_BYTES_MAX = 4096
+
+export async function migrateSpecial(
+  move: Move,
+  names: readonly [Loc, ...Loc[]],
+  stat: Iatt,
+): Promise<number> {
+  const { volume, source, destination } = move
+  let exists = false
+  // The linkto files have the gfid too, and are regular files.
+  for (const name of names) {
+    const found = await claimName(move, name)
+    if (found === undefined) continue
+    if (isLinkto(volume, found.stat, found.xdata)) await removeName(move, destination, name)
+    else exists ||= name === names[0]
+  }
+  if (!exists) await create(move, names[0], stat)
+  await linkNames(move, names)
+  await setAttributes(move, destination, stat, OWNER | (stat.isSymlink ? 0 : SetAttr.MODE))
+  await copyAcl(move, (await copyXattrs(move)).source)
+  await setAttributes(move, destination, stat, TIMES)
+  for (const name of names) await syncDirectory(move, name)
+  // A client unlinks a file's last name without taking the migration lock.
+  await dropDeletedNames(move, names)
+  for (const name of names) await removeName(move, source, name)
+  return stat.size
+}
+
+async function create(move: Move, loc: Loc, stat: Iatt): Promise<void> {
+  const { volume, source, destination } = move
+  const flags = MdataFlag.ATIME | MdataFlag.MTIME | MdataFlag.CTIME
+  const ctx = { ...move.ctx, time: { flags, ...volume.self.env.clock.wall() } }
+  const xdata = internalFop().setGfid('gfid-req', stat.gfid)
+  if (!stat.isSymlink) {
+    const args = { loc, mode: stat.mode, rdev: stat.rdev, umask: 0, xdata }
+    await must('mknod', destination.mknod(ctx, args))
+    return
+  }
+  const link = { loc: inodeLoc(move.inode), size: TARGET_BYTES_MAX }
+  const { target } = await must('readlink', source.readlink(move.ctx, link))
+  await must('symlink', destination.symlink(ctx, { loc, target, umask: 0, xdata }))
+}
+
+/** The new entry must survive a power loss before the old one is removed. */
+async function syncDirectory({ volume, ctx, destination }: Move, name: Loc): Promise<void> {
+  const loc = parentLoc(name)
+  const fd = volume.self.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: ctx.pid })
+  try {
+    await must('opendir', destination.opendir(ctx, { loc, fd }))
+    await must('fsyncdir', destination.fsyncdir(ctx, { fd: fd.bind(), datasync: false }))
+  } finally {
+    fd.unref()
+  }
+}
