@@ -9,11 +9,13 @@ import { peerStatus, poolList } from './commands/peers.ts'
 import { poolRecover, poolStatus } from './commands/pool.ts'
 import { createVolume, deleteVolume, startVolume, stopVolume } from './commands/volume-life.ts'
 import { getOptions, resetVolume, setOptions } from './commands/volume-options.ts'
-import { addBrick, removeBrick, replaceBrick, resetBrick } from './commands/volume-bricks.ts'
+import { addBrick, replaceBrick, resetBrick } from './commands/volume-bricks.ts'
 import { volumeHeal } from './commands/volume-heal.ts'
 import { volumeInfo, volumeList } from './commands/volume-info.ts'
 import { volumeStatus } from './commands/volume-status.ts'
 import { DIAGNOSTIC_ROWS } from './diagnostics/rows.ts'
+import { volumeRebalance } from './jobs/rebalance.ts'
+import { removeBrick } from './jobs/remove-brick.ts'
 import type { GrammarRow, HelpClass } from './grammar.ts'
 import { classHelp, overview } from './help.ts'
 
@@ -32,6 +34,9 @@ const HEAL_PATTERN =
   '{enable | disable}]'
 /** GlusterFS's own command line waits as long. */
 const HEAL_SECONDS_MAX = 600
+
+/** `remove-brick commit` walks the directories of the drained bricks. */
+const COMMIT_SECONDS_MAX = 1860
 
 /** Commands that work. */
 const AVAILABLE: readonly GrammarRow[] = [
@@ -126,9 +131,17 @@ const AVAILABLE: readonly GrammarRow[] = [
     words: 'volume remove-brick',
     pattern:
       'volume remove-brick <VOLNAME> [replica <COUNT>] <BRICK> ... <start|stop|status|commit|force>',
-    help: 'take bricks out of a volume',
+    help: 'move the files off bricks, and take the bricks out of a volume',
     helpClass: 'volume',
+    timeoutSeconds: COMMIT_SECONDS_MAX,
     run: removeBrick,
+  },
+  {
+    words: 'volume rebalance',
+    pattern: 'volume rebalance <VOLNAME> {{fix-layout start} | {start [force]|stop|status}}',
+    help: 'spread the files of a volume over all its bricks',
+    helpClass: 'volume',
+    run: volumeRebalance,
   },
   {
     words: 'volume replace-brick',
@@ -238,7 +251,6 @@ const HELP_CLASSES: readonly (readonly [words: string, name: HelpClass, help: st
 
 /** GlusterFS's commands that this release does not have yet. */
 const MISSING: readonly string[] = [
-  'volume rebalance',
   'volume log',
   'volume statedump',
   'volume clear-locks',

@@ -4,8 +4,11 @@
  */
 
 import { readSync, writeSync } from 'node:fs'
+import { isatty } from 'node:tty'
 
 export interface Terminal {
+  /** Standard output is a terminal, on which a line can be redrawn. */
+  readonly interactive?: boolean
   /** A result, with a newline behind it. */
   out(text: string): void
   /** A complaint, with a newline behind it. */
@@ -19,6 +22,7 @@ export interface Terminal {
 /** The terminal of this process. Input is read only when it is asked for. */
 export function processTerminal(): Terminal {
   return {
+    interactive: isatty(1),
     out: text => write(1, `${text}\n`),
     err: text => write(2, `${text}\n`),
     print: text => write(1, text),

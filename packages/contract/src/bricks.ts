@@ -3,6 +3,8 @@
  */
 
 import { z } from 'zod'
+import { jobView } from './jobs.ts'
+import { volumeView } from './volume.ts'
 
 /** A directory of a server. */
 export const brickPlace = z.object({ host: z.string().min(1), path: z.string().startsWith('/') })
@@ -28,6 +30,10 @@ export const removeBricksRequest = z.object({
   step: z.enum(['start', 'stop', 'status', 'commit', 'force']),
 })
 export type RemoveBricksRequest = z.input<typeof removeBricksRequest>
+
+/** The volume, and after `start`, `status` or `stop` the job that moves its data. */
+export const volumeWithJob = volumeView.extend({ job: jobView.optional() })
+export type VolumeWithJob = z.infer<typeof volumeWithJob>
 
 /** An empty brick takes the place of another. */
 export const replaceBrickRequest = z.object({ brick: brickPlace, replacement: brickPlace })

@@ -3,6 +3,7 @@
  */
 
 import { z } from 'zod'
+import { jobView } from './jobs.ts'
 import { callsView, fdTableView, inodesView, memoryView } from './process-state.ts'
 
 /** The file system below a brick. */
@@ -68,6 +69,8 @@ export const volumeProcesses = z.object({
   volume: z.string(),
   bricks: z.array(brickStatus),
   daemons: z.array(daemonStatus),
+  /** The latest job. Only in the plain status of the whole volume. */
+  job: jobView.optional(),
   /** The servers that did not reply. Their processes are listed as offline. */
   warnings: z.array(z.string()).optional(),
 })

@@ -12,6 +12,8 @@ import { healRequest } from './heal/request.ts'
 import { canHeal, healIsEnabled } from './heal/spec.ts'
 import type { HealSupervisor } from './heal/supervisor.ts'
 import type { Hooks } from './hooks.ts'
+import { jobHandlers } from './jobs/agent.ts'
+import type { RebalanceSupervisor } from './jobs/supervisor.ts'
 import type { AgentProcedure, Pool } from './pool/pool.ts'
 import type { Caller, Handlers, ReplyOf, RequestOf } from './pool/transport/procedures.ts'
 import type { Reconciler } from './reconciler.ts'
@@ -32,6 +34,7 @@ export interface AgentDeps {
   readonly claims: Claims
   readonly bricks: BrickSupervisor
   readonly healer: HealSupervisor
+  readonly rebalancer: RebalanceSupervisor
   readonly hooks: Hooks
 }
 
@@ -45,6 +48,7 @@ export function agentHandlers(deps: AgentDeps): Handlers<AgentProcedure> {
       localProcesses(volumeNamed(deps, request.volume), request, { ...deps, env, state }),
     heal: request => heal(deps, request),
     ...diagnosticHandlers(deps),
+    ...jobHandlers(deps),
   }
 }
 

@@ -19,6 +19,7 @@ import { BrickSupervisor } from './bricks/supervisor.ts'
 import { type HealProgram, ProcessHealProgram } from './heal/program.ts'
 import { HealSupervisor } from './heal/supervisor.ts'
 import { Hooks } from './hooks.ts'
+import { RebalanceSupervisor } from './jobs/supervisor.ts'
 import { Manager, SERVED_KINDS } from './manager.ts'
 import { MAX_OP_VERSION } from './options/change.ts'
 import { plainAddress } from './pool/hosts.ts'
@@ -110,7 +111,8 @@ export class Glusterd {
     const bricks = new BrickSupervisor({ settings, env, state, portmap, launcher, nameSocket })
     const healer = new HealSupervisor({ settings, env, state, launcher, nameSocket })
     const hooks = new Hooks(settings, env)
-    const reconciler = new Reconciler({ pool, bricks, healer, claims })
+    const rebalancer = new RebalanceSupervisor({ settings, env, state, launcher })
+    const reconciler = new Reconciler({ pool, bricks, healer, rebalancer, claims })
     const manager = new Manager({
       pool,
       healer,
@@ -118,7 +120,7 @@ export class Glusterd {
       servedKinds: options.servedKinds ?? SERVED_KINDS,
     })
     const api = await buildApi({ env, manager, server: () => serverView(settings, state) })
-    await pool.start(agentHandlers({ pool, reconciler, claims, bricks, healer, hooks }))
+    await pool.start(agentHandlers({ pool, reconciler, claims, bricks, healer, rebalancer, hooks }))
     const adopted = reconciler.start()
     await listenApi(api, settings.apiSocket)
     const parts = { manager, portmap, address, adopted, api, server, hooks, healer }

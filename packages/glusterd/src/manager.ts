@@ -16,6 +16,7 @@ import { BrickChanges } from './bricks/changes.ts'
 import { CommandContext, type CommandDeps } from './command-context.ts'
 import { readGroup } from './groups.ts'
 import { HealCommands } from './heal/commands.ts'
+import { volumeJob } from './jobs/view.ts'
 import { changedOptions, checkPoolOption, MAX_OP_VERSION, resetOptions } from './options/change.ts'
 import { optionHelp } from './options/help.ts'
 import { completeKey, isUserKey, rowsOf, suggestion } from './options/lookup.ts'
@@ -203,7 +204,12 @@ export class Manager {
     if (volume.status !== 'started') {
       throw new ManagementError('VOLUME_NOT_STARTED', `Volume ${name} is not started`)
     }
-    return volumeProcesses(this.context, volume, query)
+    const plain = [query.brick, query.daemon, query.detail].every(each => each === undefined)
+    const [processes, job] = await Promise.all([
+      volumeProcesses(this.context, volume, query),
+      plain ? volumeJob(this.context, volume) : undefined,
+    ])
+    return job === undefined ? processes : { ...processes, job }
   }
 
   /** The volfile that a process on this server would get. */

@@ -1,6 +1,6 @@
 /**
- * Reconciler: makes this server's processes match the definition. It alone starts and stops bricks
- * and the self-heal daemon. A brick is started when glusterd starts, when the definition or server
+ * Reconciler: makes this server's processes match the definition. It alone starts and stops bricks,
+ * the self-heal daemon and rebalance processes. A brick is started when glusterd starts, when the definition or server
  * quorum newly wants it, and on `volume start force`; a brick that has died stays down until then,
  * as in GlusterFS.
  */
@@ -11,6 +11,7 @@ import type { BrickSpec } from './bricks/spec.ts'
 import type { BrickSupervisor } from './bricks/supervisor.ts'
 import { wantedBricks } from './bricks/wanted.ts'
 import type { HealSupervisor } from './heal/supervisor.ts'
+import type { RebalanceSupervisor } from './jobs/supervisor.ts'
 import type { Pool } from './pool/pool.ts'
 import { hasServerQuorum, usesServerQuorum } from './pool/server-quorum.ts'
 import type { BrickFailure } from './pool/transport/procedures.ts'
@@ -24,6 +25,7 @@ export interface ReconcilerDeps {
   readonly pool: Pool
   readonly bricks: BrickSupervisor
   readonly healer: HealSupervisor
+  readonly rebalancer: RebalanceSupervisor
   readonly claims: Claims
 }
 
@@ -86,11 +88,12 @@ export class Reconciler {
   async stop(): Promise<void> {
     this.#stopped = true
     await this.#mutex.idle()
+    await this.#deps.rebalancer.stop()
   }
 
   async #pass(restart: string | undefined): Promise<void> {
     if (this.#stopped) return
-    const { pool, claims, healer } = this.#deps
+    const { pool, claims, healer, rebalancer } = this.#deps
     try {
       const { definition } = pool.state
       const wanted = this.#wanted()
@@ -104,7 +107,7 @@ export class Reconciler {
     } catch (error) {
       pool.env.log.error('reconciliation failed', { reason: String((error as Error).stack) })
     }
-    await healer.follow()
+    await Promise.all([healer.follow(), rebalancer.follow()])
   }
 
   #wanted(): Map<string, Wanted> {

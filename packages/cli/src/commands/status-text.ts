@@ -46,9 +46,9 @@ function pidText({ pid }: Process): string {
   return (pid === null ? 'N/A' : String(pid)).padEnd(5)
 }
 
-/** This release runs no tasks. */
-export function taskLines(volume: string): string[] {
-  return [`Task Status of Volume ${volume}`, WIDE, 'There are no active volume tasks', ' ']
+/** `task`: the lines of the volume's job, if it has one. */
+export function taskLines(volume: string, task = ['There are no active volume tasks']): string[] {
+  return [`Task Status of Volume ${volume}`, WIDE, ...task, ' ']
 }
 
 /** One block per brick. */

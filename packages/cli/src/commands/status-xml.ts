@@ -3,6 +3,7 @@
  */
 
 import type { BrickStatusView, DaemonStatusView, VolumeProcesses } from '@ashlar/contract'
+import { tasksElement } from '../jobs/xml.ts'
 import { element, type XmlElement } from '../xml.ts'
 import { isProcessType } from './process-text.ts'
 import { processStateElement } from './process-xml.ts'
@@ -12,7 +13,7 @@ import type { StatusWords } from './status-words.ts'
 /** The element of one volume. */
 export function statusElement(answer: VolumeProcesses, words: StatusWords): XmlElement {
   const name = element('volName', answer.volume)
-  if (words.type === 'tasks') return element('volume', [name, element('tasks')])
+  if (words.type === 'tasks') return element('volume', [name, tasksElement(answer.job)])
   // Daemons have no file system and no clients of their own; the rest they tell when they are named.
   const daemons = words.type === 'plain' || words.daemon !== undefined ? answer.daemons : []
   const plain = words.type === 'plain' && words.brick === undefined && words.daemon === undefined
@@ -21,7 +22,7 @@ export function statusElement(answer: VolumeProcesses, words: StatusWords): XmlE
     element('nodeCount', answer.bricks.length + daemons.length),
     ...answer.bricks.map(brick => nodeElement(brick, words)),
     ...daemons.map(daemon => daemonElement(daemon, words)),
-    plain ? element('tasks') : undefined,
+    plain ? tasksElement(answer.job) : undefined,
   ])
 }
 

@@ -1,10 +1,9 @@
 /**
- * `volume add-brick`, `remove-brick`, `replace-brick`, `reset-brick`.
+ * `volume add-brick`, `replace-brick`, `reset-brick`.
  */
 
 import type {
   AddBricksRequest,
-  RemoveBricksRequest,
   ReplaceBrickRequest,
   ResetBrickRequest,
   VolumeView,
@@ -83,71 +82,13 @@ function parseAddWords(words: readonly string[]): AddBricksRequest {
 }
 
 /** What is no number counts as none. */
-function countOf(word: string | undefined): number {
+export function countOf(word: string | undefined): number {
   const count = Number(word)
   if (word === undefined) throw new UsageError('')
   return Number.isInteger(count) ? count : 0
 }
 
-const STEPS = ['start', 'commit', 'stop', 'status', 'force'] as const
-
-const MIGRATION =
-  'It is recommended that remove-brick be run with cluster.force-migration option disabled to ' +
-  'prevent possible data corruption. Doing so will ensure that files that receive writes during ' +
-  'migration will not be migrated and will need to be manually copied after the remove-brick ' +
-  'commit operation. Please check the value of the option and update accordingly. \n' +
-  'Do you want to continue with your current cluster.force-migration settings?'
-const NO_MIGRATION =
-  'Remove-brick force will not migrate files from the removed bricks, so they will no longer be ' +
-  'available on the volume.\nDo you want to continue?'
-
-export const removeBrick: Command = async input => {
-  const [name, ...words] = input.words
-  if (name === undefined || words.length < 2) throw new UsageError('')
-  const request = parseRemoveWords(words)
-  const { step } = request
-  const question = { start: MIGRATION, force: NO_MIGRATION }[step as string]
-  if (question !== undefined && !sure(input, question)) return 0
-  const verb = step === 'force' ? 'commit force' : step
-  const body = element('volRemoveBrick')
-  return change(input, {
-    form: {
-      text: message => `volume remove-brick ${verb}: failed: ${message}`,
-      body: [body],
-    },
-    call: () => input.api.post(`/volumes/${segment(name)}/bricks/remove`, request),
-    text: `volume remove-brick ${verb}: success`,
-    xml: () => cliOutput({ ...SUCCESS, message: `Remove Brick ${verb} successful` }, [body]),
-  })
-}
-
-function parseRemoveWords(words: readonly string[]): RemoveBricksRequest {
-  const last = words.at(-1) as string
-  const step = last.includes(':') ? undefined : chooseWord(STEPS, last)
-  if (step === undefined) throw new UsageError('')
-  let at = 0
-  const counts: { replica?: number } = {}
-  if (words[0] === 'replica') {
-    counts.replica = countOf(words[1])
-    if (counts.replica < 1) {
-      throw new UsageError('replica count should be greater than 0 in case of remove-brick')
-    }
-    at = 2
-  }
-  const seen = new Set<string>()
-  const bricks = words.slice(at, -1).map(word => {
-    if (!/^.+:\//.test(word)) {
-      throw new UsageError(`wrong brick type: ${word}, use <HOSTNAME>:<export-dir-abs-path>`)
-    }
-    if (seen.has(word)) throw new UsageError(`Duplicate bricks found ${word}`)
-    seen.add(word)
-    return brickOf(word)
-  })
-  if (bricks.length === 0) throw new UsageError('No bricks specified')
-  return { ...counts, bricks, step: step as RemoveBricksRequest['step'] }
-}
-
-function brickOf(word: string): BrickWord {
+export function brickOf(word: string): BrickWord {
   const [brick] = parseBricks([word])
   return brick as BrickWord
 }

@@ -7,6 +7,7 @@ import type { StatusDetail, VolumeProcesses, VolumeView } from '@ashlar/contract
 import { RefusedError, segment } from '../api-client.ts'
 import type { Command, CommandInput } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
+import { taskBlock } from '../jobs/text.ts'
 import { cliOutput, element } from '../xml.ts'
 import { processStateLines } from './process-text.ts'
 import {
@@ -111,6 +112,7 @@ function document(answers: readonly VolumeProcesses[], words: StatusWords): stri
 }
 
 function statusText(answer: VolumeProcesses, words: StatusWords): string {
+  const tasks = taskLines(answer.volume, answer.job && taskBlock(answer.job))
   const lines = (): string[] => {
     switch (words.type) {
       case 'detail':
@@ -120,7 +122,7 @@ function statusText(answer: VolumeProcesses, words: StatusWords): string {
       case 'client-list':
         return clientListLines(answer)
       case 'tasks':
-        return taskLines(answer.volume)
+        return tasks
       case 'mem':
       case 'inode':
       case 'fd':
@@ -128,9 +130,7 @@ function statusText(answer: VolumeProcesses, words: StatusWords): string {
         return processStateLines(answer, words.type, words.daemon !== undefined)
       default: {
         const narrowed = words.brick !== undefined || words.daemon !== undefined
-        return narrowed
-          ? processLines(answer)
-          : [...processLines(answer), ...taskLines(answer.volume)]
+        return narrowed ? processLines(answer) : [...processLines(answer), ...tasks]
       }
     }
   }

@@ -15,6 +15,7 @@ import {
   type ZodTypeProvider,
 } from 'fastify-type-provider-zod'
 import { diagnosticRoutes } from '../diagnostics/routes.ts'
+import { jobRoutes } from '../jobs/routes.ts'
 import { healRoutes } from './heal-routes.ts'
 import { optionRoutes } from './option-routes.ts'
 import { peerRoutes } from './peer-routes.ts'
@@ -59,6 +60,7 @@ export async function buildApi(parts: ApiParts): Promise<FastifyInstance> {
       brickRoutes(api, parts.manager)
       healRoutes(api, parts.manager)
       optionRoutes(api, parts.manager)
+      jobRoutes(api, parts.manager.context)
       diagnosticRoutes(api, parts.manager.context)
       api.get('/openapi.json', { schema: { hide: true } }, () => app.swagger())
     },

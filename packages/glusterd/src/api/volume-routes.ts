@@ -12,6 +12,7 @@ import {
   statusQuery,
   volumeProcesses,
   volumeView,
+  volumeWithJob,
 } from '@ashlar/contract'
 import { z } from 'zod'
 import type { Manager } from '../manager.ts'
@@ -128,10 +129,10 @@ export function brickRoutes(api: Api, manager: Manager): void {
     {
       schema: {
         tags,
-        summary: 'Removes bricks: whole sets, or copies.',
+        summary: 'Drains and removes whole sets of bricks, or removes replicas.',
         params: named,
         body: removeBricksRequest,
-        response: answers,
+        response: { ...answers, 200: volumeWithJob },
       },
     },
     request => manager.bricks.remove(request.params.name, request.body),

@@ -11,9 +11,11 @@ import {
   type ReplaceBrickRequest,
   type ResetBrickRequest,
   type VolumeView,
+  type VolumeWithJob,
 } from '@ashlar/contract'
 import { type CommandContext, notConnected } from '../command-context.ts'
 import { canHeal } from '../heal/spec.ts'
+import { requireNoRunningJob } from '../jobs/view.ts'
 import { updateOpVersions } from '../options/op-version.ts'
 import type { HookCall } from '../pool/transport/procedures.ts'
 import { findBrick, inSets, placeBricks, refuseOneServer } from '../volume/placement.ts'
@@ -27,7 +29,8 @@ import {
   type Volume,
 } from '../volume/volume.ts'
 import { runOperation } from './operation.ts'
-import { grownShape, shrunkVolume } from './shape-change.ts'
+import { removeBricks } from './remove.ts'
+import { grownShape } from './shape-change.ts'
 
 export class BrickChanges {
   readonly #context: CommandContext
@@ -41,9 +44,8 @@ export class BrickChanges {
     return this.#context.change(() => this.#add(name, request))
   }
 
-  /** Removes whole sets, or replicas of each set. */
-  remove(name: string, request: RemoveBricksRequest): Promise<VolumeView> {
-    return this.#context.change(() => this.#remove(name, request))
+  remove(name: string, request: RemoveBricksRequest): Promise<VolumeWithJob> {
+    return removeBricks(this.#context, name, request)
   }
 
   /** An empty directory takes a brick's place and is healed from the others. */
@@ -65,10 +67,15 @@ export class BrickChanges {
         )
       }
       const old = await this.#brick(volume, brick)
+      await requireNoRunningJob(this.#context, volume, jobInProgress(name))
       const request = { volume: name, firstId: 0, bricks: [replacement] }
       const [placed] = await placeBricks(request, this.#context.pool)
       // It inherits the id, under which the other bricks record what it lacks.
-      return this.#exchange(volume, { ...(placed as Brick), id: old.id })
+      return this.#exchange(volume, {
+        ...(placed as Brick),
+        id: old.id,
+        decommissioned: old.decommissioned,
+      })
     })
   }
 
@@ -135,6 +142,7 @@ export class BrickChanges {
     const { force = false } = request
     const current = context.find(name, `Unable to get volinfo for volume name ${name}`)
     const shape = grownShape(current, request)
+    await requireNoRunningJob(context, current, jobInProgress(name))
     const replicas = shape.replicaCount > current.replicaCount
     if (replicas) await this.#checkAllUp(current)
     const added = await placeBricks(
@@ -162,33 +170,6 @@ export class BrickChanges {
       replicas,
       hook,
     })
-    return context.view(volume, applied)
-  }
-
-  async #remove(name: string, request: RemoveBricksRequest): Promise<VolumeView> {
-    const context = this.#context
-    const current = context.find(name)
-    const bricks = await Promise.all(
-      request.bricks.map(async place => {
-        const brick = await findBrick(current, place, context.pool)
-        return brick === undefined ? place : { host: brick.hostname, path: brick.path }
-      }),
-    )
-    const plan = (volume: Volume): Volume => {
-      const after = shrunkVolume(volume, { ...request, bricks })
-      if (after.replicaCount === 1) {
-        // GlusterFS sets this on every volume that is left without replicas.
-        after.options = new Map(volume.options).set('performance.client-io-threads', 'on')
-      }
-      updateOpVersions(after)
-      return after
-    }
-    plan(current)
-    const hook: HookCall = { operation: 'remove-brick', volume: name, words: [] }
-    await context.prepare({ hook })
-    const volume = await context.updateVolume(name, plan)
-    const applied = await context.apply({ volume: name, hook })
-    context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')
     return context.view(volume, applied)
   }
 
@@ -225,6 +206,10 @@ export class BrickChanges {
       `brick: ${place.host}:${place.path} does not exist in volume: ${volume.name}`,
     )
   }
+}
+
+function jobInProgress(name: string): string {
+  return `Volume name ${name} rebalance is in progress. Please retry after completion`
 }
 
 /** The highest number that a brick's id has, and one: gaps are not filled. */

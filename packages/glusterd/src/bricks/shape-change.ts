@@ -79,24 +79,8 @@ export function grownShape(volume: Volume, request: AddBricksRequest): Shape {
 
 /** The volume without the bricks of `request`. */
 export function shrunkVolume(volume: Volume, request: RemoveBricksRequest): Volume {
-  const { step } = request
-  if (step === 'status' || step === 'stop') {
-    throw new ManagementError(
-      'OPTION_REFUSED',
-      volume.status === 'started'
-        ? `remove-brick not started for volume ${volume.name}.`
-        : `Volume ${volume.name} needs to be started to perform rebalance`,
-    )
-  }
   const replica = keptReplicas(volume, request)
-  const removed = request.bricks.map(({ host, path }) => {
-    const found = volume.bricks.find(brick => brick.hostname === host && brick.path === path)
-    if (found !== undefined) return found
-    throw new ManagementError(
-      'BRICK_NOT_FOUND',
-      `Incorrect brick ${host}:${path} for volume ${volume.name}`,
-    )
-  })
+  const removed = namedBricks(volume, request)
   const gone = new Set(removed)
   if (gone.size < removed.length) throw misfit('The same brick is named twice')
   const sets = inSets(volume.bricks, leafCount(volume))
@@ -107,32 +91,26 @@ export function shrunkVolume(volume: Volume, request: RemoveBricksRequest): Volu
   }
   const kept = volume.bricks.filter(brick => !gone.has(brick))
   if (kept.length === 0) throw misfit('Deleting all the bricks of the volume is not allowed')
-  checkStep(volume, request, reducing)
-  const shape = reducing ? withReplicas(volume, replica, 0) : {}
-  return changed(volume, { ...shape, bricks: kept })
-}
-
-/** Moving files off bricks is what `start` and `commit` are about. */
-function checkStep(volume: Volume, { step, bricks }: RemoveBricksRequest, reducing: boolean): void {
-  const [first] = bricks
-  if (step === 'force') return
-  if (step === 'commit') {
-    throw new ManagementError(
-      'OPTION_REFUSED',
-      `Brick ${first?.host}:${first?.path} is not decommissioned. Use start or force option`,
-    )
-  }
-  if (reducing) {
+  if (reducing && request.step === 'start') {
     throw new ManagementError(
       'OPTION_REFUSED',
       "Migration of data is not needed when reducing replica count. Use the 'force' option",
     )
   }
-  throw new ManagementError(
-    'NOT_AVAILABLE',
-    `Moving the files of volume ${volume.name} off bricks is not available yet. ` +
-      "With 'force' bricks are removed together with their files.",
-  )
+  const shape = reducing ? withReplicas(volume, replica, 0) : {}
+  return changed(volume, { ...shape, bricks: kept })
+}
+
+/** Throws BRICK_NOT_FOUND. */
+export function namedBricks(volume: Volume, { bricks }: RemoveBricksRequest): Brick[] {
+  return bricks.map(({ host, path }) => {
+    const found = volume.bricks.find(brick => brick.hostname === host && brick.path === path)
+    if (found !== undefined) return found
+    throw new ManagementError(
+      'BRICK_NOT_FOUND',
+      `Incorrect brick ${host}:${path} for volume ${volume.name}`,
+    )
+  })
 }
 
 /** Copies of each file afterwards. */

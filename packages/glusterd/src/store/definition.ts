@@ -4,6 +4,7 @@
  */
 
 import type { Volume } from '../volume/volume.ts'
+import type { Job } from './job.ts'
 
 /** The peer states that Ashlar assigns, with GlusterFS's numbers (glusterd-sm.h). */
 export const PeerState = {
@@ -62,6 +63,8 @@ export interface Definition {
   readonly volumes: ReadonlyMap<string, Volume>
   /** By volume name. */
   readonly operations: ReadonlyMap<string, Operation>
+  /** By volume name. */
+  readonly jobs: ReadonlyMap<string, Job>
 }
 
 /** Older entries are dropped; such a server is not notified of its removal when it returns. */
@@ -77,6 +80,7 @@ export function emptyDefinition(opVersion: number): Definition {
     detached: [],
     volumes: new Map(),
     operations: new Map(),
+    jobs: new Map(),
   }
 }
 
@@ -90,7 +94,15 @@ export function withVolume(definition: Definition, volume: Volume): Definition {
 }
 
 export function withoutVolume(definition: Definition, name: string): Definition {
-  return { ...definition, volumes: without(definition.volumes, name) }
+  const { volumes, jobs } = definition
+  return { ...definition, volumes: without(volumes, name), jobs: without(jobs, name) }
+}
+
+/** Stores a volume together with its job, or without one. */
+export function withJob(definition: Definition, volume: Volume, job: Job | undefined): Definition {
+  const jobs = without(definition.jobs, volume.name)
+  if (job !== undefined) jobs.set(volume.name, job)
+  return { ...withVolume(definition, volume), jobs }
 }
 
 export function withOperation(definition: Definition, operation: Operation): Definition {

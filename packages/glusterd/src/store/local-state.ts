@@ -209,6 +209,7 @@ export class LocalState extends EventEmitter<Events> {
     return (
       this.epoch !== undefined ||
       this.definition.operations.size > 0 ||
+      this.definition.jobs.size > 0 ||
       this.volumes().some(volume => volume.bricks.some(brick => brick.offline === true))
     )
   }

@@ -7,12 +7,14 @@
  *   peers/UUID    a server
  *   vols/NAME     a volume
  *   ops/NAME      the operation that is running on a volume
+ *   jobs/NAME     the latest job of a volume
  */
 
 import { z } from 'zod'
 import type { Volume } from '../volume/volume.ts'
 import { type Definition, emptyDefinition, type Operation, type Peer } from './definition.ts'
 import { StoreError } from './files.ts'
+import { type Job, jobRecord } from './job.ts'
 import { brickFileName, brickLines, volumeFromLines, volumeLines } from './volume-file.ts'
 
 export const serializedDefinition = z.object({
@@ -22,7 +24,7 @@ export const serializedDefinition = z.object({
 export type SerializedDefinition = z.infer<typeof serializedDefinition>
 
 /** Volume names and UUIDs become file names. */
-const SAFE_KEY = /^(peers|vols|ops)\/(?!\.\.?$)([^/\0]+)$/
+const SAFE_KEY = /^(peers|vols|ops|jobs)\/(?!\.\.?$)([^/\0]+)$/
 
 const lines = z.array(z.tuple([z.string(), z.string()]))
 const settingsRecord = z.object({
@@ -62,6 +64,10 @@ export function serialize(definition: Definition): SerializedDefinition {
     const record = { id, owner, phase, pauseHeal, pending: volumeText(pending) }
     records[`ops/${name}`] = JSON.stringify(record)
   }
+  for (const [name, job] of definition.jobs) {
+    // Parsing puts the keys in one order, so that equal jobs have equal records.
+    records[`jobs/${name}`] = JSON.stringify(jobRecord.parse(job))
+  }
   return { generation, records }
 }
 
@@ -74,6 +80,7 @@ export function deserialize(serialized: SerializedDefinition, previous?: Definit
   const peers = new Map<string, Peer>()
   const volumes = new Map<string, Volume>()
   const operations = new Map<string, Operation>()
+  const jobs = new Map<string, Job>()
   for (const [key, text] of Object.entries(records)) {
     if (key === 'settings') continue
     const [, kind, name = ''] = SAFE_KEY.exec(key) ?? []
@@ -85,7 +92,8 @@ export function deserialize(serialized: SerializedDefinition, previous?: Definit
     } else if (kind === 'ops') {
       const record = parse(operationRecord, key, text)
       operations.set(name, { ...record, pending: parseVolume(name, record.pending) })
-    } else throw new StoreError(`the pool's record '${key}' is unknown to this release`)
+    } else if (kind === 'jobs') jobs.set(name, parse(jobRecord, key, text))
+    else throw new StoreError(`the pool's record '${key}' is unknown to this release`)
   }
   const settings = parse(settingsRecord, 'settings', records['settings'] ?? '')
   return {
@@ -96,6 +104,7 @@ export function deserialize(serialized: SerializedDefinition, previous?: Definit
     peers,
     volumes,
     operations,
+    jobs,
   }
 }
 

@@ -5,6 +5,7 @@
 import { type CreateVolumeRequest, ManagementError, type VolumeView } from '@ashlar/contract'
 import { runOperation } from '../bricks/operation.ts'
 import { type CommandContext, notConnected } from '../command-context.ts'
+import { requireNoRunningJob } from '../jobs/view.ts'
 import type { HookCall } from '../pool/transport/procedures.ts'
 import { requireServerQuorum } from '../pool/server-quorum.ts'
 import { withoutVolume } from '../store/definition.ts'
@@ -108,6 +109,8 @@ export function stopVolume(context: CommandContext, name: string): Promise<Volum
       return { operation: 'stop', volume: name, words }
     }
     stopped(context.find(name))
+    const busy = `rebalance session is in progress for the volume '${name}'`
+    await requireNoRunningJob(context, context.find(name), busy)
     await context.prepare({ hook: hook(1) })
     const volume = await context.updateVolume(name, stopped)
     const applied = await context.apply({ volume: name, hook: hook(0) })

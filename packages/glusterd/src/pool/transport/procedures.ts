@@ -7,6 +7,7 @@ import { brickCrawls, brickStatus, daemonStatus, healCount, statusDetail } from 
 import { z } from 'zod'
 import { DIAGNOSTIC_PROCEDURES } from '../../diagnostics/procedures.ts'
 import { HOOKED_OPERATIONS } from '../../hooks.ts'
+import { JOB_PROCEDURES } from '../../jobs/procedures.ts'
 import { epochSchema, positionSchema } from '../../store/epoch.ts'
 import { serializedDefinition } from '../../store/records.ts'
 
@@ -134,6 +135,7 @@ export const PROCEDURES = {
     reply: z.object({ bricks: z.array(healCount.extend(brickCrawls.shape)) }),
   },
   ...DIAGNOSTIC_PROCEDURES,
+  ...JOB_PROCEDURES,
 } as const
 
 export type ProcedureName = keyof typeof PROCEDURES

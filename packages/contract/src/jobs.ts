@@ -1,0 +1,67 @@
+/** Jobs: the operations on a volume that move data and outlive the request that starts them. */
+
+import { z } from 'zod'
+
+export const jobKind = z.enum(['rebalance', 'fix-layout', 'remove-brick', 'replace-brick'])
+export type JobKind = z.infer<typeof jobKind>
+
+export const jobState = z.enum(['running', 'stopped', 'completed', 'failed'])
+export type JobState = z.infer<typeof jobState>
+
+/** A file that a job has left where it was. */
+export const jobProblem = z.object({
+  path: z.string(),
+  outcome: z.enum(['failed', 'skipped']),
+  reason: z.string(),
+})
+export type JobProblem = z.infer<typeof jobProblem>
+
+/** The progress of one server, or the sum over all servers. */
+export const jobProgress = z.object({
+  state: jobState,
+  /** Moved so far. */
+  files: z.number(),
+  bytes: z.number(),
+  /** Still to be moved; null until the job has counted them. */
+  filesLeft: z.number().nullable(),
+  bytesLeft: z.number().nullable(),
+  scanned: z.number(),
+  failures: z.number(),
+  skipped: z.number(),
+  /** Run time. */
+  seconds: z.number(),
+  /** An estimate; null until there is a rate to base it on. */
+  secondsLeft: z.number().nullable(),
+  /** Why the job has failed, or what it is waiting for. */
+  reason: z.string().optional(),
+  /** The first 1,000 of each server. Its log has all of them. */
+  problems: z.array(jobProblem),
+})
+export type JobProgress = z.infer<typeof jobProgress>
+
+export const serverJobProgress = jobProgress.extend({
+  uuid: z.string(),
+  /** `localhost`, or the name of the other server. */
+  host: z.string(),
+})
+export type ServerJobProgress = z.infer<typeof serverJobProgress>
+
+export const jobView = jobProgress.extend({
+  id: z.string(),
+  kind: jobKind,
+  volume: z.string(),
+  /** `HOST:/PATH` of the bricks that the job empties. */
+  bricks: z.array(z.string()),
+  /** The servers that take part and have replied. One that has not counts as running. */
+  servers: z.array(serverJobProgress),
+  warnings: z.array(z.string()).optional(),
+})
+export type JobView = z.infer<typeof jobView>
+
+export const rebalanceRequest = z.object({
+  /** Only spread the layouts of directories over the bricks; move no file. */
+  fixLayout: z.boolean().default(false),
+  /** Also move files to bricks that are fuller than their source. */
+  force: z.boolean().default(false),
+})
+export type RebalanceRequest = z.input<typeof rebalanceRequest>

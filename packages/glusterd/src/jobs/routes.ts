@@ -1,0 +1,62 @@
+/** HTTP routes of jobs and of rebalance. */
+
+import { jobView, rebalanceRequest } from '@ashlar/contract'
+import { z } from 'zod'
+import { failures } from '../api/failures.ts'
+import type { Api } from '../api/routes.ts'
+import type { CommandContext } from '../command-context.ts'
+import { rebalanceStatus, startRebalance, stopRebalance } from './rebalance.ts'
+import { allJobs, jobWithId } from './view.ts'
+
+const tags = ['jobs']
+const params = z.object({ name: z.string() })
+const response = { 200: jobView, ...failures }
+
+export function jobRoutes(api: Api, context: CommandContext): void {
+  api.get(
+    '/jobs',
+    {
+      schema: {
+        tags,
+        summary: 'The latest job of each volume.',
+        response: { 200: z.array(jobView) },
+      },
+    },
+    () => allJobs(context),
+  )
+  api.get(
+    '/jobs/:id',
+    {
+      schema: {
+        tags,
+        summary: 'The progress of a job.',
+        params: z.object({ id: z.string() }),
+        response,
+      },
+    },
+    request => jobWithId(context, request.params.id),
+  )
+  api.post(
+    '/volumes/:name/rebalance',
+    {
+      schema: {
+        tags,
+        summary: 'Starts a rebalance, or resumes one that was stopped.',
+        params,
+        body: rebalanceRequest,
+        response,
+      },
+    },
+    request => startRebalance(context, request.params.name, request.body),
+  )
+  api.get(
+    '/volumes/:name/rebalance',
+    { schema: { tags, summary: 'The progress of the latest rebalance.', params, response } },
+    request => rebalanceStatus(context, request.params.name),
+  )
+  api.post(
+    '/volumes/:name/rebalance/stop',
+    { schema: { tags, summary: 'Stops a rebalance at a checkpoint.', params, response } },
+    request => stopRebalance(context, request.params.name),
+  )
+}
