@@ -251,9 +251,6 @@ const HELP_CLASSES: readonly (readonly [words: string, name: HelpClass, help: st
 
 /** GlusterFS's commands that this release does not have yet. */
 const MISSING: readonly string[] = [
-  'volume log',
-  'volume statedump',
-  'volume clear-locks',
   'volume barrier',
   'volume profile',
   'volume top',

@@ -133,13 +133,10 @@ function mayLieElsewhere(volume: Distribution, loc: Loc): boolean {
  * directory may not look up the root again, and would report every migrated file as missing.
  */
 async function confirmCommitHash(volume: Distribution, ctx: Ctx, on: Subvolume): Promise<void> {
-  const now = volume.self.env.clock.monotonic()
-  if (now - volume.commitHashReadAt < COMMIT_HASH_MS_MAX) return
+  if (volume.self.env.clock.monotonic() - volume.commitHashReadAt < COMMIT_HASH_MS_MAX) return
   const xdata = new Dict().setUint(volume.commitHashKey, MDS_BYTES)
   const reply = await on.lookup(internalCtx(ctx), { loc: inodeLoc(volume.self.inodes.root), xdata })
-  if (!reply.ok) return
-  learnCommitHash(volume, [reply])
-  volume.commitHashReadAt = now
+  if (reply.ok) learnCommitHash(volume, [reply])
 }
 
 /** True for a destination that has its final mode while the source may still be authoritative. */
@@ -348,6 +345,7 @@ function answerOf(answers: readonly Answer[], child: Subvolume): LookupReply | u
 }
 
 function learnCommitHash(volume: Distribution, replies: readonly LookupReply[]): void {
+  volume.commitHashReadAt = volume.self.env.clock.monotonic()
   for (const reply of replies) {
     const hash = reply.xdata?.getNumber(volume.commitHashKey)
     if (hash !== undefined) volume.volumeCommitHash = hash

@@ -43,7 +43,7 @@ export interface InodeState {
 
 export type Self = XlatorSelf<typeof distributeOptions>
 
-/** A client trusts the volume's commit hash for this long. Rebalance waits as long after changing it. */
+/** A client trusts the volume's commit hash for this long. Rebalance waits longer after changing it. */
 export const COMMIT_HASH_MS_MAX = 1000
 
 export class Distribution {
@@ -67,7 +67,7 @@ export class Distribution {
   decommissioned: ReadonlySet<string> = new Set()
   /** From the root's `…dht.commithash`: what a directory's ranges carry when they are current. */
   volumeCommitHash = 0
-  /** When the latest request that returned `volumeCommitHash` was sent. */
+  /** When a brick last returned `volumeCommitHash`. */
   commitHashReadAt = Number.NEGATIVE_INFINITY
   /** Whether all names of the root are in their places has been looked at. */
   rootAudited = false

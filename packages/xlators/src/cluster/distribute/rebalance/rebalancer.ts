@@ -148,7 +148,7 @@ export class Rebalancer {
     })
     if (begun instanceof MigrationError) throw new JobEnded(`cannot begin: ${begun.message}`)
     // Until then a client may still trust its cached layouts.
-    await delay(volume.self.env.clock, COMMIT_HASH_MS_MAX, this.#stop.signal)
+    await delay(volume.self.env.clock, 1.5 * COMMIT_HASH_MS_MAX, this.#stop.signal)
   }
 
   async #runPasses(): Promise<void> {
