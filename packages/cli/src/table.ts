@@ -252,8 +252,6 @@ const HELP_CLASSES: readonly (readonly [words: string, name: HelpClass, help: st
 /** GlusterFS's commands that this release does not have yet. */
 const MISSING: readonly string[] = [
   'volume barrier',
-  'volume profile',
-  'volume top',
   'volume quota',
   'volume inode-quota',
   'volume bitrot',
@@ -268,7 +266,6 @@ const MISSING: readonly string[] = [
   'snapshot delete',
   'snapshot activate',
   'snapshot deactivate',
-  'get-state',
   'nfs-ganesha',
   'system:: help',
   'system:: portmap brick2port',
@@ -280,9 +277,7 @@ const MISSING: readonly string[] = [
   'system:: execute',
 ]
 
-const missingRows: readonly GrammarRow[] = MISSING.filter(
-  words => !AVAILABLE.some(row => row.words === words),
-).map(words => ({
+const missingRows: readonly GrammarRow[] = MISSING.map(words => ({
   words,
   pattern: words,
   help: '',

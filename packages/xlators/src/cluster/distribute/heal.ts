@@ -35,7 +35,14 @@ import { acquire } from './held-locks.ts'
 import { allInPlace, wantsAudit } from './layout-audit.ts'
 import { layoutWriteLocks, namespaceLocks } from './locks.ts'
 import { moveCopy } from './moved-copy.ts'
-import { type Distribution, internalCtx, isGone, namelessLoc, newInodeLoc } from './volume.ts'
+import {
+  type Distribution,
+  internalCtx,
+  isGone,
+  namelessLoc,
+  newInodeLoc,
+  ownTimesOnly,
+} from './volume.ts'
 
 const PERMISSION_BITS = 0o7777
 
@@ -260,12 +267,13 @@ async function makeMissing(
     const fresh = await lookAgain(volume, ctx, loc, view)
     if (fresh === undefined) return view
     const leading = leadingStat(volume, fresh)
+    const creator = { ...ctx, time: ownTimesOnly(volume) }
     // Before there are new copies, which have no extended attributes yet.
     if (fresh.mds === undefined) await markMetadata(volume, ctx, loc, fresh)
     await Promise.all(
       volume.children.map(async (child, index) => {
         if ((fresh.layout.ranges[index] as Range).state !== Errno.ENOENT) return
-        const reply = await makeCopy(ctx, child, { ...loc, gfid: fresh.gfid }, leading)
+        const reply = await makeCopy(creator, child, { ...loc, gfid: fresh.gfid }, leading)
         if (!reply.ok && reply.errno !== Errno.EEXIST) {
           volume.self.env.log.warning('a missing directory could not be made', {
             path: loc.path,

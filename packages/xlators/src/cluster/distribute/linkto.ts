@@ -16,7 +16,6 @@ import {
   internalFop,
   LINKTO_MODE,
   type Loc,
-  MdataFlag,
   NULL_GFID,
   type Reply,
   S_IFREG,
@@ -25,12 +24,10 @@ import {
   type Subvolume,
   UNLINK_GFID,
 } from '@ashlar/core'
-import { type Distribution, internalCtx, namelessLoc } from './volume.ts'
+import { type Distribution, internalCtx, namelessLoc, NO_TIMES, ownTimesOnly } from './volume.ts'
 
 /** Room for a subvolume's name in the answer to a lookup. */
 export const LINKTO_BYTES_MAX = 256
-/** The times that a linkto file gets; its directory keeps its own. */
-const OWN_TIMES = MdataFlag.ATIME | MdataFlag.MTIME | MdataFlag.CTIME
 
 /** True for the attributes of a linkto file, when `xdata` carries its xattr. */
 export function isLinkto(volume: Distribution, stat: Iatt, xdata: Dict | undefined): boolean {
@@ -70,7 +67,7 @@ export async function makeLinkto(
     .setGfid('gfid-req', request.gfid)
     .setString(volume.linktoKey, request.to.name)
   // A lookup brings no time, and all copies of the linkto file are to have the same.
-  const time = ctx.time ?? { flags: OWN_TIMES, ...volume.self.env.clock.wall() }
+  const time = ctx.time === undefined || ctx.time === NO_TIMES ? ownTimesOnly(volume) : ctx.time
   const root = { ...internalCtx(ctx), time }
   const loc = { ...request.loc, gfid: request.gfid }
   const args = { loc, mode: S_IFREG | LINKTO_MODE, rdev: 0, umask: 0, xdata }
@@ -136,5 +133,5 @@ export async function removeLinkto(ctx: Ctx, loc: Loc, on: Subvolume, gfid?: Gfi
 
 /** Under root-squash a GlusterFS brick lets only a caller with a negative pid remove a linkto file. */
 function removerCtx(ctx: Ctx): Ctx {
-  return { ...internalCtx(ctx), pid: SpecialPid.NO_ROOT_SQUASH }
+  return { ...internalCtx(ctx), pid: SpecialPid.NO_ROOT_SQUASH, time: ctx.time ?? NO_TIMES }
 }

@@ -15,7 +15,9 @@ import {
   type Gfid,
   type Inode,
   type Loc,
+  MdataFlag,
   NULL_GFID,
+  type OpTime,
   type Subvolume,
   type XlatorSelf,
 } from '@ashlar/core'
@@ -245,6 +247,15 @@ export class Distribution {
 /** The caller's identity for what distribute does on its own behalf: root, with `lkOwner`. */
 export function internalCtx(ctx: Ctx, lkOwner = ctx.lkOwner): Ctx {
   return { ...ctx, uid: 0, gid: 0, groups: onBehalfOf(ctx), lkOwner }
+}
+
+/** The time of a fop that must not change the stored times of its file or directory. */
+export const NO_TIMES: OpTime = { flags: 0, sec: 1, nsec: 0 }
+
+/** The time of a fop that creates an entry for internal reasons: its directory keeps its times. */
+export function ownTimesOnly({ self }: Distribution): OpTime {
+  const flags = MdataFlag.ATIME | MdataFlag.MTIME | MdataFlag.CTIME
+  return { flags, ...self.env.clock.wall() }
 }
 
 /** By name ENOENT, by gfid ESTALE. */

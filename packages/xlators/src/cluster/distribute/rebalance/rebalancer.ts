@@ -8,7 +8,7 @@
 
 import { type Ctx, delay, type Inode, inodeLoc, ROOT_CTX, SpecialPid } from '@ashlar/core'
 import { lookup } from '../lookup.ts'
-import { COMMIT_HASH_MS_MAX, type Distribution } from '../volume.ts'
+import { COMMIT_HASH_MS_MAX, type Distribution, NO_TIMES } from '../volume.ts'
 import { FileMover } from './files.ts'
 import type { Checkpoint, RebalanceJob, RebalanceProgress, Tally } from './job.ts'
 import { fixedLayout, fixLayout, setCommitHash } from './layouts.ts'
@@ -22,7 +22,7 @@ import {
   openDirectory,
 } from './walk.ts'
 
-const CTX: Ctx = { ...ROOT_CTX, pid: SpecialPid.DEFRAG, priority: 'rebalance' }
+const CTX: Ctx = { ...ROOT_CTX, pid: SpecialPid.DEFRAG, priority: 'rebalance', time: NO_TIMES }
 /** Directories whose files are being processed, or that are finished but follow one that is not. */
 const DIRECTORIES_MAX = 16
 const PASSES_MAX = 100

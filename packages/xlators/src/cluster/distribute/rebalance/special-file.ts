@@ -4,17 +4,10 @@
  * finds it on both subvolumes continues from there.
  */
 
-import {
-  type Iatt,
-  inodeLoc,
-  internalFop,
-  type Loc,
-  MdataFlag,
-  OpenFlag,
-  SetAttr,
-} from '@ashlar/core'
+import { type Iatt, inodeLoc, internalFop, type Loc, OpenFlag, SetAttr } from '@ashlar/core'
 import { parentLoc } from '../directories.ts'
 import { isLinkto } from '../linkto.ts'
+import { ownTimesOnly } from '../volume.ts'
 import { copyAcl, copyXattrs, OWNER, setAttributes, TIMES } from './metadata.ts'
 import { claimName, dropDeletedNames, linkNames, removeName } from './names.ts'
 import { type Move, must } from './steps.ts'
@@ -49,8 +42,7 @@ export async function migrateSpecial(
 
 async function create(move: Move, loc: Loc, stat: Iatt): Promise<void> {
   const { volume, source, destination } = move
-  const flags = MdataFlag.ATIME | MdataFlag.MTIME | MdataFlag.CTIME
-  const ctx = { ...move.ctx, time: { flags, ...volume.self.env.clock.wall() } }
+  const ctx = { ...move.ctx, time: ownTimesOnly(volume) }
   const xdata = internalFop().setGfid('gfid-req', stat.gfid)
   if (!stat.isSymlink) {
     const args = { loc, mode: stat.mode, rdev: stat.rdev, umask: 0, xdata }
