@@ -31,7 +31,7 @@ test -z "$(command -v node nodejs)"
 dpkg -i /first.deb
 test -z "$(command -v node nodejs)"
 test -z "$(systemd-analyze verify /usr/lib/systemd/system/glusterd.service 2>&1)"
-for page in ashlar gluster glusterd glusterfs glusterfsd glfsheal mount.glusterfs; do
+for page in ashlar gluster glusterd glusterfs glusterfsd glfsheal gf_attach mount.glusterfs; do
   man 8 $page | grep SEE > /dev/null
 done
 echo performance.cache-size=64MB > /var/lib/glusterd/groups/db-workload

@@ -1,5 +1,5 @@
 // Generates the man pages from the programs' `--help` and from the grammar of `gluster`.
-import { execFileSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { GRAMMAR } from '../packages/cli/dist/table.js'
 
@@ -8,6 +8,7 @@ const MANUAL = '/usr/share/doc/ashlar/manual'
 /** For each program: its one-line summary, and its page of the manual. */
 const PROGRAMS = {
   ashlar: ['run a demo volume, or check a machine and its pool', 'installing'],
+  gf_attach: ['stop a brick through its control socket', 'troubleshooting'],
   glfsheal: ['list the files that need healing, and resolve split-brains', 'healing'],
   gluster: ['manage the volumes and servers of a pool', 'commands'],
   glusterd: ['management daemon', 'installing'],
@@ -34,17 +35,22 @@ ${roff('gluster [--mode=script] [--xml | --json] [--timeout=SECONDS] [COMMAND]')
 Without a command, gluster reads commands from standard input.
 .SH COMMANDS
 .ad l
+.nh
 ${commands.join('\n')}`
 }
 
 function helpText(program) {
-  const help = execFileSync(program, ['--help'], { encoding: 'utf8' })
+  // gf_attach has no `--help`; it prints its usage as an error.
+  const { stdout, stderr } = spawnSync(program, ['--help'], { encoding: 'utf8' })
+  const help = stdout || stderr
+  if (!help?.startsWith('Usage:')) throw new Error(`${program} --help printed no usage: ${help}`)
   return `.SH USAGE\n.nf\n${roff(help.trimEnd())}\n.fi`
 }
 
 /** Returns pairs of a program's name and its page. */
 export function manPages(checkout, { bin, version }) {
   return Object.entries(bin).map(([name, path]) => {
+    if (!(name in PROGRAMS)) throw new Error(`${name} has no entry in packaging/man-pages.mjs`)
     const [summary, topic] = PROGRAMS[name]
     const others = Object.keys(bin).filter(other => other !== name)
     const page = `.TH ${name.toUpperCase()} 8 "" "Ashlar ${version}" "System Administration"
