@@ -60,12 +60,14 @@ describe.skipIf(obstacle !== undefined)('a replicated volume goes on', () => {
       const before = await processes(site)
       let told: string[] | undefined
       for (const kind of [second, first] as Kind[]) {
+        const { healer } = await processes(site)
         await site.replaceDaemon(kind)
         await online()
         const now = await processes(site)
         expect(now.bricks).toEqual(before.bricks)
         expect(now.healer).toContain('--process-name glustershd')
-        if (kind === 'ours') expect(now.healer).toMatch(/^\S*\/bin\/glusterfs /)
+        // Ashlar's glusterd adopts the self-heal daemon that is running.
+        if (kind === 'ours') expect(now.healer).toBe(healer)
         if (first === 'ours') {
           const expected = told
           told = await until('what a brick tells reads the same', ONLINE_MS_MAX, async () => {
