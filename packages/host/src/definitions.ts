@@ -35,3 +35,17 @@ export function definitionsFor(
     log.warning('translators without effect here are passed over', { types: missing.join(' ') })
   return definitions
 }
+
+/**
+ * True if a brick without redundancy has another host or path in `next`. Reconnecting in place would
+ * fail the fops in flight, so the client switches to a new graph while the old brick still replies.
+ */
+export function unreplicatedBrickMoved(current: Volfile, next: Volfile): boolean {
+  if (next.nodes.some(({ type }) => /^cluster\/(replicate|disperse)$/.test(type))) return false
+  const bricks = ({ nodes }: Volfile): string =>
+    nodes
+      .filter(({ type }) => type === 'protocol/client')
+      .map(({ options }) => `${options.get('remote-host')}:${options.get('remote-subvolume')}`)
+      .join('\n')
+  return bricks(current) !== bricks(next)
+}

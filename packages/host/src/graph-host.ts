@@ -18,7 +18,7 @@ import {
   type Volfile,
   type VolfileNode,
 } from '@ashlar/core'
-import { definitionsFor } from './definitions.ts'
+import { definitionsFor, unreplicatedBrickMoved } from './definitions.ts'
 
 export interface GraphHostOptions {
   readonly env: Env
@@ -76,8 +76,9 @@ export class GraphHost {
     try {
       const volfile = this.#parse(text)
       const { onSwitch } = this.#options
-      if (onSwitch !== undefined && !sameTopology(current.volfile, volfile))
-        return await this.#switch(volfile, current, onSwitch)
+      const inPlace =
+        sameTopology(current.volfile, volfile) && !unreplicatedBrickMoved(current.volfile, volfile)
+      if (onSwitch !== undefined && !inPlace) return await this.#switch(volfile, current, onSwitch)
       this.#reconfigure(current, volfile)
     } catch (error) {
       env.log.error('a changed volfile is not taken', { reason: (error as Error).message })

@@ -180,6 +180,20 @@ describe('a brick move', () => {
     expect(fs.readdirSync(`${home}/target/${index}`)).toEqual(['a'])
   })
 
+  test('empties a directory that was deleted as a tree and created again with its gfid', async () => {
+    const { volume } = source
+    const identity = volume.fresh()
+    good(await volume.mkdir('/tree', 0o755, identity))
+    await volume.write('/tree/file', 'old')
+    await start()
+    await reaches('complete')
+    await request(source, 'pause')
+    good(await volume.rmdir('/tree', 1))
+    good(await volume.mkdir('/tree', 0o755, identity))
+    await request(source, 'seal')
+    expect(fs.readdirSync(`${home}/target/tree`)).toEqual([])
+  })
+
   test('holds fops after the seal, and runs them on the brick that wins', async () => {
     await source.volume.write('/file', 'old')
     const fd = await source.volume.open('/file')

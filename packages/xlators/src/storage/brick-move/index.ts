@@ -18,6 +18,7 @@ const IDLE: MoveReport = {
   bytes: 0,
   filesTotal: null,
   bytesTotal: null,
+  seconds: 0,
   currentFile: '',
   error: null,
 }
@@ -28,7 +29,7 @@ export class MoveControl {
   readonly #gate: Gate
   #source: Source | undefined
   #receiver: Receiver | undefined
-  #position: MoveRequest['position'] = [0, 0]
+  #last: MoveRequest | undefined
 
   constructor(brick: Brick, gate: Gate) {
     this.#brick = brick
@@ -44,9 +45,12 @@ export class MoveControl {
   async request(request: MoveRequest): Promise<MoveReport> {
     const { action, secret, position } = request
     if (action !== 'report') {
-      const age = position[0] - this.#position[0] || position[1] - this.#position[1]
+      // Generations are ordered only within one epoch, and a single server restarts its count.
+      const last = this.#last
+      const comparable = last?.secret === secret && last.position[0] === position[0]
+      const age = comparable ? position[1] - last.position[1] : 1
       if (age < 0) throw new Error('the request is older than one that was executed')
-      this.#position = position
+      this.#last = request
       await this.#execute(request, age > 0)
     }
     return this.#source?.secret === secret ? this.#source.report() : IDLE
@@ -77,6 +81,7 @@ export class MoveControl {
         return source?.forward()
       default:
     }
+    if (source === undefined && action === 'end') return
     if (source === undefined || action === 'end') {
       this.stop()
       this.#gate.open()

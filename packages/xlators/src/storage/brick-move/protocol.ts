@@ -32,6 +32,8 @@ export interface MoveReport {
   /** Null until the source has counted its files. */
   readonly filesTotal: number | null
   readonly bytesTotal: number | null
+  /** Duration of the crawl so far. */
+  readonly seconds: number
   /** Path from the brick's root. */
   readonly currentFile: string
   readonly error: string | null

@@ -138,6 +138,8 @@ export class Session {
   async #replay(): Promise<void> {
     const { entries, objects } = this.log
     this.log = new ChangeLog()
+    // An object that was created again has nothing in common with the one that was compared.
+    for (const [gfid, { from }] of objects) if (from === 0) this.#verified.delete(gfid)
     for (const [directory, names] of entries)
       await this.#copyEntries(directory, [...names], objects)
     await this.#copyAll([...objects].map(([gfid, change]) => ({ gfid, change })))

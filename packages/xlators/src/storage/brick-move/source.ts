@@ -30,12 +30,15 @@ export class Source {
   readonly #brick: Brick
   readonly #gate: Gate
   readonly #clock: Clock
-  readonly #connection: Connection
+  readonly #request: MoveRequest
+  #connection: Connection
   /** Serializes the rounds of the loop with those of `seal`. */
   readonly #mutex = new Mutex()
   #session: Session | undefined
   #state: MoveReport['state'] = 'connecting'
   #error: string | null = null
+  /** When the crawl began and when it ended (monotonic). */
+  #crawl: { readonly start: number; end?: number } | undefined
   #ended = false
   #forwarding = false
 
@@ -44,6 +47,7 @@ export class Source {
     this.#brick = brick
     this.#gate = gate
     this.#clock = brick.self.env.clock
+    this.#request = request
     this.#connection = new Connection(brick.self, request)
     void this.#loop()
   }
@@ -54,12 +58,15 @@ export class Source {
 
   report(): MoveReport {
     const session = this.#session
+    const now = this.#clock.monotonic()
+    const { start = now, end = now } = this.#crawl ?? {}
     return {
       state: this.#state,
       files: session?.files ?? 0,
       bytes: session?.bytes ?? 0,
       filesTotal: session?.total?.files ?? null,
       bytesTotal: session?.total?.bytes ?? null,
+      seconds: (end - start) / 1000,
       currentFile: session?.currentFile ?? '',
       error: this.#error,
     }
@@ -112,6 +119,9 @@ export class Source {
         await delay(this.#clock, POLL_MS)
       }
     }
+    // The destination has restarted; a new connection does not wait for a back-off.
+    this.#connection.close()
+    this.#connection = new Connection(this.#brick.self, this.#request)
     await waitFor(() => this.#connection.up)
     gate.forwardedAt = this.#clock.monotonic()
     gate.open(this.#connection.client)
@@ -164,13 +174,16 @@ export class Source {
     try {
       if (fresh) {
         await session.begin()
+        this.#requireCurrent(session)
         this.#state = 'copying'
         this.#error = null
         // The totals only serve the report.
         session.count(() => this.#session !== session).catch(() => undefined)
       }
       await session.round()
-      if (this.#session === session) this.#state = 'complete'
+      this.#requireCurrent(session)
+      this.#state = 'complete'
+      if (this.#crawl !== undefined) this.#crawl.end ??= this.#clock.monotonic()
       return true
     } catch (error) {
       this.#fail(session, error)
@@ -188,6 +201,7 @@ export class Source {
     }
     const session = new Session(this.#brick, checked)
     this.#session = session
+    this.#crawl = { start: this.#clock.monotonic() }
     this.#gate.recorder = session
     return session
   }

@@ -35,13 +35,13 @@ export function recordEntries(brick: Brick, log: ChangeLog, call: Call): void {
   }
   switch (call.fop) {
     case 'create':
+    case 'mkdir':
     case 'mknod': {
-      // Heal and rebalance delete a file and create it again with the same gfid.
+      // Heal and rebalance delete a file or a whole tree, and create it again with the same gfid.
       const gfid = record(call.args.loc)
       if (gfid !== NULL_GFID && call.reply?.ok === true) log.tail(gfid, 0)
       return
     }
-    case 'mkdir':
     case 'symlink':
     case 'unlink':
     case 'rmdir':
