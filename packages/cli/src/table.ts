@@ -7,9 +7,15 @@ import { getVolfile, getWorkDirectory, uuidGet } from './commands/system.ts'
 import { peerDetach, peerProbe, volumeSync } from './commands/peer-changes.ts'
 import { peerStatus, poolList } from './commands/peers.ts'
 import { poolRecover, poolStatus } from './commands/pool.ts'
-import { createVolume, deleteVolume, startVolume, stopVolume } from './commands/volume-life.ts'
+import {
+  createVolume,
+  deleteVolume,
+  renameVolume,
+  startVolume,
+  stopVolume,
+} from './commands/volume-life.ts'
 import { getOptions, resetVolume, setOptions } from './commands/volume-options.ts'
-import { addBrick, replaceBrick, resetBrick } from './commands/volume-bricks.ts'
+import { addBrick, rebalanceBrick, replaceBrick, resetBrick } from './commands/volume-bricks.ts'
 import { volumeHeal } from './commands/volume-heal.ts'
 import { volumeInfo, volumeList } from './commands/volume-info.ts'
 import { volumeStatus } from './commands/volume-status.ts'
@@ -67,6 +73,13 @@ const AVAILABLE: readonly GrammarRow[] = [
     help: 'forget a stopped volume; the files stay on its bricks',
     helpClass: 'volume',
     run: deleteVolume,
+  },
+  {
+    words: 'volume rename',
+    pattern: 'volume rename <VOLNAME> <NEW-VOLNAME>',
+    help: 'rename a stopped volume',
+    helpClass: 'volume',
+    run: renameVolume,
   },
   {
     words: 'volume info',
@@ -145,10 +158,18 @@ const AVAILABLE: readonly GrammarRow[] = [
   },
   {
     words: 'volume replace-brick',
-    pattern: 'volume replace-brick <VOLNAME> <SOURCE-BRICK> <NEW-BRICK> {commit force}',
-    help: 'put an empty brick in the place of another; it is healed',
+    pattern:
+      'volume replace-brick <VOLNAME> <SOURCE-BRICK> <NEW-BRICK> {start [force]|pause|abort|status|commit [force]}',
+    help: 'move a brick with its data; commit force puts an empty brick in its place, which is healed',
     helpClass: 'volume',
     run: replaceBrick,
+  },
+  {
+    words: 'volume rebalance-brick',
+    pattern: 'volume rebalance-brick <VOLNAME> <SOURCE-BRICK> <NEW-BRICK> start [force]',
+    help: 'start moving a brick, as replace-brick start does',
+    helpClass: 'volume',
+    run: rebalanceBrick,
   },
   {
     words: 'volume reset-brick',

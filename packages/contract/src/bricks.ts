@@ -48,3 +48,11 @@ export const resetBrickRequest = z.object({
   force: z.boolean().default(false),
 })
 export type ResetBrickRequest = z.input<typeof resetBrickRequest>
+
+/** A brick is copied to `replacement` while it is in use. `start` also resumes. */
+export const moveBrickRequest = replaceBrickRequest.extend({
+  step: z.enum(['start', 'pause', 'abort', 'status', 'commit']),
+  /** With `start`: accept a mount point, or a directory on the root file system. */
+  force: z.boolean().default(false),
+})
+export type MoveBrickRequest = z.input<typeof moveBrickRequest>

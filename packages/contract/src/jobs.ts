@@ -32,6 +32,8 @@ export const jobProgress = z.object({
   seconds: z.number(),
   /** An estimate; null until there is a rate to base it on. */
   secondsLeft: z.number().nullable(),
+  /** Of replace-brick: the file that is being copied. */
+  currentFile: z.string().optional(),
   /** Why the job has failed, or what it is waiting for. */
   reason: z.string().optional(),
   /** The first 1,000 of each server. Its log has all of them. */

@@ -109,3 +109,5 @@ export const optionHelp = z.object({
   description: z.string(),
 })
 export type OptionHelp = z.infer<typeof optionHelp>
+
+export const renameVolumeRequest = z.object({ name: createVolumeRequest.shape.name })

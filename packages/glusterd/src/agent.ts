@@ -14,6 +14,8 @@ import type { HealSupervisor } from './heal/supervisor.ts'
 import type { Hooks } from './hooks.ts'
 import { jobHandlers } from './jobs/agent.ts'
 import type { RebalanceSupervisor } from './jobs/supervisor.ts'
+import { moveOf } from './move/plan.ts'
+import type { MoveSupervisor } from './move/supervisor.ts'
 import type { AgentProcedure, Pool } from './pool/pool.ts'
 import type { Caller, Handlers, ReplyOf, RequestOf } from './pool/transport/procedures.ts'
 import type { Reconciler } from './reconciler.ts'
@@ -35,6 +37,7 @@ export interface AgentDeps {
   readonly bricks: BrickSupervisor
   readonly healer: HealSupervisor
   readonly rebalancer: RebalanceSupervisor
+  readonly mover: MoveSupervisor
   readonly hooks: Hooks
 }
 
@@ -43,6 +46,7 @@ export function agentHandlers(deps: AgentDeps): Handlers<AgentProcedure> {
   return {
     prepare: (request, caller) => prepare(deps, request, caller),
     apply: (request, caller) => apply(deps, request, caller),
+    moveStep: (request, caller) => moveStep(deps, request, caller),
     realPath: ({ path }) => ({ path: realPathOf(path) }),
     status: request =>
       localProcesses(volumeNamed(deps, request.volume), request, { ...deps, env, state }),
@@ -68,7 +72,7 @@ async function prepare(
   if (claim === undefined) return { claimed: [] }
   // An interrupted operation may still hold these directories; the pass releases them.
   await deps.reconciler.run()
-  return { claimed: deps.claims.claim(claim.volume, claim.force) }
+  return { claimed: deps.claims.claim(claim.volume, claim.force, claim.move === true) }
 }
 
 async function apply(
@@ -87,6 +91,23 @@ async function apply(
   }
   if (hook !== undefined) hooks.post(hook.operation, hook.volume, hook.words)
   return { failures: name === undefined ? [] : reconciler.failures(name) }
+}
+
+async function moveStep(
+  deps: AgentDeps,
+  request: RequestOf<'moveStep'>,
+  caller: Caller,
+): Promise<ReplyOf<'moveStep'>> {
+  await catchUp(deps, request.position, caller)
+  const { definition } = deps.pool.state
+  const move = moveOf(definition, request.volume)
+  const operation = definition.operations.get(request.volume)
+  if (move?.job.id !== request.job || operation?.id !== request.operation) {
+    throw new ManagementError('BUSY', 'The commit was undone meanwhile. Please try again.')
+  }
+  if (request.step === 'seal') await deps.mover.seal(move)
+  else await deps.reconciler.restart(move.pending, move.destination)
+  return {}
 }
 
 async function heal(deps: AgentDeps, request: RequestOf<'heal'>): Promise<ReplyOf<'heal'>> {

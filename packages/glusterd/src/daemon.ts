@@ -21,6 +21,7 @@ import { HealSupervisor } from './heal/supervisor.ts'
 import { Hooks } from './hooks.ts'
 import { RebalanceSupervisor } from './jobs/supervisor.ts'
 import { Manager, SERVED_KINDS } from './manager.ts'
+import { MoveSupervisor } from './move/supervisor.ts'
 import { MAX_OP_VERSION } from './options/change.ts'
 import { plainAddress } from './pool/hosts.ts'
 import { Pool } from './pool/pool.ts'
@@ -112,7 +113,8 @@ export class Glusterd {
     const healer = new HealSupervisor({ settings, env, state, launcher, nameSocket })
     const hooks = new Hooks(settings, env)
     const rebalancer = new RebalanceSupervisor({ settings, env, state, launcher })
-    const reconciler = new Reconciler({ pool, bricks, healer, rebalancer, claims })
+    const mover = new MoveSupervisor({ settings, env, state, bricks })
+    const reconciler = new Reconciler({ pool, bricks, healer, rebalancer, mover, claims })
     const manager = new Manager({
       pool,
       healer,
@@ -120,7 +122,9 @@ export class Glusterd {
       servedKinds: options.servedKinds ?? SERVED_KINDS,
     })
     const api = await buildApi({ env, manager, server: () => serverView(settings, state) })
-    await pool.start(agentHandlers({ pool, reconciler, claims, bricks, healer, rebalancer, hooks }))
+    await pool.start(
+      agentHandlers({ pool, reconciler, claims, bricks, healer, rebalancer, mover, hooks }),
+    )
     const adopted = reconciler.start()
     await listenApi(api, settings.apiSocket)
     const parts = { manager, portmap, address, adopted, api, server, hooks, healer }

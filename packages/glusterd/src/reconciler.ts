@@ -5,6 +5,7 @@
  * as in GlusterFS.
  */
 
+import { ManagementError } from '@ashlar/contract'
 import { Mutex } from '@ashlar/core'
 import type { Claims } from './bricks/claims.ts'
 import type { BrickSpec } from './bricks/spec.ts'
@@ -12,6 +13,8 @@ import type { BrickSupervisor } from './bricks/supervisor.ts'
 import { wantedBricks } from './bricks/wanted.ts'
 import type { HealSupervisor } from './heal/supervisor.ts'
 import type { RebalanceSupervisor } from './jobs/supervisor.ts'
+import { moveOf, movesOf } from './move/plan.ts'
+import type { MoveSupervisor } from './move/supervisor.ts'
 import type { Pool } from './pool/pool.ts'
 import { hasServerQuorum, usesServerQuorum } from './pool/server-quorum.ts'
 import type { BrickFailure } from './pool/transport/procedures.ts'
@@ -26,6 +29,7 @@ export interface ReconcilerDeps {
   readonly bricks: BrickSupervisor
   readonly healer: HealSupervisor
   readonly rebalancer: RebalanceSupervisor
+  readonly mover: MoveSupervisor
   readonly claims: Claims
 }
 
@@ -77,6 +81,17 @@ export class Reconciler {
     return this.#queued
   }
 
+  /** Gives a brick a new process. Throws ManagementError if the old one stays or the new one fails. */
+  restart(volume: Volume, brick: Brick): Promise<void> {
+    const spec = this.#deps.bricks.spec(volume, brick)
+    return this.#mutex.run(async () => {
+      await this.#stopBrick(spec)
+      if (!this.#failures.has(spec.pidFile)) await this.#startBrick({ volume, brick, spec })
+      const failure = this.#failures.get(spec.pidFile)
+      if (failure !== undefined) throw new ManagementError(failure.code, failure.message)
+    })
+  }
+
   /** The bricks of the volume whose last start or stop failed. */
   failures(volume: string): BrickFailure[] {
     return [...this.#failures.values()]
@@ -88,18 +103,20 @@ export class Reconciler {
   async stop(): Promise<void> {
     this.#stopped = true
     await this.#mutex.idle()
-    await this.#deps.rebalancer.stop()
+    await Promise.all([this.#deps.rebalancer.stop(), this.#deps.mover.stop()])
   }
 
   async #pass(restart: string | undefined): Promise<void> {
     if (this.#stopped) return
-    const { pool, claims, healer, rebalancer } = this.#deps
+    const { pool, claims, healer, rebalancer, mover } = this.#deps
     try {
       const { definition } = pool.state
       const wanted = this.#wanted()
       const unwanted = [...this.#known.values()].filter(spec => !wanted.has(spec.pidFile))
       await Promise.all(unwanted.map(spec => this.#stopBrick(spec)))
-      claims.settle(definition)
+      await claims.settle(definition)
+      // A sealed source may exit. It starts again if the commit is undone.
+      for (const pidFile of this.#mayBeSealed()) this.#attempted.delete(pidFile)
       const due = [...wanted.values()].filter(
         ({ volume, spec }) => volume.name === restart || !this.#attempted.has(spec.pidFile),
       )
@@ -107,7 +124,7 @@ export class Reconciler {
     } catch (error) {
       pool.env.log.error('reconciliation failed', { reason: String((error as Error).stack) })
     }
-    await Promise.all([healer.follow(), rebalancer.follow()])
+    await Promise.all([healer.follow(), rebalancer.follow(), mover.follow()])
   }
 
   #wanted(): Map<string, Wanted> {
@@ -122,6 +139,11 @@ export class Reconciler {
       for (const brick of all.filter(each => each.peer === state.serverId)) {
         const spec = bricks.spec(volume, brick)
         wanted.set(spec.pidFile, { volume, brick, spec })
+      }
+      const move = moveOf(state.definition, current.name)
+      if (move?.destination.peer === state.serverId && current.status === 'started') {
+        const spec = bricks.spec(volume, move.destination)
+        wanted.set(spec.pidFile, { volume: move.pending, brick: move.destination, spec })
       }
     }
     return wanted
@@ -142,14 +164,25 @@ export class Reconciler {
   }
 
   async #startBrick({ volume, brick, spec }: Wanted): Promise<void> {
+    // The definition may have changed since the pass began, for example by the commit of a move.
+    if (!this.#wanted().has(spec.pidFile) || this.#mayBeSealed().includes(spec.pidFile)) return
     this.#known.set(spec.pidFile, spec)
     this.#attempted.add(spec.pidFile)
     await this.#record(spec, 'BRICK_START_FAILED', this.#deps.bricks.start(volume, brick))
   }
 
+  /** The pid files of sources whose move is being committed. A new process would accept writes. */
+  #mayBeSealed(): string[] {
+    const { pool, bricks } = this.#deps
+    return movesOf(pool.state.definition)
+      .filter(({ switching }) => switching)
+      .map(({ volume, source }) => bricks.spec(volume, source).pidFile)
+  }
+
   /** A brick that does not exit stays known, and the next pass tries again. */
   async #stopBrick(spec: BrickSpec): Promise<void> {
     this.#attempted.delete(spec.pidFile)
+    await this.#deps.mover.retire(spec)
     const stopped = await this.#record(spec, 'BRICK_STOP_FAILED', this.#deps.bricks.stop(spec))
     if (stopped) this.#known.delete(spec.pidFile)
   }

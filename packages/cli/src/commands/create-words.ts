@@ -94,7 +94,7 @@ function chooseOption(word: string): string | undefined {
   return word.includes(':') ? undefined : chooseWord(OPTION_WORDS, word)
 }
 
-function checkName(name: string): void {
+export function checkName(name: string): void {
   if (name === '') throw new UsageError('A volume needs a name.')
   if (name.startsWith('-') || name.includes('/')) throw new UsageError('')
   if (RESERVED.has(name)) throw new UsageError(`"${name}" cannot be the name of a volume.`)

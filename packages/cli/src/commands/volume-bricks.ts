@@ -1,5 +1,5 @@
 /**
- * `volume add-brick`, `replace-brick`, `reset-brick`.
+ * `volume add-brick`, `replace-brick`, `rebalance-brick`, `reset-brick`.
  */
 
 import type {
@@ -15,6 +15,7 @@ import { type FailureForm, reporting, show, SUCCESS } from '../failure.ts'
 import { chooseWord } from '../grammar.ts'
 import { cliOutput, element } from '../xml.ts'
 import { REPLICA_2 } from './create-words.ts'
+import { MOVE_STEPS, moveBrick } from './volume-move.ts'
 
 interface Change {
   readonly form: FailureForm
@@ -102,11 +103,14 @@ function replacementOf(word: string): BrickWord {
 export const replaceBrick: Command = async input => {
   const [name, source, target, first, second, ...more] = input.words
   if (name === undefined || source === undefined || target === undefined) throw new UsageError('')
-  if (first === undefined || second === undefined || more.length > 0) throw new UsageError('')
+  if (first === undefined || more.length > 0) throw new UsageError('')
   const request: ReplaceBrickRequest = {
     brick: brickOf(source),
     replacement: replacementOf(target),
   }
+  const stage = MOVE_STEPS.get(input.words.slice(3).join(' '))
+  if (stage !== undefined) return moveBrick(input, 'replace-brick', name, { ...request, ...stage })
+  if (second === undefined) throw new UsageError('')
   if (first !== 'commit' || second !== 'force') {
     throw new UsageError(
       `Invalid option '${first}' '${second}' for replace-brick. ` +
@@ -120,6 +124,15 @@ export const replaceBrick: Command = async input => {
     text: `volume replace-brick: success: ${message}`,
     xml: () => cliOutput({ ...SUCCESS, message }),
   })
+}
+
+export const rebalanceBrick: Command = async input => {
+  const [name, source, target, ...words] = input.words
+  const stage = MOVE_STEPS.get(words.join(' '))
+  if (name === undefined || source === undefined || target === undefined) throw new UsageError('')
+  if (stage?.step !== 'start') throw new UsageError('')
+  const request = { brick: brickOf(source), replacement: replacementOf(target), ...stage }
+  return moveBrick(input, 'rebalance-brick', name, request)
 }
 
 export const resetBrick: Command = async input => {

@@ -1,5 +1,5 @@
 /**
- * `volume create`, `start`, `stop`, `delete`.
+ * `volume create`, `start`, `stop`, `rename`, `delete`.
  */
 
 import type { VolumeView } from '@ashlar/contract'
@@ -7,10 +7,10 @@ import { segment } from '../api-client.ts'
 import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { cliOutput, element } from '../xml.ts'
-import { parseCreateWords } from './create-words.ts'
+import { checkName, parseCreateWords } from './create-words.ts'
 
 interface LifeStep {
-  readonly verb: 'create' | 'start' | 'stop' | 'delete'
+  readonly verb: 'create' | 'start' | 'stop' | 'rename' | 'delete'
   readonly name: string
   readonly call: () => Promise<VolumeView>
   /** Behind `volume VERB: NAME: success`. */
@@ -23,6 +23,7 @@ const ELEMENTS = {
   create: 'volCreate',
   start: 'volStart',
   stop: 'volStop',
+  rename: 'volRename',
   delete: 'volDelete',
 } as const
 
@@ -77,6 +78,18 @@ export const stopVolume: Command = async input => {
     verb: 'stop',
     name,
     call: () => input.api.post(`/volumes/${segment(name)}/stop`, { force }),
+  })
+}
+
+export const renameVolume: Command = async input => {
+  const [name, newName] = input.words
+  if (name === undefined || newName === undefined || input.words.length > 2)
+    throw new UsageError('')
+  checkName(newName)
+  return step(input, {
+    verb: 'rename',
+    name,
+    call: () => input.api.post(`/volumes/${segment(name)}/rename`, { name: newName }),
   })
 }
 

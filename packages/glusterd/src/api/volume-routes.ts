@@ -9,6 +9,8 @@ import {
   removeBricksRequest,
   replaceBrickRequest,
   resetBrickRequest,
+  moveBrickRequest,
+  renameVolumeRequest,
   statusQuery,
   volumeProcesses,
   volumeView,
@@ -16,6 +18,8 @@ import {
 } from '@ashlar/contract'
 import { z } from 'zod'
 import type { Manager } from '../manager.ts'
+import { moveBrick } from '../move/commands.ts'
+import { renameVolume } from '../volume/rename.ts'
 import { failures } from './failures.ts'
 import type { Api } from './routes.ts'
 
@@ -93,6 +97,19 @@ export function volumeRoutes(api: Api, manager: Manager): void {
     },
     request => manager.stop(request.params.name),
   )
+  api.post(
+    '/volumes/:name/rename',
+    {
+      schema: {
+        tags,
+        summary: 'Renames a stopped volume.',
+        params: named,
+        body: renameVolumeRequest,
+        response: { 200: volumeView, ...failures },
+      },
+    },
+    request => renameVolume(manager.context, request.params.name, request.body.name),
+  )
   api.get(
     '/volumes/:name/status',
     {
@@ -149,6 +166,19 @@ export function brickRoutes(api: Api, manager: Manager): void {
       },
     },
     request => manager.bricks.replace(request.params.name, request.body),
+  )
+  api.post(
+    '/volumes/:name/bricks/move',
+    {
+      schema: {
+        tags,
+        summary: 'Moves a brick with its data while the volume is in use, as a job.',
+        params: named,
+        body: moveBrickRequest,
+        response: { ...answers, 200: volumeWithJob },
+      },
+    },
+    request => moveBrick(manager.context, request.params.name, request.body),
   )
   api.post(
     '/volumes/:name/bricks/reset',

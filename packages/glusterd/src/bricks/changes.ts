@@ -16,6 +16,7 @@ import {
 import { type CommandContext, notConnected } from '../command-context.ts'
 import { canHeal } from '../heal/spec.ts'
 import { requireNoRunningJob } from '../jobs/view.ts'
+import { requireNoMove } from '../move/plan.ts'
 import { updateOpVersions } from '../options/op-version.ts'
 import type { HookCall } from '../pool/transport/procedures.ts'
 import { findBrick, inSets, placeBricks, refuseOneServer } from '../volume/placement.ts'
@@ -26,6 +27,7 @@ import {
   changed,
   isReplicated,
   setWidth,
+  translatorPrefix,
   type Volume,
 } from '../volume/volume.ts'
 import { runOperation } from './operation.ts'
@@ -141,12 +143,18 @@ export class BrickChanges {
     const context = this.#context
     const { force = false } = request
     const current = context.find(name, `Unable to get volinfo for volume name ${name}`)
+    requireNoMove(context.pool.state.definition, name)
     const shape = grownShape(current, request)
     await requireNoRunningJob(context, current, jobInProgress(name))
     const replicas = shape.replicaCount > current.replicaCount
     if (replicas) await this.#checkAllUp(current)
     const added = await placeBricks(
-      { volume: name, firstId: nextId(current), bricks: request.bricks },
+      {
+        volume: name,
+        prefix: translatorPrefix(current),
+        firstId: nextId(current),
+        bricks: request.bricks,
+      },
       context.pool,
     )
     const order = insertBricks(current, added, shape.replicaCount)
@@ -193,6 +201,7 @@ export class BrickChanges {
 
   #startedVolume(name: string): Volume {
     const volume = this.#context.find(name)
+    requireNoMove(this.#context.pool.state.definition, name)
     if (volume.status === 'started') return volume
     throw new ManagementError('VOLUME_NOT_STARTED', `volume: ${name} is not started`)
   }

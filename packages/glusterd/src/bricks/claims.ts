@@ -5,11 +5,18 @@
  * crash of either glusterd.
  */
 
-import { rmSync } from 'node:fs'
+import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import type { Log } from '@ashlar/core'
 import { z } from 'zod'
+import {
+  discardCopy,
+  inspectDestination,
+  isIncoming,
+  markIncoming,
+  rootAttributes,
+} from '../move/directory.ts'
 import type { ReplyOf } from '../pool/transport/procedures.ts'
 import type { Settings } from '../settings.ts'
 import type { Definition } from '../store/definition.ts'
@@ -35,6 +42,10 @@ const journalSchema = z.array(
     volumeId: z.string(),
     path: z.string(),
     before: directoryState,
+    /** Set for the destination of a brick move, whose claim lasts as long as the job. */
+    move: z
+      .object({ sourcePeer: z.string(), sourcePath: z.string(), root: rootAttributes.nullable() })
+      .optional(),
   }),
 )
 type Claim = z.infer<typeof journalSchema>[number]
@@ -60,7 +71,7 @@ export class Claims {
   }
 
   /** Checks and claims the local bricks that the volume's operation adds. Throws ManagementError. */
-  claim(name: string, force: boolean): ReplyOf<'prepare'>['claimed'] {
+  claim(name: string, force: boolean, move = false): ReplyOf<'prepare'>['claimed'] {
     const state = this.#state
     const operation = state.definition.operations.get(name)
     if (operation === undefined) {
@@ -71,49 +82,71 @@ export class Claims {
     const bricks = incomingBricks(current, pending).filter(({ peer }) => peer === state.serverId)
     if (bricks.length === 0) return []
     this.#refuseOverlap(operation.id, current, bricks)
-    const claims = bricks.map(({ path }) => ({
-      operation: operation.id,
-      volume: name,
-      volumeId: pending.id,
-      path,
-      before: inspectDirectory(path),
-    }))
+    const claims = bricks.map(({ id, hostname: host, path }): Claim => {
+      const claim = {
+        operation: operation.id,
+        volume: name,
+        volumeId: pending.id,
+        path,
+        before: inspectDirectory(path),
+      }
+      const source = current?.bricks.find(old => old.id === id)
+      if (!move || source === undefined) return claim
+      const root = inspectDestination({ host, path })
+      return { ...claim, move: { sourcePeer: source.peer, sourcePath: source.path, root } }
+    })
     this.#save([...this.#claims, ...claims])
     const { workDirectory, rootPath } = this.#settings
     return bricks.map(({ id, hostname: host, path }) => {
       prepareBrick({ host, path }, { force, workDirectory, rootPath })
       claimBrick({ host, path }, pending.id)
       const replaced = current?.bricks.find(old => old.id === id && old.peer === state.serverId)
-      if (replaced !== undefined) state.setPort(path, state.port(replaced.path))
+      if (move) markIncoming(path)
+      else if (replaced !== undefined) state.setPort(path, state.port(replaced.path))
       const realPath = realPathOf(path)
       return { id, realPath, mountDirectory: mountDirectory(realPath) }
     })
   }
 
   /** Ends the claims of operations that are over. No process may be serving an unused directory. */
-  settle(definition: Definition): void {
+  async settle(definition: Definition): Promise<void> {
     // The definition may be older than a claim that was made while the caller stopped bricks.
     const running = [definition, this.#state.definition].flatMap(each => [
       ...each.operations.values(),
+      ...each.jobs.values(),
     ])
-    const open = this.#claims.filter(claim => running.some(({ id }) => id === claim.operation))
-    if (open.length === this.#claims.length) return
-    for (const claim of this.#claims.toReversed()) {
-      if (open.includes(claim) || this.#becameBrick(claim)) continue
+    const over = this.#claims.filter(claim => !running.some(({ id }) => id === claim.operation))
+    if (over.length === 0) return
+    for (const claim of over.toReversed()) {
+      if (this.#becameBrick(claim)) continue
       try {
+        if (this.#holdsAbortedCopy(claim)) await discardCopy(claim.path, claim.move?.root ?? null)
         restoreDirectory(claim.path, claim.before)
       } catch (error) {
         const reason = (error as Error).message
         this.#log.warning('cannot restore an unused brick directory', { path: claim.path, reason })
       }
     }
-    this.#claims = open
-    this.#save(open)
+    this.#claims = this.#claims.filter(claim => !over.includes(claim))
+    this.#save(this.#claims)
   }
 
-  #becameBrick({ volume: name, volumeId, path }: Claim): boolean {
-    const volume = this.#state.volume(name)
-    return volume?.id === volumeId && this.#state.localBricks(volume).some(b => b.path === path)
+  /** A sealed copy is deleted only while its source is still the brick: else it may be the only one. */
+  #holdsAbortedCopy({ move, path, volumeId }: Claim): boolean {
+    if (move === undefined || !existsSync(join(path, '.glusterfs'))) return false
+    const bricks = this.#volumeWithId(volumeId)?.bricks ?? []
+    const isSource = (brick: Brick): boolean =>
+      brick.peer === move.sourcePeer && brick.path === move.sourcePath
+    return isIncoming(path) || bricks.some(isSource)
+  }
+
+  #volumeWithId(id: string): Volume | undefined {
+    return this.#state.volumes().find(volume => volume.id === id)
+  }
+
+  #becameBrick({ volumeId, path }: Claim): boolean {
+    const volume = this.#volumeWithId(volumeId)
+    return volume !== undefined && this.#state.localBricks(volume).some(b => b.path === path)
   }
 
   /** A brick that is being reset keeps its own directory. */

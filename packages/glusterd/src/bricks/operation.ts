@@ -8,6 +8,7 @@
 
 import { ManagementError } from '@ashlar/contract'
 import { type Applied, type CommandContext, notConnected } from '../command-context.ts'
+import { requireNoMove } from '../move/plan.ts'
 import { pendingVolfileId } from '../rpc/volfile-id.ts'
 import type { HookCall } from '../pool/transport/procedures.ts'
 import {
@@ -31,27 +32,35 @@ export interface BrickOperation {
   readonly hook?: HookCall
 }
 
-export async function runOperation(
+export function runOperation(
   context: CommandContext,
   request: BrickOperation,
 ): Promise<{ volume: Volume; applied: Applied }> {
-  const { env, state, store, links, keeper } = context.pool
   const { current, pending } = request
+  const id = context.pool.env.random.bytes(16).toString('hex')
+  return withLockedVolume(context, current, { id, phase: 'claiming', pending }, operation =>
+    complete(context, request, operation),
+  )
+}
+
+/** Stores an operation and runs `steps`, whose last commit must delete it. Undoes it if they fail. */
+export async function withLockedVolume<T>(
+  context: CommandContext,
+  current: Volume | undefined,
+  plan: Pick<Operation, 'id' | 'phase' | 'pending'>,
+  steps: (operation: Operation) => Promise<T>,
+): Promise<T> {
+  const { state, store, links, keeper } = context.pool
+  const { pending } = plan
   const incoming = incomingBricks(current, pending)
   const absent = incoming.find(brick => !links.isConnected(brick.peer))
   if (absent !== undefined) throw notConnected(absent)
-  const operation: Operation = {
-    id: env.random.bytes(16).toString('hex'),
-    owner: state.serverId,
-    phase: 'claiming',
-    pending,
-    pauseHeal: false,
-  }
+  const operation: Operation = { ...plan, owner: state.serverId, pauseHeal: false }
   keeper.activeOperations.add(operation.id)
   try {
-    await store.update(definition => begin(context, definition, request, operation))
+    await store.update(definition => begin(context, definition, current, operation))
     try {
-      return await complete(context, request, operation)
+      return await steps(operation)
     } catch (error) {
       await undo(context, operation)
       throw error
@@ -64,11 +73,13 @@ export async function runOperation(
 function begin(
   context: CommandContext,
   definition: Definition,
-  { current, pending }: BrickOperation,
+  current: Volume | undefined,
   operation: Operation,
 ): Definition {
+  const { pending } = operation
   const { name } = pending
   context.requireIdle(definition, name)
+  if (operation.phase !== 'switching') requireNoMove(definition, name)
   const latest = definition.volumes.get(name)
   if (current === undefined && latest !== undefined) {
     throw new ManagementError('VOLUME_EXISTS', `Volume ${name} already exists`)
@@ -130,7 +141,7 @@ async function complete(
 }
 
 /** Fails if the keeper has undone the operation, having taken this server for dead. */
-async function commitStep(
+export async function commitStep(
   context: CommandContext,
   { id, pending }: Operation,
   plan: (definition: Definition) => Definition,

@@ -4,15 +4,20 @@ import { closeSync, constants, openSync, statSync, writeFileSync } from 'node:fs
 import { join } from 'node:path'
 import {
   type BrickStatusView,
+  type JobState,
+  type JobView,
   ManagementError,
   type StateFileRequest,
   type VolumeProcesses,
 } from '@ashlar/contract'
 import type { CommandContext } from '../command-context.ts'
 import { canHeal } from '../heal/spec.ts'
+import { volumeJob } from '../jobs/view.ts'
+import { moveOf } from '../move/plan.ts'
 import { hasServerQuorum, usesServerQuorum } from '../pool/server-quorum.ts'
 import { peerViews } from '../pool/status.ts'
 import { PeerState } from '../store/definition.ts'
+import { NO_SNAPSHOT } from '../store/volume-file.ts'
 import { volumeProcesses } from '../volume/status.ts'
 import { allOptionViews } from '../volume/view.ts'
 import {
@@ -123,12 +128,13 @@ async function poolLines(
   )
   const describe = async (volume: Volume, prefix: string): Promise<string[]> => {
     const started = volume.status === 'started'
-    const [processes, clients] = await Promise.all([
+    const [processes, clients, job] = await Promise.all([
       volumeProcesses(context, volume, { detail: 'filesystem' }),
       started && withClients ? volumeProcesses(context, volume, { detail: 'clients' }) : undefined,
+      volumeJob(context, volume),
     ])
     for (const warning of processes.warnings ?? []) warnings.add(warning)
-    return volumeLines(context, volume, prefix, processes, clients)
+    return volumeLines(context, volume, prefix, { processes, clients, job })
   }
   const volumes = state.volumes()
   const described: string[][] = []
@@ -147,13 +153,38 @@ async function poolLines(
   ].flat()
 }
 
+interface VolumeFacts {
+  readonly processes: VolumeProcesses
+  readonly clients: VolumeProcesses | undefined
+  readonly job: JobView | undefined
+}
+
+function rebalanceValues(job: JobView | undefined): Record<string, string | number> {
+  const states: Record<JobState, string> = {
+    running: 'started',
+    stopped: 'stopped',
+    completed: 'completed',
+    failed: 'failed',
+  }
+  return {
+    'rebalance.id': job?.id ?? NO_SNAPSHOT,
+    'rebalance.status': job === undefined ? 'not_started' : states[job.state],
+    'rebalance.failures': job?.failures ?? 0,
+    'rebalance.skipped': job?.skipped ?? 0,
+    'rebalance.lookedup': job?.scanned ?? 0,
+    'rebalance.files': job?.files ?? 0,
+    'rebalance.data': `${job?.bytes ?? 0}Bytes`,
+    time_left: Math.ceil(job?.secondsLeft ?? 0),
+  }
+}
+
 function volumeLines(
   { pool }: CommandContext,
   volume: Volume,
   prefix: string,
-  processes: VolumeProcesses,
-  clients: VolumeProcesses | undefined,
+  { processes, clients, job }: VolumeFacts,
 ): string[] {
+  const move = moveOf(pool.state.definition, volume.name)
   const daemon = processes.daemons.find(({ peer }) => peer === pool.state.serverId)
   const quorum = hasServerQuorum(pool) ? 'meets' : 'does_not_meet'
   const healing = volume.status === 'started' && daemon?.online === true ? 'Online' : 'Offline'
@@ -180,7 +211,10 @@ function volumeLines(
       disperse_count: volume.disperseCount,
       redundancy_count: volume.redundancyCount,
       quorum_status: usesServerQuorum(volume) ? quorum : 'not_applicable',
+      ...rebalanceValues(move === undefined ? job : undefined),
       'shd_svc.online_status': canHeal(volume) ? healing : undefined,
+      'replace_brick.src': move && brickName(move.source),
+      'replace_brick.dest': move && brickName(move.destination),
     }),
     ...keyLines(`${prefix}.options`, Object.fromEntries([...volume.options].reverse())),
     '',

@@ -3,11 +3,12 @@
  */
 
 import { Dict } from '@ashlar/core'
-import { distributeCount, type Volume } from '../volume/volume.ts'
+import { setWidth, translatorPrefix, type Volume } from '../volume/volume.ts'
 
 /** The input of XLATOR_OP for all sets of the volume. `paths`: of what is to be healed (INFO). */
 export function healRequest(volume: Volume, operation: number, paths = true): Dict {
-  const sets = distributeCount(volume)
+  const sets = volume.bricks.length / setWidth(volume)
+  const type = volume.kind === 'disperse' ? 'disperse' : 'replicate'
   const input = new Dict()
     .setString('volname', volume.name)
     .setInt('heal-op', operation)
@@ -15,7 +16,7 @@ export function healRequest(volume: Volume, operation: number, paths = true): Di
     .setInt('count', sets)
     .setInt('paths', paths ? 1 : 0)
   for (let set = 0; set < sets; set++) {
-    const translator = `${volume.name}-${volume.kind}-${set}`
+    const translator = `${translatorPrefix(volume)}-${type}-${set}`
     input.setString(`xl-${set}`, translator).setInt(translator, set)
   }
   return input

@@ -6,7 +6,7 @@ import type { Handlers } from '../pool/transport/procedures.ts'
 import { brickSpace, leftoverFiles } from './brick-contents.ts'
 import type { JobProcedure } from './procedures.ts'
 
-export function jobHandlers({ pool, rebalancer }: AgentDeps): Handlers<JobProcedure> {
+export function jobHandlers({ pool, rebalancer, mover }: AgentDeps): Handlers<JobProcedure> {
   const { state, env } = pool
   const localBricks = (paths: readonly string[]): readonly string[] => {
     const known = state.volumes().flatMap(volume => state.localBricks(volume))
@@ -15,7 +15,10 @@ export function jobHandlers({ pool, rebalancer }: AgentDeps): Handlers<JobProced
     throw new ManagementError('BRICK_NOT_FOUND', `${unknown} is not a brick of this server`)
   }
   return {
-    jobProgress: ({ volume, id }) => rebalancer.progress(volume, id),
+    jobProgress: ({ volume, id }) =>
+      state.definition.jobs.get(volume)?.kind === 'replace-brick'
+        ? mover.progress(volume)
+        : rebalancer.progress(volume, id),
     leftovers: ({ paths }) => leftoverFiles(localBricks(paths)),
     brickSpace: async ({ paths, measure }) => ({
       bricks: await Promise.all(

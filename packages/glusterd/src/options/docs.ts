@@ -16,7 +16,8 @@ export const OPTION_DOCS: Readonly<Record<string, string>> = {
   'cluster.subvols-per-directory': 'Spread each directory over this many subvolumes only.',
   'cluster.readdir-optimize':
     'Take directories in listings from the first subvolume only, and let the others leave them out.',
-  'cluster.rebal-throttle': 'How many files a rebalance moves at a time: lazy, normal, aggressive.',
+  'cluster.rebal-throttle':
+    'Files that each server moves at a time in a rebalance: lazy: 1, normal: 8, aggressive: 32.',
   'cluster.lock-migration': 'Move the locks of a file along when a rebalance moves it.',
   'cluster.force-migration': 'Let a rebalance move files that are being written.',
   'cluster.weighted-rebalance': 'Give bigger bricks a bigger part of every layout.',

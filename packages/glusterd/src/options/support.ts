@@ -100,7 +100,7 @@ const NO_EFFECT: ReadonlySet<string> = new Set(
   cluster.halo-min-replicas cluster.halo-nfsd-max-latency cluster.halo-shd-max-latency
   cluster.localtime-logging cluster.lock-migration cluster.locking-scheme
   cluster.max-bricks-per-process cluster.metadata-change-log cluster.quorum-reads
-  cluster.readdir-failover cluster.rebal-throttle cluster.rebalance-stats
+  cluster.readdir-failover cluster.rebalance-stats
   cluster.self-heal-readdir-size cluster.shd-wait-qlength cluster.strict-readdir
   cluster.use-compound-fops
   config.brick-threads config.client-threads config.global-threading config.memory-accounting

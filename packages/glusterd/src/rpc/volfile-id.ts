@@ -2,6 +2,7 @@
  * Volfile ids: what a process asks for by GETSPEC, and the file it gets (glusterd-handshake.c).
  */
 
+import { pendingVolume } from '../move/plan.ts'
 import type { LocalState } from '../store/local-state.ts'
 import type { Volume } from '../volume/volume.ts'
 
@@ -84,7 +85,7 @@ function pending(
   file: string,
   user: User,
 ): FoundVolfile | undefined {
-  const volume = state.definition.operations.get(name)?.pending
+  const volume = pendingVolume(state.definition, name)
   return found(volume, state.pendingVolfile(name, file), user)
 }
 

@@ -40,8 +40,9 @@ export interface Operation {
    * claiming: servers check and claim the new brick directories.
    * marking: outgoing bricks are stopped, and the other replicas record the new ones as empty.
    * starting: the new bricks run, but no client's volfile names them yet.
+   * switching: the source of a brick move is sealed, and the destination is about to replace it.
    */
-  readonly phase: 'claiming' | 'marking' | 'starting'
+  readonly phase: 'claiming' | 'marking' | 'starting' | 'switching'
   readonly pending: Volume
   /** Self-heal daemons must leave the volume alone until the operation ends. */
   readonly pauseHeal: boolean
@@ -134,12 +135,12 @@ export function peerName(peer: Peer): string {
   return peer.hostnames[0] ?? peer.uuid
 }
 
-/** True if a volume, or a running operation, has a brick on the server. */
+/** True if a volume, a running operation or a brick move has a brick on the server. */
 export function hostsBricks(definition: Definition, uuid: string): boolean {
   const pending = [...definition.operations.values()].map(operation => operation.pending)
-  return [...definition.volumes.values(), ...pending].some(volume =>
-    volume.bricks.some(brick => brick.peer === uuid),
-  )
+  const bricks = [...definition.volumes.values(), ...pending].flatMap(volume => volume.bricks)
+  const destinations = [...definition.jobs.values()].map(job => job.destination)
+  return [...bricks, ...destinations].some(brick => brick?.peer === uuid)
 }
 
 function without<V>(map: ReadonlyMap<string, V>, key: string): Map<string, V> {

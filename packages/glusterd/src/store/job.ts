@@ -15,6 +15,16 @@ export const jobRecord = z.object({
   bricks: z.array(z.string()),
   /** For each child of distribute, the UUIDs of the servers that share its files. */
   workers: z.array(z.array(z.string())),
+  /** Of replace-brick: where the brick moves to. */
+  destination: z
+    .object({
+      hostname: z.string(),
+      path: z.string(),
+      peer: z.string(),
+      realPath: z.string(),
+      mountDirectory: z.string(),
+    })
+    .optional(),
 })
 export type Job = Readonly<z.infer<typeof jobRecord>>
 

@@ -6,6 +6,7 @@
 
 import { EventEmitter } from 'node:events'
 import { type Env, gfidText } from '@ashlar/core'
+import { pendingVolume } from '../move/plan.ts'
 import { volumeVolfiles } from '../volgen/files.ts'
 import { filesystemId } from '../volume/brick-directory.ts'
 import type { Brick, Volume } from '../volume/volume.ts'
@@ -159,9 +160,9 @@ export class LocalState extends EventEmitter<Events> {
     return this.#rendered.get(volume)?.volfiles.get(file)
   }
 
-  /** A volfile of the volume as its running operation will publish it. */
+  /** A volfile of the volume as its running operation or brick move will publish it. */
   pendingVolfile(volume: string, file: string): string | undefined {
-    const pending = this.definition.operations.get(volume)?.pending
+    const pending = pendingVolume(this.definition, volume)
     return pending === undefined ? undefined : this.#renderVolume(pending).volfiles.get(file)
   }
 

@@ -43,7 +43,7 @@ const volumeRecord = z.object({ info: lines, bricks: z.array(lines), offline: z.
 const operationRecord = z.object({
   id: z.string(),
   owner: z.string(),
-  phase: z.enum(['claiming', 'marking', 'starting']),
+  phase: z.enum(['claiming', 'marking', 'starting', 'switching']),
   pauseHeal: z.boolean(),
   pending: z.string(),
 })

@@ -2,7 +2,7 @@
  * The volfile of a brick (glusterd-volgen.c): posix at the bottom, protocol/server at the top.
  */
 
-import { isArbiter, type Brick, type Volume } from '../volume/volume.ts'
+import { isArbiter, type Brick, translatorPrefix, type Volume } from '../volume/volume.ts'
 import { GraphDraft, type NodeDraft } from './draft.ts'
 import { setBrickLogFile, setIoStats } from './io-stats.ts'
 import { isOn } from './switches.ts'
@@ -95,7 +95,7 @@ function setWatchlists(index: NodeDraft, volume: Volume, brick: Brick): void {
     return
   }
   index.set('xattrop-dirty-watchlist', 'trusted.afr.dirty')
-  index.set('xattrop-pending-watchlist', `trusted.afr.${volume.name}-`)
+  index.set('xattrop-pending-watchlist', `trusted.afr.${translatorPrefix(volume)}-`)
 }
 
 function setServer(server: NodeDraft, volume: Volume, path: string): void {

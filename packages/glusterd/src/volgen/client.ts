@@ -4,7 +4,14 @@
  */
 
 import { inSets } from '../volume/placement.ts'
-import { isStriped, leafCount, setWidth, stripeWidth, type Volume } from '../volume/volume.ts'
+import {
+  isStriped,
+  leafCount,
+  setWidth,
+  stripeWidth,
+  translatorPrefix,
+  type Volume,
+} from '../volume/volume.ts'
 import { GraphDraft, type NodeDraft } from './draft.ts'
 import { setIoStats } from './io-stats.ts'
 import { setLogin } from './brick.ts'
@@ -151,11 +158,19 @@ function addSets(graph: GraphDraft, volume: Volume): NodeDraft[] {
   const sets: NodeDraft[] = []
   for (const [n, members] of inSets(ids, setWidth(volume)).entries()) {
     if (volume.kind === 'disperse') {
-      const set = graph.add('cluster/disperse', `${volume.name}-disperse-${n}`, members)
+      const set = graph.add(
+        'cluster/disperse',
+        `${translatorPrefix(volume)}-disperse-${n}`,
+        members,
+      )
       sets.push(set.set('redundancy', volume.redundancyCount))
       continue
     }
-    const set = graph.add('cluster/replicate', `${volume.name}-replicate-${n}`, members)
+    const set = graph.add(
+      'cluster/replicate',
+      `${translatorPrefix(volume)}-replicate-${n}`,
+      members,
+    )
     set.set('afr-pending-xattr', members.join(',')).set('volume-id', volume.id)
     if (volume.arbiterCount > 0) set.set('arbiter-count', volume.arbiterCount)
     sets.push(set)
@@ -165,7 +180,8 @@ function addSets(graph: GraphDraft, volume: Volume): NodeDraft[] {
 
 /** The sets, stripes, readdir-ahead below distribute when it is asked for, and distribute itself. */
 function addCluster(graph: GraphDraft, volume: Volume, use: 'client' | 'plain' = 'client'): void {
-  const { name, options } = volume
+  const { options } = volume
+  const name = translatorPrefix(volume)
   const sets = addSets(graph, volume)
   let children = sets.length > 0 ? sets.map(set => set.name) : volume.bricks.map(brick => brick.id)
   if (isStriped(volume)) {

@@ -6,6 +6,7 @@ import { type CreateVolumeRequest, ManagementError, type VolumeView } from '@ash
 import { runOperation } from '../bricks/operation.ts'
 import { type CommandContext, notConnected } from '../command-context.ts'
 import { requireNoRunningJob } from '../jobs/view.ts'
+import { moveOf } from '../move/plan.ts'
 import type { HookCall } from '../pool/transport/procedures.ts'
 import { requireServerQuorum } from '../pool/server-quorum.ts'
 import { withoutVolume } from '../store/definition.ts'
@@ -18,6 +19,18 @@ export const ADDRESS_FAMILY = 'transport.address-family'
 /** The name becomes part of file names and volfile ids. */
 const VOLUME_NAME = /^\w[\w-]*$/
 
+export function requireUnusedName({ pool }: CommandContext, name: string): void {
+  if (!VOLUME_NAME.test(name)) {
+    throw new ManagementError(
+      'REQUEST_INVALID',
+      `Volume name ${JSON.stringify(name)} is invalid: use letters, digits, '_' and '-' only`,
+    )
+  }
+  if (pool.state.volume(name) !== undefined) {
+    throw new ManagementError('VOLUME_EXISTS', `Volume ${name} already exists`)
+  }
+}
+
 export function createVolume(
   context: CommandContext,
   request: CreateVolumeRequest,
@@ -25,15 +38,7 @@ export function createVolume(
   return context.change(async () => {
     const { pool } = context
     const { name, force = false } = request
-    if (!VOLUME_NAME.test(name)) {
-      throw new ManagementError(
-        'REQUEST_INVALID',
-        `Volume name ${JSON.stringify(name)} is invalid: use letters, digits, '_' and '-' only`,
-      )
-    }
-    if (pool.state.volume(name) !== undefined) {
-      throw new ManagementError('VOLUME_EXISTS', `Volume ${name} already exists`)
-    }
+    requireUnusedName(context, name)
     const bricks = await placeBricks({ volume: name, firstId: 0, bricks: request.bricks }, pool)
     if (!force) {
       const kind = request.replica === undefined ? 'disperse' : 'replicate'
@@ -110,7 +115,10 @@ export function stopVolume(context: CommandContext, name: string): Promise<Volum
     }
     stopped(context.find(name))
     const busy = `rebalance session is in progress for the volume '${name}'`
-    await requireNoRunningJob(context, context.find(name), busy)
+    // A brick move resumes when the volume starts again.
+    if (moveOf(context.pool.state.definition, name) === undefined) {
+      await requireNoRunningJob(context, context.find(name), busy)
+    }
     await context.prepare({ hook: hook(1) })
     const volume = await context.updateVolume(name, stopped)
     const applied = await context.apply({ volume: name, hook: hook(0) })

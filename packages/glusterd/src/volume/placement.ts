@@ -17,6 +17,8 @@ const FILE_NAME_BYTES_MAX = 251
 
 export interface NewBricks {
   readonly volume: string
+  /** Of their ids, if that is not the volume's name. */
+  readonly prefix?: string
   /** Number of the first one's id; the others follow. */
   readonly firstId: number
   readonly bricks: readonly BrickPlaceView[]
@@ -41,7 +43,7 @@ export async function placeBricks(request: NewBricks, pool: Pool): Promise<Brick
       port: 0,
       rdmaPort: 0,
       decommissioned: false,
-      id: `${request.volume}-client-${request.firstId + index}`,
+      id: `${request.prefix ?? request.volume}-client-${request.firstId + index}`,
       mountDirectory: '',
       fsid: '0',
       extra: [['snap-status', '0']],
@@ -107,7 +109,7 @@ function overlap(a: Brick, b: Brick): boolean {
 }
 
 /** GlusterFS names a brick's files after its path with dashes for slashes: /a/b collides with /a-b. */
-function refuseSharedFileNames(
+export function refuseSharedFileNames(
   volume: string,
   old: readonly Brick[],
   added: readonly Brick[],

@@ -130,3 +130,11 @@ export function brickName({ hostname, path }: Pick<Brick, 'hostname' | 'path'>):
 export function serversOf(bricks: readonly Brick[]): string[] {
   return [...new Set(bricks.map(brick => brick.peer))]
 }
+
+/**
+ * The name that the volume was created with. Changelog, linkto and stripe xattrs hold the names of
+ * translators, so these keep their prefix when the volume is renamed.
+ */
+export function translatorPrefix(volume: Volume): string {
+  return /^(.+)-client-\d+$/.exec(volume.bricks[0]?.id ?? '')?.[1] ?? volume.name
+}

@@ -83,7 +83,9 @@ export const PROCEDURES = {
     request: z.object({
       position: positionSchema,
       /** Claim the new local bricks of the operation on this volume. */
-      claim: z.object({ volume: z.string(), force: z.boolean() }).optional(),
+      claim: z
+        .object({ volume: z.string(), force: z.boolean(), move: z.boolean().optional() })
+        .optional(),
       /** Check that the local bricks of this volume can be started. */
       verify: z.object({ volume: z.string(), force: z.boolean() }).optional(),
       hook: hook.optional(),
@@ -107,6 +109,18 @@ export const PROCEDURES = {
       hook: hook.optional(),
     }),
     reply: z.object({ failures: z.array(brickFailure) }),
+  },
+  /** A step of `replace-brick commit`: seal the source brick, or restart the destination brick. */
+  moveStep: {
+    open: false,
+    request: z.object({
+      position: positionSchema,
+      volume: z.string(),
+      job: z.string(),
+      operation: z.string(),
+      step: z.enum(['seal', 'restart']),
+    }),
+    reply: nothing,
   },
   realPath: {
     open: false,
