@@ -19,13 +19,11 @@ import { type Call, recordEntries, recordObject } from './tracking.ts'
 
 type AnyFop = (ctx: Ctx, args: never) => Promise<Reply<FopName>>
 
-/** Added to each change while the copy has to catch up with the writers. */
-const THROTTLE_MS = 20
-
 export class Gate {
   /** Its `log` receives the changes. */
   recorder: { readonly log: ChangeLog } | undefined
-  throttled = false
+  /** Added to each change while the copy has to catch up with the writers. */
+  throttleMs = 0
   /** Changes that storage/posix has begun and not finished. */
   changing = 0
   /** Forwarded fops that have no reply yet, and when the last one arrived (monotonic). */
@@ -59,7 +57,7 @@ export class Gate {
     const held = this.#held ?? []
     this.#held = undefined
     this.#destination ??= destination
-    this.throttled = false
+    this.throttleMs = 0
     for (const run of held) run()
   }
 
@@ -83,8 +81,8 @@ export class Gate {
     const { clock } = this.#brick.self.env
     // Only replies are delayed. Delaying requests could reorder them.
     return (ctx, args) =>
-      this.throttled
-        ? run(ctx, args).then(reply => delay(clock, THROTTLE_MS).then(() => reply))
+      this.throttleMs > 0
+        ? run(ctx, args).then(reply => delay(clock, this.throttleMs).then(() => reply))
         : run(ctx, args)
   }
 

@@ -16,8 +16,11 @@ const ROUND_INTERVAL_MS = 200
 /** A larger change log is dropped, and a new session compares the bricks. */
 const LOG_RECORDS_MAX = 2_000_000
 /** Before fops are held, rounds repeat until one is this short, but no longer than CATCH_UP_MS_MAX. */
-const SHORT_ROUND_MS = 300
+const SHORT_ROUND_MS = 1_000
 const CATCH_UP_MS_MAX = 30_000
+/** Meanwhile changes are delayed, four times longer after each round. */
+const THROTTLE_MS_MIN = 10
+const THROTTLE_MS_MAX = 640
 /** The commit fails if the last round takes longer. */
 const DRAIN_MS_MAX = 20_000
 /** Forwarding ends when no fop has arrived for this long, or after FORWARD_MS_MAX. */
@@ -74,7 +77,7 @@ export class Source {
 
   /** After a failure, or a commit that did not happen: serves clients again and starts a new session. */
   resume(): void {
-    const committing = this.sealed || this.#gate.throttled
+    const committing = this.sealed || this.#gate.throttleMs > 0
     if (this.#state === 'failed' || committing) this.#abandon('connecting', null)
   }
 
@@ -93,7 +96,7 @@ export class Source {
       throw new Error(this.#error ?? 'the destination brick is not complete')
     }
     this.paused = false
-    this.#gate.throttled = true
+    this.#gate.throttleMs = THROTTLE_MS_MIN
     try {
       await this.#within(session, CATCH_UP_MS_MAX * 2, () => this.#catchUp(session))
       await this.#within(session, DRAIN_MS_MAX, async () => {
@@ -138,6 +141,7 @@ export class Source {
       await session.sync()
       now = this.#clock.monotonic()
       took = now - start
+      this.#gate.throttleMs = Math.min(THROTTLE_MS_MAX, this.#gate.throttleMs * 4)
     }
   }
 
