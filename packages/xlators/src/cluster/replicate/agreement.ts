@@ -1,11 +1,11 @@
 /**
- * Agreement: whether all copies of everything are good, so that one brick may speak for all.
+ * InSyncCheck: whether all replicas of all files are in sync, so that one brick may answer for all.
  *
- * A brick that did what another one missed has an entry in its heal index. While all bricks are up
- * and all have lately said that their index is empty, nobody has anything against anybody, and a
- * lookup need not ask them all. They are asked again while lookups go on; another client that
- * notices a brick's failure before us is heard of within `HOLDS_MS`, the time for which the kernel
- * keeps attributes anyway.
+ * A brick that has a change which another brick missed has an entry in its heal index. While all
+ * bricks are up and have recently reported an empty index, no heal is pending and a lookup needs
+ * only one brick. The indices are polled while lookups continue. If another client blames a brick
+ * first, this client learns of it within `HOLDS_MS`, the time for which the kernel caches
+ * attributes anyway.
  */
 
 import { Dict, inodeLoc, ROOT_CTX } from '@ashlar/core'
@@ -14,41 +14,42 @@ import type { ReplicaSet } from './replica-set.ts'
 const LINK_COUNT = 'link-count'
 const INDEX_COUNT = 'glusterfs.xattrop_index_count'
 const DIRTY_COUNT = 'glusterfs.xattrop_dirty_count'
-/** How long the bricks' word counts, from when they were asked. */
+/** How long a poll's result is valid, from the time it was sent. */
 const HOLDS_MS = 1000
 /**
- * How long after a brick's return nothing may be dirty either: who was writing may notice later than we
- * that it was away, and has not blamed it yet. Longer than most ping-timeouts.
+ * For this long after a brick reconnects, the dirty indices must be empty too: a writing client may
+ * notice the outage later than this one, and not have blamed the brick yet. Longer than most
+ * ping-timeouts.
  */
 const RETURNED_MS = 60_000
-/** When they are asked again, if anybody wants to know. */
+/** Age of the result at which a call of `holds` starts a new poll. */
 const RENEW_MS = 400
 
 export class Agreement {
   readonly #set: ReplicaSet
   #askedAt = Number.NEGATIVE_INFINITY
-  /** As `#askedAt`, also of an answer that does not count any more. */
+  /** Like `#polledAt`, but not reset by `renew`. */
   #heardAt = Number.NEGATIVE_INFINITY
-  /** The generation that was asked for last. */
+  /** The set's generation at the last poll. */
   #askedFor = -1
   #agreed = false
   #asking: Promise<void> | undefined
   /**
-   * Grows when bricks that agreed do not any more: somebody has blamed one of them, and what was
-   * learnt of copies before is not to be trusted. Also when they agree after a time in which they did not, or were
-   * not asked: a file that was removed while open has left their indices without being healed.
+   * Incremented to invalidate all cached inode states: when the bricks cease to be in sync, because
+   * a client has blamed one, and when they are in sync after a period of being out of sync or not
+   * polled. In that period a file that was unlinked while open may have left the indices unhealed.
    */
   epoch = 0
-  /** Counts the moments from which on older answers do not count. */
+  /** Counts calls of `renew`, each of which invalidates a poll in flight. */
   #renewals = 0
-  /** Counts what this client has blamed on bricks: an answer from before is worth nothing. */
+  /** Counts this client's blames, each of which invalidates a poll in flight. */
   #broken = 0
 
   constructor(set: ReplicaSet) {
     this.#set = set
   }
 
-  /** All copies are good. Asks anew in the background when the answer grows old. */
+  /** True if all replicas are in sync. Starts a background poll when the result gets old. */
   holds(): boolean {
     const set = this.#set
     if (set.up !== set.all) return false
@@ -57,15 +58,15 @@ export class Agreement {
     return this.#agreed && this.#askedFor === set.generation && age < HOLDS_MS
   }
 
-  /** All copies are good, by what the bricks say after this has been asked. */
+  /** Like `holds`, but based on a poll that starts after this call. */
   async confirmed(): Promise<boolean> {
     await this.#asking
-    // Another question may be under way again: that one has begun since.
+    // Another poll may be in flight by now, but it started after this call.
     await this.#ask()
     return this.holds()
   }
 
-  /** What bricks have said until now does not count any more: they are asked again. */
+  /** Invalidates the current result, which forces a new poll. */
   renew(): void {
     this.#renewals += 1
     this.#askedAt = Number.NEGATIVE_INFINITY

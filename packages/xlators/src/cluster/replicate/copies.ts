@@ -1,10 +1,11 @@
 /**
- * Copies: which brick an inode is read from, and how that is found out anew.
+ * ReadSelector: chooses the read subvolume of an inode, and refreshes the inode's readable
+ * replicas.
  *
- *   known, and no brick has come or gone ──────────▶ the copies that are good
- *   else: refresh = lookup of the gfid on all ─────▶ interpret the changelogs, remember
+ *   state cached, no brick up or down since ───────▶ the cached good replicas
+ *   else: refresh = lookup of the gfid on all ─────▶ interpret the changelogs, cache the result
  *
- * Among good copies one is chosen by the volume's read policy; the others are tried when it fails.
+ * The volume's read policy picks one of the good replicas; a failed read is retried on the others.
  */
 
 import {
@@ -49,13 +50,13 @@ import { gfidLoc } from './transaction/lock-calls.ts'
 const INODELK_COUNT = 'glusterfs.inodelk-count'
 const PATHINFO = 'trusted.glusterfs.pathinfo'
 const BAD_INODE = 'glusterfs.bad-inode'
-/** How long what was learnt of a copy counts while copies are not known to be all good. */
+/** Lifetime of a cached inode state while the replica set is not known to be in sync. */
 const UNAGREED_MS = 1000
 const COPY_DAMAGED = failure(Errno.EIO)
-/** What was hashed last, to choose a copy. */
+/** Scratch buffer for the gfid that read-hash-mode hashes. */
 const HASHED = Buffer.alloc(GFID_BYTES)
 
-/** Failures of a brick that say nothing of the file: the next copy is asked. */
+/** Errors that may be specific to one brick: the read is retried on the next replica. */
 const OTHER_COPY: ReadonlySet<Errno> = new Set([
   Errno.ENOTCONN,
   Errno.EIO,
@@ -65,19 +66,22 @@ const OTHER_COPY: ReadonlySet<Errno> = new Set([
   Errno.EUCLEAN,
 ])
 
-/** Answers of a brick that does not have the object. */
+/** Errors of a brick that does not have the inode. */
 const LACKING: ReadonlySet<Errno> = new Set([Errno.ENOENT, Errno.ESTALE])
 
-/** What the choice of a copy depends on: an inode, or attributes. */
+/** The inputs of the read policy; both Inode and Iatt provide them. */
 interface Identified {
   readonly gfid: Gfid
   readonly isDirectory: boolean
 }
 
-/** What of an inode is read. */
+/** The part of an inode that a fop reads. */
 export type ReadKind = 'data' | 'metadata'
 
-/** What a stat goes by when no copy is good for both: a file's size must be that of what is read. */
+/**
+ * Which replica serves a stat when none is good for both data and metadata. A file's size must
+ * match the data that reads return.
+ */
 export function statKind({ isDirectory }: Inode): ReadKind {
   return isDirectory ? 'metadata' : 'data'
 }
@@ -89,9 +93,9 @@ export class Copies {
   readonly agreement: Agreement
   /** Bricks of this host. */
   #local: ChildMask = NO_CHILDREN
-  /** What was learnt until then counts only if all copies are good. */
+  /** Inode states cached before this time are valid only while the set is in sync. */
   #doubtedAt = Number.NEGATIVE_INFINITY
-  /** Reads under way, by child. */
+  /** Reads in flight, by child. */
   readonly #reading: number[]
 
   constructor(set: ReplicaSet, states: ContextKey<InodeState>, choices: SplitBrainChoices) {
@@ -102,7 +106,7 @@ export class Copies {
     this.#reading = Array.from({ length: set.count }, () => 0)
   }
 
-  /** A brick has come up: is it one of this host? */
+  /** Finds out, for choose-local, whether a brick that has come up is on this host. */
   async locate(index: number): Promise<void> {
     const set = this.#set
     const loc = inodeLoc(set.self.inodes.root)
@@ -115,7 +119,7 @@ export class Copies {
     this.#local = host === hostname ? this.#local | only(index) : without(this.#local, only(index))
   }
 
-  /** What is known of the inode, if it is still to be trusted. */
+  /** The inode's cached state, unless a new generation or epoch has invalidated it. */
   known(inode: Inode): InodeState | undefined {
     const state = this.#states.get(inode)
     if (state?.generation !== this.#set.generation) return undefined
@@ -123,8 +127,8 @@ export class Copies {
   }
 
   /**
-   * What is known, and would have been heard of if it had changed: while all copies are good news of
-   * blame makes all of it void; while some are not, more blame is no news, and it is looked at again.
+   * Like `known`, but also recent enough. While the set is in sync, any new blame starts a new
+   * epoch. While it is not, further blame goes unnoticed, so the state expires after a second.
    */
   current(inode: Inode): InodeState | undefined {
     const state = this.known(inode)
@@ -134,15 +138,16 @@ export class Copies {
   }
 
   /**
-   * A program has a lock: it is to find what was written before, also by who has lost a brick that we
-   * have not. What is known of copies, of whichever file, may be older than that.
+   * Called when an application gets a POSIX lock. It must then read all earlier writes, including
+   * those of a client that was disconnected from a brick which this client still reaches. Any
+   * cached inode state may predate those writes.
    */
   doubt(): void {
     this.#doubtedAt = this.#set.env.clock.monotonic()
     this.agreement.renew()
   }
 
-  /** What is known of an object of which every copy is good. */
+  /** Caches that every replica of the inode is good. */
   learnAllGood(inode: Inode): void {
     const { generation, dataBricks } = this.#set
     this.learn(inode, generation, {
@@ -154,7 +159,7 @@ export class Copies {
     })
   }
 
-  /** Remembers what the answers of all bricks said, which were asked at `learnt`. */
+  /** Caches the interpreted replies of a lookup that was sent at `learnt`. */
   learn(
     inode: Inode,
     generation: number,
@@ -168,7 +173,7 @@ export class Copies {
     return state
   }
 
-  /** A new object that these bricks have made. */
+  /** Caches the state of a new inode that was created on the bricks `made`. */
   learnNew(inode: Inode, generation: number, made: ChildMask): void {
     const { arbiter, all } = this.#set
     const data = arbiter < 0 ? made : without(made, only(arbiter))
@@ -181,7 +186,7 @@ export class Copies {
     })
   }
 
-  /** These bricks have not done what the others did. */
+  /** Records in the cached state that `members` have missed a change. */
   blame(inode: Inode, members: ChildMask, what: ReadKind | 'both'): void {
     if (members === NO_CHILDREN) return
     this.agreement.broken()
@@ -196,8 +201,9 @@ export class Copies {
   }
 
   /**
-   * Asks `members` to do something and to blame bricks that are away. One of these may come back
-   * meanwhile, and be looked at with the others just before they note what it has missed.
+   * Runs a call on `members` that blames the bricks `away`, and updates the cached state before and
+   * after it. A blamed brick may reconnect meanwhile, and a refresh may read the changelogs just
+   * before the blame is written.
    */
   blaming<R>(
     { away, of, what }: { away: ChildMask; of: readonly Inode[]; what: ReadKind },
@@ -216,12 +222,12 @@ export class Copies {
     this.#states.set(inode, undefined)
   }
 
-  /** The xdata of a lookup that is to tell how good the copies are. */
+  /** The xdata of a lookup that requests the changelog and the inodelk count. */
   ask(xdata?: Dict): Dict {
     return this.#set.askChangelog(xdata).setUint(INODELK_COUNT, 0)
   }
 
-  /** What the replies to such lookups say. */
+  /** Derives the good replicas from the replies to such lookups. */
   interpret(replies: readonly (Reply<'lookup'> | undefined)[]): Interpretation {
     const found = interpret(
       replies.map(reply => (reply?.ok === true ? this.answer(reply) : undefined)),
@@ -242,7 +248,7 @@ export class Copies {
     }
   }
 
-  /** Asks all bricks about the inode. */
+  /** Inode refresh: reads the inode's changelog from all bricks that are up. */
   async refresh(ctx: Ctx, inode: Inode): Promise<InodeState | Failure> {
     const set = this.#set
     const { generation } = set
@@ -253,7 +259,7 @@ export class Copies {
     const fd = openFdOf(inode)
     const replies = await set.askAll(set.up, async (child): Promise<Reply<'lookup'>> => {
       if (fd === undefined) return child.lookup(caller, { loc, xdata })
-      // A file that has no name any more is known by its open fd only.
+      // An unlinked file is reachable only through its open fd.
       const reply = await child.fstat(caller, { fd, xdata })
       return reply.ok ? { ...reply, postparent: EMPTY_IATT } : reply
     })
@@ -270,9 +276,9 @@ export class Copies {
   }
 
   /**
-   * Bricks that lack the object have missed that it was made, and not removed it: those that have it say
-   * so, and a copy of its directory that is good leads to it, while theirs have missed names. Whatever was
-   * written to it counted without them, so that the others know of all blame.
+   * True if the bricks `lacking` missed the inode's creation, rather than having deleted it: its
+   * holders blame them, they are blamed for the parent's entries, and a good replica of the parent
+   * has the entry. Every write then met quorum without them, so the holders know of all blame.
    */
   async #isNewTo(
     ctx: Ctx,
@@ -294,22 +300,22 @@ export class Copies {
   }
 
   /**
-   * Some of these bricks, which have done what others failed to do, had a good copy before. Else the
-   * outdated copies would blame the good ones that failed: a split-brain. Asked of the bricks, as
-   * another client may have blamed one since we have looked.
+   * True if a brick of `done`, on which a fop succeeded, had a good replica before it. Otherwise
+   * stale replicas would blame the good ones that failed: a split-brain. Refreshes the inode,
+   * because another client may have blamed a brick since the state was cached.
    */
   async keeps(ctx: Ctx, inode: Inode, kind: ReadKind | 'entry', done: ChildMask): Promise<boolean> {
     const before = this.#states.get(inode)
     const found = await this.refresh(ctx, inode)
-    // Too few are left to ask: what was known when they were more.
+    // Without a quorum for the refresh, fall back to the earlier state.
     const state = 'ok' in found ? before : found
     if (state === undefined) return false
-    // An arbiter knows names, and nothing of what is in files.
+    // An arbiter can be good for entries, but never for data.
     const good = kind === 'entry' ? without(this.#set.all, state.accused) : state[kind]
     return (done & good) !== NO_CHILDREN
   }
 
-  /** What is known, or else found out now. */
+  /** The inode's state: cached if still valid, else refreshed. */
   async state(ctx: Ctx, inode: Inode): Promise<InodeState | Failure> {
     const known = this.current(inode)
     if (known !== undefined) return known
@@ -319,16 +325,16 @@ export class Copies {
   }
 
   /**
-   * The bricks' indices need not tell of it: a file that has been removed while it is open, by whom
-   * ever, is healed no more and leaves them, whatever its copies have against each other. One that
-   * has just been opened for the first time was there.
+   * True if empty heal indices prove nothing about this inode. A file that any client has unlinked
+   * while it is open leaves the indices unhealed, whatever its changelogs say. A file that has just
+   * been opened for the first time still had an entry then.
    */
   #mayBeUnlisted(inode: Inode): boolean {
     if (openFdOf(inode) === undefined) return false
     return inode.dentries.size === 0 || this.#states.get(inode) !== undefined
   }
 
-  /** Good copies of the kind that is read, the one to try first in front. */
+  /** The good replicas for a kind of read, in the order in which to try them. */
   order(state: InodeState, inode: Inode, ctx: Ctx, kind: ReadKind): number[] {
     const up = this.#set.up
     const both = state.data & state.metadata & up
@@ -339,8 +345,9 @@ export class Copies {
     if (state.disputed && !directory) return []
     const byAttributes = kind === 'metadata' && (directory || attributes !== NO_CHILDREN)
     const good = both !== NO_CHILDREN ? both : byAttributes ? attributes : state.data & up
-    // A directory whose entries nobody has all of is still shown: what is there is there. But not while
-    // somebody is away who may have them all: who compares directories would take names for removed.
+    // A directory without a complete replica is still listed, since the entries that it shows do
+    // exist. Not while a brick is down, which may have the complete replica: a program that
+    // compares directories would take the missing entries as deleted.
     const shown = directory && good === NO_CHILDREN && up === this.#set.all
     const usable = shown ? attributes : good
     if (usable === NO_CHILDREN) return []
@@ -349,8 +356,8 @@ export class Copies {
   }
 
   /**
-   * Of `done`, which have all done what was asked, the one whose reply tells how the inode is now: a
-   * brick that takes part may have missed what was done before.
+   * Of `done`, on which a fop succeeded, the child whose reply is returned. It should be a good
+   * replica: a brick that took part may have missed earlier changes and return stale attributes.
    */
   async teller(ctx: Ctx, inode: Inode, done: ChildMask): Promise<number> {
     return this.#tellerBy(
@@ -361,7 +368,7 @@ export class Copies {
     )
   }
 
-  /** The same, when no brick need be asked. */
+  /** Like `replyChild`, from the cached state alone; undefined if there is none. */
   knownTeller(ctx: Ctx, inode: Inode, done: ChildMask): number | undefined {
     const state = this.known(inode)
     return state === undefined ? undefined : this.#tellerBy(state, ctx, inode, done)
@@ -379,13 +386,16 @@ export class Copies {
     return 'ok' in state ? undefined : state
   }
 
-  /** The one of `members` that a user has chosen to read, or the policy, for want of a good one. */
+  /**
+   * The member to read during a split-brain: the user's split-brain-choice, or the winner by
+   * favorite-child-policy.
+   */
   chosenBy(inode: Inode, members: ChildMask): number | undefined {
     const index = this.#choices.of(inode) ?? this.known(inode)?.favorite
     return index !== undefined && has(members, index) ? index : undefined
   }
 
-  /** One of `members`, by the volume's policy. */
+  /** Picks one of `members` by the volume's read policy. */
   choose(members: ChildMask, object: Identified, ctx: Ctx): number {
     const { options } = this.#set
     const wished = this.#wished()
@@ -425,7 +435,7 @@ export class Copies {
     }
   }
 
-  /** The member with the fewest reads under way. */
+  /** The member with the fewest reads in flight. */
   #idlest(members: ChildMask): number {
     let best = first(members)
     for (const index of indices(members)) {
@@ -434,7 +444,7 @@ export class Copies {
     return best
   }
 
-  /** Reads from a good copy; from another one when that fails. */
+  /** Read transaction: reads from a good replica, and fails over to the next. */
   async read<R extends { readonly ok: true }>(
     ctx: Ctx,
     inode: Inode,
@@ -466,7 +476,7 @@ export class Copies {
   }
 }
 
-/** An fd by which a file is open here. */
+/** An fd through which this client has the file open. */
 function openFdOf(inode: Inode): Fd | undefined {
   if (inode.isDirectory) return undefined
   for (const fd of inode.fds) if (!fd.anonymous) return fd

@@ -1,6 +1,6 @@
 /**
- * Which copies are good and which are to be healed, from what the bricks say of each other. Pure: the
- * decision is a function of the changelogs alone, with a table of cases beside it.
+ * Heal direction: finds the heal sources and sinks from the bricks' changelogs. A pure function of
+ * the changelogs; direction.test.ts has a table of cases.
  * Source: xlators/cluster/afr/src/afr-self-heal-common.c (`afr_selfheal_find_direction`).
  */
 
@@ -17,29 +17,30 @@ import {
 } from '../shared/child-mask.ts'
 
 export interface Direction {
-  /** Copies that nobody accuses. */
+  /** Heal sources: replicas that no brick blames. */
   readonly sources: ChildMask
-  /** Copies that lack what a source has. */
+  /** Heal sinks: replicas that lack changes which a source has. */
   readonly sinks: ChildMask
-  /** Copies of which every one is accused: no source is left, and nobody may guess one. */
+  /** Every replica is blamed: there is no source, and none may be guessed. */
   readonly splitBrain: boolean
   /**
-   * By child: how much it has seen of which the outcome is not known (its own accusations of
-   * others while it accuses itself, and dirty). Among sources of different content more is better.
+   * By child: the number of operations with an unknown outcome that it has witnessed (dirty, plus
+   * its blame of others while it blames itself). Among sources that differ, the higher count wins.
    */
   readonly witness: readonly number[]
-  /** Somebody holds something against somebody. */
+  /** Some pending counter is not zero. */
   readonly pending: boolean
-  /** Somebody is dirty. */
+  /** Some dirty counter is not zero. */
   readonly dirty: boolean
 }
 
 /**
- * The direction of a heal of `kind`. `logs` by child, undefined for bricks that gave none; `members`
- * are those that may be sources or sinks (answered, and locked where the caller locks). `isQuorum` says
- * of accusers whether they are enough to be believed when everybody is accused: an operation that
- * counted was done by so many, so that who is accused by fewer has all of those. (GlusterFS counts them
- * only, and of two copies that accuse each other takes the larger or newer one.)
+ * Finds the direction of a heal of `kind`. `logs` is by child, undefined for a brick that returned
+ * none. `members` may be sources or sinks: they replied, and are locked if the caller locks.
+ * When every brick is blamed, `isQuorum` decides whether a brick's accusers are authoritative.
+ * Every acknowledged fop succeeded on a quorum, so a brick that fewer blame has all acknowledged
+ * changes. (GlusterFS only counts accusers, and of two replicas that blame each other takes the
+ * larger or newer.)
  */
 export function findDirection(
   kind: ChangeKind,
@@ -100,7 +101,7 @@ function witnesses(
   })
 }
 
-/** Copies that some brick accuses, whoever it is: what reads must not use. */
+/** Replicas that any brick blames. Reads must not use them. */
 export function accusedBy(
   kind: ChangeKind,
   logs: readonly (BrickChangelog | undefined)[],
@@ -114,8 +115,9 @@ export function accusedBy(
 }
 
 /**
- * Of copies that nobody accuses, those that may have lost writes with their machine's power, if another one has
- * seen such writes and kept its own. (One that is not dirty may have lost the note of them, too.)
+ * Of the unblamed replicas `good`, those that may have lost unsynced writes in a power loss,
+ * provided that another replica is dirty and intact. A torn replica that is not dirty counts too:
+ * it may have lost its dirty counter as well.
  */
 export function tornAmong(
   good: ChildMask,
@@ -127,12 +129,14 @@ export function tornAmong(
   return without(good & dirty, torn) === NO_CHILDREN ? NO_CHILDREN : torn
 }
 
-/** Who has told what it holds against the others. */
+/** The bricks that returned a changelog. */
 export function tellers(logs: readonly (BrickChangelog | undefined)[]): ChildMask {
   return where(logs.length, index => logs[index] !== undefined)
 }
 
-/** Some have told, and by that none of `members` among them has all there is of `kind`. */
+/**
+ * True if some bricks returned a changelog, and all of `members` among them are blamed for `kind`.
+ */
 export function noneGood(
   kind: ChangeKind,
   logs: readonly (BrickChangelog | undefined)[],
@@ -142,7 +146,7 @@ export function noneGood(
   return told !== NO_CHILDREN && without(told & members, accusedBy(kind, logs)) === NO_CHILDREN
 }
 
-/** Number of copies that are a majority of `count`. */
+/** The smallest majority of `count` replicas. */
 export function majority(count: number): number {
   return Math.floor(count / 2) + 1
 }

@@ -1,6 +1,6 @@
 /**
- * Open files and directories: opened on all bricks that are up, read from a good one, flushed and
- * synced on all.
+ * Fops on open files and directories: open goes to all bricks that are up, a listing to one good
+ * replica, flush and fsync to all.
  */
 
 import {
@@ -27,11 +27,11 @@ import type { ReplicaSet } from './replica-set.ts'
 import type { DataTransactions } from './transaction/data.ts'
 import { judge } from './transaction/outcome.ts'
 
-/** What is kept of an open directory. */
+/** Context of a directory fd. */
 interface OpenState {
   /** Bricks on which it is open. */
   opened: ChildMask
-  /** The brick that the listing under way is read from; -1 before it begins. */
+  /** The brick that serves the current listing; -1 before it begins. */
   listing: number
 }
 
@@ -58,14 +58,14 @@ export class Files {
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
     const set = this.#set
     if (!set.hasQuorum(set.up)) return NO_QUORUM
-    // Cutting a file is a change like others: it is done under its lock, not by the open.
+    // O_TRUNC is a data change: it runs as an ftruncate transaction, not as part of the open.
     const cuts = (args.flags & OpenFlag.TRUNC) !== 0
     const request = cuts ? { ...args, flags: args.flags & ~OpenFlag.TRUNC } : args
     const replies = await set.onAll(set.up, child => child.open(ctx, request))
     const opened = succeeded(replies)
     if (!set.hasQuorum(opened) && !(await this.#isReadable(ctx, args, opened))) {
       const said = worstOf(failuresIn(replies))
-      // Those that lack it may have missed it, unless they are enough to say that it is gone.
+      // ESTALE is authoritative only from a quorum: fewer bricks may just have missed the create.
       const gone = whose(replies, set.up, reply => !reply.ok && reply.errno === Errno.ESTALE)
       const isKnown = opened === NO_CHILDREN || said.errno !== Errno.ESTALE || set.hasQuorum(gone)
       return isKnown ? said : NO_QUORUM
@@ -77,7 +77,10 @@ export class Files {
     return replies[first(opened)] as Reply<'open'>
   }
 
-  /** Of what other bricks in reach have only missed yet, one good copy is enough to read. */
+  /**
+   * A read-only open needs just one good replica, if the other reachable bricks have not been
+   * healed yet.
+   */
   async #isReadable(ctx: Ctx, args: FopArgs['open'], opened: ChildMask): Promise<boolean> {
     const changes = OpenFlag.WRONLY | OpenFlag.RDWR | OpenFlag.TRUNC
     if (opened === NO_CHILDREN || (args.flags & changes) !== 0) return false
@@ -88,10 +91,10 @@ export class Files {
   async opendir(ctx: Ctx, args: FopArgs['opendir']): Promise<Reply<'opendir'>> {
     const set = this.#set
     if (!set.hasQuorum(set.up)) return NO_QUORUM
-    // While all copies are good one is enough; another one is opened should it be needed.
+    // While the set is in sync one brick is enough; others are opened on demand.
     const one = only(this.#copies.choose(set.dataBricks, args.fd.inode, ctx))
     const agreed = this.#copies.agreement.holds()
-    // A lease on the names is one only if no brick can have another name made without it.
+    // A names lease is valid only if every brick grants it: any of them could get a new entry.
     const leases = agreed && args.xdata?.has(NAMES_LEASE) === true
     const asked = agreed && !leases ? one : set.up
     const replies = await set.onAll(asked, child => child.opendir(ctx, args))
@@ -99,15 +102,15 @@ export class Files {
     if (opened === NO_CHILDREN) return worstOf(failuresIn(replies))
     this.#open.set(args.fd, { opened, listing: -1 })
     const lease = leases && asked === set.all ? jointNamesLease(replies) : undefined
-    // Names made without one of the bricks before they granted it are missing on that one. Who makes
-    // such a name from now on blames that brick, and breaks the lease by that.
+    // A brick lacks entries that were created without it before it granted the lease, so confirm
+    // that the set is in sync. A later create without it blames the brick, which breaks the lease.
     if (lease !== undefined && !(await this.#copies.agreement.confirmed())) return { ok: true }
     return lease === undefined
       ? { ok: true }
       : { ok: true, xdata: new Dict().setString(NAMES_LEASE, lease) }
   }
 
-  /** The brick to list a directory from: at its beginning a good one, then always the same. */
+  /** The brick to list a directory from: a good one at offset 0, and the same one afterwards. */
   async listingBrick(ctx: Ctx, fd: Fd, offset: bigint): Promise<number | Failure> {
     const set = this.#set
     const state = this.#open.get(fd)
@@ -117,7 +120,7 @@ export class Files {
     if (!set.hasQuorum(set.up)) return NO_QUORUM
     const copies = await this.#copies.state(ctx, fd.inode)
     if ('ok' in copies) return copies
-    // An arbiter has all names, too.
+    // An arbiter has all entries too.
     const last = set.arbiter >= 0 && !has(copies.accused, set.arbiter) ? [set.arbiter] : []
     for (const index of [...this.#copies.order(copies, fd.inode, ctx, 'data'), ...last]) {
       if (await this.#openOn(ctx, fd, index)) {
@@ -129,7 +132,7 @@ export class Files {
     return failure(Errno.EIO)
   }
 
-  /** Another brick takes over a listing that has just begun. */
+  /** Lets another brick take over a listing that restarts at offset 0. */
   listingFailed(fd: Fd): void {
     const state = this.#open.get(fd)
     if (state !== undefined) state.listing = -1
@@ -149,16 +152,17 @@ export class Files {
     return true
   }
 
-  /** A program has locked the file through this client. */
+  /** Records that an application has taken a POSIX lock on the file through this client. */
   locked(inode: Inode): void {
     this.#locked.set(inode, true)
   }
 
-  /** Closing a file matters to bricks only for the locks that end with it. */
+  /** Bricks need a flush only to release POSIX locks, so it is skipped for files without any. */
   async flush(ctx: Ctx, args: FopArgs['flush']): Promise<Reply<'flush'>> {
     if (this.#locked.get(args.fd.inode) !== true) return { ok: true }
     const set = this.#set
-    // A brick that is away, too: its client takes locks again when it is back, unless it knows.
+    // Also to bricks that are down: otherwise protocol/client would restore the locks when it
+    // reconnects.
     const replies = await set.onAll(set.all, child => child.flush(ctx, args))
     const done = succeeded(replies)
     return done !== NO_CHILDREN && set.hasQuorum(done) ? { ok: true } : worstOf(failuresIn(replies))
@@ -190,7 +194,7 @@ export class Files {
     return done !== NO_CHILDREN && set.hasQuorum(done) ? { ok: true } : worstOf(failuresIn(replies))
   }
 
-  /** The space of the fullest brick: what is written goes to all. */
+  /** Returns the free space of the fullest brick, since every write goes to all. */
   async statfs(ctx: Ctx, args: FopArgs['statfs']): Promise<Reply<'statfs'>> {
     const set = this.#set
     const replies = await set.onAll(set.up & set.dataBricks, child => child.statfs(ctx, args))

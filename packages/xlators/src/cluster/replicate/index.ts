@@ -1,7 +1,7 @@
 /**
- * cluster/replicate: the same files on every brick of a set. Reads come from one good copy; changes
- * go to all, and what a brick has missed is noted on the others, so that it can be healed. What it
- * writes to bricks is GlusterFS's: changelogs, heal indices, locks (see README.md beside this file).
+ * cluster/replicate (AFR): keeps the same files on every brick of a replica set. Reads go to one
+ * good replica. Changes go to all, and a change that a brick misses is recorded in the changelogs
+ * of the others for self-heal. Changelogs, heal indices and locks are GlusterFS's (see README.md).
  */
 
 import {
@@ -64,12 +64,12 @@ import { gfidLoc } from './transaction/lock-calls.ts'
 import { MetadataTransactions } from './transaction/metadata.ts'
 import { isReserved, Xattrs } from './xattrs.ts'
 
-/** Directories that an rmdir follows, each of which has taken the name of the one before; then EBUSY. */
+/** Retries of an rmdir whose name refers to a new directory each time; then EBUSY. */
 const SUCCESSORS_MAX = 32
 
 const REPLICAS_MAX = 30
 
-/** How long the end of a graph waits for bricks that do not answer. */
+/** How long stopping the graph waits for unresponsive bricks. */
 const STOP_MS = 3000
 
 class Replicate implements HealingXlator {
@@ -117,7 +117,7 @@ class Replicate implements HealingXlator {
     this.healer.start()
   }
 
-  /** What is dirty is made clean before the connections end, if the bricks let it. */
+  /** Runs the delayed post-ops before the connections close, if the bricks reply in time. */
   async stop(): Promise<void> {
     this.healer.stop()
     this.#choices.stop()
@@ -297,8 +297,8 @@ class Replicate implements HealingXlator {
   // Entries.
 
   /**
-   * What has the name already is opened. With O_TRUNC it is cut afterwards, as any file is: a brick that did
-   * it by itself would have lost the data of an operation that others refuse.
+   * Opens the file if it already exists. O_TRUNC then runs as a separate data transaction: a brick
+   * that truncated during the create would have lost data even if the create failed on the others.
    */
   async create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
     const cuts = (args.flags & OpenFlag.TRUNC) !== 0
@@ -321,8 +321,9 @@ class Replicate implements HealingXlator {
   }
 
   /**
-   * Others have made the name since it was looked up, and a brick that had missed that made another file
-   * (undone by now), while the others opened theirs. It may be opened, as the caller did not ask for a new one.
+   * Handles EEXIST of a create without O_EXCL by opening the existing file. Another client created
+   * it after the lookup; a stale brick then created a different file (rolled back by now), while
+   * the other bricks opened theirs.
    */
   async #openTaken(
     ctx: Ctx,
@@ -374,7 +375,10 @@ class Replicate implements HealingXlator {
     })
   }
 
-  /** The directory that is locked must be the one that goes: where another has its name by now, that one is. */
+  /**
+   * The locked directory must be the one that is removed. If the name now refers to another
+   * directory (ESTALE), retries with that one.
+   */
   async rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
     const { inodes } = this.#set.self
     let reply = await this.#rmdir(ctx, args)
@@ -405,7 +409,7 @@ class Replicate implements HealingXlator {
       ? (xdata?.clone() ?? new Dict()).setGfid(RMDIR_GFID, inode.gfid)
       : xdata
     const reply = await this.#entries.run<ParentReply>(ctx, {
-      // Nothing may be made in it while it goes.
+      // The directory itself is locked too, so that no entry is created in it meanwhile.
       lockees: inode.linked ? [lockee, { loc: gfidLoc(inode), name: undefined }] : [lockee],
       changes: [change],
       step: { fop: 'rmdir', args: { loc, xflags, xdata: named } },
@@ -434,7 +438,7 @@ class Replicate implements HealingXlator {
     })
   }
 
-  // Locks of the layers above.
+  // Lock fops of upper layers.
 
   async lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
     this.#files.locked(args.fd.inode)
@@ -541,8 +545,8 @@ class Replicate implements HealingXlator {
   }
 
   /**
-   * The same of what the caller may know by its gfid alone: distribute has just made it, or found it, and
-   * nobody has linked its inode yet.
+   * Like `#change`, for a loc that may have only a gfid: distribute has just created or found the
+   * file, and its inode is not linked yet.
    */
   async #changeAt<F extends ChangingFop>(
     ctx: Ctx,
@@ -560,7 +564,7 @@ class Replicate implements HealingXlator {
     }
   }
 
-  /** The virtual xattrs, and those that only replicate itself writes. */
+  /** Handles the virtual xattrs, and rejects those that only replicate may write. */
   async #setSpecial(
     ctx: Ctx,
     inode: Inode,
@@ -575,7 +579,7 @@ class Replicate implements HealingXlator {
     })
   }
 
-  /** A name, as the object of an entry operation. */
+  /** The lockee and the changelog subject of an entry operation on `loc`. */
   #name(loc: Loc): { lockee: Lockee; change: { parent: Inode; name: string } } {
     const parent = parentLoc(this.#set, loc)
     return {
@@ -584,7 +588,7 @@ class Replicate implements HealingXlator {
     }
   }
 
-  /** Makes a new object: its gfid is known before, so that all bricks give it the same. */
+  /** Creates an inode. The caller supplies its gfid, so that it is the same on all bricks. */
   #make(
     ctx: Ctx,
     args: { loc: Loc; xdata?: FopArgs['mkdir']['xdata'] },
@@ -606,7 +610,7 @@ class Replicate implements HealingXlator {
     })
   }
 
-  /** Copies differ: this process heals them when its options let it. */
+  /** Starts a client-side heal of replicas that differ, if the options allow it. */
   #foundDamage(gfid: Gfid): void {
     const { options } = this.#set
     const heals =
@@ -636,7 +640,7 @@ class Replicate implements HealingXlator {
     const before = set.up
     set.lost(from.index)
     if (set.hasQuorum(before) && !set.hasQuorum(set.up)) set.env.log.warning('quorum is not met')
-    // What was written and not synced is blamed on the brick before it can be back without it.
+    // Blame the brick for unsynced writes before it can reconnect without them.
     set.idle.brickLost()
     this.healer.brickDown(from.index)
     set.report(

@@ -1,6 +1,6 @@
 /**
- * What is known of an inode's copies: from which bricks it may be read. Learnt from the changelogs
- * that lookups bring, good until a brick comes or goes.
+ * An inode's readable replicas, derived from the changelogs that lookups return. Valid until a
+ * brick goes up or down.
  */
 
 import type { Iatt } from '@ashlar/core'
@@ -9,35 +9,35 @@ import { type ChildMask, has, NO_CHILDREN, only, where, without } from '../share
 import { accusedBy, tornAmong } from './direction.ts'
 
 export interface InodeState {
-  /** Copies whose data (entries, of a directory) are good. Never an arbiter. */
+  /** Replicas with good data (of a directory: entries). Never an arbiter. */
   readonly data: ChildMask
-  /** Copies whose attributes are good. */
+  /** Replicas with good metadata. */
   readonly metadata: ChildMask
-  /** Copies that some brick accuses of missing data or entries; an arbiter may be among them. */
+  /** Replicas that are blamed for data or entries; may include an arbiter. */
   readonly accused: ChildMask
-  /** Each copy's attributes are accused by another one's: nobody knows who may read the file. */
+  /** Metadata split-brain: every replica's metadata is blamed, so the permissions are unknown. */
   readonly disputed: boolean
-  /** The copy that the policy lets win a split-brain: it is read before it is everybody's. */
+  /** The winner of a split-brain by favorite-child-policy. Reads use it until the heal. */
   readonly favorite?: number | undefined
-  /** `ReplicaSet.generation` when it was learnt. */
+  /** `ReplicaSet.generation` at the time of the lookup. */
   readonly generation: number
-  /** `Agreement.epoch` when it was learnt. */
+  /** `InSyncCheck.epoch` at the time of the lookup. */
   readonly epoch: number
-  /** When it was learnt, by the monotonic clock. */
+  /** The time of the lookup, by the monotonic clock. */
   readonly learnt: number
 }
 
-/** One brick's answer as far as it says how good its copy is. */
+/** The parts of one brick's lookup reply that show whether its replica is good. */
 export interface CopyAnswer {
   readonly stat: Iatt
   readonly changelog: BrickChangelog
-  /** The brick's bit-rot scrubber has found the copy damaged. */
+  /** The brick's bit-rot scrubber has marked the replica as bad. */
   readonly bad: boolean
-  /** Somebody holds a lock: sizes may differ because a write is under way. */
+  /** A client holds an inodelk: sizes may differ because a write is in flight. */
   readonly locked: boolean
 }
 
-/** What the answers mean; by child, undefined where there is none. */
+/** The result of `interpret`. */
 export interface Interpretation {
   readonly data: ChildMask
   readonly metadata: ChildMask
@@ -45,11 +45,11 @@ export interface Interpretation {
   readonly disputed: boolean
   /** As in `InodeState`. */
   readonly favorite?: number | undefined
-  /** Something is to be healed: a brick accuses another one, or is dirty, or is accused. */
+  /** A heal is needed: some pending or dirty counter is not zero. */
   readonly needsHeal: boolean
 }
 
-/** Which copies are good, from the answers of a lookup on all bricks that are up. */
+/** Finds the good replicas from a lookup on all bricks that are up. `answers` is by child. */
 export function interpret(
   answers: readonly (CopyAnswer | undefined)[],
   arbiter: number,
@@ -81,9 +81,9 @@ export function interpret(
 }
 
 /**
- * Copies without a lock, while others are locked and being written: a brick that has come back, and may
- * have lost what was not synced, which the writer has yet to notice and blame it for. Where the lock has
- * only not arrived yet, the others are as good to read.
+ * Replicas without a lock while others are locked and dirty. Such a brick has reconnected and may
+ * have lost unsynced writes, for which the writer has not blamed it yet. If its lock request is
+ * merely still in flight, excluding it from reads does no harm.
  */
 function leftOut(answers: readonly (CopyAnswer | undefined)[], good: ChildMask): ChildMask {
   const isWritten = answers.some(
@@ -95,8 +95,8 @@ function leftOut(answers: readonly (CopyAnswer | undefined)[], good: ChildMask):
 }
 
 /**
- * Copies shorter than the longest good one, unless somebody is writing: they are not known to be
- * wrong, but the longest one is not wrong either way.
+ * Good replicas that are shorter than the longest one, unless a write is in progress. They are not
+ * known to be stale, but reading the longest is safe either way.
  */
 function tooShort(answers: readonly (CopyAnswer | undefined)[], good: ChildMask): ChildMask {
   let longest = -1

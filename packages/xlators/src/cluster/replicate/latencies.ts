@@ -1,36 +1,36 @@
 /**
- * Latencies: how long each brick takes to answer, for read policies that ask for the quickest. What
- * is measured are small questions that go to all bricks anyway, so that a brick which nobody reads
- * from is known, too, and is read from again once it has become quick.
+ * Latencies: each brick's reply time, for the latency-based read-hash-modes. It is measured on
+ * small requests that go to all bricks anyway, so a brick that gets no reads is measured too, and
+ * is used again once it has become fast.
  */
 
 import { type ChildMask, first, indices } from '../shared/child-mask.ts'
 
-/** Part of the difference by which a new answer moves what is known. */
+/** Weight of a new sample in the exponential moving average. */
 const WEIGHT = 0.25
 
 export class Latencies {
-  /** By child, in milliseconds; undefined while it has not answered yet. */
+  /** By child, in milliseconds; undefined until its first reply. */
   readonly #known: (number | undefined)[]
 
   constructor(count: number) {
     this.#known = Array.from({ length: count }, () => undefined)
   }
 
-  /** Brick `index` has answered after so long. */
+  /** Adds a sample for brick `index`. */
   note(index: number, ms: number): void {
     const known = this.#known[index]
     this.#known[index] = known === undefined ? ms : known + (ms - known) * WEIGHT
   }
 
-  /** What is known of brick `index`, in milliseconds. */
+  /** The average of brick `index`, in milliseconds. */
   of(index: number): number | undefined {
     return this.#known[index]
   }
 
   /**
-   * The quickest of `members`, each one's latency counted `times` so often. Those that have not
-   * answered yet come last; the first of `members` when nobody has.
+   * The member with the lowest latency multiplied by `times`. Members without a sample come last;
+   * if none has one, returns the first.
    */
   quickest(members: ChildMask, times: (index: number) => number = () => 1): number {
     let best = first(members)

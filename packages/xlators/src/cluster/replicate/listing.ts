@@ -1,6 +1,7 @@
 /**
- * Listing: a directory is read from one brick whose copy is good. Attributes that come along are
- * shown only where that brick's copy of the entry is known to be good, or nothing is to be healed.
+ * readdir and readdirp: a directory is listed from one brick with a good replica. An entry's
+ * attributes are returned only if that brick's replica of the entry is known to be good, or the set
+ * is in sync.
  */
 
 import {
@@ -28,7 +29,7 @@ export interface ListingParts {
   readonly progress: ContextKey<ListingProgress>
 }
 
-/** Answers that come from another brick as well, if nothing has been listed yet. */
+/** Errors after which a listing at offset 0 is retried on another brick. */
 const OTHER_BRICK: ReadonlySet<Errno> = new Set([
   Errno.ENOTCONN,
   Errno.ENOENT,
@@ -38,7 +39,7 @@ const OTHER_BRICK: ReadonlySet<Errno> = new Set([
   Errno.EBADFD,
 ])
 
-/** The brick that lists is chosen at the beginning; should it be lost another one goes on. */
+/** Lists from the brick that was chosen at offset 0, and fails over if that brick disconnects. */
 async function list<R extends Reply<'readdir'> | Reply<'readdirp'>>(
   parts: ListingParts,
   ctx: Ctx,
@@ -96,7 +97,7 @@ export async function readdirp(
   args: FopArgs['readdirp'],
 ): Promise<Reply<'readdirp'>> {
   const { set } = parts
-  // While all agree, nobody has anything against anybody's entries: they need not be asked one by one.
+  // While the set is in sync no entry is blamed, so the per-entry check is skipped.
   const agreed = parts.copies.agreement.holds()
   const { reply, index } = await list<Reply<'readdirp'>>(parts, ctx, args, (from, offset) =>
     set.child(from).readdirp(ctx, { ...args, offset }),
@@ -109,9 +110,9 @@ export async function readdirp(
 }
 
 /**
- * The brick that lists a directory need not be one whose copy of each entry is good: what is not
- * known to be good must be looked up by its reader. That this brick holds nothing against anybody says
- * nothing: others may accuse it, as of a file that a heal has just made there and not filled yet.
+ * Strips an entry's attributes unless the listing brick's replica of it is known to be good, which
+ * makes the reader look it up. A clean changelog on this brick proves nothing: others may blame it,
+ * for example for a file that an entry heal has just created there and that is still empty.
  */
 function trusted({ set, copies }: ListingParts, entry: DirentPlus, index: number): DirentPlus {
   const { stat } = entry
@@ -123,7 +124,7 @@ function trusted({ set, copies }: ListingParts, entry: DirentPlus, index: number
     state !== undefined &&
     has(state.metadata, index) &&
     (stat.isDirectory || has(state.data, index))
-  // What the entry is remains known: distribute tells a linkto file by its mode.
+  // The mode is still returned: distribute recognizes linkto files by it.
   return good ? entry : { ...entry, stat: EMPTY_IATT, mode: stat.mode }
 }
 

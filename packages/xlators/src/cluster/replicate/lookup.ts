@@ -1,10 +1,10 @@
 /**
- * Lookup: all bricks are asked, so that what they disagree about comes to light here.
+ * Lookup: sent to all bricks, which is how differences between replicas are detected.
  *
- *   same gfid everywhere ───────────▶ attributes from a good copy
- *   there and not there ────────────▶ the name is healed if all bricks are up, and looked up again;
- *                                     else those decide whose copy of the directory is good
- *   different gfids ────────────────▶ likewise; EIO when the good copies disagree
+ *   same gfid everywhere ──────▶ attributes from a good replica
+ *   missing on some bricks ────▶ name heal if all bricks are up, then a second lookup;
+ *                                otherwise the good replicas of the parent decide
+ *   gfid mismatch ─────────────▶ likewise; EIO when the good replicas disagree
  */
 
 import {
@@ -39,17 +39,17 @@ import { parentLoc } from './transaction/entry.ts'
 
 const PARENT_ENTRYLK = 'glusterfs.parent-entrylk'
 const CONTENT = 'glusterfs.content'
-/** How often bricks that disagree are asked again, and after how long for the first time. */
+/** Retries of a lookup on which the bricks disagree, and the first delay, which doubles. */
 const ATTEMPTS_MAX = 4
 const ATTEMPT_MS = 10
-/** Names of the root that are the volume's own business. */
+/** Internal entries of the volume's root. */
 const HIDDEN_PREFIX = '.glusterfs-anonymous-inode'
 const HIDDEN_NAME = '.landfill'
 
-/** Heals one name of a directory; a failure when it could not. */
+/** Heals one entry of a directory; returns the failure, if any. */
 export type HealName = (parent: Gfid, name: string) => Promise<Failure | undefined>
 
-/** True for what users do not see in a volume's root. */
+/** True for entries of the volume's root that are hidden from users. */
 export function isHidden(name: string, ctx: Ctx): boolean {
   if (ctx.pid < 0) return false
   return name === HIDDEN_NAME || name.startsWith(HIDDEN_PREFIX)
@@ -59,7 +59,7 @@ export interface LookupParts {
   readonly set: ReplicaSet
   readonly copies: Copies
   readonly healName: HealName
-  /** Something was found that is to be healed. */
+  /** Called for an inode that needs a heal. */
   readonly found: (gfid: Gfid) => void
 }
 
@@ -89,7 +89,8 @@ export async function lookup(
       return theSame(args, conclude(parts, ctx, asking, round))
     }
     const decided = await decide(parts, ctx, asking, round)
-    // Bricks are asked one after the other: names that change meanwhile look like a disagreement.
+    // The bricks do not reply at the same instant, so a concurrent entry operation can look like a
+    // mismatch: retry.
     const unsure =
       'ok' in decided ? decided.errno === Errno.EIO : isArbiterAlone(set, round, decided)
     if (!unsure || attempt >= ATTEMPTS_MAX) {
@@ -100,21 +101,21 @@ export async function lookup(
 }
 
 /**
- * Some brick does not know the object that we know under the name, others do: asked as strangers they
- * say what they have there.
+ * True if a revalidation got ESTALE from some brick. A fresh lookup, without the gfid, then shows
+ * what that brick has under the name.
  */
 function isDoubted({ loc }: FopArgs['lookup'], { replies }: Round): boolean {
   if (loc.name === '' || !loc.inode.linked) return false
   return replies.some(reply => reply?.ok === false && reply.errno === Errno.ESTALE)
 }
 
-/** Who knows another object under the name looks it up anew. */
+/** Turns a revalidation that found another gfid into ESTALE, so that the caller looks up afresh. */
 function theSame({ loc }: FopArgs['lookup'], reply: Reply<'lookup'>): Reply<'lookup'> {
   if (!reply.ok || !loc.inode.linked || reply.stat.gfid === loc.inode.gfid) return reply
   return failure(Errno.ESTALE)
 }
 
-/** One brick's answer, while all bricks agree: it speaks for all. */
+/** Fast path: while the set is in sync, one brick answers for all. Undefined: ask all bricks. */
 async function askOne(
   parts: LookupParts,
   ctx: Ctx,
@@ -122,7 +123,7 @@ async function askOne(
 ): Promise<Reply<'lookup'> | undefined> {
   const { set, copies } = parts
   const { loc } = args
-  // The root tells whether the bricks agree: it is always asked of all.
+  // The root shows whether the bricks are in sync, so its lookup always goes to all.
   if (loc.inode.isRoot || !copies.agreement.holds()) return undefined
   const { generation } = set
   const known = loc.inode.linked || loc.name === '' ? loc.inode : parentLoc(set, loc).inode
@@ -134,7 +135,7 @@ async function askOne(
   return reply
 }
 
-/** One round of asking. */
+/** One lookup on all bricks that are up. */
 interface Round {
   readonly generation: number
   /** When it began, by the monotonic clock. */
@@ -155,14 +156,17 @@ async function ask(parts: LookupParts, ctx: Ctx, args: FopArgs['lookup']): Promi
   return { generation, began, asked, replies }
 }
 
-/** Most bricks have another object under the name by now; those that have missed that do not count. */
+/**
+ * True if more bricks fail a revalidation with ESTALE than confirm it: the name has a new gfid, and
+ * the rest have missed that.
+ */
 function isAnothers({ loc }: FopArgs['lookup'], { asked, replies }: Round): boolean {
   if (loc.name === '' || !loc.inode.linked) return false
   const stale = whose(replies, asked, reply => !reply.ok && reply.errno === Errno.ESTALE)
   return size(stale) > size(succeeded(replies))
 }
 
-/** Nobody says anything else than the others. */
+/** True if no two bricks disagree on the entry's existence or gfid. */
 function isAgreed({ replies }: Round): boolean {
   let gfid: Gfid | undefined
   let absent = false
@@ -177,8 +181,9 @@ function isAgreed({ replies }: Round): boolean {
 }
 
 /**
- * Nobody has the name, but each that says so is accused of having missed names of its directory, and
- * others are away: one of these may have it. Who were told ENOENT would make it anew.
+ * True if ENOENT is not authoritative: every brick that returned it is blamed for the parent's
+ * entries, and a brick that is down may have the entry. After ENOENT the caller might create a
+ * second file of that name.
  */
 async function isUntold(
   { set, copies }: LookupParts,
@@ -193,7 +198,7 @@ async function isUntold(
   return !('ok' in state) && without(answered, state.accused) === NO_CHILDREN
 }
 
-/** The bricks disagree about a name: it is healed, or the good copies of the directory decide. */
+/** Settles a mismatch by a name heal, or else by the good replicas of the parent. */
 async function decide(
   parts: LookupParts,
   ctx: Ctx,
@@ -205,8 +210,8 @@ async function decide(
   const answered = whose(round.replies, round.asked, isAnswer)
   const there = succeeded(round.replies)
   if (isBusy(round)) {
-    // Somebody is making or removing it right now: whoever are enough say how it stands. Where neither
-    // are, as a brick is away, one of the others may only have missed it.
+    // Another client holds the entry lock and is creating or removing the entry: a quorum decides.
+    // If neither side has one, because a brick is down, a brick may merely have missed the entry.
     if (set.hasQuorum(there)) {
       if (gfids(round, there).size === 1) return restricted(round, there)
     } else if (set.hasQuorum(without(answered, there))) return failure(Errno.ENOENT)
@@ -232,7 +237,7 @@ async function byGoodDirectory(
   const state = await copies.state(ctx, parent.inode)
   const answered = whose(round.replies, round.asked, isAnswer)
   const good = 'ok' in state ? answered : answered & without(set.all, state.accused)
-  // Each has missed names, and the copy that has not may be away.
+  // Every reachable replica of the parent is stale, and the good one may be down.
   if (good === NO_CHILDREN && answered !== set.all) return failure(Errno.EIO)
   const judges = good === NO_CHILDREN ? answered : good
   const there = succeeded(round.replies) & judges
@@ -241,14 +246,14 @@ async function byGoodDirectory(
   return restricted(round, there)
 }
 
-/** What has the name keeps no data, and a brick that does says that there is no such name. */
+/** True if only the arbiter has the entry, and a data brick reports that it does not exist. */
 function isArbiterAlone({ dataBricks }: ReplicaSet, { asked, replies }: Round, by: Round): boolean {
   const there = succeeded(by.replies)
   if (there === NO_CHILDREN || (there & dataBricks) !== NO_CHILDREN) return false
   return whose(replies, asked & dataBricks, isAnswer) !== NO_CHILDREN
 }
 
-/** The brick knows whether the name is there. */
+/** True if the reply shows whether the entry exists. */
 function isAnswer(reply: Reply<'lookup'>): boolean {
   return reply.ok || reply.errno === Errno.ENOENT || reply.errno === Errno.ENODATA
 }
@@ -275,7 +280,7 @@ function restricted(round: Round, members: ChildMask): Round {
   }
 }
 
-/** Remembers how good the copies are, and answers from one of the good ones. */
+/** Caches the inode's state, and returns the reply of a good replica. */
 function conclude(
   parts: LookupParts,
   ctx: Ctx,
@@ -291,8 +296,8 @@ function conclude(
   const inode = set.self.inodes.find(any.stat.gfid) ?? args.loc.inode
   const found = copies.interpret(round.replies)
   for (const each of new Set([inode, args.loc.inode])) {
-    // Too few have it to know of all blame: those who lack it may have removed it, and still tell by
-    // an open fd what they hold against the others.
+    // Without a quorum of holders some blame may be unknown: a brick that lacks the entry may have
+    // unlinked it, and still report its changelog through an open fd.
     if (set.hasQuorum(there)) copies.learn(each, round.generation, found, round.began)
     else copies.forget(each)
   }
@@ -315,8 +320,8 @@ function conclude(
 }
 
 /**
- * The good data is on a brick that is away, and outdated copies are empty: of a file that has no bytes
- * nobody would ask to read any, and be told that it cannot be read.
+ * Reports size 1 when the good replica is down and the stale ones are empty. With size 0 the kernel
+ * would send no read, and the application would see an empty file instead of an error.
  */
 function notEmpty(reply: LookupReply): LookupReply {
   if (!reply.stat.isRegular || reply.stat.size > 0) return reply
@@ -324,8 +329,8 @@ function notEmpty(reply: LookupReply): LookupReply {
 }
 
 /**
- * No copy is good in everything: the file is as long as the longest of `members`. Taken to be shorter
- * it would be read as far as that, and a split-brain without data on one side not be asked for at all.
+ * When no replica is good for both data and metadata, reports the largest size among `members`. A
+ * smaller size would cut reads short, and hide a split-brain in which one side is empty.
  */
 function withLongest(round: Round, reply: LookupReply, members: ChildMask): LookupReply {
   let longest = reply.stat
@@ -339,7 +344,10 @@ function withLongest(round: Round, reply: LookupReply, members: ChildMask): Look
   return { ...reply, stat: Object.assign(new Iatt(), reply.stat, { size, blocks }) }
 }
 
-/** No copy with data has good attributes: an arbiter that has them tells all that is not of the data. */
+/**
+ * When no data brick has good metadata but the arbiter has, returns the arbiter's attributes with
+ * the data brick's size and blocks.
+ */
 function withArbiter(set: ReplicaSet, round: Round, reply: LookupReply): LookupReply {
   const arbiter = round.replies[set.arbiter]
   if (arbiter?.ok !== true) return reply

@@ -1,7 +1,7 @@
 /**
- * The hash that spreads reads over copies, so that every client reads a file from the same brick and
- * its cache. Paul Hsieh's mixing of 16-bit words, seeded with the length; the root's gfid gives
- * fe513317, as GlusterFS's clients have it (libglusterfs/src/hashfn.c).
+ * The hash of read-hash-mode. It spreads files over the replicas so that all clients read a file
+ * from the same brick and its cache. Paul Hsieh's SuperFastHash, seeded with the length; the root's
+ * gfid hashes to fe513317, as on GlusterFS clients (libglusterfs/src/hashfn.c).
  */
 
 /** Hash of `bytes`, whose length is a multiple of four; in [0, 2^32). */

@@ -16,12 +16,12 @@ export class ReplicaSet extends ChildSet<Self> {
   /** By child: `trusted.afr.vol-client-0`. */
   readonly pendingKeys: readonly string[]
   readonly dirtyKey: string
-  /** Position of the brick that keeps no data; -1 without one. */
+  /** Index of the arbiter; -1 without one. */
   readonly arbiter: number
   readonly latencies: Latencies
-  /** Locks that are kept a moment after their use. */
+  /** Eager locks that are held but idle. */
   readonly idle: IdleSweep
-  /** Files whose locks are being given back. */
+  /** Files whose post-op and unlock are queued. */
   readonly leaving = new Leaving(this)
 
   constructor(self: Self) {
@@ -46,14 +46,14 @@ export class ReplicaSet extends ChildSet<Self> {
   }
 
   /**
-   * A volume that says nothing has a quorum when it has more than two bricks: glusterd writes none into
-   * volfiles (afr.c `fix_quorum_options`).
+   * Without the option, a set of more than two bricks has quorum-type auto: glusterd does not write
+   * it into volfiles (afr.c `fix_quorum_options`).
    */
   get #quorumType(): string {
     return this.options['quorum-type'] ?? (this.count > 2 ? 'auto' : 'none')
   }
 
-  /** How many bricks must take part; 0 when the volume asks for none. */
+  /** How many bricks must take part in a fop; 0 if the volume has no quorum. */
   get quorum(): number {
     switch (this.#quorumType) {
       case 'auto':
@@ -65,7 +65,7 @@ export class ReplicaSet extends ChildSet<Self> {
     }
   }
 
-  /** Enough bricks for an operation to count: at least one, and the quorum if the volume has one. */
+  /** True if `members` meet client quorum. Without a quorum, one brick is enough. */
   hasQuorum(members: ChildMask): boolean {
     const present = size(members)
     if (present === 0) return false
@@ -75,19 +75,19 @@ export class ReplicaSet extends ChildSet<Self> {
     return this.#quorumType === 'auto' && present * 2 === this.count && has(members, 0)
   }
 
-  /** xdata that asks lookups and stats for the whole changelog. */
+  /** xdata that makes a lookup or stat return the whole changelog. */
   askChangelog(xdata?: Dict): Dict {
     const dict = xdata?.clone() ?? new Dict()
     for (const key of this.pendingKeys) dict.setUint(key, CHANGELOG_BYTES)
     return dict.setUint(this.dirtyKey, CHANGELOG_BYTES)
   }
 
-  /** The changelog in an answer's xdata or xattrop dict. */
+  /** Decodes the changelog in a reply's xdata or xattrop dict. */
   changelog(xattrs: Dict | undefined): BrickChangelog {
     return readChangelog(xattrs, this.pendingKeys, this.dirtyKey)
   }
 
-  /** As `onAll`, for a small question that every brick answers alike: what it takes is noted. */
+  /** Like `onAll`, for a small request of equal cost on every brick: records the latencies. */
   askAll<R extends { readonly ok: boolean }>(
     members: ChildMask,
     call: (child: Subvolume) => Promise<R>,

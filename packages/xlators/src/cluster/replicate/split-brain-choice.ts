@@ -1,7 +1,7 @@
 /**
- * Split-brains seen and ended through a mount: a user chooses the copy that is read meanwhile, by the
- * name of its brick's translator, and at last the one that stays. Commands come as xattrs that nobody
- * stores. Source: xlators/cluster/afr/src/afr-inode-write.c (`afr_handle_special_xattr`).
+ * Split-brain resolution through a mount. The user chooses a replica to inspect, by the name of its
+ * client translator, and finally the one to keep. The commands are virtual xattrs.
+ * Source: xlators/cluster/afr/src/afr-inode-write.c (`afr_handle_special_xattr`).
  *
  *   setfattr -n replica.split-brain-choice         -v gv0-client-1  FILE     or `none`
  *   setfattr -n replica.split-brain-choice-timeout -v MINUTES       MOUNT
@@ -33,20 +33,23 @@ const NO_CHOICE = 'none'
 
 const MINUTE_MS = 60_000
 const TIMEOUT_MS = 5 * MINUTE_MS
-/** A timer takes no longer ones: 2³¹ ms. */
+/** A timer's delay is limited to 2³¹ ms. */
 const TIMEOUT_MINUTES_MAX = 35_000
 
-/** What may be another one; with its names, as only a lookup shows a file that may not be read. */
+/**
+ * The attributes that may differ between replicas. The dentries are invalidated too, since only a
+ * lookup succeeds on a file that cannot be read.
+ */
 const OTHER_COPY =
   UpcallFlag.SIZE | UpcallFlag.TIMES | UpcallFlag.MODE | UpcallFlag.OWN | UpcallFlag.EXPLICIT_LOOKUP
 
-/** The copy of an inode that is read though it is not known to be good. */
+/** The replica that the user has chosen to read, although it is not known to be good. */
 export interface Choice {
   readonly index: number
   readonly timer: Timer
 }
 
-/** Ends a split-brain of one inode by a resolution. */
+/** Resolves the split-brain of one inode. */
 export type Resolve = (resolution: Resolution, inode: Inode) => Promise<Resolved | undefined>
 
 export class SplitBrainChoices {
@@ -60,14 +63,15 @@ export class SplitBrainChoices {
     this.#key = key
   }
 
-  /** The copy that is to be read. */
+  /** The chosen replica, if any. */
   of(inode: Inode): number | undefined {
     return this.#key.get(inode)?.index
   }
 
   /**
-   * Does what the xattrs to be set command; undefined: they are xattrs as any. EPERM for others than
-   * root, EINVAL for what is no brick with data, no number of minutes, or a file not in split-brain.
+   * Runs the command in `dict`; returns undefined for ordinary xattrs. Fails with EPERM unless the
+   * caller is root, and with EINVAL for a name that is no data brick, a bad number of minutes, or a
+   * file that is not in split-brain.
    */
   async command(
     ctx: Ctx,
@@ -110,7 +114,7 @@ export class SplitBrainChoices {
   async #finalize(inode: Inode, value: string, resolve: Resolve): Promise<Failure | undefined> {
     const index = this.#indexOf(value)
     if (index === undefined) return failure(Errno.EINVAL)
-    // Not even if it cannot be healed is a copy to be read on that somebody has chosen before.
+    // An earlier choice ends here, even if the heal fails.
     this.#drop(inode)
     const brick = this.#set.child(index).name
     const resolved = await resolve({ policy: 'source-brick', brick }, inode)
@@ -119,7 +123,7 @@ export class SplitBrainChoices {
     return failure(resolved?.errno ?? Errno.EINVAL)
   }
 
-  /** An arbiter has nothing to be read. */
+  /** The index of a data brick; an arbiter cannot be chosen. */
   #indexOf(brick: string): number | undefined {
     const { children, arbiter } = this.#set
     const index = children.findIndex(child => child.name === brick)
@@ -146,7 +150,7 @@ export class SplitBrainChoices {
     this.#set.self.inodes.unref(inode)
   }
 
-  /** Whatever the layers above and the kernel keep of it is another copy's. */
+  /** Invalidates the caches of upper layers and the kernel, which hold another replica's data. */
   #invalidate(inode: Inode): void {
     this.#set.self.notify({
       kind: 'cache-invalidation',

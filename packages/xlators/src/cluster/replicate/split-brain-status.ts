@@ -1,6 +1,6 @@
 /**
- * The virtual xattr that tells a user of a mount whether a file is in split-brain, and between which
- * bricks. It is answered where reads of the file itself are refused.
+ * The virtual xattr that reports whether a file is in split-brain, and between which bricks. It is
+ * served even when reads of the file fail.
  * Source: xlators/cluster/afr/src/afr-common.c (`afr_get_split_brain_status`); texts as recorded.
  */
 
@@ -16,14 +16,14 @@ export const SPLIT_BRAIN_STATUS = 'replica.split-brain-status'
 
 const NOT_SPLIT = 'The file is not under data or metadata split-brain'
 
-/** What of a file is in split-brain, and the bricks that have a copy of it, by name. */
+/** The kinds of split-brain that a file is in, and the names of the bricks that have it. */
 export interface SplitKinds {
   readonly data: boolean
   readonly metadata: boolean
   readonly bricks: readonly string[]
 }
 
-/** Looks now, on all bricks that are up. ENOTCONN when none can tell, ESTALE when none has it. */
+/** Inspects all bricks that are up. ENOTCONN if none replies, ESTALE if none has the file. */
 export async function splitKinds(set: ReplicaSet, inode: Inode): Promise<SplitKinds | Failure> {
   const job = new HealJob(set, inode.gfid, inode.type)
   try {
@@ -44,7 +44,7 @@ export async function splitKinds(set: ReplicaSet, inode: Inode): Promise<SplitKi
 export async function splitBrainStatus(set: ReplicaSet, inode: Inode): Promise<Reply<'getxattr'>> {
   const split = await splitKinds(set, inode)
   if ('ok' in split) return split
-  // Users get the NUL, too, as they do from GlusterFS.
+  // The value includes the trailing NUL, as in GlusterFS.
   const text = Buffer.from(`${statusText(split)}\0`)
   return { ok: true, dict: new Dict().setBytes(SPLIT_BRAIN_STATUS, text) }
 }

@@ -1,6 +1,6 @@
 /**
- * Extended attributes as users see them: read from a good copy, without those that are replicate's
- * own, and the virtual ones that ask about the bricks.
+ * getxattr: reads from a good replica, hides replicate's own xattrs from users, and serves the
+ * virtual xattrs that query all bricks.
  */
 
 import {
@@ -25,7 +25,7 @@ const PATHINFO: ReadonlySet<string> = new Set(['trusted.glusterfs.pathinfo', 'gl
 const NODE_UUIDS: ReadonlySet<string> = new Set(['trusted.glusterfs.list-node-uuids'])
 const CLEAR_LOCKS_PREFIX = 'glusterfs.clrlk'
 
-/** What only replicate writes, and users neither see nor touch. */
+/** True for the changelog xattrs, which users can neither read nor write. */
 export function isReserved(name: string): boolean {
   return name.startsWith(RESERVED_PREFIX)
 }
@@ -56,7 +56,7 @@ export class Xattrs {
     return reply
   }
 
-  /** The texts of all bricks, side by side. */
+  /** Concatenates the values from all bricks. */
   async #joined(name: string, ask: Ask, before: string, after: string): Promise<Reply<'getxattr'>> {
     const replies = await this.#askAll(ask)
     const texts: string[] = []

@@ -1,7 +1,7 @@
 /**
- * Tidying the directories in which bricks rest what heals have taken out of the volume's tree: what
- * no other brick has in the volume's tree any more was deleted by its users, and goes. What others have
- * there, and nobody has taken to its place here, is taken now.
+ * Cleans up each brick's anonymous inode directory. An inode that no other brick has in the
+ * volume's tree was deleted by a user, and is removed. One that another brick still has there, and
+ * that no entry heal has moved into place, is moved now.
  * Source: xlators/cluster/afr/src/afr-self-heald.c (`afr_cleanup_anon_inode_dir`).
  */
 
@@ -15,9 +15,9 @@ import { isAbsent, readCopy } from './copies.ts'
 import { healMissingCopy } from './missing-copy.ts'
 import { removeTree } from './tree-removal.ts'
 
-/** True when something has to stay that belongs elsewhere. */
+/** Returns true if an inode that belongs elsewhere had to stay. */
 export async function tidyAside(set: ReplicaSet): Promise<boolean> {
-  // Only when every brick can say that it does not have it.
+  // Only when every brick is up to confirm that it does not have an inode.
   const aside = set.up === set.all ? Aside.of(set, HEAL_CTX) : undefined
   if (aside === undefined) return false
   let stays = false
@@ -64,7 +64,10 @@ async function tidyEntry(
   }
 }
 
-/** A brick has it, or does not tell; if it has put it aside, too, none of them keeps it for the other. */
+/**
+ * True if `child` has the inode or does not reply. An inode that is only in its own anonymous
+ * directory does not count, or two bricks would each keep it for the other.
+ */
 async function isWanted(
   set: ReplicaSet,
   aside: Aside,
@@ -78,7 +81,7 @@ async function isWanted(
   return !(await child.lookup(HEAL_CTX, { loc: resting })).ok
 }
 
-/** A file that came back under another name: the one in here is left over. */
+/** True if the file has another hard link, so that the anonymous one is a leftover. */
 async function hasOtherName(child: Subvolume, loc: Loc): Promise<boolean> {
   const reply = await child.lookup(HEAL_CTX, { loc })
   return reply.ok && !reply.stat.isDirectory && reply.stat.nlink > 1

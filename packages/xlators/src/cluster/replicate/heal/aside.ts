@@ -1,6 +1,7 @@
 /**
- * The directory in which a brick rests what a heal takes out of one place and will want in another
- * (a renamed directory, say): `/.glusterfs-anonymous-inode-<volume id>/<gfid>`. Nobody else sees it.
+ * The anonymous inode directory, `/.glusterfs-anonymous-inode-<volume id>/<gfid>`. An entry heal
+ * parks an inode there that it removes from one place and will need in another, such as a renamed
+ * directory. It is hidden from users.
  * Source: xlators/cluster/afr/src/afr.c (`anon_inode_name`), afr-self-heal-common.c.
  */
 
@@ -25,14 +26,14 @@ import type { ReplicaSet } from '../replica-set.ts'
 export const ASIDE_PREFIX = '.glusterfs-anonymous-inode'
 const MODE = 0o755
 
-/** Name and gfid of the directory; undefined when the volume does without. */
+/** The directory's name and gfid; undefined if the volume does not use it. */
 export function asideOf(
   set: ReplicaSet,
 ): { readonly name: string; readonly gfid: Gfid } | undefined {
   const id = parseGfid(set.options['volume-id'] ?? '')
   if (!set.options['use-anonymous-inode'] || id === undefined) return undefined
   const bytes = gfidToBytes(id)
-  // The volume's id with a bit flipped: the same on all bricks, and not the volume's.
+  // The volume id with one bit flipped: the same on all bricks, and distinct from the volume id.
   bytes[0] = (bytes[0] as number) ^ 1
   return { name: `${ASIDE_PREFIX}-${gfidText(id)}`, gfid: gfidFromBytes(bytes) }
 }
@@ -63,7 +64,7 @@ export class Aside {
 
   async end(): Promise<void> {
     const { inodes } = this.#set.self
-    // What cannot be deleted now is later, by `tidyAside`.
+    // If an unlink fails, `cleanAnonymousInodes` deletes the file later.
     await Promise.all(
       this.#discarded.map(({ child, name }) => {
         const loc = entryLoc(this.#directory, name, inodes.create())
@@ -73,7 +74,7 @@ export class Aside {
     inodes.unref(this.#directory)
   }
 
-  /** Moves a name of a directory aside. */
+  /** Moves an entry into the anonymous directory. */
   async put(
     child: Subvolume,
     parent: Inode,
@@ -86,9 +87,9 @@ export class Aside {
   }
 
   /**
-   * Takes a name of a file away, which is deleted at the `end`, when locks have been given back: GlusterFS's brick
-   * lets a removal wait while a client has locked the file (`pl_unlink`, features/locks), and that client may
-   * wait for the heal's locks.
+   * Moves a file's entry here, to be unlinked by `end` after the locks have been released. This
+   * avoids a deadlock: a GlusterFS brick blocks an unlink while a client has locked the file
+   * (`pl_unlink`, features/locks), and that client may be waiting for the heal's locks.
    */
   async discard(child: Subvolume, parent: Inode, name: string): Promise<Failure | undefined> {
     const resting = gfidText(this.#set.env.random.uuid())
@@ -99,7 +100,7 @@ export class Aside {
     return failed
   }
 
-  /** Gives a file a name here beside those that it has, which may all go. */
+  /** Adds a hard link here, so that the file survives the removal of all its other links. */
   async keep(child: Subvolume, inode: Inode): Promise<Failure | undefined> {
     return this.#trying(child, async () => {
       const newloc = entryLoc(this.#directory, gfidText(inode.gfid), inode)
@@ -108,7 +109,7 @@ export class Aside {
     })
   }
 
-  /** The directory is made when it is not there. */
+  /** Runs `action`; if the directory is missing, creates it and retries. */
   async #trying(
     child: Subvolume,
     action: () => Promise<Failure | undefined>,
@@ -119,7 +120,7 @@ export class Aside {
     return (await this.#make(child)) ?? action()
   }
 
-  /** Moves what was put aside to its new name. True when there was something. */
+  /** Moves a parked inode to its new name. Returns true if it was there. */
   async take(child: Subvolume, gfid: Gfid, parent: Inode, name: string): Promise<boolean> {
     const moved = await this.#move(child, [this.#directory, gfidText(gfid)], [parent, name])
     return moved === undefined

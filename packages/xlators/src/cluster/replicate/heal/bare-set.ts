@@ -1,4 +1,4 @@
-/** A replica set and nothing more, for tests of heals: nobody heals or changes anything but the test. */
+/** A bare replica set for tests of heals: it neither heals nor changes anything by itself. */
 
 import { defineXlator } from '@ashlar/core'
 import { only } from '../../shared/child-mask.ts'
@@ -7,7 +7,7 @@ import { ReplicaSet } from '../replica-set.ts'
 
 let latest: ReplicaSet | undefined
 
-/** The set that was made last. Its bricks count as GlusterFS's: nobody notes that they run compounds. */
+/** The set that was created last. It treats its bricks as GlusterFS bricks, without compounds. */
 export function bareSet(): ReplicaSet {
   if (latest === undefined) throw new Error('no graph with a bare set has been joined')
   return latest

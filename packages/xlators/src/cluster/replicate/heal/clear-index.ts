@@ -1,8 +1,8 @@
 /**
- * Taking inodes of which nothing is pending out of the bricks' heal indices. A brick keeps an entry
- * while any counter of the inode is left, also one for a brick that this set does not have. Such a brick
- * is new in the volume, and our graph is old; or it was removed, and nobody will ever heal it. glusterd
- * knows which: a new brick is in the volfile before anybody counts what it lacks.
+ * Removes inodes with nothing pending from the heal indices. A brick keeps an index entry while any
+ * counter of the inode is set, even one for a brick that this set does not have. Either that brick
+ * is new and this graph is outdated, or it was removed and will never be healed. glusterd knows
+ * which: a new brick is in the volfile before any client blames it.
  */
 
 import { Dict, type Gfid, inodeLoc, parseVolfile, type Step, Xattrop } from '@ashlar/core'
@@ -13,7 +13,7 @@ import { touchCounters } from './undo.ts'
 
 const PREFIX = 'trusted.afr.'
 
-/** False when the entries stay, as a brick that this set does not have yet is to be healed. */
+/** Returns false if the entries must stay, because a brick that this graph lacks needs a heal. */
 export async function clearIndex(set: ReplicaSet, gfid: Gfid): Promise<boolean> {
   const job = new HealJob(set, gfid)
   try {
@@ -26,7 +26,8 @@ export async function clearIndex(set: ReplicaSet, gfid: Gfid): Promise<boolean> 
     })
     const keys = left.flatMap(counters => [...(counters?.keys() ?? [])])
     if (keys.length === 0) return true
-    // What was seen before glusterd answers, and is of no brick then, is of one that was removed.
+    // A key that was read before glusterd's reply, and matches no brick in it, belongs to a removed
+    // brick.
     const members = await membersNow(set)
     if (members === undefined || keys.some(key => members.has(key))) return false
     await set.onAll(set.up, (child, index) => {
@@ -39,7 +40,7 @@ export async function clearIndex(set: ReplicaSet, gfid: Gfid): Promise<boolean> 
   }
 }
 
-/** What a brick holds against bricks that are not in the set. */
+/** A brick's pending counters for bricks that are not in the set. */
 function foreignCounters(set: ReplicaSet, stored: Dict | undefined): Dict {
   const own = new Set([...set.pendingKeys, set.dirtyKey])
   const foreign = new Dict()
@@ -51,7 +52,7 @@ function foreignCounters(set: ReplicaSet, stored: Dict | undefined): Dict {
   return foreign
 }
 
-/** Subtracts what was seen: a new brick may have the number of one that was removed. */
+/** Subtracts only the values that were read: a new brick may reuse a removed brick's key. */
 function takeBack(job: HealJob, counters: Dict): Step {
   const dict = new Dict()
   for (const key of counters.keys())
@@ -59,7 +60,7 @@ function takeBack(job: HealJob, counters: Dict): Step {
   return { fop: 'xattrop', args: { loc: inodeLoc(job.inode), op: Xattrop.ADD_ARRAY, dict } }
 }
 
-/** Keys of the bricks that the set has by now; undefined when nobody can tell. */
+/** The pending keys of the set in the newest volfile; undefined if that is not available. */
 async function membersNow(set: ReplicaSet): Promise<ReadonlySet<string> | undefined> {
   const text = await set.self.graph.process.newestVolfile?.()
   if (text === undefined) return undefined

@@ -1,6 +1,6 @@
 /**
- * Copies: one inode as all bricks of the set have it, with what each says of the others. What every
- * decision of a heal begins with.
+ * Replicas: one inode's attributes and changelog on every brick of the set, the input of every heal
+ * decision.
  */
 
 import {
@@ -21,15 +21,15 @@ import { type Direction, findDirection } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 
-/** What one brick has of the inode. */
+/** One brick's replica of the inode. */
 export interface Copy {
   readonly stat: Iatt
   readonly log: BrickChangelog
-  /** What else was asked. */
+  /** The reply's xdata, with any other keys that were requested. */
   readonly xdata: Dict | undefined
 }
 
-/** By brick: its copy, or why there is none; undefined: not asked. */
+/** By brick: its replica, or the lookup's failure; undefined if no lookup was sent. */
 export type Copies = readonly (Copy | Failure | undefined)[]
 
 export function isCopy(copy: Copy | Failure | undefined): copy is Copy {
@@ -42,7 +42,7 @@ export function isAbsent(copy: Copy | Failure | undefined): boolean {
   return copy.errno === Errno.ENOENT || copy.errno === Errno.ESTALE
 }
 
-/** The step that asks a brick for its copy; `more` is asked besides the changelog. */
+/** The lookup of a replica as a step. `more` is requested in addition to the changelog. */
 export function askCopy(job: HealJob, more?: Dict): Step {
   return { fop: 'lookup', args: { loc: job.loc, xdata: job.set.askChangelog(more) } }
 }
@@ -57,7 +57,7 @@ export function readCopy(
   return { stat, log: set.changelog(xdata), xdata }
 }
 
-/** Looks at the inode on all bricks that are up, without locks. */
+/** Looks up the inode on all bricks that are up, without locks. */
 export async function lookAtCopies(job: HealJob, more?: Dict): Promise<Copies> {
   const { set } = job
   const xdata = set.askChangelog(more)
@@ -66,8 +66,8 @@ export async function lookAtCopies(job: HealJob, more?: Dict): Promise<Copies> {
 }
 
 /**
- * The same for several inodes at once: one message to each brick that runs compounds, where all have
- * the inodes. `more` is asked besides the changelogs.
+ * The same for several inodes: one message to each brick that supports compounds, if it has all the
+ * inodes. `more` is requested in addition to the changelogs.
  */
 export async function lookAtAllCopies(
   set: ReplicaSet,
@@ -95,7 +95,7 @@ export function statOf(copies: Copies, index: number): Iatt {
   return (copies[index] as Copy).stat
 }
 
-/** Why a heal cannot go on with these copies: it needs one on every brick. undefined: it can. */
+/** A heal needs a replica on every brick. Returns the reason if one is missing. */
 export function missingCopy(set: ReplicaSet, copies: Copies): Unhealed | undefined {
   for (const [index, copy] of copies.entries()) {
     if (isCopy(copy)) continue
@@ -110,7 +110,7 @@ export function missingCopy(set: ReplicaSet, copies: Copies): Unhealed | undefin
   return undefined
 }
 
-/** All bricks agree on what kind of thing it is, and which. */
+/** True if all replicas have the same type and gfid. */
 export function sameIdentity(copies: Copies): boolean {
   const stats = copies.filter(isCopy).map(copy => copy.stat)
   const [one] = stats
@@ -118,12 +118,12 @@ export function sameIdentity(copies: Copies): boolean {
 }
 
 export function directionOf(set: ReplicaSet, copies: Copies, kind: ChangeKind): Direction {
-  // Without quorum nobody is a source whom somebody accuses.
+  // Without a quorum, any blame disqualifies a heal source.
   const isQuorum = (accusers: ChildMask): boolean => set.hasQuorum(accusers)
   return findDirection(kind, logsOf(copies), present(copies), isQuorum)
 }
 
-/** Names of bricks, for people. */
+/** The bricks' names, for messages. */
 export function brickNames(set: ReplicaSet, members: ChildMask): string {
   return indices(members)
     .map(index => set.child(index).name)

@@ -1,7 +1,7 @@
 /**
- * A crawl of the whole set, from the root: names that bricks disagree about, and every file and
- * directory, are looked at and healed. For what no index leads to: bricks that lost files, or
- * counters.
+ * Full heal: crawls the set from the root, and heals every inode and every entry on which the
+ * bricks disagree. It finds damage that no index records, such as files or counters that a brick
+ * has lost.
  * Source: xlators/cluster/afr/src/afr-self-heald.c (full sweep).
  */
 
@@ -19,7 +19,7 @@ import type { Sweeper } from './sweep.ts'
 /** Crawls by the listing of brick `index`. */
 export async function crawl(sweeper: Sweeper, index: number, tally: Tally): Promise<void> {
   await healOne(sweeper, ROOT_GFID, tally)
-  // Depth first, so that no more than a path's siblings are waiting.
+  // Depth first, so that only the siblings along one path are queued.
   const waiting: Gfid[] = [ROOT_GFID]
   for (let gfid = waiting.pop(); gfid !== undefined; gfid = waiting.pop()) {
     if (sweeper.stopped()) return
@@ -27,7 +27,7 @@ export async function crawl(sweeper: Sweeper, index: number, tally: Tally): Prom
   }
 }
 
-/** The directories in it. */
+/** Heals one directory's entries; returns its subdirectories. */
 async function crawlDirectory(
   sweeper: Sweeper,
   index: number,
@@ -68,7 +68,7 @@ async function crawlDirectory(
   return directories
 }
 
-/** What the name leads to, once the bricks agree about it. */
+/** Heals the name if the bricks disagree on it; returns the inode that it refers to. */
 async function crawlName(
   { set, memory }: Sweeper,
   job: HealJob,

@@ -1,6 +1,6 @@
 /**
- * Copying a file's data from one brick to others, a window at a time: what is the same is left, what
- * is a hole stays one. The caller holds the lock of the window.
+ * Copies a file's data from the heal source to the sinks, one window at a time. Identical ranges
+ * are skipped and holes are preserved. The caller holds the window's lock.
  * Source: xlators/cluster/afr/src/afr-self-heal-data.c.
  */
 
@@ -19,18 +19,18 @@ export const BLOCK_BYTES = 128 * 1024
 /** seek(2): the next byte of data. */
 const SEEK_DATA = 0
 
-/** A heal's copying: who gives, who takes, and who has failed so far. */
+/** The state of one data heal: its source, its sinks, and the sinks that have failed. */
 export class DataCopy {
   readonly #job: HealJob
   readonly source: number
-  /** Size of each copy before it began, by brick. */
+  /** Each replica's size before the heal, by brick. */
   readonly #sizes: readonly number[]
   /** The source has holes. */
   readonly #sparse: boolean
   readonly #compare: boolean
-  /** Sinks that have taken everything so far. */
+  /** Sinks on which every write has succeeded so far. */
   taking: ChildMask
-  /** Why a sink does not take any more, by brick. */
+  /** The errno of each failed sink, by brick. */
   readonly failures = new Map<number, Errno>()
   readonly #reader: Fd
   readonly #writer: Fd
@@ -42,7 +42,7 @@ export class DataCopy {
       sinks: ChildMask
       sizes: readonly number[]
       sparse: boolean
-      /** Ask for checksums first, and copy what differs. */
+      /** The diff algorithm: compare checksums first, and copy only ranges that differ. */
       compare: boolean
     },
   ) {
@@ -67,7 +67,7 @@ export class DataCopy {
     this.failures.set(sink, errno)
   }
 
-  /** Runs steps on sinks that are still taking; who fails does not take any more. */
+  /** Runs steps on the sinks that have not failed; a sink that fails one is dropped. */
   async onSinks(
     sinks: ChildMask,
     steps: (fd: Fd, index: number) => readonly Step[],
@@ -83,8 +83,8 @@ export class DataCopy {
   }
 
   /**
-   * Brings what the other copies have to their disks: once nobody is blamed any more, one that loses its power
-   * must not lose what nobody knows to be missing there. Who could not, and why, by brick.
+   * Fsyncs the replicas that are not sinks. Once the blame is cleared, data that one of them lost
+   * in a power failure would never be healed. Returns the errno of each brick that failed.
    */
   async keepOthers(sinks: ChildMask): Promise<Map<number, Errno>> {
     const { set, ctx } = this.#job
@@ -99,8 +99,8 @@ export class DataCopy {
   }
 
   /**
-   * Where the next data is, at or after `offset`: `end` when none follows. What is a hole on the source
-   * and on the sinks is the same on all; beyond its end a sink has nothing.
+   * The offset of the next data at or after `offset`, or `end` if there is none. A range that is a
+   * hole on the source and all sinks needs no copy; beyond its end, a sink counts as a hole.
    */
   async nextData(offset: number, end: number): Promise<number> {
     if (!this.#sparse) return offset
@@ -145,14 +145,14 @@ export class DataCopy {
   async #writePiece(child: Subvolume, { offset, data, hole }: Piece): Promise<Errno | undefined> {
     const { ctx } = this.#job
     const fd = this.#writer
-    // A file system that cannot do it gets the zeros.
+    // If the file system cannot punch holes, write the zeros.
     if (hole && (await child.discard(ctx, { fd, offset, length: data.length })).ok) return undefined
     const reply = await child.writev(ctx, { fd, data, offset, flags: 0 })
     if (!reply.ok) return reply.errno
     return reply.written < data.length ? Errno.ENOSPC : undefined
   }
 
-  /** Sinks of which this range is not like the source's. */
+  /** The sinks on which this range differs from the source. */
   async #differing(offset: number, length: number): Promise<ChildMask> {
     const asked = indices(this.taking).filter(sink => (this.#sizes[sink] ?? 0) > offset)
     if (!this.#compare || asked.length === 0) return this.taking
@@ -164,7 +164,7 @@ export class DataCopy {
     )
     const own = sums[this.source]
     if (own?.ok !== true) return this.taking
-    // Zeros on a sink may be a hole where the source has blocks: they are written.
+    // Zeros on a sink may be a hole where the source has blocks, so they are written anyway.
     const zeros = own.xdata?.getNumber('buf-has-zeroes') === 1 && !this.#sparse
     let differing = this.taking
     for (const sink of asked) {
@@ -176,8 +176,9 @@ export class DataCopy {
   }
 
   /**
-   * What is to be written: of a source with holes blocks of zeros become holes, and are left out where
-   * the sink had nothing. Else each block that was written would bring the zeros around it along.
+   * Splits a window into writes and holes. For a sparse source, blocks of zeros become holes, and
+   * are skipped beyond the sink's old size. Otherwise each written block would allocate the zeros
+   * around it.
    */
   #pieces(sink: number, offset: number, data: Buffer): Piece[] {
     if (!this.#sparse) return data.length === 0 ? [] : [{ offset, data, hole: false }]

@@ -1,5 +1,6 @@
 /**
- * DataPlan: which brick's data is copied to which, from what the bricks have and say. Pure.
+ * Chooses the heal source and the sinks of a data heal from the replicas and their changelogs.
+ * Pure.
  * Source: xlators/cluster/afr/src/afr-self-heal-data.c.
  */
 
@@ -23,12 +24,12 @@ import { type Unhealed, unhealed } from './job.ts'
 import { chooseWinner, ctimeOf, greatest, Refusal, sizeOf } from './split-brain.ts'
 
 export interface Plan {
-  /** Position of the copy that is copied. */
+  /** Index of the heal source. */
   readonly source: number
   readonly sinks: ChildMask
 }
 
-/** The plan of a data heal; sinks may be nobody. All bricks have given their copy. */
+/** Plans a data heal; there may be no sinks. Requires a replica from every brick. */
 export function planData(
   set: ReplicaSet,
   copies: Copies,
@@ -44,7 +45,7 @@ export function planData(
   if (good === NO_CHILDREN) return arbiterOnly(set, copies, direction.sinks)
   const whole = without(good, tornAmong(good, logsOf(copies)))
   const sources = settleSources(copies, whole, direction.witness)
-  // An arbiter has no content to differ; one that is dirty is made clean as a sink.
+  // An arbiter has no data that could differ. If it is dirty it becomes a sink, which clears that.
   const arbiter = where(
     copies.length,
     index =>
@@ -69,9 +70,9 @@ function planSplit(
 }
 
 /**
- * Copies that nobody accuses but bricks whom a quorum accuses: what a brick noted that was cut off
- * from the others, which went on, does not count. GlusterFS goes by such numbers, too, but not when
- * an arbiter is without blame, which cannot be copied from.
+ * Replicas that are blamed only by bricks which a quorum blames. Blame recorded by a brick that was
+ * partitioned from the others, while they continued, is ignored. GlusterFS also counts accusers,
+ * but not when the arbiter, which has no data to copy, is unblamed.
  */
 function vouchedFor(set: ReplicaSet, copies: Copies): ChildMask {
   const rows = logsOf(copies).map(log => (log === undefined ? [] : pendingOf(log, ChangeKind.DATA)))
@@ -86,7 +87,7 @@ function vouchedFor(set: ReplicaSet, copies: Copies): ChildMask {
   )
 }
 
-/** The arbiter alone is without blame, and has nothing to copy from. */
+/** Only the arbiter is unblamed, and it has no data to copy. */
 function arbiterOnly(set: ReplicaSet, copies: Copies, sinks: ChildMask): Plan | Unhealed {
   const members = present(copies)
   const empty = indices(members).every(index => statOf(copies, index).size === 0)
@@ -95,8 +96,8 @@ function arbiterOnly(set: ReplicaSet, copies: Copies, sinks: ChildMask): Plan | 
 }
 
 /**
- * Sources whose content may differ (another size, or an operation of which the end is not known):
- * the largest, of those who have seen most, of those the newest.
+ * Breaks the tie between sources whose data may differ (by size, or after a fop with an unknown
+ * outcome): the largest wins, then the highest witness count, then the newest ctime.
  */
 export function settleSources(
   copies: Copies,
@@ -113,7 +114,7 @@ export function settleSources(
   return only(first(greatest(copies, seen, ctimeOf)))
 }
 
-/** Spreads the reading over the sources, by gfid. */
+/** Picks the heal source by gfid, to spread the reads. */
 function choose(copies: Copies, sources: ChildMask): number {
   const positions = indices(sources)
   const { gfid } = statOf(copies, positions[0] as number)

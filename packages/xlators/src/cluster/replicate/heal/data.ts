@@ -1,8 +1,7 @@
 /**
- * Data heal: brings a file's copies to the source's content. Of a file larger than a window only the
- * window at work is locked, so that the file can be read and written meanwhile: what clients write
- * goes to all bricks, the sink among them, and what they could not write there they have noted
- * themselves.
+ * Data heal: copies a file's data from the heal source to the sinks. For a file larger than one
+ * window only the current window is locked, so clients can read and write meanwhile. Their writes
+ * go to the sinks too, and they blame a sink that fails one.
  * Source: xlators/cluster/afr/src/afr-self-heal-data.c.
  */
 
@@ -30,18 +29,18 @@ export async function healData(job: HealJob, resolution?: Resolution): Promise<O
   }
 }
 
-/** Why locks could not be had. */
+/** The outcome of a heal that could not get its locks. */
 export function lockRefused(errno: Errno): Unhealed {
   if (errno === Errno.EAGAIN) return unhealed(errno, 'somebody else is healing it')
   const refused = unhealed(errno, `its locks cannot be had: ${errnoText(errno)}`)
-  // A brick of GlusterFS locks only what it has.
+  // A GlusterFS brick fails a lock with ESTALE if it does not have the inode.
   return errno === Errno.ESTALE ? { ...refused, missing: true } : refused
 }
 
 class DataHeal {
   readonly #job: HealJob
   readonly #locks: HeldLocks
-  /** Keeps other heals of the file away, from beginning to end. */
+  /** The lock in the self-heal domain, which excludes other heals of the file throughout. */
   readonly #guard: Lock
   readonly #whole: Lock
   #copy: DataCopy | undefined
@@ -74,12 +73,12 @@ class DataHeal {
     return 'kind' in times ? times : this.#finish(plan, copies, times)
   }
 
-  /** Copies everything; the source's attributes afterwards, with the whole file locked again. */
+  /** Copies the data. Returns the source's final attributes, with the whole file locked again. */
   async #transfer(plan: Plan, copies: Copies, source: Iatt): Promise<Iatt | Unhealed> {
     const { set } = this.#job
     const sizes = copies.map(copy => (isCopy(copy) ? copy.stat.size : 0))
     if (plan.source === set.arbiter) return source
-    // An arbiter has names and attributes only: its file stays empty, and gets the times.
+    // An arbiter stores no data: its file stays empty, and only gets the times.
     const sinks = plan.sinks & set.dataBricks
     const copy = new DataCopy(this.#job, {
       source: plan.source,
@@ -110,8 +109,9 @@ class DataHeal {
   }
 
   /**
-   * Somebody who has lost the source has written to the others meanwhile, and what we have copied since
-   * may have gone over it. The sinks stay accused: the next heal has a better source.
+   * True if the source was blamed during the heal. A client that could not reach it wrote to the
+   * sinks, and the copy may have overwritten that. The sinks stay blamed; the next heal has a
+   * better source.
    */
   #hasMissed(source: number, before: Copies, now: Copies): boolean {
     const blamed = (copy: Copies[number]): number =>
@@ -153,8 +153,8 @@ class DataHeal {
   }
 
   /**
-   * Makes the sinks durable and like the source in times, and takes the blame back. A good copy that
-   * cannot be made durable is blamed from now on.
+   * Fsyncs the sinks, sets their times to the source's, and clears the blame. A good replica whose
+   * fsync fails is blamed instead.
    */
   async #finish(plan: Plan, copies: Copies, times: Iatt): Promise<Outcome> {
     const { set, inode, loc } = this.#job

@@ -1,7 +1,6 @@
 /**
- * Which names of a directory are to be looked at by its heal: those that its bricks have noted
- * (granular), or all of which the bricks' listings differ.
- * Source: xlators/cluster/afr/src/afr-self-heal-entry.c.
+ * The names that an entry heal inspects: those in the granular entry indices, or all names on which
+ * the bricks' listings differ. Source: xlators/cluster/afr/src/afr-self-heal-entry.c.
  */
 
 import { Errno, errnoText, type Failure, type Gfid, NULL_GFID } from '@ashlar/core'
@@ -14,21 +13,21 @@ import { type Copies, isCopy } from './copies.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import type { EntrySource } from './name-plan.ts'
 
-/** Names kept in memory of one directory; larger ones are worked through as they are read. */
+/** Names of one directory that are held in memory; a larger directory is healed as it is read. */
 const NAMES_MAX = 65_536
 const LANDFILL = '.landfill'
 
 export interface EntryNames {
-  /** All names are looked at, not only the noted ones. */
+  /** A full entry heal: all names are inspected, not only the indexed ones. */
   readonly full: boolean
-  /** Calls `heal` with up to `size` names at a time until it says false. */
+  /** Calls `heal` with up to `size` names at a time until it returns false. */
   each(
     size: number,
     heal: (names: readonly string[]) => Promise<boolean>,
   ): Promise<Unhealed | undefined>
-  /** These are healed. */
+  /** Records that these names are healed. */
   done(names: readonly string[]): void
-  /** The heal of the directory is not complete: what is done is crossed off, the rest stays noted. */
+  /** After an incomplete heal: removes the healed names from the index, and leaves the rest. */
   forget(): Promise<void>
 }
 
@@ -37,19 +36,19 @@ export function entryNames(job: HealJob, copies: Copies, at: EntrySource): Entry
   return granular ? new NotedNames(job, at) : new AllNames(job, at)
 }
 
-/** Of a directory the data counters say that all of its names are to be looked at. */
+/** On a directory, the data counters request a full entry heal. */
 function wantsAll(copies: Copies): boolean {
   return copies.some(
     copy => isCopy(copy) && copy.log.pending.some(counters => counters[ChangeKind.DATA] !== 0),
   )
 }
 
-/** Sinks first, then the source: what is there too much, then what is missing. */
+/** The bricks to list: the sinks for surplus entries, then the source for missing ones. */
 function readers(at: EntrySource): number[] {
   return at.source < 0 ? indices(at.sinks) : [...indices(at.sinks), at.source]
 }
 
-/** Whether a name of the root is the bricks' own business. */
+/** True for the internal entries of the root. */
 function isOwn(job: HealJob, name: string): boolean {
   return job.inode.isRoot && (name.startsWith(ASIDE_PREFIX) || name === LANDFILL)
 }
@@ -61,7 +60,7 @@ function unread(job: HealJob, index: number, failure: Failure): Unhealed {
   )
 }
 
-/** Hands out names in groups, each once as long as memory allows. */
+/** Passes names on in batches, without duplicates up to `NAMES_MAX` names. */
 class Batches {
   readonly #size: number
   readonly #heal: (names: readonly string[]) => Promise<boolean>
@@ -133,8 +132,8 @@ class AllNames implements EntryNames {
   async forget(): Promise<void> {}
 
   /**
-   * Names of which not all bricks say the same; undefined when there are too many names to keep.
-   * Read without locks: what clients change meanwhile they change on all bricks, or note.
+   * The names on which the listings differ; undefined if there are too many to hold. No lock is
+   * needed: a concurrent change reaches all bricks, or is recorded in the changelog.
    */
   async #compare(): Promise<{ names: readonly string[] | undefined } | Unhealed> {
     const { set } = this.#job
@@ -206,7 +205,8 @@ class NotedNames implements EntryNames {
     heal: (names: readonly string[]) => Promise<boolean>,
   ): Promise<Unhealed | undefined> {
     const batches = new Batches(size, heal)
-    // A source that was a sink itself has blamed others since for what it has not noted.
+    // Read the sinks' indices too: a source that was once a sink has blamed others for names that
+    // it has not indexed.
     const { sinks, sources } = this.#at
     for (const index of [...indices(sinks), ...indices(without(sources, sinks))]) {
       const failed = await this.#view(index).eachName(this.#job.inode.gfid, names =>
@@ -216,7 +216,7 @@ class NotedNames implements EntryNames {
     }
     await batches.flush()
     if (batches.count > 0) return undefined
-    // Counters without a noted name: they were made by somebody who notes none.
+    // Pending counters without an indexed name come from a client without granular entry heal.
     this.#full = true
     return new AllNames(this.#job, this.#at).each(size, heal)
   }

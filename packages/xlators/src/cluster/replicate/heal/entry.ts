@@ -1,10 +1,9 @@
 /**
- * Entry heal: makes a directory have the same names on all bricks. Where bricks disagree and none is
- * known to be right, nothing is removed (conservative merge).
+ * Entry heal: gives a directory the same entries on all bricks. Without a heal source, nothing is
+ * removed (conservative merge).
  *
- * Names are healed in batches, each with the whole directory locked and all its names under way at
- * once: what is new is made before what is old is removed, so that a file or directory that was
- * renamed keeps its data.
+ * Names are healed in batches, concurrently, with the whole directory locked. Creations run before
+ * removals, so that a renamed file or directory keeps its data.
  * Source: xlators/cluster/afr/src/afr-self-heal-entry.c.
  */
 
@@ -33,7 +32,7 @@ import { NameWorker } from './recreate.ts'
 import { ctimeOf, greatest } from './split-brain.ts'
 import { undoStep } from './undo.ts'
 
-/** Names that are healed at a time; clients wait for the directory as long. */
+/** Names that are healed under one lock, for which clients have to wait. */
 export const BATCH_NAMES = 32
 const PURGE = 'glusterfs.xattrop-purge-index'
 
@@ -54,9 +53,9 @@ class EntryHeal {
   readonly #guard: Lock
   readonly #whole: Lock
   readonly #worker: NameWorker
-  /** The first thing that went wrong. */
+  /** The first failure. */
   #failed: Unhealed | undefined
-  /** Bricks that could not take something. */
+  /** Bricks on which an action failed. */
   #failing: ChildMask = NO_CHILDREN
   #names: EntryNames | undefined
 
@@ -94,7 +93,7 @@ class EntryHeal {
     return entrySource(directionOf(this.#set, copies, ChangeKind.ENTRY), present(copies))
   }
 
-  /** Heals some names under the directory's lock. False: there is no sense in going on. */
+  /** Heals some names under the directory's lock. Returns false to abort the heal. */
   async #batch(names: readonly string[]): Promise<boolean> {
     const taken = await this.#locks.take([{ lock: this.#whole }], [askCopy(this.#job)])
     if ('ok' in taken) {
@@ -172,8 +171,8 @@ class EntryHeal {
   }
 
   /**
-   * What is done of a heal that is not complete need not be done again, unless somebody has noted
-   * something since it began: it may be a name that was healed before.
+   * After an incomplete heal, removes the healed names from the granular index. Not if the
+   * changelog has changed meanwhile: a healed name may be pending again.
    */
   async #crossOff(before: Copies): Promise<void> {
     const taken = await this.#locks.take([{ lock: this.#whole }], [askCopy(this.#job)])
@@ -186,14 +185,17 @@ class EntryHeal {
     }
   }
 
-  /** A name that failed by itself keeps all from being healed; a brick that failed only itself. */
+  /**
+   * The sinks whose blame may be cleared. A name that could not be planned holds back all sinks; a
+   * failed action holds back only its brick.
+   */
   #healedSinks(at: EntrySource): ChildMask {
     if (this.#failed === undefined) return at.sinks
     if (this.#failing === NO_CHILDREN || at.source < 0) return NO_CHILDREN
     return without(at.sinks, this.#failing)
   }
 
-  /** The directory's times change with each name: they are made those of the source again. */
+  /** Healing entries changes the directory's times: these steps reset them to the source's. */
   #times(copies: Copies, at: EntrySource, index: number): Step[] {
     if (!copies.every(isCopy)) return []
     const from = at.source >= 0 ? at.source : first(greatest(copies, present(copies), ctimeOf))
@@ -204,7 +206,7 @@ class EntryHeal {
   }
 }
 
-/** The brick holds the same against others as before, of the directory's names. */
+/** True if a brick's entry counters are unchanged. */
 function sameNotes(now: Copies[number], before: Copies[number]): boolean {
   if (!isCopy(now) || !isCopy(before)) return false
   const notes = ({ log }: Copy): number[] => [

@@ -1,10 +1,10 @@
 /**
- * HeldLocks: the locks of one heal on all bricks of the set. A heal works only when it has them on
- * every brick; what was had is given back on every way out.
+ * HealLocks: the locks of one heal. A heal needs them on every brick, and releases them on every
+ * exit path.
  *
- * Locks are asked for on all bricks at once, without waiting. When one is refused all are given back
- * and had again one brick after the other, waiting, in the order that everybody keeps. A tie-breaker
- * waits only when it had most bricks: of two heals that meet, one goes on.
+ * Locks are first requested on all bricks in parallel, without blocking. On contention all are
+ * released and taken again, blocking, in the brick order that all clients use. A tie-breaker lock
+ * blocks only if it got a majority, so that one of two competing heals proceeds.
  * Source: xlators/cluster/afr/src/afr-self-heal-common.c.
  */
 
@@ -33,11 +33,11 @@ export interface Lock {
 
 export interface Wanted {
   readonly lock: Lock
-  /** See above. */
+  /** On contention, block only after winning a majority of the bricks. */
   readonly tieBreaker?: boolean
   /**
-   * Never waited for: for a lock that is taken while others are held already. Who has it may be
-   * waiting for those, as no order can be kept.
+   * Never block. For a lock that is taken out of order while others are held, where waiting could
+   * deadlock.
    */
   readonly nested?: boolean
 }
@@ -89,8 +89,8 @@ export class HeldLocks {
   }
 
   /**
-   * Takes the locks on every brick, and runs the steps of `then` there once it has them. A failure
-   * when a lock is not to be had on all: then none of these is held.
+   * Takes the locks on every brick, and then runs the steps of `then` there. On failure, none of
+   * these locks is held.
    */
   async take(
     wanted: readonly Wanted[],
@@ -112,8 +112,8 @@ export class HeldLocks {
   }
 
   /**
-   * Runs steps on each brick and then gives these locks back there, whatever the steps said. Replies
-   * of the steps that ran, by brick.
+   * Runs steps on each brick, then releases the locks there even if a step failed. Returns the
+   * replies of the steps that ran, by brick.
    */
   async finish(
     locks: readonly Lock[],
@@ -134,7 +134,7 @@ export class HeldLocks {
     })
   }
 
-  /** Gives locks back; all that are held when none are named. */
+  /** Releases the given locks, or all that are held. */
   async give(locks?: readonly Lock[]): Promise<void> {
     await this.#onEvery((child, index) => this.#giveOn(child, index, locks))
   }
@@ -144,11 +144,11 @@ export class HeldLocks {
     const given = [...held].filter(lock => locks === undefined || locks.includes(lock)).reverse()
     for (const lock of given) held.delete(lock)
     if (given.length === 0) return
-    // Each by itself matters: one that fails (the brick has lost it) must not keep the next.
+    // One compound each: a failed unlock (the brick has dropped the lock) must not skip the next.
     await Promise.all(given.map(lock => child.compound(this.#job.ctx, { steps: [lock.give()] })))
   }
 
-  /** One kind of lock after the other, and one brick after the other. */
+  /** Takes the locks sequentially, blocking, one brick after the other. */
   async #takePatiently(
     wanted: readonly Wanted[],
     then: readonly Step[],
@@ -182,7 +182,7 @@ export class HeldLocks {
     return undefined
   }
 
-  /** Runs steps of which the first ones take these locks, and notes which were had. */
+  /** Runs steps that begin by taking `locks`, and records which were granted. */
   async #run(
     child: Subvolume,
     steps: readonly Step[],
@@ -190,7 +190,7 @@ export class HeldLocks {
   ): Promise<readonly Reply<PlainFop>[]> {
     if (steps.length === 0) return []
     const reply = await child.compound(this.#job.ctx, { steps })
-    // Not known which steps ran: the connection has broken, and with it the locks are gone.
+    // The connection broke. It is unknown which steps ran, but the brick has dropped the locks.
     if (!reply.ok) return [reply]
     for (const [k, lock] of locks.entries()) {
       if (reply.replies[k]?.ok === true) this.#held[child.index]?.add(lock)

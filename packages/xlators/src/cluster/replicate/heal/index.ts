@@ -1,6 +1,6 @@
 /**
- * The healer of a replica set: what lookups, clients, the self-heal daemon and the management ask of
- * it.
+ * The healer of a replica set: the entry point for lookups, client-side heals, the self-heal daemon
+ * and the heal commands.
  */
 
 import { type Failure, type Gfid, parseBoolean } from '@ashlar/core'
@@ -26,24 +26,24 @@ import { Pool } from './pool.ts'
 import { resolveSplitBrain } from './resolve.ts'
 import { sweepIndex } from './sweep.ts'
 
-/** Files healed at a time when the volume does not say. */
+/** Files that are healed in parallel unless shd-max-threads is set. */
 const AT_ONCE_DEFAULT = 16
 const NEW_AT_ONCE_DEFAULT = 64
 
 export type HealResult = 'healed' | 'clean' | 'failed'
 
-/** What the translator has of its healer. */
+/** The healer as the translator sees it. */
 export interface SetHealer extends Healer {
   start(): void
   stop(): void
   brickUp(index: number): void
   brickDown(index: number): void
   /**
-   * Heals an inode in the background, as far as the options allow it to a client. 'failed' at once
-   * when too many are waiting already.
+   * Heals an inode in the background, as far as the client-side heal options allow. Returns
+   * 'failed' immediately if the queue is full.
    */
   healInode(gfid: Gfid): Promise<HealResult>
-  /** Makes the bricks agree on a name; a failure when they do not. */
+  /** Name heal; returns a failure if the bricks still disagree. */
   healName(parent: Gfid, name: string): Promise<Failure | undefined>
   reconfigure(): void
   dump(): Readonly<Record<string, unknown>>
@@ -109,7 +109,7 @@ class SelfHeal implements SetHealer {
   }
 
   brickDown(_index: number): void {
-    // Heals that were under way end with ENOTCONN; the next sweep comes when the brick does.
+    // Running heals fail with ENOTCONN; the next sweep starts when the brick is back.
   }
 
   reconfigure(): void {

@@ -1,7 +1,7 @@
 /**
- * What is to be healed: each brick's index, with what the copies say of each entry now. Without
- * locks, and changing nothing.
- * Source: xlators/cluster/afr/src/afr-common.c (`afr_get_heal_info`), heal/src/glfs-heal.c.
+ * `heal info`: each brick's index entries, with the current state of their replicas. It takes no
+ * locks and changes nothing. Source: xlators/cluster/afr/src/afr-common.c (`afr_get_heal_info`),
+ * heal/src/glfs-heal.c.
  */
 
 import { eachAtOnce, failure, type Failure, Errno, type Gfid } from '@ashlar/core'
@@ -31,7 +31,7 @@ import { HealJob } from './job.ts'
 import { askLocks, isBeingHealed, isUnderWay } from './lock-counts.ts'
 import { pathOf } from './paths.ts'
 
-/** Files that are looked at together, and how many such groups at a time. */
+/** Files that are looked up together, and the number of such groups in flight. */
 const GROUP_FILES = 16
 const GROUPS_AT_ONCE = 2
 
@@ -42,7 +42,7 @@ export function healInfo(
   memory: HealMemory,
   { paths = true }: HealInfoWanted,
 ): Promise<BrickHealInfo[]> {
-  // Bricks note the same files: their copies are looked at once.
+  // The same file is usually in several bricks' indices: inspect it only once.
   const told = new Map<Gfid, Promise<HealEntry | undefined>>()
   const tell: Tell = gfids => {
     const fresh = gfids.filter(gfid => !told.has(gfid))
@@ -94,7 +94,7 @@ function groupsOf<T>(items: readonly T[], size: number): T[][] {
   return groups
 }
 
-/** undefined: nothing of it is to be healed. */
+/** An entry is undefined if the file needs no heal. */
 async function entriesFor(
   set: ReplicaSet,
   memory: HealMemory,
@@ -143,7 +143,7 @@ function stateOf(job: HealJob, copies: Copies, needs: Needs): HealState {
   return isBeingHealed(job, copies) ? 'healing' : 'pending'
 }
 
-/** Who has missed what, in a sentence, and what the last heal met. */
+/** One sentence on which bricks missed changes, and why the last heal failed. */
 function reasonOf(
   set: ReplicaSet,
   copies: Copies,
@@ -167,7 +167,7 @@ function accusation(set: ReplicaSet, copies: Copies, state: HealState): string {
   }
   if (blamed.accused !== NO_CHILDREN) {
     const missed = `${brickNames(set, blamed.accused)} missed changes`
-    // Who accuses others may lack something itself.
+    // A brick that blames others may be blamed itself.
     const complete = without(blamed.accusers, blamed.accused)
     if (complete !== NO_CHILDREN)
       return `${missed} that ${brickNames(set, complete)} ${size(complete) === 1 ? 'has' : 'have'}`
@@ -194,8 +194,8 @@ function blamedBy(logs: readonly (BrickChangelog | undefined)[]): {
 }
 
 /**
- * Seconds since the last change of a copy that accuses another. Index entries are links to one file
- * and have no times of their own.
+ * Seconds since the last change of a replica that blames another. Index entries are hard links to
+ * one file, and have no times of their own.
  */
 function ageOf(set: ReplicaSet, copies: Copies): number | undefined {
   const changed = copies.flatMap(copy =>

@@ -1,6 +1,6 @@
 /**
- * One inode's heal: a look at all copies without locks tells what is to be done, then data,
- * attributes and entries are healed in that order.
+ * The heal of one inode: a lookup of all replicas without locks shows which heals are needed, then
+ * data, metadata and entries are healed in that order.
  * Source: xlators/cluster/afr/src/afr-self-heal-common.c (`afr_selfheal_do`).
  */
 
@@ -25,17 +25,17 @@ import { askLocks, isUnderWay } from './lock-counts.ts'
 import { askAttributes, attributesDiffer, healMetadata } from './metadata.ts'
 import { healNewFile, maybeNewFile } from './new-file.ts'
 
-/** What of an inode is to be healed. */
+/** The kinds of heal that an inode needs. */
 export interface Needs {
   readonly data: boolean
   readonly metadata: boolean
   readonly entry: boolean
 }
 
-/** `gone`: no brick has it any more. `busy`: an operation is under way, and nothing else is noted. */
+/** `gone`: no brick has the inode. `busy`: a transaction is in flight, and nothing is pending. */
 export type InodeOutcome = Outcome | { readonly kind: 'gone' } | { readonly kind: 'busy' }
 
-/** What the copies call for. */
+/** Derives the needed heals from the replicas. */
 export function needsOf(set: ReplicaSet, copies: Copies): Needs {
   const logs = logsOf(copies)
   const marked = (kind: ChangeKind): boolean =>
@@ -61,7 +61,7 @@ function sizesDiffer(set: ReplicaSet, copies: Copies): boolean {
   return new Set(sizes).size > 1
 }
 
-/** Which heals the caller wants; those of the daemon are all on. */
+/** The self-heal daemon runs all kinds of heal. */
 export const ALL_HEALS: Needs = { data: true, metadata: true, entry: true }
 
 export async function healInode(
@@ -74,7 +74,7 @@ export async function healInode(
   }: {
     readonly wanted?: Needs
     readonly looked?: Copies | undefined
-    /** Extended attributes are compared, too, though nobody is blamed for them. */
+    /** Also compare xattrs, even if no brick is blamed for metadata. */
     readonly thorough?: boolean
   } = {},
 ): Promise<InodeOutcome> {
@@ -94,7 +94,7 @@ export async function healInode(
   }
 }
 
-/** `looked`: what an earlier look has told, which need not be so any more. */
+/** `looked`: the result of an earlier lookup, which may be stale. */
 async function healJob(
   job: HealJob,
   wanted: Needs,
@@ -103,7 +103,7 @@ async function healJob(
   const { set } = job
   const copies = looked ?? (await lookAtCopies(job, askLocks(job)))
   if (size(present(copies)) === 0) {
-    // That nobody has it, or somebody works on it, is believed to a fresh look only.
+    // Only a fresh lookup may conclude 'gone' or 'busy'.
     if (looked !== undefined) return healJob(job, wanted, undefined)
     if (copies.every(isAbsent)) return { kind: 'gone' }
     const failure = copies.find(copy => copy !== undefined && !isCopy(copy) && !isAbsent(copy))
@@ -129,7 +129,7 @@ async function healJob(
   return runAll(heals)
 }
 
-/** Each heal has its chance, whatever became of the one before; what failed first is told. */
+/** Runs every heal, even after a failure; returns the first failure. */
 async function runAll(heals: readonly (() => Promise<Outcome>)[]): Promise<Outcome> {
   let failed: Outcome | undefined
   let healed = false
@@ -141,7 +141,7 @@ async function runAll(heals: readonly (() => Promise<Outcome>)[]): Promise<Outco
   return failed ?? (healed ? HEALED : CLEAN)
 }
 
-/** All bricks are there to be asked, and none has it. */
+/** True if all bricks are up and none has the inode. */
 export async function isGoneEverywhere(set: ReplicaSet, gfid: Gfid): Promise<boolean> {
   const job = new HealJob(set, gfid)
   try {

@@ -1,6 +1,6 @@
 /**
- * HealJob: the identity under which one heal works (caller, lock owner, lock domains), the inode it
- * works on, and the words in which a heal says how it ended.
+ * HealJob: the inode of one heal and its identity (caller, lock owner, lock domains), and the
+ * outcomes of a heal.
  */
 
 import { type Ctx, Errno, type Fd, type Gfid, type Inode, inodeLoc, type Loc } from '@ashlar/core'
@@ -9,17 +9,17 @@ import type { ReplicaSet } from '../replica-set.ts'
 
 /** How a heal ended. */
 export type Outcome =
-  /** Nothing was to be done. */
+  /** No heal was needed. */
   { readonly kind: 'clean' } | { readonly kind: 'healed' } | Unhealed
 
-/** What is to be healed stays as it is, for a reason that people can read. */
+/** The heal failed, with a reason for `heal info`. */
 export interface Unhealed {
   readonly kind: 'failed'
   readonly errno: Errno
   readonly reason: string
-  /** No copy is known to be right, and none was chosen. */
+  /** There is no heal source, and no policy or user has chosen one. */
   readonly splitBrain: boolean
-  /** A brick does not have it at all. */
+  /** A brick does not have the inode at all. */
   readonly missing?: boolean
 }
 
@@ -33,13 +33,13 @@ export function unhealed(errno: Errno, reason: string, splitBrain = false): Unhe
 export class HealJob {
   readonly set: ReplicaSet
   readonly ctx: Ctx
-  /** Domain of the locks that transactions take, too. */
+  /** The lock domain that transactions use too. */
   readonly domain: string
-  /** Domain in which heals meet each other only. */
+  /** The lock domain that only heals use, to exclude each other. */
   readonly healDomain: string
   readonly inode: Inode
 
-  /** The inode is held by the job until `end`. */
+  /** The job holds a reference to the inode until `end`. */
   constructor(set: ReplicaSet, gfid: Gfid, type = 0) {
     const { inodes } = set.self
     this.set = set
@@ -57,7 +57,7 @@ export class HealJob {
     return inodeLoc(this.inode)
   }
 
-  /** An fd by gfid: nothing is to be opened or closed on the bricks. */
+  /** An anonymous fd, which needs no open or release on the bricks. */
   fd(flags: number): Fd {
     return this.set.self.anonymousFd(this.inode, flags)
   }

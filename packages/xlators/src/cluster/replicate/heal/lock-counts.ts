@@ -1,6 +1,6 @@
 /**
- * Who holds locks on an inode: tells an operation that is under way from one that was cut off, and a
- * heal that is under way from one that is to come.
+ * Lock counts of an inode. They distinguish a transaction in flight from an interrupted one, and a
+ * running heal from a pending one.
  * Source: xlators/features/locks/src/posix.c (multi-domain counts), afr-common.c.
  */
 
@@ -12,7 +12,7 @@ import type { HealJob } from './job.ts'
 const MULTI = 'glusterfs.multi-dom-lk-cnt-req'
 const PREFIX = 'glusterfs.inodelk-dom-prefix:'
 
-/** xdata that asks for the locks of transactions and of heals. */
+/** xdata that requests the lock counts of the transaction and self-heal domains. */
 export function askLocks(job: HealJob): Dict {
   return new Dict()
     .setInt(MULTI, 1)
@@ -24,14 +24,14 @@ function held(copies: Copies, domain: string): boolean {
   return copies.some(copy => isCopy(copy) && (copy.xdata?.getNumber(`${PREFIX}${domain}`) ?? 0) > 0)
 }
 
-/** Some heal holds the file. */
+/** True if a heal holds the file's lock. */
 export function isBeingHealed(job: HealJob, copies: Copies): boolean {
   return held(copies, job.healDomain)
 }
 
 /**
- * Nothing is known to be amiss, but that an operation has begun, and somebody holds the lock of one:
- * it will end by itself.
+ * True if the inode is merely dirty from a transaction that still holds its lock, and whose post-op
+ * will clear that.
  */
 export function isUnderWay(job: HealJob, copies: Copies): boolean {
   const found = copies.filter(isCopy)

@@ -1,6 +1,6 @@
 /**
- * What each brick has under one name of a directory, for heals, and what is to be done about it; and what a
- * brick has of a name that it was just making when it died: an object without a gfid.
+ * Looks up one name on every brick and plans its heal. Also repairs an entry without a gfid, which
+ * a brick leaves if it crashes during a create.
  */
 
 import {
@@ -26,14 +26,14 @@ import { type EntrySource, type NameAction, planName } from './name-plan.ts'
 
 const GFIDLESS = 'gfidless-lookup'
 
-/** What each brick has under a name of the job's directory. */
+/** Looks up a name of the job's directory on every brick. */
 export async function lookAtName(job: HealJob, name: string): Promise<Copies> {
   const { set, ctx, inode } = job
   const replies = await set.onAll(set.all, child => look({ set, ctx, child }, inode, name))
   return replies.map(reply => readCopy(set, reply))
 }
 
-/** A brick, and who asks it. */
+/** A brick, and the caller of the requests to it. */
 interface Asking {
   readonly set: ReplicaSet
   readonly ctx: Ctx
@@ -48,13 +48,14 @@ function look({ set, ctx, child }: Asking, directory: Inode, name: string): Prom
 type Found = Reply<'lookup'>
 
 /**
- * What a brick has under a name after it has said ENOENT. GlusterFS's bricks go by paths, and find nothing
- * in a directory while it is moved, or one above it. EAGAIN: that is so now.
+ * Confirms an ENOENT. GlusterFS bricks resolve paths, and find nothing in a directory while it or
+ * an ancestor is being renamed. Returns EAGAIN if that is still the case.
  */
 export async function lookAgain(asking: Asking, directory: Inode, name: string): Promise<Found> {
   const { set, ctx, child } = asking
   if (set.supports(child.index, 'stableHandles')) return failure(Errno.ENOENT)
-  // Found between the two looks, it was there at the first, or is where it now belongs at the second.
+  // If the directory resolves between the two lookups, it was in place for the first, or is in its
+  // new place for the second.
   const found = await child.stat(ctx, { loc: inodeLoc(directory) })
   return found.ok ? look(asking, directory, name) : failure(Errno.EAGAIN)
 }
@@ -64,7 +65,7 @@ export interface PlannedName {
   readonly planned: readonly NameAction[] | Unhealed
 }
 
-/** Looks at a name of the job's directory, and decides what becomes of it. */
+/** Looks up a name of the job's directory, and plans its heal. */
 export async function planFor(
   job: HealJob,
   name: string,
@@ -80,7 +81,7 @@ export async function planFor(
   }
   const first = await plan(await completed(job, name, await lookAtName(job, name)))
   const { copies, planned } = first
-  // Who makes a name finds it if it is there.
+  // Only removals need ENOENT confirmed: a create would notice an existing entry.
   const believes = 'kind' in planned || planned.some(action => action.kind !== 'remove')
   if (believes || !copies.some(isAbsent)) return first
   const again = await Promise.all(
@@ -93,8 +94,8 @@ export async function planFor(
 }
 
 /**
- * An object that a crash has left without a gfid gets the one that the other bricks have. A brick that has
- * that one under another name was making a second object of it: it goes, and the name is free.
+ * Gives an entry that a crash left without a gfid the gfid of the other bricks. If the brick
+ * already has that gfid under another name, the entry is a duplicate and is removed instead.
  */
 async function completed(job: HealJob, name: string, copies: Copies): Promise<Copies> {
   const nameless = copies.map(copy => isCopy(copy) && copy.stat.gfid === NULL_GFID)
@@ -117,7 +118,7 @@ async function completed(job: HealJob, name: string, copies: Copies): Promise<Co
   return lookAtName(job, name)
 }
 
-/** Takes away what nobody has put anything into. */
+/** Removes a file or directory only if it is empty. */
 async function removeEmpty(
   child: Subvolume,
   ctx: Ctx,

@@ -1,7 +1,7 @@
 /**
- * Looks: the first look at each of a list of inodes, at several in one message and a little ahead of
- * their heals. What it tells may be old when it is used: it says whether a heal is called for, and
- * heals look again under their locks.
+ * LookupPrefetcher: looks up a list of inodes in batches, shortly ahead of their heals. A result
+ * may be stale when it is used. It only decides whether a heal is needed; the heal repeats the
+ * lookup under its locks.
  */
 
 import type { Gfid } from '@ashlar/core'
@@ -10,15 +10,15 @@ import { type Copies, lookAtAllCopies } from './copies.ts'
 import { HealJob } from './job.ts'
 import { askLocks } from './lock-counts.ts'
 
-/** Inodes that are looked at together. */
+/** Inodes in one batch. */
 export const LOOKED_AT_ONCE = 16
-/** Heals of large files take long: what was seen before is then looked at again. */
+/** Age at which a result is discarded, since heals of large files take long. */
 const AGE_MS_MAX = 500
 
 interface Look {
   readonly all: readonly Copies[]
   readonly takenAt: number
-  /** Of the set: a brick that came or went was not asked, or was. */
+  /** The set's generation: the result is stale once a brick has gone up or down. */
   readonly generation: number
 }
 
@@ -32,7 +32,7 @@ export class Looks {
     this.#gfids = gfids
   }
 
-  /** The copies of inode `n` of the list. Once they are not fresh any more they are to be looked at again. */
+  /** The replicas of inode `n` of the list. The caller must repeat the lookup unless `isFresh`. */
   async at(n: number): Promise<{ readonly copies: Copies; isFresh(): boolean }> {
     const group = Math.floor(n / LOOKED_AT_ONCE)
     const look = this.#look(group)
@@ -66,7 +66,7 @@ export class Looks {
   }
 }
 
-/** The copies of each inode, and who has locks on it, without locks. */
+/** Looks up the replicas and lock counts of each inode, without taking locks. */
 async function lookAtMany(set: ReplicaSet, gfids: readonly Gfid[]): Promise<Copies[]> {
   const jobs = gfids.map(gfid => new HealJob(set, gfid))
   try {

@@ -1,6 +1,6 @@
 /**
- * Marking a brick as empty: the others note on the root that it has missed everything there. Each
- * directory that is made on it is marked in turn by the heal of the one above.
+ * Marks a brick as empty: the other bricks blame it for everything in the root. The entry heal of
+ * each directory then blames it for the inodes that it creates there.
  * Source: xlators/cluster/afr/src/afr-inode-write.c (`afr_handle_empty_brick`).
  */
 
@@ -11,7 +11,7 @@ import type { ReplicaSet } from '../replica-set.ts'
 import { HealJob } from './job.ts'
 import { blameStep } from './undo.ts'
 
-/** All names of the root, its attributes, and its entries. */
+/** A full entry heal of the root (the data counter), its metadata, and its entries. */
 const EVERYTHING: Counters = [1, 1, 1]
 
 export async function markEmpty(set: ReplicaSet, brick: string): Promise<Failure | undefined> {

@@ -1,7 +1,7 @@
 /**
- * What a merge of a directory's copies must know of a name beyond what bricks have under it. Where no copy is known
- * to be right every name is kept that some brick has, but for what a removal or a rename has left that was cut off:
- * a file that only the arbiter has left, of which nobody has the data, and the other name of a directory.
+ * The exceptions to a conservative merge. A merge keeps every entry that any brick has, except the
+ * leftovers of an interrupted unlink or rename: a file that only the arbiter still has, whose data
+ * no longer exists, and the second name of a directory.
  */
 
 import { Errno, type Gfid, inodeLoc } from '@ashlar/core'
@@ -10,7 +10,7 @@ import { type Copies, isAbsent, isCopy, readCopy, statOf } from './copies.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import type { NameAction } from './name-plan.ts'
 
-/** What becomes of a name for which `planned` is to be done, by a merge. */
+/** Applies those exceptions to the actions that a merge has `planned` for a name. */
 export async function mergedName(
   job: HealJob,
   copies: Copies,
@@ -35,14 +35,14 @@ export async function mergedName(
   return unhealed(Errno.EAGAIN, 'more bricks have this directory under another name')
 }
 
-/** Of two places of a directory one is kept, the same whichever is looked at. */
+/** Chooses one of a directory's two names, with the same result from either side. */
 function prevails(here: ChildMask, elsewhere: ChildMask): boolean {
   return size(here) === size(elsewhere)
     ? first(here) < first(elsewhere)
     : size(here) > size(elsewhere)
 }
 
-/** Who of `asked` has the object under whatever name. */
+/** The bricks of `asked` that have the gfid, under any name. */
 async function holdersOf(
   { set, ctx }: HealJob,
   gfid: Gfid,

@@ -1,6 +1,6 @@
 /**
- * Metadata heal: owner, mode, extended attributes with ACLs, and times. All that the bricks have of
- * these comes with the answer that tells the changelog, so that a heal takes three round trips.
+ * Metadata heal: owner, mode, xattrs including ACLs, and times. The lookup that reads the changelog
+ * returns all of these, so a heal takes three round trips.
  * Source: xlators/cluster/afr/src/afr-self-heal-metadata.c.
  */
 
@@ -46,11 +46,11 @@ export function askAttributes(more = new Dict()): Dict {
   return more.setInt(LIST_XATTRS, 1)
 }
 
-/** What a heal of attributes is told beforehand. */
+/** Options of a metadata heal. */
 export interface MetadataWishes {
-  /** Who wins a split-brain. */
+  /** How to resolve a split-brain. */
   readonly resolution?: Resolution | undefined
-  /** The copies as they were before other heals of the inode. */
+  /** The replicas as they were before the inode's other heals. */
   readonly before?: Copies | undefined
 }
 
@@ -86,11 +86,13 @@ async function heal(job: HealJob, locks: HeldLocks, wishes: MetadataWishes): Pro
 }
 
 interface MetadataPlan extends Plan {
-  /** Nobody has blamed the sinks yet: that is noted first, so that a heal cut off is found again. */
+  /**
+   * The sinks are not blamed yet. They are blamed first, so that an interrupted heal is retried.
+   */
   readonly blame: boolean
 }
 
-/** Which copy's attributes go where. */
+/** Chooses the heal source and the sinks of a metadata heal. */
 export function planMetadata(
   job: HealJob,
   copies: Copies,
@@ -133,7 +135,7 @@ function splitWinner(
   const kind = ChangeKind.METADATA
   const winner = chooseWinner(set, { kind, copies, candidates: members, before, resolution })
   if (typeof winner === 'number' || resolution !== undefined) return winner
-  // Nothing but times would be lost: the latest stay.
+  // Only the times differ: the latest win.
   if (alike) return first(greatest(copies, members, one?.isDirectory === true ? mtimeOf : ctimeOf))
   return set.options['metadata-splitbrain-forced-heal'] ? first(members) : winner
 }
@@ -146,14 +148,14 @@ async function blame(job: HealJob, plan: Plan): Promise<void> {
   )
 }
 
-/** Makes the sinks like the source. Who could not, and why. */
+/** Copies the source's metadata to the sinks. Returns the errno of each sink that failed. */
 async function apply(job: HealJob, plan: Plan, copies: Copies): Promise<Map<number, Errno>> {
   const failures = new Map<number, Errno>()
   const source = copies[plan.source] as Copy
   const outdated = !has(directionOf(job.set, copies, ChangeKind.DATA).sources, plan.source)
   await job.set.onAll(plan.sinks, async (child, index) => {
     const sink = copies[index] as Copy
-    // The source has missed a write that the sink has: its time is the sink's.
+    // The source has missed a write that the sink has, so the sink keeps its times.
     const written = outdated && mtimeOf(sink.stat) > mtimeOf(source.stat)
     const steps = attributeSteps(job, source, sink, written ? sink.stat : source.stat)
     const reply = await child.compound(job.ctx, { steps })
@@ -163,7 +165,10 @@ async function apply(job: HealJob, plan: Plan, copies: Copies): Promise<Map<numb
   return failures
 }
 
-/** Owner first, as a change of owner drops other attributes; times last, as all others touch them. */
+/**
+ * Sets the owner first, because chown drops other attributes, and the times last, because all other
+ * changes touch them.
+ */
 export function attributeSteps(
   job: HealJob,
   source: Copy,
@@ -178,7 +183,7 @@ export function attributeSteps(
   if (change.remove.length > 0) {
     const names = new Dict()
     for (const name of change.remove) names.setBytes(name, Buffer.alloc(0))
-    // An empty name: those that xdata names.
+    // An empty name removes all xattrs that xdata lists.
     steps.push({ fop: 'removexattr', args: { loc, name: '', xdata: names } })
   }
   if (change.set.size > 0) {
@@ -186,7 +191,8 @@ export function attributeSteps(
     for (const [name, value] of change.set) dict.setBytes(name, value)
     steps.push({ fop: 'setxattr', args: { loc, dict, flags: 0 } })
   }
-  // Nobody is kept from writing meanwhile: times that are right already stay, or his would be lost here.
+  // Writes are not locked out, so times that already match are left alone: setting them could undo
+  // a concurrent write's mtime.
   const valid = sameTimes(times, sink.stat) ? SetAttr.CTIME : TIMES
   steps.push({ fop: 'setattr', args: { loc, stat: times, valid } })
   return steps
@@ -204,7 +210,10 @@ function notTaken(job: HealJob, failures: ReadonlyMap<number, Errno>): Unhealed 
   return unhealed(errno, `${job.brick(sink)} cannot take the attributes: ${text}`)
 }
 
-/** Attributes of the members differ although nobody blames anybody; extended ones, where they were asked for. */
+/**
+ * True if the members' attributes differ, regardless of blame. Compares xattrs if they were
+ * requested.
+ */
 export function attributesDiffer(copies: Copies, members: ChildMask): boolean {
   const [one, ...rest] = indices(members).map(index => copies[index] as Copy)
   return rest.some(

@@ -1,8 +1,8 @@
 /**
- * Missing copies: something pending that a brick does not have at all, though its directory has no note
- * of that, so that no heal of the directory would make it. (A GlusterFS client leaves that: it removes a
- * directory with an outdated brick.) The names that lead to it are healed, from the root down, as a
- * lookup of its path would do.
+ * Heals an indexed inode that a brick lacks although its parent has nothing pending, so that no
+ * entry heal would create it. (A GlusterFS client causes this when it removes a directory with a
+ * stale brick.) Each name of its path is healed from the root down, as a lookup of the path would
+ * do.
  */
 
 import { Errno, errnoText, type Gfid, ROOT_GFID, S_IFDIR } from '@ashlar/core'
@@ -15,13 +15,13 @@ import { lookAtName } from './look-at-name.ts'
 import { healNameOutcome } from './name.ts'
 import { pathOf } from './paths.ts'
 
-/** `clean`: all bricks have all names on the way to it. */
+/** Returns `clean` if all bricks already have every name of the path. */
 export async function healMissingCopy(set: ReplicaSet, gfid: Gfid): Promise<Outcome> {
   const job = new HealJob(set, gfid)
   try {
     for (const index of indices(present(await lookAtCopies(job)))) {
       const names = (await pathOf(job, only(index)))?.split('/').slice(1) ?? []
-      // What a heal has put aside may be missing elsewhere because nobody has it any more.
+      // An inode in the anonymous directory may be missing elsewhere because it was deleted.
       const isNamed = names.length > 0 && names[0]?.startsWith(ASIDE_PREFIX) !== true
       if (isNamed) return await healNames(set, names)
     }
@@ -54,7 +54,7 @@ async function healNames(set: ReplicaSet, names: readonly string[]): Promise<Out
   return healed ? HEALED : CLEAN
 }
 
-/** Not all that have the name have the same under it. */
+/** True for a gfid mismatch among the bricks that have the name. */
 function differ(copies: Copies): boolean {
   return new Set(copies.filter(isCopy).map(copy => copy.stat.gfid)).size > 1
 }

@@ -1,6 +1,6 @@
 /**
- * A directory that was renamed while a brick was away: the brick has it under its old name. It is
- * moved as it is, rather than made anew and filled again.
+ * Heals a directory that was renamed while a brick was down, by renaming it on that brick instead
+ * of recreating and refilling it.
  */
 
 import { entryLoc, type Failure, type Inode, S_IFDIR, type Subvolume } from '@ashlar/core'
@@ -8,7 +8,7 @@ import { namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
 import { HeldLocks, nameLock } from './held-locks.ts'
 import { HealJob } from './job.ts'
 
-/** Gives the directory of `inode` the name `name` in the job's directory, on one brick. */
+/** Renames the directory `inode` to `name` in the job's directory, on one brick. */
 export async function moveHere(
   job: HealJob,
   child: Subvolume,
@@ -21,7 +21,7 @@ export async function moveHere(
   const other = new HealJob(job.set, old.parent, S_IFDIR)
   const locks = new HeldLocks(other)
   try {
-    // Whoever works on the old directory must not meet the name half way.
+    // Lock the old name, so that no operation in the old parent races with the rename.
     const lock = nameLock(other.inode, job.domain, old.name)
     const taken = await locks.take([{ lock, nested: true }])
     return 'ok' in taken ? taken : await rename(job, child, other.inode, old.name, name)

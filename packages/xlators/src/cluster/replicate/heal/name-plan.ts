@@ -1,5 +1,5 @@
 /**
- * What becomes of one name of a directory: where it is made, replaced or removed. Pure.
+ * Plans the heal of one name: on which bricks it is created, replaced or removed. Pure.
  * Source: xlators/cluster/afr/src/afr-self-heal-entry.c.
  */
 
@@ -26,23 +26,24 @@ import { chooseWinner, ctimeOf } from './split-brain.ts'
 export type NameAction =
   /** The brick does not have the name. */
   | { readonly kind: 'create'; readonly on: number; readonly from: number }
-  /** The brick has something else under it. */
+  /** The brick has another inode under the name. */
   | { readonly kind: 'replace'; readonly on: number; readonly from: number }
   | { readonly kind: 'remove'; readonly on: number }
 
-/** Where entries of a directory are right; −1: nowhere, what a brick has is kept. */
+/** The heal source of a directory's entries; −1 means a conservative merge. */
 export interface EntrySource {
   readonly source: number
-  /** Without a source: those whose entries count; nobody: all bricks'. */
+  /** In a merge, the bricks whose entries are kept; if empty, all bricks. */
   readonly sources: ChildMask
   readonly sinks: ChildMask
-  /** Every brick is accused: each may have done alone what was answered with success. */
+  /** Every brick is blamed: each may have acknowledged changes that no other has. */
   readonly disputed?: boolean
 }
 
 /**
- * Which brick's entries win. Without one all are kept. When the outcome of something is not known
- * those of all bricks are kept that nobody accuses: what they have not, others have missed to remove.
+ * Chooses the heal source of a directory, or a merge of all bricks if there is none. After a fop
+ * with an unknown outcome, only the unblamed bricks are merged: an entry that they all lack is one
+ * whose removal the others missed.
  */
 export function entrySource(direction: Direction, members: ChildMask): EntrySource {
   const sinks = without(members, direction.sources)
@@ -57,7 +58,7 @@ export function entrySource(direction: Direction, members: ChildMask): EntrySour
   return { source: first(direction.sources), sources: direction.sources, sinks }
 }
 
-/** What is to be done about a name; `copies` is what each brick has under it. */
+/** Plans the heal of a name from each brick's lookup of it. */
 export function planName(
   set: ReplicaSet,
   where: EntrySource,
@@ -80,9 +81,9 @@ export function planName(
 }
 
 /**
- * Of bricks that have different things under a name those that agree and are a quorum; nobody if
- * there are none such. As no brick accuses them, whatever was answered with success they have all
- * done: what too few have is of an operation that failed and could not be taken back.
+ * In a gfid mismatch, the bricks that agree and form a quorum, if any. No brick blames them, so
+ * they have every acknowledged change; the minority's inode is left from a failed operation that
+ * could not be rolled back.
  */
 function quorumOf(set: ReplicaSet, copies: Copies, holders: ChildMask): ChildMask {
   if (set.quorum === 0) return NO_CHILDREN
@@ -99,11 +100,12 @@ function quorumOf(set: ReplicaSet, copies: Copies, holders: ChildMask): ChildMas
 }
 
 /**
- * Of files that the bricks without blame have under a name, none of them on a quorum, the one that came
- * there last: whatever was answered with success all of them have done, so what differs is of renames
- * that failed half way. What those have moved may have no other name left; what they have replaced was to
- * go. A linkto file is no data, and what it leads to may have been taken back: it never wins against a
- * file. Undefined in volumes without quorum, where success says less.
+ * In a gfid mismatch among unblamed bricks without a quorum for any file, picks the file with the
+ * latest ctime. These bricks have every acknowledged change, so the mismatch comes from renames
+ * that failed half way. The renamed file may have no other link left, whereas the replaced one was
+ * meant to be deleted. A linkto file has no data and its target may have been rolled back, so it
+ * never wins against a data file. Undefined in volumes without a quorum, where an acknowledgement
+ * proves less.
  */
 function latestFile(set: ReplicaSet, copies: Copies, holders: ChildMask): number | undefined {
   if (set.quorum === 0 || !set.hasQuorum(holders)) return undefined
@@ -122,12 +124,12 @@ function holdersOf(copies: Copies): ChildMask {
 
 function fromSource({ source, sources, sinks }: EntrySource, copies: Copies): NameAction[] {
   const from = isCopy(copies[source]) ? source : first(holdersOf(copies) & sources)
-  // A source that lacks what another has is no better than a sink.
+  // A source that lacks an entry which another source has is treated as a sink.
   const lacking = sources & ~holdersOf(copies)
   return towards(copies, from, sinks | lacking)
 }
 
-/** Makes all of `targets` have what `from` has. */
+/** The actions that give all `targets` the entry of brick `from`. */
 function towards(copies: Copies, from: number, targets: ChildMask): NameAction[] {
   const wanted = statOf(copies, from)
   return indices(without(targets, only(from))).flatMap((on): NameAction[] => {
@@ -139,8 +141,8 @@ function towards(copies: Copies, from: number, targets: ChildMask): NameAction[]
 }
 
 /**
- * Conservative merge of what `judges` have (nobody: of what any brick has): nothing of it is removed,
- * unless two things want one name and one is chosen.
+ * Conservative merge of the entries of `judges`, or of all bricks if that is empty. None of those
+ * entries is removed, except the loser of a gfid mismatch.
  */
 function merge(
   set: ReplicaSet,
@@ -161,7 +163,7 @@ function merge(
   const open = resolution !== undefined || disputed === true
   const majority = open ? NO_CHILDREN : quorumOf(set, copies, holders)
   if (majority !== NO_CHILDREN) return towards(copies, first(majority), all)
-  // Neither is bigger or newer than the other: a brick must be named.
+  // Size and time cannot decide between different file types: the user must name a source brick.
   if (!sameType && resolution?.policy !== 'source-brick') {
     const reason = `split-brain: ${brickNames(set, holders)} have different kinds of things there`
     return unhealed(Errno.EIO, reason, true)

@@ -1,6 +1,6 @@
 /**
- * Name heal: makes bricks agree on one name of a directory, for a lookup that has found that they do
- * not, and for the crawl of a whole volume. The directory itself is left to its own heal.
+ * Name heal: makes the bricks agree on one entry, after a lookup or a full crawl has found a
+ * mismatch. The directory's changelog is left to the entry heal.
  * Source: xlators/cluster/afr/src/afr-self-heal-name.c.
  */
 
@@ -16,7 +16,7 @@ import { planFor } from './look-at-name.ts'
 import { entrySource } from './name-plan.ts'
 import { NameWorker } from './recreate.ts'
 
-/** As `healNameOutcome`, for who only wants to know whether it went wrong. */
+/** Like `healNameOutcome`, but returns only the failure, if any. */
 export async function healName(
   set: ReplicaSet,
   parent: Gfid,

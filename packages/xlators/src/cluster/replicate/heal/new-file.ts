@@ -1,6 +1,6 @@
 /**
- * The heal of a small file that is new on its sinks: data and attributes under the same locks, and
- * in as few requests as that takes. What is not so simple is left to the heals of each.
+ * Fast path for a small file that is new on its sinks: heals data and metadata under one set of
+ * locks, in as few requests as possible. Any other case falls back to the separate heals.
  */
 
 import {
@@ -39,7 +39,7 @@ import {
 
 const TIMES = SetAttr.ATIME | SetAttr.MTIME | SetAttr.CTIME
 
-/** Whether it may be such a file, by a look without locks. */
+/** True if a lookup without locks suggests that the fast path applies. */
 export function maybeNewFile(set: ReplicaSet, copies: Copies): boolean {
   const window = windowOf(set)
   const stats = copies.map(copy => (isCopy(copy) ? copy.stat : undefined))
@@ -53,7 +53,9 @@ function windowOf(set: ReplicaSet): number {
   return BLOCK_BYTES * set.options['data-self-heal-window-size']
 }
 
-/** undefined: it is not such a file, or something was in the way, of which the heals of each tell. */
+/**
+ * Returns undefined if the fast path does not apply or failed; the separate heals then report why.
+ */
 export async function healNewFile(job: HealJob): Promise<Outcome | undefined> {
   const locks = new HeldLocks(job)
   const reader = job.fd(OpenFlag.RDONLY)
@@ -78,7 +80,7 @@ async function heal(
     { lock: rangeLock(job, job.domain, 0n, 0n) },
     { lock: rangeLock(job, job.domain, METADATA_START, 0n) },
   ]
-  // Good copies are on their disks, too, before anybody is cleared: see `DataCopy.keepOthers`.
+  // Good replicas must be on disk too before the blame is cleared: see `DataCopy.syncOthers`.
   const sync = syncStep(fds.reader, true)
   const taken = await locks.take(wanted, [askCopy(job, askAttributes()), sync])
   if ('ok' in taken || taken.some(replies => replies[1]?.ok !== true)) return undefined
@@ -108,14 +110,14 @@ async function heal(
   return unhealed(Errno.EIO, 'a brick does not take the changelog back')
 }
 
-/** Together with those of the files that are healed beside it. */
+/** An fsync that the brick batches with those of concurrent heals. */
 function syncStep(fd: Fd, datasync: boolean): Step {
   return { fop: 'fsync', args: { fd, datasync, xdata: new Dict().setInt(SYNC_BATCHED, 1) } }
 }
 
 interface NewFilePlan {
   readonly source: number
-  /** They lack both. */
+  /** The sinks of both data and metadata. */
   readonly sinks: ChildMask
 }
 
@@ -126,7 +128,7 @@ function planOf(job: HealJob, copies: Copies): NewFilePlan | undefined {
   if ('kind' in data || 'kind' in attributes) return undefined
   if (data.sinks === NO_CHILDREN || data.sinks !== attributes.sinks || attributes.blame)
     return undefined
-  // Attributes are copied from who has the data: both are good.
+  // The metadata is copied from the data source, which must be good for both.
   if (data.source === set.arbiter || has(attributes.sinks, data.source)) return undefined
   const stat = statOf(copies, data.source)
   const empty = indices(data.sinks).every(index => statOf(copies, index).size === 0)
@@ -138,7 +140,7 @@ function isSparse(stat: Iatt): boolean {
   return stat.blocks * 512 < stat.size
 }
 
-/** Gives the sinks what the source has. Those that took it. */
+/** Writes the source's data and metadata to the sinks. Returns the sinks that succeeded. */
 async function fill(
   job: HealJob,
   plan: NewFilePlan,
@@ -151,7 +153,7 @@ async function fill(
   let taking = plan.sinks
   await set.onAll(plan.sinks, async (child, index) => {
     const steps: Step[] = attributeSteps(job, source, copies[index] as Copy)
-    // Times last, when everything else is there.
+    // The times are set last, after the data.
     steps.pop()
     const full = data !== undefined && index !== set.arbiter
     if (full) steps.push({ fop: 'writev', args: { fd, data, offset: 0, flags: 0 } })
@@ -169,7 +171,7 @@ async function fill(
   return taking
 }
 
-/** Counters of data and of attributes, taken back at once. */
+/** Clears the data and metadata counters in one xattrop. */
 function undoBoth(job: HealJob, copies: Copies, sinks: ChildMask, index: number): Step {
   const { set, inode } = job
   const of = (kind: ChangeKind) => ({ kind, copies, sinks, healed: sinks })

@@ -1,4 +1,4 @@
-/** Paths: from a gfid to a path in the volume, and from a path to what the bricks have there. */
+/** Resolves a gfid to a path in the volume, and a path to its replicas. */
 
 import { Errno, type Failure, failure, type Gfid, ROOT_GFID, S_IFDIR } from '@ashlar/core'
 import { type ChildMask, indices } from '../../shared/child-mask.ts'
@@ -8,7 +8,7 @@ import { type Copies, isAbsent, isCopy } from './copies.ts'
 import { HealJob } from './job.ts'
 import { lookAtName } from './look-at-name.ts'
 
-/** A path of the inode as one of `members` tells it; undefined: none does. */
+/** A path of the inode from the first of `members` that returns one. */
 export async function pathOf(job: HealJob, members: ChildMask): Promise<string | undefined> {
   if (job.inode.isRoot) return '/'
   for (const index of indices(members)) {
@@ -18,7 +18,7 @@ export async function pathOf(job: HealJob, members: ChildMask): Promise<string |
   return undefined
 }
 
-/** What is at a path: the directory of its last name, that name, and what each brick has there. */
+/** A resolved path: its parent directory, its last component, and each brick's lookup of that. */
 export interface Place {
   readonly parent: Gfid
   /** '' for the root itself. */
@@ -26,7 +26,7 @@ export interface Place {
   readonly copies: Copies
 }
 
-/** Walks down a path. ENOENT when no brick has it, EIO when they disagree on the way. */
+/** Walks down a path. ENOENT if no brick has it, EIO for a gfid mismatch in an ancestor. */
 export async function placeOf(set: ReplicaSet, path: string): Promise<Place | Failure> {
   const names = path.split('/').filter(name => name !== '')
   let place: Place = { parent: ROOT_GFID, name: '', copies: [] }

@@ -1,5 +1,5 @@
 /**
- * Pool: so many heals at a time, so many more in line, and one of each file.
+ * HealQueue: limits the running and the waiting heals, and runs at most one for each key.
  */
 
 export class Pool<K, R> {
@@ -8,7 +8,7 @@ export class Pool<K, R> {
   readonly #line: (() => void)[] = []
   #active = 0
 
-  /** Limits are asked whenever they matter. */
+  /** The limits are read on every use, so they can be reconfigured. */
   constructor(limits: () => { readonly running: number; readonly waiting: number }) {
     this.#limits = limits
   }
@@ -22,8 +22,8 @@ export class Pool<K, R> {
   }
 
   /**
-   * Runs `work` when it is its turn; who asks for what is under way already shares its result.
-   * undefined when the line is full.
+   * Runs `work` when a slot is free. A key that is already queued or running shares that result.
+   * Returns undefined if the queue is full.
    */
   run(key: K, work: () => Promise<R>): Promise<R> | undefined {
     const known = this.#running.get(key)

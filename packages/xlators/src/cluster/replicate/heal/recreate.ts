@@ -1,7 +1,6 @@
 /**
- * Making on one brick what another has under a name, and removing what should not be there. What is
- * new on the brick is empty: before it is made its other copies note that everything of it is to be
- * healed, so that the index leads the healer to it.
+ * Creates and removes entries on a sink. A new inode is empty, so the other replicas blame the sink
+ * for all of it before it is created; the heal index then leads self-heal to it.
  * Source: xlators/cluster/afr/src/afr-self-heal-entry.c, afr-self-heal-common.c.
  */
 
@@ -39,7 +38,7 @@ import { blameStep } from './undo.ts'
 
 const TARGET_BYTES = 4096
 
-/** Who has the object by the name that the copies are of. */
+/** The bricks on which the looked-up name has this gfid. */
 function holdersOf(copies: Copies, gfid: Gfid): ChildMask {
   return where(copies.length, index => {
     const copy = copies[index]
@@ -57,7 +56,7 @@ export class NameWorker {
     this.#aside = Aside.of(job.set, job.ctx)
   }
 
-  /** After the locks of the directory have been given back. */
+  /** Call after the directory's locks have been released. */
   async end(): Promise<void> {
     await this.#aside?.end()
   }
@@ -73,7 +72,7 @@ export class NameWorker {
     return entryLoc(this.#job.inode, name, this.#job.set.self.inodes.create())
   }
 
-  /** The inode of a copy, for as long as `action` takes. */
+  /** Holds a reference to the inode of `stat` while `action` runs. */
   async #holding<R>(stat: Iatt, action: (inode: Inode) => Promise<R>): Promise<R> {
     const { inodes } = this.#job.set.self
     const inode = inodes.ref(inodes.link(inodes.create(), { gfid: stat.gfid, type: stat.type }))
@@ -84,13 +83,13 @@ export class NameWorker {
     }
   }
 
-  // Removing
+  // Removing entries.
 
   async #remove(name: string, copies: Copies, on: number): Promise<Failure | undefined> {
     const { set, ctx, inode: directory } = this.#job
     const failed = await this.#takeAway(name, copies, on)
     if (failed?.errno !== Errno.ENOENT) return failed
-    // It may have got its new name in the meantime.
+    // It may have been renamed into place meanwhile.
     const left = await lookAgain({ set, ctx, child: set.child(on) }, directory, name)
     return isAbsent(readCopy(set, left)) ? undefined : failure(Errno.EAGAIN)
   }
@@ -101,18 +100,19 @@ export class NameWorker {
     const stat = statOf(copies, on)
     const aside = this.#aside
     const removal = { set, ctx, aside, on }
-    // A directory has one name: who has it by this one, as this brick has, is to lose it, too.
+    // A directory has one name. Bricks that also have it under this name will lose it too, so they
+    // do not count as another place.
     const alike = stat.isDirectory ? holdersOf(copies, stat.gfid) : NO_CHILDREN
-    // It was moved, and will be wanted here.
+    // If another brick has the inode, it was renamed, and this brick will need it.
     const elsewhere = await copiesElsewhere(removal, stat.gfid, alike)
     if (elsewhere.length > 0) {
       const last = stat.isDirectory || stat.nlink <= 1
       const put = last
         ? await aside?.put(child, directory, name, stat.gfid)
-        : // Its other names may be going, too.
+        : // Its other hard links may be removed too.
           await this.#holding(stat, async inode => aside?.keep(child, inode))
       if (aside !== undefined && (last || put !== undefined)) return put
-      // It was moved, and is to be moved here too, by the heal of where it is now.
+      // A renamed directory is moved by the entry heal of its new parent.
       if (stat.isDirectory) return failure(Errno.EAGAIN)
     }
     if (stat.isDirectory) return removeTree(removal, directory, name, stat.gfid)
@@ -135,8 +135,8 @@ export class NameWorker {
   }
 
   /**
-   * What happened to a name changed the ctime of what it leads to, on the bricks that took part, and nothing else
-   * there is to be healed. Bricks keep the later one. No heal fails for it.
+   * Copies the ctime to a sink after a link or unlink, which changed it on the other bricks without
+   * any metadata blame. Bricks keep the later ctime. Errors are ignored.
    */
   async #changeLike(child: Subvolume, stat: Iatt): Promise<void> {
     const ctx: Ctx = {
@@ -146,7 +146,7 @@ export class NameWorker {
     await this.#holding(stat, inode => child.setattr(ctx, { loc: inodeLoc(inode), stat, valid: 0 }))
   }
 
-  // Making
+  // Creating entries.
 
   async #create(
     name: string,
@@ -169,7 +169,9 @@ export class NameWorker {
     })
   }
 
-  /** The brick has the object under another name, or has put it aside. */
+  /**
+   * Links or moves an inode that the brick has under another name, or in the anonymous directory.
+   */
   async #name(
     name: string,
     child: Subvolume,
@@ -177,7 +179,8 @@ export class NameWorker {
     stat: Iatt,
   ): Promise<Failure | undefined> {
     const { ctx, inode: directory } = this.#job
-    // Its new place may be within it here, until that has been moved out by the heal of where it belongs.
+    // On this brick the new parent may still be inside the directory, until another entry heal
+    // moves it out.
     if (stat.isDirectory && (await isWithin(child, ctx, directory, inode)))
       return failure(Errno.EAGAIN)
     if (this.#aside !== undefined && (await this.#aside.take(child, inode.gfid, directory, name)))
@@ -194,15 +197,15 @@ export class NameWorker {
     if (reply.errno !== Errno.EEXIST) return reply
     const there = await child.lookup(ctx, { loc: this.#loc(name) })
     if (there.ok && there.stat.gfid === inode.gfid) return undefined
-    // GlusterFS says so, too, where the file has a stale record of that name (gfid2path): to a rename it
-    // does not matter.
+    // GlusterFS also returns EEXIST if the file has a stale gfid2path xattr for this name. A rename
+    // is not affected, so link through the anonymous directory.
     if (there.ok || this.#aside === undefined) return reply
     const kept = await this.#aside.keep(child, inode)
     if (kept !== undefined) return kept
     return (await this.#aside.take(child, inode.gfid, directory, name)) ? undefined : reply
   }
 
-  /** The other copies blame the brick for all of what it is about to get. */
+  /** Blames the sink on the other replicas for everything in the inode that it is about to get. */
   async #markNew(
     inode: Inode,
     copies: Copies,
@@ -239,7 +242,7 @@ export class NameWorker {
     inode: Inode,
     stat: Iatt,
   ): Promise<Failure | undefined> {
-    // GlusterFS's brick stores times of a new directory only when it is told that they are touched.
+    // A GlusterFS brick stores a new directory's times only if the flags name them.
     const time = { ...untouched(stat), flags: MdataFlag.CTIME | MdataFlag.MTIME | MdataFlag.ATIME }
     const ctx: Ctx = { ...this.#job.ctx, uid: stat.uid, gid: stat.gid, time }
     const loc = this.#loc(name)
@@ -255,7 +258,8 @@ export class NameWorker {
       return reply.ok ? undefined : reply
     }
     if (hasLinktoMode(stat)) {
-      // Without it distribute would take the file for a user's, and the brick would not let it go.
+      // Without the linkto xattr, distribute would take it for a user's file, and the brick would
+      // refuse to unlink it as a linkto file.
       const read = await from.getxattr(this.#job.ctx, { loc: inodeLoc(inode), name: LINKTO_KEY })
       const leads = read.ok ? read.dict.getBytes(LINKTO_KEY) : undefined
       if (leads !== undefined) xdata.setBytes(LINKTO_KEY, leads)
@@ -267,9 +271,9 @@ export class NameWorker {
   }
 }
 
-/** What of a new object is to be healed: all that it can have. */
+/** The counters that blame a sink for everything in a new inode. */
 export function newEntryMarks(stat: Iatt, granular: boolean): Counters {
-  // Of a directory the counter of data says that all its names are to be looked at.
+  // On a directory, the data counter requests a full entry heal.
   if (stat.isDirectory) return [granular ? 1 : 0, 1, 1]
   return stat.isRegular ? [1, 1, 0] : [0, 1, 0]
 }

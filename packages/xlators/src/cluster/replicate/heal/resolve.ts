@@ -1,5 +1,5 @@
 /**
- * Resolving split-brains as an administrator says: of one file, or of all that a brick's index has.
+ * Split-brain resolution by the administrator, for one file or for all files in a brick's index.
  * Source: heal/src/glfs-heal.c, xlators/cluster/afr/src/afr-self-heal-common.c.
  */
 
@@ -57,7 +57,7 @@ async function resolvePath(
   resolution: Resolution,
   path: string,
 ): Promise<Resolved> {
-  // A name in a directory is meant; the root can be named by its gfid.
+  // The path must end in a name; the root can be given by its gfid.
   if (!path.startsWith('/') || path.endsWith('/'))
     return told(path, failure(Errno.EINVAL), 'lookup')
   const place = await placeOf(set, path)
@@ -71,7 +71,8 @@ async function resolvePath(
     return told(path, unhealed(Errno.EIO, Refusal.TYPES_DIFFER), 'gfid')
   if (missingCopy(set, place.copies) !== undefined && set.up !== set.all)
     return told(path, unhealed(Errno.ENOTCONN, Refusal.GFID_NEEDS_ALL), 'gfid')
-  // GlusterFS compares what the lists of their names take, and throws away what the shorter one has.
+  // GlusterFS compares the directories' own sizes here, and discards the contents of the smaller
+  // one.
   if (resolution.policy === 'bigger-file' && found.some(copy => copy.stat.isDirectory))
     return told(path, unhealed(Errno.EINVAL, Refusal.NO_BIGGER), 'gfid')
   const outcome = await healNameOutcome(set, place.parent, place.name, resolution)
@@ -79,7 +80,7 @@ async function resolvePath(
   return told(path, outcome, 'gfid')
 }
 
-/** The file that has won is new, and empty, on the others. */
+/** Heals the winner of a gfid split-brain, which is still empty on the other bricks. */
 async function healWinner(set: ReplicaSet, path: string): Promise<void> {
   const place = await placeOf(set, path)
   if ('errno' in place) return
@@ -129,12 +130,12 @@ async function resolveFile(
   const heals: Heal[] = []
   if (split(ChangeKind.DATA)) heals.push(() => healData(job, resolution))
   if (split(ChangeKind.METADATA)) heals.push(() => healMetadata(job, { resolution }))
-  // Attributes that some copy has right go with the data.
+  // Metadata that has a heal source is healed along with the data.
   else if (heals.length > 0) heals.push(() => healMetadata(job))
   return inTurn(heals)
 }
 
-/** Of entries none is thrown away, whatever brick is named. */
+/** Entries are merged, and none is discarded, whichever brick is named. */
 async function resolveDirectory(
   job: HealJob,
   copies: Copies,
@@ -148,13 +149,15 @@ async function resolveDirectory(
     heals.push(() => healMetadata(job, { resolution }))
   if (entries.splitBrain || entries.pending || entries.dirty) heals.push(() => healEntries(job))
   const outcome = await inTurn(heals)
-  // As glfsheal says of a directory whose names are of different kinds.
+  // glfsheal reports EPERM for a directory with a file type mismatch.
   return outcome.kind === 'failed' && outcome.errno === Errno.EIO && outcome.splitBrain
     ? failure(Errno.EPERM)
     : outcome
 }
 
-/** Each, whatever became of the one before; of refusals the last is told, as glfsheal does. */
+/**
+ * Runs every heal, even after a failure. Of several EINVALs the last is reported, as glfsheal does.
+ */
 async function inTurn(heals: readonly Heal[]): Promise<Outcome> {
   if (heals.length === 0) return unhealed(Errno.EINVAL, Refusal.NOT_SPLIT)
   let failed: Outcome | undefined
@@ -166,7 +169,7 @@ async function inTurn(heals: readonly Heal[]): Promise<Outcome> {
   return failed ?? HEALED
 }
 
-/** All that the index of the named brick has. */
+/** Resolves every file in the index of the source brick. */
 async function resolveAll(set: ReplicaSet, resolution: Resolution): Promise<Resolved[]> {
   if (resolution.policy !== 'source-brick') return []
   const index = set.children.findIndex(child => child.name === resolution.brick)

@@ -1,6 +1,6 @@
 /**
- * Which copy wins when every copy is accused. Nobody guesses: a copy is chosen by what the volume's
- * owner has said beforehand (favorite-child-policy) or says now (a resolution), or not at all. Pure.
+ * Chooses the heal source in a split-brain. It is never guessed: only favorite-child-policy or an
+ * administrator's resolution picks one. Pure.
  * Source: xlators/cluster/afr/src/afr-self-heal-common.c.
  */
 
@@ -24,7 +24,7 @@ import { type Unhealed, unhealed } from './job.ts'
 
 export type Policy = 'none' | 'size' | 'ctime' | 'mtime' | 'majority'
 
-/** As GlusterFS says them (afr-self-heal-common.c). */
+/** GlusterFS's texts (afr-self-heal-common.c). */
 export const Refusal = {
   NOT_SPLIT: 'File not in split-brain',
   NO_BIGGER: 'No bigger file',
@@ -36,14 +36,14 @@ export const Refusal = {
   GFID_NEEDS_ALL: 'All the bricks should be up to resolve the gfid split brain',
 } as const
 
-/** Copies of which each is accused, or which want one name. */
+/** Replicas that are all blamed, or that have different gfids under one name. */
 export interface Rivals {
-  /** ENTRY: of one name, under which the bricks have different files. */
+  /** ENTRY means a gfid split-brain. */
   readonly kind: ChangeKind
   readonly copies: Copies
-  /** Those that may win: bricks with the data. */
+  /** The bricks that may win: the data bricks. */
   readonly candidates: ChildMask
-  /** As they were before the heal of the data, which makes their times alike. */
+  /** The replicas before the data heal, which makes their times identical. */
   readonly before?: Copies | undefined
 }
 
@@ -51,7 +51,7 @@ export interface Split extends Rivals {
   readonly resolution: Resolution | undefined
 }
 
-/** The winner's position, or why there is none. */
+/** The winner's index, or the reason why there is none. */
 export function chooseWinner(set: ReplicaSet, split: Split): number | Unhealed {
   if (split.resolution !== undefined) return byResolution(set, split, split.resolution)
   const winner = byPolicy(split, set.options['favorite-child-policy'] as Policy)
@@ -81,8 +81,8 @@ function byResolution(set: ReplicaSet, split: Split, resolution: Resolution): nu
 }
 
 /**
- * Which copy of a file the next heal lets win by the volume's policy, from the answers of all bricks.
- * undefined: none, or it is in no split-brain, or a directory, whose names are merged.
+ * The replica that the next heal will choose by favorite-child-policy, from the lookups of all
+ * bricks. Undefined if there is no winner or no split-brain, and for a directory, which is merged.
  */
 export function favoriteOf(
   set: ReplicaSet,
@@ -99,7 +99,7 @@ export function favoriteOf(
   return byPolicy(rivals, set.options['favorite-child-policy'] as Policy)
 }
 
-/** undefined: the policy knows no winner. */
+/** Returns undefined if the policy finds no winner. */
 export function byPolicy(rivals: Rivals, policy: Policy): number | undefined {
   switch (policy) {
     case 'none':
@@ -120,7 +120,7 @@ function isDirectory({ copies, candidates }: Rivals): boolean {
   return indices(candidates).some(index => statOf(copies, index).isDirectory)
 }
 
-/** Of several that are the latest the first: who has asked for a policy wants no split to stay. */
+/** In a tie the first brick wins: a user who sets a policy wants no split-brain to remain. */
 function latest({ copies, before, candidates }: Rivals, time: Measure): number | undefined {
   const now = greatest(copies, candidates, time)
   const known = before !== undefined && (now & present(before)) === now
@@ -128,8 +128,8 @@ function latest({ copies, before, candidates }: Rivals, time: Measure): number |
 }
 
 /**
- * One of those that are more than half: of one name by what it leads to, which two bricks cannot
- * decide; else by size and second of the last write.
+ * A replica that agrees with more than half of the bricks: by gfid in a gfid split-brain, which two
+ * bricks cannot decide, and otherwise by size and mtime in seconds.
  */
 function byMajority({ kind, copies, candidates }: Rivals): number | undefined {
   const named = kind === ChangeKind.ENTRY
@@ -151,14 +151,14 @@ export const sizeOf: Measure = stat => BigInt(stat.size)
 export const mtimeOf: Measure = stat => BigInt(stat.mtime) * 1_000_000_000n + BigInt(stat.mtimeNsec)
 export const ctimeOf: Measure = stat => BigInt(stat.ctime) * 1_000_000_000n + BigInt(stat.ctimeNsec)
 
-/** Those of `among` that measure most. */
+/** The bricks of `among` with the greatest measure. */
 export function greatest(copies: Copies, among: ChildMask, measure: Measure): ChildMask {
   const measures = new Map(indices(among).map(index => [index, measure(statOf(copies, index))]))
   const most = [...measures.values()].reduce((a, b) => (a > b ? a : b), 0n)
   return where(copies.length, index => has(among, index) && measures.get(index) === most)
 }
 
-/** Who measures more than all others; undefined: nobody does. */
+/** The one brick with the greatest measure; undefined in a tie. */
 function onlyGreatest({ copies, candidates }: Rivals, measure: Measure): number | undefined {
   const [winner, ...others] = indices(greatest(copies, candidates, measure))
   return others.length > 0 ? undefined : winner

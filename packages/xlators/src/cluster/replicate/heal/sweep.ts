@@ -1,6 +1,6 @@
 /**
- * One sweep of a brick's heal index: everything in it is healed, several files at a time, and again
- * as long as that helps (a file waits for its directory, a new directory brings new names).
+ * One sweep of a brick's heal index. It heals several files in parallel, and repeats while it makes
+ * progress: a file needs its directory first, and a healed directory adds new index entries.
  * Source: xlators/cluster/afr/src/afr-self-heald.c.
  */
 
@@ -18,17 +18,17 @@ import { healMissingCopy } from './missing-copy.ts'
 import { maybeNewFile } from './new-file.ts'
 import { Pool } from './pool.ts'
 
-/** Passes over one index in one sweep: each must have healed something. */
+/** Most passes in one sweep. A pass is repeated only if it healed something. */
 const PASSES_MAX = 1000
 
-/** Directories within each other that are healed before files have their turn again. */
+/** Levels of nested directories that are healed before the files are. */
 const DEPTH_MAX = 32
 
 /** One pass. */
 interface Pass extends Tally {
-  /** How many of the failed were in each other's way. */
+  /** How many of the failures were lock conflicts (EAGAIN). */
   busy: number
-  /** The failed of which a brick has no copy. */
+  /** The failed inodes that some brick does not have. */
   readonly missing: Set<Gfid>
 }
 
@@ -39,27 +39,29 @@ function newPass(): Pass {
 export interface Sweeper {
   readonly set: ReplicaSet
   readonly memory: HealMemory
-  /** Files at a time. */
+  /** Files that are healed in parallel. */
   readonly atOnce: number
-  /** The same with small new files, which mostly wait for flushes, and share them. */
+  /** The same for small new files, which mostly wait for fsyncs and share them. */
   readonly newAtOnce: number
   readonly stopped: () => boolean
 }
 
-/** One index of a brick, and who sweeps it. */
+/** One index of a brick, and its sweeper. */
 interface SweptIndex {
   readonly sweeper: Sweeper
   readonly view: IndexView
   readonly kind: typeof IndexKind.PENDING | typeof IndexKind.DIRTY
 }
 
-/** Sweeps the index of brick `index`, then forgets names that are noted of directories long gone. */
+/**
+ * Sweeps the indices of brick `index`, then removes the granular entries of deleted directories.
+ */
 export async function sweepIndex(sweeper: Sweeper, index: number, tally: Tally): Promise<void> {
   await sweepPending(sweeper, index, tally)
   if (!sweeper.stopped()) await forgetNames(sweeper, index)
 }
 
-/** What could not be healed in the last pass is counted as such. */
+/** Only the failures of the last pass are counted. */
 async function sweepPending(sweeper: Sweeper, index: number, tally: Tally): Promise<void> {
   let alone = false
   const tried = new Set<Gfid>()
@@ -75,16 +77,16 @@ async function sweepPending(sweeper: Sweeper, index: number, tally: Tally): Prom
     tally.healed += found.healed
     tally.splitBrain = found.splitBrain
     tally.failed = found.failed
-    // After a pass that healed something there may be more: new entries come into the index.
+    // A pass that healed something may have added index entries.
     if (found.healed > 0) continue
     if (await healMissing(sweeper, found.missing, tried)) continue
-    // Heals that were in each other's way have another chance, one by one.
+    // Heals that conflicted with each other are retried sequentially.
     if (found.busy === 0 || alone) return
     alone = true
   }
 }
 
-/** True when some of them are on all bricks now. Each is tried once in a sweep. */
+/** Returns true if some of them now exist on all bricks. Each is tried once in a sweep. */
 async function healMissing(
   { set, memory, stopped }: Sweeper,
   missing: ReadonlySet<Gfid>,
@@ -101,7 +103,10 @@ async function healMissing(
   return healed
 }
 
-/** Names of a directory that any brick has, or may have, stay noted: its heal goes by them. */
+/**
+ * Removes the granular entries of directories that no brick has. All others stay, since entry heals
+ * depend on them.
+ */
 async function forgetNames({ set, stopped }: Sweeper, index: number): Promise<void> {
   const view = new IndexView(set, index, HEAL_CTX)
   const gone: Gfid[] = []
@@ -117,8 +122,8 @@ async function forgetNames({ set, stopped }: Sweeper, index: number): Promise<vo
 }
 
 /**
- * Directories go first, and as long as that helps: what is in them is then there to be healed, further
- * directories among it.
+ * Heals directories first, repeating while that makes progress, so that their files and
+ * subdirectories exist on the sinks.
  */
 async function healDirectories(index: SweptIndex, tally: Pass): Promise<void> {
   let round = newPass()
@@ -134,7 +139,7 @@ async function healDirectories(index: SweptIndex, tally: Pass): Promise<void> {
   for (const gfid of round.missing) tally.missing.add(gfid)
 }
 
-/** Heals what the index has of a sort. */
+/** Heals the index entries that `isMeant` selects. */
 async function healAll(
   index: SweptIndex,
   isMeant: (entry: Indexed) => boolean,
@@ -196,7 +201,7 @@ async function healEntry(
       else tally.failed += 1
       if (outcome.errno === Errno.EAGAIN) tally.busy += 1
       if (outcome.missing === true) tally.missing.add(gfid)
-      // Once for each reason: the next sweep will meet the same.
+      // Logged once for each reason, since the next sweep will fail in the same way.
       if (outcome.reason !== before)
         set.env.log.info('not healed', { gfid: gfidText(gfid), reason: outcome.reason })
   }

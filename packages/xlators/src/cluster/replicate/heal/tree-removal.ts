@@ -1,7 +1,7 @@
 /**
- * Removing a directory with all that is in it from one brick. Others may have moved things out of it since:
- * the brick's copy of those may be one of the last that have all data, or that know who lacks some. They
- * are put aside first, for the heal of where they are now.
+ * Removes a directory tree from one brick. Inodes may have been renamed out of it on the other
+ * bricks, and this brick's replica may be one of the last with all the data or the blame. Such
+ * inodes are first moved to the anonymous inode directory, for the entry heal of their new parent.
  */
 
 import {
@@ -23,21 +23,23 @@ import type { Aside } from './aside.ts'
 import { type Copies, isAbsent, readCopy } from './copies.ts'
 import { lookAgain } from './look-at-name.ts'
 
-/** rmdir: the whole tree. */
+/** The rmdir flag that removes a whole tree. */
 const RECURSIVE = 1
-/** Objects that are looked for at a time. */
+/** Lookups in flight. */
 const LOOKUPS_MAX = 32
 
 export interface Removal {
   readonly set: ReplicaSet
   readonly ctx: Ctx
-  /** Undefined when the volume does without: then nothing can be kept. */
+  /** Undefined if the volume does not use the directory; then no inode can be preserved. */
   readonly aside: Aside | undefined
   /** The brick. */
   readonly on: number
 }
 
-/** Removes `name` of `parent`, the directory `gfid`. A failure of a brick: some or all of it is left. */
+/**
+ * Removes the directory `gfid`, named `name` in `parent`. After a failure, part of it may remain.
+ */
 export async function removeTree(
   removal: Removal,
   parent: Inode,
@@ -52,7 +54,10 @@ export async function removeTree(
   return reply.ok ? undefined : reply
 }
 
-/** Of other bricks, none of `besides`: who has the object, under whatever name, or does not tell. */
+/**
+ * The lookups of the other bricks, except `besides`, that have the gfid under any name or failed to
+ * reply.
+ */
 export async function copiesElsewhere(
   { set, ctx, on }: Removal,
   gfid: Gfid,
@@ -94,7 +99,7 @@ async function keepWhatLives(removal: Removal, gfid: Gfid): Promise<Failure | un
                 ? await aside.put(child, directory, name, stat.gfid)
                 : await keepWhatLives(removal, stat.gfid)
               if (problem?.errno !== Errno.ENOENT) return problem
-              // Another heal may have moved it to where it is wanted.
+              // Another heal may have moved it into place.
               const left = await lookAgain({ set, ctx, child }, directory, name)
               return isAbsent(readCopy(set, left)) ? undefined : failure(Errno.EAGAIN)
             }),

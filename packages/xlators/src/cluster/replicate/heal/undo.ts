@@ -1,6 +1,6 @@
 /**
- * Undoing the changelog after a heal: what was read under the lock is subtracted, so that what
- * others have added meanwhile stays.
+ * Undo-pending: clears the changelog after a heal. It subtracts the values that were read under the
+ * lock, so that blame which clients have added since is preserved.
  * Source: xlators/cluster/afr/src/afr-self-heal-common.c (`afr_selfheal_undo_pending`).
  */
 
@@ -17,11 +17,11 @@ export interface Undone {
   readonly sinks: ChildMask
   /** Sinks of which the heal has succeeded. */
   readonly healed: ChildMask
-  /** Entry heals of all names of the directory: the marker that asked for it (data) goes as well. */
+  /** A full entry heal: the data counter that requested it is cleared too. */
   readonly full?: boolean
 }
 
-/** What brick `index` adds to its counters; by key. Pure. */
+/** The amounts that brick `index` adds to its counters, by key. Pure. */
 export function undoCounters(set: ReplicaSet, undone: Undone, index: number): Dict {
   const { copies, kind, sinks, healed, full = false } = undone
   const copy = copies[index]
@@ -43,7 +43,7 @@ function pick(kind: ChangeKind, amount: number, data: number): Counters {
   return kind === ChangeKind.ENTRY ? [data, counters[1], counters[2]] : counters
 }
 
-/** The step by which brick `index` takes back what was healed. */
+/** The xattrop that clears the healed counters on brick `index`. */
 export function undoStep(
   set: ReplicaSet,
   inode: Inode,
@@ -58,7 +58,9 @@ export function undoStep(
   }
 }
 
-/** Adds nothing: an index entry of a file of which nothing is pending goes. `xdata`: what is asked. */
+/**
+ * An xattrop that adds zero, which removes a clean inode from the index. `xdata` requests xattrs.
+ */
 export function touchCounters(set: ReplicaSet, inode: Inode, xdata?: Dict): Step {
   const zero = encodeCounters([0, 0, 0])
   const dict = new Dict().setBytes(set.dirtyKey, zero)

@@ -1,4 +1,4 @@
-/** One operation on a file's data as the file's lock runs it, and what short replies to it mean. */
+/** A data fop as the eager lock runs it, and the handling of short writes. */
 
 import { Errno, type Failure, failure, type Step } from '@ashlar/core'
 import type { RangeClaim } from '../../shared/claims.ts'
@@ -6,23 +6,25 @@ import type { RangeClaim } from '../../shared/claims.ts'
 /** One operation on a file's data. */
 export interface DataOperation<R> {
   readonly range: RangeClaim
-  /** The operation as brick `index` gets it. */
+  /** The fop to send to brick `index`. */
   readonly step: (index: number) => Step
-  /** How much a reply has done; a brick that did less than another has failed. */
+  /**
+   * The bytes that a reply reports as written. A brick that wrote fewer than another has failed.
+   */
   readonly done: (reply: R, index: number) => number
-  /** Its data may not be on the disks when it is answered. */
+  /** An unstable write: its data may not be on disk when it is acknowledged. */
   readonly unstable: boolean
-  /** It must not be done twice on a brick. */
+  /** Not idempotent: it must not run twice on a brick. */
   readonly once: boolean
 }
 
-/** The file has been removed meanwhile. */
+/** True if the reply says that the file has been deleted. */
 export function isGone(reply: { readonly ok: boolean } | undefined): boolean {
   const errno = (reply as Failure | undefined)?.errno
   return errno === Errno.ENOENT || errno === Errno.ESTALE
 }
 
-/** A brick that did less than the best one has not done it. */
+/** Turns a write that is shorter than the longest one into ENOSPC. */
 export function shortAsFailures<R extends { readonly ok: true }>(
   operation: DataOperation<R>,
   replies: readonly (R | Failure | undefined)[],

@@ -1,6 +1,6 @@
 /**
- * Data operations: writes, and everything else that changes what is in a file, as the file's lock
- * runs them. An arbiter, which keeps no data, gets a token of each.
+ * Data transactions: writes and the other fops that change a file's data, run under its eager lock.
+ * An arbiter stores no data, and gets a one-byte placeholder for each write.
  */
 
 import {
@@ -23,7 +23,7 @@ import type { Copies } from '../copies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { FileLock } from './file-lock.ts'
 
-/** What an arbiter is given in place of data: one byte, of which it keeps none. */
+/** The placeholder that an arbiter gets instead of the data, and discards. */
 const ARBITER_DATA = Buffer.from([0xff])
 const WHOLE: RangeClaim = { start: 0, end: Number.POSITIVE_INFINITY }
 
@@ -38,7 +38,7 @@ export class DataTransactions {
     this.#locks = locks
   }
 
-  /** The lock of a file, if this process has one. */
+  /** The file's eager lock, if this client has created one. */
   lockOf(inode: Inode): FileLock | undefined {
     return this.#locks.get(inode)
   }
@@ -59,7 +59,7 @@ export class DataTransactions {
     const token: Step =
       arbiter < 0 ? step : { fop: 'writev', args: { ...args, data: ARBITER_DATA, loan: undefined } }
     return this.#obtain(args.fd.inode).run<WriteReply>(ctx, {
-      // Appends must come to all bricks in one order, whatever offsets they name.
+      // Appends must reach all bricks in the same order, whatever their offsets.
       range: appends ? WHOLE : { start: args.offset, end: args.offset + length },
       step: index => (index === arbiter ? token : step),
       done: (each, index) => (index === arbiter ? length : each.written),

@@ -1,13 +1,15 @@
 /**
- * DirectoryLock: the entry lock of one directory as this process holds it.
+ * DirectoryLock: the eager entry lock of one directory.
  *
- * An operation on a name needs that name locked on all bricks. Taking the lock for each costs a round
- * trip, so a client that works in a directory alone takes the lock of the whole directory, uses it
- * for all its operations there, and gives it back after a moment without any, or as soon as a brick
- * tells it that somebody else waits. Then it locks single names for a while, as GlusterFS's clients
- * do: two clients in one directory do not hand a big lock to and fro. On bricks of GlusterFS it does so
- * always: they tell nobody of those who wait for an entry lock, and each would wait for seconds. (They mean to:
- * `entrylk_contention_notify_check`, xlators/features/locks/src/entrylk.c, goes by a list that no lock begins.)
+ * An entry operation needs its name locked on all bricks, which costs a round trip. A client that
+ * is alone in a directory therefore locks the whole directory and reuses that lock. It releases the
+ * lock after a short idle time, or as soon as a brick reports contention. After contention it locks
+ * single names for a while, as GlusterFS clients do, so that two clients do not bounce the
+ * directory lock between them.
+ *
+ * On GlusterFS bricks it always locks single names: they send no contention upcall for entry locks,
+ * so other clients would wait for seconds. (`entrylk_contention_notify_check` in
+ * xlators/features/locks/src/entrylk.c is meant to, but walks a list that no lock is put on.)
  */
 
 import type { Ctx, Inode } from '@ashlar/core'
@@ -16,9 +18,9 @@ import { Claims, type NameClaim, namesConflict } from '../../shared/claims.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { askAll, gfidLoc, type LockRequest, unlockAll } from './lock-calls.ts'
 
-/** Longest time a lock is kept though it is in use, should no brick tell of those who wait. */
+/** Longest time that a lock in constant use is held, in case no brick reports contention. */
 const HELD_MAX_MS = 5000
-/** How long single names are locked after somebody else has been met; doubled each time. */
+/** How long single names are locked after contention; doubled each time. */
 const SHARED_FIRST_MS = 3000
 const SHARED_MAX_MS = 60_000
 
@@ -32,7 +34,7 @@ export class DirectoryLock {
   #users = 0
   #taking: Promise<boolean> | undefined
   #leaving = false
-  /** Somebody asked for it before it was ours: no brick tells twice. */
+  /** Contention was reported while the lock was being acquired; bricks do not report it twice. */
   #unwanted = false
   #heldSince = 0
   #sharedUntil = 0
@@ -55,8 +57,8 @@ export class DirectoryLock {
   }
 
   /**
-   * The lock of the whole directory, taken if need be: true when the caller may work under it, on
-   * `members`, until `leave`. False: lock the name itself.
+   * Acquires the directory lock if necessary. True: the caller may use it, on `members`, until it
+   * calls `leave`. False: the caller must lock the name itself.
    */
   async enter(): Promise<boolean> {
     if (this.usable()) {
@@ -74,7 +76,7 @@ export class DirectoryLock {
     return true
   }
 
-  /** As `enter`, of a lock that is `usable`. */
+  /** Like `enter`, for a lock that is already `usable`. */
   use(): void {
     this.#users += 1
     if (this.#users === 1) this.#set.idle.remove(this)
@@ -88,7 +90,7 @@ export class DirectoryLock {
     else this.#set.idle.add(this)
   }
 
-  /** Somebody else waits for a name here. */
+  /** Called when another client waits for an entry lock in this directory. */
   contended(): void {
     const now = this.#set.env.clock.monotonic()
     this.#sharedUntil = now + this.#sharedMs
@@ -96,7 +98,7 @@ export class DirectoryLock {
     this.giveBack()
   }
 
-  /** Gives the lock back as soon as nobody here works under it. */
+  /** Releases the lock as soon as no operation uses it. */
   giveBack(): void {
     this.#unwanted = true
     if (!this.held) return
@@ -108,7 +110,7 @@ export class DirectoryLock {
     this.giveBack()
   }
 
-  /** Its unlock waits for nobody. */
+  /** Resolves immediately: the unlock is asynchronous. */
   left(): Promise<void> {
     this.giveBack()
     return Promise.resolve()
@@ -140,7 +142,7 @@ export class DirectoryLock {
     this.#leaving = false
     set.self.inodes.ref(this.#inode)
     if (!this.#unwanted && this.#current()) return true
-    // Who asks for a name of it now, ourselves among them, must not wait for what nobody uses.
+    // Release it now, or requests for names, this client's included, would wait for an unused lock.
     this.#release()
     return false
   }

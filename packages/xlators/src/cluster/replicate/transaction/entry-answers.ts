@@ -1,4 +1,7 @@
-/** Whose reply an entry operation is answered with: that of a brick whose copies, of directory and object, are good. */
+/**
+ * Chooses the reply of an entry operation: that of a brick with good replicas of both the directory
+ * and the inode.
+ */
 
 import type { Ctx, Failure, Gfid, Inode } from '@ashlar/core'
 import { type ChildMask, first, NO_CHILDREN } from '../../shared/child-mask.ts'
@@ -6,13 +9,16 @@ import type { Copies } from '../copies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import type { NamesChange } from './entry-marks.ts'
 
-/** A change of names whose replies are `R`. */
+/** An entry change whose replies are `R`. */
 export interface Answered<R> extends NamesChange {
-  /** The object whose attributes the reply shows. */
+  /** The gfid of the inode whose attributes the reply carries. */
   readonly shown: (reply: R) => Gfid | undefined
 }
 
-/** Of the replies of `done`, which have all succeeded. A promise only when bricks have to be asked who is good. */
+/**
+ * Picks among the replies of `done`, which all succeeded. Returns a promise only if it needs an
+ * inode refresh.
+ */
 export function bestReply<R>(
   set: ReplicaSet,
   copies: Copies,

@@ -1,6 +1,6 @@
 /**
- * The locks of an entry operation: its names are ours, first among the operations of this process,
- * then on the bricks.
+ * The locks of an entry transaction: its names are first claimed among this client's operations,
+ * then locked on the bricks.
  */
 
 import { type ContextKey, type Ctx, type Failure, type Loc, ROOT_CTX } from '@ashlar/core'
@@ -42,12 +42,12 @@ export class EntryLocking {
     this.#locks = locks
   }
 
-  /** Somebody waits for a lock that we hold in this directory. */
+  /** Called when another client waits for a lock that this client holds in the directory. */
   contended(inode: Loc['inode']): void {
     this.#locks.get(inode)?.contended()
   }
 
-  /** The directory is gone: nothing will be made in it. */
+  /** Called when the directory has been removed: its eager lock is of no further use. */
   removed(inode: Loc['inode']): void {
     this.#locks.get(inode)?.giveBack()
   }
@@ -75,7 +75,10 @@ export class EntryLocking {
     }
   }
 
-  /** As `acquire`, when there is nothing to wait for: their directories are ours, and nobody here is at the names. */
+  /**
+   * Fast path of `acquire`: succeeds only if the eager locks of all directories are held, and no
+   * other operation of this client has claimed the names.
+   */
   acquireKept(lockees: readonly Lockee[]): HeldNames | undefined {
     if (!this.#set.options['eager-lock']) return undefined
     const locks = lockees.map(({ loc }) => this.#lockOf(loc))
@@ -134,11 +137,11 @@ export class EntryLocking {
     return { ok: true, members: waited, release: () => unlockAll(set, waited, owner, requests) }
   }
 
-  /** One lockee, without waiting: under the lock of its whole directory, or by its name. */
+  /** Tries one lockee without blocking: under the directory's eager lock, or by its name. */
   async #tryOne(owner: Ctx, lockee: Lockee): Promise<Part> {
     const set = this.#set
     const lock = this.#lockOf(lockee.loc)
-    // The lock of a whole directory is taken to be kept for its names, not for itself.
+    // The eager lock is acquired only for operations on names, not to lock the directory itself.
     if (set.options['eager-lock'] && (lockee.name !== undefined || lock.held)) {
       if (await lock.enter()) {
         const members = lock.members
@@ -174,14 +177,14 @@ function free(claims: readonly HeldClaim[]): void {
   for (const { lock, claim } of claims) lock.names.release(claim)
 }
 
-/** What asking for one lockee gave. */
+/** The result of trying one lockee. */
 interface Part {
   readonly members: ChildMask
-  /** Somebody else has it on some brick. */
+  /** Another owner holds it on some brick. */
   readonly taken: boolean
-  /** It is the lock of the whole directory. */
+  /** It is covered by the directory's eager lock. */
   readonly whole: boolean
-  /** Why bricks refused it otherwise, by brick. */
+  /** Errors other than contention, by brick. */
   readonly failures: readonly (Failure | undefined)[]
   release(): void
 }
@@ -190,7 +193,10 @@ function requestOf({ loc, name }: Lockee): LockRequest {
   return { kind: 'entry', loc, name }
 }
 
-/** In the order of all clients, each once; a whole directory takes the place of its names. */
+/**
+ * Sorts into the lock order that all clients use, against deadlock, and removes duplicates. A lock
+ * on a whole directory covers its names.
+ */
 function sortedOnce(lockees: readonly Lockee[]): readonly Lockee[] {
   if (lockees.length === 1) return lockees
   const sorted = [...lockees].sort(lockOrder)

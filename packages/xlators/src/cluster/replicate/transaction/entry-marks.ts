@@ -1,13 +1,12 @@
 /**
- * The marks of an entry transaction: what bricks note in the changelogs of the directories whose names
- * change, and of what is made there. In their order:
+ * The changelog updates of an entry transaction, on the parent directories and on the new inode:
  *
- *   before        blame of those that are absent, and "dirty": the names may not be what they were
- *   after         blame of those that are absent, on the new object
- *   blame         of those that failed, once that is known
- *   clearDirty    it is done
- *   takeBack      it was done nowhere
- *   markDirty     too few have done it: a healer is to look
+ *   preOp           raises dirty and blames the absent bricks, on the parents
+ *   blameNewInode   blames the absent bricks on the new inode, right after the fop
+ *   blame           blames the bricks on which the fop failed
+ *   postOp          lowers dirty after success
+ *   rollBack        undoes the pre-op when the fop changed nothing
+ *   markDirty       leaves the parents to self-heal when the fop missed quorum
  */
 
 import type { Ctx, Gfid, Inode, PlainFop, Reply, Step } from '@ashlar/core'
@@ -18,24 +17,27 @@ import type { ReplicaSet } from '../replica-set.ts'
 import { gfidLoc } from './lock-calls.ts'
 import { type Mark, markSteps, newObjectBlame } from './marks.ts'
 
-/** What kind of object it is, for the blame of those who lack it; undefined: none is written. */
+/**
+ * The type of a new inode, which selects the counters that blame the bricks that lack it.
+ * Undefined: no blame is written.
+ */
 export type MadeKind = 'file' | 'directory' | 'other'
 
-/** What an operation does to names. */
+/** The entries that an operation changes. */
 export interface NamesChange {
-  /** The names it changes, for the changelogs of their directories. */
+  /** Each changed name, with the directory whose changelog records it. */
   readonly changes: readonly { readonly parent: Inode; readonly name: string }[]
-  /** The new object, when it makes one. */
+  /** The new inode, if the operation creates one. */
   readonly makes?:
     | { readonly gfid: Gfid; readonly inode: Inode; readonly kind: MadeKind | undefined }
     | undefined
 }
 
-/** What is noted of each directory: who is blamed, and by how much it gets dirty. */
+/** The update of each parent: the bricks to blame, and the change of dirty. */
 interface Note {
   readonly blamed: ChildMask
   readonly dirty: -1 | 0 | 1
-  /** The name is to be looked at by a healer; false: it need not be any more. */
+  /** True adds the name to the granular entry index; false removes it. */
   readonly pending: boolean
 }
 
@@ -46,7 +48,7 @@ export class EntryMarks {
     this.#set = set
   }
 
-  /** One step for each directory, in their order; what bricks say of each other is answered. */
+  /** The pre-op: one xattrop for each parent, in order. Each returns the whole changelog. */
   before(ctx: Ctx, change: NamesChange, absent: ChildMask): Step[] {
     const marks = parentMarks(change, { blamed: absent, dirty: 1, pending: true })
     const asking = marks.map(mark => ({ ...mark, asks: true }))
@@ -57,7 +59,7 @@ export class EntryMarks {
     return markSteps(this.#set, internalCtx(ctx, ctx.lkOwner), this.#objectMarks(change, absent))
   }
 
-  /** Notes on those that did it who did not; gives those that have the note. */
+  /** Blames `failed` on the bricks `done`; returns the bricks that recorded it. */
   blame(
     ctx: Ctx,
     change: NamesChange,
@@ -70,7 +72,7 @@ export class EntryMarks {
     return this.#write(internalCtx(ctx, ctx.lkOwner), done, marks)
   }
 
-  /** Nobody waits for it. `complete`: it is done on every brick. */
+  /** The post-op, sent asynchronously. `complete`: the fop succeeded on every brick. */
   clearDirty(ctx: Ctx, change: NamesChange, done: ChildMask, complete: boolean): void {
     const lazy: Ctx = { ...internalCtx(ctx, ctx.lkOwner), lazy: true }
     const marks = parentMarks(change, { blamed: NO_CHILDREN, dirty: -1, pending: !complete })
@@ -78,8 +80,8 @@ export class EntryMarks {
   }
 
   /**
-   * Nothing was changed anywhere: the marks that said something might be go again from who has them
-   * (`noted`, for each directory). Nobody waits for it.
+   * Undoes the pre-op, asynchronously, after a fop that changed nothing. `noted` lists for each
+   * parent the bricks whose pre-op succeeded.
    */
   takeBack(
     ctx: Ctx,
@@ -96,7 +98,9 @@ export class EntryMarks {
     }
   }
 
-  /** Too few did it, and it will not be done again: those that did are looked at by a healer. */
+  /**
+   * Raises dirty on `done` after a fop that missed quorum, so that self-heal inspects the parents.
+   */
   async markDirty(ctx: Ctx, change: NamesChange, done: ChildMask): Promise<void> {
     const marks = parentMarks(change, { blamed: NO_CHILDREN, dirty: 1, pending: true })
     await this.#write(internalCtx(ctx, ctx.lkOwner), done, marks)
@@ -108,7 +112,7 @@ export class EntryMarks {
     return [{ loc, blamed, blame: newObjectBlame(this.#set, makes.kind), dirty: ZERO_COUNTERS }]
   }
 
-  /** Gives the bricks that have all of it. */
+  /** Returns the bricks on which all updates succeeded. */
   async #write(ctx: Ctx, members: ChildMask, marks: readonly Mark[]): Promise<ChildMask> {
     const steps = markSteps(this.#set, ctx, marks)
     if (steps.length === 0) return members

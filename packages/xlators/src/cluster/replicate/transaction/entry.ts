@@ -1,10 +1,10 @@
 /**
- * The entry transaction: names made, removed and moved, on all bricks or with a note on those that
- * did it of those that did not.
+ * The entry transaction: creates, removes and renames entries on all bricks. Bricks that miss the
+ * change are blamed on those that made it.
  *
- *   lock the names ─▶ mark and do, in one compound per brick ─▶ blame who failed ─▶ answer
- *                     │ no marks when every brick takes part     │
- *                     └ (optimistic changelog)                   └ unlock and unmark: nobody waits
+ *   lock ─▶ pre-op and fop, in one compound per brick ─▶ blame failed bricks ─▶ reply
+ *           │ no pre-op when every brick takes part      │
+ *           └ (optimistic changelog)                     └ post-op and unlock, asynchronously
  */
 
 import {
@@ -52,32 +52,32 @@ type EntryFopReply = EntryReply | ParentReply | RenameReply
 /** One entry operation, as the transaction needs it. */
 export interface EntryOperation<R extends EntryFopReply> extends Answered<R> {
   readonly lockees: readonly Lockee[]
-  /** The operation on one brick. */
+  /** The fop for each brick. */
   readonly step: Step
-  /** What takes a name away again that it has made. */
+  /** The fop that rolls back a create, if there is one. */
   readonly undo?: Step | undefined
-  /** The name that is moved, or taken away. */
+  /** The source of a rename, or the entry that is removed. */
   readonly moves?: Loc | undefined
   readonly removes?: Loc | undefined
-  /** The directory that goes, if nothing is in it; nothing may be made in it meanwhile. */
+  /** The directory that an rmdir or rename removes if it is empty. It is locked against creates. */
   readonly empties?: Inode | undefined
 }
 
-/** How an entry operation went on the bricks. */
+/** The result of an entry operation on the bricks. */
 interface Run<R> {
-  /** Bricks that were asked for it. */
+  /** Bricks to which the fop was sent. */
   readonly members: ChildMask
-  /** Bricks that could not be, and were blamed if marks were made. */
+  /** Bricks that were down or not locked. The pre-op, if any, has blamed them. */
   readonly absent: ChildMask
   readonly generation: number
-  /** Marks were made before. */
+  /** A pre-op was sent. */
   readonly marked: boolean
-  /** The bricks that have those of each change: one may not have been able to note it. */
+  /** For each change, the bricks on which the pre-op succeeded. */
   readonly noted: readonly ChildMask[]
   readonly replies: readonly (R | Failure | undefined)[]
 }
 
-/** Asks one brick for an operation. */
+/** Sends an operation to one brick. */
 type Ask<R> = (child: Subvolume, index: number) => Promise<R | Failure>
 
 export class EntryTransactions {
@@ -119,13 +119,18 @@ export class EntryTransactions {
     }
   }
 
-  /** All bricks take part, and all copies are good: nothing is to be noted or asked before. */
+  /**
+   * True if all bricks take part and are in sync, so that neither pre-op nor pre-checks are needed.
+   */
   #isAllWell(members: ChildMask): boolean {
     const { all, options } = this.#set
     return members === all && options['optimistic-change-log'] && this.#copies.agreement.holds()
   }
 
-  /** As `#settle`, when all bricks were asked at once and nothing was noted: mostly all have done it, to one object. */
+  /**
+   * `#settle` for a fop that went to all bricks without a pre-op. Usually all succeeded, with the
+   * same gfid.
+   */
   #settleUnmarked<R extends EntryFopReply>(
     ctx: Ctx,
     operation: EntryOperation<R>,
@@ -165,10 +170,11 @@ export class EntryTransactions {
   }
 
   /**
-   * A brick that has missed what is to be moved cannot move it. With another one down the one that
-   * can might be alone: too few, and what it puts something else in the place of is gone there. So it
-   * is with what is to be removed, where a brick may have missed it. And one that has missed a removal
-   * would be alone to move what was removed, to where a heal takes it for new.
+   * Pre-check for rename, unlink and rmdir, which cannot be rolled back. With a brick down, fails
+   * with ENOTCONN if the source entry exists on fewer bricks than a quorum: the fop would miss
+   * quorum, yet destroy the entry or the rename's target there. With all bricks up, fails a rename
+   * whose source exists only on stale bricks: the entry was deleted, and self-heal would recreate
+   * it under the new name.
    */
   async #refuseMissing<R extends EntryFopReply>(
     ctx: Ctx,
@@ -188,7 +194,7 @@ export class EntryTransactions {
     }
     const internal = internalCtx(ctx, ctx.lkOwner)
     const replies = await set.onAll(members, child => child.lookup(internal, { loc }))
-    // That nobody has it is for the bricks to say.
+    // If no brick has the entry, the operation runs and reports that itself.
     const there = succeeded(replies)
     if (there === NO_CHILDREN) return undefined
     if (!complete) return set.hasQuorum(there) ? undefined : NO_QUORUM
@@ -197,7 +203,7 @@ export class EntryTransactions {
       : undefined
   }
 
-  /** Of `members` those that have missed no names of the directories. */
+  /** The members that are not blamed for the entries of any parent. */
   async #goodFor(
     ctx: Ctx,
     changes: EntryOperation<EntryFopReply>['changes'],
@@ -213,7 +219,7 @@ export class EntryTransactions {
     return good
   }
 
-  /** Does it on every member, with the marks that are needed. */
+  /** Runs the fop on the members, with a pre-op unless the changelog is optimistic. */
   async #perform<R extends EntryFopReply>(
     ctx: Ctx,
     operation: EntryOperation<R>,
@@ -257,8 +263,9 @@ export class EntryTransactions {
   }
 
   /**
-   * The marks by themselves, of what cannot be taken back: a brick that cannot note it, as it is full,
-   * does not do it either, and with one too few it must not be done anywhere. Gives why bricks cannot.
+   * Sends the pre-op on its own, for a fop that cannot be rolled back. A brick that cannot record
+   * it, for example because it is full, does not get the fop; without a quorum, no brick does.
+   * Returns each brick's pre-op failure, or the failure of the whole operation.
    */
   async #markFirst<R extends EntryFopReply>(
     ctx: Ctx,
@@ -285,7 +292,8 @@ export class EntryTransactions {
       const isKept = (_: Step, k: number): boolean =>
         !noneGood(ChangeKind.ENTRY, changelogsTold(this.#set, replies, k), this.#set.all)
       if (absent === NO_CHILDREN || steps.every(isKept)) return failures
-      // The only good copy of a directory is away: what outdated ones do would come back with it.
+      // The only good replica of a parent is down. A change on the stale ones would cause a
+      // split-brain.
       this.#marks.takeBack(ctx, operation, absent, noted)
       return failure(Errno.EIO)
     }
@@ -294,9 +302,9 @@ export class EntryTransactions {
   }
 
   /**
-   * Of `members` those to ask first. A directory of which a brick has missed names is empty there
-   * and not elsewhere: only bricks that have them all can tell whether it may go, and if none of
-   * them lets it go the others must not either, as they may be the ones that a heal goes by.
+   * The members that get an rmdir or rename first. A directory may be empty on a stale brick and
+   * not elsewhere, so only good replicas can decide whether it may be removed. If they all refuse,
+   * the stale bricks must not remove it either, since a heal might follow them.
    */
   async #judges(
     ctx: Ctx,
@@ -305,18 +313,23 @@ export class EntryTransactions {
   ): Promise<ChildMask | Failure> {
     const copies = this.#copies
     if (directory === undefined || copies.agreement.holds()) return members
-    // With all bricks there what its lookup has just told will do: no round trip for it.
+    // With all bricks up, the state from the recent lookup is enough and saves a round trip.
     const complete = members === this.#set.all
     const state = await (complete ? copies.state(ctx, directory) : copies.refresh(ctx, directory))
-    // Too few have the directory: those that lack it do not know that it is gone, but missed it.
+    // The directory is on too few bricks. Those that lack it missed its creation; they did not
+    // delete it.
     if ('ok' in state) return state
     const good = without(members, state.accused)
-    // They might be alone to let it go, and with it what they hold against a copy that has removed names still.
+    // Too few good replicas: they might be alone in removing the directory, and with it their blame
+    // of a replica that still has deleted entries.
     if (!complete && good !== NO_CHILDREN && !this.#set.hasQuorum(good)) return NO_QUORUM
     return good === NO_CHILDREN ? members : good
   }
 
-  /** Asks one brick for it, with marks before and after; its whole answer comes to be in `answers`. */
+  /**
+   * Builds the compound of pre-op, fop and blame of the new inode. Each brick's whole reply is
+   * stored in `answers`.
+   */
   #asking<R extends EntryFopReply>(
     ctx: Ctx,
     operation: EntryOperation<R>,
@@ -337,8 +350,9 @@ export class EntryTransactions {
   }
 
   /**
-   * The only good copy of a directory is among those that are away: what outdated ones have made would
-   * come back with it, and blame it. Under the lock it is unmade, and the blame taken back.
+   * Fails with EIO when the pre-op shows that the only good replica of a parent is down. The stale
+   * replicas have just blamed it, which would be a split-brain, so the create and the pre-op are
+   * rolled back under the lock.
    */
   async #withdraw<R extends EntryFopReply>(
     ctx: Ctx,
@@ -354,7 +368,10 @@ export class EntryTransactions {
     return failure(Errno.EIO)
   }
 
-  /** What the replies mean: for the changelog, for what we know of the copies, for the caller. */
+  /**
+   * Evaluates the replies: writes blame or the post-op, updates the cached state, and picks the
+   * result.
+   */
   async #settle<R extends EntryFopReply>(
     ctx: Ctx,
     operation: EntryOperation<R>,
@@ -377,11 +394,12 @@ export class EntryTransactions {
       (failed !== NO_CHILDREN && !(await this.#stands(ctx, operation, replies)))
     ) {
       const left = await this.#undo(ctx, operation, replies, done)
-      // A brick that hangs may do it yet, when it goes on: those that answer remember to look.
+      // A hung brick may still run the fop later, so the bricks that replied are marked dirty.
       const unknown = undecided(replies, members)
       const noting = unknown === NO_CHILDREN ? left : without(members, unknown)
       if (!marked && noting !== NO_CHILDREN) await this.#marks.markDirty(ctx, operation, noting)
-      // "No such file" of a name that a brick has moved would say that nothing has happened.
+      // After a rename that succeeded on some brick, ENOENT would wrongly imply that nothing
+      // changed.
       if (operation.moves !== undefined && left !== NO_CHILDREN) return halfDone(replies)
       return this.#word(ctx, operation, { replies, members })
     }
@@ -399,8 +417,8 @@ export class EntryTransactions {
   }
 
   /**
-   * Why it was not done. What a copy says that has missed names of the directory is not to be told: a
-   * name that it has may be gone, and one that it lacks may be there.
+   * Chooses the error of a failed operation. Errors about content (`OF_CONTENT`) from a stale
+   * replica are not returned: an entry that it has may be deleted, and one that it lacks may exist.
    */
   async #word<R extends EntryFopReply>(
     ctx: Ctx,
@@ -421,7 +439,7 @@ export class EntryTransactions {
     return members === this.#set.all ? worstOf(others) : failure(Errno.EIO)
   }
 
-  /** A brick that was behind may have moved another file, which had the name before: it has failed. */
+  /** A stale brick may have renamed an older file of that name. Turns its success into ESTALE. */
   #sameMoved<R extends EntryFopReply>(
     operation: EntryOperation<R>,
     { replies }: Run<R>,
@@ -441,7 +459,10 @@ export class EntryTransactions {
     )
   }
 
-  /** Of each directory some brick that did it has a good copy, and those that did not have no veto. */
+  /**
+   * True if a partial success may stand: each parent has a good replica among the bricks that
+   * succeeded, and the bricks that failed have no veto.
+   */
   async #stands<R extends EntryFopReply>(
     ctx: Ctx,
     { changes, step }: EntryOperation<R>,
@@ -455,7 +476,7 @@ export class EntryTransactions {
     return !(await isVetoed(this.#set, this.#copies, ctx, disputed))
   }
 
-  /** Who is known to have missed names of the directories. */
+  /** The bricks that are known to be blamed for the entries of any parent. */
   #accused(changes: EntryOperation<EntryFopReply>['changes']): ChildMask {
     return changes.reduce(
       (all, { parent }) => all | (this.#copies.known(parent)?.accused ?? NO_CHILDREN),
@@ -464,10 +485,10 @@ export class EntryTransactions {
   }
 
   /**
-   * Too few have made a name: it is taken away again while it is locked, or the next one to make it
-   * would make another object on the bricks that lack it, and nobody could tell which of the two is
-   * right. Marks stay: whether a brick that did not answer has made it is for a healer to see. Gives
-   * the bricks that still have done it.
+   * Rolls back a create that missed quorum, while the name is still locked. Otherwise the next
+   * create would put another gfid on the remaining bricks: a gfid split-brain. The changelog stays,
+   * so that self-heal checks the bricks that did not reply. Returns the bricks that still have the
+   * change.
    */
   async #undo<R extends EntryFopReply>(
     ctx: Ctx,
@@ -487,13 +508,16 @@ export class EntryTransactions {
   }
 }
 
-/** Why it was done by too few bricks, where it stays done. */
+/** The error of an operation that missed quorum and could not be rolled back. */
 function halfDone(replies: readonly ({ readonly ok: boolean } | undefined)[]): Failure {
   const reasons = failuresIn(replies).filter(({ errno }) => !OF_CONTENT.has(errno))
   return reasons.length > 0 ? worstOf(reasons) : failure(Errno.EIO)
 }
 
-/** A brick that was behind may have had the name, and opened what it had: it has failed. */
+/**
+ * A stale brick may have opened an older file of that name instead of creating the new one. Turns
+ * its success into EEXIST.
+ */
 function sameMade<R extends EntryFopReply>(
   { makes, shown }: EntryOperation<R>,
   replies: readonly (R | Failure | undefined)[],
@@ -501,14 +525,14 @@ function sameMade<R extends EntryFopReply>(
   if (makes === undefined) return replies
   const isMade = (reply: R | Failure | undefined): boolean =>
     reply?.ok === true && shown(reply) === makes.gfid
-  // Where nobody has made it, it was there.
+  // No brick created the file: it already existed.
   if (!replies.some(isMade)) return replies
   return replies.map(reply =>
     reply?.ok === true && !isMade(reply) ? failure(Errno.EEXIST) : reply,
   )
 }
 
-/** The directories of whose names `away` miss the change. */
+/** The argument of `ReadSelector.blaming` for bricks `away` that miss the change of the parents. */
 function lacking<R extends EntryFopReply>(
   { changes }: EntryOperation<R>,
   away: ChildMask,

@@ -1,16 +1,14 @@
 /**
- * FileLock: the data lock of one file as this process holds it, and what its changelog says
- * meanwhile.
+ * EagerLock: this client's data lock on one file, and the pre-op and post-op that go with it.
  *
- *          take                       release (a moment unused, somebody waits, a brick came or went)
- *   free ────────▶ held ───────────────────────────▶ leaving ──▶ free
- *          lock, dirty +1,             fsync, dirty −1, unlock: nobody waits for them
- *          blame the absent,
- *          and the first operation,
- *          all in one compound
+ *   free ─▶ acquiring ─────────▶ held ─────────────────────▶ releasing ─────────▶ free
+ *           one compound: lock,  until it is idle for        asynchronously: fsync,
+ *           pre-op (dirty +1,    post-op-delay-secs, is      post-op (dirty −1),
+ *           blame absent bricks) contended, or a brick       unlock
+ *           and the first fop    comes up
  *
- * Operations while it is held cost one round trip each. Whoever has failed is blamed on the others
- * before the operation is answered, and takes no further part.
+ * While the lock is held, each fop costs one round trip. A brick that fails a fop is blamed on the
+ * others before the fop is acknowledged, and gets no further fops under this lock.
  */
 
 import {
@@ -67,7 +65,7 @@ import { type Mark, markStep } from './marks.ts'
 import { judge, OF_CONTENT } from './outcome.ts'
 import { callStep } from './steps.ts'
 
-/** Longest time a lock is kept though it is in use, should no brick tell of those who wait. */
+/** Longest time that a lock in constant use is held, in case no brick reports contention. */
 const HELD_MAX_MS = 5000
 const DATA_ONCE = countersOf(ChangeKind.DATA, 1)
 
@@ -85,24 +83,24 @@ export class FileLock {
   #users = 0
   #drained: (() => void) | undefined
   #generation = -1
-  /** `ReplicaSet.arrivals` when it was taken. */
+  /** `ReplicaSet.arrivals` when the lock was acquired. */
   #arrivals = -1
-  /** The last blaming of lost bricks. */
+  /** The latest run of `#dropDisconnected`. */
   #parting: Promise<void> = Promise.resolve()
-  /** When it began: bricks that were lost since have lost the lock. */
+  /** The disconnect counts when the lock was acquired. A brick that disconnects loses the lock. */
   #losses: Losses = []
   /** Bricks on which the lock is held. */
   #locked: ChildMask = NO_CHILDREN
-  /** Those that have done everything under it. */
+  /** Bricks on which every fop under this lock has succeeded. */
   #members: ChildMask = NO_CHILDREN
-  /** By child: how often dirty was raised there. */
+  /** By child: the amount that the post-op must subtract from dirty. */
   #dirty: number[] = []
-  /** Too few did an operation: what is dirty stays so, for a healer to look at. */
+  /** A fop missed quorum: the post-op is skipped, so dirty stays set for self-heal. */
   #spoiled = false
   #unstable = false
-  /** The bricks were told with the lock that the file is being changed. */
+  /** The lock request carried LOCK_CHANGES, which implies the pre-op on Ashlar bricks. */
   #told = false
-  /** Operations that have begun, ever. */
+  /** Counts the operations that have started. */
   #operations = 0
   #leaveSoon = false
   #heldSince = 0
@@ -115,8 +113,8 @@ export class FileLock {
   }
 
   /**
-   * A flush of the file begins; call what it gives when it has succeeded. If nothing was written
-   * meanwhile, the release need not flush again.
+   * Call when an fsync of the file begins, and call the result when it has succeeded. If nothing
+   * was written meanwhile, the post-op needs no fsync of its own.
    */
   syncing(): () => void {
     const written = this.#users > 0 ? -1 : this.#operations
@@ -125,13 +123,13 @@ export class FileLock {
     }
   }
 
-  /** Somebody waits for it, or it is not worth keeping. */
+  /** Releases the lock once the fops in flight are done: it is contended, or idle. */
   giveBack(): void {
     if (this.#phase === 'taking') this.#leaveSoon = true
     else if (this.#phase === 'held') this.#startLeaving()
   }
 
-  /** Resolves when nothing is held. */
+  /** Releases the lock, and resolves when the post-op and unlock are done. */
   async left(): Promise<void> {
     this.giveBack()
     while (this.#phase === 'leaving') await this.#turn
@@ -149,7 +147,7 @@ export class FileLock {
       for (;;) {
         if (this.#phase === 'held' && this.#usable()) {
           await this.#goOnWithoutLost()
-          // Those that are left may be too few, while another one has come.
+          // The remaining bricks may be too few, while another brick has come up.
           if (!this.#leaveSoon) return await this.#under(ctx, operation)
         }
         if (this.#phase === 'held') this.#startLeaving()
@@ -161,12 +159,15 @@ export class FileLock {
     }
   }
 
-  /** A brick that comes must be locked, too; those that are left when one goes are still locked. */
+  /**
+   * A brick that comes up must be locked too, so the lock is reacquired. One that goes down leaves
+   * the locks on the others valid.
+   */
   #usable(): boolean {
     return !this.#leaveSoon && this.#arrivals === this.#set.arrivals
   }
 
-  /** What was written is blamed on the lost brick before that can be back without it. */
+  /** Blames a disconnected brick for the writes so far, before it can reconnect without them. */
   brickLost(): void {
     if (this.#phase !== 'held') return
     this.#goOnWithoutLost().catch((bug: unknown) => {
@@ -175,8 +176,8 @@ export class FileLock {
   }
 
   /**
-   * Bricks that have gone are blamed on the others, which go on under the lock they have given: nobody
-   * waits for their disks.
+   * Blames the bricks that have disconnected. The others continue under the same lock, so that no
+   * write has to wait for their fsync.
    */
   async #goOnWithoutLost(): Promise<void> {
     if (this.#generation !== this.#set.generation) {
@@ -202,7 +203,7 @@ export class FileLock {
     this.#leaveSoon = true
   }
 
-  /** An operation under the lock that is held. */
+  /** Runs an operation under the lock that is already held. */
   async #under<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: DataOperation<R>,
@@ -221,7 +222,7 @@ export class FileLock {
     }
   }
 
-  /** Takes the lock, and runs the operation with it. */
+  /** Acquires the lock, and runs the first operation with it. */
   async #take<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: DataOperation<R>,
@@ -259,7 +260,7 @@ export class FileLock {
       return this.#firstUnder(ctx, operation, NO_CHILDREN)
     }
     const absent = without(set.all, members)
-    // Bricks of ours keep account of what is dirty by the lock itself.
+    // On Ashlar bricks the lock itself implies the pre-op.
     this.#told = absent === NO_CHILDREN && set.knowCompounds(members)
     const opening = this.#told
       ? [lockStep(set.name, this.#owner, this.#request, 'try', CHANGES)]
@@ -284,7 +285,7 @@ export class FileLock {
       if (begun?.ok === true) logs[index] = set.changelog(begun.dict)
     }
     if (locks.taken !== NO_CHILDREN) {
-      // What was done without everybody's lock is done again, by all, when all have it.
+      // Contended: the fop ran without all locks. Wait for them, then repeat it on every brick.
       if (this.#told) for (const index of indices(locks.granted)) this.#dirty[index] = 1
       this.#told = false
       if (absent !== NO_CHILDREN) await this.#takeBlameBack(absent, tellers(logs))
@@ -310,8 +311,8 @@ export class FileLock {
   }
 
   /**
-   * The first operation, when the lock had to be waited for. Bricks that have `tried` it before, with no
-   * more than their own lock, stay dirty if it comes to nothing: others have not done it.
+   * Runs the first operation after a blocking lock. The bricks `tried` have already run it under
+   * their own lock alone, so if it now fails, the replicas differ and dirty must stay set.
    */
   async #firstUnder<R extends { readonly ok: true }>(
     ctx: Ctx,
@@ -331,7 +332,7 @@ export class FileLock {
   ): Promise<R | Failure> {
     const set = this.#set
     const members = this.#members
-    // A brick that was lost while the lock was waited for may have had the only good copy.
+    // A brick that disconnected during the wait for the lock may have had the only good replica.
     const refused = members === set.all ? undefined : await this.#refuse(ctx, members)
     if (refused !== undefined) {
       this.#leaveSoon = true
@@ -349,7 +350,7 @@ export class FileLock {
       return (reply.replies[1] ?? reply.replies[0]) as R | Failure
     }
     const replies = await this.#copies.blaming(this.#lacking(absent), members, ask)
-    // Who had the lock may have blamed a brick since the copies were looked at.
+    // The previous lock holder may have blamed a brick since the last refresh.
     this.#copies.blame(this.#inode, accusedBy(ChangeKind.DATA, logs), 'data')
     if (absent !== NO_CHILDREN && noneGood(ChangeKind.DATA, logs, set.dataBricks))
       return this.#withdraw(absent, tellers(logs))
@@ -357,10 +358,11 @@ export class FileLock {
   }
 
   /**
-   * Who looked at the copies before it had the lock may have been told less than there was to tell:
-   * the only good copy is among those that are away. What outdated ones have done does not count, and
-   * is not held against that one, or nobody knew any more which is right: those that `noted` it take it
-   * back. Others have not, and a counter must not come below zero.
+   * Fails the operation with EIO when the pre-op replies show that every reachable replica is
+   * stale. The check made before locking can miss this. The pre-op has already blamed `absent`,
+   * which includes the only good replica; left in place, that would be a split-brain. Roll it back
+   * only on `noted`, the bricks whose pre-op succeeded, so that no counter goes negative. The dirty
+   * counters stay set for self-heal.
    */
   async #withdraw(absent: ChildMask, noted: ChildMask): Promise<Failure> {
     this.#spoiled = true
@@ -388,7 +390,7 @@ export class FileLock {
     this.#locked = held
     this.#members = held
     this.#losses = this.#set.losses
-    // A brick that has come meanwhile has no lock of ours: after this operation all are asked anew.
+    // A brick that came up meanwhile is not locked: the lock is reacquired after this operation.
     this.#generation = this.#set.generation
     return held
   }
@@ -409,8 +411,8 @@ export class FileLock {
   }
 
   /**
-   * Dirty was raised on a brick. What we raised while we had the lock before may have been taken back
-   * since by a healer: then the counter is lower than we think.
+   * Records a successful pre-op. Self-heal may have cleared an increment from before the blocking
+   * lock, so the amount to subtract is capped at the brick's counter.
    */
   #raised(index: number, reply: Reply<'xattrop'> | undefined): void {
     if (reply?.ok !== true) return
@@ -419,7 +421,10 @@ export class FileLock {
     this.#dirty[index] = Math.max(0, Math.min(raised, now))
   }
 
-  /** A write must reach a good copy, and not an arbiter alone; `held` are locked for it. */
+  /**
+   * Pre-check: a write must reach a quorum with a good replica, and not just the arbiter. `held`
+   * are the locked bricks.
+   */
   async #refuse(ctx: Ctx, held: ChildMask = this.#set.all): Promise<Failure | undefined> {
     const set = this.#set
     const reached = (): ChildMask => held & set.up
@@ -435,7 +440,7 @@ export class FileLock {
     return undefined
   }
 
-  /** dirty, and blame of those who are not there; `asks`: who is blamed by now is answered. */
+  /** The pre-op: raises dirty and blames `absent`. With `asks`, it returns the whole changelog. */
   #beginning(absent: ChildMask, asks = false): Step {
     return markStep(this.#set, this.#owner, {
       ...this.#subject,
@@ -454,8 +459,8 @@ export class FileLock {
   }
 
   /**
-   * What to answer when `done` are too few. Those that say there is no such file may only have missed
-   * that it was made, unless most say so.
+   * The error when `done` is no quorum. ENOENT or ESTALE is returned only if a majority says so:
+   * fewer bricks may just have missed the create.
    */
   #unmet(done: ChildMask, replies: readonly ({ readonly ok: boolean } | undefined)[]): Failure {
     const said = worstOf(failuresIn(replies))
@@ -464,7 +469,7 @@ export class FileLock {
     return goneBy(this.#set, done, failures) ?? NO_QUORUM
   }
 
-  /** What the replies mean; the blame is written before the operation is answered. */
+  /** Evaluates the replies. Any blame is written before the operation is acknowledged. */
   async #settle<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: DataOperation<R>,
@@ -484,7 +489,8 @@ export class FileLock {
     if (!counts) {
       this.#spoiled = true
       this.#leaveSoon = true
-      // Nobody is blamed for this one; but who was lost may not have what was acknowledged before it.
+      // No brick is blamed for this fop, but a disconnected brick may have lost earlier
+      // acknowledged writes.
       const lost = this.#members & set.lostSince(this.#losses)
       if (unsynced && lost !== NO_CHILDREN)
         await this.#blameLost(lost, without(this.#members, lost))
@@ -507,7 +513,7 @@ export class FileLock {
     return replies[teller] as R
   }
 
-  /** Blames `failed` on `done`; gives those that have it. */
+  /** Blames `failed` on the bricks `done`; returns the bricks that recorded it. */
   async #blame(failed: ChildMask, done: ChildMask): Promise<ChildMask> {
     const mark: Mark = {
       ...this.#subject,
@@ -570,16 +576,17 @@ export class FileLock {
   }
 
   /**
-   * A brick that was lost meanwhile may have lost what it had not synced: the others say so before
-   * anything is called clean. Gives those that have. Its own dirty stays: without the lock we might
-   * take back what a healer has taken back already.
+   * Blames bricks that disconnected and may have lost unsynced writes, before any post-op. Returns
+   * the bricks that recorded the blame, or none if they are no quorum. Dirty stays set on the
+   * blamed bricks: without the lock, a decrement could repeat one that self-heal has made.
    */
   async #blameLost(doubtful: ChildMask, members: ChildMask): Promise<ChildMask> {
     const set = this.#set
-    // Those that are too few to call anything clean tell, too, or nobody knew who has it all. But
-    // with nobody to make up for them they must have it on their own disks before.
+    // Blame is recorded even without a quorum, or no brick would be known to have all writes. But
+    // with no other replica to fall back on, those bricks must fsync first.
     const sure = set.hasQuorum(members) ? members : (await this.#flush(members)).synced
-    // If no other has a good copy the lost one is the best there is: it stays dirty, like all.
+    // If no other replica is good, the disconnected one is the best: it is not blamed, and all stay
+    // dirty.
     if (!(await this.#copies.keeps(this.#owner, this.#inode, 'data', sure))) return NO_CHILDREN
     this.#copies.blame(this.#inode, doubtful, 'data')
     const noted = await this.#blame(doubtful, sure)
@@ -605,10 +612,12 @@ export class FileLock {
     }
   }
 
-  /** Brings what was written to the disks; gives the bricks whose dirty may be taken back. */
+  /**
+   * Fsyncs the file and blames the bricks that fail to; returns the bricks that get the post-op.
+   */
   async #durable(members: ChildMask): Promise<ChildMask> {
     const { synced, gone } = await this.#flush(members)
-    // A file that was removed meanwhile needs no care; its bricks forget it when they are told.
+    // A deleted file needs no blame; the post-op lets its bricks drop it from the index.
     if (gone) return members
     const failed = without(members, synced)
     if (!(await this.#copies.keeps(this.#owner, this.#inode, 'data', synced))) return NO_CHILDREN
@@ -617,7 +626,7 @@ export class FileLock {
     return noted
   }
 
-  /** Who has everything on disk now; `gone`: all others, if any, do not have the file any more. */
+  /** Returns the bricks that have synced the file. `gone`: it is deleted on all others, if any. */
   async #flush(members: ChildMask): Promise<{ synced: ChildMask; gone: boolean }> {
     const set = this.#set
     const open = this.#openFd
@@ -632,7 +641,7 @@ export class FileLock {
     return { synced, gone: failed.every(index => isGone(replies[index])) }
   }
 
-  /** A file without a name is reached by an open fd alone. */
+  /** An unlinked file is reachable only through an open fd. */
   get #openFd(): Fd | undefined {
     for (const fd of this.#inode.fds) if (!fd.anonymous) return fd
     return undefined

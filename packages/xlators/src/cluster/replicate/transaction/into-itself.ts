@@ -1,6 +1,6 @@
 /**
- * A directory is moved into another one that a brick still has within the first, as it has missed how
- * that one was moved out of it.
+ * Guards a rename of a directory into another that, on a stale brick, is still its own descendant
+ * because the brick missed an earlier rename.
  */
 
 import { type Ctx, Errno, type Failure, failure, type Step } from '@ashlar/core'
@@ -10,8 +10,8 @@ import { isWithin } from '../../shared/paths-on-brick.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
 /**
- * Why bricks of GlusterFS are not to be asked for the step: they cannot do it, and would lose the directory's
- * gfid handle by trying (`isWithin`). Ours just refuse it, and need no question before.
+ * Returns EINVAL for each GlusterFS brick on which the rename would create a loop: trying it would
+ * lose the directory's gfid handle (`isWithin`). Ashlar bricks reject it safely, and need no check.
  */
 export async function intoItself(
   set: ReplicaSet,

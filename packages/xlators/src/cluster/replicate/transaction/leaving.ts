@@ -1,9 +1,9 @@
 /**
- * Leaving: what is left to do for files whose locks are given back, done for many files together.
+ * PostOpBatch: the fsync, post-op and unlock of released eager locks, batched over many files.
  *
- * Each brick is asked once to bring everything to its disk; a brick of ours says that it did so for
- * the whole brick, with GlusterFS's each file is flushed by itself. Then dirty is taken back and the
- * locks are returned, many files in one compound.
+ * Each brick gets one fsync. An Ashlar brick replies that it has synced the whole brick; on a
+ * GlusterFS brick each file is then synced separately. The post-ops and unlocks of many files
+ * follow in one compound.
  */
 
 import {
@@ -25,21 +25,21 @@ import {
 } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
-/** One file that is left. */
+/** One file whose eager lock is being released. */
 export interface Departure {
-  /** Bricks whose disk must have what was written before their dirty may be taken back. */
+  /** Bricks that must sync the file before the post-op. */
   readonly unsynced: ChildMask
-  /** Flushes the file by itself; gives the bricks whose dirty may be taken back. */
+  /** Syncs this file alone; returns the bricks that get the post-op. */
   durable(): Promise<ChildMask>
-  /** Dirty taken back and lock returned on one brick: the second must be done whatever the first says. */
+  /** The post-op and the unlock for one brick. The unlock must run even if the post-op fails. */
   steps(index: number, clean: boolean): { readonly mark: Step | undefined; readonly unlock: Step }
   readonly locked: ChildMask
-  /** Bricks whose dirty may be taken back once everything is on their disks. */
+  /** Bricks that get the post-op once the data is on disk. */
   readonly members: ChildMask
   readonly done: () => void
 }
 
-/** From so many files on a brick is flushed as a whole. */
+/** With this many unsynced files or more, the whole brick is synced. */
 const WHOLE_FROM = 3
 /** Steps that fit into one compound. */
 const STEPS_MAX = 16
@@ -53,7 +53,7 @@ export class Leaving {
     this.#set = set
   }
 
-  /** Takes care of a file, together with those that come in the same turn. */
+  /** Queues a file. Files that are queued in the same tick form one batch. */
   add(departure: Departure): void {
     this.#waiting.push(departure)
     if (this.#scheduled) return
@@ -90,7 +90,7 @@ export class Leaving {
     for (const departure of batch) departure.done()
   }
 
-  /** The bricks that have flushed everything. */
+  /** Returns the bricks that have synced all their files. */
   async #syncBricks(batch: readonly Departure[]): Promise<ChildMask> {
     const set = this.#set
     let wanted = NO_CHILDREN
@@ -116,8 +116,8 @@ export class Leaving {
 }
 
 /**
- * Sends the steps of many files. A compound ends at the first step that fails (the file is gone, and
- * its changelog with it): what stood behind goes into the next one.
+ * Sends the steps of many files. A compound stops at the first failure (the file was deleted, and
+ * its changelog with it), so the remaining steps go into the next compound.
  */
 async function settle(
   child: Subvolume,
@@ -128,7 +128,7 @@ async function settle(
   while (steps.length > 0) {
     const now = steps.slice(0, STEPS_MAX)
     const reply = await child.compound(lazy, { steps: now })
-    // Not connected: the locks are gone with the connection.
+    // Disconnected: the brick has released the locks itself.
     if (!reply.ok) return
     steps = steps.slice(Math.max(1, reply.replies.length))
   }

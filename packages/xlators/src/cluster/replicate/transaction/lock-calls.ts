@@ -1,9 +1,9 @@
 /**
- * The lock calls of transactions: what is asked of one brick, and how locks on all of them are had.
+ * The lock calls of transactions, on one brick and on all.
  *
- * First everybody is asked at once, without waiting. When somebody else has one of the locks, all are
- * given back and asked for again one after the other, waiting, in an order that all clients keep, so
- * that no two of them wait for each other. Source: xlators/cluster/afr/src/afr-lk-common.c.
+ * Locks are first requested on all bricks in parallel, without blocking. On contention all are
+ * released and requested again sequentially, blocking, in an order that all clients use to avoid
+ * deadlock. Source: xlators/cluster/afr/src/afr-lk-common.c.
  */
 
 import {
@@ -38,7 +38,10 @@ import type { Losses } from '../../shared/child-set.ts'
 import type { LockHow } from '../../shared/lock-forwarding.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
-/** What locks say of themselves (core/changing-lock.ts). */
+/**
+ * xdata of a lock that implies the pre-op, and of an unlock that implies the post-op
+ * (core/changing-lock.ts).
+ */
 export const CHANGES = new Dict().setInt(LOCK_CHANGES, 1)
 export const CLEAN = new Dict().setInt(LOCK_CLEAN, 1)
 
@@ -47,10 +50,10 @@ export type LockRequest =
   | { readonly kind: 'entry'; readonly loc: Loc; readonly name: string | undefined }
   | { readonly kind: 'data' | 'metadata'; readonly loc: Loc }
 
-/** The answer of a lock call. */
+/** The reply to a lock call. */
 export type LockReply = { readonly ok: true } | Failure
 
-/** The lock call as a step of a compound, in `ctx`'s name; `word`: what the lock of a file says of itself. */
+/** The lock call as a step of a compound, owned by `ctx`. `word` is the xdata of an inodelk. */
 export function lockStep(
   domain: string,
   ctx: Ctx,
@@ -88,7 +91,7 @@ export function lockStep(
   }
 }
 
-/** Asks one brick for one lock. */
+/** Sends one lock call to one brick. */
 export function callLock(
   child: Subvolume,
   domain: string,
@@ -101,16 +104,16 @@ export function callLock(
   return child.inodelk(ctx, (step as Extract<Step, { fop: 'inodelk' }>).args)
 }
 
-/** What asking everybody at once has given. */
+/** The result of a non-blocking lock on several bricks. */
 export interface Asked {
   readonly granted: ChildMask
-  /** Somebody else has it there. */
+  /** Bricks on which another owner holds the lock. */
   readonly taken: ChildMask
-  /** Why a brick refused otherwise, by child. */
+  /** Errors other than contention, by child. */
   readonly failures: readonly (Failure | undefined)[]
 }
 
-/** Asks all `members` at once, without waiting. */
+/** Requests the lock on all `members` in parallel, without blocking. */
 export async function askAll(
   set: ReplicaSet,
   members: ChildMask,
@@ -120,11 +123,11 @@ export async function askAll(
   const { losses } = set
   const replies = await set.onAll(members, child => callLock(child, set.name, ctx, request, 'try'))
   const asked = sortReplies(replies)
-  // A brick that was lost while another one had not answered yet has no lock of ours any more.
+  // A brick that disconnected before the last reply arrived has dropped the lock.
   return { ...asked, granted: without(asked.granted, set.lostSince(losses)) }
 }
 
-/** Sorts the replies of lock calls. */
+/** Groups the replies of lock calls by result. */
 export function sortReplies(replies: readonly (LockReply | undefined)[]): Asked {
   let granted = NO_CHILDREN
   let taken = NO_CHILDREN
@@ -138,7 +141,7 @@ export function sortReplies(replies: readonly (LockReply | undefined)[]): Asked 
   return { granted, taken, failures }
 }
 
-/** Gives locks back; nobody waits for the answers. */
+/** Unlocks asynchronously. */
 export function unlockAll(
   set: ReplicaSet,
   members: ChildMask,
@@ -154,10 +157,10 @@ export function unlockAll(
 }
 
 /**
- * Takes all `requests`, which are in `lockOrder`, waiting, one after the other on each brick in turn.
- * A brick that fails is left out, and one that was lost while the next one kept us waiting: though it
- * may be back, it has none of our locks, and whoever has them there may wait for those on the others.
- * Gives the bricks on which all are held, or the failure when none is.
+ * Takes all `requests`, which are in `lockOrder`, blocking, one brick after the other. Drops a
+ * brick that fails, and one that disconnected during a later wait: even if it is back it has lost
+ * these locks, and their new holder there may be waiting for the other bricks, a deadlock. Returns
+ * the bricks on which all locks are held, or the failure if there are none.
  */
 export async function waitForAll(
   set: ReplicaSet,
@@ -197,8 +200,8 @@ export async function waitForAll(
 }
 
 /**
- * Of failures by brick what most say, if that is that there is no such directory: `left`, those that still have
- * it, are too few then.
+ * Returns ENOENT or ESTALE if a majority failed with it, and `left`, the bricks that still have the
+ * inode, are no quorum.
  */
 export function goneBy(
   set: ReplicaSet,
@@ -211,7 +214,7 @@ export function goneBy(
   return saying.length * 2 > set.count && !set.hasQuorum(left) ? saying[0] : undefined
 }
 
-/** Order in which all clients take several locks: by gfid, the whole directory first, then by name. */
+/** The lock order of all clients: by gfid, the whole directory first, then by name. */
 export function lockOrder(
   one: { readonly loc: Loc; readonly name: string | undefined },
   other: { readonly loc: Loc; readonly name: string | undefined },

@@ -1,5 +1,5 @@
 /**
- * Marks: the changes of the changelog that transactions make, as xattrops.
+ * The changelog updates of transactions (pre-op, blame, post-op), as xattrops.
  */
 
 import { type Ctx, Dict, type Fd, type Loc, type Reply, type Step, Xattrop } from '@ashlar/core'
@@ -17,25 +17,26 @@ import type { ReplicaSet } from '../replica-set.ts'
 const ENTRY_CREATE = 'glusterfs.xattrop-entry-create'
 const ENTRY_DELETE = 'glusterfs.xattrop-entry-delete'
 
-/** What is added to the changelog of one inode. */
+/** An addition to the changelog of one inode. */
 export interface Mark {
   readonly loc: Loc
-  /** An open fd of it, by which it is reached even when it has no name any more. */
+  /** An open fd, through which even an unlinked file is reachable. */
   readonly fd?: Fd | undefined
-  /** Bricks that are blamed, or of which blame is taken back, and by how much. */
+  /** The bricks whose pending counters change, and the amount, which is negative for a rollback. */
   readonly blamed: ChildMask
   readonly blame: Counters
   readonly dirty: Counters
   /**
-   * The counters of all bricks are answered: adding nothing reads them. Also for what takes blame back:
-   * a brick takes an inode off its heal index when all counters that it sees in one request are zero.
+   * Adds zero to the other pending keys, so that the reply has the whole changelog. A rollback
+   * needs it too: a brick removes an inode from its heal index when all counters in one request are
+   * zero.
    */
   readonly asks?: boolean
-  /** Directories with granular heal: the name that is to be looked at, or need not be any more. */
+  /** With granular entry heal: the name to add to the index, or to remove from it. */
   readonly name?: { readonly value: string; readonly pending: boolean } | undefined
 }
 
-/** The mark as a step in `ctx`'s name; undefined when there is nothing to write. */
+/** The update as a step that runs as `ctx`; undefined when there is nothing to write. */
 export function markStep(set: ReplicaSet, ctx: Ctx, mark: Mark): Step | undefined {
   const dict = new Dict()
   if (mark.blamed !== NO_CHILDREN && !isZero(mark.blame)) {
@@ -61,7 +62,7 @@ export function markStep(set: ReplicaSet, ctx: Ctx, mark: Mark): Step | undefine
   return { fop: 'xattrop', ctx, args: { loc: mark.loc, op: Xattrop.ADD_ARRAY, dict, xdata } }
 }
 
-/** What bricks say of each other, as their answers to a mark that asks for it tell; by child. */
+/** The changelogs, by child, that the xattrop at position `step` of a compound returned. */
 export function changelogsTold(
   set: ReplicaSet,
   answers: readonly (Reply<'compound'> | undefined)[],
@@ -73,7 +74,7 @@ export function changelogsTold(
   })
 }
 
-/** The steps of several marks, without those that write nothing. */
+/** The steps of several updates, without those that write nothing. */
 export function markSteps(set: ReplicaSet, ctx: Ctx, marks: readonly Mark[]): Step[] {
   return marks
     .map(mark => markStep(set, ctx, mark))
@@ -81,9 +82,9 @@ export function markSteps(set: ReplicaSet, ctx: Ctx, marks: readonly Mark[]): St
 }
 
 /**
- * Blame of bricks for an object that they do not have at all: its attributes and its data, or its
- * entries, and for a directory with granular heal the data counter too, which there means "look at
- * all of it". Nothing more than attributes for anything else.
+ * The counters that blame a brick which lacks a new inode: metadata, plus data for a file or
+ * entries for a directory. With granular entry heal a directory also gets the data counter, which
+ * requests a full entry heal.
  */
 export function newObjectBlame(set: ReplicaSet, kind: 'file' | 'directory' | 'other'): Counters {
   const attributes: Counters = [0, 1, 0]

@@ -1,9 +1,9 @@
 /**
- * Metadata operations: attributes and extended attributes, under the inode's metadata lock.
+ * The metadata transaction: setattr and xattr changes under the inode's metadata lock.
  *
- * Lock and operation go to each brick in one compound. Should one of the locks turn out to be
- * somebody else's, all locks are waited for, and the operation is done again by everybody: setting
- * attributes twice is setting them once. What may not be done twice waits for its locks first.
+ * The lock and the fop go to each brick in one compound. If any lock is contended, the client waits
+ * for all locks and repeats the fop on every brick, which is safe because it is idempotent. A fop
+ * that is not idempotent takes its locks first.
  */
 
 import { type Ctx, Errno, type Failure, failure, type Inode, type Step } from '@ashlar/core'
@@ -40,20 +40,20 @@ const ONCE = countersOf(ChangeKind.METADATA, 1)
 export interface MetadataOperation {
   readonly inode: Inode
   readonly step: Step
-  /** It must not be done twice on a brick. */
+  /** Not idempotent: it must not run twice on a brick. */
   readonly once: boolean
 }
 
 type Replies<R> = readonly (R | Failure | undefined)[]
 
-/** What `members` have answered, by brick. */
+/** The replies of `members`, by brick. */
 interface Asked<R> {
   readonly members: ChildMask
-  /** To the first step before the operation. */
+  /** Replies to the first step of the compound. */
   readonly opening: Replies<R>
-  /** To the operation, or to what has kept a brick from it. */
+  /** Replies to the fop, or to the step that failed before it. */
   readonly replies: Replies<R>
-  /** What they have noted by now, if anything had to be. */
+  /** The changelogs that the pre-op returned; undefined without a pre-op. */
   readonly logs: readonly (BrickChangelog | undefined)[] | undefined
 }
 
@@ -92,12 +92,13 @@ export class MetadataTransactions {
       if (granted !== NO_CHILDREN) unlockAll(set, granted, owner, [request])
       return reply
     }
-    // It is noted again when it is done again, by others maybe, of which none may have good attributes.
+    // Roll back the blame: the retry has its own pre-op, perhaps on other bricks, none of which may
+    // have good metadata.
     if (tried.logs !== undefined) await this.#takeBlameBack(operation.inode, owner, tried)
     if (granted !== NO_CHILDREN) unlockAll(set, granted, owner, [request])
     const held = await this.#wait(up, owner, request)
     const reply = await this.#underLock<R>(ctx, operation, owner, request, held)
-    // What some have done alone has come to nothing, and a healer is to see that.
+    // The retry failed, but the first attempt changed some bricks: leave them to self-heal.
     const alone = succeeded(tried.replies)
     if (!reply.ok && alone !== NO_CHILDREN) await this.#markDirty(operation.inode, owner, alone)
     return reply
@@ -107,7 +108,10 @@ export class MetadataTransactions {
     return waitForAll(this.#set, members, owner, [request])
   }
 
-  /** A change must reach good attributes, and not an arbiter alone; `held` are locked for it. */
+  /**
+   * Pre-check: the change must reach a quorum with good metadata, and not just the arbiter. `held`
+   * are the locked bricks.
+   */
   async #refuse(
     ctx: Ctx,
     inode: Inode,
@@ -128,8 +132,8 @@ export class MetadataTransactions {
   }
 
   /**
-   * Does it on `members`, after `opening` steps; where not all bricks take part it is noted in between that the
-   * others do not.
+   * Sends the `opening` steps, the pre-op if one is needed, and the fop to `members`. The pre-op
+   * blames the absent bricks.
    */
   async #ask<R extends { readonly ok: true }>(
     ctx: Ctx,
@@ -160,7 +164,7 @@ export class MetadataTransactions {
     return { members, opening: from(0), replies: from(-1), logs }
   }
 
-  /** The operation while `members` are locked, which it unlocks. */
+  /** Runs the operation on the locked `members`, then unlocks them. */
   async #underLock<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: MetadataOperation,
@@ -172,7 +176,7 @@ export class MetadataTransactions {
     const set = this.#set
     try {
       const absent = without(set.all, members)
-      // A brick that was lost while the lock was waited for may have had the only good copy.
+      // A brick that disconnected during the wait for the lock may have had the only good replica.
       const refused =
         absent === NO_CHILDREN ? undefined : await this.#refuse(ctx, operation.inode, members)
       if (refused !== undefined) return refused
@@ -193,7 +197,8 @@ export class MetadataTransactions {
     const { members, replies, logs } = asked
     if (logs === undefined) return this.#settle(ctx, operation, owner, members, replies)
     if (members !== set.all && noneGood(ChangeKind.METADATA, logs, set.all)) {
-      // Those that did it are outdated, and dirty; who is away is not to be blamed for it.
+      // Only stale replicas ran the fop. They stay dirty, and must not blame the good one that is
+      // down.
       await this.#takeBlameBack(operation.inode, owner, asked)
       this.#copies.forget(operation.inode)
       return failure(Errno.EIO)
@@ -201,7 +206,7 @@ export class MetadataTransactions {
     return this.#settle(ctx, operation, owner, members, replies, tellers(logs))
   }
 
-  /** What the replies mean; `noted`: the bricks that have marks of it, if any were made. */
+  /** Evaluates the replies. `noted`: the bricks whose pre-op succeeded, if there was one. */
   async #settle<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: MetadataOperation,
@@ -226,9 +231,9 @@ export class MetadataTransactions {
     const { done, failed } = judged
     const kept = failed === NO_CHILDREN || (await this.#copies.keeps(ctx, inode, 'metadata', done))
     if (!kept || !set.hasQuorum(done)) {
-      // Those that did it differ from the others, and a healer is to see that.
+      // The replicas now differ: leave them to self-heal.
       if (!marked) await this.#markDirty(inode, owner, done)
-      // Where some have done it those that say there is nothing to do have missed something before.
+      // If the fop succeeded somewhere, an error about content comes from a stale brick.
       const { failure: said = NO_QUORUM } = judged
       return done !== NO_CHILDREN && OF_CONTENT.has(said.errno) ? NO_QUORUM : said
     }
@@ -248,7 +253,7 @@ export class MetadataTransactions {
     return replies[await this.#copies.teller(ctx, inode, done)] as R
   }
 
-  /** Bricks that are away are not blamed by those that have just done so. */
+  /** Rolls back the pre-op's blame of the absent bricks. */
   async #takeBlameBack(
     inode: Inode,
     owner: Ctx,

@@ -1,5 +1,5 @@
 /**
- * What the bricks' replies to one operation mean together. Pure, with a table of cases beside it.
+ * Combines the bricks' replies to one fop into an outcome. Pure; outcome.test.ts has the cases.
  */
 
 import { Errno, type Failure, failure, isUnanswered } from '@ashlar/core'
@@ -14,9 +14,12 @@ import {
 import { worstOf } from '../../shared/replies.ts'
 
 export type Outcome =
-  /** All answered, and all with the same refusal: nothing has changed anywhere. */
+  /** Every brick failed with the same errno: nothing has changed anywhere. */
   | { readonly kind: 'refused'; readonly failure: Failure }
-  /** Some did it, or it is not known who did. `failure` is what to answer when they are too few. */
+  /**
+   * The fop succeeded on some or all bricks, or may have. `failure` is the error to return if
+   * `done` is no quorum.
+   */
   | {
       readonly kind: 'mixed'
       readonly done: ChildMask
@@ -44,7 +47,7 @@ export function judge(
   return { kind: 'mixed', done, failed: without(members, done), failure: worst }
 }
 
-/** Members of which it is not known whether they have done it, or will: one that hangs may yet. */
+/** Members on which the outcome is unknown: a hung brick may still run the fop. */
 export function undecided(
   replies: readonly ({ readonly ok: true } | Failure | undefined)[],
   members: ChildMask,
@@ -56,8 +59,8 @@ export function undecided(
 }
 
 /**
- * Refusals that say what a copy has (names, objects, attributes): worth no more than the copy that says
- * it. Of a full disk or a missing permission any brick may speak.
+ * Errors that describe a replica's content (entries, inodes, xattrs), and so are only as reliable
+ * as that replica. Errors such as ENOSPC or EACCES are valid from any brick.
  */
 export const OF_CONTENT: ReadonlySet<Errno> = new Set([
   Errno.ENOENT,

@@ -1,7 +1,7 @@
 /**
- * Veto: when an entry operation does not count though enough bricks have done it. Where one brick is enough for an
- * operation, as of two copies without a quorum, those that refused may know better, and to blame them would have a heal
- * throw away what was acknowledged. Where quorums overlap there is never one.
+ * Veto: fails an entry operation although it succeeded on enough bricks. Where one brick is enough,
+ * as in replica 2 without a quorum, the brick that failed may be the up-to-date one, and blaming it
+ * would make self-heal discard acknowledged changes. Where quorums overlap there is never a veto.
  */
 
 import { type Ctx, Errno, type Failure, type Inode, type Step } from '@ashlar/core'
@@ -10,17 +10,17 @@ import { succeeded, whose } from '../../shared/replies.ts'
 import type { Copies } from '../copies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
-/** An operation that some bricks have done and others have not. */
+/** An operation that succeeded on some bricks and failed on others. */
 export interface Disputed {
   readonly step: Step
-  /** The directories whose names it changes. */
+  /** The parents whose entries it changes. */
   readonly directories: readonly Inode[]
   readonly replies: readonly ({ readonly ok: true } | Failure | undefined)[]
-  /** Bricks that have missed names of these directories: what they say does not count. */
+  /** Bricks that are blamed for the entries of these parents; their errors are ignored. */
   readonly accused: ChildMask
 }
 
-/** True when the operation must fail, and nobody be blamed for it. */
+/** True if the operation must fail without blaming any brick. */
 export async function isVetoed(
   set: ReplicaSet,
   copies: Copies,
@@ -38,13 +38,19 @@ export async function isVetoed(
   return false
 }
 
-/** The refusal of a brick that has something under the name, or in it, which others lack. */
+/**
+ * True for the error of a brick that has a conflicting entry, or a non-empty directory, which the
+ * others lack.
+ */
 function isInTheWay({ fop }: Step, errno: Errno): boolean {
   if (errno === Errno.ESTALE) return fop === 'rmdir'
   return errno === Errno.EEXIST || errno === Errno.EISDIR || errno === Errno.ENOTEMPTY
 }
 
-/** All of `holders` have missed names of a directory above this one, which others lack: it may be one that is gone. */
+/**
+ * True if all `holders` are blamed for the entries of an ancestor. The directory, which the other
+ * bricks lack, may then have been deleted.
+ */
 async function mayHaveMissedRemoval(
   copies: Copies,
   ctx: Ctx,
