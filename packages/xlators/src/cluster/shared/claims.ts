@@ -5,13 +5,13 @@
 
 export interface Claim<T> {
   readonly what: T
-  /** Lets it go on; undefined once it has. */
+  /** Wakes the waiter; undefined once the claim is granted. */
   go: (() => void) | undefined
 }
 
 export class Claims<T> {
   readonly #conflict: (one: T, other: T) => boolean
-  /** In the order of arrival; those with `go` wait. */
+  /** In order of arrival; claims with `go` are waiting. */
   readonly #claims: Claim<T>[] = []
 
   constructor(conflict: (one: T, other: T) => boolean) {
@@ -22,7 +22,7 @@ export class Claims<T> {
     return this.#claims.length === 0
   }
 
-  /** The claim, when it need not wait: `release` it. */
+  /** Grants the claim if it need not wait. The caller must `release` it. */
   tryClaim(what: T): Claim<T> | undefined {
     if (this.#claims.some(earlier => this.#conflict(earlier.what, what))) return undefined
     const claim: Claim<T> = { what, go: undefined }
@@ -30,7 +30,7 @@ export class Claims<T> {
     return claim
   }
 
-  /** Resolves when nothing earlier is in the way. */
+  /** Resolves when no earlier claim conflicts. */
   claim(what: T): Promise<Claim<T>> {
     const free = this.tryClaim(what)
     if (free !== undefined) return Promise.resolve(free)
@@ -42,7 +42,7 @@ export class Claims<T> {
   }
 
   release(claim: Claim<T>): void {
-    // Nobody waits for the last one.
+    // No claim can be waiting for the newest one.
     if (this.#claims[this.#claims.length - 1] === claim) {
       this.#claims.pop()
       return

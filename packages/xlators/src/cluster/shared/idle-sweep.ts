@@ -5,16 +5,16 @@
 
 import type { Clock, Timer } from '@ashlar/core'
 
-/** What is kept and can be given back. */
+/** An eager lock that is held but unused. */
 export interface Idle {
   giveBack(): void
-  /** A brick is gone that may have part in it. */
+  /** Called when a brick has disconnected. */
   brickLost(): void
-  /** Resolves when it is given back. */
+  /** Releases the lock, and resolves when that is done. */
   left(): Promise<void>
 }
 
-/** Locks kept at most; beyond that the oldest go at once. */
+/** Most idle locks that are held; beyond that the oldest are released immediately. */
 const KEPT_MAX = 8192
 
 export class IdleSweep {
@@ -34,7 +34,7 @@ export class IdleSweep {
     return this.#fresh.size + this.#stale.size
   }
 
-  /** From now on it is not used. */
+  /** Registers a lock that has become idle. */
   add(idle: Idle): void {
     const period = this.#periodMs()
     if (period === 0) {
@@ -48,17 +48,17 @@ export class IdleSweep {
     this.#timer ??= this.#clock.after(period, this.#tick)
   }
 
-  /** It is used again, or gone. */
+  /** Unregisters a lock that is in use again, or released. */
   remove(idle: Idle): void {
     if (!this.#fresh.delete(idle)) this.#stale.delete(idle)
   }
 
-  /** Gives everything back; resolves when that is done. */
+  /** Releases all idle locks; resolves when that is done. */
   async drain(): Promise<void> {
     await Promise.all(this.#takeAll().map(idle => idle.left()))
   }
 
-  /** Tells all that a brick is gone. */
+  /** Notifies all idle locks that a brick has disconnected. */
   brickLost(): void {
     for (const idle of [...this.#stale, ...this.#fresh]) idle.brickLost()
   }

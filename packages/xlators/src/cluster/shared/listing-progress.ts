@@ -5,14 +5,14 @@
 
 import type { Dirent } from '@ashlar/core'
 
-/** Names that are kept of one listing: some 30 MB. A longer one cannot be taken over. */
+/** Names that are remembered for one listing, about 30 MB. A longer listing cannot fail over. */
 const NAMES_MAX = 300_000
 
 export class ListingProgress {
-  /** Names that other bricks have told, and their listing. */
+  /** The names that earlier bricks have returned, and the previous brick's progress. */
   readonly #earlier: ReadonlySet<string> | undefined
   readonly #before: ListingProgress | undefined
-  /** What this brick has told: names with the places after them, in its order. */
+  /** The names that this brick has returned, in order, each with the offset that follows it. */
   #told: Map<string, bigint> | undefined = new Map()
 
   private constructor(earlier?: ReadonlySet<string>, before?: ListingProgress) {
@@ -24,20 +24,25 @@ export class ListingProgress {
     return new ListingProgress()
   }
 
-  /** The listing of another brick in place of this one's from `offset` on; undefined: not known. */
+  /**
+   * Starts another brick's listing that continues this one at `offset`; undefined if that offset is
+   * unknown.
+   */
   takeOver(offset: bigint): ListingProgress | undefined {
     const names = this.#upTo(offset)
     return names === undefined ? undefined : new ListingProgress(names, this)
   }
 
-  /** Whether `offset` is this brick's: a reader may go back to what the one before has told. */
+  /**
+   * True if this brick issued `offset`. A reader may seek back to an offset of the previous brick.
+   */
   knows(offset: bigint): boolean {
     if (offset === 0n || this.#before === undefined || this.#told === undefined) return true
     for (const place of this.#told.values()) if (place === offset) return true
     return false
   }
 
-  /** Takes note of what the brick lists; gives what has not been told by others. */
+  /** Records the brick's entries; returns those that no earlier brick has returned. */
   tell<E extends Dirent>(entries: readonly E[]): readonly E[] {
     for (const { name, offset } of entries) this.#told?.set(name, offset)
     if (this.#told !== undefined && this.#told.size > NAMES_MAX) this.#told = undefined

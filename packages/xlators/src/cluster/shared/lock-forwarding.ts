@@ -27,7 +27,7 @@ export type LockHow = 'try' | 'wait' | 'unlock'
 export interface LockRequests<R> {
   readonly waits: boolean
   readonly ask: (child: Subvolume, how: LockHow) => Promise<R | Failure>
-  /** For the bricks that did not grant it, once others have. */
+  /** Registers the lock with a brick that did not grant it, to be taken when it reconnects. */
   readonly whenBack?: (child: Subvolume) => Promise<unknown>
 }
 
@@ -42,7 +42,7 @@ export async function lockAll<R extends { readonly ok: true }>(
   for (let attempt = 1; ; attempt++) {
     const { losses, up } = set
     const reply = await lockOnce(set, requests, up)
-    // Bricks that came and went while the lock was waited for may make up a quorum that was not asked.
+    // Bricks that reconnected during the wait may form a quorum that was not tried: retry.
     const changed = set.up !== up || set.lostSince(losses) !== NO_CHILDREN
     const unreached = !reply.ok && reply.errno === Errno.ENOTCONN
     if (!unreached || !changed || !set.hasQuorum(set.up) || attempt === ATTEMPTS_MAX) return reply
@@ -82,7 +82,7 @@ async function waitInOrder<R extends { readonly ok: true }>(
       held |= only(index)
       reply = result
     } else if (result.errno === Errno.EINTR || result.errno === Errno.EDEADLK) {
-      // The caller has given up.
+      // The wait was interrupted, or would deadlock.
       await release(set, requests, held)
       return result
     }
@@ -135,7 +135,7 @@ async function holderOf(set: ChildSet, ctx: Ctx, args: FopArgs['lk']): Promise<R
   return holder ?? told[0] ?? worstOf(failuresIn(replies))
 }
 
-/** File locks of programs. */
+/** POSIX locks of applications. */
 export async function lk(set: ChildSet, ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
   const { flock, command } = args
   if (command === LockCommand.GETLK) return holderOf(set, ctx, args)

@@ -8,7 +8,7 @@ import { parseDict, serialiseDict, WireError } from '@ashlar/wire'
 import type { ChildSet } from './child-set.ts'
 import { failuresIn, succeeded, worstOf } from './replies.ts'
 
-/** What the bricks have answered as one answer; the worst failure when none has. */
+/** Merges the bricks' lockinfo replies; returns the worst failure if none succeeded. */
 export function mergeLockInfo(
   replies: readonly (Reply<'fgetxattr'> | undefined)[],
 ): Reply<'fgetxattr'> {
@@ -21,7 +21,7 @@ export function mergeLockInfo(
   return { ok: true, dict }
 }
 
-/** The fds that a brick names: none when it has no locks, or says what cannot be read. */
+/** The fds in one brick's reply: none if it has no locks, or if the value is malformed. */
 function fdsIn(dict: Dict): Dict {
   try {
     return parseDict(dict.getBytes(LOCK_INFO) ?? Buffer.alloc(0))
@@ -31,7 +31,7 @@ function fdsIn(dict: Dict): Dict {
   }
 }
 
-/** Claims the locks on all bricks that are up; enough when a quorum has handed them over. */
+/** Migrates the locks on all bricks that are up; succeeds with a quorum. */
 export async function claimLocks(
   set: ChildSet,
   ctx: Ctx,

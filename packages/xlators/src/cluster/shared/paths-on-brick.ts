@@ -19,11 +19,11 @@ import {
 
 const PATHINFO = 'trusted.glusterfs.pathinfo'
 const GFID_TO_PATH = 'glusterfs.gfidtopath'
-/** A name of the file that has it, as `<gfid of the directory>/<name>`. */
+/** One xattr for each hard link of a file, with the value `<parent gfid>/<name>`. */
 const RECORD_PREFIX = 'trusted.gfid2path.'
 const GFID_LENGTH = 36
 
-/** Names that lead from a brick's root to the inode, as the brick has it; undefined: it does not tell. */
+/** The components of the inode's path on the brick; undefined if the brick does not report one. */
 export async function namesOn(
   child: Subvolume,
   ctx: Ctx,
@@ -33,7 +33,7 @@ export async function namesOn(
   const info = await child.getxattr(ctx, { loc, name: PATHINFO })
   const names = info.ok ? pathOnBrick(info.dict.getString(PATHINFO) ?? '') : undefined
   if (names !== undefined) return names
-  // To who knows only a gfid GlusterFS's pathinfo names the handle.
+  // For a loc with only a gfid, GlusterFS's pathinfo returns the gfid handle, not the path.
   const xdata = new Dict().setInt(`${RECORD_PREFIX}*`, 0)
   const found = await child.lookup(ctx, { loc, xdata })
   if (!found.ok) return undefined
@@ -41,7 +41,7 @@ export async function namesOn(
   return directoryNames(child, ctx, inode)
 }
 
-/** The same of a directory, which may be asked of a whole set of bricks. */
+/** The same for a directory. `child` may also be a cluster translator. */
 export async function directoryNames(
   child: Subvolume,
   ctx: Ctx,
@@ -59,7 +59,7 @@ export interface Place {
   readonly name: string
 }
 
-/** Walks down `names` to the last, which must be that of `inode`. EIO: the brick did not tell any. */
+/** Resolves the path `names`, which must lead to `inode`, to its last entry. EIO if it is empty. */
 export async function placeByNames(
   child: Subvolume,
   ctx: Ctx,
@@ -81,9 +81,9 @@ export async function placeByNames(
 }
 
 /**
- * The same of a file, by the records of its names. GlusterFS's brick must not be asked to make paths of them: a
- * rename over one of several names leaves its record, and if that one's directory is gone the brick dies of it
- * (posix_get_gfid2path).
+ * The same for a file, from its gfid2path xattrs. A GlusterFS brick must not be asked to resolve
+ * them: a rename over one of several hard links leaves a stale xattr, and the brick crashes if that
+ * parent has been deleted (posix_get_gfid2path).
  */
 async function recordedNames(
   child: Subvolume,
@@ -110,7 +110,7 @@ async function recordedNames(
   return undefined
 }
 
-/** Names from the brick's root, of `<POSIX(/brick):host:/brick/a/b>`. */
+/** The path components below the brick's root in `<POSIX(/brick):host:/brick/a/b>`. */
 function pathOnBrick(pathinfo: string): string[] | undefined {
   const match = /<POSIX\((?<root>[^)]*)\):[^:>]*:(?<path>.*)>/.exec(pathinfo)
   const { root, path } = match?.groups ?? {}
@@ -123,9 +123,9 @@ function pathOnBrick(pathinfo: string): string[] | undefined {
 }
 
 /**
- * On the brick `inner` lies somewhere in `outer`, which thus cannot be moved there. GlusterFS's brick must not
- * even be asked to: it gives up the gfid handle of the directory first (posix_rename), and whoever looks for it
- * by its gfid afterwards finds nothing and makes it anew.
+ * True if `inner` is a descendant of `outer` on the brick, so that `outer` cannot be renamed into
+ * it. A GlusterFS brick must not even get that rename: it removes the directory's gfid handle first
+ * (posix_rename), after which a heal does not find the gfid and creates a duplicate.
  */
 export async function isWithin(
   child: Subvolume,

@@ -1,6 +1,6 @@
 /**
- * ACLs as text, which libgfapi's callers (NFS servers) read and write by names of their own:
- * `u::rw-,u:1001:r--,g::r--,m::r--,o::---`, the short form with numbers of acl_to_any_text(3). Pure.
+ * ACLs as text, which libgfapi's callers (NFS servers) read and write through virtual xattrs:
+ * `u::rw-,u:1001:r--,g::r--,m::r--,o::---`, the short numeric form of acl_to_any_text(3). Pure.
  */
 
 import { type Acl, type AclEntry, AclTag } from './acl.ts'
@@ -17,7 +17,7 @@ const LETTERS: ReadonlyMap<number, string> = new Map([
   [AclTag.MASK, 'm'],
   [AclTag.OTHER, 'o'],
 ])
-/** Tags by letter: of the owner (or all), and of somebody with a number. */
+/** Tags by letter: `plain` for an entry without an id, `named` for one with a uid or gid. */
 const TAGS: ReadonlyMap<string, { plain: number; named?: number }> = new Map([
   ['u', { plain: AclTag.USER_OBJ, named: AclTag.USER }],
   ['g', { plain: AclTag.GROUP_OBJ, named: AclTag.GROUP }],
@@ -25,7 +25,7 @@ const TAGS: ReadonlyMap<string, { plain: number; named?: number }> = new Map([
   ['o', { plain: AclTag.OTHER }],
 ])
 
-/** The list that mode bits stand for. */
+/** The ACL that is equivalent to the mode bits. */
 export function aclOfMode(mode: number): Acl {
   return [
     { tag: AclTag.USER_OBJ, permissions: (mode >> 6) & 7, id: NO_ID },
@@ -46,7 +46,7 @@ export function printAclText(acl: Acl): string {
 
 const ENTRY = /^(u|g|m|o|user|group|mask|other):(\d*):([r-][w-][x-])$/
 
-/** Undefined for a text that is no ACL. Entries come out in the order that the kernel keeps. */
+/** Returns undefined for an invalid text. Entries are sorted into the kernel's order. */
 export function parseAclText(text: string): Acl | undefined {
   const entries: AclEntry[] = []
   for (const part of text.split(/[,\n]/)) {

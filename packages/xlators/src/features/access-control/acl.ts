@@ -29,7 +29,7 @@ export interface AclEntry {
 
 export type Acl = readonly AclEntry[]
 
-/** Undefined for bytes that are no ACL. */
+/** Returns undefined for an invalid value. */
 export function parseAcl(value: Buffer): Acl | undefined {
   if (value.length < HEADER_BYTES || (value.length - HEADER_BYTES) % ENTRY_BYTES !== 0)
     return undefined

@@ -1,7 +1,8 @@
 /**
- * features/access-control (GlusterFS's system/posix-acl): who may do what on a brick, by mode bits
- * and ACLs, and the umask of what is made. Root passes. What decides is kept with
- * each inode, as every change of it comes through here. Facts: posix-acl.c.
+ * features/access-control (GlusterFS's system/posix-acl): checks permissions on a brick by mode
+ * bits and ACLs, and applies the umask to new inodes. Root always passes. Permissions are cached
+ * with each inode, which is safe because every change to them passes through here. Facts:
+ * posix-acl.c.
  */
 
 import {
@@ -70,14 +71,14 @@ const FOR_EXECUTION = 0o40
 const options = defineOptions({})
 type Self = XlatorSelf<typeof options>
 
-/** What is known of an inode; a member is absent until somebody needed it. */
+/** An inode's cached permissions; each field is loaded on first use. */
 interface Known {
   guarded?: Guarded
   /** Directories: new entries inherit an ACL, and the umask is not applied. */
   hasDefaultAcl?: boolean
 }
 
-/** Without flags it must be new, too (`posix_create`, posix-entry-ops.c). */
+/** A create with flags 0 is exclusive too (`posix_create`, posix-entry-ops.c). */
 function mustBeNew({ flags }: FopArgs['create']): boolean {
   return flags === 0 || (flags & OpenFlag.EXCL) !== 0
 }
@@ -156,7 +157,7 @@ class AccessControl implements Xlator {
     if (mustBeNew(args) || isRoot(ctx))
       return refused ?? this.#child.create(ctx, { ...args, mode, umask: 0 })
     if (refused === undefined) {
-      // What exists is another's, perhaps: making and opening are rights of their own.
+      // Try O_EXCL first: the right to create does not imply the right to open an existing file.
       const flags = args.flags | OpenFlag.EXCL
       const made = await this.#child.create(ctx, { ...args, mode, umask: 0, flags })
       if (made.ok || made.errno !== Errno.EEXIST) return made
@@ -164,7 +165,7 @@ class AccessControl implements Xlator {
     return this.#openExisting(ctx, args, refused)
   }
 
-  /** Opening what exists needs no right to make it, but the right to open it. */
+  /** Opening an existing file needs permission on the file, not on the directory. */
   async #openExisting(
     ctx: Ctx,
     args: FopArgs['create'],
@@ -325,7 +326,7 @@ class AccessControl implements Xlator {
     return this.#child.getxattr(ctx, args)
   }
 
-  /** An object's list as text; without a list of its own, what its mode stands for. */
+  /** Returns an ACL as text. Without a stored access ACL, returns the equivalent of the mode. */
   async #readAclText(args: FopArgs['getxattr'], key: string): Promise<Reply<'getxattr'>> {
     const xdata = new Dict().setInt(key, 0)
     const reply = await this.#child.stat(ROOT_CTX, { loc: args.loc, xdata })
@@ -337,7 +338,8 @@ class AccessControl implements Xlator {
     return { ok: true, dict: new Dict().setString(args.name, printAclText(acl)) }
   }
 
-  // What is known of a directory mostly allows what is asked: such calls go straight on.
+  // Fast path: if the caller is root or the directory's cached permissions grant the access, the
+  // fop is passed directly to the child.
 
   #knownToAllow(ctx: Ctx, inode: Inode, wanted: number): boolean {
     if (isRoot(ctx)) return true
@@ -355,7 +357,7 @@ class AccessControl implements Xlator {
     )
   }
 
-  /** As `#maskedMode`, of what the caller is known to be allowed to make. */
+  /** Fast path of `#maskedMode`; undefined unless cached permissions allow the create. */
   #knownMode(ctx: Ctx, { loc: { parent }, mode, umask }: FopArgs['mkdir']): number | undefined {
     if (parent === undefined || !this.#knownToAllow(ctx, parent, WRITE | EXECUTE)) return undefined
     const unmasked = umask === 0 || this.#known.get(parent)?.hasDefaultAcl
@@ -363,13 +365,13 @@ class AccessControl implements Xlator {
     return unmasked ? mode : mode & ~umask
   }
 
-  /** The mode of something new: the umask counts unless the directory hands down an ACL. */
+  /** The mode of a new inode. The umask applies unless the parent has a default ACL. */
   async #maskedMode(loc: Loc, args: { mode: number; umask: number }): Promise<number> {
     if (args.umask === 0 || loc.parent === undefined) return args.mode
     return (await this.#hasDefaultAcl(loc.parent)) ? args.mode : args.mode & ~args.umask
   }
 
-  /** Asked of the layers below once for each directory that something is made in. */
+  /** Read from the child once for each directory, then cached. */
   async #hasDefaultAcl(directory: Inode): Promise<boolean> {
     const known = this.#known.obtain(directory, () => ({}))
     if (known.hasDefaultAcl !== undefined) return known.hasDefaultAcl
@@ -402,14 +404,17 @@ class AccessControl implements Xlator {
     return found.ok && isLinkto(found.stat, found.xdata)
   }
 
-  /** Removing or renaming a name: in a sticky directory only one's own, or in one's own. */
+  /**
+   * Permission to unlink or rename an entry. In a sticky directory the caller must own the entry or
+   * the directory.
+   */
   async #mayRemove(ctx: Ctx, loc: Loc): Promise<Failure | undefined> {
     const refused = await this.#mayChange(ctx, loc)
     if (refused !== undefined || isRoot(ctx) || loc.parent === undefined) return refused
     const parent = await this.#guarded(loc.parent)
     if ('errno' in parent) return parent
     if ((parent.mode & S_ISVTX) === 0 || parent.uid === ctx.uid) return undefined
-    // What the name leads to now: its inode may not be known by name here.
+    // Look the entry up: the brick's inode table may not know it by name.
     const object = await this.#child.lookup(ROOT_CTX, { loc })
     if (!object.ok || object.stat.uid === ctx.uid) return undefined
     // A linkto file may have another owner than the file that it points to.
@@ -476,7 +481,7 @@ class AccessControl implements Xlator {
     args: { name: string; xdata?: Dict | undefined },
   ): Promise<Failure | undefined> {
     if (isRoot(ctx)) return undefined
-    // Several at once: their names are the keys of xdata.
+    // A bulk removal: the names are the keys of xdata.
     for (const key of args.name === '' ? (args.xdata?.keys() ?? []) : [args.name]) {
       // The kernel removes file capabilities in the name of any user who writes to the file.
       if (key === CAPABILITY_KEY) continue
@@ -507,7 +512,7 @@ class AccessControl implements Xlator {
     return known.guarded
   }
 
-  /** After a change of attributes what was known does not hold. */
+  /** Invalidates the cached permissions after a setattr. */
   #learnChange(inode: Inode, reply: ChangeReply | Failure): ChangeReply | Failure {
     const known = this.#known.get(inode)
     if (known !== undefined) delete known.guarded
@@ -521,13 +526,13 @@ class AccessControl implements Xlator {
   }
 }
 
-/** The xattr that each text stands for. */
+/** The stored xattr behind each text key. */
 const TEXT_KEYS: ReadonlyMap<string, string> = new Map([
   [ACL_ACCESS_TEXT_KEY, ACL_ACCESS_KEY],
   [ACL_DEFAULT_TEXT_KEY, ACL_DEFAULT_KEY],
 ])
 
-/** The same attributes with texts in the form in which they are stored; undefined for a bad text. */
+/** Converts ACL texts in `dict` to their stored form; undefined if a text is invalid. */
 function binaryAcls(dict: Dict): Dict | undefined {
   let binary = dict
   for (const [text, key] of TEXT_KEYS) {
@@ -570,7 +575,7 @@ function wantedBy(flags: number): number {
   return wanted
 }
 
-/** Times: "now" for who may write, anything else for the owner. */
+/** Setting a time to "now" needs write permission; any other time needs ownership. */
 function mayTouch(guarded: Guarded, ctx: Ctx, valid: number): Failure | undefined {
   const explicit =
     ((valid & SetAttr.ATIME) !== 0 && (valid & SetAttr.ATIME_NOW) === 0) ||
@@ -585,7 +590,7 @@ export const accessControl = defineXlator({
   options,
   create: self => new AccessControl(self),
 })
-/** The same under the name it has in GlusterFS's tree. */
+/** The same translator under its name in GlusterFS's source tree. */
 export const posixAcl = defineXlator({
   type: 'system/posix-acl',
   options,

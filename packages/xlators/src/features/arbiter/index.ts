@@ -1,7 +1,7 @@
 /**
- * features/arbiter: a brick that keeps names and attributes only, so that two full copies and this
- * one cannot disagree without a majority. Operations on data are answered as if they had been done,
- * from the attributes; files stay empty, and nothing can be read.
+ * features/arbiter: a brick that stores only entries and metadata, as the tie-breaker between two
+ * full replicas. Data fops are acknowledged with the file's attributes but not executed, so files
+ * stay empty and cannot be read.
  * Source: xlators/features/arbiter/src/arbiter.c.
  */
 
@@ -63,7 +63,7 @@ class Arbiter implements Xlator {
     return this.#unchanged(ctx, fd.inode)
   }
 
-  /** The file's attributes, as those before and after a change of which nothing is kept. */
+  /** The reply to a skipped data fop: the current attributes as both prestat and poststat. */
   async #unchanged(ctx: Ctx, inode: Inode): Promise<Reply<'truncate'>> {
     const reply = await this.#child.stat(ctx, { loc: inodeLoc(inode) })
     if (!reply.ok) return reply
@@ -71,7 +71,9 @@ class Arbiter implements Xlator {
   }
 }
 
-/** What the writer asks: an arbiter has no size to be written beyond, and never says otherwise. */
+/**
+ * The reply xdata of a write. An arbiter has no file size, and reports every write as an append.
+ */
 function answered(xdata: Dict | undefined, inode: Inode): Dict | undefined {
   if (xdata === undefined) return undefined
   const reply = new Dict()

@@ -1,15 +1,15 @@
 /**
- * ChangedLately: a brick's list, on its disk, of directories in which names are being changed or were a moment ago, and
- * of files and directories whose attributes were. It is for the brick's next start: when all copies and their clients
- * die at once, nobody else knows where copies may differ.
+ * RecentChanges: an on-disk list of directories whose entries, and inodes whose metadata, are being
+ * changed or were changed a moment ago. The brick reads it at its next start: if all bricks and
+ * clients die at once, nothing else records where the replicas may differ.
  */
 
 import type { Clock, Gfid, Timer } from '@ashlar/core'
 
-/** How long after its last change something is taken for being changed. */
+/** How long an inode stays on the list after its last change. */
 export const CHANGED_KEPT_MS = 2000
 
-/** Gfids that outlive the process. */
+/** A persistent set of gfids. */
 export interface GfidList {
   add(gfid: Gfid): void
   remove(gfid: Gfid): void
@@ -17,7 +17,7 @@ export interface GfidList {
 }
 
 interface Use {
-  /** Changes that are under way. */
+  /** Changes in flight. */
   changes: number
   /** When the last one ended, by the monotonic clock. */
   ended: number
@@ -37,7 +37,7 @@ export class ChangedLately {
     this.#keptMs = options.keptMs
   }
 
-  /** What the last process has left on the list; it stays there as if it had just been changed. */
+  /** Returns the gfids that the previous process left. They stay listed as if just changed. */
   takeOver(): Gfid[] {
     const left = [...this.#list.all()]
     for (const gfid of left) this.#uses.set(gfid, { changes: 0, ended: this.#clock.monotonic() })
@@ -63,13 +63,13 @@ export class ChangedLately {
     use.ended = this.#clock.monotonic()
   }
 
-  /** Before a change that takes no longer than the list keeps it. */
+  /** Call before a change that takes less time than `keptMs`. */
   touch(gfid: Gfid): void {
     this.begin(gfid)
     this.end(gfid)
   }
 
-  /** The process ends as it should. `keptMs`: how long after its last change something stays on the list now. */
+  /** Clean shutdown: removes the gfids whose last change is older than `keptMs`. */
   stop(keptMs = this.#keptMs): void {
     this.#timer?.cancel()
     this.#forget(keptMs)

@@ -1,9 +1,13 @@
 /**
- * ChangingFiles: files that clients have locked to change them (core/changing-lock.ts). As long as the lock is held they
- * are on the brick's list of dirty ones, and lookups are told that they are dirty. Their counter is raised
- * when the lock is given back without a word that all is well, or its client is gone; for a brick that was
- * killed by its next start, which finds them on the list. A full disk may have no room on the list: then the counter is
- * raised with the lock. A disk that fails may not take the counter: then the file stays on the list until it does.
+ * ChangingFiles: the implicit pre-op, for files that a client has locked with LOCK_CHANGES
+ * (core/changing-lock.ts).
+ *
+ * While the lock is held, the file is in the dirty index and lookups report it as dirty. The stored
+ * dirty counter is raised only if the lock is released without LOCK_CLEAN, if its client
+ * disconnects, or at the next start of a brick that was killed, which finds the file in the index.
+ *
+ * If the disk is too full for the index entry, the counter is raised with the lock instead. If the
+ * disk fails to store the counter, the file stays in the index until it does.
  */
 
 import {
@@ -40,14 +44,14 @@ const ONE_CHANGE = countersOf(ChangeKind.DATA, 1)
 type LockCall = (args: FopArgs['inodelk']) => Promise<Reply<'inodelk'>>
 
 interface Change {
-  /** Who has the lock. */
+  /** The lock's holder. */
   readonly client: string
   readonly owner: string
-  /** By its counter the file is on the list as well. */
+  /** The stored counter is not zero, which keeps the file in the index regardless of this lock. */
   counted: boolean
-  /** There was no room on the list: the counter was raised for it. */
+  /** The index had no room, so the counter was raised instead. */
   readonly stored: boolean
-  /** Under way: its counter is being raised. */
+  /** Set while the counter is being raised. */
   counting?: Promise<unknown>
 }
 
@@ -55,9 +59,9 @@ export class ChangingFiles {
   readonly #list: DirtyList
   readonly #torn: TornFiles
   readonly #changes = new Map<Gfid, Change>()
-  /** Files whose counter is still to be raised. */
+  /** Files whose counter could not be raised yet. */
   readonly #owed = new Set<Gfid>()
-  /** How often a counter was raised here. */
+  /** Counts the counter updates, so that a lookup can detect a concurrent one. */
   #raised = 0
 
   constructor(list: DirtyList, torn: TornFiles) {
@@ -65,7 +69,10 @@ export class ChangingFiles {
     this.#torn = torn
   }
 
-  /** What was being changed when the last process was killed is `listed`, and no counter says so. */
+  /**
+   * At start: raises the counter of files that were locked when the brick was killed, and so are
+   * `listed` without one.
+   */
   async recover(listed: Iterable<Gfid>, child: Subvolume): Promise<void> {
     const key = this.#list.key()
     if (key === undefined) return
@@ -74,13 +81,13 @@ export class ChangingFiles {
       const xdata = new Dict().setUint(key, CHANGELOG_BYTES)
       const found = await child.lookup(ROOT_CTX, { loc: inodeLoc(inode), xdata })
       if (!found.ok || !found.stat.isRegular) continue
-      // It may be dirty by its attributes alone.
+      // It may be dirty for metadata only.
       const counters = decodeCounters(found.xdata?.getBytes(key))
       if (counters[ChangeKind.DATA] === 0) await this.#soilOrOwe(inode)
     }
   }
 
-  /** Runs a lock request, or a release. */
+  /** Runs an inodelk or its unlock. */
   lock(ctx: Ctx, args: FopArgs['inodelk'], call: LockCall): Promise<Reply<'inodelk'>> {
     const {
       loc: { inode },
@@ -96,7 +103,7 @@ export class ChangingFiles {
     return xdata?.has(LOCK_CHANGES) === true ? this.#begin(ctx, args, call) : call(args)
   }
 
-  /** What a client was changing when it was lost is dirty. Before its locks go. */
+  /** Marks a disconnected client's files as dirty. Call before its locks are released. */
   clientGone(client: string): void {
     for (const [gfid, change] of this.#changes)
       if (change.client === client) this.#end(this.#list.inodes.obtain(gfid), change, false)
@@ -106,7 +113,7 @@ export class ChangingFiles {
     return this.#changes.has(gfid)
   }
 
-  /** The file is on the list for its lock alone: whoever has that takes care of it. */
+  /** True if the file is in the index only because it is locked, so that it needs no heal. */
   isWell(gfid: Gfid): boolean {
     const change = this.#changes.get(gfid)
     return change !== undefined && isWell(change)
@@ -119,7 +126,10 @@ export class ChangingFiles {
     return count
   }
 
-  /** The dirty counter of a file is known: true when the file stays on the list, whatever it says. */
+  /**
+   * Call after an xattrop on the dirty counter. Returns true if the file must stay in the index
+   * whatever the counter's value.
+   */
   counted(gfid: Gfid, dirty: boolean): boolean {
     const change = this.#changes.get(gfid)
     const owed = this.#owed.delete(gfid)
@@ -129,13 +139,13 @@ export class ChangingFiles {
     return change !== undefined || owed
   }
 
-  /** The file is not there any more, or a healer has crossed it off. */
+  /** Call when the file has been deleted, or self-heal has removed it from the index. */
   gone(gfid: Gfid): void {
     this.#owed.delete(gfid)
     this.#torn.forget(gfid)
   }
 
-  /** True when the answer to a question with this xdata may have to say that a file is dirty. */
+  /** True if the reply to a request with this xdata may need the implicit dirty count. */
   concerns(xdata: Dict | undefined): boolean {
     const key = this.#list.key()
     const files = this.#changes.size + this.#owed.size + this.#torn.size
@@ -143,8 +153,8 @@ export class ChangingFiles {
   }
 
   /**
-   * The answer as it would be if the counter had been raised with the lock. Asks again when one was written
-   * meanwhile: whether the answer has it cannot be told.
+   * Runs a lookup or fstat, and adjusts the reply as if the lock had raised the counter. Retries if
+   * a counter was written meanwhile, since the reply may or may not include that.
    */
   async tell<R extends Reply<'lookup'> | Reply<'fstat'>>(ask: () => Promise<R>): Promise<R> {
     for (;;) {
@@ -165,12 +175,15 @@ export class ChangingFiles {
     return this.#torn.has(gfid) ? (told ?? new Dict()).setInt(COPY_TORN, 1) : told
   }
 
-  /** Raises the counter of a file that nobody has said to be well. */
+  /** Raises the file's dirty data counter. */
   #soil(inode: Inode): Promise<Failure | undefined> {
     return this.#add(inode, ONE_CHANGE)
   }
 
-  /** Else it is tried again when the disk takes any counter of the file: a healer's, who would cross it off. */
+  /**
+   * If that fails, it is retried after the next successful xattrop on the file, which would
+   * otherwise let self-heal remove it from the index.
+   */
   async #soilOrOwe(inode: Inode): Promise<void> {
     if ((await this.#soil(inode)) !== undefined) this.#owed.add(inode.gfid)
   }
@@ -199,13 +212,13 @@ export class ChangingFiles {
     const failed = await counting
     delete change.counting
     if (failed === undefined) return reply
-    // Nobody would ever know of the change.
+    // Without any record, an interrupted write would never be healed: fail the lock.
     this.#forget(inode, change)
     await call({ ...args, flock: { ...args.flock, type: LockType.UNLCK } })
     return failed
   }
 
-  /** In one turn with the release, so that the next who has the lock finds what there is to find. */
+  /** Runs in the same tick as the unlock, so that the next lock holder sees the resulting state. */
   #end(inode: Inode, change: Change, clean: boolean): void {
     if (clean) {
       this.#forget(inode, change)

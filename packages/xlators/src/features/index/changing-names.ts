@@ -1,8 +1,11 @@
 /**
- * ChangingNames: directories in which clients have locked names to change them (core/changing-lock.ts). Nothing
- * is noted of a name before it is changed, as long as all copies take part. A client that is lost may have got names
- * changed on a few bricks only: the directory is dirty then, and the healer compares its copies. So it is when the
- * brick itself was killed, as all its copies and their clients may have been.
+ * ChangingNames: directories in which clients hold entry locks for a change
+ * (core/changing-lock.ts).
+ *
+ * With the optimistic changelog, entry operations have no pre-op while all replicas take part. A
+ * client that disconnects may have changed only some bricks, so its directories are marked dirty
+ * and self-heal compares them. The same happens after the brick was killed, since all replicas and
+ * clients may have been.
  */
 
 import {
@@ -32,13 +35,13 @@ export class ChangingNames {
   /** By client: its locks, and the directories they are in. */
   readonly #locks = new Map<string, Map<string, Gfid>>()
 
-  /** `lists`: where the directories are kept for the next start. */
+  /** `lists` persist the directories for the next start. */
   constructor(list: DirtyList, lists: readonly ChangedLately[]) {
     this.#list = list
     this.#lists = lists
   }
 
-  /** What may have been changed on some bricks only before the brick was killed is dirty. */
+  /** At start: marks as dirty the inodes that were being changed when the brick was killed. */
   async recover(changed: Iterable<Gfid>, child: Subvolume): Promise<void> {
     for (const gfid of changed) {
       const inode = this.#list.inodes.obtain(gfid)
@@ -49,7 +52,7 @@ export class ChangingNames {
     }
   }
 
-  /** A lock was granted, or given back. */
+  /** Call after an entrylk was granted or released. */
   locked(ctx: Ctx, args: FopArgs['entrylk']): void {
     const { loc, name, command } = args
     const { gfid } = loc.inode
@@ -66,7 +69,7 @@ export class ChangingNames {
     }
   }
 
-  /** The directories in which a client was changing names are dirty when it is lost. */
+  /** Marks as dirty the directories in which a disconnected client held entry locks. */
   clientGone(client: string): void {
     const directories = [...(this.#locks.get(client)?.values() ?? [])]
     this.#locks.delete(client)
@@ -76,13 +79,16 @@ export class ChangingNames {
   }
 }
 
-/** Clients of GlusterFS do not say so, but lock names for nothing else, healing and distribute's own locks apart. */
+/**
+ * True if the lock is for a change. GlusterFS clients send no LOCK_CHANGES, but apart from heals
+ * and distribute they take entry locks for nothing else.
+ */
 function saysChanges(ctx: Ctx, { domain, type, xdata }: FopArgs['entrylk']): boolean {
   if (xdata?.has(LOCK_CHANGES) === true) return true
   return ctx.pid >= 0 && type === EntrylkType.WRLCK && !domain.startsWith(DISTRIBUTE_DOMAINS)
 }
 
-/** An inodelk of a client that will change attributes under it. */
+/** True for the inodelk of a client's metadata transaction. */
 export function changesAttributes(ctx: Ctx, { flock }: FopArgs['inodelk']): boolean {
   return ctx.pid >= 0 && flock.type === LockType.WRLCK && flock.start === METADATA_START
 }

@@ -1,6 +1,6 @@
 /**
- * DirtyList: what a brick knows of files and directories whose copies may differ though nobody is blamed: its list of
- * them, and their dirty counters.
+ * DirtyList: a brick's record of inodes whose replicas may differ although no brick is blamed: the
+ * dirty index, and the dirty counters.
  */
 
 import { Dict, type Failure, type Inode, type InodeTable } from '@ashlar/core'
@@ -16,7 +16,7 @@ export interface DirtyList {
   raise(inode: Inode, dict: Dict): Promise<Failure | undefined>
 }
 
-/** `there`: it was on the list already. `refused`: it is not, as the disk takes no more names. */
+/** `there`: it was already in the index. `refused`: the index entry could not be created. */
 export type Listed = 'new' | 'there' | 'refused'
 
 /** Adds to the dirty counters of a file or directory. */

@@ -1,6 +1,6 @@
 /**
- * The index on disk, `.glusterfs/indices`: which files have heals pending, which are being changed,
- * and which names of a directory differ. What it says may be too much, never too little.
+ * The heal index on disk, `.glusterfs/indices`: the inodes with pending heals, the dirty inodes,
+ * and the granular entry index of each directory. It may list too much, but never too little.
  */
 
 import {
@@ -19,7 +19,7 @@ import type { Listed } from './dirty-list.ts'
 import { LinkDirectory } from './link-directory.ts'
 import { Watch } from './watch-list.ts'
 
-/** What the index holds of an inode, by Watch bits; unknown until it was first asked for. */
+/** A cache of the indices that list an inode, as Watch bits; filled on first use. */
 export interface Indexed {
   /** Kinds for which `held` is certain. */
   known: number
@@ -30,7 +30,7 @@ export class IndexStore {
   readonly pending: LinkDirectory
   readonly dirty: LinkDirectory
   readonly entryChanges: LinkDirectory
-  /** For ChangedLately and TornFiles. GlusterFS does not know these three, and leaves them alone. */
+  /** For RecentChanges and TornFiles. GlusterFS ignores these three directories. */
   readonly changing: GfidList
   readonly unsynced: GfidList
   readonly torn: GfidList
@@ -47,10 +47,10 @@ export class IndexStore {
     indexed: ContextKey<Indexed>
   }) {
     const { base, random } = options
-    // Without root a directory that cannot be searched is of no use.
+    // Only root can use a directory without search permission.
     const mode = sys.geteuid() === 0 ? 0o600 : 0o700
     sys.mkdirat(sys.AT_FDCWD, base, mode)
-    // One uuid for this start of the brick, in all three.
+    // One uuid for this start of the brick names the base files of all indices.
     const start = random.uuid()
     const directory = (kind: string): LinkDirectory =>
       new LinkDirectory({ path: `${base}/${kind}`, kind, start, random, mode })
@@ -69,7 +69,7 @@ export class IndexStore {
     this.#dirtyCount = count(this.dirty.names())
   }
 
-  /** What is on the list of dirty ones. */
+  /** The gfids in the dirty index. */
   dirtyGfids(): Iterable<Gfid> {
     return gfidList(this.dirty).all()
   }
@@ -82,7 +82,7 @@ export class IndexStore {
     return this.#dirtyCount
   }
 
-  /** Makes sure of the entries of an inode for these kinds. */
+  /** Adds the inode to the indices of these kinds. */
   add(inode: Inode, kinds: number): void {
     if ((kinds & Watch.PENDING) !== 0) this.#add(inode, Watch.PENDING, this.pending)
     if ((kinds & Watch.DIRTY) !== 0) this.#add(inode, Watch.DIRTY, this.dirty)
@@ -98,7 +98,7 @@ export class IndexStore {
     if ((kinds & Watch.DIRTY) !== 0) this.#remove(inode, Watch.DIRTY, this.dirty)
   }
 
-  /** The index has an entry of the inode for this kind, or had one when it was last asked. */
+  /** True if the index of this kind lists the inode, from the cache if possible. */
   has(inode: Inode, kind: number): boolean {
     const state = this.#indexed.get(inode)
     if (state !== undefined && (state.known & kind) !== 0) return (state.held & kind) !== 0
@@ -106,7 +106,9 @@ export class IndexStore {
     return exists(`${directory.path}/${gfidText(inode.gfid)}`)
   }
 
-  /** A file or directory is gone, and with it what was to be healed of it. `inode`: if there is one. */
+  /**
+   * Removes a deleted inode from the indices. `inode` is undefined if it is not in the inode table.
+   */
   drop(gfid: Gfid, inode: Inode | undefined): void {
     const state = inode === undefined ? undefined : this.#indexed.get(inode)
     for (const kind of [Watch.PENDING, Watch.DIRTY]) {
@@ -116,7 +118,7 @@ export class IndexStore {
     }
   }
 
-  /** Removes an entry by its text, as a healer does that has found nothing to heal. 0 or −errno. */
+  /** Removes an entry by name, for a heal that found nothing to do. 0 or −errno. */
   removeNamed(kind: number, name: string, inode: Inode | undefined): number {
     const directory = kind === Watch.PENDING ? this.pending : this.dirty
     if (directory.isBase(name)) return -Errno.EPERM
@@ -127,7 +129,7 @@ export class IndexStore {
     return result
   }
 
-  /** Notes that `name` of a directory differs between copies. 0, 1 when it is noted, or −errno. */
+  /** Adds `name` to a directory's granular entry index. 0, 1 if it was there already, or −errno. */
   addName(directory: Inode, name: string): number {
     return this.entryChanges.add(name, gfidText(directory.gfid))
   }
@@ -136,19 +138,19 @@ export class IndexStore {
     return this.entryChanges.remove(name, directory)
   }
 
-  /** A name was noted of a directory that is not there: the note goes, others stay. */
+  /** Rolls back `addName` for a directory that does not exist; other names stay. */
   takeBackName(directory: string, name: string): void {
     this.removeName(directory, name)
     const path = `${this.entryChanges.path}/${directory}`
     sys.unlinkat(sys.AT_FDCWD, path, sys.AT_REMOVEDIR)
   }
 
-  /** Drops all noted names of a directory. 0 or −errno. */
+  /** Removes a directory's whole granular entry index. 0 or −errno. */
   purgeNames(directory: string): number {
     const path = `${this.entryChanges.path}/${directory}`
     const result = sys.unlinkat(sys.AT_FDCWD, path, sys.AT_REMOVEDIR)
     if (result !== -Errno.ENOTEMPTY && result !== -Errno.EEXIST) return result
-    // Out of sight at once; the names themselves go when there is time.
+    // Rename it out of sight now, and delete the entries in the background.
     const folder = gfidText(this.#random.uuid())
     const aside = `${this.entryChanges.path}/${folder}`
     const renamed = sys.renameat2(sys.AT_FDCWD, path, sys.AT_FDCWD, aside)
@@ -169,8 +171,8 @@ export class IndexStore {
     const name = gfidText(inode.gfid)
     const result = directory.add(name)
     if (result < 0) {
-      // The counters themselves are kept: a heal is found later than it could be, by a look at the
-      // file. Refusing the operation would lose the counters, too.
+      // The xattrop goes ahead, so a lookup of the file can still find the pending heal. Failing
+      // the xattrop would lose the counters too.
       this.#log.warning('a file cannot be noted in the index of pending heals', {
         gfid: name,
         errno: -result,

@@ -1,8 +1,7 @@
 /**
- * features/index: keeps, beside a brick's files, the list of those that wait to be healed, so that a
- * healer reads a short list and not the whole volume. It follows the counters that cluster/replicate
- * and cluster/disperse keep by xattrop. Nothing to follow, nothing done.
- * Facts: xlators/features/index/src/index.c.
+ * features/index: maintains a brick's heal index, so that self-heal reads a short list instead of
+ * crawling the volume. It follows the counters that cluster/replicate and cluster/disperse update
+ * by xattrop, and does nothing without a watchlist. Facts: xlators/features/index/src/index.c.
  */
 
 import {
@@ -70,7 +69,7 @@ const options = defineOptions({
 
 type Self = XlatorSelf<typeof options>
 
-/** Until then every file system has brought new names to its disk: ext4 does every 5 s, XFS every 30. */
+/** By then every file system has committed new entries: ext4 does so every 5 s, XFS every 30 s. */
 const UNSYNCED_KEPT_MS = 60_000
 
 const LINK_COUNT_KEY = 'link-count'
@@ -81,9 +80,12 @@ const COUNT_NAMES = {
 const ENTRY_CREATE = 'glusterfs.xattrop-entry-create'
 const ENTRY_DELETE = 'glusterfs.xattrop-entry-delete'
 
-/** Counters of one inode change one after the other: an entry must not go after its counter came. */
+/**
+ * Serializes the xattrops of one inode. Otherwise one could remove the index entry just after
+ * another has raised a counter.
+ */
 interface Turn {
-  /** Resolves when the last one in line has finished. */
+  /** Resolves when the last queued action has finished. */
   last: Promise<unknown>
 }
 
@@ -93,12 +95,12 @@ class Index implements Xlator {
   readonly #store: IndexStore
   readonly #views: Views
   readonly #turns: ContextKey<Turn>
-  /** Files without a name that are still open: writes to them are noted like others. */
+  /** Unlinked files that are still open. Writes to them are indexed like any other. */
   readonly #nameless = new Set<Gfid>()
   readonly #changing: ChangingFiles
   readonly #torn: TornFiles
   readonly #names: ChangingNames
-  /** What is being changed, or was a moment ago: names of directories, and attributes. */
+  /** Inodes whose entries or metadata are being changed, or were a moment ago. */
   readonly #lately: ChangedLately
   /** Directories with changes that may not be on the disk yet. */
   readonly #unsynced: ChangedLately
@@ -144,7 +146,7 @@ class Index implements Xlator {
   }
 
   async start(): Promise<void> {
-    // Volumes with one copy of everything have nothing to compare.
+    // Volumes without redundancy have nothing to heal.
     if (this.#watch.isEmpty) return
     const unsynced = this.#unsynced.takeOver()
     const boot = parseGfid(sys.bootId()) ?? NULL_GFID
@@ -154,7 +156,7 @@ class Index implements Xlator {
     await this.#changing.recover(dirty, this.#child)
     const changed = new Set([...this.#lately.takeOver(), ...(rebooted ? unsynced : [])])
     await this.#names.recover(changed, this.#child)
-    // The machine's present start is on the list like a directory that is changed all the time.
+    // The boot id is stored in the list as a change that never ends, to detect the next reboot.
     this.#unsynced.begin(boot)
   }
 
@@ -272,7 +274,7 @@ class Index implements Xlator {
     const { inode } = fd
     if (!this.#nameless.has(inode.gfid) || isOpen(inode)) return
     this.#nameless.delete(inode.gfid)
-    // The layers below close the file in this turn, after us.
+    // The layers below close the file later in this tick.
     queueMicrotask(() => void this.#inTurn(inode, () => this.#dropIfGone(inode)))
   }
 
@@ -281,12 +283,14 @@ class Index implements Xlator {
   }
 
   /**
-   * A brick that has missed removals in a directory does not find it empty, and keeps it. Clients of GlusterFS
-   * do not blame it for that: whoever is blamed for the directory is now for its name.
+   * An rmdir that passes the directory's entry blame on to its parent. A brick that has missed
+   * removals in the directory fails the rmdir with ENOTEMPTY, and GlusterFS clients do not blame it
+   * for that.
    */
   async #removingDirectory(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
     const { parent, name } = args.loc
-    // Healers know what they remove, and from whom; who takes back a mkdir has nothing to blame others for.
+    // Not for internal fops: a heal knows what it removes, and the rollback of a mkdir blames no
+    // brick.
     const blamed = isInternal(ctx, args.xdata) ? undefined : await this.#blamedFor(args.loc)
     const reply = await this.#removing(args, 'directory', request =>
       this.#child.rmdir(ctx, request),
@@ -303,7 +307,9 @@ class Index implements Xlator {
     return reply
   }
 
-  /** Counters that blame for one name whoever has missed changes of the names in this directory. */
+  /**
+   * Counters that blame, for one entry, every brick that is blamed for this directory's entries.
+   */
   async #blamedFor(loc: Loc): Promise<Dict | undefined> {
     const xdata = this.#watch.askPending()
     if (xdata === undefined) return undefined
@@ -321,14 +327,17 @@ class Index implements Xlator {
     return blamed.size === 0 ? undefined : blamed
   }
 
-  /** The counters of an inode that `xdata` asks for. */
+  /** Reads the inode's counters that `xdata` requests. */
   async #stored(inode: Inode, xdata: Dict): Promise<Dict | undefined> {
     const nothing = { loc: inodeLoc(inode), op: Xattrop.ADD_ARRAY, dict: new Dict(), xdata }
     const reply = await this.#child.xattrop(ROOT_CTX, nothing)
     return reply.ok ? (reply.xdata ?? new Dict()) : undefined
   }
 
-  /** What loses its last name needs no heal: that it goes elsewhere, too, is its directory's. */
+  /**
+   * Runs a removal, and drops an inode that loses its last link from the indices. Removing it on
+   * the other bricks is left to the entry heal of its parent.
+   */
   async #removing<
     A extends { readonly xdata?: Dict | undefined },
     R extends Reply<'unlink'> | Reply<'rename'>,
@@ -344,7 +353,7 @@ class Index implements Xlator {
     return reply
   }
 
-  /** A file without a name was closed: is it gone, or has it come back by a heal meanwhile? */
+  /** After the last close of an unlinked file: drops it, unless a heal has linked it again. */
   async #dropIfGone(inode: Inode): Promise<void> {
     const found = await this.#child.lookup(ROOT_CTX, { loc: inodeLoc(inode) })
     if (!found.ok && isGone(found.errno)) this.#drop(inode.gfid, inode)
@@ -355,13 +364,13 @@ class Index implements Xlator {
     this.#changing.gone(gfid)
   }
 
-  /** Counters of the inode that are being changed come first: their entries are then there to go. */
+  /** Runs `action` after the inode's queued xattrops, which might otherwise add the entry again. */
   #inTurnOf(inode: Inode | undefined, action: () => void): void {
     if (inode === undefined || this.#turns.get(inode) === undefined) action()
     else void this.#inTurn(inode, async () => action())
   }
 
-  /** A file that is gone needs none. */
+  /** Adds to an inode's counters. Succeeds if the inode has been deleted. */
   async #raise(inode: Inode, dict: Dict): Promise<Failure | undefined> {
     const args = { loc: inodeLoc(inode), op: Xattrop.ADD_ARRAY, dict }
     const reply = await this.xattrop(ROOT_CTX, args)
@@ -387,7 +396,8 @@ class Index implements Xlator {
       this.#store.add(inode, before.nonZero)
       let noted = -1
       if (name !== undefined && isPlainName(name)) {
-        // Without the note a heal that looks at noted names only would never see this one.
+        // Without this entry a granular heal would never see the name, so a failure fails the
+        // xattrop.
         noted = this.#store.addName(inode, name)
         if (noted < 0) return failure(-noted)
       }
@@ -410,8 +420,8 @@ class Index implements Xlator {
   }
 
   /**
-   * Before an entry goes: pending counters that the caller did not name count as well. It may not know
-   * yet of a brick that has come into the volume. (GlusterFS's index goes by those that were named.)
+   * Before an inode leaves the pending index, checks the pending counters that the xattrop did not
+   * name: the client may not know a newly added brick yet. (GlusterFS checks only the named ones.)
    */
   async #withUnnamed(inode: Inode, op: number, after: Seen): Promise<Seen> {
     const xdata = this.#watch.askPending()
@@ -426,7 +436,7 @@ class Index implements Xlator {
   #settleNames(inode: Inode, gone: string | undefined, after: Seen): void {
     const directory = gfidText(inode.gfid)
     if (gone !== undefined && isPlainName(gone)) this.#store.removeName(directory, gone)
-    // What is noted beside a dirty counter is looked at by name, too.
+    // The granular entries are needed until both the pending and the dirty counters are zero.
     const healed = after.present === (Watch.PENDING | Watch.DIRTY) && after.nonZero === 0
     if (healed && inode.isDirectory) this.#store.purgeNames(directory)
   }
@@ -443,7 +453,7 @@ class Index implements Xlator {
     }
   }
 
-  /** With what the brick's files do not tell of what was asked for. */
+  /** Adds the implicit dirty count and link-count to a reply, if they were requested. */
   #completed<R extends Reply<'fstat'> | Reply<'lookup'>>(
     asked: Dict | undefined,
     call: () => Promise<R>,
@@ -463,7 +473,7 @@ class Index implements Xlator {
   }
 }
 
-/** The index is for healers and administrators: its directories on disk are root's, too. */
+/** Only root may read the index, like its directories on disk. */
 function isTrusted(ctx: Ctx): boolean {
   return ctx.uid === 0
 }
@@ -472,7 +482,7 @@ function asksLinkCount(xdata: Dict): boolean {
   return xdata.has(LINK_COUNT_KEY) && xdata.getString(LINK_COUNT_KEY) === COUNT_NAMES.pending
 }
 
-/** Somebody has it open who may still change it. */
+/** True if a client has the file open, and so may still write to it. */
 function isOpen(inode: Inode): boolean {
   for (const fd of inode.fds) if (!fd.anonymous) return true
   return false
@@ -495,7 +505,7 @@ export const index = defineXlator({
   options,
   create: (self: Self): Xlator => {
     const base = self.options['index-base']
-    // A graph without a brick of its own has no place for an index.
+    // A graph without a local brick has no index.
     return base === undefined ? {} : new Index(self, base.replace(/\/+$/, ''))
   },
 })

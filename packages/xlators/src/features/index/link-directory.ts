@@ -8,7 +8,7 @@ import { setImmediate } from 'node:timers/promises'
 import { type Dirent, Errno, type Gfid, gfidText, type Random } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 
-/** Entries that are removed before others have their turn. */
+/** Entries that are removed before yielding to the event loop. */
 const REMOVED_A_TURN = 64
 
 /** `indices/xattrop`, `indices/dirty`, or the directories of `indices/entry-changes`. */
@@ -21,7 +21,8 @@ export class LinkDirectory {
   #base: string
 
   /**
-   * `kind` and `start` name the base file: `xattrop-<uuid>`. The directory is made with its first entry.
+   * `kind` and `start` name the base file: `xattrop-<uuid>`. The directory is created with its
+   * first entry.
    */
   constructor(options: {
     path: string
@@ -42,7 +43,7 @@ export class LinkDirectory {
     return name.startsWith(this.#prefix)
   }
 
-  /** Makes the entry `name` (below `folder`, when there is one). 0, 1 when it is there, or −errno. */
+  /** Creates the entry `name`, below `folder` if one is given. 0, 1 if it exists, or −errno. */
   add(name: string, folder = ''): number {
     const target = this.#entry(name, folder)
     let result = this.#link(target)
@@ -50,7 +51,7 @@ export class LinkDirectory {
       this.#base = this.#baseName(this.#random.uuid())
       result = -Errno.ENOENT
     }
-    // The base file is made when the first entry needs it; the folder may be missing just as well.
+    // The base file is created on first use; the folder may be missing too.
     if (result === -Errno.ENOENT) {
       if (sys.statat(sys.AT_FDCWD, target, new sys.Stat()) === 0) return 1
       sys.mkdirat(sys.AT_FDCWD, this.path, this.#mode)
@@ -67,7 +68,7 @@ export class LinkDirectory {
     return sys.unlinkat(sys.AT_FDCWD, this.#entry(name, folder))
   }
 
-  /** Removes a folder that nobody adds to any more, with its entries. 0 or −errno. */
+  /** Removes a folder, to which nothing is added any more, with its entries. 0 or −errno. */
   async removeFolder(folder: string): Promise<number> {
     const path = `${this.path}/${folder}`
     let count = 0
@@ -83,7 +84,9 @@ export class LinkDirectory {
     for (const entry of entriesOf(this.path)) if (this.keep(entry)) yield entry.name
   }
 
-  /** True for what a reader is to see of a listing. A base file without links is deleted on the way. */
+  /**
+   * True if a listing should show the entry. Deletes old base files without links as a side effect.
+   */
   keep(entry: Dirent): boolean {
     if (entry.name === '.' || entry.name === '..') return false
     if (!this.isBase(entry.name)) return true
@@ -99,7 +102,7 @@ export class LinkDirectory {
     return false
   }
 
-  /** 0, −EEXIST or −errno. Nobody may open it, its owner neither: it must not be there yet. */
+  /** 0, −EEXIST or −errno. It needs O_EXCL: with mode 0, not even its owner could open it again. */
   #makeBase(): number {
     const flags = sys.O.CREAT | sys.O.EXCL | sys.O.CLOEXEC
     const fd = sys.openat(sys.AT_FDCWD, this.#basePath, flags, 0)
@@ -125,7 +128,7 @@ export class LinkDirectory {
   }
 }
 
-/** None of a directory that cannot be read. */
+/** Yields nothing if the directory cannot be read. */
 function* entriesOf(path: string): IterableIterator<Dirent> {
   const fd = sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.DIRECTORY | sys.O.CLOEXEC)
   if (fd < 0) return

@@ -1,7 +1,8 @@
 /**
- * TornFiles: files that were being written when the brick's machine went down, until they are healed. Its disk may lack
- * what was acknowledged of them, or have it in part, while sizes and counters are those of the other copies. A writer
- * that lives on blames the brick for that; one on the same machine cannot. So the brick says it itself (`COPY_TORN`).
+ * TornFiles: files that were being written when the brick's machine went down, until they are
+ * healed. The disk may lack acknowledged writes, wholly or in part, although sizes and counters
+ * match the other replicas. A surviving client blames the brick for that, but one on the same
+ * machine cannot, so the brick reports it itself (`COPY_TORN`).
  */
 
 import type { Gfid } from '@ashlar/core'
@@ -15,7 +16,7 @@ export class TornFiles {
     this.#list = list
   }
 
-  /** When the brick starts. `rebooted`: its machine has been started since it last ran. */
+  /** Call at start. `rebooted`: the machine has rebooted since the brick last ran. */
   recover(dirty: ReadonlySet<Gfid>, rebooted: boolean): void {
     if (rebooted) for (const gfid of dirty) this.#list.add(gfid)
     for (const gfid of [...this.#list.all()]) {
@@ -32,7 +33,7 @@ export class TornFiles {
     return this.#gfids.has(gfid)
   }
 
-  /** It is not dirty any more, or gone. */
+  /** Call when the file is clean again, or deleted. */
   forget(gfid: Gfid): void {
     if (this.#gfids.delete(gfid)) this.#list.remove(gfid)
   }

@@ -1,6 +1,6 @@
 /**
- * The index as clients read it: directories of its own beside the volume's tree, under gfids that
- * are made up anew each time the brick starts. Healers list them and remove what they have healed.
+ * The index as clients see it: virtual directories outside the volume's tree, whose gfids are new
+ * at each start of the brick. Self-heal lists them, and unlinks the entries that it has healed.
  */
 
 import {
@@ -28,7 +28,7 @@ import type { IndexStore } from './index-store.ts'
 import type { LinkDirectory } from './link-directory.ts'
 import { Watch } from './watch-list.ts'
 
-/** getxattr names by which a client learns the gfids. */
+/** The virtual xattrs that return those gfids. */
 export const VIEW_NAMES = {
   'glusterfs.xattrop_index_gfid': 'pending',
   'glusterfs.xattrop_dirty_gfid': 'dirty',
@@ -41,7 +41,7 @@ const ENTRY_BYTES = 32
 
 type Kind = 'pending' | 'dirty' | 'entryChanges'
 
-/** A directory of the index: one of the three, or the names of one directory of the volume. */
+/** A virtual directory: one of the three indices, or the granular entries of one directory. */
 export interface View {
   readonly kind: Kind
   /** Below `entry-changes`: gfid text of the directory whose names these are. */
@@ -55,12 +55,12 @@ export class Views {
   readonly #child: Subvolume
   readonly #named: ContextKey<View>
   readonly #descriptors: ContextKey<number>
-  /** On the list of dirty files, and no business of a healer's. */
+  /** True for a file that is in the dirty index only because it is locked; listings hide it. */
   readonly #isWell: (gfid: Gfid) => boolean
   readonly #gfids: Readonly<Record<Kind, Gfid>>
   readonly #byGfid: ReadonlyMap<Gfid, View>
   readonly #reader = new sys.DirectoryReader()
-  /** Some client has been told a gfid: until then no request can name one. */
+  /** Some client has read a view's gfid. Until then no request can refer to a view. */
   #told = false
 
   constructor(options: {
@@ -105,7 +105,9 @@ export class Views {
     return 'errno' in stat ? stat : { ok: true, stat, postparent: stat.clone() }
   }
 
-  /** An entry of a view: a noted gfid, a directory with noted names, or a noted name. */
+  /**
+   * Looks up an entry of a view: an indexed gfid, a directory's granular index, or a name in it.
+   */
   lookupEntry(view: View, name: string): Reply<'lookup'> {
     const path = this.#entryPath(view, name)
     if (path === undefined) return failure(Errno.ENOENT)
@@ -136,7 +138,7 @@ export class Views {
     })
   }
 
-  /** A directory's noted names go, all of them when the flag is set. */
+  /** Removes a directory's granular index; if it is not empty, only with `xflags`. */
   rmdir(view: View, name: string, xflags: number): Reply<'rmdir'> {
     const path = this.#entryPath(view, name)
     if (path === undefined || view.kind !== 'entryChanges' || view.directory !== undefined)
@@ -206,7 +208,7 @@ export class Views {
     return gfid !== undefined && this.#isWell(gfid)
   }
 
-  /** Type of the file that a noted gfid stands for; 0 when it is not there. */
+  /** The dirent type of an indexed gfid; 0 if the inode does not exist. */
   async #typeOf(name: string): Promise<number> {
     const gfid = parseGfid(name)
     if (gfid === undefined) return 0

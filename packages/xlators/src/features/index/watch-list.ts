@@ -5,7 +5,10 @@
 
 import { Dict, valueBytes, Xattrop } from '@ashlar/core'
 
-/** What a counter stands for, as bits: `pending` heals (also EC's dirty mark), `dirty` changes under way. */
+/**
+ * The index that a counter belongs to, as bits: PENDING for blame (and EC's dirty xattr), DIRTY for
+ * changes in flight.
+ */
 export const Watch = { PENDING: 1, DIRTY: 2 } as const
 
 /** Kinds of the watched counters in a dict, and those of them with a value that is not zero. */
@@ -31,12 +34,12 @@ export class WatchList {
     this.#pending64 = names.pending64
   }
 
-  /** True on volumes that keep one copy of everything. */
+  /** True on volumes without redundancy. */
   get isEmpty(): boolean {
     return this.#pending.length + this.#dirty.length + this.#pending64.length === 0
   }
 
-  /** xdata that asks a brick for all pending counters of an object; undefined when none are followed. */
+  /** xdata that requests all pending counters of an inode; undefined if none are watched. */
   askPending(): Dict | undefined {
     if (this.#pending.length === 0) return undefined
     const asked = new Dict()

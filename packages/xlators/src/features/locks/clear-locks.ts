@@ -1,7 +1,7 @@
 /**
- * clear-locks: removing locks by hand, through getxattr of a name that says which
- * (`glusterfs.clrlk.t<type>.k<kind>[.<args>]`), and calling off a waiting fcntl lock whose process
- * was interrupted (`glusterfs.intrlk…`). Facts: xlators/features/locks/src/clear.c.
+ * clear-locks: removes locks on an administrator's request, by a getxattr of
+ * `glusterfs.clrlk.t<type>.k<kind>[.<args>]`, and cancels a blocked fcntl lock whose process was
+ * interrupted (`glusterfs.intrlk…`). Facts: xlators/features/locks/src/clear.c.
  */
 
 import { Errno } from '@ashlar/core'
@@ -47,7 +47,7 @@ function parseRange(args: string | undefined): ClearRequest['range'] {
   return { start, end: length === 0n ? RANGE_END : start + length - 1n }
 }
 
-/** Removes the locks and says how many. */
+/** Removes the locks, and returns how many. */
 export function clearLocks(
   locks: InodeLocks,
   request: ClearRequest,

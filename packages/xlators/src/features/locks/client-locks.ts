@@ -1,23 +1,23 @@
 /**
- * ClientLocks: how many locks each client has or waits for, of all kinds and on all inodes of a brick.
- * Each keeps its inode in memory, whether there is such a file or not.
+ * ClientLocks: counts each client's granted and blocked locks, of all kinds and on all inodes of a
+ * brick. Each lock pins its inode in memory, whether or not the file exists.
  */
 
 import { Errno } from '@ashlar/core'
 import type { Holder } from './waiting.ts'
 
-/** Locks of one client, granted and waited for: some 150 MB of a brick's memory. */
+/** Most locks of one client, granted and blocked: about 150 MB of the brick's memory. */
 export const CLIENT_LOCKS_MAX = 65_536
 
 export class ClientLocks {
   readonly #counts = new Map<string, number>()
 
-  /** ENOLCK for a client that cannot have one more. */
+  /** Returns ENOLCK if the client has reached the limit. */
   refusal(client: string): Errno | undefined {
     return (this.#counts.get(client) ?? 0) >= CLIENT_LOCKS_MAX ? Errno.ENOLCK : undefined
   }
 
-  /** The client of the lock has so many more, or fewer. */
+  /** Adjusts the count of the lock's client. */
   change({ client }: Holder, by: number): void {
     const count = (this.#counts.get(client) ?? 0) + by
     if (count === 0) this.#counts.delete(client)

@@ -1,7 +1,6 @@
 /**
- * Lock counts that requests ask for in xdata: how many locks stand on an inode, by kind and domain.
- * Clients use them to tell whether somebody waits for what they hold.
- * Facts: xlators/features/locks/src/posix.c.
+ * Lock counts that fops request in xdata: the number of locks on an inode, by kind and domain.
+ * Clients use them to detect contention. Facts: xlators/features/locks/src/posix.c.
  */
 
 import { Dict } from '@ashlar/core'
@@ -20,7 +19,7 @@ export function asksCounts(xdata: Dict | undefined): xdata is Dict {
   return xdata !== undefined && ASKED.some(key => xdata.has(key))
 }
 
-/** The request for the layers below, without the questions that are answered here. */
+/** The xdata for the child, without the keys that are handled here. */
 export function withoutCounts(xdata: Dict): Dict {
   const rest = new Dict()
   for (const [key, value] of xdata)
@@ -35,7 +34,7 @@ export interface Counted {
   readonly name?: string
 }
 
-/** Adds the answers to a reply's xdata. */
+/** Adds the requested counts to a reply's xdata. */
 export function addCounts(request: Dict, reply: Dict | undefined, counted: Counted): Dict {
   const dict = reply ?? new Dict()
   const { locks } = counted

@@ -1,6 +1,6 @@
 /**
- * Locks for people: what a statedump says of them, a line each, by GlusterFS's names (`pl_dump_*` in
- * xlators/features/locks/src/posix.c). ACTIVE is held, BLOCKED is waited for.
+ * Locks in a statedump, one line each, under GlusterFS's names (`pl_dump_*` in
+ * xlators/features/locks/src/posix.c). ACTIVE is granted, BLOCKED is waiting.
  */
 
 import { gfidText } from '@ashlar/core'
@@ -9,7 +9,7 @@ import type { InodeLocks } from './inode-locks.ts'
 import { RANGE_END, type RangeLock } from './range-locks.ts'
 import type { Holder } from './waiting.ts'
 
-/** Locks that are told one by one; of the others only how many there are. */
+/** Locks that are listed individually; the rest are only counted. */
 export const LOCKS_SHOWN_MAX = 1000
 
 interface Group<L> {
@@ -19,7 +19,7 @@ interface Group<L> {
 
 type Line = readonly [key: string, text: string]
 
-/** Of all locked inodes, up to `LOCKS_SHOWN_MAX` locks. */
+/** Lists up to `LOCKS_SHOWN_MAX` locks of all locked inodes. */
 export function dumpLocks(all: Iterable<InodeLocks>): Record<string, string | number> {
   const dump: Record<string, string | number> = {}
   let shown = 0

@@ -1,10 +1,10 @@
 /**
- * features/locks: who may do what to which part of a file or directory, on a brick.
+ * features/locks: a brick's locks on byte ranges and directory entries.
  *
- *   inodelk, entrylk   of the clients' own translators, in domains
- *   lk                 of users: fcntl and flock
+ *   inodelk, entrylk   internal locks of client translators, in domains
+ *   lk                 POSIX locks of applications: fcntl and flock
  *
- * All locks of a client go when its connection does. Facts: xlators/features/locks/src.
+ * A client's locks are released when it disconnects. Facts: xlators/features/locks/src.
  */
 
 import {
@@ -65,15 +65,15 @@ const options = defineOptions({
 type Self = XlatorSelf<typeof options>
 type Finished = { ok: true } | Failure
 
-/** Locks on an inode's attributes stand in a domain of their own beside the one they name. */
+/** Metadata locks go into a separate domain: the requested one with this suffix. */
 const METADATA_SUFFIX = ':metadata'
 
-/** Names of a domain and of what is locked there: they are kept as long as the lock. */
+/** Limit on the combined length of a domain and an entry name, which are stored with the lock. */
 const NAMES_LENGTH_MAX = 2048
-/** Domains of one kind of one inode. Each change looks at all; translators of clients have a handful. */
+/** Most domains of one kind on one inode. Each change scans them all; clients use only a few. */
 const DOMAINS_MAX = 256
 
-/** Fops whose xdata may ask for lock counts. */
+/** Fops whose xdata may request lock counts. */
 const COUNTING = [
   'lookup',
   'stat',
@@ -93,15 +93,20 @@ class Locks implements Xlator {
   readonly #self: Self
   readonly #child: Subvolume
   readonly #key
-  /** No other brick of the volume has this name, nor this one the next time: fds are numbered anew. */
+  /**
+   * This brick's key in lockinfo. It is unique in the volume, and new at each start, since fd
+   * numbers restart.
+   */
   readonly #brick: string
   readonly #clients = new ClientLocks()
-  /** Inodes with locks, for clients that go. */
+  /** Inodes with locks, to clean up when a client disconnects. */
   readonly #locked = new Set<InodeLocks>()
-  /** Inodes with inodelks, and the one client that has them all; undefined: several. */
+  /**
+   * Inodes with inodelks, and the one client that holds them all; undefined if there are several.
+   */
   readonly #rangeLocked = new Set<InodeLocks>()
   #onlyClient: string | undefined
-  /** When the holder of a lock was told last. Each lock by itself: who takes it anew is told anew. */
+  /** When each lock's holder was last notified of contention. A reacquired lock starts afresh. */
   readonly #notified = new WeakMap<Holder, number>()
 
   constructor(self: Self) {
@@ -213,8 +218,8 @@ class Locks implements Xlator {
       return {
         ok: true,
         flock: held === undefined ? { ...echo, type: LockType.UNLCK } : describe(held),
-        // A client of GlusterFS opens a file again on a brick that has returned only when it gets back
-        // the xdata with which it asked for locks (`pl_lk`, posix.c; `afr_is_reopen_allowed`, afr-open.c).
+        // A GlusterFS client reopens a file on a reconnected brick only if the reply echoes the
+        // xdata of its lock query (`pl_lk`, posix.c; `afr_is_reopen_allowed`, afr-open.c).
         xdata: args.xdata,
       }
     }
@@ -237,7 +242,7 @@ class Locks implements Xlator {
     const locks = this.#key.get(args.fd.inode)
     if (locks !== undefined && !locks.posix.empty) {
       const { owner } = holderOf(ctx)
-      // A server that flushes for a client that has gone knows no owner: all locks of the fd.
+      // The server's flush for a disconnected client has no owner, and drops all locks of the fd.
       if (ctx.lkOwner === '') locks.posix.drop(lock => lock.fd === args.fd.serial)
       else locks.posix.closed(owner)
       this.#settle(locks)
@@ -291,7 +296,7 @@ class Locks implements Xlator {
     return { ok: true, dict: held ? printLockInfo(this.#brick, fd.serial) : new Dict() }
   }
 
-  /** The locks of another connection's fd are from now on this one's. */
+  /** Lock migration: transfers the locks of another connection's fd to this one. */
   #claim(ctx: Ctx, { fd, dict, xdata }: FopArgs['fsetxattr']): Reply<'fsetxattr'> {
     const claimed = parseLockInfo(dict, this.#brick)
     if (typeof claimed === 'number') return failure(claimed)
@@ -304,7 +309,7 @@ class Locks implements Xlator {
     return { ok: true }
   }
 
-  /** Removes the locks that the name of an xattr tells to; undefined: it is the name of an xattr. */
+  /** Runs a clear-locks request; returns undefined if `name` is an ordinary xattr. */
   #cleared(ctx: Ctx, inode: Inode, name: string): Reply<'getxattr'> | undefined {
     const request = parseClearLocks(name)
     if (request === undefined) return undefined
@@ -361,7 +366,7 @@ class Locks implements Xlator {
     return dumpLocks(this.#locked)
   }
 
-  /** Makes a fop answer the lock counts that its xdata asks for. */
+  /** Wraps a fop so that it returns the lock counts which its xdata requests. */
   #count(fop: (typeof COUNTING)[number]): void {
     const child = this.#child[fop] as (ctx: Ctx, args: FopArgs[FopName]) => Promise<Reply<FopName>>
     const counted = async (
@@ -389,7 +394,7 @@ class Locks implements Xlator {
     })
   }
 
-  /** A lookup counts what it has found, everything else what it was called on. */
+  /** The inode whose locks are counted: the one that a lookup found, else the fop's own. */
   #subject(args: FopArgs[FopName], reply: Reply<FopName>): Inode | undefined {
     if ('fd' in args) return args.fd.inode
     if (!('loc' in args)) return undefined
@@ -397,7 +402,9 @@ class Locks implements Xlator {
     return this.#self.inodes.find((reply as { stat: { gfid: Inode['gfid'] } }).stat.gfid)
   }
 
-  /** A fop that takes a name away, which `goes`; it tells the counts that are asked for of the name `counted`. */
+  /**
+   * Runs a fop that removes the entry `goes`, and returns the requested lock counts of `counted`.
+   */
   async #removing<
     A extends { xdata?: Dict | undefined },
     R extends { ok: boolean; xdata?: Dict | undefined },
@@ -419,20 +426,20 @@ class Locks implements Xlator {
     }
   }
 
-  /** No inodelk on this brick can stand against a removal by the caller. */
+  /** True if no inodelk on this brick can block a removal by the caller. */
   #isAlone(ctx: Ctx): boolean {
     return ctx.pid < 0 || this.#rangeLocked.size === 0 || this.#onlyClient === ctx.client
   }
 
   /**
-   * Waits until nobody else holds an inodelk on what is about to lose this name. False: the client has
-   * gone meanwhile, and nothing is removed.
+   * Waits until no other client holds an inodelk on the entry's inode. Returns false if the caller
+   * has disconnected meanwhile, in which case nothing is removed.
    */
   async #removable(ctx: Ctx, loc: Loc): Promise<boolean> {
     if (this.#isAlone(ctx)) return true
     let inode: Inode | undefined = loc.inode
     if (!inode.linked) {
-      // On a brick an entry's inode is not known by its name: what is there now is asked.
+      // The brick's inode table may not know the entry by name, so look it up.
       const found = await this.#child.lookup(ROOT_CTX, { loc })
       inode = found.ok ? this.#self.inodes.find(found.stat.gfid) : undefined
     }
@@ -443,7 +450,7 @@ class Locks implements Xlator {
     })
   }
 
-  /** Refuses what would make a client's locks take memory without end. */
+  /** Enforces the limits that bound the memory of a client's locks. */
   #refusal(
     { client }: Ctx,
     unlocks: boolean,
@@ -468,11 +475,11 @@ class Locks implements Xlator {
     else this.#locked.delete(locks)
     if (locks.ranges.size > 0) this.#rangeLocked.add(locks)
     else this.#rangeLocked.delete(locks)
-    // Every file that is written is locked once, and its inode stays for long.
+    // Free the lock state: every written file is locked once, and its inode stays cached for long.
     if (!held && this.#key.get(locks.inode) === locks) this.#key.set(locks.inode, undefined)
   }
 
-  /** Tells the holder of a lock that it is waited for, not too often. */
+  /** Sends a contention upcall to the lock's holder, at most once per notify-contention-delay. */
   #contend(inode: Inode, domain: string, holder: Holder, name: string | undefined): void {
     const { options: set, env } = this.#self
     if (!set['notify-contention']) return

@@ -1,4 +1,4 @@
-/** InodeLocks: everything that is locked on one inode, by kind and domain. */
+/** InodeLocks: all locks on one inode, by kind and domain. */
 
 import type { Ctx, Inode } from '@ashlar/core'
 import type { ClientLocks } from './client-locks.ts'
@@ -8,12 +8,12 @@ import { PosixLocks } from './posix-locks.ts'
 import { RANGE_RULES, type RangeLock } from './range-locks.ts'
 import type { Holder } from './waiting.ts'
 
-/** Tells the holder of a lock in a domain that somebody waits for it. */
+/** Notifies the holder of a lock in a domain of contention. */
 type Notice = (holder: Holder, domain: string) => void
 
 interface Removal {
   readonly client: string
-  /** False: it is not to be done any more. */
+  /** Resumes the removal, or cancels it if `free` is false. */
   readonly go: (free: boolean) => void
   readonly contention: Notice
 }
@@ -42,7 +42,7 @@ export class InodeLocks {
     return obtain(this.entries, domain, () => new LockDomain(ENTRY_RULES, this.#clients))
   }
 
-  /** After any change: a locked inode is not evicted, empty domains go, removals go ahead. */
+  /** Call after any change: pins a locked inode, drops empty domains, and resumes removals. */
   settle(): void {
     this.posix.settle()
     for (const [domain, locks] of this.ranges) if (locks.empty) this.ranges.delete(domain)
@@ -57,18 +57,18 @@ export class InodeLocks {
     const ready = this.#removals.filter(removal => !this.#lockedByOthers(removal.client))
     this.#removals = this.#removals.filter(removal => !ready.includes(removal))
     for (const removal of ready) removal.go(true)
-    // Whoever has a lock by now was not there to be told when they came.
+    // Notify holders that were granted their lock after the removal began to wait.
     for (const removal of this.#removals) this.#tell(removal)
   }
 
   /**
-   * Resolves when no other user's inodelk stands against removing the inode. Those who hold one are
-   * told that somebody waits, those who get one meanwhile, too. Locks of distribute do not stand
-   * against it, other than on bricks of GlusterFS: who has one waits for locks of replicate next,
-   * which whoever removes the inode holds.
+   * Resolves when no other client's inodelk blocks the inode's removal. Current holders get a
+   * contention upcall, and so do later ones. Unlike on GlusterFS bricks, distribute's locks do not
+   * block it, which would deadlock: their holder next waits for replicate's locks, which the
+   * remover holds.
    *
-   * False: the client has gone meanwhile. Its own locks stay until nothing runs for it, so two that have
-   * gone would else wait for each other for ever.
+   * Returns false if the caller has disconnected meanwhile. A client's locks stay until its last
+   * fop has ended, so two disconnected clients would otherwise wait for each other for ever.
    */
   async removable(
     { client, signal }: Pick<Ctx, 'client' | 'signal'>,

@@ -1,23 +1,25 @@
 /**
- * LockDomain: the locks of one domain of one inode, granted and waited for, whatever they are on. A
- * request that conflicts with a waiting one waits too, so that nobody starves, unless its owner holds
- * or awaits a lock here: it would wait for itself. That holds when it asks, and when what it waits for
- * is released. Locks are never merged and never split: a release names exactly what was locked.
+ * LockDomain: the granted and blocked locks of one domain of one inode, for either lock kind.
+ *
+ * To prevent starvation, a request that conflicts with a blocked one queues behind it, unless its
+ * owner already holds or awaits a lock here, which would be a self-deadlock. This applies both on
+ * arrival and when locks are released. Locks are never merged or split: an unlock must match
+ * exactly.
  */
 
 import { Errno } from '@ashlar/core'
 import type { ClientLocks } from './client-locks.ts'
 import { type Contention, type Holder, LOCKS_MAX, type Outcome, type Waiter } from './waiting.ts'
 
-/** What makes a kind of lock. */
+/** The rules of one kind of lock. */
 export interface LockRules<L extends Holder> {
   /** True when both cannot be held at once. */
   readonly conflicts: (one: L, other: L) => boolean
-  /** True when a release that names `asked` means `held`. Owners have been compared. */
+  /** True if an unlock of `asked` matches `held`. The caller has compared the owners. */
   readonly means: (asked: L, held: L) => boolean
 }
 
-/** How many locks went, by what they were. */
+/** The number of locks that were removed, by state. */
 export interface Cleared {
   readonly blocked: number
   readonly granted: number
@@ -43,7 +45,7 @@ export class LockDomain<L extends Holder> {
     return this.#granted
   }
 
-  /** Locks that are waited for, in the order in which they were asked for. */
+  /** The blocked locks, in order of arrival. */
   get blocked(): readonly L[] {
     return this.#waiting.map(({ lock }) => lock)
   }
@@ -56,14 +58,14 @@ export class LockDomain<L extends Holder> {
     return this.#granted.length + this.#waiting.length
   }
 
-  /** Grants, refuses with EAGAIN, or waits when `wait` is set. ENOLCK: there are too many. */
+  /** Grants the lock, fails with EAGAIN, or blocks if `wait` is set. ENOLCK at `LOCKS_MAX`. */
   acquire(lock: L, wait: boolean, contention: Contention): Promise<Outcome> | Outcome {
     if (this.count >= LOCKS_MAX) return Errno.ENOLCK
     const blocker = this.#blocker(lock)
     if (blocker === undefined && !this.#mustQueue(lock, this.#waiting)) {
       this.#granted.push(lock)
       this.#clients.change(lock, 1)
-      // What its owner waits for has now become what it must not wait for behind others.
+      // The owner now holds a lock, so its blocked requests need not queue behind others.
       if (this.#waiting.some(waiting => waiting.lock.owner === lock.owner)) this.#grantWaiting()
       return 0
     }
@@ -87,12 +89,12 @@ export class LockDomain<L extends Holder> {
     return 0
   }
 
-  /** The client has gone: its locks too; what it waits for is answered EAGAIN. */
+  /** Releases a disconnected client's locks; its blocked requests fail with EAGAIN. */
   dropClient(client: string): void {
     this.clear(lock => lock.client === client, { blocked: true, granted: true })
   }
 
-  /** Removes what matches; who waits for it is answered EAGAIN. */
+  /** Removes the matching locks; blocked ones fail with EAGAIN. */
   clear(matches: (lock: L) => boolean, kinds: { blocked: boolean; granted: boolean }): Cleared {
     const granted = kinds.granted ? this.#granted.filter(matches) : []
     const blocked = kinds.blocked ? this.#waiting.filter(({ lock }) => matches(lock)) : []
@@ -111,7 +113,7 @@ export class LockDomain<L extends Holder> {
     return this.#granted.find(held => this.#rules.conflicts(held, lock))
   }
 
-  /** Whether one of those who have asked `before` it is in its way. */
+  /** True if the lock must queue behind a conflicting request in `before`. */
   #mustQueue(lock: L, before: readonly Waiting<L>[]): boolean {
     if (!before.some(waiting => this.#rules.conflicts(waiting.lock, lock))) return false
     const known = (other: L): boolean => other.owner === lock.owner
@@ -132,14 +134,14 @@ export class LockDomain<L extends Holder> {
       this.#granted.push(lock)
       granted.add(lock)
       settle(0)
-      // Its owner holds something now: what it has asked for before need not queue any more.
+      // The owner now holds a lock, so its earlier requests need not queue any more.
       const own = before.findIndex(waiting => waiting.lock.owner === lock.owner)
       if (own !== -1) i = own
     }
     if (granted.size > 0) this.#tellNew(granted)
   }
 
-  /** Who has a lock now hears of those who have waited for it longer than that. */
+  /** Notifies the holders of newly granted locks of the requests that they block. */
   #tellNew(granted: ReadonlySet<L>): void {
     for (const { lock, contention } of this.#waiting) {
       const blocker = this.#blocker(lock)

@@ -1,20 +1,21 @@
 /**
- * The xattr `trusted.glusterfs.lockinfo`: which fd of this brick has locks, so that they can be
- * claimed by the next connection of the same client, which goes over to another graph. Facts:
- * `pl_fgetxattr_handle_lockinfo` and `pl_fsetxattr_handle_lockinfo`, xlators/features/locks/src/posix.c.
+ * The xattr `trusted.glusterfs.lockinfo`: identifies an fd that has locks on this brick, so that
+ * the client's next connection can take them over in a graph switch. Facts:
+ * `pl_fgetxattr_handle_lockinfo` and `pl_fsetxattr_handle_lockinfo`,
+ * xlators/features/locks/src/posix.c.
  */
 
 import { Dict, Errno, LOCK_INFO } from '@ashlar/core'
 import { parseDict, serialiseDict, WireError } from '@ashlar/wire'
 
-/** What an fd with locks answers; `brick` tells this brick's fds from those of its replicas. */
+/** The value for an fd with locks. `brick` distinguishes this brick's fds from its replicas'. */
 export function printLockInfo(brick: string, fd: number): Dict {
   return new Dict().setBytes(LOCK_INFO, serialiseDict(new Dict().setUint(brick, fd)))
 }
 
 /**
- * The fd of this brick whose locks are claimed; undefined when they are all on other bricks. EINVAL
- * for a value that is none.
+ * This brick's fd in a lockinfo value; undefined if all locks are on other bricks. EINVAL for a
+ * malformed value.
  */
 export function parseLockInfo(
   dict: Dict,

@@ -1,6 +1,6 @@
 /**
- * PosixLocks: the fcntl and flock locks of one inode. Locks of one owner that touch are one; an
- * unlock takes out of them exactly its range.
+ * PosixLocks: the fcntl and flock locks of one inode. Adjacent locks of one owner are merged; an
+ * unlock removes exactly its range.
  */
 
 import { Errno } from '@ashlar/core'
@@ -12,13 +12,13 @@ export interface PosixLock extends Holder {
   /** Inclusive. */
   readonly end: bigint
   readonly write: boolean
-  /** The fd it was taken through: it goes with it. */
+  /** The fd through which it was taken. Closing the fd releases it. */
   readonly fd: number
-  /** The process of the request, which `pid` need not be: the kernel names a thread. */
+  /** The requesting process, which may differ from `pid`: the kernel reports a thread id. */
   readonly caller: number
 }
 
-/** Who takes over the locks of an fd. */
+/** The connection and fd to which locks are migrated. */
 export interface Heir {
   readonly client: string
   readonly fd: number
@@ -49,7 +49,7 @@ export class PosixLocks {
   readonly #clients: ClientLocks
   #granted: PosixLock[] = []
   #waiting: Waiting[] = []
-  /** What `#clients` has been told of. */
+  /** The lists as they were last counted in `#clients`. */
   #countedGranted = this.#granted
   #countedWaiting = this.#waiting
 
@@ -69,7 +69,7 @@ export class PosixLocks {
     return this.#granted
   }
 
-  /** Locks that are waited for, in the order in which they were asked for. */
+  /** The blocked locks, in order of arrival. */
   get blocked(): readonly PosixLock[] {
     return this.#waiting.map(({ lock }) => lock)
   }
@@ -79,7 +79,7 @@ export class PosixLocks {
     return this.#granted.find(held => conflicts(held, lock))
   }
 
-  /** ENOLCK: there are too many. */
+  /** Fails with ENOLCK at `LOCKS_MAX`. */
   acquire(lock: PosixLock, wait: boolean): Promise<Outcome> | Outcome {
     if (this.count >= LOCKS_MAX) return Errno.ENOLCK
     if (this.conflict(lock) === undefined) {
@@ -87,7 +87,7 @@ export class PosixLocks {
       return 0
     }
     if (!wait) return Errno.EAGAIN
-    // What it holds of the range itself would keep others waiting for what it waits for.
+    // Release the owner's own locks in the range first, or two upgrading owners would deadlock.
     if (this.#granted.some(held => held.owner === lock.owner && overlaps(held, lock))) {
       this.#cut(lock)
       this.#grantWaiting()
@@ -101,7 +101,7 @@ export class PosixLocks {
     })
   }
 
-  /** After any change: their clients have as many locks as there are now. */
+  /** Call after any change: updates the clients' lock counts. */
   settle(): void {
     if (this.#granted === this.#countedGranted && this.#waiting === this.#countedWaiting) return
     this.#tell(this.#countedGranted, this.#countedWaiting, -1)
@@ -115,7 +115,7 @@ export class PosixLocks {
     this.#grantWaiting()
   }
 
-  /** Drops what matches; waiting requests that match are answered with `errno`. */
+  /** Removes the matching locks; blocked ones fail with `errno`. */
   drop(
     matches: (lock: PosixLock) => boolean,
     errno: Errno = Errno.EAGAIN,
@@ -129,15 +129,15 @@ export class PosixLocks {
   }
 
   /**
-   * A process has closed the file: the locks that it had go. What it waits for does not: another thread may
-   * have asked for that, or itself since, as clients of GlusterFS tell of a close in the background.
+   * Releases the locks of a process that has closed the file. Its blocked requests stay: they may
+   * come from another thread, or from after the close, which GlusterFS clients send asynchronously.
    */
   closed(owner: string): void {
     this.#granted = this.#granted.filter(lock => lock.owner !== owner)
     this.#grantWaiting()
   }
 
-  /** True when a lock was taken through the fd, or is waited for. */
+  /** True if the fd has a granted or blocked lock. */
   through(fd: number): boolean {
     return (
       this.#granted.some(lock => lock.fd === fd) || this.#waiting.some(({ lock }) => lock.fd === fd)
@@ -145,19 +145,19 @@ export class PosixLocks {
   }
 
   /**
-   * Hands the locks of an fd to another connection of their owners, and what waits for one if
-   * `waiting`: it still answers the request that asked for it; granted, it is the heir's.
+   * Migrates an fd's locks to another connection, including blocked ones if `waiting`. A blocked
+   * lock still replies to its original request, but belongs to `heir` once it is granted.
    */
   move(fd: number, heir: Heir, waiting: boolean): void {
     const moved = (lock: PosixLock): PosixLock =>
       lock.fd === fd ? { ...lock, ...heir, owner: ownerOf(heir.client, lock.lkOwner) } : lock
     this.#granted = this.#granted.map(moved)
     if (waiting) this.#waiting = this.#waiting.map(each => ({ ...each, lock: moved(each.lock) }))
-    // What waited for a lock of the same process may not need to any more.
+    // A request that was blocked by the same process's lock may now be grantable.
     this.#grantWaiting()
   }
 
-  /** Answers waiting requests that match with `errno`. */
+  /** Fails the matching blocked requests with `errno`. */
   refuse(matches: (lock: PosixLock) => boolean, errno: Errno): number {
     const refused = this.#waiting.filter(waiting => matches(waiting.lock))
     this.#waiting = this.#waiting.filter(waiting => !matches(waiting.lock))

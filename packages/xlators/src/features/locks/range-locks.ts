@@ -10,7 +10,7 @@ export interface RangeLock extends Holder {
   readonly write: boolean
 }
 
-/** The end of every file. */
+/** The end offset of a lock that extends to the end of the file. */
 export const RANGE_END = (1n << 63n) - 1n
 
 export const RANGE_RULES: LockRules<RangeLock> = {

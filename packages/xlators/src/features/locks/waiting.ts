@@ -1,8 +1,8 @@
 /**
- * What all three kinds of locks share: who holds one, and how a request waits for one.
+ * Types that all three kinds of locks share: the holder, and a blocked request.
  *
- * An owner is a client connection together with the bytes it calls itself by: two mounts never
- * share one. Facts: xlators/features/locks/src/common.c.
+ * An owner is a client connection together with an lk-owner, so two mounts never share one. Facts:
+ * xlators/features/locks/src/common.c.
  */
 
 import type { Ctx, Errno } from '@ashlar/core'
@@ -30,8 +30,8 @@ export function holderOf(ctx: Ctx): Holder {
 }
 
 /**
- * Locks of one kind on one inode, granted and waited for. Each request looks at all of them: without a
- * limit a single client would keep a brick busy for minutes. POSIX has ENOLCK for it.
+ * Most locks of one kind on one inode, granted and blocked. Each request scans them all, so without
+ * a limit one client could keep a brick busy for minutes. POSIX provides ENOLCK for this.
  */
 export const LOCKS_MAX = 4096
 
@@ -43,5 +43,5 @@ export interface Waiter {
   readonly settle: (outcome: Outcome) => void
 }
 
-/** Told whom a waiting request is blocked by. */
+/** Called with the lock that blocks a request. */
 export type Contention = (held: Holder) => void

@@ -1,4 +1,4 @@
-/** features/read-only: refuses every change by users; internal clients (heal, rebalance) pass. */
+/** features/read-only: fails users' changes with EROFS; internal clients (heal, rebalance) pass. */
 
 import {
   type Ctx,
@@ -36,7 +36,7 @@ function create(self: XlatorSelf<typeof options>): Xlator {
     },
   }
   for (const fop of MODIFYING_FOPS) {
-    // The bookkeeping of replication is no change that a user makes.
+    // Changelog updates are not changes by a user.
     if (fop === 'xattrop' || fop === 'fxattrop') continue
     const child = self.child[fop] as AnyFop
     fops[fop] = (ctx: Ctx, args: FopArgs[FopName]) => (refuses(ctx) ? REFUSED : child(ctx, args))

@@ -1,10 +1,12 @@
 /**
- * features/upcall: tells clients of changes that others make to what they have in their caches.
+ * features/upcall: sends cache invalidations to clients when other clients change an inode.
  *
- * A brick remembers for each inode which clients used it lately. A change is told to all of them but
- * the one that made it. Off unless `cache-invalidation` is on. Facts: xlators/features/upcall/src.
+ * The brick records which clients have recently used each inode, and notifies all of them of a
+ * change, except the one that made it. Off unless `cache-invalidation` is on. Facts:
+ * xlators/features/upcall/src.
  *
- * Leases on the names of directories (names-leases.ts) are granted always: nothing is told unasked.
+ * Names leases (names-leases.ts) are granted regardless, since they notify only clients that
+ * requested one.
  */
 
 import {
@@ -57,9 +59,9 @@ type Self = XlatorSelf<typeof options>
 /** When each client last used an inode, in milliseconds of the clock. */
 type Users = Map<string, number>
 
-/** ipc operation by which clients name the xattrs they cache. */
+/** The ipc operation by which clients register the xattrs that they cache. */
 const IPC_UPCALL = 2
-/** Names of xattrs that clients may register, and the length of each. */
+/** Limits on the number of registered xattr patterns, and on the length of each. */
 const PATTERNS_MAX = 256
 const PATTERN_LENGTH_MAX = 256
 const CHANGED_DATA = UpcallFlag.SIZE | UpcallFlag.TIMES
@@ -307,7 +309,9 @@ class Upcall implements Xlator {
     return { ok: true }
   }
 
-  /** A brick that forgets an inode forgets who uses it, too: those must not rely on news of it. */
+  /**
+   * Evicting an inode loses its list of users, so they are notified not to expect invalidations.
+   */
   forget(inode: Inode): void {
     if (!this.#on) return
     const users = this.#users.get(inode)
@@ -315,7 +319,7 @@ class Upcall implements Xlator {
     for (const client of users.keys()) this.#tell(client, inode, { flags: UpcallFlag.FORGET })
   }
 
-  /** A client that is gone is told nothing more. */
+  /** Removes a disconnected client from all inodes. */
   clientGone(client: string): void {
     if (!this.#on) return
     for (const inode of this.#self.inodes) this.#users.get(inode)?.delete(client)
@@ -360,7 +364,7 @@ class Upcall implements Xlator {
     this.#directoryChanged(ctx, parent, postparent)
   }
 
-  /** The inode a name leads to: on a brick it may not be known by its name. */
+  /** The inode of an entry. The brick's inode table may not know it by name. */
   async #behind(loc: Loc): Promise<Inode | undefined> {
     if (!this.#on || loc.inode.linked) return loc.inode
     const found = await this.#child.lookup(ROOT_CTX, { loc })
@@ -413,7 +417,7 @@ class Upcall implements Xlator {
   }
 }
 
-/** The names a removal took away: several at once are the keys of xdata. */
+/** The names that a removexattr removed; in a bulk removal they are the keys of xdata. */
 function removedNames(args: { name: string; xdata?: Dict | undefined }): Dict {
   const names = new Dict()
   for (const name of args.name === '' ? (args.xdata?.keys() ?? []) : [args.name])
@@ -421,7 +425,7 @@ function removedNames(args: { name: string; xdata?: Dict | undefined }): Dict {
   return names
 }
 
-/** Counters of replication that zero is added to do not change. */
+/** Drops the changelog counters to which an xattrop adds zero, since they do not change. */
 function changedCounters(dict: Dict): Dict {
   const changed = new Dict()
   for (const [key, value] of dict) {
@@ -441,7 +445,9 @@ function attributeFlags(valid: number): number {
 
 type AnyFop = (ctx: Ctx, args: FopArgs[FopName]) => Promise<Reply<FopName>>
 
-/** While it is off a call goes straight on: one test, no promise of its own. */
+/**
+ * While cache-invalidation is off, each fop goes directly to the child, without an extra promise.
+ */
 function create(self: Self): Xlator {
   const upcalls: Xlator = new Upcall(self)
   const fops: Record<string, unknown> = {}
@@ -449,7 +455,8 @@ function create(self: Self): Xlator {
     const watched = (upcalls[fop] as AnyFop | undefined)?.bind(upcalls)
     if (watched === undefined) continue
     const child = self.child[fop] as AnyFop
-    // Names of xattrs are registered once, when a client connects: they are kept for later.
+    // Clients register xattrs only when they connect, so ipc is handled even while the option is
+    // off.
     fops[fop] =
       fop === 'ipc'
         ? watched

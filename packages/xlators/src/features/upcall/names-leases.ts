@@ -1,14 +1,15 @@
 /**
- * NamesLeases: a brick's side of the leases on the names of directories (core/names-lease.ts).
+ * NamesLeases: the brick's side of leases on a directory's entries (core/names-lease.ts).
  *
- *   grant ─▶ held ─▶ another client makes a name: recalled ─▶ returned, run out or gone ─▶ it is made
+ *   granted ─▶ another client creates an entry: recalled ─▶ returned, expired or ─▶ the create runs
+ *                                                           holder disconnected
  *
- * While a client's change of a directory is under way no other client is granted a lease on it: that
- * one could list the directory before the change and not be told of it.
+ * While one client's change of a directory is in flight, no other client is granted a lease on it:
+ * that client could list the directory before the change, and never be notified.
  *
- * With copies, a name may have been made on other bricks than the one that was listed. Whoever makes
- * it so blames the bricks that lack it, before the maker is answered: a change of the directory's
- * changelog ends leases like a new name.
+ * In a replica set, an entry may be created without the brick that was listed. The creating client
+ * then blames that brick before it acknowledges the create, so a change of the directory's
+ * changelog recalls leases just as a new entry does.
  */
 
 import {
@@ -28,9 +29,9 @@ import {
   valueBytes,
 } from '@ashlar/core'
 
-/** Directories with leases; for further ones none are granted until some have run out. */
+/** Most directories with leases. Beyond that, none is granted until some have expired. */
 const DIRECTORIES_MAX = 4096
-/** How long a lease that has run out may be taken up again, if nobody has made a name meanwhile. */
+/** How long an expired lease can be renewed, if no entry has been created meanwhile. */
 const KEPT_MS = 300_000
 
 interface Lease {
@@ -51,13 +52,13 @@ interface Directory {
   readonly recalls: Map<string, Recall>
 }
 
-/** A name that is being made. */
+/** A create that is in flight. */
 interface Change {
   readonly client: string
   readonly gfid: Gfid
 }
 
-/** Tells a client that its lease is wanted back. */
+/** Sends a recall to the lease's holder. */
 export type TellRecall = (client: string, directory: Gfid, lease: string) => void
 
 export class NamesLeases {
@@ -65,10 +66,14 @@ export class NamesLeases {
   readonly #tell: TellRecall
   readonly #directories = new Map<Gfid, Directory>()
   readonly #recalls = new Map<string, Recall>()
-  /** Those under way, in no order: few, as most end in the turn in which they begin. */
+  /**
+   * Changes in flight, unordered. There are few, since most end in the tick in which they begin.
+   */
   readonly #changes: Change[] = []
   #numbers = 0
-  /** Keeps the numbers of this process apart from those of the one before; text without spaces. */
+  /**
+   * A prefix without spaces that distinguishes this process's lease numbers from its predecessor's.
+   */
   readonly #start: string
 
   constructor(clock: Clock, start: string, tell: TellRecall) {
@@ -77,7 +82,7 @@ export class NamesLeases {
     this.#tell = tell
   }
 
-  /** The number of the client's lease, new or unbroken; undefined when it cannot have one now. */
+  /** Grants or renews a lease, and returns its number; undefined if it cannot be granted now. */
   grant(client: string, gfid: Gfid): string | undefined {
     if (client === '') return undefined
     if (this.#changes.some(other => other.gfid === gfid && other.client !== client))
@@ -96,8 +101,8 @@ export class NamesLeases {
   }
 
   /**
-   * A client is about to make a name. Undefined when nobody else has a lease; else it has to wait.
-   * Each call is followed by one of `end`.
+   * Call before a client creates an entry, and call `end` afterwards. Recalls other clients'
+   * leases, and returns a promise to wait for; undefined if there are none.
    */
   begin(client: string, gfid: Gfid): Promise<unknown> | undefined {
     this.#changes.push({ client, gfid })
@@ -112,7 +117,7 @@ export class NamesLeases {
     return others.length === 0 ? undefined : Promise.all(others.map(recall => recall.over))
   }
 
-  /** What was begun has been done, or has failed. */
+  /** Call when the change has succeeded or failed. */
   end(client: string, gfid: Gfid): void {
     const changes = this.#changes
     const at = changes.findIndex(change => change.gfid === gfid && change.client === client)
@@ -121,7 +126,7 @@ export class NamesLeases {
     changes.pop()
   }
 
-  /** A client answers from the lease no more. */
+  /** A client has returned a recalled lease. */
   returned(client: string, number: string): void {
     const recall = this.#recalls.get(number)
     if (recall?.client === client) recall.end()
@@ -172,7 +177,7 @@ export class NamesLeases {
     return made
   }
 
-  /** Makes room: leases that have run out go, the old ones first and then any. */
+  /** Frees table space by dropping expired leases: first the old ones, then all. */
   #drop(now: number): void {
     for (const age of [KEPT_MS, 0]) {
       for (const [gfid, directory] of this.#directories) {
@@ -200,12 +205,12 @@ type LeasingFop =
   | 'xattrop'
   | 'ipc'
 
-/** The fops that grant leases, wait for them and take them back; `below` does what they are for. */
+/** Wraps the fops of `below` that grant, recall or return leases. */
 export function leasingFops(
   leases: NamesLeases,
   below: Pick<Fops, LeasingFop>,
 ): Pick<Fops, LeasingFop> {
-  /** Makes a name once nobody relies on its not being there. */
+  /** Creates an entry once no other client caches its absence. */
   const naming = <R>(ctx: Ctx, loc: Loc, make: () => Promise<R>): Promise<R> =>
     changing(ctx, loc.parent?.gfid ?? loc.pargfid, make)
   const changing = async <R>(ctx: Ctx, directory: Gfid, make: () => Promise<R>): Promise<R> => {
@@ -247,7 +252,7 @@ export function leasingFops(
   }
 }
 
-/** True when a counter of a changelog is changed, and not only read. */
+/** True if an xattrop changes a changelog counter, rather than only reading it. */
 function raises(dict: Dict): boolean {
   for (const [key, value] of dict)
     if (key.startsWith('trusted.afr.') && valueBytes(value)?.some(byte => byte !== 0) === true)

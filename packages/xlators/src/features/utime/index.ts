@@ -1,7 +1,7 @@
 /**
- * features/utime: gives every change the time at which its client made it, so that all copies of a
- * file agree on its times. The time travels in the caller's context and from there in the
- * credential of each request (rpc/rpc-lib/src/auth-glusterfs.c); the brick stores it.
+ * features/utime: stamps every change with the client's time, so that all replicas of a file get
+ * the same times. The time travels in the caller's context, and from there in each request's
+ * credential (rpc/rpc-lib/src/auth-glusterfs.c); the brick stores it.
  */
 
 import {
@@ -24,7 +24,7 @@ const MADE = ATIME | MTIME | CTIME | PAR_CTIME | PAR_MTIME
 const CHANGED = MTIME | CTIME
 const NAMED = CTIME | PAR_CTIME | PAR_MTIME
 
-/** Which times a fop touches, of its object and of the directory of its entry. */
+/** The times that each fop updates, on its inode and on the parent directory. */
 const TOUCHES = {
   mknod: MADE,
   mkdir: MADE,
@@ -51,7 +51,7 @@ const TOUCHES = {
   readdirp: ATIME,
 } as const satisfies Partial<Record<FopName, number>>
 
-/** Fops that touch the time of last access alone, which `noatime` leaves as it is. */
+/** Fops that update only the atime, which `noatime` suppresses. */
 const READS: ReadonlySet<FopName> = new Set<FopName>(['readv', 'readlink', 'readdir', 'readdirp'])
 
 const options = defineOptions({
@@ -61,7 +61,7 @@ const options = defineOptions({
 type Self = XlatorSelf<typeof options>
 
 function stamped(self: Self, ctx: Ctx, flags: number): Ctx {
-  // Who has brought a time (heal, geo-replication) knows better.
+  // A time that the caller supplied (self-heal, geo-replication) is preserved.
   if (flags === 0 || ctx.time !== undefined) return ctx
   const { sec, nsec } = self.env.clock.wall()
   return { ...ctx, time: { flags, sec, nsec } }

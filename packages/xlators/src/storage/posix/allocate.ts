@@ -19,10 +19,10 @@ import { guardOverwrite } from './overwrite-guard.ts'
 
 const DATA_TOUCH = MdataFlag.MTIME | MdataFlag.CTIME
 const ZEROS_BYTES = 128 * 1024
-/** Longest range of one checksum; heals ask for a mebibyte at most. */
+/** Longest range of one checksum; heals request at most a mebibyte. */
 const CHECKSUM_BYTES_MAX = 64 * 1024 * 1024
 
-/** A change of a file's space, made on a thread. */
+/** Runs a change of a file's allocation on a worker thread. */
 async function changeSpace(
   brick: Brick,
   ctx: Ctx,
@@ -89,7 +89,10 @@ export async function zerofill(
   })
 }
 
-/** Where the file system cannot do it by itself, as long as there is room and a client that wants it. */
+/**
+ * Fallback for file systems without ZERO_RANGE. Stops when the disk is full or the client
+ * disconnects.
+ */
 async function writeZeros(
   fd: number,
   { offset, length }: { readonly offset: number; readonly length: number },
@@ -121,7 +124,7 @@ export function seek(brick: Brick, _ctx: Ctx, args: FopArgs['seek']): Reply<'see
       args.what === 0 ? sys.SEEK_DATA : sys.SEEK_HOLE,
     )
     if (offset < 0) return failure(-offset)
-    // A directory may say 2^63 − 1.
+    // On a directory, lseek may return 2^63 − 1.
     return isBeyond(offset) ? failure(Errno.EOVERFLOW) : { ok: true, offset }
   } finally {
     borrowed.done()
@@ -174,7 +177,7 @@ function attributes(brick: Brick, inode: Inode, fd: number): ReturnType<Brick['i
   return brick.iatt(inode, brick.handles.path(inode.gfid))
 }
 
-/** Weak and strong sums of a range, by which heals tell what differs. */
+/** Weak and strong checksums of a range, which a diff heal compares. */
 export async function rchecksum(
   brick: Brick,
   _ctx: Ctx,

@@ -41,7 +41,7 @@ function change(brick: Brick, ctx: Ctx, inode: Inode, to: Iatt, valid: number): 
   if (sizes && isBeyond(to.size)) return failure(Errno.EFBIG)
   const prestat = brick.iatt(inode, object.path)
   const symlink = (brick.stat.mode & S_IFMT) === S_IFLNK
-  // Owner before mode: a change of owner takes the set-id bits away.
+  // Owner before mode, because chown clears the set-id bits.
   if ((valid & (SetAttr.UID | SetAttr.GID)) !== 0) {
     const uid = (valid & SetAttr.UID) !== 0 ? to.uid : sys.KEEP_ID
     const gid = (valid & SetAttr.GID) !== 0 ? to.gid : sys.KEEP_ID
@@ -54,7 +54,7 @@ function change(brick: Brick, ctx: Ctx, inode: Inode, to: Iatt, valid: number): 
     const result = sys.fchmodat(sys.AT_FDCWD, object.path, to.mode & PERMISSION_BITS)
     if (result < 0) return failure(-result)
   }
-  // Clients that heal a directory set all bits: a size means nothing there.
+  // A client that heals a directory sets every valid bit; the size is ignored there.
   if (sizes) {
     const result = sys.truncate(object.path, to.size)
     if (result < 0) return failure(-result)
@@ -71,19 +71,19 @@ function change(brick: Brick, ctx: Ctx, inode: Inode, to: Iatt, valid: number): 
 }
 
 /**
- * GlusterFS's clients say which times a change touches, but for times that are set by hand they name
- * none: that touches ctime all the same, at the moment they give.
+ * GlusterFS clients flag the times that a change updates, but flag none for utimes. It must still
+ * update the ctime, to the time that they send.
  */
 function timesTouched(ctx: Ctx, valid: number): Ctx {
   const { time } = ctx
   if (time === undefined || (valid & (SetAttr.ATIME | SetAttr.MTIME)) === 0) return ctx
-  // An explicit mtime stands, even if the same request changes the size.
+  // An explicit mtime wins, even if the same request changes the size.
   const flags = (valid & SetAttr.MTIME) === 0 ? time.flags : time.flags & ~MdataFlag.MTIME
   const ctime = (valid & SetAttr.CTIME) === 0 ? MdataFlag.CTIME : 0
   return { ...ctx, time: { ...time, flags: flags | ctime } }
 }
 
-/** Explicit times, on the file system and in the stored ones. 0 or −errno. */
+/** Sets explicit times, in the file system and in the mdata xattr. 0 or −errno. */
 function setTimes(brick: Brick, inode: Inode, object: ObjectPath, to: Iatt, valid: number): number {
   if ((valid & (SetAttr.ATIME | SetAttr.MTIME | SetAttr.CTIME)) === 0) return 0
   const atime = (valid & SetAttr.ATIME) !== 0
@@ -99,7 +99,7 @@ function setTimes(brick: Brick, inode: Inode, object: ObjectPath, to: Iatt, vali
   }
   const ctime = (valid & SetAttr.CTIME) !== 0
   const stored = brick.mdata(inode, object.path)
-  // A heal gives all three. The brick may have died before it stored those of a new file.
+  // A heal sets all three, and creates the xattr: the brick may have died before storing it.
   const whole = atime && mtime && ctime && brick.self.options.ctime
   if (stored === null && !whole) return 0
   const next: Mdata = { ...(stored ?? mdataOf(to)) }
@@ -118,7 +118,7 @@ function setTimes(brick: Brick, inode: Inode, object: ObjectPath, to: Iatt, vali
   return brick.setTimes(inode, object.path, next)
 }
 
-/** Without root, a mode of the volume's root that keeps the brick itself out of its directory. */
+/** True if this mode on the volume's root would lock an unprivileged brick out of its directory. */
 function locksOut(brick: Brick, inode: Inode, mode: number): boolean {
   return !brick.isRoot && inode.gfid === ROOT_GFID && (mode & OWNER_BITS) !== OWNER_BITS
 }

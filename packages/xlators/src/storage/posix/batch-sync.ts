@@ -1,22 +1,28 @@
 /**
- * BatchSync: flushes that no user waits for (core/sync-terms.ts: replicate's before it takes marks back, and those
- * of heals). Those that come within a moment are served together; when they are many, by one flush of the whole
- * file system, which costs about as much as that of a single file unless much else is being written.
+ * BatchSync: batches the fsyncs that no user waits for (core/sync-terms.ts): those before
+ * replicate's post-op, and those of heals. Requests that arrive close together form a batch. A
+ * large batch is served by one syncfs, which costs about as much as one fsync unless much else is
+ * being written.
  */
 
 import { type Clock, Errno } from '@ashlar/core'
 
-/** How long the first one waits for others, if there were others the last time. */
+/** How long the first request waits for others, if the previous batch had more than one. */
 const GATHER_MS = 10
-/** From so many on the file system is flushed as a whole. */
+/** A batch of this many files or more uses syncfs. */
 const WHOLE_FROM = 4
-/** When that takes longer for each of them it is not done again for a multiple of its time. */
+/**
+ * If syncfs takes longer than this per file, it is avoided for `REST_FACTOR` times its duration.
+ */
 const FILE_MS_MAX = 20
 const REST_FACTOR = 10
-/** syncfs(2) tells of an error once, and not of which file: for so long only each file's own flush is believed. */
+/**
+ * syncfs(2) reports an error only once, and not for which file. For this long afterwards, only
+ * fsync is trusted.
+ */
 const DISTRUST_MS = 60_000
 
-/** Resolves with 0 or −errno when what was written before is on the disk. */
+/** Resolves with 0 or −errno once all earlier writes are on disk. */
 export type Flush = () => Promise<number>
 
 interface Waiting {
@@ -38,7 +44,7 @@ export class BatchSync {
     this.#syncfs = syncfs
   }
 
-  /** As `flush`, which is that of one file, and is called unless the whole file system's does for it. */
+  /** Queues one file. `flush` is its fsync, which is skipped if a syncfs covers the batch. */
   file(flush: Flush): Promise<number> {
     return new Promise(done => {
       this.#waiting.push({ flush, done })
@@ -46,7 +52,7 @@ export class BatchSync {
     })
   }
 
-  /** Flushes the file system now. 0, or −EIO: some file may not be on the disk. */
+  /** Runs syncfs now. 0, or −EIO if some file may not be on disk. */
   async whole(): Promise<number> {
     const clock = this.#clock
     if (clock.monotonic() < this.#distrustUntil) return -Errno.EIO
@@ -70,7 +76,7 @@ export class BatchSync {
     if (this.#waiting.length > 0) this.#gather()
   }
 
-  /** False: each of so many files is still to be flushed. */
+  /** Tries one syncfs for the batch. False: each file still needs its own fsync. */
   async #together(files: number): Promise<boolean> {
     const start = this.#clock.monotonic()
     if (files < WHOLE_FROM || start < this.#restUntil) return false

@@ -1,6 +1,6 @@
 /**
- * Brick: the exported directory as all operations of storage/posix see it — from inodes and names to
- * objects on disk, their attributes as clients see them, and their times.
+ * Brick: the exported directory, as all fops of storage/posix use it. Resolves inodes and entries
+ * to objects on disk, builds their attributes for clients, and maintains their times.
  */
 
 import {
@@ -49,19 +49,19 @@ import { evictingNameRecords, type Place, type Subject, type XattrSpace } from '
 
 export type Self = XlatorSelf<typeof posixOptions>
 
-/** What the brick remembers of an inode. */
+/** The brick's context of an inode. */
 export interface InodeState {
-  /** Its times; null: it has none stored, the file system's hold. */
+  /** The cached mdata xattr; null if there is none, so that the file system's times apply. */
   mdata: Mdata | null | undefined
   /** Times have changed and are not stored yet. */
   mdataDirty: boolean
-  /** The name is gone, the file rests in `.glusterfs/unlink` until its last fd closes. */
+  /** The file is unlinked, and stays in `.glusterfs/unlink` until its last fd is closed. */
   unlinked: boolean
   /** Descriptors open on it through this brick. */
   openFds: number
-  /** The last of the writes that wait for each other on threads. */
+  /** The last write in the inode's queue for worker threads. */
   writing: Promise<unknown> | undefined
-  /** True for directories, false for the rest; unknown until it was seen. */
+  /** Whether it is a directory; undefined until the first stat. */
   directory: boolean | undefined
 }
 
@@ -76,14 +76,14 @@ function unknownInode(): InodeState {
   }
 }
 
-/** What an open fd is on the brick. */
+/** The brick's context of an open fd. */
 export interface FdState {
   readonly fd: number
-  /** Directories: the cookie at which the descriptor stands. */
+  /** Directories: the descriptor's current offset. */
   cookie: bigint
-  /** Files: reads in a row that found nothing in memory. */
+  /** Files: consecutive reads that missed the page cache. */
   misses: number
-  /** Files: what was last written, if anything was. */
+  /** Files: the current run of sequential writes, if any. */
   stream?: WriteStream
 }
 
@@ -94,7 +94,7 @@ export interface Entry extends Place {
 
 /** An object by itself, as system calls take it. */
 export interface ObjectPath {
-  /** For every call: never ends in a symbolic link that leads elsewhere. */
+  /** Safe for every system call: it never ends in a symbolic link that must be followed. */
   readonly path: string
   readonly directory: boolean
 }
@@ -111,7 +111,7 @@ export class Brick {
   readonly isRoot: boolean
   /** Set when the disk is fuller than the reserve allows. */
   reserveReached = false
-  /** Scratch of the synchronous sections. */
+  /** Scratch buffers, valid only within one synchronous section. */
   readonly stat = new sys.Stat()
   readonly #directoryStat = new sys.Stat()
   readonly #gfidBytes = Buffer.alloc(GFID_BYTES)
@@ -160,7 +160,10 @@ export class Brick {
     return { parent: loc.pargfid, directoryFd, name: loc.name }
   }
 
-  /** Where an inode's object is; −ESTALE or −ENOENT when it is gone. Leaves its attributes in `stat`. */
+  /**
+   * Resolves an inode to its path, and leaves its attributes in `stat`. −ESTALE or −ENOENT if it is
+   * deleted.
+   */
   object(inode: Inode): ObjectPath | number {
     const state = this.state(inode)
     if (inode.gfid === NULL_GFID) return -Errno.EINVAL
@@ -184,7 +187,7 @@ export class Brick {
     if (fd < 0) return fd
     let result = sys.fstat(fd, this.stat)
     if (result === 0 && this.stat.nlink === 0) {
-      // Removed behind the brick's back: a kept descriptor would show it for ever.
+      // Removed directly on the brick: the cached descriptor would keep it visible for ever.
       this.handles.dropDirectory(gfid)
       fd = this.handles.directory(gfid)
       if (fd < 0) return fd
@@ -194,7 +197,7 @@ export class Brick {
     return { path: this.handles.directoryPath(fd, gfid), directory: true }
   }
 
-  /** A file without a handle may still rest in `unlink/`, open. */
+  /** A file without a handle may still be open, in `unlink/`. */
   #restingObject(inode: Inode): ObjectPath | number {
     const path = this.handles.unlinkedPath(inode.gfid)
     if (sys.statat(sys.AT_FDCWD, path, this.stat) < 0) return -Errno.ESTALE
@@ -213,7 +216,9 @@ export class Brick {
     return this.xattrs.set(subject, GFID_KEY, this.#gfidBytes, sys.XATTR_CREATE)
   }
 
-  /** Attributes for clients from `stat`; `subject` is where mdata is read when it is not known yet. */
+  /**
+   * Builds a client's attributes from `stat`. The mdata is read from `subject` unless it is cached.
+   */
   iatt(inode: Inode, subject: Subject, stat: sys.Stat = this.stat): Iatt {
     return buildIatt(stat, inode.gfid, this.mdata(inode, subject))
   }
@@ -239,7 +244,7 @@ export class Brick {
     return typeof value === 'number' ? null : (parseMdata(value) ?? null)
   }
 
-  /** Attributes of a directory by gfid; empty when it is gone. */
+  /** A directory's attributes by gfid; empty if it is deleted. */
   directoryIatt(gfid: Gfid): Iatt {
     const fd = this.handles.directory(gfid)
     const stat = this.#directoryStat
@@ -255,8 +260,8 @@ export class Brick {
   }
 
   /**
-   * Gives a new object its times. Those of a file that is open are stored soon: it is about to be
-   * written, and each change of its xattrs may cost a block of the disk.
+   * Initializes a new object's times. For an open file, storing them is deferred: it is about to be
+   * written, and each xattr change may cost a disk block.
    */
   createTimes(ctx: Ctx, inode: Inode, subject: Subject, open: boolean): void {
     if (!this.self.options.ctime) return
@@ -269,7 +274,7 @@ export class Brick {
     else this.#store(inode.gfid, subject, mdata)
   }
 
-  /** Touches times of an inode whose attributes are in `stat`; stored soon. */
+  /** Updates the times of an inode whose attributes are in `stat`. Storing them is deferred. */
   touch(ctx: Ctx, inode: Inode, subject: Subject, implied: number, parent = false): void {
     if (!this.self.options.ctime) return
     const touch = touchOf(this.self.env.clock, ctx, implied, parent)
@@ -281,7 +286,7 @@ export class Brick {
   }
 
   /**
-   * Without `stored` times it begins with those in `stat`. The root begins with the client's time:
+   * Without `stored` times, starts from those in `stat`. The root starts from the client's time:
    * each brick's root has its own age, and GlusterFS's disperse heal needs identical xattrs.
    */
   #touchTimes(inode: Inode, stored: Mdata | null, touch: Touch): void {
@@ -291,7 +296,7 @@ export class Brick {
       this.#markDirty(inode, state, state.mdata)
   }
 
-  /** Touches the directory that an entry was made in or removed from. */
+  /** Updates the times of a directory in which an entry was created or removed. */
   touchParent(ctx: Ctx, gfid: Gfid, implied: number): void {
     if (!this.self.options.ctime) return
     const touch = touchOf(this.self.env.clock, ctx, implied, true)
@@ -304,7 +309,7 @@ export class Brick {
     if (stored !== null || sys.fstat(fd, this.stat) === 0) this.#touchTimes(inode, stored, touch)
   }
 
-  /** Replaces an inode's times (utimes, heal) and stores them at once. */
+  /** Replaces an inode's times (utimes, heal) and stores them immediately. */
   setTimes(inode: Inode, subject: Subject, mdata: Mdata): number {
     const state = this.state(inode)
     state.mdata = mdata
@@ -319,8 +324,9 @@ export class Brick {
   }
 
   /**
-   * The process before this one may have been killed before it set a handle right, or gave what it was making its
-   * owner and gfid: that goes, as nobody was told of it. Content is somebody else's, who put it there.
+   * Crash recovery of the last create or directory rename. Repairs the gfid handle, or removes an
+   * object that never got its owner and gfid, since that create was not acknowledged. A file with
+   * data is left alone: it was put on the brick directly.
    */
   #recoverName(): void {
     const changed = this.changing.read()
@@ -341,7 +347,10 @@ export class Brick {
     }
   }
 
-  /** The process before this one may have been killed: the other copies show what it had answered. */
+  /**
+   * Crash recovery of times that were acknowledged but not stored, so that they match the other
+   * replicas.
+   */
   #recoverTimes(): void {
     for (const { gfid, mdata } of this.#unstored.read()) {
       const directory = typeof this.handles.readDirectoryHandle(gfid) !== 'number'
@@ -388,7 +397,7 @@ export class Brick {
     return state.unlinked ? this.handles.unlinkedPath(gfid) : this.handles.path(gfid)
   }
 
-  /** The inode's object is gone: nothing of it is to be stored any more. */
+  /** Drops the deferred times of a deleted inode. */
   forgetTimes(inode: Inode): void {
     this.#dirty.delete(inode.gfid)
     const state = this.inodes.get(inode)
@@ -401,7 +410,7 @@ export class Brick {
     if (open !== undefined) return { fd: open.fd, done: () => {} }
     const object = this.object(fd.inode)
     if (typeof object === 'number') {
-      // Of an anonymous fd it is the file that is not there, and replicate is to know that.
+      // For an anonymous fd, ESTALE is kept: replicate must learn that the file is missing.
       return object === -Errno.ESTALE && !fd.anonymous ? -Errno.EBADF : object
     }
     if (!object.directory && !isRegular(this.stat.mode)) return -notOpened(this.stat.mode)
@@ -432,14 +441,14 @@ export function isRegular(mode: number): boolean {
 }
 
 /**
- * Why an object that is no regular file is not opened here: a fifo would keep the whole brick waiting
- * for its other end, a device is the server's and not the volume's. Clients open both themselves.
+ * The errno for opening anything but a regular file. A fifo would block the whole brick until its
+ * other end is opened, and a device would be the server's. Clients open both themselves.
  */
 export function notOpened(mode: number): Errno {
   return (mode & S_IFMT) === S_IFLNK ? Errno.ELOOP : Errno.EINVAL
 }
 
-/** A descriptor in use; `done` when it is not needed any more. */
+/** A borrowed descriptor; call `done` after use. */
 export interface Borrowed {
   readonly fd: number
   readonly done: () => void

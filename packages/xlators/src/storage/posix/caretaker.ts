@@ -1,6 +1,6 @@
 /**
- * Caretaker: what a brick does by itself from time to time — watch its free space and its disk's
- * health, delete what lies in the landfill. Facts: posix-helpers.c.
+ * Housekeeping: a brick's periodic tasks. Checks free space and the disk's health, and empties the
+ * landfill directory. Facts: posix-helpers.c.
  */
 
 import { rm, readdir, writeFile } from 'node:fs/promises'
@@ -16,7 +16,7 @@ export class Caretaker {
   readonly #brick: Brick
   readonly #timers = new Set<Timer>()
   #stopped = false
-  /** The last health check did. */
+  /** The last health check failed. */
   #failed = false
 
   constructor(brick: Brick) {
@@ -64,7 +64,7 @@ export class Caretaker {
     }
   }
 
-  /** What goes with a tree is not to be found by its gfid any more, unless it has another name. */
+  /** Removes the gfid handles of a deleted tree, except for files with another hard link. */
   async #dropHandles(directory: string): Promise<void> {
     const { handles } = this.#brick
     const parent = this.#brick.storedGfid(directory)
@@ -76,13 +76,13 @@ export class Caretaker {
         const handle = handles.readDirectoryHandle(gfid)
         if (typeof handle === 'number' || handle.parent !== parent || handle.name !== entry.name)
           continue
-        // The same directories may have been made anew where they are wanted: then it leads there.
+        // The directory may have been recreated elsewhere, and the handle then leads there.
         if (handles.directory(gfid) >= 0) continue
         handles.unlink(gfid)
       } else if (gfid !== NULL_GFID) {
         const stat = new sys.Stat()
         const found = sys.statat(sys.AT_FDCWD, handles.path(gfid), stat)
-        // Its name in here, and the handle: no other.
+        // Two links are this entry and the handle, so there is no other.
         if (found === 0 && stat.nlink === 2) handles.unlink(gfid)
         else if (found === 0) this.#forgetName(gfid, parent, entry.name)
         sys.unlinkat(sys.AT_FDCWD, path)
@@ -90,7 +90,10 @@ export class Caretaker {
     }
   }
 
-  /** A file with other names: that it had this one is not recorded with it any more, unless it has it again. */
+  /**
+   * Removes this link's gfid2path xattr from a file with other links, unless the link has been
+   * recreated.
+   */
   #forgetName(gfid: Gfid, parent: Gfid, name: string): void {
     const { handles } = this.#brick
     const directory = handles.directory(parent)
@@ -99,8 +102,8 @@ export class Caretaker {
   }
 
   /**
-   * A disk that fails to take a small write fails the brick: clients must turn to other copies, until
-   * it takes one again. A full disk has not failed.
+   * Takes the brick down while its disk fails a small write, so that clients use other replicas. A
+   * full disk is not a failure.
    */
   async #checkHealth(): Promise<void> {
     const { self, root } = this.#brick
@@ -125,7 +128,7 @@ export class Caretaker {
   }
 }
 
-/** Bytes of a file system that the option `reserve` keeps from users. */
+/** The bytes that the option `reserve` withholds from users. */
 export function reservedBytes(brick: Brick, statfs: Statfs): number {
   const reserve = brick.self.options.reserve
   if ('percent' in reserve)

@@ -1,7 +1,7 @@
 /**
- * The content of a small file, sent along with its lookup (`glusterfs.content`) or with a listing, so
- * that reading it takes no further request. Content in memory is read at once, content on the disk by a thread: a
- * slow disk keeps nobody waiting but who asked for it.
+ * Returns a small file's content with its lookup (`glusterfs.content`) or with a readdirp, which
+ * saves the read request. Cached content is read on the event loop, and other content on a worker
+ * thread, so that a slow disk delays only the request that needs it.
  */
 
 import { setImmediate } from 'node:timers/promises'
@@ -19,17 +19,17 @@ import {
 import * as sys from '@ashlar/sys'
 import type { Brick } from './brick.ts'
 
-/** The value asked is the most bytes wanted. */
+/** The requested value is the size limit in bytes. */
 export const CONTENT_KEY = 'glusterfs.content'
-/** Larger files are not sent along, whatever is asked. */
+/** Larger files are never included, whatever the request's limit. */
 export const CONTENT_BYTES_MAX = 1024 * 1024
 
-/** So long others wait for a listing at a time. */
+/** Longest time that a listing runs before it yields to the event loop. */
 export const TURN_MS = 4
-/** Contents that are read side by side for a listing. */
+/** Files that a listing reads in parallel. */
 const BATCH = 32
 
-/** The reply of a lookup with the content it asks for. */
+/** Adds the requested content to a lookup's reply. */
 export function withContent(
   brick: Brick,
   ctx: Ctx,
@@ -44,7 +44,7 @@ export function withContent(
   return content === undefined ? reply : filled(reply, content)
 }
 
-/** Whether so much content goes along with a listing as the entry has. */
+/** True if a listing should include this entry's content. */
 export function isListed(ctx: Ctx, xdata: Dict | undefined, stat: Iatt): boolean {
   const limit = xdata?.getNumber(LISTED_CONTENT)
   return limit !== undefined && isWanted(ctx, stat, limit)
@@ -80,7 +80,7 @@ export async function withContents(
   return described
 }
 
-/** The disk is asked for all before any is waited for: by then the first ones have come. */
+/** Starts readahead on all files before waiting for any, so that the disk reads overlap. */
 function contentsOf(
   brick: Brick,
   files: readonly (Iatt | undefined)[],
@@ -94,14 +94,17 @@ function contentsOf(
   return Promise.all(asked.map(async file => file && contentOf(brick, file.fd, file.size)))
 }
 
-/** By its handle, which is this very file whatever has happened to the name. Negative: there is nothing to read. */
+/**
+ * Opens by gfid handle, which is safe against a concurrent rename. Negative if there is nothing to
+ * read.
+ */
 function openContent(brick: Brick, { gfid, size }: Iatt): number {
   if (size === 0) return -Errno.ENODATA
   const path = brick.handles.path(gfid)
   return sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.NOFOLLOW | sys.O.CLOEXEC)
 }
 
-/** Reads and closes what `openContent` gave; undefined when it cannot be read, or is not of that size any more. */
+/** Reads and closes the result of `openContent`; undefined after an error or a short read. */
 function contentOf(
   brick: Brick,
   fd: number,
@@ -133,8 +136,8 @@ const S_IRUSR = 0o400
 const S_IROTH = 0o004
 
 /**
- * Attributes are for everybody who may search the directory, content is not. ACLs are not looked at:
- * where they might say otherwise, the caller has to open the file.
+ * Search permission on the directory allows a stat but not a read, so the mode bits are checked.
+ * ACLs are not: a caller that depends on them has to open the file.
  */
 function isWanted(ctx: Ctx, stat: Iatt, limit: number): boolean {
   if (!stat.isRegular || stat.size > Math.min(limit, CONTENT_BYTES_MAX)) return false

@@ -1,6 +1,6 @@
 /**
- * Making objects: mknod, mkdir, symlink, create. The object, its owner, every xattr the request
- * brings, its gfid and its handle come together or not at all. Facts: posix-entry-ops.c.
+ * mknod, mkdir, symlink and create. The object, its owner, the xattrs in the request, its gfid and
+ * its handle are created all or nothing. Facts: posix-entry-ops.c.
  */
 
 import {
@@ -68,11 +68,11 @@ interface Maker {
   readonly mode: number
   /** The system call: ≥ 0 (a descriptor for create) or −errno. */
   readonly make: (entry: Entry, mode: number) => number
-  /** The call gave a descriptor; it is kept by the caller when all went well. */
+  /** The call returns a descriptor, which the caller keeps on success. */
   readonly opens?: boolean
 }
 
-/** Who made it, where: what all steps of making need. */
+/** The new object, as the later steps of a create need it. */
 interface Made {
   readonly entry: Entry
   readonly gfid: Gfid
@@ -109,7 +109,7 @@ function makeObject(brick: Brick, ctx: Ctx, maker: Maker): (Made & { stat: Iatt 
   }
   const fd = maker.opens === true ? result : undefined
   const inode = brick.self.inodes.obtain(gfid)
-  // The gfid may be another object's: what is known of that is not lost by a request that fails.
+  // The gfid may belong to another object, whose context must survive if this create fails.
   const known = brick.inodes.get(inode)
   brick.inodes.set(inode, undefined)
   brick.state(inode).directory = directory
@@ -144,7 +144,7 @@ function dress(
         ? sys.fchownat(entry.directoryFd, entry.name, ctx.uid, as.gid)
         : sys.fchown(fd, ctx.uid, as.gid)
     if (owned < 0) return owned
-    // chown takes set-id bits away
+    // chown clears the set-id bits.
     if ((as.mode & 0o6000) !== 0 && !as.directory) {
       const restored =
         fd === undefined
@@ -183,7 +183,7 @@ function undo(brick: Brick, made: Made, directory: boolean): void {
   }
 }
 
-/** Every key of the request that is no instruction becomes an xattr of the object. */
+/** Stores every key of xdata that is not a directive as an xattr of the object. */
 function storeGiven(brick: Brick, subject: Subject, xdata: Dict | undefined): number {
   if (xdata === undefined) return 0
   const checked = xdata.getString(PREOP_KEY)
@@ -193,7 +193,7 @@ function storeGiven(brick: Brick, subject: Subject, xdata: Dict | undefined): nu
     if (bytes === undefined) continue
     const result = brick.xattrs.set(subject, key, bytes, sys.XATTR_CREATE)
     if (result < 0 && result !== -Errno.EEXIST) {
-      // A file system without ACLs still holds files.
+      // A file system without ACL support must not fail the create.
       if (key.startsWith('system.posix_acl_') && result === -Errno.EOPNOTSUPP) continue
       return result
     }
@@ -201,7 +201,7 @@ function storeGiven(brick: Brick, subject: Subject, xdata: Dict | undefined): nu
   return 0
 }
 
-/** A value as it is stored: a text that GlusterFS made keeps its NUL. */
+/** The bytes to store for a value. A string keeps its trailing NUL, as in GlusterFS. */
 export function xattrBytes(value: DictValue): Buffer | undefined {
   if (value.kind === 'str') return Buffer.concat([Buffer.from(value.value), Buffer.from([0])])
   return valueBytes(value)
@@ -215,8 +215,8 @@ function limitMode(brick: Brick, mode: number, directory: boolean): number {
 }
 
 /**
- * Distribute makes an entry only where it believes its name to hash: the directory's stored range
- * must be the one that the client knows.
+ * Distribute's parent layout check: the directory's stored hash range must equal the one that the
+ * client used to choose this subvolume.
  */
 function checkParent(
   brick: Brick,
@@ -230,7 +230,7 @@ function checkParent(
   if (key === undefined || expected === undefined || existing) return undefined
   const stored = brick.xattrs.get(brick.handles.directoryPath(entry.directoryFd, entry.parent), key)
   if (typeof stored !== 'number' && stored.equals(expected)) return undefined
-  // What exists is answered as such, whatever the layout says.
+  // An existing entry is reported as such, whatever the layout.
   if (!directory && sys.statat(entry.directoryFd, entry.name, brick.stat) === 0) return undefined
   return failure(Errno.EIO, new Dict().setInt('glusterfs.preop.check.failed', 1))
 }
@@ -249,7 +249,7 @@ function entryReply(
   }
 }
 
-/** Creating requests bring xattrs in xdata: only the words that ask are answered. */
+/** The xdata of a create holds xattrs to set, so only `list-xattr` is treated as a query. */
 function answerAfter(
   brick: Brick,
   made: Made & { stat: Iatt },
@@ -294,7 +294,7 @@ export function replaceLinkto(brick: Brick, entry: Entry): boolean {
   return sys.unlinkat(entry.directoryFd, entry.name) === 0
 }
 
-/** Internal mknod of a gfid that exists already: one more name for it (linkto files, heals). */
+/** An internal mknod of an existing gfid creates a hard link to it (linkto files, heals). */
 function linkToHandle(brick: Brick, ctx: Ctx, args: FopArgs['mknod']): Reply<'mknod'> | undefined {
   const gfid = args.xdata?.getGfid('gfid-req')
   if (gfid === undefined || gfid === NULL_GFID) return undefined
@@ -339,7 +339,7 @@ export function mkdir(brick: Brick, ctx: Ctx, args: FopArgs['mkdir']): Reply<'mk
     mode: S_IFDIR | (args.mode & ~(args.umask & 0o777) & PERMISSION_BITS),
     make: (entry, mode) => {
       const result = sys.mkdirat(entry.directoryFd, entry.name, mode & PERMISSION_BITS)
-      // mkdir(2) takes no set-id bits
+      // mkdir(2) ignores set-id bits.
       if (result === 0 && (mode & 0o6000) !== 0)
         sys.fchmodat(entry.directoryFd, entry.name, mode & PERMISSION_BITS)
       return result

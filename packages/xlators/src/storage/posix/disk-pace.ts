@@ -1,24 +1,23 @@
 /**
- * DiskPace: whether small reads of a cold file are done at once, on the loop. To hand one to a thread
- * and hear of its end costs two wake-ups, as much as a fast disk's answer; a slow disk must keep nobody
- * waiting but who asked for it. So reads now and then are tried on the loop, and while those are quick,
- * all small ones are done there, until some are not.
+ * DiskPace: decides whether small uncached reads run on the event loop. A worker thread costs two
+ * wake-ups, about as much as a read from a fast disk, but a slow disk must not block the loop. So
+ * an occasional read is timed on the loop; while those are fast, all small reads run there.
  */
 
 import type { Clock } from '@ashlar/core'
 
-/** Longer reads are for threads, however fast the disk. */
+/** Larger reads always go to a worker thread. */
 const SMALL_BYTES = 16 * 1024
-/** A read that took less was quick. */
+/** A read that takes less than this is fast. */
 const QUICK_MS = 0.3
-/** Quick ones, less some for each that was not, that make a fast disk; and more that count. */
+/** The score from which the disk counts as fast, and its maximum. Each fast read adds one. */
 const TRUST = 4
 const TRUST_MAX = 16
-/** A busy processor makes one slow now and then. */
+/** The penalty for a slower read, which a busy processor also causes now and then. */
 const QUICK_ONES_PER_SLOW = 4
-/** Of what goes to threads, one in so many is tried. */
+/** One in this many reads for worker threads is timed on the loop instead. */
 const READS_PER_TRY = 8
-/** After one that took longer than this nothing is tried for a while. */
+/** After a read that takes longer than this, none is tried for `SLOW_FOR_MS`. */
 const SLOW_MS = 4
 const SLOW_FOR_MS = 1000
 
@@ -32,12 +31,12 @@ export class DiskPace {
     this.#clock = clock
   }
 
-  /** Reads of so many bytes are done on the loop, cold or not. */
+  /** True if reads of this size run on the loop, cached or not. */
   isQuick(size: number): boolean {
     return this.#trust >= TRUST && size <= SMALL_BYTES
   }
 
-  /** A read of so many bytes that has to come from the disk is to be tried on the loop. */
+  /** True if an uncached read of this size should be tried on the loop. */
   isTried(size: number): boolean {
     if (size > SMALL_BYTES) return false
     if (this.#trust > 0) return true
@@ -45,7 +44,7 @@ export class DiskPace {
     return this.#reads % READS_PER_TRY === 0 && this.#clock.monotonic() >= this.#slowUntil
   }
 
-  /** Does a read of a file that may be cold, and learns from it. */
+  /** Runs a read that may be uncached, and updates the score from its duration. */
   measured(read: () => number): number {
     const start = this.#clock.monotonic()
     const result = read()

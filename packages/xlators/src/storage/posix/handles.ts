@@ -1,10 +1,10 @@
 /**
- * Gfid handles: `.glusterfs/<g0>/<g1>/<gfid>` leads from a gfid to its object. For a directory it is
- * a symbolic link into the parent's handle, for everything else a hard link to the object.
+ * Gfid handles: `.glusterfs/<g0>/<g1>/<gfid>` leads from a gfid to its object. For a directory it
+ * is a symbolic link into the parent's handle, for everything else a hard link to the object.
  * Facts: xlators/storage/posix/src/posix-handle.c.
  *
- * Directories are reached through open descriptors, kept for those in use: a descriptor stays right
- * when a directory is renamed, is one step from any entry, and no tree is too deep for it.
+ * Directories are reached through a cache of open descriptors. A descriptor survives a rename,
+ * reaches any entry in one step, and works at any depth.
  */
 
 import { decodeName, Errno, type Gfid, gfidText, parseGfid, ROOT_GFID } from '@ashlar/core'
@@ -12,7 +12,7 @@ import * as sys from '@ashlar/sys'
 import { LRUCache } from 'lru-cache'
 import type { XattrSpace } from './xattr-space.ts'
 
-/** Descriptors kept open; more directories than this in use at once are opened again and again. */
+/** Size of the descriptor cache; directories beyond it are reopened on demand. */
 const DIRECTORIES_MAX = 4096
 /** The cache takes at most this fraction of the process's descriptor limit; clients' files need the rest. */
 const DESCRIPTOR_SHARE = 1 / 8
@@ -25,7 +25,7 @@ export const GFID_KEY = 'trusted.gfid'
 
 const TARGET = /^\.\.\/\.\.\/[0-9a-f]{2}\/[0-9a-f]{2}\/([0-9a-f-]{36})\/(.+)$/s
 
-/** What a directory's handle says: its parent and its name there. */
+/** The target of a directory's handle: its parent, and its name there. */
 export interface DirectoryHandle {
   readonly parent: Gfid
   readonly name: string
@@ -36,7 +36,7 @@ export interface OpenedBrick {
   readonly root: string
   readonly rootFd: number
   readonly xattrs: XattrSpace
-  /** The process may do as it likes, whatever modes say. */
+  /** The process runs as root, so modes do not restrict it. */
   readonly isRoot: boolean
 }
 
@@ -46,7 +46,7 @@ export class Handles {
   readonly #xattrs: XattrSpace
   readonly #isRoot: boolean
   readonly #scratch = Buffer.alloc(TARGET_BYTES_MAX)
-  /** One operation asks for the same path several times. */
+  /** Caches the last path, which one fop needs several times. */
   #lastGfid: Gfid | undefined
   #lastPath = ''
   readonly #directories = new LRUCache<Gfid, number>({
@@ -80,15 +80,15 @@ export class Handles {
     return this.#lastPath
   }
 
-  /** Where a file rests that is unlinked and still open. */
+  /** Where an unlinked file is stored while it is open. */
   unlinkedPath(gfid: Gfid): string {
     return `${this.root}/.glusterfs/unlink/${gfidText(gfid)}`
   }
 
   /**
-   * A path by which calls that must not end in a symbolic link reach an open directory. `.` takes the
-   * right to search the directory, which without root its mode may deny to the brick itself: there it
-   * is reached by its name.
+   * A path to an open directory for system calls that do not follow a final symbolic link. `.`
+   * needs search permission, which the mode may deny to an unprivileged brick, so that uses the
+   * directory's name.
    */
   directoryPath(directoryFd: number, gfid: Gfid): string {
     return (this.#isRoot ? undefined : this.#namedPath(gfid)) ?? `/proc/self/fd/${directoryFd}/.`
@@ -102,19 +102,19 @@ export class Handles {
     return this.#openDirectory(gfid)
   }
 
-  /** A directory is gone, or its handle changed: it is opened anew when it is needed again. */
+  /** Evicts the descriptor of a directory that was deleted, or whose handle has changed. */
   dropDirectory(gfid: Gfid): void {
     this.#directories.delete(gfid)
   }
 
-  /** Directories have been moved out of the brick's tree as a whole: none is reached as it was. */
+  /** Evicts all descriptors, after a whole tree was moved out of the volume. */
   dropAllDirectories(): void {
     this.#directories.clear()
   }
 
   /**
-   * A directory is there by this name: what leads to it by its gfid may have been lost, or still lead to
-   * where it was. 0 or −errno.
+   * Repairs the handle of a directory that was found under this name, if it is missing or points to
+   * an old name. 0 or −errno.
    */
   repairDirectory(gfid: Gfid, parent: Gfid, name: string): number {
     const right =
@@ -136,7 +136,7 @@ export class Handles {
     return parseTarget(this.#scratch, length) ?? -Errno.ENOTDIR
   }
 
-  /** Makes a directory's handle; replaces one that leads elsewhere. 0 or −errno. */
+  /** Creates a directory's handle, replacing one that leads elsewhere. 0 or −errno. */
   linkDirectory(gfid: Gfid, parent: Gfid, name: string): number {
     const path = this.path(gfid)
     const target = targetOf(parent, name)
@@ -146,7 +146,7 @@ export class Handles {
       result = sys.symlinkat(target, sys.AT_FDCWD, path)
     }
     if (result === -Errno.EEXIST) {
-      // What was reached by it so far is another directory, or the same one under an older name.
+      // The cached descriptor is of another directory, or of the same one under an older name.
       this.dropDirectory(gfid)
       sys.unlinkat(sys.AT_FDCWD, path)
       result = sys.symlinkat(target, sys.AT_FDCWD, path)
@@ -154,7 +154,7 @@ export class Handles {
     return result
   }
 
-  /** Links an object that is no directory to its handle. One that leads to the same inode is right. */
+  /** Creates the handle of a non-directory. An existing handle of the same inode is accepted. */
   linkFile(gfid: Gfid, directoryFd: number, name: string): number {
     const path = this.path(gfid)
     let result = sys.linkat(directoryFd, name, sys.AT_FDCWD, path)
@@ -174,7 +174,10 @@ export class Handles {
     return sys.unlinkat(sys.AT_FDCWD, this.path(gfid))
   }
 
-  /** Path of a directory from the brick's root, for people; undefined when its chain is broken. */
+  /**
+   * A directory's path from the brick's root, for display; undefined if its chain of handles is
+   * broken.
+   */
   pathOf(gfid: Gfid): string | undefined {
     const names: string[] = []
     let at = gfid
@@ -227,14 +230,14 @@ export class Handles {
     const text = gfidText(gfid)
     const first = `${this.root}/.glusterfs/${text.slice(0, 2)}`
     const second = `${first}/${text.slice(2, 4)}`
-    // The first level is made when the brick is opened, unless somebody has removed it since.
+    // The first level is created when the brick is opened, but may have been removed since.
     if (sys.mkdirat(sys.AT_FDCWD, second, 0o700) !== -Errno.ENOENT) return
     sys.mkdirat(sys.AT_FDCWD, first, 0o700)
     sys.mkdirat(sys.AT_FDCWD, second, 0o700)
   }
 }
 
-/** Of a handle, below `.glusterfs`. */
+/** A handle's path below `.glusterfs`. */
 function handleName(gfid: Gfid): string {
   const text = gfidText(gfid)
   return `${text.slice(0, 2)}/${text.slice(2, 4)}/${text}`

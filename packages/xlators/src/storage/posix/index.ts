@@ -1,7 +1,7 @@
 /**
- * storage/posix: the bottom of every brick. Keeps a volume's files as ordinary files under the brick
- * directory, reachable by gfid through `.glusterfs`, in GlusterFS's format (README.md beside this
- * file). Metadata calls are made directly: on a warm cache they are cheaper than a thread.
+ * storage/posix: the bottom of every brick. Stores a volume's files as ordinary files under the
+ * brick directory, reachable by gfid through `.glusterfs`, in GlusterFS's format (see README.md).
+ * Metadata system calls are synchronous: with a warm cache that is cheaper than a worker thread.
  */
 
 import {
@@ -106,7 +106,7 @@ export function createPosix(self: Self, brick: Brick = openPosixBrick(self)): Xl
     opendir: async (ctx, args) => listing.opendir(ctx, args),
     readdir: async (ctx, args) => listing.readdir(ctx, args),
     readdirp: (ctx, args) => listing.readdirp(ctx, args),
-    // Nothing to tell: the layers that care (upcall, changelog) answer before.
+    // The translators that use ipc (upcall, changelog) handle it before it gets here.
     ipc: async () => failure(Errno.EOPNOTSUPP),
     reconfigure: () => applyOwner(brick),
     start: () => {

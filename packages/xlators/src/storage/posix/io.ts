@@ -1,7 +1,7 @@
 /**
- * Data: open, read, write, sync. Reads come from memory when the kernel has them there, else from a
- * thread; large writes go to a thread, and all writes do while the disk is slow, so that a stalled
- * disk stalls only who needs it.
+ * The data path: open, read, write and fsync. Reads come from the page cache if possible, else from
+ * a worker thread. Large writes go to a thread, and all writes do while the disk is slow, so that a
+ * stalled disk blocks only the requests that need it.
  */
 
 import { setImmediate } from 'node:timers/promises'
@@ -32,21 +32,21 @@ import { releaseUnlinked } from './remove.ts'
 import { WriteOut } from './write-out.ts'
 
 const WRITE_TOUCH = MdataFlag.MTIME | MdataFlag.CTIME
-/** Writes from here on are copied by a thread while the loop takes in the next. */
+/** Writes of this size or more run on a worker thread, while the loop receives the next. */
 const THREAD_WRITE_BYTES = 256 * 1024
-/** Memory of reads from here on is used again. */
+/** Reads of this size or more use pooled buffers. */
 const POOLED_BYTES = 64 * 1024
-/** Reads up to here are not measured against the file first. */
+/** Reads up to this size are not clamped to the file's size first. */
 const PLAIN_READ_BYTES = 1024 * 1024
-/** Reads of a descriptor in a row that found nothing in memory, until it is no longer expected. */
+/** After this many consecutive page cache misses on a descriptor, the cache is not probed. */
 const COLD_READS = 4
-/** From then on one read in so many looks there all the same. */
+/** From then on, one read in this many still probes it. */
 const COLD_READS_PER_TRY = 8
-/** Longest read; who wants more asks again. */
+/** Longest read; a larger request gets a short reply. */
 const READ_BYTES_MAX = 64 * 1024 * 1024
-/** A direct write that took longer than this tells that the disk is slow. */
+/** A synchronous write that takes longer than this marks the disk as slow. */
 const SLOW_WRITE_MS = 10
-/** How long a disk is held to be slow. */
+/** How long the disk then counts as slow. */
 const SLOW_FOR_MS = 1000
 /** Present on every fragment of a dispersed file. */
 const FRAGMENT_KEY = 'trusted.ec.config'
@@ -138,7 +138,7 @@ export class DataPath {
     }
   }
 
-  /** Reads to where files of ours end at the latest. */
+  /** A read that is clamped to the limit on file sizes. */
   async #readTo(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
     const { offset, length } = within(args.offset, args.size)
     const reply = await this.readv(ctx, { ...args, offset, size: length })
@@ -150,8 +150,8 @@ export class DataPath {
   }
 
   /**
-   * From a fast disk, on the loop. To ask memory sets the disk to work: other requests that have come do the same
-   * before any is waited for, and each is answered as soon as it is read.
+   * Reads from a fast disk on the loop. A RWF_NOWAIT miss starts the disk I/O; yielding then lets
+   * other queued requests start theirs, so that the reads overlap.
    */
   async #readQuick(fd: number, buffer: Buffer, offset: number): Promise<number> {
     const known = sys.preadv2(fd, buffer, offset, sys.RWF_NOWAIT)
@@ -160,7 +160,7 @@ export class DataPath {
     return this.#brick.pace.measured(() => sys.pread(fd, buffer, offset))
   }
 
-  /** From memory what is there; in part only: the rest is the disk's. */
+  /** Reads what the page cache has, and the rest from the disk. */
   #read(fd: number, buffer: Buffer, args: FopArgs['readv']): number | Promise<number> {
     const known = this.#readMemory(fd, buffer, args)
     if (known === 0 || known === buffer.length) return known
@@ -176,8 +176,8 @@ export class DataPath {
   }
 
   /**
-   * What of it is in memory; −EAGAIN: nothing. Where nothing was for a while, as with random reads of a
-   * large file, that is mostly taken for granted: the question costs as much as the thread's read.
+   * Reads from the page cache; −EAGAIN on a miss. After a run of misses, as with random reads of a
+   * large file, the probe is mostly skipped: it costs as much as the read on the thread.
    */
   #readMemory(fd: number, buffer: Buffer, args: FopArgs['readv']): number {
     const open = this.#brick.fds.get(args.fd)
@@ -190,7 +190,7 @@ export class DataPath {
     return length
   }
 
-  /** Bytes to make room for: what is asked, but for large requests no more than there is. Or −errno. */
+  /** The buffer size for a read, or −errno. A large request is clamped to the file's size. */
   #readable(fd: number, args: FopArgs['readv']): number {
     if (args.size <= PLAIN_READ_BYTES) return args.size
     const result = sys.fstat(fd, this.#brick.stat)
@@ -272,8 +272,8 @@ export class DataPath {
   }
 
   /**
-   * One write of a file at a time on threads: the kernel lets no more into a file, and a thread that
-   * waits for its turn there spins on a core that others need.
+   * Serializes a file's writes on worker threads. The kernel admits one at a time anyway, and a
+   * thread that waits for the inode lock spins on a core that others need.
    */
   async #inTurn(inode: Inode, write: () => Promise<number>): Promise<number> {
     const state = this.#brick.state(inode)
@@ -323,7 +323,7 @@ export class DataPath {
     }
   }
 
-  /** Everything that was written to the brick comes to its disk. */
+  /** Syncs the brick's whole file system. */
   async #syncBrick(): Promise<Reply<'fsync'>> {
     const result = await this.#batch.whole()
     if (result < 0) return failure(-result)
@@ -364,7 +364,7 @@ async function writeWhole(fd: number, data: Buffer, offset: number): Promise<num
   return written >= 0 && written < data.length ? continueWrite(fd, data, offset, written) : written
 }
 
-/** A write cut short is carried on; what follows decides between all and an error. */
+/** Continues a short write until it is complete or fails. */
 async function continueWrite(
   fd: number,
   data: Buffer,

@@ -24,20 +24,20 @@ import { CONTENT_BYTES_MAX, isListed, TURN_MS, withContents } from './content.ts
 import { answer } from './requested.ts'
 
 const DT_DIR = 4
-/** What an entry is charged against the size asked for, besides its name. */
+/** The bytes that an entry counts against the requested size, besides its name. */
 const ENTRY_BYTES = 32
 const ENTRY_PLUS_BYTES = 184
 /** An entry that took longer than this was read from the disk. */
 const SLOW_ENTRY_MS = 0.15
-/** Entries brought into memory side by side. */
+/** Entries whose attributes are prefetched in parallel. */
 const WARM_ENTRIES = 64
-/** Below this for each entry nothing was read from the disk. */
+/** A prefetch that takes less than this per entry was served from memory. */
 const WARM_ENTRY_MS = 0.03
 
 export class Listing {
   readonly #brick: Brick
   readonly #reader = new sys.DirectoryReader()
-  /** Attributes come from the disk, not from memory, at present. */
+  /** Attributes are currently coming from the disk, not from memory. */
   #cold = false
 
   constructor(brick: Brick) {
@@ -65,13 +65,14 @@ export class Listing {
   }
 
   /**
-   * On a cold disk an entry's attributes are one or two reads away: once an entry was slow, those
-   * that follow are brought into memory side by side, off the loop, however fast the disk.
+   * With a cold cache each entry's attributes cost one or two disk reads. Once an entry was slow,
+   * the following ones are prefetched in parallel, off the event loop, however fast the disk.
    */
   async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
     for (let { offset } = args; ; ) {
       const reply = await this.#describeFrom(ctx, args, offset)
-      // No entries mean the end of the directory: where all were left out, it goes on.
+      // An empty reply means the end of the directory, so continue if all entries were filtered
+      // out.
       if (!reply.ok || reply.eof || reply.entries.length > 0) return reply
       offset = reply.next
     }
@@ -96,7 +97,7 @@ export class Listing {
     const entries: DirentPlus[] = []
     let { eof } = listed
     let next = offset
-    /** Bytes of contents that go along. */
+    /** Bytes of file content in the reply. */
     let content = 0
     let warm = 0
     let ahead: Promise<void> | undefined
@@ -107,7 +108,7 @@ export class Listing {
           (i === warm ? ahead : undefined) ??
           this.#warm(open, listed.entries.slice(i, i + WARM_ENTRIES))
         warm = i + WARM_ENTRIES
-        // The disk goes on with the next ones while these are described.
+        // Prefetch the next group while this one is processed.
         const coming = listed.entries.slice(warm, warm + WARM_ENTRIES)
         ahead = coming.length === 0 ? undefined : this.#warm(open, coming)
         await present
@@ -128,7 +129,8 @@ export class Listing {
       if (!isListed(ctx, args.xdata, plus.stat)) continue
       content += plus.stat.size
       if (content < CONTENT_BYTES_MAX || i === listed.entries.length - 1) continue
-      // A reply of a reasonable size: the descriptor stands further on, the next call seeks back.
+      // The reply is large enough. The descriptor is already further on, so the next call must
+      // seek.
       eof = false
       open.cookie = -1n
       break
@@ -170,7 +172,7 @@ export class Listing {
           if (atRoot && entry.name === '.glusterfs') continue
           budget -= overhead + entry.name.length
           if (budget < 0 && entries.length > 0) {
-            // The descriptor stands further on: the next call seeks back.
+            // The descriptor is already further on, so the next call must seek.
             if (open !== undefined) open.cookie = -1n
             return { entries, eof: false }
           }
@@ -193,19 +195,19 @@ export class Listing {
     return { entries, eof }
   }
 
-  /** An entry with attributes; undefined when it has gone meanwhile. */
+  /** Adds an entry's attributes; undefined if it has been deleted meanwhile. */
   #describe(open: FdState, entry: Dirent, args: FopArgs['readdirp']): DirentPlus | undefined {
     const brick = this.#brick
     const found = sys.statat(open.fd, entry.name, brick.stat)
     // Without root, the directory's mode may let the brick read its names and no more.
     if (found < 0) return found === -Errno.ENOENT ? undefined : { stat: EMPTY_IATT, ...entry }
     if (entry.name === '.' || entry.name === '..') {
-      // Without identity, but known to be directories: distribute shows each from one brick only.
+      // No gfid, but the type is needed: distribute lists each directory from one brick only.
       return { stat: buildIatt(brick.stat, NULL_GFID, null), ...entry }
     }
     const place = { directoryFd: open.fd, name: entry.name }
     const gfid = brick.storedGfid(place)
-    // Without a gfid it must be looked up, which gives it one.
+    // An entry without a gfid needs a lookup, which assigns one.
     if (gfid === NULL_GFID) return { stat: EMPTY_IATT, ...entry }
     const stat: Iatt = brick.iattOf(gfid, place)
     const inode = brick.self.inodes.find(gfid)

@@ -1,6 +1,6 @@
 /**
- * Lookup and stat: what a name or a gfid is. Also completes what a crash has left half made: an
- * object without gfid gets one, one without handle gets its handle.
+ * lookup and stat, by name or by gfid. A lookup also repairs what a crash has left incomplete: it
+ * assigns a missing gfid and creates a missing handle.
  * Facts: xlators/storage/posix/src/posix-entry-ops.c.
  */
 
@@ -24,7 +24,7 @@ import type { Brick, Entry } from './brick.ts'
 import { withContent } from './content.ts'
 import { answer } from './requested.ts'
 
-/** A file younger than this may be in the middle of being made. */
+/** A file younger than this may still be in the middle of its create. */
 const FRESH_SECONDS = 1
 
 export function lookup(
@@ -59,7 +59,7 @@ function lookupName(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
   }
   const directory = (brick.stat.mode & S_IFMT) === S_IFDIR
   if (gfid !== NULL_GFID && !directory && brick.stat.nlink === 1) {
-    // One name and no handle: copied here with its xattrs, or its handle is lost.
+    // One link means no handle: the file was copied here with its xattrs, or the handle was lost.
     const linked = brick.handles.linkFile(gfid, entry.directoryFd, entry.name)
     if (linked === 0) brick.stat.nlink = 2
   }
@@ -77,7 +77,7 @@ function attributes(brick: Brick, gfid: Gfid, entry: Entry, directory: boolean):
   return brick.iatt(inode, entry)
 }
 
-/** Completes an object that has no gfid, with the one the caller offers. */
+/** Gives an object without a gfid the one in `gfid-req`. */
 function adopt(brick: Brick, entry: Entry, xdata: Dict | undefined): Gfid | number {
   const gfid = xdata?.getGfid('gfid-req')
   if (gfid === undefined || gfid === NULL_GFID) return -Errno.ENODATA

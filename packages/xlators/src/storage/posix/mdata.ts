@@ -1,11 +1,11 @@
 /**
- * The times a file shows: `trusted.glusterfs.mdata`, set from the clock of the client that made the
- * change, so that all copies of a file agree. Facts: posix-metadata.c.
+ * A file's times as clients see them: `trusted.glusterfs.mdata`, set from the clock of the client
+ * that made the change, so that all replicas agree. Facts: posix-metadata.c.
  *
- * Read once and kept with the inode, as nobody else writes them. Times that follow from writing data
- * or entries are stored a little later, with the next sync, close or second: a crash of the server
- * loses at most that second of them, as a local file system does, and the death of the process none
- * (`unstored-times.ts`).
+ * The xattr is read once and cached with the inode, since only this process writes it. Times that
+ * result from writes or entry operations are stored with the next fsync or close, or after a
+ * second. A crash of the server loses at most that second, as on a local file system, and a crash
+ * of the process nothing (`unstored-times.ts`).
  */
 
 import {
@@ -41,7 +41,7 @@ export function parseMdata(value: Buffer): Mdata | undefined {
 const printed = Buffer.alloc(MDATA_BYTES).fill(VERSION, 0, 1)
 const printedView = new DataView(printed.buffer)
 
-/** The value of the xattr, in memory that the next call uses again. */
+/** Encodes the xattr into a buffer that the next call reuses. */
 export function printMdata(mdata: Mdata): Buffer {
   printTime(9, mdata.ctime, mdata.ctimeNsec)
   printTime(25, mdata.mtime, mdata.mtimeNsec)
@@ -56,7 +56,7 @@ function printTime(offset: number, sec: number, nsec: number): void {
   printedView.setUint32(offset + 12, nsec)
 }
 
-/** Which times an operation touches, at what moment. */
+/** Which times a fop updates, and to what value. */
 export interface Touch {
   readonly sec: number
   readonly nsec: number
@@ -66,8 +66,8 @@ export interface Touch {
 }
 
 /**
- * What the caller wants touched: as its credential says, or as the operation implies when it says
- * nothing. `parent` picks the flags for the directory of the entry.
+ * The time update of a fop: the flags in the caller's credential, or `implied` if it has no time.
+ * `parent` selects the flags for the parent directory.
  */
 export function touchOf(
   clock: Clock,
@@ -89,7 +89,7 @@ export function touchOf(
   }
 }
 
-/** All three times at one moment: a new object. */
+/** The times of a new object: all three are equal. */
 export function freshMdata(touch: { sec: number; nsec: number }): Mdata {
   return {
     ctime: touch.sec,

@@ -1,6 +1,6 @@
 /**
- * The record of a file's names with the file itself: `trusted.gfid2path.<hash>` for each link, and
- * `trusted.pgfid.<parent>` counts when they are wanted. Facts: posix-gfid-path.c.
+ * Records a file's hard links in its xattrs: `trusted.gfid2path.<hash>` for each link, and
+ * optionally a `trusted.pgfid.<parent>` count for each directory. Facts: posix-gfid-path.c.
  */
 
 import { type Gfid, gfidText, writeLatin1, writeName } from '@ashlar/core'
@@ -20,15 +20,15 @@ function recordKey(text: Buffer): string {
   return PREFIX + hasher.h64Raw(text, 0n).toString(16).padStart(16, '0')
 }
 
-/** In memory that the next call uses again. */
+/** Returns a buffer that the next call reuses. */
 function recordText(parent: Gfid, name: string): Buffer {
   const slash = writeLatin1(gfidText(parent), written, 0)
   return written.subarray(0, writeName(name, written, writeLatin1('/', written, slash)))
 }
 
 /**
- * Records a name. That the file system has no room left for it (ext4 keeps one block of xattrs)
- * does not stop the link: the name is only not recorded.
+ * Records a link. If there is no room for the xattr (ext4 has one block of them), the link still
+ * succeeds, unrecorded.
  */
 export function recordName(
   brick: Brick,

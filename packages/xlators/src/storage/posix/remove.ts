@@ -1,6 +1,6 @@
 /**
- * Removing names: unlink, rmdir. A file's object goes with its last name, unless it is open: then it
- * rests in `.glusterfs/unlink` until the last descriptor closes. Facts: posix-entry-ops.c.
+ * unlink and rmdir. A file is deleted with its last link, unless it is open: then it stays in
+ * `.glusterfs/unlink` until the last descriptor is closed. Facts: posix-entry-ops.c.
  */
 
 import {
@@ -31,7 +31,7 @@ import { eraseName } from './names-record.ts'
 import type { Place } from './xattr-space.ts'
 
 const REMOVE_TOUCH = MdataFlag.CTIME | MdataFlag.PAR_CTIME | MdataFlag.PAR_MTIME
-/** rmdir xflags: the whole tree goes. */
+/** The rmdir flag that removes a whole tree. */
 const RECURSIVE = 1
 
 export function unlink(brick: Brick, ctx: Ctx, args: FopArgs['unlink']): Reply<'unlink'> {
@@ -81,7 +81,7 @@ function isLinkto(brick: Brick, entry: Entry): boolean {
   return hasLinktoMode(brick.stat) && typeof brick.xattrs.get(entry, LINKTO_KEY) !== 'number'
 }
 
-/** Removes a name of an inode with `links` of them, attributes in `stat`. 0 or −errno. */
+/** Removes one of an inode's `links` hard links; its attributes are in `stat`. 0 or −errno. */
 function dropName(brick: Brick, ctx: Ctx, entry: Entry, inode: Inode, links: number): number {
   if (links > 1) {
     const handle = brick.handles.path(inode.gfid)
@@ -90,18 +90,21 @@ function dropName(brick: Brick, ctx: Ctx, entry: Entry, inode: Inode, links: num
     if (result === 0) eraseName(brick, handle, { parent: entry.parent, name: entry.name })
     return result
   }
-  // Only who has it open will see its times.
+  // The times remain visible only through an open fd.
   if (brick.state(inode).openFds > 0) brick.touch(ctx, inode, entry, REMOVE_TOUCH)
-  // The name goes first. A brick that ends in between, or a name that cannot be removed, leaves at
-  // worst a handle without a name, which costs space. A name without a handle would be a file that
-  // nobody reaches by gfid until it is looked up again.
+  // The entry is removed first. A crash in between, or a failed unlink, then at worst leaks a
+  // handle and its space. An entry without a handle would be unreachable by gfid until its next
+  // lookup.
   const result = sys.unlinkat(entry.directoryFd, entry.name)
   if (result < 0) return result
   retireHandle(brick, inode)
   return 0
 }
 
-/** The last name of a file has gone: its handle goes too, or to `unlink/` while it is open. */
+/**
+ * After the last link is removed: deletes the handle, or moves it to `unlink/` while the file is
+ * open.
+ */
 export function retireHandle(brick: Brick, inode: Inode): void {
   const state = brick.state(inode)
   if (state.openFds > 0) {
@@ -133,8 +136,8 @@ function atPath(path: string): Place {
 }
 
 /**
- * Removes the last link of an object: its name goes now, its space is freed on a thread; at once where
- * space is short, as somebody may wait for it.
+ * Removes an object's last link now, and frees its space on a worker thread. When space is short it
+ * is freed immediately, since a client may be waiting for it.
  */
 function freeingLater(brick: Brick, last: Place, remove: () => number): number {
   const held = brick.reserveReached
@@ -174,7 +177,7 @@ export function rmdir(brick: Brick, ctx: Ctx, args: FopArgs['rmdir']): Reply<'rm
   }
 }
 
-/** Drops the handle of a directory that is gone, if it led to this name. */
+/** Removes the handle of a deleted directory, if it points to this entry. */
 export function forgetDirectory(brick: Brick, gfid: Gfid, entry: Entry): void {
   brick.handles.dropDirectory(gfid)
   if (brick.handles.leadsTo(gfid, entry.parent, entry.name)) brick.handles.unlink(gfid)
@@ -183,8 +186,8 @@ export function forgetDirectory(brick: Brick, gfid: Gfid, entry: Entry): void {
 }
 
 /**
- * A tree that is removed as a whole is moved away at once and deleted later. Directories in it may be
- * wanted elsewhere, where they are made anew: nothing must come into the old ones.
+ * Moves a tree to the landfill, to be deleted later. Its directories may be recreated elsewhere
+ * with the same gfids, so the cached descriptors of the old ones must not be used any more.
  */
 function toLandfill(brick: Brick, entry: Entry): number {
   const target = `${brick.root}/.glusterfs/landfill/${gfidText(brick.self.env.random.uuid())}`

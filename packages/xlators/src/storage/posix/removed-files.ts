@@ -1,6 +1,6 @@
 /**
- * RemovedFiles: objects whose last name has gone and whose space is still to be freed, each held by a
- * descriptor. They are closed on a thread, some at a time: to wake one takes as long as to remove a file.
+ * RemovedFiles: descriptors of deleted objects whose space is still to be freed. They are closed on
+ * a worker thread in batches, because waking a thread takes as long as deleting a file.
  */
 
 import type { Clock } from '@ashlar/core'
@@ -8,7 +8,7 @@ import * as sys from '@ashlar/sys'
 
 /** Descriptors closed together. */
 const TOGETHER = 64
-/** Milliseconds that space may stay taken for others to come. */
+/** Longest time that a descriptor waits for its batch to fill. */
 const WAIT_MS = 50
 
 export class RemovedFiles {
@@ -20,7 +20,7 @@ export class RemovedFiles {
     this.#clock = clock
   }
 
-  /** Takes over a descriptor of an object that is about to lose its last name. */
+  /** Takes ownership of a descriptor of an object that is about to be deleted. */
   free(fd: number): void {
     this.#held.push(fd)
     if (this.#held.length >= TOGETHER) this.freeNow()

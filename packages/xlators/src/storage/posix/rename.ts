@@ -1,6 +1,6 @@
 /**
- * Rename and link: further and other names of objects, with their handles and recorded names kept
- * right. Facts: `posix_rename`, posix-entry-ops.c.
+ * rename and link, including the updates of gfid handles and gfid2path xattrs.
+ * Facts: `posix_rename`, posix-entry-ops.c.
  */
 
 import {
@@ -31,9 +31,9 @@ import { forgetDirectory, retireHandle } from './remove.ts'
 
 const RENAME_TOUCH = MdataFlag.CTIME | MdataFlag.PAR_CTIME | MdataFlag.PAR_MTIME
 
-/** xdata of a mkdir by which distribute makes a missing copy (`GF_INTERNAL_CTX_KEY`). */
+/** Marks a mkdir by which distribute heals a missing directory (`GF_INTERNAL_CTX_KEY`). */
 const COPY_KEY = 'glusterfs.internal-ctx'
-/** What a rename says when a handle leads to nothing, or to another object. */
+/** Errors of a rename whose source handle is dangling, or leads to another object. */
 const LED_NOWHERE: ReadonlySet<number> = new Set([
   Errno.ENOENT,
   Errno.ENOTDIR,
@@ -45,7 +45,7 @@ interface Target {
   readonly gfid: Gfid
   readonly inode: Inode | undefined
   readonly directory: boolean
-  /** As users count them. */
+  /** Hard links, without the handle. */
   readonly links: number
 }
 
@@ -76,7 +76,7 @@ export function rename(brick: Brick, ctx: Ctx, args: FopArgs['rename']): Reply<'
   ) {
     return failure(Errno.EEXIST)
   }
-  // Two names of one file: rename(2) does nothing and says it did.
+  // Two links of one file: rename(2) succeeds without doing anything.
   const same = target !== undefined && target.gfid === gfid
   const last = !same && target?.inode !== undefined && !target.directory && target.links === 1
   if (directory && !same) brick.changing.note(gfid, to)
@@ -118,9 +118,9 @@ export function rename(brick: Brick, ctx: Ctx, args: FopArgs['rename']): Reply<'
 }
 
 /**
- * A copy of a directory is to be made that is here already, under another name: a rename that not all bricks have
- * done. It is moved with all that is in it, as a second one would take its gfid and hide the first. Undefined: it
- * is not here.
+ * Handles distribute's heal of a directory that this brick has under another name, after a rename
+ * that missed this brick. It is renamed with its contents: a second directory would take its gfid
+ * and hide the first. Returns undefined if the brick does not have it.
  */
 export function moveDirectory(
   brick: Brick,
@@ -142,17 +142,14 @@ export function moveDirectory(
   return LED_NOWHERE.has(reply.errno) ? undefined : reply
 }
 
-/**
- * Where the file system has no such rename, the look before it must do: of what goes through this
- * process nothing comes in between.
- */
+/** Without RENAME_NOREPLACE the earlier check has to suffice; no other fop can run in between. */
 function renameExclusively(from: Entry, to: Entry): number {
   const places = [from.directoryFd, from.name, to.directoryFd, to.name] as const
   const renamed = sys.renameat2(...places, sys.RENAME_NOREPLACE)
   return renamed === -Errno.EINVAL ? sys.renameat2(...places) : renamed
 }
 
-/** What the new name leads to before the rename. */
+/** The existing target of a rename, if any. */
 function lookAt(brick: Brick, entry: Entry): Target | undefined {
   const stat = new sys.Stat()
   if (sys.statat(entry.directoryFd, entry.name, stat) < 0) return undefined
@@ -162,7 +159,7 @@ function lookAt(brick: Brick, entry: Entry): Target | undefined {
   return { gfid, inode, directory, links: directory ? stat.nlink : stat.nlink - 1 }
 }
 
-/** The object that lost its name to the rename. */
+/** Cleans up the target that a rename has replaced. */
 function settleTarget(brick: Brick, ctx: Ctx, to: Entry, target: Target, last: boolean): void {
   if (target.inode === undefined) return
   if (target.directory) {

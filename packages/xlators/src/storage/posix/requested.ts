@@ -1,6 +1,6 @@
 /**
- * What a request's xdata asks of an object: any extended attribute by name or pattern, and a few
- * words with a meaning of their own. Facts: posix-helpers.c.
+ * Answers the queries in a request's xdata: xattrs by name or pattern, and a few special keys.
+ * Facts: posix-helpers.c.
  */
 
 import {
@@ -18,7 +18,7 @@ import { GFID_KEY } from './handles.ts'
 import { MDATA_KEY } from './mdata.ts'
 import type { Place } from './xattr-space.ts'
 
-/** Keys that mean something to others, or to the operation itself. */
+/** Keys that are meant for other translators, or for the fop itself. */
 const IGNORED = new Set([
   'gfid-req',
   INTERNAL_FOP,
@@ -62,7 +62,7 @@ export interface Asked {
   readonly stat: Iatt
 }
 
-/** The reply xdata for a request's; undefined when it asks nothing. */
+/** Builds the reply's xdata; undefined if there is nothing to return. */
 export function answer(brick: Brick, xdata: Dict | undefined, asked: Asked): Dict | undefined {
   if (xdata === undefined || xdata.size === 0) return undefined
   const reply = new Dict()
@@ -98,12 +98,12 @@ function xattrNames(brick: Brick, subject: string | Place): ReadonlySet<string> 
 }
 
 const GLOB = /[*?[]/
-/** Patterns of one request that are looked at: clients send a few, and thousands take long. */
+/** Most patterns that one request may use. Clients send a few; thousands would take too long. */
 const PATTERNS_MAX = 64
-/** The same one is asked of each file that is healed. */
+/** Caches the last pattern: self-heal sends the same one for every file. */
 let last = { key: '', pattern: globRegExp('') }
 
-/** Those of the names that a key asks for: its own, or what a pattern matches. */
+/** The xattr names that a key selects, exactly or as a pattern. */
 function matching(names: ReadonlySet<string>, key: string): readonly string[] {
   if (!GLOB.test(key)) return names.has(key) ? [key] : []
   if (last.key !== key) last = { key, pattern: globRegExp(key) }
@@ -111,7 +111,7 @@ function matching(names: ReadonlySet<string>, key: string): readonly string[] {
   return [...names].filter(name => pattern.test(name) && !isHiddenXattr(name))
 }
 
-/** By its very name, which may look like a pattern. */
+/** Takes `name` literally, even if it looks like a pattern. */
 function addXattr(brick: Brick, reply: Dict, subject: string | Place, name: string): void {
   if (reply.has(name)) return
   const value = brick.xattrs.get(subject, name)

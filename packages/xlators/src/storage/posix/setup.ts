@@ -1,5 +1,5 @@
 /**
- * Setup: opening a brick — is it one, is it ours — and making the directories it needs.
+ * Opens a brick: checks its volume id and root gfid, and creates the directories that it needs.
  * Facts: xlators/storage/posix/src/posix-common.c.
  */
 
@@ -107,7 +107,7 @@ function makeRootHandle(root: string, rootFd: number): void {
   }
 }
 
-/** Files that were unlinked and open when the brick last stopped: nobody has them open any more. */
+/** Deletes the files that were unlinked but open when the brick last stopped. */
 function emptyUnlinked(root: string): void {
   removeEntries(`${root}/.glusterfs/unlink`)
 }

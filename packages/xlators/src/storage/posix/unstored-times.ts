@@ -1,7 +1,6 @@
 /**
- * Times that are not stored with their objects yet, in a file of the brick: a process that is killed
- * finds them there when it starts again. It is never synced, and worth nothing after a crash of the
- * server.
+ * A journal of times that are not yet stored in their mdata xattrs, which the next process replays
+ * after a crash. It is never synced, so it does not survive a crash of the server.
  */
 
 import { type Gfid, gfidFromBytes, type Mdata, writeGfid } from '@ashlar/core'
@@ -10,16 +9,16 @@ import { MDATA_BYTES, parseMdata, printMdata } from './mdata.ts'
 
 const GFID_BYTES = 16
 const RECORD_BYTES = GFID_BYTES + MDATA_BYTES
-/** Objects that change within one delay beyond this many are not recorded. */
+/** Most objects that are recorded within one delay; further ones are not. */
 const RECORDS_MAX = 65_536
 
 export class UnstoredTimes {
   readonly #fd: number
-  /** Where in the file an object's record is. */
+  /** The offset of each object's record. */
   readonly #places = new Map<Gfid, number>()
   readonly #record = Buffer.alloc(RECORD_BYTES)
 
-  /** Without room for the file nothing is recorded. */
+  /** If the file cannot be created, nothing is recorded. */
   constructor(root: string) {
     const flags = sys.O.CREAT | sys.O.RDWR | sys.O.NOFOLLOW | sys.O.CLOEXEC
     this.#fd = sys.openat(sys.AT_FDCWD, `${root}/.glusterfs/unstored-times`, flags, 0o600)
@@ -37,12 +36,14 @@ export class UnstoredTimes {
     sys.pwrite(this.#fd, this.#record, place)
   }
 
-  /** An object's times are stored: its record, if there is one, must not say otherwise. */
+  /**
+   * Call when an object's times are stored, so that an existing record does not contradict them.
+   */
   amend(gfid: Gfid, mdata: Mdata): void {
     if (this.#places.has(gfid)) this.note(gfid, mdata)
   }
 
-  /** What a process that was killed has left. */
+  /** The records that a crashed process has left. */
   read(): { gfid: Gfid; mdata: Mdata }[] {
     const left: { gfid: Gfid; mdata: Mdata }[] = []
     for (let at = 0; left.length < RECORDS_MAX; at += RECORD_BYTES) {
@@ -54,7 +55,7 @@ export class UnstoredTimes {
     return left
   }
 
-  /** All are stored. */
+  /** Call when all times are stored. */
   clear(): void {
     this.#places.clear()
     sys.ftruncate(this.#fd, 0)

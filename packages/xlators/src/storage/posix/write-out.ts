@@ -1,27 +1,27 @@
 /**
- * WriteOut: a large file that is written from one end to the other is on its way to the disk while it is
- * written. Left to itself the kernel keeps the data for seconds, and whoever syncs at the end waits for all
- * of it. Nothing is promised by it: fsync still waits for the disk.
+ * WriteOut: starts writeback of a large file while it is being written sequentially. Otherwise the
+ * kernel holds the data for seconds, and a final fsync waits for all of it. This guarantees
+ * nothing: fsync still waits for the disk.
  */
 
-/** Up to here data is left in memory: smaller files are often changed again, or gone, soon. */
+/** Writeback starts only beyond this size: smaller files are often rewritten or deleted soon. */
 const KEPT_BYTES = 32 * 1024 * 1024
 const STEP_BYTES = 16 * 1024 * 1024
 
-/** What is written through one descriptor, each write where the one before it ended. */
+/** A run of sequential writes through one descriptor. */
 export interface WriteStream {
   start: number
   end: number
-  /** Everything before this has been given to the disk. */
+  /** Writeback has been started for everything before this offset. */
   given: number
 }
 
-/** Has the kernel begin to write a range of a file. */
+/** Starts the kernel's writeback of a range. */
 type Give = (fd: number, offset: number, length: number) => Promise<unknown>
 
 export class WriteOut {
   readonly #give: Give
-  /** One at a time for all files: a slow disk keeps its caller waiting, on a thread that others need. */
+  /** One writeback call at a time for all files: on a slow disk it blocks a worker thread. */
   #giving = false
 
   constructor(give: Give) {
@@ -35,7 +35,8 @@ export class WriteOut {
     const ready = stream.end - stream.given
     if (this.#giving || stream.end - stream.start < KEPT_BYTES || ready < STEP_BYTES) return
     this.#giving = true
-    // The descriptor may be closed meanwhile. Should another file have its number, that one is written out.
+    // The descriptor may be closed meanwhile. If its number is reused, that file is written back,
+    // which is harmless.
     void this.#give(fd, stream.given, ready).finally(() => {
       this.#giving = false
     })

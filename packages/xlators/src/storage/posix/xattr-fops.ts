@@ -1,6 +1,6 @@
 /**
- * getxattr, setxattr, removexattr: stored attributes, and the names by which a brick answers
- * questions. Facts: posix-inode-fd-ops.c.
+ * getxattr, setxattr and removexattr: stored xattrs, and the brick's virtual xattrs. Facts:
+ * posix-inode-fd-ops.c.
  */
 
 import {
@@ -122,7 +122,7 @@ function gfidToPath(
   return text(name, paths.join(brick.self.options['gfid2path-separator']))
 }
 
-/** The real spelling of a name that is asked without regard to case. */
+/** Finds an entry case-insensitively, and returns its real spelling. */
 function realFilename(object: ObjectPath, name: string): Reply<'getxattr'> {
   if (!object.directory) return failure(Errno.EINVAL)
   const wanted = name.slice(REAL_FILENAME.length).toLowerCase()
@@ -203,7 +203,7 @@ function remove(
   const object = brick.object(inode)
   if (typeof object === 'number') return failure(-object)
   if (name === GFID_KEY || name === 'trusted.glusterfs.volume-id') return failure(Errno.EPERM)
-  // Several at once: their names are the keys of xdata.
+  // A bulk removal: the names are the keys of xdata.
   const names = name === '' ? [...(xdata?.keys() ?? [])] : [name]
   for (const each of names) {
     const result = brick.xattrs.remove(object.path, each)
@@ -213,8 +213,9 @@ function remove(
 }
 
 /**
- * The change of an xattr is a change of the inode; ACLs change its mode too. GlusterFS's clients give no time
- * for it: each brick's own would make the copies differ, so ctime stays, as on GlusterFS's bricks.
+ * Updates the ctime after an xattr change, and returns the new attributes (ACLs change the mode).
+ * GlusterFS clients send no time for it. Each brick's own clock would make the replicas differ, so
+ * the ctime then stays, as on GlusterFS bricks.
  */
 function touched(brick: Brick, ctx: Ctx, inode: Inode, object: ObjectPath): Reply<'setxattr'> {
   const prestat = brick.iatt(inode, object.path)

@@ -1,11 +1,11 @@
 /**
- * Where the brick's own extended attributes live.
+ * The namespace of the brick's own xattrs.
  *
- * As root, in `trusted.*` as GlusterFS has them. Without root that name space is closed, and each
+ * As root they are in `trusted.*`, as in GlusterFS. Without root that namespace is closed, and each
  * `trusted.NAME` is stored as `user.trusted.NAME`; nothing else differs. Linux allows no `user.*`
- * on symbolic links and special files: theirs are kept on a file of their own,
- * `.glusterfs/sidecar/<inode number>`. And it asks for the owner's permission bits to read or write
- * them, which linkto files and many others lack: those bits are lent for the moment of the call.
+ * on symbolic links and special files, so their xattrs are stored on a sidecar file,
+ * `.glusterfs/sidecar/<inode number>`. It also requires the owner's read or write permission, which
+ * linkto files and many others lack, so those bits are set for the duration of the call.
  */
 
 import { Errno } from '@ashlar/core'
@@ -19,7 +19,10 @@ export interface Place {
   readonly name: string
 }
 
-/** An object by a path, by its place, or by the descriptor of a regular file. The later, the quicker. */
+/**
+ * An object by path, by directory and name, or by a regular file's descriptor, from slowest to
+ * fastest.
+ */
 export type Subject = string | Place | number
 
 export interface XattrSpace {
@@ -27,7 +30,7 @@ export interface XattrSpace {
   set(subject: Subject, name: string, value: Buffer, flags: number): number
   remove(subject: Subject, name: string): number
   list(subject: string | Place): string[] | number
-  /** The object is about to lose its last name. */
+  /** Call before the object's last link is removed. */
   forget(subject: string | Place): void
 }
 
@@ -104,7 +107,9 @@ export class UserSpace implements XattrSpace {
     this.#sidecars = sidecars
   }
 
-  /** The path whose xattrs stand for those of `path`; made when `create` is set. */
+  /**
+   * The path that stores the xattrs of `path`: itself, or a sidecar, created if `create` is set.
+   */
   #bearer(path: string, create: boolean): string | number {
     const result = sys.statat(sys.AT_FDCWD, path, this.#stat)
     if (result < 0) return result
@@ -169,7 +174,7 @@ export class UserSpace implements XattrSpace {
 const OWNER_BITS = 0o600
 const PERMISSION_BITS = 0o7777
 
-/** Runs a call on an object of ours, with its owner's bits set for the moment when it needs them. */
+/** Runs a call; after EACCES, retries with the owner's permission bits set temporarily. */
 function lend<R extends Buffer | number>(object: string | number, call: () => R): R | number {
   const result = call()
   if (result !== -Errno.EACCES) return result

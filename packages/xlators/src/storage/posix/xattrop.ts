@@ -57,7 +57,7 @@ function operate(
   }
 }
 
-/** What to store (if anything) and what to answer; −errno for an operation that cannot be. Pure. */
+/** The value to store, if any, and the value to return; −errno for an invalid operation. Pure. */
 export function combine(
   op: number,
   stored: Buffer | undefined,
@@ -88,7 +88,7 @@ function add(
   if (stored !== undefined && stored.length > operand.length) return -Errno.ERANGE
   const sum = Buffer.alloc(operand.length)
   stored?.copy(sum)
-  // All zero only reads.
+  // An operand of all zeros only reads.
   if (operand.every(byte => byte === 0)) return { reply: sum }
   addInto(sum, operand, width)
   return { store: sum, reply: sum }

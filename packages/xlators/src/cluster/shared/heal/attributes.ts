@@ -1,6 +1,6 @@
 /**
- * Attributes of a copy that all bricks are to agree on: owner, mode, and the extended attributes that
- * are the volume's own. What a brick or the changelog keeps for itself is left out. Pure.
+ * The metadata on which all bricks must agree: owner, mode and xattrs, except for the changelog and
+ * other per-brick xattrs. Pure.
  * Source: xlators/cluster/afr/src/afr-self-heal-metadata.c, afr-self-heal-common.c.
  */
 
@@ -11,11 +11,11 @@ interface Listed {
   readonly xdata?: Dict | undefined
 }
 
-/** xdata key by which a lookup brings all xattrs. */
+/** The xdata key that makes a lookup return all xattrs. */
 export const LIST_XATTRS = 'list-xattr'
 
 const NAMESPACES = ['user.', 'trusted.', 'security.', 'system.']
-/** Each brick's own. */
+/** Per-brick xattrs, which are never healed. */
 const OWN = new Set([
   'trusted.gfid',
   'trusted.glusterfs.volume-id',
@@ -41,7 +41,7 @@ export function isShared(name: string): boolean {
   return !OWN_PATTERN.test(name)
 }
 
-/** The extended attributes of a copy that was looked up with LIST_XATTRS. */
+/** The healable xattrs in the reply to a lookup with LIST_XATTRS. */
 export function sharedXattrs(copy: Listed): Map<string, Buffer> {
   const found = new Map<string, Buffer>()
   for (const [name] of copy.xdata ?? []) {
@@ -74,7 +74,7 @@ export interface XattrChange {
   readonly set: ReadonlyMap<string, Buffer>
 }
 
-/** What makes the xattrs of `from` those of `to`. */
+/** The changes that turn the xattrs `from` into `to`. */
 export function xattrChange(
   from: ReadonlyMap<string, Buffer>,
   to: ReadonlyMap<string, Buffer>,

@@ -19,12 +19,12 @@ const HISTORY_MAX = 50
 /** After a sweep that could not heal everything; doubled each time, up to heal-timeout. */
 const RETRY_FIRST_MS = 15_000
 /**
- * How often bricks are asked how much there is in their indices. A client may lose a brick that this
- * daemon does not (it hangs while nothing is asked of it, or the way between those two is broken): no
- * return of a brick tells of what was missed then.
+ * Interval for polling the sizes of the bricks' indices. A client can be disconnected from a brick
+ * while this daemon is not (the brick hangs while the daemon is idle, or the network between those
+ * two fails). No reconnect then signals that a heal is needed.
  */
 const WATCH_MS = 5_000
-/** Watches in a row with dirty files: most are being written, and clean in a moment. */
+/** Consecutive polls with dirty files before a sweep. Most dirty files are just being written. */
 const DIRTY_WATCHES = 2
 const NODE_UUID = 'trusted.glusterfs.node-uuid'
 
@@ -64,9 +64,12 @@ export class HealDaemon {
   readonly #history: Crawl[] = []
   #timer: Timer | undefined
   #watch: Timer | undefined
-  /** By brick: how much the last sweep had to leave in its index. */
+  /** By brick: the index entries that the last sweep could not heal. */
   readonly #left = new Map<number, number>()
-  /** By brick: in how many watches it had more dirty files than the last sweep had to leave. */
+  /**
+   * By brick: the consecutive polls that found more dirty files than `met`, the number already
+   * swept.
+   */
   readonly #dirty = new Map<number, { readonly watches: number; readonly met: number }>()
   #retryMs = RETRY_FIRST_MS
   #stopped = true
@@ -99,7 +102,7 @@ export class HealDaemon {
     this.#stopped = true
     this.#timer?.cancel()
     this.#watch?.cancel()
-    // Heals under way wait for bricks whose links are about to be closed: they end with them.
+    // Running heals fail when the connections close, which is about to happen.
     this.#indexWanted = false
     this.#fullWanted = false
   }
@@ -108,13 +111,13 @@ export class HealDaemon {
     if (!this.#stopped) this.#arm()
   }
 
-  /** A brick is back: what could not be healed without it is tried soon again, however often it was. */
+  /** A brick has reconnected: resets the retry backoff, and sweeps. */
   brickUp(): void {
     this.#retryMs = RETRY_FIRST_MS
     this.sweep()
   }
 
-  /** Sweeps now, or once more when a sweep is under way. */
+  /** Sweeps now, or again after the running sweep. */
   sweep(): void {
     this.#indexWanted = true
     this.#wake()
@@ -155,7 +158,7 @@ export class HealDaemon {
     })
   }
 
-  /** Sweeps when an index has more in it than the last sweep had to leave there, or where it can go. */
+  /** Sweeps if an index has grown since the last sweep, or if a full brick has free space again. */
   async #lookForMore(): Promise<void> {
     if (this.working || !this.#enabled || !this.#job.canHeal()) return
     for (const index of await this.#ownBricks()) {
@@ -168,7 +171,7 @@ export class HealDaemon {
     this.sweep()
   }
 
-  /** What was refused for want of a quorum is dirty, and nobody is blamed for it. */
+  /** Detects fops that missed quorum, which leave an inode dirty without blaming any brick. */
   async #staysDirty(index: number): Promise<boolean> {
     const count = (await this.#count(index, IndexKind.DIRTY)) ?? 0
     const before = this.#dirty.get(index) ?? { watches: 0, met: 0 }
@@ -214,8 +217,8 @@ export class HealDaemon {
   }
 
   /**
-   * What could not be healed for a passing reason is tried again sooner than at the next sweep; and where
-   * something was healed clients may have done their part of it since, and left something aside.
+   * Schedules an early sweep, with backoff, after a transient failure. Also after a successful
+   * heal, since client-side heals may have run too and left inodes in the anonymous directory.
    */
   #armRetry(again: boolean): void {
     if (this.#stopped) return
@@ -241,11 +244,11 @@ export class HealDaemon {
     await this.#job.heal(type, index, tally, () => !this.#enabled)
     Object.assign(record, tally, { ended: this.#now() })
     if (type === 'INDEX') {
-      // What came in since is not among those that could not be healed.
+      // Entries that were added during the sweep do not count as unhealable.
       const count = (await this.#count(index)) ?? 0
       const unhealed = tally.failed + tally.splitBrain
       this.#left.set(index, Math.min(count, unhealed))
-      // A file that was being written may stay dirty when its writer is done.
+      // A file that was being written may stay dirty after its writer has finished.
       const met = Math.min(this.#dirty.get(index)?.met ?? 0, unhealed)
       this.#dirty.set(index, { watches: 0, met })
     }
@@ -263,7 +266,7 @@ export class HealDaemon {
     return sec * 1000 + Math.floor(nsec / 1e6)
   }
 
-  /** Connected bricks of this server; all, when it is not known which server this is. */
+  /** The connected bricks of this server; all connected bricks if node-uuid is not set. */
   async #ownBricks(): Promise<number[]> {
     const set = this.#set
     const uuid = this.#job.options['node-uuid']

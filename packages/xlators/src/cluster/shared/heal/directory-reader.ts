@@ -1,5 +1,5 @@
 /**
- * Reading a directory of one brick to its end, a page at a time.
+ * Reads a whole directory from one brick, a page at a time.
  */
 
 import {
@@ -18,7 +18,7 @@ import {
 import type { ChildSet } from '../child-set.ts'
 
 const PAGE_BYTES = 128 * 1024
-/** More pages than this: the listing runs in circles. */
+/** A listing with more pages than this is taken to be looping. */
 const PAGES_MAX = 1_000_000
 
 export interface Reading {
@@ -26,12 +26,15 @@ export interface Reading {
   readonly child: Subvolume
   readonly ctx: Ctx
   readonly directory: Inode
-  /** Attributes of each entry, too. */
+  /** Use readdirp, which returns each entry's attributes. */
   readonly plus?: boolean
   readonly xdata?: Dict
 }
 
-/** Calls `page` with the entries as they come; it says false to stop. A failure of the brick. */
+/**
+ * Calls `page` for each page of entries until it returns false. Returns the brick's failure, if
+ * any.
+ */
 export async function readDirectory(
   reading: Reading,
   page: (entries: readonly (Dirent & Partial<DirentPlus>)[]) => Promise<boolean>,

@@ -4,24 +4,24 @@ import { inodeLoc } from '@ashlar/core'
 import type { ChildSet } from '../child-set.ts'
 import { HEAL_CTX } from './context.ts'
 
-/** Space that has come free counts from such a part of a brick. */
+/** Growth of the free space counts from this fraction of a brick's size. */
 const GROWTH_PART = 1 / 128
 
 export class FreeSpaceWatch {
   readonly #set: ChildSet
-  /** By brick: bytes that were free; undefined: not known. */
+  /** By brick: the free bytes at the baseline; undefined if unknown. */
   #free: readonly (number | undefined)[] = []
 
   constructor(set: ChildSet) {
     this.#set = set
   }
 
-  /** How it is now is what `grown` goes by. */
+  /** Records the baseline for `grown`. */
   async note(): Promise<void> {
     this.#free = (await this.#ask()).map(each => each?.free)
   }
 
-  /** Some brick has more than when it was noted. */
+  /** True if some brick has more free space than at the baseline. */
   async grown(): Promise<boolean> {
     const now = await this.#ask()
     return now.some((each, index) => {

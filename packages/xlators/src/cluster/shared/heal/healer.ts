@@ -5,18 +5,21 @@
 
 import type { Failure, Gfid, Xlator } from '@ashlar/core'
 
-/** How an entry that is to be healed stands (reference: AFR's `glusterfs.heal-info`). */
+/** The state of an index entry, as in AFR's `glusterfs.heal-info`. */
 export type HealState = 'pending' | 'split-brain' | 'healing'
 
 /** One entry of a brick's heal index. */
 export interface HealEntry {
   readonly gfid: Gfid
-  /** Path in the volume, when it could be found; for people. */
+  /** The path in the volume, for display, if it could be found. */
   readonly path: string | undefined
   readonly state: HealState
-  /** Why it is not healed yet, in a sentence: which brick blames which, or what the last heal met. */
+  /**
+   * One sentence on why it is not healed yet: which brick blames which, or how the last heal
+   * failed.
+   */
   readonly reason: string
-  /** Seconds since the entry was put into the index, as its change time tells; undefined: unknown. */
+  /** Seconds since the entry was indexed, estimated from the ctime; undefined if unknown. */
   readonly age: number | undefined
 }
 
@@ -28,9 +31,9 @@ export interface BrickHealInfo {
   readonly entries: readonly HealEntry[] | Failure
 }
 
-/** What of each entry is to be told. */
+/** Options of `Healer.info`. */
 export interface HealInfoWanted {
-  /** Paths, for which bricks are asked once more each; true when absent. */
+  /** Resolve paths, which costs a further request for each entry. The default is true. */
   readonly paths?: boolean
 }
 
@@ -45,29 +48,29 @@ export interface CrawlStatistics {
   readonly failed: number
 }
 
-/** Which copy wins. */
+/** The policy that chooses the heal source in a split-brain. */
 export type Resolution =
   | { readonly policy: 'bigger-file' | 'latest-mtime' }
   | { readonly policy: 'source-brick'; readonly brick: string }
 
-/** What became of one file of a `resolve`. */
+/** The result of `resolve` for one file. */
 export interface Resolved {
   /** As it was given, or `gfid:<uuid>`. */
   readonly file: string
   readonly outcome: 'healed' | 'failed'
-  /** Why it failed, as GlusterFS says it (`File not in split-brain`, `No bigger file` …). */
+  /** Why it failed, in GlusterFS's words (`File not in split-brain`, `No bigger file` …). */
   readonly reason: string
-  /** How far it came; absent: to a heal. */
+  /** The stage at which it ended; absent if it reached a data, metadata or entry heal. */
   readonly stage?: ResolveStage
-  /** That of which `reason` is the text. */
+  /** The errno, if `reason` is its text. */
   readonly errno?: number
-  /** A directory, though a brick was named: nothing of it is thrown away. */
+  /** A directory was merged although a source brick was named: no entry was discarded. */
   readonly merged?: boolean
 }
 
 /**
- * `lookup`: the file was not even found; `refused`: the policy says nothing of such files; `gfid`: it
- * was one name with several gfids.
+ * `lookup`: the file was not found. `refused`: the policy does not apply to this file type. `gfid`:
+ * it was a gfid split-brain.
  */
 export type ResolveStage = 'lookup' | 'refused' | 'gfid'
 
@@ -76,11 +79,11 @@ export interface Healer {
   readonly name: string
   /** Names of its children in order, and whether each is connected. */
   readonly bricks: readonly { readonly brick: string; readonly up: boolean }[]
-  /** Sweeps the heal indices of this server's bricks now; answers when it has begun. */
+  /** Starts a sweep of the heal indices of this server's bricks. */
   healIndex(): void
-  /** Crawls the whole set and heals what differs; answers when it has begun. */
+  /** Starts a full heal, which crawls the whole set. */
   healFull(): void
-  /** What is to be healed, per brick, looked at now and without locks. */
+  /** The pending heals of each brick, inspected now and without locks. */
   info(wanted?: HealInfoWanted): Promise<readonly BrickHealInfo[]>
   /** How many entries each brick's index has; undefined where the brick is down. */
   counts(): Promise<readonly (number | undefined)[]>
@@ -89,8 +92,8 @@ export interface Healer {
   /** Resolves split-brains: of one file (a path, or `gfid:<uuid>`), or of all that the index has. */
   resolve(resolution: Resolution, file: string | undefined): Promise<readonly Resolved[]>
   /**
-   * Marks on the other bricks that `brick` has nothing (it was replaced by an empty one, or is new in
-   * the set), so that everything is healed to it. undefined when that is done.
+   * Blames `brick` for everything on the other bricks, because it is new or an empty replacement,
+   * so that self-heal fills it. Returns undefined on success.
    */
   markEmpty(brick: string): Promise<Failure | undefined>
 }

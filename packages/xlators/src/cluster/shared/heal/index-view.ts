@@ -1,6 +1,6 @@
 /**
- * IndexView: the heal index of one brick (`.glusterfs/indices`), as features/index shows it: the
- * gfids with something pending or dirty, and the noted names of a directory.
+ * IndexView: reads one brick's heal index (`.glusterfs/indices`) through features/index: the
+ * pending and the dirty gfids, and the granular entry index of each directory.
  * Source: xlators/features/index/src/index.c, xlators/cluster/afr/src/afr-self-heald.c.
  */
 
@@ -25,7 +25,7 @@ import type { ChildSet } from '../child-set.ts'
 import { HEAL_CTX } from './context.ts'
 import { readDirectory } from './directory-reader.ts'
 
-/** getxattr of the root: the gfid of the directory that lists them. */
+/** Virtual xattrs of the root that return the gfid of each index directory. */
 export const IndexKind = {
   PENDING: 'glusterfs.xattrop_index_gfid',
   DIRTY: 'glusterfs.xattrop_dirty_gfid',
@@ -33,9 +33,9 @@ export const IndexKind = {
 } as const
 export type IndexKind = (typeof IndexKind)[keyof typeof IndexKind]
 
-/** rmdir xflags: with what is in it. */
+/** The rmdir flag that removes a whole tree. */
 const WHOLE = 1
-/** getxattr of the root: how many there are. */
+/** Virtual xattrs of the root that return the number of entries. */
 const COUNTS = {
   [IndexKind.PENDING]: 'glusterfs.xattrop_index_count',
   [IndexKind.DIRTY]: 'glusterfs.xattrop_dirty_count',
@@ -43,7 +43,7 @@ const COUNTS = {
 
 export interface Indexed {
   readonly gfid: Gfid
-  /** The file is a directory, as the brick tells; false as well when the brick does not have it. */
+  /** The brick reports the inode as a directory; false also if the brick does not have it. */
   readonly directory: boolean
 }
 
@@ -58,12 +58,12 @@ export class IndexView {
     this.#ctx = ctx
   }
 
-  /** The brick that it is of. */
+  /** The brick's name. */
   get brick(): string {
     return this.#child.name
   }
 
-  /** How many entries of a kind there are for a healer to look at. */
+  /** The number of entries of a kind that need a heal. */
   async count(kind: keyof typeof COUNTS = IndexKind.PENDING): Promise<number | Failure> {
     const loc = inodeLoc(this.#set.self.inodes.root)
     const name = COUNTS[kind]
@@ -72,7 +72,7 @@ export class IndexView {
     return reply.ok ? (reply.dict.getNumber(name) ?? 0) : reply
   }
 
-  /** All entries of a kind, a page at a time; `page` says false to stop. */
+  /** Calls `page` with the entries of a kind, a page at a time, until it returns false. */
   async each(
     kind: IndexKind,
     page: (entries: readonly Indexed[]) => Promise<boolean>,
@@ -97,7 +97,7 @@ export class IndexView {
     )
   }
 
-  /** Crosses a gfid off. */
+  /** Removes a gfid from the index. */
   async remove(
     kind: typeof IndexKind.PENDING | typeof IndexKind.DIRTY,
     gfid: Gfid,
@@ -109,7 +109,9 @@ export class IndexView {
     })
   }
 
-  /** The noted names of a directory of the volume, a page at a time. None is no failure. */
+  /**
+   * Reads a directory's granular entry index, a page at a time. A missing index is not a failure.
+   */
   async eachName(
     of: Gfid,
     page: (names: readonly string[]) => Promise<boolean>,
@@ -121,7 +123,7 @@ export class IndexView {
     )
   }
 
-  /** Crosses noted names of a directory off. */
+  /** Removes names from a directory's granular entry index. */
   async removeNames(of: Gfid, names: Iterable<string>): Promise<Failure | undefined> {
     return this.#withNames(of, async directory => {
       for (const name of names) {
@@ -133,7 +135,7 @@ export class IndexView {
     })
   }
 
-  /** Crosses all noted names of a directory off. */
+  /** Removes a directory's whole granular entry index. */
   async removeAllNames(of: Gfid): Promise<Failure | undefined> {
     return this.#within(IndexKind.NAMES, async all => {
       const loc = entryLoc(all, gfidText(of), this.#set.self.inodes.create())
@@ -155,7 +157,10 @@ export class IndexView {
     })
   }
 
-  /** The directory of a kind; its gfid is new at each start of the brick, so it is asked anew. */
+  /**
+   * Runs `action` on an index directory. Its gfid changes with each start of the brick, so it is
+   * not cached.
+   */
   async #within(
     kind: IndexKind,
     action: (directory: Inode) => Promise<Failure | undefined>,
@@ -175,7 +180,7 @@ export class IndexView {
     const { inodes } = this.#set.self
     const directory = inodes.ref(inodes.link(inodes.create(), { gfid, type: S_IFDIR }))
     try {
-      // A brick of GlusterFS learns of the directory by a lookup.
+      // A GlusterFS brick needs a lookup of the directory before any other fop.
       const found = await this.#child.lookup(this.#ctx, { loc: inodeLoc(directory) })
       return found.ok ? await action(directory) : found
     } finally {

@@ -1,6 +1,6 @@
 /**
- * HealMemory: what became of the last heals of this process, so that `heal info` and a statedump can
- * say why something is not healed. Bounded: the oldest are forgotten.
+ * HealMemory: the latest heal failures of this process, so that `heal info` and a statedump can
+ * report why a file is not healed. Bounded: the oldest are evicted.
  */
 
 import { Errno, type Gfid } from '@ashlar/core'
@@ -29,7 +29,7 @@ export class HealMemory {
     return this.#failures.get(gfid)?.reason
   }
 
-  /** Something could not be healed for want of space. */
+  /** Some heal failed with ENOSPC. */
   get lacksRoom(): boolean {
     for (const { errno } of this.#failures.values()) if (errno === Errno.ENOSPC) return true
     return false
