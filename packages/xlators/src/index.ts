@@ -72,7 +72,7 @@ export const xlators: ReadonlyMap<string, AnyXlatorDefinition> = new Map(
 )
 
 // Simulated bricks keep their lists of heals elsewhere, by the same rules.
-export { CHANGED_KEPT_MS, ChangedLately, type GfidList } from './features/index/changed-lately.ts'
+export { CHANGED_KEPT_MS, RecentChanges, type GfidList } from './features/index/recent-changes.ts'
 export { ChangingFiles } from './features/index/changing-files.ts'
 export { changesAttributes, ChangingNames } from './features/index/changing-names.ts'
 export { TornFiles } from './features/index/torn-files.ts'

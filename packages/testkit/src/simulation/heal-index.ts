@@ -31,7 +31,7 @@ import {
 } from '@ashlar/core'
 import {
   CHANGED_KEPT_MS,
-  ChangedLately,
+  RecentChanges,
   changesAttributes,
   ChangingFiles,
   ChangingNames,
@@ -124,7 +124,7 @@ function makeIndex(self: XlatorSelf, disk: Disk): Xlator {
       return reply.ok ? undefined : reply
     },
   }
-  const changed = new ChangedLately({
+  const changed = new RecentChanges({
     list: listOf(disk.changed),
     clock: self.env.clock,
     keptMs: CHANGED_KEPT_MS,
@@ -161,7 +161,7 @@ function makeIndex(self: XlatorSelf, disk: Disk): Xlator {
       const view = views.get(loc.name === '' ? loc.gfid : loc.pargfid)
       if (view !== undefined) return lookupView(self, disk, views, view, loc)
       const ask = (): Promise<Reply<'lookup'>> => self.child.lookup(ctx, args)
-      const reply = await (changing.concerns(xdata) ? changing.tell(ask) : ask())
+      const reply = await (changing.concerns(xdata) ? changing.withImplicitDirty(ask) : ask())
       if (!reply.ok || xdata?.getString(LINK_COUNT) !== COUNT) return reply
       const answered = (reply.xdata ?? new Dict()).setInt(
         LINK_COUNT,
@@ -171,7 +171,7 @@ function makeIndex(self: XlatorSelf, disk: Disk): Xlator {
     },
     async fstat(ctx, args) {
       const ask = (): Promise<Reply<'fstat'>> => self.child.fstat(ctx, args)
-      return changing.concerns(args.xdata) ? changing.tell(ask) : ask()
+      return changing.concerns(args.xdata) ? changing.withImplicitDirty(ask) : ask()
     },
     async getxattr(ctx, args) {
       const dict = new Dict()
@@ -179,7 +179,7 @@ function makeIndex(self: XlatorSelf, disk: Disk): Xlator {
       if (gfid !== undefined) dict.setBytes(args.name, gfidToBytes(gfid))
       else if (args.name === COUNT) dict.setUint(COUNT, disk.pending.size)
       else if (args.name === DIRTY_COUNT) {
-        const well = args.xdata?.has(WITHOUT_LOCKED) === true ? changing.wellCount : 0
+        const well = args.xdata?.has(WITHOUT_LOCKED) === true ? changing.onlyLockedCount : 0
         dict.setUint(DIRTY_COUNT, disk.dirty.size - well)
       } else return self.child.getxattr(ctx, args)
       return { ok: true, dict }
@@ -189,8 +189,11 @@ function makeIndex(self: XlatorSelf, disk: Disk): Xlator {
     },
     async readdir(ctx, args) {
       const view = views.get(args.fd.inode.gfid)
-      const isWell = (gfid: Gfid): boolean => view?.kind === 'dirty' && changing.isWell(gfid)
-      return view === undefined ? self.child.readdir(ctx, args) : readView(disk, view, args, isWell)
+      const isOnlyLocked = (gfid: Gfid): boolean =>
+        view?.kind === 'dirty' && changing.isOnlyLocked(gfid)
+      return view === undefined
+        ? self.child.readdir(ctx, args)
+        : readView(disk, view, args, isOnlyLocked)
     },
     async unlink(ctx, args) {
       const view = views.get(args.loc.pargfid)
@@ -274,10 +277,10 @@ function readView(
   disk: Disk,
   view: View,
   args: FopArgs['readdir'],
-  isWell: (gfid: Gfid) => boolean,
+  isOnlyLocked: (gfid: Gfid) => boolean,
 ): Reply<'readdir'> {
   const all = namesIn(disk, view)
-    .filter(name => !isWell(parseGfid(name) ?? NULL_GFID))
+    .filter(name => !isOnlyLocked(parseGfid(name) ?? NULL_GFID))
     .map(name => ({ name, cookie: cookieOf(name) }))
     .sort((one, other) => (one.cookie < other.cookie ? -1 : 1))
     .filter(({ cookie }) => cookie > args.offset)

@@ -108,18 +108,18 @@ export class EagerLock implements Idle {
   }
 
   /** The idle timeout. The lock stays usable during the flush, which can take seconds. */
-  giveBack(): void {
+  requestRelease(): void {
     const entries = this.#entries
     void this.lock?.sync(true).then(() => {
       if (this.#entries === entries) this.retire()
     })
   }
 
-  brickLost(): void {
+  brickDisconnected(): void {
     this.retire()
   }
 
-  left(): Promise<void> {
+  released(): Promise<void> {
     this.retire()
     return this.closed
   }

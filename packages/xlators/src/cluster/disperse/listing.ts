@@ -126,7 +126,7 @@ export class Listings {
       state.brick = brick
       const reply = await read(brick, offset)
       if (reply.ok) {
-        const entries = state.progress.tell(reply.entries)
+        const entries = state.progress.record(reply.entries)
         const last = reply.entries.at(-1)
         if (entries.length > 0 || reply.eof || last === undefined) return { ...reply, entries }
         if (last.offset === offset) return failure(Errno.EIO)

@@ -156,7 +156,7 @@ export class Transactions {
   }
 
   async drain(): Promise<void> {
-    await Promise.all([...this.#locks.values()].map(eager => eager.left()))
+    await Promise.all([...this.#locks.values()].map(eager => eager.released()))
     await Promise.all([this.#idleFiles.drain(), this.#idleOthers.drain()])
   }
 

@@ -130,7 +130,7 @@ export function tornAmong(
 }
 
 /** The bricks that returned a changelog. */
-export function tellers(logs: readonly (BrickChangelog | undefined)[]): ChildMask {
+export function reporters(logs: readonly (BrickChangelog | undefined)[]): ChildMask {
   return where(logs.length, index => logs[index] !== undefined)
 }
 
@@ -142,7 +142,7 @@ export function noneGood(
   logs: readonly (BrickChangelog | undefined)[],
   members: ChildMask,
 ): boolean {
-  const told = tellers(logs)
+  const told = reporters(logs)
   return told !== NO_CHILDREN && without(told & members, accusedBy(kind, logs)) === NO_CHILDREN
 }
 

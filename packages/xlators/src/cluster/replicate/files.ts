@@ -22,7 +22,7 @@ import {
 } from '@ashlar/core'
 import { type ChildMask, first, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
-import type { Copies } from './copies.ts'
+import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import type { DataTransactions } from './transaction/data.ts'
 import { judge } from './transaction/outcome.ts'
@@ -37,19 +37,19 @@ interface OpenState {
 
 export class Files {
   readonly #set: ReplicaSet
-  readonly #copies: Copies
+  readonly #selector: ReadSelector
   readonly #data: DataTransactions
   readonly #open: ContextKey<OpenState>
   readonly #locked: ContextKey<boolean>
 
   constructor(
     set: ReplicaSet,
-    copies: Copies,
+    selector: ReadSelector,
     data: DataTransactions,
     keys: { open: ContextKey<OpenState>; locked: ContextKey<boolean> },
   ) {
     this.#set = set
-    this.#copies = copies
+    this.#selector = selector
     this.#data = data
     this.#open = keys.open
     this.#locked = keys.locked
@@ -59,8 +59,8 @@ export class Files {
     const set = this.#set
     if (!set.hasQuorum(set.up)) return NO_QUORUM
     // O_TRUNC is a data change: it runs as an ftruncate transaction, not as part of the open.
-    const cuts = (args.flags & OpenFlag.TRUNC) !== 0
-    const request = cuts ? { ...args, flags: args.flags & ~OpenFlag.TRUNC } : args
+    const truncates = (args.flags & OpenFlag.TRUNC) !== 0
+    const request = truncates ? { ...args, flags: args.flags & ~OpenFlag.TRUNC } : args
     const replies = await set.onAll(set.up, child => child.open(ctx, request))
     const opened = succeeded(replies)
     if (!set.hasQuorum(opened) && !(await this.#isReadable(ctx, args, opened))) {
@@ -70,7 +70,7 @@ export class Files {
       const isKnown = opened === NO_CHILDREN || said.errno !== Errno.ESTALE || set.hasQuorum(gone)
       return isKnown ? said : NO_QUORUM
     }
-    if (cuts) {
+    if (truncates) {
       const cut = await this.#data.ftruncate(ctx, { fd: args.fd, offset: 0 })
       if (!cut.ok) return cut
     }
@@ -84,7 +84,7 @@ export class Files {
   async #isReadable(ctx: Ctx, args: FopArgs['open'], opened: ChildMask): Promise<boolean> {
     const changes = OpenFlag.WRONLY | OpenFlag.RDWR | OpenFlag.TRUNC
     if (opened === NO_CHILDREN || (args.flags & changes) !== 0) return false
-    const state = await this.#copies.state(ctx, args.loc.inode)
+    const state = await this.#selector.state(ctx, args.loc.inode)
     return !('ok' in state) && (state.data & opened) !== NO_CHILDREN
   }
 
@@ -92,8 +92,8 @@ export class Files {
     const set = this.#set
     if (!set.hasQuorum(set.up)) return NO_QUORUM
     // While the set is in sync one brick is enough; others are opened on demand.
-    const one = only(this.#copies.choose(set.dataBricks, args.fd.inode, ctx))
-    const agreed = this.#copies.agreement.holds()
+    const one = only(this.#selector.choose(set.dataBricks, args.fd.inode, ctx))
+    const agreed = this.#selector.inSync.holds()
     // A names lease is valid only if every brick grants it: any of them could get a new entry.
     const leases = agreed && args.xdata?.has(NAMES_LEASE) === true
     const asked = agreed && !leases ? one : set.up
@@ -104,7 +104,7 @@ export class Files {
     const lease = leases && asked === set.all ? jointNamesLease(replies) : undefined
     // A brick lacks entries that were created without it before it granted the lease, so confirm
     // that the set is in sync. A later create without it blames the brick, which breaks the lease.
-    if (lease !== undefined && !(await this.#copies.agreement.confirmed())) return { ok: true }
+    if (lease !== undefined && !(await this.#selector.inSync.confirmed())) return { ok: true }
     return lease === undefined
       ? { ok: true }
       : { ok: true, xdata: new Dict().setString(NAMES_LEASE, lease) }
@@ -118,11 +118,11 @@ export class Files {
       return set.isUp(state.listing) ? state.listing : failure(Errno.ENOTCONN)
     }
     if (!set.hasQuorum(set.up)) return NO_QUORUM
-    const copies = await this.#copies.state(ctx, fd.inode)
-    if ('ok' in copies) return copies
+    const inodeState = await this.#selector.state(ctx, fd.inode)
+    if ('ok' in inodeState) return inodeState
     // An arbiter has all entries too.
-    const last = set.arbiter >= 0 && !has(copies.accused, set.arbiter) ? [set.arbiter] : []
-    for (const index of [...this.#copies.order(copies, fd.inode, ctx, 'data'), ...last]) {
+    const last = set.arbiter >= 0 && !has(inodeState.accused, set.arbiter) ? [set.arbiter] : []
+    for (const index of [...this.#selector.order(inodeState, fd.inode, ctx, 'data'), ...last]) {
       if (await this.#openOn(ctx, fd, index)) {
         const now = this.#open.get(fd)
         if (now !== undefined) now.listing = index
@@ -136,7 +136,7 @@ export class Files {
   listingFailed(fd: Fd): void {
     const state = this.#open.get(fd)
     if (state !== undefined) state.listing = -1
-    this.#copies.forget(fd.inode)
+    this.#selector.forget(fd.inode)
   }
 
   async #openOn(ctx: Ctx, fd: Fd, index: number): Promise<boolean> {
@@ -180,10 +180,10 @@ export class Files {
     if (judged.failed === NO_CHILDREN) synced?.()
     const data = judged.done & set.dataBricks
     if (data === NO_CHILDREN) return NO_QUORUM
-    const known = this.#copies.known(args.fd.inode)
+    const known = this.#selector.known(args.fd.inode)
     const good = known === undefined ? data : data & known.data
     return replies[
-      this.#copies.choose(good === NO_CHILDREN ? data : good, args.fd.inode, ctx)
+      this.#selector.choose(good === NO_CHILDREN ? data : good, args.fd.inode, ctx)
     ] as Reply<'fsync'>
   }
 

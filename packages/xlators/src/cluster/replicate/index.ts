@@ -46,12 +46,12 @@ import type { ListingProgress } from '../shared/listing-progress.ts'
 import * as above from '../shared/lock-forwarding.ts'
 import { claimLocks } from '../shared/lock-info.ts'
 import { failuresIn, worstOf } from '../shared/replies.ts'
-import { Copies, statKind } from './copies.ts'
+import { ReadSelector, statKind } from './read-selector.ts'
 import { Files } from './files.ts'
-import { makeHealer, type SetHealer } from './heal/index.ts'
+import { createHealer, type SetHealer } from './heal/index.ts'
 import type { InodeState } from './inode-state.ts'
 import * as listing from './listing.ts'
-import { lookup, type LookupParts } from './lookup.ts'
+import { lookup, type LookupDeps } from './lookup.ts'
 import { replicateOptions } from './options.ts'
 import { ReplicaSet, type Self } from './replica-set.ts'
 import { type Choice, SplitBrainChoices } from './split-brain-choice.ts'
@@ -59,7 +59,7 @@ import { DataTransactions } from './transaction/data.ts'
 import type { DirectoryLock } from './transaction/directory-lock.ts'
 import { EntryTransactions, parentLoc } from './transaction/entry.ts'
 import { EntryLocking, type Lockee } from './transaction/entry-locking.ts'
-import type { FileLock } from './transaction/file-lock.ts'
+import type { EagerLock } from './transaction/eager-lock.ts'
 import { gfidLoc } from './transaction/lock-calls.ts'
 import { MetadataTransactions } from './transaction/metadata.ts'
 import { isReserved, Xattrs } from './xattrs.ts'
@@ -76,7 +76,7 @@ class Replicate implements HealingXlator {
   readonly healer: SetHealer
   readonly #set: ReplicaSet
   readonly #choices: SplitBrainChoices
-  readonly #copies: Copies
+  readonly #selector: ReadSelector
   readonly #locking: EntryLocking
   readonly #entries: EntryTransactions
   readonly #data: DataTransactions
@@ -84,7 +84,7 @@ class Replicate implements HealingXlator {
   readonly #files: Files
   readonly #progress: ContextKey<ListingProgress>
   readonly #xattrs: Xattrs
-  readonly #lookups: LookupParts
+  readonly #lookups: LookupDeps
 
   constructor(self: Self) {
     if (self.children.length < 2 || self.children.length > REPLICAS_MAX) {
@@ -93,21 +93,21 @@ class Replicate implements HealingXlator {
     const set = new ReplicaSet(self)
     this.#set = set
     this.#choices = new SplitBrainChoices(set, self.contextKey<Choice>())
-    this.#copies = new Copies(set, self.contextKey<InodeState>(), this.#choices)
+    this.#selector = new ReadSelector(set, self.contextKey<InodeState>(), this.#choices)
     this.#locking = new EntryLocking(set, self.contextKey<DirectoryLock>())
-    this.#entries = new EntryTransactions(set, this.#copies, this.#locking)
-    this.#data = new DataTransactions(set, this.#copies, self.contextKey<FileLock>())
-    this.#metadata = new MetadataTransactions(set, this.#copies)
-    this.#files = new Files(set, this.#copies, this.#data, {
+    this.#entries = new EntryTransactions(set, this.#selector, this.#locking)
+    this.#data = new DataTransactions(set, this.#selector, self.contextKey<EagerLock>())
+    this.#metadata = new MetadataTransactions(set, this.#selector)
+    this.#files = new Files(set, this.#selector, this.#data, {
       open: self.contextKey(),
       locked: self.contextKey<boolean>(),
     })
     this.#progress = self.contextKey<ListingProgress>()
-    this.#xattrs = new Xattrs(set, this.#copies)
-    this.healer = makeHealer(set)
+    this.#xattrs = new Xattrs(set, this.#selector)
+    this.healer = createHealer(set)
     this.#lookups = {
       set,
-      copies: this.#copies,
+      selector: this.#selector,
       healName: (parent, name) => this.healer.healName(parent, name),
       found: gfid => this.#foundDamage(gfid),
     }
@@ -135,43 +135,43 @@ class Replicate implements HealingXlator {
   // Reads.
 
   stat(ctx: Ctx, args: FopArgs['stat']): Promise<Reply<'stat'>> {
-    return this.#copies.read(ctx, args.loc.inode, statKind(args.loc.inode), index =>
+    return this.#selector.read(ctx, args.loc.inode, statKind(args.loc.inode), index =>
       this.#set.child(index).stat(ctx, args),
     )
   }
 
   fstat(ctx: Ctx, args: FopArgs['fstat']): Promise<Reply<'fstat'>> {
-    return this.#copies.read(ctx, args.fd.inode, statKind(args.fd.inode), index =>
+    return this.#selector.read(ctx, args.fd.inode, statKind(args.fd.inode), index =>
       this.#set.child(index).fstat(ctx, args),
     )
   }
 
   access(ctx: Ctx, args: FopArgs['access']): Promise<Reply<'access'>> {
-    return this.#copies.read(ctx, args.loc.inode, 'metadata', index =>
+    return this.#selector.read(ctx, args.loc.inode, 'metadata', index =>
       this.#set.child(index).access(ctx, args),
     )
   }
 
   readlink(ctx: Ctx, args: FopArgs['readlink']): Promise<Reply<'readlink'>> {
-    return this.#copies.read(ctx, args.loc.inode, 'data', index =>
+    return this.#selector.read(ctx, args.loc.inode, 'data', index =>
       this.#set.child(index).readlink(ctx, args),
     )
   }
 
   readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
-    return this.#copies.read(ctx, args.fd.inode, 'data', index =>
+    return this.#selector.read(ctx, args.fd.inode, 'data', index =>
       this.#set.child(index).readv(ctx, args),
     )
   }
 
   seek(ctx: Ctx, args: FopArgs['seek']): Promise<Reply<'seek'>> {
-    return this.#copies.read(ctx, args.fd.inode, 'data', index =>
+    return this.#selector.read(ctx, args.fd.inode, 'data', index =>
       this.#set.child(index).seek(ctx, args),
     )
   }
 
   rchecksum(ctx: Ctx, args: FopArgs['rchecksum']): Promise<Reply<'rchecksum'>> {
-    return this.#copies.read(ctx, args.fd.inode, 'data', index =>
+    return this.#selector.read(ctx, args.fd.inode, 'data', index =>
       this.#set.child(index).rchecksum(ctx, args),
     )
   }
@@ -189,11 +189,11 @@ class Replicate implements HealingXlator {
   }
 
   readdir(ctx: Ctx, args: FopArgs['readdir']): Promise<Reply<'readdir'>> {
-    return listing.readdir(this.#listingParts, ctx, args)
+    return listing.readdir(this.#listingDeps, ctx, args)
   }
 
   readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
-    return listing.readdirp(this.#listingParts, ctx, args)
+    return listing.readdirp(this.#listingDeps, ctx, args)
   }
 
   // Open files.
@@ -301,15 +301,15 @@ class Replicate implements HealingXlator {
    * that truncated during the create would have lost data even if the create failed on the others.
    */
   async create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
-    const cuts = (args.flags & OpenFlag.TRUNC) !== 0
-    const request = cuts
+    const truncates = (args.flags & OpenFlag.TRUNC) !== 0
+    const request = truncates
       ? { ...args, flags: (args.flags & ~OpenFlag.TRUNC) | OpenFlag.CREAT }
       : args
-    const made = await this.#make(ctx, request, { fop: 'create', args: request }, 'file')
+    const made = await this.#createInode(ctx, request, { fop: 'create', args: request }, 'file')
     const taken = !made.ok && made.errno === Errno.EEXIST && (args.flags & OpenFlag.EXCL) === 0
-    const reply = taken ? await this.#openTaken(ctx, request, made) : made
+    const reply = taken ? await this.#openExisting(ctx, request, made) : made
     const { gfid } = reply.ok ? reply.stat : args.loc
-    if (!reply.ok || !cuts || gfid === args.xdata?.getGfid('gfid-req')) return reply
+    if (!reply.ok || !truncates || gfid === args.xdata?.getGfid('gfid-req')) return reply
     const { inodes } = this.#set.self
     const held = inodes.ref(inodes.link(inodes.create(), { gfid, type: S_IFREG }))
     try {
@@ -325,7 +325,7 @@ class Replicate implements HealingXlator {
    * it after the lookup; a stale brick then created a different file (rolled back by now), while
    * the other bricks opened theirs.
    */
-  async #openTaken(
+  async #openExisting(
     ctx: Ctx,
     { loc, fd, flags }: FopArgs['create'],
     made: Failure,
@@ -342,15 +342,15 @@ class Replicate implements HealingXlator {
 
   mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
     const kind = (args.mode & S_IFMT) === S_IFREG ? 'file' : 'other'
-    return this.#make(ctx, args, { fop: 'mknod', args }, kind)
+    return this.#createInode(ctx, args, { fop: 'mknod', args }, kind)
   }
 
   mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
-    return this.#make(ctx, args, { fop: 'mkdir', args }, 'directory')
+    return this.#createInode(ctx, args, { fop: 'mkdir', args }, 'directory')
   }
 
   symlink(ctx: Ctx, args: FopArgs['symlink']): Promise<Reply<'symlink'>> {
-    return this.#make(ctx, args, { fop: 'symlink', args }, undefined)
+    return this.#createInode(ctx, args, { fop: 'symlink', args }, undefined)
   }
 
   link(ctx: Ctx, args: FopArgs['link']): Promise<Reply<'link'>> {
@@ -360,7 +360,7 @@ class Replicate implements HealingXlator {
       changes: [change],
       step: { fop: 'link', args },
       undo: { fop: 'unlink', args: { loc: args.newloc, xflags: 0 } },
-      shown: reply => reply.stat.gfid,
+      gfidOf: reply => reply.stat.gfid,
     })
   }
 
@@ -371,7 +371,7 @@ class Replicate implements HealingXlator {
       changes: [change],
       step: { fop: 'unlink', args },
       removes: args.loc,
-      shown: () => undefined,
+      gfidOf: () => undefined,
     })
   }
 
@@ -415,7 +415,7 @@ class Replicate implements HealingXlator {
       step: { fop: 'rmdir', args: { loc, xflags, xdata: named } },
       removes: loc,
       empties: inode.linked ? inode : undefined,
-      shown: () => undefined,
+      gfidOf: () => undefined,
     })
     if (reply.ok) this.#locking.removed(inode)
     return reply
@@ -434,7 +434,7 @@ class Replicate implements HealingXlator {
       step: { fop: 'rename', args },
       moves: args.oldloc,
       empties: target,
-      shown: reply => reply.stat.gfid,
+      gfidOf: reply => reply.stat.gfid,
     })
   }
 
@@ -444,7 +444,7 @@ class Replicate implements HealingXlator {
     this.#files.locked(args.fd.inode)
     const reply = await above.lk(this.#set, ctx, args)
     const takes = args.command !== LockCommand.GETLK && args.flock.type !== LockType.UNLCK
-    if (reply.ok && takes) this.#copies.doubt()
+    if (reply.ok && takes) this.#selector.requireRefresh()
     return reply
   }
 
@@ -492,7 +492,7 @@ class Replicate implements HealingXlator {
         return
       case 'inodelk-contention': {
         const inode = event.domain === set.name ? set.self.inodes.find(event.gfid) : undefined
-        if (inode !== undefined) this.#data.lockOf(inode)?.giveBack()
+        if (inode !== undefined) this.#data.lockOf(inode)?.requestRelease()
         return
       }
       case 'entrylk-contention': {
@@ -526,10 +526,10 @@ class Replicate implements HealingXlator {
     }
   }
 
-  get #listingParts(): listing.ListingParts {
+  get #listingDeps(): listing.ListingDeps {
     return {
       set: this.#set,
-      copies: this.#copies,
+      selector: this.#selector,
       files: this.#files,
       progress: this.#progress,
     }
@@ -574,7 +574,7 @@ class Replicate implements HealingXlator {
     for (const key of dict.keys()) if (isReserved(key)) return failure(Errno.EPERM)
     return this.#choices.command(ctx, inode, dict, async (resolution, { gfid }) => {
       const [resolved] = await this.healer.resolve(resolution, `gfid:${gfidText(gfid)}`)
-      this.#copies.forget(inode)
+      this.#selector.forget(inode)
       return resolved
     })
   }
@@ -589,7 +589,7 @@ class Replicate implements HealingXlator {
   }
 
   /** Creates an inode. The caller supplies its gfid, so that it is the same on all bricks. */
-  #make(
+  #createInode(
     ctx: Ctx,
     args: { loc: Loc; xdata?: FopArgs['mkdir']['xdata'] },
     step: Step,
@@ -603,10 +603,10 @@ class Replicate implements HealingXlator {
     return this.#entries.run<EntryReply>(ctx, {
       lockees: [lockee],
       changes: [change],
-      makes: { gfid, inode: loc.inode, kind },
+      creates: { gfid, inode: loc.inode, kind },
       step,
       undo: { fop, args: { loc, xflags: 0, xdata: internalFop() } },
-      shown: reply => reply.stat.gfid,
+      gfidOf: reply => reply.stat.gfid,
     })
   }
 
@@ -629,7 +629,7 @@ class Replicate implements HealingXlator {
     set.gained(from.index)
     if (!set.hasQuorum(before) && set.hasQuorum(set.up)) set.env.log.info('quorum is met')
     this.healer.brickUp(from.index)
-    this.#copies.locate(from.index).catch((bug: unknown) => {
+    this.#selector.locate(from.index).catch((bug: unknown) => {
       set.env.log.critical('looking where a brick is failed', { error: String(bug) })
     })
     set.report(from, set.up !== NO_CHILDREN, before === NO_CHILDREN ? 'child-up' : undefined)
@@ -641,7 +641,7 @@ class Replicate implements HealingXlator {
     set.lost(from.index)
     if (set.hasQuorum(before) && !set.hasQuorum(set.up)) set.env.log.warning('quorum is not met')
     // Blame the brick for unsynced writes before it can reconnect without them.
-    set.idle.brickLost()
+    set.idle.brickDisconnected()
     this.healer.brickDown(from.index)
     set.report(
       from,

@@ -1,7 +1,7 @@
 import { Iatt, S_IFDIR, S_IFREG } from '@ashlar/core'
 import { describe, expect, it } from 'vitest'
 import { type BrickChangelog, type Counters, ZERO_COUNTERS } from '../../afr-changelog.ts'
-import { type CopyAnswer, interpret } from './inode-state.ts'
+import { type ReplicaReply, interpret } from './inode-state.ts'
 
 type Blame = Readonly<Record<number, Counters>>
 
@@ -14,7 +14,7 @@ function copy(
     bad: boolean
     dirty: Counters
   }> = {},
-): CopyAnswer {
+): ReplicaReply {
   const stat = new Iatt()
   stat.mode = (more.dir === true ? S_IFDIR : S_IFREG) | 0o644
   stat.size = more.size ?? 10

@@ -24,11 +24,11 @@ export interface InodeState {
   /** `InSyncCheck.epoch` at the time of the lookup. */
   readonly epoch: number
   /** The time of the lookup, by the monotonic clock. */
-  readonly learnt: number
+  readonly cachedAt: number
 }
 
 /** The parts of one brick's lookup reply that show whether its replica is good. */
-export interface CopyAnswer {
+export interface ReplicaReply {
   readonly stat: Iatt
   readonly changelog: BrickChangelog
   /** The brick's bit-rot scrubber has marked the replica as bad. */
@@ -51,7 +51,7 @@ export interface Interpretation {
 
 /** Finds the good replicas from a lookup on all bricks that are up. `answers` is by child. */
 export function interpret(
-  answers: readonly (CopyAnswer | undefined)[],
+  answers: readonly (ReplicaReply | undefined)[],
   arbiter: number,
 ): Interpretation {
   const logs = answers.map(answer => answer?.changelog)
@@ -85,7 +85,7 @@ export function interpret(
  * have lost unsynced writes, for which the writer has not blamed it yet. If its lock request is
  * merely still in flight, excluding it from reads does no harm.
  */
-function leftOut(answers: readonly (CopyAnswer | undefined)[], good: ChildMask): ChildMask {
+function leftOut(answers: readonly (ReplicaReply | undefined)[], good: ChildMask): ChildMask {
   const isWritten = answers.some(
     answer => answer?.locked === true && answer.changelog.dirty[ChangeKind.DATA] !== 0,
   )
@@ -98,7 +98,7 @@ function leftOut(answers: readonly (CopyAnswer | undefined)[], good: ChildMask):
  * Good replicas that are shorter than the longest one, unless a write is in progress. They are not
  * known to be stale, but reading the longest is safe either way.
  */
-function tooShort(answers: readonly (CopyAnswer | undefined)[], good: ChildMask): ChildMask {
+function tooShort(answers: readonly (ReplicaReply | undefined)[], good: ChildMask): ChildMask {
   let longest = -1
   let shorter = NO_CHILDREN
   for (const [index, answer] of answers.entries()) {

@@ -17,20 +17,20 @@ import {
 } from '@ashlar/core'
 import { has } from '../shared/child-mask.ts'
 import { ListingProgress } from '../shared/listing-progress.ts'
-import type { Copies } from './copies.ts'
+import type { ReadSelector } from './read-selector.ts'
 import type { Files } from './files.ts'
 import { isHidden } from './lookup.ts'
 import type { ReplicaSet } from './replica-set.ts'
 
-export interface ListingParts {
+export interface ListingDeps {
   readonly set: ReplicaSet
-  readonly copies: Copies
+  readonly selector: ReadSelector
   readonly files: Files
   readonly progress: ContextKey<ListingProgress>
 }
 
 /** Errors after which a listing at offset 0 is retried on another brick. */
-const OTHER_BRICK: ReadonlySet<Errno> = new Set([
+const FAILOVER_ERRORS: ReadonlySet<Errno> = new Set([
   Errno.ENOTCONN,
   Errno.ENOENT,
   Errno.ESTALE,
@@ -41,12 +41,12 @@ const OTHER_BRICK: ReadonlySet<Errno> = new Set([
 
 /** Lists from the brick that was chosen at offset 0, and fails over if that brick disconnects. */
 async function list<R extends Reply<'readdir'> | Reply<'readdirp'>>(
-  parts: ListingParts,
+  deps: ListingDeps,
   ctx: Ctx,
   args: FopArgs['readdir'],
   ask: (index: number, offset: bigint) => Promise<R>,
 ): Promise<{ reply: R; index: number }> {
-  const { set, files, progress } = parts
+  const { set, files, progress } = deps
   let { offset } = args
   let listed = (offset === 0n ? undefined : progress.get(args.fd)) ?? ListingProgress.begin()
   progress.set(args.fd, listed)
@@ -57,7 +57,7 @@ async function list<R extends Reply<'readdir'> | Reply<'readdirp'>>(
     const reply = typeof index === 'number' ? await ask(index, offset) : (index as R)
     const from = typeof index === 'number' ? index : -1
     if (reply.ok) {
-      const entries = listed.tell<Dirent>(reply.entries)
+      const entries = listed.record<Dirent>(reply.entries)
       const last = reply.entries.at(-1)
       if (entries.length > 0 || reply.eof || last === undefined)
         return { reply: { ...reply, entries }, index: from }
@@ -67,7 +67,9 @@ async function list<R extends Reply<'readdir'> | Reply<'readdirp'>>(
       continue
     }
     const begins = offset === 0n
-    const lost = begins ? from >= 0 && OTHER_BRICK.has(reply.errno) : reply.errno === Errno.ENOTCONN
+    const lost = begins
+      ? from >= 0 && FAILOVER_ERRORS.has(reply.errno)
+      : reply.errno === Errno.ENOTCONN
     if (!lost || attempt >= set.count) return { reply, index: from }
     const next = begins ? listed : listed.takeOver(offset)
     if (next === undefined) return { reply, index: from }
@@ -80,32 +82,32 @@ async function list<R extends Reply<'readdir'> | Reply<'readdirp'>>(
 }
 
 export async function readdir(
-  parts: ListingParts,
+  deps: ListingDeps,
   ctx: Ctx,
   args: FopArgs['readdir'],
 ): Promise<Reply<'readdir'>> {
-  const { reply } = await list<Reply<'readdir'>>(parts, ctx, args, (index, offset) =>
-    parts.set.child(index).readdir(ctx, { ...args, offset }),
+  const { reply } = await list<Reply<'readdir'>>(deps, ctx, args, (index, offset) =>
+    deps.set.child(index).readdir(ctx, { ...args, offset }),
   )
   if (!reply.ok || !args.fd.inode.isRoot) return reply
   return { ...reply, entries: reply.entries.filter(entry => isShown(entry, ctx)) }
 }
 
 export async function readdirp(
-  parts: ListingParts,
+  deps: ListingDeps,
   ctx: Ctx,
   args: FopArgs['readdirp'],
 ): Promise<Reply<'readdirp'>> {
-  const { set } = parts
+  const { set } = deps
   // While the set is in sync no entry is blamed, so the per-entry check is skipped.
-  const agreed = parts.copies.agreement.holds()
-  const { reply, index } = await list<Reply<'readdirp'>>(parts, ctx, args, (from, offset) =>
+  const agreed = deps.selector.inSync.holds()
+  const { reply, index } = await list<Reply<'readdirp'>>(deps, ctx, args, (from, offset) =>
     set.child(from).readdirp(ctx, { ...args, offset }),
   )
   if (!reply.ok) return reply
   const entries = reply.entries
     .filter(entry => !args.fd.inode.isRoot || isShown(entry, ctx))
-    .map(entry => (agreed && index !== set.arbiter ? entry : trusted(parts, entry, index)))
+    .map(entry => (agreed && index !== set.arbiter ? entry : trusted(deps, entry, index)))
   return { ...reply, entries }
 }
 
@@ -114,11 +116,11 @@ export async function readdirp(
  * makes the reader look it up. A clean changelog on this brick proves nothing: others may blame it,
  * for example for a file that an entry heal has just created there and that is still empty.
  */
-function trusted({ set, copies }: ListingParts, entry: DirentPlus, index: number): DirentPlus {
+function trusted({ set, selector }: ListingDeps, entry: DirentPlus, index: number): DirentPlus {
   const { stat } = entry
   if (stat === EMPTY_IATT || stat.isEmpty) return entry
   const inode = set.self.inodes.find(stat.gfid)
-  const state = inode === undefined ? undefined : copies.known(inode)
+  const state = inode === undefined ? undefined : selector.known(inode)
   const good =
     index !== set.arbiter &&
     state !== undefined &&

@@ -32,7 +32,7 @@ import {
   without,
 } from '../shared/child-mask.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
-import type { Copies } from './copies.ts'
+import type { ReadSelector } from './read-selector.ts'
 import { accusedBy } from './direction.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import { parentLoc } from './transaction/entry.ts'
@@ -55,46 +55,46 @@ export function isHidden(name: string, ctx: Ctx): boolean {
   return name === HIDDEN_NAME || name.startsWith(HIDDEN_PREFIX)
 }
 
-export interface LookupParts {
+export interface LookupDeps {
   readonly set: ReplicaSet
-  readonly copies: Copies
+  readonly selector: ReadSelector
   readonly healName: HealName
   /** Called for an inode that needs a heal. */
   readonly found: (gfid: Gfid) => void
 }
 
 export async function lookup(
-  parts: LookupParts,
+  deps: LookupDeps,
   ctx: Ctx,
   args: FopArgs['lookup'],
 ): Promise<Reply<'lookup'>> {
-  const { set } = parts
+  const { set } = deps
   const { loc } = args
   if (loc.name !== '' && isHidden(loc.name, ctx) && parentLoc(set, loc).inode.isRoot) {
     return failure(Errno.EPERM)
   }
   if (!set.hasQuorum(set.up)) return NO_QUORUM
-  const quick = await askOne(parts, ctx, args)
+  const quick = await lookupOne(deps, ctx, args)
   if (quick !== undefined) return quick
   let asking = args
   for (let attempt = 0; ; attempt++) {
-    let round = await ask(parts, ctx, asking)
-    if (isAnothers(args, round)) return failure(Errno.ESTALE)
-    if (asking === args && isDoubted(args, round)) {
+    let round = await lookupAll(deps, ctx, asking)
+    if (isReplaced(args, round)) return failure(Errno.ESTALE)
+    if (asking === args && needsFreshLookup(args, round)) {
       asking = { ...args, loc: { ...loc, gfid: NULL_GFID, inode: set.self.inodes.create() } }
-      round = await ask(parts, ctx, asking)
+      round = await lookupAll(deps, ctx, asking)
     }
     if (isAgreed(round) || loc.name === '') {
-      if (await isUntold(parts, ctx, asking, round)) return failure(Errno.EIO)
-      return theSame(args, conclude(parts, ctx, asking, round))
+      if (await isAbsenceUnproven(deps, ctx, asking, round)) return failure(Errno.EIO)
+      return staleIfReplaced(args, conclude(deps, ctx, asking, round))
     }
-    const decided = await decide(parts, ctx, asking, round)
+    const decided = await decide(deps, ctx, asking, round)
     // The bricks do not reply at the same instant, so a concurrent entry operation can look like a
     // mismatch: retry.
     const unsure =
       'ok' in decided ? decided.errno === Errno.EIO : isArbiterAlone(set, round, decided)
     if (!unsure || attempt >= ATTEMPTS_MAX) {
-      return 'ok' in decided ? decided : theSame(args, conclude(parts, ctx, asking, decided))
+      return 'ok' in decided ? decided : staleIfReplaced(args, conclude(deps, ctx, asking, decided))
     }
     await delay(set.env.clock, ATTEMPT_MS * 2 ** attempt)
   }
@@ -104,34 +104,34 @@ export async function lookup(
  * True if a revalidation got ESTALE from some brick. A fresh lookup, without the gfid, then shows
  * what that brick has under the name.
  */
-function isDoubted({ loc }: FopArgs['lookup'], { replies }: Round): boolean {
+function needsFreshLookup({ loc }: FopArgs['lookup'], { replies }: Round): boolean {
   if (loc.name === '' || !loc.inode.linked) return false
   return replies.some(reply => reply?.ok === false && reply.errno === Errno.ESTALE)
 }
 
 /** Turns a revalidation that found another gfid into ESTALE, so that the caller looks up afresh. */
-function theSame({ loc }: FopArgs['lookup'], reply: Reply<'lookup'>): Reply<'lookup'> {
+function staleIfReplaced({ loc }: FopArgs['lookup'], reply: Reply<'lookup'>): Reply<'lookup'> {
   if (!reply.ok || !loc.inode.linked || reply.stat.gfid === loc.inode.gfid) return reply
   return failure(Errno.ESTALE)
 }
 
 /** Fast path: while the set is in sync, one brick answers for all. Undefined: ask all bricks. */
-async function askOne(
-  parts: LookupParts,
+async function lookupOne(
+  deps: LookupDeps,
   ctx: Ctx,
   args: FopArgs['lookup'],
 ): Promise<Reply<'lookup'> | undefined> {
-  const { set, copies } = parts
+  const { set, selector } = deps
   const { loc } = args
   // The root shows whether the bricks are in sync, so its lookup always goes to all.
-  if (loc.inode.isRoot || !copies.agreement.holds()) return undefined
+  if (loc.inode.isRoot || !selector.inSync.holds()) return undefined
   const { generation } = set
   const known = loc.inode.linked || loc.name === '' ? loc.inode : parentLoc(set, loc).inode
-  const reply = await set.child(copies.choose(set.dataBricks, known, ctx)).lookup(ctx, args)
+  const reply = await set.child(selector.choose(set.dataBricks, known, ctx)).lookup(ctx, args)
   if (set.generation !== generation) return undefined
   if (!reply.ok) return reply.errno === Errno.ENOENT && !loc.inode.linked ? reply : undefined
   if (loc.inode.linked && reply.stat.gfid !== loc.inode.gfid) return undefined
-  copies.learnAllGood(set.self.inodes.find(reply.stat.gfid) ?? loc.inode)
+  selector.cacheAllGood(set.self.inodes.find(reply.stat.gfid) ?? loc.inode)
   return reply
 }
 
@@ -144,9 +144,9 @@ interface Round {
   readonly replies: readonly (Reply<'lookup'> | undefined)[]
 }
 
-async function ask(parts: LookupParts, ctx: Ctx, args: FopArgs['lookup']): Promise<Round> {
-  const { set, copies } = parts
-  const xdata: Dict = copies.ask(args.xdata)
+async function lookupAll(deps: LookupDeps, ctx: Ctx, args: FopArgs['lookup']): Promise<Round> {
+  const { set, selector } = deps
+  const xdata: Dict = selector.changelogXdata(args.xdata)
   if (args.loc.name !== '') xdata.setUint(PARENT_ENTRYLK, 0)
   const { generation } = set
   const began = set.env.clock.monotonic()
@@ -160,7 +160,7 @@ async function ask(parts: LookupParts, ctx: Ctx, args: FopArgs['lookup']): Promi
  * True if more bricks fail a revalidation with ESTALE than confirm it: the name has a new gfid, and
  * the rest have missed that.
  */
-function isAnothers({ loc }: FopArgs['lookup'], { asked, replies }: Round): boolean {
+function isReplaced({ loc }: FopArgs['lookup'], { asked, replies }: Round): boolean {
   if (loc.name === '' || !loc.inode.linked) return false
   const stale = whose(replies, asked, reply => !reply.ok && reply.errno === Errno.ESTALE)
   return size(stale) > size(succeeded(replies))
@@ -185,8 +185,8 @@ function isAgreed({ replies }: Round): boolean {
  * entries, and a brick that is down may have the entry. After ENOENT the caller might create a
  * second file of that name.
  */
-async function isUntold(
-  { set, copies }: LookupParts,
+async function isAbsenceUnproven(
+  { set, selector }: LookupDeps,
   ctx: Ctx,
   { loc }: FopArgs['lookup'],
   { asked, replies }: Round,
@@ -194,18 +194,18 @@ async function isUntold(
   if (loc.name === '' || succeeded(replies) !== NO_CHILDREN) return false
   const answered = whose(replies, asked, isAnswer)
   if (answered === NO_CHILDREN || answered === set.all) return false
-  const state = await copies.state(ctx, parentLoc(set, loc).inode)
+  const state = await selector.state(ctx, parentLoc(set, loc).inode)
   return !('ok' in state) && without(answered, state.accused) === NO_CHILDREN
 }
 
 /** Settles a mismatch by a name heal, or else by the good replicas of the parent. */
 async function decide(
-  parts: LookupParts,
+  deps: LookupDeps,
   ctx: Ctx,
   args: FopArgs['lookup'],
   round: Round,
 ): Promise<Round | Failure> {
-  const { set, copies } = parts
+  const { set, selector } = deps
   const parent = parentLoc(set, args.loc)
   const answered = whose(round.replies, round.asked, isAnswer)
   const there = succeeded(round.replies)
@@ -217,24 +217,24 @@ async function decide(
     } else if (set.hasQuorum(without(answered, there))) return failure(Errno.ENOENT)
   }
   if (answered === set.all) {
-    await parts.healName(parent.gfid, args.loc.name)
-    const again = await ask(parts, ctx, args)
+    await deps.healName(parent.gfid, args.loc.name)
+    const again = await lookupAll(deps, ctx, args)
     if (isAgreed(again)) return again
-    return byGoodDirectory(parts, ctx, args, again)
+    return byGoodDirectory(deps, ctx, args, again)
   }
-  copies.forget(parent.inode)
-  return byGoodDirectory(parts, ctx, args, round)
+  selector.forget(parent.inode)
+  return byGoodDirectory(deps, ctx, args, round)
 }
 
 async function byGoodDirectory(
-  parts: LookupParts,
+  deps: LookupDeps,
   ctx: Ctx,
   args: FopArgs['lookup'],
   round: Round,
 ): Promise<Round | Failure> {
-  const { set, copies } = parts
+  const { set, selector } = deps
   const parent = parentLoc(set, args.loc)
-  const state = await copies.state(ctx, parent.inode)
+  const state = await selector.state(ctx, parent.inode)
   const answered = whose(round.replies, round.asked, isAnswer)
   const good = 'ok' in state ? answered : answered & without(set.all, state.accused)
   // Every reachable replica of the parent is stale, and the good one may be down.
@@ -282,40 +282,40 @@ function restricted(round: Round, members: ChildMask): Round {
 
 /** Caches the inode's state, and returns the reply of a good replica. */
 function conclude(
-  parts: LookupParts,
+  deps: LookupDeps,
   ctx: Ctx,
   args: FopArgs['lookup'],
   round: Round,
 ): Reply<'lookup'> {
-  const { set, copies } = parts
+  const { set, selector } = deps
   const there = succeeded(round.replies)
   if (there === NO_CHILDREN) {
     return worstOf(failuresIn(round.replies))
   }
   const any = round.replies[first(there)] as LookupReply
   const inode = set.self.inodes.find(any.stat.gfid) ?? args.loc.inode
-  const found = copies.interpret(round.replies)
+  const found = selector.interpret(round.replies)
   for (const each of new Set([inode, args.loc.inode])) {
     // Without a quorum of holders some blame may be unknown: a brick that lacks the entry may have
     // unlinked it, and still report its changelog through an open fd.
-    if (set.hasQuorum(there)) copies.learn(each, round.generation, found, round.began)
-    else copies.forget(each)
+    if (set.hasQuorum(there)) selector.cache(each, round.generation, found, round.began)
+    else selector.forget(each)
   }
-  if (found.needsHeal) parts.found(any.stat.gfid)
+  if (found.needsHeal) deps.found(any.stat.gfid)
   const data = there & set.dataBricks
   if (data === NO_CHILDREN) return failure(Errno.ENOTCONN)
   const both = there & found.data & found.metadata
   const attributes = there & found.metadata
   const good = both !== NO_CHILDREN ? both : attributes !== NO_CHILDREN ? attributes : data
-  const wanted = both === NO_CHILDREN ? copies.chosenBy(inode, data) : undefined
-  const chosen = wanted ?? copies.choose(good, any.stat, ctx)
+  const wanted = both === NO_CHILDREN ? selector.chosenBy(inode, data) : undefined
+  const chosen = wanted ?? selector.choose(good, any.stat, ctx)
   const reply = round.replies[chosen] as LookupReply
   if (found.needsHeal) reply.xdata?.delete(CONTENT)
   if (both !== NO_CHILDREN || wanted !== undefined) return reply
-  const shown = attributes === NO_CHILDREN ? withArbiter(set, round, reply) : reply
+  const gfidOf = attributes === NO_CHILDREN ? withArbiter(set, round, reply) : reply
   const sizes = there & found.data
-  if (sizes !== NO_CHILDREN) return withLongest(round, shown, sizes)
-  const longest = withLongest(round, shown, data)
+  if (sizes !== NO_CHILDREN) return withLongest(round, gfidOf, sizes)
+  const longest = withLongest(round, gfidOf, data)
   return data === set.dataBricks ? longest : notEmpty(longest)
 }
 

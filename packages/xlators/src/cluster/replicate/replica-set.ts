@@ -8,7 +8,7 @@ import { IdleSweep } from '../shared/idle-sweep.ts'
 import { majority } from './direction.ts'
 import { Latencies } from './latencies.ts'
 import type { ReplicateOptions } from './options.ts'
-import { Leaving } from './transaction/leaving.ts'
+import { PostOpBatch } from './transaction/post-op-batch.ts'
 
 export type Self = XlatorSelf<ReplicateOptions>
 
@@ -22,7 +22,7 @@ export class ReplicaSet extends ChildSet<Self> {
   /** Eager locks that are held but idle. */
   readonly idle: IdleSweep
   /** Files whose post-op and unlock are queued. */
-  readonly leaving = new Leaving(this)
+  readonly postOps = new PostOpBatch(this)
 
   constructor(self: Self) {
     super(self)
@@ -76,7 +76,7 @@ export class ReplicaSet extends ChildSet<Self> {
   }
 
   /** xdata that makes a lookup or stat return the whole changelog. */
-  askChangelog(xdata?: Dict): Dict {
+  requestChangelog(xdata?: Dict): Dict {
     const dict = xdata?.clone() ?? new Dict()
     for (const key of this.pendingKeys) dict.setUint(key, CHANGELOG_BYTES)
     return dict.setUint(this.dirtyKey, CHANGELOG_BYTES)
@@ -88,7 +88,7 @@ export class ReplicaSet extends ChildSet<Self> {
   }
 
   /** Like `onAll`, for a small request of equal cost on every brick: records the latencies. */
-  askAll<R extends { readonly ok: boolean }>(
+  queryAll<R extends { readonly ok: boolean }>(
     members: ChildMask,
     call: (child: Subvolume) => Promise<R>,
   ): Promise<(R | undefined)[]> {

@@ -40,7 +40,7 @@ const TIMEOUT_MINUTES_MAX = 35_000
  * The attributes that may differ between replicas. The dentries are invalidated too, since only a
  * lookup succeeds on a file that cannot be read.
  */
-const OTHER_COPY =
+const INVALIDATED =
   UpcallFlag.SIZE | UpcallFlag.TIMES | UpcallFlag.MODE | UpcallFlag.OWN | UpcallFlag.EXPLICIT_LOOKUP
 
 /** The replica that the user has chosen to read, although it is not known to be good. */
@@ -156,7 +156,7 @@ export class SplitBrainChoices {
       kind: 'cache-invalidation',
       change: {
         gfid: inode.gfid,
-        flags: OTHER_COPY,
+        flags: INVALIDATED,
         expireTime: 0,
         stat: EMPTY_IATT,
         parentStat: EMPTY_IATT,

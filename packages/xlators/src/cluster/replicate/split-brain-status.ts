@@ -7,7 +7,7 @@
 import { Dict, Errno, failure, type Failure, type Inode, type Reply } from '@ashlar/core'
 import { ChangeKind } from '../../afr-changelog.ts'
 import { indices } from '../shared/child-mask.ts'
-import { directionOf, isAbsent, isCopy, lookAtCopies, present } from './heal/copies.ts'
+import { directionOf, isAbsent, isReplica, lookupReplicas, present } from './heal/replicas.ts'
 import { HealJob } from './heal/job.ts'
 import type { ReplicaSet } from './replica-set.ts'
 
@@ -27,14 +27,14 @@ export interface SplitKinds {
 export async function splitKinds(set: ReplicaSet, inode: Inode): Promise<SplitKinds | Failure> {
   const job = new HealJob(set, inode.gfid, inode.type)
   try {
-    const copies = await lookAtCopies(job)
-    const [one] = copies.filter(isCopy)
-    if (one === undefined) return failure(copies.some(isAbsent) ? Errno.ESTALE : Errno.ENOTCONN)
-    const split = (kind: ChangeKind): boolean => directionOf(set, copies, kind).splitBrain
+    const replicas = await lookupReplicas(job)
+    const [one] = replicas.filter(isReplica)
+    if (one === undefined) return failure(replicas.some(isAbsent) ? Errno.ESTALE : Errno.ENOTCONN)
+    const split = (kind: ChangeKind): boolean => directionOf(set, replicas, kind).splitBrain
     return {
       data: !one.stat.isDirectory && split(ChangeKind.DATA),
       metadata: split(ChangeKind.METADATA),
-      bricks: indices(present(copies)).map(index => set.child(index).name),
+      bricks: indices(present(replicas)).map(index => set.child(index).name),
     }
   } finally {
     job.end()

@@ -16,7 +16,7 @@ import {
 import { type ChildMask, NO_CHILDREN } from '../shared/child-mask.ts'
 import { mergeLockInfo } from '../shared/lock-info.ts'
 import { failuresIn, worstOf } from '../shared/replies.ts'
-import type { Copies } from './copies.ts'
+import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import { SPLIT_BRAIN_STATUS, splitBrainStatus } from './split-brain-status.ts'
 
@@ -34,11 +34,11 @@ type Ask = (index: number) => Promise<Reply<'getxattr'>>
 
 export class Xattrs {
   readonly #set: ReplicaSet
-  readonly #copies: Copies
+  readonly #selector: ReadSelector
 
-  constructor(set: ReplicaSet, copies: Copies) {
+  constructor(set: ReplicaSet, selector: ReadSelector) {
     this.#set = set
-    this.#copies = copies
+    this.#selector = selector
   }
 
   /** getxattr and fgetxattr; `ask` sends it to one brick. */
@@ -49,7 +49,7 @@ export class Xattrs {
     if (name === SPLIT_BRAIN_STATUS) return splitBrainStatus(this.#set, inode)
     if (name === LOCK_INFO) return mergeLockInfo(await this.#askAll(ask))
     if (name.startsWith(CLEAR_LOCKS_PREFIX)) return this.#fromAll(ask)
-    const reply = await this.#copies.read(ctx, inode, 'metadata', ask)
+    const reply = await this.#selector.read(ctx, inode, 'metadata', ask)
     if (reply.ok && ctx.pid >= 0) {
       for (const key of [...reply.dict.keys()]) if (isReserved(key)) reply.dict.delete(key)
     }

@@ -76,7 +76,7 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
   }
 
   /** A compound takes one round trip to each of `members`. */
-  knowCompounds(members: ChildMask): boolean {
+  supportCompounds(members: ChildMask): boolean {
     const capable = where(this.count, index => this.supports(index, 'compounds'))
     return without(members, capable) === NO_CHILDREN
   }

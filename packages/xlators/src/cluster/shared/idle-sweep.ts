@@ -7,15 +7,15 @@ import type { Clock, Timer } from '@ashlar/core'
 
 /** An eager lock that is held but unused. */
 export interface Idle {
-  giveBack(): void
+  requestRelease(): void
   /** Called when a brick has disconnected. */
-  brickLost(): void
+  brickDisconnected(): void
   /** Releases the lock, and resolves when that is done. */
-  left(): Promise<void>
+  released(): Promise<void>
 }
 
 /** Most idle locks that are held; beyond that the oldest are released immediately. */
-const KEPT_MAX = 8192
+const IDLE_MAX = 8192
 
 export class IdleSweep {
   readonly #clock: Clock
@@ -38,13 +38,13 @@ export class IdleSweep {
   add(idle: Idle): void {
     const period = this.#periodMs()
     if (period === 0) {
-      idle.giveBack()
+      idle.requestRelease()
       return
     }
     this.#stale.delete(idle)
     this.#fresh.delete(idle)
     this.#fresh.add(idle)
-    if (this.size > KEPT_MAX) this.#dropOldest()
+    if (this.size > IDLE_MAX) this.#dropOldest()
     this.#timer ??= this.#clock.after(period, this.#tick)
   }
 
@@ -55,12 +55,12 @@ export class IdleSweep {
 
   /** Releases all idle locks; resolves when that is done. */
   async drain(): Promise<void> {
-    await Promise.all(this.#takeAll().map(idle => idle.left()))
+    await Promise.all(this.#takeAll().map(idle => idle.released()))
   }
 
   /** Notifies all idle locks that a brick has disconnected. */
-  brickLost(): void {
-    for (const idle of [...this.#stale, ...this.#fresh]) idle.brickLost()
+  brickDisconnected(): void {
+    for (const idle of [...this.#stale, ...this.#fresh]) idle.brickDisconnected()
   }
 
   #takeAll(): Idle[] {
@@ -77,14 +77,14 @@ export class IdleSweep {
     this.#stale = this.#fresh
     this.#fresh = new Set()
     this.#timer = this.#stale.size > 0 ? this.#clock.after(this.#periodMs(), this.#tick) : undefined
-    for (const idle of gone) idle.giveBack()
+    for (const idle of gone) idle.requestRelease()
   }
 
   #dropOldest(): void {
     const from = this.#stale.size > 0 ? this.#stale : this.#fresh
     for (const oldest of from) {
       from.delete(oldest)
-      oldest.giveBack()
+      oldest.requestRelease()
       return
     }
   }

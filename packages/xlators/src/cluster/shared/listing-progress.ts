@@ -13,7 +13,7 @@ export class ListingProgress {
   readonly #earlier: ReadonlySet<string> | undefined
   readonly #before: ListingProgress | undefined
   /** The names that this brick has returned, in order, each with the offset that follows it. */
-  #told: Map<string, bigint> | undefined = new Map()
+  #returned: Map<string, bigint> | undefined = new Map()
 
   private constructor(earlier?: ReadonlySet<string>, before?: ListingProgress) {
     this.#earlier = earlier
@@ -37,22 +37,22 @@ export class ListingProgress {
    * True if this brick issued `offset`. A reader may seek back to an offset of the previous brick.
    */
   knows(offset: bigint): boolean {
-    if (offset === 0n || this.#before === undefined || this.#told === undefined) return true
-    for (const place of this.#told.values()) if (place === offset) return true
+    if (offset === 0n || this.#before === undefined || this.#returned === undefined) return true
+    for (const place of this.#returned.values()) if (place === offset) return true
     return false
   }
 
   /** Records the brick's entries; returns those that no earlier brick has returned. */
-  tell<E extends Dirent>(entries: readonly E[]): readonly E[] {
-    for (const { name, offset } of entries) this.#told?.set(name, offset)
-    if (this.#told !== undefined && this.#told.size > NAMES_MAX) this.#told = undefined
+  record<E extends Dirent>(entries: readonly E[]): readonly E[] {
+    for (const { name, offset } of entries) this.#returned?.set(name, offset)
+    if (this.#returned !== undefined && this.#returned.size > NAMES_MAX) this.#returned = undefined
     const earlier = this.#earlier
     return earlier === undefined ? entries : entries.filter(({ name }) => !earlier.has(name))
   }
 
   #upTo(offset: bigint): Set<string> | undefined {
     const names = new Set(this.#earlier)
-    for (const [name, place] of this.#told ?? []) {
+    for (const [name, place] of this.#returned ?? []) {
       names.add(name)
       if (place === offset) return names
     }

@@ -22,11 +22,11 @@ export function failuresIn(replies: readonly ({ readonly ok: boolean } | undefin
 }
 
 /** Most informative first (xlators/cluster/afr/src/afr-common.c). */
-const TELLING: readonly Errno[] = [Errno.ENODATA, Errno.ENOENT, Errno.ESTALE, Errno.ENOSPC]
+const ERRNO_PRIORITY: readonly Errno[] = [Errno.ENODATA, Errno.ENOENT, Errno.ESTALE, Errno.ENOSPC]
 
 /** The most informative failure; ENOTCONN if there is none. */
 export function worstOf(failures: readonly Failure[]): Failure {
-  for (const errno of TELLING) {
+  for (const errno of ERRNO_PRIORITY) {
     const found = failures.find(each => each.errno === errno)
     if (found !== undefined) return found
   }

@@ -60,7 +60,7 @@ export class ChangingFiles {
   readonly #torn: TornFiles
   readonly #changes = new Map<Gfid, Change>()
   /** Files whose counter could not be raised yet. */
-  readonly #owed = new Set<Gfid>()
+  readonly #deferred = new Set<Gfid>()
   /** Counts the counter updates, so that a lookup can detect a concurrent one. */
   #raised = 0
 
@@ -83,7 +83,7 @@ export class ChangingFiles {
       if (!found.ok || !found.stat.isRegular) continue
       // It may be dirty for metadata only.
       const counters = decodeCounters(found.xdata?.getBytes(key))
-      if (counters[ChangeKind.DATA] === 0) await this.#soilOrOwe(inode)
+      if (counters[ChangeKind.DATA] === 0) await this.#raiseDirtyOrDefer(inode)
     }
   }
 
@@ -114,15 +114,15 @@ export class ChangingFiles {
   }
 
   /** True if the file is in the index only because it is locked, so that it needs no heal. */
-  isWell(gfid: Gfid): boolean {
+  isOnlyLocked(gfid: Gfid): boolean {
     const change = this.#changes.get(gfid)
-    return change !== undefined && isWell(change)
+    return change !== undefined && isOnlyLocked(change)
   }
 
   /** How many such files there are. */
-  get wellCount(): number {
+  get onlyLockedCount(): number {
     let count = 0
-    for (const change of this.#changes.values()) if (isWell(change)) count += 1
+    for (const change of this.#changes.values()) if (isOnlyLocked(change)) count += 1
     return count
   }
 
@@ -132,23 +132,23 @@ export class ChangingFiles {
    */
   counted(gfid: Gfid, dirty: boolean): boolean {
     const change = this.#changes.get(gfid)
-    const owed = this.#owed.delete(gfid)
-    if (owed) void this.#soilOrOwe(this.#list.inodes.obtain(gfid))
-    if (change !== undefined) change.counted = dirty || owed
-    if (!dirty && !owed) this.#torn.forget(gfid)
-    return change !== undefined || owed
+    const deferred = this.#deferred.delete(gfid)
+    if (deferred) void this.#raiseDirtyOrDefer(this.#list.inodes.obtain(gfid))
+    if (change !== undefined) change.counted = dirty || deferred
+    if (!dirty && !deferred) this.#torn.forget(gfid)
+    return change !== undefined || deferred
   }
 
   /** Call when the file has been deleted, or self-heal has removed it from the index. */
   gone(gfid: Gfid): void {
-    this.#owed.delete(gfid)
+    this.#deferred.delete(gfid)
     this.#torn.forget(gfid)
   }
 
   /** True if the reply to a request with this xdata may need the implicit dirty count. */
   concerns(xdata: Dict | undefined): boolean {
     const key = this.#list.key()
-    const files = this.#changes.size + this.#owed.size + this.#torn.size
+    const files = this.#changes.size + this.#deferred.size + this.#torn.size
     return files > 0 && key !== undefined && xdata?.has(key) === true
   }
 
@@ -156,7 +156,9 @@ export class ChangingFiles {
    * Runs a lookup or fstat, and adjusts the reply as if the lock had raised the counter. Retries if
    * a counter was written meanwhile, since the reply may or may not include that.
    */
-  async tell<R extends Reply<'lookup'> | Reply<'fstat'>>(ask: () => Promise<R>): Promise<R> {
+  async withImplicitDirty<R extends Reply<'lookup'> | Reply<'fstat'>>(
+    ask: () => Promise<R>,
+  ): Promise<R> {
     for (;;) {
       const raised = this.#raised
       const reply = await ask()
@@ -170,13 +172,13 @@ export class ChangingFiles {
   }
 
   #complete(gfid: Gfid, key: string, stored: Dict | undefined): Dict | undefined {
-    const uncounted = this.#changes.get(gfid)?.stored === false || this.#owed.has(gfid)
+    const uncounted = this.#changes.get(gfid)?.stored === false || this.#deferred.has(gfid)
     const told = uncounted ? withOneMore(stored, key) : stored
     return this.#torn.has(gfid) ? (told ?? new Dict()).setInt(COPY_TORN, 1) : told
   }
 
   /** Raises the file's dirty data counter. */
-  #soil(inode: Inode): Promise<Failure | undefined> {
+  #raiseDirty(inode: Inode): Promise<Failure | undefined> {
     return this.#add(inode, ONE_CHANGE)
   }
 
@@ -184,8 +186,8 @@ export class ChangingFiles {
    * If that fails, it is retried after the next successful xattrop on the file, which would
    * otherwise let self-heal remove it from the index.
    */
-  async #soilOrOwe(inode: Inode): Promise<void> {
-    if ((await this.#soil(inode)) !== undefined) this.#owed.add(inode.gfid)
+  async #raiseDirtyOrDefer(inode: Inode): Promise<void> {
+    if ((await this.#raiseDirty(inode)) !== undefined) this.#deferred.add(inode.gfid)
   }
 
   async #add(inode: Inode, counters: Counters): Promise<Failure | undefined> {
@@ -207,7 +209,7 @@ export class ChangingFiles {
     }
     this.#changes.set(inode.gfid, change)
     if (!change.stored) return reply
-    const counting = this.#soil(inode)
+    const counting = this.#raiseDirty(inode)
     change.counting = counting
     const failed = await counting
     delete change.counting
@@ -225,7 +227,8 @@ export class ChangingFiles {
       if (change.stored) void this.#add(inode, negated(ONE_CHANGE))
       else if (!change.counted) this.#list.remove(inode)
     } else if (change.stored) this.#forget(inode, change)
-    else change.counting ??= this.#soilOrOwe(inode).finally(() => this.#forget(inode, change))
+    else
+      change.counting ??= this.#raiseDirtyOrDefer(inode).finally(() => this.#forget(inode, change))
   }
 
   #forget(inode: Inode, change: Change): void {
@@ -233,7 +236,7 @@ export class ChangingFiles {
   }
 }
 
-function isWell(change: Change): boolean {
+function isOnlyLocked(change: Change): boolean {
   return !change.counted && !change.stored && change.counting === undefined
 }
 

@@ -21,7 +21,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { ChangeKind, countersOf, METADATA_START } from '../../afr-changelog.ts'
-import type { ChangedLately } from './changed-lately.ts'
+import type { RecentChanges } from './recent-changes.ts'
 import { addDirty, type DirtyList } from './dirty-list.ts'
 
 /** Domains of locks that are not replicate's (xlators/cluster/dht/src/dht-common.h). */
@@ -31,12 +31,12 @@ const ATTRIBUTES = countersOf(ChangeKind.METADATA, 1)
 
 export class ChangingNames {
   readonly #list: DirtyList
-  readonly #lists: readonly ChangedLately[]
+  readonly #lists: readonly RecentChanges[]
   /** By client: its locks, and the directories they are in. */
   readonly #locks = new Map<string, Map<string, Gfid>>()
 
   /** `lists` persist the directories for the next start. */
-  constructor(list: DirtyList, lists: readonly ChangedLately[]) {
+  constructor(list: DirtyList, lists: readonly RecentChanges[]) {
     this.#list = list
     this.#lists = lists
   }
@@ -62,7 +62,7 @@ export class ChangingNames {
       if (locks?.delete(lock) !== true) return
       if (locks.size === 0) this.#locks.delete(ctx.client)
       for (const list of this.#lists) list.end(gfid)
-    } else if (saysChanges(ctx, args) && locks?.has(lock) !== true) {
+    } else if (isForChange(ctx, args) && locks?.has(lock) !== true) {
       if (locks === undefined) this.#locks.set(ctx.client, new Map([[lock, gfid]]))
       else locks.set(lock, gfid)
       for (const list of this.#lists) list.begin(gfid)
@@ -83,7 +83,7 @@ export class ChangingNames {
  * True if the lock is for a change. GlusterFS clients send no LOCK_CHANGES, but apart from heals
  * and distribute they take entry locks for nothing else.
  */
-function saysChanges(ctx: Ctx, { domain, type, xdata }: FopArgs['entrylk']): boolean {
+function isForChange(ctx: Ctx, { domain, type, xdata }: FopArgs['entrylk']): boolean {
   if (xdata?.has(LOCK_CHANGES) === true) return true
   return ctx.pid >= 0 && type === EntrylkType.WRLCK && !domain.startsWith(DISTRIBUTE_DOMAINS)
 }

@@ -14,7 +14,7 @@ import {
   type Random,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import type { GfidList } from './changed-lately.ts'
+import type { GfidList } from './recent-changes.ts'
 import type { Listed } from './dirty-list.ts'
 import { LinkDirectory } from './link-directory.ts'
 import { Watch } from './watch-list.ts'
@@ -139,7 +139,7 @@ export class IndexStore {
   }
 
   /** Rolls back `addName` for a directory that does not exist; other names stay. */
-  takeBackName(directory: string, name: string): void {
+  rollBackName(directory: string, name: string): void {
     this.removeName(directory, name)
     const path = `${this.entryChanges.path}/${directory}`
     sys.unlinkat(sys.AT_FDCWD, path, sys.AT_REMOVEDIR)

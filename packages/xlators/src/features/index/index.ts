@@ -35,7 +35,7 @@ import {
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { ChangeKind, countersOf, decodeCounters, encodeCounters } from '../../afr-changelog.ts'
-import { CHANGED_KEPT_MS, ChangedLately } from './changed-lately.ts'
+import { CHANGED_KEPT_MS, RecentChanges } from './recent-changes.ts'
 import { ChangingFiles } from './changing-files.ts'
 import { changesAttributes, ChangingNames } from './changing-names.ts'
 import type { DirtyList } from './dirty-list.ts'
@@ -84,7 +84,7 @@ const ENTRY_DELETE = 'glusterfs.xattrop-entry-delete'
  * Serializes the xattrops of one inode. Otherwise one could remove the index entry just after
  * another has raised a counter.
  */
-interface Turn {
+interface InodeQueue {
   /** Resolves when the last queued action has finished. */
   last: Promise<unknown>
 }
@@ -94,16 +94,16 @@ class Index implements Xlator {
   readonly #child: Subvolume
   readonly #store: IndexStore
   readonly #views: Views
-  readonly #turns: ContextKey<Turn>
+  readonly #queues: ContextKey<InodeQueue>
   /** Unlinked files that are still open. Writes to them are indexed like any other. */
-  readonly #nameless = new Set<Gfid>()
+  readonly #unlinkedOpen = new Set<Gfid>()
   readonly #changing: ChangingFiles
   readonly #torn: TornFiles
   readonly #names: ChangingNames
   /** Inodes whose entries or metadata are being changed, or were a moment ago. */
-  readonly #lately: ChangedLately
+  readonly #recent: RecentChanges
   /** Directories with changes that may not be on the disk yet. */
-  readonly #unsynced: ChangedLately
+  readonly #unsynced: RecentChanges
   #watch: WatchList
 
   constructor(self: Self, base: string) {
@@ -111,7 +111,7 @@ class Index implements Xlator {
     this.#child = self.child
     const { random, log } = self.env
     this.#store = new IndexStore({ base, random, log, indexed: self.contextKey<Indexed>() })
-    this.#turns = self.contextKey<Turn>()
+    this.#queues = self.contextKey<InodeQueue>()
     this.#views = new Views({
       store: this.#store,
       random,
@@ -119,7 +119,7 @@ class Index implements Xlator {
       child: self.child,
       named: self.contextKey<View>(),
       descriptors: self.contextKey<number>(),
-      isWell: gfid => this.#changing.isWell(gfid),
+      isOnlyLocked: gfid => this.#changing.isOnlyLocked(gfid),
     })
     this.#watch = watchList(self)
     const dirty: DirtyList = {
@@ -132,17 +132,17 @@ class Index implements Xlator {
     this.#torn = new TornFiles(this.#store.torn)
     this.#changing = new ChangingFiles(dirty, this.#torn)
     const { clock } = self.env
-    this.#lately = new ChangedLately({
+    this.#recent = new RecentChanges({
       list: this.#store.changing,
       clock,
       keptMs: CHANGED_KEPT_MS,
     })
-    this.#unsynced = new ChangedLately({
+    this.#unsynced = new RecentChanges({
       list: this.#store.unsynced,
       clock,
       keptMs: UNSYNCED_KEPT_MS,
     })
-    this.#names = new ChangingNames(dirty, [this.#lately, this.#unsynced])
+    this.#names = new ChangingNames(dirty, [this.#recent, this.#unsynced])
   }
 
   async start(): Promise<void> {
@@ -154,14 +154,14 @@ class Index implements Xlator {
     const dirty = new Set(this.#store.dirtyGfids())
     this.#torn.recover(dirty, rebooted)
     await this.#changing.recover(dirty, this.#child)
-    const changed = new Set([...this.#lately.takeOver(), ...(rebooted ? unsynced : [])])
+    const changed = new Set([...this.#recent.takeOver(), ...(rebooted ? unsynced : [])])
     await this.#names.recover(changed, this.#child)
     // The boot id is stored in the list as a change that never ends, to detect the next reboot.
     this.#unsynced.begin(boot)
   }
 
   stop(): void {
-    this.#lately.stop(0)
+    this.#recent.stop(0)
     this.#unsynced.stop()
   }
 
@@ -178,7 +178,7 @@ class Index implements Xlator {
 
   async inodelk(ctx: Ctx, args: FopArgs['inodelk']): Promise<Reply<'inodelk'>> {
     const reply = await this.#changing.lock(ctx, args, asked => this.#child.inodelk(ctx, asked))
-    if (reply.ok && changesAttributes(ctx, args)) this.#lately.touch(args.loc.inode.gfid)
+    if (reply.ok && changesAttributes(ctx, args)) this.#recent.touch(args.loc.inode.gfid)
     return reply
   }
 
@@ -224,7 +224,7 @@ class Index implements Xlator {
       dict.setBytes(name, Buffer.from(this.#views.gfid(kind), 'latin1'))
     } else if (name === COUNT_NAMES.pending) dict.setUint(name, this.#store.pendingCount)
     else if (name === COUNT_NAMES.dirty) {
-      const well = args.xdata?.has(WITHOUT_LOCKED) === true ? this.#changing.wellCount : 0
+      const well = args.xdata?.has(WITHOUT_LOCKED) === true ? this.#changing.onlyLockedCount : 0
       dict.setUint(name, Math.max(0, this.#store.dirtyCount - well))
     } else return this.#child.getxattr(ctx, args)
     return Promise.resolve({ ok: true, dict })
@@ -272,10 +272,10 @@ class Index implements Xlator {
   release(fd: Fd): void {
     this.#views.release(fd)
     const { inode } = fd
-    if (!this.#nameless.has(inode.gfid) || isOpen(inode)) return
-    this.#nameless.delete(inode.gfid)
+    if (!this.#unlinkedOpen.has(inode.gfid) || isOpen(inode)) return
+    this.#unlinkedOpen.delete(inode.gfid)
     // The layers below close the file later in this tick.
-    queueMicrotask(() => void this.#inTurn(inode, () => this.#dropIfGone(inode)))
+    queueMicrotask(() => void this.#serialized(inode, () => this.#dropIfGone(inode)))
   }
 
   dump(): Readonly<Record<string, unknown>> {
@@ -311,7 +311,7 @@ class Index implements Xlator {
    * Counters that blame, for one entry, every brick that is blamed for this directory's entries.
    */
   async #blamedFor(loc: Loc): Promise<Dict | undefined> {
-    const xdata = this.#watch.askPending()
+    const xdata = this.#watch.requestPending()
     if (xdata === undefined) return undefined
     const found = await this.#child.lookup(ROOT_CTX, { loc })
     if (!found.ok || !found.stat.isDirectory) return undefined
@@ -347,9 +347,9 @@ class Index implements Xlator {
     const gone = reply.ok ? takeWhatWent(reply.xdata) : undefined
     if (gone === undefined) return reply
     const inode = this.#self.inodes.find(gone)
-    if (kind !== 'file') this.#inTurnOf(inode, () => this.#store.purgeNames(gfidText(gone)))
-    if (inode !== undefined && kind !== 'directory' && isOpen(inode)) this.#nameless.add(gone)
-    else this.#inTurnOf(inode, () => this.#drop(gone, inode))
+    if (kind !== 'file') this.#afterQueued(inode, () => this.#store.purgeNames(gfidText(gone)))
+    if (inode !== undefined && kind !== 'directory' && isOpen(inode)) this.#unlinkedOpen.add(gone)
+    else this.#afterQueued(inode, () => this.#drop(gone, inode))
     return reply
   }
 
@@ -365,9 +365,9 @@ class Index implements Xlator {
   }
 
   /** Runs `action` after the inode's queued xattrops, which might otherwise add the entry again. */
-  #inTurnOf(inode: Inode | undefined, action: () => void): void {
-    if (inode === undefined || this.#turns.get(inode) === undefined) action()
-    else void this.#inTurn(inode, async () => action())
+  #afterQueued(inode: Inode | undefined, action: () => void): void {
+    if (inode === undefined || this.#queues.get(inode) === undefined) action()
+    else void this.#serialized(inode, async () => action())
   }
 
   /** Adds to an inode's counters. Succeeds if the inode has been deleted. */
@@ -392,7 +392,7 @@ class Index implements Xlator {
     const name = xdata?.getString(ENTRY_CREATE)
     const gone = xdata?.getString(ENTRY_DELETE)
     if (before.present === 0 && name === undefined && gone === undefined) return call()
-    return this.#inTurn(inode, async () => {
+    return this.#serialized(inode, async () => {
       this.#store.add(inode, before.nonZero)
       let noted = -1
       if (name !== undefined && isPlainName(name)) {
@@ -405,7 +405,7 @@ class Index implements Xlator {
       if (!reply.ok) {
         if (!isGone(reply.errno)) return reply
         this.#drop(inode.gfid, inode)
-        if (noted === 0) this.#store.takeBackName(gfidText(inode.gfid), name as string)
+        if (noted === 0) this.#store.rollBackName(gfidText(inode.gfid), name as string)
         return reply
       }
       const after = await this.#withUnnamed(inode, op, this.#watch.inspect(op, reply.dict))
@@ -424,7 +424,7 @@ class Index implements Xlator {
    * name: the client may not know a newly added brick yet. (GlusterFS checks only the named ones.)
    */
   async #withUnnamed(inode: Inode, op: number, after: Seen): Promise<Seen> {
-    const xdata = this.#watch.askPending()
+    const xdata = this.#watch.requestPending()
     const goes = (after.present & ~after.nonZero & Watch.PENDING) !== 0
     if (!goes || xdata === undefined || !this.#store.has(inode, Watch.PENDING)) return after
     const stored = await this.#stored(inode, xdata)
@@ -441,15 +441,15 @@ class Index implements Xlator {
     if (healed && inode.isDirectory) this.#store.purgeNames(directory)
   }
 
-  async #inTurn<R>(inode: Inode, action: () => Promise<R>): Promise<R> {
-    const turn = this.#turns.get(inode)
+  async #serialized<R>(inode: Inode, action: () => Promise<R>): Promise<R> {
+    const turn = this.#queues.get(inode)
     const running = turn === undefined ? action() : turn.last.then(action, action)
-    const mine: Turn = { last: running }
-    this.#turns.set(inode, mine)
+    const mine: InodeQueue = { last: running }
+    this.#queues.set(inode, mine)
     try {
       return await running
     } finally {
-      if (this.#turns.get(inode) === mine) this.#turns.set(inode, undefined)
+      if (this.#queues.get(inode) === mine) this.#queues.set(inode, undefined)
     }
   }
 
@@ -458,7 +458,7 @@ class Index implements Xlator {
     asked: Dict | undefined,
     call: () => Promise<R>,
   ): Promise<R> {
-    const told = this.#changing.concerns(asked) ? this.#changing.tell(call) : call()
+    const told = this.#changing.concerns(asked) ? this.#changing.withImplicitDirty(call) : call()
     return asked !== undefined && asksLinkCount(asked) ? this.#withLinkCount(told) : told
   }
 

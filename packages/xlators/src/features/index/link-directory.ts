@@ -9,7 +9,7 @@ import { type Dirent, Errno, type Gfid, gfidText, type Random } from '@ashlar/co
 import * as sys from '@ashlar/sys'
 
 /** Entries that are removed before yielding to the event loop. */
-const REMOVED_A_TURN = 64
+const REMOVED_PER_TICK = 64
 
 /** `indices/xattrop`, `indices/dirty`, or the directories of `indices/entry-changes`. */
 export class LinkDirectory {
@@ -73,7 +73,7 @@ export class LinkDirectory {
     const path = `${this.path}/${folder}`
     let count = 0
     for (const { name } of entriesOf(path)) {
-      if (count++ % REMOVED_A_TURN === 0) await setImmediate()
+      if (count++ % REMOVED_PER_TICK === 0) await setImmediate()
       this.remove(name, folder)
     }
     return sys.unlinkat(sys.AT_FDCWD, path, sys.AT_REMOVEDIR)

@@ -6,7 +6,7 @@
  */
 
 import type { Gfid } from '@ashlar/core'
-import type { GfidList } from './changed-lately.ts'
+import type { GfidList } from './recent-changes.ts'
 
 export class TornFiles {
   readonly #list: GfidList

@@ -56,12 +56,12 @@ export class Views {
   readonly #named: ContextKey<View>
   readonly #descriptors: ContextKey<number>
   /** True for a file that is in the dirty index only because it is locked; listings hide it. */
-  readonly #isWell: (gfid: Gfid) => boolean
+  readonly #isOnlyLocked: (gfid: Gfid) => boolean
   readonly #gfids: Readonly<Record<Kind, Gfid>>
   readonly #byGfid: ReadonlyMap<Gfid, View>
   readonly #reader = new sys.DirectoryReader()
   /** Some client has read a view's gfid. Until then no request can refer to a view. */
-  #told = false
+  #exposed = false
 
   constructor(options: {
     store: IndexStore
@@ -70,7 +70,7 @@ export class Views {
     child: Subvolume
     named: ContextKey<View>
     descriptors: ContextKey<number>
-    isWell: (gfid: Gfid) => boolean
+    isOnlyLocked: (gfid: Gfid) => boolean
   }) {
     this.#store = options.store
     this.#random = options.random
@@ -78,7 +78,7 @@ export class Views {
     this.#child = options.child
     this.#named = options.named
     this.#descriptors = options.descriptors
-    this.#isWell = options.isWell
+    this.#isOnlyLocked = options.isOnlyLocked
     const { random } = options
     this.#gfids = { pending: random.uuid(), dirty: random.uuid(), entryChanges: random.uuid() }
     this.#byGfid = new Map(
@@ -87,13 +87,13 @@ export class Views {
   }
 
   gfid(kind: Kind): Gfid {
-    this.#told = true
+    this.#exposed = true
     return this.#gfids[kind]
   }
 
   /** The view under a gfid; undefined for everything in the volume. */
   find(gfid: Gfid): View | undefined {
-    if (!this.#told) return undefined
+    if (!this.#exposed) return undefined
     const view = this.#byGfid.get(gfid)
     if (view !== undefined) return view
     const inode = this.#inodes.find(gfid)
@@ -205,7 +205,7 @@ export class Views {
 
   #isLocked(name: string): boolean {
     const gfid = parseGfid(name)
-    return gfid !== undefined && this.#isWell(gfid)
+    return gfid !== undefined && this.#isOnlyLocked(gfid)
   }
 
   /** The dirent type of an indexed gfid; 0 if the inode does not exist. */

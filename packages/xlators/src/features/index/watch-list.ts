@@ -40,7 +40,7 @@ export class WatchList {
   }
 
   /** xdata that requests all pending counters of an inode; undefined if none are watched. */
-  askPending(): Dict | undefined {
+  requestPending(): Dict | undefined {
     if (this.#pending.length === 0) return undefined
     const asked = new Dict()
     for (const prefix of this.#pending) asked.setInt(`${prefix}*`, 0)

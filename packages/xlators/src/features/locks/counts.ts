@@ -15,7 +15,7 @@ const MULTI = 'glusterfs.multi-dom-lk-cnt-req'
 const MULTI_PREFIX = 'glusterfs.inodelk-dom-prefix:'
 const ASKED = [INODELK, INODELK_DOMAIN, ENTRYLK, POSIXLK, PARENT_ENTRYLK, MULTI]
 
-export function asksCounts(xdata: Dict | undefined): xdata is Dict {
+export function requestsCounts(xdata: Dict | undefined): xdata is Dict {
   return xdata !== undefined && ASKED.some(key => xdata.has(key))
 }
 

@@ -36,7 +36,7 @@ import {
 import { METADATA_START } from '../../afr-changelog.ts'
 import { clearLocks, parseClearLocks } from './clear-locks.ts'
 import { ClientLocks } from './client-locks.ts'
-import { addCounts, asksCounts, withoutCounts } from './counts.ts'
+import { addCounts, requestsCounts, withoutCounts } from './counts.ts'
 import { dumpLocks } from './dump.ts'
 import { InodeLocks } from './inode-locks.ts'
 import { parseLockInfo, printLockInfo } from './lock-info.ts'
@@ -258,21 +258,21 @@ class Locks implements Xlator {
   }
 
   unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
-    if (this.#isAlone(ctx) && !asksCounts(args.xdata)) return this.#child.unlink(ctx, args)
-    return this.#removing(ctx, args, { goes: args.loc, counted: args.loc }, this.#child.unlink)
+    if (this.#isAlone(ctx) && !requestsCounts(args.xdata)) return this.#child.unlink(ctx, args)
+    return this.#removing(ctx, args, { removed: args.loc, counted: args.loc }, this.#child.unlink)
   }
 
   rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
-    if (this.#isAlone(ctx) && !asksCounts(args.xdata)) return this.#child.rmdir(ctx, args)
-    return this.#removing(ctx, args, { goes: args.loc, counted: args.loc }, this.#child.rmdir)
+    if (this.#isAlone(ctx) && !requestsCounts(args.xdata)) return this.#child.rmdir(ctx, args)
+    return this.#removing(ctx, args, { removed: args.loc, counted: args.loc }, this.#child.rmdir)
   }
 
   rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
-    if (this.#isAlone(ctx) && !asksCounts(args.xdata)) return this.#child.rename(ctx, args)
+    if (this.#isAlone(ctx) && !requestsCounts(args.xdata)) return this.#child.rename(ctx, args)
     return this.#removing(
       ctx,
       args,
-      { goes: args.newloc, counted: args.oldloc },
+      { removed: args.newloc, counted: args.oldloc },
       this.#child.rename,
     )
   }
@@ -390,7 +390,7 @@ class Locks implements Xlator {
     }
     Object.assign(this, {
       [fop]: (ctx: Ctx, args: FopArgs[typeof fop]) =>
-        asksCounts(args.xdata) ? counted(ctx, args, args.xdata) : child(ctx, args),
+        requestsCounts(args.xdata) ? counted(ctx, args, args.xdata) : child(ctx, args),
     })
   }
 
@@ -403,7 +403,7 @@ class Locks implements Xlator {
   }
 
   /**
-   * Runs a fop that removes the entry `goes`, and returns the requested lock counts of `counted`.
+   * Runs a fop that removes the entry `removed`, and returns the requested lock counts of `counted`.
    */
   async #removing<
     A extends { xdata?: Dict | undefined },
@@ -411,12 +411,12 @@ class Locks implements Xlator {
   >(
     ctx: Ctx,
     args: A,
-    { goes, counted: loc }: { goes: Loc; counted: Loc },
+    { removed, counted: loc }: { removed: Loc; counted: Loc },
     call: (ctx: Ctx, args: A) => Promise<R>,
   ): Promise<R | Failure> {
-    if (!(await this.#removable(ctx, goes))) return failure(Errno.ENOTCONN)
+    if (!(await this.#removable(ctx, removed))) return failure(Errno.ENOTCONN)
     const { xdata } = args
-    if (!asksCounts(xdata)) return call(ctx, args)
+    if (!requestsCounts(xdata)) return call(ctx, args)
     const reply = await call(ctx, { ...args, xdata: withoutCounts(xdata) })
     if (!reply.ok) return reply
     const locks = loc.parent === undefined ? undefined : this.#key.get(loc.parent)

@@ -58,7 +58,7 @@ export class InodeLocks {
     this.#removals = this.#removals.filter(removal => !ready.includes(removal))
     for (const removal of ready) removal.go(true)
     // Notify holders that were granted their lock after the removal began to wait.
-    for (const removal of this.#removals) this.#tell(removal)
+    for (const removal of this.#removals) this.#notifyHolders(removal)
   }
 
   /**
@@ -85,23 +85,23 @@ export class InodeLocks {
       }
       signal?.addEventListener('abort', giveUp)
       this.#removals.push(removal)
-      this.#tell(removal)
+      this.#notifyHolders(removal)
     })
     signal?.removeEventListener('abort', giveUp)
     return free
   }
 
-  #tell({ client, contention }: Removal): void {
+  #notifyHolders({ client, contention }: Removal): void {
     for (const [domain, locks] of this.ranges) {
       if (isOfDistribute(domain)) continue
-      for (const lock of locks.granted) if (isInTheWay(lock, client)) contention(lock, domain)
+      for (const lock of locks.granted) if (blocksRemoval(lock, client)) contention(lock, domain)
     }
   }
 
   #lockedByOthers(client: string): boolean {
     for (const [domain, locks] of this.ranges) {
       if (isOfDistribute(domain)) continue
-      if (locks.granted.some(lock => isInTheWay(lock, client))) return true
+      if (locks.granted.some(lock => blocksRemoval(lock, client))) return true
     }
     return false
   }
@@ -123,7 +123,7 @@ function isOfDistribute(domain: string): boolean {
   return domain.startsWith('dht.')
 }
 
-function isInTheWay(lock: Holder, client: string): boolean {
+function blocksRemoval(lock: Holder, client: string): boolean {
   return lock.client !== client && lock.pid >= 0
 }
 

@@ -138,11 +138,11 @@ export class LockDomain<L extends Holder> {
       const own = before.findIndex(waiting => waiting.lock.owner === lock.owner)
       if (own !== -1) i = own
     }
-    if (granted.size > 0) this.#tellNew(granted)
+    if (granted.size > 0) this.#notifyNewHolders(granted)
   }
 
   /** Notifies the holders of newly granted locks of the requests that they block. */
-  #tellNew(granted: ReadonlySet<L>): void {
+  #notifyNewHolders(granted: ReadonlySet<L>): void {
     for (const { lock, contention } of this.#waiting) {
       const blocker = this.#blocker(lock)
       if (blocker !== undefined && granted.has(blocker)) contention(blocker)

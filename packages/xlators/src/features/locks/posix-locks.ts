@@ -19,7 +19,7 @@ export interface PosixLock extends Holder {
 }
 
 /** The connection and fd to which locks are migrated. */
-export interface Heir {
+export interface MigrationTarget {
   readonly client: string
   readonly fd: number
 }
@@ -104,8 +104,8 @@ export class PosixLocks {
   /** Call after any change: updates the clients' lock counts. */
   settle(): void {
     if (this.#granted === this.#countedGranted && this.#waiting === this.#countedWaiting) return
-    this.#tell(this.#countedGranted, this.#countedWaiting, -1)
-    this.#tell(this.#granted, this.#waiting, 1)
+    this.#count(this.#countedGranted, this.#countedWaiting, -1)
+    this.#count(this.#granted, this.#waiting, 1)
     this.#countedGranted = this.#granted
     this.#countedWaiting = this.#waiting
   }
@@ -148,7 +148,7 @@ export class PosixLocks {
    * Migrates an fd's locks to another connection, including blocked ones if `waiting`. A blocked
    * lock still replies to its original request, but belongs to `heir` once it is granted.
    */
-  move(fd: number, heir: Heir, waiting: boolean): void {
+  move(fd: number, heir: MigrationTarget, waiting: boolean): void {
     const moved = (lock: PosixLock): PosixLock =>
       lock.fd === fd ? { ...lock, ...heir, owner: ownerOf(heir.client, lock.lkOwner) } : lock
     this.#granted = this.#granted.map(moved)
@@ -165,7 +165,7 @@ export class PosixLocks {
     return refused.length
   }
 
-  #tell(granted: readonly PosixLock[], waiting: readonly Waiting[], by: number): void {
+  #count(granted: readonly PosixLock[], waiting: readonly Waiting[], by: number): void {
     for (const lock of granted) this.#clients.change(lock, by)
     for (const { lock } of waiting) this.#clients.change(lock, by)
   }

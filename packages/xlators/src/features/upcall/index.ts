@@ -192,25 +192,25 @@ class Upcall implements Xlator {
 
   async create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
     const reply = await this.#child.create(ctx, args)
-    if (reply.ok) this.#madeEntry(ctx, args.loc.parent, reply)
+    if (reply.ok) this.#entryCreated(ctx, args.loc.parent, reply)
     return reply
   }
 
   async mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
     const reply = await this.#child.mknod(ctx, args)
-    if (reply.ok) this.#madeEntry(ctx, args.loc.parent, reply)
+    if (reply.ok) this.#entryCreated(ctx, args.loc.parent, reply)
     return reply
   }
 
   async mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
     const reply = await this.#child.mkdir(ctx, args)
-    if (reply.ok) this.#madeEntry(ctx, args.loc.parent, reply)
+    if (reply.ok) this.#entryCreated(ctx, args.loc.parent, reply)
     return reply
   }
 
   async symlink(ctx: Ctx, args: FopArgs['symlink']): Promise<Reply<'symlink'>> {
     const reply = await this.#child.symlink(ctx, args)
-    if (reply.ok) this.#madeEntry(ctx, args.loc.parent, reply)
+    if (reply.ok) this.#entryCreated(ctx, args.loc.parent, reply)
     return reply
   }
 
@@ -227,22 +227,22 @@ class Upcall implements Xlator {
   }
 
   async unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
-    const inode = await this.#behind(args.loc)
+    const inode = await this.#inodeOf(args.loc)
     const reply = await this.#child.unlink(ctx, args)
-    if (reply.ok) this.#lostEntry(ctx, inode, args.loc.parent, reply.postparent)
+    if (reply.ok) this.#entryRemoved(ctx, inode, args.loc.parent, reply.postparent)
     return reply
   }
 
   async rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
-    const inode = await this.#behind(args.loc)
+    const inode = await this.#inodeOf(args.loc)
     const reply = await this.#child.rmdir(ctx, args)
-    if (reply.ok) this.#lostEntry(ctx, inode, args.loc.parent, reply.postparent)
+    if (reply.ok) this.#entryRemoved(ctx, inode, args.loc.parent, reply.postparent)
     return reply
   }
 
   async rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
-    const renamed = await this.#behind(args.oldloc)
-    const replaced = await this.#behind(args.newloc)
+    const renamed = await this.#inodeOf(args.oldloc)
+    const replaced = await this.#inodeOf(args.newloc)
     const reply = await this.#child.rename(ctx, args)
     if (reply.ok) {
       if (renamed !== undefined)
@@ -316,7 +316,7 @@ class Upcall implements Xlator {
     if (!this.#on) return
     const users = this.#users.get(inode)
     if (users === undefined) return
-    for (const client of users.keys()) this.#tell(client, inode, { flags: UpcallFlag.FORGET })
+    for (const client of users.keys()) this.#notify(client, inode, { flags: UpcallFlag.FORGET })
   }
 
   /** Removes a disconnected client from all inodes. */
@@ -344,13 +344,17 @@ class Upcall implements Xlator {
     return reply
   }
 
-  #madeEntry(ctx: Ctx, parent: Inode | undefined, reply: { stat: Iatt; postparent: Iatt }): void {
+  #entryCreated(
+    ctx: Ctx,
+    parent: Inode | undefined,
+    reply: { stat: Iatt; postparent: Iatt },
+  ): void {
     if (!this.#on) return
     this.#used(ctx, this.#self.inodes.find(reply.stat.gfid))
     this.#directoryChanged(ctx, parent, reply.postparent)
   }
 
-  #lostEntry(
+  #entryRemoved(
     ctx: Ctx,
     inode: Inode | undefined,
     parent: Inode | undefined,
@@ -365,7 +369,7 @@ class Upcall implements Xlator {
   }
 
   /** The inode of an entry. The brick's inode table may not know it by name. */
-  async #behind(loc: Loc): Promise<Inode | undefined> {
+  async #inodeOf(loc: Loc): Promise<Inode | undefined> {
     if (!this.#on || loc.inode.linked) return loc.inode
     const found = await this.#child.lookup(ROOT_CTX, { loc })
     return found.ok ? this.#self.inodes.find(found.stat.gfid) : undefined
@@ -394,13 +398,13 @@ class Upcall implements Xlator {
       for (const [client, last] of users) {
         if (client === ctx.client) continue
         if (now - last > 2 * limit) users.delete(client)
-        else if (now - last < limit) this.#tell(client, inode, change)
+        else if (now - last < limit) this.#notify(client, inode, change)
       }
     }
     this.#used(ctx, inode)
   }
 
-  #tell(client: string, inode: Inode, change: Change): void {
+  #notify(client: string, inode: Inode, change: Change): void {
     this.#self.notify({
       kind: 'cache-invalidation',
       client,

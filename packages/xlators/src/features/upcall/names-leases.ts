@@ -59,11 +59,11 @@ interface Change {
 }
 
 /** Sends a recall to the lease's holder. */
-export type TellRecall = (client: string, directory: Gfid, lease: string) => void
+export type SendRecall = (client: string, directory: Gfid, lease: string) => void
 
 export class NamesLeases {
   readonly #clock: Clock
-  readonly #tell: TellRecall
+  readonly #notify: SendRecall
   readonly #directories = new Map<Gfid, Directory>()
   readonly #recalls = new Map<string, Recall>()
   /**
@@ -76,10 +76,10 @@ export class NamesLeases {
    */
   readonly #start: string
 
-  constructor(clock: Clock, start: string, tell: TellRecall) {
+  constructor(clock: Clock, start: string, sendRecall: SendRecall) {
     this.#clock = clock
     this.#start = start
-    this.#tell = tell
+    this.#notify = sendRecall
   }
 
   /** Grants or renews a lease, and returns its number; undefined if it cannot be granted now. */
@@ -164,7 +164,7 @@ export class NamesLeases {
     const recall = { client, over, end }
     directory.recalls.set(number, recall)
     this.#recalls.set(number, recall)
-    this.#tell(client, gfid, number)
+    this.#notify(client, gfid, number)
   }
 
   #obtain(gfid: Gfid, now: number): Directory | undefined {

@@ -13,7 +13,7 @@ import {
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick } from './brick.ts'
-import { noRoom } from './create.ts'
+import { isReserveReached } from './create.ts'
 import { isBeyond, within } from './extent.ts'
 import { guardOverwrite } from './overwrite-guard.ts'
 
@@ -55,7 +55,7 @@ export async function fallocate(
   ctx: Ctx,
   args: FopArgs['fallocate'],
 ): Promise<Reply<'fallocate'>> {
-  if (noRoom(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
+  if (isReserveReached(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
   return changeSpace(brick, ctx, args, fd =>
     sys.fallocateAsync(fd, args.flags, args.offset, args.length),
   )
@@ -76,11 +76,11 @@ export async function zerofill(
   ctx: Ctx,
   args: FopArgs['zerofill'],
 ): Promise<Reply<'zerofill'>> {
-  if (noRoom(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
+  if (isReserveReached(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
   const obstacle = (): Errno | undefined =>
     ctx.signal?.aborted === true
       ? Errno.ENOTCONN
-      : noRoom(brick, ctx, args.xdata)
+      : isReserveReached(brick, ctx, args.xdata)
         ? Errno.ENOSPC
         : undefined
   return changeSpace(brick, ctx, args, async fd => {
@@ -136,7 +136,7 @@ export async function copyFileRange(
   ctx: Ctx,
   args: FopArgs['copy_file_range'],
 ): Promise<Reply<'copy_file_range'>> {
-  if (noRoom(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
+  if (isReserveReached(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
   const farthest = Math.max(args.sourceOffset, args.targetOffset)
   if (isBeyond(farthest)) return failure(Errno.EFBIG)
   const source = brick.borrow(args.source, sys.O.RDONLY)

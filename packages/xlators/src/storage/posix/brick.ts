@@ -173,7 +173,7 @@ export class Brick {
       ? this.handles.unlinkedPath(inode.gfid)
       : this.handles.path(inode.gfid)
     const result = sys.statat(sys.AT_FDCWD, path, this.stat)
-    if (result < 0) return result === -Errno.ENOENT ? this.#restingObject(inode) : result
+    if (result < 0) return result === -Errno.ENOENT ? this.#unlinkedObject(inode) : result
     if (state.directory === undefined && (this.stat.mode & S_IFMT) === S_IFLNK) {
       state.directory = typeof this.handles.readDirectoryHandle(inode.gfid) !== 'number'
       if (state.directory) return this.#directoryObject(inode.gfid)
@@ -198,7 +198,7 @@ export class Brick {
   }
 
   /** A file without a handle may still be open, in `unlink/`. */
-  #restingObject(inode: Inode): ObjectPath | number {
+  #unlinkedObject(inode: Inode): ObjectPath | number {
     const path = this.handles.unlinkedPath(inode.gfid)
     if (sys.statat(sys.AT_FDCWD, path, this.stat) < 0) return -Errno.ESTALE
     this.state(inode).unlinked = true

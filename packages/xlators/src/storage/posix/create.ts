@@ -61,7 +61,7 @@ const NOT_XATTRS = new Set([
   'link-count',
 ])
 
-interface Maker {
+interface Creator {
   readonly loc: FopArgs['mknod']['loc']
   readonly xdata: Dict | undefined
   /** With S_IF* type. */
@@ -73,7 +73,7 @@ interface Maker {
 }
 
 /** The new object, as the later steps of a create need it. */
-interface Made {
+interface Created {
   readonly entry: Entry
   readonly gfid: Gfid
   readonly inode: Inode
@@ -82,41 +82,45 @@ interface Made {
 }
 
 /** ENOSPC for users once the reserve is reached. */
-export function noRoom(brick: Brick, ctx: Ctx, xdata: Dict | undefined): boolean {
+export function isReserveReached(brick: Brick, ctx: Ctx, xdata: Dict | undefined): boolean {
   return brick.reserveReached && !isInternal(ctx, xdata)
 }
 
-function makeObject(brick: Brick, ctx: Ctx, maker: Maker): (Made & { stat: Iatt }) | Failure {
-  const gfid = maker.xdata?.getGfid('gfid-req')
-  const directory = (maker.mode & S_IFMT) === S_IFDIR
+function createObject(
+  brick: Brick,
+  ctx: Ctx,
+  creator: Creator,
+): (Created & { stat: Iatt }) | Failure {
+  const gfid = creator.xdata?.getGfid('gfid-req')
+  const directory = (creator.mode & S_IFMT) === S_IFDIR
   if (gfid === undefined || gfid === NULL_GFID)
     return failure(directory ? Errno.EPERM : Errno.EINVAL)
-  if (noRoom(brick, ctx, maker.xdata)) return failure(Errno.ENOSPC)
-  const entry = brick.entry(maker.loc)
+  if (isReserveReached(brick, ctx, creator.xdata)) return failure(Errno.ENOSPC)
+  const entry = brick.entry(creator.loc)
   if (typeof entry === 'number') return failure(-entry)
   const preparent = brick.directoryIatt(entry.parent)
-  const refused = checkParent(brick, entry, maker.xdata, directory)
+  const refused = checkParent(brick, entry, creator.xdata, directory)
   if (refused !== undefined) return refused
 
   const inherited = (preparent.mode & S_ISGID) !== 0
   const gid = inherited ? preparent.gid : ctx.gid
-  const mode = limitMode(brick, maker.mode, directory) | (directory && inherited ? S_ISGID : 0)
+  const mode = limitMode(brick, creator.mode, directory) | (directory && inherited ? S_ISGID : 0)
   brick.changing.note(gfid, entry)
-  const result = maker.make(entry, mode)
+  const result = creator.make(entry, mode)
   if (result < 0) {
     if (result === -Errno.ENOENT && preparent.nlink === 0) return failure(Errno.ESTALE)
     return failure(-result)
   }
-  const fd = maker.opens === true ? result : undefined
+  const fd = creator.opens === true ? result : undefined
   const inode = brick.self.inodes.obtain(gfid)
   // The gfid may belong to another object, whose context must survive if this create fails.
   const known = brick.inodes.get(inode)
   brick.inodes.set(inode, undefined)
   brick.state(inode).directory = directory
-  const made: Made = { entry, gfid, inode, preparent, fd }
-  const failed = dress(brick, ctx, maker, made, { mode, gid, directory })
+  const created: Created = { entry, gfid, inode, preparent, fd }
+  const failed = initialize(brick, ctx, creator, created, { mode, gid, directory })
   if (failed < 0) {
-    undo(brick, made, directory)
+    undo(brick, created, directory)
     brick.inodes.set(inode, known)
     return failure(-failed)
   }
@@ -130,14 +134,14 @@ function makeObject(brick: Brick, ctx: Ctx, maker: Maker): (Made & { stat: Iatt 
 }
 
 /** Owner, xattrs, gfid, handle, times. 0 or −errno. */
-function dress(
+function initialize(
   brick: Brick,
   ctx: Ctx,
-  maker: Maker,
-  made: Made,
+  creator: Creator,
+  created: Created,
   as: { mode: number; gid: number; directory: boolean },
 ): number {
-  const { entry, fd } = made
+  const { entry, fd } = created
   if (brick.isRoot && (ctx.uid !== 0 || as.gid !== 0)) {
     const owned =
       fd === undefined
@@ -154,32 +158,32 @@ function dress(
     }
   }
   const subject = fd ?? entry
-  const stored = storeGiven(brick, subject, maker.xdata)
+  const stored = storeGiven(brick, subject, creator.xdata)
   if (stored < 0) return stored
   if (!as.directory)
     recordName(brick, subject, { parent: entry.parent, name: entry.name, links: 1 })
-  brick.createTimes(ctx, made.inode, subject, fd !== undefined)
-  const identified = brick.storeGfid(subject, made.gfid)
+  brick.createTimes(ctx, created.inode, subject, fd !== undefined)
+  const identified = brick.storeGfid(subject, created.gfid)
   if (identified < 0) return identified
   return as.directory
-    ? brick.handles.linkDirectory(made.gfid, entry.parent, entry.name)
-    : brick.handles.linkFile(made.gfid, entry.directoryFd, entry.name)
+    ? brick.handles.linkDirectory(created.gfid, entry.parent, entry.name)
+    : brick.handles.linkFile(created.gfid, entry.directoryFd, entry.name)
 }
 
-function undo(brick: Brick, made: Made, directory: boolean): void {
-  const { entry } = made
-  if (made.fd !== undefined) sys.close(made.fd)
-  brick.forgetTimes(made.inode)
+function undo(brick: Brick, created: Created, directory: boolean): void {
+  const { entry } = created
+  if (created.fd !== undefined) sys.close(created.fd)
+  brick.forgetTimes(created.inode)
   brick.xattrs.forget(entry)
   sys.unlinkat(entry.directoryFd, entry.name, directory ? sys.AT_REMOVEDIR : 0)
   const handle = new sys.Stat()
   // The handle may be another object's that has this gfid already: it stays.
   if (
     !directory &&
-    sys.statat(sys.AT_FDCWD, brick.handles.path(made.gfid), handle) === 0 &&
+    sys.statat(sys.AT_FDCWD, brick.handles.path(created.gfid), handle) === 0 &&
     handle.nlink === 1
   ) {
-    brick.handles.unlink(made.gfid)
+    brick.handles.unlink(created.gfid)
   }
 }
 
@@ -237,30 +241,30 @@ function checkParent(
 
 function entryReply(
   brick: Brick,
-  made: Made & { stat: Iatt },
+  created: Created & { stat: Iatt },
   xdata: Dict | undefined,
 ): EntryReply {
   return {
     ok: true,
-    stat: made.stat,
-    preparent: made.preparent,
-    postparent: brick.directoryIatt(made.entry.parent),
-    xdata: answerAfter(brick, made, xdata),
+    stat: created.stat,
+    preparent: created.preparent,
+    postparent: brick.directoryIatt(created.entry.parent),
+    xdata: answerAfter(brick, created, xdata),
   }
 }
 
 /** The xdata of a create holds xattrs to set, so only `list-xattr` is treated as a query. */
 function answerAfter(
   brick: Brick,
-  made: Made & { stat: Iatt },
+  created: Created & { stat: Iatt },
   xdata: Dict | undefined,
 ): Dict | undefined {
   if (xdata === undefined || !xdata.has('list-xattr')) return undefined
   return answer(brick, new Dict().setInt('list-xattr', 1), {
-    inode: made.inode,
-    gfid: made.gfid,
-    subject: made.entry,
-    stat: made.stat,
+    inode: created.inode,
+    gfid: created.gfid,
+    subject: created.entry,
+    stat: created.stat,
   })
 }
 
@@ -269,7 +273,7 @@ export function mknod(brick: Brick, ctx: Ctx, args: FopArgs['mknod']): Reply<'mk
     const linked = linkToHandle(brick, ctx, args)
     if (linked !== undefined) return linked
   }
-  const made = makeObject(brick, ctx, {
+  const created = createObject(brick, ctx, {
     loc: args.loc,
     xdata: args.xdata,
     mode: args.mode & ~(args.umask & 0o777),
@@ -281,7 +285,7 @@ export function mknod(brick: Brick, ctx: Ctx, args: FopArgs['mknod']): Reply<'mk
         : result
     },
   })
-  return 'errno' in made ? made : entryReply(brick, made, args.xdata)
+  return 'errno' in created ? created : entryReply(brick, created, args.xdata)
 }
 
 /** Removes an entry that is a linkto file (mode 01000), so that another can take its name. */
@@ -333,7 +337,7 @@ function linkToHandle(brick: Brick, ctx: Ctx, args: FopArgs['mknod']): Reply<'mk
 export function mkdir(brick: Brick, ctx: Ctx, args: FopArgs['mkdir']): Reply<'mkdir'> {
   if (args.loc.pargfid === brick.self.inodes.root.gfid && args.loc.name === '.glusterfs')
     return failure(Errno.EPERM)
-  const made = makeObject(brick, ctx, {
+  const created = createObject(brick, ctx, {
     loc: args.loc,
     xdata: args.xdata,
     mode: S_IFDIR | (args.mode & ~(args.umask & 0o777) & PERMISSION_BITS),
@@ -345,17 +349,17 @@ export function mkdir(brick: Brick, ctx: Ctx, args: FopArgs['mkdir']): Reply<'mk
       return result
     },
   })
-  return 'errno' in made ? made : entryReply(brick, made, args.xdata)
+  return 'errno' in created ? created : entryReply(brick, created, args.xdata)
 }
 
 export function symlink(brick: Brick, ctx: Ctx, args: FopArgs['symlink']): Reply<'symlink'> {
-  const made = makeObject(brick, ctx, {
+  const created = createObject(brick, ctx, {
     loc: args.loc,
     xdata: args.xdata,
     mode: 0o120777,
     make: entry => sys.symlinkat(args.target, entry.directoryFd, entry.name),
   })
-  return 'errno' in made ? made : entryReply(brick, made, args.xdata)
+  return 'errno' in created ? created : entryReply(brick, created, args.xdata)
 }
 
 /** Flags of a create that do not concern the backing descriptor. */
@@ -364,7 +368,7 @@ const NOT_FOR_BACKEND = OpenFlag.DIRECT | OpenFlag.NOCTTY | OpenFlag.DIRECTORY
 export function create(brick: Brick, ctx: Ctx, args: FopArgs['create']): Reply<'create'> {
   const wanted = args.flags === 0 ? sys.O.RDWR | sys.O.EXCL : args.flags & ~NOT_FOR_BACKEND
   const flags = (wanted & ~sys.O.EXCL) | sys.O.CREAT | sys.O.CLOEXEC | sys.O.NOFOLLOW
-  const made = makeObject(brick, ctx, {
+  const created = createObject(brick, ctx, {
     loc: args.loc,
     xdata: args.xdata,
     mode: 0o100000 | (args.mode & ~(args.umask & 0o777) & PERMISSION_BITS),
@@ -372,12 +376,12 @@ export function create(brick: Brick, ctx: Ctx, args: FopArgs['create']): Reply<'
     make: (entry, mode) =>
       sys.openat(entry.directoryFd, entry.name, flags | sys.O.EXCL, mode & PERMISSION_BITS),
   })
-  if ('errno' in made) {
-    if (made.errno !== Errno.EEXIST || (wanted & sys.O.EXCL) !== 0) return made
+  if ('errno' in created) {
+    if (created.errno !== Errno.EEXIST || (wanted & sys.O.EXCL) !== 0) return created
     return openExisting(brick, ctx, args, flags)
   }
-  remember(brick, args, made.inode, made.fd as number)
-  return entryReply(brick, made, args.xdata)
+  remember(brick, args, created.inode, created.fd as number)
+  return entryReply(brick, created, args.xdata)
 }
 
 function remember(brick: Brick, args: FopArgs['create'], inode: Inode, fd: number): void {

@@ -19,7 +19,7 @@ import {
 import * as allocate from './allocate.ts'
 import * as attributes from './attributes.ts'
 import { Brick, type Self } from './brick.ts'
-import { Caretaker } from './caretaker.ts'
+import { Housekeeping } from './housekeeping.ts'
 import * as create from './create.ts'
 import { DataPath } from './io.ts'
 import { Listing } from './listing.ts'
@@ -60,7 +60,7 @@ export function openPosixBrick(self: Self): Brick {
 export function createPosix(self: Self, brick: Brick = openPosixBrick(self)): Xlator {
   const data = new DataPath(brick)
   const listing = new Listing(brick)
-  const caretaker = new Caretaker(brick)
+  const housekeeping = new Housekeeping(brick)
   return {
     lookup: bind(brick, lookup.lookup),
     stat: bind(brick, lookup.stat),
@@ -111,11 +111,11 @@ export function createPosix(self: Self, brick: Brick = openPosixBrick(self)): Xl
     reconfigure: () => applyOwner(brick),
     start: () => {
       applyOwner(brick)
-      caretaker.start()
+      housekeeping.start()
       self.notify({ kind: 'child-up' })
     },
     stop: () => {
-      caretaker.stop()
+      housekeeping.stop()
       brick.close()
     },
     release: (fd: Fd) => data.release(fd),

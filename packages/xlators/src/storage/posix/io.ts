@@ -25,7 +25,7 @@ import {
 import * as sys from '@ashlar/sys'
 import { BatchSync } from './batch-sync.ts'
 import { type Borrowed, type Brick, isRegular, notOpened } from './brick.ts'
-import { noRoom } from './create.ts'
+import { isReserveReached } from './create.ts'
 import { isBeyond, within } from './extent.ts'
 import { guardOverwrite } from './overwrite-guard.ts'
 import { releaseUnlinked } from './remove.ts'
@@ -201,7 +201,7 @@ export class DataPath {
 
   async writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
     const brick = this.#brick
-    if (noRoom(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
+    if (isReserveReached(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
     if (isBeyond(args.offset, args.data.length)) return failure(Errno.EFBIG)
     const appends = this.#appends(args)
     const borrowed = brick.borrowWritable(args.fd, appends)
@@ -262,7 +262,7 @@ export class DataPath {
     const { clock } = this.#brick.self.env
     const start = clock.monotonic()
     if (data.length >= THREAD_WRITE_BYTES || start < this.#slowUntil) {
-      return this.#inTurn(inode, () => writeWhole(fd, data, offset))
+      return this.#serialized(inode, () => writeWhole(fd, data, offset))
     }
     const written = sys.pwrite(fd, data, offset)
     if (clock.monotonic() - start > SLOW_WRITE_MS) this.#slowUntil = clock.monotonic() + SLOW_FOR_MS
@@ -275,7 +275,7 @@ export class DataPath {
    * Serializes a file's writes on worker threads. The kernel admits one at a time anyway, and a
    * thread that waits for the inode lock spins on a core that others need.
    */
-  async #inTurn(inode: Inode, write: () => Promise<number>): Promise<number> {
+  async #serialized(inode: Inode, write: () => Promise<number>): Promise<number> {
     const state = this.#brick.state(inode)
     const turn = (state.writing ?? Promise.resolve()).then(write)
     state.writing = turn

@@ -25,16 +25,16 @@ import {
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick, Entry } from './brick.ts'
-import { noRoom, replaceLinkto } from './create.ts'
+import { isReserveReached, replaceLinkto } from './create.ts'
 import { eraseName, recordName } from './names-record.ts'
 import { forgetDirectory, retireHandle } from './remove.ts'
 
 const RENAME_TOUCH = MdataFlag.CTIME | MdataFlag.PAR_CTIME | MdataFlag.PAR_MTIME
 
 /** Marks a mkdir by which distribute heals a missing directory (`GF_INTERNAL_CTX_KEY`). */
-const COPY_KEY = 'glusterfs.internal-ctx'
+const DIRECTORY_HEAL_KEY = 'glusterfs.internal-ctx'
 /** Errors of a rename whose source handle is dangling, or leads to another object. */
-const LED_NOWHERE: ReadonlySet<number> = new Set([
+const DANGLING_HANDLE: ReadonlySet<number> = new Set([
   Errno.ENOENT,
   Errno.ENOTDIR,
   Errno.ESTALE,
@@ -64,7 +64,7 @@ export function rename(brick: Brick, ctx: Ctx, args: FopArgs['rename']): Reply<'
   const gfid = brick.storedGfid(from)
   if (gfid === NULL_GFID) return failure(Errno.ENODATA)
   if (isOther(args, gfid)) return failure(Errno.ESTALE)
-  const target = lookAt(brick, to)
+  const target = existingTarget(brick, to)
   const exclusive = isExclusive(args)
   if (exclusive && target !== undefined) return failure(Errno.EEXIST)
   if (
@@ -128,7 +128,8 @@ export function moveDirectory(
   { loc, xdata }: FopArgs['mkdir'],
 ): Reply<'mkdir'> | undefined {
   const gfid = xdata?.getGfid('gfid-req')
-  if (gfid === undefined || gfid === NULL_GFID || xdata?.has(COPY_KEY) !== true) return undefined
+  if (gfid === undefined || gfid === NULL_GFID || xdata?.has(DIRECTORY_HEAL_KEY) !== true)
+    return undefined
   const handle = brick.handles.readDirectoryHandle(gfid)
   if (typeof handle === 'number') return undefined
   const { inodes } = brick.self
@@ -139,7 +140,7 @@ export function moveDirectory(
     const { stat, prenewparent: preparent, postnewparent: postparent } = reply
     return { ok: true, stat, preparent, postparent }
   }
-  return LED_NOWHERE.has(reply.errno) ? undefined : reply
+  return DANGLING_HANDLE.has(reply.errno) ? undefined : reply
 }
 
 /** Without RENAME_NOREPLACE the earlier check has to suffice; no other fop can run in between. */
@@ -150,7 +151,7 @@ function renameExclusively(from: Entry, to: Entry): number {
 }
 
 /** The existing target of a rename, if any. */
-function lookAt(brick: Brick, entry: Entry): Target | undefined {
+function existingTarget(brick: Brick, entry: Entry): Target | undefined {
   const stat = new sys.Stat()
   if (sys.statat(entry.directoryFd, entry.name, stat) < 0) return undefined
   const directory = (stat.mode & S_IFMT) === S_IFDIR
@@ -177,7 +178,7 @@ function settleTarget(brick: Brick, ctx: Ctx, to: Entry, target: Target, last: b
 }
 
 export function link(brick: Brick, ctx: Ctx, args: FopArgs['link']): Reply<'link'> {
-  if (noRoom(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
+  if (isReserveReached(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
   const entry = brick.entry(args.newloc)
   if (typeof entry === 'number') return failure(-entry)
   const { inode } = args.oldloc

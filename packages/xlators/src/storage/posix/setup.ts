@@ -76,10 +76,10 @@ function checkRootGfid(xattrs: XattrSpace, root: string): void {
 
 function makeDirectories(root: string, isRoot: boolean): void {
   const home = `${root}/.glusterfs`
-  const made = sys.mkdirat(sys.AT_FDCWD, home, 0o700)
+  const created = sys.mkdirat(sys.AT_FDCWD, home, 0o700)
   const stat = new sys.Stat()
-  if (made < 0 && made !== -Errno.EEXIST)
-    throw new BrickError(`${home} cannot be made: ${errnoText(-made)}`)
+  if (created < 0 && created !== -Errno.EEXIST)
+    throw new BrickError(`${home} cannot be made: ${errnoText(-created)}`)
   if (sys.statat(sys.AT_FDCWD, home, stat) < 0 || (stat.mode & 0o170000) !== 0o040000) {
     throw new BrickError(`${home} is not a directory; move it away`)
   }

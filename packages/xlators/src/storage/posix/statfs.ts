@@ -3,7 +3,7 @@
 import { type Ctx, failure, type FopArgs, type Reply } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick } from './brick.ts'
-import { reservedBytes } from './caretaker.ts'
+import { reservedBytes } from './housekeeping.ts'
 
 export function statfs(brick: Brick, _ctx: Ctx, _args: FopArgs['statfs']): Reply<'statfs'> {
   const whole = sys.fstatvfs(brick.handles.rootFd)

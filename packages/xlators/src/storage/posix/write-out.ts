@@ -17,15 +17,15 @@ export interface WriteStream {
 }
 
 /** Starts the kernel's writeback of a range. */
-type Give = (fd: number, offset: number, length: number) => Promise<unknown>
+type StartWriteback = (fd: number, offset: number, length: number) => Promise<unknown>
 
 export class WriteOut {
-  readonly #give: Give
+  readonly #startWriteback: StartWriteback
   /** One writeback call at a time for all files: on a slow disk it blocks a worker thread. */
-  #giving = false
+  #writingBack = false
 
-  constructor(give: Give) {
-    this.#give = give
+  constructor(give: StartWriteback) {
+    this.#startWriteback = give
   }
 
   /** `length` bytes were written at `offset`. */
@@ -33,12 +33,12 @@ export class WriteOut {
     if (offset !== stream.end) stream.start = stream.given = offset
     stream.end = offset + length
     const ready = stream.end - stream.given
-    if (this.#giving || stream.end - stream.start < KEPT_BYTES || ready < STEP_BYTES) return
-    this.#giving = true
+    if (this.#writingBack || stream.end - stream.start < KEPT_BYTES || ready < STEP_BYTES) return
+    this.#writingBack = true
     // The descriptor may be closed meanwhile. If its number is reused, that file is written back,
     // which is harmless.
-    void this.#give(fd, stream.given, ready).finally(() => {
-      this.#giving = false
+    void this.#startWriteback(fd, stream.given, ready).finally(() => {
+      this.#writingBack = false
     })
     stream.given = stream.end
   }

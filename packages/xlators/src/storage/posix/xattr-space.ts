@@ -131,28 +131,28 @@ export class UserSpace implements XattrSpace {
 
   get(subject: Subject, name: string): Buffer | number {
     if (typeof subject === 'number')
-      return lend(subject, () => sys.fgetxattr(subject, stored(name)))
+      return withOwnerAccess(subject, () => sys.fgetxattr(subject, stored(name)))
     const path = pathOf(subject)
     const bearer = this.#bearer(path, false)
     if (typeof bearer === 'number') return bearer
-    const value = lend(bearer, () => sys.lgetxattr(bearer, stored(name)))
+    const value = withOwnerAccess(bearer, () => sys.lgetxattr(bearer, stored(name)))
     return value === -Errno.ENOENT && bearer !== path ? -Errno.ENODATA : value
   }
 
   set(subject: Subject, name: string, value: Buffer, flags: number): number {
     if (typeof subject === 'number')
-      return lend(subject, () => sys.fsetxattr(subject, stored(name), value, flags))
+      return withOwnerAccess(subject, () => sys.fsetxattr(subject, stored(name), value, flags))
     const bearer = this.#bearer(pathOf(subject), true)
     if (typeof bearer === 'number') return bearer
-    return lend(bearer, () => sys.lsetxattr(bearer, stored(name), value, flags))
+    return withOwnerAccess(bearer, () => sys.lsetxattr(bearer, stored(name), value, flags))
   }
 
   remove(subject: Subject, name: string): number {
     if (typeof subject === 'number')
-      return lend(subject, () => sys.fremovexattr(subject, stored(name)))
+      return withOwnerAccess(subject, () => sys.fremovexattr(subject, stored(name)))
     const bearer = this.#bearer(pathOf(subject), false)
     if (typeof bearer === 'number') return bearer
-    return lend(bearer, () => sys.lremovexattr(bearer, stored(name)))
+    return withOwnerAccess(bearer, () => sys.lremovexattr(bearer, stored(name)))
   }
 
   list(subject: string | Place): string[] | number {
@@ -175,7 +175,10 @@ const OWNER_BITS = 0o600
 const PERMISSION_BITS = 0o7777
 
 /** Runs a call; after EACCES, retries with the owner's permission bits set temporarily. */
-function lend<R extends Buffer | number>(object: string | number, call: () => R): R | number {
+function withOwnerAccess<R extends Buffer | number>(
+  object: string | number,
+  call: () => R,
+): R | number {
   const result = call()
   if (result !== -Errno.EACCES) return result
   const stat = new sys.Stat()

@@ -31,7 +31,7 @@ export async function clearIndex(set: ReplicaSet, gfid: Gfid): Promise<boolean> 
     const members = await membersNow(set)
     if (members === undefined || keys.some(key => members.has(key))) return false
     await set.onAll(set.up, (child, index) => {
-      const steps = [takeBack(job, left[index] ?? new Dict()), touchCounters(set, job.inode)]
+      const steps = [subtractStep(job, left[index] ?? new Dict()), touchCounters(set, job.inode)]
       return child.compound(job.ctx, { steps })
     })
     return true
@@ -53,7 +53,7 @@ function foreignCounters(set: ReplicaSet, stored: Dict | undefined): Dict {
 }
 
 /** Subtracts only the values that were read: a new brick may reuse a removed brick's key. */
-function takeBack(job: HealJob, counters: Dict): Step {
+function subtractStep(job: HealJob, counters: Dict): Step {
   const dict = new Dict()
   for (const key of counters.keys())
     dict.setBytes(key, encodeCounters(negated(decodeCounters(counters.getBytes(key)))))

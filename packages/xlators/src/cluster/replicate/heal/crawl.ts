@@ -8,11 +8,11 @@
 import { eachAtOnce, type Gfid, gfidText, ROOT_GFID, S_IFDIR } from '@ashlar/core'
 import type { Tally } from '../../shared/heal/daemon.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
-import { ASIDE_PREFIX } from './aside.ts'
-import { isCopy } from './copies.ts'
+import { ANONYMOUS_INODE_PREFIX } from './anonymous-inode.ts'
+import { isReplica } from './replicas.ts'
 import { healInode } from './inode.ts'
 import { HealJob } from './job.ts'
-import { lookAtName } from './look-at-name.ts'
+import { lookupName } from './name-lookup.ts'
 import { healNameOutcome } from './name.ts'
 import type { Sweeper } from './sweep.ts'
 
@@ -44,8 +44,8 @@ async function crawlDirectory(
       async entries => {
         const names = entries
           .map(entry => entry.name)
-          .filter(name => !(directory.isRoot && name.startsWith(ASIDE_PREFIX)))
-        await eachAtOnce(names, sweeper.atOnce, async name => {
+          .filter(name => !(directory.isRoot && name.startsWith(ANONYMOUS_INODE_PREFIX)))
+        await eachAtOnce(names, sweeper.parallel, async name => {
           if (sweeper.stopped()) return
           const found = await crawlName(sweeper, job, name, tally)
           if (found === undefined) return
@@ -75,10 +75,12 @@ async function crawlName(
   name: string,
   tally: Tally,
 ): Promise<{ gfid: Gfid; directory: boolean } | undefined> {
-  let copies = await lookAtName(job, name)
-  const [one] = copies.filter(isCopy)
+  let replicas = await lookupName(job, name)
+  const [one] = replicas.filter(isReplica)
   if (one === undefined) return undefined
-  const agreed = copies.every(copy => isCopy(copy) && copy.stat.gfid === one.stat.gfid)
+  const agreed = replicas.every(
+    replica => isReplica(replica) && replica.stat.gfid === one.stat.gfid,
+  )
   if (!agreed) {
     const outcome = await healNameOutcome(set, job.inode.gfid, name)
     if (outcome.kind === 'failed') {
@@ -88,9 +90,9 @@ async function crawlName(
       return undefined
     }
     if (outcome.kind === 'healed') tally.healed += 1
-    copies = await lookAtName(job, name)
+    replicas = await lookupName(job, name)
   }
-  const found = copies.find(isCopy)
+  const found = replicas.find(isReplica)
   return found === undefined
     ? undefined
     : { gfid: found.stat.gfid, directory: found.stat.isDirectory }

@@ -29,7 +29,7 @@ export class DataCopy {
   readonly #sparse: boolean
   readonly #compare: boolean
   /** Sinks on which every write has succeeded so far. */
-  taking: ChildMask
+  activeSinks: ChildMask
   /** The errno of each failed sink, by brick. */
   readonly failures = new Map<number, Errno>()
   readonly #reader: Fd
@@ -48,7 +48,7 @@ export class DataCopy {
   ) {
     this.#job = job
     this.source = how.source
-    this.taking = how.sinks
+    this.activeSinks = how.sinks
     this.#sizes = how.sizes
     this.#sparse = how.sparse
     this.#compare = how.compare
@@ -62,8 +62,8 @@ export class DataCopy {
   }
 
   fail(sink: number, errno: Errno): void {
-    if (!has(this.taking, sink)) return
-    this.taking = without(this.taking, only(sink))
+    if (!has(this.activeSinks, sink)) return
+    this.activeSinks = without(this.activeSinks, only(sink))
     this.failures.set(sink, errno)
   }
 
@@ -73,7 +73,7 @@ export class DataCopy {
     steps: (fd: Fd, index: number) => readonly Step[],
   ): Promise<void> {
     const { set, ctx } = this.#job
-    await set.onAll(sinks & this.taking, async (child, index) => {
+    await set.onAll(sinks & this.activeSinks, async (child, index) => {
       const own = steps(this.#writer, index)
       if (own.length === 0) return
       const reply = await child.compound(ctx, { steps: own })
@@ -86,7 +86,7 @@ export class DataCopy {
    * Fsyncs the replicas that are not sinks. Once the blame is cleared, data that one of them lost
    * in a power failure would never be healed. Returns the errno of each brick that failed.
    */
-  async keepOthers(sinks: ChildMask): Promise<Map<number, Errno>> {
+  async syncOthers(sinks: ChildMask): Promise<Map<number, Errno>> {
     const { set, ctx } = this.#job
     const others = without(set.dataBricks & set.up, sinks)
     const replies = await set.onAll(others, child =>
@@ -104,7 +104,7 @@ export class DataCopy {
    */
   async nextData(offset: number, end: number): Promise<number> {
     if (!this.#sparse) return offset
-    const sinks = indices(this.taking).filter(sink => (this.#sizes[sink] ?? 0) > offset)
+    const sinks = indices(this.activeSinks).filter(sink => (this.#sizes[sink] ?? 0) > offset)
     const members = sinks.reduce((all, sink) => all | only(sink), only(this.source))
     const { set, ctx } = this.#job
     const replies = await set.onAll(members, child =>
@@ -134,7 +134,7 @@ export class DataCopy {
   }
 
   async write(sinks: ChildMask, offset: number, data: Buffer): Promise<void> {
-    await this.#job.set.onAll(sinks & this.taking, async (child, sink) => {
+    await this.#job.set.onAll(sinks & this.activeSinks, async (child, sink) => {
       for (const piece of this.#pieces(sink, offset, data)) {
         const errno = await this.#writePiece(child, piece)
         if (errno !== undefined) return this.fail(sink, errno)
@@ -154,8 +154,8 @@ export class DataCopy {
 
   /** The sinks on which this range differs from the source. */
   async #differing(offset: number, length: number): Promise<ChildMask> {
-    const asked = indices(this.taking).filter(sink => (this.#sizes[sink] ?? 0) > offset)
-    if (!this.#compare || asked.length === 0) return this.taking
+    const asked = indices(this.activeSinks).filter(sink => (this.#sizes[sink] ?? 0) > offset)
+    if (!this.#compare || asked.length === 0) return this.activeSinks
     const { set, ctx } = this.#job
     const xdata = new Dict().setInt('check-zero-filled', 1)
     const members = asked.reduce((all, sink) => all | only(sink), only(this.source))
@@ -163,10 +163,10 @@ export class DataCopy {
       child.rchecksum(ctx, { fd: this.#reader, offset, length, xdata }),
     )
     const own = sums[this.source]
-    if (own?.ok !== true) return this.taking
+    if (own?.ok !== true) return this.activeSinks
     // Zeros on a sink may be a hole where the source has blocks, so they are written anyway.
     const zeros = own.xdata?.getNumber('buf-has-zeroes') === 1 && !this.#sparse
-    let differing = this.taking
+    let differing = this.activeSinks
     for (const sink of asked) {
       const sum = sums[sink]
       if (sum?.ok === true && !zeros && sum.weak === own.weak && sum.strong.equals(own.strong))

@@ -6,7 +6,7 @@ import { afterEach, expect, it } from 'vitest'
 import { arbiter } from '../../../features/arbiter/index.ts'
 import { bare, bareSet } from './bare-set.ts'
 import { healInode } from './inode.ts'
-import { LOOKED_AT_ONCE, Looks } from './looks.ts'
+import { PREFETCH_BATCH, LookupPrefetcher } from './lookup-prefetcher.ts'
 import { resolveSplitBrain } from './resolve.ts'
 import { Refusal } from './split-brain.ts'
 
@@ -199,15 +199,15 @@ it('does not believe an old look that nobody has the file', async () => {
 
 it('looks at the files of a list together, and again after a brick came or went', async () => {
   await start(2)
-  const count = LOOKED_AT_ONCE + 1
+  const count = PREFETCH_BATCH + 1
   const gfids = []
   for (let n = 0; n < count; n++) gfids.push(await bricks.write(`/f${n}`, 'x'.repeat(n)))
-  const looks = new Looks(bareSet(), gfids)
+  const looks = new LookupPrefetcher(bareSet(), gfids)
   for (let n = 0; n < count; n++) {
-    const { copies } = await looks.at(n)
-    expect(copies).toMatchObject([{ stat: { size: n } }, { stat: { size: n } }])
+    const { replicas } = await looks.at(n)
+    expect(replicas).toMatchObject([{ stat: { size: n } }, { stat: { size: n } }])
   }
-  const look = await new Looks(bareSet(), gfids.slice(0, 1)).at(0)
+  const look = await new LookupPrefetcher(bareSet(), gfids.slice(0, 1)).at(0)
   expect(look.isFresh()).toBe(true)
   bareSet().generation += 1
   expect(look.isFresh()).toBe(false)

@@ -19,7 +19,7 @@ import {
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { tornAmong } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { type Copies, directionOf, logsOf, present, statOf } from './copies.ts'
+import { type Replicas, directionOf, logsOf, present, statOf } from './replicas.ts'
 import { type Unhealed, unhealed } from './job.ts'
 import { chooseWinner, ctimeOf, greatest, Refusal, sizeOf } from './split-brain.ts'
 
@@ -32,39 +32,39 @@ export interface Plan {
 /** Plans a data heal; there may be no sinks. Requires a replica from every brick. */
 export function planData(
   set: ReplicaSet,
-  copies: Copies,
+  replicas: Replicas,
   resolution: Resolution | undefined,
 ): Plan | Unhealed {
-  const members = present(copies)
+  const members = present(replicas)
   const data = members & set.dataBricks
-  const direction = directionOf(set, copies, ChangeKind.DATA)
-  if (direction.splitBrain) return planSplit(set, copies, data, resolution)
+  const direction = directionOf(set, replicas, ChangeKind.DATA)
+  if (direction.splitBrain) return planSplit(set, replicas, data, resolution)
   if (resolution !== undefined) return unhealed(Errno.EINVAL, Refusal.NOT_SPLIT)
   const unaccused = direction.sources & data
-  const good = unaccused === NO_CHILDREN ? vouchedFor(set, copies) & data : unaccused
-  if (good === NO_CHILDREN) return arbiterOnly(set, copies, direction.sinks)
-  const whole = without(good, tornAmong(good, logsOf(copies)))
-  const sources = settleSources(copies, whole, direction.witness)
+  const good = unaccused === NO_CHILDREN ? blamedOnlyByOutvoted(set, replicas) & data : unaccused
+  if (good === NO_CHILDREN) return arbiterOnly(set, replicas, direction.sinks)
+  const whole = without(good, tornAmong(good, logsOf(replicas)))
+  const sources = settleSources(replicas, whole, direction.witness)
   // An arbiter has no data that could differ. If it is dirty it becomes a sink, which clears that.
   const arbiter = where(
-    copies.length,
+    replicas.length,
     index =>
       has(direction.sources & ~set.dataBricks, index) && (direction.witness[index] ?? 0) === 0,
   )
-  return { source: choose(copies, sources), sinks: without(members, sources | arbiter) }
+  return { source: choose(replicas, sources), sinks: without(members, sources | arbiter) }
 }
 
 function planSplit(
   set: ReplicaSet,
-  copies: Copies,
+  replicas: Replicas,
   candidates: ChildMask,
   resolution: Resolution | undefined,
 ): Plan | Unhealed {
-  const members = present(copies)
-  const empty = indices(candidates).every(index => statOf(copies, index).size === 0)
+  const members = present(replicas)
+  const empty = indices(candidates).every(index => statOf(replicas, index).size === 0)
   const winner = empty
     ? first(candidates)
-    : chooseWinner(set, { kind: ChangeKind.DATA, copies, candidates, resolution })
+    : chooseWinner(set, { kind: ChangeKind.DATA, replicas, candidates, resolution })
   if (typeof winner !== 'number') return winner
   return { source: winner, sinks: without(members, only(winner)) }
 }
@@ -74,8 +74,10 @@ function planSplit(
  * partitioned from the others, while they continued, is ignored. GlusterFS also counts accusers,
  * but not when the arbiter, which has no data to copy, is unblamed.
  */
-function vouchedFor(set: ReplicaSet, copies: Copies): ChildMask {
-  const rows = logsOf(copies).map(log => (log === undefined ? [] : pendingOf(log, ChangeKind.DATA)))
+function blamedOnlyByOutvoted(set: ReplicaSet, replicas: Replicas): ChildMask {
+  const rows = logsOf(replicas).map(log =>
+    log === undefined ? [] : pendingOf(log, ChangeKind.DATA),
+  )
   const accusers = rows.map((_, j) => where(rows.length, i => (rows[i]?.[j] ?? 0) !== 0))
   const outvoted = where(
     rows.length,
@@ -88,9 +90,9 @@ function vouchedFor(set: ReplicaSet, copies: Copies): ChildMask {
 }
 
 /** Only the arbiter is unblamed, and it has no data to copy. */
-function arbiterOnly(set: ReplicaSet, copies: Copies, sinks: ChildMask): Plan | Unhealed {
-  const members = present(copies)
-  const empty = indices(members).every(index => statOf(copies, index).size === 0)
+function arbiterOnly(set: ReplicaSet, replicas: Replicas, sinks: ChildMask): Plan | Unhealed {
+  const members = present(replicas)
+  const empty = indices(members).every(index => statOf(replicas, index).size === 0)
   if (empty) return { source: set.arbiter, sinks }
   return unhealed(Errno.EIO, 'only the arbiter is up to date: no brick has the data', false)
 }
@@ -100,23 +102,26 @@ function arbiterOnly(set: ReplicaSet, copies: Copies, sinks: ChildMask): Plan | 
  * outcome): the largest wins, then the highest witness count, then the newest ctime.
  */
 export function settleSources(
-  copies: Copies,
+  replicas: Replicas,
   sources: ChildMask,
   witness: readonly number[],
 ): ChildMask {
   const positions = indices(sources)
-  const sizes = new Set(positions.map(index => statOf(copies, index).size))
+  const sizes = new Set(positions.map(index => statOf(replicas, index).size))
   const witnessed = positions.some(index => (witness[index] ?? 0) > 0)
   if (sizes.size <= 1 && !witnessed) return sources
-  const largest = greatest(copies, sources, sizeOf)
+  const largest = greatest(replicas, sources, sizeOf)
   const most = Math.max(...indices(largest).map(index => witness[index] ?? 0))
-  const seen = where(copies.length, index => has(largest, index) && (witness[index] ?? 0) === most)
-  return only(first(greatest(copies, seen, ctimeOf)))
+  const seen = where(
+    replicas.length,
+    index => has(largest, index) && (witness[index] ?? 0) === most,
+  )
+  return only(first(greatest(replicas, seen, ctimeOf)))
 }
 
 /** Picks the heal source by gfid, to spread the reads. */
-function choose(copies: Copies, sources: ChildMask): number {
+function choose(replicas: Replicas, sources: ChildMask): number {
   const positions = indices(sources)
-  const { gfid } = statOf(copies, positions[0] as number)
+  const { gfid } = statOf(replicas, positions[0] as number)
   return positions[gfid.charCodeAt(15) % positions.length] as number
 }

@@ -9,10 +9,17 @@ import { Errno, errnoText, type Iatt, SetAttr, type Step } from '@ashlar/core'
 import { ChangeKind, pendingOf } from '../../../afr-changelog.ts'
 import { type ChildMask, indices, NO_CHILDREN, only } from '../../shared/child-mask.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
-import { askCopy, type Copies, isCopy, missingCopy, readCopy, statOf } from './copies.ts'
+import {
+  lookupStep,
+  type Replicas,
+  isReplica,
+  missingReplica,
+  parseReplica,
+  statOf,
+} from './replicas.ts'
 import { BLOCK_BYTES, DataCopy } from './data-copy.ts'
 import { type Plan, planData } from './data-plan.ts'
-import { HeldLocks, type Lock, rangeLock } from './held-locks.ts'
+import { HealLocks, type Lock, rangeLock } from './heal-locks.ts'
 import { CLEAN, HEALED, type HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
 import { undoStep } from './undo.ts'
 
@@ -30,7 +37,7 @@ export async function healData(job: HealJob, resolution?: Resolution): Promise<O
 }
 
 /** The outcome of a heal that could not get its locks. */
-export function lockRefused(errno: Errno): Unhealed {
+export function lockFailed(errno: Errno): Unhealed {
   if (errno === Errno.EAGAIN) return unhealed(errno, 'somebody else is healing it')
   const refused = unhealed(errno, `its locks cannot be had: ${errnoText(errno)}`)
   // A GlusterFS brick fails a lock with ESTALE if it does not have the inode.
@@ -39,7 +46,7 @@ export function lockRefused(errno: Errno): Unhealed {
 
 class DataHeal {
   readonly #job: HealJob
-  readonly #locks: HeldLocks
+  readonly #locks: HealLocks
   /** The lock in the self-heal domain, which excludes other heals of the file throughout. */
   readonly #guard: Lock
   readonly #whole: Lock
@@ -47,36 +54,36 @@ class DataHeal {
 
   constructor(job: HealJob) {
     this.#job = job
-    this.#locks = new HeldLocks(job)
+    this.#locks = new HealLocks(job)
     this.#guard = rangeLock(job, job.healDomain, 0n, 0n)
     this.#whole = rangeLock(job, job.domain, 0n, 0n)
   }
 
   async end(): Promise<void> {
     this.#copy?.close()
-    await this.#locks.give()
+    await this.#locks.release()
   }
 
   async run(resolution: Resolution | undefined): Promise<Outcome> {
     const { set } = this.#job
     const wanted = [{ lock: this.#guard, tieBreaker: true }, { lock: this.#whole }]
-    const taken = await this.#locks.take(wanted, [askCopy(this.#job)])
-    if ('ok' in taken) return lockRefused(taken.errno)
-    const copies = taken.map(replies => readCopy(set, replies[0]))
-    const missing = missingCopy(set, copies)
+    const taken = await this.#locks.take(wanted, [lookupStep(this.#job)])
+    if ('ok' in taken) return lockFailed(taken.errno)
+    const replicas = taken.map(replies => parseReplica(set, replies[0]))
+    const missing = missingReplica(set, replicas)
     if (missing !== undefined) return missing
-    const plan = planData(set, copies, resolution)
+    const plan = planData(set, replicas, resolution)
     if ('kind' in plan) return plan
     if (plan.sinks === NO_CHILDREN) return CLEAN
-    const source = statOf(copies, plan.source)
-    const times = await this.#transfer(plan, copies, source)
-    return 'kind' in times ? times : this.#finish(plan, copies, times)
+    const source = statOf(replicas, plan.source)
+    const times = await this.#transfer(plan, replicas, source)
+    return 'kind' in times ? times : this.#finish(plan, replicas, times)
   }
 
   /** Copies the data. Returns the source's final attributes, with the whole file locked again. */
-  async #transfer(plan: Plan, copies: Copies, source: Iatt): Promise<Iatt | Unhealed> {
+  async #transfer(plan: Plan, replicas: Replicas, source: Iatt): Promise<Iatt | Unhealed> {
     const { set } = this.#job
-    const sizes = copies.map(copy => (isCopy(copy) ? copy.stat.size : 0))
+    const sizes = replicas.map(replica => (isReplica(replica) ? replica.stat.size : 0))
     if (plan.source === set.arbiter) return source
     // An arbiter stores no data: its file stays empty, and only gets the times.
     const sinks = plan.sinks & set.dataBricks
@@ -97,15 +104,15 @@ class DataHeal {
       const errno = source.size === 0 ? undefined : await copy.window(0, source.size)
       return errno === undefined ? source : this.#unreadable(plan, errno)
     }
-    await this.#locks.give([this.#whole])
+    await this.#locks.release([this.#whole])
     const problem = await this.#windows(plan, source.size, window)
     if (problem !== undefined) return problem
-    const again = await this.#locks.take([{ lock: this.#whole }], [askCopy(this.#job)])
-    if ('ok' in again) return lockRefused(again.errno)
-    const now = again.map(replies => readCopy(set, replies[0]))
+    const again = await this.#locks.take([{ lock: this.#whole }], [lookupStep(this.#job)])
+    if ('ok' in again) return lockFailed(again.errno)
+    const now = again.map(replies => parseReplica(set, replies[0]))
     const after = now[plan.source]
-    if (!isCopy(after)) return this.#unreadable(plan, Errno.EIO)
-    return this.#hasMissed(plan.source, copies, now) ? this.#outdated(plan) : after.stat
+    if (!isReplica(after)) return this.#unreadable(plan, Errno.EIO)
+    return this.#hasMissed(plan.source, replicas, now) ? this.#outdated(plan) : after.stat
   }
 
   /**
@@ -113,10 +120,10 @@ class DataHeal {
    * sinks, and the copy may have overwritten that. The sinks stay blamed; the next heal has a
    * better source.
    */
-  #hasMissed(source: number, before: Copies, now: Copies): boolean {
-    const blamed = (copy: Copies[number]): number =>
-      isCopy(copy) ? (pendingOf(copy.log, ChangeKind.DATA)[source] ?? 0) : 0
-    return now.some((copy, index) => blamed(copy) > blamed(before[index]))
+  #hasMissed(source: number, before: Replicas, now: Replicas): boolean {
+    const blamed = (replica: Replicas[number]): number =>
+      isReplica(replica) ? (pendingOf(replica.log, ChangeKind.DATA)[source] ?? 0) : 0
+    return now.some((replica, index) => blamed(replica) > blamed(before[index]))
   }
 
   #outdated(plan: Plan): Unhealed {
@@ -132,16 +139,16 @@ class DataHeal {
 
   async #windows(plan: Plan, size: number, window: number): Promise<Unhealed | undefined> {
     const copy = this.#copy as DataCopy
-    for (let offset = 0; offset < size && copy.taking !== NO_CHILDREN; ) {
+    for (let offset = 0; offset < size && copy.activeSinks !== NO_CHILDREN; ) {
       const at = await copy.nextData(offset, size)
       offset = at - (at % window)
       if (at >= size) break
       const length = Math.min(window, size - offset)
       const lock = rangeLock(this.#job, this.#job.domain, BigInt(offset), BigInt(length))
       const taken = await this.#locks.take([{ lock }])
-      if ('ok' in taken) return lockRefused(taken.errno)
+      if ('ok' in taken) return lockFailed(taken.errno)
       const errno = await copy.window(offset, length)
-      await this.#locks.give([lock])
+      await this.#locks.release([lock])
       if (errno !== undefined) return this.#unreadable(plan, errno)
       offset += length
     }
@@ -156,11 +163,11 @@ class DataHeal {
    * Fsyncs the sinks, sets their times to the source's, and clears the blame. A good replica whose
    * fsync fails is blamed instead.
    */
-  async #finish(plan: Plan, copies: Copies, times: Iatt): Promise<Outcome> {
+  async #finish(plan: Plan, replicas: Replicas, times: Iatt): Promise<Outcome> {
     const { set, inode, loc } = this.#job
     const setTimes: Step = { fop: 'setattr', args: { loc, stat: times, valid: TIMES } }
     const [lost = NOT_LOST] = await Promise.all([
-      this.#copy?.keepOthers(plan.sinks),
+      this.#copy?.syncOthers(plan.sinks),
       this.#copy?.onSinks(plan.sinks, fd => [
         { fop: 'fsync', args: { fd, datasync: false } },
         setTimes,
@@ -168,22 +175,22 @@ class DataHeal {
     ])
     const errno = lost.get(plan.source)
     if (errno !== undefined) return this.#unreadable(plan, errno)
-    const healed = this.#copy === undefined ? plan.sinks : this.#copy.taking
-    if (healed === NO_CHILDREN) return this.#notTaken()
+    const healed = this.#copy === undefined ? plan.sinks : this.#copy.activeSinks
+    if (healed === NO_CHILDREN) return this.#sinkFailed()
     const sinks = [...lost.keys()].reduce((all, index) => all | only(index), plan.sinks)
-    const undone = { kind: ChangeKind.DATA, copies, sinks, healed }
+    const undone = { kind: ChangeKind.DATA, replicas, sinks, healed }
     const replies = await this.#locks.finish([this.#whole, this.#guard], index => [
       undoStep(set, inode, undone, index),
     ])
     const failed = replies.findIndex(reply => reply[0]?.ok !== true)
-    if (healed !== plan.sinks) return this.#notTaken()
+    if (healed !== plan.sinks) return this.#sinkFailed()
     for (const [index, why] of lost)
       return unhealed(why, `${this.#job.brick(index)} cannot sync it: ${errnoText(why)}`)
     if (failed < 0) return HEALED
     return unhealed(Errno.EIO, `${this.#job.brick(failed)} does not take the changelog back`)
   }
 
-  #notTaken(): Unhealed {
+  #sinkFailed(): Unhealed {
     const [sink, errno] = [...(this.#copy?.failures ?? [])][0] ?? [0, Errno.EIO]
     const text = errno === Errno.ENOSPC ? 'the brick is full' : errnoText(errno)
     return unhealed(errno, `${this.#job.brick(sink)} cannot take the data: ${text}`)

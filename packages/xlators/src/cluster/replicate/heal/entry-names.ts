@@ -8,8 +8,8 @@ import { ChangeKind } from '../../../afr-changelog.ts'
 import { indices, without } from '../../shared/child-mask.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { IndexView } from '../../shared/heal/index-view.ts'
-import { ASIDE_PREFIX } from './aside.ts'
-import { type Copies, isCopy } from './copies.ts'
+import { ANONYMOUS_INODE_PREFIX } from './anonymous-inode.ts'
+import { type Replicas, isReplica } from './replicas.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import type { EntrySource } from './name-plan.ts'
 
@@ -28,18 +28,19 @@ export interface EntryNames {
   /** Records that these names are healed. */
   done(names: readonly string[]): void
   /** After an incomplete heal: removes the healed names from the index, and leaves the rest. */
-  forget(): Promise<void>
+  removeHealed(): Promise<void>
 }
 
-export function entryNames(job: HealJob, copies: Copies, at: EntrySource): EntryNames {
-  const granular = job.set.options['granular-entry-heal'] && !wantsAll(copies)
-  return granular ? new NotedNames(job, at) : new AllNames(job, at)
+export function entryNames(job: HealJob, replicas: Replicas, at: EntrySource): EntryNames {
+  const granular = job.set.options['granular-entry-heal'] && !needsFullHeal(replicas)
+  return granular ? new GranularNames(job, at) : new AllNames(job, at)
 }
 
 /** On a directory, the data counters request a full entry heal. */
-function wantsAll(copies: Copies): boolean {
-  return copies.some(
-    copy => isCopy(copy) && copy.log.pending.some(counters => counters[ChangeKind.DATA] !== 0),
+function needsFullHeal(replicas: Replicas): boolean {
+  return replicas.some(
+    replica =>
+      isReplica(replica) && replica.log.pending.some(counters => counters[ChangeKind.DATA] !== 0),
   )
 }
 
@@ -50,7 +51,7 @@ function readers(at: EntrySource): number[] {
 
 /** True for the internal entries of the root. */
 function isOwn(job: HealJob, name: string): boolean {
-  return job.inode.isRoot && (name.startsWith(ASIDE_PREFIX) || name === LANDFILL)
+  return job.inode.isRoot && (name.startsWith(ANONYMOUS_INODE_PREFIX) || name === LANDFILL)
 }
 
 function unread(job: HealJob, index: number, failure: Failure): Unhealed {
@@ -129,7 +130,7 @@ class AllNames implements EntryNames {
 
   done(): void {}
 
-  async forget(): Promise<void> {}
+  async removeHealed(): Promise<void> {}
 
   /**
    * The names on which the listings differ; undefined if there are too many to hold. No lock is
@@ -185,7 +186,7 @@ class AllNames implements EntryNames {
   }
 }
 
-class NotedNames implements EntryNames {
+class GranularNames implements EntryNames {
   #full = false
   readonly #job: HealJob
   readonly #at: EntrySource
@@ -225,7 +226,7 @@ class NotedNames implements EntryNames {
     if (this.#done.length < NAMES_MAX) this.#done.push(...names)
   }
 
-  async forget(): Promise<void> {
+  async removeHealed(): Promise<void> {
     const { set, inode } = this.#job
     const failed = await Promise.all(
       indices(set.all).map(index => this.#view(index).removeNames(inode.gfid, this.#done)),

@@ -12,21 +12,21 @@ import { ChangeKind, pendingOf } from '../../../afr-changelog.ts'
 import { type ChildMask, first, has, NO_CHILDREN, only, without } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
-  askCopy,
-  type Copies,
-  type Copy,
+  lookupStep,
+  type Replicas,
+  type Replica,
   directionOf,
-  isCopy,
-  missingCopy,
+  isReplica,
+  missingReplica,
   present,
-  readCopy,
+  parseReplica,
   statOf,
-} from './copies.ts'
-import { lockRefused, TIMES } from './data.ts'
+} from './replicas.ts'
+import { lockFailed, TIMES } from './data.ts'
 import { type EntryNames, entryNames } from './entry-names.ts'
-import { HeldLocks, type Lock, nameLock } from './held-locks.ts'
+import { HealLocks, type Lock, nameLock } from './heal-locks.ts'
 import { HEALED, type HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
-import { planFor } from './look-at-name.ts'
+import { planFor } from './name-lookup.ts'
 import { type EntrySource, entrySource, type NameAction } from './name-plan.ts'
 import { NameWorker } from './recreate.ts'
 import { ctimeOf, greatest } from './split-brain.ts'
@@ -49,7 +49,7 @@ export async function healEntries(job: HealJob): Promise<Outcome> {
 class EntryHeal {
   readonly #job: HealJob
   readonly #set: ReplicaSet
-  readonly #locks: HeldLocks
+  readonly #locks: HealLocks
   readonly #guard: Lock
   readonly #whole: Lock
   readonly #worker: NameWorker
@@ -62,52 +62,52 @@ class EntryHeal {
   constructor(job: HealJob) {
     this.#job = job
     this.#set = job.set
-    this.#locks = new HeldLocks(job)
+    this.#locks = new HealLocks(job)
     this.#guard = nameLock(job.inode, job.healDomain, undefined)
     this.#whole = nameLock(job.inode, job.domain, undefined)
     this.#worker = new NameWorker(job)
   }
 
   async end(): Promise<void> {
-    await this.#locks.give()
+    await this.#locks.release()
     await this.#worker.end()
   }
 
   async run(): Promise<Outcome> {
     const wanted = [{ lock: this.#guard, tieBreaker: true }, { lock: this.#whole }]
-    const taken = await this.#locks.take(wanted, [askCopy(this.#job)])
-    if ('ok' in taken) return lockRefused(taken.errno)
-    const copies = taken.map(replies => readCopy(this.#set, replies[0]))
-    await this.#locks.give([this.#whole])
-    const missing = missingCopy(this.#set, copies)
+    const taken = await this.#locks.take(wanted, [lookupStep(this.#job)])
+    if ('ok' in taken) return lockFailed(taken.errno)
+    const replicas = taken.map(replies => parseReplica(this.#set, replies[0]))
+    await this.#locks.release([this.#whole])
+    const missing = missingReplica(this.#set, replicas)
     if (missing !== undefined) return missing
-    const at = this.#sourceOf(copies)
-    const names = entryNames(this.#job, copies, at)
+    const at = this.#sourceOf(replicas)
+    const names = entryNames(this.#job, replicas, at)
     this.#names = names
     const unread = await names.each(BATCH_NAMES, batch => this.#batch(batch))
     if (unread !== undefined) return unread
-    return this.#finish(copies, at, names.full)
+    return this.#finish(replicas, at, names.full)
   }
 
-  #sourceOf(copies: Copies): EntrySource {
-    return entrySource(directionOf(this.#set, copies, ChangeKind.ENTRY), present(copies))
+  #sourceOf(replicas: Replicas): EntrySource {
+    return entrySource(directionOf(this.#set, replicas, ChangeKind.ENTRY), present(replicas))
   }
 
   /** Heals some names under the directory's lock. Returns false to abort the heal. */
   async #batch(names: readonly string[]): Promise<boolean> {
-    const taken = await this.#locks.take([{ lock: this.#whole }], [askCopy(this.#job)])
+    const taken = await this.#locks.take([{ lock: this.#whole }], [lookupStep(this.#job)])
     if ('ok' in taken) {
-      this.#failed ??= lockRefused(taken.errno)
+      this.#failed ??= lockFailed(taken.errno)
       return false
     }
     try {
-      const copies = taken.map(replies => readCopy(this.#set, replies[0]))
-      const missing = missingCopy(this.#set, copies)
+      const replicas = taken.map(replies => parseReplica(this.#set, replies[0]))
+      const missing = missingReplica(this.#set, replicas)
       if (missing !== undefined) this.#failed ??= missing
-      else await this.#healNames(names, this.#sourceOf(copies))
+      else await this.#healNames(names, this.#sourceOf(replicas))
       return missing === undefined
     } finally {
-      await this.#locks.give([this.#whole])
+      await this.#locks.release([this.#whole])
     }
   }
 
@@ -127,16 +127,16 @@ class EntryHeal {
   }
 
   async #plan(name: string, at: EntrySource): Promise<NamePlan> {
-    const { copies, planned } = await planFor(this.#job, name, at)
+    const { replicas, planned } = await planFor(this.#job, name, at)
     if ('kind' in planned) {
       this.#fail(name, planned)
-      return { name, copies, actions: [], failed: true }
+      return { name, replicas, actions: [], failed: true }
     }
-    return { name, copies, actions: planned, failed: false }
+    return { name, replicas, actions: planned, failed: false }
   }
 
   async #perform(plan: NamePlan, action: NameAction): Promise<void> {
-    const problem = await this.#worker.perform(plan.name, plan.copies, action)
+    const problem = await this.#worker.perform(plan.name, plan.replicas, action)
     if (problem === undefined) return
     plan.failed = true
     this.#failing |= only(action.on)
@@ -149,16 +149,16 @@ class EntryHeal {
     this.#failed = { ...why, reason: `${name}: ${why.reason}` }
   }
 
-  async #finish(copies: Copies, at: EntrySource, full: boolean): Promise<Outcome> {
+  async #finish(replicas: Replicas, at: EntrySource, full: boolean): Promise<Outcome> {
     const healed = this.#healedSinks(at)
     if (healed === NO_CHILDREN) {
-      await this.#crossOff(copies)
+      await this.#pruneGranularIndex(replicas)
       return this.#failed ?? unhealed(Errno.EIO, 'nothing could be healed')
     }
-    const taken = await this.#locks.take([{ lock: this.#whole }], [askCopy(this.#job)])
-    if ('ok' in taken) return lockRefused(taken.errno)
-    const now = taken.map(replies => readCopy(this.#set, replies[0]))
-    const undone = { kind: ChangeKind.ENTRY, copies, sinks: at.sinks, healed, full }
+    const taken = await this.#locks.take([{ lock: this.#whole }], [lookupStep(this.#job)])
+    if ('ok' in taken) return lockFailed(taken.errno)
+    const now = taken.map(replies => parseReplica(this.#set, replies[0]))
+    const undone = { kind: ChangeKind.ENTRY, replicas, sinks: at.sinks, healed, full }
     const granular = this.#set.options['granular-entry-heal']
     const purge = granular ? new Dict().setInt(PURGE, 1) : undefined
     const replies = await this.#locks.finish([this.#whole, this.#guard], index => [
@@ -174,14 +174,15 @@ class EntryHeal {
    * After an incomplete heal, removes the healed names from the granular index. Not if the
    * changelog has changed meanwhile: a healed name may be pending again.
    */
-  async #crossOff(before: Copies): Promise<void> {
-    const taken = await this.#locks.take([{ lock: this.#whole }], [askCopy(this.#job)])
+  async #pruneGranularIndex(before: Replicas): Promise<void> {
+    const taken = await this.#locks.take([{ lock: this.#whole }], [lookupStep(this.#job)])
     if ('ok' in taken) return
     try {
-      const now = taken.map(replies => readCopy(this.#set, replies[0]))
-      if (now.every((copy, index) => sameNotes(copy, before[index]))) await this.#names?.forget()
+      const now = taken.map(replies => parseReplica(this.#set, replies[0]))
+      if (now.every((replica, index) => sameEntryCounters(replica, before[index])))
+        await this.#names?.removeHealed()
     } finally {
-      await this.#locks.give([this.#whole])
+      await this.#locks.release([this.#whole])
     }
   }
 
@@ -196,20 +197,20 @@ class EntryHeal {
   }
 
   /** Healing entries changes the directory's times: these steps reset them to the source's. */
-  #times(copies: Copies, at: EntrySource, index: number): Step[] {
-    if (!copies.every(isCopy)) return []
-    const from = at.source >= 0 ? at.source : first(greatest(copies, present(copies), ctimeOf))
-    const targets = at.source >= 0 ? at.sinks : without(present(copies), only(from))
+  #times(replicas: Replicas, at: EntrySource, index: number): Step[] {
+    if (!replicas.every(isReplica)) return []
+    const from = at.source >= 0 ? at.source : first(greatest(replicas, present(replicas), ctimeOf))
+    const targets = at.source >= 0 ? at.sinks : without(present(replicas), only(from))
     if (!has(targets, index)) return []
     const { loc } = this.#job
-    return [{ fop: 'setattr', args: { loc, stat: statOf(copies, from), valid: TIMES } }]
+    return [{ fop: 'setattr', args: { loc, stat: statOf(replicas, from), valid: TIMES } }]
   }
 }
 
 /** True if a brick's entry counters are unchanged. */
-function sameNotes(now: Copies[number], before: Copies[number]): boolean {
-  if (!isCopy(now) || !isCopy(before)) return false
-  const notes = ({ log }: Copy): number[] => [
+function sameEntryCounters(now: Replicas[number], before: Replicas[number]): boolean {
+  if (!isReplica(now) || !isReplica(before)) return false
+  const notes = ({ log }: Replica): number[] => [
     log.dirty[ChangeKind.ENTRY],
     ...pendingOf(log, ChangeKind.ENTRY),
   ]
@@ -219,7 +220,7 @@ function sameNotes(now: Copies[number], before: Copies[number]): boolean {
 
 interface NamePlan {
   readonly name: string
-  readonly copies: Copies
+  readonly replicas: Replicas
   readonly actions: readonly NameAction[]
   failed: boolean
 }

@@ -16,19 +16,19 @@ import type {
 import { indexCounts } from '../../shared/heal/index-view.ts'
 import { HealMemory } from '../../shared/heal/memory.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { tidyAside } from './aside-tidy.ts'
+import { cleanAnonymousInodes } from './anonymous-inode-cleanup.ts'
 import { crawl } from './crawl.ts'
 import { healInfo } from './info.ts'
 import { healInode, type Needs } from './inode.ts'
 import { markEmpty } from './mark-empty.ts'
 import { healName } from './name.ts'
-import { Pool } from './pool.ts'
+import { HealQueue } from './heal-queue.ts'
 import { resolveSplitBrain } from './resolve.ts'
 import { sweepIndex } from './sweep.ts'
 
 /** Files that are healed in parallel unless shd-max-threads is set. */
-const AT_ONCE_DEFAULT = 16
-const NEW_AT_ONCE_DEFAULT = 64
+const PARALLEL_DEFAULT = 16
+const NEW_PARALLEL_DEFAULT = 64
 
 export type HealResult = 'healed' | 'clean' | 'failed'
 
@@ -49,7 +49,7 @@ export interface SetHealer extends Healer {
   dump(): Readonly<Record<string, unknown>>
 }
 
-export function makeHealer(set: ReplicaSet): SetHealer {
+export function createHealer(set: ReplicaSet): SetHealer {
   return new SelfHeal(set)
 }
 
@@ -57,7 +57,7 @@ class SelfHeal implements SetHealer {
   readonly #set: ReplicaSet
   readonly #memory = new HealMemory()
   readonly #daemon: HealDaemon
-  readonly #background: Pool<Gfid, HealResult>
+  readonly #background: HealQueue<Gfid, HealResult>
 
   constructor(set: ReplicaSet) {
     this.#set = set
@@ -68,14 +68,14 @@ class SelfHeal implements SetHealer {
         const threads = set.self.texts.has('shd-max-threads')
           ? set.options['shd-max-threads']
           : undefined
-        const atOnce = threads ?? AT_ONCE_DEFAULT
-        const newAtOnce = threads ?? NEW_AT_ONCE_DEFAULT
-        const sweeper = { set, memory: this.#memory, atOnce, newAtOnce, stopped }
+        const parallel = threads ?? PARALLEL_DEFAULT
+        const newParallel = threads ?? NEW_PARALLEL_DEFAULT
+        const sweeper = { set, memory: this.#memory, parallel, newParallel, stopped }
         return (type === 'INDEX' ? sweepIndex : crawl)(sweeper, brick, tally)
       },
-      finish: () => tidyAside(set),
+      finish: () => cleanAnonymousInodes(set),
     })
-    this.#background = new Pool(() => ({
+    this.#background = new HealQueue(() => ({
       running: set.options['background-self-heal-count'],
       waiting: set.options['heal-wait-queue-length'],
     }))

@@ -19,23 +19,23 @@ import type { HealMemory } from '../../shared/heal/memory.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   brickNames,
-  type Copies,
+  type Replicas,
   directionOf,
   isAbsent,
-  isCopy,
-  lookAtAllCopies,
+  isReplica,
+  lookupReplicasOfAll,
   present,
-} from './copies.ts'
+} from './replicas.ts'
 import { type Needs, needsOf } from './inode.ts'
 import { HealJob } from './job.ts'
-import { askLocks, isBeingHealed, isUnderWay } from './lock-counts.ts'
+import { requestLockCounts, isBeingHealed, isInTransaction } from './lock-counts.ts'
 import { pathOf } from './paths.ts'
 
 /** Files that are looked up together, and the number of such groups in flight. */
 const GROUP_FILES = 16
-const GROUPS_AT_ONCE = 2
+const PARALLEL_GROUPS = 2
 
-type Tell = (gfids: readonly Gfid[]) => Promise<(HealEntry | undefined)[]>
+type Describe = (gfids: readonly Gfid[]) => Promise<(HealEntry | undefined)[]>
 
 export function healInfo(
   set: ReplicaSet,
@@ -43,22 +43,22 @@ export function healInfo(
   { paths = true }: HealInfoWanted,
 ): Promise<BrickHealInfo[]> {
   // The same file is usually in several bricks' indices: inspect it only once.
-  const told = new Map<Gfid, Promise<HealEntry | undefined>>()
-  const tell: Tell = gfids => {
-    const fresh = gfids.filter(gfid => !told.has(gfid))
+  const described = new Map<Gfid, Promise<HealEntry | undefined>>()
+  const describe: Describe = gfids => {
+    const fresh = gfids.filter(gfid => !described.has(gfid))
     const entries = entriesFor(set, memory, fresh, paths)
     for (const [k, gfid] of fresh.entries()) {
-      told.set(
+      described.set(
         gfid,
         entries.then(all => all[k]),
       )
     }
-    return Promise.all(gfids.map(async gfid => told.get(gfid)))
+    return Promise.all(gfids.map(async gfid => described.get(gfid)))
   }
   return Promise.all(
     set.children.map(async (child, index) => ({
       brick: child.name,
-      entries: set.isUp(index) ? await entriesOf(set, index, tell) : failure(Errno.ENOTCONN),
+      entries: set.isUp(index) ? await entriesOf(set, index, describe) : failure(Errno.ENOTCONN),
     })),
   )
 }
@@ -66,7 +66,7 @@ export function healInfo(
 async function entriesOf(
   set: ReplicaSet,
   index: number,
-  tell: Tell,
+  describe: Describe,
 ): Promise<HealEntry[] | Failure> {
   const view = new IndexView(set, index, HEAL_CTX)
   const seen = new Set<Gfid>()
@@ -77,8 +77,8 @@ async function entriesOf(
       for (const gfid of fresh) seen.add(gfid)
       const groups = groupsOf(fresh, GROUP_FILES)
       const found: (HealEntry | undefined)[][] = []
-      await eachAtOnce([...groups.entries()], GROUPS_AT_ONCE, async ([k, gfids]) => {
-        found[k] = await tell(gfids)
+      await eachAtOnce([...groups.entries()], PARALLEL_GROUPS, async ([k, gfids]) => {
+        found[k] = await describe(gfids)
       })
       entries.push(...found.flat().filter(entry => entry !== undefined))
       return true
@@ -103,9 +103,9 @@ async function entriesFor(
 ): Promise<(HealEntry | undefined)[]> {
   const jobs = gfids.map(gfid => new HealJob(set, gfid))
   try {
-    const all = await lookAtAllCopies(set, jobs, askLocks)
+    const all = await lookupReplicasOfAll(set, jobs, requestLockCounts)
     return await Promise.all(
-      jobs.map((job, k) => entryOf(job, all[k] as Copies, { memory, paths })),
+      jobs.map((job, k) => entryOf(job, all[k] as Replicas, { memory, paths })),
     )
   } finally {
     for (const job of jobs) job.end()
@@ -114,44 +114,46 @@ async function entriesFor(
 
 async function entryOf(
   job: HealJob,
-  copies: Copies,
+  replicas: Replicas,
   { memory, paths }: { readonly memory: HealMemory; readonly paths: boolean },
 ): Promise<HealEntry | undefined> {
   const { set, inode } = job
-  const members = present(copies)
+  const members = present(replicas)
   if (members === NO_CHILDREN) return undefined
-  const needs = needsOf(set, copies)
+  const needs = needsOf(set, replicas)
   if (!needs.data && !needs.metadata && !needs.entry) return undefined
-  if (isUnderWay(job, copies)) return undefined
-  const state = stateOf(job, copies, needs)
+  if (isInTransaction(job, replicas)) return undefined
+  const state = stateOf(job, replicas, needs)
   return {
     gfid: inode.gfid,
     path: paths ? await pathOf(job, members) : undefined,
     state,
-    reason: reasonOf(set, copies, state, memory.reason(inode.gfid)),
-    age: ageOf(set, copies),
+    reason: reasonOf(set, replicas, state, memory.reason(inode.gfid)),
+    age: ageOf(set, replicas),
   }
 }
 
-function stateOf(job: HealJob, copies: Copies, needs: Needs): HealState {
-  const split = (kind: ChangeKind): boolean => directionOf(job.set, copies, kind).splitBrain
-  const torn =
+function stateOf(job: HealJob, replicas: Replicas, needs: Needs): HealState {
+  const split = (kind: ChangeKind): boolean => directionOf(job.set, replicas, kind).splitBrain
+  const splitBrain =
     (needs.data && split(ChangeKind.DATA)) ||
     (needs.metadata && split(ChangeKind.METADATA)) ||
     (needs.entry && split(ChangeKind.ENTRY))
-  if (torn) return 'split-brain'
-  return isBeingHealed(job, copies) ? 'healing' : 'pending'
+  if (splitBrain) return 'split-brain'
+  return isBeingHealed(job, replicas) ? 'healing' : 'pending'
 }
 
 /** One sentence on which bricks missed changes, and why the last heal failed. */
 function reasonOf(
   set: ReplicaSet,
-  copies: Copies,
+  replicas: Replicas,
   state: HealState,
   last: string | undefined,
 ): string {
-  const parts = [accusation(set, copies, state)]
-  const absent = copies.flatMap((copy, index) => (isAbsent(copy) ? [set.child(index).name] : []))
+  const parts = [accusation(set, replicas, state)]
+  const absent = replicas.flatMap((replica, index) =>
+    isAbsent(replica) ? [set.child(index).name] : [],
+  )
   if (absent.length > 0) parts.push(`it is not on ${absent.join(', ')} yet`)
   const down = set.all & ~set.up
   if (down !== NO_CHILDREN) parts.push(`waits for ${brickNames(set, down)}`)
@@ -159,8 +161,8 @@ function reasonOf(
   return parts.join('; ')
 }
 
-function accusation(set: ReplicaSet, copies: Copies, state: HealState): string {
-  const logs = copies.map(copy => (isCopy(copy) ? copy.log : undefined))
+function accusation(set: ReplicaSet, replicas: Replicas, state: HealState): string {
+  const logs = replicas.map(replica => (isReplica(replica) ? replica.log : undefined))
   const blamed = blamedBy(logs)
   if (state === 'split-brain') {
     return `${brickNames(set, blamed.accusers | blamed.accused)} accuse each other, so none is known to be right`
@@ -197,9 +199,9 @@ function blamedBy(logs: readonly (BrickChangelog | undefined)[]): {
  * Seconds since the last change of a replica that blames another. Index entries are hard links to
  * one file, and have no times of their own.
  */
-function ageOf(set: ReplicaSet, copies: Copies): number | undefined {
-  const changed = copies.flatMap(copy =>
-    isCopy(copy) && !copy.log.pending.every(isZero) ? [copy.stat.ctime] : [],
+function ageOf(set: ReplicaSet, replicas: Replicas): number | undefined {
+  const changed = replicas.flatMap(replica =>
+    isReplica(replica) && !replica.log.pending.every(isZero) ? [replica.stat.ctime] : [],
   )
   if (changed.length === 0) return undefined
   return Math.max(0, set.env.clock.wall().sec - Math.max(...changed))

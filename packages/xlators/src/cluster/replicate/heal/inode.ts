@@ -10,19 +10,19 @@ import { size } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   brickNames,
-  type Copies,
+  type Replicas,
   isAbsent,
-  isCopy,
+  isReplica,
   logsOf,
-  lookAtCopies,
+  lookupReplicas,
   present,
   sameIdentity,
-} from './copies.ts'
+} from './replicas.ts'
 import { healData } from './data.ts'
 import { healEntries } from './entry.ts'
 import { CLEAN, HEALED, HealJob, type Outcome, unhealed } from './job.ts'
-import { askLocks, isUnderWay } from './lock-counts.ts'
-import { askAttributes, attributesDiffer, healMetadata } from './metadata.ts'
+import { requestLockCounts, isInTransaction } from './lock-counts.ts'
+import { requestXattrs, attributesDiffer, healMetadata } from './metadata.ts'
 import { healNewFile, maybeNewFile } from './new-file.ts'
 
 /** The kinds of heal that an inode needs. */
@@ -36,27 +36,27 @@ export interface Needs {
 export type InodeOutcome = Outcome | { readonly kind: 'gone' } | { readonly kind: 'busy' }
 
 /** Derives the needed heals from the replicas. */
-export function needsOf(set: ReplicaSet, copies: Copies): Needs {
-  const logs = logsOf(copies)
+export function needsOf(set: ReplicaSet, replicas: Replicas): Needs {
+  const logs = logsOf(replicas)
   const marked = (kind: ChangeKind): boolean =>
     logs.some(
       log =>
         log !== undefined &&
         (log.dirty[kind] !== 0 || log.pending.some(counters => counters[kind] !== 0)),
     )
-  const found = copies.filter(isCopy)
-  const directory = found.some(copy => copy.stat.isDirectory)
-  const regular = found.some(copy => copy.stat.isRegular)
+  const found = replicas.filter(isReplica)
+  const directory = found.some(replica => replica.stat.isDirectory)
+  const regular = found.some(replica => replica.stat.isRegular)
   return {
-    data: !directory && (marked(ChangeKind.DATA) || (regular && sizesDiffer(set, copies))),
-    metadata: marked(ChangeKind.METADATA) || attributesDiffer(copies, present(copies)),
+    data: !directory && (marked(ChangeKind.DATA) || (regular && sizesDiffer(set, replicas))),
+    metadata: marked(ChangeKind.METADATA) || attributesDiffer(replicas, present(replicas)),
     entry: directory && (marked(ChangeKind.ENTRY) || marked(ChangeKind.DATA)),
   }
 }
 
-function sizesDiffer(set: ReplicaSet, copies: Copies): boolean {
-  const sizes = copies.flatMap((copy, index) =>
-    isCopy(copy) && index !== set.arbiter ? [copy.stat.size] : [],
+function sizesDiffer(set: ReplicaSet, replicas: Replicas): boolean {
+  const sizes = replicas.flatMap((replica, index) =>
+    isReplica(replica) && index !== set.arbiter ? [replica.stat.size] : [],
   )
   return new Set(sizes).size > 1
 }
@@ -69,11 +69,11 @@ export async function healInode(
   gfid: Gfid,
   {
     wanted = ALL_HEALS,
-    looked,
+    prefetched,
     thorough = false,
   }: {
     readonly wanted?: Needs
-    readonly looked?: Copies | undefined
+    readonly prefetched?: Replicas | undefined
     /** Also compare xattrs, even if no brick is blamed for metadata. */
     readonly thorough?: boolean
   } = {},
@@ -87,44 +87,48 @@ export async function healInode(
   }
   const job = new HealJob(set, gfid)
   try {
-    const seen = thorough ? await lookAtCopies(job, askAttributes(askLocks(job))) : looked
+    const seen = thorough
+      ? await lookupReplicas(job, requestXattrs(requestLockCounts(job)))
+      : prefetched
     return await healJob(job, wanted, seen)
   } finally {
     job.end()
   }
 }
 
-/** `looked`: the result of an earlier lookup, which may be stale. */
+/** `prefetched`: the result of an earlier lookup, which may be stale. */
 async function healJob(
   job: HealJob,
   wanted: Needs,
-  looked: Copies | undefined,
+  prefetched: Replicas | undefined,
 ): Promise<InodeOutcome> {
   const { set } = job
-  const copies = looked ?? (await lookAtCopies(job, askLocks(job)))
-  if (size(present(copies)) === 0) {
+  const replicas = prefetched ?? (await lookupReplicas(job, requestLockCounts(job)))
+  if (size(present(replicas)) === 0) {
     // Only a fresh lookup may conclude 'gone' or 'busy'.
-    if (looked !== undefined) return healJob(job, wanted, undefined)
-    if (copies.every(isAbsent)) return { kind: 'gone' }
-    const failure = copies.find(copy => copy !== undefined && !isCopy(copy) && !isAbsent(copy))
-    const errno = failure !== undefined && !isCopy(failure) ? failure.errno : Errno.ENOTCONN
+    if (prefetched !== undefined) return healJob(job, wanted, undefined)
+    if (replicas.every(isAbsent)) return { kind: 'gone' }
+    const failure = replicas.find(
+      replica => replica !== undefined && !isReplica(replica) && !isAbsent(replica),
+    )
+    const errno = failure !== undefined && !isReplica(failure) ? failure.errno : Errno.ENOTCONN
     return unhealed(errno, errnoText(errno))
   }
-  if (!sameIdentity(copies))
+  if (!sameIdentity(replicas))
     return unhealed(Errno.EIO, 'the bricks have different kinds of things under this gfid', true)
-  for (const copy of copies) if (isCopy(copy)) job.inode.type ||= copy.stat.type
-  const needs = needsOf(set, copies)
+  for (const replica of replicas) if (isReplica(replica)) job.inode.type ||= replica.stat.type
+  const needs = needsOf(set, replicas)
   if (!needs.data && !needs.metadata && !needs.entry) return CLEAN
-  if (isUnderWay(job, copies))
-    return looked === undefined ? { kind: 'busy' } : healJob(job, wanted, undefined)
+  if (isInTransaction(job, replicas))
+    return prefetched === undefined ? { kind: 'busy' } : healJob(job, wanted, undefined)
   const both = needs.data && needs.metadata && wanted.data && wanted.metadata
-  if (both && maybeNewFile(set, copies)) {
+  if (both && maybeNewFile(set, replicas)) {
     const outcome = await healNewFile(job)
     if (outcome !== undefined) return outcome
   }
   const heals: (() => Promise<Outcome>)[] = []
   if (needs.data && wanted.data) heals.push(() => healData(job))
-  if (needs.metadata && wanted.metadata) heals.push(() => healMetadata(job, { before: copies }))
+  if (needs.metadata && wanted.metadata) heals.push(() => healMetadata(job, { before: replicas }))
   if (needs.entry && wanted.entry) heals.push(() => healEntries(job))
   return runAll(heals)
 }
@@ -145,8 +149,8 @@ async function runAll(heals: readonly (() => Promise<Outcome>)[]): Promise<Outco
 export async function isGoneEverywhere(set: ReplicaSet, gfid: Gfid): Promise<boolean> {
   const job = new HealJob(set, gfid)
   try {
-    const copies = await lookAtCopies(job)
-    return set.up === set.all && copies.every(isAbsent)
+    const replicas = await lookupReplicas(job)
+    return set.up === set.all && replicas.every(isAbsent)
   } finally {
     job.end()
   }

@@ -6,37 +6,39 @@
 
 import { Dict } from '@ashlar/core'
 import { isZero } from '../../../afr-changelog.ts'
-import { type Copies, isCopy } from './copies.ts'
+import { type Replicas, isReplica } from './replicas.ts'
 import type { HealJob } from './job.ts'
 
 const MULTI = 'glusterfs.multi-dom-lk-cnt-req'
 const PREFIX = 'glusterfs.inodelk-dom-prefix:'
 
 /** xdata that requests the lock counts of the transaction and self-heal domains. */
-export function askLocks(job: HealJob): Dict {
+export function requestLockCounts(job: HealJob): Dict {
   return new Dict()
     .setInt(MULTI, 1)
     .setInt(`${PREFIX}${job.domain}`, 0)
     .setInt(`${PREFIX}${job.healDomain}`, 0)
 }
 
-function held(copies: Copies, domain: string): boolean {
-  return copies.some(copy => isCopy(copy) && (copy.xdata?.getNumber(`${PREFIX}${domain}`) ?? 0) > 0)
+function held(replicas: Replicas, domain: string): boolean {
+  return replicas.some(
+    replica => isReplica(replica) && (replica.xdata?.getNumber(`${PREFIX}${domain}`) ?? 0) > 0,
+  )
 }
 
 /** True if a heal holds the file's lock. */
-export function isBeingHealed(job: HealJob, copies: Copies): boolean {
-  return held(copies, job.healDomain)
+export function isBeingHealed(job: HealJob, replicas: Replicas): boolean {
+  return held(replicas, job.healDomain)
 }
 
 /**
  * True if the inode is merely dirty from a transaction that still holds its lock, and whose post-op
  * will clear that.
  */
-export function isUnderWay(job: HealJob, copies: Copies): boolean {
-  const found = copies.filter(isCopy)
-  const pending = found.some(copy => !copy.log.pending.every(isZero))
-  const dirty = found.some(copy => !isZero(copy.log.dirty))
-  const twice = found.some(copy => copy.log.dirty.some(value => value > 1))
-  return !pending && dirty && !twice && held(copies, job.domain)
+export function isInTransaction(job: HealJob, replicas: Replicas): boolean {
+  const found = replicas.filter(isReplica)
+  const pending = found.some(replica => !replica.log.pending.every(isZero))
+  const dirty = found.some(replica => !isZero(replica.log.dirty))
+  const twice = found.some(replica => replica.log.dirty.some(value => value > 1))
+  return !pending && dirty && !twice && held(replicas, job.domain)
 }

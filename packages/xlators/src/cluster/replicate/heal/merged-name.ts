@@ -6,23 +6,23 @@
 
 import { Errno, type Gfid, inodeLoc } from '@ashlar/core'
 import { type ChildMask, first, NO_CHILDREN, only, size, where } from '../../shared/child-mask.ts'
-import { type Copies, isAbsent, isCopy, readCopy, statOf } from './copies.ts'
+import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import type { NameAction } from './name-plan.ts'
 
 /** Applies those exceptions to the actions that a merge has `planned` for a name. */
 export async function mergedName(
   job: HealJob,
-  copies: Copies,
+  replicas: Replicas,
   planned: readonly NameAction[],
 ): Promise<readonly NameAction[] | Unhealed> {
   const making = planned.find(action => action.kind === 'create')
   if (making === undefined) return planned
-  const stat = statOf(copies, making.from)
+  const stat = statOf(replicas, making.from)
   const arbiter = only(job.set.arbiter)
-  const here = where(copies.length, index => {
-    const copy = copies[index]
-    return isCopy(copy) && copy.stat.gfid === stat.gfid
+  const here = where(replicas.length, index => {
+    const replica = replicas[index]
+    return isReplica(replica) && replica.stat.gfid === stat.gfid
   })
   if (!stat.isDirectory && !(stat.isRegular && job.set.arbiter >= 0 && here === arbiter))
     return planned
@@ -52,11 +52,15 @@ async function holdersOf(
   const inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
   try {
     const replies = await set.onAll(asked, child => child.lookup(ctx, { loc: inodeLoc(inode) }))
-    const copies = replies.map(reply => (reply === undefined ? undefined : readCopy(set, reply)))
-    const silent = copies.find(copy => copy !== undefined && !isCopy(copy) && !isAbsent(copy))
-    if (silent !== undefined && !isCopy(silent))
+    const replicas = replies.map(reply =>
+      reply === undefined ? undefined : parseReplica(set, reply),
+    )
+    const silent = replicas.find(
+      replica => replica !== undefined && !isReplica(replica) && !isAbsent(replica),
+    )
+    if (silent !== undefined && !isReplica(silent))
       return unhealed(silent.errno, 'a brick does not tell what it has')
-    return { members: where(copies.length, index => isCopy(copies[index])) }
+    return { members: where(replicas.length, index => isReplica(replicas[index])) }
   } finally {
     inodes.unref(inode)
   }

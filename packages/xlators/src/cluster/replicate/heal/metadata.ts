@@ -26,61 +26,61 @@ import {
 } from '../../shared/heal/attributes.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import {
-  askCopy,
-  type Copies,
-  type Copy,
+  lookupStep,
+  type Replicas,
+  type Replica,
   directionOf,
-  missingCopy,
+  missingReplica,
   present,
-  readCopy,
+  parseReplica,
   statOf,
-} from './copies.ts'
-import { lockRefused, TIMES } from './data.ts'
+} from './replicas.ts'
+import { lockFailed, TIMES } from './data.ts'
 import type { Plan } from './data-plan.ts'
-import { HeldLocks, rangeLock } from './held-locks.ts'
+import { HealLocks, rangeLock } from './heal-locks.ts'
 import { CLEAN, HEALED, type HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
 import { chooseWinner, ctimeOf, greatest, mtimeOf, Refusal } from './split-brain.ts'
 import { blameStep, undoStep } from './undo.ts'
 
-export function askAttributes(more = new Dict()): Dict {
+export function requestXattrs(more = new Dict()): Dict {
   return more.setInt(LIST_XATTRS, 1)
 }
 
 /** Options of a metadata heal. */
-export interface MetadataWishes {
+export interface MetadataOptions {
   /** How to resolve a split-brain. */
   readonly resolution?: Resolution | undefined
   /** The replicas as they were before the inode's other heals. */
-  readonly before?: Copies | undefined
+  readonly before?: Replicas | undefined
 }
 
-export async function healMetadata(job: HealJob, wishes: MetadataWishes = {}): Promise<Outcome> {
-  const locks = new HeldLocks(job)
+export async function healMetadata(job: HealJob, options: MetadataOptions = {}): Promise<Outcome> {
+  const locks = new HealLocks(job)
   try {
-    return await heal(job, locks, wishes)
+    return await heal(job, locks, options)
   } finally {
-    await locks.give()
+    await locks.release()
   }
 }
 
-async function heal(job: HealJob, locks: HeldLocks, wishes: MetadataWishes): Promise<Outcome> {
+async function heal(job: HealJob, locks: HealLocks, options: MetadataOptions): Promise<Outcome> {
   const { set, inode } = job
   const lock = rangeLock(job, job.domain, METADATA_START, 0n)
-  const taken = await locks.take([{ lock, tieBreaker: true }], [askCopy(job, askAttributes())])
-  if ('ok' in taken) return lockRefused(taken.errno)
-  const copies = taken.map(replies => readCopy(set, replies[0]))
-  const missing = missingCopy(set, copies)
+  const taken = await locks.take([{ lock, tieBreaker: true }], [lookupStep(job, requestXattrs())])
+  if ('ok' in taken) return lockFailed(taken.errno)
+  const replicas = taken.map(replies => parseReplica(set, replies[0]))
+  const missing = missingReplica(set, replicas)
   if (missing !== undefined) return missing
-  const plan = planMetadata(job, copies, wishes)
+  const plan = planMetadata(job, replicas, options)
   if ('kind' in plan) return plan
   if (plan.sinks === NO_CHILDREN) return CLEAN
   if (plan.blame) await blame(job, plan)
-  const failures = await apply(job, plan, copies)
+  const failures = await apply(job, plan, replicas)
   const healed = where(set.count, index => has(plan.sinks, index) && !failures.has(index))
-  if (healed === NO_CHILDREN) return notTaken(job, failures)
-  const undone = { kind: ChangeKind.METADATA, copies, sinks: plan.sinks, healed }
+  if (healed === NO_CHILDREN) return sinkFailed(job, failures)
+  const undone = { kind: ChangeKind.METADATA, replicas, sinks: plan.sinks, healed }
   const replies = await locks.finish([lock], index => [undoStep(set, inode, undone, index)])
-  if (failures.size > 0) return notTaken(job, failures)
+  if (failures.size > 0) return sinkFailed(job, failures)
   if (replies.every(reply => reply[0]?.ok === true)) return HEALED
   return unhealed(Errno.EIO, 'a brick does not take the changelog back')
 }
@@ -95,24 +95,24 @@ interface MetadataPlan extends Plan {
 /** Chooses the heal source and the sinks of a metadata heal. */
 export function planMetadata(
   job: HealJob,
-  copies: Copies,
-  wishes: MetadataWishes = {},
+  replicas: Replicas,
+  options: MetadataOptions = {},
 ): MetadataPlan | Unhealed {
   const { set } = job
-  const members = present(copies)
-  const direction = directionOf(set, copies, ChangeKind.METADATA)
+  const members = present(replicas)
+  const direction = directionOf(set, replicas, ChangeKind.METADATA)
   if (direction.splitBrain) {
-    const winner = splitWinner(job, copies, wishes)
+    const winner = splitWinner(job, replicas, options)
     if (typeof winner !== 'number') return winner
     return { source: winner, sinks: without(members, only(winner)), blame: false }
   }
-  if (wishes.resolution !== undefined) return unhealed(Errno.EINVAL, Refusal.NOT_SPLIT)
+  if (options.resolution !== undefined) return unhealed(Errno.EINVAL, Refusal.NOT_SPLIT)
   const witness = indices(direction.sources).find(index => (direction.witness[index] ?? 0) > 0)
   let sources = witness === undefined ? direction.sources : only(witness)
   const source = first(sources)
-  const own = copies[source] as Copy
+  const own = replicas[source] as Replica
   for (const index of indices(without(sources, only(source)))) {
-    const other = copies[index] as Copy
+    const other = replicas[index] as Replica
     if (!sameStat(own.stat, other.stat) || !sameXattrs(own, other))
       sources = without(sources, only(index))
   }
@@ -122,21 +122,22 @@ export function planMetadata(
 
 function splitWinner(
   job: HealJob,
-  copies: Copies,
-  { resolution, before }: MetadataWishes,
+  replicas: Replicas,
+  { resolution, before }: MetadataOptions,
 ): number | Unhealed {
   const { set } = job
-  const members = present(copies)
-  const alike = !attributesDiffer(copies, members)
-  const [one, ...rest] = indices(members).map(index => statOf(copies, index))
+  const members = present(replicas)
+  const alike = !attributesDiffer(replicas, members)
+  const [one, ...rest] = indices(members).map(index => statOf(replicas, index))
   const sameAge = (other: Iatt): boolean =>
     one !== undefined && sameTimes(one, other) && ctimeOf(one) === ctimeOf(other)
   if (alike && rest.every(sameAge)) return first(members)
   const kind = ChangeKind.METADATA
-  const winner = chooseWinner(set, { kind, copies, candidates: members, before, resolution })
+  const winner = chooseWinner(set, { kind, replicas, candidates: members, before, resolution })
   if (typeof winner === 'number' || resolution !== undefined) return winner
   // Only the times differ: the latest win.
-  if (alike) return first(greatest(copies, members, one?.isDirectory === true ? mtimeOf : ctimeOf))
+  if (alike)
+    return first(greatest(replicas, members, one?.isDirectory === true ? mtimeOf : ctimeOf))
   return set.options['metadata-splitbrain-forced-heal'] ? first(members) : winner
 }
 
@@ -149,12 +150,12 @@ async function blame(job: HealJob, plan: Plan): Promise<void> {
 }
 
 /** Copies the source's metadata to the sinks. Returns the errno of each sink that failed. */
-async function apply(job: HealJob, plan: Plan, copies: Copies): Promise<Map<number, Errno>> {
+async function apply(job: HealJob, plan: Plan, replicas: Replicas): Promise<Map<number, Errno>> {
   const failures = new Map<number, Errno>()
-  const source = copies[plan.source] as Copy
-  const outdated = !has(directionOf(job.set, copies, ChangeKind.DATA).sources, plan.source)
+  const source = replicas[plan.source] as Replica
+  const outdated = !has(directionOf(job.set, replicas, ChangeKind.DATA).sources, plan.source)
   await job.set.onAll(plan.sinks, async (child, index) => {
-    const sink = copies[index] as Copy
+    const sink = replicas[index] as Replica
     // The source has missed a write that the sink has, so the sink keeps its times.
     const written = outdated && mtimeOf(sink.stat) > mtimeOf(source.stat)
     const steps = attributeSteps(job, source, sink, written ? sink.stat : source.stat)
@@ -171,8 +172,8 @@ async function apply(job: HealJob, plan: Plan, copies: Copies): Promise<Map<numb
  */
 export function attributeSteps(
   job: HealJob,
-  source: Copy,
-  sink: Copy,
+  source: Replica,
+  sink: Replica,
   times: Iatt = source.stat,
 ): Step[] {
   const { loc } = job
@@ -204,7 +205,7 @@ function ownership(stat: Iatt): number {
   return stat.isSymlink ? owner : owner | SetAttr.MODE
 }
 
-function notTaken(job: HealJob, failures: ReadonlyMap<number, Errno>): Unhealed {
+function sinkFailed(job: HealJob, failures: ReadonlyMap<number, Errno>): Unhealed {
   const [sink, errno] = [...failures][0] ?? [0, Errno.EIO]
   const text = errno === Errno.ENOSPC ? 'the brick is full' : errnoText(errno)
   return unhealed(errno, `${job.brick(sink)} cannot take the attributes: ${text}`)
@@ -214,8 +215,8 @@ function notTaken(job: HealJob, failures: ReadonlyMap<number, Errno>): Unhealed 
  * True if the members' attributes differ, regardless of blame. Compares xattrs if they were
  * requested.
  */
-export function attributesDiffer(copies: Copies, members: ChildMask): boolean {
-  const [one, ...rest] = indices(members).map(index => copies[index] as Copy)
+export function attributesDiffer(replicas: Replicas, members: ChildMask): boolean {
+  const [one, ...rest] = indices(members).map(index => replicas[index] as Replica)
   return rest.some(
     other => one !== undefined && !(sameStat(one.stat, other.stat) && sameXattrs(one, other)),
   )

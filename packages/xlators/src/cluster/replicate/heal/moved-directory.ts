@@ -5,7 +5,7 @@
 
 import { entryLoc, type Failure, type Inode, S_IFDIR, type Subvolume } from '@ashlar/core'
 import { namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
-import { HeldLocks, nameLock } from './held-locks.ts'
+import { HealLocks, nameLock } from './heal-locks.ts'
 import { HealJob } from './job.ts'
 
 /** Renames the directory `inode` to `name` in the job's directory, on one brick. */
@@ -19,14 +19,14 @@ export async function moveHere(
   if ('errno' in old) return old
   if (old.parent === job.inode.gfid) return rename(job, child, job.inode, old.name, name)
   const other = new HealJob(job.set, old.parent, S_IFDIR)
-  const locks = new HeldLocks(other)
+  const locks = new HealLocks(other)
   try {
     // Lock the old name, so that no operation in the old parent races with the rename.
     const lock = nameLock(other.inode, job.domain, old.name)
     const taken = await locks.take([{ lock, nested: true }])
     return 'ok' in taken ? taken : await rename(job, child, other.inode, old.name, name)
   } finally {
-    await locks.give()
+    await locks.release()
     other.end()
   }
 }

@@ -19,7 +19,7 @@ import {
 import type { Resolution } from '../../shared/heal/healer.ts'
 import type { Direction } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { brickNames, type Copies, type Copy, isAbsent, isCopy, statOf } from './copies.ts'
+import { brickNames, type Replicas, type Replica, isAbsent, isReplica, statOf } from './replicas.ts'
 import { type Unhealed, unhealed } from './job.ts'
 import { chooseWinner, ctimeOf } from './split-brain.ts'
 
@@ -62,22 +62,24 @@ export function entrySource(direction: Direction, members: ChildMask): EntrySour
 export function planName(
   set: ReplicaSet,
   where: EntrySource,
-  copies: Copies,
+  replicas: Replicas,
   resolution?: Resolution,
 ): readonly NameAction[] | Unhealed {
-  const broken = copies.findIndex(copy => !isCopy(copy) && !isAbsent(copy))
+  const broken = replicas.findIndex(replica => !isReplica(replica) && !isAbsent(replica))
   if (broken >= 0) {
-    const errno = (copies[broken] as { errno?: Errno } | undefined)?.errno ?? Errno.ENOTCONN
+    const errno = (replicas[broken] as { errno?: Errno } | undefined)?.errno ?? Errno.ENOTCONN
     return unhealed(errno, `${set.child(broken).name} does not tell what it has`)
   }
-  const nameless = copies.findIndex(copy => isCopy(copy) && copy.stat.gfid === NULL_GFID)
+  const nameless = replicas.findIndex(
+    replica => isReplica(replica) && replica.stat.gfid === NULL_GFID,
+  )
   if (nameless >= 0) return unhealed(Errno.EIO, `has no gfid on ${set.child(nameless).name}`)
-  const holders = holdersOf(copies)
+  const holders = holdersOf(replicas)
   if (where.source >= 0 && (holders & where.sources) === NO_CHILDREN) {
     return indices(where.sinks & holders).map(on => ({ kind: 'remove', on }))
   }
-  if (where.source >= 0) return fromSource(where, copies)
-  return merge(set, where, copies, resolution)
+  if (where.source >= 0) return fromSource(where, replicas)
+  return merge(set, where, replicas, resolution)
 }
 
 /**
@@ -85,14 +87,14 @@ export function planName(
  * they have every acknowledged change; the minority's inode is left from a failed operation that
  * could not be rolled back.
  */
-function quorumOf(set: ReplicaSet, copies: Copies, holders: ChildMask): ChildMask {
+function quorumOf(set: ReplicaSet, replicas: Replicas, holders: ChildMask): ChildMask {
   if (set.quorum === 0) return NO_CHILDREN
   const identity = (index: number): string => {
-    const { gfid, type } = statOf(copies, index)
+    const { gfid, type } = statOf(replicas, index)
     return `${gfid} ${type}`
   }
   const alike = indices(holders).map(index =>
-    where(copies.length, other => has(holders, other) && identity(other) === identity(index)),
+    where(replicas.length, other => has(holders, other) && identity(other) === identity(index)),
   )
   const enough = new Set(alike.filter(members => set.hasQuorum(members)))
   const [one] = enough
@@ -107,35 +109,35 @@ function quorumOf(set: ReplicaSet, copies: Copies, holders: ChildMask): ChildMas
  * never wins against a data file. Undefined in volumes without a quorum, where an acknowledgement
  * proves less.
  */
-function latestFile(set: ReplicaSet, copies: Copies, holders: ChildMask): number | undefined {
+function latestFile(set: ReplicaSet, replicas: Replicas, holders: ChildMask): number | undefined {
   if (set.quorum === 0 || !set.hasQuorum(holders)) return undefined
   const candidates = indices(holders & set.dataBricks)
-  if (!candidates.every(index => statOf(copies, index).isRegular)) return undefined
-  const files = candidates.filter(index => !hasLinktoMode(statOf(copies, index)))
-  const changed = (index: number): bigint => ctimeOf(statOf(copies, index))
+  if (!candidates.every(index => statOf(replicas, index).isRegular)) return undefined
+  const files = candidates.filter(index => !hasLinktoMode(statOf(replicas, index)))
+  const changed = (index: number): bigint => ctimeOf(statOf(replicas, index))
   return (files.length > 0 ? files : candidates).toSorted((one, other) =>
     changed(one) > changed(other) ? -1 : 1,
   )[0]
 }
 
-function holdersOf(copies: Copies): ChildMask {
-  return where(copies.length, index => isCopy(copies[index]))
+function holdersOf(replicas: Replicas): ChildMask {
+  return where(replicas.length, index => isReplica(replicas[index]))
 }
 
-function fromSource({ source, sources, sinks }: EntrySource, copies: Copies): NameAction[] {
-  const from = isCopy(copies[source]) ? source : first(holdersOf(copies) & sources)
+function fromSource({ source, sources, sinks }: EntrySource, replicas: Replicas): NameAction[] {
+  const from = isReplica(replicas[source]) ? source : first(holdersOf(replicas) & sources)
   // A source that lacks an entry which another source has is treated as a sink.
-  const lacking = sources & ~holdersOf(copies)
-  return towards(copies, from, sinks | lacking)
+  const lacking = sources & ~holdersOf(replicas)
+  return towards(replicas, from, sinks | lacking)
 }
 
 /** The actions that give all `targets` the entry of brick `from`. */
-function towards(copies: Copies, from: number, targets: ChildMask): NameAction[] {
-  const wanted = statOf(copies, from)
+function towards(replicas: Replicas, from: number, targets: ChildMask): NameAction[] {
+  const wanted = statOf(replicas, from)
   return indices(without(targets, only(from))).flatMap((on): NameAction[] => {
-    const copy = copies[on]
-    if (!isCopy(copy)) return [{ kind: 'create', on, from }]
-    const same = copy.stat.gfid === wanted.gfid && copy.stat.type === wanted.type
+    const replica = replicas[on]
+    if (!isReplica(replica)) return [{ kind: 'create', on, from }]
+    const same = replica.stat.gfid === wanted.gfid && replica.stat.type === wanted.type
     return same ? [] : [{ kind: 'replace', on, from }]
   })
 }
@@ -147,36 +149,36 @@ function towards(copies: Copies, from: number, targets: ChildMask): NameAction[]
 function merge(
   set: ReplicaSet,
   { sources: judges, disputed }: EntrySource,
-  copies: Copies,
+  replicas: Replicas,
   resolution: Resolution | undefined,
 ): readonly NameAction[] | Unhealed {
-  const all = allChildren(copies.length)
-  const anywhere = holdersOf(copies)
+  const all = allChildren(replicas.length)
+  const anywhere = holdersOf(replicas)
   const holders = judges === NO_CHILDREN ? anywhere : anywhere & judges
   if (holders === NO_CHILDREN) return indices(anywhere).map(on => ({ kind: 'remove', on }))
   const from = first(holders)
-  const wanted = statOf(copies, from)
-  const found = indices(holders).map(index => copies[index] as Copy)
-  const sameType = found.every(copy => copy.stat.type === wanted.type)
-  const sameGfid = found.every(copy => copy.stat.gfid === wanted.gfid)
-  if (sameType && sameGfid) return towards(copies, from, all)
+  const wanted = statOf(replicas, from)
+  const found = indices(holders).map(index => replicas[index] as Replica)
+  const sameType = found.every(replica => replica.stat.type === wanted.type)
+  const sameGfid = found.every(replica => replica.stat.gfid === wanted.gfid)
+  if (sameType && sameGfid) return towards(replicas, from, all)
   const open = resolution !== undefined || disputed === true
-  const majority = open ? NO_CHILDREN : quorumOf(set, copies, holders)
-  if (majority !== NO_CHILDREN) return towards(copies, first(majority), all)
+  const majority = open ? NO_CHILDREN : quorumOf(set, replicas, holders)
+  if (majority !== NO_CHILDREN) return towards(replicas, first(majority), all)
   // Size and time cannot decide between different file types: the user must name a source brick.
   if (!sameType && resolution?.policy !== 'source-brick') {
     const reason = `split-brain: ${brickNames(set, holders)} have different kinds of things there`
     return unhealed(Errno.EIO, reason, true)
   }
-  const latest = open || judges === NO_CHILDREN ? undefined : latestFile(set, copies, holders)
-  if (latest !== undefined) return towards(copies, latest, all)
+  const latest = open || judges === NO_CHILDREN ? undefined : latestFile(set, replicas, holders)
+  if (latest !== undefined) return towards(replicas, latest, all)
   const winner = chooseWinner(set, {
     kind: ChangeKind.ENTRY,
-    copies,
+    replicas,
     candidates: holders & set.dataBricks,
     resolution,
   })
-  if (typeof winner === 'number') return towards(copies, winner, all)
+  if (typeof winner === 'number') return towards(replicas, winner, all)
   if (resolution !== undefined) return winner
   return unhealed(
     Errno.EIO,

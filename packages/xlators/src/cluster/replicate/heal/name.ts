@@ -8,11 +8,11 @@ import { errnoText, failure, type Failure, type Gfid, S_IFDIR } from '@ashlar/co
 import { ChangeKind } from '../../../afr-changelog.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { askCopy, directionOf, missingCopy, present, readCopy } from './copies.ts'
-import { lockRefused } from './data.ts'
-import { HeldLocks, nameLock } from './held-locks.ts'
+import { lookupStep, directionOf, missingReplica, present, parseReplica } from './replicas.ts'
+import { lockFailed } from './data.ts'
+import { HealLocks, nameLock } from './heal-locks.ts'
 import { CLEAN, HEALED, HealJob, type Outcome, unhealed } from './job.ts'
-import { planFor } from './look-at-name.ts'
+import { planFor } from './name-lookup.ts'
 import { entrySource } from './name-plan.ts'
 import { NameWorker } from './recreate.ts'
 
@@ -33,21 +33,21 @@ export async function healNameOutcome(
   resolution?: Resolution,
 ): Promise<Outcome> {
   const job = new HealJob(set, parent, S_IFDIR)
-  const locks = new HeldLocks(job)
+  const locks = new HealLocks(job)
   const worker = new NameWorker(job)
   try {
     const lock = nameLock(job.inode, job.domain, name)
-    const taken = await locks.take([{ lock }], [askCopy(job)])
-    if ('ok' in taken) return lockRefused(taken.errno)
-    const directory = taken.map(replies => readCopy(set, replies[0]))
-    const missing = missingCopy(set, directory)
+    const taken = await locks.take([{ lock }], [lookupStep(job)])
+    if ('ok' in taken) return lockFailed(taken.errno)
+    const directory = taken.map(replies => parseReplica(set, replies[0]))
+    const missing = missingReplica(set, directory)
     if (missing !== undefined) return missing
     const direction = directionOf(set, directory, ChangeKind.ENTRY)
     const at = entrySource(direction, present(directory))
-    const { copies, planned } = await planFor(job, name, at, resolution)
+    const { replicas, planned } = await planFor(job, name, at, resolution)
     if ('kind' in planned) return planned
     for (const action of planned) {
-      const problem = await worker.perform(name, copies, action)
+      const problem = await worker.perform(name, replicas, action)
       if (problem !== undefined) {
         const reason = `${job.brick(action.on)}: ${errnoText(problem.errno)}`
         return unhealed(problem.errno, reason)
@@ -55,7 +55,7 @@ export async function healNameOutcome(
     }
     return planned.length === 0 ? CLEAN : HEALED
   } finally {
-    await locks.give()
+    await locks.release()
     await worker.end()
   }
 }

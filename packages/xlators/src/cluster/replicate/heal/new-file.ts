@@ -19,12 +19,20 @@ import {
   without,
 } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { askCopy, type Copies, type Copy, isCopy, missingCopy, readCopy, statOf } from './copies.ts'
+import {
+  lookupStep,
+  type Replicas,
+  type Replica,
+  isReplica,
+  missingReplica,
+  parseReplica,
+  statOf,
+} from './replicas.ts'
 import { BLOCK_BYTES } from './data-copy.ts'
 import { planData } from './data-plan.ts'
-import { HeldLocks, rangeLock, type Wanted } from './held-locks.ts'
+import { HealLocks, rangeLock, type Wanted } from './heal-locks.ts'
 import { HEALED, type HealJob, type Outcome, unhealed } from './job.ts'
-import { askAttributes, attributeSteps, planMetadata } from './metadata.ts'
+import { requestXattrs, attributeSteps, planMetadata } from './metadata.ts'
 import { undoCounters, undoStep } from './undo.ts'
 import {
   Dict,
@@ -40,9 +48,9 @@ import {
 const TIMES = SetAttr.ATIME | SetAttr.MTIME | SetAttr.CTIME
 
 /** True if a lookup without locks suggests that the fast path applies. */
-export function maybeNewFile(set: ReplicaSet, copies: Copies): boolean {
+export function maybeNewFile(set: ReplicaSet, replicas: Replicas): boolean {
   const window = windowOf(set)
-  const stats = copies.map(copy => (isCopy(copy) ? copy.stat : undefined))
+  const stats = replicas.map(replica => (isReplica(replica) ? replica.stat : undefined))
   return (
     stats.every(stat => stat?.isRegular === true && stat.size <= window) &&
     stats.some(stat => stat?.size === 0)
@@ -57,7 +65,7 @@ function windowOf(set: ReplicaSet): number {
  * Returns undefined if the fast path does not apply or failed; the separate heals then report why.
  */
 export async function healNewFile(job: HealJob): Promise<Outcome | undefined> {
-  const locks = new HeldLocks(job)
+  const locks = new HealLocks(job)
   const reader = job.fd(OpenFlag.RDONLY)
   const writer = job.fd(OpenFlag.RDWR)
   try {
@@ -65,13 +73,13 @@ export async function healNewFile(job: HealJob): Promise<Outcome | undefined> {
   } finally {
     reader.unref()
     writer.unref()
-    await locks.give()
+    await locks.release()
   }
 }
 
 async function heal(
   job: HealJob,
-  locks: HeldLocks,
+  locks: HealLocks,
   fds: { readonly reader: Fd; readonly writer: Fd },
 ): Promise<Outcome | undefined> {
   const { set } = job
@@ -82,29 +90,29 @@ async function heal(
   ]
   // Good replicas must be on disk too before the blame is cleared: see `DataCopy.syncOthers`.
   const sync = syncStep(fds.reader, true)
-  const taken = await locks.take(wanted, [askCopy(job, askAttributes()), sync])
+  const taken = await locks.take(wanted, [lookupStep(job, requestXattrs()), sync])
   if ('ok' in taken || taken.some(replies => replies[1]?.ok !== true)) return undefined
-  const copies = taken.map(replies => readCopy(set, replies[0]))
-  const plan = missingCopy(set, copies) === undefined ? planOf(job, copies) : undefined
+  const replicas = taken.map(replies => parseReplica(set, replies[0]))
+  const plan = missingReplica(set, replicas) === undefined ? planOf(job, replicas) : undefined
   if (plan === undefined) return undefined
-  const { size } = statOf(copies, plan.source)
+  const { size } = statOf(replicas, plan.source)
   const child = set.child(plan.source)
   const read =
     size === 0
       ? undefined
       : await child.readv(job.ctx, { fd: fds.reader, size, offset: 0, flags: 0 })
   if (read !== undefined && (!read.ok || read.data.length !== size)) return undefined
-  const taking = await fill(
+  const activeSinks = await fill(
     job,
     plan,
-    copies,
+    replicas,
     fds.writer,
     read?.ok === true ? read.data : undefined,
   )
-  if (taking !== plan.sinks) return undefined
+  if (activeSinks !== plan.sinks) return undefined
   const replies = await locks.finish(
     wanted.map(each => each.lock),
-    index => [undoBoth(job, copies, plan.sinks, index)],
+    index => [undoBoth(job, replicas, plan.sinks, index)],
   )
   if (replies.every(reply => reply[0]?.ok === true)) return HEALED
   return unhealed(Errno.EIO, 'a brick does not take the changelog back')
@@ -121,17 +129,17 @@ interface NewFilePlan {
   readonly sinks: ChildMask
 }
 
-function planOf(job: HealJob, copies: Copies): NewFilePlan | undefined {
+function planOf(job: HealJob, replicas: Replicas): NewFilePlan | undefined {
   const { set } = job
-  const data = planData(set, copies, undefined)
-  const attributes = planMetadata(job, copies)
+  const data = planData(set, replicas, undefined)
+  const attributes = planMetadata(job, replicas)
   if ('kind' in data || 'kind' in attributes) return undefined
   if (data.sinks === NO_CHILDREN || data.sinks !== attributes.sinks || attributes.blame)
     return undefined
   // The metadata is copied from the data source, which must be good for both.
   if (data.source === set.arbiter || has(attributes.sinks, data.source)) return undefined
-  const stat = statOf(copies, data.source)
-  const empty = indices(data.sinks).every(index => statOf(copies, index).size === 0)
+  const stat = statOf(replicas, data.source)
+  const empty = indices(data.sinks).every(index => statOf(replicas, index).size === 0)
   if (!empty || stat.size > windowOf(set) || isSparse(stat)) return undefined
   return { source: data.source, sinks: data.sinks }
 }
@@ -144,15 +152,15 @@ function isSparse(stat: Iatt): boolean {
 async function fill(
   job: HealJob,
   plan: NewFilePlan,
-  copies: Copies,
+  replicas: Replicas,
   fd: Fd,
   data: Buffer | undefined,
 ): Promise<ChildMask> {
   const { set, ctx, loc } = job
-  const source = copies[plan.source] as Copy
-  let taking = plan.sinks
+  const source = replicas[plan.source] as Replica
+  let activeSinks = plan.sinks
   await set.onAll(plan.sinks, async (child, index) => {
-    const steps: Step[] = attributeSteps(job, source, copies[index] as Copy)
+    const steps: Step[] = attributeSteps(job, source, replicas[index] as Replica)
     // The times are set last, after the data.
     steps.pop()
     const full = data !== undefined && index !== set.arbiter
@@ -164,17 +172,17 @@ async function fill(
       const end = reply.ok ? reply.replies.at(-1) : reply
       const short = end?.ok === true && 'written' in end && end.written !== data?.length
       if (end?.ok === true && !short) continue
-      taking = without(taking, only(index))
+      activeSinks = without(activeSinks, only(index))
       return
     }
   })
-  return taking
+  return activeSinks
 }
 
 /** Clears the data and metadata counters in one xattrop. */
-function undoBoth(job: HealJob, copies: Copies, sinks: ChildMask, index: number): Step {
+function undoBoth(job: HealJob, replicas: Replicas, sinks: ChildMask, index: number): Step {
   const { set, inode } = job
-  const of = (kind: ChangeKind) => ({ kind, copies, sinks, healed: sinks })
+  const of = (kind: ChangeKind) => ({ kind, replicas, sinks, healed: sinks })
   const step = undoStep(set, inode, of(ChangeKind.DATA), index)
   const more = undoCounters(set, of(ChangeKind.METADATA), index)
   if (step.fop !== 'xattrop') return step

@@ -4,9 +4,9 @@ import { Errno, type Failure, failure, type Gfid, ROOT_GFID, S_IFDIR } from '@as
 import { type ChildMask, indices } from '../../shared/child-mask.ts'
 import { namesOn } from '../../shared/paths-on-brick.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { type Copies, isAbsent, isCopy } from './copies.ts'
+import { type Replicas, isAbsent, isReplica } from './replicas.ts'
 import { HealJob } from './job.ts'
-import { lookAtName } from './look-at-name.ts'
+import { lookupName } from './name-lookup.ts'
 
 /** A path of the inode from the first of `members` that returns one. */
 export async function pathOf(job: HealJob, members: ChildMask): Promise<string | undefined> {
@@ -23,26 +23,28 @@ export interface Place {
   readonly parent: Gfid
   /** '' for the root itself. */
   readonly name: string
-  readonly copies: Copies
+  readonly replicas: Replicas
 }
 
 /** Walks down a path. ENOENT if no brick has it, EIO for a gfid mismatch in an ancestor. */
 export async function placeOf(set: ReplicaSet, path: string): Promise<Place | Failure> {
   const names = path.split('/').filter(name => name !== '')
-  let place: Place = { parent: ROOT_GFID, name: '', copies: [] }
+  let place: Place = { parent: ROOT_GFID, name: '', replicas: [] }
   let parent: Gfid = ROOT_GFID
   for (const [depth, name] of names.entries()) {
     const job = new HealJob(set, parent, S_IFDIR)
-    const copies = await lookAtName(job, name)
+    const replicas = await lookupName(job, name)
     job.end()
-    const found = copies.filter(isCopy)
+    const found = replicas.filter(isReplica)
     const [one] = found
     if (one === undefined) {
-      const other = copies.find(copy => copy !== undefined && !isCopy(copy) && !isAbsent(copy))
-      return failure(other !== undefined && !isCopy(other) ? other.errno : Errno.ENOENT)
+      const other = replicas.find(
+        replica => replica !== undefined && !isReplica(replica) && !isAbsent(replica),
+      )
+      return failure(other !== undefined && !isReplica(other) ? other.errno : Errno.ENOENT)
     }
-    place = { parent, name, copies }
-    const agreed = found.every(copy => copy.stat.gfid === one.stat.gfid)
+    place = { parent, name, replicas }
+    const agreed = found.every(replica => replica.stat.gfid === one.stat.gfid)
     if (!agreed && depth < names.length - 1) return failure(Errno.EIO)
     parent = one.stat.gfid
   }

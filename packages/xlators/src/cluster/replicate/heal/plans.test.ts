@@ -26,11 +26,11 @@ import {
 import { indices } from '../../shared/child-mask.ts'
 import { replicateOptions } from '../options.ts'
 import { ReplicaSet } from '../replica-set.ts'
-import type { Copies, Copy } from './copies.ts'
+import type { Replicas, Replica } from './replicas.ts'
 import { planData, settleSources } from './data-plan.ts'
 import { entrySource, planName } from './name-plan.ts'
-import { Pool } from './pool.ts'
-import { newEntryMarks } from './recreate.ts'
+import { HealQueue } from './heal-queue.ts'
+import { newEntryBlame } from './recreate.ts'
 import { byPolicy, Refusal } from './split-brain.ts'
 import { undoCounters } from './undo.ts'
 
@@ -80,7 +80,7 @@ interface Given {
 
 const gfid = (text: string): Gfid => text.padEnd(16, '-') as Gfid
 
-function copy(given: Given, count: number): Copy {
+function copy(given: Given, count: number): Replica {
   const stat = new Iatt()
   stat.gfid = gfid(given.gfid ?? 'f')
   stat.mode = given.type ?? S_IFREG
@@ -93,7 +93,7 @@ function copy(given: Given, count: number): Copy {
   return { stat, log, xdata: undefined }
 }
 
-function copies(...given: readonly (Given | 'absent' | 'down')[]): Copies {
+function replicas(...given: readonly (Given | 'absent' | 'down')[]): Replicas {
   return given.map(each => {
     if (each === 'absent') return failure(Errno.ENOENT)
     return each === 'down' ? failure(Errno.ENOTCONN) : copy(each, given.length)
@@ -244,9 +244,9 @@ describe('favorite-child-policy', () => {
     const candidates = 2 ** given.length - 1
     const rivals = {
       kind,
-      copies: copies(...given),
+      replicas: replicas(...given),
       candidates,
-      before: before === undefined ? undefined : copies(...before),
+      before: before === undefined ? undefined : replicas(...before),
     }
     const found = {
       size: byPolicy(rivals, 'size'),
@@ -261,55 +261,59 @@ describe('favorite-child-policy', () => {
 
 describe('planData', () => {
   it('copies from a good brick to those it accuses', () => {
-    const given = copies({ data: [0, 0, 1] }, { data: [0, 0, 1] }, {})
+    const given = replicas({ data: [0, 0, 1] }, { data: [0, 0, 1] }, {})
     const plan = planData(setOf(3), given, undefined)
     expect(plan).toMatchObject({ sinks: 0b100 })
   })
 
   it('takes the largest of good copies that differ in size, and the others as sinks', () => {
-    const given = copies({ size: 4 }, { size: 9 }, { size: 4 })
+    const given = replicas({ size: 4 }, { size: 9 }, { size: 4 })
     expect(planData(setOf(3), given, undefined)).toEqual({ source: 1, sinks: 0b101 })
   })
 
   it('takes who has seen most after an operation was cut off, then the newest', () => {
-    const given = copies({ dirty: 1, ctime: 5 }, { dirty: 2, ctime: 3 }, { dirty: 2, ctime: 4 })
+    const given = replicas({ dirty: 1, ctime: 5 }, { dirty: 2, ctime: 3 }, { dirty: 2, ctime: 4 })
     expect(indices(settleSources(given, 0b111, [1, 2, 2]))).toEqual([2])
     expect(planData(setOf(3), given, undefined)).toEqual({ source: 2, sinks: 0b011 })
   })
 
   it('never copies from an arbiter, nor measures it', () => {
     const set = setOf(3, { 'arbiter-count': '1' })
-    const fine = copies({ size: 9 }, { size: 9 }, { size: 0 })
+    const fine = replicas({ size: 9 }, { size: 9 }, { size: 0 })
     expect(planData(set, fine, undefined)).toMatchObject({ sinks: 0 })
     // Only the arbiter was reached: there is nothing to copy, but its dirty is to go.
-    const dirty = copies({ size: 9 }, { size: 9 }, { dirty: 1 })
+    const dirty = replicas({ size: 9 }, { size: 9 }, { dirty: 1 })
     expect(planData(set, dirty, undefined)).toMatchObject({ sinks: 0b100 })
-    const bad = copies({ size: 9 }, { size: 9 }, { data: [1, 1, 0] })
+    const bad = replicas({ size: 9 }, { size: 9 }, { data: [1, 1, 0] })
     expect(planData(set, bad, undefined)).toMatchObject({ kind: 'failed' })
   })
 
   // Found by simulation: a brick that was cut off had blamed one of those that went on without it.
   it('does not count what a brick says that a quorum accuses, when the arbiter alone is left', () => {
     const set = setOf(3, { 'arbiter-count': '1', 'quorum-type': 'auto' })
-    const given = copies({ size: 4, data: [0, 1, 0] }, { size: 9, data: [1, 0, 0] }, { data: [1] })
+    const given = replicas(
+      { size: 4, data: [0, 1, 0] },
+      { size: 9, data: [1, 0, 0] },
+      { data: [1] },
+    )
     expect(planData(set, given, undefined)).toEqual({ source: 1, sinks: 0b001 })
-    const each = copies({ size: 4, data: [0, 1] }, { size: 9 }, { data: [1] })
+    const each = replicas({ size: 4, data: [0, 1] }, { size: 9 }, { data: [1] })
     expect(planData(set, each, undefined)).toMatchObject({ kind: 'failed' })
   })
 
   it('takes what counted with the first of two, not what is newer or larger', () => {
     const set = setOf(2, { 'quorum-type': 'auto' })
-    const given = copies({ size: 4, ctime: 1, data: [0, 1] }, { size: 9, ctime: 9, data: [1, 0] })
+    const given = replicas({ size: 4, ctime: 1, data: [0, 1] }, { size: 9, ctime: 9, data: [1, 0] })
     expect(planData(set, given, undefined)).toEqual({ source: 0, sinks: 0b10 })
   })
 
   it('heals a split-brain of empty files from the first', () => {
-    const given = copies({ data: [0, 1] }, { data: [1, 0] })
+    const given = replicas({ data: [0, 1] }, { data: [1, 0] })
     expect(planData(setOf(2), given, undefined)).toEqual({ source: 0, sinks: 0b10 })
   })
 
   it('guesses nothing in a split-brain', () => {
-    const given = copies({ data: [0, 1], size: 3 }, { data: [1, 0], size: 3, mtime: 1 })
+    const given = replicas({ data: [0, 1], size: 3 }, { data: [1, 0], size: 3, mtime: 1 })
     const set = setOf(2)
     expect(planData(set, given, undefined)).toMatchObject({ splitBrain: true, errno: Errno.EIO })
     const bigger = planData(set, given, { policy: 'bigger-file' })
@@ -323,13 +327,13 @@ describe('planData', () => {
   })
 
   it('follows the policy of the volume in a split-brain', () => {
-    const given = copies({ data: [0, 1], size: 3 }, { data: [1, 0], size: 5 })
+    const given = replicas({ data: [0, 1], size: 3 }, { data: [1, 0], size: 5 })
     const set = setOf(2, { 'favorite-child-policy': 'size' })
     expect(planData(set, given, undefined)).toEqual({ source: 1, sinks: 0b01 })
   })
 
   it('resolves nothing that is not in split-brain', () => {
-    const given = copies({ data: [0, 1] }, {})
+    const given = replicas({ data: [0, 1] }, {})
     const plan = planData(setOf(2), given, { policy: 'bigger-file' })
     expect(plan).toMatchObject({ reason: Refusal.NOT_SPLIT })
   })
@@ -341,22 +345,24 @@ describe('planName', () => {
   const set = setOf(3)
 
   it('makes what only the sources have', () => {
-    const plan = planName(set, good, copies({}, {}, 'absent'))
+    const plan = planName(set, good, replicas({}, {}, 'absent'))
     expect(plan).toEqual([{ kind: 'create', on: 2, from: 0 }])
   })
   it('removes what no source has', () => {
-    expect(planName(set, good, copies('absent', 'absent', {}))).toEqual([{ kind: 'remove', on: 2 }])
+    expect(planName(set, good, replicas('absent', 'absent', {}))).toEqual([
+      { kind: 'remove', on: 2 },
+    ])
   })
   it('replaces what is something else', () => {
-    const other = planName(set, good, copies({}, {}, { gfid: 'g' }))
+    const other = planName(set, good, replicas({}, {}, { gfid: 'g' }))
     expect(other).toEqual([{ kind: 'replace', on: 2, from: 0 }])
   })
   it('removes nothing that some source has', () => {
-    const plan = planName(set, good, copies('absent', {}, {}))
+    const plan = planName(set, good, replicas('absent', {}, {}))
     expect(plan).toEqual([{ kind: 'create', on: 0, from: 1 }])
   })
   it('removes nothing in a merge', () => {
-    const plan = planName(set, merge, copies('absent', {}, 'absent'))
+    const plan = planName(set, merge, replicas('absent', {}, 'absent'))
     expect(plan).toEqual([
       { kind: 'create', on: 0, from: 1 },
       { kind: 'create', on: 2, from: 1 },
@@ -368,15 +374,15 @@ describe('planName', () => {
     const direction = { sources: 0b110, sinks: 0b001, witness: [0, 2, 2], ...pending }
     const at = entrySource(direction, 0b111)
     expect(at).toEqual({ source: -1, sources: 0b110, sinks: 0b111 })
-    expect(planName(set, at, copies({}, 'absent', 'absent'))).toEqual([{ kind: 'remove', on: 0 }])
-    expect(planName(set, at, copies({ gfid: 'old' }, {}, 'absent'))).toEqual([
+    expect(planName(set, at, replicas({}, 'absent', 'absent'))).toEqual([{ kind: 'remove', on: 0 }])
+    expect(planName(set, at, replicas({ gfid: 'old' }, {}, 'absent'))).toEqual([
       { kind: 'replace', on: 0, from: 1 },
       { kind: 'create', on: 2, from: 1 },
     ])
   })
   // Found by simulation: a rename had failed half way, and the bricks had different files for ever.
   it('goes by a quorum when nobody is accused of having missed anything', () => {
-    const three = copies({ gfid: 'g' }, {}, {})
+    const three = replicas({ gfid: 'g' }, {}, {})
     const plan = [{ kind: 'replace', on: 0, from: 1 }]
     const strict = setOf(3, { 'quorum-type': 'auto' })
     expect(planName(strict, merge, three)).toEqual(plan)
@@ -384,20 +390,20 @@ describe('planName', () => {
     const lax = setOf(3, { 'quorum-type': 'none' })
     expect(planName(lax, merge, three)).toMatchObject({ kind: 'failed', splitBrain: true })
     const two = { ...merge, sinks: 0b11 }
-    expect(planName(setOf(2, { 'quorum-type': 'auto' }), two, copies({ gfid: 'g' }, {}))).toEqual([
-      { kind: 'replace', on: 1, from: 0 },
-    ])
+    expect(planName(setOf(2, { 'quorum-type': 'auto' }), two, replicas({ gfid: 'g' }, {}))).toEqual(
+      [{ kind: 'replace', on: 1, from: 0 }],
+    )
   })
   // A brick died in a rename over a file, while another one was away: each of the three had its own.
   it('completes what failed half way when no two bricks agree', () => {
     const strict = setOf(3, { 'quorum-type': 'auto' })
     const unaccused = { source: -1, sources: 0b110, sinks: 0b111 }
-    const three = copies({ gfid: 'old' }, { gfid: 'done', ctime: 5 }, { gfid: 'late', ctime: 9 })
+    const three = replicas({ gfid: 'old' }, { gfid: 'done', ctime: 5 }, { gfid: 'late', ctime: 9 })
     expect(planName(strict, unaccused, three)).toEqual([
       { kind: 'replace', on: 0, from: 2 },
       { kind: 'replace', on: 1, from: 2 },
     ])
-    const linkto = copies({ gfid: 'old' }, { gfid: 'done', ctime: 5 }, { gfid: 'late', ctime: 9 })
+    const linkto = replicas({ gfid: 'old' }, { gfid: 'done', ctime: 5 }, { gfid: 'late', ctime: 9 })
     Object.assign((linkto[2] as { stat: Iatt }).stat, { mode: S_IFREG | 0o1000 })
     expect(planName(strict, unaccused, linkto)).toEqual([
       { kind: 'replace', on: 0, from: 1 },
@@ -408,11 +414,11 @@ describe('planName', () => {
     expect(planName(setOf(3, { 'quorum-type': 'none' }), unaccused, three)).toMatchObject(split)
   })
   it('leaves two kinds of things alone', () => {
-    const plan = planName(set, merge, copies({}, { type: S_IFDIR, gfid: 'd' }, 'absent'))
+    const plan = planName(set, merge, replicas({}, { type: S_IFDIR, gfid: 'd' }, 'absent'))
     expect(plan).toMatchObject({ kind: 'failed', splitBrain: true })
   })
   it('leaves two files alone, unless one is chosen', () => {
-    const two = copies({ size: 1 }, { gfid: 'g', size: 2 }, 'absent')
+    const two = replicas({ size: 1 }, { gfid: 'g', size: 2 }, 'absent')
     expect(planName(set, merge, two)).toMatchObject({ kind: 'failed', splitBrain: true })
     expect(planName(set, merge, two, { policy: 'bigger-file' })).toEqual([
       { kind: 'replace', on: 0, from: 1 },
@@ -421,7 +427,7 @@ describe('planName', () => {
   })
   it('takes a named brick, unless that has no data or not the name', () => {
     const arbiter = setOf(3, { 'arbiter-count': '1' })
-    const given = copies({ type: S_IFDIR, gfid: 'd' }, 'absent', {})
+    const given = replicas({ type: S_IFDIR, gfid: 'd' }, 'absent', {})
     const by = (brick: string): ReturnType<typeof planName> =>
       planName(arbiter, merge, given, { policy: 'source-brick', brick })
     expect(by('b0')).toEqual([
@@ -432,16 +438,16 @@ describe('planName', () => {
     expect(by('b2')).toMatchObject({ reason: 'b2 keeps no data' })
   })
   it('decides nothing without an answer of every brick', () => {
-    expect(planName(set, good, copies({}, {}, 'down'))).toMatchObject({ errno: Errno.ENOTCONN })
+    expect(planName(set, good, replicas({}, {}, 'down'))).toMatchObject({ errno: Errno.ENOTCONN })
   })
 })
 
 it('marks new entries for all that they can have', () => {
   const of = (mode: number): Iatt => Object.assign(new Iatt(), { mode })
-  expect(newEntryMarks(of(S_IFREG), true)).toEqual([1, 1, 0])
-  expect(newEntryMarks(of(S_IFDIR), true)).toEqual([1, 1, 1])
-  expect(newEntryMarks(of(S_IFDIR), false)).toEqual([0, 1, 1])
-  expect(newEntryMarks(of(0o120000), true)).toEqual([0, 1, 0])
+  expect(newEntryBlame(of(S_IFREG), true)).toEqual([1, 1, 0])
+  expect(newEntryBlame(of(S_IFDIR), true)).toEqual([1, 1, 1])
+  expect(newEntryBlame(of(S_IFDIR), false)).toEqual([0, 1, 1])
+  expect(newEntryBlame(of(0o120000), true)).toEqual([0, 1, 0])
 })
 
 describe('undoing', () => {
@@ -450,8 +456,8 @@ describe('undoing', () => {
 
   it('takes back what was read, and blames anew who could not be healed', () => {
     const set = setOf(3)
-    const given = copies({ data: [0, 2, 3], dirty: 1 }, {}, {})
-    const undone = { kind: 0, copies: given, sinks: 0b110, healed: 0b010 } as const
+    const given = replicas({ data: [0, 2, 3], dirty: 1 }, {}, {})
+    const undone = { kind: 0, replicas: given, sinks: 0b110, healed: 0b010 } as const
     const own = undoCounters(set, undone, 0)
     expect(counters(own.getBytes('trusted.afr.b1'))).toEqual([-2, 0, 0])
     expect(counters(own.getBytes('trusted.afr.b2'))).toEqual([1, 0, 0])
@@ -463,7 +469,7 @@ describe('undoing', () => {
 
 describe('Pool', () => {
   it('runs so many at a time, lets so many wait, and refuses the rest', async () => {
-    const pool = new Pool<string, string>(() => ({ running: 1, waiting: 1 }))
+    const pool = new HealQueue<string, string>(() => ({ running: 1, waiting: 1 }))
     const ends: (() => void)[] = []
     const work = (name: string) => () =>
       new Promise<string>(resolve => ends.push(() => resolve(name)))
@@ -483,7 +489,7 @@ describe('Pool', () => {
   })
 
   it('runs nothing when it may not', () => {
-    const pool = new Pool<string, void>(() => ({ running: 0, waiting: 9 }))
+    const pool = new HealQueue<string, void>(() => ({ running: 0, waiting: 9 }))
     expect(pool.run('one', () => Promise.resolve())).toBeUndefined()
   })
 })

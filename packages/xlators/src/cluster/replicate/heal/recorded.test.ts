@@ -12,7 +12,7 @@ import { only } from '../../shared/child-mask.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { replicateOptions } from '../options.ts'
 import { ReplicaSet } from '../replica-set.ts'
-import { makeHealer, type SetHealer } from './index.ts'
+import { createHealer, type SetHealer } from './index.ts'
 
 interface RecordedFile {
   readonly mode: string
@@ -58,7 +58,7 @@ const top = defineXlator({
   options: replicateOptions,
   create: self => {
     const set = new ReplicaSet(self)
-    healer = makeHealer(set)
+    healer = createHealer(set)
     return {
       start: () => healer.start(),
       stop: () => healer.stop(),

@@ -26,10 +26,10 @@ import type { Counters } from '../../../afr-changelog.ts'
 import { type ChildMask, has, NO_CHILDREN, only, where } from '../../shared/child-mask.ts'
 import { untouched } from '../../shared/heal/context.ts'
 import { isWithin } from '../../shared/paths-on-brick.ts'
-import { Aside } from './aside.ts'
-import { type Copies, isAbsent, isCopy, readCopy, statOf } from './copies.ts'
+import { AnonymousInodeDirectory } from './anonymous-inode.ts'
+import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
 import type { HealJob } from './job.ts'
-import { lookAgain } from './look-at-name.ts'
+import { confirmAbsent } from './name-lookup.ts'
 import { moveHere } from './moved-directory.ts'
 import type { NameAction } from './name-plan.ts'
 import { ctimeOf } from './split-brain.ts'
@@ -39,33 +39,37 @@ import { blameStep } from './undo.ts'
 const TARGET_BYTES = 4096
 
 /** The bricks on which the looked-up name has this gfid. */
-function holdersOf(copies: Copies, gfid: Gfid): ChildMask {
-  return where(copies.length, index => {
-    const copy = copies[index]
-    return isCopy(copy) && copy.stat.gfid === gfid
+function holdersOf(replicas: Replicas, gfid: Gfid): ChildMask {
+  return where(replicas.length, index => {
+    const replica = replicas[index]
+    return isReplica(replica) && replica.stat.gfid === gfid
   })
 }
 
 /** Carries out what was planned for a name of the job's directory. */
 export class NameWorker {
   readonly #job: HealJob
-  readonly #aside: Aside | undefined
+  readonly #anonymous: AnonymousInodeDirectory | undefined
 
   constructor(job: HealJob) {
     this.#job = job
-    this.#aside = Aside.of(job.set, job.ctx)
+    this.#anonymous = AnonymousInodeDirectory.of(job.set, job.ctx)
   }
 
   /** Call after the directory's locks have been released. */
   async end(): Promise<void> {
-    await this.#aside?.end()
+    await this.#anonymous?.end()
   }
 
-  async perform(name: string, copies: Copies, action: NameAction): Promise<Failure | undefined> {
-    if (action.kind === 'create') return this.#create(name, copies, action)
-    const removed = await this.#remove(name, copies, action.on)
+  async perform(
+    name: string,
+    replicas: Replicas,
+    action: NameAction,
+  ): Promise<Failure | undefined> {
+    if (action.kind === 'create') return this.#create(name, replicas, action)
+    const removed = await this.#remove(name, replicas, action.on)
     if (removed !== undefined || action.kind === 'remove') return removed
-    return this.#create(name, copies, action)
+    return this.#create(name, replicas, action)
   }
 
   #loc(name: string): Loc {
@@ -85,47 +89,47 @@ export class NameWorker {
 
   // Removing entries.
 
-  async #remove(name: string, copies: Copies, on: number): Promise<Failure | undefined> {
+  async #remove(name: string, replicas: Replicas, on: number): Promise<Failure | undefined> {
     const { set, ctx, inode: directory } = this.#job
-    const failed = await this.#takeAway(name, copies, on)
+    const failed = await this.#removeEntry(name, replicas, on)
     if (failed?.errno !== Errno.ENOENT) return failed
     // It may have been renamed into place meanwhile.
-    const left = await lookAgain({ set, ctx, child: set.child(on) }, directory, name)
-    return isAbsent(readCopy(set, left)) ? undefined : failure(Errno.EAGAIN)
+    const left = await confirmAbsent({ set, ctx, child: set.child(on) }, directory, name)
+    return isAbsent(parseReplica(set, left)) ? undefined : failure(Errno.EAGAIN)
   }
 
-  async #takeAway(name: string, copies: Copies, on: number): Promise<Failure | undefined> {
+  async #removeEntry(name: string, replicas: Replicas, on: number): Promise<Failure | undefined> {
     const { set, ctx, inode: directory } = this.#job
     const child = set.child(on)
-    const stat = statOf(copies, on)
-    const aside = this.#aside
-    const removal = { set, ctx, aside, on }
+    const stat = statOf(replicas, on)
+    const anonymous = this.#anonymous
+    const removal = { set, ctx, anonymous, on }
     // A directory has one name. Bricks that also have it under this name will lose it too, so they
     // do not count as another place.
-    const alike = stat.isDirectory ? holdersOf(copies, stat.gfid) : NO_CHILDREN
+    const alike = stat.isDirectory ? holdersOf(replicas, stat.gfid) : NO_CHILDREN
     // If another brick has the inode, it was renamed, and this brick will need it.
     const elsewhere = await copiesElsewhere(removal, stat.gfid, alike)
     if (elsewhere.length > 0) {
       const last = stat.isDirectory || stat.nlink <= 1
       const put = last
-        ? await aside?.put(child, directory, name, stat.gfid)
+        ? await anonymous?.put(child, directory, name, stat.gfid)
         : // Its other hard links may be removed too.
-          await this.#holding(stat, async inode => aside?.keep(child, inode))
-      if (aside !== undefined && (last || put !== undefined)) return put
+          await this.#holding(stat, async inode => anonymous?.keep(child, inode))
+      if (anonymous !== undefined && (last || put !== undefined)) return put
       // A renamed directory is moved by the entry heal of its new parent.
       if (stat.isDirectory) return failure(Errno.EAGAIN)
     }
     if (stat.isDirectory) return removeTree(removal, directory, name, stat.gfid)
     const unlinked =
-      aside !== undefined && !set.supports(on, 'removesLockedFiles')
-        ? await aside.discard(child, directory, name)
+      anonymous !== undefined && !set.supports(on, 'removesLockedFiles')
+        ? await anonymous.discard(child, directory, name)
         : await this.#unlink(child, name)
     if (unlinked !== undefined || stat.nlink <= 1) return unlinked
     const [latest] = elsewhere
-      .filter(isCopy)
-      .map(copy => copy.stat)
+      .filter(isReplica)
+      .map(replica => replica.stat)
       .toSorted((one, other) => (ctimeOf(one) > ctimeOf(other) ? -1 : 1))
-    if (latest !== undefined) await this.#changeLike(child, latest)
+    if (latest !== undefined) await this.#copyCtime(child, latest)
     return undefined
   }
 
@@ -138,7 +142,7 @@ export class NameWorker {
    * Copies the ctime to a sink after a link or unlink, which changed it on the other bricks without
    * any metadata blame. Bricks keep the later ctime. Errors are ignored.
    */
-  async #changeLike(child: Subvolume, stat: Iatt): Promise<void> {
+  async #copyCtime(child: Subvolume, stat: Iatt): Promise<void> {
     const ctx: Ctx = {
       ...this.#job.ctx,
       time: { ...untouched(stat), flags: MdataFlag.CTIME },
@@ -150,22 +154,22 @@ export class NameWorker {
 
   async #create(
     name: string,
-    copies: Copies,
+    replicas: Replicas,
     { on, from }: { readonly on: number; readonly from: number },
   ): Promise<Failure | undefined> {
     const { set, ctx } = this.#job
-    const stat = statOf(copies, from)
+    const stat = statOf(replicas, from)
     const child = set.child(on)
     return this.#holding(stat, async inode => {
       const there = await child.lookup(ctx, { loc: inodeLoc(inode) })
       if (!there.ok && !isAbsent(there)) return there
       if (there.ok) {
         const failed = await this.#name(name, child, inode, stat)
-        if (failed === undefined) await this.#changeLike(child, stat)
+        if (failed === undefined) await this.#copyCtime(child, stat)
         return failed
       }
-      const blamed = await this.#markNew(inode, copies, from, on)
-      return blamed ?? this.#make(name, child, set.child(from), inode, stat)
+      const blamed = await this.#markNew(inode, replicas, from, on)
+      return blamed ?? this.#createInode(name, child, set.child(from), inode, stat)
     })
   }
 
@@ -183,7 +187,10 @@ export class NameWorker {
     // moves it out.
     if (stat.isDirectory && (await isWithin(child, ctx, directory, inode)))
       return failure(Errno.EAGAIN)
-    if (this.#aside !== undefined && (await this.#aside.take(child, inode.gfid, directory, name)))
+    if (
+      this.#anonymous !== undefined &&
+      (await this.#anonymous.take(child, inode.gfid, directory, name))
+    )
       return undefined
     if (!stat.isDirectory) return this.#link(name, child, inode)
     return moveHere(this.#job, child, inode, name)
@@ -199,30 +206,30 @@ export class NameWorker {
     if (there.ok && there.stat.gfid === inode.gfid) return undefined
     // GlusterFS also returns EEXIST if the file has a stale gfid2path xattr for this name. A rename
     // is not affected, so link through the anonymous directory.
-    if (there.ok || this.#aside === undefined) return reply
-    const kept = await this.#aside.keep(child, inode)
+    if (there.ok || this.#anonymous === undefined) return reply
+    const kept = await this.#anonymous.keep(child, inode)
     if (kept !== undefined) return kept
-    return (await this.#aside.take(child, inode.gfid, directory, name)) ? undefined : reply
+    return (await this.#anonymous.take(child, inode.gfid, directory, name)) ? undefined : reply
   }
 
   /** Blames the sink on the other replicas for everything in the inode that it is about to get. */
   async #markNew(
     inode: Inode,
-    copies: Copies,
+    replicas: Replicas,
     from: number,
     on: number,
   ): Promise<Failure | undefined> {
     const { set, ctx } = this.#job
-    const stat = statOf(copies, from)
-    const wanted = newEntryMarks(stat, set.options['granular-entry-heal'])
-    const holders = holdersOf(copies, stat.gfid)
+    const stat = statOf(replicas, from)
+    const wanted = newEntryBlame(stat, set.options['granular-entry-heal'])
+    const holders = holdersOf(replicas, stat.gfid)
     const marked = (index: number): boolean => {
-      const copy = copies[index]
-      const counters = isCopy(copy) ? copy.log.pending[on] : undefined
+      const replica = replicas[index]
+      const counters = isReplica(replica) ? replica.log.pending[on] : undefined
       return wanted.every((value, kind) => value === 0 || (counters?.[kind] ?? 0) > 0)
     }
     const unmarked: ChildMask = where(
-      copies.length,
+      replicas.length,
       index => has(holders, index) && index !== on && !marked(index),
     )
     const replies = await set.onAll(unmarked, child =>
@@ -235,7 +242,7 @@ export class NameWorker {
     return undefined
   }
 
-  async #make(
+  async #createInode(
     name: string,
     child: Subvolume,
     from: Subvolume,
@@ -272,7 +279,7 @@ export class NameWorker {
 }
 
 /** The counters that blame a sink for everything in a new inode. */
-export function newEntryMarks(stat: Iatt, granular: boolean): Counters {
+export function newEntryBlame(stat: Iatt, granular: boolean): Counters {
   // On a directory, the data counter requests a full entry heal.
   if (stat.isDirectory) return [granular ? 1 : 0, 1, 1]
   return stat.isRegular ? [1, 1, 0] : [0, 1, 0]

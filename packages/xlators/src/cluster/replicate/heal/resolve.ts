@@ -17,7 +17,14 @@ import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { Resolution, Resolved, ResolveStage } from '../../shared/heal/healer.ts'
 import { IndexKind, IndexView } from '../../shared/heal/index-view.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { type Copies, directionOf, isAbsent, isCopy, lookAtCopies, missingCopy } from './copies.ts'
+import {
+  type Replicas,
+  directionOf,
+  isAbsent,
+  isReplica,
+  lookupReplicas,
+  missingReplica,
+} from './replicas.ts'
 import { healData } from './data.ts'
 import { healEntries } from './entry.ts'
 import { healInode } from './inode.ts'
@@ -38,13 +45,13 @@ export async function resolveSplitBrain(
   if (file === undefined) return resolveAll(set, resolution)
   if (file.startsWith(GFID_PREFIX)) {
     const gfid = parseGfid(file.slice(GFID_PREFIX.length))
-    if (gfid === undefined) return [told(file, failure(Errno.EINVAL), 'lookup')]
+    if (gfid === undefined) return [resultOf(file, failure(Errno.EINVAL), 'lookup')]
     return [await resolveGfid(set, resolution, gfid, file)]
   }
   return [await resolvePath(set, resolution, file)]
 }
 
-function told(file: string, outcome: Outcome | Failure, stage?: ResolveStage): Resolved {
+function resultOf(file: string, outcome: Outcome | Failure, stage?: ResolveStage): Resolved {
   const reached = stage === undefined ? {} : { stage }
   if (!('errno' in outcome)) return { file, outcome: 'healed', reason: '', ...reached }
   if ('reason' in outcome) return { file, outcome: 'failed', reason: outcome.reason, ...reached }
@@ -59,32 +66,32 @@ async function resolvePath(
 ): Promise<Resolved> {
   // The path must end in a name; the root can be given by its gfid.
   if (!path.startsWith('/') || path.endsWith('/'))
-    return told(path, failure(Errno.EINVAL), 'lookup')
+    return resultOf(path, failure(Errno.EINVAL), 'lookup')
   const place = await placeOf(set, path)
-  if ('errno' in place) return told(path, place, 'lookup')
-  const found = place.copies.filter(isCopy)
-  const gfids = new Set(found.map(copy => copy.stat.gfid))
+  if ('errno' in place) return resultOf(path, place, 'lookup')
+  const found = place.replicas.filter(isReplica)
+  const gfids = new Set(found.map(replica => replica.stat.gfid))
   const [gfid] = gfids
   if (gfids.size === 1 && gfid !== undefined) return resolveGfid(set, resolution, gfid, path)
-  const types = new Set(found.map(copy => copy.stat.type))
+  const types = new Set(found.map(replica => replica.stat.type))
   if (types.size > 1 && resolution.policy !== 'source-brick')
-    return told(path, unhealed(Errno.EIO, Refusal.TYPES_DIFFER), 'gfid')
-  if (missingCopy(set, place.copies) !== undefined && set.up !== set.all)
-    return told(path, unhealed(Errno.ENOTCONN, Refusal.GFID_NEEDS_ALL), 'gfid')
+    return resultOf(path, unhealed(Errno.EIO, Refusal.TYPES_DIFFER), 'gfid')
+  if (missingReplica(set, place.replicas) !== undefined && set.up !== set.all)
+    return resultOf(path, unhealed(Errno.ENOTCONN, Refusal.GFID_NEEDS_ALL), 'gfid')
   // GlusterFS compares the directories' own sizes here, and discards the contents of the smaller
   // one.
-  if (resolution.policy === 'bigger-file' && found.some(copy => copy.stat.isDirectory))
-    return told(path, unhealed(Errno.EINVAL, Refusal.NO_BIGGER), 'gfid')
+  if (resolution.policy === 'bigger-file' && found.some(replica => replica.stat.isDirectory))
+    return resultOf(path, unhealed(Errno.EINVAL, Refusal.NO_BIGGER), 'gfid')
   const outcome = await healNameOutcome(set, place.parent, place.name, resolution)
   if (outcome.kind === 'healed') await healWinner(set, path)
-  return told(path, outcome, 'gfid')
+  return resultOf(path, outcome, 'gfid')
 }
 
 /** Heals the winner of a gfid split-brain, which is still empty on the other bricks. */
 async function healWinner(set: ReplicaSet, path: string): Promise<void> {
   const place = await placeOf(set, path)
   if ('errno' in place) return
-  const gfid = place.copies.find(isCopy)?.stat.gfid
+  const gfid = place.replicas.find(isReplica)?.stat.gfid
   if (gfid !== undefined) await healInode(set, gfid)
 }
 
@@ -97,21 +104,21 @@ async function resolveGfid(
   if (resolution.policy === 'source-brick') {
     const index = set.children.findIndex(child => child.name === resolution.brick)
     if (index < 0) return { file, outcome: 'failed', reason: Refusal.NO_SUCH_BRICK }
-    if (!set.isUp(index)) return told(file, failure(Errno.ENOTCONN))
+    if (!set.isUp(index)) return resultOf(file, failure(Errno.ENOTCONN))
   }
   const job = new HealJob(set, gfid)
   try {
-    const copies = await lookAtCopies(job)
-    const [one] = copies.filter(isCopy)
+    const replicas = await lookupReplicas(job)
+    const [one] = replicas.filter(isReplica)
     if (one === undefined) {
-      const errno = copies.every(isAbsent) ? Errno.ENOENT : Errno.ENOTCONN
-      return told(file, failure(errno), 'lookup')
+      const errno = replicas.every(isAbsent) ? Errno.ENOENT : Errno.ENOTCONN
+      return resultOf(file, failure(errno), 'lookup')
     }
     job.inode.type ||= one.stat.type
-    if (!one.stat.isDirectory) return told(file, await resolveFile(job, copies, resolution))
+    if (!one.stat.isDirectory) return resultOf(file, await resolveFile(job, replicas, resolution))
     if (resolution.policy === 'bigger-file')
-      return told(file, unhealed(Errno.EINVAL, NOT_FOR_DIRECTORIES), 'refused')
-    const resolved = told(file, await resolveDirectory(job, copies, resolution))
+      return resultOf(file, unhealed(Errno.EINVAL, NOT_FOR_DIRECTORIES), 'refused')
+    const resolved = resultOf(file, await resolveDirectory(job, replicas, resolution))
     return resolution.policy === 'source-brick' ? { ...resolved, merged: true } : resolved
   } finally {
     job.end()
@@ -122,33 +129,33 @@ type Heal = () => Promise<Outcome>
 
 async function resolveFile(
   job: HealJob,
-  copies: Copies,
+  replicas: Replicas,
   resolution: Resolution,
 ): Promise<Outcome | Failure> {
-  if (missingCopy(job.set, copies) !== undefined) return failure(Errno.ENOTCONN)
-  const split = (kind: ChangeKind): boolean => directionOf(job.set, copies, kind).splitBrain
+  if (missingReplica(job.set, replicas) !== undefined) return failure(Errno.ENOTCONN)
+  const split = (kind: ChangeKind): boolean => directionOf(job.set, replicas, kind).splitBrain
   const heals: Heal[] = []
   if (split(ChangeKind.DATA)) heals.push(() => healData(job, resolution))
   if (split(ChangeKind.METADATA)) heals.push(() => healMetadata(job, { resolution }))
   // Metadata that has a heal source is healed along with the data.
   else if (heals.length > 0) heals.push(() => healMetadata(job))
-  return inTurn(heals)
+  return runSequentially(heals)
 }
 
 /** Entries are merged, and none is discarded, whichever brick is named. */
 async function resolveDirectory(
   job: HealJob,
-  copies: Copies,
+  replicas: Replicas,
   resolution: Resolution,
 ): Promise<Outcome | Failure> {
   const { set } = job
-  if (missingCopy(set, copies) !== undefined) return failure(Errno.ENOTCONN)
-  const entries = directionOf(set, copies, ChangeKind.ENTRY)
+  if (missingReplica(set, replicas) !== undefined) return failure(Errno.ENOTCONN)
+  const entries = directionOf(set, replicas, ChangeKind.ENTRY)
   const heals: Heal[] = []
-  if (directionOf(set, copies, ChangeKind.METADATA).splitBrain)
+  if (directionOf(set, replicas, ChangeKind.METADATA).splitBrain)
     heals.push(() => healMetadata(job, { resolution }))
   if (entries.splitBrain || entries.pending || entries.dirty) heals.push(() => healEntries(job))
-  const outcome = await inTurn(heals)
+  const outcome = await runSequentially(heals)
   // glfsheal reports EPERM for a directory with a file type mismatch.
   return outcome.kind === 'failed' && outcome.errno === Errno.EIO && outcome.splitBrain
     ? failure(Errno.EPERM)
@@ -158,7 +165,7 @@ async function resolveDirectory(
 /**
  * Runs every heal, even after a failure. Of several EINVALs the last is reported, as glfsheal does.
  */
-async function inTurn(heals: readonly Heal[]): Promise<Outcome> {
+async function runSequentially(heals: readonly Heal[]): Promise<Outcome> {
   if (heals.length === 0) return unhealed(Errno.EINVAL, Refusal.NOT_SPLIT)
   let failed: Outcome | undefined
   for (const heal of heals) {
@@ -180,7 +187,7 @@ async function resolveAll(set: ReplicaSet, resolution: Resolution): Promise<Reso
     for (const { gfid } of page) gfids.push(gfid)
     return true
   })
-  if (failed !== undefined) return [told(resolution.brick, failed)]
+  if (failed !== undefined) return [resultOf(resolution.brick, failed)]
   const resolved: Resolved[] = []
   for (const gfid of gfids) {
     const one = await resolveGfid(set, resolution, gfid, `${GFID_PREFIX}${gfidText(gfid)}`)

@@ -11,15 +11,15 @@ import type { Resolution } from '../../shared/heal/healer.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   brickNames,
-  type Copies,
+  type Replicas,
   directionOf,
   isAbsent,
-  isCopy,
+  isReplica,
   present,
-  readCopy,
+  parseReplica,
   sameIdentity,
   statOf,
-} from './copies.ts'
+} from './replicas.ts'
 import { type Unhealed, unhealed } from './job.ts'
 
 export type Policy = 'none' | 'size' | 'ctime' | 'mtime' | 'majority'
@@ -40,11 +40,11 @@ export const Refusal = {
 export interface Rivals {
   /** ENTRY means a gfid split-brain. */
   readonly kind: ChangeKind
-  readonly copies: Copies
+  readonly replicas: Replicas
   /** The bricks that may win: the data bricks. */
   readonly candidates: ChildMask
   /** The replicas before the data heal, which makes their times identical. */
-  readonly before?: Copies | undefined
+  readonly before?: Replicas | undefined
 }
 
 export interface Split extends Rivals {
@@ -69,8 +69,8 @@ function byResolution(set: ReplicaSet, split: Split, resolution: Resolution): nu
   if (resolution.policy === 'source-brick') {
     const index = set.children.findIndex(child => child.name === resolution.brick)
     if (index < 0) return refuse(Refusal.NO_SUCH_BRICK)
-    if (isAbsent(split.copies[index])) return refuse(`${resolution.brick} does not have it`)
-    if (!isCopy(split.copies[index])) return refuse(Refusal.BRICK_DOWN)
+    if (isAbsent(split.replicas[index])) return refuse(`${resolution.brick} does not have it`)
+    if (!isReplica(split.replicas[index])) return refuse(Refusal.BRICK_DOWN)
     if (!has(split.candidates, index)) return refuse(`${resolution.brick} keeps no data`)
     return index
   }
@@ -88,13 +88,13 @@ export function favoriteOf(
   set: ReplicaSet,
   replies: readonly (Reply<'lookup'> | undefined)[],
 ): number | undefined {
-  const copies = replies.map(reply => readCopy(set, reply))
-  if (present(copies) !== set.all || !sameIdentity(copies)) return undefined
+  const replicas = replies.map(reply => parseReplica(set, reply))
+  if (present(replicas) !== set.all || !sameIdentity(replicas)) return undefined
   const kind = [ChangeKind.DATA, ChangeKind.METADATA].find(
-    each => directionOf(set, copies, each).splitBrain,
+    each => directionOf(set, replicas, each).splitBrain,
   )
   if (kind === undefined) return undefined
-  const rivals = { kind, copies, candidates: set.dataBricks }
+  const rivals = { kind, replicas, candidates: set.dataBricks }
   if (isDirectory(rivals)) return undefined
   return byPolicy(rivals, set.options['favorite-child-policy'] as Policy)
 }
@@ -116,13 +116,13 @@ export function byPolicy(rivals: Rivals, policy: Policy): number | undefined {
 }
 
 /** The size of a directory says nothing of what is in it. */
-function isDirectory({ copies, candidates }: Rivals): boolean {
-  return indices(candidates).some(index => statOf(copies, index).isDirectory)
+function isDirectory({ replicas, candidates }: Rivals): boolean {
+  return indices(candidates).some(index => statOf(replicas, index).isDirectory)
 }
 
 /** In a tie the first brick wins: a user who sets a policy wants no split-brain to remain. */
-function latest({ copies, before, candidates }: Rivals, time: Measure): number | undefined {
-  const now = greatest(copies, candidates, time)
+function latest({ replicas, before, candidates }: Rivals, time: Measure): number | undefined {
+  const now = greatest(replicas, candidates, time)
   const known = before !== undefined && (now & present(before)) === now
   return indices(known ? greatest(before, now, time) : now)[0]
 }
@@ -131,17 +131,17 @@ function latest({ copies, before, candidates }: Rivals, time: Measure): number |
  * A replica that agrees with more than half of the bricks: by gfid in a gfid split-brain, which two
  * bricks cannot decide, and otherwise by size and mtime in seconds.
  */
-function byMajority({ kind, copies, candidates }: Rivals): number | undefined {
+function byMajority({ kind, replicas, candidates }: Rivals): number | undefined {
   const named = kind === ChangeKind.ENTRY
-  if (named && copies.length === 2) return undefined
+  if (named && replicas.length === 2) return undefined
   const likeness = (index: number): string => {
-    const { gfid, size: bytes, mtime } = statOf(copies, index)
+    const { gfid, size: bytes, mtime } = statOf(replicas, index)
     return named ? gfid : `${bytes} ${mtime}`
   }
-  const all = indices(present(copies))
+  const all = indices(present(replicas))
   return indices(candidates).find(index => {
     const same = all.filter(other => likeness(other) === likeness(index))
-    return same.length * 2 > copies.length
+    return same.length * 2 > replicas.length
   })
 }
 
@@ -152,14 +152,14 @@ export const mtimeOf: Measure = stat => BigInt(stat.mtime) * 1_000_000_000n + Bi
 export const ctimeOf: Measure = stat => BigInt(stat.ctime) * 1_000_000_000n + BigInt(stat.ctimeNsec)
 
 /** The bricks of `among` with the greatest measure. */
-export function greatest(copies: Copies, among: ChildMask, measure: Measure): ChildMask {
-  const measures = new Map(indices(among).map(index => [index, measure(statOf(copies, index))]))
+export function greatest(replicas: Replicas, among: ChildMask, measure: Measure): ChildMask {
+  const measures = new Map(indices(among).map(index => [index, measure(statOf(replicas, index))]))
   const most = [...measures.values()].reduce((a, b) => (a > b ? a : b), 0n)
-  return where(copies.length, index => has(among, index) && measures.get(index) === most)
+  return where(replicas.length, index => has(among, index) && measures.get(index) === most)
 }
 
 /** The one brick with the greatest measure; undefined in a tie. */
-function onlyGreatest({ copies, candidates }: Rivals, measure: Measure): number | undefined {
-  const [winner, ...others] = indices(greatest(copies, candidates, measure))
+function onlyGreatest({ replicas, candidates }: Rivals, measure: Measure): number | undefined {
+  const [winner, ...others] = indices(greatest(replicas, candidates, measure))
   return others.length > 0 ? undefined : winner
 }

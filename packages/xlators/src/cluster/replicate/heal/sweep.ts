@@ -11,12 +11,12 @@ import { type Indexed, IndexKind, IndexView } from '../../shared/heal/index-view
 import type { HealMemory } from '../../shared/heal/memory.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { clearIndex } from './clear-index.ts'
-import type { Copies } from './copies.ts'
+import type { Replicas } from './replicas.ts'
 import { healInode, isGoneEverywhere } from './inode.ts'
-import { Looks } from './looks.ts'
-import { healMissingCopy } from './missing-copy.ts'
+import { LookupPrefetcher } from './lookup-prefetcher.ts'
+import { healMissingReplica } from './missing-replica.ts'
 import { maybeNewFile } from './new-file.ts'
-import { Pool } from './pool.ts'
+import { HealQueue } from './heal-queue.ts'
 
 /** Most passes in one sweep. A pass is repeated only if it healed something. */
 const PASSES_MAX = 1000
@@ -40,9 +40,9 @@ export interface Sweeper {
   readonly set: ReplicaSet
   readonly memory: HealMemory
   /** Files that are healed in parallel. */
-  readonly atOnce: number
+  readonly parallel: number
   /** The same for small new files, which mostly wait for fsyncs and share them. */
-  readonly newAtOnce: number
+  readonly newParallel: number
   readonly stopped: () => boolean
 }
 
@@ -58,7 +58,7 @@ interface SweptIndex {
  */
 export async function sweepIndex(sweeper: Sweeper, index: number, tally: Tally): Promise<void> {
   await sweepPending(sweeper, index, tally)
-  if (!sweeper.stopped()) await forgetNames(sweeper, index)
+  if (!sweeper.stopped()) await purgeDeletedDirectories(sweeper, index)
 }
 
 /** Only the failures of the last pass are counted. */
@@ -67,7 +67,7 @@ async function sweepPending(sweeper: Sweeper, index: number, tally: Tally): Prom
   const tried = new Set<Gfid>()
   for (let pass = 0; pass < PASSES_MAX && !sweeper.stopped(); pass++) {
     const found = newPass()
-    const pace = alone ? { ...sweeper, atOnce: 1, newAtOnce: 1 } : sweeper
+    const pace = alone ? { ...sweeper, parallel: 1, newParallel: 1 } : sweeper
     const view = new IndexView(sweeper.set, index, HEAL_CTX)
     for (const kind of [IndexKind.PENDING, IndexKind.DIRTY] as const) {
       const swept = { sweeper: pace, view, kind }
@@ -96,7 +96,7 @@ async function healMissing(
   for (const gfid of missing) {
     if (tried.has(gfid) || stopped()) continue
     tried.add(gfid)
-    const outcome = await healMissingCopy(set, gfid)
+    const outcome = await healMissingReplica(set, gfid)
     if (outcome.kind === 'failed') memory.note(gfid, outcome)
     healed ||= outcome.kind === 'healed'
   }
@@ -107,7 +107,7 @@ async function healMissing(
  * Removes the granular entries of directories that no brick has. All others stay, since entry heals
  * depend on them.
  */
-async function forgetNames({ set, stopped }: Sweeper, index: number): Promise<void> {
+async function purgeDeletedDirectories({ set, stopped }: Sweeper, index: number): Promise<void> {
   const view = new IndexView(set, index, HEAL_CTX)
   const gone: Gfid[] = []
   const failed = await view.each(IndexKind.NAMES, async entries => {
@@ -146,24 +146,24 @@ async function healAll(
   tally: Pass,
 ): Promise<void> {
   const { sweeper, view, kind } = index
-  const others = new Pool<number, void>(() => ({
-    running: sweeper.atOnce,
-    waiting: sweeper.newAtOnce,
+  const others = new HealQueue<number, void>(() => ({
+    running: sweeper.parallel,
+    waiting: sweeper.newParallel,
   }))
   const failed = await view.each(kind, async entries => {
     const meant = entries.filter(isMeant)
-    const looks = new Looks(
+    const prefetcher = new LookupPrefetcher(
       sweeper.set,
       meant.map(entry => entry.gfid),
     )
-    await eachAtOnce(meant, sweeper.newAtOnce, async ({ gfid }, n) => {
+    await eachAtOnce(meant, sweeper.newParallel, async ({ gfid }, n) => {
       if (sweeper.stopped()) return
-      const look = await looks.at(n)
+      const prefetch = await prefetcher.at(n)
       const heal = async (): Promise<void> => {
         if (!sweeper.stopped())
-          await healEntry(index, gfid, look.isFresh() ? look.copies : undefined, tally)
+          await healEntry(index, gfid, prefetch.isFresh() ? prefetch.replicas : undefined, tally)
       }
-      await (maybeNewFile(sweeper.set, look.copies) ? heal() : others.run(n, heal))
+      await (maybeNewFile(sweeper.set, prefetch.replicas) ? heal() : others.run(n, heal))
     })
     return !sweeper.stopped()
   })
@@ -177,10 +177,10 @@ async function healAll(
 async function healEntry(
   { sweeper: { set, memory }, view, kind }: SweptIndex,
   gfid: Gfid,
-  looked: Copies | undefined,
+  prefetched: Replicas | undefined,
   tally: Pass,
 ): Promise<void> {
-  const outcome = await healInode(set, gfid, { looked })
+  const outcome = await healInode(set, gfid, { prefetched })
   const before = memory.reason(gfid)
   memory.note(gfid, outcome)
   switch (outcome.kind) {

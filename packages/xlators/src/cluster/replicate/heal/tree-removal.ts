@@ -19,9 +19,9 @@ import {
 import { type ChildMask, has, NO_CHILDREN, only } from '../../shared/child-mask.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import type { Aside } from './aside.ts'
-import { type Copies, isAbsent, readCopy } from './copies.ts'
-import { lookAgain } from './look-at-name.ts'
+import type { AnonymousInodeDirectory } from './anonymous-inode.ts'
+import { type Replicas, isAbsent, parseReplica } from './replicas.ts'
+import { confirmAbsent } from './name-lookup.ts'
 
 /** The rmdir flag that removes a whole tree. */
 const RECURSIVE = 1
@@ -32,7 +32,7 @@ export interface Removal {
   readonly set: ReplicaSet
   readonly ctx: Ctx
   /** Undefined if the volume does not use the directory; then no inode can be preserved. */
-  readonly aside: Aside | undefined
+  readonly anonymous: AnonymousInodeDirectory | undefined
   /** The brick. */
   readonly on: number
 }
@@ -47,7 +47,7 @@ export async function removeTree(
   gfid: Gfid,
 ): Promise<Failure | undefined> {
   const { set, ctx, on } = removal
-  const kept = await keepWhatLives(removal, gfid)
+  const kept = await preserveRenamed(removal, gfid)
   if (kept !== undefined) return kept
   const loc = entryLoc(parent, name, set.self.inodes.create())
   const reply = await set.child(on).rmdir(ctx, { loc, xflags: RECURSIVE })
@@ -62,7 +62,7 @@ export async function copiesElsewhere(
   { set, ctx, on }: Removal,
   gfid: Gfid,
   besides: ChildMask = NO_CHILDREN,
-): Promise<Copies> {
+): Promise<Replicas> {
   const { inodes } = set.self
   const inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
   try {
@@ -70,16 +70,16 @@ export async function copiesElsewhere(
     const replies = await set.onAll(others, child => child.lookup(ctx, { loc: inodeLoc(inode) }))
     return replies
       .filter((_, index) => has(others, index))
-      .map(reply => readCopy(set, reply))
-      .filter(copy => !isAbsent(copy))
+      .map(reply => parseReplica(set, reply))
+      .filter(replica => !isAbsent(replica))
   } finally {
     inodes.unref(inode)
   }
 }
 
-async function keepWhatLives(removal: Removal, gfid: Gfid): Promise<Failure | undefined> {
-  const { set, ctx, aside, on } = removal
-  if (aside === undefined || gfid === NULL_GFID) return undefined
+async function preserveRenamed(removal: Removal, gfid: Gfid): Promise<Failure | undefined> {
+  const { set, ctx, anonymous, on } = removal
+  if (anonymous === undefined || gfid === NULL_GFID) return undefined
   const { inodes } = set.self
   const child = set.child(on)
   const directory = inodes.ref(inodes.link(inodes.create(), { gfid, type: S_IFDIR }))
@@ -96,12 +96,12 @@ async function keepWhatLives(removal: Removal, gfid: Gfid): Promise<Failure | un
               const lives = (await copiesElsewhere(removal, stat.gfid)).length > 0
               if (!lives && !stat.isDirectory) return undefined
               const problem = lives
-                ? await aside.put(child, directory, name, stat.gfid)
-                : await keepWhatLives(removal, stat.gfid)
+                ? await anonymous.put(child, directory, name, stat.gfid)
+                : await preserveRenamed(removal, stat.gfid)
               if (problem?.errno !== Errno.ENOENT) return problem
               // Another heal may have moved it into place.
-              const left = await lookAgain({ set, ctx, child }, directory, name)
-              return isAbsent(readCopy(set, left)) ? undefined : failure(Errno.EAGAIN)
+              const left = await confirmAbsent({ set, ctx, child }, directory, name)
+              return isAbsent(parseReplica(set, left)) ? undefined : failure(Errno.EAGAIN)
             }),
           )
           failed = problems.find(problem => problem !== undefined)

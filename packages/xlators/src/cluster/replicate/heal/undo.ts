@@ -8,12 +8,12 @@ import { Dict, inodeLoc, type Inode, type Step, Xattrop } from '@ashlar/core'
 import { ChangeKind, type Counters, countersOf, encodeCounters } from '../../../afr-changelog.ts'
 import { type ChildMask, has } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { type Copies, isCopy } from './copies.ts'
+import { type Replicas, isReplica } from './replicas.ts'
 
-export interface Undone {
+export interface UndoPending {
   readonly kind: ChangeKind
   /** As they were read under the lock. */
-  readonly copies: Copies
+  readonly replicas: Replicas
   readonly sinks: ChildMask
   /** Sinks of which the heal has succeeded. */
   readonly healed: ChildMask
@@ -22,10 +22,10 @@ export interface Undone {
 }
 
 /** The amounts that brick `index` adds to its counters, by key. Pure. */
-export function undoCounters(set: ReplicaSet, undone: Undone, index: number): Dict {
-  const { copies, kind, sinks, healed, full = false } = undone
-  const copy = copies[index]
-  const log = isCopy(copy) ? copy.log : undefined
+export function undoCounters(set: ReplicaSet, undone: UndoPending, index: number): Dict {
+  const { replicas, kind, sinks, healed, full = false } = undone
+  const replica = replicas[index]
+  const log = isReplica(replica) ? replica.log : undefined
   const dict = new Dict()
   const unhealed = (j: number): boolean => has(sinks, j) && !has(healed, j)
   for (const [j, key] of set.pendingKeys.entries()) {
@@ -47,7 +47,7 @@ function pick(kind: ChangeKind, amount: number, data: number): Counters {
 export function undoStep(
   set: ReplicaSet,
   inode: Inode,
-  undone: Undone,
+  undone: UndoPending,
   index: number,
   xdata?: Dict,
 ): Step {

@@ -19,9 +19,9 @@ import {
 } from '@ashlar/core'
 import { internalCtx } from '../../shared/child-set.ts'
 import type { RangeClaim } from '../../shared/claims.ts'
-import type { Copies } from '../copies.ts'
+import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { FileLock } from './file-lock.ts'
+import { EagerLock } from './eager-lock.ts'
 
 /** The placeholder that an arbiter gets instead of the data, and discards. */
 const ARBITER_DATA = Buffer.from([0xff])
@@ -29,24 +29,24 @@ const WHOLE: RangeClaim = { start: 0, end: Number.POSITIVE_INFINITY }
 
 export class DataTransactions {
   readonly #set: ReplicaSet
-  readonly #copies: Copies
-  readonly #locks: ContextKey<FileLock>
+  readonly #selector: ReadSelector
+  readonly #locks: ContextKey<EagerLock>
 
-  constructor(set: ReplicaSet, copies: Copies, locks: ContextKey<FileLock>) {
+  constructor(set: ReplicaSet, selector: ReadSelector, locks: ContextKey<EagerLock>) {
     this.#set = set
-    this.#copies = copies
+    this.#selector = selector
     this.#locks = locks
   }
 
   /** The file's eager lock, if this client has created one. */
-  lockOf(inode: Inode): FileLock | undefined {
+  lockOf(inode: Inode): EagerLock | undefined {
     return this.#locks.get(inode)
   }
 
-  #obtain(inode: Inode): FileLock {
+  #obtain(inode: Inode): EagerLock {
     return this.#locks.obtain(inode, () => {
       const owner = internalCtx(ROOT_CTX, this.#set.nextOwner())
-      return new FileLock(this.#set, this.#copies, inode, owner)
+      return new EagerLock(this.#set, this.#selector, inode, owner)
     })
   }
 

@@ -16,7 +16,7 @@ import type { Ctx, Inode } from '@ashlar/core'
 import { type ChildMask, NO_CHILDREN } from '../../shared/child-mask.ts'
 import { Claims, type NameClaim, namesConflict } from '../../shared/claims.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { askAll, gfidLoc, type LockRequest, unlockAll } from './lock-calls.ts'
+import { tryLockAll, gfidLoc, type LockRequest, unlockAll } from './lock-calls.ts'
 
 /** Longest time that a lock in constant use is held, in case no brick reports contention. */
 const HELD_MAX_MS = 5000
@@ -32,8 +32,8 @@ export class DirectoryLock {
   #members: ChildMask = NO_CHILDREN
   #generation = -1
   #users = 0
-  #taking: Promise<boolean> | undefined
-  #leaving = false
+  #acquiring: Promise<boolean> | undefined
+  #releasing = false
   /** Contention was reported while the lock was being acquired; bricks do not report it twice. */
   #unwanted = false
   #heldSince = 0
@@ -65,13 +65,13 @@ export class DirectoryLock {
       this.use()
       return true
     }
-    if (!this.#set.knowCompounds(this.#set.up)) return false
+    if (!this.#set.supportCompounds(this.#set.up)) return false
     if (this.#set.env.clock.monotonic() < this.#sharedUntil) return false
-    if (this.#leaving || this.#users > 0) return false
-    this.#taking ??= this.#take().finally(() => {
-      this.#taking = undefined
+    if (this.#releasing || this.#users > 0) return false
+    this.#acquiring ??= this.#acquire().finally(() => {
+      this.#acquiring = undefined
     })
-    if (!(await this.#taking) || !this.usable()) return false
+    if (!(await this.#acquiring) || !this.usable()) return false
     this.use()
     return true
   }
@@ -86,7 +86,7 @@ export class DirectoryLock {
     this.#users -= 1
     if (this.#users > 0) return
     const age = this.#set.env.clock.monotonic() - this.#heldSince
-    if (this.#leaving || !this.#current() || age > HELD_MAX_MS) this.#release()
+    if (this.#releasing || !this.#current() || age > HELD_MAX_MS) this.#release()
     else this.#set.idle.add(this)
   }
 
@@ -95,24 +95,24 @@ export class DirectoryLock {
     const now = this.#set.env.clock.monotonic()
     this.#sharedUntil = now + this.#sharedMs
     this.#sharedMs = Math.min(this.#sharedMs * 2, SHARED_MAX_MS)
-    this.giveBack()
+    this.requestRelease()
   }
 
   /** Releases the lock as soon as no operation uses it. */
-  giveBack(): void {
+  requestRelease(): void {
     this.#unwanted = true
     if (!this.held) return
-    this.#leaving = true
+    this.#releasing = true
     if (this.#users === 0) this.#release()
   }
 
-  brickLost(): void {
-    this.giveBack()
+  brickDisconnected(): void {
+    this.requestRelease()
   }
 
   /** Resolves immediately: the unlock is asynchronous. */
-  left(): Promise<void> {
-    this.giveBack()
+  released(): Promise<void> {
+    this.requestRelease()
     return Promise.resolve()
   }
 
@@ -121,16 +121,16 @@ export class DirectoryLock {
   }
 
   usable(): boolean {
-    return this.held && !this.#leaving && this.#current()
+    return this.held && !this.#releasing && this.#current()
   }
 
-  async #take(): Promise<boolean> {
+  async #acquire(): Promise<boolean> {
     if (this.held) this.#release()
     const set = this.#set
     const generation = set.generation
     this.#unwanted = false
-    const asked = await askAll(set, set.up, this.#ctx, this.#request)
-    if (asked.taken !== NO_CHILDREN) {
+    const asked = await tryLockAll(set, set.up, this.#ctx, this.#request)
+    if (asked.contended !== NO_CHILDREN) {
       if (asked.granted !== NO_CHILDREN) unlockAll(set, asked.granted, this.#ctx, [this.#request])
       this.contended()
       return false
@@ -139,7 +139,7 @@ export class DirectoryLock {
     this.#members = asked.granted
     this.#generation = generation
     this.#heldSince = set.env.clock.monotonic()
-    this.#leaving = false
+    this.#releasing = false
     set.self.inodes.ref(this.#inode)
     if (!this.#unwanted && this.#current()) return true
     // Release it now, or requests for names, this client's included, would wait for an unused lock.
@@ -151,7 +151,7 @@ export class DirectoryLock {
     this.#set.idle.remove(this)
     const members = this.#members
     this.#members = NO_CHILDREN
-    this.#leaving = false
+    this.#releasing = false
     if (members === NO_CHILDREN) return
     unlockAll(this.#set, members, this.#ctx, [this.#request])
     this.#set.self.inodes.unref(this.#inode)

@@ -11,9 +11,9 @@ import { worstOf } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { DirectoryLock } from './directory-lock.ts'
 import {
-  askAll,
+  tryLockAll,
   gfidOfLoc,
-  goneBy,
+  deletedByMajority,
   lockOrder,
   type LockRequest,
   unlockAll,
@@ -49,7 +49,7 @@ export class EntryLocking {
 
   /** Called when the directory has been removed: its eager lock is of no further use. */
   removed(inode: Loc['inode']): void {
-    this.#locks.get(inode)?.giveBack()
+    this.#locks.get(inode)?.requestRelease()
   }
 
   /** Takes the locks of all `lockees`, or none. */
@@ -79,7 +79,7 @@ export class EntryLocking {
    * Fast path of `acquire`: succeeds only if the eager locks of all directories are held, and no
    * other operation of this client has claimed the names.
    */
-  acquireKept(lockees: readonly Lockee[]): HeldNames | undefined {
+  acquireEager(lockees: readonly Lockee[]): HeldNames | undefined {
     if (!this.#set.options['eager-lock']) return undefined
     const locks = lockees.map(({ loc }) => this.#lockOf(loc))
     let members = this.#set.up
@@ -120,16 +120,18 @@ export class EntryLocking {
     const release = (): void => {
       for (const part of parts) part.release()
     }
-    if (parts.every(part => !part.taken)) {
+    if (parts.every(part => !part.contended)) {
       const failures = parts.map(part => part.failures)
-      const gone = failures.map(each => goneBy(set, members, each)).find(each => each !== undefined)
+      const gone = failures
+        .map(each => deletedByMajority(set, members, each))
+        .find(each => each !== undefined)
       if (members !== NO_CHILDREN && gone === undefined) return { ok: true, members, release }
       release()
       return gone ?? worstOf(failures.flat().filter(each => each !== undefined))
     }
     release()
     for (const [i, lockee] of lockees.entries()) {
-      if (parts[i]?.whole === true) this.#lockOf(lockee.loc).giveBack()
+      if (parts[i]?.whole === true) this.#lockOf(lockee.loc).requestRelease()
     }
     const requests = lockees.map(requestOf)
     const waited = await waitForAll(set, set.up, owner, requests)
@@ -147,7 +149,7 @@ export class EntryLocking {
         const members = lock.members
         return {
           members,
-          taken: false,
+          contended: false,
           whole: true,
           failures: [],
           release: () => lock.leave(),
@@ -155,10 +157,10 @@ export class EntryLocking {
       }
     }
     const request = requestOf(lockee)
-    const asked = await askAll(set, set.up, owner, request)
+    const asked = await tryLockAll(set, set.up, owner, request)
     return {
       members: asked.granted,
-      taken: asked.taken !== NO_CHILDREN,
+      contended: asked.contended !== NO_CHILDREN,
       whole: false,
       failures: asked.failures,
       release: () => {
@@ -181,7 +183,7 @@ function free(claims: readonly HeldClaim[]): void {
 interface Part {
   readonly members: ChildMask
   /** Another owner holds it on some brick. */
-  readonly taken: boolean
+  readonly contended: boolean
   /** It is covered by the directory's eager lock. */
   readonly whole: boolean
   /** Errors other than contention, by brick. */

@@ -34,23 +34,23 @@ import {
 } from '../../shared/child-mask.ts'
 import { internalCtx } from '../../shared/child-set.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../../shared/replies.ts'
-import type { Copies } from '../copies.ts'
-import { noneGood, tellers } from '../direction.ts'
+import type { ReadSelector } from '../read-selector.ts'
+import { noneGood, reporters } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { type Answered, bestReply } from './entry-answers.ts'
+import { type RepliedChange, bestReply } from './entry-reply.ts'
 import type { EntryLocking, Lockee } from './entry-locking.ts'
-import { EntryMarks } from './entry-marks.ts'
+import { EntryChangelog } from './entry-changelog.ts'
 import { intoItself } from './into-itself.ts'
 import { gfidLoc } from './lock-calls.ts'
-import { changelogsTold } from './marks.ts'
-import { judge, OF_CONTENT, undecided } from './outcome.ts'
+import { changelogsOf } from './changelog-update.ts'
+import { judge, CONTENT_ERRORS, undecided } from './outcome.ts'
 import { callStep } from './steps.ts'
 import { isVetoed } from './veto.ts'
 
 type EntryFopReply = EntryReply | ParentReply | RenameReply
 
 /** One entry operation, as the transaction needs it. */
-export interface EntryOperation<R extends EntryFopReply> extends Answered<R> {
+export interface EntryOperation<R extends EntryFopReply> extends RepliedChange<R> {
   readonly lockees: readonly Lockee[]
   /** The fop for each brick. */
   readonly step: Step
@@ -71,9 +71,9 @@ interface Run<R> {
   readonly absent: ChildMask
   readonly generation: number
   /** A pre-op was sent. */
-  readonly marked: boolean
+  readonly hasPreOp: boolean
   /** For each change, the bricks on which the pre-op succeeded. */
-  readonly noted: readonly ChildMask[]
+  readonly recorded: readonly ChildMask[]
   readonly replies: readonly (R | Failure | undefined)[]
 }
 
@@ -82,34 +82,34 @@ type Ask<R> = (child: Subvolume, index: number) => Promise<R | Failure>
 
 export class EntryTransactions {
   readonly #set: ReplicaSet
-  readonly #copies: Copies
+  readonly #selector: ReadSelector
   readonly #locking: EntryLocking
-  readonly #marks: EntryMarks
+  readonly #changelog: EntryChangelog
 
-  constructor(set: ReplicaSet, copies: Copies, locking: EntryLocking) {
+  constructor(set: ReplicaSet, selector: ReadSelector, locking: EntryLocking) {
     this.#set = set
-    this.#copies = copies
+    this.#selector = selector
     this.#locking = locking
-    this.#marks = new EntryMarks(set)
+    this.#changelog = new EntryChangelog(set)
   }
 
   async run<R extends EntryFopReply>(ctx: Ctx, operation: EntryOperation<R>): Promise<R | Failure> {
     const set = this.#set
     if (!set.hasQuorum(set.up)) return NO_QUORUM
     const { lockees, step } = operation
-    const held = this.#locking.acquireKept(lockees) ?? (await this.#locking.acquire(ctx, lockees))
+    const held = this.#locking.acquireEager(lockees) ?? (await this.#locking.acquire(ctx, lockees))
     if (!held.ok) return held
     try {
       const members = held.members & set.up
       if (!set.hasQuorum(members)) return NO_QUORUM
-      if (this.#isAllWell(members)) {
+      if (this.#isOptimistic(members)) {
         const { generation } = set
         const replies = await set.onAll(members, child => callStep<R>(child, ctx, step))
-        return await this.#settleUnmarked(ctx, operation, { replies, generation })
+        return await this.#settleOptimistic(ctx, operation, { replies, generation })
       }
       const refused =
-        (await this.#refuseLoneArbiter(ctx, operation, members)) ??
-        (await this.#refuseMissing(ctx, operation, members))
+        (await this.#checkLoneArbiter(ctx, operation, members)) ??
+        (await this.#checkSourceEntry(ctx, operation, members))
       if (refused !== undefined) return refused
       const run = await this.#perform(ctx, operation, members)
       if ('ok' in run) return run
@@ -122,38 +122,38 @@ export class EntryTransactions {
   /**
    * True if all bricks take part and are in sync, so that neither pre-op nor pre-checks are needed.
    */
-  #isAllWell(members: ChildMask): boolean {
+  #isOptimistic(members: ChildMask): boolean {
     const { all, options } = this.#set
-    return members === all && options['optimistic-change-log'] && this.#copies.agreement.holds()
+    return members === all && options['optimistic-change-log'] && this.#selector.inSync.holds()
   }
 
   /**
    * `#settle` for a fop that went to all bricks without a pre-op. Usually all succeeded, with the
    * same gfid.
    */
-  #settleUnmarked<R extends EntryFopReply>(
+  #settleOptimistic<R extends EntryFopReply>(
     ctx: Ctx,
     operation: EntryOperation<R>,
     { replies, generation }: Pick<Run<R>, 'replies' | 'generation'>,
   ): R | Promise<R | Failure> {
     const set = this.#set
-    const { shown, makes } = operation
-    if (replies.every(reply => reply?.ok === true && shown(reply) === shown(replies[0] as R))) {
-      if (makes !== undefined) this.#copies.learnNew(makes.inode, generation, set.all)
-      return bestReply(set, this.#copies, ctx, operation, { replies, done: set.all })
+    const { gfidOf, creates } = operation
+    if (replies.every(reply => reply?.ok === true && gfidOf(reply) === gfidOf(replies[0] as R))) {
+      if (creates !== undefined) this.#selector.cacheNew(creates.inode, generation, set.all)
+      return bestReply(set, this.#selector, ctx, operation, { replies, done: set.all })
     }
     return this.#settle(ctx, operation, {
       members: set.all,
       absent: NO_CHILDREN,
       generation,
-      marked: false,
-      noted: [],
+      hasPreOp: false,
+      recorded: [],
       replies,
     })
   }
 
   /** An arbiter must not be the only good copy of a directory. */
-  async #refuseLoneArbiter<R extends EntryFopReply>(
+  async #checkLoneArbiter<R extends EntryFopReply>(
     ctx: Ctx,
     operation: EntryOperation<R>,
     members: ChildMask,
@@ -161,7 +161,7 @@ export class EntryTransactions {
     const { arbiter, all } = this.#set
     if (arbiter < 0 || members === all) return undefined
     for (const { parent } of operation.changes) {
-      const state = await this.#copies.state(ctx, parent)
+      const state = await this.#selector.state(ctx, parent)
       if ('ok' in state) return state
       const good = without(members, state.accused)
       if (size(good) < 2 && has(good, arbiter)) return NO_QUORUM
@@ -176,7 +176,7 @@ export class EntryTransactions {
    * whose source exists only on stale bricks: the entry was deleted, and self-heal would recreate
    * it under the new name.
    */
-  async #refuseMissing<R extends EntryFopReply>(
+  async #checkSourceEntry<R extends EntryFopReply>(
     ctx: Ctx,
     { changes, moves, removes }: EntryOperation<R>,
     members: ChildMask,
@@ -209,10 +209,10 @@ export class EntryTransactions {
     changes: EntryOperation<EntryFopReply>['changes'],
     members: ChildMask,
   ): Promise<ChildMask | Failure> {
-    if (this.#copies.agreement.holds()) return members
+    if (this.#selector.inSync.holds()) return members
     let good = members
     for (const { parent } of changes) {
-      const state = await this.#copies.state(ctx, parent)
+      const state = await this.#selector.state(ctx, parent)
       if ('ok' in state) return state
       good = without(good, state.accused)
     }
@@ -228,9 +228,9 @@ export class EntryTransactions {
     const set = this.#set
     const { generation } = set
     const absent = without(set.all, members)
-    const judges = await this.#judges(ctx, operation.empties, members)
+    const judges = await this.#decidingBricks(ctx, operation.empties, members)
     if (typeof judges !== 'number') return judges
-    const barred = this.#copies.agreement.holds()
+    const barred = this.#selector.inSync.holds()
       ? []
       : await intoItself(set, ctx, operation.step, members)
     const optimistic = members === set.all && set.options['optimistic-change-log']
@@ -238,28 +238,31 @@ export class EntryTransactions {
     let ask: Ask<R> = child => callStep<R>(child, ctx, operation.step)
     let unable: readonly (Failure | undefined)[] = []
     if (!optimistic && operation.undo === undefined) {
-      const failures = await this.#markFirst(ctx, operation, members, absent)
+      const failures = await this.#preOpFirst(ctx, operation, members, absent)
       if ('ok' in failures) return failures
       unable = failures
-    } else if (!optimistic) ask = this.#asking<R>(ctx, operation, absent, answers)
+    } else if (!optimistic) ask = this.#withPreOp<R>(ctx, operation, absent, answers)
     const askAble = (who: ChildMask): Promise<readonly (R | Failure | undefined)[]> =>
-      this.#copies.blaming(
+      this.#selector.blaming(
         lacking(operation, absent),
         who,
         async (child, index) => barred[index] ?? unable[index] ?? ask(child, index),
       )
     const replies = await askAble(judges)
-    const told = operation.changes.map((_, k) => changelogsTold(set, answers, k))
+    const changelogs = operation.changes.map((_, k) => changelogsOf(set, answers, k))
     const able = where(unable.length, index => has(members, index) && unable[index] === undefined)
-    const noted = told.map(logs => tellers(logs) | able)
-    if (absent !== NO_CHILDREN && told.some(logs => noneGood(ChangeKind.ENTRY, logs, set.all)))
-      return this.#withdraw(ctx, operation, absent, noted, replies)
-    const marked = !optimistic
+    const recorded = changelogs.map(logs => reporters(logs) | able)
+    if (
+      absent !== NO_CHILDREN &&
+      changelogs.some(logs => noneGood(ChangeKind.ENTRY, logs, set.all))
+    )
+      return this.#abortStale(ctx, operation, absent, recorded, replies)
+    const hasPreOp = !optimistic
     if (judges === members || succeeded(replies) === NO_CHILDREN)
-      return { members: judges, absent, generation, marked, noted, replies }
+      return { members: judges, absent, generation, hasPreOp, recorded, replies }
     const others = await askAble(without(members, judges))
     const all = replies.map((reply, index) => reply ?? others[index])
-    return { members, absent, generation, marked, noted, replies: all }
+    return { members, absent, generation, hasPreOp, recorded, replies: all }
   }
 
   /**
@@ -267,15 +270,15 @@ export class EntryTransactions {
    * it, for example because it is full, does not get the fop; without a quorum, no brick does.
    * Returns each brick's pre-op failure, or the failure of the whole operation.
    */
-  async #markFirst<R extends EntryFopReply>(
+  async #preOpFirst<R extends EntryFopReply>(
     ctx: Ctx,
     operation: EntryOperation<R>,
     members: ChildMask,
     absent: ChildMask,
   ): Promise<readonly (Failure | undefined)[] | Failure> {
     const internal = internalCtx(ctx, ctx.lkOwner)
-    const steps = this.#marks.before(ctx, operation, absent)
-    const replies = await this.#copies.blaming(lacking(operation, absent), members, child =>
+    const steps = this.#changelog.preOp(ctx, operation, absent)
+    const replies = await this.#selector.blaming(lacking(operation, absent), members, child =>
       child.compound(internal, { steps }),
     )
     const failures = replies.map(reply => {
@@ -287,17 +290,17 @@ export class EntryTransactions {
       failures.length,
       index => has(members, index) && failures[index] === undefined,
     )
-    const noted = operation.changes.map(() => able)
+    const recorded = operation.changes.map(() => able)
     if (this.#set.hasQuorum(able)) {
       const isKept = (_: Step, k: number): boolean =>
-        !noneGood(ChangeKind.ENTRY, changelogsTold(this.#set, replies, k), this.#set.all)
+        !noneGood(ChangeKind.ENTRY, changelogsOf(this.#set, replies, k), this.#set.all)
       if (absent === NO_CHILDREN || steps.every(isKept)) return failures
       // The only good replica of a parent is down. A change on the stale ones would cause a
       // split-brain.
-      this.#marks.takeBack(ctx, operation, absent, noted)
+      this.#changelog.rollBack(ctx, operation, absent, recorded)
       return failure(Errno.EIO)
     }
-    this.#marks.takeBack(ctx, operation, absent, noted)
+    this.#changelog.rollBack(ctx, operation, absent, recorded)
     return worstOf(failures.filter(each => each !== undefined))
   }
 
@@ -306,16 +309,18 @@ export class EntryTransactions {
    * not elsewhere, so only good replicas can decide whether it may be removed. If they all refuse,
    * the stale bricks must not remove it either, since a heal might follow them.
    */
-  async #judges(
+  async #decidingBricks(
     ctx: Ctx,
     directory: Inode | undefined,
     members: ChildMask,
   ): Promise<ChildMask | Failure> {
-    const copies = this.#copies
-    if (directory === undefined || copies.agreement.holds()) return members
+    const selector = this.#selector
+    if (directory === undefined || selector.inSync.holds()) return members
     // With all bricks up, the state from the recent lookup is enough and saves a round trip.
     const complete = members === this.#set.all
-    const state = await (complete ? copies.state(ctx, directory) : copies.refresh(ctx, directory))
+    const state = await (complete
+      ? selector.state(ctx, directory)
+      : selector.refresh(ctx, directory))
     // The directory is on too few bricks. Those that lack it missed its creation; they did not
     // delete it.
     if ('ok' in state) return state
@@ -330,20 +335,20 @@ export class EntryTransactions {
    * Builds the compound of pre-op, fop and blame of the new inode. Each brick's whole reply is
    * stored in `answers`.
    */
-  #asking<R extends EntryFopReply>(
+  #withPreOp<R extends EntryFopReply>(
     ctx: Ctx,
     operation: EntryOperation<R>,
     absent: ChildMask,
     answers: (Reply<'compound'> | undefined)[],
   ): Ask<R> {
-    const before = this.#marks.before(ctx, operation, absent)
-    const after = this.#marks.after(ctx, operation, absent)
-    const steps = [...before, operation.step, ...after]
+    const preOp = this.#changelog.preOp(ctx, operation, absent)
+    const blame = this.#changelog.blameNewInode(ctx, operation, absent)
+    const steps = [...preOp, operation.step, ...blame]
     return async (child, index) => {
       const reply = await child.compound(ctx, { steps })
       answers[index] = reply
       if (!reply.ok) return reply
-      const own = reply.replies[before.length] as R | Failure | undefined
+      const own = reply.replies[preOp.length] as R | Failure | undefined
       if (own !== undefined) return own
       return (reply.replies.at(-1) as Failure | undefined) ?? failure(Errno.EIO)
     }
@@ -354,17 +359,17 @@ export class EntryTransactions {
    * replicas have just blamed it, which would be a split-brain, so the create and the pre-op are
    * rolled back under the lock.
    */
-  async #withdraw<R extends EntryFopReply>(
+  async #abortStale<R extends EntryFopReply>(
     ctx: Ctx,
     operation: EntryOperation<R>,
     absent: ChildMask,
-    noted: readonly ChildMask[],
+    recorded: readonly ChildMask[],
     replies: readonly (R | Failure | undefined)[],
   ): Promise<Failure> {
     const left = await this.#undo(ctx, operation, replies, succeeded(replies))
-    if (left !== NO_CHILDREN) await this.#marks.markDirty(ctx, operation, left)
-    this.#marks.takeBack(ctx, operation, absent, noted)
-    for (const { parent } of operation.changes) this.#copies.forget(parent)
+    if (left !== NO_CHILDREN) await this.#changelog.markDirty(ctx, operation, left)
+    this.#changelog.rollBack(ctx, operation, absent, recorded)
+    for (const { parent } of operation.changes) this.#selector.forget(parent)
     return failure(Errno.EIO)
   }
 
@@ -378,15 +383,15 @@ export class EntryTransactions {
     run: Run<R>,
   ): Promise<R | Failure> {
     const set = this.#set
-    const { members, absent, marked, noted } = run
+    const { members, absent, hasPreOp, recorded } = run
     const replies =
       operation.moves === undefined
-        ? sameMade(operation, run.replies)
+        ? sameCreated(operation, run.replies)
         : this.#sameMoved(operation, run)
     const outcome = judge(replies, members)
     if (outcome.kind === 'refused') {
-      this.#marks.takeBack(ctx, operation, absent, noted)
-      return this.#word(ctx, operation, { replies, members })
+      this.#changelog.rollBack(ctx, operation, absent, recorded)
+      return this.#chooseError(ctx, operation, { replies, members })
     }
     const { done, failed } = outcome
     if (
@@ -397,30 +402,31 @@ export class EntryTransactions {
       // A hung brick may still run the fop later, so the bricks that replied are marked dirty.
       const unknown = undecided(replies, members)
       const noting = unknown === NO_CHILDREN ? left : without(members, unknown)
-      if (!marked && noting !== NO_CHILDREN) await this.#marks.markDirty(ctx, operation, noting)
+      if (!hasPreOp && noting !== NO_CHILDREN)
+        await this.#changelog.markDirty(ctx, operation, noting)
       // After a rename that succeeded on some brick, ENOENT would wrongly imply that nothing
       // changed.
       if (operation.moves !== undefined && left !== NO_CHILDREN) return halfDone(replies)
-      return this.#word(ctx, operation, { replies, members })
+      return this.#chooseError(ctx, operation, { replies, members })
     }
     if (failed !== NO_CHILDREN) {
-      const noted = await this.#marks.blame(ctx, operation, { done, failed, marked })
-      this.#copies.agreement.broken()
-      if (!set.hasQuorum(noted)) return NO_QUORUM
-      for (const { parent } of operation.changes) this.#copies.blame(parent, failed, 'data')
-    } else if (marked) {
-      this.#marks.clearDirty(ctx, operation, done, absent === NO_CHILDREN)
+      const recorded = await this.#changelog.blame(ctx, operation, { done, failed, hasPreOp })
+      this.#selector.inSync.blamed()
+      if (!set.hasQuorum(recorded)) return NO_QUORUM
+      for (const { parent } of operation.changes) this.#selector.blame(parent, failed, 'data')
+    } else if (hasPreOp) {
+      this.#changelog.postOp(ctx, operation, done, absent === NO_CHILDREN)
     }
-    const { makes } = operation
-    if (makes !== undefined) this.#copies.learnNew(makes.inode, run.generation, done)
-    return bestReply(set, this.#copies, ctx, operation, { replies, done })
+    const { creates } = operation
+    if (creates !== undefined) this.#selector.cacheNew(creates.inode, run.generation, done)
+    return bestReply(set, this.#selector, ctx, operation, { replies, done })
   }
 
   /**
-   * Chooses the error of a failed operation. Errors about content (`OF_CONTENT`) from a stale
+   * Chooses the error of a failed operation. Errors about content (`CONTENT_ERRORS`) from a stale
    * replica are not returned: an entry that it has may be deleted, and one that it lacks may exist.
    */
-  async #word<R extends EntryFopReply>(
+  async #chooseError<R extends EntryFopReply>(
     ctx: Ctx,
     { changes }: EntryOperation<R>,
     { replies, members }: Pick<Run<R>, 'replies' | 'members'>,
@@ -433,7 +439,7 @@ export class EntryTransactions {
     const own = typeof good === 'number' ? failuresOf(good) : []
     if (own.length > 0) return worstOf(own)
     const others = failuresOf(members)
-    const reasons = others.filter(({ errno }) => !OF_CONTENT.has(errno))
+    const reasons = others.filter(({ errno }) => !CONTENT_ERRORS.has(errno))
     if (reasons.length > 0) return worstOf(reasons)
     if (good !== NO_CHILDREN) return NO_QUORUM
     return members === this.#set.all ? worstOf(others) : failure(Errno.EIO)
@@ -444,7 +450,7 @@ export class EntryTransactions {
     operation: EntryOperation<R>,
     { replies }: Run<R>,
   ): readonly (R | Failure | undefined)[] {
-    const moved = replies.map(reply => (reply?.ok === true ? operation.shown(reply) : undefined))
+    const moved = replies.map(reply => (reply?.ok === true ? operation.gfidOf(reply) : undefined))
     if (new Set(moved.filter(gfid => gfid !== undefined)).size <= 1) return replies
     const done = succeeded(replies)
     const accused = this.#accused(operation.changes)
@@ -470,16 +476,17 @@ export class EntryTransactions {
   ): Promise<boolean> {
     const directories = changes.map(({ parent }) => parent)
     for (const directory of directories) {
-      if (!(await this.#copies.keeps(ctx, directory, 'entry', succeeded(replies)))) return false
+      if (!(await this.#selector.hadGoodReplica(ctx, directory, 'entry', succeeded(replies))))
+        return false
     }
     const disputed = { step, directories, replies, accused: this.#accused(changes) }
-    return !(await isVetoed(this.#set, this.#copies, ctx, disputed))
+    return !(await isVetoed(this.#set, this.#selector, ctx, disputed))
   }
 
   /** The bricks that are known to be blamed for the entries of any parent. */
   #accused(changes: EntryOperation<EntryFopReply>['changes']): ChildMask {
     return changes.reduce(
-      (all, { parent }) => all | (this.#copies.known(parent)?.accused ?? NO_CHILDREN),
+      (all, { parent }) => all | (this.#selector.known(parent)?.accused ?? NO_CHILDREN),
       NO_CHILDREN,
     )
   }
@@ -496,11 +503,11 @@ export class EntryTransactions {
     replies: readonly (R | Failure | undefined)[],
     done: ChildMask,
   ): Promise<ChildMask> {
-    const { undo, makes } = operation
+    const { undo, creates } = operation
     if (undo === undefined) return done
     const mine = whose(replies, done, reply => {
-      if (!reply.ok || makes === undefined) return reply.ok
-      return operation.shown(reply) === makes.gfid
+      if (!reply.ok || creates === undefined) return reply.ok
+      return operation.gfidOf(reply) === creates.gfid
     })
     const internal = internalCtx(ctx, ctx.lkOwner)
     const undone = await this.#set.onAll(mine, child => callStep(child, internal, undo))
@@ -510,7 +517,7 @@ export class EntryTransactions {
 
 /** The error of an operation that missed quorum and could not be rolled back. */
 function halfDone(replies: readonly ({ readonly ok: boolean } | undefined)[]): Failure {
-  const reasons = failuresIn(replies).filter(({ errno }) => !OF_CONTENT.has(errno))
+  const reasons = failuresIn(replies).filter(({ errno }) => !CONTENT_ERRORS.has(errno))
   return reasons.length > 0 ? worstOf(reasons) : failure(Errno.EIO)
 }
 
@@ -518,26 +525,26 @@ function halfDone(replies: readonly ({ readonly ok: boolean } | undefined)[]): F
  * A stale brick may have opened an older file of that name instead of creating the new one. Turns
  * its success into EEXIST.
  */
-function sameMade<R extends EntryFopReply>(
-  { makes, shown }: EntryOperation<R>,
+function sameCreated<R extends EntryFopReply>(
+  { creates, gfidOf }: EntryOperation<R>,
   replies: readonly (R | Failure | undefined)[],
 ): readonly (R | Failure | undefined)[] {
-  if (makes === undefined) return replies
-  const isMade = (reply: R | Failure | undefined): boolean =>
-    reply?.ok === true && shown(reply) === makes.gfid
+  if (creates === undefined) return replies
+  const isCreated = (reply: R | Failure | undefined): boolean =>
+    reply?.ok === true && gfidOf(reply) === creates.gfid
   // No brick created the file: it already existed.
-  if (!replies.some(isMade)) return replies
+  if (!replies.some(isCreated)) return replies
   return replies.map(reply =>
-    reply?.ok === true && !isMade(reply) ? failure(Errno.EEXIST) : reply,
+    reply?.ok === true && !isCreated(reply) ? failure(Errno.EEXIST) : reply,
   )
 }
 
-/** The argument of `ReadSelector.blaming` for bricks `away` that miss the change of the parents. */
+/** The argument of `ReadSelector.blaming` for bricks that miss the change of the parents. */
 function lacking<R extends EntryFopReply>(
   { changes }: EntryOperation<R>,
-  away: ChildMask,
-): { away: ChildMask; of: readonly Inode[]; what: 'data' } {
-  return { away, of: changes.map(({ parent }) => parent), what: 'data' }
+  blamed: ChildMask,
+): { blamed: ChildMask; of: readonly Inode[]; what: 'data' } {
+  return { blamed, of: changes.map(({ parent }) => parent), what: 'data' }
 }
 
 /** The loc of a loc's parent directory. */

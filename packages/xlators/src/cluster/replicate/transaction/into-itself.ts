@@ -23,11 +23,13 @@ export async function intoItself(
   const { oldloc, newloc } = step.args
   const target = newloc.parent
   if (!oldloc.inode.isDirectory || target === undefined || target === oldloc.parent) return []
-  const theirs = where(
+  const glusterBricks = where(
     set.count,
     index => has(members, index) && !set.supports(index, 'stableHandles'),
   )
   const internal = internalCtx(ctx, ctx.lkOwner)
-  const within = await set.onAll(theirs, child => isWithin(child, internal, target, oldloc.inode))
+  const within = await set.onAll(glusterBricks, child =>
+    isWithin(child, internal, target, oldloc.inode),
+  )
   return within.map(each => (each === true ? failure(Errno.EINVAL) : undefined))
 }

@@ -53,13 +53,13 @@ export type LockRequest =
 /** The reply to a lock call. */
 export type LockReply = { readonly ok: true } | Failure
 
-/** The lock call as a step of a compound, owned by `ctx`. `word` is the xdata of an inodelk. */
+/** The lock call as a step of a compound, owned by `ctx`. */
 export function lockStep(
   domain: string,
   ctx: Ctx,
   request: LockRequest,
   how: LockHow,
-  word?: Dict,
+  inodelkXdata?: Dict,
 ): Step {
   if (request.kind === 'entry') {
     const command =
@@ -86,7 +86,7 @@ export function lockStep(
       domain,
       command: how === 'wait' ? LockCommand.SETLKW : LockCommand.SETLK,
       flock: { type, whence: 0, start, len: 0n, pid: ctx.pid, lkOwner: ctx.lkOwner },
-      xdata: word,
+      xdata: inodelkXdata,
     },
   }
 }
@@ -105,21 +105,21 @@ export function callLock(
 }
 
 /** The result of a non-blocking lock on several bricks. */
-export interface Asked {
+export interface TryLockResult {
   readonly granted: ChildMask
   /** Bricks on which another owner holds the lock. */
-  readonly taken: ChildMask
+  readonly contended: ChildMask
   /** Errors other than contention, by child. */
   readonly failures: readonly (Failure | undefined)[]
 }
 
 /** Requests the lock on all `members` in parallel, without blocking. */
-export async function askAll(
+export async function tryLockAll(
   set: ReplicaSet,
   members: ChildMask,
   ctx: Ctx,
   request: LockRequest,
-): Promise<Asked> {
+): Promise<TryLockResult> {
   const { losses } = set
   const replies = await set.onAll(members, child => callLock(child, set.name, ctx, request, 'try'))
   const asked = sortReplies(replies)
@@ -128,17 +128,17 @@ export async function askAll(
 }
 
 /** Groups the replies of lock calls by result. */
-export function sortReplies(replies: readonly (LockReply | undefined)[]): Asked {
+export function sortReplies(replies: readonly (LockReply | undefined)[]): TryLockResult {
   let granted = NO_CHILDREN
-  let taken = NO_CHILDREN
+  let contended = NO_CHILDREN
   const failures: (Failure | undefined)[] = []
   for (const [index, reply] of replies.entries()) {
     if (reply === undefined) continue
     if (reply.ok) granted |= only(index)
-    else if (reply.errno === Errno.EAGAIN) taken |= only(index)
+    else if (reply.errno === Errno.EAGAIN) contended |= only(index)
     else failures[index] = reply
   }
-  return { granted, taken, failures }
+  return { granted, contended, failures }
 }
 
 /** Unlocks asynchronously. */
@@ -187,7 +187,7 @@ export async function waitForAll(
     }
   }
   dropLost()
-  const gone = goneBy(set, left, failures)
+  const gone = deletedByMajority(set, left, failures)
   if (gone !== undefined) left = NO_CHILDREN
   const lazy: Ctx = { ...ctx, lazy: true }
   for (const { index, request } of held) {
@@ -203,7 +203,7 @@ export async function waitForAll(
  * Returns ENOENT or ESTALE if a majority failed with it, and `left`, the bricks that still have the
  * inode, are no quorum.
  */
-export function goneBy(
+export function deletedByMajority(
   set: ReplicaSet,
   left: ChildMask,
   failures: readonly (Failure | undefined)[],

@@ -17,11 +17,11 @@ import {
 import { type ChildMask, has, NO_CHILDREN, size, without } from '../../shared/child-mask.ts'
 import { internalCtx } from '../../shared/child-set.ts'
 import { NO_QUORUM, succeeded } from '../../shared/replies.ts'
-import type { Copies } from '../copies.ts'
-import { noneGood, tellers } from '../direction.ts'
+import type { ReadSelector } from '../read-selector.ts'
+import { noneGood, reporters } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
-  askAll,
+  tryLockAll,
   gfidLoc,
   type LockReply,
   type LockRequest,
@@ -30,8 +30,8 @@ import {
   unlockAll,
   waitForAll,
 } from './lock-calls.ts'
-import { changelogsTold, markStep } from './marks.ts'
-import { judge, OF_CONTENT } from './outcome.ts'
+import { changelogsOf, changelogStep } from './changelog-update.ts'
+import { judge, CONTENT_ERRORS } from './outcome.ts'
 import { callStep } from './steps.ts'
 
 const ONCE = countersOf(ChangeKind.METADATA, 1)
@@ -47,7 +47,7 @@ export interface MetadataOperation {
 type Replies<R> = readonly (R | Failure | undefined)[]
 
 /** The replies of `members`, by brick. */
-interface Asked<R> {
+interface BrickReplies<R> {
   readonly members: ChildMask
   /** Replies to the first step of the compound. */
   readonly opening: Replies<R>
@@ -59,11 +59,11 @@ interface Asked<R> {
 
 export class MetadataTransactions {
   readonly #set: ReplicaSet
-  readonly #copies: Copies
+  readonly #selector: ReadSelector
 
-  constructor(set: ReplicaSet, copies: Copies) {
+  constructor(set: ReplicaSet, selector: ReadSelector) {
     this.#set = set
-    this.#copies = copies
+    this.#selector = selector
   }
 
   async run<R extends { readonly ok: true }>(
@@ -71,30 +71,30 @@ export class MetadataTransactions {
     operation: MetadataOperation,
   ): Promise<R | Failure> {
     const set = this.#set
-    const refused = await this.#refuse(ctx, operation.inode)
+    const refused = await this.#precheck(ctx, operation.inode)
     if (refused !== undefined) return refused
     const owner = internalCtx(ctx, set.nextOwner())
     const request: LockRequest = { kind: 'metadata', loc: gfidLoc(operation.inode) }
     const { up } = set
     if (operation.once) {
-      const asked = await askAll(set, up, owner, request)
-      if (asked.taken === NO_CHILDREN && asked.granted !== NO_CHILDREN) {
+      const asked = await tryLockAll(set, up, owner, request)
+      if (asked.contended === NO_CHILDREN && asked.granted !== NO_CHILDREN) {
         return this.#underLock(ctx, operation, owner, request, asked.granted)
       }
       if (asked.granted !== NO_CHILDREN) unlockAll(set, asked.granted, owner, [request])
       return this.#underLock(ctx, operation, owner, request, await this.#wait(up, owner, request))
     }
     const lock = lockStep(set.name, owner, request, 'try')
-    const tried = await this.#ask<R>(ctx, operation, owner, up, [lock])
-    const { granted, taken } = sortReplies(tried.opening as (LockReply | undefined)[])
-    if (taken === NO_CHILDREN) {
+    const tried = await this.#send<R>(ctx, operation, owner, up, [lock])
+    const { granted, contended } = sortReplies(tried.opening as (LockReply | undefined)[])
+    if (contended === NO_CHILDREN) {
       const reply = await this.#conclude(ctx, operation, owner, tried)
       if (granted !== NO_CHILDREN) unlockAll(set, granted, owner, [request])
       return reply
     }
     // Roll back the blame: the retry has its own pre-op, perhaps on other bricks, none of which may
     // have good metadata.
-    if (tried.logs !== undefined) await this.#takeBlameBack(operation.inode, owner, tried)
+    if (tried.logs !== undefined) await this.#rollBackBlame(operation.inode, owner, tried)
     if (granted !== NO_CHILDREN) unlockAll(set, granted, owner, [request])
     const held = await this.#wait(up, owner, request)
     const reply = await this.#underLock<R>(ctx, operation, owner, request, held)
@@ -112,7 +112,7 @@ export class MetadataTransactions {
    * Pre-check: the change must reach a quorum with good metadata, and not just the arbiter. `held`
    * are the locked bricks.
    */
-  async #refuse(
+  async #precheck(
     ctx: Ctx,
     inode: Inode,
     held: ChildMask = this.#set.all,
@@ -120,9 +120,9 @@ export class MetadataTransactions {
     const set = this.#set
     const reached = (): ChildMask => held & set.up
     if (!set.hasQuorum(reached())) return NO_QUORUM
-    let state = await this.#copies.state(ctx, inode)
+    let state = await this.#selector.state(ctx, inode)
     if (!('ok' in state) && (state.metadata & reached()) === NO_CHILDREN) {
-      state = await this.#copies.refresh(ctx, inode)
+      state = await this.#selector.refresh(ctx, inode)
     }
     if ('ok' in state) return state
     if ((state.metadata & reached()) === NO_CHILDREN) return failure(Errno.EIO)
@@ -135,24 +135,24 @@ export class MetadataTransactions {
    * Sends the `opening` steps, the pre-op if one is needed, and the fop to `members`. The pre-op
    * blames the absent bricks.
    */
-  async #ask<R extends { readonly ok: true }>(
+  async #send<R extends { readonly ok: true }>(
     ctx: Ctx,
     { inode, step }: MetadataOperation,
     owner: Ctx,
     members: ChildMask,
     opening: readonly Step[],
-  ): Promise<Asked<R>> {
+  ): Promise<BrickReplies<R>> {
     const set = this.#set
     const absent = without(set.all, members)
-    const marked = absent !== NO_CHILDREN || !set.options['optimistic-change-log']
-    const mark = marked ? [this.#mark(inode, owner, absent, ONCE, ONCE)] : []
-    const steps = [...opening, ...mark, step]
+    const hasPreOp = absent !== NO_CHILDREN || !set.options['optimistic-change-log']
+    const update = hasPreOp ? [this.#changelogStep(inode, owner, absent, ONCE, ONCE)] : []
+    const steps = [...opening, ...update, step]
     if (steps.length === 1) {
       const replies = await set.onAll(members, child => callStep<R>(child, ctx, step))
       return { members, opening: [], replies, logs: undefined }
     }
-    const answers = await this.#copies.blaming(
-      { away: absent, of: [inode], what: 'metadata' },
+    const answers = await this.#selector.blaming(
+      { blamed: absent, of: [inode], what: 'metadata' },
       members,
       child => child.compound(ctx, { steps }),
     )
@@ -160,7 +160,7 @@ export class MetadataTransactions {
       answers.map(answer =>
         answer?.ok === true ? (answer.replies.at(at) as R | Failure | undefined) : answer,
       )
-    const logs = marked ? changelogsTold(set, answers, opening.length) : undefined
+    const logs = hasPreOp ? changelogsOf(set, answers, opening.length) : undefined
     return { members, opening: from(0), replies: from(-1), logs }
   }
 
@@ -178,9 +178,9 @@ export class MetadataTransactions {
       const absent = without(set.all, members)
       // A brick that disconnected during the wait for the lock may have had the only good replica.
       const refused =
-        absent === NO_CHILDREN ? undefined : await this.#refuse(ctx, operation.inode, members)
+        absent === NO_CHILDREN ? undefined : await this.#precheck(ctx, operation.inode, members)
       if (refused !== undefined) return refused
-      const asked = await this.#ask<R>(ctx, operation, owner, members, [])
+      const asked = await this.#send<R>(ctx, operation, owner, members, [])
       return await this.#conclude(ctx, operation, owner, asked)
     } finally {
       unlockAll(set, members, owner, [request])
@@ -191,7 +191,7 @@ export class MetadataTransactions {
     ctx: Ctx,
     operation: MetadataOperation,
     owner: Ctx,
-    asked: Asked<R>,
+    asked: BrickReplies<R>,
   ): Promise<R | Failure> {
     const set = this.#set
     const { members, replies, logs } = asked
@@ -199,79 +199,86 @@ export class MetadataTransactions {
     if (members !== set.all && noneGood(ChangeKind.METADATA, logs, set.all)) {
       // Only stale replicas ran the fop. They stay dirty, and must not blame the good one that is
       // down.
-      await this.#takeBlameBack(operation.inode, owner, asked)
-      this.#copies.forget(operation.inode)
+      await this.#rollBackBlame(operation.inode, owner, asked)
+      this.#selector.forget(operation.inode)
       return failure(Errno.EIO)
     }
-    return this.#settle(ctx, operation, owner, members, replies, tellers(logs))
+    return this.#settle(ctx, operation, owner, members, replies, reporters(logs))
   }
 
-  /** Evaluates the replies. `noted`: the bricks whose pre-op succeeded, if there was one. */
+  /** Evaluates the replies. `recorded`: the bricks whose pre-op succeeded, if there was one. */
   async #settle<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: MetadataOperation,
     owner: Ctx,
     members: ChildMask,
     replies: Replies<R>,
-    noted?: ChildMask,
+    recorded?: ChildMask,
   ): Promise<R | Failure> {
     const set = this.#set
     const { inode } = operation
-    const marked = noted !== undefined
+    const hasPreOp = recorded !== undefined
     const lazy: Ctx = { ...owner, lazy: true }
     const absent = without(set.all, members)
     const judged = judge(replies, members)
     if (judged.kind === 'refused') {
-      if (noted !== undefined) {
-        const back = this.#mark(inode, lazy, absent, negated(ONCE), negated(ONCE))
-        set.onAll(noted, child => callStep(child, lazy, back)).catch(() => undefined)
+      if (recorded !== undefined) {
+        const back = this.#changelogStep(inode, lazy, absent, negated(ONCE), negated(ONCE))
+        set.onAll(recorded, child => callStep(child, lazy, back)).catch(() => undefined)
       }
       return judged.failure
     }
     const { done, failed } = judged
-    const kept = failed === NO_CHILDREN || (await this.#copies.keeps(ctx, inode, 'metadata', done))
+    const kept =
+      failed === NO_CHILDREN || (await this.#selector.hadGoodReplica(ctx, inode, 'metadata', done))
     if (!kept || !set.hasQuorum(done)) {
       // The replicas now differ: leave them to self-heal.
-      if (!marked) await this.#markDirty(inode, owner, done)
+      if (!hasPreOp) await this.#markDirty(inode, owner, done)
       // If the fop succeeded somewhere, an error about content comes from a stale brick.
       const { failure: said = NO_QUORUM } = judged
-      return done !== NO_CHILDREN && OF_CONTENT.has(said.errno) ? NO_QUORUM : said
+      return done !== NO_CHILDREN && CONTENT_ERRORS.has(said.errno) ? NO_QUORUM : said
     }
     if (failed !== NO_CHILDREN) {
-      const dirty = marked ? negated(ONCE) : ZERO_COUNTERS
-      const blame = this.#mark(inode, owner, failed, ONCE, dirty)
-      const blamed = await this.#copies.blaming(
-        { away: failed, of: [inode], what: 'metadata' },
+      const dirty = hasPreOp ? negated(ONCE) : ZERO_COUNTERS
+      const blame = this.#changelogStep(inode, owner, failed, ONCE, dirty)
+      const blamed = await this.#selector.blaming(
+        { blamed: failed, of: [inode], what: 'metadata' },
         done,
         child => callStep(child, owner, blame),
       )
       if (!set.hasQuorum(succeeded(blamed))) return NO_QUORUM
-    } else if (marked) {
-      const clear = this.#mark(inode, lazy, NO_CHILDREN, ZERO_COUNTERS, negated(ONCE))
+    } else if (hasPreOp) {
+      const clear = this.#changelogStep(inode, lazy, NO_CHILDREN, ZERO_COUNTERS, negated(ONCE))
       set.onAll(done, child => callStep(child, lazy, clear)).catch(() => undefined)
     }
-    return replies[await this.#copies.teller(ctx, inode, done)] as R
+    return replies[await this.#selector.replyChild(ctx, inode, done)] as R
   }
 
   /** Rolls back the pre-op's blame of the absent bricks. */
-  async #takeBlameBack(
+  async #rollBackBlame(
     inode: Inode,
     owner: Ctx,
-    { members, logs = [] }: Asked<unknown>,
+    { members, logs = [] }: BrickReplies<unknown>,
   ): Promise<void> {
     const absent = without(this.#set.all, members)
     if (absent === NO_CHILDREN) return
-    const back = this.#mark(inode, owner, absent, negated(ONCE), ZERO_COUNTERS)
-    await this.#set.onAll(tellers(logs), child => callStep(child, owner, back))
+    const back = this.#changelogStep(inode, owner, absent, negated(ONCE), ZERO_COUNTERS)
+    await this.#set.onAll(reporters(logs), child => callStep(child, owner, back))
   }
 
   async #markDirty(inode: Inode, owner: Ctx, members: ChildMask): Promise<void> {
-    const dirty = this.#mark(inode, owner, NO_CHILDREN, ZERO_COUNTERS, ONCE)
+    const dirty = this.#changelogStep(inode, owner, NO_CHILDREN, ZERO_COUNTERS, ONCE)
     await this.#set.onAll(members, child => callStep(child, owner, dirty))
   }
 
-  #mark(inode: Inode, ctx: Ctx, blamed: ChildMask, blame: typeof ONCE, dirty: typeof ONCE): Step {
-    const mark = { loc: gfidLoc(inode), blamed, blame, dirty, asks: blamed !== NO_CHILDREN }
-    return markStep(this.#set, ctx, mark) as Step
+  #changelogStep(
+    inode: Inode,
+    ctx: Ctx,
+    blamed: ChildMask,
+    blame: typeof ONCE,
+    dirty: typeof ONCE,
+  ): Step {
+    const update = { loc: gfidLoc(inode), blamed, blame, dirty, readsAll: blamed !== NO_CHILDREN }
+    return changelogStep(this.#set, ctx, update) as Step
   }
 }

@@ -18,7 +18,7 @@ describe('what the replies of all bricks mean together', () => {
   ])('%s', (_, replies, expected) => {
     const outcome = judge(replies, 2 ** replies.length - 1)
     expect(outcome).toMatchObject({
-      kind: 'mixed',
+      kind: 'attempted',
       done: expected.done,
       failed: expected.failed,
     })

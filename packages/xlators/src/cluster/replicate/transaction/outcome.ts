@@ -21,7 +21,7 @@ export type Outcome =
    * `done` is no quorum.
    */
   | {
-      readonly kind: 'mixed'
+      readonly kind: 'attempted'
       readonly done: ChildMask
       readonly failed: ChildMask
       readonly failure: Failure | undefined
@@ -33,7 +33,7 @@ export function judge(
   members: ChildMask,
 ): Outcome {
   const done = members & where(replies.length, index => replies[index]?.ok === true)
-  if (done === members) return { kind: 'mixed', done, failed: NO_CHILDREN, failure: undefined }
+  if (done === members) return { kind: 'attempted', done, failed: NO_CHILDREN, failure: undefined }
   const failures: Failure[] = []
   for (const index of indices(members)) {
     const reply = replies[index] ?? failure(Errno.ENOTCONN)
@@ -44,7 +44,7 @@ export function judge(
   if (done === NO_CHILDREN && worst !== undefined && alike && !isUnanswered(worst)) {
     return { kind: 'refused', failure: worst }
   }
-  return { kind: 'mixed', done, failed: without(members, done), failure: worst }
+  return { kind: 'attempted', done, failed: without(members, done), failure: worst }
 }
 
 /** Members on which the outcome is unknown: a hung brick may still run the fop. */
@@ -62,7 +62,7 @@ export function undecided(
  * Errors that describe a replica's content (entries, inodes, xattrs), and so are only as reliable
  * as that replica. Errors such as ENOSPC or EACCES are valid from any brick.
  */
-export const OF_CONTENT: ReadonlySet<Errno> = new Set([
+export const CONTENT_ERRORS: ReadonlySet<Errno> = new Set([
   Errno.ENOENT,
   Errno.ENODATA,
   Errno.EEXIST,

@@ -7,7 +7,7 @@
 import { type Ctx, Errno, type Failure, type Inode, type Step } from '@ashlar/core'
 import { type ChildMask, NO_CHILDREN, without } from '../../shared/child-mask.ts'
 import { succeeded, whose } from '../../shared/replies.ts'
-import type { Copies } from '../copies.ts'
+import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
 /** An operation that succeeded on some bricks and failed on others. */
@@ -23,7 +23,7 @@ export interface Disputed {
 /** True if the operation must fail without blaming any brick. */
 export async function isVetoed(
   set: ReplicaSet,
-  copies: Copies,
+  selector: ReadSelector,
   ctx: Ctx,
   { step, directories, replies, accused }: Disputed,
 ): Promise<boolean> {
@@ -34,7 +34,7 @@ export async function isVetoed(
   if (enoughSay(errno => isInTheWay(step, errno))) return true
   if (!enoughSay(errno => errno === Errno.ESTALE || errno === Errno.ENOENT)) return false
   for (const directory of directories)
-    if (await mayHaveMissedRemoval(copies, ctx, directory, succeeded(replies))) return true
+    if (await mayHaveMissedRemoval(selector, ctx, directory, succeeded(replies))) return true
   return false
 }
 
@@ -52,13 +52,13 @@ function isInTheWay({ fop }: Step, errno: Errno): boolean {
  * bricks lack, may then have been deleted.
  */
 async function mayHaveMissedRemoval(
-  copies: Copies,
+  selector: ReadSelector,
   ctx: Ctx,
   directory: Inode,
   holders: ChildMask,
 ): Promise<boolean> {
   for (let above = directory.firstDentry; above !== undefined; above = above.parent.firstDentry) {
-    const state = await copies.refresh(ctx, above.parent)
+    const state = await selector.refresh(ctx, above.parent)
     if (!('ok' in state) && without(holders, state.accused) === NO_CHILDREN) return true
   }
   return false

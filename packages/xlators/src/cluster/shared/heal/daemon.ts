@@ -60,7 +60,7 @@ export class HealDaemon {
   readonly #job: HealWork
   readonly #set: ChildSet
   readonly #memory: HealMemory
-  readonly #room: FreeSpaceWatch
+  readonly #freeSpace: FreeSpaceWatch
   readonly #history: Crawl[] = []
   #timer: Timer | undefined
   #watch: Timer | undefined
@@ -81,7 +81,7 @@ export class HealDaemon {
     this.#job = work
     this.#set = set
     this.#memory = memory
-    this.#room = new FreeSpaceWatch(set)
+    this.#freeSpace = new FreeSpaceWatch(set)
   }
 
   get history(): readonly CrawlStatistics[] {
@@ -146,7 +146,7 @@ export class HealDaemon {
 
   #armWatch(): void {
     this.#watch = this.#set.env.clock.after(WATCH_MS, () => {
-      this.#lookForMore()
+      this.#poll()
         .catch((bug: unknown) => {
           this.#set.env.log.critical('watching indices failed with an exception', {
             error: String(bug),
@@ -159,14 +159,14 @@ export class HealDaemon {
   }
 
   /** Sweeps if an index has grown since the last sweep, or if a full brick has free space again. */
-  async #lookForMore(): Promise<void> {
+  async #poll(): Promise<void> {
     if (this.working || !this.#enabled || !this.#job.canHeal()) return
     for (const index of await this.#ownBricks()) {
       const count = await this.#count(index)
       if (count !== undefined && count > (this.#left.get(index) ?? 0)) return this.sweep()
       if (await this.#staysDirty(index)) return this.sweep()
     }
-    if (!this.#memory.lacksRoom || !(await this.#room.grown())) return
+    if (!this.#memory.hasEnospc || !(await this.#freeSpace.grown())) return
     this.#retryMs = RETRY_FIRST_MS
     this.sweep()
   }
@@ -211,7 +211,7 @@ export class HealDaemon {
         if (full) again = (await this.#crawlBrick(index, 'FULL')) || again
       }
       if (this.#enabled) again = (await this.#job.finish?.()) || again
-      if (this.#enabled && this.#memory.lacksRoom) await this.#room.note()
+      if (this.#enabled && this.#memory.hasEnospc) await this.#freeSpace.note()
       this.#armRetry(again)
     }
   }

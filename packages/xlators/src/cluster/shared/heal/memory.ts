@@ -30,7 +30,7 @@ export class HealMemory {
   }
 
   /** Some heal failed with ENOSPC. */
-  get lacksRoom(): boolean {
+  get hasEnospc(): boolean {
     for (const { errno } of this.#failures.values()) if (errno === Errno.ENOSPC) return true
     return false
   }

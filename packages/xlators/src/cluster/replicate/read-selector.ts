@@ -39,9 +39,14 @@ import {
   without,
 } from '../shared/child-mask.ts'
 import { NO_QUORUM, succeeded, whose } from '../shared/replies.ts'
-import { Agreement } from './agreement.ts'
+import { InSyncCheck } from './in-sync-check.ts'
 import { favoriteOf } from './heal/split-brain.ts'
-import { type CopyAnswer, type InodeState, interpret, type Interpretation } from './inode-state.ts'
+import {
+  type ReplicaReply,
+  type InodeState,
+  interpret,
+  type Interpretation,
+} from './inode-state.ts'
 import { superFastHash } from './read-hash.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import type { SplitBrainChoices } from './split-brain-choice.ts'
@@ -51,13 +56,13 @@ const INODELK_COUNT = 'glusterfs.inodelk-count'
 const PATHINFO = 'trusted.glusterfs.pathinfo'
 const BAD_INODE = 'glusterfs.bad-inode'
 /** Lifetime of a cached inode state while the replica set is not known to be in sync. */
-const UNAGREED_MS = 1000
-const COPY_DAMAGED = failure(Errno.EIO)
+const OUT_OF_SYNC_TTL_MS = 1000
+const NO_GOOD_REPLICA = failure(Errno.EIO)
 /** Scratch buffer for the gfid that read-hash-mode hashes. */
 const HASHED = Buffer.alloc(GFID_BYTES)
 
 /** Errors that may be specific to one brick: the read is retried on the next replica. */
-const OTHER_COPY: ReadonlySet<Errno> = new Set([
+const FAILOVER_ERRORS: ReadonlySet<Errno> = new Set([
   Errno.ENOTCONN,
   Errno.EIO,
   Errno.ESTALE,
@@ -86,15 +91,15 @@ export function statKind({ isDirectory }: Inode): ReadKind {
   return isDirectory ? 'metadata' : 'data'
 }
 
-export class Copies {
+export class ReadSelector {
   readonly #set: ReplicaSet
   readonly #states: ContextKey<InodeState>
   readonly #choices: SplitBrainChoices
-  readonly agreement: Agreement
+  readonly inSync: InSyncCheck
   /** Bricks of this host. */
   #local: ChildMask = NO_CHILDREN
   /** Inode states cached before this time are valid only while the set is in sync. */
-  #doubtedAt = Number.NEGATIVE_INFINITY
+  #refreshRequiredAt = Number.NEGATIVE_INFINITY
   /** Reads in flight, by child. */
   readonly #reading: number[]
 
@@ -102,7 +107,7 @@ export class Copies {
     this.#set = set
     this.#states = states
     this.#choices = choices
-    this.agreement = new Agreement(set)
+    this.inSync = new InSyncCheck(set)
     this.#reading = Array.from({ length: set.count }, () => 0)
   }
 
@@ -123,7 +128,7 @@ export class Copies {
   known(inode: Inode): InodeState | undefined {
     const state = this.#states.get(inode)
     if (state?.generation !== this.#set.generation) return undefined
-    return state.epoch === this.agreement.epoch ? state : undefined
+    return state.epoch === this.inSync.epoch ? state : undefined
   }
 
   /**
@@ -132,9 +137,12 @@ export class Copies {
    */
   current(inode: Inode): InodeState | undefined {
     const state = this.known(inode)
-    if (state === undefined || this.agreement.holds()) return state
-    const since = Math.max(this.#doubtedAt, this.#set.env.clock.monotonic() - UNAGREED_MS)
-    return state.learnt > since ? state : undefined
+    if (state === undefined || this.inSync.holds()) return state
+    const since = Math.max(
+      this.#refreshRequiredAt,
+      this.#set.env.clock.monotonic() - OUT_OF_SYNC_TTL_MS,
+    )
+    return state.cachedAt > since ? state : undefined
   }
 
   /**
@@ -142,15 +150,15 @@ export class Copies {
    * those of a client that was disconnected from a brick which this client still reaches. Any
    * cached inode state may predate those writes.
    */
-  doubt(): void {
-    this.#doubtedAt = this.#set.env.clock.monotonic()
-    this.agreement.renew()
+  requireRefresh(): void {
+    this.#refreshRequiredAt = this.#set.env.clock.monotonic()
+    this.inSync.renew()
   }
 
   /** Caches that every replica of the inode is good. */
-  learnAllGood(inode: Inode): void {
+  cacheAllGood(inode: Inode): void {
     const { generation, dataBricks } = this.#set
-    this.learn(inode, generation, {
+    this.cache(inode, generation, {
       data: dataBricks,
       metadata: dataBricks,
       accused: NO_CHILDREN,
@@ -159,25 +167,25 @@ export class Copies {
     })
   }
 
-  /** Caches the interpreted replies of a lookup that was sent at `learnt`. */
-  learn(
+  /** Caches the interpreted replies of a lookup that was sent at `cachedAt`. */
+  cache(
     inode: Inode,
     generation: number,
     found: Interpretation,
-    learnt = this.#set.env.clock.monotonic(),
+    cachedAt = this.#set.env.clock.monotonic(),
   ): InodeState {
     const { data, metadata, accused, disputed, favorite } = found
-    const { epoch } = this.agreement
-    const state = { data, metadata, accused, disputed, favorite, generation, epoch, learnt }
+    const { epoch } = this.inSync
+    const state = { data, metadata, accused, disputed, favorite, generation, epoch, cachedAt }
     this.#states.set(inode, state)
     return state
   }
 
   /** Caches the state of a new inode that was created on the bricks `made`. */
-  learnNew(inode: Inode, generation: number, made: ChildMask): void {
+  cacheNew(inode: Inode, generation: number, made: ChildMask): void {
     const { arbiter, all } = this.#set
     const data = arbiter < 0 ? made : without(made, only(arbiter))
-    this.learn(inode, generation, {
+    this.cache(inode, generation, {
       data,
       metadata: data,
       accused: without(all, made),
@@ -189,7 +197,7 @@ export class Copies {
   /** Records in the cached state that `members` have missed a change. */
   blame(inode: Inode, members: ChildMask, what: ReadKind | 'both'): void {
     if (members === NO_CHILDREN) return
-    this.agreement.broken()
+    this.inSync.blamed()
     const state = this.#states.get(inode)
     if (state === undefined) return
     this.#states.set(inode, {
@@ -201,19 +209,19 @@ export class Copies {
   }
 
   /**
-   * Runs a call on `members` that blames the bricks `away`, and updates the cached state before and
+   * Runs a call on `members` that blames `blamed`, and updates the cached state before and
    * after it. A blamed brick may reconnect meanwhile, and a refresh may read the changelogs just
    * before the blame is written.
    */
   blaming<R>(
-    { away, of, what }: { away: ChildMask; of: readonly Inode[]; what: ReadKind },
+    { blamed, of, what }: { blamed: ChildMask; of: readonly Inode[]; what: ReadKind },
     members: ChildMask,
     call: (child: Subvolume, index: number) => Promise<R>,
   ): Promise<(R | undefined)[]> {
-    if (away === NO_CHILDREN) return this.#set.onAll(members, call)
-    for (const inode of of) this.blame(inode, away, what)
+    if (blamed === NO_CHILDREN) return this.#set.onAll(members, call)
+    for (const inode of of) this.blame(inode, blamed, what)
     return this.#set.onAll(members, call).then(replies => {
-      for (const inode of of) this.blame(inode, away, what)
+      for (const inode of of) this.blame(inode, blamed, what)
       return replies
     })
   }
@@ -223,14 +231,14 @@ export class Copies {
   }
 
   /** The xdata of a lookup that requests the changelog and the inodelk count. */
-  ask(xdata?: Dict): Dict {
-    return this.#set.askChangelog(xdata).setUint(INODELK_COUNT, 0)
+  changelogXdata(xdata?: Dict): Dict {
+    return this.#set.requestChangelog(xdata).setUint(INODELK_COUNT, 0)
   }
 
   /** Derives the good replicas from the replies to such lookups. */
   interpret(replies: readonly (Reply<'lookup'> | undefined)[]): Interpretation {
     const found = interpret(
-      replies.map(reply => (reply?.ok === true ? this.answer(reply) : undefined)),
+      replies.map(reply => (reply?.ok === true ? this.replicaReply(reply) : undefined)),
       this.#set.arbiter,
     )
     const split = found.data === NO_CHILDREN || found.metadata === NO_CHILDREN
@@ -238,7 +246,7 @@ export class Copies {
     return { ...found, favorite: favoriteOf(this.#set, replies) }
   }
 
-  answer(reply: LookupReply): CopyAnswer {
+  replicaReply(reply: LookupReply): ReplicaReply {
     const { xdata, stat } = reply
     return {
       stat,
@@ -254,10 +262,10 @@ export class Copies {
     const { generation } = set
     const began = set.env.clock.monotonic()
     const loc = gfidLoc(inode)
-    const xdata = this.ask(new Dict())
+    const xdata = this.changelogXdata(new Dict())
     const caller: Ctx = { ...ctx, uid: 0, gid: 0, groups: [] }
     const fd = openFdOf(inode)
-    const replies = await set.askAll(set.up, async (child): Promise<Reply<'lookup'>> => {
+    const replies = await set.queryAll(set.up, async (child): Promise<Reply<'lookup'>> => {
       if (fd === undefined) return child.lookup(caller, { loc, xdata })
       // An unlinked file is reachable only through its open fd.
       const reply = await child.fstat(caller, { fd, xdata })
@@ -272,7 +280,7 @@ export class Copies {
     const isKnown =
       set.hasQuorum(answered) ||
       (set.hasQuorum(answered | lacking) && (await this.#isNewTo(ctx, inode, lacking, found)))
-    return isKnown ? this.learn(inode, generation, found, began) : NO_QUORUM
+    return isKnown ? this.cache(inode, generation, found, began) : NO_QUORUM
   }
 
   /**
@@ -304,7 +312,12 @@ export class Copies {
    * stale replicas would blame the good ones that failed: a split-brain. Refreshes the inode,
    * because another client may have blamed a brick since the state was cached.
    */
-  async keeps(ctx: Ctx, inode: Inode, kind: ReadKind | 'entry', done: ChildMask): Promise<boolean> {
+  async hadGoodReplica(
+    ctx: Ctx,
+    inode: Inode,
+    kind: ReadKind | 'entry',
+    done: ChildMask,
+  ): Promise<boolean> {
     const before = this.#states.get(inode)
     const found = await this.refresh(ctx, inode)
     // Without a quorum for the refresh, fall back to the earlier state.
@@ -319,8 +332,8 @@ export class Copies {
   async state(ctx: Ctx, inode: Inode): Promise<InodeState | Failure> {
     const known = this.current(inode)
     if (known !== undefined) return known
-    if (!this.agreement.holds() || this.#mayBeUnlisted(inode)) return this.refresh(ctx, inode)
-    this.learnAllGood(inode)
+    if (!this.inSync.holds() || this.#mayBeUnlisted(inode)) return this.refresh(ctx, inode)
+    this.cacheAllGood(inode)
     return this.known(inode) as InodeState
   }
 
@@ -348,8 +361,8 @@ export class Copies {
     // A directory without a complete replica is still listed, since the entries that it shows do
     // exist. Not while a brick is down, which may have the complete replica: a program that
     // compares directories would take the missing entries as deleted.
-    const shown = directory && good === NO_CHILDREN && up === this.#set.all
-    const usable = shown ? attributes : good
+    const gfidOf = directory && good === NO_CHILDREN && up === this.#set.all
+    const usable = gfidOf ? attributes : good
     if (usable === NO_CHILDREN) return []
     const chosen = this.choose(usable, inode, ctx)
     return [chosen, ...indices(without(usable, only(chosen)))]
@@ -359,9 +372,9 @@ export class Copies {
    * Of `done`, on which a fop succeeded, the child whose reply is returned. It should be a good
    * replica: a brick that took part may have missed earlier changes and return stale attributes.
    */
-  async teller(ctx: Ctx, inode: Inode, done: ChildMask): Promise<number> {
-    return this.#tellerBy(
-      this.known(inode) ?? (await this.#learntAnew(ctx, inode)),
+  async replyChild(ctx: Ctx, inode: Inode, done: ChildMask): Promise<number> {
+    return this.#replyChildBy(
+      this.known(inode) ?? (await this.#refreshedState(ctx, inode)),
       ctx,
       inode,
       done,
@@ -369,19 +382,19 @@ export class Copies {
   }
 
   /** Like `replyChild`, from the cached state alone; undefined if there is none. */
-  knownTeller(ctx: Ctx, inode: Inode, done: ChildMask): number | undefined {
+  cachedReplyChild(ctx: Ctx, inode: Inode, done: ChildMask): number | undefined {
     const state = this.known(inode)
-    return state === undefined ? undefined : this.#tellerBy(state, ctx, inode, done)
+    return state === undefined ? undefined : this.#replyChildBy(state, ctx, inode, done)
   }
 
-  #tellerBy(state: InodeState | undefined, ctx: Ctx, inode: Inode, done: ChildMask): number {
+  #replyChildBy(state: InodeState | undefined, ctx: Ctx, inode: Inode, done: ChildMask): number {
     const data = done & (state?.data ?? NO_CHILDREN)
     const best =
       data & (state?.metadata ?? NO_CHILDREN) || data || done & this.#set.dataBricks || done
     return this.choose(best, inode, ctx)
   }
 
-  async #learntAnew(ctx: Ctx, inode: Inode): Promise<InodeState | undefined> {
+  async #refreshedState(ctx: Ctx, inode: Inode): Promise<InodeState | undefined> {
     const state = await this.state(ctx, inode)
     return 'ok' in state ? undefined : state
   }
@@ -398,8 +411,8 @@ export class Copies {
   /** Picks one of `members` by the volume's read policy. */
   choose(members: ChildMask, object: Identified, ctx: Ctx): number {
     const { options } = this.#set
-    const wished = this.#wished()
-    if (wished >= 0 && has(members, wished)) return wished
+    const configured = this.#configuredChild()
+    if (configured >= 0 && has(members, configured)) return configured
     const near = members & this.#local
     const hashed = this.#hashed(members, object, ctx)
     if (options['choose-local'] && near !== NO_CHILDREN)
@@ -407,7 +420,7 @@ export class Copies {
     return has(members, hashed) ? hashed : first(members)
   }
 
-  #wished(): number {
+  #configuredChild(): number {
     const { options, children } = this.#set
     const name = options['read-subvolume']
     if (name !== undefined) return children.findIndex(child => child.name === name)
@@ -425,7 +438,7 @@ export class Copies {
         if (!isDirectory) HASHED.writeInt32LE(HASHED.readInt32LE(0) ^ ctx.pid, 0)
         return superFastHash(HASHED) % count
       case 3:
-        return this.#idlest(members)
+        return this.#leastBusy(members)
       case 4:
         return latencies.quickest(members)
       case 5:
@@ -436,7 +449,7 @@ export class Copies {
   }
 
   /** The member with the fewest reads in flight. */
-  #idlest(members: ChildMask): number {
+  #leastBusy(members: ChildMask): number {
     let best = first(members)
     for (const index of indices(members)) {
       if ((this.#reading[index] as number) < (this.#reading[best] as number)) best = index
@@ -458,18 +471,18 @@ export class Copies {
     if ('ok' in state) return state
     let order = this.order(state, inode, ctx, kind)
     if (order.length === 0 && known !== undefined) {
-      const anew = await this.refresh(ctx, inode)
-      if ('ok' in anew) return anew
-      state = anew
+      const refreshed = await this.refresh(ctx, inode)
+      if ('ok' in refreshed) return refreshed
+      state = refreshed
       order = this.order(state, inode, ctx, kind)
     }
-    if (order.length === 0) return COPY_DAMAGED
-    let failed: R | Failure = COPY_DAMAGED
+    if (order.length === 0) return NO_GOOD_REPLICA
+    let failed: R | Failure = NO_GOOD_REPLICA
     for (const index of order) {
       this.#reading[index] = (this.#reading[index] as number) + 1
       failed = await call(index)
       this.#reading[index] = (this.#reading[index] as number) - 1
-      if (failed.ok || !OTHER_COPY.has(failed.errno)) return failed
+      if (failed.ok || !FAILOVER_ERRORS.has(failed.errno)) return failed
       this.forget(inode)
     }
     return failed

@@ -6,26 +6,26 @@
 
 import type { Gfid } from '@ashlar/core'
 import type { ReplicaSet } from '../replica-set.ts'
-import { type Copies, lookAtAllCopies } from './copies.ts'
+import { type Replicas, lookupReplicasOfAll } from './replicas.ts'
 import { HealJob } from './job.ts'
-import { askLocks } from './lock-counts.ts'
+import { requestLockCounts } from './lock-counts.ts'
 
 /** Inodes in one batch. */
-export const LOOKED_AT_ONCE = 16
+export const PREFETCH_BATCH = 16
 /** Age at which a result is discarded, since heals of large files take long. */
 const AGE_MS_MAX = 500
 
-interface Look {
-  readonly all: readonly Copies[]
+interface Prefetch {
+  readonly all: readonly Replicas[]
   readonly takenAt: number
   /** The set's generation: the result is stale once a brick has gone up or down. */
   readonly generation: number
 }
 
-export class Looks {
+export class LookupPrefetcher {
   readonly #set: ReplicaSet
   readonly #gfids: readonly Gfid[]
-  readonly #groups = new Map<number, Promise<Look>>()
+  readonly #groups = new Map<number, Promise<Prefetch>>()
 
   constructor(set: ReplicaSet, gfids: readonly Gfid[]) {
     this.#set = set
@@ -33,33 +33,33 @@ export class Looks {
   }
 
   /** The replicas of inode `n` of the list. The caller must repeat the lookup unless `isFresh`. */
-  async at(n: number): Promise<{ readonly copies: Copies; isFresh(): boolean }> {
-    const group = Math.floor(n / LOOKED_AT_ONCE)
-    const look = this.#look(group)
-    void this.#look(group + 1)
+  async at(n: number): Promise<{ readonly replicas: Replicas; isFresh(): boolean }> {
+    const group = Math.floor(n / PREFETCH_BATCH)
+    const prefetch = this.#prefetch(group)
+    void this.#prefetch(group + 1)
     this.#groups.delete(group - 2)
-    const { all, takenAt, generation } = await look
+    const { all, takenAt, generation } = await prefetch
     const set = this.#set
     return {
-      copies: all[n % LOOKED_AT_ONCE] as Copies,
+      replicas: all[n % PREFETCH_BATCH] as Replicas,
       isFresh: () =>
         generation === set.generation && set.env.clock.monotonic() - takenAt <= AGE_MS_MAX,
     }
   }
 
-  #look(group: number): Promise<Look> {
+  #prefetch(group: number): Promise<Prefetch> {
     const known = this.#groups.get(group)
     if (known !== undefined) return known
-    const look = this.#take(group * LOOKED_AT_ONCE)
-    this.#groups.set(group, look)
-    return look
+    const prefetch = this.#take(group * PREFETCH_BATCH)
+    this.#groups.set(group, prefetch)
+    return prefetch
   }
 
-  async #take(from: number): Promise<Look> {
+  async #take(from: number): Promise<Prefetch> {
     const { generation, env } = this.#set
     const takenAt = env.clock.monotonic()
     return {
-      all: await lookAtMany(this.#set, this.#gfids.slice(from, from + LOOKED_AT_ONCE)),
+      all: await lookupMany(this.#set, this.#gfids.slice(from, from + PREFETCH_BATCH)),
       takenAt,
       generation,
     }
@@ -67,10 +67,10 @@ export class Looks {
 }
 
 /** Looks up the replicas and lock counts of each inode, without taking locks. */
-async function lookAtMany(set: ReplicaSet, gfids: readonly Gfid[]): Promise<Copies[]> {
+async function lookupMany(set: ReplicaSet, gfids: readonly Gfid[]): Promise<Replicas[]> {
   const jobs = gfids.map(gfid => new HealJob(set, gfid))
   try {
-    return await lookAtAllCopies(set, jobs, askLocks)
+    return await lookupReplicasOfAll(set, jobs, requestLockCounts)
   } finally {
     for (const job of jobs) job.end()
   }

@@ -8,21 +8,21 @@
 import { Errno, errnoText, type Gfid, ROOT_GFID, S_IFDIR } from '@ashlar/core'
 import { indices, only } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { ASIDE_PREFIX } from './aside.ts'
-import { type Copies, isAbsent, isCopy, lookAtCopies, present } from './copies.ts'
+import { ANONYMOUS_INODE_PREFIX } from './anonymous-inode.ts'
+import { type Replicas, isAbsent, isReplica, lookupReplicas, present } from './replicas.ts'
 import { CLEAN, HEALED, HealJob, type Outcome, unhealed } from './job.ts'
-import { lookAtName } from './look-at-name.ts'
+import { lookupName } from './name-lookup.ts'
 import { healNameOutcome } from './name.ts'
 import { pathOf } from './paths.ts'
 
 /** Returns `clean` if all bricks already have every name of the path. */
-export async function healMissingCopy(set: ReplicaSet, gfid: Gfid): Promise<Outcome> {
+export async function healMissingReplica(set: ReplicaSet, gfid: Gfid): Promise<Outcome> {
   const job = new HealJob(set, gfid)
   try {
-    for (const index of indices(present(await lookAtCopies(job)))) {
+    for (const index of indices(present(await lookupReplicas(job)))) {
       const names = (await pathOf(job, only(index)))?.split('/').slice(1) ?? []
       // An inode in the anonymous directory may be missing elsewhere because it was deleted.
-      const isNamed = names.length > 0 && names[0]?.startsWith(ASIDE_PREFIX) !== true
+      const isNamed = names.length > 0 && names[0]?.startsWith(ANONYMOUS_INODE_PREFIX) !== true
       if (isNamed) return await healNames(set, names)
     }
     return unhealed(Errno.ENOENT, 'no brick tells a name of it')
@@ -35,34 +35,35 @@ async function healNames(set: ReplicaSet, names: readonly string[]): Promise<Out
   let parent: Gfid = ROOT_GFID
   let healed = false
   for (const [depth, name] of names.entries()) {
-    let copies = await look(set, parent, name)
-    if (copies.some(isAbsent) || differ(copies)) {
+    let replicas = await lookupEntry(set, parent, name)
+    if (replicas.some(isAbsent) || differ(replicas)) {
       const outcome = await healNameOutcome(set, parent, name)
-      if (outcome.kind === 'failed' && (copies.some(isAbsent) || !outcome.splitBrain))
+      if (outcome.kind === 'failed' && (replicas.some(isAbsent) || !outcome.splitBrain))
         return outcome
       healed ||= outcome.kind === 'healed'
-      copies = await look(set, parent, name)
+      replicas = await lookupEntry(set, parent, name)
     }
-    if (copies.every(isCopy) && differ(copies)) {
+    if (replicas.every(isReplica) && differ(replicas)) {
       const path = `/${names.slice(0, depth + 1).join('/')}`
       return unhealed(Errno.EIO, `split-brain: the bricks have different things at ${path}`)
     }
-    const [one] = copies
-    if (!copies.every(isCopy) || !isCopy(one)) return unhealed(Errno.EIO, errnoText(Errno.EIO))
+    const [one] = replicas
+    if (!replicas.every(isReplica) || !isReplica(one))
+      return unhealed(Errno.EIO, errnoText(Errno.EIO))
     parent = one.stat.gfid
   }
   return healed ? HEALED : CLEAN
 }
 
 /** True for a gfid mismatch among the bricks that have the name. */
-function differ(copies: Copies): boolean {
-  return new Set(copies.filter(isCopy).map(copy => copy.stat.gfid)).size > 1
+function differ(replicas: Replicas): boolean {
+  return new Set(replicas.filter(isReplica).map(replica => replica.stat.gfid)).size > 1
 }
 
-async function look(set: ReplicaSet, parent: Gfid, name: string) {
+async function lookupEntry(set: ReplicaSet, parent: Gfid, name: string) {
   const job = new HealJob(set, parent, S_IFDIR)
   try {
-    return await lookAtName(job, name)
+    return await lookupName(job, name)
   } finally {
     job.end()
   }

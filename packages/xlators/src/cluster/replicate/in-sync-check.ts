@@ -25,15 +25,15 @@ const RETURNED_MS = 60_000
 /** Age of the result at which a call of `holds` starts a new poll. */
 const RENEW_MS = 400
 
-export class Agreement {
+export class InSyncCheck {
   readonly #set: ReplicaSet
-  #askedAt = Number.NEGATIVE_INFINITY
+  #polledAt = Number.NEGATIVE_INFINITY
   /** Like `#polledAt`, but not reset by `renew`. */
-  #heardAt = Number.NEGATIVE_INFINITY
+  #lastPollAt = Number.NEGATIVE_INFINITY
   /** The set's generation at the last poll. */
-  #askedFor = -1
-  #agreed = false
-  #asking: Promise<void> | undefined
+  #polledGeneration = -1
+  #inSync = false
+  #polling: Promise<void> | undefined
   /**
    * Incremented to invalidate all cached inode states: when the bricks cease to be in sync, because
    * a client has blamed one, and when they are in sync after a period of being out of sync or not
@@ -43,7 +43,7 @@ export class Agreement {
   /** Counts calls of `renew`, each of which invalidates a poll in flight. */
   #renewals = 0
   /** Counts this client's blames, each of which invalidates a poll in flight. */
-  #broken = 0
+  #blames = 0
 
   constructor(set: ReplicaSet) {
     this.#set = set
@@ -53,69 +53,69 @@ export class Agreement {
   holds(): boolean {
     const set = this.#set
     if (set.up !== set.all) return false
-    const age = set.env.clock.monotonic() - this.#askedAt
-    if (age > RENEW_MS || this.#askedFor !== set.generation) void this.#ask()
-    return this.#agreed && this.#askedFor === set.generation && age < HOLDS_MS
+    const age = set.env.clock.monotonic() - this.#polledAt
+    if (age > RENEW_MS || this.#polledGeneration !== set.generation) void this.#poll()
+    return this.#inSync && this.#polledGeneration === set.generation && age < HOLDS_MS
   }
 
   /** Like `holds`, but based on a poll that starts after this call. */
   async confirmed(): Promise<boolean> {
-    await this.#asking
+    await this.#polling
     // Another poll may be in flight by now, but it started after this call.
-    await this.#ask()
+    await this.#poll()
     return this.holds()
   }
 
   /** Invalidates the current result, which forces a new poll. */
   renew(): void {
     this.#renewals += 1
-    this.#askedAt = Number.NEGATIVE_INFINITY
+    this.#polledAt = Number.NEGATIVE_INFINITY
   }
 
   /** This client has blamed a brick. */
-  broken(): void {
-    this.#broken += 1
-    this.#agreed = false
+  blamed(): void {
+    this.#blames += 1
+    this.#inSync = false
   }
 
-  #ask(): Promise<void> {
-    this.#asking ??= this.#askAll().finally(() => {
-      this.#asking = undefined
+  #poll(): Promise<void> {
+    this.#polling ??= this.#pollAll().finally(() => {
+      this.#polling = undefined
     })
-    return this.#asking
+    return this.#polling
   }
 
   async #nothingPending(): Promise<boolean> {
     const set = this.#set
     const loc = inodeLoc(set.self.inodes.root)
     const xdata = new Dict().setString(LINK_COUNT, INDEX_COUNT)
-    const replies = await set.askAll(set.up, child => child.lookup(ROOT_CTX, { loc, xdata }))
+    const replies = await set.queryAll(set.up, child => child.lookup(ROOT_CTX, { loc, xdata }))
     return replies.every(reply => reply?.ok === true && reply.xdata?.getNumber(LINK_COUNT) === 0)
   }
 
   async #nothingDirty(): Promise<boolean> {
     const set = this.#set
     const args = { loc: inodeLoc(set.self.inodes.root), name: DIRTY_COUNT }
-    const replies = await set.askAll(set.up, child => child.getxattr(ROOT_CTX, args))
+    const replies = await set.queryAll(set.up, child => child.getxattr(ROOT_CTX, args))
     return replies.every(reply => reply?.ok === true && reply.dict.getNumber(DIRTY_COUNT) === 0)
   }
 
-  #askAll(): Promise<void> {
+  #pollAll(): Promise<void> {
     const set = this.#set
     const { generation } = set
     const asked = set.env.clock.monotonic()
-    const broken = this.#broken
+    const blamed = this.#blames
     const renewals = this.#renewals
     const returned = set.lostWithin(RETURNED_MS)
     return Promise.all([this.#nothingPending(), !returned || this.#nothingDirty()])
       .then(zeros => {
         const empty = !zeros.includes(false)
-        const unbroken = this.#agreed && asked - this.#heardAt < HOLDS_MS
-        if (empty ? !unbroken : this.#agreed) this.epoch += 1
-        this.#heardAt = asked
-        this.#agreed = empty && broken === this.#broken
-        this.#askedAt = renewals === this.#renewals ? asked : Number.NEGATIVE_INFINITY
-        this.#askedFor = generation
+        const unbroken = this.#inSync && asked - this.#lastPollAt < HOLDS_MS
+        if (empty ? !unbroken : this.#inSync) this.epoch += 1
+        this.#lastPollAt = asked
+        this.#inSync = empty && blamed === this.#blames
+        this.#polledAt = renewals === this.#renewals ? asked : Number.NEGATIVE_INFINITY
+        this.#polledGeneration = generation
       })
       .catch((bug: unknown) => {
         set.env.log.critical('asking for heal indices failed with an exception', {

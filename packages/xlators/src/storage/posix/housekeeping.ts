@@ -12,7 +12,7 @@ import { eraseName } from './names-record.ts'
 const SPACE_MS = 5000
 const LANDFILL_MS = 10_000
 
-export class Caretaker {
+export class Housekeeping {
   readonly #brick: Brick
   readonly #timers = new Set<Timer>()
   #stopped = false

@@ -1,6 +1,6 @@
 import type { Clock, Gfid } from '@ashlar/core'
 import { beforeEach, expect, it } from 'vitest'
-import { ChangedLately } from './changed-lately.ts'
+import { RecentChanges } from './recent-changes.ts'
 
 const KEPT_MS = 1000
 const [ONE, OTHER] = ['one', 'other'] as unknown as [Gfid, Gfid]
@@ -20,14 +20,14 @@ const clock: Clock = {
   },
 }
 
-function start(): ChangedLately {
+function start(): RecentChanges {
   waiting = []
   const list = {
     add: (gfid: Gfid) => void disk.add(gfid),
     remove: (gfid: Gfid) => void disk.delete(gfid),
     all: () => disk,
   }
-  return new ChangedLately({ list, clock, keptMs: KEPT_MS })
+  return new RecentChanges({ list, clock, keptMs: KEPT_MS })
 }
 
 function pass(ms: number): void {

@@ -18,7 +18,7 @@ const ENTRY_CREATE = 'glusterfs.xattrop-entry-create'
 const ENTRY_DELETE = 'glusterfs.xattrop-entry-delete'
 
 /** An addition to the changelog of one inode. */
-export interface Mark {
+export interface ChangelogUpdate {
   readonly loc: Loc
   /** An open fd, through which even an unlinked file is reachable. */
   readonly fd?: Fd | undefined
@@ -31,53 +31,61 @@ export interface Mark {
    * needs it too: a brick removes an inode from its heal index when all counters in one request are
    * zero.
    */
-  readonly asks?: boolean
+  readonly readsAll?: boolean
   /** With granular entry heal: the name to add to the index, or to remove from it. */
   readonly name?: { readonly value: string; readonly pending: boolean } | undefined
 }
 
 /** The update as a step that runs as `ctx`; undefined when there is nothing to write. */
-export function markStep(set: ReplicaSet, ctx: Ctx, mark: Mark): Step | undefined {
+export function changelogStep(
+  set: ReplicaSet,
+  ctx: Ctx,
+  update: ChangelogUpdate,
+): Step | undefined {
   const dict = new Dict()
-  if (mark.blamed !== NO_CHILDREN && !isZero(mark.blame)) {
-    for (const index of indices(mark.blamed)) {
-      dict.setBytes(set.pendingKeys[index] as string, encodeCounters(mark.blame))
+  if (update.blamed !== NO_CHILDREN && !isZero(update.blame)) {
+    for (const index of indices(update.blamed)) {
+      dict.setBytes(set.pendingKeys[index] as string, encodeCounters(update.blame))
     }
   }
-  if (!isZero(mark.dirty)) dict.setBytes(set.dirtyKey, encodeCounters(mark.dirty))
-  if (mark.asks === true) {
+  if (!isZero(update.dirty)) dict.setBytes(set.dirtyKey, encodeCounters(update.dirty))
+  if (update.readsAll === true) {
     for (const key of set.pendingKeys) {
       if (!dict.has(key)) dict.setBytes(key, encodeCounters(ZERO_COUNTERS))
     }
   }
   if (dict.size === 0) return undefined
   const xdata =
-    mark.name === undefined || !set.options['granular-entry-heal']
+    update.name === undefined || !set.options['granular-entry-heal']
       ? undefined
-      : new Dict().setString(mark.name.pending ? ENTRY_CREATE : ENTRY_DELETE, mark.name.value)
-  const { fd } = mark
+      : new Dict().setString(update.name.pending ? ENTRY_CREATE : ENTRY_DELETE, update.name.value)
+  const { fd } = update
   if (fd !== undefined) {
     return { fop: 'fxattrop', ctx, args: { fd, op: Xattrop.ADD_ARRAY, dict, xdata } }
   }
-  return { fop: 'xattrop', ctx, args: { loc: mark.loc, op: Xattrop.ADD_ARRAY, dict, xdata } }
+  return { fop: 'xattrop', ctx, args: { loc: update.loc, op: Xattrop.ADD_ARRAY, dict, xdata } }
 }
 
 /** The changelogs, by child, that the xattrop at position `step` of a compound returned. */
-export function changelogsTold(
+export function changelogsOf(
   set: ReplicaSet,
   answers: readonly (Reply<'compound'> | undefined)[],
   step = 0,
 ): (BrickChangelog | undefined)[] {
   return answers.map(answer => {
-    const marked = answer?.ok === true ? (answer.replies[step] as Reply<'xattrop'>) : undefined
-    return marked?.ok === true ? set.changelog(marked.dict) : undefined
+    const hasPreOp = answer?.ok === true ? (answer.replies[step] as Reply<'xattrop'>) : undefined
+    return hasPreOp?.ok === true ? set.changelog(hasPreOp.dict) : undefined
   })
 }
 
 /** The steps of several updates, without those that write nothing. */
-export function markSteps(set: ReplicaSet, ctx: Ctx, marks: readonly Mark[]): Step[] {
-  return marks
-    .map(mark => markStep(set, ctx, mark))
+export function changelogSteps(
+  set: ReplicaSet,
+  ctx: Ctx,
+  updates: readonly ChangelogUpdate[],
+): Step[] {
+  return updates
+    .map(update => changelogStep(set, ctx, update))
     .filter((step): step is Step => step !== undefined)
 }
 

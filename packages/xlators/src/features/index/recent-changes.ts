@@ -23,7 +23,7 @@ interface Use {
   ended: number
 }
 
-export class ChangedLately {
+export class RecentChanges {
   readonly #list: GfidList
   readonly #clock: Clock
   readonly #keptMs: number

@@ -26,13 +26,13 @@ import {
 import type { ReplicaSet } from '../replica-set.ts'
 
 /** One file whose eager lock is being released. */
-export interface Departure {
+export interface PendingUnlock {
   /** Bricks that must sync the file before the post-op. */
   readonly unsynced: ChildMask
   /** Syncs this file alone; returns the bricks that get the post-op. */
   durable(): Promise<ChildMask>
   /** The post-op and the unlock for one brick. The unlock must run even if the post-op fails. */
-  steps(index: number, clean: boolean): { readonly mark: Step | undefined; readonly unlock: Step }
+  steps(index: number, clean: boolean): { readonly update: Step | undefined; readonly unlock: Step }
   readonly locked: ChildMask
   /** Bricks that get the post-op once the data is on disk. */
   readonly members: ChildMask
@@ -44,9 +44,9 @@ const WHOLE_FROM = 3
 /** Steps that fit into one compound. */
 const STEPS_MAX = 16
 
-export class Leaving {
+export class PostOpBatch {
   readonly #set: ReplicaSet
-  #waiting: Departure[] = []
+  #waiting: PendingUnlock[] = []
   #scheduled = false
 
   constructor(set: ReplicaSet) {
@@ -54,8 +54,8 @@ export class Leaving {
   }
 
   /** Queues a file. Files that are queued in the same tick form one batch. */
-  add(departure: Departure): void {
-    this.#waiting.push(departure)
+  add(pending: PendingUnlock): void {
+    this.#waiting.push(pending)
     if (this.#scheduled) return
     this.#scheduled = true
     queueMicrotask(() => {
@@ -66,12 +66,12 @@ export class Leaving {
         this.#set.env.log.critical('giving locks back failed with an exception', {
           error: String(bug),
         })
-        for (const departure of batch) departure.done()
+        for (const pending of batch) pending.done()
       })
     })
   }
 
-  async #run(batch: readonly Departure[]): Promise<void> {
+  async #run(batch: readonly PendingUnlock[]): Promise<void> {
     const synced = await this.#syncBricks(batch)
     const clean = await Promise.all(
       batch.map(each =>
@@ -87,11 +87,11 @@ export class Leaving {
         .map(file => file.each.steps(index, file.clean))
       if (files.length > 0) await settle(child, files)
     })
-    for (const departure of batch) departure.done()
+    for (const pending of batch) pending.done()
   }
 
   /** Returns the bricks that have synced all their files. */
-  async #syncBricks(batch: readonly Departure[]): Promise<ChildMask> {
+  async #syncBricks(batch: readonly PendingUnlock[]): Promise<ChildMask> {
     const set = this.#set
     let wanted = NO_CHILDREN
     let files = 0
@@ -121,10 +121,12 @@ export class Leaving {
  */
 async function settle(
   child: Subvolume,
-  files: readonly { readonly mark: Step | undefined; readonly unlock: Step }[],
+  files: readonly { readonly update: Step | undefined; readonly unlock: Step }[],
 ): Promise<void> {
   const lazy: Ctx = { ...ROOT_CTX, lazy: true }
-  let steps = files.flatMap(({ mark, unlock }) => (mark === undefined ? [unlock] : [mark, unlock]))
+  let steps = files.flatMap(({ update, unlock }) =>
+    update === undefined ? [unlock] : [update, unlock],
+  )
   while (steps.length > 0) {
     const now = steps.slice(0, STEPS_MAX)
     const reply = await child.compound(lazy, { steps: now })

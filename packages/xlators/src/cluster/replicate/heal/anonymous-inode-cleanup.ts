@@ -10,37 +10,37 @@ import { indices, only } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { Aside } from './aside.ts'
-import { isAbsent, readCopy } from './copies.ts'
-import { healMissingCopy } from './missing-copy.ts'
+import { AnonymousInodeDirectory } from './anonymous-inode.ts'
+import { isAbsent, parseReplica } from './replicas.ts'
+import { healMissingReplica } from './missing-replica.ts'
 import { removeTree } from './tree-removal.ts'
 
 /** Returns true if an inode that belongs elsewhere had to stay. */
-export async function tidyAside(set: ReplicaSet): Promise<boolean> {
+export async function cleanAnonymousInodes(set: ReplicaSet): Promise<boolean> {
   // Only when every brick is up to confirm that it does not have an inode.
-  const aside = set.up === set.all ? Aside.of(set, HEAL_CTX) : undefined
-  if (aside === undefined) return false
+  const anonymous = set.up === set.all ? AnonymousInodeDirectory.of(set, HEAL_CTX) : undefined
+  if (anonymous === undefined) return false
   let stays = false
   try {
     for (const index of indices(set.up)) {
       await readDirectory(
-        { set, child: set.child(index), ctx: HEAL_CTX, directory: aside.directory },
+        { set, child: set.child(index), ctx: HEAL_CTX, directory: anonymous.directory },
         async entries => {
           for (const entry of entries)
-            stays = !(await tidyEntry(set, aside, index, entry.name)) || stays
+            stays = !(await cleanEntry(set, anonymous, index, entry.name)) || stays
           return true
         },
       )
     }
     return stays
   } finally {
-    await aside.end()
+    await anonymous.end()
   }
 }
 
-async function tidyEntry(
+async function cleanEntry(
   set: ReplicaSet,
-  aside: Aside,
+  anonymous: AnonymousInodeDirectory,
   index: number,
   name: string,
 ): Promise<boolean> {
@@ -50,14 +50,21 @@ async function tidyEntry(
   const inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
   try {
     const loc = inodeLoc(inode)
-    const lives = await set.onAll(set.all & ~only(index), other => isWanted(set, aside, other, loc))
+    const lives = await set.onAll(set.all & ~only(index), other =>
+      isWanted(set, anonymous, other, loc),
+    )
     const child = set.child(index)
     if (lives.includes(true) && !(await hasOtherName(child, loc)))
-      return (await healMissingCopy(set, gfid)).kind === 'healed'
-    const entry = entryLoc(aside.directory, name, inodes.create())
+      return (await healMissingReplica(set, gfid)).kind === 'healed'
+    const entry = entryLoc(anonymous.directory, name, inodes.create())
     const removed = await child.unlink(HEAL_CTX, { loc: entry, xflags: 0 })
     if (!removed.ok)
-      await removeTree({ set, ctx: HEAL_CTX, aside, on: index }, aside.directory, name, gfid)
+      await removeTree(
+        { set, ctx: HEAL_CTX, anonymous, on: index },
+        anonymous.directory,
+        name,
+        gfid,
+      )
     return true
   } finally {
     inodes.unref(inode)
@@ -70,15 +77,15 @@ async function tidyEntry(
  */
 async function isWanted(
   set: ReplicaSet,
-  aside: Aside,
+  anonymous: AnonymousInodeDirectory,
   child: Subvolume,
   loc: Loc,
 ): Promise<boolean> {
   const found = await child.lookup(HEAL_CTX, { loc })
-  if (!found.ok) return !isAbsent(readCopy(set, found))
+  if (!found.ok) return !isAbsent(parseReplica(set, found))
   if (!found.stat.isDirectory && found.stat.nlink > 1) return true
-  const resting = entryLoc(aside.directory, gfidText(loc.inode.gfid), set.self.inodes.create())
-  return !(await child.lookup(HEAL_CTX, { loc: resting })).ok
+  const parked = entryLoc(anonymous.directory, gfidText(loc.inode.gfid), set.self.inodes.create())
+  return !(await child.lookup(HEAL_CTX, { loc: parked })).ok
 }
 
 /** True if the file has another hard link, so that the anonymous one is a leftover. */

@@ -23,11 +23,11 @@ import {
 } from '@ashlar/core'
 import type { ReplicaSet } from '../replica-set.ts'
 
-export const ASIDE_PREFIX = '.glusterfs-anonymous-inode'
+export const ANONYMOUS_INODE_PREFIX = '.glusterfs-anonymous-inode'
 const MODE = 0o755
 
 /** The directory's name and gfid; undefined if the volume does not use it. */
-export function asideOf(
+export function anonymousDirectoryOf(
   set: ReplicaSet,
 ): { readonly name: string; readonly gfid: Gfid } | undefined {
   const id = parseGfid(set.options['volume-id'] ?? '')
@@ -35,10 +35,10 @@ export function asideOf(
   const bytes = gfidToBytes(id)
   // The volume id with one bit flipped: the same on all bricks, and distinct from the volume id.
   bytes[0] = (bytes[0] as number) ^ 1
-  return { name: `${ASIDE_PREFIX}-${gfidText(id)}`, gfid: gfidFromBytes(bytes) }
+  return { name: `${ANONYMOUS_INODE_PREFIX}-${gfidText(id)}`, gfid: gfidFromBytes(bytes) }
 }
 
-export class Aside {
+export class AnonymousInodeDirectory {
   readonly #set: ReplicaSet
   readonly #ctx: Ctx
   readonly #name: string
@@ -53,9 +53,9 @@ export class Aside {
     this.#directory = inodes.ref(inodes.link(inodes.create(), { gfid: at.gfid, type: S_IFDIR }))
   }
 
-  static of(set: ReplicaSet, ctx: Ctx): Aside | undefined {
-    const at = asideOf(set)
-    return at === undefined ? undefined : new Aside(set, ctx, at)
+  static of(set: ReplicaSet, ctx: Ctx): AnonymousInodeDirectory | undefined {
+    const at = anonymousDirectoryOf(set)
+    return at === undefined ? undefined : new AnonymousInodeDirectory(set, ctx, at)
   }
 
   get directory(): Inode {
@@ -81,7 +81,7 @@ export class Aside {
     name: string,
     gfid: Gfid,
   ): Promise<Failure | undefined> {
-    return this.#trying(child, () =>
+    return this.#withDirectory(child, () =>
       this.#move(child, [parent, name], [this.#directory, gfidText(gfid)]),
     )
   }
@@ -92,17 +92,17 @@ export class Aside {
    * (`pl_unlink`, features/locks), and that client may be waiting for the heal's locks.
    */
   async discard(child: Subvolume, parent: Inode, name: string): Promise<Failure | undefined> {
-    const resting = gfidText(this.#set.env.random.uuid())
-    const failed = await this.#trying(child, () =>
-      this.#move(child, [parent, name], [this.#directory, resting]),
+    const parked = gfidText(this.#set.env.random.uuid())
+    const failed = await this.#withDirectory(child, () =>
+      this.#move(child, [parent, name], [this.#directory, parked]),
     )
-    if (failed === undefined) this.#discarded.push({ child, name: resting })
+    if (failed === undefined) this.#discarded.push({ child, name: parked })
     return failed
   }
 
   /** Adds a hard link here, so that the file survives the removal of all its other links. */
   async keep(child: Subvolume, inode: Inode): Promise<Failure | undefined> {
-    return this.#trying(child, async () => {
+    return this.#withDirectory(child, async () => {
       const newloc = entryLoc(this.#directory, gfidText(inode.gfid), inode)
       const reply = await child.link(this.#ctx, { oldloc: inodeLoc(inode), newloc })
       return reply.ok || reply.errno === Errno.EEXIST ? undefined : reply
@@ -110,14 +110,14 @@ export class Aside {
   }
 
   /** Runs `action`; if the directory is missing, creates it and retries. */
-  async #trying(
+  async #withDirectory(
     child: Subvolume,
     action: () => Promise<Failure | undefined>,
   ): Promise<Failure | undefined> {
     const first = await action()
     if (first === undefined || (first.errno !== Errno.ESTALE && first.errno !== Errno.ENOENT))
       return first
-    return (await this.#make(child)) ?? action()
+    return (await this.#createInode(child)) ?? action()
   }
 
   /** Moves a parked inode to its new name. Returns true if it was there. */
@@ -126,7 +126,7 @@ export class Aside {
     return moved === undefined
   }
 
-  async #make(child: Subvolume): Promise<Failure | undefined> {
+  async #createInode(child: Subvolume): Promise<Failure | undefined> {
     const { inodes } = this.#set.self
     const loc = entryLoc(inodes.root, this.#name, inodes.create())
     const xdata = new Dict().setGfid('gfid-req', this.#directory.gfid)

@@ -15,33 +15,33 @@ import { type ChildMask, indices, NO_CHILDREN, only } from '../../shared/child-m
 import { internalCtx } from '../../shared/child-set.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { gfidLoc } from './lock-calls.ts'
-import { type Mark, markSteps, newObjectBlame } from './marks.ts'
+import { type ChangelogUpdate, changelogSteps, newObjectBlame } from './changelog-update.ts'
 
 /**
  * The type of a new inode, which selects the counters that blame the bricks that lack it.
  * Undefined: no blame is written.
  */
-export type MadeKind = 'file' | 'directory' | 'other'
+export type NewInodeKind = 'file' | 'directory' | 'other'
 
 /** The entries that an operation changes. */
-export interface NamesChange {
+export interface EntryChange {
   /** Each changed name, with the directory whose changelog records it. */
   readonly changes: readonly { readonly parent: Inode; readonly name: string }[]
   /** The new inode, if the operation creates one. */
-  readonly makes?:
-    | { readonly gfid: Gfid; readonly inode: Inode; readonly kind: MadeKind | undefined }
+  readonly creates?:
+    | { readonly gfid: Gfid; readonly inode: Inode; readonly kind: NewInodeKind | undefined }
     | undefined
 }
 
 /** The update of each parent: the bricks to blame, and the change of dirty. */
-interface Note {
+interface ParentUpdate {
   readonly blamed: ChildMask
   readonly dirty: -1 | 0 | 1
   /** True adds the name to the granular entry index; false removes it. */
   readonly pending: boolean
 }
 
-export class EntryMarks {
+export class EntryChangelog {
   readonly #set: ReplicaSet
 
   constructor(set: ReplicaSet) {
@@ -49,72 +49,86 @@ export class EntryMarks {
   }
 
   /** The pre-op: one xattrop for each parent, in order. Each returns the whole changelog. */
-  before(ctx: Ctx, change: NamesChange, absent: ChildMask): Step[] {
-    const marks = parentMarks(change, { blamed: absent, dirty: 1, pending: true })
-    const asking = marks.map(mark => ({ ...mark, asks: true }))
-    return markSteps(this.#set, internalCtx(ctx, ctx.lkOwner), asking)
+  preOp(ctx: Ctx, change: EntryChange, absent: ChildMask): Step[] {
+    const updates = parentUpdates(change, { blamed: absent, dirty: 1, pending: true })
+    const asking = updates.map(update => ({ ...update, readsAll: true }))
+    return changelogSteps(this.#set, internalCtx(ctx, ctx.lkOwner), asking)
   }
 
-  after(ctx: Ctx, change: NamesChange, absent: ChildMask): Step[] {
-    return markSteps(this.#set, internalCtx(ctx, ctx.lkOwner), this.#objectMarks(change, absent))
+  blameNewInode(ctx: Ctx, change: EntryChange, absent: ChildMask): Step[] {
+    return changelogSteps(
+      this.#set,
+      internalCtx(ctx, ctx.lkOwner),
+      this.#newInodeUpdates(change, absent),
+    )
   }
 
   /** Blames `failed` on the bricks `done`; returns the bricks that recorded it. */
   blame(
     ctx: Ctx,
-    change: NamesChange,
-    { done, failed, marked }: { done: ChildMask; failed: ChildMask; marked: boolean },
+    change: EntryChange,
+    { done, failed, hasPreOp }: { done: ChildMask; failed: ChildMask; hasPreOp: boolean },
   ): Promise<ChildMask> {
-    const marks = [
-      ...this.#objectMarks(change, failed),
-      ...parentMarks(change, { blamed: failed, dirty: marked ? -1 : 0, pending: true }),
+    const updates = [
+      ...this.#newInodeUpdates(change, failed),
+      ...parentUpdates(change, { blamed: failed, dirty: hasPreOp ? -1 : 0, pending: true }),
     ]
-    return this.#write(internalCtx(ctx, ctx.lkOwner), done, marks)
+    return this.#write(internalCtx(ctx, ctx.lkOwner), done, updates)
   }
 
   /** The post-op, sent asynchronously. `complete`: the fop succeeded on every brick. */
-  clearDirty(ctx: Ctx, change: NamesChange, done: ChildMask, complete: boolean): void {
+  postOp(ctx: Ctx, change: EntryChange, done: ChildMask, complete: boolean): void {
     const lazy: Ctx = { ...internalCtx(ctx, ctx.lkOwner), lazy: true }
-    const marks = parentMarks(change, { blamed: NO_CHILDREN, dirty: -1, pending: !complete })
-    this.#write(lazy, done, marks).catch(() => undefined)
+    const updates = parentUpdates(change, { blamed: NO_CHILDREN, dirty: -1, pending: !complete })
+    this.#write(lazy, done, updates).catch(() => undefined)
   }
 
   /**
-   * Undoes the pre-op, asynchronously, after a fop that changed nothing. `noted` lists for each
+   * Undoes the pre-op, asynchronously, after a fop that changed nothing. `recorded` lists for each
    * parent the bricks whose pre-op succeeded.
    */
-  takeBack(
+  rollBack(
     ctx: Ctx,
-    { changes }: NamesChange,
+    { changes }: EntryChange,
     absent: ChildMask,
-    noted: readonly ChildMask[],
+    recorded: readonly ChildMask[],
   ): void {
     const lazy: Ctx = { ...internalCtx(ctx, ctx.lkOwner), lazy: true }
     const less = negated(countersOf(ChangeKind.ENTRY, 1))
     for (const [k, { parent }] of changes.entries()) {
       const loc = gfidLoc(parent)
-      const mark: Mark = { loc, blamed: absent, blame: less, dirty: less, asks: true }
-      this.#write(lazy, noted[k] ?? NO_CHILDREN, [mark]).catch(() => undefined)
+      const update: ChangelogUpdate = {
+        loc,
+        blamed: absent,
+        blame: less,
+        dirty: less,
+        readsAll: true,
+      }
+      this.#write(lazy, recorded[k] ?? NO_CHILDREN, [update]).catch(() => undefined)
     }
   }
 
   /**
    * Raises dirty on `done` after a fop that missed quorum, so that self-heal inspects the parents.
    */
-  async markDirty(ctx: Ctx, change: NamesChange, done: ChildMask): Promise<void> {
-    const marks = parentMarks(change, { blamed: NO_CHILDREN, dirty: 1, pending: true })
-    await this.#write(internalCtx(ctx, ctx.lkOwner), done, marks)
+  async markDirty(ctx: Ctx, change: EntryChange, done: ChildMask): Promise<void> {
+    const updates = parentUpdates(change, { blamed: NO_CHILDREN, dirty: 1, pending: true })
+    await this.#write(internalCtx(ctx, ctx.lkOwner), done, updates)
   }
 
-  #objectMarks({ makes }: NamesChange, blamed: ChildMask): Mark[] {
-    if (makes?.kind === undefined || blamed === NO_CHILDREN) return []
-    const loc = gfidLoc(makes.inode, makes.gfid)
-    return [{ loc, blamed, blame: newObjectBlame(this.#set, makes.kind), dirty: ZERO_COUNTERS }]
+  #newInodeUpdates({ creates }: EntryChange, blamed: ChildMask): ChangelogUpdate[] {
+    if (creates?.kind === undefined || blamed === NO_CHILDREN) return []
+    const loc = gfidLoc(creates.inode, creates.gfid)
+    return [{ loc, blamed, blame: newObjectBlame(this.#set, creates.kind), dirty: ZERO_COUNTERS }]
   }
 
   /** Returns the bricks on which all updates succeeded. */
-  async #write(ctx: Ctx, members: ChildMask, marks: readonly Mark[]): Promise<ChildMask> {
-    const steps = markSteps(this.#set, ctx, marks)
+  async #write(
+    ctx: Ctx,
+    members: ChildMask,
+    updates: readonly ChangelogUpdate[],
+  ): Promise<ChildMask> {
+    const steps = changelogSteps(this.#set, ctx, updates)
     if (steps.length === 0) return members
     const replies = await this.#set.onAll(members, child => child.compound(ctx, { steps }))
     let written = NO_CHILDREN
@@ -127,7 +141,10 @@ export class EntryMarks {
   }
 }
 
-function parentMarks({ changes }: NamesChange, { blamed, dirty, pending }: Note): Mark[] {
+function parentUpdates(
+  { changes }: EntryChange,
+  { blamed, dirty, pending }: ParentUpdate,
+): ChangelogUpdate[] {
   return changes.map(({ parent, name }) => ({
     loc: gfidLoc(parent),
     blamed,

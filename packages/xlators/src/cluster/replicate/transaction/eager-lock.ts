@@ -44,8 +44,8 @@ import {
 import type { Losses } from '../../shared/child-set.ts'
 import { type Claim, Claims, type RangeClaim, rangesConflict } from '../../shared/claims.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../../shared/replies.ts'
-import type { Copies } from '../copies.ts'
-import { accusedBy, noneGood, tellers } from '../direction.ts'
+import type { ReadSelector } from '../read-selector.ts'
+import { accusedBy, noneGood, reporters } from '../direction.ts'
 import type { InodeState } from '../inode-state.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type DataOperation, isGone, shortAsFailures } from './data-operation.ts'
@@ -53,7 +53,7 @@ import {
   CHANGES,
   CLEAN,
   gfidLoc,
-  goneBy,
+  deletedByMajority,
   type LockReply,
   type LockRequest,
   lockStep,
@@ -61,32 +61,32 @@ import {
   unlockAll,
   waitForAll,
 } from './lock-calls.ts'
-import { type Mark, markStep } from './marks.ts'
-import { judge, OF_CONTENT } from './outcome.ts'
+import { type ChangelogUpdate, changelogStep } from './changelog-update.ts'
+import { judge, CONTENT_ERRORS } from './outcome.ts'
 import { callStep } from './steps.ts'
 
 /** Longest time that a lock in constant use is held, in case no brick reports contention. */
 const HELD_MAX_MS = 5000
 const DATA_ONCE = countersOf(ChangeKind.DATA, 1)
 
-type Phase = 'free' | 'taking' | 'held' | 'leaving'
+type Phase = 'free' | 'acquiring' | 'held' | 'releasing'
 
-export class FileLock {
+export class EagerLock {
   readonly #set: ReplicaSet
-  readonly #copies: Copies
+  readonly #selector: ReadSelector
   readonly #inode: Inode
   readonly #owner: Ctx
   readonly #ranges = new Claims<RangeClaim>(rangesConflict)
   #phase: Phase = 'free'
   /** Resolves when the phase may have changed. */
-  #turn: Promise<unknown> | undefined
+  #phaseChange: Promise<unknown> | undefined
   #users = 0
   #drained: (() => void) | undefined
   #generation = -1
   /** `ReplicaSet.arrivals` when the lock was acquired. */
   #arrivals = -1
   /** The latest run of `#dropDisconnected`. */
-  #parting: Promise<void> = Promise.resolve()
+  #dropping: Promise<void> = Promise.resolve()
   /** The disconnect counts when the lock was acquired. A brick that disconnects loses the lock. */
   #losses: Losses = []
   /** Bricks on which the lock is held. */
@@ -96,18 +96,18 @@ export class FileLock {
   /** By child: the amount that the post-op must subtract from dirty. */
   #dirty: number[] = []
   /** A fop missed quorum: the post-op is skipped, so dirty stays set for self-heal. */
-  #spoiled = false
+  #keepDirty = false
   #unstable = false
   /** The lock request carried LOCK_CHANGES, which implies the pre-op on Ashlar bricks. */
-  #told = false
+  #implicitDirty = false
   /** Counts the operations that have started. */
   #operations = 0
-  #leaveSoon = false
+  #releaseSoon = false
   #heldSince = 0
 
-  constructor(set: ReplicaSet, copies: Copies, inode: Inode, owner: Ctx) {
+  constructor(set: ReplicaSet, selector: ReadSelector, inode: Inode, owner: Ctx) {
     this.#set = set
-    this.#copies = copies
+    this.#selector = selector
     this.#inode = inode
     this.#owner = owner
   }
@@ -124,15 +124,15 @@ export class FileLock {
   }
 
   /** Releases the lock once the fops in flight are done: it is contended, or idle. */
-  giveBack(): void {
-    if (this.#phase === 'taking') this.#leaveSoon = true
-    else if (this.#phase === 'held') this.#startLeaving()
+  requestRelease(): void {
+    if (this.#phase === 'acquiring') this.#releaseSoon = true
+    else if (this.#phase === 'held') this.#startRelease()
   }
 
   /** Releases the lock, and resolves when the post-op and unlock are done. */
-  async left(): Promise<void> {
-    this.giveBack()
-    while (this.#phase === 'leaving') await this.#turn
+  async released(): Promise<void> {
+    this.requestRelease()
+    while (this.#phase === 'releasing') await this.#phaseChange
   }
 
   /** Runs an operation on all bricks. */
@@ -146,13 +146,13 @@ export class FileLock {
     try {
       for (;;) {
         if (this.#phase === 'held' && this.#usable()) {
-          await this.#goOnWithoutLost()
+          await this.#handleDisconnects()
           // The remaining bricks may be too few, while another brick has come up.
-          if (!this.#leaveSoon) return await this.#under(ctx, operation)
+          if (!this.#releaseSoon) return await this.#runLocked(ctx, operation)
         }
-        if (this.#phase === 'held') this.#startLeaving()
-        if (this.#phase === 'free') return await this.#take(ctx, operation)
-        await this.#turn
+        if (this.#phase === 'held') this.#startRelease()
+        if (this.#phase === 'free') return await this.#acquire(ctx, operation)
+        await this.#phaseChange
       }
     } finally {
       this.#ranges.release(claim)
@@ -164,13 +164,13 @@ export class FileLock {
    * the locks on the others valid.
    */
   #usable(): boolean {
-    return !this.#leaveSoon && this.#arrivals === this.#set.arrivals
+    return !this.#releaseSoon && this.#arrivals === this.#set.arrivals
   }
 
   /** Blames a disconnected brick for the writes so far, before it can reconnect without them. */
-  brickLost(): void {
+  brickDisconnected(): void {
     if (this.#phase !== 'held') return
-    this.#goOnWithoutLost().catch((bug: unknown) => {
+    this.#handleDisconnects().catch((bug: unknown) => {
       this.#set.env.log.critical('blaming a lost brick failed', { error: String(bug) })
     })
   }
@@ -179,32 +179,32 @@ export class FileLock {
    * Blames the bricks that have disconnected. The others continue under the same lock, so that no
    * write has to wait for their fsync.
    */
-  async #goOnWithoutLost(): Promise<void> {
+  async #handleDisconnects(): Promise<void> {
     if (this.#generation !== this.#set.generation) {
       this.#generation = this.#set.generation
-      this.#parting = this.#part()
+      this.#dropping = this.#dropDisconnected()
     }
-    await this.#parting
+    await this.#dropping
   }
 
-  async #part(): Promise<void> {
+  async #dropDisconnected(): Promise<void> {
     const set = this.#set
     const gone = set.lostSince(this.#losses)
     const lost = this.#members & gone
     this.#locked = without(this.#locked, gone)
     this.#members = without(this.#members, gone)
-    if (lost === NO_CHILDREN || this.#spoiled) return
-    const noted = await this.#blameLost(lost, this.#members)
-    if (noted !== NO_CHILDREN) {
-      this.#members &= noted
+    if (lost === NO_CHILDREN || this.#keepDirty) return
+    const recorded = await this.#blameDisconnected(lost, this.#members)
+    if (recorded !== NO_CHILDREN) {
+      this.#members &= recorded
       return
     }
-    this.#spoiled = true
-    this.#leaveSoon = true
+    this.#keepDirty = true
+    this.#releaseSoon = true
   }
 
   /** Runs an operation under the lock that is already held. */
-  async #under<R extends { readonly ok: true }>(
+  async #runLocked<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: DataOperation<R>,
   ): Promise<R | Failure> {
@@ -218,58 +218,58 @@ export class FileLock {
       )
       return await this.#settle(ctx, operation, members, replies)
     } finally {
-      this.#leaveOne()
+      this.#endOperation()
     }
   }
 
   /** Acquires the lock, and runs the first operation with it. */
-  async #take<R extends { readonly ok: true }>(
+  async #acquire<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: DataOperation<R>,
   ): Promise<R | Failure> {
-    let turned: () => void = () => {}
-    this.#turn = new Promise<void>(resolve => {
-      turned = resolve
+    let phaseChanged: () => void = () => {}
+    this.#phaseChange = new Promise<void>(resolve => {
+      phaseChanged = resolve
     })
-    this.#phase = 'taking'
+    this.#phase = 'acquiring'
     this.#users = 1
     this.#set.self.inodes.ref(this.#inode)
     try {
-      const reply = await this.#takeAndRun(ctx, operation)
+      const reply = await this.#acquireAndRun(ctx, operation)
       return reply
     } finally {
       this.#phase = this.#locked === NO_CHILDREN ? 'free' : 'held'
       if (this.#phase === 'free') this.#set.self.inodes.unref(this.#inode)
-      this.#leaveOne()
-      turned()
+      this.#endOperation()
+      phaseChanged()
     }
   }
 
-  async #takeAndRun<R extends { readonly ok: true }>(
+  async #acquireAndRun<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: DataOperation<R>,
   ): Promise<R | Failure> {
     const set = this.#set
-    const refused = await this.#refuse(ctx)
+    const refused = await this.#precheck(ctx)
     if (refused !== undefined) return refused
     const members = set.up
     this.#begin()
     if (operation.once) {
       const held = await this.#waitForLock(members)
       if (typeof held !== 'number') return held
-      return this.#firstUnder(ctx, operation, NO_CHILDREN)
+      return this.#runAfterWait(ctx, operation, NO_CHILDREN)
     }
     const absent = without(set.all, members)
     // On Ashlar bricks the lock itself implies the pre-op.
-    this.#told = absent === NO_CHILDREN && set.knowCompounds(members)
-    const opening = this.#told
+    this.#implicitDirty = absent === NO_CHILDREN && set.supportCompounds(members)
+    const opening = this.#implicitDirty
       ? [lockStep(set.name, this.#owner, this.#request, 'try', CHANGES)]
       : [
           lockStep(set.name, this.#owner, this.#request, 'try'),
-          this.#beginning(absent, absent !== NO_CHILDREN),
+          this.#preOpStep(absent, absent !== NO_CHILDREN),
         ]
     const at = opening.length
-    const replies = await this.#copies.blaming(this.#lacking(absent), members, (child, index) =>
+    const replies = await this.#selector.blaming(this.#lacking(absent), members, (child, index) =>
       child.compound(ctx, { steps: [...opening, operation.step(index)] }),
     )
     const steps = replies.map(reply =>
@@ -279,16 +279,16 @@ export class FileLock {
       steps.map(each => (Array.isArray(each) ? (each[0] as LockReply) : each)),
     )
     const logs: (BrickChangelog | undefined)[] = []
-    for (const index of this.#told ? [] : indices(locks.granted)) {
-      const begun = (steps[index] as Reply<PlainFop>[])[1] as Reply<'xattrop'> | undefined
-      this.#raised(index, begun)
-      if (begun?.ok === true) logs[index] = set.changelog(begun.dict)
+    for (const index of this.#implicitDirty ? [] : indices(locks.granted)) {
+      const preOp = (steps[index] as Reply<PlainFop>[])[1] as Reply<'xattrop'> | undefined
+      this.#recordPreOp(index, preOp)
+      if (preOp?.ok === true) logs[index] = set.changelog(preOp.dict)
     }
-    if (locks.taken !== NO_CHILDREN) {
+    if (locks.contended !== NO_CHILDREN) {
       // Contended: the fop ran without all locks. Wait for them, then repeat it on every brick.
-      if (this.#told) for (const index of indices(locks.granted)) this.#dirty[index] = 1
-      this.#told = false
-      if (absent !== NO_CHILDREN) await this.#takeBlameBack(absent, tellers(logs))
+      if (this.#implicitDirty) for (const index of indices(locks.granted)) this.#dirty[index] = 1
+      this.#implicitDirty = false
+      if (absent !== NO_CHILDREN) await this.#rollBackBlame(absent, reporters(logs))
       unlockAll(set, locks.granted, this.#owner, [this.#request])
       const held = await this.#waitForLock(members)
       if (typeof held !== 'number') return held
@@ -297,13 +297,13 @@ export class FileLock {
         locks.granted,
         each => Array.isArray(each) && each[at]?.ok === true,
       )
-      return this.#firstUnder(ctx, operation, tried)
+      return this.#runAfterWait(ctx, operation, tried)
     }
     this.#locked = locks.granted
     this.#members = locks.granted
-    if (!set.hasQuorum(locks.granted)) return this.#tooFew(steps)
+    if (!set.hasQuorum(locks.granted)) return this.#lockQuorumFailed(steps)
     if (absent !== NO_CHILDREN && noneGood(ChangeKind.DATA, logs, set.dataBricks))
-      return this.#withdraw(absent, tellers(logs))
+      return this.#abortStale(absent, reporters(logs))
     const own = steps.map(each =>
       Array.isArray(each) ? ((each[at] ?? each.at(-1)) as R | Failure) : each,
     )
@@ -314,46 +314,46 @@ export class FileLock {
    * Runs the first operation after a blocking lock. The bricks `tried` have already run it under
    * their own lock alone, so if it now fails, the replicas differ and dirty must stay set.
    */
-  async #firstUnder<R extends { readonly ok: true }>(
+  async #runAfterWait<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: DataOperation<R>,
     tried: ChildMask,
   ): Promise<R | Failure> {
-    const reply = await this.#doFirst(ctx, operation)
+    const reply = await this.#runWithPreOp(ctx, operation)
     if (reply.ok || tried === NO_CHILDREN) return reply
-    this.#spoiled = true
-    this.#leaveSoon = true
+    this.#keepDirty = true
+    this.#releaseSoon = true
     return reply
   }
 
-  async #doFirst<R extends { readonly ok: true }>(
+  async #runWithPreOp<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: DataOperation<R>,
   ): Promise<R | Failure> {
     const set = this.#set
     const members = this.#members
     // A brick that disconnected during the wait for the lock may have had the only good replica.
-    const refused = members === set.all ? undefined : await this.#refuse(ctx, members)
+    const refused = members === set.all ? undefined : await this.#precheck(ctx, members)
     if (refused !== undefined) {
-      this.#leaveSoon = true
+      this.#releaseSoon = true
       return refused
     }
     const absent = without(set.all, members)
     const logs: (BrickChangelog | undefined)[] = []
     const ask = async (child: Subvolume, index: number): Promise<R | Failure> => {
-      const steps = [this.#beginning(absent, true), operation.step(index)]
+      const steps = [this.#preOpStep(absent, true), operation.step(index)]
       const reply = await child.compound(ctx, { steps })
       if (!reply.ok) return reply
-      const begun = reply.replies[0] as Reply<'xattrop'> | undefined
-      this.#raised(index, begun)
-      if (begun?.ok === true) logs[index] = set.changelog(begun.dict)
+      const preOp = reply.replies[0] as Reply<'xattrop'> | undefined
+      this.#recordPreOp(index, preOp)
+      if (preOp?.ok === true) logs[index] = set.changelog(preOp.dict)
       return (reply.replies[1] ?? reply.replies[0]) as R | Failure
     }
-    const replies = await this.#copies.blaming(this.#lacking(absent), members, ask)
+    const replies = await this.#selector.blaming(this.#lacking(absent), members, ask)
     // The previous lock holder may have blamed a brick since the last refresh.
-    this.#copies.blame(this.#inode, accusedBy(ChangeKind.DATA, logs), 'data')
+    this.#selector.blame(this.#inode, accusedBy(ChangeKind.DATA, logs), 'data')
     if (absent !== NO_CHILDREN && noneGood(ChangeKind.DATA, logs, set.dataBricks))
-      return this.#withdraw(absent, tellers(logs))
+      return this.#abortStale(absent, reporters(logs))
     return this.#settle(ctx, operation, members, replies)
   }
 
@@ -361,27 +361,27 @@ export class FileLock {
    * Fails the operation with EIO when the pre-op replies show that every reachable replica is
    * stale. The check made before locking can miss this. The pre-op has already blamed `absent`,
    * which includes the only good replica; left in place, that would be a split-brain. Roll it back
-   * only on `noted`, the bricks whose pre-op succeeded, so that no counter goes negative. The dirty
+   * only on `recorded`, the bricks whose pre-op succeeded, so that no counter goes negative. The dirty
    * counters stay set for self-heal.
    */
-  async #withdraw(absent: ChildMask, noted: ChildMask): Promise<Failure> {
-    this.#spoiled = true
-    this.#leaveSoon = true
-    await this.#takeBlameBack(absent, noted)
-    this.#copies.forget(this.#inode)
+  async #abortStale(absent: ChildMask, recorded: ChildMask): Promise<Failure> {
+    this.#keepDirty = true
+    this.#releaseSoon = true
+    await this.#rollBackBlame(absent, recorded)
+    this.#selector.forget(this.#inode)
     return failure(Errno.EIO)
   }
 
-  async #takeBlameBack(absent: ChildMask, noted: ChildMask): Promise<void> {
-    const mark: Mark = {
+  async #rollBackBlame(absent: ChildMask, recorded: ChildMask): Promise<void> {
+    const update: ChangelogUpdate = {
       ...this.#subject,
       blamed: absent,
       blame: negated(DATA_ONCE),
       dirty: ZERO_COUNTERS,
-      asks: true,
+      readsAll: true,
     }
-    const step = markStep(this.#set, this.#owner, mark) as Step
-    await this.#set.onAll(noted, child => callStep(child, this.#owner, step))
+    const step = changelogStep(this.#set, this.#owner, update) as Step
+    await this.#set.onAll(recorded, child => callStep(child, this.#owner, step))
   }
 
   async #waitForLock(members: ChildMask): Promise<ChildMask | Failure> {
@@ -398,15 +398,15 @@ export class FileLock {
   #begin(): void {
     this.#generation = this.#set.generation
     this.#arrivals = this.#set.arrivals
-    this.#parting = Promise.resolve()
+    this.#dropping = Promise.resolve()
     this.#losses = this.#set.losses
     this.#locked = NO_CHILDREN
     this.#members = NO_CHILDREN
     this.#dirty = []
-    this.#told = false
-    this.#spoiled = false
+    this.#implicitDirty = false
+    this.#keepDirty = false
     this.#unstable = false
-    this.#leaveSoon = false
+    this.#releaseSoon = false
     this.#heldSince = this.#set.env.clock.monotonic()
   }
 
@@ -414,7 +414,7 @@ export class FileLock {
    * Records a successful pre-op. Self-heal may have cleared an increment from before the blocking
    * lock, so the amount to subtract is capped at the brick's counter.
    */
-  #raised(index: number, reply: Reply<'xattrop'> | undefined): void {
+  #recordPreOp(index: number, reply: Reply<'xattrop'> | undefined): void {
     if (reply?.ok !== true) return
     const raised = (this.#dirty[index] ?? 0) + 1
     const now = this.#set.changelog(reply.dict).dirty[ChangeKind.DATA]
@@ -425,14 +425,15 @@ export class FileLock {
    * Pre-check: a write must reach a quorum with a good replica, and not just the arbiter. `held`
    * are the locked bricks.
    */
-  async #refuse(ctx: Ctx, held: ChildMask = this.#set.all): Promise<Failure | undefined> {
+  async #precheck(ctx: Ctx, held: ChildMask = this.#set.all): Promise<Failure | undefined> {
     const set = this.#set
     const reached = (): ChildMask => held & set.up
     if (!set.hasQuorum(reached())) return NO_QUORUM
-    let state = this.#copies.current(this.#inode) ?? (await this.#copies.state(ctx, this.#inode))
+    let state =
+      this.#selector.current(this.#inode) ?? (await this.#selector.state(ctx, this.#inode))
     const isBad = (found: InodeState): boolean =>
       found.disputed || (found.data & reached()) === NO_CHILDREN
-    if (!('ok' in state) && isBad(state)) state = await this.#copies.refresh(ctx, this.#inode)
+    if (!('ok' in state) && isBad(state)) state = await this.#selector.refresh(ctx, this.#inode)
     if ('ok' in state) return state
     if (isBad(state)) return failure(Errno.EIO)
     const good = without(reached(), state.accused)
@@ -440,33 +441,36 @@ export class FileLock {
     return undefined
   }
 
-  /** The pre-op: raises dirty and blames `absent`. With `asks`, it returns the whole changelog. */
-  #beginning(absent: ChildMask, asks = false): Step {
-    return markStep(this.#set, this.#owner, {
+  /** The pre-op: raises dirty and blames `absent`. With `readsAll`, it returns the whole changelog. */
+  #preOpStep(absent: ChildMask, readsAll = false): Step {
+    return changelogStep(this.#set, this.#owner, {
       ...this.#subject,
       blamed: absent,
       blame: DATA_ONCE,
       dirty: DATA_ONCE,
-      asks,
+      readsAll,
     }) as Step
   }
 
-  #tooFew(steps: readonly (Reply<PlainFop>[] | Failure | undefined)[]): Failure {
-    this.#spoiled = true
-    this.#leaveSoon = true
+  #lockQuorumFailed(steps: readonly (Reply<PlainFop>[] | Failure | undefined)[]): Failure {
+    this.#keepDirty = true
+    this.#releaseSoon = true
     const last = steps.map(each => (Array.isArray(each) ? each.at(-1) : each))
-    return this.#unmet(this.#locked, last)
+    return this.#quorumError(this.#locked, last)
   }
 
   /**
    * The error when `done` is no quorum. ENOENT or ESTALE is returned only if a majority says so:
    * fewer bricks may just have missed the create.
    */
-  #unmet(done: ChildMask, replies: readonly ({ readonly ok: boolean } | undefined)[]): Failure {
+  #quorumError(
+    done: ChildMask,
+    replies: readonly ({ readonly ok: boolean } | undefined)[],
+  ): Failure {
     const said = worstOf(failuresIn(replies))
-    if (done === NO_CHILDREN || !OF_CONTENT.has(said.errno)) return said
+    if (done === NO_CHILDREN || !CONTENT_ERRORS.has(said.errno)) return said
     const failures = replies.map(reply => (reply?.ok === false ? (reply as Failure) : undefined))
-    return goneBy(this.#set, done, failures) ?? NO_QUORUM
+    return deletedByMajority(this.#set, done, failures) ?? NO_QUORUM
   }
 
   /** Evaluates the replies. Any blame is written before the operation is acknowledged. */
@@ -484,51 +488,52 @@ export class FileLock {
     if (judged.kind === 'refused') return judged.failure
     const { done, failed } = judged
     const kept =
-      failed === NO_CHILDREN || (await this.#copies.keeps(ctx, this.#inode, 'data', done))
+      failed === NO_CHILDREN ||
+      (await this.#selector.hadGoodReplica(ctx, this.#inode, 'data', done))
     const counts = kept && set.hasQuorum(done)
     if (!counts) {
-      this.#spoiled = true
-      this.#leaveSoon = true
+      this.#keepDirty = true
+      this.#releaseSoon = true
       // No brick is blamed for this fop, but a disconnected brick may have lost earlier
       // acknowledged writes.
       const lost = this.#members & set.lostSince(this.#losses)
       if (unsynced && lost !== NO_CHILDREN)
-        await this.#blameLost(lost, without(this.#members, lost))
+        await this.#blameDisconnected(lost, without(this.#members, lost))
     }
     if (failed !== NO_CHILDREN) {
       this.#members = without(this.#members, failed)
-      this.#copies.blame(this.#inode, failed, 'data')
+      this.#selector.blame(this.#inode, failed, 'data')
     }
-    if (!counts) return this.#unmet(done, whole)
+    if (!counts) return this.#quorumError(done, whole)
     if (failed !== NO_CHILDREN) {
-      const noted = await this.#blame(failed, done)
-      if (!set.hasQuorum(noted)) {
-        this.#leaveSoon = true
+      const recorded = await this.#blame(failed, done)
+      if (!set.hasQuorum(recorded)) {
+        this.#releaseSoon = true
         return NO_QUORUM
       }
     }
-    const teller =
-      this.#copies.knownTeller(ctx, this.#inode, done) ??
-      (await this.#copies.teller(ctx, this.#inode, done))
-    return replies[teller] as R
+    const replyChild =
+      this.#selector.cachedReplyChild(ctx, this.#inode, done) ??
+      (await this.#selector.replyChild(ctx, this.#inode, done))
+    return replies[replyChild] as R
   }
 
   /** Blames `failed` on the bricks `done`; returns the bricks that recorded it. */
   async #blame(failed: ChildMask, done: ChildMask): Promise<ChildMask> {
-    const mark: Mark = {
+    const update: ChangelogUpdate = {
       ...this.#subject,
       blamed: failed,
       blame: DATA_ONCE,
       dirty: ZERO_COUNTERS,
     }
-    const step = markStep(this.#set, this.#owner, mark) as Step
-    const replies = await this.#copies.blaming(this.#lacking(failed), done, child =>
+    const step = changelogStep(this.#set, this.#owner, update) as Step
+    const replies = await this.#selector.blaming(this.#lacking(failed), done, child =>
       callStep(child, this.#owner, step),
     )
     return succeeded(replies)
   }
 
-  #leaveOne(): void {
+  #endOperation(): void {
     this.#users -= 1
     if (this.#users > 0) return
     this.#drained?.()
@@ -536,20 +541,20 @@ export class FileLock {
     if (this.#phase !== 'held') return
     const age = this.#set.env.clock.monotonic() - this.#heldSince
     if (!this.#usable() || age > HELD_MAX_MS || !this.#set.options['eager-lock']) {
-      this.#startLeaving()
+      this.#startRelease()
     } else this.#set.idle.add(this)
   }
 
-  #startLeaving(): void {
+  #startRelease(): void {
     if (this.#phase !== 'held') return
-    this.#phase = 'leaving'
-    this.#turn = this.#leave().finally(() => {
+    this.#phase = 'releasing'
+    this.#phaseChange = this.#release().finally(() => {
       this.#phase = 'free'
       this.#set.self.inodes.unref(this.#inode)
     })
   }
 
-  async #leave(): Promise<void> {
+  async #release(): Promise<void> {
     this.#set.idle.remove(this)
     if (this.#users > 0) {
       await new Promise<void>(resolve => {
@@ -560,16 +565,16 @@ export class FileLock {
     const locked = without(this.#locked, lost)
     this.#locked = NO_CHILDREN
     const flushes = this.#unstable && this.#set.options['ensure-durability']
-    const doubtful = flushes && !this.#spoiled ? this.#members & lost : NO_CHILDREN
-    let members = this.#spoiled ? NO_CHILDREN : without(this.#members & this.#set.up, lost)
-    if (doubtful !== NO_CHILDREN) members = await this.#blameLost(doubtful, members)
+    const doubtful = flushes && !this.#keepDirty ? this.#members & lost : NO_CHILDREN
+    let members = this.#keepDirty ? NO_CHILDREN : without(this.#members & this.#set.up, lost)
+    if (doubtful !== NO_CHILDREN) members = await this.#blameDisconnected(doubtful, members)
     await new Promise<void>(done => {
-      this.#set.leaving.add({
+      this.#set.postOps.add({
         locked,
         members,
         unsynced: flushes ? members & this.#set.dataBricks : NO_CHILDREN,
         durable: () => this.#durable(members),
-        steps: (index, clean) => this.#lastSteps(index, clean),
+        steps: (index, clean) => this.#postOpAndUnlock(index, clean),
         done,
       })
     })
@@ -580,34 +585,35 @@ export class FileLock {
    * the bricks that recorded the blame, or none if they are no quorum. Dirty stays set on the
    * blamed bricks: without the lock, a decrement could repeat one that self-heal has made.
    */
-  async #blameLost(doubtful: ChildMask, members: ChildMask): Promise<ChildMask> {
+  async #blameDisconnected(doubtful: ChildMask, members: ChildMask): Promise<ChildMask> {
     const set = this.#set
     // Blame is recorded even without a quorum, or no brick would be known to have all writes. But
     // with no other replica to fall back on, those bricks must fsync first.
     const sure = set.hasQuorum(members) ? members : (await this.#flush(members)).synced
     // If no other replica is good, the disconnected one is the best: it is not blamed, and all stay
     // dirty.
-    if (!(await this.#copies.keeps(this.#owner, this.#inode, 'data', sure))) return NO_CHILDREN
-    this.#copies.blame(this.#inode, doubtful, 'data')
-    const noted = await this.#blame(doubtful, sure)
-    return set.hasQuorum(noted) ? noted : NO_CHILDREN
+    if (!(await this.#selector.hadGoodReplica(this.#owner, this.#inode, 'data', sure)))
+      return NO_CHILDREN
+    this.#selector.blame(this.#inode, doubtful, 'data')
+    const recorded = await this.#blame(doubtful, sure)
+    return set.hasQuorum(recorded) ? recorded : NO_CHILDREN
   }
 
-  #lastSteps(index: number, clean: boolean): { mark: Step | undefined; unlock: Step } {
-    const mark: Mark = {
+  #postOpAndUnlock(index: number, clean: boolean): { update: Step | undefined; unlock: Step } {
+    const update: ChangelogUpdate = {
       blamed: NO_CHILDREN,
       blame: ZERO_COUNTERS,
       dirty: countersOf(ChangeKind.DATA, -(this.#dirty[index] ?? 0)),
       ...this.#subject,
     }
     return {
-      mark: clean ? markStep(this.#set, this.#owner, mark) : undefined,
+      update: clean ? changelogStep(this.#set, this.#owner, update) : undefined,
       unlock: lockStep(
         this.#set.name,
         this.#owner,
         this.#request,
         'unlock',
-        clean && this.#told ? CLEAN : undefined,
+        clean && this.#implicitDirty ? CLEAN : undefined,
       ),
     }
   }
@@ -620,10 +626,11 @@ export class FileLock {
     // A deleted file needs no blame; the post-op lets its bricks drop it from the index.
     if (gone) return members
     const failed = without(members, synced)
-    if (!(await this.#copies.keeps(this.#owner, this.#inode, 'data', synced))) return NO_CHILDREN
-    const noted = await this.#blame(failed, synced)
-    this.#copies.blame(this.#inode, failed, 'data')
-    return noted
+    if (!(await this.#selector.hadGoodReplica(this.#owner, this.#inode, 'data', synced)))
+      return NO_CHILDREN
+    const recorded = await this.#blame(failed, synced)
+    this.#selector.blame(this.#inode, failed, 'data')
+    return recorded
   }
 
   /** Returns the bricks that have synced the file. `gone`: it is deleted on all others, if any. */
@@ -647,12 +654,16 @@ export class FileLock {
     return undefined
   }
 
-  get #subject(): Pick<Mark, 'loc' | 'fd'> {
+  get #subject(): Pick<ChangelogUpdate, 'loc' | 'fd'> {
     return { loc: gfidLoc(this.#inode), fd: this.#openFd }
   }
 
-  #lacking(away: ChildMask): { away: ChildMask; of: readonly Inode[]; what: 'data' } {
-    return { away, of: [this.#inode], what: 'data' }
+  #lacking(blamed: ChildMask): {
+    blamed: ChildMask
+    of: readonly Inode[]
+    what: 'data'
+  } {
+    return { blamed, of: [this.#inode], what: 'data' }
   }
 
   get #request(): LockRequest {

@@ -2,10 +2,10 @@
  * HealQueue: limits the running and the waiting heals, and runs at most one for each key.
  */
 
-export class Pool<K, R> {
+export class HealQueue<K, R> {
   readonly #limits: () => { readonly running: number; readonly waiting: number }
   readonly #running = new Map<K, Promise<R>>()
-  readonly #line: (() => void)[] = []
+  readonly #queue: (() => void)[] = []
   #active = 0
 
   /** The limits are read on every use, so they can be reconfigured. */
@@ -18,7 +18,7 @@ export class Pool<K, R> {
   }
 
   get waiting(): number {
-    return this.#line.length
+    return this.#queue.length
   }
 
   /**
@@ -30,8 +30,8 @@ export class Pool<K, R> {
     if (known !== undefined) return known
     const { running, waiting } = this.#limits()
     const full = this.#active >= running
-    if (full && (running === 0 || this.#line.length >= waiting)) return undefined
-    const promise = this.#turn(full).then(work)
+    if (full && (running === 0 || this.#queue.length >= waiting)) return undefined
+    const promise = this.#acquireSlot(full).then(work)
     const settled = promise.finally(() => {
       this.#running.delete(key)
       this.#active -= 1
@@ -41,13 +41,13 @@ export class Pool<K, R> {
     return settled
   }
 
-  async #turn(full: boolean): Promise<void> {
-    if (full) await new Promise<void>(resolve => this.#line.push(resolve))
+  async #acquireSlot(full: boolean): Promise<void> {
+    if (full) await new Promise<void>(resolve => this.#queue.push(resolve))
     else this.#active += 1
   }
 
   #next(): void {
-    const next = this.#line.shift()
+    const next = this.#queue.shift()
     if (next === undefined) return
     this.#active += 1
     next()

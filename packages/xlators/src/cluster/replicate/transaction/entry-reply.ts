@@ -5,14 +5,14 @@
 
 import type { Ctx, Failure, Gfid, Inode } from '@ashlar/core'
 import { type ChildMask, first, NO_CHILDREN } from '../../shared/child-mask.ts'
-import type { Copies } from '../copies.ts'
+import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import type { NamesChange } from './entry-marks.ts'
+import type { EntryChange } from './entry-changelog.ts'
 
 /** An entry change whose replies are `R`. */
-export interface Answered<R> extends NamesChange {
+export interface RepliedChange<R> extends EntryChange {
   /** The gfid of the inode whose attributes the reply carries. */
-  readonly shown: (reply: R) => Gfid | undefined
+  readonly gfidOf: (reply: R) => Gfid | undefined
 }
 
 /**
@@ -21,20 +21,20 @@ export interface Answered<R> extends NamesChange {
  */
 export function bestReply<R>(
   set: ReplicaSet,
-  copies: Copies,
+  selector: ReadSelector,
   ctx: Ctx,
-  operation: Answered<R>,
+  operation: RepliedChange<R>,
   { replies, done }: { replies: readonly (R | Failure | undefined)[]; done: ChildMask },
 ): R | Promise<R> {
   const { parent } = operation.changes[0] as { parent: Inode }
   let good = done & set.dataBricks
   if (good === NO_CHILDREN) good = done
-  const narrowed = good & (copies.known(parent)?.data ?? good)
+  const narrowed = good & (selector.known(parent)?.data ?? good)
   if (narrowed !== NO_CHILDREN) good = narrowed
-  const gfid = operation.shown(replies[first(good)] as R)
+  const gfid = operation.gfidOf(replies[first(good)] as R)
   const object = gfid === undefined ? undefined : set.self.inodes.find(gfid)
-  if (object === undefined) return replies[copies.choose(good, parent, ctx)] as R
-  const known = copies.knownTeller(ctx, object, good)
+  if (object === undefined) return replies[selector.choose(good, parent, ctx)] as R
+  const known = selector.cachedReplyChild(ctx, object, good)
   if (known !== undefined) return replies[known] as R
-  return copies.teller(ctx, object, good).then(index => replies[index] as R)
+  return selector.replyChild(ctx, object, good).then(index => replies[index] as R)
 }

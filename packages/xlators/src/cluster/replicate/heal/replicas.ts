@@ -22,7 +22,7 @@ import type { ReplicaSet } from '../replica-set.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 
 /** One brick's replica of the inode. */
-export interface Copy {
+export interface Replica {
   readonly stat: Iatt
   readonly log: BrickChangelog
   /** The reply's xdata, with any other keys that were requested. */
@@ -30,27 +30,27 @@ export interface Copy {
 }
 
 /** By brick: its replica, or the lookup's failure; undefined if no lookup was sent. */
-export type Copies = readonly (Copy | Failure | undefined)[]
+export type Replicas = readonly (Replica | Failure | undefined)[]
 
-export function isCopy(copy: Copy | Failure | undefined): copy is Copy {
-  return copy !== undefined && 'stat' in copy
+export function isReplica(replica: Replica | Failure | undefined): replica is Replica {
+  return replica !== undefined && 'stat' in replica
 }
 
 /** The file is not on the brick (yet, or any more). */
-export function isAbsent(copy: Copy | Failure | undefined): boolean {
-  if (copy === undefined || isCopy(copy)) return false
-  return copy.errno === Errno.ENOENT || copy.errno === Errno.ESTALE
+export function isAbsent(replica: Replica | Failure | undefined): boolean {
+  if (replica === undefined || isReplica(replica)) return false
+  return replica.errno === Errno.ENOENT || replica.errno === Errno.ESTALE
 }
 
 /** The lookup of a replica as a step. `more` is requested in addition to the changelog. */
-export function askCopy(job: HealJob, more?: Dict): Step {
-  return { fop: 'lookup', args: { loc: job.loc, xdata: job.set.askChangelog(more) } }
+export function lookupStep(job: HealJob, more?: Dict): Step {
+  return { fop: 'lookup', args: { loc: job.loc, xdata: job.set.requestChangelog(more) } }
 }
 
-export function readCopy(
+export function parseReplica(
   set: ReplicaSet,
   reply: Reply<PlainFop> | undefined,
-): Copy | Failure | undefined {
+): Replica | Failure | undefined {
   if (reply === undefined) return undefined
   if (!reply.ok) return reply
   const { stat, xdata } = reply as LookupReply
@@ -58,69 +58,69 @@ export function readCopy(
 }
 
 /** Looks up the inode on all bricks that are up, without locks. */
-export async function lookAtCopies(job: HealJob, more?: Dict): Promise<Copies> {
+export async function lookupReplicas(job: HealJob, more?: Dict): Promise<Replicas> {
   const { set } = job
-  const xdata = set.askChangelog(more)
+  const xdata = set.requestChangelog(more)
   const replies = await set.onAll(set.up, child => child.lookup(job.ctx, { loc: job.loc, xdata }))
-  return replies.map(reply => readCopy(set, reply))
+  return replies.map(reply => parseReplica(set, reply))
 }
 
 /**
  * The same for several inodes: one message to each brick that supports compounds, if it has all the
  * inodes. `more` is requested in addition to the changelogs.
  */
-export async function lookAtAllCopies(
+export async function lookupReplicasOfAll(
   set: ReplicaSet,
   jobs: readonly HealJob[],
   more: (job: HealJob) => Dict,
-): Promise<Copies[]> {
+): Promise<Replicas[]> {
   const [one] = jobs
   if (one === undefined) return []
-  const steps = jobs.map(job => askCopy(job, more(job)))
+  const steps = jobs.map(job => lookupStep(job, more(job)))
   const byBrick = await set.onAll(set.up, (child, index) =>
     runEach(child, set.supports(index, 'compounds'), one.ctx, steps),
   )
-  return jobs.map((_, k) => byBrick.map(replies => readCopy(set, replies?.[k])))
+  return jobs.map((_, k) => byBrick.map(replies => parseReplica(set, replies?.[k])))
 }
 
-export function logsOf(copies: Copies): (BrickChangelog | undefined)[] {
-  return copies.map(copy => (isCopy(copy) ? copy.log : undefined))
+export function logsOf(replicas: Replicas): (BrickChangelog | undefined)[] {
+  return replicas.map(replica => (isReplica(replica) ? replica.log : undefined))
 }
 
-export function present(copies: Copies): ChildMask {
-  return where(copies.length, index => isCopy(copies[index]))
+export function present(replicas: Replicas): ChildMask {
+  return where(replicas.length, index => isReplica(replicas[index]))
 }
 
-export function statOf(copies: Copies, index: number): Iatt {
-  return (copies[index] as Copy).stat
+export function statOf(replicas: Replicas, index: number): Iatt {
+  return (replicas[index] as Replica).stat
 }
 
 /** A heal needs a replica on every brick. Returns the reason if one is missing. */
-export function missingCopy(set: ReplicaSet, copies: Copies): Unhealed | undefined {
-  for (const [index, copy] of copies.entries()) {
-    if (isCopy(copy)) continue
+export function missingReplica(set: ReplicaSet, replicas: Replicas): Unhealed | undefined {
+  for (const [index, replica] of replicas.entries()) {
+    if (isReplica(replica)) continue
     const brick = set.child(index).name
-    if (isAbsent(copy)) {
+    if (isAbsent(replica)) {
       const reason = `not on ${brick} yet: its directory is to be healed first`
       return { ...unhealed(Errno.ENOTCONN, reason), missing: true }
     }
-    const errno = copy?.errno ?? Errno.ENOTCONN
+    const errno = replica?.errno ?? Errno.ENOTCONN
     return unhealed(errno, `${brick}: ${errnoText(errno)}`)
   }
   return undefined
 }
 
 /** True if all replicas have the same type and gfid. */
-export function sameIdentity(copies: Copies): boolean {
-  const stats = copies.filter(isCopy).map(copy => copy.stat)
+export function sameIdentity(replicas: Replicas): boolean {
+  const stats = replicas.filter(isReplica).map(replica => replica.stat)
   const [one] = stats
   return stats.every(stat => stat.type === one?.type && stat.gfid === one.gfid)
 }
 
-export function directionOf(set: ReplicaSet, copies: Copies, kind: ChangeKind): Direction {
+export function directionOf(set: ReplicaSet, replicas: Replicas, kind: ChangeKind): Direction {
   // Without a quorum, any blame disqualifies a heal source.
   const isQuorum = (accusers: ChildMask): boolean => set.hasQuorum(accusers)
-  return findDirection(kind, logsOf(copies), present(copies), isQuorum)
+  return findDirection(kind, logsOf(replicas), present(replicas), isQuorum)
 }
 
 /** The bricks' names, for messages. */

@@ -28,7 +28,7 @@ import type { HealJob } from './job.ts'
 
 export interface Lock {
   take(wait: boolean): Step
-  give(): Step
+  release(): Step
 }
 
 export interface Wanted {
@@ -55,7 +55,7 @@ export function rangeLock(job: HealJob, domain: string, start: bigint, len: bigi
   })
   return {
     take: wait => step(wait ? LockCommand.SETLKW : LockCommand.SETLK, LockType.WRLCK),
-    give: () => step(LockCommand.SETLK, LockType.UNLCK),
+    release: () => step(LockCommand.SETLK, LockType.UNLCK),
   }
 }
 
@@ -67,14 +67,14 @@ export function nameLock(directory: Inode, domain: string, name: string | undefi
   })
   return {
     take: wait => step(wait ? EntrylkCommand.LOCK : EntrylkCommand.LOCK_NB),
-    give: () => step(EntrylkCommand.UNLOCK),
+    release: () => step(EntrylkCommand.UNLOCK),
   }
 }
 
 /** Replies of the steps that followed the locks, by brick. */
 export type StepReplies = readonly (readonly Reply<PlainFop>[])[]
 
-export class HeldLocks {
+export class HealLocks {
   readonly #job: HealJob
   /** By brick. */
   readonly #held: Set<Lock>[]
@@ -104,11 +104,11 @@ export class HeldLocks {
     const refused = replies.flatMap(reply => reply.find((each, k) => !each.ok && k < locks.length))
     const errnos = refused.filter(reply => reply !== undefined).map(reply => errnoOf(reply))
     if (errnos.length === 0) return replies.map(reply => reply.slice(locks.length))
-    await this.give(locks)
-    const hopeless = errnos.find(errno => errno !== Errno.EAGAIN)
-    if (hopeless !== undefined) return failure(hopeless)
+    await this.release(locks)
+    const fatal = errnos.find(errno => errno !== Errno.EAGAIN)
+    if (fatal !== undefined) return failure(fatal)
     if (wanted.some(each => each.nested === true)) return failure(Errno.EAGAIN)
-    return this.#takePatiently(wanted, then)
+    return this.#takeBlocking(wanted, then)
   }
 
   /**
@@ -122,34 +122,34 @@ export class HeldLocks {
     return this.#onEvery(async (child, index) => {
       const own = steps(index)
       const held = locks.filter(lock => this.#held[index]?.has(lock))
-      const gives = held.map(lock => lock.give())
-      const reply = await child.compound(this.#job.ctx, { steps: [...own, ...gives] })
+      const unlocks = held.map(lock => lock.release())
+      const reply = await child.compound(this.#job.ctx, { steps: [...own, ...unlocks] })
       if (!reply.ok) return [reply]
       const ran = reply.replies.length
       for (const [k, lock] of held.entries()) {
         if (ran > own.length + k) this.#held[index]?.delete(lock)
       }
-      if (ran < own.length + gives.length) await this.#giveOn(child, index, held)
+      if (ran < own.length + unlocks.length) await this.#releaseOn(child, index, held)
       return reply.replies.slice(0, own.length)
     })
   }
 
   /** Releases the given locks, or all that are held. */
-  async give(locks?: readonly Lock[]): Promise<void> {
-    await this.#onEvery((child, index) => this.#giveOn(child, index, locks))
+  async release(locks?: readonly Lock[]): Promise<void> {
+    await this.#onEvery((child, index) => this.#releaseOn(child, index, locks))
   }
 
-  async #giveOn(child: Subvolume, index: number, locks?: readonly Lock[]): Promise<void> {
+  async #releaseOn(child: Subvolume, index: number, locks?: readonly Lock[]): Promise<void> {
     const held = this.#held[index] as Set<Lock>
     const given = [...held].filter(lock => locks === undefined || locks.includes(lock)).reverse()
     for (const lock of given) held.delete(lock)
     if (given.length === 0) return
     // One compound each: a failed unlock (the brick has dropped the lock) must not skip the next.
-    await Promise.all(given.map(lock => child.compound(this.#job.ctx, { steps: [lock.give()] })))
+    await Promise.all(given.map(lock => child.compound(this.#job.ctx, { steps: [lock.release()] })))
   }
 
   /** Takes the locks sequentially, blocking, one brick after the other. */
-  async #takePatiently(
+  async #takeBlocking(
     wanted: readonly Wanted[],
     then: readonly Step[],
   ): Promise<StepReplies | Failure> {
@@ -158,7 +158,7 @@ export class HeldLocks {
       const refused =
         each.tieBreaker === true ? await this.#breakTie(each.lock) : await this.#wait(each.lock)
       if (refused === undefined) continue
-      await this.give(locks)
+      await this.release(locks)
       return refused
     }
     return this.#onEvery(child => this.#run(child, then, []))
@@ -168,7 +168,7 @@ export class HeldLocks {
     const replies = await this.#onEvery(child => this.#run(child, [lock.take(false)], [lock]))
     const count = replies.filter(reply => reply[0]?.ok === true).length
     if (count === replies.length) return undefined
-    await this.give([lock])
+    await this.release([lock])
     const busy = replies.some(reply => reply[0] !== undefined && errnoOf(reply[0]) === Errno.EAGAIN)
     if (!busy) return failure(Errno.ENOTCONN)
     return count * 2 > replies.length ? this.#wait(lock) : failure(Errno.EAGAIN)
