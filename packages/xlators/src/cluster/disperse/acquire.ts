@@ -1,6 +1,7 @@
 /**
- * Takes an inode's lock on all bricks and reads each brick's state under it. The lock is a whole-file
- * write inodelk in the translator's domain, for reads too. Facts: xlators/cluster/ec/src/ec-locks.c.
+ * Takes an inode's lock on all bricks and reads each brick's state under it. The lock is a
+ * whole-file write inodelk in the translator's domain, for reads too. Facts:
+ * xlators/cluster/ec/src/ec-locks.c.
  */
 
 import {

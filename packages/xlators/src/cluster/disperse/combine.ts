@@ -60,7 +60,9 @@ export interface Verdict<R> {
 /** Errors that explain a missing majority better than EIO. */
 const CAUSES: ReadonlySet<Errno> = new Set([Errno.ENOSPC, Errno.EDQUOT, Errno.EROFS])
 
-/** The reply on which `dataCount` of `members` agree. That is a majority, so there is at most one. */
+/**
+ * The reply on which `dataCount` of `members` agree. That is a majority, so there is at most one.
+ */
 export function vote<R extends Success>(
   { dataCount }: Geometry,
   replies: Replies<R>,
@@ -120,9 +122,9 @@ export function resolve(geometry: Geometry, states: States): Resolved | undefine
   let newest = first(good)
   if (size(good) < dataCount) {
     if (size(complete) < count) return undefined
-    // An interrupted version update. Nothing is acknowledged until an update has reached a quorum, so
-    // the bricks with the preceding version have lost nothing. This holds only if every brick is seen,
-    // and none is an empty replacement, which has version 0 and is not dirty.
+    // An interrupted version update. Nothing is acknowledged until an update has reached a quorum,
+    // so the bricks with the preceding version have lost nothing. This holds only if every brick is
+    // seen, and none is an empty replacement, which has version 0 and is not dirty.
     const versionOf = (group: ChildMask): Pair => of(first(group)).version
     if (indices(complete & ~dirty).some(index => isZero(of(index).version))) return undefined
     versions.sort((a, b) => versionOf(b)[0] - versionOf(a)[0] || versionOf(b)[1] - versionOf(a)[1])
@@ -139,7 +141,8 @@ export function resolve(geometry: Geometry, states: States): Resolved | undefine
 
   const [sameSize = NO_CHILDREN] = groupBy(good, index => of(index).size)
   if (size(sameSize) >= dataCount) good = sameSize
-  // An interrupted size update. Fragments grow before it and shrink after it, so the smaller size is valid.
+  // An interrupted size update. Fragments grow before it and shrink after it, so the smaller size
+  // is valid.
   else if ((good & dirty) === NO_CHILDREN) return undefined
   const fileSize = Math.min(...indices(good).map(index => of(index).size))
 

@@ -152,7 +152,8 @@ export class DataFops {
     const end = offset + args.length
     if (fop === 'zerofill' && end > FILE_BYTES_MAX) return tooLarge()
     return this.#change(ctx, fd.inode, EVERYTHING, async lock => {
-      // Bytes past the end of the file are zero already, so a stripe counts as covered without them.
+      // Bytes past the end of the file are zero already, so a stripe counts as covered without
+      // them.
       const start =
         set.stripeFloor(offset) >= lock.size ? set.stripeFloor(offset) : set.stripeCeiling(offset)
       const stop =
@@ -376,7 +377,8 @@ export class DataFops {
     if (reply.ok && end < stop) this.#cache(lock, stop - stripeBytes, stripeAt(stop - stripeBytes))
     if (!reply.ok && PARTIAL.has(reply.errno)) {
       lock.interrupted()
-      // Only some bricks were full. They may use their reserve, or the stripes would be undecodable.
+      // Only some bricks were full. They may use their reserve, or the stripes would be
+      // undecodable.
       const full = whose(replies, lock.members, each => !each.ok && each.errno === Errno.ENOSPC)
       if ((succeeded(replies) & lock.good) !== NO_CHILDREN && !isInternal(ctx, xdata))
         await writeStripes(set, full, { ...request, xdata: internalFop() })

@@ -1,6 +1,7 @@
 /**
- * EagerLock: shares one InodeLock among this client's operations on an inode, and holds it while idle.
- * It is released after the idle timeout, on contention, and whenever a brick connects or disconnects.
+ * EagerLock: shares one InodeLock among this client's operations on an inode, and holds it while
+ * idle. It is released after the idle timeout, on contention, and whenever a brick connects or
+ * disconnects.
  */
 
 import { type Ctx, Dict, type Failure, type Inode, inodeLoc } from '@ashlar/core'

@@ -1,6 +1,6 @@
 /**
- * Entry operations. They hold the inode lock of each parent directory, not an entry lock, and count as
- * data changes of the parent. Facts: xlators/cluster/ec/src/ec-dir-write.c.
+ * Entry operations. They hold the inode lock of each parent directory, not an entry lock, and count
+ * as data changes of the parent. Facts: xlators/cluster/ec/src/ec-dir-write.c.
  */
 
 import {
@@ -101,9 +101,10 @@ export class EntryFops {
   }
 
   /**
-   * Also locks the directory that loses the name `removed`. A brick delays the removal while another
-   * client has that directory locked, and that client could be waiting for the parent: a deadlock.
-   * The caller's inode may be stale, so the name is looked up again under the parent's lock.
+   * Also locks the directory that loses the name `removed`. A brick delays the removal while
+   * another client has that directory locked, and that client could be waiting for the parent: a
+   * deadlock. The caller's inode may be stale, so the name is looked up again under the parent's
+   * lock.
    */
   async #removeDirectory<R extends Success>(
     ctx: Ctx,

@@ -1,6 +1,6 @@
 /**
- * cluster/disperse: erasure-codes each file over the bricks of a set, in GlusterFS's format and with
- * its locks. docs/dispersed-volumes.md describes the guarantees.
+ * cluster/disperse: erasure-codes each file over the bricks of a set, in GlusterFS's format and
+ * with its locks. docs/dispersed-volumes.md describes the guarantees.
  */
 
 import {
@@ -314,7 +314,8 @@ function removed({
 export const disperse = defineXlator({
   type: 'cluster/disperse',
   options: disperseOptions,
-  // For copy_file_range, callers fall back to reads and writes. A checksum of a fragment means nothing.
+  // For copy_file_range, callers fall back to reads and writes. A checksum of a fragment means
+  // nothing.
   declines: ['copy_file_range', 'rchecksum', 'lease', 'getactivelk', 'setactivelk'],
   create: self => confineExtensions(new Disperse(self), ENTRY_CONDITIONS),
 })

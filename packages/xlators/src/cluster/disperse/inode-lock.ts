@@ -52,7 +52,9 @@ export class InodeLock {
   size: number
   /** Reads must be verified: see `Resolved.suspect`. */
   suspect: boolean
-  /** Fragments may extend past the end of the file, or hold data in the padding of the last stripe. */
+  /**
+   * Fragments may extend past the end of the file, or hold data in the padding of the last stripe.
+   */
   untrimmed: boolean
   /** Decoded stripes by offset, oldest first. */
   readonly stripes = new Map<number, Buffer>()
@@ -185,7 +187,9 @@ export class InodeLock {
     this.#level = true
   }
 
-  /** Returns a function to call once an fsync, sent after this call, has succeeded on all members. */
+  /**
+   * Returns a function to call once an fsync, sent after this call, has succeeded on all members.
+   */
   syncing(): () => void {
     const changes = this.#changes
     return () => {

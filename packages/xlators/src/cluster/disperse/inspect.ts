@@ -1,6 +1,6 @@
 /**
- * lookup and stat. They run without a lock if a majority of the bricks agrees, and under the lock if
- * a change in progress makes the replies differ.
+ * lookup and stat. They run without a lock if a majority of the bricks agrees, and under the lock
+ * if a change in progress makes the replies differ.
  */
 
 import {
@@ -83,7 +83,8 @@ export class Inspector {
       }),
     )
     if (locked.ok || locked.errno !== Errno.EIO) return locked
-    // The fragments cannot be decoded, and reads fail. The lookup succeeds so that unlink is possible.
+    // The fragments cannot be decoded, and reads fail. The lookup succeeds so that unlink is
+    // possible.
     const size = Math.max(...replies.map(each => decodeState(each?.xdata).size))
     return this.#merge(replies, { good: agreeing, size })
   }

@@ -49,8 +49,8 @@ export class Transactions {
   }
 
   /**
-   * Runs `body` under the inode's lock, and then the post-op if `change` is not NONE. Nested calls must
-   * lock in descending order of gfid, as GlusterFS does, or clients deadlock.
+   * Runs `body` under the inode's lock, and then the post-op if `change` is not NONE. Nested calls
+   * must lock in descending order of gfid, as GlusterFS does, or clients deadlock.
    */
   async run<R extends Success>(
     ctx: Ctx,
@@ -88,7 +88,10 @@ export class Transactions {
     }
   }
 
-  /** Runs `action` on the inode of `loc`. Distribute passes some locs with a gfid but no linked inode. */
+  /**
+   * Runs `action` on the inode of `loc`. Distribute passes some locs with a gfid but no linked
+   * inode.
+   */
   at<R>(loc: Loc, action: (inode: Inode) => Promise<R>): Promise<R> {
     const { inode, gfid } = loc
     return inode.linked || gfid === NULL_GFID ? action(inode) : this.#set.withInode(gfid, 0, action)

@@ -664,7 +664,8 @@ type ChangingFop =
 export const replicate = defineXlator({
   type: 'cluster/replicate',
   options: replicateOptions,
-  // For copy_file_range, callers fall back to reads and writes. Leases and lock migration are not replicated.
+  // For copy_file_range, callers fall back to reads and writes. Leases and lock migration are not
+  // replicated.
   declines: ['copy_file_range', 'lease', 'getactivelk', 'setactivelk'],
   create: self => new Replicate(self),
 })

@@ -25,7 +25,9 @@ import type { Resolution, Resolved } from '../shared/heal/healer.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import { splitKinds } from './split-brain-status.ts'
 
-/** libglusterfs glusterfs.h: GF_AFR_SBRAIN_CHOICE, GF_AFR_SPB_CHOICE_TIMEOUT, GF_AFR_SBRAIN_RESOLVE. */
+/**
+ * libglusterfs glusterfs.h: GF_AFR_SBRAIN_CHOICE, GF_AFR_SPB_CHOICE_TIMEOUT, GF_AFR_SBRAIN_RESOLVE.
+ */
 const CHOICE = 'replica.split-brain-choice'
 const CHOICE_TIMEOUT = 'replica.split-brain-choice-timeout'
 const FINALIZE = 'replica.split-brain-heal-finalize'

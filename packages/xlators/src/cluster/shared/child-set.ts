@@ -142,7 +142,9 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
     return readLatin1(owner, 0, owner.length)
   }
 
-  /** Calls all of `members` concurrently. Returns the replies by child, undefined for the others. */
+  /**
+   * Calls all of `members` concurrently. Returns the replies by child, undefined for the others.
+   */
   onAll<R>(
     members: ChildMask,
     call: (child: Subvolume, index: number) => Promise<R>,

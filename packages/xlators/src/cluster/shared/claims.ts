@@ -1,6 +1,7 @@
 /**
- * Claims: an in-process queue for entries of a directory or ranges of a file. Conflicting operations
- * could reach the bricks in different orders, so the later one waits; others run concurrently.
+ * Claims: an in-process queue for entries of a directory or ranges of a file. Conflicting
+ * operations could reach the bricks in different orders, so the later one waits; others run
+ * concurrently.
  */
 
 export interface Claim<T> {

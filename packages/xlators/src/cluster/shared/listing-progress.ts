@@ -1,6 +1,7 @@
 /**
- * ListingProgress: the entries returned so far from an open directory. An offset is valid only on the
- * brick that issued it. If that brick disconnects, another lists from the start, skipping these entries.
+ * ListingProgress: the entries returned so far from an open directory. An offset is valid only on
+ * the brick that issued it. If that brick disconnects, another lists from the start, skipping these
+ * entries.
  */
 
 import type { Dirent } from '@ashlar/core'

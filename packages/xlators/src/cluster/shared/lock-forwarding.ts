@@ -1,7 +1,7 @@
 /**
- * Takes one lock on all children, and forwards the lock fops of upper layers that way. A blocking lock is
- * first tried on all children in parallel. After a conflict it is released and then awaited on one child
- * after another, so that two clients cannot deadlock.
+ * Takes one lock on all children, and forwards the lock fops of upper layers that way. A blocking
+ * lock is first tried on all children in parallel. After a conflict it is released and then awaited
+ * on one child after another, so that two clients cannot deadlock.
  */
 
 import {
@@ -112,7 +112,10 @@ async function release<R>(
   await set.onAll(members, child => requests.ask(child, 'unlock'))
 }
 
-/** Sent to children that are down too: protocol/client would otherwise restore the lock on reconnect. */
+/**
+ * Sent to children that are down too: protocol/client would otherwise restore the lock on
+ * reconnect.
+ */
 async function unlockEverywhere<R extends { readonly ok: true }>(
   set: ChildSet,
   call: (child: Subvolume) => Promise<R | Failure>,

@@ -1,6 +1,7 @@
 /**
- * Migrates POSIX locks to the connections of a new graph. Each brick reports its fd under its own name,
- * and picks its own from the merged dict. Nothing changes on disk, so no transaction is needed.
+ * Migrates POSIX locks to the connections of a new graph. Each brick reports its fd under its own
+ * name, and picks its own from the merged dict. Nothing changes on disk, so no transaction is
+ * needed.
  */
 
 import { type Ctx, Dict, type FopArgs, LOCK_INFO, type Reply } from '@ashlar/core'

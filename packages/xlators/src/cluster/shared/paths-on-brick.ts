@@ -1,4 +1,7 @@
-/** Finds an inode's path on one brick. Until it is healed, the path may differ from the other bricks'. */
+/**
+ * Finds an inode's path on one brick. Until it is healed, the path may differ from the other
+ * bricks'.
+ */
 
 import {
   type Ctx,

@@ -11,8 +11,8 @@ export function mergeStats(pieces: Pieces, stats: readonly Iatt[]): Iatt {
   const merged = (stats[pieces.primary] as Iatt).clone()
   merged.size = Math.max(...stats.map((stat, index) => impliedSize(pieces, index, stat.size)))
   merged.blocks = stats.reduce((sum, stat) => sum + stat.blocks, 0)
-  // A write updates only the pieces that it touches. A future mtime from utimes stays on the others,
-  // and must not hide that write.
+  // A write updates only the pieces that it touches. A future mtime from utimes stays on the
+  // others, and must not hide that write.
   const written = stats.filter(stat => !isPostdated(stat))
   takeLatest(merged, written.length > 0 ? written : stats, 'mtime')
   takeLatest(merged, stats, 'ctime')
@@ -39,8 +39,8 @@ export function mergeChanges(pieces: Pieces, replies: readonly ChangeReply[]): C
 }
 
 /**
- * Rebalance sets the sticky bit on a file that it migrates. Distribute must see that in the reply to
- * a read or write, so the attributes of such a file are always collected.
+ * Rebalance sets the sticky bit on a file that it migrates. Distribute must see that in the reply
+ * to a read or write, so the attributes of such a file are always collected.
  */
 export function hasMigrationMark(stat: Iatt | undefined): boolean {
   return stat !== undefined && (stat.mode & S_ISVTX) !== 0

@@ -333,7 +333,9 @@ function identityOnly({ gfid }: Iatt): Iatt {
   return Object.assign(new Iatt(), { gfid })
 }
 
-/** Repeats a committed rename on `child`. If that fails, the object is still found there by gfid. */
+/**
+ * Repeats a committed rename on `child`. If that fails, the object is still found there by gfid.
+ */
 async function followRename(
   set: StripeSet,
   ctx: Ctx,

@@ -49,7 +49,9 @@ export function toFile(geometry: Geometry, index: number, offset: number): numbe
   return (offset - inBlock) * count + index * blockSize + inBlock
 }
 
-/** The least size of the file, given the size of piece `index`. The largest of these is its size. */
+/**
+ * The least size of the file, given the size of piece `index`. The largest of these is its size.
+ */
 export function impliedSize(geometry: Geometry, index: number, pieceSize: number): number {
   return pieceSize === 0 ? 0 : toFile(geometry, index, pieceSize - 1) + 1
 }
@@ -90,7 +92,10 @@ export function* extents(
   }
 }
 
-/** The blocks within an extent: for each, its file offset, its length and its position in the extent. */
+/**
+ * The blocks within an extent: for each, its file offset, its length and its position in the
+ * extent.
+ */
 export function* blocksOf(
   geometry: Geometry,
   index: number,

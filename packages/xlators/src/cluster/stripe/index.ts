@@ -47,7 +47,9 @@ const HANDLED_EXTENSIONS = [
   RMDIR_GFID,
 ]
 
-/** The size of a piece is not that of the file, so the reader of a listing has to look the file up. */
+/**
+ * The size of a piece is not that of the file, so the reader of a listing has to look the file up.
+ */
 function withoutPieceStat(entry: DirentPlus): DirentPlus {
   const { stat } = entry
   return stat.isRegular ? { ...entry, stat: EMPTY_IATT, mode: stat.mode } : entry

@@ -154,7 +154,10 @@ export async function getxattr(
   return reply
 }
 
-/** opendir, fsyncdir and ipc. `strict`: a failure of another child fails the fop, unless it lacks the directory. */
+/**
+ * opendir, fsyncdir and ipc. `strict`: a failure of another child fails the fop, unless it lacks
+ * the directory.
+ */
 export async function onAll(
   set: StripeSet,
   strict: boolean,
@@ -165,7 +168,10 @@ export async function onAll(
   return firstFailure(others.filter(reply => !isAbsent(reply))) ?? first
 }
 
-/** Space is the sum over the children that are up. A file takes an inode on each, so inodes are the least. */
+/**
+ * Space is the sum over the children that are up. A file takes an inode on each, so inodes are the
+ * least.
+ */
 export async function statfs(
   set: StripeSet,
   call: (child: Subvolume) => Promise<Reply<'statfs'>>,

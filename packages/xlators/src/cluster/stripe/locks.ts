@@ -17,7 +17,9 @@ export const APPEND_DOMAIN = 'stripe.append'
 /** Held while owner, mode or ACLs change, so that all children apply changes in one order. */
 export const PERMISSIONS_DOMAIN = 'stripe.permissions'
 
-/** Runs `work` with the names of `locs` locked. They are locked in sorted order, to avoid deadlock. */
+/**
+ * Runs `work` with the names of `locs` locked. They are locked in sorted order, to avoid deadlock.
+ */
 export async function withNames<R>(
   set: StripeSet,
   ctx: Ctx,

@@ -123,7 +123,9 @@ export async function seek(
     : { ok: true, offset: nearest }
 }
 
-/** The file offset of the next data or hole in the blocks of one piece, or `size` if there is none. */
+/**
+ * The file offset of the next data or hole in the blocks of one piece, or `size` if there is none.
+ */
 async function seekPiece(
   { ctx, pieces }: StripedFile,
   child: Subvolume,

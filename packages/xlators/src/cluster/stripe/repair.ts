@@ -64,7 +64,9 @@ async function copyPermissions(
   await child.setattr(ctx, { loc, stat: source.stat, valid: SetAttr.MODE })
 }
 
-/** Creates the directory `loc` on the children that lack it. A failure is left to the next lookup. */
+/**
+ * Creates the directory `loc` on the children that lack it. A failure is left to the next lookup.
+ */
 export async function createDirectories(set: StripeSet, caller: Ctx, loc: Loc): Promise<void> {
   const ctx = asRoot(caller)
   await withNames(set, ctx, [loc], async () => {

@@ -75,14 +75,20 @@ export class StripeSet extends ChildSet<Self> {
     return { ok: true, blockSize, count: children.length, coalesce, children, primary: 0 }
   }
 
-  /** Records the pieces on `inode` and on the inode that the table has for `gfid`, if that is another. */
+  /**
+   * Records the pieces on `inode` and on the inode that the table has for `gfid`, if that is
+   * another.
+   */
   remember(inode: Inode, gfid: Gfid, pieces: Pieces | Failure): void {
     if (!inode.linked) this.pieces.set(inode, pieces)
     const linked = this.self.inodes.find(gfid)
     if (linked !== undefined) this.pieces.set(linked, pieces)
   }
 
-  /** The caller with a lock owner of its own. Its signal is dropped, so that an unlock is always sent. */
+  /**
+   * The caller with a lock owner of its own. Its signal is dropped, so that an unlock is always
+   * sent.
+   */
   lockOwner(ctx: Ctx): Ctx {
     return { ...ctx, lkOwner: this.nextOwner(), signal: undefined }
   }

@@ -562,7 +562,10 @@ function isDevice({ mode, rdev }: FopArgs['mknod']): boolean {
   return type === S_IFBLK || (type === S_IFCHR && Number(rdev) !== 0)
 }
 
-/** xattrop serves the cluster translators' counters; on other keys it would bypass setxattr's checks. */
+/**
+ * xattrop serves the cluster translators' counters; on other keys it would bypass setxattr's
+ * checks.
+ */
 function mayXattrop(ctx: Ctx, dict: Dict): boolean {
   return isRoot(ctx) || ![...dict.keys()].some(key => /^(security|system|user)\./.test(key))
 }

@@ -35,7 +35,9 @@ export function isLinkto(stat: Iatt, xdata: Dict | undefined): boolean {
   return empty && (stat.mode & PERMISSION_BITS) === LINKTO_MODE && xdata?.has(LINKTO_KEY) === true
 }
 
-/** A chmod that clears set-user-ID or set-group-ID and changes nothing else, as a write requires. */
+/**
+ * A chmod that clears set-user-ID or set-group-ID and changes nothing else, as a write requires.
+ */
 export function onlyClearsSetId(from: Guarded, to: Iatt, valid: number): boolean {
   const changed = (from.mode ^ to.mode) & PERMISSION_BITS
   const clears = changed !== 0 && (changed & ~SET_ID_BITS) === 0 && (to.mode & changed) === 0

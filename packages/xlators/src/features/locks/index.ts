@@ -403,7 +403,8 @@ class Locks implements Xlator {
   }
 
   /**
-   * Runs a fop that removes the entry `removed`, and returns the requested lock counts of `counted`.
+   * Runs a fop that removes the entry `removed`, and returns the requested lock counts of
+   * `counted`.
    */
   async #removing<
     A extends { xdata?: Dict | undefined },

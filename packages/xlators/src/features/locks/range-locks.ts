@@ -1,4 +1,6 @@
-/** Inodelks: locks of clients' translators on ranges of a file. Those of one owner never conflict. */
+/**
+ * Inodelks: locks of clients' translators on ranges of a file. Those of one owner never conflict.
+ */
 
 import type { LockRules } from './lock-domain.ts'
 import type { Holder } from './waiting.ts'

@@ -14,7 +14,10 @@ import type { XattrSpace } from './xattr-space.ts'
 
 /** Size of the descriptor cache; directories beyond it are reopened on demand. */
 const DIRECTORIES_MAX = 4096
-/** The cache takes at most this fraction of the process's descriptor limit; clients' files need the rest. */
+/**
+ * The cache takes at most this fraction of the process's descriptor limit; clients' files need the
+ * rest.
+ */
 const DESCRIPTOR_SHARE = 1 / 8
 /** One fop uses a few directories at the same time. */
 const DIRECTORIES_MIN = 16

@@ -244,9 +244,10 @@ export class DataPath {
   }
 
   /**
-   * O_APPEND in the write's own flags makes an append even if the fd was opened without it: fcntl can
-   * set it later, and GlusterFS's replicate uses an anonymous fd on a brick that was down. Fragments
-   * are the exception: GlusterFS's disperse forwards the flag with writes that rewrite the last stripe.
+   * O_APPEND in the write's own flags makes an append even if the fd was opened without it: fcntl
+   * can set it later, and GlusterFS's replicate uses an anonymous fd on a brick that was down.
+   * Fragments are the exception: GlusterFS's disperse forwards the flag with writes that rewrite
+   * the last stripe.
    */
   #appends(args: FopArgs['writev']): boolean {
     const { fd } = args

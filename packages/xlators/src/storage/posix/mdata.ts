@@ -106,9 +106,9 @@ const CLOCK_SKEW_SECONDS = 60
 
 /**
  * Keeps the later of the stored and the new time, so that replicas agree in whatever order changes
- * arrive. A time in the future is replaced regardless, or it would hide every later change: an mtime
- * after the ctime, which only utimes can set, or any time that is ahead of the brick's clock `nowSec`.
- * Returns true if a time changed.
+ * arrive. A time in the future is replaced regardless, or it would hide every later change: an
+ * mtime after the ctime, which only utimes can set, or any time that is ahead of the brick's clock
+ * `nowSec`. Returns true if a time changed.
  */
 export function applyTouch(mdata: Mdata, touch: Touch, nowSec: number): boolean {
   const replaces = (sec: number, nsec: number): boolean =>

@@ -1,4 +1,7 @@
-/** Keeps rebalance from overwriting, with older data, a change that a client has repeated on the destination. */
+/**
+ * Keeps rebalance from overwriting, with older data, a change that a client has repeated on the
+ * destination.
+ */
 
 import { type Dict, Errno, type Failure, failure, type Inode } from '@ashlar/core'
 import type { Brick } from './brick.ts'

@@ -65,9 +65,9 @@ export const trustedSpace: XattrSpace = {
 export const NAME_RECORD_PREFIX = 'trusted.gfid2path.'
 
 /**
- * Returns `space` with a `set` that evicts name records when the inode has no room. ext4 keeps one block
- * of xattrs per inode; some 40 hard links fill it and would block changelogs, ACLs and user xattrs.
- * The records are only hints, and one is always kept.
+ * Returns `space` with a `set` that evicts name records when the inode has no room. ext4 keeps one
+ * block of xattrs per inode; some 40 hard links fill it and would block changelogs, ACLs and user
+ * xattrs. The records are only hints, and one is always kept.
  */
 export function evictingNameRecords(space: XattrSpace): XattrSpace {
   return {

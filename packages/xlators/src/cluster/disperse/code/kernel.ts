@@ -21,7 +21,9 @@ export interface Strides {
   readonly output: number
 }
 
-/** Addresses are multiples of 64. Processes stripes until `output` reaches `end`, and at least one. */
+/**
+ * Addresses are multiples of 64. Processes stripes until `output` reaches `end`, and at least one.
+ */
 export type RowKernel = (input: number, output: number, end: number) => void
 
 const INPUT = 0

@@ -10,8 +10,8 @@ import { CHUNK_BYTES } from './kernel.ts'
 const COMBINATIONS_MAX = 200
 
 /**
- * Decodes into `data`, and returns the bricks whose fragments differ from it. A stripe is accepted if
- * more than `dataCount` fragments agree on it. Returns undefined if some stripe has no such set.
+ * Decodes into `data`, and returns the bricks whose fragments differ from it. A stripe is accepted
+ * if more than `dataCount` fragments agree on it. Returns undefined if some stripe has no such set.
  */
 export function decodeVerified(
   codec: Codec,

@@ -1,6 +1,6 @@
 /**
- * Multiplication by a constant as a sequence of XORs. A chunk stores its field elements bit-sliced in
- * eight planes, so each output plane is the XOR of some input planes.
+ * Multiplication by a constant as a sequence of XORs. A chunk stores its field elements bit-sliced
+ * in eight planes, so each output plane is the XOR of some input planes.
  */
 
 import { multiply } from './field.ts'

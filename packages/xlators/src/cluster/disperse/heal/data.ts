@@ -1,7 +1,7 @@
 /**
- * Data heal. Sinks are marked as healing and emptied, then rebuilt a window at a time under the lock.
- * Clients write to marked sinks too, so the file stays in use. The same pass verifies a suspect file
- * and repairs the fragments that fail. Facts: xlators/cluster/ec/src/ec-heal.c.
+ * Data heal. Sinks are marked as healing and emptied, then rebuilt a window at a time under the
+ * lock. Clients write to marked sinks too, so the file stays in use. The same pass verifies a
+ * suspect file and repairs the fragments that fail. Facts: xlators/cluster/ec/src/ec-heal.c.
  */
 
 import { Errno, errnoText, type Fd, type Inode, OpenFlag } from '@ashlar/core'
@@ -40,7 +40,10 @@ export function dataSinks(set: DisperseSet, { states, good, initial }: InodeLock
   return outdated & ~good
 }
 
-/** Marks and empties the sinks, and cuts off what an interrupted write left past the end of the file. */
+/**
+ * Marks and empties the sinks, and cuts off what an interrupted write left past the end of the
+ * file.
+ */
 export async function prepareSinks(
   set: DisperseSet,
   lock: InodeLock,
@@ -61,7 +64,10 @@ export async function prepareSinks(
   return firstFailure(set, emptied, 'truncate') ?? firstFailure(set, sized, 'truncate')
 }
 
-/** Heals the first `size` bytes, and flushes `bricks`. Clients have written anything beyond to the sinks. */
+/**
+ * Heals the first `size` bytes, and flushes `bricks`. Clients have written anything beyond to the
+ * sinks.
+ */
 export async function rebuild(
   set: DisperseSet,
   inode: Inode,

@@ -1,4 +1,7 @@
-/** Entry heal: compares the listings of a directory on all bricks, and heals the entries that differ. */
+/**
+ * Entry heal: compares the listings of a directory on all bricks, and heals the entries that
+ * differ.
+ */
 
 import { type Inode, NULL_GFID } from '@ashlar/core'
 import { type ChildMask, size } from '../../shared/child-mask.ts'

@@ -1,4 +1,6 @@
-/** The healer of a disperse set: the self-heal daemon's work, `heal info`, and brick replacement. */
+/**
+ * The healer of a disperse set: the self-heal daemon's work, `heal info`, and brick replacement.
+ */
 
 import { eachAtOnce, Errno, type Failure, failure, type Gfid } from '@ashlar/core'
 import { first, NO_CHILDREN, only, size } from '../../shared/child-mask.ts'

@@ -154,7 +154,10 @@ class InodeHeal {
     return firstFailure(set, replies, 'flush')
   }
 
-  /** Gives the healed bricks the current version and size, and removes the dirty marks seen at the start. */
+  /**
+   * Gives the healed bricks the current version and size, and removes the dirty marks seen at the
+   * start.
+   */
   async #finish(start: InodeLock, end: InodeLock, sinks: ChildMask): Promise<Unhealed | undefined> {
     const set = this.#set
     const inode = this.#inode

@@ -1,6 +1,7 @@
 /**
- * Heals one entry of a locked directory. A fragment is never deleted while its inode may still exist:
- * a renamed file or directory is linked or moved on the stale brick, and keeps its fragments.
+ * Heals one entry of a locked directory. A fragment is never deleted while its inode may still
+ * exist: a renamed file or directory is linked or moved on the stale brick, and keeps its
+ * fragments.
  */
 
 import {

@@ -39,8 +39,8 @@ export async function sweepIndex(sweep: Sweep): Promise<void> {
   for (let pass = 0; progress && pass < PASSES_MAX && !stopped(); pass++) {
     progress = false
     tally.failed = 0
-    // Directories come first, so that files exist on the sinks. They are healed one at a time, because
-    // two of them can hold links to one missing file.
+    // Directories come first, so that files exist on the sinks. They are healed one at a time,
+    // because two of them can hold links to one missing file.
     for (const directories of [true, false]) {
       const limit = directories ? 1 : set.options['shd-max-threads']
       const failed = await view.each(IndexKind.PENDING, async page => {
@@ -59,8 +59,8 @@ export async function sweepIndex(sweep: Sweep): Promise<void> {
 }
 
 /**
- * Every inode that a client is changing is in the index. This skips those, and removes leftover entries,
- * with requests to the one brick only.
+ * Every inode that a client is changing is in the index. This skips those, and removes leftover
+ * entries, with requests to the one brick only.
  */
 function isTransient({ set, brick }: Sweep, gfid: Gfid): Promise<boolean> {
   return set.withInode(gfid, 0, async inode => {

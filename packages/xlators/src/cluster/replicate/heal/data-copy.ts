@@ -127,7 +127,8 @@ export class DataCopy {
       .child(this.source)
       .readv(ctx, { fd: this.#reader, size: length, offset, flags: 0 })
     if (!reply.ok) return reply.errno
-    // A short read before the end of the file would leave the sinks with a gap that counts as healed.
+    // A short read before the end of the file would leave the sinks with a gap that counts as
+    // healed.
     if (reply.data.length < Math.min(length, reply.stat.size - offset)) return Errno.EIO
     await this.write(sinks, offset, reply.data)
     return undefined

@@ -361,8 +361,8 @@ export class EagerLock {
    * Fails the operation with EIO when the pre-op replies show that every reachable replica is
    * stale. The check made before locking can miss this. The pre-op has already blamed `absent`,
    * which includes the only good replica; left in place, that would be a split-brain. Roll it back
-   * only on `recorded`, the bricks whose pre-op succeeded, so that no counter goes negative. The dirty
-   * counters stay set for self-heal.
+   * only on `recorded`, the bricks whose pre-op succeeded, so that no counter goes negative. The
+   * dirty counters stay set for self-heal.
    */
   async #abortStale(absent: ChildMask, recorded: ChildMask): Promise<Failure> {
     this.#keepDirty = true
@@ -441,7 +441,9 @@ export class EagerLock {
     return undefined
   }
 
-  /** The pre-op: raises dirty and blames `absent`. With `readsAll`, it returns the whole changelog. */
+  /**
+   * The pre-op: raises dirty and blames `absent`. With `readsAll`, it returns the whole changelog.
+   */
   #preOpStep(absent: ChildMask, readsAll = false): Step {
     return changelogStep(this.#set, this.#owner, {
       ...this.#subject,

@@ -1,8 +1,8 @@
 /**
  * HealDaemon: schedules the self-heal daemon's work on one set. It sweeps the heal indices of this
- * server's bricks when a brick connects, when an index grows, on request and every heal-timeout, and
- * crawls the whole set on request. One pass runs at a time.
- * Source: xlators/cluster/afr/src/afr-self-heald.c.
+ * server's bricks when a brick connects, when an index grows, on request and every heal-timeout,
+ * and crawls the whole set on request. One pass runs at a time. Source:
+ * xlators/cluster/afr/src/afr-self-heald.c.
  */
 
 import { inodeLoc, type Timer } from '@ashlar/core'

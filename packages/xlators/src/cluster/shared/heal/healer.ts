@@ -89,7 +89,9 @@ export interface Healer {
   counts(): Promise<readonly (number | undefined)[]>
   /** The crawls of this process, per brick, newest last. */
   statistics(): readonly CrawlStatistics[]
-  /** Resolves split-brains: of one file (a path, or `gfid:<uuid>`), or of all that the index has. */
+  /**
+   * Resolves split-brains: of one file (a path, or `gfid:<uuid>`), or of all that the index has.
+   */
   resolve(resolution: Resolution, file: string | undefined): Promise<readonly Resolved[]>
   /**
    * Blames `brick` for everything on the other bricks, because it is new or an empty replacement,
