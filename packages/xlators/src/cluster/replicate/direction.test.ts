@@ -170,7 +170,7 @@ const cases: readonly Case[] = [
     witness: [2, 0],
   },
   {
-    what: 'an operation was cut off: dirty is a witness',
+    what: 'an operation was interrupted: dirty is a witness',
     matrix: [
       [0, 0],
       [0, 0],

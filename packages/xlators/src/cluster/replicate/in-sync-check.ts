@@ -118,7 +118,7 @@ export class InSyncCheck {
         this.#polledGeneration = generation
       })
       .catch((bug: unknown) => {
-        set.env.log.critical('asking for heal indices failed with an exception', {
+        set.env.log.critical('polling the heal indices failed with an exception', {
           error: String(bug),
         })
       })

@@ -630,7 +630,7 @@ class Replicate implements HealingXlator {
     if (!set.hasQuorum(before) && set.hasQuorum(set.up)) set.env.log.info('quorum is met')
     this.healer.brickUp(from.index)
     this.#selector.locate(from.index).catch((bug: unknown) => {
-      set.env.log.critical('looking where a brick is failed', { error: String(bug) })
+      set.env.log.critical('checking whether a brick is local failed', { error: String(bug) })
     })
     set.report(from, set.up !== NO_CHILDREN, before === NO_CHILDREN ? 'child-up' : undefined)
   }

@@ -14,7 +14,7 @@ export const replicateOptions = defineOptions({
     default: '0',
     min: 0,
     max: 1,
-    doc: '1: the last brick of the set keeps names and attributes only.',
+    doc: '1: the last brick of the set stores only entries and metadata.',
   },
   'volume-id': { kind: 'string', doc: 'UUID of the volume.' },
   'quorum-type': {
@@ -26,24 +26,24 @@ export const replicateOptions = defineOptions({
   'eager-lock': {
     kind: 'bool',
     default: 'on',
-    doc: 'Keep the locks of an operation a moment for the next ones.',
+    doc: 'Hold the locks of an operation for the operations that follow.',
   },
   'post-op-delay-secs': {
     kind: 'time',
     default: '1',
     min: 0,
     max: 2_147_483_647,
-    doc: 'Seconds for which locks and changelogs are kept.',
+    doc: 'Seconds for which an idle eager lock is held and its post-op delayed.',
   },
   'ensure-durability': {
     kind: 'bool',
     default: 'on',
-    doc: 'Flush data to the disks of the bricks before their changelog says that all is well.',
+    doc: 'Fsync written data before the post-op.',
   },
   'optimistic-change-log': {
     kind: 'bool',
     default: 'on',
-    doc: 'Entry and metadata operations mark no dirty beforehand when all bricks take part.',
+    doc: 'Entry and metadata operations skip the pre-op when all bricks take part.',
   },
   'choose-local': { kind: 'bool', default: 'on', doc: 'Read from a brick of this host.' },
   'read-subvolume': { kind: 'string', doc: 'Name of the subvolume to read from.' },
@@ -58,7 +58,7 @@ export const replicateOptions = defineOptions({
     default: '1',
     min: 0,
     max: 5,
-    doc: '0 first, 1 by gfid, 2 by gfid and client, 3 fewest reads under way, 4 quickest, 5 both.',
+    doc: '0 first, 1 by gfid, 2 by gfid and client, 3 fewest reads in flight, 4 lowest latency, 5 both.',
   },
   'consistent-metadata': {
     kind: 'bool',
@@ -68,7 +68,7 @@ export const replicateOptions = defineOptions({
   'consistent-io': {
     kind: 'bool',
     default: 'no',
-    doc: 'Refuse all work unless all bricks are up.',
+    doc: 'Fail all fops unless all bricks are up.',
   },
   'data-self-heal': {
     kind: 'string',
@@ -102,7 +102,7 @@ export const replicateOptions = defineOptions({
     default: '128',
     min: 0,
     max: 10_000,
-    doc: 'Heals that wait for their turn in a client.',
+    doc: 'Queued heals in a client.',
   },
   'self-heal-daemon': { kind: 'bool', default: 'on', doc: 'The self-heal daemon heals this set.' },
   'iam-self-heal-daemon': { kind: 'bool', default: 'off', doc: 'This process is the daemon.' },
@@ -118,7 +118,7 @@ export const replicateOptions = defineOptions({
     kind: 'string',
     default: 'none',
     values: ['none', 'size', 'ctime', 'mtime', 'majority'],
-    doc: 'Which copy wins a split-brain by itself.',
+    doc: 'Which replica wins a split-brain automatically.',
   },
   'granular-entry-heal': {
     kind: 'bool',
@@ -128,12 +128,12 @@ export const replicateOptions = defineOptions({
   'use-anonymous-inode': {
     kind: 'bool',
     default: 'no',
-    doc: 'Heals move what they take out of a directory aside before it is removed.',
+    doc: 'Entry heals park renamed inodes in the anonymous inode directory.',
   },
   'metadata-splitbrain-forced-heal': {
     kind: 'bool',
     default: 'off',
-    doc: 'Heal attributes that are in split-brain from any copy.',
+    doc: 'Heal a metadata split-brain from any replica.',
   },
   'shd-max-threads': {
     kind: 'int',
@@ -147,7 +147,7 @@ export const replicateOptions = defineOptions({
     default: '1024',
     min: 1,
     max: 655_536,
-    doc: 'Heals that wait for their turn in the daemon, per brick.',
+    doc: 'Queued heals in the daemon, per brick.',
   },
 })
 

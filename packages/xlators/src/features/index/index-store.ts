@@ -157,7 +157,7 @@ export class IndexStore {
     if (renamed < 0) return renamed
     void this.entryChanges.removeFolder(folder).then(removed => {
       if (removed === 0 || removed === -Errno.ENOENT) return
-      this.#log.warning('noted names of a healed directory are left over', {
+      this.#log.warning('cannot remove the granular entry index of a healed directory', {
         path: aside,
         errno: -removed,
       })
@@ -173,7 +173,7 @@ export class IndexStore {
     if (result < 0) {
       // The xattrop goes ahead, so a lookup of the file can still find the pending heal. Failing
       // the xattrop would lose the counters too.
-      this.#log.warning('a file cannot be noted in the index of pending heals', {
+      this.#log.warning('cannot add a file to the heal index', {
         gfid: name,
         errno: -result,
       })

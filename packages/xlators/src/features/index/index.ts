@@ -53,12 +53,12 @@ const options = defineOptions({
   'xattrop-pending-watchlist': {
     kind: 'list',
     default: '',
-    doc: 'Prefixes of the counters that say what is to be healed.',
+    doc: 'Prefixes of the pending counters.',
   },
   'xattrop-dirty-watchlist': {
     kind: 'list',
     default: '',
-    doc: 'Prefixes of the counters that say that a change is under way.',
+    doc: 'Prefixes of the dirty counters.',
   },
   'xattrop64-watchlist': {
     kind: 'list',
@@ -375,7 +375,7 @@ class Index implements Xlator {
     const args = { loc: inodeLoc(inode), op: Xattrop.ADD_ARRAY, dict }
     const reply = await this.xattrop(ROOT_CTX, args)
     if (reply.ok || isGone(reply.errno)) return undefined
-    this.#self.env.log.warning('a file whose copies may differ cannot be marked as dirty', {
+    this.#self.env.log.warning('a file whose replicas may differ cannot be marked as dirty', {
       gfid: gfidText(inode.gfid),
       errno: reply.errno,
     })

@@ -43,7 +43,7 @@ const options = defineOptions({
     kind: 'bool',
     default: 'off',
     since: 30700,
-    doc: 'Tell clients of changes to what they cache.',
+    doc: 'Notify clients of changes to inodes that they cache.',
   },
   'cache-invalidation-timeout': {
     kind: 'int',

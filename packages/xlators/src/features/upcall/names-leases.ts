@@ -121,7 +121,7 @@ export class NamesLeases {
   end(client: string, gfid: Gfid): void {
     const changes = this.#changes
     const at = changes.findIndex(change => change.gfid === gfid && change.client === client)
-    assert(at >= 0, 'a change ends that has begun')
+    assert(at >= 0, 'a change must begin before it ends')
     changes[at] = changes[changes.length - 1] as Change
     changes.pop()
   }

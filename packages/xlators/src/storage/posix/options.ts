@@ -5,7 +5,10 @@ import { defineOptions } from '@ashlar/core'
 export const posixOptions = defineOptions({
   directory: { kind: 'path', doc: 'The exported directory: the brick.' },
   'volume-id': { kind: 'string', doc: 'UUID of the volume; a brick of another one is not served.' },
-  'glusterd-uuid': { kind: 'string', doc: 'UUID of the server, told to rebalance and self-heal.' },
+  'glusterd-uuid': {
+    kind: 'string',
+    doc: 'UUID of the server, reported to rebalance and self-heal.',
+  },
   reserve: {
     kind: 'percent-or-size',
     default: '1',
@@ -40,7 +43,7 @@ export const posixOptions = defineOptions({
   ctime: {
     kind: 'bool',
     default: 'on',
-    doc: 'Keep the times that clients send, so that all copies agree.',
+    doc: 'Store the times that clients send, so that all replicas agree.',
   },
   gfid2path: { kind: 'bool', default: 'on', doc: 'Record the names of each file with it.' },
   'gfid2path-separator': {

@@ -79,7 +79,7 @@ function makeDirectories(root: string, isRoot: boolean): void {
   const created = sys.mkdirat(sys.AT_FDCWD, home, 0o700)
   const stat = new sys.Stat()
   if (created < 0 && created !== -Errno.EEXIST)
-    throw new BrickError(`${home} cannot be made: ${errnoText(-created)}`)
+    throw new BrickError(`${home} cannot be created: ${errnoText(-created)}`)
   if (sys.statat(sys.AT_FDCWD, home, stat) < 0 || (stat.mode & 0o170000) !== 0o040000) {
     throw new BrickError(`${home} is not a directory; move it away`)
   }
@@ -95,7 +95,7 @@ function makeRootHandle(root: string, rootFd: number): void {
   const path = `${root}/.glusterfs/00/00/${gfidText(ROOT_GFID)}`
   const result = sys.symlinkat('../../..', sys.AT_FDCWD, path)
   if (result < 0 && result !== -Errno.EEXIST)
-    throw new BrickError(`${path} cannot be made: ${errnoText(-result)}`)
+    throw new BrickError(`${path} cannot be created: ${errnoText(-result)}`)
   const there = new sys.Stat()
   const here = new sys.Stat()
   if (

@@ -38,8 +38,8 @@ export async function healData(job: HealJob, resolution?: Resolution): Promise<O
 
 /** The outcome of a heal that could not get its locks. */
 export function lockFailed(errno: Errno): Unhealed {
-  if (errno === Errno.EAGAIN) return unhealed(errno, 'somebody else is healing it')
-  const refused = unhealed(errno, `its locks cannot be had: ${errnoText(errno)}`)
+  if (errno === Errno.EAGAIN) return unhealed(errno, 'another heal is in progress')
+  const refused = unhealed(errno, `cannot lock it: ${errnoText(errno)}`)
   // A GlusterFS brick fails a lock with ESTALE if it does not have the inode.
   return errno === Errno.ESTALE ? { ...refused, missing: true } : refused
 }
@@ -128,7 +128,7 @@ class DataHeal {
 
   #outdated(plan: Plan): Unhealed {
     const source = this.#job.brick(plan.source)
-    return unhealed(Errno.EAGAIN, `${source}, the source, has missed what was written meanwhile`)
+    return unhealed(Errno.EAGAIN, `${source}, the source, missed a write during the heal`)
   }
 
   #compares(sinks: ChildMask, sizes: readonly number[]): boolean {
@@ -187,12 +187,12 @@ class DataHeal {
     for (const [index, why] of lost)
       return unhealed(why, `${this.#job.brick(index)} cannot sync it: ${errnoText(why)}`)
     if (failed < 0) return HEALED
-    return unhealed(Errno.EIO, `${this.#job.brick(failed)} does not take the changelog back`)
+    return unhealed(Errno.EIO, `${this.#job.brick(failed)} failed to clear the changelog`)
   }
 
   #sinkFailed(): Unhealed {
     const [sink, errno] = [...(this.#copy?.failures ?? [])][0] ?? [0, Errno.EIO]
     const text = errno === Errno.ENOSPC ? 'the brick is full' : errnoText(errno)
-    return unhealed(errno, `${this.#job.brick(sink)} cannot take the data: ${text}`)
+    return unhealed(errno, `${this.#job.brick(sink)} failed to write the data: ${text}`)
   }
 }

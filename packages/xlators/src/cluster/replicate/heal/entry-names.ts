@@ -233,7 +233,9 @@ class GranularNames implements EntryNames {
     )
     for (const each of failed) {
       if (each !== undefined && each.errno !== Errno.ENOENT)
-        set.env.log.debug('names of a healed directory stay noted', { errno: each.errno })
+        set.env.log.debug('cannot remove healed names from the granular entry index', {
+          errno: each.errno,
+        })
     }
   }
 

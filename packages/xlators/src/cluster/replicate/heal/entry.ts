@@ -167,7 +167,7 @@ class EntryHeal {
     ])
     if (this.#failed !== undefined) return this.#failed
     if (replies.every(reply => reply.every(each => each.ok))) return HEALED
-    return unhealed(Errno.EIO, 'a brick does not take the changelog back')
+    return unhealed(Errno.EIO, 'a brick failed to clear the changelog')
   }
 
   /**

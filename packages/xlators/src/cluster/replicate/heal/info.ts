@@ -165,7 +165,7 @@ function accusation(set: ReplicaSet, replicas: Replicas, state: HealState): stri
   const logs = replicas.map(replica => (isReplica(replica) ? replica.log : undefined))
   const blamed = blamedBy(logs)
   if (state === 'split-brain') {
-    return `${brickNames(set, blamed.accusers | blamed.accused)} accuse each other, so none is known to be right`
+    return `${brickNames(set, blamed.accusers | blamed.accused)} blame each other, so there is no heal source`
   }
   if (blamed.accused !== NO_CHILDREN) {
     const missed = `${brickNames(set, blamed.accused)} missed changes`
@@ -176,7 +176,7 @@ function accusation(set: ReplicaSet, replicas: Replicas, state: HealState): stri
     return size(blamed.accused) === 1 ? missed : `${missed} of each other`
   }
   const dirty = logs.some(log => log !== undefined && !isZero(log.dirty))
-  return dirty ? 'an operation was cut off' : 'the copies differ'
+  return dirty ? 'an operation was interrupted' : 'the replicas differ'
 }
 
 function blamedBy(logs: readonly (BrickChangelog | undefined)[]): {

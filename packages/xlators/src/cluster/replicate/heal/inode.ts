@@ -115,7 +115,7 @@ async function healJob(
     return unhealed(errno, errnoText(errno))
   }
   if (!sameIdentity(replicas))
-    return unhealed(Errno.EIO, 'the bricks have different kinds of things under this gfid', true)
+    return unhealed(Errno.EIO, 'the bricks have different file types for this gfid', true)
   for (const replica of replicas) if (isReplica(replica)) job.inode.type ||= replica.stat.type
   const needs = needsOf(set, replicas)
   if (!needs.data && !needs.metadata && !needs.entry) return CLEAN

@@ -59,7 +59,7 @@ async function holdersOf(
       replica => replica !== undefined && !isReplica(replica) && !isAbsent(replica),
     )
     if (silent !== undefined && !isReplica(silent))
-      return unhealed(silent.errno, 'a brick does not tell what it has')
+      return unhealed(silent.errno, 'a brick failed the lookup')
     return { members: where(replicas.length, index => isReplica(replicas[index])) }
   } finally {
     inodes.unref(inode)

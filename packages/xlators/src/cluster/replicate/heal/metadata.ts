@@ -82,7 +82,7 @@ async function heal(job: HealJob, locks: HealLocks, options: MetadataOptions): P
   const replies = await locks.finish([lock], index => [undoStep(set, inode, undone, index)])
   if (failures.size > 0) return sinkFailed(job, failures)
   if (replies.every(reply => reply[0]?.ok === true)) return HEALED
-  return unhealed(Errno.EIO, 'a brick does not take the changelog back')
+  return unhealed(Errno.EIO, 'a brick failed to clear the changelog')
 }
 
 interface MetadataPlan extends Plan {
@@ -208,7 +208,7 @@ function ownership(stat: Iatt): number {
 function sinkFailed(job: HealJob, failures: ReadonlyMap<number, Errno>): Unhealed {
   const [sink, errno] = [...failures][0] ?? [0, Errno.EIO]
   const text = errno === Errno.ENOSPC ? 'the brick is full' : errnoText(errno)
-  return unhealed(errno, `${job.brick(sink)} cannot take the attributes: ${text}`)
+  return unhealed(errno, `${job.brick(sink)} failed to set the metadata: ${text}`)
 }
 
 /**

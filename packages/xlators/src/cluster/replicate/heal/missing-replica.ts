@@ -25,7 +25,7 @@ export async function healMissingReplica(set: ReplicaSet, gfid: Gfid): Promise<O
       const isNamed = names.length > 0 && names[0]?.startsWith(ANONYMOUS_INODE_PREFIX) !== true
       if (isNamed) return await healNames(set, names)
     }
-    return unhealed(Errno.ENOENT, 'no brick tells a name of it')
+    return unhealed(Errno.ENOENT, 'no brick reports a path for it')
   } finally {
     job.end()
   }
@@ -45,7 +45,7 @@ async function healNames(set: ReplicaSet, names: readonly string[]): Promise<Out
     }
     if (replicas.every(isReplica) && differ(replicas)) {
       const path = `/${names.slice(0, depth + 1).join('/')}`
-      return unhealed(Errno.EIO, `split-brain: the bricks have different things at ${path}`)
+      return unhealed(Errno.EIO, `split-brain: the bricks have different gfids at ${path}`)
     }
     const [one] = replicas
     if (!replicas.every(isReplica) || !isReplica(one))

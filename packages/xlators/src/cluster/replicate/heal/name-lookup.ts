@@ -124,7 +124,7 @@ async function repairGfidless(job: HealJob, name: string, replicas: Replicas): P
       ? await removeEmpty(child, ctx, loc, statOf(replicas, index))
       : await child.lookup(ctx, { loc, xdata })
     if (!reply.ok && reply.errno !== Errno.ENOENT)
-      set.env.log.warning('an entry stays without a gfid', { name, brick: child.name })
+      set.env.log.warning('cannot assign a gfid to an entry', { name, brick: child.name })
   })
   return lookupName(job, name)
 }

@@ -68,7 +68,7 @@ export function planName(
   const broken = replicas.findIndex(replica => !isReplica(replica) && !isAbsent(replica))
   if (broken >= 0) {
     const errno = (replicas[broken] as { errno?: Errno } | undefined)?.errno ?? Errno.ENOTCONN
-    return unhealed(errno, `${set.child(broken).name} does not tell what it has`)
+    return unhealed(errno, `${set.child(broken).name} failed the lookup`)
   }
   const nameless = replicas.findIndex(
     replica => isReplica(replica) && replica.stat.gfid === NULL_GFID,
@@ -167,7 +167,7 @@ function merge(
   if (majority !== NO_CHILDREN) return towards(replicas, first(majority), all)
   // Size and time cannot decide between different file types: the user must name a source brick.
   if (!sameType && resolution?.policy !== 'source-brick') {
-    const reason = `split-brain: ${brickNames(set, holders)} have different kinds of things there`
+    const reason = `split-brain: ${brickNames(set, holders)} have different file types under that name`
     return unhealed(Errno.EIO, reason, true)
   }
   const latest = open || judges === NO_CHILDREN ? undefined : latestFile(set, replicas, holders)

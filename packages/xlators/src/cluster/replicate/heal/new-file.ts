@@ -115,7 +115,7 @@ async function heal(
     index => [undoBoth(job, replicas, plan.sinks, index)],
   )
   if (replies.every(reply => reply[0]?.ok === true)) return HEALED
-  return unhealed(Errno.EIO, 'a brick does not take the changelog back')
+  return unhealed(Errno.EIO, 'a brick failed to clear the changelog')
 }
 
 /** An fsync that the brick batches with those of concurrent heals. */

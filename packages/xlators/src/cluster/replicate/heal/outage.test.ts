@@ -278,7 +278,7 @@ it('leaves two files of one name alone, and says so (gfid mismatch)', async () =
   const [own] = info.map(({ entries }) =>
     'errno' in entries ? undefined : entries.find(entry => entry.path === '/f'),
   )
-  expect(own?.reason).toContain('the bricks have different things at /f')
+  expect(own?.reason).toContain('the bricks have different gfids at /f')
   const policy = { policy: 'bigger-file' } as const
   expect(await healer.resolve(policy, '/f')).toEqual([
     { file: '/f', outcome: 'healed', reason: '', stage: 'gfid' },
@@ -446,7 +446,7 @@ it('waits while the sink is full, and says so', async () => {
   const entries = brick === undefined || 'errno' in brick.entries ? [] : brick.entries
   expect(entries.map(entry => [entry.path, entry.state])).toEqual([['/f', 'pending']])
   expect(entries[0]?.reason).toMatch(/gv0-client-1 missed changes that gv0-client-0 has/)
-  expect(entries[0]?.reason).toMatch(/gv0-client-1 cannot take the data: the brick is full/)
+  expect(entries[0]?.reason).toMatch(/gv0-client-1 failed to write the data: the brick is full/)
   expect(entries[0]?.age).toBeGreaterThanOrEqual(0)
   expect(bricks.indices(0).xattrop).toEqual([gfidText(gfid)])
   disk.interfere(undefined)

@@ -271,7 +271,7 @@ describe('planData', () => {
     expect(planData(setOf(3), given, undefined)).toEqual({ source: 1, sinks: 0b101 })
   })
 
-  it('takes who has seen most after an operation was cut off, then the newest', () => {
+  it('takes who has seen most after an operation was interrupted, then the newest', () => {
     const given = replicas({ dirty: 1, ctime: 5 }, { dirty: 2, ctime: 3 }, { dirty: 2, ctime: 4 })
     expect(indices(settleSources(given, 0b111, [1, 2, 2]))).toEqual([2])
     expect(planData(setOf(3), given, undefined)).toEqual({ source: 2, sinks: 0b011 })

@@ -61,7 +61,7 @@ export function chooseWinner(set: ReplicaSet, split: Split): number | Unhealed {
 function splitReason(set: ReplicaSet, { kind, candidates }: Split): string {
   const what =
     kind === ChangeKind.DATA ? 'data' : kind === ChangeKind.METADATA ? 'attributes' : 'entries'
-  return `split-brain of ${what}: ${brickNames(set, candidates)} accuse each other`
+  return `split-brain of ${what}: ${brickNames(set, candidates)} blame each other`
 }
 
 function byResolution(set: ReplicaSet, split: Split, resolution: Resolution): number | Unhealed {

@@ -117,7 +117,10 @@ async function purgeDeletedDirectories({ set, stopped }: Sweeper, index: number)
     return !stopped()
   })
   if (failed !== undefined && failed.errno !== Errno.ENOTCONN)
-    set.env.log.debug('noted names cannot be read', { brick: view.brick, errno: failed.errno })
+    set.env.log.debug('cannot read the granular entry index', {
+      brick: view.brick,
+      errno: failed.errno,
+    })
   for (const gfid of gone) await view.removeAllNames(gfid)
 }
 

@@ -171,7 +171,7 @@ export class EagerLock {
   brickDisconnected(): void {
     if (this.#phase !== 'held') return
     this.#handleDisconnects().catch((bug: unknown) => {
-      this.#set.env.log.critical('blaming a lost brick failed', { error: String(bug) })
+      this.#set.env.log.critical('blaming a disconnected brick failed', { error: String(bug) })
     })
   }
 

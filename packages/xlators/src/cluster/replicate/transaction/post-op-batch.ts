@@ -63,7 +63,7 @@ export class PostOpBatch {
       const batch = this.#waiting
       this.#waiting = []
       this.#run(batch).catch((bug: unknown) => {
-        this.#set.env.log.critical('giving locks back failed with an exception', {
+        this.#set.env.log.critical('releasing eager locks failed with an exception', {
           error: String(bug),
         })
         for (const pending of batch) pending.done()
