@@ -7,8 +7,8 @@ import {
   type Counters,
   ZERO_COUNTERS,
 } from '../../afr-changelog.ts'
-import { allChildren, has, indices, size } from '../shared/child-mask.ts'
-import { accusedBy, findDirection, isComplete, majority } from './direction.ts'
+import { has, indices, size } from '../shared/child-mask.ts'
+import { accusedBy, findDirection, majority } from './direction.ts'
 
 const { DATA, METADATA, ENTRY } = ChangeKind
 
@@ -226,6 +226,4 @@ it('knows who is accused, by whomever', () => {
 
 it('counts majorities', () => {
   expect([2, 3, 4, 5].map(majority)).toEqual([2, 2, 3, 3])
-  expect(isComplete(allChildren(3), 3)).toBe(true)
-  expect(isComplete(0b101, 3)).toBe(false)
 })

@@ -5,16 +5,7 @@
  */
 
 import { type BrickChangelog, ChangeKind, pendingOf } from '../../afr-changelog.ts'
-import {
-  allChildren,
-  type ChildMask,
-  has,
-  NO_CHILDREN,
-  only,
-  size,
-  where,
-  without,
-} from '../shared/child-mask.ts'
+import { type ChildMask, has, NO_CHILDREN, only, where, without } from '../shared/child-mask.ts'
 
 export interface Direction {
   /** Heal sources: replicas that no brick blames. */
@@ -149,9 +140,4 @@ export function noneGood(
 /** The smallest majority of `count` replicas. */
 export function majority(count: number): number {
   return Math.floor(count / 2) + 1
-}
-
-/** Everybody of `count` bricks is in. */
-export function isComplete(members: ChildMask, count: number): boolean {
-  return members === allChildren(count) && size(members) === count
 }

@@ -22,6 +22,7 @@ import {
   type Reply,
 } from '@ashlar/core'
 import { ChangeKind } from '../../afr-changelog.ts'
+import { LOOKUP_CONTENT } from '../../extensions/registry.ts'
 import {
   type ChildMask,
   first,
@@ -38,7 +39,6 @@ import type { ReplicaSet } from './replica-set.ts'
 import { parentLoc } from './transaction/entry.ts'
 
 const PARENT_ENTRYLK = 'glusterfs.parent-entrylk'
-const CONTENT = 'glusterfs.content'
 /** Retries of a lookup on which the bricks disagree, and the first delay, which doubles. */
 const ATTEMPTS_MAX = 4
 const ATTEMPT_MS = 10
@@ -310,7 +310,7 @@ function conclude(
   const wanted = both === NO_CHILDREN ? selector.chosenBy(inode, data) : undefined
   const chosen = wanted ?? selector.choose(good, any.stat, ctx)
   const reply = round.replies[chosen] as LookupReply
-  if (found.needsHeal) reply.xdata?.delete(CONTENT)
+  if (found.needsHeal) reply.xdata?.delete(LOOKUP_CONTENT)
   if (both !== NO_CHILDREN || wanted !== undefined) return reply
   const gfidOf = attributes === NO_CHILDREN ? withArbiter(set, round, reply) : reply
   const sizes = there & found.data

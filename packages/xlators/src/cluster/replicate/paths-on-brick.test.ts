@@ -2,7 +2,7 @@ import { Dict, Errno, failure } from '@ashlar/core'
 import { BrickSet, good } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { namesOn } from '../shared/paths-on-brick.ts'
-import { bare, bareSet } from './heal/bare-set.ts'
+import { bare, bareSet } from './heal/fixtures/bare-set.ts'
 import { HealJob } from './heal/job.ts'
 
 const RECORDS = 'trusted.gfid2path.'

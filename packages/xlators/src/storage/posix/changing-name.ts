@@ -5,11 +5,17 @@
  * duplicate. The next process repairs the recorded entry. Never synced, like `unstored-times.ts`.
  */
 
-import { decodeName, type Gfid, gfidFromBytes, writeGfid, writeName } from '@ashlar/core'
+import {
+  decodeName,
+  type Gfid,
+  GFID_BYTES,
+  gfidFromBytes,
+  writeGfid,
+  writeName,
+} from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { DirectoryHandle } from './handles.ts'
 
-const GFID_BYTES = 16
 const NAME_AT = 2 * GFID_BYTES
 /** NAME_MAX (limits.h) plus the terminating NUL. */
 const NAME_BYTES = 256

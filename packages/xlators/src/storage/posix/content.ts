@@ -17,10 +17,9 @@ import {
   type Reply,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { LOOKUP_CONTENT } from '../../extensions/registry.ts'
 import type { Brick } from './brick.ts'
 
-/** The requested value is the size limit in bytes. */
-export const CONTENT_KEY = 'glusterfs.content'
 /** Larger files are never included, whatever the request's limit. */
 export const CONTENT_BYTES_MAX = 1024 * 1024
 
@@ -29,14 +28,14 @@ export const TURN_MS = 4
 /** Files that a listing reads in parallel. */
 const BATCH = 32
 
-/** Adds the requested content to a lookup's reply. */
+/** Adds the content to a lookup's reply. The value in the request is the size limit in bytes. */
 export function withContent(
   brick: Brick,
   ctx: Ctx,
   args: FopArgs['lookup'],
   reply: Reply<'lookup'>,
 ): Reply<'lookup'> | Promise<Reply<'lookup'>> {
-  const limit = reply.ok ? args.xdata?.getNumber(CONTENT_KEY) : undefined
+  const limit = reply.ok ? args.xdata?.getNumber(LOOKUP_CONTENT) : undefined
   if (!reply.ok || limit === undefined || !isWanted(ctx, reply.stat, limit)) return reply
   const content = contentOf(brick, openContent(brick, reply.stat), reply.stat.size)
   if (content instanceof Promise)
@@ -129,7 +128,7 @@ function contentOf(
 }
 
 function filled(reply: LookupReply, content: Buffer): LookupReply {
-  return { ...reply, xdata: (reply.xdata ?? new Dict()).setBytes(CONTENT_KEY, content) }
+  return { ...reply, xdata: (reply.xdata ?? new Dict()).setBytes(LOOKUP_CONTENT, content) }
 }
 
 const S_IRUSR = 0o400

@@ -12,8 +12,8 @@ import {
   INTERNAL_FOP,
   LISTED_CONTENT,
 } from '@ashlar/core'
+import { LOOKUP_CONTENT } from '../../extensions/registry.ts'
 import type { Brick } from './brick.ts'
-import { CONTENT_KEY } from './content.ts'
 import { GFID_KEY } from './handles.ts'
 import { MDATA_KEY } from './mdata.ts'
 import type { Place } from './xattr-space.ts'
@@ -35,7 +35,7 @@ const IGNORED = new Set([
   'umask',
   'mode',
   'gf_request_link_count',
-  CONTENT_KEY,
+  LOOKUP_CONTENT,
   LISTED_CONTENT,
 ])
 

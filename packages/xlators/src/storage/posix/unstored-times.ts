@@ -3,11 +3,10 @@
  * after a crash. It is never synced, so it does not survive a crash of the server.
  */
 
-import { type Gfid, gfidFromBytes, type Mdata, writeGfid } from '@ashlar/core'
+import { type Gfid, GFID_BYTES, gfidFromBytes, type Mdata, writeGfid } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { MDATA_BYTES, parseMdata, printMdata } from './mdata.ts'
 
-const GFID_BYTES = 16
 const RECORD_BYTES = GFID_BYTES + MDATA_BYTES
 /** Most objects that are recorded within one delay; further ones are not. */
 const RECORDS_MAX = 65_536

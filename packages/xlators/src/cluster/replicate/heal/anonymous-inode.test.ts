@@ -4,7 +4,7 @@ import { existsSync, readdirSync } from 'node:fs'
 import { EntrylkCommand, type FopArgs } from '@ashlar/core'
 import { BrickSet, good } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { bare, bareSet } from './bare-set.ts'
+import { bare, bareSet } from './fixtures/bare-set.ts'
 import { healInode } from './inode.ts'
 
 const VOLUME_ID = '0b0e1a2c-1111-4222-8333-444444444444'

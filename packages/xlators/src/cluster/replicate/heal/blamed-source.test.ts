@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { BrickSet } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { bare, bareSet } from './bare-set.ts'
+import { bare, bareSet } from './fixtures/bare-set.ts'
 import { BLOCK_BYTES } from './data-copy.ts'
 import { healInode } from './inode.ts'
 

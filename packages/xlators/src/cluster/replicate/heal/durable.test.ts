@@ -3,7 +3,7 @@
 import { Errno, failure } from '@ashlar/core'
 import { BrickSet, type SetGraph } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { bare, bareSet } from './bare-set.ts'
+import { bare, bareSet } from './fixtures/bare-set.ts'
 import { healInode } from './inode.ts'
 
 let bricks: BrickSet

@@ -3,7 +3,7 @@
 import { BrickSet } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
 import { HealMemory } from '../../shared/heal/memory.ts'
-import { bare, bareSet } from './bare-set.ts'
+import { bare, bareSet } from './fixtures/bare-set.ts'
 import { healInfo } from './info.ts'
 
 let bricks: BrickSet

@@ -28,24 +28,14 @@ import {
   parseReplica,
   statOf,
 } from './replicas.ts'
+import { TIMES } from './data.ts'
 import { BLOCK_BYTES } from './data-copy.ts'
 import { planData } from './data-plan.ts'
 import { HealLocks, rangeLock, type Wanted } from './heal-locks.ts'
 import { HEALED, type HealJob, type Outcome, unhealed } from './job.ts'
 import { requestXattrs, attributeSteps, planMetadata } from './metadata.ts'
 import { undoCounters, undoStep } from './undo.ts'
-import {
-  Dict,
-  Errno,
-  type Fd,
-  type Iatt,
-  OpenFlag,
-  SetAttr,
-  type Step,
-  SYNC_BATCHED,
-} from '@ashlar/core'
-
-const TIMES = SetAttr.ATIME | SetAttr.MTIME | SetAttr.CTIME
+import { Dict, Errno, type Fd, type Iatt, OpenFlag, type Step, SYNC_BATCHED } from '@ashlar/core'
 
 /** True if a lookup without locks suggests that the fast path applies. */
 export function maybeNewFile(set: ReplicaSet, replicas: Replicas): boolean {
