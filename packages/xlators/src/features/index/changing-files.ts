@@ -11,6 +11,7 @@
  */
 
 import {
+  assert,
   COPY_TORN,
   type Ctx,
   Dict,
@@ -222,6 +223,7 @@ export class ChangingFiles {
 
   /** Runs in the same tick as the unlock, so that the next lock holder sees the resulting state. */
   #end(inode: Inode, change: Change, clean: boolean): void {
+    assert(this.#changes.get(inode.gfid) === change, 'only the current lock of a file ends')
     if (clean) {
       this.#forget(inode, change)
       if (change.stored) void this.#add(inode, negated(ONE_CHANGE))

@@ -4,6 +4,7 @@
  */
 
 import {
+  assert,
   type ContextKey,
   Errno,
   type Gfid,
@@ -196,7 +197,9 @@ export class IndexStore {
   }
 
   #state(inode: Inode): Indexed {
-    return this.#indexed.obtain(inode, () => ({ known: 0, held: 0 }))
+    const state = this.#indexed.obtain(inode, () => ({ known: 0, held: 0 }))
+    assert((state.held & ~state.known) === 0, 'an index entry is cached only if it is known')
+    return state
   }
 
   #count(kind: number, by: number): void {

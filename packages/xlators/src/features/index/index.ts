@@ -6,6 +6,7 @@
 
 import {
   askingWhatGoes,
+  assert,
   type ContextKey,
   type Ctx,
   defineOptions,
@@ -413,7 +414,12 @@ class Index implements Xlator {
       const isDirty = (after.nonZero & Watch.DIRTY) !== 0
       const kept =
         (after.present & Watch.DIRTY) !== 0 && this.#changing.counted(inode.gfid, isDirty)
-      this.#store.remove(inode, after.present & ~after.nonZero & (kept ? ~Watch.DIRTY : ~0))
+      const cleared = after.present & ~after.nonZero & (kept ? ~Watch.DIRTY : ~0)
+      assert(
+        (cleared & Watch.DIRTY) === 0 || !this.#changing.has(inode.gfid),
+        'a file that is locked for a change stays in the dirty index',
+      )
+      this.#store.remove(inode, cleared)
       this.#settleNames(inode, gone, after)
       return reply
     })

@@ -12,7 +12,7 @@
  * xlators/features/locks/src/entrylk.c is meant to, but walks a list that no lock is put on.)
  */
 
-import type { Ctx, Inode } from '@ashlar/core'
+import { assert, type Ctx, type Inode } from '@ashlar/core'
 import { type ChildMask, NO_CHILDREN } from '../../shared/child-mask.ts'
 import { Claims, type NameClaim, namesConflict } from '../../shared/claims.ts'
 import type { ReplicaSet } from '../replica-set.ts'
@@ -78,11 +78,13 @@ export class DirectoryLock {
 
   /** Like `enter`, for a lock that is already `usable`. */
   use(): void {
+    assert(this.usable(), 'a directory lock is used only while it is held')
     this.#users += 1
     if (this.#users === 1) this.#set.idle.remove(this)
   }
 
   leave(): void {
+    assert(this.#users > 0, 'a directory lock is left only after it was entered')
     this.#users -= 1
     if (this.#users > 0) return
     const age = this.#set.env.clock.monotonic() - this.#heldSince
@@ -148,6 +150,7 @@ export class DirectoryLock {
   }
 
   #release(): void {
+    assert(this.#users === 0, 'a directory lock is not released while it is in use')
     this.#set.idle.remove(this)
     const members = this.#members
     this.#members = NO_CHILDREN

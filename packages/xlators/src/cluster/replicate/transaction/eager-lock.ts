@@ -12,6 +12,7 @@
  */
 
 import {
+  assert,
   type Ctx,
   Dict,
   Errno,
@@ -227,6 +228,8 @@ export class EagerLock {
     ctx: Ctx,
     operation: DataOperation<R>,
   ): Promise<R | Failure> {
+    assert(this.#phase === 'free', 'only a free eager lock is acquired')
+    assert(this.#locked === NO_CHILDREN, 'a free eager lock is held on no brick')
     let phaseChanged: () => void = () => {}
     this.#phaseChange = new Promise<void>(resolve => {
       phaseChanged = resolve
@@ -238,6 +241,7 @@ export class EagerLock {
       const reply = await this.#acquireAndRun(ctx, operation)
       return reply
     } finally {
+      assert(this.#phase === 'acquiring', 'an eager lock is not released while it is acquired')
       this.#phase = this.#locked === NO_CHILDREN ? 'free' : 'held'
       if (this.#phase === 'free') this.#set.self.inodes.unref(this.#inode)
       this.#endOperation()
@@ -522,6 +526,7 @@ export class EagerLock {
 
   /** Blames `failed` on the bricks `done`; returns the bricks that recorded it. */
   async #blame(failed: ChildMask, done: ChildMask): Promise<ChildMask> {
+    assert((failed & done) === NO_CHILDREN, 'a brick does not blame itself')
     const update: ChangelogUpdate = {
       ...this.#subject,
       blamed: failed,
@@ -551,6 +556,7 @@ export class EagerLock {
     if (this.#phase !== 'held') return
     this.#phase = 'releasing'
     this.#phaseChange = this.#release().finally(() => {
+      assert(this.#phase === 'releasing', 'an eager lock is not reacquired before its unlock')
       this.#phase = 'free'
       this.#set.self.inodes.unref(this.#inode)
     })
@@ -563,6 +569,11 @@ export class EagerLock {
         this.#drained = resolve
       })
     }
+    assert(without(this.#members, this.#locked) === NO_CHILDREN, 'only locked bricks get a post-op')
+    assert(
+      !this.#implicitDirty || this.#dirty.length === 0,
+      'a pre-op is implicit or explicit, never both',
+    )
     const lost = this.#set.lostSince(this.#losses)
     const locked = without(this.#locked, lost)
     this.#locked = NO_CHILDREN

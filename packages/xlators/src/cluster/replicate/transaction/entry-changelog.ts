@@ -9,7 +9,15 @@
  *   markDirty       leaves the parents to self-heal when the fop missed quorum
  */
 
-import type { Ctx, Gfid, Inode, PlainFop, Reply, Step } from '@ashlar/core'
+import {
+  assert,
+  type Ctx,
+  type Gfid,
+  type Inode,
+  type PlainFop,
+  type Reply,
+  type Step,
+} from '@ashlar/core'
 import { ChangeKind, countersOf, negated, ZERO_COUNTERS } from '../../../afr-changelog.ts'
 import { type ChildMask, indices, NO_CHILDREN, only } from '../../shared/child-mask.ts'
 import { internalCtx } from '../../shared/child-set.ts'
@@ -69,6 +77,7 @@ export class EntryChangelog {
     change: EntryChange,
     { done, failed, hasPreOp }: { done: ChildMask; failed: ChildMask; hasPreOp: boolean },
   ): Promise<ChildMask> {
+    assert((done & failed) === NO_CHILDREN, 'a brick does not blame itself')
     const updates = [
       ...this.#newInodeUpdates(change, failed),
       ...parentUpdates(change, { blamed: failed, dirty: hasPreOp ? -1 : 0, pending: true }),

@@ -8,6 +8,7 @@
  */
 
 import {
+  assert,
   type Ctx,
   type EntryReply,
   Errno,
@@ -384,6 +385,12 @@ export class EntryTransactions {
   ): Promise<R | Failure> {
     const set = this.#set
     const { members, absent, hasPreOp, recorded } = run
+    assert((members & absent) === NO_CHILDREN, 'a brick that got the fop is not blamed as absent')
+    assert(hasPreOp || absent === NO_CHILDREN, 'the changelog is optimistic only with all bricks')
+    assert(
+      hasPreOp || recorded.every(bricks => bricks === NO_CHILDREN),
+      'a pre-op that was not sent is not rolled back',
+    )
     const replies =
       operation.moves === undefined
         ? sameCreated(operation, run.replies)
