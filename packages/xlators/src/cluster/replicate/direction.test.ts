@@ -218,7 +218,7 @@ describe('findDirection', () => {
   })
 })
 
-it('knows who is accused, by whomever', () => {
+it('finds the replicas that any brick blames', () => {
   const given = logs([[0, 1, 0], [0, 0, 0], undefined])
   expect(indices(accusedBy(DATA, given))).toEqual([1])
   expect(indices(accusedBy(ENTRY, given))).toEqual([])

@@ -12,7 +12,7 @@ afterEach(() => bricks.stop())
 
 // Seed 1313710.
 test.each([0, 1])(
-  'a file that was removed while nobody asked is not read from brick %i, which has missed a write',
+  'a file that was unlinked between polls is not read from brick %i, which has missed a write',
   async behind => {
     let now = 0
     const clock: Clock = { ...systemClock, monotonic: () => now }

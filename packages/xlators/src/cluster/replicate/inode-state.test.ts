@@ -29,7 +29,7 @@ const DATA: Counters = [1, 0, 0]
 const METADATA: Counters = [0, 1, 0]
 const ENTRY: Counters = [0, 0, 1]
 
-describe('which copies are good', () => {
+describe('which replicas are good', () => {
   it.each([
     ['all, when nobody blames', [copy(), copy(), copy()], -1, 0b111, 0b111],
     ['not one blamed for data', [copy({ 2: DATA }), copy({ 2: DATA }), copy()], -1, 0b011, 0b111],
@@ -88,14 +88,14 @@ describe('which copies are good', () => {
     expect({ data: found.data, metadata: found.metadata }).toEqual({ data, metadata })
   })
 
-  it('something is to be healed where somebody blames or is dirty', () => {
+  it('a heal is needed when any brick is blamed or dirty', () => {
     expect(interpret([copy(), copy()], -1).needsHeal).toBe(false)
     expect(interpret([copy({ 1: METADATA }), copy()], -1).needsHeal).toBe(true)
     expect(interpret([copy({}, { dirty: DATA }), copy()], -1).needsHeal).toBe(true)
   })
 })
 
-describe('attributes that nobody knows', () => {
+describe('metadata split-brain', () => {
   it.each([
     ['when copies accuse each other', [copy({ 1: METADATA }), copy({ 0: METADATA })], -1, true],
     ['not when one is good', [copy({ 1: METADATA }), copy()], -1, false],

@@ -19,7 +19,7 @@ afterEach(async () => {
 })
 
 // Found by outages of GlusterFS's bricks: `heal info` could end all that were up.
-it('are found without asking a brick of GlusterFS for the paths of a file, of which it may die', async () => {
+it('are found without the gfid2path query that can crash a GlusterFS brick', async () => {
   await bricks.join(bare)
   good(await bricks.brick(0).mkdir('/directory'))
   const gfid = await bricks.write('/directory/file', 'content')

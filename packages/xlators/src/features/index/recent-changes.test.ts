@@ -47,7 +47,7 @@ beforeEach(() => {
   disk = new Set()
 })
 
-it('keeps a directory as long as it is changed, and a while longer', () => {
+it('lists a directory while it is changed, and for a while afterwards', () => {
   const changed = start()
   changed.begin(ONE)
   changed.begin(ONE)
@@ -63,7 +63,7 @@ it('keeps a directory as long as it is changed, and a while longer', () => {
   expect(waiting).toEqual([])
 })
 
-it('tells the next process what was being changed, or was a moment ago', () => {
+it('passes current and recent changes on to the next process', () => {
   const killed = start()
   killed.begin(ONE)
   killed.begin(OTHER)
@@ -74,7 +74,7 @@ it('tells the next process what was being changed, or was a moment ago', () => {
   expect(start().takeOver()).toEqual([])
 })
 
-it('leaves nothing behind of what has ended when it is stopped', () => {
+it('removes finished changes when it is stopped', () => {
   const changed = start()
   changed.begin(ONE)
   changed.begin(OTHER)

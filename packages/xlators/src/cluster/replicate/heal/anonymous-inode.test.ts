@@ -17,7 +17,7 @@ afterEach(() => bricks.stop())
 
 // Found by outages of GlusterFS's bricks: a client had locked the file and waited for the heal's lock of the
 // directory, and the heal for the brick to remove the name. Users of both waited for ever.
-it('nothing is deleted on a brick of GlusterFS while a directory is locked', async () => {
+it('unlinks nothing on a GlusterFS brick while a directory is locked', async () => {
   const client = await bricks.join(bare, { 'volume-id': VOLUME_ID, 'use-anonymous-inode': 'on' })
   const directory = await bricks.mkdir('/d')
   await bricks.write('/d/file', 'content')

@@ -13,7 +13,7 @@ beforeEach(async () => {
 })
 afterEach(() => bricks.stop())
 
-it('a write that the source has missed during a heal is not written over by it', async () => {
+it('does not overwrite a write that the heal source missed during the heal', async () => {
   const client = await bricks.join(bare, { 'data-self-heal-window-size': '1' })
   const old = 'o'.repeat(BLOCK_BYTES * 3)
   const gfid = await bricks.write('/f', old)

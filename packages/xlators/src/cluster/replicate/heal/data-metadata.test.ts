@@ -70,7 +70,7 @@ async function modes(): Promise<number[]> {
   return stats.map(({ mode }) => mode & 0o777)
 }
 
-it('takes the first attributes where the policy of the volume sees no difference', async () => {
+it('takes the metadata of the first brick when favorite-child-policy ties', async () => {
   await start(2, { 'favorite-child-policy': 'mtime' })
   const gfid = await split(
     ['same', 'same'],
@@ -83,7 +83,7 @@ it('takes the first attributes where the policy of the volume sees no difference
   expect(await modes()).toEqual([0o600, 0o600])
 })
 
-it('heals attributes that one copy has right with the data that a command resolves', async () => {
+it('heals metadata that has a source along with a resolved data split-brain', async () => {
   await start(2)
   const gfid = await split(
     ['short', 'longer'],
@@ -102,7 +102,7 @@ it('heals attributes that one copy has right with the data that a command resolv
   expect(await modes()).toEqual([0o600, 0o600])
 })
 
-it('tells of attributes when neither they nor the data can be resolved', async () => {
+it('reports the metadata error when neither metadata nor data can be resolved', async () => {
   await start(2)
   const gfid = await split(
     ['one', 'two'],
@@ -119,7 +119,7 @@ it('tells of attributes when neither they nor the data can be resolved', async (
   expect(resolved).toMatchObject([{ outcome: 'failed', reason: Refusal.NEEDS_SOURCE }])
 })
 
-it('an arbiter that has missed a write gets its time', async () => {
+it('sets the times on an arbiter that has missed a write', async () => {
   bricks = await BrickSet.start({ count: 3, layers: index => (index === 2 ? [arbiter] : []) })
   await bricks.join(bare, { 'arbiter-count': '1' })
   const gfid = await bricks.write('/f', 'content')
@@ -132,7 +132,7 @@ it('an arbiter that has missed a write gets its time', async () => {
   expect(await bricks.brick(2).stat('/f')).toMatchObject(missed)
 })
 
-it('leaves a write its time that the copy with the good attributes has missed', async () => {
+it('preserves the mtime of a write that the metadata source has missed', async () => {
   await start(3)
   const gfid = await bricks.write('/f', 'content')
   const written = { mtime: 2_000_000_000, mtimeNsec: 5 }
@@ -150,7 +150,7 @@ it('leaves a write its time that the copy with the good attributes has missed', 
   expect(await bricks.brick(0).stat('/f')).toMatchObject({ ...written, mode: 0o100600 })
 })
 
-it('leaves a write its time that comes while the attributes are healed', async () => {
+it('preserves the mtime of a write during a metadata heal', async () => {
   bricks = await BrickSet.start({ count: 3 })
   const client = await bricks.join(bare)
   const gfid = await bricks.write('/f', 'old content')
@@ -175,7 +175,7 @@ it('leaves a write its time that comes while the attributes are healed', async (
 })
 
 // Found by simulation (seed 201153): a client had died while it set one, and a brick did not get it.
-it('finds other extended attributes that nobody is blamed for when it looks thoroughly', async () => {
+it('finds differing xattrs without blame in a thorough heal', async () => {
   await start(3)
   const gfid = await bricks.write('/f', 'content')
   for (const index of [0, 1])
@@ -185,7 +185,7 @@ it('finds other extended attributes that nobody is blamed for when it looks thor
   expect(bricks.xattr(2, '/f', 'user.k')?.toString()).toBe('v')
 })
 
-it('does not believe an old look that nobody has the file', async () => {
+it('does not trust a prefetched lookup that found the file on no brick', async () => {
   await start(3)
   const gfid = await bricks.write('/f', 'old content')
   for (const index of [0, 1]) {
@@ -197,7 +197,7 @@ it('does not believe an old look that nobody has the file', async () => {
   expect(await bricks.contents('/f')).toEqual(['NEW content', 'NEW content', 'NEW content'])
 })
 
-it('looks at the files of a list together, and again after a brick came or went', async () => {
+it('prefetches lookups in batches, and repeats them after a brick went up or down', async () => {
   await start(2)
   const count = PREFETCH_BATCH + 1
   const gfids = []

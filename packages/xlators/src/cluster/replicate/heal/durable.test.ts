@@ -33,7 +33,7 @@ async function newFile() {
 it.each([
   ['a changed file', blamedFile],
   ['a new one', newFile],
-])('syncs every copy of %s before anybody is cleared', async (_, make) => {
+])('syncs every replica of %s before the blame is cleared', async (_, make) => {
   const gfid = await make()
   const synced = new Set<number>()
   const before: number[] = []
@@ -49,7 +49,7 @@ it.each([
   expect(new Set(before)).toEqual(new Set([3]))
 })
 
-it('clears nobody when the source cannot be synced', async () => {
+it('clears no blame when the source cannot be synced', async () => {
   const gfid = await blamedFile()
   for (const index of [0, 1])
     healer.meddler(index).interfere(fop => (fop === 'fsync' ? failure(Errno.EIO) : undefined))
@@ -58,7 +58,7 @@ it('clears nobody when the source cannot be synced', async () => {
   expect(await healInode(bareSet(), gfid)).toEqual({ kind: 'healed' })
 })
 
-it('blames a good copy that cannot be synced', async () => {
+it('blames a good replica that cannot be synced', async () => {
   const gfid = await blamedFile()
   const against = (accused: number): unknown[] =>
     [0, 1, 2].map(index => {

@@ -135,7 +135,7 @@ function expectAlike(): string[] {
 }
 
 // Found with GlusterFS's client beside ours: the heal of the directory said that it has no gfid, for ever.
-it('heals a name that a brick was just making when it died', async () => {
+it('heals an entry that a brick was creating when it crashed', async () => {
   const volume = await start(3)
   good(await volume.mkdir('/directory'))
   await client.cut(2)
@@ -147,7 +147,7 @@ it('heals a name that a brick was just making when it died', async () => {
 })
 
 // Found by outages one after the other: as the file had another name on that brick, the heal never ended.
-it('heals a further name that a brick was just making when it died', async () => {
+it('heals a hard link that a brick was creating when it crashed', async () => {
   const volume = await start(3)
   await volume.write('/file', 'content')
   await client.cut(2)
@@ -259,7 +259,7 @@ async function part(
   await client.mend(0)
 }
 
-it('leaves two files of one name alone, and says so (gfid mismatch)', async () => {
+it('reports a gfid mismatch, and changes neither file', async () => {
   await part(
     volume => volume.write('/f', 'made on 0'),
     volume => volume.write('/f', 'made on the other'),
@@ -426,7 +426,7 @@ it('heals hard links, symbolic links and devices', async () => {
   expect(inodes[0]).toBe(inodes[1])
 })
 
-it('waits while the sink is full, and says so', async () => {
+it('waits while the sink is full, and reports that', async () => {
   const volume = await start(2, {}, () => [meddler])
   const disk = meddlerOf(bricks.brick(1).graph.xlator('testing-meddler')) as Meddler
   await volume.write('/f', 'before')
@@ -472,7 +472,7 @@ it('keeps holes', async () => {
   expectAlike()
 })
 
-it('keeps holes in what both copies had before', async () => {
+it('preserves holes that both replicas already had', async () => {
   const volume = await start(2)
   const size = 32 * 1024 * 1024
   const { fd } = await volume.create('/image')
@@ -489,7 +489,7 @@ it('keeps holes in what both copies had before', async () => {
   expectAlike()
 })
 
-it('does not look at what is a hole in all copies', async () => {
+it('does not read a range that is a hole in all replicas', async () => {
   const volume = await start(2, {}, () => [meddler])
   const disk = meddlerOf(bricks.brick(1).graph.xlator('testing-meddler')) as Meddler
   const size = 64 * 1024 * 1024
@@ -514,7 +514,7 @@ it('does not look at what is a hole in all copies', async () => {
   expectAlike()
 })
 
-it('heals what a lookup finds missing, at once', async () => {
+it('heals an entry immediately when a lookup finds it missing', async () => {
   const volume = await start(3, { 'data-self-heal': 'on' })
   await client.cut(2)
   await volume.write('/f', 'text')
@@ -524,7 +524,7 @@ it('heals what a lookup finds missing, at once', async () => {
   expect((await bricks.brick(2).lookup('/f')).ok).toBe(true)
 })
 
-it('heals directories that were removed and made again', async () => {
+it('heals directories that were removed and recreated', async () => {
   const volume = await start(3)
   good(await volume.mkdir('/d'))
   for (let i = 0; i < 40; i++) await volume.write(`/d/f${i}`, `${i}`)
@@ -544,7 +544,7 @@ it('heals directories that were removed and made again', async () => {
 })
 
 // Found by simulation: each brick kept it because the other one had it, and it was never healed.
-it('removes what two bricks have put aside', async () => {
+it('removes an inode that two bricks have only in the anonymous directory', async () => {
   await start(3)
   await bricks.mkdir('/d', [0, 1])
   await bricks.write('/d/f', 'text', [0, 1])
@@ -559,7 +559,7 @@ it('removes what two bricks have put aside', async () => {
   await until('nothing is put aside', HEAL_MS, () => bricks.roots.flatMap(aside).length === 0)
 })
 
-it('finds by a full crawl what no index leads to', async () => {
+it('finds damage that no index records by a full crawl', async () => {
   const volume = await start(3)
   good(await volume.mkdir('/d'))
   await volume.write('/d/f', 'text')
@@ -582,7 +582,7 @@ it('finds by a full crawl what no index leads to', async () => {
   expectAlike()
 })
 
-it('makes what a brick lacks though its directory has no note of that', async () => {
+it('creates a missing replica whose parent has nothing pending', async () => {
   await start(3)
   await bricks.mkdir('/above', [0, 1])
   await bricks.mkdir('/above/d', [0, 1])
@@ -612,7 +612,7 @@ it('replaces a dirty file that a brick missed to replace', async () => {
 })
 
 // As GlusterFS's do.
-it('makes what a brick lacks that locks only what it has', async () => {
+it('creates a missing replica on a brick that cannot lock a missing inode', async () => {
   await start(3)
   const graph = await bricks.join(replicate, { ...DAEMON, 'quorum-type': 'auto' })
   const gfid = await bricks.write('/f', 'text', [0, 1])
@@ -627,7 +627,7 @@ it('makes what a brick lacks that locks only what it has', async () => {
   expect(expectAlike().length).toBe(1)
 })
 
-it('does not bring back what only a directory of put aside things has', async () => {
+it('does not restore an inode that exists only in an anonymous directory', async () => {
   await start(3)
   const aside = `/.glusterfs-anonymous-inode-${VOLUME_ID}`
   await bricks.mkdir(aside, [0, 1, 2])
@@ -639,7 +639,7 @@ it('does not bring back what only a directory of put aside things has', async ()
     expect((await bricks.brick(index).lookup(`${aside}/${VOLUME_ID}`)).ok).toBe(false)
 })
 
-it('answers what a reader of a file in heal asks', async () => {
+it('serves reads of a file while it is healed', async () => {
   const volume = await start(2)
   await volume.write('/f', 'old')
   await client.cut(1)

@@ -260,18 +260,18 @@ describe('favorite-child-policy', () => {
 })
 
 describe('planData', () => {
-  it('copies from a good brick to those it accuses', () => {
+  it('copies from the heal source to the bricks that it blames', () => {
     const given = replicas({ data: [0, 0, 1] }, { data: [0, 0, 1] }, {})
     const plan = planData(setOf(3), given, undefined)
     expect(plan).toMatchObject({ sinks: 0b100 })
   })
 
-  it('takes the largest of good copies that differ in size, and the others as sinks', () => {
+  it('takes the largest of good replicas that differ in size, and the others as sinks', () => {
     const given = replicas({ size: 4 }, { size: 9 }, { size: 4 })
     expect(planData(setOf(3), given, undefined)).toEqual({ source: 1, sinks: 0b101 })
   })
 
-  it('takes who has seen most after an operation was interrupted, then the newest', () => {
+  it('takes the highest witness count after an interrupted operation, then the newest', () => {
     const given = replicas({ dirty: 1, ctime: 5 }, { dirty: 2, ctime: 3 }, { dirty: 2, ctime: 4 })
     expect(indices(settleSources(given, 0b111, [1, 2, 2]))).toEqual([2])
     expect(planData(setOf(3), given, undefined)).toEqual({ source: 2, sinks: 0b011 })
@@ -289,7 +289,7 @@ describe('planData', () => {
   })
 
   // Found by simulation: a brick that was cut off had blamed one of those that went on without it.
-  it('does not count what a brick says that a quorum accuses, when the arbiter alone is left', () => {
+  it('ignores blame by a brick that a quorum blames, when only the arbiter is unblamed', () => {
     const set = setOf(3, { 'arbiter-count': '1', 'quorum-type': 'auto' })
     const given = replicas(
       { size: 4, data: [0, 1, 0] },
@@ -301,7 +301,7 @@ describe('planData', () => {
     expect(planData(set, each, undefined)).toMatchObject({ kind: 'failed' })
   })
 
-  it('takes what counted with the first of two, not what is newer or larger', () => {
+  it('takes the first of two bricks, which met quorum, not the newer or larger', () => {
     const set = setOf(2, { 'quorum-type': 'auto' })
     const given = replicas({ size: 4, ctime: 1, data: [0, 1] }, { size: 9, ctime: 9, data: [1, 0] })
     expect(planData(set, given, undefined)).toEqual({ source: 0, sinks: 0b10 })
@@ -344,16 +344,16 @@ describe('planName', () => {
   const merge = { source: -1, sources: 0, sinks: 0b111 }
   const set = setOf(3)
 
-  it('makes what only the sources have', () => {
+  it('creates an entry that only the sources have', () => {
     const plan = planName(set, good, replicas({}, {}, 'absent'))
     expect(plan).toEqual([{ kind: 'create', on: 2, from: 0 }])
   })
-  it('removes what no source has', () => {
+  it('removes an entry that no source has', () => {
     expect(planName(set, good, replicas('absent', 'absent', {}))).toEqual([
       { kind: 'remove', on: 2 },
     ])
   })
-  it('replaces what is something else', () => {
+  it('replaces an entry with another gfid or type', () => {
     const other = planName(set, good, replicas({}, {}, { gfid: 'g' }))
     expect(other).toEqual([{ kind: 'replace', on: 2, from: 0 }])
   })
@@ -369,7 +369,7 @@ describe('planName', () => {
     ])
   })
   // Found by simulation: a file that was removed while a brick was away came back with it.
-  it('removes from an accused brick what no other has, though something may be under way', () => {
+  it('removes an entry that only a blamed brick has, even after an interrupted operation', () => {
     const pending = { pending: true, dirty: true, splitBrain: false }
     const direction = { sources: 0b110, sinks: 0b001, witness: [0, 2, 2], ...pending }
     const at = entrySource(direction, 0b111)
@@ -381,7 +381,7 @@ describe('planName', () => {
     ])
   })
   // Found by simulation: a rename had failed half way, and the bricks had different files for ever.
-  it('goes by a quorum when nobody is accused of having missed anything', () => {
+  it('follows the quorum when no brick is blamed', () => {
     const three = replicas({ gfid: 'g' }, {}, {})
     const plan = [{ kind: 'replace', on: 0, from: 1 }]
     const strict = setOf(3, { 'quorum-type': 'auto' })
@@ -395,7 +395,7 @@ describe('planName', () => {
     )
   })
   // A brick died in a rename over a file, while another one was away: each of the three had its own.
-  it('completes what failed half way when no two bricks agree', () => {
+  it('completes a half-failed rename when no two bricks agree', () => {
     const strict = setOf(3, { 'quorum-type': 'auto' })
     const unaccused = { source: -1, sources: 0b110, sinks: 0b111 }
     const three = replicas({ gfid: 'old' }, { gfid: 'done', ctime: 5 }, { gfid: 'late', ctime: 9 })
@@ -413,7 +413,7 @@ describe('planName', () => {
     expect(planName(strict, { ...unaccused, disputed: true }, three)).toMatchObject(split)
     expect(planName(setOf(3, { 'quorum-type': 'none' }), unaccused, three)).toMatchObject(split)
   })
-  it('leaves two kinds of things alone', () => {
+  it('leaves a file type mismatch alone', () => {
     const plan = planName(set, merge, replicas({}, { type: S_IFDIR, gfid: 'd' }, 'absent'))
     expect(plan).toMatchObject({ kind: 'failed', splitBrain: true })
   })
@@ -437,12 +437,12 @@ describe('planName', () => {
     expect(by('b1')).toMatchObject({ reason: 'b1 does not have it' })
     expect(by('b2')).toMatchObject({ reason: 'b2 keeps no data' })
   })
-  it('decides nothing without an answer of every brick', () => {
+  it('decides nothing without a reply from every brick', () => {
     expect(planName(set, good, replicas({}, {}, 'down'))).toMatchObject({ errno: Errno.ENOTCONN })
   })
 })
 
-it('marks new entries for all that they can have', () => {
+it('blames a sink for everything in a new inode', () => {
   const of = (mode: number): Iatt => Object.assign(new Iatt(), { mode })
   expect(newEntryBlame(of(S_IFREG), true)).toEqual([1, 1, 0])
   expect(newEntryBlame(of(S_IFDIR), true)).toEqual([1, 1, 1])
@@ -450,11 +450,11 @@ it('marks new entries for all that they can have', () => {
   expect(newEntryBlame(of(0o120000), true)).toEqual([0, 1, 0])
 })
 
-describe('undoing', () => {
+describe('undo-pending', () => {
   const counters = (bytes: Buffer | undefined): number[] =>
     [0, 4, 8].map(at => bytes?.readInt32BE(at) ?? Number.NaN)
 
-  it('takes back what was read, and blames anew who could not be healed', () => {
+  it('subtracts the counters that were read, and blames unhealed sinks again', () => {
     const set = setOf(3)
     const given = replicas({ data: [0, 2, 3], dirty: 1 }, {}, {})
     const undone = { kind: 0, replicas: given, sinks: 0b110, healed: 0b010 } as const
@@ -467,8 +467,8 @@ describe('undoing', () => {
   })
 })
 
-describe('Pool', () => {
-  it('runs so many at a time, lets so many wait, and refuses the rest', async () => {
+describe('HealQueue', () => {
+  it('limits the running and the queued heals, and rejects the rest', async () => {
     const pool = new HealQueue<string, string>(() => ({ running: 1, waiting: 1 }))
     const ends: (() => void)[] = []
     const work = (name: string) => () =>
@@ -488,7 +488,7 @@ describe('Pool', () => {
     expect([pool.active, pool.waiting]).toEqual([0, 0])
   })
 
-  it('runs nothing when it may not', () => {
+  it('runs nothing when the limit is zero', () => {
     const pool = new HealQueue<string, void>(() => ({ running: 0, waiting: 9 }))
     expect(pool.run('one', () => Promise.resolve())).toBeUndefined()
   })

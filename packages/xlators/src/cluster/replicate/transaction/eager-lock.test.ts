@@ -39,7 +39,7 @@ async function othersLock(type: number, index = 1, start = 0n): Promise<void> {
 }
 
 // Found by simulation: some had done it before everybody's lock was there, and were called clean.
-it('leaves those dirty that have done alone what came to nothing then', async () => {
+it('leaves bricks dirty that ran a contended write whose retry failed', async () => {
   await othersLock(LockType.WRLCK)
   const fd = await client.volume.open('/file')
   const writing = client.volume.writeFd(fd, 'changed')
@@ -55,7 +55,7 @@ it('leaves those dirty that have done alone what came to nothing then', async ()
 })
 
 // Found by simulation: the brick had lost what it had not synced, synced the rest, and was clean.
-it('blames a brick that was lost under the lock, though it is back', async () => {
+it('blames a brick that disconnected under the eager lock, though it is back', async () => {
   await write('changed')
   await client.cut(2)
   await client.mend(2)
@@ -66,7 +66,7 @@ it('blames a brick that was lost under the lock, though it is back', async () =>
 })
 
 // Found by simulation: both took back what one had raised, and −1 was never healed.
-it('takes nothing back that a healer has taken back while the lock was waited for', async () => {
+it('does not lower a dirty counter that self-heal cleared during the wait for the lock', async () => {
   await othersLock(LockType.WRLCK)
   const writing = write('changed')
   await until('dirty is raised', LEFT_MS, () => dataCounter(2, 'dirty') === 1)
@@ -78,7 +78,7 @@ it('takes nothing back that a healer has taken back while the lock was waited fo
 })
 
 // Found by simulation: copies that are outdated did what the only good one could not, and blamed it.
-it('does nothing for good that no good copy has done', async () => {
+it('acknowledges no change that reached no good replica', async () => {
   for (const accused of [0, 1]) {
     await bricks.blame(2, '/file', accused, [1, 1, 0])
     await bricks.blame(2, '/', accused, [0, 0, 1])
@@ -98,7 +98,7 @@ it('does nothing for good that no good copy has done', async () => {
   }
 })
 
-it('leaves a note of attributes that one has changed alone, and that came to nothing then', async () => {
+it('leaves a brick dirty that ran a contended metadata change whose retry failed', async () => {
   await othersLock(LockType.WRLCK, 1, METADATA_START)
   const changing = client.volume.setattr('/file', SetAttr.MODE, { mode: 0o600 })
   await until('it is done there', LEFT_MS, async () => {
@@ -111,7 +111,7 @@ it('leaves a note of attributes that one has changed alone, and that came to not
 })
 
 // Found by simulation: one brick had the change and the others not, and nothing said so.
-it('leaves a note of attributes that too few have changed', async () => {
+it('leaves bricks dirty after a metadata change that missed quorum', async () => {
   for (const index of [0, 1])
     client.meddler(index).interfere(fop => (fop === 'setattr' ? failure(Errno.EIO) : undefined))
   expect(errnoOf(await client.volume.setattr('/file', SetAttr.MODE, { mode: 0o600 }))).toBe(
@@ -121,7 +121,7 @@ it('leaves a note of attributes that too few have changed', async () => {
 })
 
 // Found by simulation: in a volume with an arbiter nobody had the data any more.
-it('does not blame the only good copy for a flush that fails', async () => {
+it('does not blame the only good replica for a failed fsync', async () => {
   for (const accused of [0, 1]) await bricks.blame(2, '/file', accused, [1, 0, 0])
   client.meddler(2).interfere(fop => (fop === 'fsync' ? failure(Errno.EIO) : undefined))
   await write('changed')
@@ -136,7 +136,7 @@ it('does not blame the only good copy for a flush that fails', async () => {
     await until('it is dirty', LEFT_MS, () => dataCounter(index, 'dirty') === 1)
 })
 
-it('goes on without a lost brick, and waits for no disk', async () => {
+it('continues without a disconnected brick, and waits for no fsync', async () => {
   const fd = await client.volume.open('/file')
   good(await client.volume.writeFd(fd, 'before'))
   for (const index of [0, 2]) {
@@ -150,7 +150,7 @@ it('goes on without a lost brick, and waits for no disk', async () => {
 })
 
 // Found by simulation: nobody said who had lost it, and a heal chose that copy.
-it('blames who may have lost it, though but one copy is left to say so', async () => {
+it('blames a brick that may have lost unsynced writes, though only one replica is left', async () => {
   await client.cut(0)
   await write('changed')
   await client.cut(2)
@@ -158,7 +158,7 @@ it('blames who may have lost it, though but one copy is left to say so', async (
 })
 
 // Found by simulation: a write was under way, and failed; nobody said who had lost the one before it.
-it('blames who may have lost it, though a write fails with its loss', async () => {
+it('blames a brick that may have lost unsynced writes, though its disconnect fails a write', async () => {
   await client.cut(0)
   const fd = await client.volume.open('/file')
   good(await client.volume.writeFd(fd, 'changed'))
@@ -171,7 +171,7 @@ it('blames who may have lost it, though a write fails with its loss', async () =
 })
 
 // An fallocate had failed with two of three bricks up: a heal had had the lock when the first came back.
-it('counts on a brick that has come while the lock was waited for', async () => {
+it('includes a brick that came up during the wait for the lock', async () => {
   const fd = await client.volume.open('/file')
   await client.cut(0)
   await othersLock(LockType.WRLCK)
@@ -188,7 +188,7 @@ it('counts on a brick that has come while the lock was waited for', async () => 
 })
 
 // Found by simulation: a brick had lost what it had not synced, and was read by who had not heard.
-it('does not read from a brick that was blamed while the lock was waited for', async () => {
+it('does not read from a brick that was blamed during the wait for the lock', async () => {
   const { volume } = await bricks.join(replicate, { 'quorum-type': 'auto', 'read-hash-mode': '0' })
   await bricks.overwrite(0, '/file', 'erased!')
   const fd = await volume.open('/file')
@@ -204,7 +204,7 @@ it('does not read from a brick that was blamed while the lock was waited for', a
 })
 
 // Found by simulation: two outdated copies were written, and all three blamed each other.
-it('does not write when the only good copy is lost while the lock is waited for', async () => {
+it('does not write when the only good replica disconnects during the wait for the lock', async () => {
   for (const index of [0, 2]) await bricks.blame(index, '/file', 1, [1, 0, 0])
   for (const index of [1, 2]) await bricks.blame(index, '/file', 0, [1, 0, 0])
   const fd = await client.volume.open('/file')
@@ -219,7 +219,7 @@ it('does not write when the only good copy is lost while the lock is waited for'
 })
 
 // One that has the file is left: too few to change it, but nobody is to believe that it is gone.
-it('calls no file gone that a returned brick has only missed', async () => {
+it('does not report a file as deleted that a reconnected brick has only missed', async () => {
   const { volume } = client
   await client.cut(2)
   await volume.write('/new', 'content')

@@ -6,7 +6,7 @@ import { judge } from './outcome.ts'
 const ok = { ok: true } as const
 const { ENOTCONN, ENOSPC, EEXIST, ENOENT, EIO } = Errno
 
-describe('what the replies of all bricks mean together', () => {
+describe('the outcome of a fop on all bricks', () => {
   it.each([
     ['all did it', [ok, ok, ok], { done: 0b111, failed: 0 }],
     ['one is gone', [ok, failure(ENOTCONN), ok], { done: 0b101, failed: 0b010, errno: ENOTCONN }],
@@ -25,22 +25,22 @@ describe('what the replies of all bricks mean together', () => {
     if ('errno' in expected) expect(outcome.failure?.errno).toBe(expected.errno)
   })
 
-  it('all refuse for the same reason: nothing has changed, nobody is to blame', () => {
+  it('the same errno everywhere: nothing has changed, and no brick is blamed', () => {
     expect(judge([failure(EEXIST), failure(EEXIST)], 0b11)).toMatchObject({
       kind: 'refused',
       failure: { errno: EEXIST },
     })
   })
 
-  it('who was not asked is not judged', () => {
+  it('ignores bricks to which the fop was not sent', () => {
     expect(judge([ok, undefined, ok], 0b101)).toMatchObject({ done: 0b101, failed: 0 })
   })
 
-  it('who was asked and gave no reply has failed', () => {
+  it('a member without a reply has failed', () => {
     expect(judge([ok, undefined, ok], 0b111)).toMatchObject({ done: 0b101, failed: 0b010 })
   })
 
-  it('the failure that says most is told', () => {
+  it('returns the most informative failure', () => {
     expect(worstOf([failure(ENOTCONN), failure(EIO)]).errno).toBe(EIO)
     expect(worstOf([failure(EIO), failure(ENOENT)]).errno).toBe(ENOENT)
     expect(worstOf([failure(ENOTCONN)]).errno).toBe(ENOTCONN)
