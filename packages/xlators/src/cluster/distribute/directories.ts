@@ -33,7 +33,7 @@ import { acquire, type Work } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
 import { isLinkto, makeLinkto } from './linkto.ts'
 import { namespaceLocks } from './locks.ts'
-import { refreshLayout } from './lookup.ts'
+import { confirmCommitHash, mayBeMisplaced, refreshLayout, refuseMisplaced } from './lookup.ts'
 import { type Distribution, internalCtx, namelessLoc, newInodeLoc, worstFailure } from './volume.ts'
 
 const PREOP_KEY = 'glusterfs.preop.parent.key'
@@ -82,11 +82,16 @@ export async function onHashed<R extends { ok: true; xdata?: Dict | undefined }>
   for (let attempt = 0; ; attempt++) {
     const hashed = volume.hashedChild(loc.parent, loc.name) ?? (await placeOf(volume, ctx, loc))
     if ('ok' in hashed) return hashed
+    const taken = mayBeMisplaced(volume, loc) ? await refuseMisplaced(volume, ctx, loc) : undefined
+    if (taken !== undefined) return taken
     const reply = await operation(hashed)
     if (reply.ok || reply.errno !== Errno.EIO || reply.xdata?.has(PREOP_FAILED) !== true)
       return reply
     if (attempt === LAYOUT_RETRIES_MAX || loc.parent === undefined) return reply
-    await refreshLayout(volume, ctx, loc.parent)
+    await Promise.all([
+      refreshLayout(volume, ctx, loc.parent),
+      confirmCommitHash(volume, ctx, hashed),
+    ])
   }
 }
 

@@ -114,7 +114,9 @@ export async function create(
   if (volume.single) return reply
   if (reply.ok) volume.files.opened(args.fd, volume.states.get(args.loc.inode)?.cached)
   if ((args.flags & OpenFlag.EXCL) !== 0) return reply
-  const behind = reply.ok ? hasLinktoMode(reply.stat) : reply.errno === Errno.EACCES
+  const behind = reply.ok
+    ? hasLinktoMode(reply.stat)
+    : reply.errno === Errno.EACCES || reply.errno === Errno.EEXIST
   return behind ? openBehindLinkto(volume, ctx, args, reply) : reply
 }
 

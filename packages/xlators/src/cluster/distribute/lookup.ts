@@ -47,6 +47,7 @@ import {
   internalCtx,
   isGone,
   namelessLoc,
+  newInodeLoc,
   worstFailure,
 } from './volume.ts'
 
@@ -132,7 +133,11 @@ function mayLieElsewhere(volume: Distribution, loc: Loc): boolean {
  * Rebalance changes the commit hash before it changes any layout. A client that works inside a
  * directory may not look up the root again, and would report every migrated file as missing.
  */
-async function confirmCommitHash(volume: Distribution, ctx: Ctx, on: Subvolume): Promise<void> {
+export async function confirmCommitHash(
+  volume: Distribution,
+  ctx: Ctx,
+  on: Subvolume,
+): Promise<void> {
   if (volume.self.env.clock.monotonic() - volume.commitHashReadAt < COMMIT_HASH_MS_MAX) return
   const xdata = new Dict().setUint(volume.commitHashKey, MDS_BYTES)
   const reply = await on.lookup(internalCtx(ctx), { loc: inodeLoc(volume.self.inodes.root), xdata })
@@ -236,6 +241,7 @@ async function lookupEverywhere(
   known: readonly Answer[],
   looks = 1,
 ): Promise<Reply<'lookup'>> {
+  const layout = args.loc.parent && volume.states.get(args.loc.parent)?.layout
   const answers = await askOthers(volume, ctx, args, known)
   const files: Found[] = []
   const links: Found[] = []
@@ -265,6 +271,7 @@ async function lookupEverywhere(
     if (missed || (moving && looks < LOOKS_MAX))
       return lookupEverywhere(volume, ctx, args, [], looks + 1)
     await dropStaleLinks(volume, ctx, args.loc, links)
+    if (failures.every(isGone)) volume.absent.add(args.loc, layout)
     return worstFailure(failures.length > 0 ? failures : [failure(Errno.ENOENT)])
   }
   if (files.length === 1 || !isCopying(volume, file.reply))
@@ -280,6 +287,34 @@ export function mendName(volume: Distribution, ctx: Ctx, loc: Loc): Promise<Repl
   const xdata = lookupXdata(volume, undefined).setGfid('gfid-req', volume.self.env.random.uuid())
   const args = { loc, xdata }
   return lookupEverywhere(volume, internalCtx(ctx), args, [])
+}
+
+/**
+ * After a fix-layout a file may be on another subvolume without a linkto file. Creating its name on
+ * the hashed subvolume would then succeed, and hide the file. Returns EEXIST in that case.
+ */
+export async function refuseMisplaced(
+  volume: Distribution,
+  ctx: Ctx,
+  loc: Loc,
+): Promise<Failure | undefined> {
+  const fresh = newInodeLoc(loc)
+  const found = await mendName(volume, ctx, fresh)
+  if (!found.ok) return isGone(found) ? undefined : found
+  const cached = volume.states.get(fresh.inode)?.cached
+  return cached === volume.hashedChild(loc.parent, loc.name) ? undefined : failure(Errno.EEXIST)
+}
+
+/** True if rebalance has run and not settled the parent, and no lookup has just ruled the name out. */
+export function mayBeMisplaced(volume: Distribution, loc: Loc): boolean {
+  const { volumeCommitHash } = volume
+  if (volumeCommitHash === 0 || loc.parent === undefined || volume.single) return false
+  const layout = volume.states.get(loc.parent)?.layout
+  return (
+    layout !== undefined &&
+    layout.commitHash !== volumeCommitHash &&
+    !volume.absent.has(loc, layout)
+  )
 }
 
 async function lookupDirectory(

@@ -7,7 +7,6 @@
 import {
   type ContextKey,
   type Ctx,
-  type Dict,
   Errno,
   failure,
   type Failure,
@@ -22,6 +21,7 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import { onBehalfOf } from '../../delegation.ts'
+import { AbsentNames } from './absent-names.ts'
 import { FreeSpace } from './free-space.ts'
 import { NameHash } from './hash.ts'
 import { ListedDirectories } from './listed-directories.ts'
@@ -60,6 +60,7 @@ export class Distribution {
   readonly ahead: ListingAhead
   readonly directories: ListedDirectories
   readonly listed: Placements
+  readonly absent: AbsentNames
   /** By directory and name: the last rename that was not answered, and may have given the name to its file. */
   readonly #unanswered = new Map<string, symbol>()
   /** By fd: the layout that its directory had when the listing began. */
@@ -92,6 +93,7 @@ export class Distribution {
       self.contextKey(),
     )
     this.listed = new Placements(self.env.clock)
+    this.absent = new AbsentNames(self.env.clock)
     this.#listedBy = self.contextKey()
     this.names = this.#nameHash()
     this.reconfigure()
@@ -289,15 +291,4 @@ export function namelessLoc(loc: Loc, gfid: Gfid): Loc {
 export function newInodeLoc(loc: Loc): Loc {
   const inode = loc.inode.table.create()
   return { ...loc, gfid: inode.gfid, inode }
-}
-
-/** xdata with further keys; the original stays as it is. */
-export function withXdata(
-  xdata: Dict | undefined,
-  add: (dict: Dict) => void,
-  empty: () => Dict,
-): Dict {
-  const dict = xdata?.clone() ?? empty()
-  add(dict)
-  return dict
 }

@@ -22,6 +22,8 @@ import { MigrationError, must, together, unlessGone } from './steps.ts'
 
 const LISTING_BYTES = 131_072
 const CONCURRENT_LOOKUPS = 8
+/** Replicate shows this directory of self-heal to internal processes only. */
+const HEAL_DIRECTORY = '.glusterfs-anonymous-inode'
 const TYPE_UNKNOWN = 0
 const TYPE_DIRECTORY = direntType(S_IFDIR)
 
@@ -46,7 +48,7 @@ export async function listSubdirectories(
 ): Promise<string[]> {
   const names = new Set<string>()
   await together(volume.children.map(child => collect(volume, ctx, { child, directory }, names)))
-  return [...names].sort()
+  return [...names].filter(name => !directory.isRoot || !name.startsWith(HEAL_DIRECTORY)).sort()
 }
 
 /**

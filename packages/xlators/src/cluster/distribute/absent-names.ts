@@ -1,0 +1,33 @@
+/**
+ * AbsentNames: the names that a lookup has just found on no subvolume. It spares the create that
+ * follows the same search (`refuseMisplaced`).
+ */
+
+import type { Clock, Loc } from '@ashlar/core'
+import type { Layout } from './layout.ts'
+
+const NAMES_MAX = 256
+const VALID_MS = 1000
+
+export class AbsentNames {
+  readonly #clock: Clock
+  /** Oldest first. */
+  readonly #names = new Map<string, { readonly layout: Layout | undefined; readonly at: number }>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** `layout`: that of the parent during the lookup. */
+  add({ pargfid, name }: Loc, layout: Layout | undefined): void {
+    this.#names.delete(pargfid + name)
+    this.#names.set(pargfid + name, { layout, at: this.#clock.monotonic() })
+    if (this.#names.size > NAMES_MAX) this.#names.delete(this.#names.keys().next().value as string)
+  }
+
+  /** Under an unchanged layout, any client that has created the name since has used the same subvolume. */
+  has({ pargfid, name }: Loc, layout: Layout): boolean {
+    const entry = this.#names.get(pargfid + name)
+    return entry?.layout?.equals(layout) === true && this.#clock.monotonic() - entry.at < VALID_MS
+  }
+}
