@@ -51,6 +51,7 @@ export class SimulatedCluster {
   #daemon: SimulatedClient | undefined
   /** Clients that there have been. */
   #joined = 0
+  #rebalances = 0
 
   /** `trace` gets a line for everything that is logged. */
   constructor(plan: Plan, trace: (text: string) => void) {
@@ -151,6 +152,13 @@ end-volume`,
     return client
   }
 
+  /** `leaving`: the subvolume that it drains. */
+  addRebalanceProcess(leaving: number | undefined): Promise<SimulatedClient> {
+    const name = leaving === undefined ? undefined : this.#setLayers(false)[leaving]?.name
+    const options = name === undefined ? {} : { 'decommissioned-bricks': name }
+    return this.#join(`rebalance-${this.#rebalances++}`, false, options)
+  }
+
   /** A client's process ends in the midst of its work. */
   stopClient(client: SimulatedClient, told: boolean): void {
     this.network.died(client.name, told)
@@ -216,14 +224,18 @@ end-volume`,
     }
   }
 
-  async #join(name: string, daemon: boolean): Promise<SimulatedClient> {
+  async #join(
+    name: string,
+    daemon: boolean,
+    distribute: Layer['options'] = {},
+  ): Promise<SimulatedClient> {
     const host = this.#host(name)
     host.life = 1
     const volume = new TestVolume({
       env: this.#env(host),
       uuid: gfidText(new Dice(this.plan.seed, `uuid ${name}`).uuid()),
       definitions: xlators.values(),
-      volfile: this.#clientVolfile(daemon),
+      volfile: this.#clientVolfile(daemon, distribute),
     })
     // One owner of locks for each client's programs.
     volume.ctx = { ...volume.ctx, lkOwner: name }
@@ -245,7 +257,7 @@ end-volume`,
     })
   }
 
-  #clientVolfile(daemon: boolean): string {
+  #clientVolfile(daemon: boolean, distribute: Layer['options'] = {}): string {
     const layers: Layer[] = this.bricks.map((brick, index) => ({
       name: this.childName(index),
       type: 'protocol/client',
@@ -262,12 +274,13 @@ end-volume`,
       layers.push(...next)
       if (next.length > 0) tops = next.map(layer => layer.name)
     }
-    const over = (name: string, type: string): void => stack([{ name, type, subvolumes: tops }])
+    const over = (name: string, type: string, options = {}): void =>
+      stack([{ name, type, options, subvolumes: tops }])
     stack(this.#setLayers(daemon))
     if (daemon) over('glustershd', 'debug/io-stats')
     else {
       stack(this.model.groupLayers(VOLUME, tops))
-      if (tops.length > 1) over(`${VOLUME}-dht`, 'cluster/distribute')
+      if (tops.length > 1) over(`${VOLUME}-dht`, 'cluster/distribute', distribute)
       over(`${VOLUME}-utime`, 'features/utime')
     }
     return layers.map(layerText).join('\n')

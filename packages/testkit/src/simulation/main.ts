@@ -77,11 +77,13 @@ async function many(from: number, count: number, shape: Shape | undefined): Prom
   let failed = 0
   let operations = 0
   let events = 0
+  let migrated = 0
   const began = process.hrtime.bigint()
   for (let seed = from; seed < from + count; seed++) {
     const result = await simulate(seed, { shape })
     operations += result.operations
     events += result.events
+    migrated += result.migrated
     if (result.problems.length === 0) continue
     failed += 1
     if (failed > TOLD_MAX) continue
@@ -92,7 +94,7 @@ async function many(from: number, count: number, shape: Shape | undefined): Prom
   }
   const seconds = Number(process.hrtime.bigint() - began) / 1e9
   say(
-    `${count} seeds from ${from}: ${failed} failed; ${operations} operations, ${events} events, ${seconds.toFixed(1)} s`,
+    `${count} seeds from ${from}: ${failed} failed; ${operations} operations, ${migrated} migrations, ${events} events, ${seconds.toFixed(1)} s`,
   )
   return failed === 0 ? 0 : 1
 }

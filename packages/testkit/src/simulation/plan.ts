@@ -14,6 +14,7 @@ export const SHAPES = ['replica-2', 'replica-2-quorum', 'replica-3', 'arbiter', 
  * `striped`: a stripe of two or three replica sets. `striped-distributed`: two such stripes.
  * `dispersed`: one or two disperse sets, in each of which as many bricks fail as the redundancy allows.
  * `dispersed-crash`: one disperse set whose clients crash. The write hole may leave files unreadable.
+ * `migration`: two replica sets, between which rebalance jobs move all files back and forth.
  */
 export const ASKED_SHAPES = [
   'replica-4',
@@ -26,6 +27,7 @@ export const ASKED_SHAPES = [
   'striped-distributed',
   'dispersed',
   'dispersed-crash',
+  'migration',
 ] as const
 export type Shape = (typeof SHAPES)[number] | (typeof ASKED_SHAPES)[number]
 
@@ -102,6 +104,7 @@ const SET_SIZES: Readonly<Record<Exclude<Shape, `dispersed${string}`>, number>> 
   server: 3,
   striped: 3,
   'striped-distributed': 3,
+  migration: 3,
 }
 
 /** Kinds of which the seed does not choose the troubles. */
@@ -158,7 +161,9 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
     troubles,
     incidents: troubles.length === 0 ? 0 : (crowded ? 5 : 1) + dice.integer(6),
     setSize,
-    sets: (shape === 'two-sets' || shape === 'striped-distributed' ? 2 : 1) * (stripe?.count ?? 1),
+    sets:
+      (['two-sets', 'striped-distributed', 'migration'].includes(shape) ? 2 : 1) *
+      (stripe?.count ?? 1),
     stripe,
     disperse: undefined,
     repeat: 1,

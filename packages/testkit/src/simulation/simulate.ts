@@ -9,8 +9,10 @@ import { heldLocks, treeOf } from './copies.ts'
 import { Dice } from '../dice.ts'
 import { blockRegister, condensed, History, nameRegister, valuesOf } from './history.ts'
 import { Incidents } from './incidents.ts'
+import { Migrations } from './migrations.ts'
 import { makePlan, type Plan, type PlanWishes, planText } from './plan.ts'
 import { checkReads, Registers } from './registers.ts'
+import { holdsData } from './volume-model.ts'
 import { Workload } from './workload.ts'
 
 /** Longest time for all clients to do their work. */
@@ -36,6 +38,8 @@ export interface Simulation {
   readonly digest: string
   readonly operations: number
   readonly events: number
+  /** Files that rebalance has moved. */
+  readonly migrated: number
 }
 
 export async function simulate(seed: number, wishes: PlanWishes = {}): Promise<Simulation> {
@@ -77,6 +81,10 @@ class Run {
       note: text => this.#history.note(text),
       clientDied: (index, told) => this.#clientDied(index, told),
     })
+    const note = (text: string): void => this.#history.note(text)
+    const migrations =
+      this.#plan.shape === 'migration' ? new Migrations(this.#cluster, note) : undefined
+    migrations?.start()
     const { operations, manner } = this.#plan
     incidents.schedule(operations * OPERATION_MS[manner])
     const ended = await timeline.run(timeline.now + WORK_MS, () => this.#allDone())
@@ -84,6 +92,11 @@ class Run {
     this.#history.note('--- repair')
     await incidents.repair()
     await this.#settle()
+    if (migrations !== undefined) {
+      this.#problems.push(...(await migrations.finish()))
+      await this.#settle()
+      this.#problems.push(...migrations.check(), ...this.#checkNames())
+    }
     await this.#check()
     return {
       plan: this.#plan,
@@ -92,6 +105,7 @@ class Run {
       digest: this.#digest(),
       operations: this.#history.operations.length,
       events: timeline.count,
+      migrated: migrations?.moved ?? 0,
     }
   }
 
@@ -233,6 +247,24 @@ class Run {
       }
     }
     return found
+  }
+
+  /** Every name that a client was promised leads to its file, on one of the subvolumes. */
+  #checkNames(): string[] {
+    const registers = new Registers(this.#history)
+    const { now } = this.#cluster.timeline
+    const { directories } = this.#cluster.model.stored(this.#cluster)
+    const written = new Set(this.#history.operations.flatMap(({ writes }) => [...writes.keys()]))
+    return [...written].flatMap(register => {
+      const [gfid, , name] = register.split(' ') as [string, string, string]
+      const copies = directories.filter(({ gfidText }) => gfidText === gfid)
+      if (copies.length === 0 || register !== nameRegister(gfid, name)) return []
+      const file = copies
+        .flatMap(({ entries }) => entries.get(name)?.file ?? [])
+        .find(each => each.isDirectory || holdsData(each))
+      const read = { value: file?.gfidText ?? '-', started: now, ended: now, by: 'the end' }
+      return registers.problem(register, read) ?? []
+    })
   }
 
   #digest(): string {

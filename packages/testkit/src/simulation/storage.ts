@@ -18,14 +18,19 @@ import {
   type FopArgs,
   type FopName,
   globRegExp,
+  hasLinktoMode,
   type Iatt,
   inodeLoc,
+  LINKTO_KEY,
   type Loc,
   NULL_GFID,
   OpenFlag,
   type Reply,
   RMDIR_GFID,
   SetAttr,
+  UNLINK_GFID,
+  UNLINK_LAST,
+  UNLINK_NO_LINKTO,
   Xattrop,
   type Xlator,
   type XlatorSelf,
@@ -39,6 +44,9 @@ const PATH_INFO = 'trusted.glusterfs.pathinfo'
 /** Keys of a creating request that are instructions; the others are xattrs of the new object. */
 const INSTRUCTIONS =
   /^(gfid-req|glusterfs\.|glusterfs-internal-fop|force-replace|umask|mode|list-xattr|link-count|get-link-count|gfidless-lookup)/
+/** Names an xattr that the parent must have with the request's value: distribute's layout. */
+const PARENT_CHECK = 'glusterfs.preop.parent.key'
+const PARENT_CHECK_FAILED = 'glusterfs.preop.check.failed'
 const LIST = 'list-xattr'
 const SIZE = 'get-size'
 const INTERNAL = 'glusterfs-internal-fop'
@@ -116,7 +124,8 @@ class Storage {
       mkdir: async (ctx, args) => this.#make(ctx, 'mkdir', args),
       symlink: async (ctx, args) => this.#make(ctx, 'symlink', args),
       rmdir: (ctx, args) => this.#rmdir(ctx, args),
-      unlink: (ctx, args) => this.#removing(args.loc, () => this.#base.unlink(ctx, args)),
+      unlink: async (ctx, args) =>
+        this.#unlinkRefusal(args) ?? this.#removing(args.loc, () => this.#base.unlink(ctx, args)),
       rename: (ctx, args) => this.#removing(args.newloc, () => this.#base.rename(ctx, args)),
       open: async (ctx, args) => this.#opened(args.fd, await this.#base.open(ctx, args)),
       writev: (ctx, args) => this.#writev(ctx, args),
@@ -162,6 +171,19 @@ class Storage {
     const left = (this.#open.get(file) ?? 1) - 1
     this.#open.set(file, left)
     if (left === 0) this.#disk.store.unlinked.delete(file.gfid)
+  }
+
+  /** The conditions that distribute attaches to an unlink. */
+  #unlinkRefusal({ loc, xdata }: FopArgs['unlink']): Failure | undefined {
+    const file = this.#disk.store.named(loc)
+    if ('ok' in file || xdata === undefined) return undefined
+    const linkto = hasLinktoMode(file) && file.xattrs.has(LINKTO_KEY)
+    const open = (this.#open.get(file) ?? 0) > 0
+    if (xdata.has('dont-unlink-for-open-fd') && open) return failure(Errno.EBUSY)
+    if (xdata.has('unlink-only-if-dht-linkto-file') && !linkto) return failure(Errno.EBUSY)
+    if (xdata.has(UNLINK_NO_LINKTO) && linkto) return failure(Errno.ENOENT)
+    if ((xdata.getGfid(UNLINK_GFID) ?? file.gfid) !== file.gfid) return failure(Errno.ENOENT)
+    return xdata.has(UNLINK_LAST) && file.nlink > 1 ? failure(Errno.EMLINK) : undefined
   }
 
   /** A name goes; its file stays for those who have it open. */
@@ -277,6 +299,11 @@ class Storage {
     const parent = store.parent(loc)
     if ('ok' in parent) return parent
     if (gfid === undefined || gfid === NULL_GFID) return failure(Errno.EINVAL)
+    const checked = args.xdata?.getString(PARENT_CHECK)
+    const expected = checked === undefined ? undefined : args.xdata?.getBytes(checked)
+    if (expected !== undefined && parent.xattrs.get(checked ?? '')?.equals(expected) === false) {
+      return failure(Errno.EIO, new Dict().setInt(PARENT_CHECK_FAILED, 1))
+    }
     const present = store.find({ ...bare(loc), gfid })
     if (!('ok' in present) && !parent.entries.has(loc.name)) {
       if (fop !== 'mknod' || args.xdata?.has(INTERNAL) !== true) return failure(Errno.EEXIST)
@@ -291,7 +318,8 @@ class Storage {
     const made = reply.ok ? store.find({ ...bare(loc), gfid }) : undefined
     if (made !== undefined && !('ok' in made)) {
       for (const key of args.xdata?.keys() ?? []) {
-        const bytes = INSTRUCTIONS.test(key) ? undefined : args.xdata?.getBytes(key)
+        const bytes =
+          INSTRUCTIONS.test(key) || key === checked ? undefined : args.xdata?.getBytes(key)
         if (bytes !== undefined) made.xattrs.set(key, bytes)
       }
     }
