@@ -27,6 +27,7 @@ import {
   type RequestOf,
 } from '@ashlar/wire'
 import { patienceOf } from '../patience.ts'
+import { RebalancePacer } from './rebalance-pacer.ts'
 import { admit, type AdmissionSettings, welcome } from './admission.ts'
 import { refusal } from './authentication.ts'
 import { Brick } from './brick.ts'
@@ -88,6 +89,7 @@ export class Server implements ServingXlator {
   /** Incremented by each reconfiguration: the rules can change while a name is being resolved. */
   #rulesVersion = 0
   readonly #callers: Callers
+  readonly #pacer: RebalancePacer
   readonly #defaultLruLimit: number
   #address: Address | undefined
 
@@ -96,6 +98,7 @@ export class Server implements ServingXlator {
     this.#bricks = new Map(self.children.map(child => [child.name, new Brick(self, child)]))
     this.#hosts = new HostMatcher(self.env)
     this.#callers = new Callers(self.env, self.options)
+    this.#pacer = new RebalancePacer(self.env.clock)
     this.#defaultLruLimit = self.inodes.lruLimit
     this.#applyLruLimit()
     const limit = self.options['rpc.outstanding-rpc-limit']
@@ -246,7 +249,10 @@ export class Server implements ServingXlator {
     const { session, brick } = client
     const run = (ctx: Ctx): Promise<object> =>
       handler({ brick, session, ctx, args: call.args as never })
-    this.#run(call, session, BLOCKING.has(call.row), run)
+    if (call.row === P.READ && session.isRebalance) {
+      const { size } = call.args as { size: number }
+      this.#run(call, session, false, ctx => this.#pacer.turn(size).then(() => run(ctx)))
+    } else this.#run(call, session, BLOCKING.has(call.row), run)
   }
 
   #compound(call: IncomingCall<readonly CompoundStep[]>): void {
@@ -277,6 +283,7 @@ export class Server implements ServingXlator {
     waits: boolean,
     run: (ctx: Ctx) => Promise<object>,
   ): void {
+    if (!session.isRebalance) this.#pacer.clientSeen = true
     if (waits) {
       if (
         session.waiting >= WAITING_LOCKS_MAX ||

@@ -32,6 +32,7 @@ export class Session {
   readonly rootGfid: Gfid | undefined
   /** What it told of itself, for `volume status clients`. */
   readonly processName: string
+  readonly isRebalance: boolean
   readonly version: string
   readonly opVersion: number
   /** It showed the user name and password of the pool's own processes. */
@@ -67,6 +68,7 @@ export class Session {
     this.applicant = options.applicant
     this.rootGfid = options.rootGfid
     this.processName = options.processName
+    this.isRebalance = options.processName === 'rebalance'
     this.version = options.version
     this.opVersion = options.opVersion
     this.trusted = options.trusted
