@@ -1,8 +1,8 @@
 /**
  * Reconciler: makes this server's processes match the definition. It alone starts and stops bricks,
- * the self-heal daemon and rebalance processes. A brick is started when glusterd starts, when the definition or server
- * quorum newly wants it, and on `volume start force`; a brick that has died stays down until then,
- * as in GlusterFS.
+ * the self-heal daemon and rebalance processes. A brick is started when glusterd starts, when the
+ * definition or server quorum newly wants it, and on `volume start force`; a brick that has died
+ * stays down until then, as in GlusterFS.
  */
 
 import { ManagementError } from '@ashlar/contract'
@@ -12,6 +12,7 @@ import type { BrickSpec } from './bricks/spec.ts'
 import type { BrickSupervisor } from './bricks/supervisor.ts'
 import { wantedBricks } from './bricks/wanted.ts'
 import type { HealSupervisor } from './heal/supervisor.ts'
+import { awaitClientsGone } from './jobs/linger.ts'
 import type { RebalanceSupervisor } from './jobs/supervisor.ts'
 import { moveOf, movesOf } from './move/plan.ts'
 import type { MoveSupervisor } from './move/supervisor.ts'
@@ -47,6 +48,8 @@ export class Reconciler {
   /** Bricks whose start was attempted since they became wanted. */
   readonly #attempted = new Set<string>()
   readonly #failures = new Map<string, BrickFailure & { readonly volume: string }>()
+  /** The bricks that were being drained in the previous pass. */
+  #drained = new Set<string>()
   /** A pass that is queued and has not begun; it will see every change made so far. */
   #queued: Promise<void> | undefined
   #stopped = false
@@ -113,7 +116,9 @@ export class Reconciler {
       const { definition } = pool.state
       const wanted = this.#wanted()
       const unwanted = [...this.#known.values()].filter(spec => !wanted.has(spec.pidFile))
-      await Promise.all(unwanted.map(spec => this.#stopBrick(spec)))
+      await Promise.all(unwanted.map(spec => this.#linger(spec).then(() => this.#stopBrick(spec))))
+      const drained = [...wanted].filter(([, { brick }]) => brick.decommissioned)
+      this.#drained = new Set(drained.map(([pidFile]) => pidFile))
       await claims.settle(definition)
       // A sealed source may exit. It starts again if the commit is undone.
       for (const pidFile of this.#mayBeSealed()) this.#attempted.delete(pidFile)
@@ -177,6 +182,12 @@ export class Reconciler {
     return movesOf(pool.state.definition)
       .filter(({ switching }) => switching)
       .map(({ volume, source }) => bricks.spec(volume, source).pidFile)
+  }
+
+  async #linger(spec: BrickSpec): Promise<void> {
+    const { state, env } = this.#deps.pool
+    const inUse = state.volume(spec.volume)?.status === 'started'
+    if (inUse && this.#drained.has(spec.pidFile)) await awaitClientsGone(env, spec)
   }
 
   /** A brick that does not exit stays known, and the next pass tries again. */
