@@ -36,7 +36,7 @@ function attempt(what, file, work) {
   try {
     work(names)
   } catch (error) {
-    console.log(`${what} ${file.name}: ${error.code}`)
+    process.stdout.write(`${what} ${file.name}: ${error.code}\n`)
     forget(file)
     spoiled.push(...names)
   }
