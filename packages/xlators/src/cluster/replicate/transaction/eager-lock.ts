@@ -149,7 +149,9 @@ export class EagerLock {
         if (this.#phase === 'held' && this.#usable()) {
           await this.#handleDisconnects()
           // The remaining bricks may be too few, while another brick has come up.
-          if (!this.#releaseSoon) return await this.#runLocked(ctx, operation)
+          // The lock can be released while a disconnected brick is being blamed.
+          if (this.#phase === 'held' && !this.#releaseSoon)
+            return await this.#runLocked(ctx, operation)
         }
         if (this.#phase === 'held') this.#startRelease()
         if (this.#phase === 'free') return await this.#acquire(ctx, operation)
