@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { Machine, machineObstacle, skipReason, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
-const PAGES = ['installing', 'volume-types', 'healing', 'monitoring', 'tuning']
+const PAGES = ['installing', 'volume-types', 'healing', 'monitoring', 'tuning', 'growing']
 /** Read-only commands whose output depends on background work, such as a heal. */
 const POLLED = /^(cat|ls|gluster volume (status|heal \S+ info))\b/
 const POLL_MS_MAX = 60_000

@@ -39,7 +39,7 @@ test('documents lead somewhere and name options that there are', () => {
           findings.push(`${path}:${i + 1}: ${target} is not there`)
       }
       for (const match of line.matchAll(/volume (?:set|get|reset) \S+ ([a-z-]+\.[a-z-]+)/g))
-        if (!table.includes(`'${match[1]}'`))
+        if (!match[1]?.startsWith('user.') && !table.includes(`'${match[1]}'`))
           findings.push(`${path}:${i + 1}: there is no option ${match[1]}`)
     })
   }
