@@ -17,7 +17,9 @@ for i in 1 2 3 4 5 6; do
   echo plain > shared/plain$i
   echo linked$i > links/first$i; ln links/first$i links/second$i; ln links/first$i a/third$i
 done
-setfacl -d -m u:12:rwx shared`
+setfacl -d -m u:12:rwx shared
+# One subvolume alone has the latest times of each of these.
+for i in 1 2 3 4 5 6; do mkdir single$i; : > single$i/file; done`
 
 /** Prints names, attributes, xattrs and checksums. Of a sparse file only the data is read. */
 export const DESCRIBE_TREE = `

@@ -18,6 +18,7 @@ import { hashBytes } from '../hash.ts'
 import { isLinkto, isLinktoEntry } from '../linkto.ts'
 import { mendName } from '../lookup.ts'
 import { type Distribution, isGone, newInodeLoc } from '../volume.ts'
+import { handOverTimes } from './directory-times.ts'
 import type { RebalanceJob, Share, Tally } from './job.ts'
 import { settleLayout } from './layouts.ts'
 import { migrate } from './migrate.ts'
@@ -113,9 +114,12 @@ export class FileMover {
     } finally {
       await together([...running])
     }
-    if (job.kind !== 'rebalance' || !reachable || scanned === undefined) return
     const child = volume.children[share.subvolume] as Subvolume
-    await settleLayout(volume, ctx, directory, { child, scanned })
+    if (job.kind === 'remove-brick') {
+      if (isInShare(directory.gfid, share)) await handOverTimes(volume, ctx, directory, child)
+    } else if (reachable && scanned !== undefined) {
+      await settleLayout(volume, ctx, directory, { child, scanned })
+    }
   }
 
   /**
