@@ -73,6 +73,9 @@ function stamp<F extends keyof typeof TOUCHES>(
 ): (ctx: Ctx, args: FopArgs[F]) => Promise<Reply<F>> {
   const flags = TOUCHES[fop]
   const call = self.child[fop] as (ctx: Ctx, args: FopArgs[F]) => Promise<Reply<F>>
+  // `noatime` can change while the graph runs.
+  if (READS.has(fop))
+    return (ctx, args) => call(self.options.noatime ? ctx : stamped(self, ctx, flags), args)
   return (ctx, args) => call(stamped(self, ctx, flags), args)
 }
 
@@ -85,19 +88,23 @@ function setattrFlags(valid: number): number {
   return flags
 }
 
+/** An open touches the atime, because the kernel's page cache may serve all of its reads. */
+function openFlags(self: Self, flags: number): number {
+  if ((flags & OpenFlag.TRUNC) !== 0) return CHANGED
+  return self.options.noatime || (flags & OpenFlag.NOATIME) !== 0 ? 0 : ATIME
+}
+
 function create(self: Self): Xlator {
   const child: Subvolume = self.child
   const fops: Record<string, unknown> = {
     setattr: (ctx: Ctx, args: FopArgs['setattr']) =>
       child.setattr(stamped(self, ctx, setattrFlags(args.valid)), args),
     open: (ctx: Ctx, args: FopArgs['open']) =>
-      child.open((args.flags & OpenFlag.TRUNC) !== 0 ? stamped(self, ctx, CHANGED) : ctx, args),
+      child.open(stamped(self, ctx, openFlags(self, args.flags)), args),
     fsetattr: (ctx: Ctx, args: FopArgs['fsetattr']) =>
       child.fsetattr(stamped(self, ctx, setattrFlags(args.valid)), args),
   }
-  for (const fop of Object.keys(TOUCHES) as (keyof typeof TOUCHES)[]) {
-    if (!READS.has(fop) || !self.options.noatime) fops[fop] = stamp(self, fop)
-  }
+  for (const fop of Object.keys(TOUCHES) as (keyof typeof TOUCHES)[]) fops[fop] = stamp(self, fop)
   return fops as Xlator
 }
 

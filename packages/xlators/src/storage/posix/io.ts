@@ -80,6 +80,7 @@ export class DataPath {
     const state = brick.state(inode)
     state.openFds += 1
     if ((args.flags & OpenFlag.TRUNC) !== 0) brick.touch(ctx, inode, object.path, WRITE_TOUCH)
+    else if (stampsAtime(ctx)) brick.touch(ctx, inode, object.path, MdataFlag.ATIME)
     return { ok: true }
   }
 
@@ -125,7 +126,9 @@ export class DataPath {
         result = sys.fstat(borrowed.fd, brick.stat)
       }
       if (result < 0) return failure(-result)
-      const stat = this.#iatt(args.fd.inode)
+      const { inode } = args.fd
+      if (stampsAtime(ctx)) brick.touch(ctx, inode, brick.handles.path(inode.gfid), MdataFlag.ATIME)
+      const stat = this.#iatt(inode)
       return {
         ok: true,
         data: length === size ? buffer : buffer.subarray(0, length),
@@ -379,4 +382,9 @@ async function continueWrite(
     written += more
   }
   return written
+}
+
+/** Clients stamp opens and reads only with `ctime.noatime off`. */
+function stampsAtime(ctx: Ctx): boolean {
+  return ctx.time?.flags === MdataFlag.ATIME
 }

@@ -687,6 +687,20 @@ describe('times', () => {
     })
   })
 
+  it('include the atime of a read only if the client stamps the read', async () => {
+    await volume.write('/f', 'x')
+    const fd = await volume.open('/f')
+    const read = async time => {
+      const args = { fd, size: 1, offset: 0, flags: 0 }
+      return good(await volume.top.readv({ ...volume.ctx, time }, args)).stat
+    }
+    const before = await read(undefined)
+    const after = await read({ sec: 4_000_000_000, nsec: 0, flags: MdataFlag.ATIME })
+    expect(after).toMatchObject({ atime: 4_000_000_000, mtime: before.mtime, ctime: before.ctime })
+    expect((await read(undefined)).atime).toBe(4_000_000_000)
+    fd.unref()
+  })
+
   it('are set as told, whatever they were', async () => {
     await volume.write('/f', 'x')
     const times = { mtime: 1_000_000_001, mtimeNsec: 3, atime: 1_000_000_000, atimeNsec: 4 }
