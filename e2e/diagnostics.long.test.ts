@@ -153,6 +153,10 @@ describe.skipIf(poolSkipReason() !== undefined)('diagnostics in a pool of two', 
     const childUp = () => one.sh(`grep -F 'child_up[1]' ${PRIVATE} | awk '{print $3}'`)
     expect(await childUp()).toBe('1\n')
     expect(await one.sh('ls /mnt/v/.meta/graphs/active')).toContain('v-client-1\n')
+    const options = '/mnt/v/.meta/graphs/active/v-client-1/options'
+    expect(await one.sh(`cat ${options}/remote-host`)).toBe('server2\n')
+    expect(await one.sh(`ls ${options}`)).not.toContain('password')
+    expect(await one.sh(`cat ${PRIVATE}`)).toContain('quorum-type = none\n')
     await expect(one.sh(`echo > ${PRIVATE}`)).rejects.toThrow(/not permitted/)
     const socket = `$(tr '\\0' '\\n' < /proc/$(cat /run/gluster/vols/v/*.pid)/cmdline | grep '\\.socket$')`
     await expect(two.sh(`gf_attach -d ${socket} /data/other`)).rejects.toThrow(/not \/data\/other/)

@@ -16,6 +16,12 @@ export function metaEntry(graph: Graph, names: readonly string[]): MetaEntry | u
 
 function treeOf(graph: Graph): Tree {
   const directory = (entries: Record<string, Tree>): Tree => new Map(Object.entries(entries))
+  const optionsOf = (name: string): Tree => {
+    const options = graph.volfile.nodes.find(node => node.name === name)?.options ?? []
+    // The credentials of a trusted volfile give access to every brick.
+    const shown = [...options].filter(([key]) => key !== 'password' && !key.includes('/'))
+    return new Map(shown.map(([key, value]) => [key, () => `${value}\n`]))
+  }
   const translators = [...graph.xlators()]
     .filter(({ name }) => !name.includes('/'))
     .map(({ name, type, xlator }): [string, Tree] => [
@@ -23,6 +29,7 @@ function treeOf(graph: Graph): Tree {
       directory({
         name: () => `${name}\n`,
         type: () => `${type}\n`,
+        options: optionsOf(name),
         private: () => privateText(`${type}.${name}`, xlator.dump?.() ?? {}),
       }),
     ])

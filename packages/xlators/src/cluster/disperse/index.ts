@@ -285,6 +285,8 @@ class Disperse implements HealingXlator {
       nodes: up.length,
       childs_up: up.filter(Boolean).length,
       childs_up_mask: up.toReversed().join(''),
+      'read-policy': set.options['read-policy'],
+      'quorum-count': set.options['quorum-count'],
       subvolumes: set.children.map((child, i) => `${child.name} ${set.isUp(i) ? 'up' : 'down'}`),
       redundancy: set.redundancy,
       hasQuorum: set.hasQuorum(set.up),

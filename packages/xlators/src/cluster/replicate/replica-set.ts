@@ -49,13 +49,13 @@ export class ReplicaSet extends ChildSet<Self> {
    * Without the option, a set of more than two bricks has quorum-type auto: glusterd does not write
    * it into volfiles (afr.c `fix_quorum_options`).
    */
-  get #quorumType(): string {
+  get quorumType(): string {
     return this.options['quorum-type'] ?? (this.count > 2 ? 'auto' : 'none')
   }
 
   /** How many bricks must take part in a fop; 0 if the volume has no quorum. */
   get quorum(): number {
-    switch (this.#quorumType) {
+    switch (this.quorumType) {
       case 'auto':
         return majority(this.count)
       case 'fixed':
@@ -72,7 +72,7 @@ export class ReplicaSet extends ChildSet<Self> {
     const needed = this.quorum
     if (needed === 0 || present >= needed) return true
     // Half of an even set is enough when the first brick is in it.
-    return this.#quorumType === 'auto' && present * 2 === this.count && has(members, 0)
+    return this.quorumType === 'auto' && present * 2 === this.count && has(members, 0)
   }
 
   /** xdata that makes a lookup or stat return the whole changelog. */
