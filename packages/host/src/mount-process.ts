@@ -47,6 +47,8 @@ export interface MountProcessOptions {
 /** How long a mount waits for the first word from the volume's bricks. */
 const CONNECT_MS_DEFAULT = 60_000
 const WORK_DIRECTORY = '/var/lib/glusterd'
+/** A lookup on one replica can be stale by a second, which `entry-timeout=0` does not allow. */
+const LOOKUP_ALL_BRICKS = '*-replicate-*.lookup-all-bricks=on'
 
 export class MountError extends Error {
   override name = 'MountError'
@@ -78,7 +80,10 @@ export class MountProcess {
         volfileId: options.volfileId,
         ...(options.subdirectory === undefined ? {} : { subdirectory: options.subdirectory }),
       }),
-      xlatorOptions: options.xlatorOptions,
+      xlatorOptions: [
+        ...(options.bridge.entryTimeout === 0 ? [LOOKUP_ALL_BRICKS] : []),
+        ...options.xlatorOptions,
+      ],
       ...(options.bridge.lruLimit === undefined ? {} : { lruLimit: options.bridge.lruLimit }),
       onEvent: (event, graph) => this.#event(event, graph),
       onSwitch: next => this.#switch(next),

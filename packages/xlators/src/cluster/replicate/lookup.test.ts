@@ -176,3 +176,16 @@ it('reads extended attributes from a copy that has them, though another one has 
   const loc = await volume.loc('/file')
   expect(good(await volume.top.stat(volume.ctx, { loc })).stat.size).toBe('longer'.length)
 })
+
+it('reports a gfid mismatch that no index lists, with lookup-all-bricks', async () => {
+  await bricks.write('/agreed', 'content')
+  await bricks.write('/file', 'one', [0])
+  await bricks.write('/file', 'other', [1, 2])
+  const { volume } = await bricks.join(replicate, {
+    'lookup-all-bricks': 'on',
+    'quorum-type': 'none',
+  })
+  // The first lookups start the poll that finds the indices empty.
+  for (let n = 0; n < 10; n++) good(await volume.lookup('/agreed'))
+  expect(errnoOf(await volume.lookup('/file'))).toBe(Errno.EIO)
+})

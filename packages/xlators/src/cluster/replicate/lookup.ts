@@ -123,6 +123,7 @@ async function lookupOne(
 ): Promise<Reply<'lookup'> | undefined> {
   const { set, selector } = deps
   const { loc } = args
+  if (set.self.options['lookup-all-bricks']) return undefined
   // The root shows whether the bricks are in sync, so its lookup always goes to all.
   if (loc.inode.isRoot || !selector.inSync.holds()) return undefined
   const { generation } = set

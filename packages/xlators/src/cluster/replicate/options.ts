@@ -65,6 +65,11 @@ export const replicateOptions = defineOptions({
     default: 'no',
     doc: 'Answer attributes only from the brick that reads go to.',
   },
+  'lookup-all-bricks': {
+    kind: 'bool',
+    default: 'off',
+    doc: 'Send lookups to all bricks even while the heal indices are empty.',
+  },
   'consistent-io': {
     kind: 'bool',
     default: 'no',
