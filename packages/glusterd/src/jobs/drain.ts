@@ -57,11 +57,15 @@ export async function startDrain(
 
 export const REBALANCE_IN_PROGRESS = 'Rebalance is in progress. Please retry after completion'
 
+/** Accepts any subset of the drained bricks: Ansible names only the last one. */
 export function drainStatus(
   context: CommandContext,
   volume: Volume,
   bricks: readonly Brick[],
 ): Promise<JobView> {
+  const job = context.pool.state.definition.jobs.get(volume.name)
+  if (job?.kind === 'remove-brick' && bricks.every(({ id }) => job.bricks.includes(id)))
+    return jobView(context, volume, job)
   return jobView(context, volume, drainOf(context, volume, bricks))
 }
 
