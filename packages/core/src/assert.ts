@@ -1,15 +1,15 @@
 /**
- * Assertions about our own invariants, always on.
+ * Assertions of internal invariants, always enabled.
  *
- * An assertion that fails is a bug of ours and ends the process; what the world does wrong
- * (a bad packet, a full disk) is a value or an error, never an assertion.
+ * A failed assertion is a bug and terminates the process. External faults (a malformed packet, a
+ * full disk) are reported as values or errors, never by an assertion.
  */
 
 export class AssertionError extends Error {
   override name = 'AssertionError'
 }
 
-/** Throws when `condition` is false: only for what cannot happen unless our code is wrong. */
+/** Throws if `condition` is false. Use it only for conditions that a bug alone can violate. */
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new AssertionError(message)
 }

@@ -1,11 +1,12 @@
 /**
- * BufferPool: memory for large records and reads, used again and again. Fresh memory of this size costs a
- * page fault for each 4 KiB, as much as copying the data into it, and calls the garbage collector often.
+ * BufferPool: reusable buffers for large records and reads. A fresh buffer of this size costs one
+ * page fault per 4 KiB, as much as copying the data into it, and triggers frequent garbage
+ * collection.
  */
 
-/** Memory is handed out in multiples of this, so that records of about one size share it. */
+/** Sizes are rounded up to this unit, so that records of similar size can share buffers. */
 const UNIT_BYTES = 64 * 1024
-/** Buffers kept that nobody uses; more are left to the garbage collector. */
+/** Maximum number of idle buffers. Further ones are left to the garbage collector. */
 const KEPT_MAX = 16
 const KEPT_BYTES_MAX = 2 * 1024 * 1024
 
@@ -13,19 +14,19 @@ export class BufferPool {
   readonly #kept: Buffer[] = []
   readonly #keptMax: number
 
-  /** `keptMax` bounds the buffers that nobody uses. */
+  /** `keptMax` limits the number of idle buffers. */
   constructor(keptMax = KEPT_MAX) {
     this.#keptMax = keptMax
   }
 
-  /** At least `size` bytes, with anything in them. */
+  /** Returns an uninitialized buffer of at least `size` bytes. */
   take(size: number): Buffer {
     const at = this.#kept.findIndex(buffer => buffer.length >= size)
     if (at !== -1) return this.#kept.splice(at, 1)[0] as Buffer
     return Buffer.allocUnsafeSlow(Math.ceil(size / UNIT_BYTES) * UNIT_BYTES)
   }
 
-  /** Takes memory back: nobody may hold a part of it any more. */
+  /** Returns a buffer to the pool. The caller must hold no slice of it. */
   give(buffer: Buffer): void {
     if (this.#kept.length < this.#keptMax && buffer.length <= KEPT_BYTES_MAX)
       this.#kept.push(buffer)

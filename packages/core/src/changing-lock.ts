@@ -1,17 +1,22 @@
 /**
- * Locks that say that what they lock is being changed: keys in the xdata of inodelk and entrylk, between our clients and
- * our bricks. While such a lock of a file is held the brick itself takes the file for dirty. Given back clean, no
- * counter was ever written; when it is not, or the client or the brick is lost, the brick raises the file's dirty counter.
- * Of names that are locked it raises the counter of their directory, and only when the client is lost. To bricks of
- * GlusterFS a client sends a file's counter before its first change and after its last one
- * (`afr_changelog_pre_op`, xlators/cluster/afr/src/afr-transaction.c).
+ * Change-intent locks: xdata keys of inodelk and entrylk between Ashlar clients and bricks, which
+ * replace the pre-op.
+ *
+ * While such an inode lock is held, the brick treats the file as dirty. A clean unlock writes no
+ * counter at all. After an unclean unlock, a client disconnect or a brick crash, the brick
+ * increments the file's dirty counter. For an entry lock it increments the directory's counter, and
+ * only if the client disconnects. With GlusterFS bricks the client sends an explicit pre-op and
+ * post-op instead (`afr_changelog_pre_op`, xlators/cluster/afr/src/afr-transaction.c).
  */
 
-/** In the request for a lock: the file will be changed under it, or names of the directory (entrylk). */
+/** In a lock request: the holder will modify the file or, for entrylk, the directory's entries. */
 export const LOCK_CHANGES = 'ashlar.lock-changes'
-/** In the release of such a lock: all copies have what was changed, on their disks. */
+/** In an unlock request: the changes are durable on all replicas. */
 export const LOCK_CLEAN = 'ashlar.lock-clean'
-/** In a question for the number of dirty files: without those that are dirty for such a lock alone. */
+/** In a query of the dirty count: exclude files that are dirty only because of such a lock. */
 export const WITHOUT_LOCKED = 'ashlar.without-locked'
-/** Beside the dirty counter in the answer to a lookup: the brick's machine went down while the file was being written. */
+/**
+ * In a lookup reply, next to the dirty counter: the brick's machine crashed while the file was
+ * being written.
+ */
 export const COPY_TORN = 'ashlar.copy-torn'

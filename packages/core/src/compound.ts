@@ -1,16 +1,16 @@
 /**
  * Compounds: a short list of fops that run on one subvolume in order, up to the first that fails.
  *
- * Where a brick knows them they cost one round trip (protocol/client); everywhere else `runSteps`
- * sends the steps as the plain fops they are. Who writes a compound need not know which it will be:
+ * On a brick that supports them they take one round trip (protocol/client). Elsewhere `runSteps`
+ * sends the steps as plain fops. The caller can rely on the same rules in both cases:
  *
- *   - The steps see each other's effects, and nothing else: other clients' fops may run between
- *     them, so what must not be disturbed is locked by a step before it.
- *   - A step may use the fd that a `create`, `open` or `opendir` before it opens.
- *   - The reply is a failure only when it is not known which steps ran: then, as with any fop whose
- *     connection broke, any of them may have.
- *   - A lock that waits may be among the steps; it cannot be given up by the caller's signal.
- *   - `readv` and `writev` stand best at the end: what follows them costs another round trip.
+ * - Each step sees the effects of the earlier ones, but a compound is not atomic: other clients'
+ *   fops may run between steps. Use a lock step for isolation.
+ * - A step may use the fd that a `create`, `open` or `opendir` before it opens.
+ * - The compound itself fails only if it is unknown which steps ran. As with any fop whose
+ *   connection broke, any of them may have.
+ * - A step may be a blocking lock, which the caller's signal cannot cancel.
+ * - Put `readv` and `writev` last: a step after them costs another round trip.
  */
 
 import { Errno } from './errno.ts'
@@ -53,8 +53,8 @@ export async function runSteps(
 }
 
 /**
- * Runs steps on a subvolume, each whatever came of the others: where compounds are one round trip
- * (`compounds`), in as few of them as failures allow, elsewhere side by side.
+ * Runs every step on a subvolume, even if others fail. With `compounds` it uses as few round trips
+ * as the failures allow; otherwise it sends the steps in parallel.
  */
 export async function runEach(
   on: Pick<Fops, PlainFop | 'compound'>,

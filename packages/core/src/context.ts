@@ -1,8 +1,8 @@
 /**
- * Context slots: what a translator keeps on an inode or an fd.
+ * Context slots: a translator's private state on an inode or an fd.
  *
- * A key is made once per translator instance and slot; `get` and `set` are array accesses. The
- * inode's contexts are dropped when it is forgotten, the fd's when it is released.
+ * A key is created once per translator instance and slot; `get` and `set` are array accesses. An
+ * inode's contexts are dropped when it is forgotten, an fd's when it is released.
  */
 
 interface Holder {
@@ -24,7 +24,7 @@ export class ContextKey<T> {
     holder.contexts[this.#slot] = value
   }
 
-  /** The context, made by `create` when there is none. */
+  /** Returns the context, calling `create` if there is none yet. */
   obtain(holder: Holder, create: () => T): T {
     const present = holder.contexts[this.#slot] as T | undefined
     if (present !== undefined) return present

@@ -11,12 +11,12 @@ export function makedev(major: number, minor: number): number {
   )
 }
 
-/** The major number in what `makedev` made. */
+/** major(3). */
 export function majorOf(dev: number): number {
   return (Math.floor(dev / 0x100) & 0xfff) + Math.floor(dev / 2 ** 44) * 0x1000
 }
 
-/** The minor number in what `makedev` made. */
+/** minor(3). */
 export function minorOf(dev: number): number {
   return (dev & 0xff) + (Math.floor(dev / 0x100000) & 0xffffff) * 0x100
 }

@@ -1,4 +1,4 @@
-/** eachAtOnce: the same work for many items, some at a time. */
+/** A concurrency limiter for a list of items. */
 
 /** Calls `work` for each item, at most `limit` at a time. */
 export async function eachAtOnce<T>(

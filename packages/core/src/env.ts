@@ -1,6 +1,6 @@
 /**
- * Env: time, randomness, network and log as a translator receives them. Nothing in the house reads
- * a clock or opens a socket in any other way, so a whole cluster can run simulated, from a seed.
+ * Env: the clock, random source, network and log given to a translator. No other code reads a clock
+ * or opens a socket, so a whole cluster can be simulated deterministically from a seed.
  */
 
 import { randomFillSync } from 'node:crypto'
@@ -33,7 +33,7 @@ export interface Env {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
-  /** `offlineNetwork` where nobody is to be reached. */
+  /** `offlineNetwork` if no network is needed. */
   readonly network: Network
 }
 
@@ -60,7 +60,7 @@ const POOL_BYTES = 4096
 export function systemRandom(): Random {
   const pool = Buffer.alloc(POOL_BYTES)
   let used = POOL_BYTES
-  /** Where in the pool so many unused bytes are. */
+  /** Reserves `count` unused bytes and returns their offset in the pool. */
   const take = (count: number): number => {
     if (used + count > POOL_BYTES) {
       randomFillSync(pool)
@@ -79,7 +79,7 @@ export function systemRandom(): Random {
   }
 }
 
-/** Resolves after `ms` milliseconds of `clock`, or at once when `signal` aborts. */
+/** Resolves after `ms` milliseconds of `clock`, or immediately when `signal` aborts. */
 export function delay(clock: Clock, ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise(resolve => {
     if (signal?.aborted === true) {

@@ -138,7 +138,7 @@ export function errnoName(errno: Errno): string {
   return NAME_BY_NUMBER.get(errno) ?? `E${errno}`
 }
 
-/** The number of a name such as `ENOENT`; undefined for a word that is not one. */
+/** The number for a name such as `ENOENT`; undefined for an unknown name. */
 export function errnoFromName(name: string): Errno | undefined {
   return (Errno as Readonly<Record<string, number>>)[name]
 }

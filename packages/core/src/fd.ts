@@ -43,8 +43,8 @@ export class Fd {
   }
 
   /**
-   * A create has opened a file that the table knows already: the fd, made on a fresh inode, is from
-   * now on one of that file's inode. Only before `bind`.
+   * Moves the fd from its provisional inode to the one already in the table, after a create has
+   * opened an existing file. Allowed only before `bind`.
    */
   moveTo(inode: Inode): this {
     assert(!this.#inode.fds.has(this), 'an fd that is bound changes its inode')

@@ -1,9 +1,30 @@
 /**
- * The fop table: every file operation of a translator, its arguments and its reply.
+ * The fop table: every file operation of a translator, with its arguments, reply and contract.
  *
- * One shape for all: `fop(ctx, args) → Promise<Reply | Failure>`, so that a fop can be forwarded,
- * timed, traced, sent over the wire or run in a compound by code that knows only its name.
- * Names and meaning as in libglusterfs/src/glusterfs/xlator.h (`struct xlator_fops`).
+ * All fops have the signature `fop(ctx, args) → Promise<Reply | Failure>`, so that generic code can
+ * forward, time, encode or compound a fop by its name. Names and meanings follow
+ * libglusterfs/src/glusterfs/xlator.h (`struct xlator_fops`).
+ *
+ * Rules for every fop; `FopArgs` adds those of each one:
+ *
+ * - A failure is a value. A rejected promise is a bug.
+ * - Arguments, including xdata, are read-only: clone before changing them.
+ * - ENOENT means that an entry does not exist, ESTALE that a gfid does not. After ESTALE the caller
+ *   resolves the path again.
+ * - ENOTCONN means that a brick is down or quorum is lost. After ENOTCONN or EIO a modifying fop
+ *   may have been applied in full or in part (`isOutcomeUnknown`).
+ * - Any fop may fail with EACCES or EPERM for `ctx`'s credentials, and a modifying one with EROFS,
+ *   ENOSPC or EDQUOT. A fop on an fd fails with EBADF or EBADFD if the brick has lost the fd.
+ * - Attributes in a reply may be empty (`Iatt.isEmpty`) if a cache served it.
+ *
+ * A cluster translator (one with several children) must also:
+ *
+ * - implement or decline every fop; the graph rejects it otherwise;
+ * - return the attributes of the whole file, without its internal mode bits, xattrs and entries;
+ * - take data and attributes only from children that are not stale;
+ * - before acknowledging a change that a child has missed, record that for self-heal;
+ * - recompute `eof`, `done` and `written` when it splits or joins I/O, because they describe one
+ *   child's buffer.
  */
 
 import type { Dict } from './dict.ts'
@@ -14,8 +35,8 @@ import type { Iatt } from './iatt.ts'
 import type { Loc } from './loc.ts'
 
 /**
- * Who calls, for whom, until when. All fields are always there, if undefined, and in this order: each
- * translator reads them, and reading objects of one shape is what engines do fast.
+ * The caller's identity and the request's scheduling. Every field is always present, in this order,
+ * so that all contexts share one V8 hidden class.
  */
 export interface Ctx {
   readonly uid: number
@@ -32,7 +53,7 @@ export interface Ctx {
   readonly time: OpTime | undefined
   readonly signal: AbortSignal | undefined
   readonly priority: Priority
-  /** Nobody waits for the answer: the request may travel with the next one, a moment later. */
+  /** No caller waits for the reply, so the request may be delayed and batched with the next. */
   readonly lazy: boolean
 }
 
@@ -69,7 +90,7 @@ export const SpecialPid = {
   SET_UTIME: -13,
 } as const
 
-/** The caller for work of our own: root, no lock owner. */
+/** The context of internal operations: root, no lock owner. */
 export const ROOT_CTX: Ctx = {
   uid: 0,
   gid: 0,
@@ -83,7 +104,7 @@ export const ROOT_CTX: Ctx = {
   lazy: false,
 }
 
-/** A failed fop. An expected answer like any other, hence a value and not an exception. */
+/** A failed fop. Failures are expected results, so they are values and not exceptions. */
 export interface Failure {
   readonly ok: false
   readonly errno: Errno
@@ -94,7 +115,7 @@ export function failure(errno: Errno, xdata?: Dict): Failure {
   return { ok: false, errno, xdata }
 }
 
-/** Whether nobody knows if it was done, or a part of it: the brick went away, or broke in the midst. */
+/** True if the fop may or may not have been applied: the brick disconnected or failed midway. */
 export function isUnanswered({ errno }: Failure): boolean {
   return errno === Errno.ENOTCONN || errno === Errno.EIO
 }
@@ -150,8 +171,8 @@ export interface RenameReply extends Ok {
   readonly postnewparent: Iatt
 }
 /**
- * Memory lent along with a request. Who uses it beyond the reply keeps it, and releases it when that
- * is over; once nobody has it its owner puts other data there.
+ * Reference count on a write buffer. A translator that uses the buffer after replying calls
+ * `keep()` first and `release()` when it is done. At zero the owner reuses the buffer.
  */
 export interface Loan {
   keep(): void
@@ -164,7 +185,9 @@ export interface ReadReply extends Ok {
   readonly stat: Iatt
   /** No byte follows what was read. */
   readonly eof: boolean
-  /** The one reader of `data` may say that it will not look at it again: the memory is used anew. */
+  /**
+   * The sole consumer of `data` may call this when it is finished, so that the buffer is reused.
+   */
   readonly done?: (() => void) | undefined
 }
 export interface WriteReply extends ChangeReply {
@@ -199,12 +222,12 @@ export interface Dirent {
   readonly type: number
 }
 export interface DirentPlus extends Dirent {
-  /** Empty attributes when they are not known: the reader looks the name up. */
+  /** Empty if unknown; the caller must then look up the entry. */
   readonly stat: Iatt
-  /** Type and permissions (st_mode) as the brick has them, where `stat` must not be shown. */
+  /** st_mode on the brick, for entries whose `stat` has been withheld. */
   readonly mode?: number | undefined
   readonly dict?: Dict | undefined
-  /** When the brick was asked (monotonic), if that was before the whole reply. */
+  /** Monotonic time of the request to the brick, if earlier than that of the whole reply. */
   readonly askedAt?: number | undefined
 }
 export interface ReaddirReply extends Ok {
@@ -215,7 +238,7 @@ export interface ReaddirReply extends Ok {
 export interface ReaddirpReply extends Ok {
   readonly entries: readonly DirentPlus[]
   readonly eof: boolean
-  /** When the brick was asked (monotonic), if that was before the request. */
+  /** Monotonic time of the request to the brick, if the entries were prefetched. */
   readonly askedAt?: number | undefined
 }
 
@@ -232,7 +255,7 @@ export interface Flock {
 /** Lock commands of lk and inodelk (glusterfs-fops.h `GF_LK_*`). */
 export const LockCommand = { GETLK: 0, SETLK: 1, SETLKW: 2 } as const
 export const LockType = { RDLCK: 0, WRLCK: 1, UNLCK: 2 } as const
-/** True for an lk that leaves its caller with a lock, when it is granted. */
+/** True for an lk that acquires a lock if it succeeds. */
 export function takesLock({ command, flock }: FopArgs['lk']): boolean {
   return command !== LockCommand.GETLK && flock.type !== LockType.UNLCK
 }
@@ -294,73 +317,180 @@ interface EntrylkArgs {
   readonly type: number
 }
 
-/** Arguments of each fop. `mode` is st_mode, `umask` the caller's, offsets and sizes in bytes. */
+/**
+ * Arguments and contract of each fop. `mode` is st_mode, `umask` is the caller's, and offsets and
+ * sizes are in bytes. An `f…` fop is its namesake on an fd, and works after the last unlink.
+ */
 export interface FopArgs {
+  /**
+   * Resolves an entry (`pargfid`, `name`), or a gfid if `name` is ''. The keys of xdata request
+   * xattrs; `gfid-req` supplies a gfid for an object that has none. ENOENT for a missing entry,
+   * ESTALE for a missing gfid or parent. Cluster: record where the file is and which children are
+   * readable, since later fops rely on that; EIO if the children disagree on gfid or type.
+   */
   lookup: OnLoc
+  /** Returns the attributes. Cluster: EIO if no child is readable (split-brain). */
   stat: OnLoc
   fstat: OnFd
+  /** Checks `mask` (R_OK, W_OK, X_OK) for the caller. EACCES. */
   access: OnLoc & { readonly mask: number }
+  /** Returns a symlink's target, up to `size` bytes. EINVAL for another file type. */
   readlink: OnLoc & { readonly size: number }
+  /**
+   * Creates a file or special file. Like mkdir, symlink and create, it takes the new gfid from
+   * `gfid-req` in xdata. EEXIST, ENOTDIR, ENAMETOOLONG. Cluster: use the same gfid on every child,
+   * and serialize with other entry fops on the name.
+   */
   mknod: OnLoc & { readonly mode: number; readonly rdev: number; readonly umask: number }
+  /** Creates a directory; see mknod. Distribute creates it on every subvolume, with a layout. */
   mkdir: OnLoc & { readonly mode: number; readonly umask: number }
+  /** Creates a symlink to `target`; see mknod. */
   symlink: OnLoc & { readonly target: string; readonly umask: number }
+  /**
+   * Creates a regular file and opens it as `fd`; see mknod and open. Without O_EXCL it may open an
+   * existing file, so the reply's gfid can differ from `gfid-req`.
+   */
   create: OnLoc & {
     readonly fd: Fd
     readonly flags: number
     readonly mode: number
     readonly umask: number
   }
+  /** Adds the hard link `newloc` to the inode `oldloc`. EEXIST, EMLINK, EPERM for a directory. */
   link: WithXdata & { readonly oldloc: Loc; readonly newloc: Loc }
+  /**
+   * Removes an entry; open fds keep the file alive. ENOENT, EISDIR. linkto.ts defines conditions in
+   * xdata. Cluster: at the last link, also remove linkto files and other parts of the file.
+   */
   unlink: OnLoc & { readonly xflags: number }
+  /**
+   * Removes an empty directory. ENOTEMPTY, ENOTDIR. Cluster: it must be empty on every child, and a
+   * failure must leave it usable.
+   */
   rmdir: OnLoc & { readonly xflags: number }
+  /**
+   * Moves `oldloc` to `newloc`, replacing any target and keeping the gfid. ENOENT, ENOTEMPTY,
+   * EISDIR, ENOTDIR, EINVAL for a move into itself. rename-terms.ts defines conditions in xdata.
+   * Cluster: lock both entries in a fixed order, and never lose the source on failure.
+   */
   rename: WithXdata & { readonly oldloc: Loc; readonly newloc: Loc }
+  /**
+   * Opens a file as `fd`. The caller creates the fd, binds it on success and unrefs it to close.
+   * EISDIR. Cluster: O_TRUNC is a data change, and the fd must stay usable on a child that was down
+   * or to which the file migrates.
+   */
   open: OnLoc & {
     readonly fd: Fd
     readonly flags: number
-    /** A cache of this client has the whole content, and answers reads. Never on the wire. */
+    /** quick-read has the whole content cached and will serve reads. Never sent on the wire. */
     readonly contentHeld?: boolean | undefined
   }
+  /** Opens a directory as `fd`; see open. ENOTDIR. xdata may request a lease (names-lease.ts). */
   opendir: OnLoc & { readonly fd: Fd }
+  /**
+   * Reads up to `size` bytes; fewer at the end of the file. Cluster: retry on another readable
+   * child after a failure, and fail with EIO rather than return stale data.
+   */
   readv: OnFd & { readonly size: number; readonly offset: number; readonly flags: number }
-  /** `data` may be sent after the reply: it must not change before `loan`, if any, is released. */
+  /**
+   * Writes `data` at `offset`, or at the end of the file if `isAppend`. `written` may be short. The
+   * data may be sent after the reply, so it must not change until `loan`, if any, is released.
+   * EFBIG. Cluster: order overlapping writes identically on all children, and pass `inPlace` flags
+   * with offsets that the translator has computed.
+   */
   writev: OnFd & {
     readonly data: Buffer
     readonly offset: number
     readonly flags: number
     readonly loan?: Loan | undefined
   }
+  /**
+   * Sent for close(2). Releases the POSIX locks of `ctx.lkOwner` and reports delayed write errors.
+   * It does not make data durable. Cluster: send it to every child that may hold locks.
+   */
   flush: OnFd
+  /**
+   * Makes all acknowledged writes durable, and reports delayed write errors. `datasync` as in
+   * fdatasync(2). Cluster: sync every child that has data of the file.
+   */
   fsync: OnFd & { readonly datasync: boolean }
+  /** Makes a directory's entries durable. Cluster: sync every child that has the directory. */
   fsyncdir: OnFd & { readonly datasync: boolean }
+  /** Sets the size to `offset`. EISDIR, EFBIG. Cluster: order it with writes, like a write. */
   truncate: OnLoc & { readonly offset: number }
   ftruncate: OnFd & { readonly offset: number }
+  /** Returns capacity and usage. Cluster: report usable space, without redundancy. */
   statfs: OnLoc
+  /**
+   * Sets the members of `stat` that `valid` (`SetAttr`) selects; use truncate for the size. EPERM.
+   * Cluster: apply it to every child that has the inode.
+   */
   setattr: OnLoc & { readonly stat: Iatt; readonly valid: number }
   fsetattr: OnFd & { readonly stat: Iatt; readonly valid: number }
+  /**
+   * Sets every xattr in `dict`. EEXIST or ENODATA according to `flags` (`XattrFlag`). Cluster: as
+   * setattr, and protect the translator's own xattrs from users.
+   */
   setxattr: OnLoc & { readonly dict: Dict; readonly flags: number }
   fsetxattr: OnFd & { readonly dict: Dict; readonly flags: number }
-  /** `name` '' lists all, with values. */
+  /**
+   * Returns the xattr `name`, or all xattrs with their values if `name` is ''. ENODATA. Cluster:
+   * merge virtual xattrs (pathinfo, node-uuid, lockinfo) over the children.
+   */
   getxattr: OnLoc & { readonly name: string }
   fgetxattr: OnFd & { readonly name: string }
+  /** Removes an xattr. ENODATA. Cluster: as setxattr. */
   removexattr: OnLoc & { readonly name: string }
   fremovexattr: OnFd & { readonly name: string }
+  /**
+   * Atomically combines each value of `dict` with the stored xattr by `op` (`Xattrop`), and returns
+   * the new values. Not idempotent: do not retry it after an unknown outcome.
+   */
   xattrop: OnLoc & { readonly op: number; readonly dict: Dict }
   fxattrop: OnFd & { readonly op: number; readonly dict: Dict }
+  /**
+   * Returns up to `size` bytes of entries after the cookie `offset` (0 to start). Cluster: list
+   * each name once, and continue on the child that the cookie encodes (directory-offset.ts).
+   */
   readdir: OnFd & { readonly size: number; readonly offset: bigint }
-  /** The keys of xdata are asked of every entry. */
+  /**
+   * Like readdir, with attributes and the xattrs named by xdata's keys. Cluster: leave `stat` empty
+   * unless it comes from a child that is authoritative for the entry.
+   */
   readdirp: OnFd & { readonly size: number; readonly offset: bigint }
-  /** `whenBack`: granted by others; a brick that is away is to have it, too, when it returns. */
+  /**
+   * POSIX record lock, owned by `flock.lkOwner` and released by its flush or a disconnect. SETLK
+   * fails with EAGAIN on a conflict; SETLKW waits; GETLK returns the conflicting lock or UNLCK.
+   * Cluster: lock the children in order, and roll back if too few grant it. `whenBack`: other
+   * bricks have granted the lock, so a brick that is down acquires it when it reconnects.
+   */
   lk: OnFd & { readonly command: number; readonly flock: Flock; readonly whenBack?: boolean }
+  /**
+   * Internal byte-range lock in `domain`, owned by the connection and `ctx.lkOwner`, and released
+   * by an unlock or a disconnect. SETLK fails with EAGAIN on a conflict. Cluster: block on children
+   * only in index order, and release partial locks on failure. ARCHITECTURE.md has the lock order.
+   */
   inodelk: OnLoc & LockArgs
   finodelk: OnFd & LockArgs
+  /**
+   * Internal lock on one name of a directory, or on all. LOCK_NB fails with EAGAIN; see inodelk.
+   */
   entrylk: OnLoc & EntrylkArgs
   fentrylk: OnFd & EntrylkArgs
+  /** Returns checksums of a range, which self-heal compares between replicas. */
   rchecksum: OnFd & { readonly offset: number; readonly length: number }
+  /** Reserves space; FALLOC_FL_KEEP_SIZE in `flags` keeps the size. Cluster: as writev. */
   fallocate: OnFd & { readonly flags: number; readonly offset: number; readonly length: number }
+  /** Punches a hole without changing the size. Cluster: as writev. */
   discard: OnFd & { readonly offset: number; readonly length: number }
+  /** Zeroes a range, extending the file if needed. Cluster: as writev. */
   zerofill: OnFd & { readonly offset: number; readonly length: number }
-  /** `what`: 0 data, 1 hole. */
+  /** Returns the next offset of data (`what` 0) or of a hole (1). ENXIO beyond the last one. */
   seek: OnFd & { readonly offset: number; readonly what: number }
+  /**
+   * Server-side copy; `copied` may be short. After EOPNOTSUPP or EXDEV the caller reads and writes
+   * instead, so a cluster translator may decline it.
+   */
   copy_file_range: WithXdata & {
     readonly source: Fd
     readonly sourceOffset: number
@@ -369,11 +499,15 @@ export interface FopArgs {
     readonly length: number
     readonly flags: number
   }
+  /** A message for the brick translator that `op` selects. Cluster: send it to every child. */
   ipc: WithXdata & { readonly op: number }
+  /** Acquires or releases a GlusterFS file lease. A cluster translator may decline it. */
   lease: OnLoc & { readonly lease: Lease }
+  /** Lists a file's POSIX locks on one brick, for lock migration. May be declined. */
   getactivelk: OnLoc
+  /** Installs the locks that getactivelk returned. May be declined. */
   setactivelk: OnLoc & { readonly locks: readonly ActiveLock[] }
-  /** See compound.ts. */
+  /** Several fops in one request; see compound.ts. Optional even for a cluster translator. */
   compound: WithXdata & { readonly steps: readonly Step[] }
 }
 
@@ -433,13 +567,13 @@ export interface FopReplies {
 }
 
 export type FopName = keyof FopArgs
-/** The fops that do one thing: all but `compound`, which is a list of them. */
+/** Every fop except `compound`. */
 export type PlainFop = Exclude<FopName, 'compound'>
 
 type StepOf<F extends PlainFop> = {
   readonly fop: F
   readonly args: FopArgs[F]
-  /** Who calls, when that is not the caller of the whole (a lock's owner). */
+  /** Overrides the compound's context, for example to set a lock owner. */
   readonly ctx?: Ctx | undefined
 }
 /** One fop of a compound. */
@@ -449,7 +583,7 @@ export type Reply<F extends FopName> = FopReplies[F] | Failure
 export type Fop<F extends FopName> = (ctx: Ctx, args: FopArgs[F]) => Promise<Reply<F>>
 export type Fops = { [F in FopName]: Fop<F> }
 
-/** Every plain fop, once. What counts, times or watches fops sees a compound's steps. */
+/** Every plain fop. Code that counts, times or watches fops sees a compound as its steps. */
 export const FOP_NAMES = [
   'lookup',
   'stat',
@@ -503,7 +637,7 @@ export const FOP_NAMES = [
   'setactivelk',
 ] as const satisfies readonly PlainFop[]
 
-/** Fops that change data, attributes or entries: what a read-only volume refuses. */
+/** Fops that change data, attributes or entries. A read-only volume rejects them. */
 export const MODIFYING_FOPS: ReadonlySet<FopName> = new Set<FopName>([
   'mknod',
   'mkdir',

@@ -1,15 +1,15 @@
 /**
- * GfidSource: identities for new files. They are random, but those that are made one after the other
- * share their first two bytes for a while: a brick keeps each file's handle in a directory named
- * after these bytes, and files of one job then lie in few such directories instead of in 65,536.
- * What is left is 14 random bytes, and over many jobs all directories fill evenly.
+ * GfidSource: gfids for new files. They are random, but each batch shares its first two bytes. A
+ * brick stores a file's handle in a directory named after those bytes, so the files of one workload
+ * touch a few such directories instead of 65,536. The other 14 bytes stay random, and over many
+ * batches the directories fill evenly.
  */
 
 import type { Random } from './env.ts'
 import { type Gfid, GFID_BYTES, gfidFromBytes, writeGfid } from './gfid.ts'
 import { writeLatin1 } from './short-text.ts'
 
-/** Identities with the same beginning. */
+/** Number of gfids that share a prefix. */
 const BATCH = 1024
 
 export class GfidSource {
@@ -22,7 +22,7 @@ export class GfidSource {
     this.#random = random
   }
 
-  /** A version 4 UUID that nobody else has. */
+  /** Returns a new version 4 UUID. */
   next(): Gfid {
     const gfid = this.#random.uuid()
     if (this.#left === 0) {

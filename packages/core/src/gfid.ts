@@ -23,7 +23,7 @@ export const ROOT_GFID = ('\0'.repeat(15) + '\x01') as Gfid
 const DIGITS = Buffer.from('0123456789abcdef')
 /** Where each byte's digits are in the canonical text. */
 const PLACES = [0, 2, 4, 6, 9, 11, 14, 16, 19, 21, 24, 26, 28, 30, 32, 34] as const
-/** The last text that was made: put together of strings it takes three times as long. */
+/** Scratch buffer for `gfidText`. String concatenation takes three times as long. */
 const written = Buffer.from('00000000-0000-0000-0000-000000000000')
 
 /** Reads 16 bytes at `offset`. */

@@ -1,18 +1,20 @@
-/** Patterns as fnmatch(3) knows them, of `*`, `?` and brackets: option names, xattr names. */
+/** fnmatch(3) patterns with `*`, `?` and brackets, for option, xattr and host names. */
 
 const SPECIAL = /[.+^${}()|\\]/g
 /** A set in brackets, or one character. */
 const PIECE = /\[[^\]]+\]|./gs
-/** Longer patterns match nothing: names have 255 bytes at most, and not every length can be compiled. */
+/**
+ * Longer patterns match nothing: names have at most 255 bytes, and a huge RegExp cannot compile.
+ */
 const LENGTH_MAX = 1024
 const NOTHING = /^(?!)$/
 
 /**
- * A regular expression for a pattern; one that matches nothing for a malformed one.
+ * Compiles a pattern to a regular expression. A malformed pattern matches nothing.
  *
- * Patterns come from clients: what stands between two stars is taken where it is found first, and never
- * looked for again (a lookahead is not entered twice). Else one pattern of many stars would keep a
- * process busy for days.
+ * Patterns come from clients, so backtracking must be bounded. The text between two stars matches
+ * at its first occurrence only (a lookahead is atomic). Otherwise a pattern with many stars would
+ * take exponential time.
  */
 export function globRegExp(glob: string): RegExp {
   if (glob.length > LENGTH_MAX) return NOTHING

@@ -42,10 +42,10 @@ export interface GraphOptions {
   readonly env: Env
   readonly process: ProcessInfo
   readonly id?: number
-  /** Most inodes kept that nobody uses. */
+  /** Maximum number of unreferenced inodes in the table. */
   readonly lruLimit?: number
   readonly instrument?: Instrument
-  /** Called with news that reach the top. */
+  /** Receives the events that reach the top of the graph. */
   readonly onEvent?: (event: GraphEvent) => void
 }
 
@@ -60,7 +60,7 @@ interface Node {
   texts: Map<string, string>
 }
 
-/** `XlatorSelf.child`. One getter for all: an object with a getter of its own is a hash table to V8. */
+/** `XlatorSelf.child`. The getter is shared: a per-object getter puts V8 in dictionary mode. */
 const FIRST_CHILD = {
   get(this: XlatorSelf): Subvolume {
     const child = this.children[0]
@@ -87,7 +87,7 @@ export class Graph {
   /** The heal in progress, shared by all bricks that reject the mount. */
   #healing: Promise<boolean> | undefined
 
-  /** Throws VolfileError, OptionError, or whatever a translator refuses with. */
+  /** Throws VolfileError, OptionError, or the error of a translator's `create`. */
   constructor(options: GraphOptions) {
     this.id = options.id ?? 0
     this.#volfile = options.volfile
@@ -174,17 +174,17 @@ export class Graph {
       yield { name: node.source.name, type: node.source.type, xlator: node.xlator }
   }
 
-  /** An fd of this graph: its translators are told when it is released. */
+  /** Creates an fd whose release is reported to every translator of this graph. */
   openFd(inode: Inode, { flags, pid }: { flags: number; pid: number }): Fd {
     return new Fd({ inode, flags, pid, anonymous: false, onRelease: this.#release })
   }
 
-  /** An fd that no brick has open: for one request by gfid. */
+  /** Creates an anonymous fd: it is open on no brick, and each request goes by gfid. */
   anonymousFd(inode: Inode, flags: number): Fd {
     return new Fd({ inode, flags, pid: 0, anonymous: true, onRelease: this.#release })
   }
 
-  /** A client of this brick has disconnected: every translator drops what it held for it. */
+  /** Notifies every translator of a brick that a client has disconnected. */
   clientGone(client: string): void {
     for (const node of this.#nodes) node.xlator.clientGone?.(client)
   }
@@ -292,7 +292,7 @@ function requireAllFops({ children, definition, source, xlator }: Node): void {
   )
 }
 
-/** As `debug/io-stats` at the top of client and brick graphs tells it. */
+/** The `volume-id` option of `debug/io-stats`, near the top of client and brick graphs. */
 function volumeIdOf(volfile: Volfile): string | undefined {
   return volfile.nodes.findLast(node => node.type === 'debug/io-stats')?.options.get('volume-id')
 }
@@ -312,8 +312,8 @@ function leavesOf(volfile: Volfile): string[] {
 }
 
 /**
- * The view of `child` from above. A translator may choose its fops by its options in `create`: the
- * child is complete before its parent is made.
+ * Builds the parent's view of `child`. The child is created first, so a translator may choose its
+ * fops in `create` according to its options.
  */
 function makeEdge(
   child: Node,
@@ -342,14 +342,14 @@ function makeEdge(
     edge['compound'] =
       instrument === undefined ? call : instrument({ from, to: name, fop: 'compound' }, call)
   }
-  // An object that was filled key by key is a hash table to V8, and its copy is not.
+  // An object filled key by key is in V8's dictionary mode; a copy of it is not.
   const subvolume = { ...edge } as unknown as Subvolume
   return subvolume
 }
 
 /**
- * A compound goes whole only to a translator that knows it, past layers that have nothing to say
- * about any fop. To every other its steps go one by one: each layer must see the fops it implements.
+ * Finds the translator that takes a whole compound, skipping layers that implement no fop. Returns
+ * undefined if a layer in between implements any: it must see the steps one by one.
  */
 function bindCompound(child: Node): { name: string; call: AnyFop } | undefined {
   for (let node: Node | undefined = child; node !== undefined; node = node.children[0]) {

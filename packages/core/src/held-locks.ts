@@ -1,20 +1,19 @@
 /**
- * HeldLocks: the POSIX locks that were granted through one fd, kept so that they can be asked for
- * again: the brick forgets a client's locks with its connection, and a client that goes over to
- * another graph has new connections.
+ * HeldLocks: the POSIX locks granted through one fd, recorded so that they can be reacquired. A
+ * brick drops a client's locks with its connection, and a graph switch creates new connections.
  */
 
 import { type Flock, LockType } from './fops.ts'
 
 /**
- * The xattr by which locks move from one connection to the next (`GF_XATTR_LOCKINFO_KEY`): read from
- * an fd of the old one, written to an fd of the new one. Its value is a dict in the old serialised
- * form, with the number of the fd by the name of the brick.
+ * The xattr that migrates locks to a new connection (`GF_XATTR_LOCKINFO_KEY`). It is read from an
+ * fd of the old connection and written to an fd of the new one. The value is a dict in the old
+ * serialized form that maps brick names to fd numbers.
  */
 export const LOCK_INFO = 'trusted.glusterfs.lockinfo'
 /**
- * Key of xdata, of our own clients and bricks: requests that wait stay with the old connection. Who
- * asks for them again on the new one, or has given them up, could never give back what comes of them.
+ * Ashlar xdata key: migrate only granted locks, and leave blocked requests on the old connection.
+ * Their caller has retried or cancelled them, and would never release a lock that they obtained.
  */
 export const ONLY_GRANTED = 'ashlar.only-granted'
 
@@ -24,7 +23,7 @@ const END = (1n << 63n) - 1n
 interface Range {
   readonly flock: Flock
   readonly start: bigint
-  /** Behind the last byte. */
+  /** Exclusive. */
   readonly end: bigint
 }
 
@@ -35,7 +34,9 @@ export class HeldLocks {
     return this.#ranges.length
   }
 
-  /** A request of this owner was granted: a lock replaces what it overlaps, UNLCK only removes. */
+  /**
+   * Records a granted request: a lock replaces the owner's overlapping ranges; UNLCK removes them.
+   */
   granted(flock: Flock): void {
     const start = flock.start
     const end = flock.len === 0n ? END : start + flock.len
@@ -53,12 +54,12 @@ export class HeldLocks {
     this.#ranges = kept
   }
 
-  /** The owner has closed the file: all its locks are gone. */
+  /** Drops all locks of an owner that has closed the file. */
   closed(lkOwner: string): void {
     this.#ranges = this.#ranges.filter(range => range.flock.lkOwner !== lkOwner)
   }
 
-  /** One of `locks` is still there as it was. */
+  /** True if a lock returned by `locks` is still held unchanged. */
   has(flock: Flock): boolean {
     return this.locks().some(
       each =>
@@ -69,7 +70,7 @@ export class HeldLocks {
     )
   }
 
-  /** What to ask for again. */
+  /** The locks to reacquire. */
   locks(): Flock[] {
     return this.#ranges.map(({ flock, start, end }) => ({
       ...flock,

@@ -81,7 +81,7 @@ export class Iatt {
     return this.mode & S_IFMT
   }
 
-  /** True for the all-zero attributes that write-behind answers and failed calls carry. */
+  /** True for the all-zero attributes of write-behind's early replies and of failed calls. */
   get isEmpty(): boolean {
     return this.mode === 0 && this.ctime === 0
   }

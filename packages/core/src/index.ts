@@ -1,7 +1,7 @@
 /**
  * @packageDocumentation
- * The words of the house: identities, attributes, dictionaries, fops, translators and the graph
- * that binds them. Imports nothing of ours and does no I/O.
+ * The basic types: gfids, attributes, dicts, fops, translators and the graph that binds them. This
+ * package imports no other Ashlar package, and does no I/O except for the log.
  */
 
 import './buffer.ts'

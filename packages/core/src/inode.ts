@@ -23,7 +23,7 @@ export interface Dentry {
   readonly inode: Inode
 }
 
-/** Path of an inode that is not connected to the root: `<gfid:…>` and what is known below it. */
+/** Limits every walk towards the root. */
 const PATH_DEPTH_MAX = 4096
 
 const NONE: ReadonlySet<never> = new Set()
@@ -34,11 +34,11 @@ export class Inode {
   gfid: Gfid = NULL_GFID
   /** S_IF* type bits; 0 until it is linked. */
   type = 0
-  /** How often the kernel (or a face like it) has been told of this inode and has not forgotten it. */
+  /** Lookups returned to the kernel (or the client library) and not yet forgotten. */
   nlookup = 0
   /** References: fops in progress, open fds, children's dentries. */
   ref = 0
-  // Made with their first member: most inodes are never open, and are no directories; those of bricks have no names.
+  // Allocated lazily: most inodes are not open and not directories, and bricks keep no dentries.
   #fds: Set<Fd> | undefined
   #dentries: Set<Dentry> | undefined
   #children: Map<string, Dentry> | undefined
@@ -46,7 +46,7 @@ export class Inode {
   firstDentry: Dentry | undefined = undefined
   /** By translator slot. Use a `ContextKey`. */
   contexts: unknown[] = []
-  /** Learnt by readdirp only: the first real use looks it up. */
+  /** Known only from readdirp; the first real use must send a lookup. */
   needsLookup = false
   /** Intrusive list links; owned by InodeList. */
   list: InodeList | undefined = undefined
@@ -98,7 +98,7 @@ export class Inode {
     if (this.#fds?.delete(fd) === true) this.table.unref(this)
   }
 
-  /** For its table, which counts the references: a name of this inode comes into its directory. */
+  /** Adds a dentry of this inode. Only for `InodeTable`, which counts the references. */
   attach(dentry: Dentry): void {
     dentry.parent.#children ??= new Map()
     dentry.parent.#children.set(dentry.name, dentry)
@@ -180,11 +180,11 @@ export interface InodeTableOptions {
   readonly name: string
   /** Most inodes on the lru list; 0 = no limit. */
   readonly lruLimit: number
-  /** Told of every inode that leaves the table, so that translators free their contexts. */
+  /** Called for every inode that leaves the table, so that translators can free their contexts. */
   readonly onForget?: (inode: Inode) => void
   /**
-   * For a table whose inodes are known elsewhere too (the kernel): asks that place to forget one.
-   * The inode stays until `forget` is called.
+   * Requests that an external holder (the kernel) forget an inode. The inode stays in the table
+   * until `forget` is called.
    */
   readonly invalidate?: (inode: Inode) => void
 }
@@ -202,7 +202,7 @@ export class InodeTable {
   readonly active = new InodeList('active')
   readonly lru = new InodeList('lru')
   readonly purge = new InodeList('purge')
-  /** Inodes whose holder was asked to forget them. */
+  /** Inodes for which `invalidate` has been called. */
   readonly invalidating = new InodeList('invalidate')
   readonly root: Inode
   lruLimit: number
@@ -228,7 +228,7 @@ export class InodeTable {
     return this.#byGfid.size
   }
 
-  /** Sets who is asked to forget inodes when the lru list is too long. */
+  /** Sets the `invalidate` callback, which is used when the lru list exceeds its limit. */
   setInvalidator(invalidate: ((inode: Inode) => void) | undefined): void {
     this.#invalidate = invalidate
   }
@@ -243,7 +243,7 @@ export class InodeTable {
     }
   }
 
-  /** An inode without identity yet: for a name to be looked up or made. It joins the table by `link`. */
+  /** Creates an inode without a gfid, for a lookup or create. `link` adds it to the table. */
   create(): Inode {
     return new Inode(this)
   }
@@ -254,8 +254,8 @@ export class InodeTable {
   }
 
   /**
-   * The inode of a gfid, made and parked in the lru list when the table has none: for bricks, whose
-   * clients name files by gfid without having looked them up here.
+   * Returns the inode of a gfid, creating it on the lru list if needed. For bricks, whose clients
+   * address files by gfid without a prior lookup.
    */
   obtain(gfid: Gfid): Inode {
     assert(gfid !== NULL_GFID, 'the null gfid names no inode')
@@ -276,16 +276,16 @@ export class InodeTable {
   }
 
   /**
-   * Gives `inode` its identity and, unless `parent` is undefined, its name in `parent`. When the
-   * table already has an inode of that gfid, that one is named and returned: use the result, not
-   * the argument. A name that was another inode's moves to this one.
+   * Assigns `inode` its gfid and, if `parent` is given, a dentry. If the table already has an inode
+   * with that gfid, that inode gets the dentry and is returned: use the result, not the argument.
+   * An existing dentry of the same name is replaced.
    */
   link(inode: Inode, identity: { gfid: Gfid; type: number }, parent?: Inode, name?: string): Inode {
     assert(identity.gfid !== NULL_GFID, 'link of the null gfid')
     assert(inode.table === this, 'link of an inode of another table')
     let linked = this.#byGfid.get(identity.gfid)
     if (linked === undefined) {
-      // One that was forgotten while a lookup of it was under way comes back as what it was.
+      // An inode that was forgotten during its own lookup is relinked with the same gfid.
       assert(!inode.linked || inode.gfid === identity.gfid, 'an inode changes its gfid')
       linked = inode
       linked.gfid = identity.gfid
@@ -294,7 +294,7 @@ export class InodeTable {
     }
     if (linked.type === 0) linked.type = identity.type
     if (parent !== undefined && name !== undefined && name !== '.' && name !== '..') {
-      // A name that moves may set off pruning, which must not take what is being linked.
+      // Replacing a dentry can trigger pruning, which must not evict the inode being linked.
       const pruning = this.#pruning
       this.#pruning = true
       this.#addDentry(linked, parent, name)
@@ -303,13 +303,13 @@ export class InodeTable {
     return linked
   }
 
-  /** Drops one name. */
+  /** Removes one dentry. */
   unlink(parent: Inode, name: string): void {
     const dentry = parent.children.get(name)
     if (dentry !== undefined) this.#dropDentry(dentry)
   }
 
-  /** The inode under the old name gets the new one; what the new name was loses it. */
+  /** Moves a dentry, replacing any dentry of the new name. */
   rename(oldParent: Inode, oldName: string, newParent: Inode, newName: string): void {
     const dentry = oldParent.children.get(oldName)
     if (dentry === undefined) {
@@ -342,13 +342,13 @@ export class InodeTable {
     }
   }
 
-  /** The kernel (or another holder) has been told of the inode once more. */
+  /** Increments nlookup: the inode has been returned to the kernel or another holder. */
   lookup(inode: Inode): void {
     inode.nlookup += 1
     if (inode.list === this.purge || inode.list === undefined) this.#park(inode)
   }
 
-  /** The holder has forgotten `count` lookups; with none left an unreferenced inode goes. */
+  /** Decrements nlookup by `count`. At zero an unreferenced inode is purged. */
   forget(inode: Inode, count: number): void {
     inode.nlookup = count >= inode.nlookup ? 0 : inode.nlookup - count
     if (inode.nlookup === 0 && inode.ref === 0 && inode !== this.root) {
@@ -357,7 +357,7 @@ export class InodeTable {
     }
   }
 
-  /** Removes an inode at once whatever refers to it: its file is gone from the volume. */
+  /** Removes an inode immediately, even if it is referenced, because its file has been deleted. */
   evict(inode: Inode): void {
     if (inode === this.root || this.#byGfid.get(inode.gfid) !== inode) return
     this.#destroy(inode)
@@ -377,12 +377,12 @@ export class InodeTable {
     assert(!name.includes('/'), 'a name with a slash')
     const present = parent.children.get(name)
     if (present?.inode === inode) return
-    if (this.#isAncestor(inode, parent)) return // a cycle: stale news, refused
+    if (this.#isAncestor(inode, parent)) return // Stale information would create a cycle.
     if (present !== undefined) this.#dropDentry(present)
     const dentry: Dentry = { parent, name, inode }
     inode.attach(dentry)
     this.ref(parent)
-    // A directory has one name: news of another means that it moved.
+    // A directory has one dentry, so a second one means that it was renamed.
     if (inode.isDirectory) {
       for (const other of inode.dentries) if (other !== dentry) this.#dropDentry(other)
     }
@@ -421,7 +421,7 @@ export class InodeTable {
     if (this.#pruning) return
     this.#pruning = true
     try {
-      // What goes lets go of its parent, which may be the next to go.
+      // Destroying an inode unrefs its parent, which may then be evicted too.
       do {
         this.#trim()
         for (let inode = this.purge.oldest; inode !== undefined; inode = this.purge.oldest) {
@@ -433,7 +433,7 @@ export class InodeTable {
     }
   }
 
-  /** The oldest beyond the limit go to be purged, or their holder is asked to forget them. */
+  /** Purges or invalidates the oldest inodes beyond the lru limit. */
   #trim(): void {
     if (this.lruLimit === 0) return
     while (this.lru.size > this.lruLimit) {

@@ -1,10 +1,10 @@
 /**
- * The content of small files, sent along with a listing by bricks of ours. Who reads one file of a
- * directory after the other has them then without a request for each.
+ * Content prefetch: Ashlar bricks can return the content of small files in a readdirp reply, which
+ * saves a request per file when a client reads a whole directory.
  */
 
 /**
- * Key of a listing's xdata: the most bytes wanted of a file; in the dict of an entry: its content. Not
- * GlusterFS's key for lookups: its bricks would send as much as there is in one reply.
+ * In readdirp xdata, the largest file size wanted; in an entry's dict, the content. It differs from
+ * GlusterFS's lookup key, with which GlusterFS bricks would build replies of unbounded size.
  */
 export const LISTED_CONTENT = 'ashlar.content'

@@ -7,11 +7,11 @@ import { NULL_GFID, type Gfid } from './gfid.ts'
 import type { Inode } from './inode.ts'
 
 /**
- * `gfid` is the object (NULL_GFID when only its name is known), `pargfid` and `name` the entry
- * (name '' for a fop on the inode alone). `inode` and `parent` are set wherever the graph's inode
- * table knows them; on a brick the inode of an entry that is not looked up yet is a provisional
- * one, and what is learnt of the object belongs on `inodes.obtain(reply.stat.gfid)`. `path` is only
- * for logs, layouts and people, and may be `<gfid:…>`-relative.
+ * `gfid` identifies the object (NULL_GFID if only its name is known); `pargfid` and `name` identify
+ * the entry (`name` is '' for a fop on the inode alone). `inode` and `parent` are set if the inode
+ * table has them. On a brick, an entry that has not been looked up has a provisional inode, so
+ * store state on `inodes.obtain(reply.stat.gfid)`. `path` is only for logs and layouts, and may
+ * start with `<gfid:…>`.
  */
 export interface Loc {
   readonly gfid: Gfid
@@ -34,7 +34,7 @@ export function inodeLoc(inode: Inode): Loc {
   }
 }
 
-/** A loc of entry `name` in `parent`; `inode` is the object, or a fresh one for a name to look up or make. */
+/** The loc of entry `name` in `parent`. `inode` is the known object, or a new inode. */
 export function entryLoc(parent: Inode, name: string, inode: Inode): Loc {
   const directory = parent.path()
   return {

@@ -1,7 +1,7 @@
 /**
- * The log: one structured logger for every process, behind which stands pino.
+ * The structured logger of every process, built on pino.
  *
- * Lines read as GlusterFS's do (`[time] LEVEL [area] message {key=value}`), or as JSON.
+ * Lines have GlusterFS's format (`[time] LEVEL [area] message {key=value}`) or are JSON.
  */
 
 import { mkdirSync, openSync, writeSync } from 'node:fs'
@@ -44,7 +44,7 @@ const LETTER: Readonly<Record<number, string>> = {
   60: 'C',
 }
 
-/** GlusterFS's words for levels (TRACE … NONE) in any case; undefined for others. */
+/** Parses a GlusterFS level name (TRACE … NONE), ignoring case; undefined for anything else. */
 export function parseLogLevel(word: string): LogLevel | undefined {
   const level = word.toLowerCase()
   return level in PINO_LEVEL ? (level as LogLevel) : undefined
@@ -79,12 +79,12 @@ export interface LogOptions {
   readonly clock?: Clock
 }
 
-/** Lines of one message in a minute: strangers have some said as often as they like, and would fill the disk. */
+/** Rate limit per message and minute. Remote peers can trigger some messages and fill the disk. */
 const REPEATS_MAX = 100
 const REPEATS_MS = 60_000
 const LEFT_OUT = 'left out for a minute'
 
-/** Messages that are said too often: further ones are counted, and told of with the next that is written. */
+/** Rate limiter. Suppressed lines are counted, and the count is logged with the next line. */
 class Repeats {
   readonly #clock: Clock
   readonly #said = new Map<string, { since: number; count: number }>()
@@ -93,7 +93,7 @@ class Repeats {
     this.#clock = clock
   }
 
-  /** What to write: undefined, or the fields, with how many lines were left out before. */
+  /** Returns the fields to log, with the number of suppressed lines, or undefined to suppress. */
   pass(message: string, fields: LogFields | undefined): LogFields | undefined {
     const now = this.#clock.monotonic()
     const before = this.#said.get(message)
@@ -112,7 +112,7 @@ export interface Sink {
   write(text: string): unknown
 }
 
-/** Lines are in the file when `write` returns: the last one of a process that ends tells why. */
+/** Writes synchronously, so that the last line before an exit is not lost. */
 function fileSink(fd: number): Sink {
   return {
     write(text) {
@@ -125,7 +125,7 @@ function fileSink(fd: number): Sink {
   }
 }
 
-/** Opens a log. The directory of `file` is made when it is missing; throws when that fails. */
+/** Opens a log, creating the directory of `file` if needed. Throws if that fails. */
 export function openLog(options: LogOptions): Log {
   let sink: Sink = options.sink ?? process.stderr
   if (options.sink === undefined && options.file !== undefined && options.file !== '-') {

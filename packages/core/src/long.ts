@@ -1,8 +1,11 @@
-/** Integers of 64 bits, as wire, disk and kernel have them in two words. */
+/**
+ * Conversions between 64-bit integers and the two 32-bit words of wire, disk and kernel formats.
+ */
 
 /**
- * The number of two words, `low` unsigned; above 2^53 rounded. A small one is not multiplied: V8 would take it for a
- * fraction, and keep the field that it comes to in memory of its own, in all objects of that class.
+ * Joins two words; `low` is unsigned, and the result is rounded above 2^53. Small values skip the
+ * multiplication: V8 would treat the product as a double and box that field in every object of the
+ * class.
  */
 export function longOf(high: number, low: number): number {
   return high === 0 ? low : high * 0x1_0000_0000 + low

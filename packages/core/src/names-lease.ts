@@ -1,30 +1,30 @@
 /**
- * A lease on the names of a directory, of our own bricks and clients: while a client has it, nobody
- * else gives a name in the directory to anything before the client has been told and has agreed, or
- * the lease has run out. Who has listed a directory under it knows which names are not there.
+ * Entry leases between Ashlar clients and bricks. While a client holds the lease on a directory, no
+ * other client can create an entry in it until the lease is returned or expires. A client that has
+ * listed the directory under the lease can therefore serve negative lookups.
  *
- *   client ─ opendir with NAMES_LEASE ─▶ brick     reply with NAMES_LEASE: the lease's number
- *   client ◀─ names-recall (number) ─── brick      another client is about to make a name
- *   client ─ ipc IPC_NAMES_RETURNED ──▶ brick      nothing is answered from it any more: go on
+ *   client ─ opendir with NAMES_LEASE ─▶ brick     the reply's NAMES_LEASE is the lease id
+ *   client ◀─ names-recall (id) ─────── brick      another client is about to create an entry
+ *   client ─ ipc IPC_NAMES_RETURNED ──▶ brick      the lease is no longer in use
  *
- * GlusterFS's bricks ignore the key and grant nothing; its clients never ask.
+ * GlusterFS bricks ignore the key and grant nothing; GlusterFS clients never send it.
  */
 
 import type { Reply } from './fops.ts'
 
-/** Key of xdata: in a request the wish for a lease, in a reply or callback the lease's number. */
+/** xdata key: requests a lease, or carries the lease id in a reply or callback. */
 export const NAMES_LEASE = 'ashlar.names-lease'
 /**
- * Milliseconds for which a lease lasts: for a brick from when it grants it, for the client from when
- * it has asked, which is earlier.
+ * Lease duration. The brick counts from the grant and the client from its request, so the lease
+ * expires on the client first.
  */
 export const NAMES_LEASE_MS = 2000
-/** Operation of ipc by which a lease is returned. */
+/** The ipc op that returns a lease. */
 export const IPC_NAMES_RETURNED = 0x4153
 
 /**
- * The lease that several bricks have granted together: as text, the same as long as it is unbroken on
- * all of them. Undefined when one of them has not.
+ * Combines the leases of several bricks into one id, which stays the same while none of them is
+ * broken. Undefined if any brick granted none.
  */
 export function jointNamesLease(
   replies: readonly (Reply<'opendir'> | undefined)[],

@@ -25,7 +25,7 @@ export function encodeName(name: string): Buffer {
   return encodeEscaped(name)
 }
 
-/** Writes as many of those bytes at `offset` as there is room for; gives the offset behind them. */
+/** Encodes as much of `name` as fits at `offset`. Returns the offset after it. */
 export function writeName(name: string, target: Buffer, offset: number): number {
   const end = Math.min(offset + name.length, target.length)
   for (let at = offset; at < end; at++) {
@@ -48,7 +48,7 @@ function isShortAscii(bytes: Buffer, start: number, end: number): boolean {
 }
 
 function decodeEscaped(bytes: Buffer): string {
-  // Whatever it stands for, a byte makes one unit of text at most.
+  // Each byte yields at most one UTF-16 unit.
   const units = Buffer.allocUnsafe(bytes.length * 2)
   let length = 0
   let at = 0
@@ -69,7 +69,7 @@ function sequenceLength(bytes: Buffer, at: number): number {
     first < 0x80 ? 1 : first < 0xc2 ? 0 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : first < 0xf5 ? 4 : 0
   if (length <= 1) return length
   const second = bytes[at + 1] ?? 0
-  // Neither longer than needed, nor a surrogate, nor beyond the last character.
+  // Rejects overlong forms, surrogates and code points above U+10FFFF.
   const least = first === 0xe0 ? 0xa0 : first === 0xf0 ? 0x90 : 0x80
   const most = first === 0xed ? 0x9f : first === 0xf4 ? 0x8f : 0xbf
   if (second < least || second > most) return 0

@@ -1,9 +1,9 @@
 /**
- * Network: byte streams as the house sees them. The real one is in `transport` (TCP and unix
- * sockets); tests put a simulated one in its place.
+ * Network: the byte stream interface. `transport` implements it with TCP and unix sockets; tests
+ * use a simulation.
  *
- * A stream tells its handler what happens by direct calls, without events or promises, because it
- * is on the path of every message.
+ * A stream calls its handler directly, without events or promises, because it is on the path of
+ * every message.
  */
 
 export interface TcpAddress {
@@ -23,30 +23,32 @@ export function addressText(address: Address): string {
 }
 
 export interface StreamHandler {
-  /** The connection is made (only on the side that connects). */
+  /** The connection is established (connecting side only). */
   opened(): void
-  /** Where the next bytes shall be put, so that a large record needs no copy; undefined: anywhere. */
+  /**
+   * A buffer to receive the next bytes into, to avoid copying a large record; undefined for any.
+   */
   target(): Buffer | undefined
   /**
-   * The first `length` bytes of `buffer` have arrived. Unless `buffer` is what `target` gave, they
-   * must not be used after the call returns.
+   * The first `length` bytes of `buffer` have arrived. Unless `target` returned `buffer`, they are
+   * valid only during the call.
    */
   received(buffer: Buffer, length: number): void
   /** All that was written has been handed to the system. */
   drained(): void
-  /** The end: called once, whatever the reason, also when connecting fails or `close` was called. */
+  /** Called exactly once, for any reason, including a failed connect or a call of `close`. */
   closed(reason: string): void
 }
 
-/** When a peer that is silent counts as gone, in seconds, as tcp(7) has it. */
+/** TCP user timeout and keepalive settings, in seconds; see tcp(7). */
 export interface Patience {
-  /** Silence after what was sent to it; 0: as long as the system tries (about 15 minutes). */
+  /** TCP_USER_TIMEOUT: how long sent data may stay unacknowledged. 0: about 15 minutes. */
   readonly unacknowledged: number
-  /** Silence when there is nothing to send, before it is probed. */
+  /** Idle time before the first probe. */
   readonly idle: number
   /** Between two probes. */
   readonly interval: number
-  /** So many probes without an answer end the connection. */
+  /** Number of unanswered probes that close the connection. */
   readonly probes: number
 }
 
@@ -62,16 +64,16 @@ export interface Stream {
   /** Sends the chunks in order. They must not be changed until they are sent. */
   write(chunks: readonly Buffer[]): void
   /**
-   * Hands the system as many of the first `length` bytes as it takes at once, and says how many: none while others
-   * are queued. The handler hears nothing of it. Absent where `write` is as cheap.
+   * Writes as many of the first `length` bytes as the socket accepts synchronously, and returns the
+   * count: 0 while other data is queued. Does not call the handler. Absent if `write` is as cheap.
    */
   writeNow?(bytes: Buffer, length: number): number
-  /** Stops delivery; the sender feels it when its window is full. */
+  /** Stops delivery, which applies backpressure once the sender's window is full. */
   pause(): void
   resume(): void
-  /** Ends the connection at once: what is still queued may be lost. */
+  /** Closes immediately; queued data may be lost. */
   close(): void
-  /** Absent where peers do not vanish: in one process, on one machine. */
+  /** Absent if the peer is in the same process or on the same machine. */
   setPatience?(patience: Patience): void
 }
 
@@ -87,13 +89,13 @@ export interface ConnectOptions {
 }
 
 export interface Network {
-  /** Starts to connect. The handler hears `opened` or `closed`. */
+  /** Starts connecting. The handler gets `opened` or `closed`. */
   connect(address: Address, handler: StreamHandler, options?: ConnectOptions): Stream
-  /** Rejects with a Node-style error when the address cannot be had. */
+  /** Rejects with a Node-style error if the address cannot be bound. */
   listen(address: Address, accept: (stream: Stream) => StreamHandler): Promise<Listener>
 }
 
-/** A network that reaches nobody: for graphs and tests that need none. */
+/** A network on which every connect and listen fails, for graphs and tests that need none. */
 export const offlineNetwork: Network = {
   connect(address, handler) {
     queueMicrotask(() => handler.closed('there is no network'))

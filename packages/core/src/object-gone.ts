@@ -1,22 +1,23 @@
 /**
- * What an operation has left without a name. Fops that remove names say how a directory has changed,
- * not what became of the object; a layer of a brick that keeps notes on objects asks storage/posix by
- * a key in the request's xdata, and takes the answer out of the reply. Neither goes over the wire.
+ * Reports which object lost its last hard link. The replies of unlink, rmdir and rename describe
+ * only the directory, so a brick translator that tracks objects requests the gfid from
+ * storage/posix with an xdata key, and removes it from the reply. The key is never sent on the
+ * wire.
  */
 
 import { Dict } from './dict.ts'
 import type { Gfid } from './gfid.ts'
 
 export const OBJECT_GONE = 'ashlar.object-gone'
-/** Of requests that have nothing else to say. Nobody changes the xdata of a request. */
+/** Shared by requests without other xdata. This is safe because request xdata is read-only. */
 const QUESTION = new Dict().setUint(OBJECT_GONE, 1)
 
-/** The request's xdata with the question in it. */
+/** Returns the request's xdata with the key added. */
 export function askingWhatGoes(xdata: Dict | undefined): Dict {
   return xdata?.clone().setUint(OBJECT_GONE, 1) ?? QUESTION
 }
 
-/** The reply's xdata with the answer, if it was asked for. `gone`: no name leads there any more. */
+/** Returns the reply's xdata with the gfid `gone` added, if the request has the key. */
 export function tellingWhatWent(
   asked: Dict | undefined,
   gone: Gfid | undefined,
@@ -26,7 +27,9 @@ export function tellingWhatWent(
   return (xdata ?? new Dict()).setGfid(OBJECT_GONE, gone)
 }
 
-/** The object that lost its last name, taken out of the reply's xdata. It may still be open. */
+/**
+ * Removes the deleted object's gfid from the reply's xdata and returns it. It may still be open.
+ */
 export function takeWhatWent(xdata: Dict | undefined): Gfid | undefined {
   const gone = xdata?.getGfid(OBJECT_GONE)
   if (gone !== undefined) xdata?.delete(OBJECT_GONE)

@@ -1,8 +1,8 @@
 /**
- * Option schemas: what a translator can be told, declared as data in its own folder.
+ * Option schemas. Each translator declares its options as data in its own folder.
  *
- * Values arrive as texts (volfile, `volume set`) in GlusterFS's grammar
- * (libglusterfs/src/options.c) and become typed here; a bad text gives GlusterFS's message.
+ * Values arrive as strings (volfile, `volume set`) in GlusterFS's grammar
+ * (libglusterfs/src/options.c) and are parsed here. Invalid values produce GlusterFS's messages.
  */
 
 export type OptionKind =
@@ -90,7 +90,7 @@ const SIZE_UNITS: Readonly<Record<string, number>> = {
   p: 1024 ** 5,
 }
 
-/** What 64 bits hold. */
+/** The 64-bit limit. */
 const SIZE_BYTES_MAX = 2 ** 64
 
 /** `256MB` → bytes (units of 1024); undefined when it is no size. */
@@ -231,6 +231,6 @@ export function parseOptions<S extends OptionSchema>(
     const text = texts.get(key) ?? spec.default
     values[key] = text === undefined ? undefined : parseOption(key, text, spec)
   }
-  // An object that was filled key by key is a hash table to V8, and its copy is not.
+  // An object filled key by key is in V8's dictionary mode; a copy of it is not.
   return { ...values } as OptionValues<S>
 }

@@ -1,7 +1,7 @@
 /**
- * Terms of a rename. The protocol has no flags for renames; keys of ours in the request's xdata say them.
- * Our bricks judge them in the same stroke as they would rename; GlusterFS's do not know the keys, and there
- * the look before it is all there is.
+ * Conditional renames. The protocol's rename has no flags, so Ashlar passes conditions in xdata.
+ * Ashlar bricks check them atomically with the rename. GlusterFS bricks ignore them, which leaves
+ * only the client's racy lookup beforehand.
  */
 
 import { Dict } from './dict.ts'
@@ -11,7 +11,7 @@ import type { Gfid } from './gfid.ts'
 export const RENAME_NOREPLACE_KEY = 'ashlar.rename-noreplace'
 export const RENAME_GFID = 'ashlar.rename-gfid'
 
-/** xdata of a rename that must not replace anything (RENAME_NOREPLACE): else EEXIST. */
+/** Returns xdata for RENAME_NOREPLACE: the rename fails with EEXIST if the target exists. */
 export function exclusiveXdata(xdata?: Dict): Dict {
   return (xdata?.clone() ?? new Dict()).setUint(RENAME_NOREPLACE_KEY, 1)
 }
@@ -20,12 +20,12 @@ export function isExclusive({ xdata }: FopArgs['rename']): boolean {
   return xdata?.has(RENAME_NOREPLACE_KEY) === true
 }
 
-/** The same rename, of this object only: ESTALE when another has taken its name. */
+/** Adds a condition: the rename fails with ESTALE unless the source has this gfid. */
 export function renameOnly(args: FopArgs['rename'], gfid: Gfid): FopArgs['rename'] {
   return { ...args, xdata: (args.xdata?.clone() ?? new Dict()).setGfid(RENAME_GFID, gfid) }
 }
 
-/** True when the name has gone to another object than the one that is to be renamed. */
+/** True if the rename expects a gfid other than `gfid`. */
 export function isOther({ xdata }: FopArgs['rename'], gfid: Gfid): boolean {
   const meant = xdata?.getGfid(RENAME_GFID)
   return meant !== undefined && meant !== gfid

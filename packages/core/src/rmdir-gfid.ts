@@ -1,5 +1,5 @@
 /**
- * xdata of an rmdir that is to remove the directory of this gfid, which its caller has locked, and no other that has
- * taken its name: there ESTALE. Bricks of GlusterFS do not know it.
+ * Rmdir xdata: fail with ESTALE unless the entry has this gfid, which the caller has locked.
+ * GlusterFS bricks ignore the key.
  */
 export const RMDIR_GFID = 'ashlar.rmdir-gfid'

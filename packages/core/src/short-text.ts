@@ -1,14 +1,14 @@
 /**
- * Short texts from bytes, and back, without a call into Node's own code. In a loop by itself such a call is
- * the quicker way; a daemon that is woken for each message finds nothing of it in the processor's caches.
+ * Converts short strings to and from bytes in JavaScript. Node's native conversion wins in a tight
+ * loop, but is slower in a daemon that wakes for each message with cold CPU caches.
  */
 
 import './buffer.ts'
 
-/** Longer texts are Node's to make. */
+/** Longer strings use Node's conversion. */
 export const SHORT_TEXT_BYTES = 48
 
-/** By length: room for so many character codes. */
+/** One scratch array of character codes for each length. */
 const CODES = Array.from({ length: SHORT_TEXT_BYTES + 1 }, (_, length) =>
   Array.from({ length }, () => 0),
 )
@@ -21,7 +21,7 @@ export function readLatin1(bytes: Buffer, start: number, end: number): string {
   return String.fromCharCode.apply(undefined, codes)
 }
 
-/** Writes a byte for each character at `offset`; gives the offset behind them. */
+/** Writes one byte per character at `offset`. Returns the offset after them. */
 export function writeLatin1(text: string, target: Buffer, offset: number): number {
   for (let i = 0; i < text.length; i++) target[offset + i] = text.charCodeAt(i)
   return offset + text.length

@@ -1,6 +1,6 @@
-/** Keys in the xdata of an fsync, by which many files come to a brick's disk for the price of one. */
+/** xdata keys of fsync that make many files durable with one flush of the brick. */
 
-/** No user waits for it: it may be gathered with others (`posix_fsync`, posix-inode-fd-ops.c). */
+/** No user waits for this fsync, so it may be batched (`posix_fsync`, posix-inode-fd-ops.c). */
 export const SYNC_BATCHED = 'batch-fsync'
-/** Of the root: the whole brick is to be flushed. The reply has it, too, as only our bricks understand it. */
+/** On the root: flush the whole brick. Ashlar bricks echo the key to confirm that they did. */
 export const SYNC_WHOLE_BRICK = 'ashlar.sync-brick'

@@ -1,9 +1,9 @@
 /**
- * Xlator: one layer of a volume, and what it is given to live in a graph.
+ * The translator interface, and the services that the graph gives a translator.
  *
- * A translator implements only the fops it has something to say about; for the others it is not in
- * the path at all. It talks to the layers below through its `Subvolume`s, to those above by
- * `notify`. Nothing else reaches it: time, randomness and log come in `env`.
+ * A translator implements only the fops that it needs; the others bypass it. It calls its children
+ * through `Subvolume`s and notifies its parents with `notify`. Time, randomness and the log come
+ * from `env`.
  */
 
 import type { Capabilities } from './capabilities.ts'
@@ -17,7 +17,7 @@ import type { Iatt } from './iatt.ts'
 import type { Inode, InodeTable } from './inode.ts'
 import type { OptionSchema, OptionValues } from './options.ts'
 
-/** What upcall tells a client of a change made by another one (rpc/xdr/src/glusterfs3-xdr.x). */
+/** The upcall for a change by another client (rpc/xdr/src/glusterfs3-xdr.x). */
 export interface CacheInvalidation {
   readonly gfid: Gfid
   /** UpcallFlag bits. */
@@ -48,25 +48,25 @@ export const UpcallFlag = {
 } as const
 
 interface ForClient {
-  /** On a brick: the connection (`Ctx.client`) that is to hear of it. */
+  /** On a brick: the connection (`Ctx.client`) to notify. */
   readonly client?: string | undefined
 }
 
-/** News that travel up a graph, from a translator to those above it. */
+/** Events that propagate from a translator to its parents. */
 export type GraphEvent =
   | { readonly kind: 'child-up' }
   | { readonly kind: 'child-down' }
   /** A part below went down, but the layer still serves. */
   | { readonly kind: 'some-descendent-down' }
-  /** The brick does not admit us: what waits to be mounted fails. */
+  /** The brick rejected this client; a pending mount fails. */
   | { readonly kind: 'auth-failed'; readonly reason: string }
   | ({ readonly kind: 'cache-invalidation'; readonly change: CacheInvalidation } & ForClient)
-  /** Somebody waits for a lock that we hold on this inode. */
+  /** Another client is waiting for a lock that this client holds on the inode. */
   | ({
       readonly kind: 'inodelk-contention'
       readonly gfid: Gfid
       readonly domain: string
-      /** The lock that is in the way. */
+      /** The conflicting lock. */
       readonly flock?: Flock | undefined
     } & ForClient)
   | ({
@@ -74,20 +74,22 @@ export type GraphEvent =
       readonly gfid: Gfid
       readonly domain: string
       readonly name: string
-      /** EntrylkType of the lock that is in the way. */
+      /** EntrylkType of the conflicting lock. */
       readonly type?: number | undefined
     } & ForClient)
-  /** Another client is about to give a name in this directory to something: see names-lease.ts. */
+  /** Another client is about to create an entry in this directory; see names-lease.ts. */
   | ({
       readonly kind: 'names-recall'
       readonly gfid: Gfid
-      /** The number of the lease. */
+      /** The lease id. */
       readonly lease: string
     } & ForClient)
-  /** Whoever caches this inode's data (the kernel) drops it: somebody else changed the file. */
+  /** Another client has changed the file; the kernel must drop its cached data. */
   | { readonly kind: 'inode-invalidate'; readonly inode: Inode }
 
-/** The layer below, as the one above sees it: every fop, bound to whichever translator answers it. */
+/**
+ * A child as its parent sees it: each fop is bound to the nearest translator that implements it.
+ */
 export interface Subvolume extends Fops {
   readonly name: string
   readonly type: string
@@ -99,13 +101,13 @@ export interface Subvolume extends Fops {
   capabilities(): Capabilities
 }
 
-/** A living translator. All members are optional: absent means "passes through" or "nothing to do". */
+/** A translator instance. Every member is optional; an absent fop passes through. */
 export interface Xlator extends Partial<Fops> {
   /** The graph is built: connect, crawl, start timers. Called from the leaves up. */
   start?(): void | Promise<void>
-  /** The graph is going away: release what is held. Called from the top down; must not hang. */
+  /** Releases resources when the graph stops. Called from the top down; must not hang. */
   stop?(): void | Promise<void>
-  /** News of a child. Absent: passed on to the parents. */
+  /** Handles a child's event. If absent, the event is passed to the parents. */
   notify?(event: GraphEvent, from: Subvolume): void
   /** Absent: those of the only child, or none with several children. */
   capabilities?(): Capabilities
@@ -115,13 +117,13 @@ export interface Xlator extends Partial<Fops> {
   forget?(inode: Inode): void
   /** The last reference to the fd is gone. */
   release?(fd: Fd): void
-  /** A brick's client (`Ctx.client`) has disconnected: its locks and registrations go. */
+  /** A brick's client (`Ctx.client`) has disconnected: drop its locks and registrations. */
   clientGone?(client: string): void
   /** State for a statedump. */
   dump?(): Readonly<Record<string, unknown>>
 }
 
-/** What a translator is made with. */
+/** The argument of a translator's `create`. */
 export interface XlatorSelf<S extends OptionSchema = OptionSchema> {
   readonly name: string
   readonly type: string
@@ -131,19 +133,19 @@ export interface XlatorSelf<S extends OptionSchema = OptionSchema> {
   /** The options of the volfile as written, with those the schema does not name. */
   readonly texts: ReadonlyMap<string, string>
   readonly children: readonly Subvolume[]
-  /** The first child; a translator that stands over one reads better with it. */
+  /** The first child, for translators that have only one. */
   readonly child: Subvolume
   readonly inodes: InodeTable
   readonly graph: GraphInfo
   /** A context slot of this translator on inodes and fds. */
   contextKey<T>(): ContextKey<T>
-  /** Passes news to the translators above. */
+  /** Sends an event to the parents. */
   notify(event: GraphEvent): void
-  /** An fd of this graph: every translator is told of its release. */
+  /** Creates an fd whose release is reported to every translator of the graph. */
   openFd(inode: Inode, options: { flags: number; pid: number }): Fd
-  /** An fd that no brick has open: for one request by gfid. */
+  /** Creates an anonymous fd: it is open on no brick, and each request goes by gfid. */
   anonymousFd(inode: Inode, flags: number): Fd
-  /** Tells every translator of the graph that a client has disconnected. */
+  /** Notifies every translator of the graph that a client has disconnected. */
   clientGone(client: string): void
 }
 
@@ -173,11 +175,11 @@ export interface ProcessInfo {
   readonly subdirectory?: string | undefined
   /** UUID of this server's glusterd, on bricks. */
   readonly glusterdUuid?: string | undefined
-  /** Pid that calls of the process's own carry: -6 self-heal daemon, -7 `heal info`. */
+  /** The pid in this process's own fops: -6 for the self-heal daemon, -7 for `heal info`. */
   readonly clientPid?: number | undefined
   /**
-   * Asks for the volume's volfile as it is now, which may be newer than that of the running graph;
-   * undefined when nobody can tell.
+   * Fetches the current volfile, which may be newer than the running graph's. Resolves to undefined
+   * if no server replies.
    */
   readonly newestVolfile?: (() => Promise<string | undefined>) | undefined
 }
@@ -193,7 +195,7 @@ export interface XlatorDefinition<S extends OptionSchema = OptionSchema> {
    * must implement or decline every fop: an omitted one would act on one replica or fragment.
    */
   readonly defaultsToFirstChild?: boolean
-  /** Throws to refuse a graph that cannot work. */
+  /** Throws if the configuration is invalid. */
   readonly create: (self: XlatorSelf<S>) => Xlator
 }
 

@@ -1,13 +1,13 @@
 /**
- * The FUSE device of one mount: requests in, replies and news out.
+ * The FUSE device of one mount: reads requests, and writes replies and notifications.
  *
- * Requests are read on the main loop without the thread pool: libuv polls the device and reads it
- * into one large buffer (a read must have room for the largest request, else the kernel refuses
- * it); while there are more, they are read directly. That buffer is used again for the next
- * request, so whoever keeps bytes of one copies them, or takes the whole buffer by `takeBuffer`.
- * Replies are written at once: the kernel never makes them wait. News to the kernel
- * (invalidations) can wait for locks that only our own replies release: they go by a thread, one
- * after the other.
+ * Requests are read on the event loop, without the thread pool. libuv polls the device and reads
+ * into one buffer, which the kernel requires to fit the largest request; further pending requests
+ * are read directly. The buffer is reused, so a handler must copy what it keeps or call
+ * `takeBuffer`.
+ *
+ * Replies are written synchronously, since they never block. Notifications can block on kernel
+ * locks that only a reply releases, so they are written one at a time from the thread pool.
  */
 
 import { Socket } from 'node:net'
@@ -21,9 +21,9 @@ import { write32, write64 } from './protocol/words.ts'
 /** Largest read and write of the kernel: 256 pages. */
 export const MAX_REQUEST_BYTES = 1 << 20
 const BUFFER_BYTES = MAX_REQUEST_BYTES + 4096
-/** Buffers kept for large writes: fresh memory costs as much as filling it. */
+/** Spare buffers for large writes. Allocating one costs as much as filling it. */
 const SPARE_MAX = 8
-/** Requests read in one go before other work of the process gets its turn. */
+/** Maximum number of requests read before yielding to the event loop. */
 const BURST_MAX = 64
 /** Small replies are put together here. */
 const SCRATCH_BYTES = 8192
@@ -57,9 +57,11 @@ export class FuseDevice {
   /** Resolves when the kernel has closed the connection: the file system is unmounted. */
   readonly closed: Promise<void>
   readonly #log: Log
-  /** What libuv reads into. It has its address: only within its callback can it be another one. */
+  /**
+   * libuv's read buffer. libuv holds its address, so it can be replaced only inside the callback.
+   */
   #polled = newBuffer()
-  /** What we read into ourselves. */
+  /** The buffer for direct reads. */
   #direct = newBuffer()
   readonly #spare: Buffer[] = []
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
@@ -110,15 +112,15 @@ export class FuseDevice {
   }
 
   /**
-   * Gives the buffer of the present request away, until `giveBuffer`; later requests get another
-   * one. Only while that request is handled.
+   * Transfers the current request's buffer to the caller until `giveBuffer`; later requests use
+   * another. Call it only from that request's handler.
    */
   takeBuffer(buffer: Buffer): void {
     if (buffer === this.#polled) this.#polled = this.#spare.pop() ?? newBuffer()
     else if (buffer === this.#direct) this.#direct = this.#spare.pop() ?? newBuffer()
   }
 
-  /** Takes a buffer back that nobody uses any more. */
+  /** Returns an unused buffer to the spare list. */
   giveBuffer(buffer: Buffer): void {
     if (this.#spare.length < SPARE_MAX) this.#spare.push(buffer)
   }
@@ -141,8 +143,8 @@ export class FuseDevice {
   }
 
   /**
-   * Sends a success whose body of `bodyLength` bytes is in `scratch`. False when the kernel did not
-   * take it: what it would have taught the kernel (a nodeid, a handle) is not known there.
+   * Sends a success reply whose body of `bodyLength` bytes is in `scratch`. Returns false if the
+   * kernel rejected it; the caller must then roll back the nodeid or handle that it contained.
    */
   reply(unique: number, bodyLength: number): boolean {
     const length = OUT_HEADER_BYTES + bodyLength
@@ -172,8 +174,8 @@ export class FuseDevice {
   }
 
   /**
-   * Tells the kernel something of our own accord (Notify code and body). Resolves to 0 or −errno;
-   * −ENOENT means that the kernel does not know the inode or name any more.
+   * Sends a notification. Resolves to 0 or −errno; −ENOENT means that the kernel no longer has the
+   * inode or dentry.
    */
   notify(code: number, body: Buffer): Promise<number> {
     const message = Buffer.allocUnsafe(OUT_HEADER_BYTES + body.length)
@@ -186,7 +188,7 @@ export class FuseDevice {
     return sent
   }
 
-  /** Like `notify`, at once: only for news of which the kernel waits for nothing of ours. */
+  /** Synchronous `notify`. Only for notifications that cannot block on a pending reply. */
   notifyNow(code: number, body: Buffer): number {
     const message = Buffer.allocUnsafe(OUT_HEADER_BYTES + body.length)
     writeHeader(message, message.length, code, 0)
@@ -203,7 +205,7 @@ export class FuseDevice {
     return await unmountPath(this.mountpoint, options.lazy ?? false)
   }
 
-  /** Stops serving at once: every call on the mount fails from now on. */
+  /** Stops serving immediately; every later call on the mount fails. */
   abort(): void {
     this.#end(undefined)
   }
@@ -216,7 +218,7 @@ export class FuseDevice {
   #afterSend(result: number, unique: number, error: number, length: number): boolean {
     if (this.#trace) this.#log.trace(printReply(unique, error, length))
     if (result >= 0) return true
-    // ENOENT: the caller was killed meanwhile and nobody waits for the answer.
+    // ENOENT: the caller has been killed, and the request no longer exists.
     if (result === -Errno.ENOENT || result === -Errno.ENODEV) return false
     this.#log.warning('the kernel refused a reply', { unique, errno: -result, length })
     if (error === 0 && length > OUT_HEADER_BYTES) this.replyError(unique, Errno.EIO)
@@ -256,7 +258,7 @@ function writeHeader(buffer: Buffer, length: number, error: number, unique: numb
   write64(buffer, 8, unique)
 }
 
-/** Wraps the device in a libuv stream. libuv asks nothing of a pipe but poll and read. */
+/** Wraps the device in a libuv pipe, which needs only poll and read. */
 function adopt(fd: number): PipeHandle {
   const node = process as unknown as { binding(name: string): PipeBinding }
   const { Pipe, constants } = node.binding('pipe_wrap')

@@ -1,22 +1,24 @@
 /**
- * Lingering: after the last answer the next request is often microseconds away (a program that
- * makes one call after the other), while going to sleep and being woken takes tens of them. So for
- * a moment the device is read again and again before the loop polls it.
+ * Busy polling. After a reply, a sequential program's next request often arrives within
+ * microseconds, while sleeping and waking take tens of them. The device is therefore read in a
+ * short loop before returning to the event loop.
  *
- * It costs processor time when nothing comes; so it is done only while it pays, only when nothing
- * else is in progress, and never for long without giving the event loop its turn.
+ * A miss wastes CPU time, so polling runs only while it mostly hits, only when nothing else is in
+ * progress, and for a bounded time per event-loop tick.
  */
 
 import type { Clock } from '@ashlar/core'
 
-/** How long one wait lasts at most: the time from an answer to the next call of a program whose core has to be woken. */
+/**
+ * Maximum duration of one wait: the time for a program on a sleeping core to send its next call.
+ */
 const LINGER_MS = 0.1
-/** Waits between two turns of the event loop. */
+/** Maximum number of waits per event-loop tick. */
 const PER_TURN = 32
-/** Balance of hits and misses: above 0 it pays. */
+/** Hits add credit and misses subtract it. Polling is on while the credit is positive. */
 const CREDIT_MAX = 8
 const CREDIT_MISS = 2
-/** While it does not pay, one wait in so many tries whether it does again. */
+/** Without credit, one wait in this many still polls, to detect a change of workload. */
 const RETRY_EVERY = 16
 
 export class Linger {
@@ -27,7 +29,7 @@ export class Linger {
   #skipped = 0
   #turnAsked = false
 
-  /** `poll` takes a request if there is one and says so. */
+  /** `poll` handles one pending request, and returns false if there is none. */
   constructor(clock: Clock, poll: () => boolean) {
     this.#clock = clock
     this.#poll = poll

@@ -1,6 +1,6 @@
 /**
- * Mounting: root calls mount(2), anybody else asks fusermount3, which opens /dev/fuse for us and
- * passes the descriptor over a socket.
+ * Mounting. Root calls mount(2). Other users run fusermount3, which opens /dev/fuse and passes the
+ * descriptor back over a socket.
  */
 
 import { spawn } from 'node:child_process'
@@ -24,11 +24,11 @@ export interface MountOptions {
   readonly maxRead: number
   /** MS_* besides NOSUID and NODEV, which a mount without root always has. */
   readonly flags?: number
-  /** Other words for the kernel's mount data, such as `context=…`. */
+  /** Further mount options for the kernel, such as `context=…`. */
   readonly extra?: readonly string[]
 }
 
-/** A mount that did not come about. */
+/** A failed mount. */
 export class MountError extends Error {
   override name = 'MountError'
   readonly errno: number | undefined

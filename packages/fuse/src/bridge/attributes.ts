@@ -34,7 +34,7 @@ export async function getattr(state: BridgeState, request: Request): Promise<voi
   if (departed !== undefined) return state.attributesReply(request, departed)
   const ctx = state.callers.ctx(request)
   const { top } = state.graph
-  // A file that is open may have lost its last name: its descriptor still reaches it.
+  // An open file may have been unlinked; its fd still reaches it.
   const fd =
     file?.fd ?? (node?.inode.table === state.graph.inodes ? state.openFd(node.inode) : undefined)
   if (fd !== undefined) {
@@ -53,7 +53,7 @@ export async function getattr(state: BridgeState, request: Request): Promise<voi
   else state.failInode(request, reply)
 }
 
-/** The first use of an inode is a lookup, which brings the attributes along. */
+/** The first use of an inode needs a lookup, which also returns the attributes. */
 async function getattrByLookup(state: BridgeState, request: Request): Promise<void> {
   const reply = await state.refresh(request.nodeid)
   if (reply.ok) state.attributesReply(request, reply.stat)
@@ -61,9 +61,9 @@ async function getattrByLookup(state: BridgeState, request: Request): Promise<vo
 }
 
 /**
- * Takes the set-user-id and set-group-id bits off a file that somebody without privilege changes.
- * The kernel leaves that to us (HANDLE_KILLPRIV_V2), and the bricks act as root. The bits are those
- * the kernel was last told of, as with file systems where the kernel does it.
+ * Clears setuid and setgid when an unprivileged caller modifies a file. The kernel delegates this
+ * (HANDLE_KILLPRIV_V2), and bricks would not do it because they run as root. Uses the mode last
+ * reported to the kernel, as the kernel itself would.
  */
 export async function dropPrivileges(state: BridgeState, node: Node): Promise<Failure | undefined> {
   const { mode } = node
@@ -73,7 +73,7 @@ export async function dropPrivileges(state: BridgeState, node: Node): Promise<Fa
   return await setMode(state, node, dropped)
 }
 
-/** Sets a mode in our own name: the caller may not, but must. */
+/** Sets the mode as root, because the caller may lack permission to chmod. */
 async function setMode(state: BridgeState, node: Node, mode: number): Promise<Failure | undefined> {
   const inode = state.ready(node.id) ?? (await state.resolve(node.id))
   if ('ok' in inode) return inode
@@ -85,7 +85,7 @@ async function setMode(state: BridgeState, node: Node, mode: number): Promise<Fa
   return undefined
 }
 
-/** Takes the set-group-id bit off a file whose ACL somebody outside of its group has set. */
+/** Clears setgid after a caller outside the file's group has set its ACL. */
 export async function dropGroupPrivilege(
   state: BridgeState,
   nodeid: number,
@@ -95,7 +95,7 @@ export async function dropGroupPrivilege(
   return await setMode(state, node, node.mode & ~S_ISGID)
 }
 
-/** By the inode, or by a descriptor when its last name is gone. */
+/** Sets attributes by inode, falling back to an open fd if the file has been unlinked. */
 async function setAttributes(
   state: BridgeState,
   inode: Inode,
@@ -132,7 +132,7 @@ export async function setattr(state: BridgeState, request: Request): Promise<voi
   let valid = graphBits(wanted.valid)
   let latest: Iatt | undefined
   if (wanted.valid === 0) {
-    // Nothing to set is how the kernel asks that set-id bits go, before a write.
+    // An empty SETATTR is the kernel's request to clear the set-id bits before a write.
     const problem = await dropPrivileges(state, node)
     if (problem !== undefined) return state.failInode(request, problem)
   }
@@ -169,7 +169,7 @@ export async function setattr(state: BridgeState, request: Request): Promise<voi
   state.attributesReply(request, latest)
 }
 
-/** FATTR_* as GlusterFS's bits; they were made alike. */
+/** Converts FATTR_* to GlusterFS's bits, which have the same values. */
 function graphBits(valid: number): number {
   return valid & GRAPH_BITS
 }

@@ -1,10 +1,10 @@
 /**
- * The bridge from the kernel to a graph: every request becomes fops at the top of the graph, every
- * reply becomes an answer of the protocol.
+ * The FUSE bridge: turns each kernel request into fops on the top of the graph, and their results
+ * into a FUSE reply.
  *
- * Requests are handled side by side; each is answered exactly once. What comes while the graph is
- * being switched waits until that is done, and what had begun ends on the old one; but who waits for a
- * lock waits on the next.
+ * Requests run concurrently, and each gets exactly one reply. During a graph switch new requests
+ * are queued and running ones finish on the old graph, except blocked lock requests, which restart
+ * on the new graph.
  */
 
 import { delay, type Env, Errno, type Graph, type GraphEvent } from '@ashlar/core'
@@ -22,11 +22,11 @@ import { negotiate } from './session.ts'
 import { BridgeState } from './state.ts'
 import { FIRST_VIRTUAL_NODEID, VirtualNodes } from './virtual-nodes.ts'
 
-/** How long a change of graph waits for requests that are in progress, and how often it looks. */
+/** How long a graph switch waits for running requests, and its polling interval. */
 const QUIET_MS = 10_000
 const QUIET_POLL_MS = 2
 
-/** Requests that have begun on one graph. */
+/** Counts the requests running on one graph. */
 interface Tenure {
   readonly graph: Graph
   running: number
@@ -48,15 +48,15 @@ export class FuseBridge {
   readonly #virtual: VirtualNodes
   readonly #linger: Linger
   #tenure: Tenure
-  /** Requests that have gone over to another graph, by their number: those that wait for a lock. */
+  /** Blocked lock requests that have moved to another graph, by unique id. */
   readonly #carried = new Map<number, Tenure>()
   /** Requests that came during a graph switch; undefined outside of one. */
   #held: Buffer[] | undefined
-  /** Resolves when the kernel has answered INIT's reply with its first words: the mount works. */
+  /** Resolves when INIT has been negotiated and the mount is usable. */
   readonly ready: Promise<void>
   #markReady: () => void = () => {}
 
-  /** Starts serving at once. */
+  /** Starts serving immediately. */
   constructor(options: {
     device: FuseDevice
     graph: Graph
@@ -82,7 +82,7 @@ export class FuseBridge {
     void device.closed.then(() => this.#abandon())
   }
 
-  /** Resolves when the file system is unmounted, by us or by anybody else. */
+  /** Resolves when the file system is unmounted, by this or another process. */
   get closed(): Promise<void> {
     return this.#state.device.closed
   }
@@ -91,14 +91,15 @@ export class FuseBridge {
     return this.#state.graph
   }
 
-  /** To be called with what reaches the top of the graph (`GraphOptions.onEvent`). */
+  /** Handles an event from the top of the graph (`GraphOptions.onEvent`). */
   graphEvent(event: GraphEvent): void {
     this.#state.invalidations.event(event)
   }
 
   /**
-   * Goes over to `next`, which is started and connected. Open files are opened there, requests in
-   * progress end on the old graph. Resolves when nothing uses the old one: it may be stopped.
+   * Switches to `next`, which must be started and connected. Open files are reopened on it, and
+   * running requests finish on the old graph. Resolves when the old graph is idle and may be
+   * stopped.
    */
   async switchGraph(next: Graph): Promise<void> {
     while (this.#held !== undefined) await this.#switching
@@ -129,9 +130,9 @@ export class FuseBridge {
   }
 
   /**
-   * Waits for what is in progress: a file that is being opened now would be opened on the old graph
-   * and be missed by the move. Those who wait for a lock begin anew on the next graph; who hangs for
-   * longer than `QUIET_MS` (on a brick that hangs) may lose the file it opens.
+   * Waits for running requests: an open in flight would complete on the old graph and miss the
+   * migration. Blocked lock requests are not awaited. An open that takes longer than `QUIET_MS` (on
+   * a hung brick) may lose its file.
    */
   async #quiet(tenure: Tenure): Promise<void> {
     const { env, waiting } = this.#state
@@ -141,7 +142,7 @@ export class FuseBridge {
     }
   }
 
-  /** Who waits for a lock waits on the next graph: the old one need not stay for it. */
+  /** Counts blocked lock requests against the new graph, so that the old one can stop. */
   #carryOver(from: Tenure): void {
     for (const unique of this.#state.waiting.keys()) {
       this.#carried.set(unique, this.#tenure)
@@ -150,7 +151,7 @@ export class FuseBridge {
     }
   }
 
-  /** Unmounts. `lazy`: also when it is in use. 0 or −errno; `closed` tells when it is over. */
+  /** Unmounts; with `lazy`, even if busy. Returns 0 or −errno. `closed` signals completion. */
   async unmount(options: { lazy?: boolean } = {}): Promise<number> {
     return await this.#state.device.unmount(options)
   }
@@ -213,13 +214,15 @@ export class FuseBridge {
     this.#carried.delete(unique)
     tenure.running -= 1
     if (tenure.running === 0) tenure.whenIdle?.()
-    // Those who wait for a lock may wait for long; nobody else is in progress.
+    // Busy-poll only if nothing is running except blocked lock requests.
     const { options, waiting } = this.#state
     if (options.linger && tenure === this.#tenure && tenure.running <= waiting.size)
       this.#linger.wait()
   }
 
-  /** A mistake of ours must not leave the caller hanging: it gets EIO, the log gets the trace. */
+  /**
+   * Handles an exception in a handler: logs the stack and replies EIO, so the caller cannot hang.
+   */
   #crashed(request: Request, error: unknown): void {
     const { env, device } = this.#state
     env.log.critical('a request failed by a mistake of ours', {
@@ -252,7 +255,7 @@ export class FuseBridge {
     this.#markReady()
   }
 
-  /** The mount is gone: its open files are closed on the graph. */
+  /** After the unmount: cancels blocked lock requests and closes all open files. */
   #abandon(): void {
     const { files, waiting } = this.#state
     for (const each of waiting.values()) {

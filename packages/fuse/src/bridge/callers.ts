@@ -1,6 +1,6 @@
 /**
- * Callers: the identity under which a request travels. The kernel tells uid, gid and pid; the
- * supplementary groups stand in /proc and are remembered for a while.
+ * Callers: the credentials of a request. The kernel supplies uid, gid and pid; supplementary groups
+ * are read from /proc and cached.
  */
 
 import type { Clock, Ctx } from '@ashlar/core'
@@ -8,7 +8,7 @@ import * as sys from '@ashlar/sys'
 import type { FullBridgeOptions } from './options.ts'
 import type { Request } from './request.ts'
 
-/** Processes remembered. When there are more the oldest go. */
+/** Size of the group cache, in processes. The oldest entry is evicted first. */
 const PROCESSES_MAX = 4096
 const STATUS_BYTES = 8192
 const AFTER_GROUPS = /\nGroups:.*\n/
@@ -50,7 +50,7 @@ export class Callers {
     }
   }
 
-  /** `pid` 0 is the kernel itself (read ahead, write back): its one group will do. */
+  /** `pid` 0 is the kernel itself (read-ahead, write-back), which needs only the primary group. */
   #groups(request: Request): readonly number[] {
     const { pid, uid, gid } = request
     const { gidTimeout } = this.#options
@@ -74,7 +74,7 @@ export class Callers {
     return groups
   }
 
-  /** From /proc/PID/status; none when the process is gone or of another pid namespace. */
+  /** Reads /proc/PID/status. Empty if the process has exited or is in another pid namespace. */
   #readGroups(pid: number): readonly number[] {
     const fd = sys.openat(sys.AT_FDCWD, `/proc/${pid}/status`, sys.O.RDONLY | sys.O.CLOEXEC)
     if (fd < 0) return NO_GROUPS

@@ -1,9 +1,10 @@
 /**
- * ConnectionGuard: ends the kernel's connection of a mount whose process was killed, should the kernel not do it.
+ * ConnectionGuard: aborts a mount's FUSE connection if the process is killed and the kernel cannot.
  *
- * Who is killed while it tells the kernel of a name that is gone does not end before the directory's lock is free
- * (`fuse_reverse_inval_entry`, fs/fuse/dir.c of Linux). Who holds that lock may wait for an answer that nobody gives any
- * more, and with him all who use the directory, and umount, for ever. A small shell hears of the death and aborts.
+ * A thread that is killed during an entry invalidation cannot exit until it gets the directory's
+ * lock (`fuse_reverse_inval_entry`, Linux fs/fuse/dir.c). The lock holder may be waiting for a
+ * reply from the dead process. That deadlock blocks every user of the directory, and umount. A
+ * small shell process detects the death and aborts the connection.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -11,12 +12,12 @@ import { readFileSync } from 'node:fs'
 import { mountDeviceNumber } from './read-ahead.ts'
 
 const CONNECTIONS = '/sys/fs/fuse/connections'
-/** Sent by the kernel when this process dies; nobody else sends it. */
+/** The parent-death signal. Only the kernel sends it. */
 const DEATH = 'USR2'
 /**
- * Waits for the pipe from this process to close, as it does when that ends. A thread that sleeps without a way to
- * wake it (D) a second after the death is held by the kernel, and the connection with it. Otherwise that has ended, and
- * its number may be another mount's. Where the folder of connections is not mounted it is for a moment.
+ * Waits for this process to close the pipe or die. If a thread is still in uninterruptible sleep
+ * (D) one second after the death, the connection is stuck and is aborted. Otherwise the connection
+ * has closed, and its number may belong to another mount. Mounts fusectl temporarily if needed.
  */
 const SCRIPT = `
 trap '' INT TERM HUP
@@ -49,7 +50,7 @@ export class ConnectionGuard {
     this.#shell.unref()
   }
 
-  /** The mount has ended. */
+  /** Stops the guard after the unmount. */
   end(): void {
     this.#shell?.kill('SIGKILL')
   }

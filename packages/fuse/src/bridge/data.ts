@@ -45,7 +45,7 @@ import { graphOpenFlags, graphWriteFlags, kernelOpenFlags } from './open-flags.t
 import type { Request } from './request.ts'
 import type { BridgeState } from './state.ts'
 
-/** A write of at least this keeps the buffer it came in; a smaller one is copied out of it. */
+/** A write of at least this size takes over the request buffer; a smaller one is copied. */
 const HAND_OVER_BYTES = 512 * 1024
 
 export async function open(state: BridgeState, request: Request): Promise<void> {
@@ -122,11 +122,13 @@ export async function write(state: BridgeState, request: Request): Promise<void>
   }
   WRITE_OUT.encode(state.device.scratch, OUT_HEADER_BYTES, { size: reply.written })
   state.device.reply(request.unique, WRITE_OUT.size)
-  // After a failure a broken connection may still be reading the memory.
+  // Not released after a failure: a broken connection may still be reading the buffer.
   loan?.release()
 }
 
-/** Drops set-id bits in passing: the kernel learns of it apart from the reply, and before it. */
+/**
+ * Clears set-id bits as a side effect, and invalidates the kernel's attributes before the reply.
+ */
 async function dropUnasked(state: BridgeState, node: Node): Promise<Failure | undefined> {
   const before = node.mode
   const problem = await dropPrivileges(state, node)
@@ -134,7 +136,7 @@ async function dropUnasked(state: BridgeState, node: Node): Promise<Failure | un
   return problem
 }
 
-/** The buffer in which a large write came, until nobody uses its data. */
+/** The reference-counted request buffer of a large write. */
 class BufferLoan implements Loan {
   readonly data: Buffer
   readonly #device: FuseDevice
@@ -158,7 +160,7 @@ class BufferLoan implements Loan {
   }
 }
 
-/** Takes the buffer of a large write; a small one is to be copied out of it. */
+/** Takes over the buffer of a large write. Returns undefined if the data must be copied. */
 function lend(state: BridgeState, request: Request, size: number): BufferLoan | undefined {
   if (size < HAND_OVER_BYTES || request.copied) return undefined
   const { buffer, at } = request
@@ -167,8 +169,8 @@ function lend(state: BridgeState, request: Request, size: number): BufferLoan | 
 }
 
 /**
- * A descriptor is closed. Bricks must know when data may still be on its way, or when the owner may
- * hold locks that end now; otherwise there is nothing to tell them.
+ * Handles close(2). The flush is sent to the graph only if writes may be pending or the owner may
+ * hold locks.
  */
 export async function flush(state: BridgeState, request: Request): Promise<void> {
   const { fh, lockOwner } = request.take(FLUSH_IN)
@@ -186,7 +188,7 @@ export async function flush(state: BridgeState, request: Request): Promise<void>
   answerSaved(state, request, file, reply)
 }
 
-/** Says whether what was written is safe; also of what was written before a change of graph. */
+/** Replies to a flush or fsync, including any write error from before a graph switch. */
 function answerSaved(
   state: BridgeState,
   request: Request,
@@ -200,7 +202,7 @@ function answerSaved(
   else state.ok(request)
 }
 
-/** The last descriptor of an open file is gone. Nobody waits for what that does to the graph. */
+/** Handles the last close of a file. The reply does not wait for the release on the bricks. */
 export async function release(state: BridgeState, request: Request): Promise<void> {
   const { fh, releaseFlags, lockOwner } = request.take(RELEASE_IN)
   const file = state.files.get(fh)
@@ -221,7 +223,7 @@ export async function fsync(state: BridgeState, request: Request): Promise<void>
   answerSaved(state, request, file, reply)
 }
 
-/** Everything written through this mount goes to the disks. */
+/** Fsyncs every file that is open for writing on this mount. */
 export async function syncfs(state: BridgeState, request: Request): Promise<void> {
   const ctx = state.callers.ctx(request)
   for (const file of state.files) {
@@ -244,7 +246,7 @@ export async function fallocate(state: BridgeState, request: Request): Promise<v
     state.fail(request, failure(Errno.EFBIG))
     return
   }
-  // The kernel says nothing of privileges here; only root is sure to have them.
+  // This request has no KILL_SUIDGID flag, so treat every caller but root as unprivileged.
   if (request.uid !== 0 && (file.node.mode & 0o6000) !== 0) {
     const problem = await dropUnasked(state, file.node)
     if (problem !== undefined) return state.failInode(request, problem)
@@ -277,7 +279,7 @@ async function allocate(
   }
   if ((mode & ~sys.FALLOC_FL_KEEP_SIZE) !== sys.FALLOC_FL_ZERO_RANGE)
     return failure(Errno.EOPNOTSUPP)
-  // zerofill lets the file grow: with KEEP_SIZE it must end where the file does.
+  // zerofill extends the file, so with KEEP_SIZE it must stop at the current size.
   let zeroed = length
   if (keepSize) {
     const now = await top.fstat(ctx, { fd })
@@ -289,7 +291,7 @@ async function allocate(
     if (!reply.ok) return reply
   }
   if (zeroed >= length) return undefined
-  // What lies past the end reads as zeros already; the space is promised all the same.
+  // The range beyond EOF already reads as zeros, but its space must still be reserved.
   const rest = Math.max(0, zeroed)
   const reply = await top.fallocate(ctx, {
     fd,
@@ -308,7 +310,7 @@ export async function lseek(state: BridgeState, request: Request): Promise<void>
     state.fail(request, failure(Errno.EINVAL))
     return
   }
-  // A negative one, as the kernel sends it: lseek(2) calls it beyond the file.
+  // A negative offset arrives as a huge one; lseek(2) treats it as beyond EOF.
   if (!Number.isSafeInteger(offset)) return state.fail(request, failure(Errno.ENXIO))
   const fd = file.fd.ref()
   const what = whence === sys.SEEK_DATA ? 0 : 1
@@ -322,7 +324,7 @@ export async function lseek(state: BridgeState, request: Request): Promise<void>
   state.device.reply(request.unique, LSEEK_OUT.size)
 }
 
-/** Copies what the volume can copy by itself; where it cannot, the kernel reads and writes. */
+/** Tries a server-side copy. If the volume does not support it, the kernel reads and writes. */
 async function copy(
   state: BridgeState,
   request: Request,

@@ -78,7 +78,7 @@ export async function readdirplus(state: BridgeState, request: Request): Promise
   await list(state, request, true)
 }
 
-/** Replies of listings are put together here: the graph answers, then all is synchronous. */
+/** Shared reply buffer. It is safe because a reply is built and sent without an `await`. */
 const listing = Buffer.allocUnsafeSlow(MAX_REQUEST_BYTES)
 
 async function list(state: BridgeState, request: Request, plus: boolean): Promise<void> {
@@ -128,7 +128,7 @@ async function list(state: BridgeState, request: Request, plus: boolean): Promis
 /** Bytes written, or 0 when the entry does not fit before `limit`. */
 function writeDirent(state: BridgeState, entry: Dirent, at: number, limit: number): number {
   const { name } = entry
-  // Three bytes are the most that a character of a JavaScript string takes.
+  // A UTF-16 unit encodes to at most three bytes.
   const certain = at + DIRENT_BYTES + name.length * 3 + 8 <= limit
   if (!certain && at + padded(DIRENT_BYTES + encodeName(name).length) > limit) return 0
   let length: number
@@ -143,7 +143,7 @@ function writeDirent(state: BridgeState, entry: Dirent, at: number, limit: numbe
   return end
 }
 
-/** An entry with its attributes; one whose attributes are not known is looked up by the kernel. */
+/** Writes an entry with its attributes. If they are unknown, the kernel looks the entry up. */
 function writePlus(
   state: BridgeState,
   file: OpenFile,
@@ -167,7 +167,7 @@ function writePlus(
   return ENTRY_OUT.size + written
 }
 
-/** Takes an entry into the inode table and tells the kernel of it; the result is its nodeid. */
+/** Links an entry into the inode table, counts a kernel lookup, and returns its nodeid. */
 function learn(state: BridgeState, file: OpenFile, entry: DirentPlus): number {
   const { inodes } = state.graph
   const { stat, name } = entry

@@ -1,19 +1,19 @@
 /**
- * A listing in progress: entries fetched from the graph in large pieces and handed to the kernel
- * in the small ones it asks for, so that a listing costs few round trips. While the kernel works
- * through one piece the next is on its way.
+ * A directory listing in progress. Entries are fetched from the graph in large batches and returned
+ * to the kernel in the small ones that it requests, which saves round trips. The next batch is
+ * prefetched while the kernel consumes the current one.
  *
- * The kernel believes what it is told with an entry, the name and the attributes: of what this mount
- * has changed since a piece was asked for it would believe again what was before, and open another
- * file under the name. Such a piece is thrown away, and from then on the kernel gets what it asks for
- * and no more: who changes a directory while listing it would only throw away again.
+ * The kernel caches the dentry and attributes of each entry. A batch fetched before a change
+ * through this mount would restore stale ones, and a name could then open the wrong file. Such a
+ * batch is discarded, and prefetch is turned off for the rest of the listing, since a caller that
+ * modifies the directory while listing it would invalidate every batch.
  */
 
 import type { Ctx, Dirent, DirentPlus, Failure, Fd, Graph } from '@ashlar/core'
 
-/** Bytes of entries asked of the graph at a time, as GlusterFS counts them. */
+/** Batch size in bytes, as GlusterFS counts them. */
 const PIECE_BYTES = 128 * 1024
-/** How long entries that were fetched ahead may be served: about as long as attributes are. */
+/** Maximum age of prefetched entries, about that of cached attributes. */
 const PIECE_MS_MAX = 1000
 
 export interface Piece {
@@ -25,20 +25,20 @@ export interface Piece {
   /** Nothing follows the last entry. */
   readonly eof: boolean
   readonly fetchedAt: number
-  /** Changes made through this mount when it was asked for. */
+  /** The mount's change counter when the batch was requested. */
   readonly changes: number
 }
 
 export class DirectoryStream {
   #piece: Piece | undefined
-  /** Entry of the piece at which the kernel stands, and the cookie before it. */
+  /** The kernel's position in the batch, and the cookie before that entry. */
   #index = 0
   #cookie = 0n
   #ahead: { from: bigint; plus: boolean; piece: Promise<Piece | Failure> } | undefined
-  /** Something was changed during the listing. */
+  /** The mount has made a change during this listing. */
   #disturbed = false
 
-  /** Entries that follow `cookie`: a position in the piece at hand, which is fetched if need be. */
+  /** Returns the batch with the entries after `cookie`, fetching it if needed. */
   async at(source: PieceSource, cookie: bigint): Promise<Piece | Failure> {
     const current = this.#piece
     if (
@@ -58,12 +58,12 @@ export class DirectoryStream {
     return piece
   }
 
-  /** Index of the first entry of the piece that the kernel has not had. */
+  /** Index of the first entry of the batch not yet returned to the kernel. */
   get index(): number {
     return this.#index
   }
 
-  /** The kernel has taken the entries before `index`; the last of them had `cookie`. */
+  /** Records that the entries before `index`, ending at `cookie`, were returned, and prefetches. */
   advance(source: PieceSource, index: number, cookie: bigint): void {
     this.#index = index
     this.#cookie = cookie
@@ -88,7 +88,7 @@ export class DirectoryStream {
     return await fetchPiece(source, cookie, this.#disturbed ? source.size : PIECE_BYTES)
   }
 
-  /** Whether what was fetched before this request may still be told. */
+  /** True if a batch fetched before this request is still valid. */
   #holds({ changes, fetchedAt }: Piece, source: PieceSource): boolean {
     if (changes !== source.changes) this.#disturbed = true
     return changes === source.changes && source.now - fetchedAt < PIECE_MS_MAX
@@ -101,10 +101,10 @@ export interface PieceSource {
   readonly fd: Fd
   readonly ctx: Ctx
   readonly plus: boolean
-  /** Bytes that the kernel has room for. */
+  /** Size of the kernel's buffer in bytes. */
   readonly size: number
   readonly now: number
-  /** Changes made through this mount until now. */
+  /** The mount's current change counter. */
   readonly changes: number
 }
 

@@ -1,4 +1,4 @@
-/** Names: lookup, making, linking, renaming and removing them. */
+/** Entry operations: lookup, create, link, rename and remove. */
 
 import {
   Dict,
@@ -31,15 +31,15 @@ import type { BridgeState } from './state.ts'
 /** Longest name of the protocol on bricks (limits.h NAME_MAX). */
 const NAME_MAX = 255
 const RENAME_NOREPLACE = 1
-/** Only bricks answer a lookup that asks for this: no cache has it. */
+/** No cache holds this key, so a lookup that requests it always reaches the bricks. */
 const ASKED_ANEW = 'glusterfs.open-fd-count'
 
-/** Every new object gets its identity from the client that makes it. */
+/** The client that creates an object chooses its gfid. */
 function identity(state: BridgeState): Dict {
   return new Dict().setGfid('gfid-req', state.gfids.next())
 }
 
-/** The parent directory, when it is not `ready`; or undefined after the request was answered. */
+/** Resolves a parent that is not `ready`. On failure, replies and returns undefined. */
 async function parentOf(
   state: BridgeState,
   request: Request,
@@ -55,7 +55,7 @@ export async function lookup(state: BridgeState, request: Request): Promise<void
   const name = request.name()
   const parent = state.ready(request.nodeid) ?? (await parentOf(state, request, request.nodeid))
   if (parent === undefined) return
-  // Nobody has such a name, so nobody need be asked; three bytes a character are the most.
+  // An overlong name needs no fop. A UTF-16 unit encodes to at most three bytes.
   if (name.length * 3 > NAME_MAX && nameByteLength(name) > NAME_MAX) {
     state.fail(request, failure(Errno.ENAMETOOLONG))
     return
@@ -68,7 +68,7 @@ export async function lookup(state: BridgeState, request: Request): Promise<void
   const xdata = made ? new Dict().setUint(ASKED_ANEW, 0) : known ? undefined : identity(state)
   let reply = await top.lookup(ctx, { loc, xdata })
   if (!reply.ok && known) {
-    // What we knew is not so any more: forget it and ask without prejudice.
+    // Revalidation failed: retry as a fresh lookup.
     if (reply.errno === Errno.ENOENT) inodes.unlink(parent, name)
     loc = { ...loc, inode: inodes.create(), gfid: NULL_GFID }
     reply = await top.lookup(ctx, { loc, xdata: identity(state) })
@@ -84,7 +84,7 @@ export async function lookup(state: BridgeState, request: Request): Promise<void
   }
 }
 
-/** Node 0: the name does not exist, and the kernel may trust that for a while. */
+/** Nodeid 0 makes the kernel cache a negative entry. */
 function negativeReply(state: BridgeState, request: Request): void {
   const { scratch } = state.device
   scratch.fill(0, OUT_HEADER_BYTES, OUT_HEADER_BYTES + ENTRY_OUT.size)
@@ -186,7 +186,9 @@ export async function link(state: BridgeState, request: Request): Promise<void> 
   else state.fail(request, reply)
 }
 
-/** The loc of a name that is to go, if the graph knows it. Its inode is held: the caller unrefs it. */
+/**
+ * The loc of an entry to be removed, if the inode table has it. The caller must unref its inode.
+ */
 function knownEntry(state: BridgeState, parent: Inode, name: string): Loc | undefined {
   const loc = state.entry(parent, name)
   if (!loc.inode.linked) return undefined
@@ -195,8 +197,8 @@ function knownEntry(state: BridgeState, parent: Inode, name: string): Loc | unde
 }
 
 /**
- * The same of a name that the kernel has looked up, and the graph has not (after a graph switch). Undefined
- * after the request was answered.
+ * Like `knownEntry`, for an entry that the kernel knows and the graph does not (after a graph
+ * switch). On failure, replies and returns undefined.
  */
 async function presentEntry(
   state: BridgeState,
@@ -239,7 +241,7 @@ export async function rmdir(state: BridgeState, request: Request): Promise<void>
   const { graph } = state
   const ctx = state.callers.ctx(request)
   const node = state.nodes.find(loc.inode.gfid)
-  // Who has it open may still ask for its attributes, of which bricks will know nothing.
+  // An open directory can still be fstat'ed after the bricks have removed it.
   const open = node !== undefined && node.opened > 0
   const last = open ? await graph.top.stat(ctx, { loc: inodeLoc(loc.inode) }) : undefined
   const reply = await graph.top.rmdir(ctx, { loc, xflags: 0 })
@@ -271,7 +273,7 @@ async function move(
 ): Promise<void> {
   const oldName = request.name()
   const newName = request.name()
-  // Exchanging and whiteouts have no fop. NOREPLACE has a look before, for bricks that do not know it.
+  // No fop supports EXCHANGE or WHITEOUT. NOREPLACE also looks up first, for GlusterFS bricks.
   if ((flags & ~RENAME_NOREPLACE) !== 0) {
     state.fail(request, failure(Errno.EINVAL))
     return
@@ -290,7 +292,9 @@ async function move(
   oldloc.inode.table.unref(oldloc.inode)
 }
 
-/** The loc a name moves to, with its inode held. Undefined after the request was answered. */
+/**
+ * The rename's target loc, with its inode referenced. On failure, replies and returns undefined.
+ */
 async function renameTarget(
   state: BridgeState,
   request: Request,
@@ -329,12 +333,12 @@ async function moveTo(
   const reply = await graph.top.rename(state.callers.ctx(request), args)
   if (reply.ok) {
     graph.inodes.rename(oldloc.parent as Inode, oldloc.name, newloc.parent as Inode, newloc.name)
-    // A file is there to be replaced by the next one, which need not know whether it still is.
+    // A renamed file is usually just replaced by the next rename, so it needs no forced lookup.
     const node = state.nodes.find(oldloc.inode.gfid)
     if (node !== undefined) state.setMade(node, oldloc.inode.isDirectory)
     state.ok(request)
   } else {
-    // It may have been done: who writes to the old name again must not reach the file that has the new one.
+    // The rename may have succeeded. A write to the old name must not reach the renamed file.
     if (isUnanswered(reply)) {
       state.invalidations.name(oldloc.parent as Inode, oldloc.name)
       state.invalidations.name(newloc.parent as Inode, newloc.name)

@@ -1,6 +1,5 @@
 /**
- * Open files and directories, by the handle under which the kernel knows them, and the locks that
- * were granted through each of them.
+ * Open files and directories by FUSE handle, with the locks granted through each.
  */
 
 import { type Ctx, type Errno, type Fd, type Flock, HeldLocks, LockType } from '@ashlar/core'
@@ -8,26 +7,26 @@ import type { DirectoryStream } from './directory-stream.ts'
 import type { Node } from './nodes.ts'
 
 /**
- * How a file stands since the graph was last changed: open on the one in use; `away` while its brick
- * is out of reach, to be opened when it returns; or lost, and everything but its release fails.
+ * A file's state after a graph switch: `open` on the current graph; `disconnected` until its brick
+ * returns and it is reopened; or `lost`, after which everything but release fails.
  */
 export type Standing = 'open' | 'away' | 'lost'
 
 export interface OpenFile {
   readonly handle: number
   readonly node: Node
-  /** Of the graph in use; a graph switch puts another one here. */
+  /** An fd of the current graph. A graph switch replaces it. */
   fd: Fd
   /** The caller of the open: under root-squash only this user can reopen the file. */
   readonly opener: Ctx
   standing: Standing
-  /** Why data written before a change of graph may be lost, until a sync or a close has told it. */
+  /** A write error from before a graph switch, until an fsync or close has reported it. */
   writeError: Errno | undefined
   /** Something was written through it since it was last flushed. */
   dirty: boolean
-  /** Where a listing stands. */
+  /** The position of a directory listing. */
   stream: DirectoryStream | undefined
-  /** What the next graph must have, too. */
+  /** The locks to reacquire after a graph switch. */
   readonly locks: HeldLocks
 }
 
@@ -64,7 +63,7 @@ export class FileTable {
     return file?.standing === 'open' ? file : undefined
   }
 
-  /** The file of this handle is to be opened when its brick returns. */
+  /** True if the file is waiting for its brick to return. */
   isAway(handle: number): boolean {
     return this.#byHandle.get(handle)?.standing === 'away'
   }
@@ -83,11 +82,11 @@ export class FileTable {
     file.fd.unref()
   }
 
-  /** A lock request through the file was granted, which may be one to unlock. */
+  /** Records a granted lock or unlock request. */
   granted(file: OpenFile, flock: Flock): void {
     if (!this.has(file)) return
     const { node } = file
-    // Locks belong to owner and file: what another open file of it got of this range ends here.
+    // Locks belong to the owner and the inode, so this replaces the range on its other fds too.
     const unlock = { ...flock, type: LockType.UNLCK }
     this.#change(node, locks => locks.granted(unlock))
     if (flock.type === LockType.UNLCK) return
@@ -97,7 +96,7 @@ export class FileTable {
     else locking.add(file)
   }
 
-  /** An owner has closed one of the files of a node: its locks are gone, whichever it got them by. */
+  /** Closing any fd of a node releases all of the owner's locks on it. */
   closed(node: Node, lkOwner: string): void {
     this.#change(node, locks => locks.closed(lkOwner))
   }

@@ -1,8 +1,8 @@
 /**
- * From one graph to the next while files are open: the volume's layout has changed and a new graph
- * stands ready. Names and nodes are resolved again as they are used; open files are moved now, with
- * their locks. A file whose brick is out of reach is moved when that returns. One that is gone, or
- * loses a lock, is lost: nobody goes on in the belief that he has it.
+ * Migrates open files during a graph switch. Dentries and nodes are resolved lazily; open files are
+ * reopened immediately, with their locks. A file whose brick is down is reopened when the brick
+ * returns. A file that was deleted or loses a lock is marked lost, so that the application cannot
+ * continue as if it still held the lock.
  */
 
 import {
@@ -27,7 +27,7 @@ import type { BridgeState } from './state.ts'
 /** Flags that would change a file that is opened again. */
 const ONCE_ONLY = OpenFlag.CREAT | OpenFlag.EXCL | OpenFlag.TRUNC
 
-/** How often files are tried whose brick was out of reach. */
+/** Initial retry interval for files whose brick is down. */
 const AWAY_RETRY_MS = 500
 const AWAY_RETRY_MAX_MS = 5000
 
@@ -77,7 +77,7 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
   return left
 }
 
-/** What is still on its way is written by the graph that took it. */
+/** Flushes pending writes through the old graph. */
 async function save(old: Graph, file: OpenFile): Promise<void> {
   const { fd } = file
   const writable = (fd.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY
@@ -87,7 +87,7 @@ async function save(old: Graph, file: OpenFile): Promise<void> {
   if (!reply.ok && file.dirty) file.writeError ??= reply.errno
 }
 
-/** A file could not be opened on the graph in use. */
+/** Records that a file could not be reopened on the current graph. */
 function settle(state: BridgeState, file: OpenFile, { errno }: Failure): void {
   file.standing = errno === Errno.ENOTCONN ? 'away' : 'lost'
   if (file.standing === 'away') return
@@ -98,7 +98,7 @@ function settle(state: BridgeState, file: OpenFile, { errno }: Failure): void {
   })
 }
 
-/** Opens files that are away, until there are none or the graph changes once more. */
+/** Retries disconnected files until all are reopened or the graph changes again. */
 async function fetchAway(state: BridgeState, graph: Graph): Promise<void> {
   let wait = AWAY_RETRY_MS
   for (;;) {
@@ -121,7 +121,7 @@ async function fetchAway(state: BridgeState, graph: Graph): Promise<void> {
   }
 }
 
-/** An fd on the graph in use, with the file's locks; `old` is the graph that has them, if it lives. */
+/** Reopens a file on the current graph, with its locks. `old` is the graph that holds them. */
 async function reopen(state: BridgeState, file: OpenFile, old?: Graph): Promise<Fd | Failure> {
   const { graph } = state
   const before = file.fd
@@ -150,8 +150,8 @@ async function reopen(state: BridgeState, file: OpenFile, old?: Graph): Promise<
 }
 
 /**
- * Bricks hand a file's locks from one connection of a client to its next. Then each is asked for once
- * more: the layers of the next graph know them by that, and one that is lost is noticed.
+ * Migrates the locks to the new connections with the lockinfo xattr, then requests each again. That
+ * registers them with the new graph's translators and detects any that were lost.
  */
 async function moveLocks(
   state: BridgeState,

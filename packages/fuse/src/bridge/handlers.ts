@@ -1,4 +1,4 @@
-/** Which function answers which operation of the kernel. */
+/** The handler of each FUSE opcode. */
 
 import { Errno } from '@ashlar/core'
 import { Opcode } from '../protocol/constants.ts'
@@ -12,7 +12,7 @@ import type { Request } from './request.ts'
 import type { BridgeState } from './state.ts'
 import * as xattrs from './xattrs.ts'
 
-/** Answers a request, now or later. The request's buffer is valid until the first `await`. */
+/** Replies to a request, now or later. The request's buffer is valid until the first `await`. */
 export type Handler = (state: BridgeState, request: Request) => Promise<void> | void
 
 function forget(state: BridgeState, request: Request): void {
@@ -28,7 +28,7 @@ function batchForget(state: BridgeState, request: Request): void {
   }
 }
 
-/** Refuses: after ENOSYS the kernel does not ask again and helps itself. */
+/** Fails every request. After ENOSYS the kernel stops sending the opcode and uses a fallback. */
 function refuse(errno: number): Handler {
   return (state, request) => state.device.replyError(request.unique, errno)
 }
@@ -66,7 +66,7 @@ const TABLE: readonly (readonly [number, Handler])[] = [
   [Opcode.GETLK, locks.getlk],
   [Opcode.SETLK, locks.setlk],
   [Opcode.SETLKW, locks.setlkw],
-  // default_permissions: the kernel judges by the modes and ACLs it has.
+  // With default_permissions the kernel checks modes and ACLs itself.
   [Opcode.ACCESS, refuse(Errno.ENOSYS)],
   [Opcode.CREATE, entries.create],
   [Opcode.INTERRUPT, locks.interrupt],
@@ -87,7 +87,7 @@ const TABLE: readonly (readonly [number, Handler])[] = [
   [Opcode.COPY_FILE_RANGE_64, data.copyFileRange64],
 ]
 
-/** Handlers by opcode; holes for what we do not know. INIT is the bridge's own. */
+/** Handlers by opcode, with holes for unsupported ones. The bridge handles INIT itself. */
 export const HANDLERS: readonly (Handler | undefined)[] = index()
 
 function index(): (Handler | undefined)[] {

@@ -1,9 +1,9 @@
 /**
- * News to the kernel: pages, attributes and names it must not trust any longer.
+ * Invalidates the kernel's cached pages, attributes and dentries.
  *
- * The kernel may hold what a piece of news is about until we have answered some other request, so
- * nothing here is waited for by the fop path. What is pending is kept per inode, so it is never
- * more than the inodes that the kernel knows.
+ * An invalidation can block on a kernel lock that is held until another request gets its reply, so
+ * the fop path must not wait for one (deadlock). Pending invalidations are merged per inode, which
+ * bounds them by the number of inodes that the kernel knows.
  */
 
 import { encodeName, Errno, type GraphEvent, type Inode, type Log, UpcallFlag } from '@ashlar/core'
@@ -21,7 +21,7 @@ const DATA_FLAGS = UpcallFlag.SIZE | UpcallFlag.TIMES | UpcallFlag.FORGET
 const NAME_FLAGS =
   UpcallFlag.NLINK | UpcallFlag.RENAME | UpcallFlag.FORGET | UpcallFlag.EXPLICIT_LOOKUP
 
-/** Answers that say the kernel has nothing to drop, or is using it. */
+/** Errors meaning that the kernel has nothing to invalidate, or is using it. */
 const HARMLESS = new Set<number>([
   Errno.ENOENT,
   Errno.ENOTDIR,
@@ -31,7 +31,7 @@ const HARMLESS = new Set<number>([
   Errno.ENOSYS,
 ])
 
-/** Names of one directory that are dropped at once. */
+/** Maximum number of dentries that `shareDirectories` invalidates per directory. */
 const SHARED_NAMES_MAX = 1000
 
 export class Invalidations {
@@ -47,14 +47,14 @@ export class Invalidations {
     this.#log = options.log
   }
 
-  /** Pages and attributes: somebody else has changed the file. */
+  /** Invalidates pages and attributes after another client has changed the file. */
   data(inode: Inode): void {
     this.#add(inode, Drop.DATA)
   }
 
   /**
-   * Attributes alone, before this returns: the inode is in use by the request at hand, and dropping
-   * no pages the kernel waits for nothing.
+   * Invalidates only the attributes, synchronously. This cannot deadlock with the current request,
+   * because the kernel takes no page locks for it.
    */
   attributesNow(inode: Inode): void {
     const node = this.#nodes.find(inode.gfid)
@@ -63,17 +63,17 @@ export class Invalidations {
   }
 
   /**
-   * Pages and attributes, gone when this resolves. The kernel may wait for reads of the file to be
-   * answered first, so nothing that these wait for may wait for this.
+   * Invalidates pages and attributes, and resolves when that is done. The kernel may first wait for
+   * pending reads of the file, so nothing that a read depends on may await this.
    */
   async dataNow(node: Node): Promise<void> {
     if (this.#device.isOpen) await this.#dropInode(node.id, true)
   }
 
   /**
-   * Programs that lock a file make and remove others beside it (the journal of a database): from now
-   * on the kernel asks for each name in its directory, and what it knew of them is gone when this
-   * resolves. Of a directory with more names than are dropped here the rest goes by its timeout.
+   * Turns off dentry caching in the parents of a locked file, and resolves when their cached
+   * dentries are invalidated. Programs that lock a file create and remove others next to it, such
+   * as a database journal. Dentries beyond `SHARED_NAMES_MAX` expire by their timeout.
    */
   async shareDirectories(node: Node): Promise<void> {
     for (const { parent } of node.inode.dentries) {
@@ -85,18 +85,18 @@ export class Invalidations {
     }
   }
 
-  /** A name that the request at hand is about: it is gone as soon as that is answered. */
+  /** Invalidates a dentry that the current request uses. Takes effect after the reply. */
   name(parent: Inode, name: string): void {
     const node = this.#nodes.find(parent.gfid)
     if (node !== undefined) void this.#dropName(node, name)
   }
 
-  /** Every name of an inode; without names the kernel soon forgets the inode itself. */
+  /** Invalidates every dentry of an inode, after which the kernel soon forgets the inode. */
   names(inode: Inode): void {
     this.#add(inode, Drop.NAMES)
   }
 
-  /** News that reach the top of the graph. */
+  /** Handles an event from the top of the graph. */
   event(event: GraphEvent): void {
     if (event.kind === 'inode-invalidate') {
       this.data(event.inode)
@@ -118,7 +118,7 @@ export class Invalidations {
   }
 
   async #work(): Promise<void> {
-    // Not within the caller: it may be in the middle of a change to the inode table.
+    // Defer: the caller may be in the middle of updating the inode table.
     await Promise.resolve()
     for (const [inode, what] of this.#pending) {
       this.#pending.delete(inode)

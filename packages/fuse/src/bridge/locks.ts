@@ -1,4 +1,4 @@
-/** Locks: POSIX and flock, waiting ones and those that are called off. */
+/** POSIX locks and flock, including blocking requests and their cancellation. */
 
 import { Errno, failure, type Flock, LockCommand, LockType } from '@ashlar/core'
 import { LK_FLOCK, OUT_HEADER_BYTES } from '../protocol/constants.ts'
@@ -61,7 +61,7 @@ export async function setlk(state: BridgeState, request: Request): Promise<void>
   if (wanted !== undefined) await setAtOnce(state, request, wanted)
 }
 
-/** Sets or frees a lock without waiting for anybody. */
+/** Acquires or releases a lock without blocking. */
 async function setAtOnce(state: BridgeState, request: Request, wanted: LockRequest): Promise<void> {
   const { file, flock } = wanted
   if (flock.type !== LockType.UNLCK) file.node.locked = true
@@ -75,8 +75,8 @@ async function setAtOnce(state: BridgeState, request: Request, wanted: LockReque
 }
 
 /**
- * Before a program is told that it has a lock, the kernel forgets what it has cached of the file:
- * whoever held the lock before, perhaps on another mount, has changed it since.
+ * Invalidates the kernel's cache of the file before reporting a granted lock. The previous holder
+ * may have changed the file through another mount.
  */
 async function answerGranted(
   state: BridgeState,
@@ -91,16 +91,16 @@ async function answerGranted(
 }
 
 /**
- * Waits for a lock. When the caller is interrupted it gets EINTR at once; a lock that arrives all
- * the same is given back. When the graph is switched the waiting starts again on the next one; also
- * for who was interrupted meanwhile: a brick of GlusterFS has moved what he waited for to the next
- * graph's connection, and only by that one can it be given back.
+ * Acquires a lock, blocking. An interrupted caller gets EINTR immediately, and a lock granted
+ * afterwards is released. After a graph switch the request restarts on the new graph, even if it
+ * was interrupted meanwhile: a GlusterFS brick migrates blocked requests to the new connection, and
+ * only that connection can release the lock.
  */
 export async function setlkw(state: BridgeState, request: Request): Promise<void> {
   const wanted = takeLock(state, request)
   if (wanted === undefined) return
   const { file, flock } = wanted
-  // Freeing one never waits, though the kernel asks as if it did: a change of the graph waits for it.
+  // An unlock never blocks, even when sent as SETLKW, so a graph switch must wait for it.
   if (flock.type === LockType.UNLCK) return setAtOnce(state, request, wanted)
   file.node.locked = true
   const waiting: Waiting = { reason: undefined, controller: new AbortController() }
@@ -124,7 +124,7 @@ export async function setlkw(state: BridgeState, request: Request): Promise<void
   } else state.failInode(request, failure(outcome))
 }
 
-/** Undefined when the lock is held, the errno when it was refused, or why the waiting ended. */
+/** Returns undefined if the lock was granted, otherwise the errno or the reason for cancelling. */
 async function waitForLock(
   state: BridgeState,
   request: Request,
@@ -146,7 +146,7 @@ async function waitForLock(
     fd.unref()
     return reply.ok ? undefined : reply.errno
   }
-  // Nobody waits for it any more: if it comes, it is given back.
+  // The request was cancelled: release the lock if it is granted later.
   void granted.then(async late => {
     if (late.ok) {
       const undo = { fd, command: LockCommand.SETLK, flock: { ...flock, type: LockType.UNLCK } }
@@ -157,7 +157,7 @@ async function waitForLock(
   return waiting.reason ?? 'interrupted'
 }
 
-/** The caller of a request was hit by a signal. Only waiting for a lock can be called off. */
+/** The caller received a signal. Only blocked lock requests can be cancelled. */
 export function interrupt(state: BridgeState, request: Request): void {
   const { unique } = request.take(INTERRUPT_IN)
   const waiting = state.waiting.get(unique)
@@ -166,7 +166,7 @@ export function interrupt(state: BridgeState, request: Request): void {
   waiting.controller.abort()
 }
 
-/** Gives up every lock of an owner on a file: the flock of a file that is closed. */
+/** Releases all locks of an owner on a file, for the flock of a closed file. */
 export async function unlockAll(
   state: BridgeState,
   request: Request,

@@ -1,8 +1,8 @@
 /**
- * Nodes: the inodes that the kernel knows, by the number under which it does.
+ * Nodes: the inodes that the kernel knows, by nodeid.
  *
- * A node is bound to a gfid, not to a graph: after a graph switch its inode is resolved anew in the
- * next graph's table. Numbers are never used twice, so the generation is always 0.
+ * A node is bound to a gfid, not to a graph: after a graph switch its inode is resolved again in
+ * the new graph's table. Nodeids are never reused, so the generation is always 0.
  */
 
 import { assert, type Gfid, type Iatt, type Inode, ROOT_GFID } from '@ashlar/core'
@@ -13,23 +13,24 @@ export interface Node {
   readonly gfid: Gfid
   /** In the table of the graph it was last used with. */
   inode: Inode
-  /** Times the kernel was told of it and has not forgotten. */
+  /** The kernel's lookup count. */
   lookups: number
   /** st_mode as the kernel knows it; 0 when it does not. */
   mode: number
-  /** Whose it was when the kernel was told of it last. */
+  /** The owner last reported to the kernel. */
   uid: number
   gid: number
-  /** Files open, and whether they go past the page cache: all of a node's do, or none. */
+  /** Number of open files, and whether they bypass the page cache (all or none do). */
   opened: number
   directIo: boolean
-  /** Somebody has held a lock through this mount: closing must tell the bricks. */
+  /** A lock has been requested through this mount, so every close must send a flush. */
   locked: boolean
-  /** A directory with a file that is used under locks: the kernel must ask for each name in it. */
+  /** A directory that contains a locked file. The kernel must not cache its dentries. */
   shared: boolean
   /**
-   * Until then (monotonic) the kernel knows its name from making it, or from moving a directory there. When it
-   * looks that up all the same, it is to make something of that name: only bricks know whether that is free.
+   * Until this monotonic time the kernel has the dentry cached from a create or a directory rename.
+   * A lookup before then precedes a create of the same name, so it must bypass the caches: only the
+   * bricks know whether the name is free.
    */
   madeUntil: number
 }
@@ -60,7 +61,7 @@ export class NodeTable {
     return this.#byGfid.get(gfid)
   }
 
-  /** The node of a linked inode, told to the kernel once more. */
+  /** Returns the node of a linked inode, and increments its lookup count. */
   tell(inode: Inode, stat: Iatt): Node {
     return this.#tell(inode, stat, this.#byGfid)
   }
@@ -97,7 +98,7 @@ export class NodeTable {
     inode.nlookup -= 1
   }
 
-  /** The kernel has forgotten `count` tellings of a node. */
+  /** Handles FORGET: decrements the lookup count by `count`. */
   forget(id: number, count: number): void {
     const node = this.#byId.get(id)
     if (node === undefined || id === ROOT_NODEID) return

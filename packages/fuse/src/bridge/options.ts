@@ -1,13 +1,13 @@
-/** What a mount can be told (reference: the `-o` options of mount.glusterfs), with its defaults. */
+/** Mount options and their defaults. They correspond to the `-o` options of mount.glusterfs. */
 
 export interface BridgeOptions {
-  /** Seconds the kernel may trust attributes without asking. */
+  /** Seconds for which the kernel caches attributes. */
   readonly attributeTimeout?: number
-  /** Seconds the kernel may trust a name. */
+  /** Seconds for which the kernel caches a dentry. */
   readonly entryTimeout?: number
-  /** Seconds the kernel may trust that a name does not exist; 0: it asks each time. */
+  /** Seconds for which the kernel caches a negative dentry; 0 disables that. */
   readonly negativeTimeout?: number
-  /** `on`: every file past the kernel's page cache; `off`, `auto`: through it. */
+  /** `on` bypasses the kernel's page cache for every file; `off` and `auto` use it. */
   readonly directIoMode?: 'on' | 'off' | 'auto'
   /** Pages of a file stay in the kernel's cache from one open to the next. */
   readonly fopenKeepCache?: 'on' | 'off' | 'auto'
@@ -15,7 +15,7 @@ export interface BridgeOptions {
   readonly autoInvalidation?: boolean
   /** The kernel collects writes. Other clients see them late. */
   readonly kernelWritebackCache?: boolean
-  /** Listings bring attributes along. */
+  /** Use READDIRPLUS. */
   readonly useReaddirp?: boolean
   /** POSIX access control lists. */
   readonly acl?: boolean
@@ -25,10 +25,10 @@ export interface BridgeOptions {
   readonly capability?: boolean
   /** Seconds for which the groups of a process are remembered; 0: never. */
   readonly gidTimeout?: number
-  /** Requests without a waiting caller that the kernel sends at a time. */
+  /** Maximum number of background requests that the kernel has in flight. */
   readonly backgroundQueueLength?: number
   readonly congestionThreshold?: number
-  /** Inodes the bridge keeps for the kernel before it asks it to forget some; 0: all. */
+  /** Number of unreferenced inodes above which the bridge invalidates some; 0: no limit. */
   readonly lruLimit?: number
   /** Put in place of the caller's process id: an internal client (SpecialPid). */
   readonly clientPid?: number
@@ -36,9 +36,9 @@ export interface BridgeOptions {
   readonly uidMapRoot?: number
   /** Inode numbers are folded to 32 bits. */
   readonly enableIno32?: boolean
-  /** Kibibytes that the kernel reads ahead, where it lets us say so (as root). */
+  /** The kernel's read-ahead in KiB. Only root can set it. */
   readonly readAheadKib?: number
-  /** Wait a moment for the next request before sleeping (linger.ts): fast, at the cost of a core. */
+  /** Busy-poll briefly for the next request (linger.ts). Lowers latency and costs CPU time. */
   readonly linger?: boolean
 }
 

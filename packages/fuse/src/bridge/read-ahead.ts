@@ -1,6 +1,6 @@
 /**
- * Read ahead: the kernel gives every FUSE mount 128 KiB of it, and lets root say more. It lists the
- * mount's device under /sys/class/bdi by the numbers that /proc/self/mountinfo shows.
+ * Raises the kernel's read-ahead, which defaults to 128 KiB for FUSE. Root can set it under
+ * /sys/class/bdi, by the device number in /proc/self/mountinfo.
  */
 
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -16,7 +16,7 @@ export function raiseReadAhead(mountpoint: string, kibibytes: number): void {
   }
 }
 
-/** `major:minor` of what is mounted there last, from the text of mountinfo. */
+/** The `major:minor` of the topmost mount at `mountpoint`. */
 export function mountDeviceNumber(mountinfo: string, mountpoint: string): string | undefined {
   let found: string | undefined
   const escaped = mountpoint.replaceAll(

@@ -6,8 +6,8 @@ import type { Struct } from '../protocol/struct.ts'
 import { readU32, readU64 } from '../protocol/words.ts'
 
 /**
- * `buffer` is the device's, and the next request overwrites it: decode everything before the first
- * `await`. What the header tells stays.
+ * `buffer` belongs to the device, and the next request overwrites it: decode everything before the
+ * first `await`. The header fields stay valid.
  */
 export class Request {
   readonly opcode: number
@@ -18,7 +18,7 @@ export class Request {
   readonly pid: number
   readonly buffer: Buffer
   readonly end: number
-  /** The buffer is not the device's: it may be kept, but is no use for anything else. */
+  /** The buffer is a private copy. It may be retained, but must not go to the device's pool. */
   readonly copied: boolean
   #at = IN_HEADER_BYTES
 
@@ -34,7 +34,7 @@ export class Request {
     this.pid = readU32(buffer, 32)
   }
 
-  /** Offset of what has not been taken yet. */
+  /** Offset of the first unread byte. */
   get at(): number {
     return this.#at
   }

@@ -1,4 +1,4 @@
-/** The first exchange with the kernel: INIT, in which both say what they can do. */
+/** INIT: negotiates the protocol version and features with the kernel. */
 
 import { MAX_REQUEST_BYTES } from '../device.ts'
 import { FUSE_MAJOR, FUSE_MINOR, FUSE_MINOR_MIN, Init, Init2 } from '../protocol/constants.ts'
@@ -6,7 +6,7 @@ import { INIT_EXT_IN, INIT_IN, INIT_OUT } from '../protocol/table.ts'
 import type { FullBridgeOptions } from './options.ts'
 import type { Request } from './request.ts'
 
-/** What was agreed. */
+/** The negotiated version and features. */
 export interface Session {
   readonly minor: number
   /** Bits of Init. */
@@ -37,8 +37,8 @@ function wantedFlags(options: FullBridgeOptions): number {
     Init.HANDLE_KILLPRIV_V2 |
     Init.CACHE_SYMLINKS |
     Init.INIT_EXT
-  // Not READDIRPLUS_AUTO: `ls -l` reads the whole directory before it asks for attributes, from
-  // which the kernel would conclude that nobody wants them.
+  // Not READDIRPLUS_AUTO: `ls -l` reads the whole directory before its first stat, so the kernel's
+  // heuristic would fall back to plain READDIR.
   if (options.useReaddirp) flags |= Init.DO_READDIRPLUS
   if (options.autoInvalidation) flags |= Init.AUTO_INVAL_DATA
   if (options.kernelWritebackCache) flags |= Init.WRITEBACK_CACHE

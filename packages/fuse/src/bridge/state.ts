@@ -1,6 +1,6 @@
 /**
- * What all operations of a bridge share: the device, the graph in use, the nodes and open files,
- * and the ways of answering.
+ * The state shared by a bridge's handlers: the device, the current graph, nodes and open files, and
+ * helpers for replies.
  */
 
 import {
@@ -47,7 +47,7 @@ function timeout(seconds: number): Timeout {
   return { sec, nsec: Math.floor((seconds - sec) * 1e9) }
 }
 
-/** A request that waits for a lock, and can be called off. */
+/** A blocked lock request, which can be cancelled. */
 export interface Waiting {
   /** Why it ends early: the caller was interrupted, or the graph changes. */
   reason: 'interrupted' | 'switched' | undefined
@@ -55,7 +55,7 @@ export interface Waiting {
   controller: AbortController
 }
 
-/** For so long a graph answers by itself of what was made through it (md-cache). */
+/** How long md-cache serves lookups of a newly created entry. */
 const MADE_MS = 1000
 const LOW_32 = 0xffff_ffffn
 
@@ -67,7 +67,7 @@ export class BridgeState {
   readonly nodes: NodeTable
   readonly files = new FileTable()
   readonly invalidations: Invalidations
-  /** Directories that this mount has removed: what is to be said of them to who has them open or is in them. */
+  /** Attributes of directories removed through this mount, which may still be open or a cwd. */
   readonly departed = new WeakMap<Node, Iatt>()
   readonly gfids: GfidSource
   /** By the unique number of the request. */
@@ -78,9 +78,9 @@ export class BridgeState {
   graph: Graph
   /** Counts every change through this mount, when it begins and when it ends. */
   changes = 0
-  /** Resolves when the open files are those of `graph`: they are not while it is being switched. */
+  /** Resolves when a graph switch has finished migrating the open files to `graph`. */
   moved: Promise<void> = Promise.resolve()
-  /** The graph is not the one that the kernel's names were looked up in. */
+  /** A graph switch has happened, so the kernel may know dentries that the graph does not. */
   switched = false
   /** Replies for `/.meta` or `/.gfid` after the volume has failed the lookup; false for other names. */
   virtualLookup: (request: Request, name: string) => boolean = () => false
@@ -157,7 +157,7 @@ export class BridgeState {
     return entryLoc(parent, name, inodes.child(parent, name) ?? inodes.create())
   }
 
-  /** An fd of this inode that is open, for files whose name may be gone. */
+  /** Any open fd of the inode, for files that may have been unlinked. */
   openFd(inode: Inode): Fd | undefined {
     if (inode.isDirectory) return undefined
     for (const fd of inode.fds) if (!fd.anonymous) return fd
@@ -165,8 +165,8 @@ export class BridgeState {
   }
 
   /**
-   * A directory has been removed, which somebody may have open or be in; `stat` were its attributes. Of one
-   * that is not open, what lets those in it find their way out will do.
+   * Records the last attributes of a removed directory. Without `stat` (it is not open), mode and
+   * owner suffice for a process to leave it as its cwd.
    */
   depart(node: Node, stat: Iatt | undefined): void {
     const departed = stat?.clone() ?? new Iatt()
@@ -185,8 +185,7 @@ export class BridgeState {
   }
 
   /**
-   * A failed operation on an inode: that it is not there any more is ESTALE, upon which the kernel
-   * tries the path again.
+   * Fails an inode operation. ENOENT becomes ESTALE, which makes the kernel resolve the path again.
    */
   failInode(request: Request, problem: Failure): void {
     const errno = problem.errno === Errno.ENOENT ? Errno.ESTALE : problem.errno
@@ -203,10 +202,7 @@ export class BridgeState {
     this.device.reply(request.unique, 0)
   }
 
-  /**
-   * Links what an entry operation has made, or a lookup has found, and tells the kernel. `known` is the
-   * inode of the loc.
-   */
+  /** Links the result of a create or lookup into the inode table, and replies. */
   entryReply(request: Request, loc: Loc, stat: Iatt, made = true): void {
     const node = this.linkEntry(loc, stat, made)
     if (node === undefined) {
@@ -217,34 +213,34 @@ export class BridgeState {
     if (!this.device.reply(request.unique, ENTRY_OUT.size)) this.nodes.forget(node.id, 1)
   }
 
-  /** The node of what an entry operation has found or made; undefined when it has no identity. */
+  /** Links the result of a create or lookup and returns its node; undefined if it has no gfid. */
   linkEntry(loc: Loc, stat: Iatt, made = true): Node | undefined {
     if (stat.gfid === NULL_GFID || stat.mode === 0) return undefined
     const { inodes } = this.graph
     const inode = this.linkInode(loc, stat)
     const node = this.nodes.tell(inode, stat)
     this.setMade(node, made)
-    // Another client that was just healing the directory has made it again.
+    // Another client's directory self-heal may have recreated a removed directory.
     this.departed.delete(node)
     inodes.unref(inode)
     return node
   }
 
-  /** Remembers whether the kernel has a node's name from making it. */
+  /** Records whether the kernel's dentry comes from a create; see `Node.createdUntil`. */
   setMade(node: Node, made: boolean): void {
     const { entryTimeout } = this.options
     node.madeUntil = made ? this.env.clock.monotonic() + Math.max(entryTimeout * 1000, MADE_MS) : 0
   }
 
-  /** Whether the kernel still knows the name from making it. */
+  /** True while the kernel's dentry from a create is still cached. */
   isMade(gfid: Gfid): boolean {
     const node = this.nodes.find(gfid)
     return node !== undefined && node.madeUntil > this.env.clock.monotonic()
   }
 
   /**
-   * Links what a lookup of `loc` has found into the table of the graph in use. The result is held
-   * (the caller unrefs it): else pruning would take an inode that nobody has been told of.
+   * Links a lookup result into the current graph's table. The inode is returned referenced, because
+   * its lookup count may still be 0 and pruning would evict it. The caller must unref it.
    */
   linkInode(loc: Loc, stat: Iatt): Inode {
     const { inodes } = this.graph
@@ -296,7 +292,7 @@ export class BridgeState {
     this.device.reply(request.unique, ATTR_OUT.size)
   }
 
-  /** The file of a handle, or undefined after the request was answered with an error. */
+  /** Returns the file of a handle. On failure, replies and returns undefined. */
   file(request: Request, handle: number): OpenFile | undefined {
     const file = this.files.get(handle)
     if (file === undefined) {
@@ -320,7 +316,7 @@ export class BridgeState {
   }
 }
 
-/** What the kernel takes as an errno; anything else is a mistake of some layer. */
+/** Maps an errno outside the kernel's valid range, which is a translator bug, to EIO. */
 function sane(errno: number): number {
   return errno > 0 && errno < 512 ? errno : Errno.EIO
 }

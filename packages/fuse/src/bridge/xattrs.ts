@@ -2,7 +2,7 @@
  * Extended attributes, and which of them the kernel may see or set
  * (xlators/mount/fuse/src/fuse-bridge.c).
  *
- * The kernel asks for `security.*` at every turn: those that are not enabled are answered here.
+ * The kernel requests `security.*` constantly, so disabled ones are rejected here without a fop.
  */
 
 import {
@@ -28,11 +28,11 @@ import type { Request } from './request.ts'
 import type { BridgeState } from './state.ts'
 
 const ACL_PREFIX = 'system.posix_acl_'
-/** The identity of a file and of its volume are nobody's to change. */
+/** The gfid and volume id cannot be changed through a mount. */
 const IDENTITIES: ReadonlySet<string> = new Set(['trusted.gfid', 'trusted.glusterfs.volume-id'])
 const NO_ANSWER = new Set<number>([Errno.ENOENT, Errno.ESTALE])
 
-/** What a gsyncd mount may set; the rest of what it copies is another volume's business. */
+/** The xattrs that a gsyncd mount may set. The others are internal to the source volume. */
 const GSYNCD_MAY_SET =
   /^(user\.|trusted\.SGI_|system\.posix_acl_|glusterfs\.gfid\.newfile$|trusted\.glusterfs\.shard\.|trusted\.glusterfs\.lockinfo$|trusted\.glusterfs\.volume-mark|trusted\.glusterfs\.[^.]+\.xtime$)/
 
@@ -150,7 +150,7 @@ export async function listxattr(state: BridgeState, request: Request): Promise<v
   answer(state, request, size, list)
 }
 
-/** Names of GlusterFS's own that no user sees in a list. */
+/** True for xattrs that listxattr omits. */
 function hidden(name: string, options: FullBridgeOptions): boolean {
   if (name.startsWith('glusterfs.')) return true
   if (options.clientPid === SpecialPid.GSYNCD && name.includes('.selinux')) return true

@@ -96,7 +96,7 @@ export const Init2 = {
   DIRECT_IO_ALLOW_MMAP: 1 << 4,
 } as const
 
-/** What an open answers (`FOPEN_*`). */
+/** Flags of an open reply (`FOPEN_*`). */
 export const Fopen = {
   DIRECT_IO: 1 << 0,
   KEEP_CACHE: 1 << 1,
@@ -134,7 +134,7 @@ export const LK_FLOCK = 1 << 0
 export const FSYNC_FDATASYNC = 1 << 0
 export const SETXATTR_ACL_KILL_SGID = 1 << 0
 
-/** Messages of ours that answer nothing (`FUSE_NOTIFY_*`). */
+/** Notification codes (`FUSE_NOTIFY_*`). */
 export const Notify = {
   POLL: 1,
   INVAL_INODE: 2,

@@ -29,7 +29,7 @@ export const i32: Kind<number> = { size: 4, read: readI32, write: write32 }
 export const hex32: Kind<number> = { ...u32, print: value => `0x${value.toString(16)}` }
 export const mode32: Kind<number> = { ...u32, print: value => `0${value.toString(8)}` }
 
-/** An unsigned 64-bit number of ours (nodeid, handle) or a size: exact up to 2^53. */
+/** An unsigned 64-bit nodeid, handle or size. Exact up to 2^53. */
 export const u64: Kind<number> = { size: 8, read: readU64, write: write64 }
 
 /** A signed one: times before 1970, offsets. */
@@ -138,8 +138,8 @@ export function struct<const F extends Fields>(fields: F): Struct<StructValue<F>
 }
 
 /**
- * Decoder and encoder with one call for each field, as the package `wire` makes them: in a loop all fields of all
- * structures go through the same few places, of which V8 can learn nothing.
+ * Generates a decoder and an encoder with one call site per field, as `wire` does. A generic loop
+ * would make every call site megamorphic.
  */
 function straightCode<V>(
   rows: readonly Row[],

@@ -216,7 +216,7 @@ export interface Operation {
   readonly payload?: boolean
   /** Structure of a successful reply; absent: bytes, or nothing. */
   readonly reply?: Struct<unknown>
-  /** The kernel waits for no answer. */
+  /** The request has no reply. */
   readonly silent?: boolean
 }
 

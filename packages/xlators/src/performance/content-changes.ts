@@ -1,7 +1,6 @@
 /**
- * The operations after which a file's content is not what it was, for layers that keep content. Each
- * goes down within `changing`, which knows from before it begins until it is done that what is kept,
- * or comes meanwhile, is not to be believed.
+ * Wraps the fops that modify a file's content, for translators that cache content. Each runs inside
+ * `changing`, which must invalidate the cache and store nothing until the fop has completed.
  */
 
 import {
@@ -34,7 +33,7 @@ export function contentChanges(
     zerofill: (ctx, args) => changing(args.fd.inode, () => child.zerofill(ctx, args)),
     copy_file_range: (ctx, args) =>
       changing(args.target.inode, () => child.copy_file_range(ctx, args)),
-    // mtime may be set back to what it was: content is not told by it then.
+    // setattr can set the mtime back, which would hide a change of content.
     setattr: (ctx, args) => changing(args.loc.inode, () => child.setattr(ctx, args)),
     fsetattr: (ctx, args) => changing(args.fd.inode, () => child.fsetattr(ctx, args)),
   }

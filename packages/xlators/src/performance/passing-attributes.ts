@@ -1,7 +1,7 @@
 /**
- * The replies that tell a file's attributes, for layers that keep content. Whoever is above may rest on
- * them: a kernel that has seen a new mtime keeps what it reads from then on until the next one. So a layer
- * must not give out content that is older than attributes which it has let pass.
+ * Observes the replies that carry a file's attributes, for translators that cache content. Once the
+ * kernel has seen a new mtime, it caches what it reads until the next one. A translator must
+ * therefore never serve content older than attributes that it has passed up (stale read).
  */
 
 import {
@@ -16,7 +16,7 @@ import {
 
 type Telling = 'lookup' | 'stat' | 'fstat' | 'link' | 'rename'
 
-/** To be assigned to a translator: `seen` hears of the attributes of each file that is known. */
+/** Returns fops to assign to a translator. `seen` gets the attributes of each known file. */
 export function passingAttributes(
   child: Subvolume,
   inodes: InodeTable,

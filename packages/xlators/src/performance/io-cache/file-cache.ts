@@ -1,17 +1,17 @@
 /**
- * FileCache: what io-cache knows of one file: its pages, which content they are of, and when that
- * was last asked. The rule that must not break: data that was asked for before a change does not get
- * in after it (`generation`).
+ * FileCache: io-cache's state for one file: its pages, the mtime and size that they belong to, and
+ * when those were last validated. Invariant: data requested before a change is never stored after
+ * it (`generation`).
  */
 
 import type { Failure, Iatt, ReadReply } from '@ashlar/core'
 import { type FilePages, PAGE_BYTES, type PageStore } from './page-store.ts'
 
-/** Places that were read once and may be worth a page the second time: so many are remembered. */
+/** Maximum number of pages remembered as read once. A second read caches the page. */
 const TOUCHED_MAX = 1024
-/** How late a reply may come in after one that was asked for later. */
+/** The longest time by which replies are assumed to be reordered. */
 const OVERTAKING_MS = 1000
-/** Reads at least so long are worth keeping at once. */
+/** Reads of at least this size are cached on first access. */
 const LONG_READ_BYTES = 64 * 1024
 
 export class FileCache {
@@ -22,16 +22,16 @@ export class FileCache {
   #mtime = 0
   #mtimeNsec = 0
   #size = 0
-  /** When the brick last said what the content is; undefined: there is nothing to ask about. */
+  /** Time of the last validation; undefined if nothing is cached. */
   #validAt: number | undefined
-  /** Changes of ours in progress. */
+  /** This client's changes in flight. */
   #changing = 0
   /** Where the last read ended. */
   #readEnd = 0
   readonly #touched = new Set<number>()
-  /** Requests in progress that others may wait for, by their first page. */
+  /** Reads in flight, by first page, which concurrent readers share. */
   readonly fetching = new Map<number, Promise<ReadReply | Failure>>()
-  /** The question whether the file has changed, while it is under way. */
+  /** The revalidating fstat in flight. */
   validation: Promise<void> | undefined
 
   constructor(store: PageStore, pages: FilePages) {
@@ -43,7 +43,7 @@ export class FileCache {
     return this.#size
   }
 
-  /** Nothing is changing: what is read now may be kept. */
+  /** True if no change is in flight, so that data read now may be cached. */
   get quiet(): boolean {
     return this.#changing === 0
   }
@@ -53,15 +53,15 @@ export class FileCache {
   }
 
   /**
-   * The brick's word on what the file is now: pages of another content go. False when the word is
-   * older than what is known.
+   * Validates the cache against attributes from the brick, dropping the pages if they differ.
+   * Returns false if the attributes are older than the cached ones.
    */
   validate(stat: Iatt, now: number): boolean {
     const known = this.#validAt !== undefined
     const newer =
       stat.mtime > this.#mtime || (stat.mtime === this.#mtime && stat.mtimeNsec > this.#mtimeNsec)
     if (!known || !this.#isOf(stat)) {
-      // Somebody may have set the time back: that shows when nothing newer is fresh.
+      // An older mtime is a reordered reply at first. Later it means that utimes set it back.
       if (known && !newer && now - (this.#validAt as number) < OVERTAKING_MS) return false
       this.#store.dropFile(this.pages)
       this.#mtime = stat.mtime
@@ -72,7 +72,7 @@ export class FileCache {
     return true
   }
 
-  /** Others have seen these attributes: what is held of another content goes. */
+  /** Drops the pages if they do not match attributes that were returned to the caller. */
   compare(stat: Iatt): void {
     if (this.#validAt !== undefined && !this.#isOf(stat)) this.forget()
   }
@@ -81,7 +81,7 @@ export class FileCache {
     return mtime === this.#mtime && mtimeNsec === this.#mtimeNsec && size === this.#size
   }
 
-  /** Drops all pages; replies on their way are not kept. */
+  /** Drops all pages, and prevents replies in flight from being cached. */
   forget(): void {
     this.generation += 1
     this.#validAt = undefined
@@ -89,22 +89,19 @@ export class FileCache {
     this.#touched.clear()
   }
 
-  /** A change of ours begins. */
+  /** Called before a change by this client. */
   begin(): void {
     this.#changing += 1
     this.forget()
   }
 
-  /** It is done, or has been promised: layers below see to it that later reads come after it. */
+  /** Called when the change is acknowledged. write-behind orders later reads after it. */
   end(): void {
     this.#changing -= 1
     this.forget()
   }
 
-  /**
-   * Whether the pages under a read are worth fetching whole: of one that goes on where the last one
-   * ended, of a long one, or when the place was read before.
-   */
+  /** True if a read should fetch whole pages: it is sequential, large, or a repeated access. */
   deservesPages(offset: number, size: number): boolean {
     const sequential = offset === this.#readEnd || offset === 0
     this.#readEnd = offset + size

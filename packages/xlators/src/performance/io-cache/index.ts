@@ -1,7 +1,6 @@
 /**
- * performance/io-cache: keeps what was read from files, so that it need not be read from bricks
- * again while the file stays as it is. Off unless a volume's `performance.io-cache` is on. Facts:
- * xlators/performance/io-cache/src.
+ * performance/io-cache: caches file data until the file changes. Loaded only if
+ * `performance.io-cache` is on. Source: xlators/performance/io-cache/src.
  */
 
 import {
@@ -31,7 +30,7 @@ import { FilePages, PAGE_BYTES, PageStore } from './page-store.ts'
 
 type Self = XlatorSelf<typeof ioCacheOptions>
 
-/** Most bytes asked of the brick at once. */
+/** Maximum size of one read from the brick. */
 const FETCH_BYTES_MAX = 1024 * 1024
 const CHANGED = UpcallFlag.SIZE | UpcallFlag.TIMES | UpcallFlag.FORGET | UpcallFlag.INVAL_ATTR
 
@@ -107,13 +106,13 @@ class IoCache implements Xlator {
 
   async create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
     const reply = await this.#child.create(ctx, args)
-    // It may have opened, and cut, a file that was there.
+    // The create may have opened and truncated an existing file.
     const inode = reply.ok ? this.#self.inodes.find(reply.stat.gfid) : undefined
     if (inode !== undefined) this.#key.get(inode)?.forget()
     return reply
   }
 
-  /** Who gets a lock sees what was written under it before: nothing older is kept. */
+  /** A new lock holder must see the previous holder's writes, so drop the cached data. */
   async lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
     const reply = await this.#child.lk(ctx, args)
     if (reply.ok && takesLock(args)) this.#key.get(args.fd.inode)?.forget()
@@ -143,7 +142,7 @@ class IoCache implements Xlator {
     return 0
   }
 
-  /** Runs a change of a file's data; what is read meanwhile is not kept. */
+  /** Runs a change of a file's data. Data read meanwhile is not cached. */
   async #changing<R>(inode: Inode, change: () => Promise<R>): Promise<R> {
     const cache = this.#key.get(inode)
     if (cache === undefined) return change()
@@ -153,7 +152,7 @@ class IoCache implements Xlator {
     return reply
   }
 
-  /** Asks whether the file has changed when that has not been asked for a while. */
+  /** Revalidates the cache with an fstat if `cache-timeout` has passed. */
   async #validated(ctx: Ctx, cache: FileCache, fd: Fd): Promise<Failure | undefined> {
     if (cache.pages.byIndex.size === 0) return undefined
     const now = this.#now()
@@ -164,7 +163,7 @@ class IoCache implements Xlator {
     return undefined
   }
 
-  /** A file that cannot be asked about is not known: the read itself will tell why. */
+  /** If the fstat fails, the cache is dropped and the read itself reports the error. */
   async #ask(ctx: Ctx, cache: FileCache, fd: Fd): Promise<void> {
     const { generation } = cache
     const reply = await this.#child.fstat(ctx, { fd })
@@ -190,11 +189,11 @@ class IoCache implements Xlator {
       at = extent.start + to
     }
     const data = parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts, end - offset)
-    // What the attributes are now is not for us to say.
+    // The cache does not know the current attributes.
     return { ok: true, data, stat: EMPTY_IATT, eof: end === cache.size }
   }
 
-  /** Fetches the whole pages under a read, once for all who want them. */
+  /** Fetches the whole pages that cover a read. Concurrent readers share one request. */
   async #fetch(ctx: Ctx, args: FopArgs['readv'], cache: FileCache): Promise<Reply<'readv'>> {
     const { fd, offset, size, flags } = args
     const start = offset - (offset % PAGE_BYTES)
@@ -210,7 +209,7 @@ class IoCache implements Xlator {
     const reply = await request
     if (!reply.ok) return reply
     const from = offset - start
-    // Somebody else's shorter request, or one that a change has overtaken, is not the answer.
+    // Read again if the shared request was too short or raced with a change.
     const enough = reply.data.length >= from + size || reply.eof
     if (cache.generation !== generation || !enough) return this.#child.readv(ctx, args)
     const data = reply.data.subarray(from, from + size)
@@ -221,7 +220,7 @@ class IoCache implements Xlator {
     const { generation } = cache
     const answer = await this.#child.readv(ctx, args)
     cache.fetching.delete(args.offset / PAGE_BYTES)
-    // What is kept, or read by several, is not the memory's owner's to use again.
+    // The buffer is cached or shared, so its owner must not reuse it.
     const reply = answer.ok && answer.done !== undefined ? { ...answer, done: undefined } : answer
     if (!reply.ok || reply.stat.isEmpty) return reply
     if (cache.generation !== generation || !cache.quiet) return reply

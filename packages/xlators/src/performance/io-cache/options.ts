@@ -1,4 +1,4 @@
-/** What io-cache can be told. */
+/** The options of io-cache. */
 
 import { defineOptions } from '@ashlar/core'
 

@@ -1,7 +1,6 @@
 /**
- * PageStore: the data of all files of a mount, in extents of whole pages as they came from the
- * bricks, within a bound of bytes. What was not used for the longest time goes first, of the lowest
- * priority before any other.
+ * PageStore: the cached data of all files of a mount, in extents of whole pages, within a byte
+ * limit. Eviction is by lowest priority, then least recently used.
  */
 
 import { assert } from '@ashlar/core'
@@ -50,13 +49,13 @@ export class PageStore {
     return this.#limit
   }
 
-  /** Takes effect at once. */
+  /** Evicts immediately if needed. */
   set limit(bytes: number) {
     this.#limit = bytes
     this.#prune()
   }
 
-  /** Keeps what a read at `start` has brought. Pages that are held already give way. */
+  /** Stores data read at `start`, replacing any overlapping extents. */
   add(file: FilePages, start: number, data: Buffer): void {
     assert(start % PAGE_BYTES === 0, 'an extent begins with a page')
     if (data.length === 0 || data.length > this.#limit) return

@@ -1,12 +1,12 @@
 /**
- * performance/md-cache: answers lookups, attributes and extended attributes that a reply has told
- * within the last second (or longer, when bricks send news of changes). Every reply feeds it; above
- * all the attributes of a directory that come along when an entry in it is made or removed, which
- * the kernel asks for next. Facts: xlators/performance/md-cache/src/md-cache.c.
+ * performance/md-cache: serves lookups, attributes and xattrs from replies of the last second
+ * (longer with cache invalidation). Every reply updates the cache, notably the parent's attributes
+ * after a create or unlink, which the kernel requests next. Source:
+ * xlators/performance/md-cache/src/md-cache.c.
  *
- * Here are the fops and the events of the graph; what is known stands in `knowledge.ts`, what was
- * listed ahead in `look-ahead.ts`. The rule that must not break: both are told of every change, what
- * was listed already before it is sent; and of every inode that bricks say is not there (`lost.ts`).
+ * This file has the fops and events; the cache is in `attribute-cache.ts` and the readdirp prefetch
+ * in `look-ahead.ts`. Invariant: both learn of every change (the prefetch before it is sent), and
+ * of every stale inode (`stale-inodes.ts`).
  */
 
 import {
@@ -59,7 +59,7 @@ class MdCache implements Xlator {
     for (const fop of MODIFYING_FOPS) this.#tellAhead(fop)
   }
 
-  /** What was listed ahead must know of changes made meanwhile: of those under way as well. */
+  /** Wraps a modifying fop to invalidate prefetched entries both before and after it. */
   #tellAhead<F extends FopName>(fop: F): void {
     const ahead = this.#ahead
     const change = (this as Xlator)[fop] as Fop<F> | undefined
@@ -69,7 +69,7 @@ class MdCache implements Xlator {
       const reply = await change.call(this, ctx, args)
       if (ahead.idle) return reply
       this.#changes(args)
-      // A file that was there, and that the caller did not know.
+      // A create may have opened an existing file whose gfid the caller did not know.
       if ('stat' in reply) ahead.changed(reply.stat.gfid)
       return reply
     }
@@ -91,7 +91,7 @@ class MdCache implements Xlator {
     }
   }
 
-  /** Bricks do not know the inode any more: nothing is answered that leads to it. */
+  /** Invalidates a stale inode and every cached entry on the path to it. */
   #lost(inode: Inode): void {
     this.#ahead.lost(inode)
     for (const { gfid } of this.#known.lost(inode)) this.#ahead.changed(gfid)
@@ -131,7 +131,7 @@ class MdCache implements Xlator {
     this.#self.notify(event)
   }
 
-  /** Tells the bricks of which xattrs we want to have news. */
+  /** Registers the cached xattrs with the bricks' upcall translator. */
   #register(): void {
     if (!this.#self.options['cache-invalidation'] || this.#names.names.length === 0) return
     const xdata = new Dict()
@@ -171,11 +171,11 @@ class MdCache implements Xlator {
     return reply
   }
 
-  /** A lookup's answer, when the directory has been listed ahead. */
+  /** Serves a lookup from the prefetched listing, if possible. */
   #listed(loc: Loc, xdata: Dict | undefined): Reply<'lookup'> | undefined {
     const { parent } = loc
     if (this.#ahead.idle || loc.name === '' || parent === undefined) return undefined
-    // Names of our own at the root are listed to nobody.
+    // Internal entries of the root are hidden from listings, so their absence proves nothing.
     const hidden = parent.isRoot && loc.name.startsWith('.')
     if (!loc.inode.linked && !hidden && this.#ahead.isFree(loc)) return failure(Errno.ENOENT)
     if (!this.#known.wants(xdata)) return undefined
@@ -222,7 +222,7 @@ class MdCache implements Xlator {
   // Opening.
 
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
-    // O_TRUNC is a change whose attributes the reply does not tell.
+    // O_TRUNC changes the attributes, and the reply does not return them.
     const truncates = (args.flags & OpenFlag.TRUNC) !== 0
     const metadata = this.#known.of(args.loc.inode)
     if (truncates) metadata.changing += 1
@@ -324,8 +324,8 @@ class MdCache implements Xlator {
   }
 
   /**
-   * Who gets a lock sees what was done under it before: nothing older is kept of the file, nor of the
-   * names beside it (a database's journal comes and goes under the locks of the database).
+   * A new lock holder must see the previous holder's changes. Invalidates the file and its sibling
+   * entries, because a database creates and removes its journal under the database's locks.
    */
   async lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
     const reply = await this.#child.lk(ctx, args)

@@ -1,14 +1,14 @@
 /**
- * Knowledge: what md-cache has been told of inodes, by replies and by news from bricks, and which
- * extended attributes somebody wants to know. Who sends a request says so here:
+ * AttributeCache: the attributes, dentries and xattrs that md-cache has from replies and upcalls,
+ * and the set of xattrs to request with each lookup. The calls around a fop are:
  *
- *   it changes nothing      `tickets` before, `seen` or `found` after
- *   it changes attributes   `begin` before, `end` after
- *   it gives a name         `made` after
- *   it takes one            `leave` before, `moved` or `gone` after
+ *   read-only            `tickets` before; `seen` or `found` after
+ *   changes attributes   `begin` before; `end` after
+ *   creates an entry     `created` after
+ *   removes an entry     `beginRemoval` before; `renamed` or `removed` after
  *
- * The rule that must not break: nothing is answered that is older than the timeout, than a brick's
- * going away, or than a change that this client has made or heard of.
+ * Invariant: nothing is served that predates the timeout, a brick disconnect, or a change that this
+ * client has made or been notified of.
  */
 
 import {
@@ -36,7 +36,7 @@ import type { mdCacheOptions } from './options.ts'
 
 export type Self = XlatorSelf<typeof mdCacheOptions>
 
-/** Names that are asked along with each lookup, once somebody has asked for them: so many at most. */
+/** Maximum number of xattrs that are requested with every lookup. */
 const WANTED_MAX = 32
 const LOST = UpcallFlag.NLINK | UpcallFlag.RENAME | UpcallFlag.FORGET | UpcallFlag.INVAL_ATTR
 const ATTRIBUTES =
@@ -48,7 +48,7 @@ const ATTRIBUTES =
   UpcallFlag.PERM
 const XATTRS = UpcallFlag.XATTR | UpcallFlag.XATTR_RM
 
-/** Taken before a request is sent; its reply counts for what has not changed since. */
+/** Generation numbers taken before a request. Its reply is cached only if they are unchanged. */
 interface Tickets {
   readonly stat: number
   readonly xattrs: number
@@ -61,9 +61,9 @@ type Gone = { ok: true; postparent: Iatt } | { ok: false }
 export class Knowledge {
   readonly #self: Self
   readonly #key: ContextKey<Metadata>
-  /** Xattrs that somebody has asked for. */
+  /** Xattrs that a caller has read. */
   readonly #wanted = new Set<string>()
-  /** What was learnt before a brick went away counts no more. */
+  /** Time of the last brick disconnect. Older entries are invalid. */
   #downAt = -Infinity
 
   constructor(self: Self) {
@@ -71,17 +71,17 @@ export class Knowledge {
     this.#key = self.contextKey<Metadata>()
   }
 
-  /** What is known of one inode: nothing, at first. */
+  /** Returns the inode's cache entry, creating an empty one if needed. */
   of(inode: Inode): Metadata {
     return this.#key.get(inode) ?? this.#key.obtain(inode, () => new Metadata())
   }
 
-  /** A brick has gone away. */
+  /** Invalidates everything after a brick disconnect. */
   down(): void {
     this.#downAt = this.#now()
   }
 
-  // Answers.
+  // Serving from the cache.
 
   /** The attributes, while they are fresh. */
   fresh(inode: Inode): Iatt | undefined {
@@ -89,7 +89,7 @@ export class Knowledge {
     return metadata?.statSince(this.#since(this.#now()))
   }
 
-  /** A lookup's answer, when inode, name and all xattrs that are asked for are known. */
+  /** Serves a lookup if the attributes, the dentry and all requested xattrs are cached. */
   answer(loc: Loc, xdata: Dict | undefined): Reply<'lookup'> | undefined {
     const { inode, parent } = loc
     if (!inode.linked || loc.name === '' || parent === undefined) return undefined
@@ -109,14 +109,14 @@ export class Knowledge {
     return { ok: true, stat, postparent, xdata: found }
   }
 
-  /** A lookup's answer from an entry listed later than `since`, which is remembered, too. */
+  /** Serves a lookup from an entry prefetched after `since`, and caches the entry. */
   listed(loc: Loc, entry: Listed, since: number): Reply<'lookup'> | undefined {
     const { parent } = loc
     const { gfid } = entry.stat
     if (parent === undefined || (loc.inode.linked && loc.inode.gfid !== gfid)) return undefined
     const inode = this.#inodeOf(loc.inode, gfid)
     if (this.of(inode).changing > 0) return undefined
-    // To be believed no longer than what else was listed: bricks may not tell us of changes.
+    // Backdate it to expire with the listing: bricks may send no upcalls for it.
     const timeout = this.#self.options['md-cache-timeout'] * 1000
     const at = entry.at - Math.max(0, timeout - ATTRIBUTES_MS_MAX)
     const metadata = this.seen(inode, entry.stat, this.tickets(inode), at)
@@ -131,20 +131,20 @@ export class Knowledge {
     }
   }
 
-  /** What was learnt of a directory's names later than this is fresh. */
+  /** Dentries of the directory cached after the returned time are fresh. */
   namesSince(directory: Inode): number {
     const lockedAt = this.#key.get(directory)?.lockedAt ?? -Infinity
     return Math.max(this.#since(this.#now()), lockedAt)
   }
 
-  // Replies to what changes nothing.
+  // Read-only fops.
 
   tickets(inode: Inode): Tickets {
     const metadata = this.of(inode)
     return { stat: metadata.ticket, xattrs: metadata.xattrTicket }
   }
 
-  /** Attributes of a reply that changes nothing: a difference is somebody else's work. */
+  /** Stores the attributes from a read-only fop. A difference means that another client wrote. */
   seen(inode: Inode, stat: Iatt, before: Tickets, now = this.#now()): Metadata {
     const metadata = this.of(inode)
     const last = metadata.lastStat
@@ -160,7 +160,7 @@ export class Knowledge {
     return metadata
   }
 
-  /** A lookup has found something; `before` is of the inode that it was sent with. */
+  /** Stores a successful lookup. `before` belongs to the inode in the request's loc. */
   found(loc: Loc, reply: LookupReply, before: Tickets): void {
     const inode = this.#inodeOf(loc.inode, reply.stat.gfid)
     const now = this.#now()
@@ -175,12 +175,12 @@ export class Knowledge {
         metadata.storeXattr(name, reply.xdata?.get(name), now, this.#since(now), before.xattrs)
   }
 
-  /** A directory has been listed; `started`: when it was asked for. */
+  /** Stores the attributes from a readdirp that was sent at `started`. */
   seenEntries(entries: readonly DirentPlus[], started: number): void {
     const { inodes } = this.#self
     for (const { stat } of entries) {
       const inode = stat.gfid === NULL_GFID ? undefined : inodes.find(stat.gfid)
-      // Nobody has taken a ticket for each entry: what is fresher than the request stays.
+      // There are no tickets for the entries, so keep anything cached since the request.
       if (inode === undefined || this.of(inode).statSince(started) !== undefined) continue
       const metadata = this.of(inode)
       if (metadata.lastStat !== undefined && metadata.changing === 0)
@@ -188,7 +188,7 @@ export class Knowledge {
     }
   }
 
-  // Changes of ours.
+  // Changes by this client.
 
   /** Returns the ticket for `end`. */
   begin(inode: Inode): number {
@@ -209,7 +209,7 @@ export class Knowledge {
     const alone = metadata.changing === 0 && metadata.ticket === ticket
     if (last !== undefined && alone && prestat.isRegular && !sameContent(last, prestat))
       this.#foreign(inode)
-    // Of changes that run side by side nobody can tell which attributes are the last.
+    // With concurrent changes it is unknown which reply has the latest attributes.
     if (!alone) metadata.invalidate()
     else {
       const now = this.#now()
@@ -230,7 +230,7 @@ export class Knowledge {
     this.of(inode).named(parentGfid(loc), loc.name, now)
   }
 
-  /** What has this name is about to lose it. */
+  /** Called before an unlink, rmdir or rename removes the entry. */
   leave(loc: Loc): void {
     this.of(loc.inode).leaving += 1
   }
@@ -264,7 +264,7 @@ export class Knowledge {
     else if (loc.parent !== undefined) this.#store(loc.parent, reply.postparent, this.#now())
   }
 
-  /** A lock has been granted: others may have changed the file, and names beside it. */
+  /** After a lock is granted: other clients may have changed the file and its sibling entries. */
   locked(inode: Inode): void {
     this.of(inode).invalidate()
     const now = this.#now()
@@ -272,8 +272,8 @@ export class Knowledge {
   }
 
   /**
-   * Bricks do not have the inode: some name on the path to it leads elsewhere by now. Each of them is
-   * asked for anew. Returns the inodes that they led to.
+   * Handles a stale inode. Some entry on its path now refers to another object, so all of them are
+   * invalidated. Returns the inodes on that path.
    */
   lost(inode: Inode): ReadonlySet<Inode> {
     const metadata = this.#key.get(inode)
@@ -297,14 +297,14 @@ export class Knowledge {
     this.#wanted.clear()
   }
 
-  /** True when lookups ask for all that `xdata` asks for. */
+  /** True if lookups already request every key of `xdata`. */
   wants(xdata: Dict | undefined): boolean {
     for (const key of xdata?.keys() ?? [])
       if (key !== 'gfid-req' && !this.#wanted.has(key)) return false
     return true
   }
 
-  /** What is asked for, with all that is wanted. */
+  /** Returns `xdata` with the wanted xattrs added. */
   asking(xdata: Dict | undefined): Dict {
     const asking = xdata?.clone() ?? new Dict()
     for (const name of this.#wanted) if (!asking.has(name)) asking.setUint(name, 0)
@@ -320,7 +320,7 @@ export class Knowledge {
       : { ok: true, dict: new Dict().set(name, value) }
   }
 
-  /** Has a brick asked for an xattr, which is wanted from now on. */
+  /** Fetches and caches an xattr, and adds it to those requested with every lookup. */
   async learn(
     inode: Inode,
     name: string,
@@ -338,14 +338,14 @@ export class Knowledge {
     return reply
   }
 
-  /** Also the ctime has changed, and with an ACL the mode. */
+  /** An xattr change also changes the ctime and, for an ACL, the mode. */
   xattrsChanged(inode: Inode): void {
     const metadata = this.of(inode)
     metadata.invalidateXattrs()
     metadata.invalidate()
   }
 
-  // News from bricks.
+  // Applies a cache-invalidation upcall.
 
   news(change: CacheInvalidation): void {
     const inode = this.#self.inodes.find(change.gfid)
@@ -367,22 +367,22 @@ export class Knowledge {
     if ((flags & XATTRS) !== 0) metadata.invalidateXattrs()
   }
 
-  /** Attributes as a brick sends them of its own accord. */
+  /** Stores attributes from an upcall. */
   #told(stat: Iatt): void {
     const inode = stat.isEmpty ? undefined : this.#self.inodes.find(stat.gfid)
     if (inode === undefined) return
     this.of(inode).invalidate()
-    // A directory has further copies, which tell their own part.
+    // A directory exists on every subvolume, so one brick's attributes are incomplete.
     if (!stat.isDirectory) this.#store(inode, stat, this.#now())
   }
 
-  // Within.
+  // Internals.
 
   #now(): number {
     return this.#self.env.clock.monotonic()
   }
 
-  /** What was learnt later than this is fresh. */
+  /** Entries cached after the returned time are fresh. */
   #since(now: number): number {
     const { options } = this.#self
     if (options['pass-through']) return Infinity
@@ -403,7 +403,7 @@ export class Knowledge {
     if (loc.parent !== undefined) this.of(loc.parent).invalidate()
   }
 
-  /** Somebody else has changed the file: caches above are to know. */
+  /** Notifies the caches above that another client has changed the file. */
   #foreign(inode: Inode): void {
     if (inode.linked && this.#self.options['global-cache-invalidation'])
       this.#self.notify({ kind: 'inode-invalidate', inode })

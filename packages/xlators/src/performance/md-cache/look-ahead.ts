@@ -1,18 +1,15 @@
 /**
- * LookAhead: who looks up one name of a directory after the other will ask for others, too. The
- * directory is then listed with attributes behind the reader's back, in large pieces that bricks read
- * side by side, and lookups are answered from that: a scan by name (`stat`, `rsync`, `git status`,
- * `rm`) goes at the speed of a listing.
+ * LookAhead: readdirp prefetch. After a run of lookups in one directory, the directory is listed in
+ * the background, in large batches that bricks read in parallel, and later lookups are served from
+ * the listing. A scan by name (`stat`, `rsync`, `git status`, `rm`) then runs at listing speed.
  *
- *   name that was listed      its attributes, once, while they are as young as md-cache allows, and
- *                             no older than `ATTRIBUTES_MS_MAX`
- *   name that was not listed  "not there", while the bricks' lease on the names of the directory lasts
- *                             (core/names-lease.ts) and all of them were listed: making many files
- *                             (`tar x`, `cp -r`) saves asking for each before
- *   anything else             a brick is asked
+ *   listed entry    served once, within md-cache's timeout and `ATTRIBUTES_MS_MAX`
+ *   unlisted name   ENOENT, if the listing is complete and the entry lease (core/names-lease.ts)
+ *                   is held; this saves a lookup per create in `tar x` or `cp -r`
+ *   anything else   sent to the bricks
  *
- * What this client has changed since the listing began, or has heard of otherwise, is not answered
- * from it.
+ * An entry is not served if this client has changed it, or learnt of a change, since the listing
+ * began.
  */
 
 import {
@@ -38,33 +35,33 @@ import {
   type Timer,
 } from '@ashlar/core'
 
-/** Lookups in a row that bricks had to answer, before the rest is listed. */
+/** Number of consecutive cache misses that start a prefetch. */
 const RUN = 8
-/** Longest time between two of them, in milliseconds. */
+/** Maximum interval between two misses of a run. */
 const STEP_MS_MAX = 250
-/** Bytes of entries asked for at a time, as GlusterFS counts them. */
+/** Size of one readdirp in bytes, as GlusterFS counts them. */
 const PIECE_BYTES = 128 * 1024
-/** Entries that are listed for each lookup of the run: more than these may be of no use. */
+/** Entries prefetched per miss of the run, which limits wasted work. */
 const ENTRIES_PER_LOOKUP = 64
 const ENTRIES_MAX = 20_000
-/** Of what was listed, a part of this must have been of use: else the directory has a rest. */
+/** If less than this share of a listing is used, prefetch backs off for the directory. */
 const USED_PART = 1 / 4
 const REST_FIRST_MS = 5000
 const REST_MAX_MS = 600_000
 /**
- * How old attributes may be when they are told. Where md-cache believes its own for longer than that,
- * it is because bricks tell of changes; of files that were only listed they need not.
+ * Maximum age of prefetched attributes. A longer md-cache timeout relies on upcalls, which bricks
+ * need not send for files that were only listed.
  */
 export const ATTRIBUTES_MS_MAX = 1000
-/** Files changed while attributes are known; more drop what was listed. */
+/** Maximum number of changed files to track. Beyond it the listings are dropped. */
 const CHANGES_MAX = 100_000
-/** How much earlier than bricks we take a lease to end: clocks and timers are not all alike. */
+/** The client expires a lease this much earlier than the brick, to allow for clock drift. */
 const LEASE_MARGIN_MS = 50
 /** Longest name that a brick has (limits.h NAME_MAX). */
 const NAME_BYTES_MAX = 255
-/** Directories of which the names are known; the one known for longest makes room. */
+/** Maximum number of cached listings. The oldest is evicted first. */
 const DIRECTORIES_MAX = 256
-/** Names of them together. */
+/** Maximum number of names in all listings. */
 const NAMES_MAX = 200_000
 
 /** An entry with its attributes, as it was at `at` (monotonic) or later. */
@@ -74,32 +71,32 @@ export interface Listed {
   readonly at: number
 }
 
-/** What was listed of one directory. */
+/** The prefetched listing of one directory. */
 class Listing {
   readonly inode: Inode
   readonly began: number
-  /** With attributes, each to be told once. */
+  /** Entries with attributes. Each is served once. */
   readonly entries = new Map<string, Listed>()
-  /** All names, and those that this client has given since. */
+  /** All listed names, and those that this client has created since. */
   readonly names = new Set<string>()
-  /** Names of which something newer is known than what is listed. */
+  /** Names whose listed entry is outdated. */
   readonly newerNames = new Set<string>()
   listed = 0
   used = 0
-  /** Names asked of a brick that had been told from here. */
+  /** Number of misses for entries that had already been served. */
   again = 0
-  /** Entries that are to be listed, for now. */
+  /** The current limit on entries to prefetch. */
   limit: number
-  /** Goes on with a listing that has come to its limit. */
+  /** Resumes a listing that has paused at its limit. */
   resume: (() => void) | undefined
-  /** It is not under way any more. */
+  /** No further readdirp will be sent. */
   ended = false
-  /** It is of no use any more. */
+  /** The listing has been discarded. */
   dropped = false
   /** All names have been listed under the lease. */
   complete = false
   lease: string | undefined
-  /** It has no lease, or has had to return it. */
+  /** The listing has no lease, or its lease was recalled. */
   shared = false
   leasedUntil = Number.NEGATIVE_INFINITY
   renewing = false
@@ -112,21 +109,23 @@ class Listing {
   }
 }
 
-/** It was of use, and names that it has told are asked for again: somebody reads the directory anew. */
+/**
+ * True if the listing was useful and its entries are being looked up again: a new scan has begun.
+ */
 function isSpent({ ended, used, listed, again }: Listing): boolean {
   return ended && again >= RUN && used >= listed * USED_PART
 }
 
-/** How a directory is used. */
+/** The access pattern of one directory. */
 class Usage {
   run = 0
-  /** Those of the run that were there. */
+  /** Lookups of the run that found an entry. */
   found = 0
   lastAt = Number.NEGATIVE_INFINITY
   listing: Listing | undefined
   restUntil = Number.NEGATIVE_INFINITY
   restMs = REST_FIRST_MS
-  /** Others make names here: no lease is asked for until then. */
+  /** No lease is requested until this time, because other clients create entries here. */
   sharedUntil = Number.NEGATIVE_INFINITY
   sharedMs = REST_FIRST_MS
 }
@@ -136,19 +135,19 @@ export interface LookAheadParts {
   readonly child: Subvolume
   readonly usages: ContextKey<Usage>
   openFd(inode: Inode): Fd
-  /** Extended attributes that lookups ask for. */
+  /** The xattrs that lookups request. */
   asking(): Dict | undefined
-  /** Milliseconds for which attributes are good; 0: nothing is to be kept. */
+  /** md-cache's timeout in milliseconds; 0 disables caching. */
   timeout(): number
 }
 
 export class LookAhead {
   readonly #parts: LookAheadParts
-  /** Listings that know names, by directory, the newest last. */
+  /** Listings by directory, oldest first. */
   readonly #listings = new Map<Gfid, Listing>()
-  /** Those of them that have attributes. */
+  /** The listings that still have attributes. */
   readonly #attributed = new Set<Listing>()
-  /** Files changed while there were attributes, and when. */
+  /** The time of each file's last change, while any listing has attributes. */
   readonly #changed = new Map<Gfid, number>()
   #names = 0
 
@@ -156,7 +155,7 @@ export class LookAhead {
     this.#parts = parts
   }
 
-  /** Bricks had to be asked for this name; `found`: something has it. */
+  /** Records a lookup that went to the bricks. `found`: the entry exists. */
   asked(ctx: Ctx, { parent, name }: Loc, found: boolean): void {
     if (parent === undefined || name === '') return
     const usage = this.#parts.usages.obtain(parent, () => new Usage())
@@ -173,19 +172,19 @@ export class LookAhead {
     else if (usage.run >= RUN) this.#begin(ctx, parent, usage, now)
   }
 
-  /** Bricks have answered for this name, `undefined`: nothing has it. What was listed of it is older. */
+  /** Records a lookup reply (undefined: it failed), which supersedes the listed entry. */
   answered(loc: Loc, stat: Iatt | undefined): void {
     const listing = this.#listingOf(loc)
     if (listing === undefined) return
     const { name } = loc
-    // A file that was listed, and is neither still to be told nor newer than the listing.
+    // The entry was listed and has already been served.
     const told = listing.names.has(name) && !listing.entries.has(name)
     if (told && stat?.isDirectory === false && !listing.newerNames.has(name)) listing.again += 1
     this.#overtake(listing, name)
     if (stat !== undefined) this.#know(listing, name)
   }
 
-  /** What a listing later than `since` has told of a name. */
+  /** Removes and returns the prefetched entry, if it was requested after `since`. */
   take(loc: Loc, since: number): Listed | undefined {
     if (this.#attributed.size === 0) return undefined
     const listing = this.#listingOf(loc)
@@ -201,12 +200,12 @@ export class LookAhead {
     return entry
   }
 
-  /** True when nothing has this name. */
+  /** True if the name is known not to exist. */
   isFree(loc: Loc): boolean {
     const { name } = loc
     const listing = this.#listingOf(loc)
     if (listing === undefined || !listing.complete || listing.names.has(name)) return false
-    // Why such a name is not there is for the brick to say.
+    // Let the brick return ENAMETOOLONG.
     if (name.length * 3 > NAME_BYTES_MAX && nameByteLength(name) > NAME_BYTES_MAX) return false
     const left = listing.leasedUntil - this.#parts.clock.monotonic()
     if (left < NAMES_LEASE_MS / 2) this.#renew(listing)
@@ -219,7 +218,7 @@ export class LookAhead {
     return this.#listings.size === 0
   }
 
-  /** This client changes the file, or somebody is known to have changed it. */
+  /** Records that this or another client has changed the file. */
   changed(gfid: Gfid): void {
     if (gfid === NULL_GFID || this.#attributed.size === 0) return
     this.#changed.set(gfid, this.#parts.clock.monotonic())
@@ -227,7 +226,7 @@ export class LookAhead {
     for (const listing of this.#attributed) this.#drop(listing)
   }
 
-  /** Bricks do not know the inode any more. What was listed under its names may be as old. */
+  /** Drops the listing of a stale inode, and its entries in its parents' listings. */
   lost({ gfid, dentries }: Inode): void {
     const listing = this.#listings.get(gfid)
     if (listing !== undefined) this.#drop(listing)
@@ -237,30 +236,30 @@ export class LookAhead {
     }
   }
 
-  /** This client gives the name to something, or takes it away. */
+  /** Records that this client creates or removes the entry. */
   renamed(loc: Loc): void {
     const listing = this.#listingOf(loc)
     if (listing === undefined) return
-    // What had the name loses it: its other names, if it has some, tell of one link less.
+    // The old object loses a link, so the nlink listed under its other names is stale.
     const before = listing.entries.get(loc.name)
     if (before !== undefined) this.changed(before.stat.gfid)
     this.#overtake(listing, loc.name)
     this.#know(listing, loc.name)
   }
 
-  /** Another client is about to give a name in the directory to something. */
+  /** Handles a lease recall: another client is about to create an entry in the directory. */
   recalled(directory: Gfid): void {
     const listing = this.#listings.get(directory)
     if (listing === undefined) return
     const usage = this.#parts.usages.obtain(listing.inode, () => new Usage())
     usage.sharedUntil = this.#parts.clock.monotonic() + usage.sharedMs
     usage.sharedMs = Math.min(usage.sharedMs * 2, REST_MAX_MS)
-    // Attributes of what is there are as good as they were.
+    // The attributes of existing entries stay valid.
     if (this.#attributed.has(listing)) this.#unlease(listing)
     else this.#drop(listing)
   }
 
-  /** Nothing that was listed counts any more. */
+  /** Drops all listings. */
   clear(): void {
     for (const listing of this.#listings.values()) this.#drop(listing)
   }
@@ -289,7 +288,7 @@ export class LookAhead {
   #begin(ctx: Ctx, inode: Inode, usage: Usage, now: number): void {
     if (now < usage.restUntil || this.#parts.timeout() <= 0) return
     const before = this.#listings.get(inode.gfid)
-    // One that is under way, or has not told much of what it knows, may still be of use.
+    // Keep a listing that is in progress or still mostly unused.
     if (before !== undefined && this.#attributed.has(before) && !isSpent(before)) return
     this.#judge(usage, now)
     if (now < usage.restUntil) return
@@ -306,13 +305,13 @@ export class LookAhead {
     )
   }
 
-  /** Lookups that a brick had to answer go on: more of the listing may be of use. */
+  /** Raises the listing's limit as the misses continue. */
   #extend(listing: Listing, usage: Usage): void {
     listing.limit = Math.min(usage.run * ENTRIES_PER_LOOKUP, ENTRIES_MAX)
     if (listing.listed < listing.limit) listing.resume?.()
   }
 
-  /** Waits until the listing is to go on; false: it is not. */
+  /** Waits until the listing may continue. Returns false if it should stop. */
   async #extended(listing: Listing): Promise<boolean> {
     if (listing.listed < listing.limit) return true
     if (listing.listed >= ENTRIES_MAX) return false
@@ -329,7 +328,7 @@ export class LookAhead {
     })
   }
 
-  /** Was the last listing worth it? */
+  /** Backs off exponentially if too little of the last listing was used. */
   #judge(usage: Usage, now: number): void {
     const { listing } = usage
     usage.listing = undefined
@@ -342,12 +341,12 @@ export class LookAhead {
     usage.restMs = Math.min(usage.restMs * 2, REST_MAX_MS)
   }
 
-  /** Lists the directory; without a lease on its names only if `attributes` are of use. */
+  /** Lists the directory. Without a lease it does so only if `attributes` are wanted. */
   async #list({ uid, gid, groups }: Ctx, listing: Listing, attributes: boolean): Promise<void> {
     const { child, clock } = this.#parts
-    // What else comes along, contents, is for the caller's eyes.
+    // List with the caller's credentials, because the reply may include file contents.
     const caller: Ctx = { ...ROOT_CTX, uid, gid, groups }
-    // Whoever may search the directory may know of its names: the kernel sees to that.
+    // Opened as root. The kernel checks the search permission that lookups require.
     const fd = this.#parts.openFd(listing.inode)
     try {
       if (!(await this.#open(listing, fd)).ok) return
@@ -356,7 +355,7 @@ export class LookAhead {
       while (!listing.dropped) {
         const asked = clock.monotonic()
         const xdata = this.#parts.asking() ?? new Dict()
-        // Of the names that are shown to nobody a lease wants to hear as well.
+        // Under a lease the listing must also include hidden entries.
         if (listing.lease !== undefined) xdata.setString(NAMES_LEASE, listing.lease)
         const reply = await child.readdirp(caller, { fd, size: PIECE_BYTES, offset, xdata })
         if (!reply.ok || listing.dropped) return
@@ -375,7 +374,7 @@ export class LookAhead {
     }
   }
 
-  /** Opens the directory and asks for a lease on its names. */
+  /** Opens the directory and requests its entry lease. */
   async #open(listing: Listing, fd: Fd): Promise<Reply<'opendir'>> {
     const { child, clock } = this.#parts
     const asked = clock.monotonic()
@@ -385,7 +384,7 @@ export class LookAhead {
     fd.bind()
     if (listing.shared) return reply
     const lease = leaseOf(reply)
-    // Broken meanwhile: names may have come that were not listed.
+    // The lease was broken, so unlisted entries may have been created.
     if (listing.lease !== undefined && lease !== listing.lease) this.#drop(listing)
     listing.lease = lease
     if (lease !== undefined) listing.leasedUntil = asked + NAMES_LEASE_MS - LEASE_MARGIN_MS
@@ -410,7 +409,7 @@ export class LookAhead {
   }
 
   #take(listing: Listing, { name, stat, dict, askedAt }: DirentPlus, at: number): void {
-    // A directory comes once for each of its copies, and with the last of them it has attributes.
+    // A subdirectory is listed once per subvolume; the last occurrence has the attributes.
     if (!listing.names.has(name)) listing.listed += 1
     this.#know(listing, name)
     if (listing.newerNames.has(name)) return
@@ -432,7 +431,7 @@ export class LookAhead {
     listing.leasedUntil = Number.NEGATIVE_INFINITY
   }
 
-  /** The attributes grow old; the names may still be of use. */
+  /** Schedules the expiry of the attributes. A complete list of names outlives them. */
   #ended(listing: Listing): void {
     listing.ended = true
     if (listing.dropped) return

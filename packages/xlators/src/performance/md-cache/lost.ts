@@ -1,7 +1,7 @@
 /**
- * Lost inodes: what a client knows by a gfid may have been removed by another one, and its name given
- * to something else. Bricks then answer ESTALE, to whatever fop it is that comes by first; the kernel
- * walks the path again, and must be told by bricks what is there now.
+ * Detects stale inodes. Another client may have deleted a cached gfid and reused its name. The next
+ * fop on it, of any kind, fails with ESTALE. The kernel then resolves the path again, and those
+ * lookups must reach the bricks.
  */
 
 import {
@@ -18,7 +18,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 
-/** `child`, of whose failures those that say an inode is not there are told, before they are answered. */
+/** Wraps `child` to call `onStale`, before replying, for each inode that a failure shows stale. */
 export function watchLost(child: Subvolume, lost: (inode: Inode) => void): Subvolume {
   const watched: Record<string, unknown> = { ...child }
   for (const fop of FOP_NAMES) watched[fop] = watch(child, fop, lost)
@@ -34,7 +34,7 @@ function watch<F extends PlainFop>(child: Subvolume, fop: F, lost: (inode: Inode
   }
 }
 
-/** Inodes that may not be there any more, as a fop with these arguments has failed. */
+/** The inodes that may be stale after a fop with these arguments has failed with `errno`. */
 function lostBy(args: object, errno: number): Inode[] {
   if (errno !== Errno.ESTALE && errno !== Errno.ENOENT) return []
   const inodes: Inode[] = []
@@ -42,7 +42,7 @@ function lostBy(args: object, errno: number): Inode[] {
     if (subject instanceof Fd) inodes.push(subject.inode)
     else if (isLoc(subject)) {
       const { inode, name, parent } = subject
-      // That nothing has a name is no news of its directory.
+      // ENOENT for an entry does not make its parent stale.
       if (name !== '' && errno === Errno.ENOENT) continue
       if (inode.linked) inodes.push(inode)
       if (name !== '' && parent !== undefined) inodes.push(parent)

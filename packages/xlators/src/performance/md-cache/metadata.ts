@@ -1,8 +1,8 @@
 /**
- * Metadata: what md-cache holds of one inode, and when it may be believed.
+ * Metadata: md-cache's entry for one inode, and its validity.
  *
- * The rule that must not break: a reply that was asked for before the cache was told of a change
- * never gets in after it. Who asks takes a `ticket` first and brings it along with the reply.
+ * Invariant: a reply requested before an invalidation is never stored after it. The caller takes a
+ * `ticket` (a generation number) before the request and passes it with the reply.
  */
 
 import type { DictValue, Gfid, Iatt } from '@ashlar/core'
@@ -11,11 +11,11 @@ export class Metadata {
   #stat: Iatt | undefined
   #statAt = -Infinity
   #ticket = 0
-  /** Changes of ours on their way: what they do is no news of somebody else. */
+  /** This client's changes in flight. Their effects must not be attributed to another client. */
   changing = 0
-  /** Fops of ours on their way that take a name from it: whether it has one the bricks know. */
+  /** Fops in flight that remove a dentry of the inode. Meanwhile lookups go to the bricks. */
   leaving = 0
-  /** Of a directory: when a file in it was last locked. Names learnt before are asked for again. */
+  /** For a directory: when a file in it was last locked. Older dentries are invalid. */
   lockedAt = -Infinity
   /** The name under which the inode was last found, and when. */
   #parent: Gfid | undefined
@@ -46,8 +46,8 @@ export class Metadata {
   }
 
   /**
-   * Takes attributes from a reply. What is older, by its ctime, than what is held and still fresh
-   * has been overtaken by another reply.
+   * Stores attributes from a reply, unless their ctime is older than that of fresh cached ones,
+   * which means that the replies were reordered.
    */
   store(stat: Iatt, now: number, since: number, ticket: number): void {
     if (stat.isEmpty) {
@@ -61,20 +61,20 @@ export class Metadata {
     this.#statAt = now
   }
 
-  /** A change of ours has made them these: what was asked for before it was done is older. */
+  /** Stores the result of this client's change, and invalidates the replies in flight. */
   changed(stat: Iatt, now: number, since: number): void {
     this.store(stat, now, since, this.#ticket)
     this.#ticket += 1
   }
 
-  /** The attributes are not what they were; replies under way may not know yet. */
+  /** Drops the attributes, and invalidates the replies in flight. */
   invalidate(): void {
     this.#ticket += 1
     this.#stat = undefined
     this.#statAt = -Infinity
   }
 
-  /** The inode stands under this name, as a reply has just said. */
+  /** Caches the dentry that a reply has confirmed. */
   named(parent: Gfid, name: string, now: number): void {
     this.#parent = parent
     this.#name = name
@@ -100,7 +100,7 @@ export class Metadata {
     return this.#xattrs?.get(name)
   }
 
-  /** What a request has told of an xattr; nothing, when all that is held is younger. */
+  /** Stores an xattr from a reply, unless the cached xattrs are newer. */
   storeXattr(
     name: string,
     value: DictValue | undefined,
@@ -127,7 +127,7 @@ function isOlder(stat: Iatt, than: Iatt): boolean {
   return stat.ctime < than.ctime || (stat.ctime === than.ctime && stat.ctimeNsec < than.ctimeNsec)
 }
 
-/** True when both tell of the same content. */
+/** True if mtime and size are equal. */
 export function sameContent(one: Iatt, other: Iatt): boolean {
   return one.mtime === other.mtime && one.mtimeNsec === other.mtimeNsec && one.size === other.size
 }

@@ -1,4 +1,4 @@
-/** What md-cache can be told, and which extended attributes it keeps when it is told so. */
+/** The options of md-cache, and the xattrs that they select for caching. */
 
 import { defineOptions, globRegExp, type OptionValues } from '@ashlar/core'
 

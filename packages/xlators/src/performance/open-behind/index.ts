@@ -1,18 +1,20 @@
 /**
- * performance/open-behind: small files opened for reading are open at once. On its brick a file is
- * opened when somebody reads what quick-read does not have any more, locks, or needs the fd in any
- * other way, and when it stays open for a moment: another client may remove it. A file that is closed
- * before is never opened there.
+ * performance/open-behind: acknowledges read-only opens of small files immediately. The real open
+ * is sent when a read misses quick-read's cache, when a lock or another fop needs the fd, or when
+ * the file stays open for `HELD_MS`, since another client might unlink it. A file closed before
+ * then is never opened on the brick.
  *
- * An open is answered here only where it is sure to succeed. The caller is root, or owns the file and
- * its mode allows reading (for the rights of others the brick alone knows what ACLs say), by a lookup
- * no older than what the kernel itself would trust. And quick-read has the content: the name may have
- * gone to another file since, and this one may be no more. Of a file that has to be read from its
- * brick that must be known now, as upon ESTALE the kernel looks the name up again for an open, not for
- * a read. (GlusterFS's open-behind answers there, too, and the read fails.) Opens for writing go
- * down: they are followed by a write, and gain nothing.
+ * An open is deferred only if it is certain to succeed:
  *
- * Facts: xlators/performance/open-behind/src/open-behind.c.
+ * - The caller is root, or owns the file and has read permission, according to attributes no older
+ *   than the kernel would trust. For other users only the brick can evaluate ACLs.
+ * - quick-read has the content. Otherwise the file may have been replaced, and ESTALE must be
+ *   reported now: the kernel retries the lookup for an open, but not for a read. (GlusterFS defers
+ *   such opens too, and the read fails.)
+ *
+ * Opens for writing are not deferred: a write follows, so nothing would be gained.
+ *
+ * Source: xlators/performance/open-behind/src/open-behind.c.
  */
 
 import {
@@ -39,24 +41,24 @@ import { RecentRights, type Rights } from './recent-rights.ts'
 
 type Self = XlatorSelf<typeof openBehindOptions>
 
-/** How long attributes tell who may open a file. */
+/** How long cached permissions are valid. */
 const RIGHTS_MS = 1000
-/** An fd that stays open so long is opened on its brick, too, which keeps a file that loses its name. */
+/** An fd open for this long is opened on the brick, so that the file survives an unlink. */
 const HELD_MS = 100
 const S_IRUSR = 0o400
-/** With any of these an open is more than a promise to read. */
+/** An open with any of these flags is never deferred. */
 const NOT_DELAYED =
   OpenFlag.ACCMODE | OpenFlag.TRUNC | OpenFlag.CREAT | OpenFlag.DIRECT | OpenFlag.DIRECTORY
 
-/** An fd that is open for its user and, so far, nowhere else. */
+/** A deferred open: acknowledged to the caller, but not completed on the brick. */
 class Delayed {
   readonly ctx: Ctx
   readonly args: FopArgs['open']
-  /** The open that was sent, and what came of it. */
+  /** The real open, once it has been sent. */
   sent: Promise<Reply<'open'>> | undefined
 
   constructor(ctx: Ctx, args: FopArgs['open']) {
-    // Whoever needs the fd must not fail because the opener has given up waiting.
+    // Drop the signal: later fops on the fd must not fail because the opener cancelled.
     this.ctx = ctx.signal === undefined ? ctx : { ...ctx, signal: undefined }
     this.args = args
   }
@@ -67,12 +69,12 @@ class OpenBehind implements Xlator {
   readonly #child: Subvolume
   readonly #delayed
   readonly #rights
-  /** Fops on their way that take a name from the inode. */
+  /** Number of fops in flight that remove a dentry of the inode. */
   readonly #leaves
   readonly #listed = new RecentRights(RIGHTS_MS)
   /** When rights were last changed through this client. */
   #changedAt = -Infinity
-  /** Fds that their bricks have not heard of, the longest open first, and since when they are open. */
+  /** Deferred opens not yet sent, oldest first, with the time of each. */
   readonly #held = new Map<Delayed, number>()
   #timer: Timer | undefined
   #downAt = -Infinity
@@ -114,7 +116,7 @@ class OpenBehind implements Xlator {
     const reply = await this.#child.readdirp(ctx, args)
     if (!reply.ok) return reply
     const at = reply.askedAt ?? asked
-    // It may tell of what was so before a change of ours.
+    // The reply may predate a permission change by this client.
     if (at <= this.#changedAt) return reply
     for (const { stat } of reply.entries) {
       if (stat.gfid === NULL_GFID) continue
@@ -142,7 +144,7 @@ class OpenBehind implements Xlator {
       : this.#readOpening(ctx, args, delayed)
   }
 
-  /** The open and the read go together; nothing is given out before the open is granted. */
+  /** Sends the open and the read in parallel. Data is returned only if the open succeeds. */
   async #readOpening(ctx: Ctx, args: FopArgs['readv'], delayed: Delayed): Promise<Reply<'readv'>> {
     const { options } = this.#self
     if (options['use-anonymous-fd'] && !options['read-after-open'])
@@ -151,7 +153,7 @@ class OpenBehind implements Xlator {
       const failed = await this.#opened(args.fd)
       return failed ?? this.#child.readv(ctx, args)
     }
-    // By its gfid, for a moment: the fd has no number on the brick yet.
+    // The read uses an anonymous fd, because the brick has not assigned an fd number yet.
     const [failed, reply] = await Promise.all([this.#opened(args.fd), this.#child.readv(ctx, args)])
     return failed ?? reply
   }
@@ -160,22 +162,22 @@ class OpenBehind implements Xlator {
     const delayed = this.#delayed.get(args.fd)
     if (delayed === undefined) return this.#child.flush(ctx, args)
     if (delayed.sent === undefined) {
-      // Nothing was written or locked through it. But POSIX locks of its owner on the file end with
-      // any descriptor: those were taken through another one, which is open.
+      // Nothing was written or locked through this fd. But closing any fd releases the owner's
+      // POSIX locks, so flush another fd that is open on the brick.
       const other = this.#openOne(args.fd)
       return other === undefined ? { ok: true } : this.#child.flush(ctx, { ...args, fd: other })
     }
     return (await this.#opened(args.fd)) ?? this.#child.flush(ctx, args)
   }
 
-  /** Closed before anybody needed it: the brick never hears of it. */
+  /** Cancels a deferred open that was never needed. */
   release(fd: Fd): void {
     const delayed = this.#delayed.get(fd)
     if (delayed !== undefined) this.#held.delete(delayed)
     this.#delayed.set(fd, undefined)
   }
 
-  // What changes who may open the file, or takes its name: those who have it open, have it open.
+  // Fops that change permissions or remove a dentry first complete the deferred opens.
 
   unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
     return this.#leaving(args.loc.inode, () => this.#child.unlink(ctx, args))
@@ -211,7 +213,7 @@ class OpenBehind implements Xlator {
     return failed ?? this.#child.copy_file_range(ctx, args)
   }
 
-  /** A fop on an fd that must be open. */
+  /** Wraps a fop so that it first completes the deferred open. */
   needing<F extends FdFop>(fop: F): Fop<F> {
     const down = this.#child[fop] as (ctx: Ctx, args: FopArgs[F]) => Promise<Reply<F>>
     return (ctx, args) => {
@@ -220,7 +222,7 @@ class OpenBehind implements Xlator {
     }
   }
 
-  /** Another fd of the file that its bricks know of. */
+  /** Another fd of the file that is open on the brick. */
   #openOne(fd: Fd): Fd | undefined {
     for (const other of fd.inode.fds)
       if (other !== fd && !other.anonymous && this.#delayed.get(other) === undefined) return other
@@ -260,7 +262,7 @@ class OpenBehind implements Xlator {
     if (this.#timer === undefined) this.#timer = this.#self.env.clock.after(HELD_MS, this.#openHeld)
   }
 
-  /** Nobody waits for these: when one fails, who needs the fd asks once more. */
+  /** Sends overdue opens in the background. A failed one is retried when a fop needs the fd. */
   readonly #openHeld = (): void => {
     this.#timer = undefined
     for (const [delayed, since] of this.#held) {
@@ -283,7 +285,7 @@ class OpenBehind implements Xlator {
       const { fd } = delayed.args
       fd.ref()
       delayed.sent = this.#child.open(delayed.ctx, delayed.args).then(reply => {
-        // One that failed stays: all who need the fd are told so.
+        // A failed open stays recorded, so that every later fop on the fd gets its error.
         if (reply.ok) this.#delayed.set(fd, undefined)
         fd.unref()
         return reply
@@ -292,7 +294,7 @@ class OpenBehind implements Xlator {
     return delayed.sent
   }
 
-  /** Sees that the fd is open on its brick; the failure when it cannot be. */
+  /** Completes the fd's deferred open, if any. Returns its failure, or undefined. */
   async #opened(fd: Fd): Promise<Failure | undefined> {
     const delayed = this.#delayed.get(fd)
     if (delayed === undefined) return undefined
@@ -305,7 +307,7 @@ class OpenBehind implements Xlator {
     await Promise.all([...inode.fds].map(fd => this.#opened(fd)))
   }
 
-  /** Takes a name from a file, perhaps its last: meanwhile and after, bricks say who may open it. */
+  /** Runs a fop that removes a dentry, perhaps the last. No open is deferred during or after it. */
   async #leaving<R>(inode: Inode, take: () => Promise<R>): Promise<R> {
     this.#leaves.set(inode, (this.#leaves.get(inode) ?? 0) + 1)
     if (inode.fds.size > 0) await this.#openAll(inode)
@@ -325,7 +327,7 @@ class OpenBehind implements Xlator {
   }
 }
 
-/** Fops that go to the brick under the fd's number there. fstat does as well by gfid. */
+/** Fops that need the brick's fd number. fstat works with an anonymous fd. */
 const NEEDING = [
   'writev',
   'fsync',

@@ -1,4 +1,4 @@
-/** What open-behind can be told. */
+/** The options of open-behind. */
 
 import { defineOptions } from '@ashlar/core'
 

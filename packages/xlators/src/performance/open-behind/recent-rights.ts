@@ -1,16 +1,16 @@
 /**
- * RecentRights: who may open files that nobody has looked up yet, as listings have told. A scan looks
- * a name up in a listing (md-cache), and opens it without a word to the brick.
+ * RecentPermissions: owner and mode, from readdirp, of files that are not in the inode table yet.
+ * It lets a scan whose lookups md-cache serves from a listing defer its opens too.
  *
- * What is older than a turn goes with the next listing but one; there is no more than of two turns.
+ * Entries are stored in two generations, and each rotation drops the older one.
  */
 
 import type { Gfid } from '@ashlar/core'
 
-/** Files kept at most in a turn; more are not remembered. */
+/** Maximum number of files per generation. Further ones are not stored. */
 const FILES_MAX = 50_000
 
-/** Who may open a file, as a reply has told. */
+/** A file's owner and mode, from a reply. */
 export interface Rights {
   readonly uid: number
   readonly mode: number
@@ -28,7 +28,7 @@ export class RecentRights {
     this.#turnMs = turnMs
   }
 
-  /** Files of which something is kept. */
+  /** Number of stored entries. */
   get count(): number {
     return this.#young.size + this.#old.size
   }

@@ -1,12 +1,12 @@
 /**
- * performance/quick-read: has the content of a small file sent along when its name is looked up, and
- * reads from that. With open-behind below, reading a small file is then one round trip.
+ * performance/quick-read: prefetches a small file's content with its lookup and serves reads from
+ * it. With open-behind below, reading a small file takes one round trip.
  *
- * Content costs the brick a read and the network its bytes, so it is asked for only while files that
- * are looked up are read, too: a listing of attributes soon goes without. While many small files are
- * read, bricks of ours send contents along with listings as well.
+ * Prefetching costs a disk read and bandwidth, so it continues only while files that are looked up
+ * are also read; a stat-only scan soon turns it off. While many small files are read, content is
+ * also requested with readdirp from Ashlar bricks.
  *
- * Facts: xlators/performance/quick-read/src/quick-read.c.
+ * Source: xlators/performance/quick-read/src/quick-read.c.
  */
 
 import {
@@ -37,20 +37,20 @@ import { SmallFile, SmallFiles } from './small-files.ts'
 
 type Self = XlatorSelf<typeof quickReadOptions>
 
-/** The key by which content is asked for and comes; the value asked is the most bytes wanted. */
+/** xdata key: the largest file size wanted in a request, and the content in the reply. */
 const CONTENT = 'glusterfs.content'
-/** A reply with this says that copies differ: nothing of the file is kept. */
+/** In a reply: the replicas differ, so the file must not be cached. */
 const BAD_INODE = 'glusterfs.bad-inode'
 const CHANGED = UpcallFlag.SIZE | UpcallFlag.TIMES | UpcallFlag.FORGET | UpcallFlag.INVAL_ATTR
 
-/** How long content must still be good when a file is opened, for its reader to come in time. */
+/** An open is deferred only if the content stays valid this long, enough for the read to arrive. */
 const READING_MS = 200
 
-/** Lookups with content that nobody reads, until content is not asked for any more. */
+/** Maximum prefetch credit. Each lookup that prefetches content costs 1. */
 const PATIENCE = 64
-/** How many of them one read of a small file makes good. */
+/** The credit earned by reading a small file. */
 const READ_WEIGHT = 2
-/** Contents of listings that may wait to be read; with more no others are asked for. */
+/** Maximum number of unread files prefetched by readdirp. */
 const LISTED_MAX = 4096
 
 class QuickRead implements Xlator {
@@ -61,7 +61,7 @@ class QuickRead implements Xlator {
   readonly #listed = new ListedContents()
   readonly #share = new ReadingShare()
   #expiring = false
-  /** From 0, content is not asked for, to PATIENCE. */
+  /** Prefetch credit, from 0 (prefetch is off) to `PREFETCH_CREDIT_MAX`. */
   #interest = PATIENCE / 2
   #downAt = -Infinity
   #hits = 0
@@ -154,7 +154,7 @@ class QuickRead implements Xlator {
     return reply
   }
 
-  /** A listing, with the contents of small files while such are read. */
+  /** Sends a readdirp, requesting content while small files are being read. */
   async #list(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
     const limit = this.#self.options['max-file-size']
     const asks = this.#share.isWorth && this.#listed.count < LISTED_MAX && limit > 0
@@ -169,7 +169,7 @@ class QuickRead implements Xlator {
     return reply as Reply<'readdirp'>
   }
 
-  /** What listings have brought does not stay when nobody reads it. */
+  /** Schedules the expiry of unread content from readdirp. */
   #expire(): void {
     if (this.#expiring || this.#listed.count === 0) return
     this.#expiring = true
@@ -181,7 +181,7 @@ class QuickRead implements Xlator {
     })
   }
 
-  /** The content of a file that a listing has brought becomes that of a file like others. */
+  /** Moves content prefetched by readdirp into the main cache. */
   #come(inode: Inode): SmallFile | undefined {
     if (this.#listed.count === 0) return undefined
     const oldest = this.#now() - this.#self.options['cache-timeout'] * 1000
@@ -196,14 +196,14 @@ class QuickRead implements Xlator {
     return file
   }
 
-  /** A file whose content is here, and good. */
+  /** Returns the file if its content is cached and fresh. */
   #held(inode: Inode): SmallFile | undefined {
     const known = this.#key.get(inode)
     const file = known?.content === undefined ? this.#come(inode) : known
     return file !== undefined && this.#isFresh(file) ? file : undefined
   }
 
-  /** Below us it matters whether anybody will ask the brick for the file. */
+  /** Sets `contentHeld`, which allows open-behind to defer the open. */
   #opening(args: FopArgs['open']): FopArgs['open'] {
     if ((args.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY) return args
     const file = this.#held(args.loc.inode)
@@ -221,7 +221,7 @@ class QuickRead implements Xlator {
         this.#hits += 1
         if (offset === 0) this.#interested()
         const data = content.subarray(offset, offset + size)
-        // What the attributes are now is not for us to say.
+        // The cache does not know the current attributes.
         return { ok: true, data, stat: EMPTY_IATT, eof: offset + data.length === content.length }
       }
     }
@@ -235,13 +235,13 @@ class QuickRead implements Xlator {
 
   async create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
     const reply = await this.#child.create(ctx, args)
-    // It may have opened, and cut, a file that was there.
+    // The create may have opened and truncated an existing file.
     const inode = reply.ok ? this.#self.inodes.find(reply.stat.gfid) : undefined
     if (inode !== undefined) this.#prune(inode)
     return reply
   }
 
-  /** Who gets a lock sees what was written under it before: nothing older is kept. */
+  /** A new lock holder must see the previous holder's writes, so drop the cached content. */
   async lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
     const reply = await this.#child.lk(ctx, args)
     if (reply.ok && takesLock(args)) this.#prune(args.fd.inode)
@@ -265,7 +265,7 @@ class QuickRead implements Xlator {
     return (xdata?.clone() ?? new Dict()).setUint(CONTENT, this.#self.options['max-file-size'])
   }
 
-  /** Its content is good, and will be for so many milliseconds. */
+  /** True if the content is valid and stays so for `forMs` milliseconds. */
   #isFresh(file: SmallFile, forMs = 0): boolean {
     if (file.content === undefined || file.changing > 0 || file.validatedAt <= this.#downAt)
       return false
@@ -274,7 +274,7 @@ class QuickRead implements Xlator {
     return this.#now() + forMs - file.validatedAt < options['cache-timeout'] * 1000
   }
 
-  /** Content has come with a lookup that was asked in `generation`. */
+  /** Caches content from a lookup, unless the file has changed since `generation`. */
   #take(inode: Inode, come: { stat: Iatt; content: Buffer; generation: number }): void {
     const file = this.#key.obtain(inode, () => new SmallFile())
     if (file.changing > 0 || file.generation !== come.generation) return
@@ -283,7 +283,7 @@ class QuickRead implements Xlator {
     file.validatedAt = this.#now()
   }
 
-  /** Attributes have come: what is kept is good for a while, or not any more. */
+  /** Renews the cached content if it matches `stat`, and drops it otherwise. */
   #validate(inode: Inode, stat: Iatt): void {
     this.#listed.compare(stat)
     const file = this.#key.get(inode)
@@ -300,7 +300,7 @@ class QuickRead implements Xlator {
     this.#files.drop(file)
   }
 
-  /** Runs a change of a file's data; what comes meanwhile is not kept. */
+  /** Runs a change of a file's data. Content that arrives meanwhile is not cached. */
   async #changing<R>(inode: Inode, change: () => Promise<R>): Promise<R> {
     const file = this.#key.obtain(inode, () => new SmallFile())
     file.changing += 1

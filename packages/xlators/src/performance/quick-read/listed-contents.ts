@@ -1,13 +1,13 @@
 /**
- * ListedContents: contents that listings have brought, of files that nobody has looked up yet. They
- * are kept for moments; what is opened meanwhile is read from them.
+ * ListedContents: a short-lived cache of content prefetched by readdirp, for files that have not
+ * been looked up yet.
  *
- * A file that this client changes while a listing is under way, or later, has no content here.
+ * Content is dropped if this client changes the file during or after the readdirp.
  */
 
 import { type Gfid, type Iatt, LISTED_CONTENT, type ReaddirpReply } from '@ashlar/core'
 
-/** Bytes kept at most; the oldest go first. */
+/** Size limit. The oldest content is evicted first. */
 const BYTES_MAX = 32 * 1024 * 1024
 /** What a file costs beside its content. */
 const OVERHEAD_BYTES = 256
@@ -15,7 +15,7 @@ const OVERHEAD_BYTES = 256
 export interface ListedContent {
   readonly stat: Iatt
   readonly content: Buffer
-  /** When the brick was asked, in milliseconds. */
+  /** Monotonic time of the request to the brick. */
   readonly at: number
 }
 
@@ -25,7 +25,7 @@ export class ListedContents {
   #listings = 0
   readonly #changed = new Set<Gfid>()
 
-  /** Runs a listing that is to bring contents, and takes them in. */
+  /** Runs a readdirp and stores the content in its reply. */
   async during(
     list: () => Promise<ReaddirpReply | { readonly ok: false }>,
     now: number,
@@ -45,7 +45,7 @@ export class ListedContents {
     if (this.#listings === 0) this.#changed.clear()
   }
 
-  /** The content, if it was asked for later than `since`; it is handed over. */
+  /** Removes the content, and returns it if it was requested after `since`. */
   take(gfid: Gfid, since: number): ListedContent | undefined {
     const known = this.#contents.get(gfid)
     if (known === undefined) return undefined
@@ -53,14 +53,14 @@ export class ListedContents {
     return known.at > since ? known : undefined
   }
 
-  /** The file is changed, or not known any more to be what it was. */
+  /** Invalidates the file's content, including any in a readdirp in flight. */
   changed(gfid: Gfid): void {
     if (this.#listings > 0) this.#changed.add(gfid)
     const known = this.#contents.get(gfid)
     if (known !== undefined) this.#drop(gfid, known)
   }
 
-  /** Attributes have come: content of another time goes. */
+  /** Drops the content if it does not match these attributes. */
   compare(now: Iatt): void {
     const known = this.#contents.get(now.gfid)
     if (known === undefined) return
@@ -70,7 +70,7 @@ export class ListedContents {
     if (!same) this.#drop(now.gfid, known)
   }
 
-  /** What was asked for before `since` is of no use. The result is how many those were. */
+  /** Drops content requested before `since`. Returns the number of files dropped. */
   expire(since: number): number {
     let count = 0
     for (const [gfid, known] of this.#contents) {

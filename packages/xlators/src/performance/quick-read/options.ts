@@ -1,4 +1,4 @@
-/** What quick-read can be told. */
+/** The options of quick-read. */
 
 import { defineOptions } from '@ashlar/core'
 

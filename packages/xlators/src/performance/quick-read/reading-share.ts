@@ -1,18 +1,18 @@
 /**
- * ReadingShare: what part of the files that are looked up, lately, are read. Contents come along with
- * listings while most are: a scan of attributes goes without from its first names on, one that reads
- * has them from its first names on, whatever was done before.
+ * ReadingShare: a moving average of the share of looked-up files that are also read. Content is
+ * prefetched with readdirp while most are. The window is short, so the first few files of a scan
+ * decide, whatever ran before.
  */
 
-/** The last so many files tell. */
+/** Window of the average, in files. */
 const WINDOW = 8
 const WORTH = 0.5
-/** So many contents brought for nothing cost as much as one that was read has saved. */
+/** This many wasted prefetches cost as much as one hit saves. */
 const UNREAD_PER_READ = 8
 
 export class ReadingShare {
   #share = 0
-  /** Files read from what listings have brought, since `expired` was last called. */
+  /** Prefetch hits since the last call of `expired`. */
   #taken = 0
 
   /** From 0 to 1. */
@@ -32,12 +32,12 @@ export class ReadingShare {
     this.#share = Math.min(1, this.#share + 1 / WINDOW)
   }
 
-  /** A content that a listing had brought is read. */
+  /** Records a prefetch hit. */
   took(): void {
     this.#taken += 1
   }
 
-  /** So many contents that listings had brought went unread. */
+  /** Records prefetched files that expired unread. */
   expired(unread: number): void {
     if (unread > this.#taken * UNREAD_PER_READ) this.#share = 0
     this.#taken = 0

@@ -1,33 +1,32 @@
 /**
- * SmallFiles: whole contents of small files, the least used of which go when there are too many
- * bytes; and SmallFile, what is known of one.
+ * SmallFiles: an LRU cache of whole small files, limited in bytes. SmallFile is one entry.
  */
 
 import type { Iatt } from '@ashlar/core'
 
 export class SmallFile {
-  /** Undefined: not kept. */
+  /** Undefined if not cached. */
   content: Buffer | undefined
-  /** As of the content. */
+  /** The file's times when the content was read. */
   #mtime = 0
   #mtimeNsec = 0
   #ctime = 0
   #ctimeNsec = 0
-  /** When it was last known to be so, in milliseconds. */
+  /** Monotonic time of the last validation. */
   validatedAt = -Infinity
-  /** Grows with every change: an answer to what was asked before it is not kept. */
+  /** Incremented by every change. A reply requested in an earlier generation is not cached. */
   generation = 0
-  /** Changes of ours under way. */
+  /** This client's changes in flight. */
   changing = 0
 
-  /** True when the attributes are those that the content was sent with. */
+  /** True if `stat` matches the attributes that came with the content. */
   isOf(stat: Iatt, byCtime: boolean): boolean {
     if (this.content?.length !== stat.size) return false
     if (byCtime && (this.#ctime !== stat.ctime || this.#ctimeNsec !== stat.ctimeNsec)) return false
     return this.#mtime === stat.mtime && this.#mtimeNsec === stat.mtimeNsec
   }
 
-  /** What the content was sent with. */
+  /** Records the attributes that came with the content. */
   describe(stat: Iatt): void {
     this.#mtime = stat.mtime
     this.#mtimeNsec = stat.mtimeNsec

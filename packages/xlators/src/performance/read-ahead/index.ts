@@ -1,12 +1,12 @@
 /**
- * performance/read-ahead: asks for what follows while a file is read from front to back, so that the
- * brick works while the reader does. Off unless a volume's `performance.read-ahead` is on: through a
- * mount the kernel reads ahead by itself, a program of the library has nobody else.
+ * performance/read-ahead: prefetches during sequential reads, so that brick and reader work in
+ * parallel. Loaded only if `performance.read-ahead` is on. It mainly helps the client library,
+ * since the kernel reads ahead for a mount.
  *
- * What was read ahead is given out once, to the reader it was read for, within a second, and not at
- * all when the file has been changed from here or news of a change has come.
+ * Prefetched data is served once, to the same fd, within one second. A local change or an upcall
+ * discards it.
  *
- * Facts: xlators/performance/read-ahead/src/read-ahead.c.
+ * Source: xlators/performance/read-ahead/src/read-ahead.c.
  */
 
 import {
@@ -30,11 +30,11 @@ import { type Block, join, type Part, Window } from './window.ts'
 
 type Self = XlatorSelf<typeof readAheadOptions>
 
-/** How long what was read ahead may wait for its reader. */
+/** Maximum age of prefetched data. */
 const KEPT_MS = 1000
 /**
- * The options are meant for requests of 128 KiB, the largest of GlusterFS's mounts. Ours are of
- * 1 MiB, and a page holds as many of them.
+ * The options assume GlusterFS's largest FUSE request, 128 KiB. Ashlar's is 1 MiB, so pages are
+ * scaled to hold the same number of requests.
  */
 const REQUEST_SCALE = 8
 
@@ -44,7 +44,7 @@ class ReadAhead implements Xlator {
   readonly #windows
   /** Changes of an inode that are under way. */
   readonly #changes
-  /** Attributes of open files that others have seen. */
+  /** The latest attributes passed up for each open file. */
   readonly #latest
   #hits = 0
   #asked = 0
@@ -100,11 +100,11 @@ class ReadAhead implements Xlator {
     this.#hits += blocks.length
     const asked = rest === undefined ? blocks : [...blocks, { offset: next, reply: rest }]
     const reply = await this.#joined(fd.inode, asked, offset, end)
-    // Something of it failed, or the file has become another length meanwhile.
+    // A block failed or the file changed meanwhile: read directly.
     return reply ?? this.#child.readv(ctx, args)
   }
 
-  /** Who gets a lock sees what was written under it before: nothing older is kept. */
+  /** A new lock holder must see the previous holder's writes, so drop the prefetched data. */
   async lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
     const reply = await this.#child.lk(ctx, args)
     if (reply.ok && takesLock(args)) this.#drop(args.fd.inode)
@@ -117,7 +117,7 @@ class ReadAhead implements Xlator {
     return ((fd.flags | flags) & OpenFlag.DIRECT) === 0
   }
 
-  /** Asks for blocks until as many are ahead as are wanted. */
+  /** Prefetches blocks until the window is full. */
   #extend(ctx: Ctx, args: FopArgs['readv'], window: Window, end: number): void {
     const size = this.#self.options['page-size'] * REQUEST_SCALE
     const askedAt = this.#self.env.clock.monotonic()
@@ -158,7 +158,7 @@ class ReadAhead implements Xlator {
     for (const fd of inode.fds) this.#windows.get(fd)?.reset()
   }
 
-  /** Runs a change of a file; what was read ahead before and during it is not given out. */
+  /** Runs a change of a file, discarding data prefetched before or during it. */
   async #changing<R>(inode: Inode, change: () => Promise<R>): Promise<R> {
     this.#changes.set(inode, (this.#changes.get(inode) ?? 0) + 1)
     this.#drop(inode)
@@ -169,7 +169,7 @@ class ReadAhead implements Xlator {
   }
 }
 
-/** Whether data that came with `stat` is that of a file which others have seen as `latest`. */
+/** True if data read with `stat` is consistent with the `latest` attributes passed up. */
 function isOf(stat: Iatt, latest: Iatt | undefined): boolean {
   if (latest === undefined || stat.isEmpty) return true
   return stat.mtime === latest.mtime && stat.mtimeNsec === latest.mtimeNsec

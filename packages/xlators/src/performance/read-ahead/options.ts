@@ -1,4 +1,4 @@
-/** What read-ahead can be told. */
+/** The options of read-ahead. */
 
 import { defineOptions } from '@ashlar/core'
 

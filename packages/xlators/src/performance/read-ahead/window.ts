@@ -1,5 +1,5 @@
 /**
- * Window: what has been asked for ahead of one reader, in blocks that follow each other.
+ * Window: the consecutive blocks prefetched for one fd.
  */
 
 import type { ReadReply, Reply } from '@ashlar/core'
@@ -27,7 +27,7 @@ export class Window {
     this.blocks = []
   }
 
-  /** First byte that nobody has asked for, when `from` is the first one wanted. */
+  /** The first offset at or after `from` that has not been requested. */
   aheadOf(from: number): number {
     const last = this.blocks.at(-1)
     return last === undefined ? from : Math.max(from, last.offset + last.size)

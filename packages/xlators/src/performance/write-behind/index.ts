@@ -1,8 +1,8 @@
 /**
- * performance/write-behind: answers writes before the bricks have them, keeps several in transit and
- * puts small ones together. What comes after a write and could notice that it is not done waits for
- * it. Errors that come too late for their write come out at the next write, fsync or flush of every
- * fd that was open then. Facts: xlators/performance/write-behind/src/write-behind.c.
+ * performance/write-behind: acknowledges writes before the bricks have them, keeps several in
+ * flight, and merges small ones. A later fop that could observe a pending write waits for it. The
+ * error of an acknowledged write is reported by the next write, fsync or flush of every fd that was
+ * open at the time. Source: xlators/performance/write-behind/src/write-behind.c.
  */
 
 import {
@@ -25,14 +25,14 @@ import { type Policy, TO_END, WriteQueue } from './write-queue.ts'
 
 type Self = XlatorSelf<typeof writeBehindOptions>
 
-/** The kernel's largest request: smaller writes are put together up to it at least. */
+/** Writes are merged up to at least the kernel's largest request. */
 const AGGREGATE_BYTES_MIN = 1024 * 1024
-/** How long the end of the graph waits for what has been promised. */
+/** How long stopping the graph waits for acknowledged writes. */
 const STOP_MS = 10_000
 
 /**
- * The option is meant for requests of 128 KiB, the kernel's largest with GlusterFS. Ours are of 1 MiB:
- * the window holds as many of them, or the brick would wait between two.
+ * The option assumes GlusterFS's largest FUSE request, 128 KiB. Ashlar's is 1 MiB, so the window is
+ * scaled to hold as many requests; otherwise the brick would idle between them.
  */
 const REQUEST_SCALE = 8
 
@@ -42,7 +42,7 @@ class WriteBehind implements Xlator {
   readonly #queues
   readonly #policy: { -readonly [K in keyof Policy]: Policy[K] }
   readonly #busy = new Set<WriteQueue>()
-  /** Counts the times a queue had writes or had none, to tell what came after a request was sent. */
+  /** Counts the queues' transitions between busy and idle, to detect writes during a readdirp. */
   #changes = 0
   #whenIdle: (() => void) | undefined
 
@@ -100,7 +100,7 @@ class WriteBehind implements Xlator {
       const reply = await this.#child.flush(ctx, args)
       return queue?.takeError(args.fd) ?? reply
     }
-    // Without locks a flush has nothing to order: it need not wait for the data, nor anybody for it.
+    // Without locks the flush orders nothing, so it is sent asynchronously, ahead of the data.
     this.#flushBehind(writes === undefined ? { ...ctx, lazy: true } : ctx, args)
     if (writes !== undefined) await writes
     return queue?.takeError(args.fd) ?? { ok: true }
@@ -207,7 +207,7 @@ class WriteBehind implements Xlator {
     return this.#child.rename(ctx, args)
   }
 
-  /** Who gets the lock after us must find our data; and who locks must be told when it ends. */
+  /** The next lock holder must see this client's writes, and later flushes must be synchronous. */
   async lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
     this.#queueOf(args.fd.inode).locked = true
     await this.#settled(args.fd.inode)
@@ -225,7 +225,7 @@ class WriteBehind implements Xlator {
     return this.#child.setxattr(ctx, args)
   }
 
-  /** Entries whose data is on its way, or came while the listing was made, have no attributes. */
+  /** Clears the attributes of entries that had pending writes at any time during the readdirp. */
   async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
     const started = this.#changes
     const idle = this.#busy.size === 0

@@ -1,4 +1,4 @@
-/** What write-behind can be told. */
+/** The options of write-behind. */
 
 import { defineOptions } from '@ashlar/core'
 

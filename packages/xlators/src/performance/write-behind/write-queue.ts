@@ -1,12 +1,19 @@
 /**
- * WriteQueue: the writes of one inode between their arrival and the brick's answer.
+ * WriteQueue: the writes of one inode, from their arrival until the brick replies.
  *
- *   arrive ─▶ open for more ─▶ closed ─▶ blocked by earlier ones? ─▶ in transit ─▶ done
- *                 (merging)                 (overlap, append)
+ *   arrive ─▶ open for merging ─▶ closed ─▶ blocked by overlap or append? ─▶ in flight ─▶ done
  *
- * A write may be answered before it is done: it is then a promise, and everything that comes later
- * and could notice waits for it (`settle`). What had not been answered when another request came is
- * ordered by nobody: neither here nor on a brick.
+ * A write may be acknowledged before it is done. Every later fop that could observe it then waits
+ * for it (`settle`). A write that is still unacknowledged when another request arrives is
+ * concurrent with it, and has no defined order here or on the brick.
+ *
+ * Invariants, checked by assertions:
+ *
+ * - A write is sent once, after it is closed and every earlier conflicting write is done.
+ * - Data is merged only into an acknowledged write that has not been sent.
+ * - A write that must not be acknowledged early is acknowledged only by the brick's reply.
+ * - A non-empty queue has a write in flight, unless its only write is open for merging.
+ * - An empty queue has nothing in flight and no acknowledged bytes.
  */
 
 import {
@@ -31,16 +38,16 @@ export type Send = (
   args: { fd: Fd; data: Buffer; offset: number; flags: number; xdata: Dict | undefined },
 ) => Promise<Reply<'writev'>>
 
-/** Writes of an inode that are not done, when they are promises: beyond it the writer waits. */
+/** With this many pending writes on an inode, further ones are not acknowledged early. */
 const WRITES_MAX = 1024
 
 /** How the writes of all queues are treated; it may change at any time. */
 export interface Policy {
-  /** Bytes promised at most (one write may overshoot). */
+  /** Maximum bytes acknowledged but not written. One write may overshoot. */
   readonly window: number
   /** Merged writes grow up to this. */
   readonly aggregate: number
-  /** A write is sent at once when none is in transit. */
+  /** Send a write immediately if none is in flight. */
   readonly trickling: boolean
   /** Every write waits for the one before. */
   readonly ordered: boolean
@@ -55,7 +62,7 @@ export interface NewWrite {
   readonly xdata: Dict | undefined
   readonly append: boolean
   readonly loan: Loan | undefined
-  /** May be answered before it is done. */
+  /** May be acknowledged before it is done. */
   readonly early: boolean
 }
 
@@ -79,20 +86,20 @@ class Write {
   readonly append: boolean
   readonly early: boolean
   readonly parts: Buffer[]
-  /** Kept until the data is on the brick. */
+  /** Held until the data is on the brick. */
   loans: Loan[] | undefined
   size: number
-  /** Takes further data. */
+  /** Further writes may be merged into this one. */
   open: boolean
   sent = false
-  /** The brick has spoken, and its word goes to the caller. */
+  /** The brick has replied, and the caller will get that reply instead of an early one. */
   over = false
   /** Earlier writes that must be done first. */
   blockers = 0
   /** Writes and requests that wait for this one. */
   readonly blocked: Write[] = []
   readonly waiters: Waiter[] = []
-  /** Answers the caller; undefined when that has been done. */
+  /** Replies to the caller. Undefined once the write has been acknowledged. */
   answer: ((reply: Reply<'writev'>) => void) | undefined
 
   constructor(write: NewWrite, answer: ((reply: Reply<'writev'>) => void) | undefined) {
@@ -116,7 +123,7 @@ class Write {
     else this.loans.push(loan)
   }
 
-  /** Where it lies by what is known here: an append lies wherever the file ends. */
+  /** True if the write may overlap the range. An append may land anywhere. */
   conflicts(start: number, end: number): boolean {
     return this.append || (start < this.start + this.size && this.start < end)
   }
@@ -125,21 +132,21 @@ class Write {
 export class WriteQueue {
   readonly #send: Send
   readonly #policy: Policy
-  /** Told when the queue becomes busy or idle. */
+  /** Called when the queue becomes busy or idle. */
   readonly #activity: (queue: WriteQueue, busy: boolean) => void
   /** Not done, in order of arrival. */
   #writes: Write[] = []
   #inTransit = 0
-  /** Bytes answered for and not done. */
+  /** Bytes acknowledged but not yet written. */
   #promised = 0
-  /** Errors of writes that had been answered: the last one, and how many there were. */
+  /** The last error of an acknowledged write, and the number of such errors. */
   #error: Failure | undefined
   #errors = 0
-  /** How many of them each fd has been told of. */
+  /** The error count last reported to each fd. */
   readonly #told = new WeakMap<Fd, number>()
-  /** When its last write was done, by a count that its translator keeps. */
+  /** The translator's transition count when the queue last became idle. */
   idleSince = 0
-  /** Somebody has asked for a lock on the inode. */
+  /** A lock has been requested on the inode. */
   locked = false
 
   constructor(send: Send, policy: Policy, activity: (queue: WriteQueue, busy: boolean) => void) {
@@ -156,7 +163,7 @@ export class WriteQueue {
     return this.#promised
   }
 
-  /** Takes a write. The reply comes at once if the window has room for a promise. */
+  /** Queues a write, and acknowledges it immediately if the window has room. */
   write(write: NewWrite): Reply<'writev'> | Promise<Reply<'writev'>> {
     const size = write.data.length
     const room = write.early && this.#hasRoom()
@@ -180,8 +187,8 @@ export class WriteQueue {
   }
 
   /**
-   * Waits for the writes that touch [start, end) and are here now. Undefined when there are none:
-   * whoever asks goes on without giving up its turn.
+   * Waits for the queued writes that overlap [start, end). Returns undefined if there are none, so
+   * that the caller can continue synchronously.
    */
   settle(start: number, end: number): Promise<void> | undefined {
     const writes = this.#writes
@@ -199,7 +206,7 @@ export class WriteQueue {
     })
   }
 
-  /** The error of an earlier write that this fd has not been told of. */
+  /** Returns the error of an earlier write, once per fd. */
   takeError(fd: Fd): Failure | undefined {
     if (this.#errors === 0) return undefined
     const told = this.#told.get(fd) ?? 0
@@ -208,12 +215,14 @@ export class WriteQueue {
     return this.#error
   }
 
-  /** An fd that is opened now has nothing to do with errors of before. */
+  /** Exempts a newly opened fd from earlier errors. */
   opened(fd: Fd): void {
     if (this.#errors > 0) this.#told.set(fd, this.#errors)
   }
 
-  /** Puts a write at the end of the last one, when they adjoin and are of one kind. */
+  /**
+   * Appends a write to the last one, if they are adjacent and have the same fd, flags and caller.
+   */
   #merge(write: NewWrite): boolean {
     const last = this.#writes.at(-1)
     if (last === undefined || !last.open || write.xdata !== undefined) return false
@@ -277,12 +286,12 @@ export class WriteQueue {
     this.#inTransit += 1
     this.#deliver(write, data).then(
       reply => this.#done(write, reply),
-      // A mistake of ours below; the data is not written, and somebody must hear of it.
+      // A bug in a lower layer. The data was not written, so an error must be reported.
       () => this.#done(write, failure(Errno.EIO)),
     )
   }
 
-  /** A brick may take less than it was given: the rest is sent again. */
+  /** Sends a write. After a short write of acknowledged data, it sends the remainder. */
   async #deliver(write: Write, data: Buffer): Promise<Reply<'writev'>> {
     const { ctx, fd, flags, xdata } = write
     let at = 0
@@ -321,14 +330,14 @@ export class WriteQueue {
       write.answer = undefined
       answer(reply)
     }
-    // After a failure a broken connection may still be reading the memory.
+    // Not released after a failure: a broken connection may still be reading the buffer.
     if (write.loans !== undefined && reply.ok) for (const loan of write.loans) loan.release()
     for (const blocked of write.blocked) blocked.blockers -= 1
     for (const waiter of write.waiters) {
       waiter.left -= 1
       if (waiter.left === 0) waiter.resolve()
     }
-    // Whatever held it back: when nothing is in transit there is no use in waiting.
+    // With nothing in flight, waiting for more data to merge gains nothing.
     const last = this.#writes.at(-1)
     if (last !== undefined && this.#inTransit === 0 && last.blockers === 0) last.open = false
     this.#sendReady()
@@ -337,7 +346,7 @@ export class WriteQueue {
     write.fd.unref()
   }
 
-  /** Room in the window: the oldest writes that wait for their answer get it. */
+  /** Acknowledges the oldest waiting writes while the window has room. */
   #openWindow(): void {
     for (const write of this.#writes) {
       if (!write.early || write.over || write.answer === undefined) continue
@@ -354,7 +363,7 @@ export class WriteQueue {
   }
 }
 
-/** The answer to a write that is not done: nothing is known of the attributes. */
+/** The early acknowledgement of a write. It has no attributes. */
 function early(written: number): Reply<'writev'> {
   return { ok: true, prestat: EMPTY_IATT, poststat: EMPTY_IATT, written }
 }
