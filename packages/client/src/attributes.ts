@@ -1,4 +1,4 @@
-/** Attributes to be set, from what callers give: times as seconds since 1970, their text, or a Date. */
+/** Converts callers' arguments to attributes. A time is seconds since 1970, a string or a Date. */
 
 import { types } from 'node:util'
 import { type Clock, Errno, Iatt, SetAttr } from '@ashlar/core'
@@ -35,11 +35,11 @@ function secondsOf(time: TimeLike, clock: Clock): number {
 
 function split(seconds: number): [sec: number, nsec: number] {
   const sec = Math.floor(seconds)
-  // A double holds microseconds of this century, no more.
+  // For current dates a double has only microsecond precision.
   return [sec, Math.min(Math.round((seconds - sec) * 1e6), 999_999) * 1000]
 }
 
-/** Attributes of a change of owners, and which of them count: -1 leaves one as it is. */
+/** The attributes and `valid` mask for chown. An id of -1 is left unchanged. */
 export function owner(uid: number, gid: number): [Iatt, number] {
   const stat = new Iatt()
   stat.uid = integer('uid', uid, -1, UINT32_MAX) >>> 0

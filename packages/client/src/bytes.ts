@@ -1,4 +1,4 @@
-/** What callers give as data, as bytes; and bytes as what they want to have. */
+/** Conversions between callers' data and bytes. */
 
 import { Buffer } from 'node:buffer'
 import { encodeName } from '@ashlar/core'
@@ -7,7 +7,7 @@ import { invalidType } from './arguments.ts'
 /** Data to write. */
 export type Data = string | NodeJS.ArrayBufferView
 
-/** Data for a whole file: also from anything that yields pieces. */
+/** Data for a whole file, which may also be an iterable of chunks. */
 export type WholeData = Data | Iterable<Data> | AsyncIterable<Data>
 
 const DATA = 'of type string or an instance of Buffer, TypedArray, or DataView'
@@ -48,14 +48,14 @@ export function encoded(
   return encoding === 'buffer' ? encodeName(name) : encodeName(name).toString(encoding)
 }
 
-/** True for data that is all there. */
+/** True for a string or buffer, as opposed to an iterable. */
 export function isData(data: WholeData): data is Data {
   return typeof data === 'string' || ArrayBuffer.isView(data)
 }
 
 /**
- * How a whole file is read or written: an encoding, or options. The signal ends the work with
- * AbortError; what is written until then stays.
+ * The encoding or options of a whole-file read or write. The signal rejects with AbortError; data
+ * already written is not rolled back.
  */
 export type EncodingOption =
   | BufferEncoding

@@ -1,4 +1,4 @@
-/** connect: from the name of a server and a volume to a Volume that can be used. */
+/** connect: opens a Volume, given the names of a server and a volume. */
 
 import {
   type Ctx,
@@ -28,15 +28,15 @@ export interface ConnectOptions {
   /** Management port: 24007. */
   readonly port?: number
   readonly volume: string
-  /** A volume file to use instead of asking a server. */
+  /** A volfile to use instead of fetching one from a server. */
   readonly volfile?: string
-  /** In whose name files are used: this process's own. */
+  /** The credentials for file access. Default: those of this process. */
   readonly uid?: number
   readonly gid?: number
   readonly groups?: readonly number[]
-  /** Bits that new files do not get: the process's own. */
+  /** Default: the umask of this process. */
   readonly umask?: number
-  /** How long to wait for the volume at first. */
+  /** Timeout of the initial connection. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
   /** Nothing is logged without one. */
@@ -52,7 +52,7 @@ const OBSERVER_XLATOR_OPTIONS = ['*-md-cache.md-cache-timeout=0', '*-quick-read.
 
 type UpcallListener = (gfid: string) => void
 
-/** Rejects with ConnectError when the volume cannot be had within `timeoutMs`, AbortError by `signal`. */
+/** Rejects with ConnectError if the volume is not usable within `timeoutMs`, or with AbortError. */
 export function connect(options: ConnectOptions): Promise<Volume> {
   return open(options, undefined)
 }
@@ -71,7 +71,7 @@ async function open(
   }
 }
 
-/** The host of the graph and what feeds it, as long as the volume is used. */
+/** The graph host and volfile source of one connected volume. */
 class Link {
   readonly #env: Env
   readonly #options: ConnectOptions
@@ -79,7 +79,7 @@ class Link {
   readonly #host: GraphHost
   readonly #source: VolfileSource
   readonly #nextUp = new Map<Graph, () => void>()
-  /** Timers of Env keep no process alive: a volume in use does. */
+  /** Keeps the process alive while the volume is connected; the timers of Env do not. */
   readonly #alive: NodeJS.Timeout
   #session: Session | undefined
   #up: () => void = () => {}
@@ -181,7 +181,7 @@ class Link {
     }
   }
 
-  /** The next graph takes over once it has a brick, or after a while without one. */
+  /** Switches to the next graph when one of its bricks is up, or after the timeout. */
   async #switch(next: Graph): Promise<void> {
     const { timeoutMs = TIMEOUT_MS_DEFAULT } = this.#options
     await new Promise<void>(resolve => {

@@ -15,10 +15,10 @@ import type { Session } from './session.ts'
 import { Dirent, entryType } from './stats.ts'
 import { encoded } from './bytes.ts'
 
-/** Bytes of entries asked for at a time, as GlusterFS counts them. */
+/** Size of one readdirp in bytes, as GlusterFS counts them. */
 const PIECE_BYTES = 128 * 1024
 
-/** An open directory of one graph, and where its listing stands. */
+/** An open directory of one graph, with its offset. */
 export class Listing {
   readonly #session: Session
   readonly #fd: Fd
@@ -72,7 +72,7 @@ export class Dir implements AsyncIterable<Dirent>, AsyncDisposable {
   readonly path: string
   readonly #session: Session
   readonly #listing: Listing
-  /** Opens a directory that was listed, to go on there; undefined: those below are not listed. */
+  /** Opens a subdirectory for a recursive listing; undefined if not recursive. */
   readonly #descend: ((path: string) => Promise<Dir>) | undefined
   readonly #encoding: BufferEncoding | 'buffer' | null | undefined
   readonly #below: string[] = []
@@ -95,7 +95,7 @@ export class Dir implements AsyncIterable<Dirent>, AsyncDisposable {
     this.#descend = descend
   }
 
-  /** The next entry; null at the end. With `recursive` what lies below comes after the directory itself. */
+  /** The next entry, or null at the end. With `recursive`, subdirectories are listed afterwards. */
   async read(): Promise<Dirent | null> {
     const own = this.#inner === undefined ? await this.#readOwn() : null
     if (own !== null) {
@@ -119,7 +119,7 @@ export class Dir implements AsyncIterable<Dirent>, AsyncDisposable {
     if (this.#closed) throw new DirClosedError()
     if (this.#index >= this.#entries.length) {
       const entries = await this.#session.run(async graph =>
-        // Positions in a listing mean nothing to another graph.
+        // Directory offsets are not valid on another graph.
         graph === this.#listing.graph ? await this.#listing.next() : failure(Errno.EBADFD),
       )
       if ('ok' in entries) throw failed(entries.errno)

@@ -3,14 +3,14 @@
 import { getSystemErrorMap } from 'node:util'
 import { Errno, errnoFromName, errnoName, errnoText } from '@ashlar/core'
 
-/** What failed, for messages: the system call's name, the path, and the second one if there is one. */
+/** The failed operation, for messages: the system call's name and its paths. */
 export interface Operation {
   readonly syscall: string
   readonly path?: string | undefined
   readonly dest?: string | undefined
 }
 
-/** Thrown by every call of this library that the volume has refused. */
+/** Thrown by a call of this library when its operation fails on the volume. */
 export class FsError extends Error implements NodeJS.ErrnoException {
   override name = 'Error'
   /** `ENOENT` and the like. */
@@ -35,7 +35,7 @@ export class FsError extends Error implements NodeJS.ErrnoException {
   }
 }
 
-/** Node's own words where it has them. */
+/** Node's description of the errno, if it has one. */
 function reason(errno: Errno): string {
   return getSystemErrorMap().get(-errno)?.[1] ?? errnoText(errno).toLowerCase()
 }
@@ -45,7 +45,7 @@ export function hasCode(error: unknown, code: string): boolean {
   return (error as NodeJS.ErrnoException | undefined)?.errno === -(errnoFromName(code) ?? 0)
 }
 
-/** The volume could not be reached, or refused us. */
+/** The volume is unreachable, or rejected this client. */
 export class ConnectError extends Error {
   override name = 'ConnectError'
   /** `ETIMEDOUT`, `EACCES`, `ENOENT` and the like. */
@@ -57,7 +57,7 @@ export class ConnectError extends Error {
   }
 }
 
-/** A Dir that is closed is read, in the words of node:fs. */
+/** The error of node:fs for reading a closed Dir. */
 export class DirClosedError extends Error {
   readonly code = 'ERR_DIR_CLOSED'
 
@@ -66,7 +66,7 @@ export class DirClosedError extends Error {
   }
 }
 
-/** What node:fs throws when a signal ends its work. */
+/** The error of node:fs for an aborted operation. */
 export class AbortError extends Error {
   override name = 'AbortError'
   readonly code = 'ABORT_ERR'
@@ -76,7 +76,7 @@ export class AbortError extends Error {
   }
 }
 
-/** Throws AbortError when the signal has been given. */
+/** Throws AbortError if the signal is aborted. */
 export function checkSignal(signal: AbortSignal | undefined): void {
   if (signal?.aborted === true) throw new AbortError(signal.reason)
 }

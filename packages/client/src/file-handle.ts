@@ -52,9 +52,9 @@ export type { ReadOptions, WriteOptions }
 
 const NO_BYTES = new Uint8Array(0)
 const ignore = (): void => {}
-/** Bytes of a piece of a file whose size is not known. */
+/** Chunk size for reading a file of unknown size. */
 const GROWTH_BYTES = 1024 * 1024
-/** Bytes that are on their way at once where a signal may end it. */
+/** Bytes transferred between two checks of the abort signal. */
 const ABORTABLE_BYTES = 4 * 1024 * 1024
 
 export type WriteFileOptions =
@@ -79,7 +79,7 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
     this.close = this.close.bind(this)
   }
 
-  /** A number of this process for the open file; no descriptor of the system. */
+  /** An id of the open file within this process. It is not a file descriptor. */
   get fd(): number {
     return this.#file.closed ? -1 : this.#file.serial
   }
@@ -97,7 +97,7 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
     return { bytesRead, buffer }
   }
 
-  /** Writes all that is given; at the handle's own position unless one is named. */
+  /** Writes all of `data`, at the handle's own position unless one is given. */
   async write<T extends Data>(
     data: T,
     offsetOrPosition?: number | WriteOptions | null,
@@ -188,7 +188,7 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
       const piece = Buffer.allocUnsafeSlow(expected === 0 ? GROWTH_BYTES : expected)
       const bytesRead = await this.#fill(piece, signal)
       pieces.push(bytesRead === piece.length ? piece : piece.subarray(0, bytesRead))
-      // At its known size a file ends, unless it has grown; of size 0 it may be of any length.
+      // Stop after a short read or at the size from stat. A size of 0 is treated as unknown.
       if (bytesRead < piece.length || (expected === size && size > 0)) break
       expected = 0
     }
@@ -196,7 +196,7 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
     return encoding ? content.toString(encoding as BufferEncoding) : content
   }
 
-  /** Fills `piece` as far as the file goes; how far, in bytes. */
+  /** Fills `piece` up to the end of the file. Returns the number of bytes read. */
   async #fill(piece: Buffer, signal: AbortSignal | undefined): Promise<number> {
     const step = signal === undefined ? piece.length : ABORTABLE_BYTES
     for (let done = 0; done < piece.length; ) {
@@ -209,7 +209,7 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
     return piece.length
   }
 
-  /** Writes at the handle's position all that is given. */
+  /** Writes all of `data` at the handle's position. */
   writeFile(data: WholeData, options?: WriteFileOptions): Promise<void> {
     return this.#delayingClose(this.#writeFile(data, options))
   }
@@ -245,7 +245,7 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
     }
   }
 
-  /** As `writeFile`: where it goes is decided by how the file was opened. */
+  /** The same as `writeFile`: the open flags decide whether it appends. */
   async appendFile(data: WholeData, options?: WriteFileOptions): Promise<void> {
     await this.writeFile(data, options)
   }
@@ -312,7 +312,7 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
     return createInterface({ input: this.createReadStream(options), crlfDelay: Infinity })
   }
 
-  /** Rejects when what was written could not be brought to the brick. Closed again it stays so. */
+  /** Rejects if written data could not be flushed to the brick. A second call does nothing. */
   async close(): Promise<void> {
     await Promise.all([...this.#pending, ...this.#wholeFile])
     if (this.#file.closed) return

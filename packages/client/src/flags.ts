@@ -1,4 +1,4 @@
-/** Open flags: node:fs's texts and numbers, as the wire has them. */
+/** Converts the open flags of node:fs, strings or numbers, to their wire values. */
 
 import { constants } from 'node:fs'
 import { OpenFlag } from '@ashlar/core'
@@ -33,7 +33,7 @@ const SPELLINGS: Readonly<Record<string, string>> = {
   'sa+': 'as+',
 }
 
-/** Flags that differ between machines, by what the machine's numbers mean on the wire. */
+/** Pairs of a local flag, whose value depends on the architecture, and its wire value. */
 const MEANINGS: readonly (readonly [number, number])[] = [
   [constants.O_CREAT, CREAT],
   [constants.O_EXCL, EXCL],
@@ -50,7 +50,7 @@ const MEANINGS: readonly (readonly [number, number])[] = [
 /** Node has no constant for it. With it, Linux ignores the access mode, O_CREAT and O_TRUNC. */
 const O_PATH = 0o10_000_000
 
-/** Throws TypeError for a text that is no flag. */
+/** Throws TypeError for an unknown flag string. */
 export function openFlags(flags: string | number | null | undefined, otherwise: string): number {
   if (typeof flags === 'number') {
     const path = (int32('flags', flags) & O_PATH) !== 0

@@ -9,7 +9,7 @@ import type { Dirent, Stats } from './stats.ts'
 import type { PathLike } from './path-walk.ts'
 import type { Volume } from './volume.ts'
 
-/** A directory of a volume, whether it is there yet or not. */
+/** A directory of a volume. It need not exist yet. */
 export class Directory {
   readonly volume: Volume
   readonly path: PathLike
@@ -19,7 +19,7 @@ export class Directory {
     this.path = path
   }
 
-  /** Makes it. Rejects with EEXIST when there is something. */
+  /** Creates the directory. Rejects with EEXIST if the path exists. */
   async create(mode = 0o755): Promise<void> {
     await this.volume.mkdir(this.path, mode)
   }
@@ -38,7 +38,7 @@ export class Directory {
   }
 }
 
-/** A file of a volume, whether it is there yet or not. */
+/** A file of a volume. It need not exist yet. */
 export class File {
   readonly volume: Volume
   readonly path: PathLike
@@ -48,17 +48,17 @@ export class File {
     this.path = path
   }
 
-  /** Makes `data` its whole content; resolves with the count of bytes. */
+  /** Replaces the content with `data`. Resolves with the number of bytes. */
   async write(data: string | Uint8Array, mode = 0o644): Promise<number> {
     const bytes = typeof data === 'string' ? Buffer.from(data) : data
     await this.volume.writeFile(this.path, bytes, { mode })
     return bytes.length
   }
 
-  /** Makes a copy of a local file its whole content, streamed; resolves with the count of bytes. */
+  /** Replaces the content by streaming a local file. Resolves with the number of bytes. */
   async writeFile(local: LocalPath, mode = 0o644): Promise<number> {
     let count = 0
-    // A local file that is not there leaves this one as it is.
+    // Open the source first, so that a missing one does not truncate the target.
     await using source = await open(local)
     const stream = source.createReadStream({ autoClose: false, highWaterMark: 1024 * 1024 })
     const counted = async function* (): AsyncGenerator<Buffer> {

@@ -1,6 +1,6 @@
 /**
- * OpenFile: a file open on the graph in use, and reading and writing at offsets of it. It outlives a
- * change of graph: it is opened again on the next one, or when its brick can be reached again.
+ * OpenFile: an open file with positional reads and writes. It survives a graph switch: it is
+ * reopened on the new graph, immediately or when its brick returns.
  */
 
 import {
@@ -20,7 +20,7 @@ import type { Session } from './session.ts'
 
 /** Bytes of one request. */
 export const PIECE_BYTES = 1024 * 1024
-/** Requests of one long read or write on their way at a time. */
+/** Maximum number of concurrent requests for one large read or write. */
 const PIECES_MAX = 4
 /** Flags that would change a file that is opened again. */
 const ONCE_ONLY = OpenFlag.CREAT | OpenFlag.EXCL | OpenFlag.TRUNC
@@ -32,12 +32,12 @@ export class OpenFile {
   /** The offset at which the last append ended; undefined unless the file is open for appending. */
   appendedTo: number | undefined
   #fd: Fd
-  /** Of the graph before, while the brick is out of reach that has the file; else of the one in use. */
+  /** The brick was down at a graph switch, so the fd still belongs to the old graph. */
   #away = false
-  /** Opens a file that is away, for all who use it meanwhile. */
+  /** The reopen in flight, shared by concurrent callers. */
   #fetching: Promise<Failure | undefined> | undefined
   #lost = false
-  /** Of data written before a change of graph; the next sync or the close tells it. */
+  /** A write error from before a graph switch. The next sync or close reports it. */
   #writeError: Failure | undefined
   #closed = false
   #written = false
@@ -58,7 +58,7 @@ export class OpenFile {
     return this.#fd.serial
   }
 
-  /** Runs `work` with the fd of the graph in use, held. */
+  /** Runs `work` with a reference on the current graph's fd. */
   use<T>(work: (graph: Graph, fd: Fd) => Promise<T | Failure>): Promise<T | Failure> {
     return this.session.run(async graph => {
       if (this.#closed) return failure(Errno.EBADF)
@@ -98,7 +98,7 @@ export class OpenFile {
     )
   }
 
-  /** Writes all of `data` at `offset`, or at the end of a file that is open to be appended to. */
+  /** Writes all of `data` at `offset`, or at the end of the file with O_APPEND. */
   async write(data: Uint8Array, offset: number): Promise<number | Failure> {
     const { ctx } = this.session
     if (!isWritable(this.flags)) return failure(Errno.EBADF)
@@ -113,7 +113,7 @@ export class OpenFile {
         base = now.stat.size
       }
       const piece = async (start: number, size: number): Promise<number | Failure> => {
-        // A translator may keep what it was given until it is on the brick: it gets its own copy.
+        // Copy: write-behind keeps the buffer after replying, and the caller may reuse its own.
         const copy = Buffer.from(bytes.subarray(start, start + size))
         let done = 0
         while (done < size) {
@@ -135,14 +135,14 @@ export class OpenFile {
     return this.use((graph, fd) => graph.top.fstat(this.session.ctx, { fd }))
   }
 
-  /** Resolves when what was written is on the disks of the bricks; or why some of it may not be. */
+  /** Makes written data durable. Returns the failure, including an earlier write error. */
   async sync(datasync: boolean): Promise<Failure | undefined> {
     const { ctx } = this.session
     const reply = await this.use((graph, fd) => graph.top.fsync(ctx, { fd, datasync }))
     return this.#saved(reply)
   }
 
-  /** Closes, telling the brick first when something was written. A failure of that is the result. */
+  /** Closes the file, flushing first if it was written. Returns the failure of the flush. */
   async close(): Promise<Failure | undefined> {
     if (this.#closed) return failure(Errno.EBADF)
     let problem: Failure | undefined
@@ -157,7 +157,7 @@ export class OpenFile {
     return problem
   }
 
-  /** Opens the file on `next`. One that is not there is lost: all but closing it fails. */
+  /** Reopens the file on `next`. If it no longer exists, everything but close fails afterwards. */
   async moveTo(next: Graph): Promise<void> {
     if (this.#lost) return
     if (!this.#away && isWritable(this.flags)) {
@@ -182,7 +182,7 @@ export class OpenFile {
     return this.#fetching
   }
 
-  /** The file is of `graph` from now on, or away while its brick is, or lost. */
+  /** Reopens the file on `graph`. On failure it becomes disconnected (ENOTCONN) or lost. */
   async #openOn(graph: Graph): Promise<Failure | undefined> {
     const old = this.#fd
     const fd = await this.#reopened(graph)
@@ -215,8 +215,8 @@ export class OpenFile {
 }
 
 /**
- * Does `length` bytes in pieces, a few at a time. The count ends with the first piece that is short;
- * the first failure is the result when it is before that.
+ * Transfers `length` bytes in chunks, several in parallel. Returns the byte count up to the first
+ * short or failed chunk, or the failure if no byte was transferred.
  */
 async function inPieces(
   length: number,

@@ -1,6 +1,6 @@
 /**
- * Walking a path from the root of the volume: one lookup for each name, symbolic links followed
- * here. What is found is held until the walk is released, so that pruning cannot take it meanwhile.
+ * Path resolution from the volume's root: one lookup per component, following symbolic links. The
+ * inodes stay referenced until the result is released, so that they cannot be pruned.
  */
 
 import { fileURLToPath } from 'node:url'
@@ -31,7 +31,7 @@ const LINKS_MAX = 40
 /** A path: absolute, or relative to the root of the volume. */
 export type PathLike = string | Buffer | URL
 
-/** In the words of node:fs. */
+/** The error of node:fs for a NUL in an argument. */
 class NullByteError extends TypeError {
   readonly code = 'ERR_INVALID_ARG_VALUE'
 
@@ -68,11 +68,11 @@ export interface WalkOptions {
   readonly entry?: boolean
   /** The last name need not exist. */
   readonly mayMiss?: boolean
-  /** Nothing that the table remembers is believed. */
+  /** Ignore the dentries in the inode table. */
   readonly fresh?: boolean
 }
 
-/** Where a path leads. */
+/** A resolved path. */
 export interface Place {
   /** The directory that holds the last name; the root itself for the root. */
   readonly parent: Inode
@@ -80,11 +80,11 @@ export interface Place {
   readonly above: readonly { readonly inode: Inode }[]
   /** '' for the root, and for a path that ends in `.` or `..`. */
   readonly name: string
-  /** Undefined when there is nothing (`mayMiss`). */
+  /** Undefined if the entry does not exist (`mayMiss`). */
   readonly inode: Inode | undefined
-  /** Attributes as the lookup brought them; undefined for the root or for nothing. */
+  /** Attributes from the lookup; undefined for the root or a missing entry. */
   readonly stat: Iatt | undefined
-  /** The path said, by a slash at its end, that it is a directory. */
+  /** The path ends with a slash, so it must be a directory. */
   readonly slash: boolean
   /** The real path: without links, `.` and `..`. */
   readonly path: string
@@ -97,7 +97,7 @@ interface Step {
   readonly stat: Iatt | undefined
 }
 
-/** Follows `path`. What a Place holds is released by its taker. */
+/** Resolves `path`. The caller must release the result. */
 export async function walk(
   session: Session,
   graph: Graph,
@@ -176,7 +176,7 @@ export async function walk(
   }
 }
 
-/** Names of a path, the last one first. */
+/** The components of a path, last first. */
 function components(path: string): string[] {
   return path
     .split('/')
@@ -186,7 +186,7 @@ function components(path: string): string[] {
 
 interface Found {
   readonly ok: true
-  /** Held for the caller. */
+  /** Referenced; the caller must unref it. */
   readonly inode: Inode
   readonly stat: Iatt
 }
@@ -206,7 +206,7 @@ async function lookup(
     loc.inode.linked ? { loc } : { loc, xdata: session.identity() },
   )
   if (!reply.ok && known !== undefined) {
-    // What we knew is not so any more: ask without prejudice.
+    // Revalidation failed: retry as a fresh lookup.
     inodes.unlink(parent, name)
     loc = { ...loc, inode: inodes.create(), gfid: NULL_GFID }
     reply = await top.lookup(session.ctx, { loc, xdata: session.identity() })
@@ -216,7 +216,7 @@ async function lookup(
   return { ok: true, inode: linkInode(graph, loc, reply.stat), stat: reply.stat }
 }
 
-/** Takes what a fop on `loc` has found or made into the table. The result is held for the caller. */
+/** Links the result of a lookup or create into the inode table. The caller must unref it. */
 export function linkInode(graph: Graph, loc: Loc, stat: Iatt): Inode {
   const { inodes } = graph
   const fits = !loc.inode.linked || loc.inode.gfid === stat.gfid
@@ -225,23 +225,23 @@ export function linkInode(graph: Graph, loc: Loc, stat: Iatt): Inode {
   const inode = inodes.link(candidate, identity, loc.parent, loc.name === '' ? undefined : loc.name)
   inodes.ref(inode)
   inodes.unref(candidate)
-  // Known to a holder, it stays on the lru list for the next walk.
+  // A lookup count keeps the inode on the lru list for the next walk.
   if (inode.nlookup === 0 && !inode.isRoot) inodes.lookup(inode)
   return inode
 }
 
-/** The loc of a new name in a place's directory. */
+/** The loc for creating the resolved entry. */
 export function newEntry(graph: Graph, place: Place): Loc {
   return entryLoc(place.parent, place.name, graph.inodes.create())
 }
 
-/** The loc of what a place holds: by its name when it has one. */
+/** The loc of the resolved object, by parent and name if it has them. */
 export function placeLoc(place: Place): Loc {
   const inode = place.inode as Inode
   return place.name === '' ? inodeLoc(inode) : entryLoc(place.parent, place.name, inode)
 }
 
-/** The loc of what a place holds, whatever its name. */
+/** The loc of the resolved object, by inode alone. */
 export function placeInode(place: Place): Loc {
   return inodeLoc(place.inode as Inode)
 }

@@ -1,14 +1,14 @@
 /**
- * Session: one graph at a time, the calls under way on it, and the files open on it. When the
- * volume's graph changes, calls that come wait, open files are opened on the next graph, and the
- * calls that had begun end on the old one.
+ * Session: the current graph, the calls running on it, and its open files. During a graph switch
+ * new calls wait, open files are reopened on the new graph, and running calls finish on the old
+ * one.
  */
 
 import { type Ctx, Dict, type Env, Errno, GfidSource, type Graph } from '@ashlar/core'
 import { FsError } from './errors.ts'
 import type { OpenFile } from './open-file.ts'
 
-/** Calls that have begun on one graph. */
+/** Counts the calls running on one graph. */
 interface Tenure {
   readonly graph: Graph
   running: number
@@ -19,7 +19,7 @@ interface Tenure {
 export interface SessionOptions {
   readonly graph: Graph
   readonly env: Env
-  /** In whose name calls are made. */
+  /** The credentials of all calls. */
   readonly ctx: Ctx
   /** Bits that new files and directories do not get. */
   readonly umask: number
@@ -51,7 +51,7 @@ export class Session {
     return this.#closed
   }
 
-  /** Runs `work` on the graph in use, which stays until it is done. Calls do not nest. */
+  /** Runs `work` on the current graph, which is not stopped meanwhile. Calls must not nest. */
   async run<T>(work: (graph: Graph) => Promise<T>): Promise<T> {
     while (this.#switching !== undefined) await this.#switching
     if (this.#closed) throw new FsError(Errno.EBADF, { syscall: 'volume' })
@@ -65,7 +65,7 @@ export class Session {
     }
   }
 
-  /** Goes over to `next`. Resolves when nothing uses the old graph. */
+  /** Switches to `next`. Resolves when the old graph is idle. */
   async switchTo(next: Graph): Promise<void> {
     const old = this.#tenure
     this.#switching = this.#move(next)
@@ -93,7 +93,7 @@ export class Session {
     this.#tenure = { graph: next, running: 0, whenIdle: undefined }
   }
 
-  /** The identity that a new object is made with: its client chooses it. */
+  /** xdata with the gfid for a new object, which the client chooses. */
   identity(): Dict {
     return new Dict().setGfid('gfid-req', this.#gfids.next())
   }

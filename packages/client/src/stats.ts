@@ -16,7 +16,7 @@ import {
   type Statfs,
 } from '@ashlar/core'
 
-/** What a kind of file answers to, for Stats and Dirent alike. */
+/** The file type predicates of Stats and Dirent. */
 class Kind {
   readonly #type: number
 
@@ -120,7 +120,7 @@ export class Dirent extends Kind {
   }
 }
 
-/** The d_type of an entry, by its attributes when it does not say. */
+/** The d_type of an entry, taken from its attributes if it is DT_UNKNOWN. */
 export function entryType(entry: { readonly type: number; readonly stat?: Iatt }): number {
   return entry.type !== 0 || entry.stat === undefined ? entry.type : direntType(entry.stat.mode)
 }
@@ -136,7 +136,7 @@ export interface StatFs {
   readonly ffree: number
 }
 
-/** linux/magic.h FUSE_SUPER_MAGIC: what statfs(2) tells of a mounted volume. */
+/** linux/magic.h FUSE_SUPER_MAGIC, as statfs(2) returns for a mounted volume. */
 const TYPE = 0x65735546
 
 export function statFs(statfs: Statfs): StatFs {

@@ -52,9 +52,9 @@ function streamOptions<T extends ReadStreamOptions>(given: T | string | undefine
   return options
 }
 
-/** Bytes asked for at a time: a round trip should bring much. */
+/** Default read size. It is large to amortize the round trip. */
 const READ_BYTES = 256 * 1024
-/** Bytes that a writer may be ahead of the bricks. */
+/** Default number of bytes that a write stream buffers. */
 const WRITE_BYTES = 1024 * 1024
 
 /** A stream of an open file's bytes. */
@@ -123,7 +123,7 @@ export class ReadStream extends Readable {
 
 /** A stream that writes into an open file. */
 export class WriteStream extends Writable {
-  /** Those that the bricks have. */
+  /** Bytes acknowledged by the volume. */
   bytesWritten = 0
   /** Undefined for the stream of a FileHandle. */
   readonly path: PathLike | undefined
@@ -176,7 +176,7 @@ export class WriteStream extends Writable {
     this.#finish().then(() => done(), done)
   }
 
-  /** The last bytes may fail only now: the stream has finished when they are on the brick. */
+  /** The last writes may fail only at close, so the stream finishes after it. */
   async #finish(): Promise<void> {
     const handle = await this.#opening
     if (this.#flush) await handle.sync()

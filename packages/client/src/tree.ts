@@ -1,4 +1,4 @@
-/** Whole trees: making the directories of a path, listing below one, removing all of it. */
+/** Recursive operations: mkdir, readdir and rm. */
 
 import { DirectoryRemovalError, hasCode } from './errors.ts'
 import { joined } from './path-walk.ts'
@@ -6,7 +6,7 @@ import type { Dirent } from './stats.ts'
 import type { Volume } from './volume.ts'
 import { boolean, integer, object, UINT32_MAX } from './arguments.ts'
 
-/** Entries removed side by side. */
+/** Number of entries removed in parallel. */
 const REMOVALS_MAX = 16
 /** Passes over a directory to which other clients keep adding entries; then ENOTEMPTY. */
 const ROUNDS_MAX = 100
@@ -32,7 +32,7 @@ export async function* entries(
   }
 }
 
-/** Makes what is missing of a path; the first directory made, or undefined. */
+/** Creates the missing directories of a path. Returns the first one created, or undefined. */
 export async function makeDirectories(
   volume: Volume,
   path: string,
@@ -102,7 +102,7 @@ async function removeTree(volume: Volume, path: string): Promise<void> {
 }
 
 async function removeDirectory(volume: Volume, path: string): Promise<void> {
-  // Somebody may add entries meanwhile; each round removes what it finds.
+  // Another client may add entries meanwhile, so repeat until rmdir succeeds.
   for (let round = 1; ; round++) {
     const found: Dirent[] = []
     for await (const entry of await volume.opendir(path)) found.push(entry)

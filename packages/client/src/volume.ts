@@ -1,6 +1,6 @@
 /**
- * Volume: a volume in use, with the interface of node:fs/promises. Paths start at the root of the volume
- * and are resolved here. Whatever the volume refuses is thrown as FsError.
+ * Volume: a connected volume with the interface of node:fs/promises. Paths are resolved here, from
+ * the volume's root. Failures are thrown as FsError.
  */
 
 import { constants } from 'node:fs'
@@ -74,12 +74,12 @@ const COPYFILE_EXCL = 1
 const W_OK = 2
 const NAME_LETTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789'
 const MKDTEMP_TRIES_MAX = 100
-/** Times that a path is walked when others replace what it leads to, before it can be used. */
+/** Maximum number of times a path is resolved while other clients keep replacing its target. */
 const LOOKS_MAX = 10
 
-/** One walk of a path among several. */
+/** One attempt to resolve a path. */
 interface Look {
-  /** Nothing that is remembered is believed. */
+  /** Ignore the dentries in the inode table. */
   readonly fresh: boolean
   readonly last: boolean
 }
@@ -154,7 +154,7 @@ export class Volume implements AsyncDisposable {
       if (place.inode === undefined) {
         if (place.slash) return failure(Errno.EISDIR)
         const made = await this.#create(graph, place, wanted, permissions, text)
-        // Somebody else was faster: theirs is opened, after another look.
+        // Another client won the race to create it: resolve again and open that file.
         if (!('ok' in made) || made.errno !== Errno.EEXIST || exclusive) return made
         return failure(Errno.ESTALE)
       }
@@ -275,7 +275,7 @@ export class Volume implements AsyncDisposable {
     const to = await this.open(target, flags, permissions).catch(renamed)
     await finishing(to, async () => {
       const there = await to.stat()
-      // The file itself, by whatever name: emptied first, nothing would be left of it.
+      // Source and target are the same file; truncating it would lose the data.
       if (there.gfid === stats.gfid) return
       if (there.size > 0) await to.truncate()
       if ((there.mode & 0o7777) !== permissions) await to.chmod(permissions)
@@ -299,9 +299,9 @@ export class Volume implements AsyncDisposable {
     return new Watcher(this.#watchers, pathText(path), options)
   }
 
-  // Names
+  // Entries
 
-  /** With `recursive` the first directory that was made, or undefined when all were there. */
+  /** With `recursive`, returns the first directory created, or undefined if all existed. */
   async mkdir(
     path: PathLike,
     options?: Mode | { readonly recursive?: boolean; readonly mode?: Mode } | null,
@@ -422,7 +422,7 @@ export class Volume implements AsyncDisposable {
         if (source.name === '' || target.name === '') return failure(Errno.EBUSY)
         if ((source.slash || target.slash) && source.inode?.isDirectory !== true)
           return failure(Errno.ENOTDIR)
-        // The kernel judges these for a mount. Bricks do not: those of GlusterFS lose the gfid handle.
+        // For a mount the kernel checks these cases. A GlusterFS brick would lose the gfid handle.
         if (source.parent === target.parent && source.name === target.name) return true
         if (target.above.some(({ inode }) => inode === source.inode)) return failure(Errno.EINVAL)
         if (source.above.some(({ inode }) => inode === target.inode))
@@ -506,7 +506,7 @@ export class Volume implements AsyncDisposable {
     })
   }
 
-  /** Removes a file, or with `recursive` whatever it is; `force` forgives that there is nothing. */
+  /** Removes a file or, with `recursive`, a tree. With `force` a missing path is not an error. */
   async rm(path: PathLike, options?: tree.RemoveOptions): Promise<void> {
     await tree.remove(this, pathText(path), tree.removeOptions(options))
   }
@@ -577,7 +577,7 @@ export class Volume implements AsyncDisposable {
     await this.#setattr('lutime', path, false, times, SetAttr.ATIME | SetAttr.MTIME)
   }
 
-  /** Rejects with EACCES when the file may not be used so; `mode` is of constants.R_OK and so on. */
+  /** Rejects with EACCES if the access is denied. The mode is a mask of `constants.R_OK` etc. */
   async access(path: PathLike, given?: number): Promise<void> {
     const mode = modeBits(given)
     await this.#at('access', path, { follow: true }, async (graph, place) => {
@@ -681,7 +681,7 @@ export class Volume implements AsyncDisposable {
     if (inode === undefined) return failure(Errno.ENOENT)
     const fd = graph.openFd(inode, { flags, pid: ctx.pid })
     const loc = inodeLoc(inode)
-    // A directory may be opened to be looked at, as open(2) allows.
+    // open(2) allows a directory to be opened read-only.
     const reply: Reply<'open'> = inode.isDirectory
       ? await graph.top.opendir(ctx, { loc, fd })
       : await graph.top.open(ctx, { loc, fd, flags: flags & ~(OpenFlag.CREAT | OpenFlag.EXCL) })
@@ -691,8 +691,8 @@ export class Volume implements AsyncDisposable {
   }
 
   /**
-   * Walks `path` and runs `work` there. What has gone or become stale meanwhile, as another client has
-   * put something else in its place, is looked up again, without believing what is remembered.
+   * Resolves `path` and runs `work` on it. If another client has deleted or replaced the object
+   * meanwhile, it retries with fresh lookups.
    */
   async #at<T>(
     operation: string | Operation,
@@ -751,7 +751,7 @@ export class Volume implements AsyncDisposable {
     if (isFailure(result)) throw new FsError(result.errno, { syscall, path, dest })
   }
 
-  /** Looks until what was found is still there when it is used. */
+  /** Retries `attempt` after ESTALE, up to `ATTEMPTS_MAX` attempts in all. */
   async #look<T>(attempt: (look: Look) => Promise<T | Failure>): Promise<T | Failure> {
     let result = await attempt({ fresh: false, last: false })
     for (let looks = 2; isStale(result) && looks <= LOOKS_MAX; looks++)
@@ -778,8 +778,8 @@ function isStale(value: unknown): boolean {
 }
 
 /**
- * What a walk has found is not there: stale, if there is to be another look. Bricks of GlusterFS say
- * ENOENT also of a file that they are asked for by its gfid.
+ * Turns ENOENT for a resolved object into ESTALE, unless this is the last attempt. GlusterFS bricks
+ * return ENOENT for a missing gfid too.
  */
 function unlessGone<T>(result: T | Failure, last: boolean): T | Failure {
   return !last && isFailure(result) && result.errno === Errno.ENOENT
@@ -787,7 +787,9 @@ function unlessGone<T>(result: T | Failure, last: boolean): T | Failure {
     : result
 }
 
-/** Runs `work` and closes: a failure to close counts, unless the work has failed already. */
+/**
+ * Runs `work` and closes the handle. A failed close is reported unless `work` has already failed.
+ */
 async function finishing(handle: FileHandle, work: () => Promise<void>): Promise<void> {
   try {
     await work()

@@ -1,11 +1,11 @@
-/** Extended attributes of files, which node:fs does not know. */
+/** Extended attributes, for which node:fs has no API. */
 
 import { Dict, Errno, type Failure, failure, type Graph, valueBytes } from '@ashlar/core'
 import type { Operation } from './errors.ts'
 import { type Place, placeInode, type PathLike, type WalkOptions, withoutNul } from './path-walk.ts'
 import type { Session } from './session.ts'
 
-/** Runs `work` where a path leads (Volume's own way). */
+/** Resolves a path and runs `work` on it (`Volume.#at`). */
 type At = <T>(
   operation: string | Operation,
   path: PathLike,
@@ -23,7 +23,7 @@ export interface SetXattrOptions extends XattrOptions {
 }
 
 const FLAGS = { create: 1, replace: 2 } as const
-/** Keys by which clients and bricks talk: no attributes of files. */
+/** Virtual xattrs of the protocol, which are not attributes of files. */
 const INTERNAL = /^glusterfs\./
 
 export class Xattrs {
@@ -35,7 +35,7 @@ export class Xattrs {
     this.#at = at
   }
 
-  /** Rejects with ENODATA when there is none of that name. */
+  /** Rejects with ENODATA if the xattr does not exist. */
   async get(path: PathLike, name: string, options: XattrOptions = {}): Promise<Buffer> {
     const { follow = true } = options
     return this.#at('getxattr', path, { follow }, async (graph, place) => {

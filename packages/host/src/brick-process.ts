@@ -1,6 +1,6 @@
 /**
- * A brick's process (glusterfsd): the graph of one brick, its registration with glusterd, and the
- * control socket on which glusterd speaks to it (glusterfsd/src/glusterfsd-mgmt.c).
+ * The brick process (glusterfsd): one brick's graph, its portmap registration, and the control
+ * socket for glusterd's brick operations (glusterfsd/src/glusterfsd-mgmt.c).
  */
 
 import { rmSync } from 'node:fs'
@@ -49,10 +49,10 @@ export class BrickProcess {
   readonly #diagnostics: BrickDiagnostics
   #stopped = false
   #sealTimer: Timer | undefined
-  /** Ends our claim to the brick's directory. */
+  /** Releases the lock on the brick's directory. */
   #giveBack: () => void = () => {}
   #onStopped: () => void = () => {}
-  /** Resolves when the brick was told to end. */
+  /** Resolves when the brick has stopped. */
   readonly stopped: Promise<void>
 
   constructor(options: BrickProcessOptions) {
@@ -109,7 +109,7 @@ export class BrickProcess {
     })
   }
 
-  /** Ends the brick: tells glusterd, stops the graph. */
+  /** Signs out with glusterd and stops the graph. */
   async stop(): Promise<void> {
     if (this.#stopped) return
     this.#stopped = true
@@ -143,7 +143,7 @@ export class BrickProcess {
     return this.#host.graph
   }
 
-  /** glusterd learns our port when the graph serves, and again whenever it was away. */
+  /** Signs in with the portmap once the graph is serving, and after each reconnect to glusterd. */
   #register(): void {
     if (
       !(this.#source instanceof ServerVolfileSource) ||
@@ -237,7 +237,7 @@ export class BrickProcess {
     return new Dict().setString(MOVE_REPORT_KEY, JSON.stringify(report))
   }
 
-  /** Undefined when it is not asked for anything that there is. */
+  /** Undefined for an unknown status command. */
   #status(input: Dict | undefined): Dict | undefined {
     const { graph } = this.#host
     const [server] = [...(graph?.xlators() ?? [])].flatMap(({ xlator }) => servingOf(xlator) ?? [])

@@ -1,7 +1,7 @@
 /**
- * Daemonize: a process that goes into the background once it works. The parent starts the same
- * program again, detached, waits until that one says it is ready (or ends), and ends as it did.
- * A daemon that starts others is such a parent itself, which saves one process.
+ * Daemonization. The parent starts the same program again, detached, waits until the child signals
+ * readiness or exits, and exits with the corresponding status. A daemon that starts other daemons
+ * acts as this parent itself, which saves a process.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -9,7 +9,7 @@ import { closeSync, openSync, writeSync } from 'node:fs'
 import type { Readable } from 'node:stream'
 import * as sys from '@ashlar/sys'
 
-/** Set in the child: the descriptor on which to say that it is ready. */
+/** Set in the child: the descriptor on which it signals readiness. */
 const READY_FD_VARIABLE = 'ASHLAR_READY_FD'
 const READY_FD = 3
 
@@ -18,7 +18,7 @@ export function isBackgroundChild(): boolean {
   return process.env[READY_FD_VARIABLE] !== undefined
 }
 
-/** When the child leaves its parent's session and process group: at once, or in `sayReady`. */
+/** When the child leaves its parent's session and process group: at start, or in `signalReady`. */
 export type Detach = 'at-start' | 'when-ready'
 
 /** Runs this program again in the background. Resolves with the exit status for the parent. */
@@ -33,9 +33,9 @@ export async function runInBackground(
   return status ?? 1
 }
 
-/** How a start into the background went. */
+/** The outcome of starting a daemon. */
 export interface Settled {
-  /** 0: it works. null: it was killed, or could not be run. */
+  /** 0: ready. null: killed by a signal, or could not be spawned. */
   readonly status: number | null
   readonly signal: NodeJS.Signals | null
   /** Why it could not be run. */
@@ -43,8 +43,8 @@ export interface Settled {
 }
 
 /**
- * Starts a program of ours that works in the background, as the parent that waits for it; another one
- * goes there by itself, and ends here with status 0. `errors`: where it may write until it is ready.
+ * Starts an Ashlar daemon and waits for its readiness. Any other program daemonizes by itself and
+ * exits here with status 0. `errors` is the child's standard error until it is ready.
  */
 export function startInBackground(
   program: string,
@@ -75,8 +75,8 @@ export function startInBackground(
 const STANDARD_ERROR = 2
 
 /**
- * Standard error goes to `file` from now on: whoever reads the pipe that it was sees its end, and
- * what a crash has to say is kept.
+ * Redirects standard error to `file`. The reader of the old pipe gets EOF, and crash output is
+ * preserved.
  */
 export function redirectErrors(file: string): void {
   const fd = openSync(file, 'a', 0o600)
@@ -85,8 +85,8 @@ export function redirectErrors(file: string): void {
 }
 
 /**
- * Tells the waiting parent, if there is one, that all is well, and lets go of its terminal: errors
- * go to `errorFile`.
+ * Signals readiness to the waiting parent, if any, detaches from its terminal, and redirects
+ * standard error to `errorFile`.
  */
 export function sayReady(errorFile: string): void {
   const fd = process.env[READY_FD_VARIABLE]
@@ -98,6 +98,6 @@ export function sayReady(errorFile: string): void {
     writeSync(Number(fd), 'ready\n')
     closeSync(Number(fd))
   } catch {
-    // The parent has gone: nobody waits.
+    // The parent has exited.
   }
 }

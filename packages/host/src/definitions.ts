@@ -1,6 +1,6 @@
 /**
- * Which translators a volfile's graph is built from: those we have, and for each that may be passed
- * over one that does nothing, with a warning. Refuses a volfile whose meaning we would miss.
+ * Selects the translator definitions for a volfile. An optional translator that Ashlar lacks
+ * becomes a pass-through, with a warning. A volfile that needs a missing translator is rejected.
  */
 
 import { type AnyXlatorDefinition, type Log, type Volfile } from '@ashlar/core'
@@ -11,10 +11,10 @@ export class UnsupportedVolumeError extends Error {
   override name = 'UnsupportedVolumeError'
 }
 
-/** Types that only test or tune: their absence is not worth a word. */
+/** Debug and performance translators are skipped without a warning. */
 const QUIET = /^(performance|debug)\//
 
-/** Throws UnsupportedVolumeError for a volfile with a translator that cannot be done without. */
+/** Throws UnsupportedVolumeError if a required translator is missing. */
 export function definitionsFor(
   volfile: Volfile,
   log: Log,

@@ -1,7 +1,7 @@
 /**
- * GraphHost: the graph that a process runs, from its first volfile through all later ones. A change
- * of options is taken in place; a change of shape builds a second graph, which takes over when it is
- * up. A volfile that cannot be used leaves everything as it is.
+ * GraphHost: runs a process's graph and applies each new volfile. Changed options are applied in
+ * place. A changed topology builds a second graph, which takes over when it is up. An unusable
+ * volfile changes nothing.
  */
 
 import {
@@ -28,9 +28,9 @@ export interface GraphHostOptions {
   readonly lruLimit?: number
   readonly instrument?: Instrument
   readonly onEvent?: (event: GraphEvent, graph: Graph) => void
-  /** Which translators a volfile's graph is built from; those that we have when absent. */
+  /** Selects the translator definitions for a volfile. Default: `definitionsFor`. */
   readonly definitions?: (volfile: Volfile, log: Log) => ReadonlyMap<string, AnyXlatorDefinition>
-  /** A graph of another shape is built and started: let it take over; the old one is stopped after. */
+  /** Switches the graph's user to `next`, which is started. The old graph is stopped afterwards. */
   readonly onSwitch?: (next: Graph, old: Graph) => Promise<void>
 }
 
@@ -51,14 +51,14 @@ export class GraphHost {
     return this.#graph
   }
 
-  /** Takes a volfile's text, after those before it. Rejects when the first one is of no use. */
+  /** Applies a volfile, after all earlier ones. Rejects if the first volfile is unusable. */
   apply(text: string): Promise<void> {
     const work = this.#work.then(() => this.#apply(text))
     this.#work = work.catch(() => undefined)
     return work
   }
 
-  /** A graph that is about to take over is given up: it may be waiting for bricks that hang. */
+  /** Abandons a graph switch in progress, which may be waiting for hung bricks. */
   async stop(): Promise<void> {
     this.#stopped = true
     if (this.#next === undefined) await this.#work

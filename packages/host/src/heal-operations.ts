@@ -1,7 +1,6 @@
 /**
- * What glusterd asks a self-heal daemon for (brick operation XLATOR_OP), and the dict of the answer:
- * keys carry the number of the set that glusterd gave it, and of the brick in the set (reference:
- * xlators/cluster/afr/src/afr-self-heald.c).
+ * The self-heal daemon's handler of glusterd's XLATOR_OP. The reply's keys contain the set number
+ * assigned by glusterd and the brick's index in the set (xlators/cluster/afr/src/afr-self-heald.c).
  */
 
 import { Dict } from '@ashlar/core'
@@ -19,7 +18,7 @@ export const HealOperation = {
 
 const NOT_CONNECTED = 'Brick is not connected'
 
-/** The answer of all healers that `input` names; undefined: none of the operations is meant. */
+/** Runs the operation on every healer that `input` names. Undefined for an unknown operation. */
 export async function healOperation(
   healers: readonly Healer[],
   input: Dict,
@@ -54,7 +53,7 @@ export async function healOperation(
   return output
 }
 
-/** Of each brick a HealIndexView, as JSON. */
+/** Writes one HealIndexView per brick, as JSON. */
 async function writeInfo(output: Dict, set: number, healer: Healer, paths: boolean): Promise<void> {
   for (const [n, index] of (await healer.info({ paths })).entries())
     output.setString(`info-${set}-${n}`, JSON.stringify(healIndexView(index)))
@@ -85,7 +84,7 @@ function writeCrawl(output: Dict, tail: string, crawl: CrawlStatistics): void {
     .setUint(`statistics_heal_failed_cnt-${tail}`, crawl.failed)
     .setString(`statistics_strt_time-${tail}`, crawlTime(crawl.started))
     .setInt(`statistics_inprogress-${tail}`, crawl.ended === undefined ? 1 : 0)
-    // Ours: for those who want more than a text.
+    // Ashlar extension: the time as a number.
     .setUint(`started-${tail}`, Math.round(crawl.started))
   if (crawl.ended === undefined) return
   output

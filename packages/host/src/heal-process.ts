@@ -1,7 +1,7 @@
 /**
- * A server's self-heal daemon (glustershd): the graphs of all its volumes that heal. glusterd starts
- * it with one volume and attaches and detaches the others over the control socket; it outlives
- * glusterd, and ends when its last volume goes.
+ * The self-heal daemon (glustershd): one graph for each of the server's replicated and dispersed
+ * volumes. glusterd starts it with one volume, and attaches and detaches others over the control
+ * socket. It outlives glusterd, and exits when its last volume is detached.
  */
 
 import { rmSync } from 'node:fs'
@@ -31,13 +31,13 @@ export interface HealProcessOptions {
   readonly pidFile?: string | undefined
   readonly controlSocket?: string | undefined
   readonly xlatorOptions: readonly string[]
-  /** Which translators graphs are built from; those that we have when absent. */
+  /** Selects the translator definitions for a volfile. Default: `definitionsFor`. */
   readonly definitions?: (volfile: Volfile, log: Log) => ReadonlyMap<string, AnyXlatorDefinition>
 }
 
 type Call = IncomingCall<{ name: string; input: Dict | Buffer | undefined; dict: Dict | undefined }>
 
-/** What takes the calls of the control socket. */
+/** The translator name reported for calls on the control socket. */
 const DAEMON = 'glustershd'
 
 const { NULL, TERMINATE, XLATOR_OP, NODE_STATUS, SVC_ATTACH, SVC_DETACH } = brickProgram.procedures
@@ -48,7 +48,7 @@ export class HealProcess {
   readonly #control: RpcServer
   #stopped: Promise<void> | undefined
   #onStopped: () => void = () => {}
-  /** Resolves when the daemon was told to end, or has no volume left. */
+  /** Resolves when the daemon has stopped, on request or because no volume is left. */
   readonly stopped: Promise<void>
 
   constructor(options: HealProcessOptions) {
@@ -62,7 +62,7 @@ export class HealProcess {
     })
   }
 
-  /** Resolves when the first volume is looked after. Rejects when it cannot be. */
+  /** Resolves when the first volume is attached, and rejects if that fails. */
   async start(): Promise<void> {
     const { controlSocket, volfileId, pidFile } = this.#options
     if (controlSocket !== undefined) await listenForControl(this.#control, controlSocket)
@@ -140,7 +140,7 @@ export class HealProcess {
         this.#endSoon()
         return new Dict()
       case SVC_ATTACH:
-        // The volfile that comes along is not needed: the volume asks for it, and hears of changes.
+        // The request's volfile is ignored: the volume fetches its own and follows its changes.
         await this.#attach(args.name, args.dict?.getString('pidfile'))
         return new Dict()
       case SVC_DETACH:
@@ -165,7 +165,7 @@ export class HealProcess {
     }
   }
 
-  /** After the answer has been sent. */
+  /** Stops the daemon after the reply has been sent. */
   #endSoon(): void {
     const { env } = this.#options
     env.clock.after(0, () => {
@@ -175,7 +175,7 @@ export class HealProcess {
     })
   }
 
-  /** Of a volume, and of the process; the question itself is not among the calls. */
+  /** The status of a volume and the process. The call list omits this request itself. */
   #status(question: Call, command: number): Dict {
     const volume = this.#volumes.get(question.args.name)
     if (volume === undefined) throw new Error(`${question.args.name} is not looked after`)

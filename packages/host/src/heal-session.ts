@@ -1,6 +1,6 @@
 /**
- * HealSession: a volume's client graph for as long as a few questions take: what is to be healed, a
- * split-brain to be resolved, a brick to be marked as empty. It needs no self-heal daemon.
+ * HealSession: a short-lived client graph for listing pending heals, resolving a split-brain or
+ * marking a brick as empty. It needs no self-heal daemon.
  */
 
 import {
@@ -32,10 +32,10 @@ import { ServerVolfileSource } from './volfile-source.ts'
 /** Pid in the calls of such a session (libglusterfs glusterfs.h, GF_CLIENT_PID_GLFS_HEAL). */
 export const HEAL_SESSION_PID = -7
 
-/** A brick that says neither yes nor no is given up after this. */
+/** How long to wait for a brick that neither accepts nor refuses the connection. */
 const CONNECT_MS_DEFAULT = 10_000
 
-/** Looking must not change anything: no heal begins by itself. */
+/** Disables client-side heals, so that inspecting a file does not change it. */
 const QUIET_OPTIONS = [
   '*replicate*.data-self-heal=off',
   '*replicate*.metadata-self-heal=off',
@@ -72,7 +72,7 @@ export class HealSession {
   readonly #options: HealSessionOptions
   readonly #host: GraphHost
   readonly #source: ServerVolfileSource
-  /** Clients that have not said yet whether their brick can be reached. */
+  /** The protocol/client translators that have reported neither up nor down yet. */
   readonly #undecided = new Set<string>()
   #decided: () => void = () => {}
 
@@ -133,8 +133,8 @@ export class HealSession {
   }
 
   /**
-   * Resolves split-brains of a file, or of all that the bricks have noted. `brick` of the resolution
-   * is `HOST:/PATH`. Rejects when there is no such brick, or when it cannot say what it has noted.
+   * Resolves the split-brain of one file, or of all files in the heal indices. The resolution's
+   * `brick` is `HOST:/PATH`. Rejects if that brick does not exist or its index cannot be read.
    */
   async resolve(resolution: Resolution, file: string | undefined): Promise<readonly Resolved[]> {
     const named = this.#translated(resolution)
@@ -150,7 +150,7 @@ export class HealSession {
     }
     const answers = await Promise.all(healers.map(healer => healer.resolve(named, file)))
     if (file === undefined) return answers.flat()
-    // A file lies in one set; the others say that they do not have it.
+    // The file is in one replica set; the others report ENOENT.
     const flat = answers.flat()
     const best =
       flat.find(each => each.outcome === 'healed') ??
@@ -194,7 +194,7 @@ export class HealSession {
     return { policy: 'source-brick', brick: found.id }
   }
 
-  /** Our translators, with an ear at each client. */
+  /** The translator definitions, with protocol/client wrapped to observe its connection events. */
   #watched(volfile: Volfile, log: Log): ReadonlyMap<string, AnyXlatorDefinition> {
     const { definitions = definitionsFor } = this.#options
     const all = new Map(definitions(volfile, log))

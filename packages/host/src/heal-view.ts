@@ -1,4 +1,4 @@
-/** A brick's heal index as JSON has it: in the answers of the daemon, of glfsheal and of the API. */
+/** The JSON form of a brick's heal index, used by the self-heal daemon, glfsheal and the API. */
 
 import { errnoText, gfidText } from '@ashlar/core'
 import type { BrickHealInfo, HealState } from '@ashlar/xlators'

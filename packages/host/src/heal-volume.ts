@@ -1,6 +1,6 @@
 /**
- * HealVolume: one volume in the self-heal daemon. Its graph follows the volume's definition: new
- * options are taken in place, another shape replaces the graph.
+ * HealVolume: one volume in the self-heal daemon. Its graph follows the volfile: options are
+ * applied in place, and a changed topology replaces the graph.
  */
 
 import {
@@ -22,9 +22,9 @@ import { ServerVolfileSource } from './volfile-source.ts'
 /** Pid in the calls of self-heal daemons (libglusterfs glusterfs.h, GF_CLIENT_PID_SELF_HEALD). */
 export const HEAL_DAEMON_PID = -6
 
-/** How long a new graph may be about finding its bricks before it takes over. */
+/** How long a new graph may take to connect to its bricks before it takes over. */
 const SWITCH_MS_MAX = 3_000
-/** How long a question waits for glusterd to say what the volume is now. */
+/** How long a request waits for the current volfile from glusterd. */
 const REFRESH_MS_MAX = 4_000
 
 export interface HealVolumeOptions {
@@ -41,9 +41,9 @@ export class HealVolume {
   readonly #options: HealVolumeOptions
   readonly #host: GraphHost
   readonly #source: ServerVolfileSource
-  /** Resolves when the last volfile has been taken. */
+  /** Resolves when the latest volfile has been applied. */
   #taken: Promise<void> = Promise.resolve()
-  /** Graphs that have said whether they have bricks. */
+  /** Graphs that have reported child-up or child-down. */
   readonly #settled = new WeakSet<Graph>()
   #graphSettled: () => void = () => {}
 
@@ -79,7 +79,7 @@ export class HealVolume {
     return xlators.flatMap(({ xlator }) => healerOf(xlator) ?? [])
   }
 
-  /** Resolves when the volume's graph runs; rejects when there is none to be had. */
+  /** Resolves when the volume's graph is running. Rejects if there is no usable volfile. */
   async start(): Promise<void> {
     await new Promise<void>((resolve, reject) => {
       this.#source.start({
@@ -97,8 +97,8 @@ export class HealVolume {
   }
 
   /**
-   * Resolves when the graph is that of the volume as it is now: an old one knows nothing of what a new
-   * brick lacks. It gives up after a while, as glusterd may be away.
+   * Waits until the graph matches the current volfile, because an old graph cannot see what a new
+   * brick lacks. Times out, since glusterd may be down.
    */
   async refresh(): Promise<void> {
     const current = this.#source.newest().then(() => this.#taken)
@@ -111,7 +111,7 @@ export class HealVolume {
     removePidFile(this.#options.pidFile)
   }
 
-  /** Nothing above holds files open: the next graph takes over when it can tell of its bricks. */
+  /** No files are open, so the next graph takes over as soon as it reports up or down. */
   async #bricksOf(next: Graph): Promise<void> {
     if (this.#settled.has(next)) return
     const settled = new Promise<void>(resolve => {
@@ -123,7 +123,7 @@ export class HealVolume {
   #event(event: GraphEvent, graph: Graph): void {
     if (event.kind !== 'child-up' && event.kind !== 'child-down') return
     this.#settled.add(graph)
-    // The one that runs has had its say: it is the next one's, or there is none to wait for.
+    // Only an event of the next graph ends the wait.
     if (graph !== this.graph) this.#graphSettled()
   }
 }

@@ -1,7 +1,7 @@
 /**
  * @packageDocumentation
- * A process that runs one graph: it fetches the volfile, builds the graph, follows its changes, and
- * ends cleanly. Bricks and mounts are this with different volfiles.
+ * The processes that run graphs: bricks, mounts, the self-heal daemon and rebalance. Each fetches
+ * its volfile, builds the graph, follows its changes and shuts down cleanly.
  */
 
 export * from './brick-diagnostics.ts'

@@ -1,6 +1,6 @@
 /**
- * A mount's process (glusterfs): a client graph under a FUSE mount, kept through every change of the
- * volume until it is unmounted.
+ * The mount process (glusterfs): a client graph under a FUSE mount. It follows the volume's changes
+ * until it is unmounted.
  */
 
 import {
@@ -21,7 +21,7 @@ export interface MountProcessOptions {
   readonly env: Env
   readonly volfileServers: readonly (TcpAddress | UnixAddress)[]
   readonly volfileId: string
-  /** Gives up once each server was tried so often; without it, after `connectMs`. */
+  /** Number of attempts per server. Without it, the mount gives up after `connectMs`. */
   readonly attempts?: number | undefined
   /** A volfile to use instead of a server's. */
   readonly volfile?: string | undefined
@@ -40,11 +40,11 @@ export interface MountProcessOptions {
   readonly bridge: BridgeOptions
   readonly xlatorOptions: readonly string[]
   readonly processName?: string
-  /** Gives up when the volume could not be had within this; else waits for its bricks for ever. */
+  /** Timeout for the volume to come up. */
   readonly connectMs?: number
 }
 
-/** How long a mount waits for the first word from the volume's bricks. */
+/** How long a mount waits for the volume to come up. */
 const CONNECT_MS_DEFAULT = 60_000
 const WORK_DIRECTORY = '/var/lib/glusterd'
 /** A lookup on one replica can be stale by a second, which `entry-timeout=0` does not allow. */
@@ -108,7 +108,7 @@ export class MountProcess {
         new MountError(`no answer from the volume within ${connectMs / 1000} seconds${met}`),
       ),
     )
-    // Timers of Env keep no process alive; until the sockets are there, this one must.
+    // Keeps the process alive until it has sockets; the timers of Env do not.
     const alive = setInterval(() => undefined, 1000)
     try {
       this.#source.start({
@@ -145,7 +145,7 @@ export class MountProcess {
     await this.#host.stop()
   }
 
-  /** After the mount has ended by itself. */
+  /** Cleans up after an external unmount. */
   async finish(): Promise<void> {
     this.#source.stop()
     await this.#host.stop()
@@ -198,7 +198,7 @@ export class MountProcess {
     this.#bridge?.graphEvent(event)
   }
 
-  /** The next graph takes over once it has a brick. */
+  /** Switches to the next graph when it is up, or after `connectMs`. */
   async #switch(next: Graph): Promise<void> {
     await new Promise<void>(resolve => {
       this.#nextUp.set(next, resolve)

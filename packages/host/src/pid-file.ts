@@ -1,4 +1,4 @@
-/** Pid files: written when a process works, removed when it ends. */
+/** Pid files: written when a process is ready, and removed when it exits. */
 
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -16,6 +16,6 @@ export function removePidFile(path: string | undefined): void {
     if (Number.parseInt(readFileSync(path, 'utf8'), 10) === process.pid)
       rmSync(path, { force: true })
   } catch {
-    // It is gone already.
+    // Already removed.
   }
 }

@@ -1,4 +1,4 @@
-/** Statedumps: what a process holds, written to a file on SIGUSR1, as GlusterFS names them. */
+/** Statedumps: a process's internal state, written on SIGUSR1 to a file named as in GlusterFS. */
 
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

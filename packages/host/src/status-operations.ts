@@ -1,10 +1,10 @@
 /**
- * What a process tells of itself when glusterd asks how it is (brick operations STATUS and NODE_STATUS),
- * and the dict of the answer, with GlusterFS's keys (reference: glusterfsd/src/glusterfsd-mgmt.c).
+ * The replies to glusterd's brick operations STATUS and NODE_STATUS, with GlusterFS's keys
+ * (glusterfsd/src/glusterfsd-mgmt.c).
  *
- * A graph has one inode table, whoever is connected: it is told once, as that of the first connection.
- * Lists are cut off at a limit, their sizes are whole. Keys that GlusterFS has none for are ours: the
- * client of a call and of an fd table, and what Node knows of its memory.
+ * A graph has one inode table for all clients, which is reported as that of the first connection.
+ * Lists are truncated at a limit, but their counts are complete. Ashlar adds keys for the client of
+ * a call and of an fd table, and for Node's memory usage.
  */
 
 import {
@@ -23,34 +23,34 @@ import {
 import { allocatorStatistics } from '@ashlar/sys'
 import type { PendingCall, ServedClient } from '@ashlar/xlators'
 
-/** rpc/xdr/src/cli1-xdr.x `gf_cli_status_type`: what is asked for, under the key `cmd`. */
+/** Values of the request's key `cmd` (rpc/xdr/src/cli1-xdr.x `gf_cli_status_type`). */
 export const StatusCommand = {
   MEM: 0x1,
   CLIENTS: 0x2,
   INODE: 0x4,
   FD: 0x8,
   CALLPOOL: 0x10,
-  /** Answered as CLIENTS: who asks counts their names. */
+  /** Has the same reply as CLIENTS; the caller counts the names. */
   CLIENT_LIST: 0x80,
 } as const
-/** `GF_CLI_STATUS_MASK`: the bits beside them say of whom. */
+/** `GF_CLI_STATUS_MASK`. The other bits select the target. */
 const COMMAND_MASK = 0xff
 
-/** Inodes told of each list of a table, the oldest first. */
+/** Maximum number of inodes reported per list, oldest first. */
 export const INODES_LISTED_MAX = 1_000
-/** Open files told, of all clients together. */
+/** Maximum number of open files reported, for all clients together. */
 export const FDS_LISTED_MAX = 4_000
-/** Calls told, the oldest first of each connection. */
+/** Maximum number of calls reported, oldest first within each connection. */
 export const CALLS_LISTED_MAX = 1_000
 
-/** A process, or one of its volumes, as it is asked about. */
+/** The state to report, of a process or one of its volumes. */
 export interface StatusSource {
   readonly inodes: InodeTable | undefined
   readonly clients: Iterable<ServedClient>
   readonly calls: Iterable<PendingCall>
 }
 
-/** The answer; undefined: none of the commands is meant. */
+/** Builds the reply. Undefined for an unknown command. */
 export function statusOperation(command: number, source: StatusSource): Dict | undefined {
   const output = new Dict()
   switch (command & COMMAND_MASK) {
@@ -77,8 +77,7 @@ export function statusOperation(command: number, source: StatusSource): Dict | u
 }
 
 /**
- * There are no memory pools: buffers are Node's, and the allocator's below it. Of pools nothing is told, as
- * by bricks of GlusterFS 10.3.
+ * Reports malloc's and Node's statistics. Like a GlusterFS 10.3 brick, it lists no memory pools.
  */
 function writeMemory(output: Dict): void {
   for (const [member, value] of Object.entries(allocatorStatistics() ?? {})) {
@@ -128,7 +127,7 @@ function writeInodeList(output: Dict, table: string, list: InodeList): void {
   }
 }
 
-/** A table belongs to its session alone: it is referred to once. */
+/** An fd table belongs to one session, so its refcount is always 1. */
 function writeFds(output: Dict, clients: Iterable<ServedClient>): void {
   let connections = 0
   let room = FDS_LISTED_MAX
@@ -154,7 +153,7 @@ function writeFds(output: Dict, clients: Iterable<ServedClient>): void {
   output.setInt('conncount', connections)
 }
 
-/** A call is known where it was taken, and to whom it went from there: one frame. */
+/** Each call has one frame: the translator that received it, and the fop that it was wound to. */
 function writeCalls(output: Dict, calls: Iterable<PendingCall>): void {
   let count = 0
   for (const { client, uid, gid, pid, unique, translator, call } of calls) {

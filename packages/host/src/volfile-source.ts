@@ -1,6 +1,6 @@
 /**
- * VolfileSource: where a process has its volfile from, and hears when it changes: glusterd (the
- * management connection, open for the life of the process), or a file.
+ * VolfileSource: supplies a process's volfile and its changes, from a file or from glusterd over a
+ * management connection that stays open for the life of the process.
  */
 
 import { readFileSync } from 'node:fs'
@@ -19,7 +19,7 @@ import { isFailure, RpcClient } from '@ashlar/transport'
 import { callbackProgram, handshakeProgram, portmapProgram } from '@ashlar/wire'
 import { VolfileServers } from './volfile-servers.ts'
 
-/** Op-versions that we can serve: GlusterFS 3.x to 11.x. */
+/** The supported op-versions: GlusterFS 3.x to 11.x. */
 const OP_VERSION_MIN = 1
 const OP_VERSION_MAX = 110_000
 /** A server that accepts the connection and stays silent for this long is left for the next one. */
@@ -28,7 +28,7 @@ const PING_TIMEOUT_MS = 20_000
 export interface VolfileListener {
   /** The volfile, at first and whenever its text has changed. */
   volfile(text: string): void
-  /** There is none: for good (`final`), or until the server can be reached. */
+  /** No volfile is available: permanently (`final`), or until a server is reachable. */
   failed(reason: string, final: boolean, errno?: Errno): void
 }
 
@@ -61,12 +61,12 @@ export interface ServerSourceOptions {
   readonly env: Env
   /** Tried in this order, repeatedly. Clients also try the pool members that a server lists. */
   readonly servers: readonly (TcpAddress | UnixAddress)[]
-  /** Each is tried so often for the first volfile; without it, until one answers. */
+  /** Attempts per server for the first volfile. Default: unlimited. */
   readonly attempts?: number | undefined
   /** `VOLUME` for clients, `VOLUME.HOST.PATH` for bricks. */
   readonly volfileId: string
   readonly brickName?: string | undefined
-  /** Called at each new connection, after the volfile was asked for. */
+  /** Called on each new connection, after GETSPEC has been sent. */
   readonly connected?: () => void
 }
 
@@ -79,7 +79,7 @@ export class ServerVolfileSource implements VolfileSource {
   #served = false
   #tries = 0
   #text: string | undefined
-  /** The loss of the connection is news once. */
+  /** The current disconnection has been reported. */
   #told = false
   #asking = false
   #askAgain = false
@@ -123,12 +123,12 @@ export class ServerVolfileSource implements VolfileSource {
     this.#client.stop()
   }
 
-  /** The volfile as glusterd has it now: the listener has it first. undefined: it cannot be asked. */
+  /** Fetches the current volfile, passing it to the listener first. Undefined if that fails. */
   async newest(): Promise<string | undefined> {
     return (await this.#fetch()) ? this.#text : undefined
   }
 
-  /** Tells glusterd which port serves a brick. */
+  /** Registers a brick's port with glusterd's portmap. */
   async signIn(brick: string, port: number): Promise<boolean> {
     const reply = await this.#client.call(portmapProgram, portmapProgram.procedures.SIGNIN, {
       brick,
@@ -184,7 +184,7 @@ export class ServerVolfileSource implements VolfileSource {
     )
   }
 
-  /** True when `#text` is what glusterd has. */
+  /** Sends GETSPEC. Returns true if `#text` is now current. */
   async #fetch(): Promise<boolean> {
     const { volfileId, brickName } = this.#options
     const xdata = new Dict()
@@ -196,9 +196,9 @@ export class ServerVolfileSource implements VolfileSource {
       key: volfileId,
       xdata,
     })
-    if (isFailure(reply)) return false // the connection broke: `disconnected` has told
+    if (isFailure(reply)) return false // `disconnected` has reported the failure.
     if (reply.ret < 0) {
-      // glusterd answers the same for a volume that is stopped as for one that there is not.
+      // glusterd returns ENOENT for both a stopped and a missing volume.
       const missing = reply.errno === Errno.ENOENT && brickName === undefined
       const why = missing ? 'there is no such volume, or it is not started' : errnoText(reply.errno)
       this.#listener?.failed(

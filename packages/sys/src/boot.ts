@@ -1,4 +1,4 @@
-/** Which start of the machine this is. */
+/** The boot id of the machine. */
 
 import { readFileSync } from 'node:fs'
 

@@ -1,6 +1,6 @@
 /**
- * Names in directories: open, make, link, rename, remove; permissions, owners and times of names.
- * All take a directory descriptor (`AT_FDCWD` for paths as such) and return ≥ 0 or −errno.
+ * System calls on directory entries: open, create, link, rename, remove, and setting mode, owner
+ * and times. They take a directory descriptor or `AT_FDCWD`, and return ≥ 0 or −errno.
  */
 
 import { Errno } from '@ashlar/core'
@@ -30,7 +30,7 @@ const umaskCall = native('uint umask(uint)')
 const dupCall = native('int dup(int)')
 const dup2Call = native('int dup2(int, int)')
 
-/** Opens; the descriptor never leaks to children only when `flags` has O.CLOEXEC. */
+/** The descriptor leaks to child processes unless `flags` has O.CLOEXEC. */
 export function openat(dirfd: number, path: string, flags: number, mode = 0): number {
   return outcome(openatCall(dirfd, text(path), flags, mode))
 }
@@ -43,7 +43,7 @@ export function dup(fd: number): number {
   return outcome(dupCall(fd))
 }
 
-/** Makes `target` name what `fd` does, closing what it named before. */
+/** dup2(2). */
 export function dup2(fd: number, target: number): number {
   return outcome(dup2Call(fd, target))
 }
@@ -104,7 +104,7 @@ export function fchmod(fd: number, mode: number): number {
   return outcome(fchmodCall(fd, mode))
 }
 
-/** Leave uid or gid alone with this. */
+/** A uid or gid that chown leaves unchanged. */
 export const KEEP_ID = 0xffffffff
 
 /** Never follows a symbolic link. */
@@ -156,7 +156,7 @@ export function ftruncate(fd: number, size: number): number {
   return outcome(ftruncateCall(fd, size))
 }
 
-/** `mask`: 4 read, 2 write, 1 execute, 0 existence. Judges the real user of this process. */
+/** `mask`: 4 read, 2 write, 1 execute, 0 existence. Checks with the process's real uid. */
 export function faccessat(dirfd: number, path: string, mask: number): number {
   return outcome(faccessatCall(dirfd, text(path), mask, 0))
 }

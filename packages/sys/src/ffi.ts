@@ -1,8 +1,8 @@
 /**
  * The foreign function interface: the only file that imports koffi.
  *
- * A system call is declared by its C prototype and returns a number as the kernel does: ≥ 0, or
- * −errno. Nothing here throws for what the world does wrong. Numbers beyond 2^53 come as bigint.
+ * A system call is declared by its C prototype and returns ≥ 0 or −errno, as the kernel does. A
+ * failed call never throws. Numbers beyond 2^53 are returned as bigint.
  */
 
 import koffi from 'koffi'
@@ -16,9 +16,9 @@ export interface Native {
   async(...values: readonly unknown[]): void
 }
 
-/** Calls given to worker threads at once, for each of which koffi keeps memory: its own limit. */
+/** Maximum number of concurrent calls on worker threads: koffi's limit on preallocated pools. */
 const ASYNC_CALLS_MAX = 32
-/** Stack and heap of each: what a system call and a path need. */
+/** Stack and heap size of each pool, enough for a system call and a path. */
 const ASYNC_BYTES = 64 * 1024
 koffi.config({
   resident_async_pools: ASYNC_CALLS_MAX,
@@ -42,8 +42,8 @@ export function nativeIfPresent(prototype: string): Native | undefined {
 }
 
 /**
- * Binds a function without arguments that gives back a struct of nothing but size_t, by its name and the
- * struct's members in their order. Undefined where the C library has none.
+ * Binds a function without arguments that returns a struct of size_t members, given in order.
+ * Undefined if the C library lacks it.
  */
 export function nativeSizes<K extends string>(
   name: string,
@@ -57,20 +57,20 @@ export function nativeSizes<K extends string>(
   }
 }
 
-/** A C result as −errno when it is negative. To be called before anything else can fail. */
+/** Converts a negative C result to −errno. Call it before any other call can overwrite errno. */
 export function outcome(result: number): number {
   return result < 0 ? -koffi.errno() : result
 }
 
-/** Arguments of calls on worker threads, held so that their memory stays. */
+/** Arguments of running calls, referenced so that their buffers are not collected. */
 const running = new Set<readonly Argument[]>()
-/** Calls that begin when others have ended. */
+/** Calls queued behind the concurrency limit. */
 const waiting: (() => void)[] = []
 
 /**
- * Runs a blocking call on a worker thread. Its buffers must stay unchanged until it is done. There are
- * fewer threads than calls that may run; what comes beyond those waits here, as koffi would map memory
- * for it and unmap it again, which costs more than most calls.
+ * Runs a blocking call on a worker thread. Its buffers must stay unchanged until it is done. Calls
+ * beyond `ASYNC_CALLS_MAX` are queued here: koffi would map and unmap memory for each, which costs
+ * more than most calls, and there are fewer threads than that anyway.
  */
 export function outcomeLater(call: Native, ...values: readonly Argument[]): Promise<number> {
   return new Promise((resolve, reject) => {

@@ -1,7 +1,7 @@
 /**
  * @packageDocumentation
- * System calls that Node lacks. Every call returns what the kernel returns: a number ≥ 0 or −errno,
- * and throws for nothing that the world does wrong.
+ * System calls that Node lacks. Each returns a number ≥ 0 or −errno, as the kernel does, and does
+ * not throw on failure.
  */
 
 export * from './boot.ts'

@@ -1,8 +1,8 @@
 /**
- * Data of open files: read, write, allocate, seek, copy, sync. Counts or offsets ≥ 0, or −errno.
+ * I/O on open files: read, write, allocate, seek, copy, sync. Results are ≥ 0 or −errno.
  *
- * The plain forms block the caller; those ending in `Async` run on a thread and must be given
- * buffers that nobody touches until they are done.
+ * The plain forms block. Those ending in `Async` run on a thread, and their buffers must not be
+ * touched until they are done.
  */
 
 import {
@@ -81,7 +81,7 @@ export function preadv2(fd: number, buffer: Buffer, offset: number, flags: numbe
   return unpin(preadv2Call(fd, vector, 1, offset, flags))
 }
 
-/** Has the disk asked for what of a range is not in memory, and does not wait for its answer. */
+/** Starts reading a range into the page cache, without waiting for the disk. */
 export function readahead(fd: number, offset: number, length: number): number {
   return outcome(readaheadCall(fd, offset, length))
 }
@@ -187,14 +187,14 @@ export function fdatasyncAsync(fd: number): Promise<number> {
   })
 }
 
-/** Calls of threads that close descriptors; what comes beyond is closed by the caller. */
+/** Maximum number of closes on threads. Further descriptors are closed synchronously. */
 const CLOSING_MAX = 64
 let closing = 0
 
 /**
- * Closes the last descriptors of files that have no name any more. The file system frees their space in
- * that moment, which takes as long as they are large: a thread waits for it. Descriptors whose numbers
- * follow each other are one call.
+ * Closes the last descriptors of unlinked files on a thread, because the file system frees their
+ * space during the close, in time proportional to their size. Consecutive descriptors take one
+ * call.
  */
 export function closeRemoved(fds: readonly number[]): void {
   const ordered = fds.toSorted((one, other) => one - other)
@@ -232,7 +232,7 @@ function closeOne(fd: number): void {
   })
 }
 
-/** A write at no offset, for descriptors whose write may wait for this very process (FUSE news). */
+/** write(2) on a thread, for writes that can block on this same process (FUSE notifications). */
 export function writeAsync(fd: number, buffer: Buffer): Promise<number> {
   return outcomeLater(writeCall, fd, buffer, buffer.length)
 }
@@ -241,7 +241,7 @@ export function syncfsAsync(fd: number): Promise<number> {
   return outcomeLater(syncfsCall, fd)
 }
 
-/** Has the kernel begin to write what it holds of a range; does not wait for the disk to have it. */
+/** Starts write-back of a range, without waiting for it (sync_file_range(2)). */
 export function writeOutAsync(fd: number, offset: number, length: number): Promise<number> {
   if (syncRangeCall === undefined) return Promise.resolve(-Errno.ENOSYS)
   return outcomeLater(syncRangeCall, fd, offset, length, SYNC_FILE_RANGE_WRITE)

@@ -1,4 +1,4 @@
-/** Locks of the local kernel: fcntl's (of the process or of the open file) and flock. */
+/** Local kernel locks and file flags: flock(2) and fcntl(2). */
 
 import { native, outcome, outcomeLater } from './ffi.ts'
 

@@ -1,4 +1,4 @@
-/** The C library's allocator: what it holds, and how it treats memory that was given back to it. */
+/** Statistics and tuning of the C library's allocator. */
 
 import { nativeIfPresent, nativeSizes } from './ffi.ts'
 
@@ -8,13 +8,12 @@ const malloptCall = nativeIfPresent('int mallopt(int, int)')
 /** Parameters of mallopt(3). */
 const M_TRIM_THRESHOLD = -1
 const M_MMAP_THRESHOLD = -3
-/** The most that the C library takes for it (DEFAULT_MMAP_THRESHOLD_MAX on 64 bits). */
+/** The largest allowed threshold (DEFAULT_MMAP_THRESHOLD_MAX on 64 bits). */
 const MMAP_BYTES_MAX = 32 * 1024 * 1024
 
 /**
- * Keeps up to `bytes` of freed memory for later use. Without it each buffer of a megabyte is mapped
- * anew, and every page of it faults in again: a brick that read a large file spent four fifths of its
- * processor time with that.
+ * Makes malloc retain up to `bytes` of freed memory. Otherwise every 1 MiB buffer is mapped and
+ * faulted in again, which took 80 % of a brick's CPU time when reading a large file.
  */
 export function keepFreedMemory(bytes: number): void {
   if (malloptCall === undefined) return
@@ -43,8 +42,8 @@ export type AllocatorStatistics = Readonly<Record<(typeof MALLINFO_MEMBERS)[numb
 const mallinfoCall = nativeSizes('mallinfo2', MALLINFO_MEMBERS)
 
 /**
- * What the C library has allocated for this process: native code and buffers, not the objects of
- * JavaScript. Undefined where the library does not tell.
+ * The process's malloc statistics, which cover native code and buffers but not the JavaScript heap.
+ * Undefined if the C library lacks mallinfo2.
  */
 export function allocatorStatistics(): AllocatorStatistics | undefined {
   const told = mallinfoCall?.()

@@ -26,7 +26,7 @@ export function umount(target: string, flags = 0): number {
   return outcome(umountCall(text(target), flags))
 }
 
-/** For a mount that this process serves itself: the kernel may ask it things while it unmounts. */
+/** For a mount that this process serves: the kernel may send it requests during the unmount. */
 export function umountAsync(target: string, flags = 0): Promise<number> {
   return outcomeLater(umountCall, text(target), flags)
 }

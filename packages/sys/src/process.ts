@@ -1,7 +1,7 @@
 /**
- * What a thread is: its file system credentials, name and fate. These act on the calling thread
- * alone (the C library would change all threads, so the kernel is called by number). And how many
- * descriptors the process may have.
+ * Process and thread settings: file system credentials, thread name, sessions, namespaces and the
+ * open file limit. Credentials are set for the calling thread alone, by raw system calls, because
+ * the C library would change all threads.
  */
 
 import { native, outcome } from './ffi.ts'
@@ -58,12 +58,12 @@ export function openFilesMax(): number {
   return Number(limits.readBigUInt64LE(0))
 }
 
-/** Lets this process have so many descriptors open, or as many as it may; returns how many. */
+/** Raises the open file limit to `wanted`, or as far as permitted. Returns the new limit. */
 export function raiseOpenFilesMax(wanted: number): number {
   const limits = Buffer.alloc(16)
   getrlimitCall(RLIMIT_NOFILE, limits)
   const most = limits.readBigUInt64LE(8)
-  // Beyond the hard limit only root comes, and not in every container.
+  // Only root can raise the hard limit, and not in every container.
   for (const next of [BigInt(wanted), most]) {
     if (next <= limits.readBigUInt64LE(0)) break
     const asked = Buffer.alloc(16)

@@ -51,7 +51,7 @@ export function receiveDescriptor(socket: number): number {
   return carried && data.length > 0 && vector.length > 0 ? control.readInt32LE(16) : -Errno.ENODATA
 }
 
-/** When the silent peer of a TCP socket counts as gone. 0 or −errno of the first that is refused. */
+/** Sets the keepalive and user timeout of a TCP socket. Returns 0 or the first −errno. */
 export function setPatience(socket: number, patience: Patience): number {
   const options = [
     [TcpOption.KEEPIDLE, patience.idle],
@@ -84,5 +84,5 @@ export function ioctl(fd: number, request: number, argument: Buffer): number {
   return outcome(ioctlCall(fd, request, argument))
 }
 
-/** What the network of the package `transport` has use for. */
+/** The calls that `tcpNetwork` in `transport` needs. */
 export const socketCalls = { setPatience, write }

@@ -12,7 +12,7 @@ import { text } from './text.ts'
 
 export { majorOf, makedev, minorOf }
 
-/** What is known of a file. Sizes in bytes, `blocks` in 512 bytes, times in seconds and nanoseconds. */
+/** A file's attributes. Sizes in bytes, `blocks` in 512 bytes, times in seconds and nanoseconds. */
 export class Stat {
   mode = 0
   nlink = 0

@@ -3,9 +3,9 @@
 import { assert, encodeName } from '@ashlar/core'
 
 /**
- * A path or name as koffi takes it: the string itself when it is Unicode, else its bytes with a
- * NUL (names.ts in core tells how bytes that are not UTF-8 are held). The kernel would stop reading at a
- * NUL inside, and do what it was asked to another file: none gets that far.
+ * Converts a path or name for koffi: the string itself if it is valid Unicode, otherwise its bytes
+ * and a NUL (see names.ts in core). An embedded NUL is a bug, because the kernel would stop there
+ * and act on another file.
  */
 export function text(name: string): string | Buffer {
   assert(!name.includes('\0'), 'a name for a system call has no NUL')

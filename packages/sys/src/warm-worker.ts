@@ -1,4 +1,4 @@
-/** The thread behind `warm.ts`: each message is a list of paths, each answer tells how many were there. */
+/** The worker thread of `warm.ts`. It receives a list of paths and replies with how many exist. */
 
 import { parentPort } from 'node:worker_threads'
 import { native } from './ffi.ts'
@@ -6,7 +6,7 @@ import { native } from './ffi.ts'
 const llistCall = native('long llistxattr(str, void *, size_t)')
 
 parentPort?.on('message', (paths: readonly (string | Uint8Array)[]) => {
-  // Its inode is read to get there, and the block that its extended attributes are in.
+  // listxattr reads both the inode and its xattr block.
   const found = paths.filter(
     path => llistCall(typeof path === 'string' ? path : Buffer.from(path), null, 0) >= 0,
   )

@@ -1,15 +1,15 @@
 /**
- * Attributes on their way into memory: what is asked of an object next does not wait for the disk. They
- * are read on threads of our own, many objects to a message: to give each to one of libuv's and hear of
- * its end costs as much as reading it does.
+ * Prefetches attributes into the kernel's caches, so that a later synchronous call does not wait
+ * for the disk. It sends batches to dedicated threads: a libuv request per object would cost as
+ * much as the read.
  */
 
 import { Worker } from 'node:worker_threads'
 import { text } from './text.ts'
 
-/** Questions that a disk is asked at a time. */
+/** Number of concurrent disk reads. */
 const THREADS = 2
-/** Objects to a message: few enough that all threads have some of what is asked for at once. */
+/** Objects per message. Small, so that one request is spread over all threads. */
 const BATCH = 16
 
 /** Next to this module in dist/ and in the bundle. Tests that run the source use the compiled worker. */
@@ -19,12 +19,12 @@ const WORKER = new URL(
 )
 
 let threads: readonly Thread[] | undefined
-/** Messages sent so far: they go to the threads in turn. */
+/** Counts messages, for round-robin over the threads. */
 let sent = 0
 
 /**
- * Brings the attributes of all `paths`, plain and extended, into memory; gives how many there are. Without
- * threads (none can be had, or they have ended) it does nothing: what comes next waits for the disk.
+ * Prefetches the attributes and xattrs of `paths`, and returns how many exist. It does nothing if
+ * no thread is available; later calls then wait for the disk.
  */
 export async function warmAttributes(paths: readonly string[]): Promise<number> {
   threads ??= startThreads()
@@ -43,7 +43,7 @@ function startThreads(): readonly Thread[] {
   try {
     while (started.length < THREADS) started.push(new Thread())
   } catch {
-    // As many as the system lets us have.
+    // Continue with the threads that did start.
   }
   return started
 }
@@ -53,7 +53,7 @@ class Thread {
     execArgv: [],
     resourceLimits: { maxOldGenerationSizeMb: 32, maxYoungGenerationSizeMb: 2 },
   })
-  /** Who waits for an answer, in the order of the messages. */
+  /** Callbacks of pending messages, in order. */
   readonly #waiting: ((found: number) => void)[] = []
   ended = false
 
@@ -62,10 +62,10 @@ class Thread {
       this.#waiting.shift()?.(found)
       if (this.#waiting.length === 0) this.#worker.unref()
     })
-    // Nothing is lost without it but time.
+    // Losing a thread costs only speed.
     this.#worker.on('error', () => this.#end())
     this.#worker.on('exit', () => this.#end())
-    // It keeps no process from ending, unless somebody waits for it.
+    // The worker keeps the process alive only while a message is pending.
     this.#worker.unref()
   }
 

@@ -1,9 +1,9 @@
 /**
- * Extended attributes, of paths and of names in open directories (links themselves, never what they point to), and
- * of open files.
+ * Extended attributes of paths, of entries in open directories, and of open files. Symbolic links
+ * are never followed.
  *
- * Values and lists are read into one scratch buffer and copied out. The kernel makes and clears as much memory
- * of its own as it is offered, so that a small part is offered first, and all only for what is longer.
+ * Values and lists are read into one scratch buffer and copied out. The kernel allocates and clears
+ * a buffer of the size offered, so a small size is tried first, and the maximum only after ERANGE.
  */
 
 import { decodeName, Errno } from '@ashlar/core'
@@ -24,12 +24,12 @@ const llistCall = native('long llistxattr(str, void *, size_t)')
 const flistCall = native('long flistxattr(int, void *, size_t)')
 
 const scratch = Buffer.allocUnsafeSlow(XATTR_SIZE_MAX)
-/** Long enough for what bricks keep of most files. */
+/** Large enough for a brick's xattrs on most files. */
 const FIRST_BYTES = 512
-/** So many bytes a loop copies sooner than Node does. */
+/** Up to this size a loop copies faster than Buffer.copy. */
 const LOOP_BYTES = 64
 
-/** What `call` has read of `size` bytes into the scratch buffer: its length, or −errno. */
+/** Runs `call`, retrying with the maximum size after ERANGE. Returns the length or −errno. */
 function read(call: (size: number) => number): number {
   const length = call(FIRST_BYTES)
   if (length >= 0) return length
@@ -111,7 +111,7 @@ const atArguments = Buffer.from(BigUint64Array.of(addressOf(scratch), 0n).buffer
 const sizeAndFlags = new Uint32Array(atArguments.buffer, 8)
 let hasAtCalls: boolean | undefined
 
-/** Older kernels lack them, and containers may forbid them: there the way leads through /proc, which is slower. */
+/** Older kernels lack these calls and containers may forbid them. The fallback is via /proc. */
 function atCallsWork(): boolean {
   hasAtCalls ??= listAtCall(At.LIST, AT_FDCWD, '/', 0, null, 0) >= 0
   return hasAtCalls

@@ -1,9 +1,8 @@
 /**
- * RpcClient: calls to one server over one connection that is made anew whenever it breaks.
+ * RpcClient: calls to one server over one connection, which reconnects automatically.
  *
- * Calls are never queued for a connection and never sent twice: without a connection, or when it
- * breaks, a call fails with ENOTCONN. So does a call that the server's RPC layer refuses, as
- * GlusterFS has it (rpc/rpc-lib/src/rpc-clnt.c).
+ * Calls are never queued while disconnected, and never retransmitted: they fail with ENOTCONN. As
+ * in GlusterFS, so does a call that the server's RPC layer rejects (rpc/rpc-lib/src/rpc-clnt.c).
  */
 
 import {
@@ -34,30 +33,30 @@ import {
 } from '@ashlar/wire'
 import { type ConnectionEvents, type Recyclable, RpcConnection } from './connection.ts'
 
-/** Memory of large replies that is kept for the next ones. */
+/** Number of large reply buffers kept for reuse. */
 const SPARE_RECORDS_MAX = 4
 /**
- * First wait before a new attempt; doubled after each, up to the longest unless one is given. Who was
- * there a moment ago is probably being started again: then the longest is shorter.
+ * Reconnect backoff: the delay doubles after each attempt, up to a maximum. The maximum is lower
+ * for the first `SOON_MS` after a disconnect, when the server is probably just restarting.
  */
 const RETRY_FIRST_MS = 50
 const RETRY_MAX_MS = 3000
 const RETRY_SOON_MS = 1000
 const SOON_MS = 60_000
-/** An attempt to connect that is neither taken nor refused ends after so long. */
+/** Timeout of a connection attempt. */
 const CONNECT_TIMEOUT_MS = 10_000
-/** A call fails when it was not answered for so long (GlusterFS: frame-timeout). */
+/** A call without a reply fails after this time (GlusterFS's frame-timeout). */
 const FRAME_TIMEOUT_MS = 1800 * 1000
-/** Parts of a ping-timeout in which silence is counted. */
+/** The ping timeout is measured in this many ticks. */
 const PING_TICKS = 16
-/** Silence of so many sends a ping. */
+/** Silent ticks before a ping is sent. */
 const PING_AFTER_TICKS = 4
 /**
- * Silence of so many ends the connection. The part in which it began is not counted, and one is left
- * for what follows: nobody above waits longer than the ping-timeout.
+ * Silent ticks before disconnecting. One tick allows for the partial first one, and one for the
+ * failover, so that no caller waits longer than the ping timeout.
  */
 const PING_SILENT_TICKS = PING_TICKS - 2
-/** How often unanswered calls are looked at when there are no pings. */
+/** Interval of the frame-timeout check when pings are off. */
 const SWEEP_MS = 10_000
 
 /** Privileged source ports: the range that the kernel's NFS client uses, clear of common services. */
@@ -66,28 +65,28 @@ const PRIVILEGED_PORT_END = 1024
 /** Privileged ports tried for one connection attempt before it counts as failed. */
 const PRIVILEGED_PORT_ATTEMPTS = 32
 
-/** How long a lazy call waits for one that is not. */
+/** Maximum delay of a lazy call, which waits to be batched with another. */
 export const LAZY_MS = 1
 
 /** The failure of every call without a connection. */
 export const NOT_CONNECTED: Failure = Object.freeze(failure(Errno.ENOTCONN))
 
-/** True for what `call` gives in place of a reply. */
+/** True if `call` returned a failure instead of a reply. */
 export function isFailure<R extends object>(reply: R | Failure): reply is Failure {
   return (reply as Failure).ok === false
 }
 
 export interface RpcClientOptions {
   readonly env: Env
-  /** Whom it talks to, for the log. */
+  /** The peer's name, for the log. */
   readonly name: string
-  /** Asked before each attempt to connect. */
+  /** Called before each connection attempt. */
   readonly address: () => Address
-  /** A connection is there: shake hands. */
+  /** The connection is established; start the handshake. */
   readonly connected: () => void
   /**
-   * It is gone and every outstanding call has failed, or an attempt reached nobody. Not called after
-   * `stop` and `reconnect`, whose caller knows.
+   * The connection closed and all outstanding calls have failed, or an attempt failed. Not called
+   * for `stop` and `reconnect`.
    */
   readonly disconnected?: (reason: string) => void
   /** A call from the server. Decode the arguments before returning. */
@@ -98,7 +97,7 @@ export interface RpcClientOptions {
   readonly connectTimeoutMs?: number
   /** Longest wait before a new attempt. */
   readonly retryMaxMs?: number
-  /** When a server that has vanished is missed though no ping is outstanding. */
+  /** Keepalive settings, which detect a dead server while no call is outstanding. */
   readonly patience?: () => Patience
   /** True: connect from a port below 1024. A process without that privilege uses any port. */
   readonly privilegedPort?: () => boolean
@@ -125,13 +124,13 @@ export class RpcClient {
   #running = false
   #xid = 0
   #retryMs = RETRY_FIRST_MS
-  /** Since when there is no good connection. */
+  /** When the last good connection was lost. */
   #aloneSince: number | undefined
   #retry: Timer | undefined
   #connecting: Timer | undefined
   #pingTimeoutMs: number
   #tick: Timer | undefined
-  /** Sum of ticks: the coarse clock by which calls grow old. */
+  /** Sum of all ticks: a coarse clock for the age of calls. */
   #elapsed = 0
   #seen = 0
   #queued = 0
@@ -169,7 +168,7 @@ export class RpcClient {
     this.#connect()
   }
 
-  /** Ends the connection for good; outstanding calls fail. */
+  /** Disconnects permanently; outstanding calls fail. */
   stop(): void {
     this.#running = false
     this.#retry?.cancel()
@@ -177,13 +176,13 @@ export class RpcClient {
     this.#drop('stopped')
   }
 
-  /** The connection is good: the next break is followed by a quick attempt again. */
+  /** Resets the reconnect backoff after a successful handshake. */
   settled(): void {
     this.#retryMs = RETRY_FIRST_MS
     this.#aloneSince = undefined
   }
 
-  /** Leaves the connection for a new one: at once (another address), or after the usual wait. */
+  /** Drops the connection and reconnects, immediately (to another address) or after the backoff. */
   reconnect(when: 'now' | 'later'): void {
     this.#drop('reconnecting')
     this.#retry?.cancel()
@@ -194,8 +193,8 @@ export class RpcClient {
   }
 
   /**
-   * Calls a procedure. The payload, if the row has one, must stay unchanged until the answer. A
-   * `lazy` call may wait a moment for another one to travel with.
+   * Calls a procedure. A payload must stay unchanged until the reply. A `lazy` call may be delayed
+   * by `LAZY_MS` to be batched with another.
    */
   call<Q, R extends object>(
     program: Program,
@@ -207,7 +206,7 @@ export class RpcClient {
     return new Promise(resolve => this.ask(program, row, args, credential, lazy, resolve))
   }
 
-  /** As `call`, for who makes a promise of his own. `answer` is called once, perhaps at once. */
+  /** Like `call`, with a callback. `answer` is called exactly once, possibly synchronously. */
   ask<Q, R extends object>(
     program: Program,
     row: Procedure<Q, R>,
@@ -228,7 +227,9 @@ export class RpcClient {
     this.#pending.set(xid, new Pending(row as never, answer, this.#elapsed))
   }
 
-  /** Sends a call whose reply nobody waits for, with the next one if that comes within `lazyMs`. */
+  /**
+   * Sends a call and ignores its reply. It may be delayed by `lazyMs` to be batched with another.
+   */
   cast<Q>(
     program: Program,
     row: Procedure<Q, object>,
@@ -245,7 +246,7 @@ export class RpcClient {
     }
   }
 
-  /** `patience` gives something else by now. */
+  /** Applies changed keepalive options. */
   patienceChanged(): void {
     const patience = this.#options.patience?.()
     if (patience !== undefined) this.#connection?.stream?.setPatience?.(patience)
@@ -307,7 +308,7 @@ export class RpcClient {
     this.#retryMs = Math.min(this.#retryMs * 2, this.#options.retryMaxMs ?? longest)
   }
 
-  /** The connection broke by itself. */
+  /** Handles an unexpected disconnect. */
   #lost(reason: string): void {
     const remote = this.address
     this.#options.env.log.debug('connection lost', {
@@ -341,7 +342,7 @@ export class RpcClient {
       return
     }
     const pending = this.#pending.get(xid)
-    if (pending === undefined) return // of a `cast`, or of a call that was given up
+    if (pending === undefined) return // The reply to a `cast`, or to a call that timed out.
     const header = decodeReply(reader, xid)
     if (header.denied || header.status !== AcceptStatus.SUCCESS) {
       this.#options.env.log.warning('a call was refused by the RPC layer', {
@@ -366,7 +367,7 @@ export class RpcClient {
     this.#tick = this.#options.env.clock.after(ms, () => this.#onTick(ms))
   }
 
-  /** Runs while calls are outstanding: notices silence and calls that are too old. */
+  /** Runs while calls are outstanding, and enforces the ping timeout and the frame timeout. */
   #onTick(ms: number): void {
     this.#tick = undefined
     this.#elapsed += ms
@@ -375,7 +376,7 @@ export class RpcClient {
       this.#silentTicks = 0
       return
     }
-    // A peer that takes what we send is alive, though it has not answered yet.
+    // A peer that drains the send queue is alive, even if it has not replied yet.
     const silent = connection.activity === this.#seen && connection.queued >= this.#queued
     this.#seen = connection.activity
     this.#queued = connection.queued
@@ -429,7 +430,7 @@ function encode<Q, R>(
   connection.send(lazyMs)
 }
 
-/** A call that has no form on the wire (a lock owner or a record that is too long). */
+/** Handles a call that cannot be encoded, such as one with an overlong lock owner or record. */
 function refused(connection: RpcConnection, error: unknown): Failure {
   connection.writer.abortRecord()
   if (!(error instanceof WireError)) throw error

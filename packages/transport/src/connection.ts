@@ -1,33 +1,33 @@
 /**
- * RpcConnection: one stream as a sequence of RPC records, both ways.
+ * RpcConnection: a stream as a sequence of RPC records in both directions.
  *
- * What is written during one turn of the event loop leaves together. Bytes that are no records end
- * the connection; nothing else does from here.
+ * Records written in one event-loop tick are sent together. This class closes the connection only
+ * for malformed input.
  */
 
 import { nextTick } from 'node:process'
 import type { BufferPool, Clock, Stream, StreamHandler, Timer } from '@ashlar/core'
 import { Reader, RecordAssembler, WireError, Writer } from '@ashlar/wire'
 
-/** So much unsent data is handed to the system at once instead of at the end of the turn. */
+/** With this much unsent data, flush immediately instead of at the end of the tick. */
 const FLUSH_BYTES = 512 * 1024
 
 export interface ConnectionEvents {
   opened?(): void
   /**
-   * A record: decode it before returning. Throwing WireError ends the connection. `memory`: what an
-   * owned record lies in, for the pool when nothing of it is used any more.
+   * Handles a record, which must be decoded before returning. Throwing WireError closes the
+   * connection. `memory` is the buffer of an owned record; return it to the pool after use.
    */
   record(reader: Reader, memory: Buffer | undefined): void
-  /** After bytes came, whatever they were. */
+  /** Called after any bytes have been received. */
   arrived?(): void
   drained?(): void
   closed(reason: string): void
 }
 
 /**
- * A reply with a payload. `done` gives its memory to later ones: of a reply that was received, its reader
- * calls it; of one that is sent, the server, once all of it has been handed to the system.
+ * A reply with a payload. `done` recycles its buffer. For a received reply the consumer calls it;
+ * for a sent one the server does, once the kernel has all of the data.
  */
 export interface Recyclable {
   done?: (() => void) | undefined
@@ -42,20 +42,17 @@ export class RpcConnection implements StreamHandler {
   #stream: Stream | undefined
   readonly #clock: Clock | undefined
   #flushing = false
-  /** Of records that wait for company: the timer of the least patient one, and what it was set to. */
+  /** The timer and delay of the most urgent lazy record. */
   #lazy: Timer | undefined
   #lazyMs = Number.POSITIVE_INFINITY
   #closed = false
   #reason: string | undefined
-  /** To be called when what is written, or has been handed to the stream, is sent. */
+  /** `sent` callbacks of records not yet flushed, and of those handed to the stream. */
   #unsent: (() => void)[] = []
   #leaving: (() => void)[] = []
-  /**
-   * What does not belong to a record that waits for its rest is read into this: so much at once.
-   * Undefined: as much as there is.
-   */
+  /** The read buffer used between records, whose size limits one read. Undefined: no limit. */
   window: Buffer | undefined
-  /** Grows with everything that arrives: the peer's sign of life, to compare. */
+  /** Incremented on every receive, to detect a silent peer. */
   activity = 0
   /** Since the connection was made. */
   bytesReceived = 0
@@ -71,7 +68,7 @@ export class RpcConnection implements StreamHandler {
     this.#clock = clock
     this.#assembler = new RecordAssembler(
       (buffer, start, end, owned) => {
-        // A connection that was given up in the midst of a batch hears no more.
+        // Drop the rest of a batch once the connection is closing.
         if (this.#reason !== undefined) return
         this.#events.record(
           this.#reader.reset(buffer, start, end, owned),
@@ -108,15 +105,15 @@ export class RpcConnection implements StreamHandler {
     return this.#assembler.held
   }
 
-  /** Memory that is kept for the peer: a record that it has not finished, and what it has not taken. */
+  /** Memory held for the peer: an incomplete incoming record and unsent output. */
   get held(): number {
     return this.unfinished + this.queued
   }
 
   /**
-   * Ends the record that is being written and sees that it leaves soon: with this turn of the event
-   * loop, or together with the next one, for which it waits `lazyMs` at most. `sent` is called when the system has it;
-   * never, when the connection ends before.
+   * Ends the current record and schedules it: at the end of this tick or, with `lazyMs`, with the
+   * next record but within that time. `sent` is called when the kernel has the data, and never if
+   * the connection closes first.
    */
   send(lazyMs = 0, sent?: () => void): void {
     this.writer.endRecord()
@@ -145,7 +142,7 @@ export class RpcConnection implements StreamHandler {
     this.#flushTurn()
   }
 
-  /** As `flush`, when nobody is in the midst of anything: that all is sent may be told at once. */
+  /** Like `flush`, but runs outside any handler, so it may call `drained` synchronously. */
   #flushTurn(): void {
     const { front, length } = this.writer
     if (length === 0) return

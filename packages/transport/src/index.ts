@@ -1,6 +1,6 @@
 /**
  * @packageDocumentation
- * Transport: the real network, RPC clients that stay connected, RPC servers that stay up.
+ * Transport: the real network, reconnecting RPC clients, and RPC servers with resource limits.
  */
 
 export * from './client.ts'

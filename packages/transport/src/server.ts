@@ -1,9 +1,9 @@
 /**
  * RpcServer: serves programs on any number of listeners.
  *
- * Each connection is read as long as it behaves: garbage closes it, too many unanswered calls or
- * too much unread output stop the reading until things have gone down. DUMP and PING are built in
- * and answered before anything else is asked, so that a slow disk never looks like a dead server.
+ * Malformed input closes a connection. Too many calls in flight or too much unsent output pause
+ * reading (backpressure). DUMP and PING are built in and never wait for a handler, so that a slow
+ * disk does not look like a dead server.
  */
 
 import {
@@ -42,45 +42,47 @@ import { type Recyclable, RpcConnection } from './connection.ts'
 import { Unanswered } from './unanswered.ts'
 
 const CONNECTIONS_MAX = 16_384
-/** So many of one host have a lasting place; those beyond it go, the newest first, when others need the room. */
+/**
+ * Connections guaranteed per host. When the server is full, a host's further ones are evicted,
+ * newest first.
+ */
 const HOST_CONNECTIONS = 256
-/** Unanswered calls of one connection at which it is no longer read (those that may block aside). */
+/** Calls in flight at which reading from a connection pauses. Blocking calls are not counted. */
 const IN_FLIGHT_MAX = 256
-/** Unsent bytes of one connection at which it is no longer read. */
+/** Unsent bytes at which reading from a connection pauses. */
 const QUEUED_BYTES_MAX = 16 * 1024 * 1024
-/** The same of strangers, of whom there may be thousands. */
+/** The same limit for untrusted connections, of which there may be thousands. */
 const STRANGER_QUEUED_BYTES_MAX = 256 * 1024
-/** Kept for all strangers together: records that they have not finished, answers that they do not read. */
+/** Memory limit for all untrusted connections together: incomplete records and unsent replies. */
 const STRANGERS_BYTES_MAX = 128 * 1024 * 1024
-/** Records that clients have not finished, of all of them together: each may send long ones. */
+/** Memory limit for the incomplete records of all trusted connections together. */
 const UNFINISHED_BYTES_MAX = 1024 * 1024 * 1024
 
 /**
- * Names, values that are text, and elements of lists in one request; file data is not counted. The
- * longest of GlusterFS's clients are far below it. A name of 128 MB would keep everybody else waiting
- * for seconds.
+ * Limit on the names, strings and list elements of one request, excluding file data. GlusterFS
+ * clients stay far below it. Decoding a 128 MB name would block the event loop for seconds.
  */
 const REQUEST_TEXT_BYTES_MAX = 1024 * 1024
 
-/** Calls that arrive together after which a client's connection waits for its next turn. */
+/** After this many calls in one read, a connection yields to the others. */
 const BURST_CALLS = 128
-/** Real messages are shorter but for few: who sends a longer one waits for his next turn after each read of it. */
+/** While it receives a longer record, which is rare, a connection yields after every read. */
 const LONG_RECORD_BYTES = 4 * 1024 * 1024
-/** Strangers that have their turn together: there may be thousands, and clients come between. */
+/** Untrusted connections resumed per tick, so that thousands of them cannot starve clients. */
 const STRANGERS_A_TURN = 16
-/** Read at once of clients that send more than a burst. */
+/** Read size for a connection that has exceeded the burst limit. */
 const WINDOW_BYTES = 16 * 1024
-/** One for all: whatever is read into it is used up at once. */
+/** Shared by all connections, because its content is consumed synchronously. */
 const WINDOW = Buffer.allocUnsafeSlow(WINDOW_BYTES)
-/** Read at once of strangers. */
+/** Read buffer for untrusted connections. */
 const STRANGER_WINDOW = WINDOW.subarray(0, 512)
 
-/** A program and who answers it. */
+/** A program and its handler. */
 export interface ServedProgram {
   readonly program: Program
-  /** Answers by `call.reply` or `call.refuse`, exactly once, now or later. */
+  /** Must call `call.reply` or `call.refuse` exactly once, now or later. */
   readonly handle: (call: IncomingCall) => void
-  /** True for calls that may stay unanswered for long and are not counted as in flight. */
+  /** True for calls that may block indefinitely. They are not counted as in flight. */
   readonly blocking?: (row: AnyProcedure, args: unknown) => boolean
 }
 
@@ -92,19 +94,19 @@ export interface RpcServerOptions {
   readonly connectionsMax?: number
   readonly inFlightMax?: number
   readonly recordBytesMax?: number
-  /** Those of clients that have not been `trusted` yet: what strangers make us keep is bounded by it. */
+  /** Maximum record size until a connection is `trusted`. */
   readonly strangerBytesMax?: number
-  /** What is kept for all of them together; who has had some for longest is sent away beyond it. */
+  /** Memory limit for all untrusted connections. Beyond it the longest holder is evicted. */
   readonly strangersBytesMax?: number
-  /** Records that `trusted` clients have not finished, together; who has had one for longest is sent away. */
+  /** Memory limit for incomplete records of trusted connections, with the same eviction. */
   readonly unfinishedBytesMax?: number
-  /** When a client that has vanished is missed. */
+  /** Keepalive settings, which detect a dead client. */
   readonly patience?: () => Patience
 }
 
 /**
- * Seconds without acknowledgement after which a client is given up that others wait for: a network that
- * is only slow answers sooner, and they wait for what it has locked.
+ * The shorter TCP user timeout for a client whose lock others are waiting for. A network that is
+ * merely slow still acknowledges within it.
  */
 const AWAITED_PATIENCE_SECONDS = 10
 
@@ -114,7 +116,7 @@ export class ServerConnection {
   readonly remote: Address
   readonly local: Address
   session: unknown = undefined
-  /** Calls that were taken and are not answered, the oldest first; those that may block with them. */
+  /** Calls without a reply yet, including blocking ones, oldest first. */
   readonly unanswered = new Unanswered<IncomingCall>()
   readonly #rpc: RpcConnection
   readonly #log: Log
@@ -130,10 +132,10 @@ export class ServerConnection {
   #open = true
   #trusted = false
   #known = false
-  /** Calls of the latest arrival, and which one that was. */
+  /** Number of calls in the latest read, and that read's `activity` value. */
   #burst = 0
   #arrival = 0
-  /** Others have their turn. */
+  /** Reading is paused to yield to other connections. */
   #resting = false
 
   constructor(
@@ -168,7 +170,7 @@ export class ServerConnection {
     return this.#rpc
   }
 
-  /** Calls a procedure of the client, which never answers. */
+  /** Sends a callback to the client. Callbacks have no reply. */
   callback<Q>(row: Procedure<Q, unknown>, args: Q): void {
     if (!this.#open) return
     const { writer } = this.#rpc
@@ -186,7 +188,7 @@ export class ServerConnection {
     this.#rpc.send()
   }
 
-  /** Others wait for something that this client has: until it says a word less silence is borne. */
+  /** Shortens the TCP user timeout until the client's next call, because it blocks others. */
   awaited(): void {
     if (this.#awaited) return
     this.#awaited = true
@@ -194,11 +196,11 @@ export class ServerConnection {
   }
 
   /**
-   * After bytes came. A stranger has a few questions, and waits for his next turn after each read, whatever he
-   * has sent: a record of many small pieces is work, too.
+   * Called after each read. An untrusted connection then always yields, since even an incomplete
+   * record of many small fragments costs CPU time.
    */
   arrived(): void {
-    // Calls that were refused were answered, too.
+    // Rejected calls have added output too.
     this.strain()
     if (this.#resting || !this.#open) return
     if (!this.#trusted) this.#rest(onwards => this.#turns.wait(onwards))
@@ -225,7 +227,7 @@ export class ServerConnection {
     )
   }
 
-  /** An answer that cannot be put into bytes, by a mistake of ours, is one call's failure. */
+  /** Logs a reply that a bug made unencodable. Only that call fails. */
   unsent(row: AnyProcedure, error: unknown): void {
     this.#log.critical('an answer could not be encoded', {
       procedure: row.name,
@@ -247,12 +249,12 @@ export class ServerConnection {
     if (this.#paused) this.relax()
   }
 
-  /** After output was added. */
+  /** Pauses reading if too much output is queued. */
   strain(): void {
     if (!this.#paused && this.#rpc.queued > this.#queuedMax) this.#pause()
   }
 
-  /** After output has gone or a call was answered. */
+  /** Resumes reading once output and calls in flight are down to half their limits. */
   relax(): void {
     if (!this.#paused || !this.#open || this.#resting) return
     if (this.#inFlight > this.#inFlightMax / 2 || this.#rpc.queued > this.#queuedMax / 2) return
@@ -264,22 +266,22 @@ export class ServerConnection {
     this.#open = false
   }
 
-  /** True for who may be sent away when there is no room for others. */
+  /** True until the client has identified itself. Such connections are evicted first. */
   get isStranger(): boolean {
     return !this.#known
   }
 
-  /** It has said what it is here for. */
+  /** Marks the client as identified. */
   known(): void {
     this.#known = true
   }
 
-  /** True for who may send and be sent as much as clients need. */
+  /** True if the client has the full limits on records and output. */
   get isTrusted(): boolean {
     return this.#trusted
   }
 
-  /** It is known who the client is: records may be as long as clients need them. */
+  /** Marks the client as authenticated, and raises its limits. */
   trusted(): void {
     this.known()
     this.#trusted = true
@@ -290,7 +292,9 @@ export class ServerConnection {
     return this.#trusted ? QUEUED_BYTES_MAX : STRANGER_QUEUED_BYTES_MAX
   }
 
-  /** A client that sends calls without end is read a little at a time, or nobody else would be heard. */
+  /**
+   * Fair scheduling: a client that floods the server is read in small pieces, yielding in between.
+   */
   #takeTurns(): void {
     const { activity } = this.#rpc
     if (activity !== this.#arrival) {
@@ -304,7 +308,7 @@ export class ServerConnection {
     this.#rest(onwards => this.#clock.after(0, onwards))
   }
 
-  /** It is not read until others have had their turn. */
+  /** Pauses reading until other connections have been served. */
   #rest(wait: (onwards: () => void) => void): void {
     this.#resting = true
     this.#pause()
@@ -321,7 +325,7 @@ export class ServerConnection {
   }
 }
 
-/** In what order strangers are read. */
+/** The queue in which untrusted connections wait to be read. */
 class StrangersTurns {
   readonly #clock: Clock
   readonly #waiting: (() => void)[] = []
@@ -341,7 +345,7 @@ class StrangersTurns {
   }
 }
 
-/** One call, to be answered exactly once. An answer to a client that has gone is dropped. */
+/** A call that must get exactly one reply. A reply to a disconnected client is dropped. */
 export class IncomingCall<Q = unknown> {
   readonly connection: ServerConnection
   readonly xid: number
@@ -350,7 +354,7 @@ export class IncomingCall<Q = unknown> {
   readonly args: Q
   /** Length of the arguments as they came. */
   readonly size: number
-  /** Links of the list of unanswered calls; owned by it. */
+  /** Intrusive links, owned by the connection's `unanswered` list. */
   previous: IncomingCall | undefined = undefined
   next: IncomingCall | undefined = undefined
   readonly #counted: boolean
@@ -378,7 +382,7 @@ export class IncomingCall<Q = unknown> {
     if (counted) connection.began()
   }
 
-  /** Answers with a value of the row's reply; one with a payload may be Recyclable. */
+  /** Sends the reply. One with a payload may be Recyclable. */
   reply(value: unknown): void {
     this.#finish()
     if (!this.connection.open) return
@@ -400,7 +404,7 @@ export class IncomingCall<Q = unknown> {
     this.connection.strain()
   }
 
-  /** Answers without results: the call is refused at the level of RPC. */
+  /** Rejects the call with an RPC accept status. */
   refuse(status: number): void {
     this.#finish()
     if (this.connection.open) sendStatus(this.connection, this.xid, status)
@@ -421,7 +425,7 @@ function sendStatus(connection: ServerConnection, xid: number, status: number): 
   connection.rpc.send()
 }
 
-/** Memory that is kept for connections, who has had some for longest first. */
+/** The memory held by each connection, longest holder first. */
 class HeldMemory {
   readonly #held = new Map<ServerConnection, number>()
   #bytes = 0
@@ -434,7 +438,7 @@ class HeldMemory {
     else this.#held.set(connection, bytes)
   }
 
-  /** Who is to go when there is more than `max`. */
+  /** The connection to evict if the total exceeds `max`. */
   beyond(max: number): ServerConnection | undefined {
     return this.#bytes <= max ? undefined : this.#held.keys().next().value
   }
@@ -442,11 +446,11 @@ class HeldMemory {
 
 export class RpcServer {
   readonly connections = new Set<ServerConnection>()
-  /** Those that were strangers when they were last looked at, the oldest first. */
+  /** Connections that were unidentified when last checked, oldest first. */
   readonly #strangers = new Set<ServerConnection>()
-  /** Kept for connections that are not trusted. */
+  /** Memory held by untrusted connections. */
   readonly #strangersHeld = new HeldMemory()
-  /** Unfinished records of those that are. */
+  /** Memory held by the incomplete records of trusted connections. */
   readonly #unfinished = new HeldMemory()
   readonly #options: RpcServerOptions
   readonly #programs = new Map<number, ServedProgram[]>()
@@ -473,7 +477,7 @@ export class RpcServer {
     return listener.address
   }
 
-  /** `patience` gives something else by now. */
+  /** Applies changed keepalive options. */
   patienceChanged(): void {
     for (const connection of this.connections) connection.patienceChanged()
   }
@@ -522,8 +526,8 @@ export class RpcServer {
   }
 
   /**
-   * Sends the oldest stranger away: clients say at once who they are, and who connects only to keep them
-   * out does not. He may also say it and stay: then he has more connections than any host needs.
+   * Evicts the oldest unidentified connection: real clients identify themselves immediately, and a
+   * connection flood does not. If there is none, evicts from the host that most exceeds its quota.
    */
   #makeRoom(): void {
     for (const connection of this.#strangers) {
@@ -546,7 +550,7 @@ export class RpcServer {
     if (newest !== undefined) this.#sendAway(newest, 'others need the room, and its host has much')
   }
 
-  /** After what is kept for a connection has changed. */
+  /** Updates a connection's memory accounting, and evicts connections while over a limit. */
   #weigh(connection: ServerConnection): void {
     const { open, isTrusted, rpc } = connection
     this.#strangersHeld.set(connection, open && !isTrusted ? rpc.held : 0)
@@ -578,7 +582,7 @@ export class RpcServer {
   #record(connection: ServerConnection, reader: Reader, memory: Buffer | undefined): void {
     connection.heard()
     const { xid, type } = decodeMessageStart(reader)
-    // Callbacks are never answered: a reply here is a client's mistake, and harmless.
+    // Callbacks have no reply, so ignore a stray one.
     if (type !== MessageType.CALL) return
     const call = decodeCall(reader, xid)
     if (call.rpcVersion !== RPC_VERSION) {
@@ -616,7 +620,7 @@ export class RpcServer {
       return
     }
     const counted = served.blocking?.(row, args) !== true
-    // File data is not used any more once its call is answered: the next takes its place.
+    // The payload is unused once the call has its reply, so recycle its buffer then.
     const lent = row.payload === 'request' || row.payload === 'both'
     const recycle = memory !== undefined && lent ? () => this.#pool.give(memory) : undefined
     const request = { args, size }

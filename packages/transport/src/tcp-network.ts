@@ -1,9 +1,9 @@
 /**
  * The real network: TCP and unix sockets of node:net.
  *
- * Reads go into memory of our own choosing (`onread`): the record that waits for its rest, or one
- * scratch buffer that all sockets share, because whoever receives from it is done with it when the
- * call returns. So small messages cost no allocation and large ones no copy.
+ * `onread` directs each read into either the incomplete record or a scratch buffer. All sockets
+ * share the scratch buffer, because its content is consumed synchronously. Small messages thus need
+ * no allocation, and large ones no copy.
  */
 
 import {
@@ -27,20 +27,20 @@ import { plainHost } from './hosts.ts'
 
 /** More than a socket's receive buffer usually holds, so that one read empties it. */
 const SCRATCH_BYTES = 1024 * 1024
-/** Read first of who has connected: how much may follow is its handler's to say. */
+/** Size of the first read on an accepted connection. Its handler sizes the later ones. */
 const FIRST_BYTES = 512
 /** As GlusterFS sets it (rpc/rpc-transport/socket/src/socket.c). */
 const KEEPALIVE_IDLE_MS = 20_000
 const LISTEN_BACKLOG = 1024
 
-/** What Node's documentation leaves out and its types too: the handle behind a socket. */
+/** The undocumented handle behind a Node socket. */
 interface HandleOwner {
   _handle: { readonly fd?: number } | null
 }
 
 /** System calls on the descriptor of a socket, as the package `sys` has them. */
 export interface SocketCalls {
-  /** Has the system give silent peers up: see `Patience`. Node can set the first probe only. */
+  /** Sets the keepalive options and user timeout. Node itself can set only the idle time. */
   setPatience(descriptor: number, patience: Patience): void
   /** write(2): a count, or −errno. By Node's streams it takes three times as long. */
   write(descriptor: number, bytes: Buffer, length: number): number
@@ -52,7 +52,7 @@ class SocketStream implements Stream {
   readonly #socket: Socket
   readonly #handler: StreamHandler
   readonly #calls: SocketCalls | undefined
-  /** -1 until it is connected. It is ours only as long as the socket is not destroyed. */
+  /** -1 until connected. Valid only until the socket is destroyed. */
   #descriptor: number
   #reason = 'closed'
 
@@ -101,12 +101,12 @@ class SocketStream implements Stream {
   writeNow(bytes: Buffer, length: number): number {
     if (this.#calls === undefined || this.#descriptor < 0) return 0
     if (this.#socket.destroyed || this.queued > 0) return 0
-    // What is wrong with the socket is for `write` to find.
+    // Ignore errors here; `write` will report them.
     return Math.max(0, this.#calls.write(this.#descriptor, bytes, length))
   }
 
   readonly #onWritten = (error?: Error | null): void => {
-    // Where it failed the system may still hold what was written.
+    // After a failure the system may still reference the buffers.
     if (error instanceof Error) return
     if (this.#socket.writableLength === 0 && !this.#socket.destroyed) this.#handler.drained()
   }
@@ -138,8 +138,9 @@ function addressOf(host: string | undefined, port: number | undefined, path: str
 }
 
 /**
- * Where nobody listens on a port of this host, the system may pick that very port for who connects to it, and the
- * socket is connected to itself: it would wait for answers, and keep the port from the brick that it waits for.
+ * Detects a TCP self-connection. When connecting to a local port with no listener, the kernel may
+ * pick that same port as the source. The socket would then wait forever, and keep the brick from
+ * binding its port.
  */
 function isOwnPeer({ localAddress, localPort, remoteAddress, remotePort }: Socket): boolean {
   return localPort !== undefined && localPort === remotePort && localAddress === remoteAddress
@@ -155,8 +156,8 @@ function reasonOf(error: Error): string {
 const NO_IPV6: ReadonlySet<string> = new Set(['EAFNOSUPPORT', 'EPROTONOSUPPORT', 'EADDRNOTAVAIL'])
 
 /**
- * Both families; each call makes a network of its own with its own scratch memory. Without
- * `calls` peers of accepted connections that vanish are missed only when the system misses them.
+ * Creates a network for TCP and unix sockets, with its own scratch buffer. Without `calls`, dead
+ * peers are detected only by the system's default timeouts.
  */
 export function tcpNetwork(calls?: SocketCalls): Network {
   const scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
@@ -164,7 +165,7 @@ export function tcpNetwork(calls?: SocketCalls): Network {
 
   function reading(handlerOf: () => StreamHandler | undefined): OnReadOpts {
     return {
-      // Asked again after every read.
+      // Called again after every read.
       buffer: (() => {
         const handler = handlerOf()
         return handler === undefined ? first : (handler.target() ?? scratch)
@@ -179,7 +180,7 @@ export function tcpNetwork(calls?: SocketCalls): Network {
   function connect(address: Address, handler: StreamHandler, options?: ConnectOptions): Stream {
     const socket = new Socket({
       onread: reading(() => handler),
-      // Here, not at `connect`, which does not look at them.
+      // Set here because `connect` ignores these options.
       noDelay: true,
       keepAlive: true,
       keepAliveInitialDelay: KEEPALIVE_IDLE_MS,
@@ -233,10 +234,10 @@ export function tcpNetwork(calls?: SocketCalls): Network {
     )
     const open = new Set<Socket>()
 
-    /** A server's sockets cannot be given `onread`: ours takes over the handle of the one it made. */
+    /** Accepted sockets cannot have `onread`, so a new Socket takes over the handle. */
     function adopt(incoming: Socket): void {
-      // Who has reset the connection by now has no address any more, and would pass for a unix socket's peer: what
-      // he has sent can still be read.
+      // A connection that was already reset has no address and would pass for a unix socket peer,
+      // which is trusted, while its data can still be read. Drop it.
       if (!('path' in address) && incoming.remoteAddress === undefined) {
         incoming.destroy()
         return
@@ -258,7 +259,7 @@ export function tcpNetwork(calls?: SocketCalls): Network {
         drained: () => handler?.drained(),
         closed(reason) {
           open.delete(socket)
-          // Lets the server count it as gone.
+          // Destroy the original socket too, so that the server's connection count drops.
           ;(incoming as unknown as HandleOwner)._handle = null
           incoming.destroy()
           handler?.closed(reason)

@@ -1,6 +1,6 @@
 /**
- * Unanswered: the calls of a connection that were taken and are not answered yet, oldest first. They are
- * linked through themselves: every call comes and goes, and somebody looks at them once in a blue moon.
+ * PendingCalls: a connection's calls that have no reply yet, oldest first. The list is intrusive,
+ * because every call is added and removed while it is rarely iterated.
  */
 
 /** What can be on such a list. The links are the list's. */
@@ -21,7 +21,7 @@ export class Unanswered<T extends Linked<T>> {
     this.#last = call
   }
 
-  /** Of a call that is on the list. */
+  /** The call must be on the list. */
   remove(call: T): void {
     const { previous, next } = call
     if (previous === undefined) this.#first = next
@@ -32,7 +32,7 @@ export class Unanswered<T extends Linked<T>> {
     call.next = undefined
   }
 
-  /** Calls must not be answered between two steps of it. */
+  /** The list must not change during iteration. */
   *[Symbol.iterator](): IterableIterator<T> {
     for (let call = this.#first; call !== undefined; call = call.next) yield call
   }

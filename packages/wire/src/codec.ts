@@ -1,6 +1,6 @@
 /**
- * Codecs as data: how a value is put on the wire, how it is read, and what stands there when a call
- * has failed. Structures are made of fields in the order of the wire.
+ * XDR codecs as data: each has an encoder, a decoder and a zero value for failed replies.
+ * Structures list their fields in wire order.
  */
 
 import { NULL_GFID, type Gfid } from '@ashlar/core'
@@ -68,9 +68,8 @@ export const wideGfid: Codec<Gfid> = {
 type StructOf<F> = { -readonly [K in keyof F]: ValueOf<F[K]> }
 
 /**
- * A structure of named fields, in the order they are written down. Encoder and decoder are made as
- * straight code, one call per field: a loop over the fields costs three times as much, because
- * every field then goes through the same few call sites.
+ * A structure of named fields, in declaration order. The encoder and decoder are generated with one
+ * call site per field: a generic loop is megamorphic and three times slower.
  */
 // oxlint-disable-next-line typescript/no-explicit-any
 export function struct<F extends Record<string, Codec<any>>>(fields: F): Codec<StructOf<F>> {

@@ -1,6 +1,6 @@
 /**
- * Credentials: who calls, in the flavours that Gluster uses (rpc/rpc-lib
- * auth-glusterfs.c). An unknown flavour is no error: its caller is nobody in particular.
+ * RPC credentials in the flavours that GlusterFS uses (rpc/rpc-lib auth-glusterfs.c). An unknown
+ * flavour is not an error; it decodes with the fields of `NULL_CREDENTIAL`.
  */
 
 import { WireError } from './error.ts'
@@ -32,7 +32,7 @@ export interface Credential {
 
 /** Longest body of a credential (RFC 5531). */
 const BODY_BYTES_MAX = 400
-/** Groups and lock owner together may have so many (auth-glusterfs.c, `GF_AUTH_GLUSTERFS_MAX_*`). */
+/** Limit on groups plus lock owner bytes (auth-glusterfs.c, `GF_AUTH_GLUSTERFS_MAX_*`). */
 const V2_MEMBERS_MAX = 95
 const V3_MEMBERS_MAX = 91
 const V1_GROUPS = 16

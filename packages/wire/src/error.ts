@@ -1,8 +1,8 @@
 /** The one error of this package. */
 
 /**
- * Bytes that are not what the protocol says: truncated, too long, an unknown variant. Thrown by
- * every decoder for every bad input; also by encoders for values that have no form on the wire.
+ * Malformed input: truncated, too long, or an unknown variant. Every decoder throws it for bad
+ * input, and encoders for values that cannot be represented.
  */
 export class WireError extends Error {
   override name = 'WireError'

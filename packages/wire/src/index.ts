@@ -1,7 +1,7 @@
 /**
  * @packageDocumentation
- * The wire: XDR, RPC records, credentials, both forms of dicts, and a table per Gluster program.
- * No I/O. Every bad input gives a WireError, and no length from the wire is believed unchecked.
+ * The wire format: XDR, RPC records, credentials, both forms of dicts, and a table per GlusterFS
+ * program. It does no I/O. Every length is validated, and bad input throws WireError.
  */
 
 export * from './codec.ts'

@@ -1,10 +1,9 @@
 /**
- * KeyTable: strings that come again and again (keys of dicts), found by their bytes so that no new
- * string is made and hashed for each message. It learns the first keys it meets and then stays as
- * it is: a peer that sends ever new keys cannot make it grow.
+ * KeyTable: interns dict keys by their bytes, so that frequent ones need no new string per message.
+ * It has a fixed size and never replaces a key, so a peer cannot make it grow.
  */
 
-/** Slots; a key that meets a taken slot is simply not learnt. */
+/** A key whose slot is taken is not interned. */
 const SLOTS = 1024
 const KEY_BYTES_MAX = 64
 

@@ -21,7 +21,7 @@ export function serialiseDict(dict: Dict): Buffer {
   return writer.toBuffer()
 }
 
-/** Throws WireError when `bytes` are no dict; an absent dict (no bytes) is an empty one. */
+/** Throws WireError if `bytes` is not a dict. An empty buffer is an empty dict. */
 export function parseDict(bytes: Buffer): Dict {
   if (bytes.length === 0) return new Dict()
   return readDict(Reader.of(bytes))

@@ -1,6 +1,6 @@
 /**
- * Reader: decodes one record. Every length is checked against what is left before it is believed,
- * and nothing that is handed out points into memory that the stream will use again.
+ * Reader: decodes one record. Every length is checked against the remaining bytes, and no result
+ * points into a buffer that the stream will reuse.
  */
 
 import { decodeName, type Gfid, longOf, readLatin1 } from '@ashlar/core'
@@ -37,20 +37,20 @@ export class Reader {
   }
 
   /**
-   * Bounds the bytes of text and of elements in what is left of the record: unlike file data they take
-   * time to read. Where there are more, reading throws.
+   * Limits the bytes of strings and list elements in the rest of the record; unlike file data they
+   * cost CPU time to decode. Exceeding the limit throws.
    */
   limit(bytes: number): void {
     this.#spare = bytes
   }
 
-  /** Bytes of what takes time are about to be read. */
+  /** Charges `bytes` against that limit. */
   spend(bytes: number): void {
     this.#spare -= bytes
     if (this.#spare < 0) throw new WireError('too much text or too many elements')
   }
 
-  /** Lets go of the record's memory. */
+  /** Drops the reference to the record's buffer. */
   release(): void {
     if (this.#owned) this.reset(EMPTY, 0, 0, false)
   }
@@ -145,7 +145,7 @@ export class Reader {
     return length === 0 ? '' : this.#text(this.#padded(length), length)
   }
 
-  /** A string whose length counts a NUL at its end; what stands behind an earlier NUL is dropped. */
+  /** A string whose length includes a final NUL. It is truncated at the first NUL. */
   terminated(): string {
     const length = this.#length()
     if (length === 0) return ''
@@ -173,7 +173,7 @@ export class Reader {
     return Buffer.from(this.#buffer.subarray(at, at + length))
   }
 
-  /** Passes over so many bytes; gives where in `view` they are, for who reads many numbers at once. */
+  /** Skips `length` bytes and returns their offset in `view`, for bulk decoding. */
   skip(length: number): number {
     return this.#advance(length)
   }
@@ -204,7 +204,7 @@ export class Reader {
     return count
   }
 
-  /** A string known to be one of a table's, without making it anew (see dict.ts). */
+  /** Reads a string through an interning table (see key-table.ts). */
   intern(find: (buffer: Buffer, start: number, length: number) => string | undefined): string {
     const length = this.#length()
     if (length === 0) return ''

@@ -1,12 +1,12 @@
 /**
- * RecentGfids: the gfids of the last messages, found by their bytes. Those of a directory and of the file that
- * is worked on come in each; as the very string that tables have as their key they need be neither made, nor
- * hashed, nor compared.
+ * RecentGfids: interns the gfids of recent messages by their bytes. The current directory and file
+ * recur in every message, and reusing the identical string saves allocating, hashing and comparing
+ * it.
  */
 
 import { type Gfid, gfidFromBytes, NULL_GFID } from '@ashlar/core'
 
-/** A gfid takes the slot of the one before it. */
+/** The cache is direct-mapped: a gfid replaces the previous one in its slot. */
 const SLOTS = 16
 
 export class RecentGfids {

@@ -1,8 +1,8 @@
 /**
- * Record marking (RFC 5531 §11): where one message ends and the next begins in a byte stream.
+ * Record marking (RFC 5531 §11): splits a byte stream into messages.
  *
- * Small messages are handed out in place, from the memory they were read into; one that is not
- * complete gets a buffer of its own length, into which the stream then reads directly.
+ * A complete message is delivered in place, from the read buffer. An incomplete one gets its own
+ * buffer, into which the stream then reads directly.
  */
 
 import type { BufferPool } from '@ashlar/core'
@@ -12,37 +12,39 @@ import { WireError } from './error.ts'
 export const LAST_FRAGMENT = 0x8000_0000
 /** A record of this length or more ends the connection (rpc/rpc-transport/socket: 1 GiB). */
 export const RECORD_BYTES_MAX = 1024 * 1024 * 1024
-/** What we accept unless told otherwise. Real messages stay far below it. */
+/** The default limit. Real messages stay far below it. */
 export const RECORD_BYTES_DEFAULT = 128 * 1024 * 1024
 /**
- * Memory for an unfinished record is had in steps: a length alone buys no more than this, or as much
- * again as has come.
+ * The buffer of an incomplete record grows in steps. An announced length allocates at most this
+ * much, or twice what has arrived, so a peer cannot exhaust memory with headers alone.
  */
 const STEP_BYTES = 4 * 1024 * 1024
-/** Wanted of the stream at once: a socket may have 32 MB, and others wait while they are read. */
+/** Maximum size of one read. A socket may have 32 MB pending, which would starve the others. */
 const TARGET_BYTES_MAX = 1024 * 1024
 
 /**
- * Told of each record: `buffer[start, end)`. `owned`: the memory is this record's alone and may be
- * kept; otherwise it is valid only during the call.
+ * Receives the record `buffer[start, end)`. If `owned`, the buffer holds only this record and may
+ * be retained; otherwise it is valid only during the call.
  */
 export type OnRecord = (buffer: Buffer, start: number, end: number, owned: boolean) => void
 
 export class RecordAssembler {
   readonly #onRecord: OnRecord
-  /** Longer records end the stream; of one that is under way already, with its next fragment. */
+  /**
+   * A longer record throws WireError. For a record in progress it applies from the next fragment.
+   */
   limit: number
   readonly #pool: BufferPool | undefined
   /** Header bytes of a fragment, when they arrived in pieces. */
   readonly #header = Buffer.alloc(4)
   #headerBytes = 0
-  /** The unfinished record: its memory, what is in it, and what it has to be. */
+  /** The incomplete record: its buffer, the bytes received, and its length so far. */
   #record: Buffer | undefined
   #filled = 0
   #length = 0
   #last = true
 
-  /** With a `pool`, an owned record's memory comes from there: give it back when it is done with. */
+  /** With a `pool`, owned records are allocated from it, and the receiver should return them. */
   constructor(onRecord: OnRecord, limit = RECORD_BYTES_DEFAULT, pool?: BufferPool) {
     this.#onRecord = onRecord
     this.limit = limit
@@ -118,7 +120,7 @@ export class RecordAssembler {
     if (this.#record === undefined)
       this.#record = this.#pool?.take(wanted) ?? Buffer.allocUnsafeSlow(wanted)
     else if (this.#record.length < wanted)
-      // Twice as much, or a record of many small fragments would be copied for each of them.
+      // Double the size, or a record of many small fragments would be copied for each one.
       this.#extend(Math.max(wanted, Math.min(this.limit, this.#record.length * 2)))
     this.#advance()
   }
@@ -131,7 +133,7 @@ export class RecordAssembler {
     return count
   }
 
-  /** After bytes came: more memory, or the end of the record. */
+  /** After a receive: grows the buffer if it is full, or delivers the completed record. */
   #advance(): void {
     const record = this.#record as Buffer
     if (this.#filled < this.#length) {

@@ -1,7 +1,6 @@
 /**
- * Writer: encodes records one behind the other into one slab of memory, so that many small messages
- * leave in one system call and none costs an allocation. Large payloads are not copied: they are
- * remembered with their place and handed out as chunks of their own by `take`.
+ * Writer: encodes consecutive records into one slab, so that many small messages take one system
+ * call and no allocation. Large payloads are not copied; `take` returns them as separate chunks.
  */
 
 import { assert, encodeName, type Gfid, highWord } from '@ashlar/core'
@@ -52,7 +51,7 @@ export class Writer {
     this.#view.setUint32(this.#start + position, value)
   }
 
-  /** Makes room for so many bytes; gives where in `view` they are, for who writes many numbers at once. */
+  /** Reserves `length` bytes and returns their offset in `view`, for bulk encoding. */
   reserve(length: number): number {
     if (this.#at + length > this.#slab.length) this.#grow(length)
     this.#at += length
@@ -232,17 +231,17 @@ export class Writer {
     return chunks
   }
 
-  /** Memory that begins with all `length` bytes, when they lie so: they may be sent from there, without `take`. */
+  /** The slab, if it starts with all `length` pending bytes, so they can be sent without `take`. */
   get front(): Buffer | undefined {
     return this.#start === 0 && this.#inserts.length === 0 ? this.#slab : undefined
   }
 
-  /** So many bytes of `front` were sent. */
+  /** Records that `count` bytes of `front` were sent. */
   sent(count: number): void {
     this.#start += count
   }
 
-  /** What was taken has been sent: its memory may be used again. */
+  /** Reuses the slab. Call it after all chunks from `take` have been sent. */
   rewind(): void {
     if (this.#at !== this.#start || this.#record !== -1) return
     this.#at = 0

@@ -21,12 +21,12 @@ export type Counters = readonly [data: number, metadata: number, entry: number]
 export const ZERO_COUNTERS: Counters = [0, 0, 0]
 export const CHANGELOG_BYTES = 12
 
-/** What one brick says of all bricks. */
+/** One brick's changelog for an inode. */
 export interface BrickChangelog {
-  /** By child: what this brick holds against it. */
+  /** By child: the operations for which this brick blames it. */
   readonly pending: readonly Counters[]
   readonly dirty: Counters
-  /** Its machine went down while the file was dirty. Only our bricks tell. */
+  /** The brick's machine crashed while the file was dirty. Only Ashlar bricks report this. */
   readonly torn?: boolean
 }
 
@@ -81,7 +81,7 @@ export function isClean(changelog: BrickChangelog): boolean {
   return isZero(changelog.dirty) && changelog.pending.every(isZero)
 }
 
-/** Only the counters of `kind`: by child, what this brick holds against it. */
+/** By child: this brick's pending counter of `kind`. */
 export function pendingOf(changelog: BrickChangelog, kind: ChangeKind): number[] {
   return changelog.pending.map(counters => counters[kind])
 }

@@ -43,7 +43,7 @@ export {
 export { BrickError } from './storage/posix/index.ts'
 export * from './passive.ts'
 
-/** Every translator there is, by type. */
+/** All translators, by type. */
 export const xlators: ReadonlyMap<string, AnyXlatorDefinition> = new Map(
   [
     accessControl,
@@ -71,7 +71,7 @@ export const xlators: ReadonlyMap<string, AnyXlatorDefinition> = new Map(
   ].map(definition => [definition.type, definition]),
 )
 
-// Simulated bricks keep their lists of heals elsewhere, by the same rules.
+// For the simulator, whose bricks apply the same index rules to other storage.
 export { CHANGED_KEPT_MS, RecentChanges, type GfidList } from './features/index/recent-changes.ts'
 export { ChangingFiles } from './features/index/changing-files.ts'
 export { changesAttributes, ChangingNames } from './features/index/changing-names.ts'

@@ -1,7 +1,7 @@
 /**
- * Translators that volfiles name and we do not have, and whether a graph may do without them. One
- * that only makes things faster, or does nothing unless it is switched on, is passed over; one that
- * gives data its meaning is not, for what it keeps would be read wrongly without it.
+ * GlusterFS translators that Ashlar lacks, and whether a graph can run without them. One that only
+ * affects performance, or is disabled, becomes a pass-through. One that defines how data is stored
+ * is required, because its data would be misread without it.
  */
 
 import {
@@ -51,7 +51,7 @@ const PASSIVE: ReadonlyMap<string, (options: Options) => boolean> = new Map<
 
 const PERFORMANCE = 'performance/'
 
-/** A translator that is not there: it says nothing about any fop, so no call ever meets it. */
+/** A placeholder translator. It implements no fop, so every call bypasses it. */
 export function passedOver(type: string): AnyXlatorDefinition {
   return defineXlator({ type, options: {}, defaultsToFirstChild: true, create: () => ({}) })
 }

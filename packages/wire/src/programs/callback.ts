@@ -1,6 +1,5 @@
 /**
- * Program Callback: calls that travel from server to client and are never answered
- * (rpc/xdr/src/glusterfs3-xdr.x).
+ * Program Callback: one-way calls from server to client (rpc/xdr/src/glusterfs3-xdr.x).
  */
 
 import { gfid, int, nothing, struct, text, uint } from '../codec.ts'

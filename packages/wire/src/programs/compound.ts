@@ -1,16 +1,16 @@
 /**
- * Program "Ashlar compound": our own, in the range that RFC 5531 §8.1 leaves to whoever wants one.
- * Bricks offer it in DUMP; who does not know it never hears of it.
+ * Program "Ashlar compound": an extension, numbered outside the assigned range of RFC 5531 §8.1.
+ * Bricks advertise it in DUMP, and GlusterFS clients ignore it.
  *
- * Its procedure carries up to 16 calls of "GlusterFS 4.x v1", each encoded by its own row. The brick
- * runs them in order up to the first that fails, as if each had come in a record of its own.
+ * Its procedure carries up to 16 calls of "GlusterFS 4.x v1", each encoded by its own row. The
+ * brick runs them in order up to the first that fails, as if each had arrived in its own record.
  *
  *     request   count, then per step: procedure of program 400 · 1 and a credential, or 0 for the
  *               call's own · the row's arguments
  *     reply     op_ret, op_errno, count, then per step that ran: procedure · the row's reply
  *
- * A row with file data (WRITE, READ) takes the rest of the record and so stands last. Where a step
- * names an fd it may name the one that an earlier step opens: `fdOfStep`.
+ * A row with file data (WRITE, READ) takes the rest of the record, so it must be last. A step can
+ * refer to the fd that an earlier step opens: `fdOfStep`.
  */
 
 import type { Codec } from '../codec.ts'
@@ -23,7 +23,7 @@ import { fopProgram } from './fops.ts'
 
 /** Steps of one compound. */
 export const COMPOUND_STEPS_MAX = 16
-/** Of steps that open something, the fd is named by this number and those below it. */
+/** The placeholder fd number for step 0. Later steps count downwards from it. */
 const FD_OF_STEP_0 = -16
 /** Fields of arguments that hold an fd's number. */
 const FD_FIELDS = ['fd', 'sourceFd', 'targetFd'] as const
@@ -61,7 +61,7 @@ export interface CompoundStepReply {
 }
 
 export interface CompoundReply {
-  /** −1: the compound as such failed with `errno`; of its steps nothing is known. */
+  /** −1 if the compound itself failed with `errno`; the outcome of its steps is then unknown. */
   readonly ret: number
   readonly errno: number
   readonly steps: readonly CompoundStepReply[]
@@ -84,7 +84,7 @@ function checkPlace(row: AnyProcedure, index: number, count: number): void {
     throw new WireError(`${row.name} amid the steps of a compound`)
 }
 
-/** A step may use what a step before it has opened, and nothing else of that kind. */
+/** Checks that each placeholder fd refers to an earlier step that opens one. */
 function checkFds(steps: readonly CompoundStep[], args: unknown): void {
   for (const field of FD_FIELDS) {
     const number = (args as Partial<Record<string, unknown>>)[field]
@@ -163,12 +163,12 @@ const COMPOUND: Procedure<readonly CompoundStep[], CompoundReply> = {
 }
 
 export const compoundProgram = defineProgram(
-  // 'ASH' and a number of ours.
+  // 'ASH' and a serial number.
   { number: 0x41_53_48_01, version: 1, name: 'Ashlar compound' },
   { COMPOUND },
 )
 
-/** The arguments of a step with the fds of earlier steps in place of their names. */
+/** Returns a step's arguments with placeholder fds replaced by the real numbers. */
 export function resolveFds(args: unknown, fdOf: (step: number) => number): unknown {
   let resolved: Record<string, unknown> | undefined
   for (const field of FD_FIELDS) {

@@ -1,4 +1,4 @@
-/** When the other end of a connection that is silent counts as gone: options of both protocols. */
+/** The TCP keepalive and user timeout options of protocol/client and protocol/server. */
 
 import { defineOptions, type OptionValues, type Patience } from '@ashlar/core'
 

@@ -1,4 +1,4 @@
-/** TLS, which this release lacks: who asks for it must not be served in the clear instead. */
+/** This release has no TLS. A volfile that enables it is rejected, never served in plain text. */
 
 import { defineOptions, OptionError } from '@ashlar/core'
 

@@ -153,7 +153,7 @@ export class IoStats {
     }
   }
 
-  /** The process's own level, from its command line, stands until the volume has one. */
+  /** The level from the command line applies until the volume sets one. */
   #setLogLevel(): void {
     const given = this.#self.texts.has('log-level')
     if (!given && !this.#levelled) return

@@ -1,5 +1,5 @@
 /**
- * Calls of the brick (program Callback) as news for the graph above.
+ * Converts the brick's callbacks (upcalls) to graph events.
  */
 
 import type { GraphEvent } from '@ashlar/core'
@@ -8,7 +8,7 @@ import { callbackProgram, type Reader } from '@ashlar/wire'
 
 const C = callbackProgram.procedures
 
-/** Undefined for callbacks that say nothing to a graph. Throws WireError. */
+/** Undefined for a callback that has no event. Throws WireError. */
 export function eventOf(procedure: number, reader: Reader): GraphEvent | undefined {
   switch (procedure) {
     case C.CACHE_INVALIDATION.num: {

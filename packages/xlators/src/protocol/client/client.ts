@@ -72,7 +72,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     if (event.kind === 'names-recall') returnNames(event.lease)
   }
 
-  /** All above have been told: nobody answers from what is known under the lease. */
+  /** Returns a recalled lease. The translators above have been notified and no longer use it. */
   function returnNames(lease: string): void {
     sendIpc({ op: IPC_NAMES_RETURNED, xdata: new Dict().setString(NAMES_LEASE, lease) })
   }

@@ -1,9 +1,9 @@
 /**
- * Compounds on a brick that knows them: the steps are gathered from the plain fops, which make their
- * requests and take their replies as ever, fds and locks they keep account of included; only the
- * sending is done here, in one record.
+ * Sends compounds to an Ashlar brick. Each step runs through its plain fop, which builds the
+ * request, handles the reply and tracks fds and locks as usual. Only the sending is intercepted, to
+ * put the requests into one record.
  *
- * A brick of GlusterFS has no such procedure: there the steps go as the plain fops they are.
+ * A GlusterFS brick lacks the procedure, so its steps are sent as plain fops.
  */
 
 import {
@@ -34,7 +34,7 @@ import { appendsUnopened, locksUnopened, openLate } from './recovery.ts'
 
 const { COMPOUND } = compoundProgram.procedures
 
-/** The calls that the steps of one record have made, and who waits for their replies. */
+/** The requests collected for one record, and the callbacks for their replies. */
 export class Collected {
   readonly steps: CompoundStep[] = []
   readonly answer: ((reply: never) => void)[] = []
@@ -53,7 +53,7 @@ export class Collected {
     return this.steps.at(-1)?.row.payload !== undefined
   }
 
-  /** Link.call: takes a request in. It is answered only if the step runs. */
+  /** Collects a request from `Link.call`. `answer` is not called if an earlier step fails. */
   add<Q, R>(row: Procedure<Q, R>, ctx: Ctx, args: Q, answer: (reply: R | Failure) => void): void {
     const credential = ctx === this.#caller ? undefined : this.#link.credential(ctx)
     this.steps.push({ row, credential, args })
@@ -67,7 +67,7 @@ export class Collected {
     this.#fds.set(fd, fdOfStep(this.steps.length - 1))
   }
 
-  /** The name of an fd that a step of this record opens. */
+  /** The placeholder number of an fd that a step of this record opens. */
   fdOf(fd: Fd): number | undefined {
     return this.#fds?.get(fd)
   }
@@ -89,7 +89,7 @@ export function compoundFop(link: Link, plain: Pick<Fops, PlainFop>): Pick<Fops,
       while (replies.length < steps.length) {
         const sent = await send(link, plain, caller, steps.slice(replies.length))
         if (!Array.isArray(sent)) {
-          // What ran before is known; of the rest it is only known that it was not answered.
+          // Earlier records have their replies; the outcome of the remaining steps is unknown.
           if (replies.length === 0) return sent
           replies.push(sent)
           break
@@ -125,16 +125,16 @@ function unopenedFd(link: Link, steps: readonly Step[]): Fd | undefined {
 }
 
 /**
- * The caller's signal stays out: a lock in the midst of a compound cannot be given up, for what
- * stands behind it runs as soon as it is had.
+ * Removes the caller's signal. A lock inside a compound cannot be cancelled, because the later
+ * steps run as soon as it is granted.
  */
 function withoutSignal(ctx: Ctx): Ctx {
   return ctx.signal === undefined ? ctx : { ...ctx, signal: undefined }
 }
 
 /**
- * As many of the steps as one record holds; their replies, up to the first that failed. A failure
- * when the record was not answered.
+ * Sends as many steps as fit in one record. Returns their replies up to the first failed step, or a
+ * failure if the record got no reply.
  */
 async function send(
   link: Link,
@@ -149,7 +149,7 @@ async function send(
     const before = collected.steps.length
     const caller = step.ctx === undefined ? ctx : withoutSignal(step.ctx)
     answers.push(gather(link, plain, caller, step, collected))
-    // It failed by itself, without a call: the steps before it are sent, none behind it.
+    // The step failed locally: send the steps before it, and none after it.
     if (collected.steps.length === before) break
     if ('fd' in step.args) collected.opens(step.args.fd)
   }
@@ -177,7 +177,7 @@ async function send(
   return replies
 }
 
-/** Lets the plain fop make its request, which it does before it waits for anything. */
+/** Runs the plain fop to collect its request, which it builds before its first `await`. */
 function gather(
   link: Link,
   plain: Pick<Fops, PlainFop>,
@@ -193,7 +193,7 @@ function gather(
   }
 }
 
-/** Gives each step its reply; or says why the record has none. */
+/** Passes each step its reply, or returns the failure of the whole record. */
 function handOut(
   reply: (CompoundReply & Recyclable) | Failure,
   { steps, answer }: Collected,
@@ -208,7 +208,7 @@ function handOut(
   return undefined
 }
 
-/** A brick is believed when its replies are those of our steps, and stop only at a failure. */
+/** Checks that the replies match the steps, and end early only after a failure. */
 function isAnswerTo({ steps: replies }: CompoundReply, steps: readonly CompoundStep[]): boolean {
   if (replies.length === 0 || replies.length > steps.length) return false
   const failed = (reply: unknown): boolean => (reply as { ret: number }).ret < 0

@@ -49,9 +49,9 @@ const GFID_KEY = 'trusted.gfid'
 const GFID_BYTES = 16
 
 /**
- * A brick of GlusterFS lists a name with the gfid that its inode table has for it, which stays that
- * of the file before when a listing was under way while another one was renamed to the name. Who
- * believes it reads and writes the other file. The xattr is read from the file itself.
+ * Corrects a stale gfid in a readdirp entry. A GlusterFS brick takes the gfid from its inode table,
+ * which keeps the old file's if a rename over the name raced with a listing. A client would then
+ * read and write the wrong file. The xattr comes from the file itself.
  */
 function correctGfid(entry: {
   ino: bigint
@@ -86,7 +86,7 @@ export function fdFops(link: Link): FdFops {
       const reply = await link.call(P.READ, ctx, { gfid, fd: number, offset, size, flags, xdata })
       if ('ok' in reply) return reply
       const { data, stat, errno } = reply
-      // The data are whatever follows the header: a brick that says another length is not believed.
+      // The data is the rest of the record, and its length must match op_ret.
       if (data.length !== reply.ret) return failure(Errno.EIO)
       const { done } = reply as Recyclable
       return { ok: true, xdata: reply.xdata, data, stat, eof: errno === Errno.ENOENT, done }
@@ -97,7 +97,7 @@ export function fdFops(link: Link): FdFops {
     async flush(ctx, { fd, xdata }) {
       const number = link.fdNumber(fd)
       if (typeof number !== 'number') return number
-      // All that it does on a brick of ours is to end the owner's locks.
+      // On an Ashlar brick, flush only releases the owner's locks.
       if (link.peer.compounds && !link.fds.mayHoldLocks(fd)) return { ok: true }
       link.fds.closedBy(fd, ctx.lkOwner)
       const ask = () => link.call(P.FLUSH, ctx, { gfid: fd.inode.gfid, fd: number, xdata })

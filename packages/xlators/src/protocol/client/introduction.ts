@@ -1,5 +1,5 @@
 /**
- * The dict of SETVOLUME: who we are, and everything that the volfile says about this brick
+ * The SETVOLUME request: the client's identity and all volfile options of this translator
  * (`client_setvolume`, xlators/protocol/client/src/client-handshake.c).
  */
 
@@ -7,11 +7,11 @@ import { Dict, type XlatorSelf } from '@ashlar/core'
 import { fopProgram } from '@ashlar/wire'
 import type { ClientOptions } from './options.ts'
 
-/** What we say we are: the release and op-version whose wire we speak. */
+/** The GlusterFS release and op-version that the client announces. */
 export const CLIENT_VERSION = '10.3'
 export const OP_VERSION = 100_000
 
-/** `reconnects`: how often we have introduced ourselves before; each time makes a new client. */
+/** `reconnects` counts earlier handshakes. It makes each connection a new client to the brick. */
 export function introduction(self: XlatorSelf<ClientOptions>, reconnects: number): Dict {
   const { process, id, volumeId } = self.graph
   const dict = new Dict()

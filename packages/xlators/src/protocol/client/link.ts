@@ -1,6 +1,6 @@
 /**
- * Link: what the fops of a client need of its connection: a call in the caller's name, numbers of
- * fds, identities of locs.
+ * Link: the connection as the client's fops use it: calls with the caller's credential, remote fd
+ * numbers, and the gfids of locs.
  */
 
 import {
@@ -51,9 +51,9 @@ export class Link {
   readonly cookies: Cookies
   readonly fds: RemoteFds
   readonly self: XlatorSelf<ClientOptions>
-  /** While the steps of a compound are gathered: calls are not sent, but put here. */
+  /** Set while a compound's steps are collected. Calls are then added here instead of sent. */
   collecting: Collected | undefined
-  /** Changes of locks while the brick is given back what it held for us; undefined: it is not. */
+  /** Lock changes made during recovery, to be replayed after it; otherwise undefined. */
   #changes: (() => unknown)[] | undefined
 
   constructor(self: XlatorSelf<ClientOptions>, peer: Peer, cookies: Cookies) {
@@ -83,12 +83,12 @@ export class Link {
     })
   }
 
-  /** Files are opened and locks taken again: some may change when their turn has been. */
+  /** Begins recovery. A lock may change after it was reacquired, so changes are recorded. */
   recovering(): void {
     this.#changes = []
   }
 
-  /** Before anybody else sends anything. */
+  /** Replays the recorded lock changes, before any other fop is sent. */
   ready(): void {
     const changes = this.#changes ?? []
     this.#changes = undefined
@@ -100,7 +100,7 @@ export class Link {
     this.fds.lose()
   }
 
-  /** Has `change` made once the brick is ready, if it is just coming back. */
+  /** Records `change` for replay if recovery is in progress. */
   changesLocks(change: () => unknown): void {
     if (!this.peer.ready) this.#changes?.push(change)
   }

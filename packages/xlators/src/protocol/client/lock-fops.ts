@@ -1,6 +1,6 @@
 /**
- * Locks. A request that waits can be given up by the caller's signal; should the brick grant it all
- * the same, the lock is returned at once.
+ * Lock fops. The caller's signal cancels a blocking request. If the brick grants it afterwards, the
+ * lock is released immediately.
  */
 
 import {
@@ -23,10 +23,7 @@ const P = fopProgram.procedures
 
 type LockFops = Pick<Fops, 'lk' | 'inodelk' | 'finodelk' | 'entrylk' | 'fentrylk'>
 
-/**
- * Waits for `request`, at most until the caller gives up: then EINTR, and `undo` if the lock comes
- * nevertheless.
- */
+/** Waits for `request`. If the caller cancels, returns EINTR and runs `undo` on a late grant. */
 async function interruptible<R extends object>(
   ctx: Ctx,
   waits: boolean,
@@ -88,7 +85,7 @@ export function lockFops(link: Link): LockFops {
         link.changesLocks(() => lockLate(link, fd))
         return NOT_CONNECTED
       }
-      // In a compound that has been seen to.
+      // A compound opens its fds before it collects the steps.
       if (link.collecting === undefined && locksUnopened(link, args)) {
         const refused = await openLate(link, fd)
         if (refused !== 0) return failure(refused)
@@ -107,7 +104,7 @@ export function lockFops(link: Link): LockFops {
           xdata,
         })
       if (changes && flock.type === LockType.UNLCK) {
-        // Whatever comes of it: what its owner has returned is not taken again for him.
+        // Record the unlock first, so that a reconnect does not reacquire the lock.
         link.fds.locked(fd, { ...flock, lkOwner: ctx.lkOwner })
         link.changesLocks(() => ask(flock, command))
         const reply = await ask(flock, command)

@@ -1,4 +1,4 @@
-/** Options of protocol/client. All that the volfile gives is also told to the brick at SETVOLUME. */
+/** Options of protocol/client. All volfile options are also sent to the brick in SETVOLUME. */
 
 import { defineOptions } from '@ashlar/core'
 import { patienceOptions } from '../patience.ts'
@@ -19,7 +19,7 @@ export const clientOptions = defineOptions({
   },
   ...patienceOptions,
   ...tlsOptions,
-  // Pings tell sooner.
+  // Off by default: the ping timeout detects a dead brick sooner.
   'transport.tcp-user-timeout': { ...patienceOptions['transport.tcp-user-timeout'], default: '0' },
   'ping-timeout': {
     kind: 'time',

@@ -1,6 +1,6 @@
 /**
- * Peer: the connection to one brick from the first packet to the state in which fops may be sent,
- * again and again (xlators/protocol/client/src/client-handshake.c).
+ * Peer: the handshake and reconnect state machine for one brick
+ * (xlators/protocol/client/src/client-handshake.c).
  *
  *     connect ─▶ DUMP ─▶ glusterd? PORTBYBRICK, connect to the brick's port ─┐
  *        ▲         └──▶ brick: SETVOLUME ─▶ reopen fds, locks ─▶ ready       │
@@ -25,15 +25,15 @@ import { patienceOf } from '../patience.ts'
 import { type ClientOptions, GLUSTERD_PORT } from './options.ts'
 import { introduction } from './introduction.ts'
 
-/** The credential of SETVOLUME and of work of our own on a brick. */
+/** The credential of SETVOLUME and of the client's own requests. */
 export const BRICK_CREDENTIAL: Credential = {
   ...MANAGEMENT_CREDENTIAL,
   flavor: AuthFlavor.GLUSTERFS_V3,
 }
 
 /**
- * Longest wait of a self-heal daemon before it tries again: heals begin when it has found the brick.
- * There is one of them for each server; mounts, of which there are many, try less often.
+ * Maximum reconnect delay of the self-heal daemon, which starts healing when it connects. There is
+ * one daemon per server, so it can retry more often than the many mounts.
  */
 const HEALER_RETRY_MAX_MS = 250
 
@@ -41,13 +41,13 @@ const HEALER_RETRY_MAX_MS = 250
 const SUBDIRECTORY_HEAL_INTERVAL_MS = 30_000
 
 export interface PeerEvents {
-  /** Admitted: open files again and so on; fops may be sent when it resolves. */
+  /** SETVOLUME succeeded: reopen fds and reacquire locks. Fops may be sent when this resolves. */
   readonly admitted: () => Promise<void>
-  /** The connection is gone, and with it everything the brick held for us. */
+  /** The connection closed, and the brick has dropped this client's fds and locks. */
   readonly lost: () => void
   readonly up: () => void
   readonly down: () => void
-  /** The brick does not admit us, as it is set up now. */
+  /** The brick rejected this client. */
   readonly refused: (reason: string) => void
   readonly callback: (program: number, procedure: number, reader: Reader) => void
 }
@@ -56,14 +56,14 @@ export class Peer {
   readonly rpc: RpcClient
   readonly #self: XlatorSelf<ClientOptions>
   readonly #events: PeerEvents
-  /** What glusterd told; good for one attempt. */
+  /** The port from the portmap. Valid for one attempt. */
   #brickPort: number | undefined
   #atBrickPort = false
   #ready = false
   #compounds = false
   #admitted = false
   #announced: 'up' | 'down' | undefined
-  /** Counts connections: a handshake goes on only while its own one lasts. */
+  /** Connection generation. A handshake is abandoned when it changes. */
   #connections = 0
   #introductions = 0
   #nextHealAt = Number.NEGATIVE_INFINITY
@@ -125,7 +125,7 @@ export class Peer {
     })
   }
 
-  /** Also called for attempts that reached nobody. */
+  /** Also called for failed connection attempts. */
   #disconnected(): void {
     this.#connections += 1
     this.#gone()
@@ -145,7 +145,7 @@ export class Peer {
     this.#events.down()
   }
 
-  /** Gives this connection up; another attempt follows after a while. */
+  /** Drops this connection and retries after the backoff. */
   #later(reason: string): void {
     this.#self.env.log.debug('the brick is not to be had yet', { reason })
     this.#connections += 1
@@ -212,7 +212,7 @@ export class Peer {
     return graph.healSubdirectory()
   }
 
-  /** A mount that waits to come up fails by a refusal; one that lives outlasts a change of `auth`. */
+  /** Handles a failed SETVOLUME. A pending mount fails; an established one keeps retrying. */
   #turnedAway(errno: Errno, dict: Dict | undefined): void {
     const reason = dict?.getString('ERROR') ?? ''
     this.#self.env.log.warning('the brick turned us away', { reason, errno })
@@ -227,7 +227,7 @@ export class Peer {
     if (refusal) this.#events.refused(reason)
   }
 
-  /** The brick's own stack came up (Callback CHILD_UP), or we have just been admitted. */
+  /** Reports child-up, after a CHILD_UP callback or a completed handshake. */
   raise(): void {
     if (!this.#admitted || this.#announced === 'up') return
     this.#ready = true
@@ -236,7 +236,7 @@ export class Peer {
     this.#events.up()
   }
 
-  /** The brick's own stack went down (Callback CHILD_DOWN). */
+  /** Reports child-down, after a CHILD_DOWN callback. */
   sink(): void {
     this.#fallen()
   }

@@ -1,7 +1,7 @@
 /**
- * After a reconnect: files are opened again and POSIX locks asked for again, before anybody above
- * hears that the brick is back (`client_post_handshake`, client-handshake.c). Files that were opened
- * while the brick was away are opened when it matters.
+ * Recovery after a reconnect: reopens files and reacquires POSIX locks before child-up is reported
+ * (`client_post_handshake`, client-handshake.c). Files that were opened while the brick was down
+ * are opened on demand.
  */
 
 import {
@@ -25,11 +25,11 @@ const P = fopProgram.procedures
 
 /** Files opened at a time. */
 const REOPEN_PARALLEL = 64
-/** The brick may not have noticed yet that our old connection is dead and its locks free. */
+/** Retry, because the brick may not have released the old connection's locks yet. */
 const LOCK_ATTEMPTS = 5
 const LOCK_RETRY_MS = 100
 
-/** Opens every file of the link again. What cannot be opened is used by its gfid from now on. */
+/** Reopens all files of the link. One that cannot be reopened uses an anonymous fd from then on. */
 export async function recover(link: Link): Promise<void> {
   link.recovering()
   const waiting = [...link.fds].filter(remote => !remote.open)
@@ -41,7 +41,7 @@ export async function recover(link: Link): Promise<void> {
   await Promise.all(workers)
 }
 
-/** Opens a file in the name of the connection: its owner was allowed to when it was opened first. */
+/** Reopens a file with the connection's credential; permission was checked at the first open. */
 async function reopen(link: Link, remote: RemoteFd): Promise<Errno> {
   const { rpc } = link.peer
   const { gfid } = remote
@@ -71,24 +71,24 @@ async function reopen(link: Link, remote: RemoteFd): Promise<Errno> {
   return 0
 }
 
-/** Whether data written to the fd would come to lie elsewhere than where it was opened to append. */
+/** True for an append whose fd is not open on the brick. An anonymous fd would lose O_APPEND. */
 export function appendsUnopened({ fds }: Link, args: FopArgs['writev']): boolean {
   const { fd } = args
   return (fd.flags & OpenFlag.APPEND) !== 0 && isAppend(args) && fds.numberOf(fd) === FD_ANONYMOUS
 }
 
-/** Whether a lock would be gone with its answer: the brick keeps it as long as the fd that it came by. */
+/** True for a lock whose fd is not open on the brick. It would end with the anonymous fd. */
 export function locksUnopened({ fds }: Link, { fd, command, flock }: FopArgs['lk']): boolean {
   if (command === LockCommand.GETLK || flock.type === LockType.UNLCK) return false
   return !fd.anonymous && fds.numberOf(fd) === FD_ANONYMOUS
 }
 
 /**
- * Opens an fd that is not open on this brick, because the brick was away then or could not open it
- * again (`afr_fix_open`, afr-open.c). 0, or why it cannot be.
+ * Opens an fd that is not open on this brick, because the brick was down or the reopen failed
+ * (`afr_fix_open`, afr-open.c). Returns 0 or an errno.
  */
 export function openLate(link: Link, fd: Fd): Promise<Errno> {
-  // Before that `recover` opens what there is.
+  // Until the brick is ready, `recover` does the opening.
   if (!link.peer.ready) return Promise.resolve(Errno.ENOTCONN)
   const late = link.fds.obtain(fd)
   late.opening ??= reopen(link, late).finally(() => {
@@ -97,7 +97,7 @@ export function openLate(link: Link, fd: Fd): Promise<Errno> {
   return late.opening
 }
 
-/** Takes the locks of an fd that were granted while the brick came back. */
+/** Acquires the locks that other bricks granted while this one was reconnecting. */
 export async function lockLate(link: Link, fd: Fd): Promise<void> {
   const remote = link.fds.get(fd)
   if (remote?.open === true) await relock(link, remote)

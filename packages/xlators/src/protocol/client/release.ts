@@ -1,9 +1,9 @@
 /**
- * When a brick is told that a file is closed: not before the fops by its fd are answered.
+ * Delays an fd's RELEASE until all fops on it have their replies.
  *
- * A brick of GlusterFS reads the next request while it handles one (`notify_handled` in socket.c). A
- * release that comes right behind a fop may be done first, and the fop fails with EBADF. Not everybody
- * who uses an fd keeps it open: some take any by which a file is open. Ours keep the order.
+ * A GlusterFS brick reads the next request while it handles one (`notify_handled` in socket.c), so
+ * a RELEASE can overtake the fop before it, which then fails with EBADF. Reference counts do not
+ * prevent this, because some callers borrow any open fd of a file. Ashlar bricks keep the order.
  */
 
 import {
@@ -22,7 +22,7 @@ import { credentialOf } from './caller.ts'
 import type { Link } from './link.ts'
 
 const P = fopProgram.procedures
-/** How long a release that ends no locks waits for another call. A timer for each file costs as much as a message. */
+/** Maximum delay of a RELEASE that frees no locks. A timer per file costs as much as a message. */
 const RELEASE_MS = 20
 
 /** Closes the brick's fd for `fd`, if there is one. */
@@ -66,7 +66,7 @@ const BY_FD = [
 ] as const satisfies readonly PlainFop[]
 type FdFop = (typeof BY_FD)[number]
 
-/** The fops by an fd, each of which puts off its release. */
+/** Wraps the fd-based fops so that each delays its fd's release. */
 export function beforeRelease(link: Link, fops: Pick<Fops, FdFop>): Pick<Fops, FdFop> {
   return Object.fromEntries(
     BY_FD.map(name => {

@@ -15,7 +15,7 @@ import {
 } from '@ashlar/core'
 import { onBehalfOf } from '../../delegation.ts'
 
-/** "None open: use the gfid" (`GF_ANON_FD_NO`). */
+/** The number of an anonymous fd: the brick uses the gfid (`GF_ANON_FD_NO`). */
 export const FD_ANONYMOUS = -2
 /** Not open on the brick since the connection broke. */
 export const FD_LOST = -1
@@ -23,17 +23,17 @@ export const FD_LOST = -1
 export class RemoteFd {
   readonly gfid: Gfid
   readonly directory: boolean
-  /** As the file is opened again: nothing is created or cut a second time. */
+  /** The flags for a reopen, without O_CREAT, O_EXCL and O_TRUNC. */
   readonly flags: number
   number: number
   /** Group list that names the user who opened it, for the reopen on a squashing brick. */
   opener: readonly number[] = []
-  /** Its locks could not be had again. */
+  /** Its locks could not be reacquired. */
   locksLost = false
   locks: HeldLocks | undefined
-  /** While it is being opened by somebody who needs it. */
+  /** The on-demand open in flight. */
   opening: Promise<Errno> | undefined
-  /** Fops by its number that are not answered yet, and what is to be done when they are. */
+  /** Number of fops in flight on the fd, and the action to run when the last one completes. */
   asked = 0
   whenAnswered: (() => void) | undefined
 
@@ -56,7 +56,7 @@ export class RemoteFd {
 export class RemoteFds {
   readonly #key: ContextKey<RemoteFd>
   readonly #all = new Set<RemoteFd>()
-  /** Fds through which somebody has asked for a lock, whatever became of that. */
+  /** Fds through which a lock has been requested, successfully or not. */
   readonly #locking = new WeakSet<Fd>()
 
   constructor(key: ContextKey<RemoteFd>) {
@@ -73,7 +73,7 @@ export class RemoteFds {
     return this.#key.get(fd)
   }
 
-  /** Also of a file that was never opened on this brick. */
+  /** Returns the fd's state, creating it if the file was never opened on this brick. */
   obtain(fd: Fd): RemoteFd {
     const known = this.#key.get(fd)
     if (known !== undefined) return known
@@ -101,7 +101,7 @@ export class RemoteFds {
     return remote
   }
 
-  /** The connection broke: no number is good any more. */
+  /** Invalidates all fd numbers after a disconnect. */
   lose(): void {
     for (const remote of this.#all) remote.lost()
   }
@@ -118,25 +118,25 @@ export class RemoteFds {
     return this.#all.values()
   }
 
-  /** An owner has closed the file of this fd: its locks on it are gone, whichever fd they came by. */
+  /** Closing any fd of a file releases all of the owner's locks on it. */
   closedBy(fd: Fd, lkOwner: string): void {
     for (const each of fd.inode.fds) this.#key.get(each)?.locks?.closed(lkOwner)
     this.#key.get(fd)?.locks?.closed(lkOwner)
   }
 
-  /** A lock is about to be asked for through the fd. */
+  /** Records that a lock is about to be requested through the fd. */
   asksForLock(fd: Fd): void {
     this.#locking.add(fd)
   }
 
-  /** Some owner may have locks on the file of the fd by this client. */
+  /** True if this client may hold locks on the fd's file. */
   mayHoldLocks(fd: Fd): boolean {
     if (this.#key.get(fd) === undefined || this.#locking.has(fd)) return true
     for (const each of fd.inode.fds) if (this.#locking.has(each)) return true
     return false
   }
 
-  /** The locks of the fd go to another connection: this one does not ask for them again. */
+  /** The fd's locks are migrating to another connection, so this one must not reacquire them. */
   handsOn(fd: Fd): void {
     const remote = this.#key.get(fd)
     if (remote !== undefined) remote.locks = undefined

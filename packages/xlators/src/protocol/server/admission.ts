@@ -1,6 +1,6 @@
 /**
- * Admission: SETVOLUME, by which a connection becomes a client of a brick. The checks come in
- * GlusterFS's order, because clients tell from the first failure whether to try again
+ * SETVOLUME, which admits a connection as a client of a brick. The checks run in GlusterFS's order,
+ * because clients decide from the first failure whether to retry
  * (xlators/protocol/server/src/server-handshake.c).
  */
 
@@ -31,7 +31,7 @@ export interface AdmissionSettings extends AuthSettings {
   readonly volumeId: string | undefined
   /** False while the brick's own stack is down. */
   readonly childUp: (brick: Subvolume) => boolean
-  /** What all clients may have open. */
+  /** The limit on open files, shared by all clients. */
   readonly files: FilesShare
 }
 
@@ -45,7 +45,7 @@ export interface Admitted {
   readonly brick: Brick
 }
 
-/** Admits the client that sent `asked`, or says why not. */
+/** Admits the client, or returns the reason for rejecting it. */
 export async function admit(
   connection: ServerConnection,
   asked: Dict,
@@ -109,7 +109,7 @@ function rootComplaint(subdirectory: string, errno: Errno): string {
     : `subdirectory for mount "${subdirectory}" is not found`
 }
 
-/** The gfid of the session's root. Also the proof that the brick answers. */
+/** Looks up the session's root and returns its gfid. This also checks that the brick works. */
 async function rootOf(brick: Brick, subdirectory: string): Promise<Gfid | Failure> {
   const rootLoc = new InodeLoc(brick.inodes, ROOT_GFID)
   const root = await brick.child.lookup(ROOT_CTX, { loc: rootLoc })

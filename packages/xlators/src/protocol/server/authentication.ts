@@ -1,7 +1,7 @@
 /**
- * Who may use a brick: `auth.login` (user and password, as trusted volfiles carry them) and
- * `auth.addr` (addresses). One module that refuses is enough to be refused; else one that accepts is
- * needed (xlators/protocol/auth; xlators/protocol/server/src/authenticate.c).
+ * Client authentication: `auth.login` (the user and password of trusted volfiles) and `auth.addr`
+ * (addresses). A client is admitted if no module rejects it and at least one accepts it
+ * (xlators/protocol/auth; xlators/protocol/server/src/authenticate.c).
  */
 
 import { type Address, errnoText, Errno } from '@ashlar/core'
@@ -14,7 +14,7 @@ export interface Applicant {
   readonly address: Address
   readonly username: string | undefined
   readonly password: string | undefined
-  /** Directory it asks to have as its root; '' for the volume's own. */
+  /** The subdirectory to mount; '' for the whole volume. */
   readonly subdirectory: string
 }
 

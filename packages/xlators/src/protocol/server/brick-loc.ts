@@ -1,6 +1,6 @@
 /**
- * Locs of requests: made for each, so what is seldom asked for (the path, the inode of an entry that
- * is about to be looked up) is made only when it is asked for.
+ * The locs of requests on a brick. One is created per request, so the rarely used members (the
+ * path, and an entry's inode) are computed lazily.
  */
 
 import { type Gfid, type Inode, type InodeTable, type Loc, NULL_GFID } from '@ashlar/core'
@@ -64,7 +64,7 @@ export class EntryLoc implements Loc {
     return directory === '/' ? `/${this.name}` : `${directory}/${this.name}`
   }
 
-  /** The object is known now: gives the inode that somebody asked for its identity. */
+  /** Links the entry's provisional inode, if one was created, under the gfid from the reply. */
   learn(gfid: Gfid, type: number): Inode | undefined {
     const inode = this.#inode
     if (inode === undefined || gfid === NULL_GFID) return undefined

@@ -1,6 +1,5 @@
 /**
- * Brick: the graph below the server as requests need it: inodes by gfid, fds by number, results as
- * the wire wants them.
+ * Brick: resolves a request's gfids and fd numbers to inodes and fds of the graph below.
  */
 
 import {
@@ -22,9 +21,9 @@ import { EntryLoc, InodeLoc } from './brick-loc.ts'
 import type { ServerOptions } from './options.ts'
 import type { Session } from './session.ts'
 
-/** Highest number that a client uses for "no fd of mine: open the gfid yourself". */
+/** Fd numbers up to this one request an anonymous fd. */
 const FD_ANONYMOUS_MAX = -1
-/** What an anonymous fd may do: the client has checked. */
+/** The flags of an anonymous fd. The client has checked the access mode. */
 const ANONYMOUS_FLAGS = OpenFlag.RDWR | OpenFlag.LARGEFILE
 
 /** `GF_O_SYNC` on the wire is Linux's O_DSYNC bit alone (rpc/xdr/src/glusterfs3.h). */
@@ -96,7 +95,7 @@ export class Brick {
     }
   }
 
-  /** A referenced fd, or the errno that says why there is none. */
+  /** Returns a referenced fd, or an errno. */
   fdOf(session: Session, number: number, gfid: Gfid): Fd | Errno {
     if (number <= FD_ANONYMOUS_MAX) {
       if (gfid === NULL_GFID) return Errno.EINVAL
@@ -107,7 +106,7 @@ export class Brick {
     return session.fds.get(number)?.ref() ?? Errno.EBADF
   }
 
-  /** A looked up or new object: gives the inode of its loc, if one was made, its identity. */
+  /** Links the loc's provisional inode, if any, after a lookup or create. */
   learn(loc: EntryLoc, stat: Iatt): void {
     loc.learn(stat.gfid, stat.type)
   }

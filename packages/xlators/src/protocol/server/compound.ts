@@ -1,10 +1,10 @@
 /**
- * Compounds on a brick: the steps of one record run one after the other through the handlers of
- * program 400, up to the first that fails.
+ * Runs compounds on a brick: the steps go through the handlers of program 400 in order, up to the
+ * first that fails.
  *
- * A lock that waits may be among the steps. The compound then waits with it, without keeping later
- * records of the connection from being read: the unlock it waits for may be one of them. Since such
- * compounds are not counted as in flight, none of them may carry file data: EINVAL.
+ * A step may be a blocking lock. The connection must still be read meanwhile, or the unlock that it
+ * waits for could never arrive (deadlock). Such compounds are therefore not counted as in flight,
+ * and to bound their memory they fail with EINVAL if they carry file data.
  */
 
 import {
@@ -40,7 +40,7 @@ const NAME_LOCKS: ReadonlySet<AnyProcedure> = new Set<AnyProcedure>([P.ENTRYLK, 
 /** An fd number that no client has. */
 const NO_FD = Number.MAX_SAFE_INTEGER
 
-/** True when one of the steps is a lock that waits until it can be had. */
+/** True if one of the steps is a blocking lock. */
 export function mayWait(steps: readonly CompoundStep[]): boolean {
   return steps.some(({ row, args }) => {
     const { command } = args as { command?: number }
@@ -58,7 +58,7 @@ export interface CompoundCall {
   readonly steps: readonly CompoundStep[]
 }
 
-/** Runs the steps, or says why none of them was run. */
+/** Runs the steps. Returns a failure only if none was run. */
 export async function runCompound(call: CompoundCall): Promise<CompoundReply | Failure> {
   const { brick, session, ctx, callers, steps } = call
   const waits = mayWait(steps)
@@ -72,7 +72,7 @@ export async function runCompound(call: CompoundCall): Promise<CompoundReply | F
       const identity = callers.identify(credential, session.trusted)
       caller = session.ctx(credential, identity instanceof Promise ? await identity : identity)
     }
-    // A client that has gone has lost the locks of the steps before: nothing runs without them.
+    // A disconnect has released the earlier steps' locks, so no further step may run.
     if (handler === undefined || session.closed) {
       const problem = failure(session.closed ? Errno.ENOTCONN : Errno.EOPNOTSUPP)
       replies.push({ row, reply: structureOf(row, problem) })
@@ -81,7 +81,7 @@ export async function runCompound(call: CompoundCall): Promise<CompoundReply | F
     const resolved = resolveFds(args, step => openedBy(replies[step])) as { xdata?: Dict }
     const asked =
       row === P.LOOKUP ? { ...resolved, xdata: withContentUpTo(resolved.xdata, content) } : resolved
-    // Where a lock is waited for, only what follows is work that the session waits for.
+    // In a blocking compound, count only the other steps as running fops of the session.
     const works = waits && !RANGE_LOCKS.has(row) && !NAME_LOCKS.has(row)
     if (works) session.begun()
     try {

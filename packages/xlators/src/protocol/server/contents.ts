@@ -1,18 +1,18 @@
 /**
- * Contents that lookups ask for: a gift, which a client does without when it has not taken earlier ones
- * from the brick yet, or asks for many in one request. What it may fill of the brick's memory is bounded
- * by that, as `ReadBudget` bounds it for reads.
+ * Limits the file content returned with lookups. It is optional for the client, so it is omitted
+ * when replies are queued up or a compound requests too much. This bounds the brick's memory, as
+ * `ReadBudget` does for reads.
  */
 
 import type { Dict } from '@ashlar/core'
 
 const CONTENT = 'glusterfs.content'
-/** Of all lookups of one compound. */
+/** Limit for all lookups of one compound. */
 export const COMPOUND_CONTENT_BYTES = 1024 * 1024
-/** With so many bytes of answers on their way no content is added. */
+/** With more unsent output than this, no content is added. */
 const QUEUED_BYTES_MAX = 4 * 1024 * 1024
 
-/** What a lookup asks for, of content `bytes` at most. */
+/** Returns a lookup's xdata with its content request capped at `bytes`. */
 export function withContentUpTo(xdata: Dict | undefined, bytes: number): Dict | undefined {
   const asked = xdata?.getNumber(CONTENT)
   if (xdata === undefined || asked === undefined || asked <= bytes) return xdata
@@ -22,12 +22,12 @@ export function withContentUpTo(xdata: Dict | undefined, bytes: number): Dict | 
   return limited
 }
 
-/** Of content so many bytes at most, as things stand. */
+/** The content limit for a connection with `queued` unsent bytes. */
 export function contentLeft(queued: number): number {
   return queued > QUEUED_BYTES_MAX ? 0 : Number.POSITIVE_INFINITY
 }
 
-/** Bytes of content in an answer. */
+/** Bytes of content in a reply. */
 export function contentIn(xdata: Dict | undefined): number {
   return xdata?.getBytes(CONTENT)?.length ?? 0
 }

@@ -1,14 +1,14 @@
 /**
- * FdTable: the open files of one client. Numbers start at 0 and the lowest free one is given next,
- * as GlusterFS does (libglusterfs/src/fd.c). Each takes a descriptor of the brick's process:
- * FilesShare is what clients may take of those.
+ * FdTable: the open files of one client. As in GlusterFS, a new fd gets the lowest free number from
+ * 0 (libglusterfs/src/fd.c). Each uses a descriptor of the brick process, which `FilesShare`
+ * rations.
  */
 
 import type { Fd } from '@ashlar/core'
 
 /**
- * Files that all clients of a brick may have open, together. A client can have as many as are still
- * left for others: one alone gets half, two a third each, and something is left for the next.
+ * The open file limit shared by all clients of a brick. A client may hold as many as remain free:
+ * one client gets half, two get a third each, and some are always left for the next.
  */
 export class FilesShare {
   #left: number
@@ -45,7 +45,7 @@ export class FdTable {
     return this.#count
   }
 
-  /** Files that it can have, as things are. */
+  /** This client's current limit. */
   get max(): number {
     return Math.floor((this.#count + this.#share.left) / 2)
   }
@@ -66,7 +66,7 @@ export class FdTable {
     for (const [number, fd] of this.#fds.entries()) if (fd !== undefined) yield [number, fd]
   }
 
-  /** The number of the fd from now on; undefined when the table is full. */
+  /** Adds the fd and returns its number; undefined if the table is full. */
   add(fd: Fd): number | undefined {
     if (this.full) return undefined
     const number = this.firstFree
@@ -81,7 +81,7 @@ export class FdTable {
     return this.#fds[number]
   }
 
-  /** Takes the fd out; whoever calls drops the table's reference. */
+  /** Removes the fd. The caller must drop the table's reference. */
   remove(number: number): Fd | undefined {
     const fd = this.#fds[number]
     if (fd === undefined) return undefined
@@ -92,7 +92,7 @@ export class FdTable {
     return fd
   }
 
-  /** Takes all out. */
+  /** Removes and returns all fds. */
   clear(): Fd[] {
     const all = this.#fds.filter(fd => fd !== undefined)
     this.#fds.length = 0

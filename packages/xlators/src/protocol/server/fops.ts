@@ -1,6 +1,6 @@
 /**
- * The fops that a client may ask for: a handler per procedure, each turning the structure of the
- * wire into a fop of the brick and its reply back.
+ * The brick's fop handlers, one per procedure. Each converts the wire request to a fop, and its
+ * reply back.
  */
 
 import {
@@ -31,7 +31,7 @@ export interface Request<Q> {
   readonly args: Q
 }
 
-/** Gives the reply's structure, or the failure that the row is then filled with. */
+/** Returns the wire reply, or a failure that `structureOf` expands into one. */
 export type Handler = (request: Request<never>) => Promise<object | Failure>
 
 const handlers: (Handler | undefined)[] = []
@@ -50,12 +50,12 @@ export function handlerOf(row: AnyProcedure): Handler | undefined {
 
 const P = fopProgram.procedures
 const EMPTY_DICT = new Dict()
-/** Reads from here on take a part of what a client's reads may fill. */
+/** Reads of at least this size are charged to the client's ReadBudget. */
 const COUNTED_READ_BYTES = 16 * 1024
 
-/** Bytes of a listing at a time, as clients count them, whatever is asked for. */
+/** Maximum size of one readdir, as clients count it. */
 const LISTING_BYTES_MAX = 256 * 1024
-/** What a listing with attributes takes of what a client's reads may fill, for each byte of it. */
+/** Bytes charged to the ReadBudget per requested byte of a readdirp. */
 const LISTING_WEIGHT = 16
 
 /** Attributes as the client sees them. */
@@ -554,8 +554,8 @@ on(P.GETACTIVELK, ({ brick, session, ctx, args: { gfid, xdata } }) =>
   }),
 )
 /**
- * Locks in the name of other clients, as a rebalance brings them along with a file. They stay when the caller
- * goes, so only the pool's own processes may.
+ * Installs locks on behalf of other clients, for lock migration. They outlive the caller's
+ * connection, so only trusted clients may do this.
  */
 on(P.SETACTIVELK, async ({ brick, session, ctx, args: { gfid, locks, xdata } }) => {
   if (!session.trusted) return failure(Errno.EPERM)

@@ -1,9 +1,9 @@
 /**
- * ReadBudget: the memory that one client's reads may fill at a time. A read takes its part until its
- * answer has been handed to the system; who asks for more than there is waits, behind those who wait.
+ * ReadBudget: limits the memory of one client's reads. A read is charged until its reply has been
+ * written to the socket. Reads beyond the limit wait in FIFO order.
  */
 
-/** Bytes of all reads of a client; one by itself may be as long as a read can be. */
+/** Limit for all reads of a client. A single read may exceed it. */
 const BYTES_MAX = 64 * 1024 * 1024
 
 export class ReadBudget {
@@ -11,14 +11,14 @@ export class ReadBudget {
   #waiting: { readonly bytes: number; readonly go: () => void }[] = []
   #ended = false
 
-  /** Nothing to be waited for: the bytes are taken. */
+  /** Reserves the bytes if that needs no wait. */
   tryTake(bytes: number): boolean {
     if (this.#waiting.length > 0 || !this.#fits(bytes)) return false
     this.#taken += bytes
     return true
   }
 
-  /** Resolves when the bytes are taken; false: the client has gone. */
+  /** Resolves when the bytes are reserved; with false if the client has disconnected. */
   async take(bytes: number): Promise<boolean> {
     if (!this.#ended)
       await new Promise<void>(resolve => {
@@ -38,7 +38,7 @@ export class ReadBudget {
     }
   }
 
-  /** The client has gone: nobody waits any more. */
+  /** Wakes all waiters after a disconnect. */
   end(): void {
     this.#ended = true
     for (const { go } of this.#waiting.splice(0)) go()

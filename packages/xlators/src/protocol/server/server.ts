@@ -1,6 +1,6 @@
 /**
- * The server translator: the top of a brick's graph. Listens, admits clients, turns their calls
- * into fops, and cleans up behind those that go.
+ * protocol/server, the top of a brick's graph: listens, admits clients, turns their calls into
+ * fops, and cleans up after disconnects.
  */
 
 import {
@@ -50,7 +50,10 @@ import { tell } from './upcalls.ts'
 
 const P = fopProgram.procedures
 const H = handshakeProgram.procedures
-/** Calls that wait for somebody else and so must not keep later ones (the unlock) from being read. */
+/**
+ * Calls that may block on another lock holder. They do not count as in flight, or the connection
+ * could stop being read before the unlock arrives (deadlock).
+ */
 const BLOCKING: ReadonlySet<AnyProcedure> = new Set<AnyProcedure>([
   P.LK,
   P.INODELK,
@@ -58,18 +61,18 @@ const BLOCKING: ReadonlySet<AnyProcedure> = new Set<AnyProcedure>([
   P.ENTRYLK,
   P.FENTRYLK,
 ])
-/** Unanswered lock requests of one client; more are answered with ENOLCK. */
+/** Maximum number of pending lock requests per client. Further ones fail with ENOLCK. */
 const WAITING_LOCKS_MAX = 65_536
-/** And what those requests have together: it is kept until they are answered. */
+/** Maximum total size of those requests, which stay in memory until their reply. */
 const WAITING_BYTES_MAX = 64 * 1024 * 1024
 /** Procedures that no client calls (protocol-common.h) and that are not fops here. */
 const UNSUPPORTED: Failure = Object.freeze(failure(Errno.EOPNOTSUPP))
 const IN_FLIGHT_DEFAULT = 256
-/** The longest record before SETVOLUME, which is some kilobytes: what a client says of itself is kept. */
+/** Maximum record size before SETVOLUME, whose dict takes a few KiB and stays in memory. */
 const STRANGER_BYTES_MAX = 32 * 1024
 
 const CONNECTIONS_MAX = 16_384
-/** Of the descriptors that the process may have; the rest is for what it opens in passing. */
+/** Shares of the open file limit. The rest is for the brick's temporary descriptors. */
 const FILES_PART = 5 / 8
 const CONNECTIONS_PART = 1 / 4
 
@@ -218,7 +221,7 @@ export class Server implements ServingXlator {
     }
   }
 
-  /** Drops every client's connection, as a restart of the network would: they come again. */
+  /** Closes every client's connection, as a network failure would. The clients reconnect. */
   disconnectAll(): void {
     for (const connection of this.#rpc.connections) connection.close('disconnected by hand')
   }
@@ -262,21 +265,21 @@ export class Server implements ServingXlator {
     const { args: steps } = call
     const run = async (ctx: Ctx): Promise<object> => {
       const reply = await runCompound({ brick, session, ctx, callers: this.#callers, steps })
-      // Locks may have been granted to a client that has gone meanwhile.
+      // The client may have disconnected while locks were being granted to it.
       if (session.closed) this.#dropLocks(session)
       return reply
     }
     this.#run(call, session, mayWait(steps), run)
   }
 
-  /** Whose call it is. Refuses the call when nobody has been admitted on its connection. */
+  /** The call's client. Rejects the call if the connection has not been admitted. */
   #clientOf(call: IncomingCall): Client | undefined {
     const client = call.connection.session as Client | undefined
     if (client === undefined) call.refuse(AcceptStatus.GARBAGE_ARGS)
     return client
   }
 
-  /** Runs a call and answers it. `waits`: it may stay unanswered until somebody unlocks. */
+  /** Runs a call and replies. `waits`: it may block until another owner unlocks. */
   #run(
     call: IncomingCall,
     session: Session,
@@ -321,15 +324,17 @@ export class Server implements ServingXlator {
     )
   }
 
-  /** A lock request has been answered. */
+  /** Accounts for a completed lock request. */
   #waited(call: IncomingCall, session: Session, result: object): void {
     session.waiting -= 1
     session.waitingBytes -= call.size
-    // It was granted to a client that has gone meanwhile.
+    // The lock was granted after the client disconnected.
     if (session.closed && !isFailure(result)) this.#dropLocks(session)
   }
 
-  /** A translator threw. Broken invariants end the process, anything else the call. */
+  /**
+   * Handles a translator's exception. An assertion ends the process; others fail the call with EIO.
+   */
   #bug(call: IncomingCall, bug: unknown): void {
     if (bug instanceof AssertionError) throw bug
     this.#self.env.log.critical('a fop failed with an exception', {
@@ -356,7 +361,7 @@ export class Server implements ServingXlator {
         call.reply(undefined)
         break
       default:
-        // Volfiles are glusterd's business.
+        // Only glusterd serves volfiles.
         call.reply({ ...(call.row.reply.zero as object), ret: -1, errno: Errno.ENOSYS })
     }
   }
@@ -379,7 +384,7 @@ export class Server implements ServingXlator {
     }
     const taken = (): boolean => !connection.open || connection.session !== undefined
     const { client } = result.session
-    // The same client on a new connection: the old one is dead, its end was only not noticed.
+    // The same client has reconnected, so its old connection is dead: clean that up first.
     for (let before; !taken() && (before = this.#clients.get(client)) !== undefined; ) {
       const { session } = before
       this.#leave(before)
@@ -416,7 +421,7 @@ export class Server implements ServingXlator {
     if (client !== undefined) this.#leave(client)
   }
 
-  /** Everything of the client goes: its fds are flushed and released, its locks dropped. */
+  /** Cleans up after a client: flushes and releases its fds, and drops its locks. */
   #leave(client: Client): void {
     const { session, brick } = client
     if (session.closed) return
@@ -439,15 +444,15 @@ export class Server implements ServingXlator {
   }
 
   /**
-   * What the client has begun is done under its locks: a write that a slow disk has not finished
-   * would else come after a heal, or after what the next holder of the lock has written.
+   * Drops the client's locks once its running fops have finished. Otherwise a write delayed by a
+   * slow disk could land after a heal, or after the next lock holder's write.
    */
   #dropLocks(session: Session): void {
     session.whenAtRest(() => this.#self.clientGone(session.client))
   }
 }
 
-/** What `run` promises, also when it throws before it promises anything. */
+/** Calls `run`, turning a synchronous exception into a rejection. */
 function attempt<R>(run: () => Promise<R>): Promise<R> {
   try {
     return run()

@@ -1,6 +1,5 @@
 /**
- * Serving: what protocol/server can tell of its clients, their open files and their calls, for those
- * who ask how a brick is (`volume status`).
+ * What protocol/server reports to `volume status`: its clients, their open files and their calls.
  */
 
 import { addressText, type Fd, type Xlator } from '@ashlar/core'
@@ -12,7 +11,7 @@ import type { Session } from './session.ts'
 /** Open files of a client by their numbers, as they are now. */
 export interface OpenFiles extends Iterable<[number, Fd]> {
   readonly size: number
-  /** Files that it can have open. */
+  /** The client's current limit. */
   readonly max: number
   /** The number that the next one gets. */
   readonly firstFree: number
@@ -22,28 +21,28 @@ export interface OpenFiles extends Iterable<[number, Fd]> {
 export interface ServedClient {
   /** `HOST:PORT`. */
   readonly hostname: string
-  /** What it calls itself: `fuse`, `glustershd` … */
+  /** Its process name: `fuse`, `glustershd` … */
   readonly name: string
   readonly opVersion: number
-  /** Of its connection, since that was made: what came from it, and what was sent to it. */
+  /** Bytes received from and sent to the client on this connection. */
   readonly bytesRead: number
   readonly bytesWritten: number
   readonly fds: OpenFiles
 }
 
-/** A call that was taken and is not answered. */
+/** A call that has no reply yet. */
 export interface PendingCall {
   /** `HOST:PORT`, or the path of a unix socket. */
   readonly client: string
-  /** As the caller says, whatever is squashed. */
+  /** As sent by the client, before any squashing. */
   readonly uid: number
   readonly gid: number
   readonly pid: number
   /** Its number (xid) on its connection. */
   readonly unique: number
-  /** The translator that has taken it. */
+  /** The translator that received it. */
   readonly translator: string
-  /** `SUBVOLUME->FOP`: where it went, as far as that is known. */
+  /** `SUBVOLUME->FOP`, or only the fop before admission. */
   readonly call: string
 }
 

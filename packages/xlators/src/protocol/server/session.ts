@@ -1,5 +1,5 @@
 /**
- * Session: one admitted client of a brick: who it is, its open files, the directory it has as root.
+ * Session: one admitted client of a brick, with its identity, open files and root directory.
  */
 
 import { setMaxListeners } from 'node:events'
@@ -24,30 +24,30 @@ export class Session {
   readonly connection: ServerConnection
   /** The client's `process-uuid`: `Ctx.client` of everything it does. */
   readonly client: string
-  /** What it was admitted by, to be judged again when the rules change. */
+  /** Its credentials and address, which are checked again when the auth rules change. */
   readonly applicant: Applicant
   readonly fds: FdTable
   readonly reads = new ReadBudget()
   /** Gfid of the directory that the client sees as root; undefined: the volume's own root. */
   readonly rootGfid: Gfid | undefined
-  /** What it told of itself, for `volume status clients`. */
+  /** From SETVOLUME, for `volume status clients`. */
   readonly processName: string
   readonly isRebalance: boolean
   readonly version: string
   readonly opVersion: number
-  /** It showed the user name and password of the pool's own processes. */
+  /** The client presented the volume's user name and password. */
   readonly trusted: boolean
   /** The brick has a password, and the client did not present it. */
   readonly #outsider: boolean
-  /** Locks asked for and not granted yet. */
+  /** Number of pending lock requests. */
   waiting = 0
   /** Length of those requests together. */
   waitingBytes = 0
-  /** Aborted when the client goes: what waits for others gives up then. */
+  /** Aborted on disconnect, which cancels the client's blocked requests. */
   readonly #gone = new AbortController()
   readonly #signal = this.#gone.signal
   #closed = false
-  /** Fops that have begun and not ended, without those that wait for a lock. */
+  /** Number of running fops, excluding lock requests. */
   #running = 0
   #atRest: (() => void)[] = []
 
@@ -74,7 +74,7 @@ export class Session {
     this.trusted = options.trusted
     this.#outsider = options.outsider
     this.fds = new FdTable(options.files)
-    // As many as it has calls.
+    // Every pending call may add a listener.
     setMaxListeners(0, this.#gone.signal)
   }
 
@@ -82,14 +82,14 @@ export class Session {
     return this.#closed
   }
 
-  /** The client has gone. */
+  /** Marks the client as disconnected. */
   close(): void {
     this.reads.end()
     this.#closed = true
     this.#gone.abort()
   }
 
-  /** A fop begins that does something; `ended` must follow. */
+  /** Counts a running fop. `ended` must follow. */
   begun(): void {
     this.#running += 1
   }
@@ -102,7 +102,7 @@ export class Session {
     for (const action of actions) action()
   }
 
-  /** Calls back once nothing runs for it any more: at once, or when the last fop has ended. */
+  /** Runs `action` when no fop of the session is running, immediately if none is. */
   whenAtRest(action: () => void): void {
     if (this.#running === 0) action()
     else this.#atRest.push(action)
@@ -128,12 +128,12 @@ export class Session {
     }
   }
 
-  /** A gfid as the client says it, as the brick has it. */
+  /** Maps a client's gfid to the brick's. They differ for the root of a subdirectory mount. */
   inward(gfid: Gfid): Gfid {
     return this.rootGfid !== undefined && gfid === ROOT_GFID ? this.rootGfid : gfid
   }
 
-  /** A gfid of the brick as the client knows it. */
+  /** Maps a brick's gfid to the client's. */
   outwardGfid(gfid: Gfid): Gfid {
     return gfid === this.rootGfid ? ROOT_GFID : gfid
   }
@@ -147,7 +147,7 @@ export class Session {
     return shown
   }
 
-  /** Takes the fd into the table; undefined when that is full or the client has gone meanwhile. */
+  /** Adds the fd to the table. Undefined if the table is full or the client has disconnected. */
   keep(fd: Fd): number | undefined {
     const number = this.closed ? undefined : this.fds.add(fd)
     if (number === undefined) fd.unref()

@@ -1,6 +1,6 @@
 /**
- * News for clients: what translators below tell of a file becomes a call of the client's Callback
- * program (`server_process_event_upcall`, xlators/protocol/server/src/server.c).
+ * Upcalls: sends the events of a brick's translators to clients as calls of the Callback program
+ * (`server_process_event_upcall`, xlators/protocol/server/src/server.c).
  */
 
 import {
@@ -26,7 +26,7 @@ const WHOLE_FILE: Flock = {
   lkOwner: '',
 }
 
-/** Tells the client of `event`; events that are no business of clients are passed over. */
+/** Sends `event` to the client, if it has a callback. */
 export function tell(session: Session, event: GraphEvent): void {
   const { connection } = session
   switch (event.kind) {
