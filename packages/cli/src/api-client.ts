@@ -16,7 +16,7 @@ export class TimeoutError extends Error {
   override name = 'TimeoutError'
 }
 
-/** glusterd has refused the request. */
+/** glusterd rejected the request. */
 export class RefusedError extends Error {
   override name = 'RefusedError'
   readonly body: ErrorBody

@@ -1,5 +1,5 @@
 /**
- * Brick words of a command line: `HOST:/ABS/PATH`, checked and cleaned as GlusterFS does.
+ * Parses and normalizes `HOST:/ABS/PATH` arguments, as GlusterFS does.
  */
 
 import { UsageError } from './command.ts'
@@ -13,7 +13,7 @@ const LOOPBACK =
   'Please provide a valid hostname/ip other than localhost, 127.0.0.1 or loopback address ' +
   '(0.0.0.0 to 0.255.255.255).'
 
-/** Throws UsageError with GlusterFS's message at the first bad word. */
+/** Throws UsageError with GlusterFS's message at the first bad argument. */
 export function parseBricks(words: readonly string[]): BrickWord[] {
   const seen = new Set<string>()
   const bricks: BrickWord[] = []

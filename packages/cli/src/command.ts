@@ -1,5 +1,5 @@
 /**
- * Command: what a row of the grammar does, and what it is given for it.
+ * Command: the handler of a grammar row, and its input.
  */
 
 import type { ApiClient } from './api-client.ts'
@@ -7,22 +7,22 @@ import type { GlobalOptions } from './global-options.ts'
 import { confirm, type Terminal } from './terminal.ts'
 
 export interface CommandInput {
-  /** Words behind the fixed ones. */
+  /** The arguments after the command's keywords. */
   readonly words: readonly string[]
   readonly options: GlobalOptions
   readonly terminal: Terminal
   readonly api: ApiClient
 }
 
-/** Resolves with the exit status. Throws UsageError for words that do not fit. */
+/** Resolves with the exit status. Throws UsageError for invalid arguments. */
 export type Command = (input: CommandInput) => Promise<number>
 
-/** The words do not fit the command: its form is shown, after `message` if there is one. */
+/** Invalid arguments. The command's usage is printed, after `message` if there is one. */
 export class UsageError extends Error {
   override name = 'UsageError'
 }
 
-/** Asks, unless the mode is `script`. */
+/** Asks for confirmation, except in script mode. */
 export function sure(input: CommandInput, question: string): boolean {
   return input.options.script || confirm(input.terminal, question)
 }

@@ -1,5 +1,5 @@
 /**
- * How a refused request is shown: by each command in its own words, in XML, or as JSON.
+ * Prints a rejected request: as text in each command's own format, as XML, or as JSON.
  */
 
 import type { ErrorBody } from '@ashlar/contract'
@@ -9,7 +9,7 @@ import { cliOutput, element, type XmlElement } from './xml.ts'
 
 /** General failure of a glusterd operation in XML documents. */
 export const OPERATION_FAILED = 30_800
-/** No such volume, where GlusterFS is so precise. */
+/** The opErrno for a missing volume, in the commands where GlusterFS distinguishes it. */
 export const NO_SUCH_VOLUME = 30_806
 
 export interface FailureForm {
@@ -19,17 +19,19 @@ export interface FailureForm {
   readonly errno?: number
   /** opRet and opErrno of the document, where they depend on the error. */
   readonly result?: (error: ErrorBody) => { readonly ret: number; readonly errno: number }
-  /** The exit status of a document keeps the failure, where GlusterFS's does. */
+  /**
+   * With XML output the exit status still reports the failure, as in GlusterFS for this command.
+   */
   readonly documentFails?: boolean
-  /** What else the document holds. */
+  /** Further elements of the document. */
   readonly body?: readonly XmlElement[]
   /** cliOp and output of the document. */
   readonly operation?: { readonly name: string; readonly output: (message: string) => string }
 }
 
 /**
- * Runs `action`; a refusal is shown in `form` and becomes the exit status. In XML the failure is in
- * the document and the status is 0, as GlusterFS has it.
+ * Runs `action`. A rejection is printed in `form` and sets the exit status. As in GlusterFS, XML
+ * output reports the failure in the document and exits with 0.
  */
 export async function reporting(
   input: CommandInput,

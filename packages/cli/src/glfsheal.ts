@@ -1,6 +1,6 @@
 /**
- * The entry point behind bin/glfsheal: looks at what is to be healed in a volume, resolves its
- * split-brains, marks new bricks as empty. glusterd runs it and reads its JSON; a person gets text.
+ * The entry point behind bin/glfsheal: lists a volume's pending heals, resolves split-brains and
+ * marks new bricks as empty. It prints text, or JSON for glusterd.
  */
 
 import { parseArgs } from 'node:util'
@@ -72,7 +72,7 @@ export async function runGlfsheal(argv: readonly string[]): Promise<number> {
     process.stderr.write(`glfsheal: ${(error as Error).message}\n\n${USAGE}`)
     return 1
   }
-  // Timers of Env keep no process alive; until the sockets are there, this one must.
+  // Keeps the process alive until it has sockets; the timers of Env do not.
   const alive = setInterval(() => undefined, KEEP_ALIVE_MS)
   try {
     await session.start()
@@ -94,7 +94,7 @@ interface Question {
   readonly paths: boolean
 }
 
-/** Words behind each verb: fewest and most. */
+/** The minimum and maximum number of arguments of each subcommand. */
 const VERBS: Readonly<Record<string, readonly [number, number]>> = {
   info: [0, 0],
   'info-summary': [0, 0],

@@ -1,11 +1,10 @@
 /**
- * Options that stand before, behind or between the words of any command
- * (cli/src/cli.c).
+ * Global options, which may appear anywhere on the command line (cli/src/cli.c).
  */
 
 export interface GlobalOptions {
   readonly format: 'text' | 'xml' | 'json'
-  /** Questions are not asked and taken as answered with yes. */
+  /** Confirmation prompts are skipped, as if answered with yes. */
   readonly script: boolean
   /** Unix socket of glusterd's API; undefined: the default. */
   readonly socket: string | undefined
@@ -13,20 +12,20 @@ export interface GlobalOptions {
   readonly remoteHost?: string
   /** Checks of bricks are skipped, as with `force`. */
   readonly ignoreWarnings: boolean
-  /** How long an answer may take. */
+  /** The timeout for glusterd's reply. */
   readonly timeoutSeconds: number | undefined
   /** A command that starts a job waits for it, and exits with its result. */
   readonly wait?: boolean
 }
 
-/** What the command line asks for besides commands. */
+/** Options that print something and exit without running a command. */
 export type Immediate = 'help' | 'version' | 'logdir' | 'statedumpdir'
 
 export interface Problem {
   readonly text: string
   /** The usage follows. */
   readonly usage: boolean
-  /** Where not the usual ones: the exit status, and standard error. */
+  /** Overrides the exit status, and sends the text to standard error. */
   readonly status?: number
 }
 
@@ -34,15 +33,15 @@ export interface ParsedLine {
   readonly words: readonly string[]
   readonly options: GlobalOptions
   readonly immediate: Immediate | undefined
-  /** An option that is not known, or a value that it cannot have. */
+  /** An unknown option or an invalid value. */
   readonly problem: Problem | undefined
 }
 
-/** Options that are accepted for scripts' sake and have nothing to do here. */
+/** Options that are accepted for compatibility and ignored. */
 const WITHOUT_EFFECT = new Set(['nolog', 'log-file', 'inet6', 'secure-mgmt'])
 
 const LOG_LEVELS = new Set(['CRITICAL', 'ERROR', 'WARNING', 'INFO', 'DEBUG', 'TRACE', 'NONE'])
-/** Exit status of a timeout that is none: −2, as GlusterFS has it. */
+/** The exit status for an invalid timeout: −2, as in GlusterFS. */
 const BAD_TIMEOUT = 254
 
 const IMMEDIATE: Readonly<Record<string, Immediate>> = {
@@ -52,7 +51,7 @@ const IMMEDIATE: Readonly<Record<string, Immediate>> = {
   'print-statedumpdir': 'statedumpdir',
 }
 
-/** Splits a command line into words and options. */
+/** Splits a command line into arguments and options. */
 export function parseLine(argv: readonly string[]): ParsedLine {
   const words: string[] = []
   const options = {

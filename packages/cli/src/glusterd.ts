@@ -20,7 +20,7 @@ import { processTerminal } from './terminal.ts'
 /** Set in the process that has been put into the background. */
 const DETACHED = 'ASHLAR_GLUSTERD_DETACHED'
 
-/** Resolves with the exit status; a daemon in the foreground resolves when it is told to end. */
+/** Resolves with the exit status; in the foreground, when the daemon is stopped. */
 export async function main(argv: readonly string[]): Promise<number> {
   const terminal = processTerminal()
   let flags: Flags

@@ -1,6 +1,6 @@
 /**
- * The grammar of `gluster`: a table of commands, each with the words that lead to it and the form
- * it is shown in. Words are matched exactly first, else by an unambiguous beginning.
+ * The grammar of `gluster`: a table of commands with their keywords and usage. A keyword matches
+ * exactly, or else by an unambiguous prefix.
  */
 
 import type { Command } from './command.ts'
@@ -8,15 +8,15 @@ import type { Command } from './command.ts'
 export type HelpClass = 'volume' | 'peer' | 'snapshot' | 'global' | 'bitrot' | 'quota'
 
 export interface GrammarRow {
-  /** Fixed words in front, with blanks between. */
+  /** The command's keywords, separated by spaces. */
   readonly words: string
   /** As it is shown after `Usage:` and in help. */
   readonly pattern: string
   readonly help: string
   readonly helpClass: HelpClass | undefined
-  /** How long its answer may take, where that is not the usual time. */
+  /** Overrides the default reply timeout. */
   readonly timeoutSeconds?: number
-  /** Absent: part of the grammar, but this release cannot do it. */
+  /** Absent for a command that is recognized but not implemented. */
   readonly run?: Command
 }
 
@@ -56,7 +56,7 @@ function choose<T extends { readonly fixed: readonly string[] }>(
   return new Set(begun.map(({ fixed }) => fixed[depth])).size === 1 ? begun : []
 }
 
-/** The one of `choices` that `word` means: itself, or the only one that begins with it. */
+/** Resolves `word` to one of `choices`: an exact match, or the only one with that prefix. */
 export function chooseWord(choices: readonly string[], word: string): string | undefined {
   if (choices.includes(word)) return word
   const begun = choices.filter(choice => choice.startsWith(word))

@@ -1,6 +1,5 @@
 /**
- * `help` in its forms: the classes of commands, and the commands of a class. Only what works is
- * listed.
+ * `help`: lists the command classes, or the implemented commands of one class.
  */
 
 import type { Command } from './command.ts'

@@ -1,6 +1,6 @@
 /**
- * The prompt of `gluster` without words: a line, a command, until `quit`, `exit` or the end of the
- * input. Without a terminal it is a script and ends at the first command that fails.
+ * The interactive mode of `gluster`: one command per line, until `quit`, `exit` or EOF. Without a
+ * terminal it runs as a script and stops at the first failure.
  */
 
 import type { GlobalOptions } from './global-options.ts'
@@ -36,7 +36,7 @@ export async function runInteractive(
   }
 }
 
-/** Words between blanks; quotation marks hold blanks together. */
+/** Splits a line at spaces, except inside quotes. */
 export function splitWords(line: string): string[] {
   const words: string[] = []
   for (const match of line.matchAll(/(?:[^\s"']+|"[^"]*"|'[^']*')+/g)) {

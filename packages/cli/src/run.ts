@@ -1,5 +1,5 @@
 /**
- * One command line from its words to its exit status.
+ * Runs one command line and returns its exit status.
  */
 
 import {
@@ -17,7 +17,7 @@ import type { Terminal } from './terminal.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>
 
-/** What GlusterFS's CLI says when it does not understand. */
+/** The usage text of GlusterFS's CLI. */
 const USAGE = [
   '',
   ' Usage: gluster [options] <help> <peer> <pool> <volume>',

@@ -1,6 +1,6 @@
 /**
- * All commands of `gluster`. Those without `run` are recognised, so that a script hears that they
- * are missing and not that it has mistyped them.
+ * All commands of `gluster`. Those without `run` are recognized, so that they are reported as not
+ * implemented rather than as a typing error.
  */
 
 import { getVolfile, getWorkDirectory, uuidGet } from './commands/system.ts'
@@ -38,7 +38,7 @@ const HEAL_PATTERN =
   '<HOSTNAME:BRICKNAME>]] |info [summary | split-brain] |split-brain {bigger-file <FILE> | ' +
   'latest-mtime <FILE> |source-brick <HOSTNAME:BRICKNAME> [<FILE>]} |granular-entry-heal ' +
   '{enable | disable}]'
-/** GlusterFS's own command line waits as long. */
+/** The same timeout as in GlusterFS's CLI. */
 const HEAL_SECONDS_MAX = 600
 
 /** `remove-brick commit` walks the directories of the drained bricks. */
@@ -104,7 +104,7 @@ const AVAILABLE: readonly GrammarRow[] = [
   },
   {
     words: 'volume set',
-    // GlusterFS shows this of its two forms after a mistake.
+    // Of the two forms, GlusterFS prints this one as the usage.
     pattern: 'volume set <VOLNAME> group <GROUP>',
     help: 'set the options of a profile',
     helpClass: 'volume',

@@ -1,6 +1,5 @@
 /**
- * Terminal: where a command's output goes and its questions are answered. Tests put a recording one
- * in its place.
+ * Terminal: a command's output and input. Tests substitute one that records.
  */
 
 import { readSync, writeSync } from 'node:fs'
@@ -9,9 +8,9 @@ import { isatty } from 'node:tty'
 export interface Terminal {
   /** Standard output is a terminal, on which a line can be redrawn. */
   readonly interactive?: boolean
-  /** A result, with a newline behind it. */
+  /** Prints a line to standard output. */
   out(text: string): void
-  /** A complaint, with a newline behind it. */
+  /** Prints a line to standard error. */
   err(text: string): void
   /** Text without a newline, for questions. */
   print(text: string): void
@@ -19,7 +18,7 @@ export interface Terminal {
   readLine(): string | undefined
 }
 
-/** The terminal of this process. Input is read only when it is asked for. */
+/** The terminal of this process. Input is read only on demand. */
 export function processTerminal(): Terminal {
   return {
     interactive: isatty(1),
@@ -30,7 +29,7 @@ export function processTerminal(): Terminal {
   }
 }
 
-/** Pipes take less than everything at a time, and non-blocking ones say so. */
+/** Handles short writes, and EAGAIN from a non-blocking pipe. */
 function write(fd: number, text: string): void {
   const bytes = Buffer.from(text)
   for (let at = 0; at < bytes.length; ) {
@@ -44,7 +43,7 @@ function write(fd: number, text: string): void {
   }
 }
 
-/** Reads a byte at a time: what stands behind the line belongs to whoever reads next. */
+/** Reads one byte at a time, so that input after the line is left for the next reader. */
 function readStandardLine(): string | undefined {
   const byte = Buffer.alloc(1)
   const bytes: number[] = []

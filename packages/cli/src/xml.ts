@@ -19,7 +19,7 @@ export function element(
   return { name, content: content.filter(child => child !== undefined) }
 }
 
-/** The document of a command's answer. */
+/** The XML document of a command's result. */
 export function cliOutput(
   result: { ret: number; errno: number; message: string },
   body: readonly (XmlElement | undefined)[] = [],
@@ -27,7 +27,7 @@ export function cliOutput(
   return cliDocument([...resultElements(result), ...body])
 }
 
-/** What every document says of the command's result. */
+/** The result elements that every document has. */
 export function resultElements(result: {
   ret: number
   errno: number

@@ -1,5 +1,5 @@
 /**
- * Changes of the bricks of a volume as the API takes them.
+ * Requests that change the bricks of a volume.
  */
 
 import { z } from 'zod'
@@ -10,7 +10,7 @@ import { volumeView } from './volume.ts'
 export const brickPlace = z.object({ host: z.string().min(1), path: z.string().startsWith('/') })
 export type BrickPlaceView = z.infer<typeof brickPlace>
 
-/** Bricks to be added: whole sets, or one more for each set when `replica` is more than it was. */
+/** Bricks to add: whole sets or, if `replica` is raised, further replicas for each set. */
 export const addBricksRequest = z.object({
   /** If given, it must be the volume's stripe count. */
   stripe: z.number().int().min(2).optional(),
@@ -22,11 +22,11 @@ export const addBricksRequest = z.object({
 })
 export type AddBricksRequest = z.input<typeof addBricksRequest>
 
-/** Bricks to be removed: whole sets, or so many of each set that `replica` are left. */
+/** Bricks to remove: whole sets or, if `replica` is lowered, replicas from each set. */
 export const removeBricksRequest = z.object({
   bricks: z.array(brickPlace).min(1),
   replica: z.number().int().min(1).optional(),
-  /** GlusterFS's steps; `force` removes at once and moves no data. */
+  /** GlusterFS's steps. `force` removes the bricks immediately and migrates no data. */
   step: z.enum(['start', 'stop', 'status', 'commit', 'force']),
 })
 export type RemoveBricksRequest = z.input<typeof removeBricksRequest>

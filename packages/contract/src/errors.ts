@@ -1,7 +1,7 @@
 /**
- * Every way in which a management request can fail: the code that programs test, the HTTP status,
- * and the exit status of the command line. The message is made where the error happens and is
- * GlusterFS's own text where GlusterFS has one.
+ * The errors of management requests: the code that programs test, the HTTP status and the CLI's
+ * exit status. The message is built where the error occurs, and is GlusterFS's text if there is
+ * one.
  */
 
 import { z } from 'zod'
@@ -108,16 +108,16 @@ export type ManagementErrorCode = keyof typeof MANAGEMENT_ERRORS
 
 const CODES = Object.keys(MANAGEMENT_ERRORS) as [ManagementErrorCode, ...ManagementErrorCode[]]
 
-/** Body of every answer that is not a success. */
+/** The body of every error response. */
 export const errorBody = z.object({
   code: z.enum(CODES),
   message: z.string(),
   exitStatus: z.number().int(),
 })
-/** Body of every answer that is not a success. */
+/** The body of every error response. */
 export type ErrorBody = z.infer<typeof errorBody>
 
-/** A management request that failed for a reason of the world, not through a bug of ours. */
+/** An expected failure of a management request, as opposed to a bug. */
 export class ManagementError extends Error {
   override name = 'ManagementError'
   readonly code: ManagementErrorCode

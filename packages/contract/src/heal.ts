@@ -1,14 +1,13 @@
 /**
- * Healing as the API shows and takes it: what is to be healed and why, what crawls have done, and
- * which copy wins a split-brain.
+ * The self-heal API: pending heals and their reasons, crawl statistics, and split-brain resolution.
  */
 
 import { z } from 'zod'
 
-/** How an entry stands. */
+/** The state of an entry in the heal index. */
 export const healState = z.enum(['pending', 'split-brain', 'healing'])
 
-/** Something that is not the same on all bricks. */
+/** A file or directory that needs heal. */
 export const healEntry = z.object({
   /** UUID form. */
   gfid: z.string(),
@@ -17,30 +16,30 @@ export const healEntry = z.object({
   state: healState,
   /** Why it is not healed yet, in a sentence. */
   reason: z.string(),
-  /** Seconds since it was noted; null: unknown. */
+  /** Seconds since it entered the index; null if unknown. */
   age: z.number().nullable(),
 })
 export type HealEntryView = z.infer<typeof healEntry>
 
-/** One brick's list of what others lack, or hold differently. */
+/** One brick's heal index. */
 export const brickHeal = z.object({
   host: z.string(),
   path: z.string(),
   /** UUID of the server. */
   peer: z.string(),
-  /** False: its list could not be read. */
+  /** False if the index could not be read. */
   connected: z.boolean(),
-  /** `Connected`, or why the list could not be read. */
+  /** `Connected`, or why the index could not be read. */
   status: z.string(),
   entries: z.array(healEntry),
 })
 export type BrickHealView = z.infer<typeof brickHeal>
 
-/** What is to be healed in a volume, by brick. */
+/** The pending heals of a volume, by brick. */
 export const healInfo = z.object({ volume: z.string(), bricks: z.array(brickHeal) })
 export type HealInfoView = z.infer<typeof healInfo>
 
-/** How much there is to heal, as the bricks count it. */
+/** The number of entries in a brick's heal index. */
 export const healCount = z.object({
   host: z.string(),
   path: z.string(),
@@ -72,29 +71,31 @@ export const brickCrawls = z.object({
 })
 export type BrickCrawlsView = z.infer<typeof brickCrawls>
 
-/** What the self-heal daemon shall do now. */
+/** Starts an index or full heal. */
 export const healRequest = z.object({ scope: z.enum(['index', 'full']).default('index') })
 
-/** Switches of healing. */
+/** Self-heal settings. */
 export const healSettings = z.object({
-  /** The self-heal daemon looks after the volume. */
+  /** The self-heal daemon heals this volume. */
   enabled: z.boolean().optional(),
-  /** Bricks note which names of a directory differ, not only the directory. */
+  /** Granular entry heal: bricks record which entries of a directory need heal. */
   granular: z.boolean().optional(),
 })
 
-/** Which part of it, and how. */
+/** The query of `heal info`. */
 export const healInfoQuery = z.object({
-  /** `no`: without paths, which takes less time: for who only counts. */
+  /** `no` skips resolving paths, which is faster for callers that only count. */
   paths: z.enum(['yes', 'no']).default('yes'),
-  /** Only what is in split-brain; refused where there are no copies to split. */
+  /** Only entries in split-brain. Rejected for volumes without replicas. */
   only: z.literal('split-brain').optional(),
 })
 
 /** Only the counts of the set that holds this brick (`HOST:/PATH`). */
 export const healCountQuery = z.object({ brick: z.string().optional() })
 
-/** Which copy wins, and of what; without `file` all that the brick has in split-brain. */
+/**
+ * The policy that picks the source. Without `file`, it applies to all of the brick's split-brains.
+ */
 export const splitBrainRequest = z.discriminatedUnion('policy', [
   z.object({ policy: z.enum(['bigger-file', 'latest-mtime']), file: z.string() }),
   z.object({
@@ -106,17 +107,17 @@ export const splitBrainRequest = z.discriminatedUnion('policy', [
 ])
 export type SplitBrainRequest = z.infer<typeof splitBrainRequest>
 
-/** What became of one file. */
+/** The outcome for one file. */
 export const resolvedFile = z.object({
   file: z.string(),
   healed: z.boolean(),
-  /** Why not; empty when it is. */
+  /** Why it was not healed; otherwise empty. */
   reason: z.string(),
-  /** `lookup`: not even found; `refused`: not by this policy; `gfid`: one name with several gfids. */
+  /** `lookup`: not found. `refused`: the policy does not apply. `gfid`: a gfid split-brain. */
   stage: z.enum(['lookup', 'refused', 'gfid']).optional(),
-  /** That of which `reason` is the text. */
+  /** The errno that `reason` describes. */
   errno: z.number().int().optional(),
-  /** A directory, though a brick was named: nothing of it is thrown away. */
+  /** A directory's entries were merged, although a source brick was named; none was deleted. */
   merged: z.boolean().optional(),
 })
 export type ResolvedFileView = z.infer<typeof resolvedFile>

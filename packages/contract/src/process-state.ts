@@ -1,6 +1,6 @@
 /**
- * What a brick or daemon tells of itself: memory, inodes, open files, calls. Sizes and counts are whole;
- * the lists beside them are cut off at a limit of the process.
+ * The internal state of a brick or daemon: memory, inodes, open files and calls. Sizes and counts
+ * are complete, but the process truncates the lists at a limit.
  */
 
 import { z } from 'zod'
@@ -22,9 +22,9 @@ export type AllocatorView = z.infer<typeof allocatorView>
 
 /** Memory of a process. */
 export const memoryView = z.object({
-  /** Null where the C library does not tell (musl, glibc before 2.33). */
+  /** Null if the C library lacks mallinfo2 (musl, glibc before 2.33). */
   mallinfo: allocatorView.nullable(),
-  /** `process.memoryUsage()`, in bytes. Null of a brick that is not one of ours. */
+  /** `process.memoryUsage()`, in bytes. Null for a GlusterFS brick. */
   node: z
     .object({
       rss: z.number(),
@@ -37,12 +37,12 @@ export const memoryView = z.object({
 })
 export type MemoryView = z.infer<typeof memoryView>
 
-/** A file or directory that a process knows. */
+/** An inode in a process's table. */
 export const inodeView = z.object({
   gfid: z.string(),
-  /** How often somebody was told of it who has not forgotten it. */
+  /** The lookup count (nlookup). */
   lookups: z.number().int(),
-  /** Calls in progress, open files, names below it. */
+  /** References by running calls, open fds and child dentries. */
   references: z.number().int(),
   /** GlusterFS's ia_type: 0 not known, 1 file, 2 directory, 3 symlink, 4 block, 5 character, 6 fifo, 7 socket. */
   type: z.number().int().min(0).max(7),
@@ -51,14 +51,14 @@ export type InodeView = z.infer<typeof inodeView>
 
 const inodeListView = z.object({ size: z.number().int(), listed: z.array(inodeView) })
 
-/** The inode table of a process: one, whoever is connected. */
+/** The inode table of a process, shared by all of its clients. */
 export const inodeTableView = z.object({
   lruLimit: z.number().int(),
   /** In use. */
   active: inodeListView,
-  /** Not in use, and kept. */
+  /** Unreferenced, but cached. */
   lru: inodeListView,
-  /** About to go. */
+  /** About to be destroyed. */
   purge: inodeListView,
 })
 export type InodeTableView = z.infer<typeof inodeTableView>
@@ -86,10 +86,10 @@ export type FdView = z.infer<typeof fdView>
 export const fdTableView = z.object({
   /** `HOST:PORT`. */
   client: z.string(),
-  /** What the client calls itself. */
+  /** The client's process name. */
   name: z.string(),
   references: z.number().int(),
-  /** Files that it can have open. */
+  /** The client's limit of open files. */
   max: z.number().int(),
   /** The number that the next one gets. */
   firstFree: z.number().int(),
@@ -98,19 +98,19 @@ export const fdTableView = z.object({
 })
 export type FdTableView = z.infer<typeof fdTableView>
 
-/** A call that was taken and is not answered. */
+/** A call that has no reply yet. */
 export const callView = z.object({
-  /** `HOST:PORT`. Null where that is not told. */
+  /** `HOST:PORT`; null if not reported. */
   client: z.string().nullable(),
-  /** Who calls, on the client. */
+  /** The caller's credentials on the client. */
   uid: z.number().int(),
   gid: z.number().int(),
   pid: z.number().int(),
   /** Number of the call on its connection. */
   unique: z.number().int(),
-  /** The translator that has taken it. Null where that is not told: of a brick that is not ours. */
+  /** The translator that received it. Null for a GlusterFS brick. */
   translator: z.string().nullable(),
-  /** `SUBVOLUME->FOP`: where that passed it on to. */
+  /** `SUBVOLUME->FOP`: the fop that it was wound to. */
   call: z.string().nullable(),
 })
 export type CallView = z.infer<typeof callView>

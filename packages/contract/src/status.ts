@@ -1,5 +1,5 @@
 /**
- * What runs: the processes of a volume and the servers of the pool.
+ * The status of a volume's processes and of the pool's servers.
  */
 
 import { z } from 'zod'
@@ -40,7 +40,7 @@ export const brickStatus = z.object({
   port: z.number().int().nullable(),
   pid: z.number().int().nullable(),
   filesystem: brickFilesystem.optional(),
-  // What was asked for, of a brick that is online and answers.
+  // The requested detail, if the brick is online and replies.
   clients: z.array(brickClient).optional(),
   memory: memoryView.optional(),
   inodes: inodesView.optional(),
@@ -49,7 +49,7 @@ export const brickStatus = z.object({
 })
 export type BrickStatusView = z.infer<typeof brickStatus>
 
-/** A process of a server that looks after its volumes. */
+/** A daemon that serves all volumes of a server. */
 export const daemonStatus = z.object({
   kind: z.literal('selfHeal'),
   /** `localhost`, or the name of the other server. */
@@ -57,7 +57,7 @@ export const daemonStatus = z.object({
   peer: z.string(),
   online: z.boolean(),
   pid: z.number().int().nullable(),
-  // What was asked for of this kind of daemon alone.
+  // The requested detail, if the query names this daemon.
   memory: memoryView.optional(),
   inodes: inodesView.optional(),
   calls: callsView.optional(),
@@ -76,11 +76,11 @@ export const volumeProcesses = z.object({
 })
 export type VolumeProcesses = z.infer<typeof volumeProcesses>
 
-/** What `status` can look at besides the processes; a daemon has memory, inodes and calls. */
+/** The details that `status` can add. A daemon has only memory, inodes and calls. */
 export const statusDetail = z.enum(['filesystem', 'clients', 'memory', 'inodes', 'fds', 'calls'])
 export type StatusDetail = z.infer<typeof statusDetail>
 
-/** What `status` shall look at. */
+/** The query of `status`. */
 export const statusQuery = z.object({
   detail: statusDetail.optional(),
   /** `HOST:/PATH`: this brick only. */

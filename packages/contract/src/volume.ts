@@ -69,7 +69,7 @@ export const volumeShape = z.object({
 })
 export type VolumeShape = z.infer<typeof volumeShape>
 
-/** A volume to be made. */
+/** A volume to create. */
 export const createVolumeRequest = volumeShape.extend({
   name: z.string().min(1).max(256),
   transport: transportKind.default('tcp'),
@@ -83,7 +83,7 @@ export const forceRequest = z
   .object({ force: z.boolean().default(false) })
   .default({ force: false })
 
-/** Settings in the order they shall be made. */
+/** Settings, applied in order. */
 export const setOptionsRequest = z.object({ options: z.array(optionSetting) })
 export type SetOptionsRequest = z.infer<typeof setOptionsRequest>
 
@@ -95,7 +95,7 @@ export const optionValue = z.object({
   key: z.string(),
   /** Null: none is set and the translator has no default. */
   value: z.string().nullable(),
-  /** The value is the translator's default, which nobody set. */
+  /** The option is not set, and the value is the translator's default. */
   isDefault: z.boolean(),
   /** In the reply to a change of the pool's options: a remark on this setting. */
   notice: z.string().optional(),

@@ -1,5 +1,5 @@
 /**
- * Glusterd: the daemon put together. It owns no data path: bricks and mounts go on without it.
+ * Glusterd: assembles the daemon. It is not in the data path, so bricks and mounts survive it.
  */
 
 import { lookup } from 'node:dns/promises'
@@ -32,15 +32,15 @@ import type { Settings } from './settings.ts'
 import { LocalState } from './store/local-state.ts'
 import type { VolumeKind } from './volume/volume.ts'
 
-/** Release whose behaviour this daemon has, and its own. */
+/** Ashlar's version. */
 export const VERSION = '0.1.0'
 
 export interface GlusterdOptions {
   readonly settings: Settings
   readonly env: Env
-  /** How bricks and daemons are started; as processes of the settings' programs when absent. */
+  /** Starts bricks and daemons. Default: processes of the programs in the settings. */
   readonly launcher?: Launcher
-  /** What looks at what is to be healed; a process of `settings.healProgram` when absent. */
+  /** Runs glfsheal requests. Default: a process of `settings.healProgram`. */
   readonly healProgram?: HealProgram
   /** Volume types that may be started; those of this release when absent. */
   readonly servedKinds?: ReadonlySet<VolumeKind>

@@ -21,7 +21,7 @@ export const HOOKED_OPERATIONS = [
 export type HookedOperation = (typeof HOOKED_OPERATIONS)[number]
 export type HookPhase = 'pre' | 'post'
 
-/** A script that runs longer is ended: a command must not wait for it for ever. */
+/** A script is killed after this time, so that it cannot block a command forever. */
 const SCRIPT_MS_MAX = 60_000
 
 /** Their scripts get `--gd-workdir` as the last argument. */
@@ -32,7 +32,7 @@ export class Hooks {
   readonly #directory: string
   readonly #env: Env
   readonly #environment: NodeJS.ProcessEnv
-  /** Post scripts run one after another, behind the answer to the user. */
+  /** Post scripts run sequentially in the background; the reply does not wait for them. */
   #queue: Promise<void> = Promise.resolve()
 
   constructor(paths: { workDirectory: string; runDirectory: string }, env: Env) {
@@ -56,7 +56,7 @@ export class Hooks {
     this.#queue = this.#queue.then(() => this.#runAll(operation, 'post', volume, words))
   }
 
-  /** Resolves when no post script waits any more. */
+  /** Resolves when all queued post scripts have run. */
   idle(): Promise<void> {
     return this.#queue
   }

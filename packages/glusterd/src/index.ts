@@ -1,6 +1,7 @@
 /**
  * @packageDocumentation
- * The management daemon: the pool's definition, volfiles, brick processes, and its faces.
+ * The management daemon: the pool's definition, volfiles, brick processes, and its HTTP and RPC
+ * servers.
  */
 
 export type { Launcher, ProcessSpec } from './bricks/launcher.ts'

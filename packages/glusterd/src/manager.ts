@@ -161,7 +161,7 @@ export class Manager {
     if (row.global === true) {
       return this.poolOptions().find(each => each.key === key) ?? optionView(row, new Map())
     }
-    // What the volume was made with, until it is set.
+    // Until it is set, this is the transport that the volume was created with.
     if (key === 'config.transport' && !volume.options.has(key))
       return { key, value: volume.transport, isDefault: false }
     return optionView(row, volume.options, volume)

@@ -1,6 +1,6 @@
 /**
- * Where glusterd keeps its things and on which addresses it listens; every path and port can be
- * moved, so that several run on one machine. Defaults are GlusterFS's.
+ * glusterd's paths and addresses. All are configurable, so that several glusterds can run on one
+ * machine. The defaults are GlusterFS's.
  */
 
 import { existsSync } from 'node:fs'
@@ -28,11 +28,11 @@ export interface Settings {
   readonly brickProgram: string
   /** Executable of the self-heal daemon. */
   readonly clientProgram: string
-  /** Executable that looks at what is to be healed, and resolves split-brains. */
+  /** The glfsheal executable. */
   readonly healProgram: string
   /** Names by which this server is known besides those the system knows. */
   readonly hostnames: readonly string[]
-  /** Whose file system counts as the root partition. */
+  /** A path on the file system that counts as the root partition. */
   readonly rootPath: string
   /** If this file exists, a probe succeeds only between servers that have the same token in it. */
   readonly joinTokenFile: string

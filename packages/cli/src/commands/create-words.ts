@@ -1,5 +1,6 @@
 /**
- * The words of `volume create`: name, type, transport and bricks (cli/src/cli-cmd-parser.c).
+ * Parses the arguments of `volume create`: name, type, transport and bricks
+ * (cli/src/cli-cmd-parser.c).
  */
 
 import type { CreateVolumeRequest } from '@ashlar/contract'
@@ -7,7 +8,7 @@ import { parseBricks } from '../brick-words.ts'
 import { UsageError } from '../command.ts'
 import { chooseWord } from '../grammar.ts'
 
-/** Words that GlusterFS keeps for itself. */
+/** Volume names that GlusterFS reserves. */
 const RESERVED = new Set([
   'volume',
   'type',
@@ -39,11 +40,11 @@ const DISPERSE_WORDS = ['disperse', 'disperse-data', 'redundancy']
 
 export interface CreateWords {
   readonly request: CreateVolumeRequest
-  /** A question that must be answered with yes first. */
+  /** A confirmation prompt to show first. */
   readonly question: string | undefined
 }
 
-/** Asked before a volume of two copies is made. */
+/** The confirmation prompt for replica 2. */
 export const REPLICA_2 =
   'Replica 2 volumes are prone to split-brain. Use Arbiter or Replica 3 to avoid this. See: ' +
   'http://docs.gluster.org/en/latest/Administrator-Guide/Split-brain-and-ways-to-deal-with-it/.\n' +
@@ -152,7 +153,7 @@ function parseCount(
   return count
 }
 
-/** As strtol reads it: what stands behind the digits is not looked at, and nothing counts as none. */
+/** Parses like strtol: ignores anything after the digits, and returns 0 if there are none. */
 function leadingNumber(word: string): number {
   return Number(/^[+-]?\d+/.exec(word)?.[0] ?? 0)
 }
@@ -233,7 +234,7 @@ function disperseShape(
   return automaticRedundancy(total, limit)
 }
 
-/** The largest that leaves a power of two for data; 1 when none does. */
+/** The largest redundancy that leaves a power of two of data bricks; 1 if there is none. */
 function automaticRedundancy(total: number, limit: number): ParsedShape {
   for (let redundancy = limit; redundancy >= 1; redundancy--) {
     const data = total - redundancy

@@ -1,9 +1,9 @@
-/** `volume heal V info …` in JSON: what is shown of each brick is what the text shows, and more. */
+/** `volume heal V info …` as JSON. It has everything that the text output has, and more. */
 
 import type { HealInfoView } from '@ashlar/contract'
 import { type HealInfoForm, shownEntries, stateCounts } from './heal-text.ts'
 
-/** All entries, or those in split-brain; of a summary numbers only, null where nobody knows. */
+/** All entries, those in split-brain, or for a summary only the counts (null if unknown). */
 export function healInfoJson(answer: HealInfoView, form: HealInfoForm): object {
   if (form === 'all') return answer
   const bricks = answer.bricks.map(brick => {

@@ -1,5 +1,5 @@
 /**
- * What is to be healed, crawls and resolved split-brains as text, as GlusterFS prints them.
+ * Pending heals, crawl statistics and resolved split-brains as text, as GlusterFS prints them.
  */
 
 import type {
@@ -11,7 +11,7 @@ import type {
   SplitBrainRequest,
 } from '@ashlar/contract'
 
-/** All entries; numbers only; only what is in split-brain. */
+/** All entries, only the counts, or only the entries in split-brain. */
 export type HealInfoForm = 'all' | 'summary' | 'split-brain'
 
 type Brick = Omit<BrickHealView, 'peer'>
@@ -32,7 +32,7 @@ const MARKS = {
   healing: ' - Possibly undergoing heal',
 }
 
-/** `heal V info …`, with the empty line behind each brick. */
+/** `heal V info …`, with an empty line after each brick. */
 export function healInfoText(bricks: readonly Brick[], form: HealInfoForm): string {
   return bricks.map(brick => `${brickLines(brick, form).join('\n')}\n\n`).join('')
 }
@@ -71,7 +71,7 @@ export function stateCounts(
   return counts
 }
 
-/** What became of files; of all files of a brick, with their number behind. */
+/** The outcome for each file. With `all`, the number of healed entries follows. */
 export function resolvedText(files: readonly ResolvedFileView[], all = false): string {
   const lines = files.flatMap(resolvedLines).map(line => `${line}\n`)
   if (!all) return lines.join('')
@@ -102,19 +102,19 @@ const ENOENT = 2
 const EIO = 5
 const EINVAL = 22
 
-/** The exit status for a file whose split-brain is still there. */
+/** The exit status for a file that is still in split-brain. */
 export function unhealedStatus({ file, stage, errno }: ResolvedFileView): number {
   if (stage !== 'lookup') return errno ?? 1
-  // GlusterFS looks for the parent of a path, and then says EINVAL; of two types, ENOENT.
+  // GlusterFS returns EINVAL for a missing path, and ENOENT for a missing gfid or a type mismatch.
   if (errno === EIO || (errno === ENOENT && file.startsWith('gfid:'))) return ENOENT
   return EINVAL
 }
 
 const EAGAIN = 11
-/** Its exit status when a brick is down that it needs. */
+/** The exit status when a required brick is down. */
 export const ENOTCONN = 107
 
-/** The exit status when indices keep their form: there are entries in them, or a brick is down. */
+/** The exit status when granular heal cannot be enabled: heals are pending, or a brick is down. */
 export function sameFormStatus(message: string): number | undefined {
   if (message.startsWith('One or more entries')) return EAGAIN
   return message.startsWith('One or more bricks') ? ENOTCONN : undefined
@@ -122,15 +122,15 @@ export function sameFormStatus(message: string): number | undefined {
 
 const NO_BRICK = 'No such brick available in the volume.'
 
-/** Of the brick that all files are to be taken from. */
+/** The message when the source brick is down. */
 const BRICK_DOWN = 'Transport endpoint is not connected'
 
-/** The brick whose files were meant cannot say which. */
+/** True if the source brick is down, so that its files cannot be listed. */
 export function isBrickDown(message: string): boolean {
   return message === BRICK_DOWN
 }
 
-/** Why no file was even looked at. */
+/** The output for a request that failed before any file was examined. */
 export function unresolvedText(request: SplitBrainRequest, message: string): string {
   if (isBrickDown(message)) return `Status: ${message}\nNumber of healed entries: -\n\n`
   if (request.policy !== 'source-brick' || message !== NO_BRICK) return `${message}\n`
@@ -139,7 +139,7 @@ export function unresolvedText(request: SplitBrainRequest, message: string): str
   return `${line}Status: Operation not permitted\nNumber of healed entries: -\n\n`
 }
 
-/** A brick's count; undefined: it was not asked for. */
+/** A brick's count; undefined if it was not queried. */
 export type UngatheredCount = Omit<HealCountView, 'count'> & {
   readonly count: number | null | undefined
 }

@@ -1,6 +1,5 @@
 /**
- * The words of `volume heal` (reference: cli-cmd-parser.c). They are taken as written: none may be
- * shortened.
+ * Parses the arguments of `volume heal` (cli-cmd-parser.c). They cannot be abbreviated.
  */
 
 import type { SplitBrainRequest } from '@ashlar/contract'
@@ -22,7 +21,7 @@ const FORMS: Readonly<Record<string, HealInfoForm>> = {
   'split-brain': 'split-brain',
 }
 
-/** Throws UsageError when the words behind the volume's name do not fit. */
+/** Parses the arguments after the volume name. Throws UsageError. */
 export function parseHealWords(words: readonly string[]): HealWords {
   const [verb = '', ...rest] = words
   const parsed = WORDS[verb]?.(rest)
@@ -38,7 +37,7 @@ function brickWord(word: string): string {
 
 type Parser = (rest: readonly string[]) => HealWords | undefined
 
-/** A verb without words behind it. */
+/** A subcommand without arguments. */
 function alone(words: HealWords): Parser {
   return rest => (rest.length === 0 ? words : undefined)
 }

@@ -1,5 +1,5 @@
 /**
- * `volume heal V info …` in XML. Unlike elsewhere the result stands behind the body.
+ * `volume heal V info …` as XML. Unlike in other documents, the result follows the body.
  */
 
 import type { BrickHealView } from '@ashlar/contract'
@@ -44,7 +44,7 @@ function brickElement(brick: BrickHealView, form: HealInfoForm): XmlElement {
 
 function summaryElements(brick: BrickHealView): XmlElement[] {
   if (!brick.connected) {
-    // GlusterFS runs its words together here.
+    // GlusterFS prints this without a separator too.
     const reason = `Failed to process entries completely. (${brick.status})totalNumberOfEntries0`
     return [element('status', reason)]
   }

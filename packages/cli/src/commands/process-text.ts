@@ -1,5 +1,5 @@
 /**
- * What processes tell of themselves as text: `volume status … mem | inode | fd | callpool`.
+ * The text output of `volume status … mem | inode | fd | callpool`.
  */
 
 import type {
@@ -16,7 +16,7 @@ import type {
 } from '@ashlar/contract'
 import { DAEMON_NAME, NARROW, notTold } from './status-text.ts'
 
-/** Types of status that are told by the processes themselves, after GlusterFS's words. */
+/** The status types that the processes report themselves, by GlusterFS's keywords. */
 export type ProcessType = 'mem' | 'inode' | 'fd' | 'callpool'
 
 export function isProcessType(type: string): type is ProcessType {
@@ -32,7 +32,7 @@ const TITLES: Readonly<Record<ProcessType, string>> = {
   callpool: 'Pending calls for volume',
 }
 
-/** One block per process. `ofDaemon`: asked for by the name of a kind of daemon, and headed so. */
+/** One block per process. `ofDaemon`: the command named a daemon, which changes the headings. */
 export function processStateLines(
   { volume, bricks, daemons }: VolumeProcesses,
   type: ProcessType,
@@ -57,7 +57,7 @@ function processStateBlock(process: Process, type: ProcessType, ofDaemon: boolea
   return [`Brick : ${host}:${place}`, ...(lines ?? [notTold('Brick', process.online)])]
 }
 
-/** Undefined when it tells nothing. */
+/** Undefined if the process reported nothing. */
 function stateLines(process: Process, type: ProcessType): string[] | undefined {
   switch (type) {
     case 'mem':
@@ -85,7 +85,7 @@ export const ALLOCATOR_MEMBERS = [
   'keepcost',
 ] as const satisfies readonly (keyof AllocatorView)[]
 
-/** There are no memory pools, and GlusterFS without any has no table of them. */
+/** Ashlar has no memory pools. Like GlusterFS without pools, it prints no table of them. */
 function memoryLines({ mallinfo }: MemoryView): string[] {
   const rows = ALLOCATOR_MEMBERS.map(member => {
     const name = member[0]?.toUpperCase() + member.slice(1)
@@ -95,8 +95,8 @@ function memoryLines({ mallinfo }: MemoryView): string[] {
 }
 
 /**
- * A process has one table, which is told as that of the first connection. There are headings when there is
- * more than one connection, and without any the table is told all the same.
+ * A process has one inode table, shown under the first connection. Headings appear only with
+ * several connections, and the table is shown even with none.
  */
 function inodeLines({ connections, table }: InodesView): string[] {
   const sizes = table === null ? [] : inodeTableLines(table)
@@ -117,7 +117,7 @@ function inodeTableLines({ lruLimit, active, lru, purge }: InodeTableView): stri
   ]
 }
 
-/** Everything in its place: GlusterFS has `No open fds` on standard error. */
+/** Everything goes to standard output; GlusterFS prints `No open fds` on standard error. */
 function fdTableLines(table: FdTableView, n: number): string[] {
   const { references, max, firstFree, open, listed } = table
   return [

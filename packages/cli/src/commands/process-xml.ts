@@ -1,6 +1,7 @@
 /**
- * What processes tell of themselves in XML. GlusterFS's documents end at the first thing that its bricks
- * leave out; these go on, in the form that its command line gives to bricks that leave out nothing.
+ * The XML output of `volume status … mem | inode | fd | callpool`. GlusterFS's documents stop at
+ * the first field that its bricks omit. These are complete, in the form that its CLI would print
+ * for a complete reply.
  */
 
 import type {
@@ -16,7 +17,7 @@ import type {
 import { element, type XmlElement } from '../xml.ts'
 import { ALLOCATOR_MEMBERS, type ProcessType } from './process-text.ts'
 
-/** Undefined when the process tells nothing. */
+/** Undefined if the process reported nothing. */
 export function processStateElement(
   process: BrickStatusView | DaemonStatusView,
   type: ProcessType,
@@ -40,7 +41,7 @@ function memoryElement({ mallinfo }: MemoryView): XmlElement {
   return element('memStatus', [element('mallinfo', members), element('mempool')])
 }
 
-/** The table is in the first connection, which is there also when nobody is connected. */
+/** The table is under the first connection, whose element exists even without clients. */
 function inodesElement({ connections, table }: InodesView): XmlElement {
   const content = table === null ? [] : inodeTableElements(table)
   return element('inodeStatus', [

@@ -92,7 +92,7 @@ export function humanSize(bytes: number): string {
   return unit === 0 ? `${bytes}Bytes` : `${value.toFixed(1)}${units[unit]}`
 }
 
-/** Why a process tells nothing of itself. */
+/** The message for a process that reported nothing. */
 export function notTold(name: string, online: boolean): string {
   return online ? `${name} does not answer` : `${name} is offline`
 }
@@ -130,7 +130,7 @@ export function clientLines({ volume, bricks }: VolumeProcesses): string[] {
   ]
 }
 
-/** Number of clients of each kind: those of the brick that has most of it. */
+/** The number of clients of each kind: the maximum over all bricks. */
 export function clientListLines({ volume, bricks }: VolumeProcesses): string[] {
   const counts = new Map<string, number>()
   for (const { clients } of bricks) {

@@ -1,4 +1,4 @@
-/** The words of `volume status` (reference: cli-cmd-parser.c). */
+/** Parses the arguments of `volume status` (cli-cmd-parser.c). */
 
 import { UsageError } from '../command.ts'
 import { chooseWord } from '../grammar.ts'
@@ -29,7 +29,7 @@ export function parseStatusWords(words: readonly string[]): StatusWords {
   const types: string[] = [...TYPES]
   const last = rest.at(-1)
   const type = last === undefined ? 'plain' : chooseWord(types, last)
-  // Two words are a daemon or brick and what to tell of it; one is either.
+  // Two arguments are a daemon or brick and a status type; one argument is either.
   const subject = rest.length > 1 || type === undefined ? rest[0] : undefined
   if (rest.length > 2 || (type === undefined && (rest.length > 1 || volume === 'all'))) {
     throw new UsageError(`${last} is not a valid status option`)
@@ -44,7 +44,7 @@ export function parseStatusWords(words: readonly string[]): StatusWords {
   return { volume, brick, daemon, type: chosen }
 }
 
-/** What there is not to tell of daemons and single bricks. */
+/** Rejects the status types that do not apply to a daemon or a single brick. */
 function refuseType(type: StatusType, brick: string | undefined, daemon: string | undefined): void {
   if (daemon === 'nfs' && ['detail', 'fd', 'tasks'].includes(type)) {
     throw new UsageError('Detail/FD/Tasks status not available for NFS Servers')

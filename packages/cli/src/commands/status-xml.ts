@@ -14,7 +14,7 @@ import type { StatusWords } from './status-words.ts'
 export function statusElement(answer: VolumeProcesses, words: StatusWords): XmlElement {
   const name = element('volName', answer.volume)
   if (words.type === 'tasks') return element('volume', [name, tasksElement(answer.job)])
-  // Daemons have no file system and no clients of their own; the rest they tell when they are named.
+  // Daemons have no file system or clients. They appear in the plain status, or when named.
   const daemons = words.type === 'plain' || words.daemon !== undefined ? answer.daemons : []
   const plain = words.type === 'plain' && words.brick === undefined && words.daemon === undefined
   return element('volume', [

@@ -82,7 +82,7 @@ function parseAddWords(words: readonly string[]): AddBricksRequest {
   return { ...counts, bricks: parseBricks(words.slice(at, force ? -1 : undefined)), force }
 }
 
-/** What is no number counts as none. */
+/** A non-numeric argument counts as 0. */
 export function countOf(word: string | undefined): number {
   const count = Number(word)
   if (word === undefined) throw new UsageError('')

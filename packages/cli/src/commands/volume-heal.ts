@@ -1,5 +1,5 @@
 /**
- * `volume heal`: crawls, what is to be healed, split-brains, switches (reference: cli-rpc-ops.c,
+ * `volume heal`: crawls, heal info, split-brain resolution and settings (cli-rpc-ops.c,
  * heal/src/glfs-heal.c).
  */
 
@@ -40,7 +40,7 @@ const INFO_STATUS: Readonly<Record<string, number>> = {
   HEAL_UNAVAILABLE: 234,
 }
 
-/** What its documents say: ENOENT, EIO, EINVAL. */
+/** The opErrno values of its XML: ENOENT, EIO, EINVAL. */
 const INFO_ERRNO: Readonly<Record<string, number>> = {
   VOLUME_NOT_FOUND: 2,
   VOLUME_NOT_STARTED: 5,
@@ -113,7 +113,7 @@ function countsOfSet(input: CommandInput, name: string, brick: string): Promise<
   })
 }
 
-/** Switching it on is a matter of GlusterFS's heal program, which complains in its own way. */
+/** GlusterFS enables this through glfsheal, whose errors have their own format. */
 async function granular(
   input: CommandInput,
   { volume, base, on }: { readonly volume: string; readonly base: string; readonly on: boolean },
@@ -129,7 +129,7 @@ async function granular(
   }
 }
 
-/** GlusterFS has no XML for these: they answer with text. */
+/** Runs a subcommand that has no XML output in GlusterFS, and prints text instead. */
 async function operation<T>(
   input: CommandInput,
   volume: string,
@@ -192,7 +192,7 @@ async function resolve(
   }
 }
 
-/** As `refused`; there is no XML of it, and the brick is named. */
+/** Like `refused`, but without XML, and naming the brick. */
 function unresolved(input: CommandInput, request: SplitBrainRequest, error: unknown): number {
   if (!(error instanceof RefusedError)) throw error
   const { terminal, options } = input
@@ -205,7 +205,7 @@ function unresolved(input: CommandInput, request: SplitBrainRequest, error: unkn
   return isBrickDown(message) ? ENOTCONN : (INFO_STATUS[code] ?? exitStatus)
 }
 
-/** The heal program complains on standard output. */
+/** Prints a failure as glfsheal does, on standard output. */
 function refused(input: CommandInput, error: unknown, xml = true): number {
   if (!(error instanceof RefusedError)) throw error
   const { terminal, options } = input

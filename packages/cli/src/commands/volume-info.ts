@@ -10,7 +10,7 @@ import { cliOutput, element, type XmlElement } from '../xml.ts'
 
 const STATUS_CODES = { created: 0, started: 1, stopped: 2 } as const
 const TRANSPORT_CODES = { tcp: 0, rdma: 1, 'tcp,rdma': 2 } as const
-/** Words and numbers of types: of a single subvolume, and of several. */
+/** The name and code of each volume type, with one subvolume and with several. */
 const TYPES = {
   distribute: { single: ['Distribute', 0], several: ['Distribute', 0] },
   stripe: { single: ['Stripe', 1], several: ['Distributed-Stripe', 6] },
@@ -149,7 +149,7 @@ function infoOfOne(input: CommandInput, name: string): Promise<number> {
   })
 }
 
-/** Further words are passed over, as GlusterFS does. */
+/** Extra arguments are ignored, as in GlusterFS. */
 export const volumeList: Command = async input => {
   const names = (await input.api.get<VolumeView[]>('/volumes')).map(volume => volume.name)
   return show(input, {

@@ -13,7 +13,7 @@ interface LifeStep {
   readonly verb: 'create' | 'start' | 'stop' | 'rename' | 'delete'
   readonly name: string
   readonly call: () => Promise<VolumeView>
-  /** Behind `volume VERB: NAME: success`. */
+  /** Printed after `volume VERB: NAME: success`. */
   readonly tail?: string
   readonly errno?: number
 }

@@ -11,7 +11,7 @@ import { cliOutput, element } from '../xml.ts'
 
 type Step = MoveBrickRequest['step']
 
-/** The words of GlusterFS 3.4 to 3.6, the last releases with these stages. */
+/** The messages of GlusterFS 3.4 to 3.6, the last releases with these stages. */
 const MESSAGES: Readonly<Record<Exclude<Step, 'status'>, string>> = {
   start: 'replace-brick started successfully',
   pause: 'replace-brick paused successfully',
@@ -19,7 +19,7 @@ const MESSAGES: Readonly<Record<Exclude<Step, 'status'>, string>> = {
   commit: 'replace-brick commit successful',
 }
 
-/** By the words after the bricks. */
+/** By the arguments after the bricks. */
 export const MOVE_STEPS = new Map<string, Pick<MoveBrickRequest, 'step' | 'force'>>([
   ['start', { step: 'start' }],
   ['start force', { step: 'start', force: true }],

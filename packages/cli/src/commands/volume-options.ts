@@ -73,7 +73,7 @@ function withoutSpaces(key: string, value: string): string {
     .replace(/\s+/g, ',')
 }
 
-/** GlusterFS asks before these. */
+/** The confirmation prompt that GlusterFS shows for these settings, if any. */
 function dangerOf(settings: readonly OptionSetting[]): string | undefined {
   const nfs = settings.find(({ key }) => key === 'nfs.disable')
   if (nfs === undefined || !NO.has(nfs.value.toLowerCase())) return undefined

@@ -1,5 +1,5 @@
 /**
- * `volume status`: processes, their file systems, their clients, and what they tell of themselves
+ * `volume status`: processes, their file systems, clients and internal state
  * (cli/src/cli-rpc-ops.c).
  */
 
@@ -22,7 +22,7 @@ import { statusElement } from './status-xml.ts'
 
 const CONCURRENT_QUERIES = 16
 
-/** What glusterd is asked for beside the processes. */
+/** The detail to request from glusterd for each status type. */
 const DETAILS: Readonly<Partial<Record<StatusType, StatusDetail>>> = {
   detail: 'filesystem',
   clients: 'clients',
@@ -33,7 +33,7 @@ const DETAILS: Readonly<Partial<Record<StatusType, StatusDetail>>> = {
   callpool: 'calls',
 }
 
-/** GlusterFS's complaint about a daemon that no volume of this release has. */
+/** GlusterFS's error message for a daemon that Ashlar does not have. */
 function daemonComplaint({ volume, daemon }: StatusWords): string | undefined {
   switch (daemon) {
     case 'quotad':

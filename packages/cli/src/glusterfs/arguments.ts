@@ -1,6 +1,6 @@
 /**
- * Arguments of glusterfs and glusterfsd: GlusterFS's own flags, so that scripts, mount(8) and
- * glusterd of either side can start ours. Facts: glusterfsd/src/glusterfsd.c.
+ * The arguments of glusterfs and glusterfsd. They are GlusterFS's flags, so that scripts, mount(8)
+ * and either glusterd can start Ashlar's programs. Source: glusterfsd/src/glusterfsd.c.
  */
 
 import { resolve } from 'node:path'
@@ -22,7 +22,7 @@ import {
   splitOptions,
 } from './kernel-options.ts'
 
-/** Arguments that cannot be used, with what is wrong. */
+/** Invalid arguments. The message names the problem. */
 export class UsageError extends Error {
   override name = 'UsageError'
 }
@@ -33,7 +33,7 @@ export interface GlusterfsArguments {
   readonly mountpoint: string | undefined
   readonly servers: readonly (TcpAddress | UnixAddress)[]
   readonly volfileId: string | undefined
-  /** How often each server is tried for the volume file. */
+  /** Attempts per server to fetch the volfile. */
   readonly fetchAttempts: number | undefined
   readonly volfile: string | undefined
   readonly brickName: string | undefined
@@ -63,7 +63,7 @@ const FLAG = { type: 'boolean' } as const
 const TEXT = { type: 'string' } as const
 const TEXTS = { type: 'string', multiple: true } as const
 
-/** Ours, and those of GlusterFS that change nothing here (accepted, so that no script breaks). */
+/** All flags, including those of GlusterFS that are accepted only for compatibility. */
 const OPTIONS = {
   'volfile-server': { ...TEXTS, short: 's' },
   'volfile-server-port': TEXT,

@@ -1,6 +1,6 @@
 /**
- * The entry point behind bin/glusterfs and bin/glusterfsd: a mount when a mount point is named, a
- * brick when a brick is. Goes into the background once it works, unless told not to.
+ * The entry point behind bin/glusterfs and bin/glusterfsd. The arguments select a mount, a brick or
+ * a daemon. By default the process daemonizes once it is ready.
  */
 
 import { writeFileSync } from 'node:fs'
@@ -54,7 +54,7 @@ const USAGE = `Usage: glusterfs [options] --volfile-server=SERVER --volfile-id=V
 `
 
 const SHUTDOWN_MS_MAX = 15_000
-/** Freed memory that a daemon keeps: some dozens of the largest requests and replies. */
+/** Freed memory that malloc retains: enough for several dozen of the largest messages. */
 const KEPT_BYTES = 64 * 1024 * 1024
 /** Descriptors of a brick: one for each file that a client has open (server_init, server.c). */
 const BRICK_DESCRIPTORS = 1_048_576
@@ -167,7 +167,7 @@ async function runMount(env: Env, args: GlusterfsArguments): Promise<number> {
     return failed(env.log, 'mounting failed', error)
   }
   writePidFile(args.pidFile)
-  // A mount that somebody uses does not end when it is detached: this process does.
+  // A busy mount outlives a lazy unmount, so a signal must end this process explicitly.
   let told: () => void = () => {}
   const stopped = new Promise<void>(done => {
     told = done
@@ -279,7 +279,7 @@ function failed(log: Log, what: string, error: unknown): number {
   return 1
 }
 
-/** Ends on SIGTERM and SIGINT, within a bound; SIGUSR1 writes a statedump. */
+/** SIGTERM and SIGINT stop the process within a time limit; SIGUSR1 writes a statedump. */
 function onSignals(env: Env, stop: () => Promise<void>, dump: () => string): void {
   let stopping = false
   const end = (signal: NodeJS.Signals): void => {

@@ -1,5 +1,5 @@
 /**
- * What every route may answer in place of a success.
+ * The error responses of every route.
  */
 
 import { errorBody } from '@ashlar/contract'

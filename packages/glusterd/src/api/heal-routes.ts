@@ -1,5 +1,5 @@
 /**
- * Routes of healing: what there is to heal and why, crawls, split-brains, switches.
+ * Self-heal routes: heal info, crawls, split-brain resolution and settings.
  */
 
 import {

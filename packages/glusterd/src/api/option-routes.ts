@@ -1,5 +1,5 @@
 /**
- * Routes of options: of a volume, of the pool, and what there is to set.
+ * Option routes: for a volume, for the pool, and the help.
  */
 
 import {

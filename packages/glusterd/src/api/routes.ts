@@ -1,4 +1,4 @@
-/** What the files of routes are given: the server that they add to, and whom they ask. */
+/** The types that the route files share. */
 
 import type { ServerView } from '@ashlar/contract'
 import type { Env } from '@ashlar/core'

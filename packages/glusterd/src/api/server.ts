@@ -1,6 +1,6 @@
 /**
- * The HTTP face of glusterd: the API of @ashlar/contract over a unix socket, with its OpenAPI
- * description at /v1/openapi.json. Whoever may open the socket may do everything.
+ * glusterd's HTTP server: the API of @ashlar/contract on a unix socket, with its OpenAPI
+ * description at /v1/openapi.json. The socket's file mode is the only access control.
  */
 
 import { chmodSync, mkdirSync, rmSync } from 'node:fs'

@@ -1,5 +1,5 @@
 /**
- * Routes of volumes: definition, life and processes.
+ * Volume routes: definition, life cycle and status.
  */
 
 import {

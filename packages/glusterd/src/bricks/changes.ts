@@ -221,7 +221,7 @@ function jobInProgress(name: string): string {
   return `Volume name ${name} rebalance is in progress. Please retry after completion`
 }
 
-/** The highest number that a brick's id has, and one: gaps are not filled. */
+/** One more than the highest number in a brick id. Numbers are not reused. */
 function nextId(volume: Volume): number {
   const numbers = volume.bricks.map(({ id }) => Number(/-client-(\d+)$/.exec(id)?.[1] ?? -1))
   return Math.max(-1, ...numbers) + 1

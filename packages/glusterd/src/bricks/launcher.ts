@@ -1,6 +1,6 @@
 /**
- * Launcher: how brick processes and the self-heal daemon begin, are found again, and are signalled.
- * They are detached, so that they outlive glusterd.
+ * Launcher: starts, finds and signals brick processes and the self-heal daemon. They are detached,
+ * so that they outlive glusterd.
  */
 
 import { mkdirSync, readFileSync } from 'node:fs'
@@ -10,9 +10,9 @@ import { startInBackground } from '@ashlar/host'
 
 /** A process as glusterd runs it. */
 export interface ProcessSpec {
-  /** Which executable: what serves a brick, or what runs client graphs. */
+  /** The executable: glusterfsd or glusterfs. */
   readonly program: 'brick' | 'client'
-  /** A word of its command line by which it is known again. */
+  /** An argument that identifies the process in its command line. */
   readonly sign: string
   readonly pidFile: string
   readonly socket: string
@@ -22,17 +22,17 @@ export interface ProcessSpec {
 }
 
 export interface Launcher {
-  /** Resolves when the process has put itself into the background; rejects when it has failed. */
+  /** Resolves when the process has daemonized, and rejects if it fails. */
   launch(spec: ProcessSpec): Promise<void>
   /** Its pid when it is alive. */
   running(spec: ProcessSpec): number | undefined
-  /** Words of the command line of a live process. */
+  /** The arguments of a live process. */
   commandLine(pid: number): readonly string[] | undefined
   /** False when there is no such process. */
   signal(pid: number, signal: NodeJS.Signals): boolean
 }
 
-/** A program that has not gone into the background after this is given up. */
+/** Timeout for a program to daemonize. */
 const LAUNCH_MS_MAX = 60_000
 
 /** Runs executables with GlusterFS's arguments. */
@@ -67,7 +67,7 @@ export class ProcessLauncher implements Launcher {
     const pid = pidIn(spec.pidFile)
     if (pid === undefined) return undefined
     const words = this.commandLine(pid)
-    // The pid may have been given to somebody else since.
+    // The pid may have been reused.
     return words?.includes(spec.sign) === true ? pid : undefined
   }
 

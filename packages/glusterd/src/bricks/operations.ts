@@ -7,7 +7,7 @@ import { Dict, type Env } from '@ashlar/core'
 import { isFailure, RpcClient } from '@ashlar/transport'
 import { brickProgram } from '@ashlar/wire'
 
-/** How long a process may take to answer, unless the operation says more. */
+/** The default reply timeout. */
 const ANSWER_MS_MAX = 5_000
 
 export interface ProcessAnswer {

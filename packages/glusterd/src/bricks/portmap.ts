@@ -1,13 +1,13 @@
 /**
- * Portmap: which port serves which brick. A brick signs in over its connection to glusterd, and the
- * entry lives as long as that connection. Bricks found running when glusterd starts have an entry
- * on trust, until they sign in themselves.
+ * Portmap: the port of each brick. A brick signs in over its connection to glusterd, and the entry
+ * lasts as long as that connection. A brick found running at glusterd's start has a provisional
+ * entry until it signs in.
  */
 
 interface Entry {
   readonly port: number
   readonly pid: number
-  /** The connection that signed in; undefined for an entry on trust. */
+  /** The connection that signed in; undefined for a provisional entry. */
   readonly owner: object | undefined
 }
 
@@ -21,19 +21,19 @@ export class Portmap {
     for (const arrived of this.#waiting.get(path) ?? []) arrived()
   }
 
-  /** The brick itself says goodbye, or is known to be gone. */
+  /** Removes the entry of a brick that has signed out or exited. */
   signOut(path: string): void {
     this.#entries.delete(path)
   }
 
-  /** A connection has ended: what it signed in is gone. */
+  /** Removes the entries of a closed connection. */
   drop(owner: object): void {
     for (const [path, entry] of this.#entries) {
       if (entry.owner === owner) this.#entries.delete(path)
     }
   }
 
-  /** Undefined when nobody serves the brick. */
+  /** Undefined if the brick is not signed in. */
   port(path: string): number | undefined {
     return this.#entries.get(path)?.port
   }

@@ -1,13 +1,13 @@
 /**
- * Ports for bricks: from a random start in the range upwards, the first that nobody has
+ * Allocates brick ports: the first free one from a random start in the range
  * (xlators/mgmt/glusterd/src/glusterd-pmap.c).
  */
 
 import type { Env } from '@ashlar/core'
 
-/** Ports that are given out; several bricks look for one at the same time. */
+/** Reserved ports. Several bricks may be starting concurrently. */
 export interface PortReservations {
-  /** False when the port is already somebody's. */
+  /** Returns false if the port is taken. */
   reserve(port: number): boolean
   release(port: number): void
 }
@@ -38,7 +38,7 @@ export async function freePort(
 export async function isFree(env: Env, port: number): Promise<boolean> {
   try {
     const listener = await env.network.listen({ host: '0.0.0.0', port }, stream => {
-      // Nobody is expected; whoever comes in this instant is turned away.
+      // Close any connection that arrives during the test.
       stream.close()
       return { opened() {}, target: () => undefined, received() {}, drained() {}, closed() {} }
     })

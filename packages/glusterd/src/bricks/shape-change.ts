@@ -1,6 +1,6 @@
 /**
- * Which changes of a volume's bricks fit its shape, and the shape afterwards: pure, in the order of
- * GlusterFS's checks and with its messages (reference: glusterd-brick-ops.c).
+ * Validates changes to a volume's bricks and computes the new topology. The functions are pure, and
+ * use the order and messages of GlusterFS's checks (glusterd-brick-ops.c).
  */
 
 import { type AddBricksRequest, ManagementError, type RemoveBricksRequest } from '@ashlar/contract'
@@ -29,7 +29,7 @@ function setCount(volume: Volume): number {
   return volume.bricks.length / setWidth(volume)
 }
 
-/** The shape with another replica count. */
+/** The topology with another replica count. */
 function withReplicas(volume: Volume, replicaCount: number, arbiterCount: number): Shape {
   const subCount = replicaCount * stripeWidth(volume)
   if (isStriped(volume)) {
@@ -40,7 +40,7 @@ function withReplicas(volume: Volume, replicaCount: number, arbiterCount: number
   return { kind: 'replicate', subCount, replicaCount, arbiterCount }
 }
 
-/** The shape after the bricks of `request` have come in. */
+/** The topology after adding the bricks of `request`. */
 export function grownShape(volume: Volume, request: AddBricksRequest): Shape {
   const { kind, subCount, replicaCount, arbiterCount } = volume
   const count = request.bricks.length
@@ -113,7 +113,7 @@ export function namedBricks(volume: Volume, { bricks }: RemoveBricksRequest): Br
   })
 }
 
-/** Copies of each file afterwards. */
+/** The replica count after the removal. */
 function keptReplicas(volume: Volume, { replica, bricks }: RemoveBricksRequest): number {
   const { replicaCount, kind, name } = volume
   const count = bricks.length

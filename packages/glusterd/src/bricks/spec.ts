@@ -33,7 +33,7 @@ export function brickSpec(
   )
   const logFile = join(settings.logDirectory, 'bricks', `${name}.log`)
   const words = ['-s', settings.bindAddress ?? brick.hostname]
-  // GlusterFS has no other port than its own; ours may have been moved.
+  // Only needed for a non-standard management port.
   if (settings.port !== GLUSTERD_PORT) words.push('--volfile-server-port', String(settings.port))
   words.push('--volfile-id', brickVolfileName(volume, brick))
   words.push('-p', pidFile)

@@ -18,12 +18,12 @@ import type { Portmap } from './portmap.ts'
 import type { SocketNamer } from './socket-name.ts'
 import { type BrickSpec, brickSpec } from './spec.ts'
 
-/** A started brick has so long to load its volfile and sign in. */
+/** Timeout for a started brick to load its volfile and sign in. */
 const SIGN_IN_MS_MAX = 20_000
-/** After TERMINATE, and again after SIGTERM, a brick has so long to end. */
+/** How long a brick may take to exit after TERMINATE, and again after SIGTERM. */
 const END_MS_MAX = 5_000
 const POLL_MS = 20
-/** Ports on which a brick is tried. */
+/** Number of ports tried for one start. */
 const PORT_ATTEMPTS = 3
 /** A disk that is slower than this is not reported as missing. */
 const DIRECTORY_CHECK_MS_MAX = 1_000
@@ -45,7 +45,7 @@ export interface SupervisorParts {
 
 export class BrickSupervisor {
   readonly #parts: SupervisorParts
-  /** Ports given out to processes that have not signed in yet. */
+  /** Ports reserved for processes that have not signed in yet. */
   readonly #promised = new Set<number>()
   readonly #reservations: PortReservations = {
     reserve: port => {

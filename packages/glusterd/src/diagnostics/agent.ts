@@ -21,7 +21,7 @@ import { measureThroughput } from './throughput.ts'
 
 /** A statedump of a busy brick takes the longest. */
 const BRICK_REPLY_MS_MAX = 20_000
-/** A brick has so long to fetch the volfile that names its new log file. */
+/** Timeout for a brick to fetch the volfile that names its new log file. */
 const LOG_SWITCH_MS_MAX = 5_000
 const POLL_MS = 20
 

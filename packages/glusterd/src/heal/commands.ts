@@ -1,6 +1,6 @@
 /**
- * HealCommands: what `volume heal` asks for. Crawls are the self-heal daemon's; looking at what is
- * to be healed and resolving split-brains is a short process, which needs no daemon.
+ * HealCommands: `volume heal`. The self-heal daemon runs the crawls. Split-brain resolution, and
+ * `heal info` when the daemon cannot serve it, run in a short-lived glfsheal process.
  */
 
 import {
@@ -35,9 +35,9 @@ import { withOptions } from '../volume/with-options.ts'
 import { healRequest } from './request.ts'
 import { canHeal, healIsEnabled, healSwitch } from './spec.ts'
 
-/** With more on one brick the daemon has other things to do than to tell all of it. */
+/** With more entries on one brick, glfsheal lists them so that the daemon can keep healing. */
 const TOLD_ENTRIES_MAX = 20_000
-/** The daemon finds a brick that has come within so long. */
+/** How long the daemon may take to connect to a brick that has just started. */
 const CONNECT_MS_MAX = 2_000
 const CONNECT_POLL_MS = 50
 
@@ -56,7 +56,7 @@ export class HealCommands {
     await this.#askDaemons(volume, scope === 'index' ? 'INDEX' : 'FULL')
   }
 
-  /** What is to be healed (or only what is in split-brain), and why it is not yet. */
+  /** Lists the pending heals, or only the split-brains, with the reason for each. */
   async info(name: string, paths = true, only?: 'split-brain'): Promise<HealInfoView> {
     const volume = only === undefined ? this.#lookedAt(name) : this.#lookedAtCopies(name)
     const bricks = (await this.#infoOf(volume, paths)).map(brick => ({
@@ -83,8 +83,8 @@ export class HealCommands {
   }
 
   /**
-   * The daemon is connected to the bricks and knows what its last heals met. undefined: it does not
-   * run, knows less than all bricks, or there is too much for it to tell.
+   * Gets `heal info` from the daemon, which is already connected and knows why its last heals
+   * failed. Undefined if it is not running, lacks a brick, or there are too many entries.
    */
   async #infoOfDaemon(volume: Volume, paths: boolean): Promise<BrickHealView[] | undefined> {
     if (!healIsEnabled(volume)) return undefined
@@ -113,8 +113,8 @@ export class HealCommands {
   }
 
   /**
-   * The daemon is connected to all bricks that can be reached (to those that have just been started it
-   * soon is), and they have not noted too much.
+   * True if the daemon is connected to every online brick and no index is too large. Waits briefly
+   * for bricks that have just started.
    */
   async #daemonCanTell(volume: Volume, down: readonly Brick[]): Promise<boolean> {
     const { healer, pool } = this.#context.deps
@@ -137,7 +137,7 @@ export class HealCommands {
     }
   }
 
-  /** Decides which copies win. */
+  /** Resolves split-brains by the requested policy. */
   async resolve(name: string, request: SplitBrainRequest): Promise<SplitBrainAnswer> {
     const volume = this.#lookedAtCopies(name)
     const { file } = request
@@ -156,7 +156,7 @@ export class HealCommands {
     return { files }
   }
 
-  /** How much the bricks have noted; of `brick`'s set only, when it is given. */
+  /** The size of each brick's heal index; with `brick`, only for its replica set. */
   async counts(name: string, brick: string | undefined): Promise<HealCountView[]> {
     const volume = this.#startedVolume(name)
     refuseDisperse(volume)
@@ -179,7 +179,7 @@ export class HealCommands {
     return bricks.map(({ host, path, crawls }) => ({ host, path, crawls }))
   }
 
-  /** Switches of healing, which `volume set` refuses or knows by other names. */
+  /** Changes the self-heal settings, which `volume set` rejects or names differently. */
   change(
     name: string,
     settings: { enabled?: boolean | undefined; granular?: boolean | undefined },
@@ -201,7 +201,7 @@ export class HealCommands {
     })
   }
 
-  /** What is noted in the other form would be missed. */
+  /** Rejects while heals are pending: granular heal would miss entries recorded without it. */
   async #refuseUnhealed(name: string): Promise<void> {
     const { bricks } = await this.info(name)
     if (bricks.some(brick => brick.entries.length > 0)) {
@@ -312,7 +312,7 @@ function refuseNoCopies(volume: Volume): void {
   )
 }
 
-/** Of volumes without copies, too. */
+/** Also used for volumes without redundancy. */
 function isDisabled({ name }: Volume): ManagementError {
   return new ManagementError(
     'HEAL_UNAVAILABLE',

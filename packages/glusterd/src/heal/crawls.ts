@@ -1,6 +1,6 @@
 /**
- * The crawls of one brick from the dict in which a self-heal daemon tells of them; a daemon of
- * GlusterFS tells times as texts only.
+ * Parses one brick's crawl statistics from a self-heal daemon's reply. A GlusterFS daemon reports
+ * times only as text.
  */
 
 import type { CrawlView } from '@ashlar/contract'

@@ -1,6 +1,6 @@
 /**
- * HealProgram: a short process that loads a volume's client graph, asks its replicate translators,
- * and ends. It needs no self-heal daemon, and what it meets cannot hurt glusterd.
+ * HealProgram: runs glfsheal, a short-lived process that loads a volume's client graph and queries
+ * its healers. It needs no self-heal daemon, and its failures cannot affect glusterd.
  */
 
 import { spawn } from 'node:child_process'
@@ -9,15 +9,15 @@ import { ManagementError } from '@ashlar/contract'
 import type { Env } from '@ashlar/core'
 import { GLUSTERD_PORT, ownHost, type Settings } from '../settings.ts'
 
-/** What the process may be asked. */
+/** The requests that glfsheal accepts. */
 export type HealQuestion =
   | { readonly kind: 'info'; readonly paths: boolean }
   | { readonly kind: 'bigger-file' | 'latest-mtime'; readonly file: string }
   | { readonly kind: 'source-brick'; readonly brick: string; readonly file: string | undefined }
-  /** The bricks of these ids have nothing: the others are to note it. */
+  /** Makes the other replicas blame these bricks, which are empty. */
   | { readonly kind: 'mark-empty'; readonly bricks: readonly string[] }
 
-/** Runs a question about a volume, named by its volfile id; resolves with the JSON output. */
+/** Runs a request for a volume, named by its volfile id. Resolves with the JSON output. */
 export interface HealProgram {
   run(volume: string, question: HealQuestion): Promise<unknown>
 }

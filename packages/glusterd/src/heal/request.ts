@@ -1,11 +1,11 @@
 /**
- * What a self-heal daemon is asked about a volume: the operation, and each set with its number.
+ * Builds a request to the self-heal daemon: the operation, and the number of each set.
  */
 
 import { Dict } from '@ashlar/core'
 import { setWidth, translatorPrefix, type Volume } from '../volume/volume.ts'
 
-/** The input of XLATOR_OP for all sets of the volume. `paths`: of what is to be healed (INFO). */
+/** The input of XLATOR_OP for all sets of the volume. `paths`: INFO also resolves paths. */
 export function healRequest(volume: Volume, operation: number, paths = true): Dict {
   const sets = volume.bricks.length / setWidth(volume)
   const type = volume.kind === 'disperse' ? 'disperse' : 'replicate'

@@ -1,6 +1,6 @@
 /**
- * Where a server's self-heal daemon has its files, and its command line. A volume has a pid file of
- * its own; they all name the one process.
+ * The files and command line of the self-heal daemon. Each volume has its own pid file, and all of
+ * them name the same process.
  */
 
 import { join } from 'node:path'
@@ -10,7 +10,7 @@ import type { SocketNamer } from '../bricks/socket-name.ts'
 import { isReplicated, type Volume } from '../volume/volume.ts'
 import { GLUSTERD_PORT, ownHost, type Settings } from '../settings.ts'
 
-/** Name of the process, by which it is known again. */
+/** The process name, which identifies the daemon in its command line. */
 export const HEAL_DAEMON = 'glustershd'
 
 /** Volfile id of the volume in the daemon. */
@@ -22,7 +22,7 @@ export function healPidFile(settings: Settings, volume: string): string {
   return join(settings.runDirectory, 'shd', volume, `${volume}-shd.pid`)
 }
 
-/** The daemon when it begins with `volume`: its socket keeps that volume's name. */
+/** The daemon as started for `volume`. Its socket stays named after that volume. */
 export function healSpec(
   settings: Settings,
   serverId: string,
@@ -48,19 +48,19 @@ export function healSpec(
   return { program: 'client', sign: HEAL_DAEMON, pidFile, socket, logFile, words }
 }
 
-/** True for volumes whose bricks hold more than one copy or fragment. */
+/** True for replicated and dispersed volumes. */
 export function canHeal(volume: Volume): boolean {
   return isReplicated(volume) || volume.kind === 'disperse'
 }
 
-/** Key that switches the daemon for the volume. */
+/** The option that enables the daemon for the volume. */
 export function healSwitch(volume: Volume): string {
   return volume.kind === 'disperse' ? 'cluster.disperse-self-heal-daemon' : SWITCH
 }
 
 const SWITCH = 'cluster.self-heal-daemon'
 
-/** What the switch is; on unless it was set. */
+/** The value of that option. Default: on. */
 export function healIsEnabled(volume: Volume): boolean {
   return parseBoolean(volume.options.get(healSwitch(volume)) ?? 'on') === true
 }

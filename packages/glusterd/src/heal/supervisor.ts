@@ -1,7 +1,6 @@
 /**
- * HealSupervisor: makes the self-heal daemon of this server look after the volumes that need it. It
- * starts the daemon, finds one that runs already, attaches and detaches volumes, and starts it again
- * when it dies.
+ * HealSupervisor: keeps this server's self-heal daemon serving the volumes that need it. It starts
+ * or adopts the daemon, attaches and detaches volumes, and restarts it when it dies.
  */
 
 import { existsSync, readdirSync, rmSync } from 'node:fs'
@@ -20,9 +19,9 @@ import type { LocalState } from '../store/local-state.ts'
 import type { Volume } from '../volume/volume.ts'
 import { canHeal, healIsEnabled, healPidFile, healSpec, healVolfileId } from './spec.ts'
 
-/** How often it is looked whether the daemon lives. */
+/** Interval of the liveness check. */
 const WATCH_MS = 1_000
-/** A daemon that dies sooner after its start is started again later and later. */
+/** A daemon that exits sooner than this after its start is restarted with exponential backoff. */
 const SHORT_LIFE_MS = 10_000
 const PAUSE_MS_MAX = 60_000
 const ATTACH_MS_MAX = 15_000
@@ -50,14 +49,14 @@ export class HealSupervisor {
     this.#parts = parts
   }
 
-  /** Resolves when the daemon serves the volumes that are started, or it has been logged why not. */
+  /** Resolves when the daemon serves the started volumes, or the failure has been logged. */
   follow(): Promise<void> {
     this.#pauseMs = 0
     this.#notBefore = 0
     return this.#inTurn()
   }
 
-  /** Follows no more. The daemon goes on. */
+  /** Stops supervising. The daemon keeps running. */
   async stop(): Promise<void> {
     this.#ended = true
     this.#watch?.cancel()
@@ -73,17 +72,17 @@ export class HealSupervisor {
     return undefined
   }
 
-  /** Pid of the daemon when it looks after `volume`. */
+  /** The daemon's pid, if `volume` is attached to it. */
   pidFor(volume: Volume): number | undefined {
     return this.#parts.launcher.running(this.#spec(volume.name))
   }
 
-  /** Asks the daemon about sets of a volume; undefined when it does not answer. */
+  /** Sends XLATOR_OP to the daemon. Undefined if it does not reply. */
   ask(input: Dict, answerMs: number): Promise<ProcessAnswer | undefined> {
     return this.#ask('XLATOR_OP', { input, answerMs })
   }
 
-  /** Asks the daemon how it is, with regard to a volume; undefined when it does not answer. */
+  /** Sends NODE_STATUS for a volume. Undefined if the daemon does not reply. */
   state(volume: Volume, input: Dict): Promise<ProcessAnswer | undefined> {
     return this.#ask('NODE_STATUS', { name: healVolfileId(volume.name), input })
   }
@@ -132,7 +131,7 @@ export class HealSupervisor {
       .filter(volume => state.definition.operations.get(volume.name)?.pauseHeal !== true)
   }
 
-  /** One timer at a time, and none while nobody needs a daemon. */
+  /** Schedules the next liveness check, unless no volume needs the daemon. */
   #watchOn(): void {
     this.#watch?.cancel()
     if (this.#ended || this.#wanted().length === 0) return

@@ -16,7 +16,7 @@ import { valueProblem } from './values.ts'
 /** The op-version this release serves: GlusterFS 10's. */
 export const MAX_OP_VERSION = 100_000
 
-/** The xlator of options that glusterd itself follows: it is always there. */
+/** The pseudo-translator of glusterd's own options, which is always present. */
 const OWN = 'mgmt/glusterd'
 
 /** Keys whose feature has commands of its own; `set` is refused with GlusterFS's advice. */
@@ -93,7 +93,9 @@ function refuseMissingFeature(key: string, value: string): void {
   if (reason !== undefined) throw new ManagementError('NOT_AVAILABLE', reason)
 }
 
-/** Options are kept and sent as lines of text, `KEY=VALUE`; XML has no other control characters either. */
+/**
+ * Options are stored as `KEY=VALUE` lines and printed as XML; neither allows control characters.
+ */
 function refuseUnwritable({ key, value }: OptionSetting): void {
   if (/[=\p{Cc}]/u.test(key) || /\p{Cc}/u.test(value)) {
     throw new ManagementError(
@@ -104,7 +106,7 @@ function refuseUnwritable({ key, value }: OptionSetting): void {
   }
 }
 
-/** The graph is built with or without a translator by it. */
+/** True if the option adds or removes a translator. */
 function putsInOrOut({ toggle, handler }: OptionRow): boolean {
   return handler === 'perf' || (toggle === true && handler !== undefined)
 }
@@ -144,8 +146,8 @@ function checkRules(
 }
 
 /**
- * Values are judged by the translators that the volume's graphs would hold, so that a value for an
- * absent one passes unseen, as it does in GlusterFS.
+ * Validates values only for translators in the volume's graphs. As in GlusterFS, a value for an
+ * absent translator is not checked.
  */
 function checkValues(
   volume: Volume,
@@ -160,7 +162,7 @@ function checkValues(
   }
 }
 
-/** As messages name it. */
+/** The option's name in error messages. */
 function nameInVolfile(row: OptionRow, volume: Volume): string | undefined {
   const list = /^auth\.(allow|reject)$/.exec(row.key)?.[1]
   const brick = volume.bricks[0]
@@ -176,13 +178,13 @@ function translatorsOf(volume: Volume): Set<string> {
   return types
 }
 
-/** What `reset` leaves, and what is to be said about it. */
+/** The options after `reset`, and the message to print. */
 export interface ResetOutcome {
   readonly options: Map<string, string>
   readonly message: string
 }
 
-/** `volume reset V [KEY] [force]`. The options every volume is made with come back by themselves. */
+/** `volume reset V [KEY] [force]`. The creation defaults are restored. */
 export function resetOptions(
   volume: Volume,
   word: string | undefined,

@@ -1,5 +1,5 @@
 /**
- * What `volume set help` says: every documented key with its default and a line on what it does.
+ * The content of `volume set help`: every documented key with its default and description.
  */
 
 import type { OptionHelp } from '@ashlar/contract'

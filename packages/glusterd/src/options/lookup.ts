@@ -1,5 +1,5 @@
 /**
- * From the word a user typed to rows of the option table, and the nearest key when there is none.
+ * Finds the option table's rows for a key as typed, and suggests the nearest key on a miss.
  */
 
 import type { OptionRow } from './row.ts'
@@ -17,7 +17,7 @@ export function rowsOf(key: string): readonly OptionRow[] {
   return BY_KEY.get(key) ?? []
 }
 
-/** The full key: as typed, or completed when exactly one key is WORD behind its domain. */
+/** The full key. A name without a domain is completed if exactly one key has it. */
 export function completeKey(word: string): string | undefined {
   if (BY_KEY.has(word)) return word
   if (word.includes('.')) return undefined
@@ -49,7 +49,7 @@ function domainOf(key: string): string {
   return key.slice(0, key.indexOf('.'))
 }
 
-/** The words at the smallest edit distance, in alphabetical order. All are as near to nothing. */
+/** The candidates at the smallest edit distance, sorted. An empty word matches all of them. */
 function nearest(word: string, candidates: Iterable<string>): string[] {
   if (word === '') return [...candidates].sort()
   let best = Number.POSITIVE_INFINITY

@@ -25,7 +25,7 @@ export function updateOpVersions(volume: Volume): void {
   }
   for (const [key, value] of volume.options) {
     for (const row of rowsOf(key)) {
-      // A switch that is off asks nothing of anybody.
+      // A translator that is switched off needs no op-version.
       if (row.toggle === true && parseBoolean(value) === false) continue
       need(row.opVersion, row.client === true)
     }

@@ -30,7 +30,7 @@ export interface OptionRow {
   readonly option: string
   /** Set when code decides what the key does; its option is then never written by the table. */
   readonly handler?: string
-  /** Default that is written into volfiles even when nobody set the key. */
+  /** The default that is written into volfiles when the key is not set. */
   readonly mapDefault?: string
   /** The translator's own default, never written. */
   readonly default?: string
@@ -42,7 +42,7 @@ export interface OptionRow {
   readonly opVersion: number
   /** Clients need the op-version too. */
   readonly client?: boolean
-  /** Puts a translator in or out. */
+  /** The option adds or removes a translator. */
   readonly toggle?: boolean
   /** Only `reset … force` removes it. */
   readonly keptByReset?: boolean

@@ -11,7 +11,7 @@ import { distributeCount, isReplicated, isStriped, type Volume } from '../volume
 const TRANSPORTS = new Set(['tcp', 'rdma', 'tcp,rdma', 'rdma,tcp'])
 const STRIPE_BLOCK_BYTES = { min: 16 * 1024, max: 1024 ** 3, unit: 512 } as const
 
-/** What a rule may look at. `volume` is undefined for `volume set all`. */
+/** The input of a rule. `volume` is undefined for `volume set all`. */
 export interface RuleInput {
   readonly key: string
   readonly value: string
@@ -20,7 +20,7 @@ export interface RuleInput {
   readonly options: ReadonlyMap<string, string>
 }
 
-/** Undefined when the rule is kept. */
+/** Returns the error message, or undefined if the value is valid. */
 type Rule = (input: RuleInput) => string | undefined
 
 /** Rules by name. A name that is absent here has nothing to check before its feature exists. */
@@ -49,7 +49,7 @@ export const RULES: Readonly<Record<string, Rule>> = {
   },
   'subvols-per-directory'({ value, volume }) {
     const count = Number.parseInt(value, 10)
-    // Numbers alone are judged here; the translator knows the rest.
+    // Only numbers are checked here; the translator validates other values.
     if (Number.isNaN(count)) return undefined
     const subvolumes = volume === undefined ? 0 : distributeCount(volume)
     if (count <= subvolumes) return undefined

@@ -1,7 +1,8 @@
 /**
- * Every key of `volume set`, in the order of GlusterFS 10's own table (glusterd-volume-set.c), with
- * the facts of the translator option behind it. Generated from the reference tables: do not edit by
- * hand. The order matters: it is that of `volume get V all` and of the options in volfiles.
+ * Every key of `volume set`, with the facts of its translator option, in the order of GlusterFS
+ * 10's table (glusterd-volume-set.c). The table is maintained by hand; support.test.ts checks it
+ * against the translators' schemas. Keep the order: it is that of `volume get V all` and of the
+ * options in volfiles.
  */
 
 import type { OptionRow } from './row.ts'

@@ -1,7 +1,7 @@
 /**
  * CopySync: keeps the local copy as new as the newest one that a peer has. Copies hold committed
  * generations only, so a server catches up from any peer, even while etcd has no quorum. It also
- * acts on the news that this server was detached.
+ * makes this server leave the pool when a peer reports that it was detached.
  */
 
 import { Mutex } from '@ashlar/core'

@@ -31,7 +31,7 @@ export interface PeerLinkDeps {
 export class PeerLink {
   peer: Peer
   connected = false
-  /** What the peer said of this server in its last reply. */
+  /** This server's membership according to the peer's last reply. */
   standing: ReplyOf<'ping'>['standing'] | undefined
   position: Position | undefined
   /** The addresses of its names, and those from which it has called with its key. */

@@ -1,6 +1,6 @@
 /**
- * The TCP face of glusterd: Handshake and Portmap, which clients and bricks use, and the news that
- * a volfile has changed (xlators/mgmt/glusterd/src/glusterd-handshake.c, glusterd-pmap.c).
+ * glusterd's TCP server: the Handshake and Portmap programs for clients and bricks, and FETCHSPEC
+ * notifications (xlators/mgmt/glusterd/src/glusterd-handshake.c, glusterd-pmap.c).
  */
 
 import { isIPv6 } from 'node:net'
@@ -37,7 +37,7 @@ export interface ManagementServerParts {
   readonly connectionsMax?: number
 }
 
-/** What clients and bricks ask glusterd is some kilobytes. */
+/** Requests of clients and bricks take a few KiB. */
 const RECORD_BYTES_MAX = 1024 * 1024
 /** At most half of the descriptors that glusterd may have: it needs some for its own files. */
 const CONNECTIONS_MAX = 16_384
@@ -60,8 +60,8 @@ export class ManagementServer {
       ],
       disconnected: connection => parts.portmap.drop(connection),
       recordBytesMax: RECORD_BYTES_MAX,
-      // Only bricks that have signed in have a lasting place. Anybody may ask for a volfile; a client that is
-      // sent away comes again and asks for it anew.
+      // Only bricks that have signed in are safe from eviction. Any host may fetch a volfile, and
+      // an evicted client reconnects and fetches it again.
       connectionsMax:
         parts.connectionsMax ?? Math.min(CONNECTIONS_MAX, Math.floor(openFilesMax() / 2)),
     })
@@ -78,7 +78,7 @@ export class ManagementServer {
     return this.#server.close()
   }
 
-  /** Tells every client and brick to fetch its volfile again. */
+  /** Sends FETCHSPEC to every client and brick. */
   volfilesChanged(): void {
     for (const connection of this.#server.connections) {
       connection.callback(callbackProgram.procedures.FETCHSPEC, undefined)
@@ -90,7 +90,7 @@ export class ManagementServer {
       case GETSPEC:
         return this.#getspec(call as IncomingCall<GetspecArgs>)
       case EVENT_NOTIFY:
-        // Progress of a rebalance, which this release does not run.
+        // Rebalance progress is ignored: glusterd reads it from the job's state file.
         return call.reply({ ret: 0, errno: 0, dict: undefined })
       case GET_VOLUME_INFO:
         return this.#volumeInfo(call as IncomingCall<{ dict: Dict | undefined }>)
@@ -126,7 +126,7 @@ export class ManagementServer {
       this.#parts.env.log.warning('no volfile for this id', { id: key })
       return refuse(Errno.ENOENT)
     }
-    // A process that does not say what it can do is of GlusterFS 3.3.
+    // A process that sends no op-versions is GlusterFS 3.3.
     const oldest = xdata === undefined ? 1 : xdata.getNumber('min-op-version')
     const newest = xdata === undefined ? 1 : xdata.getNumber('max-op-version')
     if (oldest === undefined || newest === undefined) return refuse(Errno.EINVAL)

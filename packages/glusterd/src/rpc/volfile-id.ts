@@ -1,5 +1,5 @@
 /**
- * Volfile ids: what a process asks for by GETSPEC, and the file it gets (glusterd-handshake.c).
+ * Maps the volfile id of a GETSPEC request to a volfile (glusterd-handshake.c).
  */
 
 import { pendingVolume } from '../move/plan.ts'
@@ -11,11 +11,11 @@ export interface FoundVolfile {
   readonly text: string
   /** Served to the volume's own daemons and bricks: no check of the client's op-version. */
   readonly internal: boolean
-  /** It is a brick's, which connects to nobody. */
+  /** A brick's volfile, which has no protocol/client. */
   readonly brick: boolean
 }
 
-/** Longest id that is looked at. */
+/** Maximum length of an id. */
 export const VOLFILE_ID_BYTES_MAX = 254
 
 const DAEMON_FILES: Readonly<Record<string, (volume: string) => string>> = {

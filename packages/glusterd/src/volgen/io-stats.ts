@@ -1,6 +1,6 @@
 /**
- * The options of debug/io-stats that depend on the side it stands on: log levels, logger and the
- * number of threads have one key for bricks and one for clients.
+ * The options of debug/io-stats that have separate keys for bricks and clients: log levels, logger
+ * and thread count.
  */
 
 import { LOG_FILE_OPTION } from '@ashlar/host'

@@ -1,5 +1,5 @@
 /**
- * Booleans of a volume that put translators in or out.
+ * The boolean options that add or remove translators.
  */
 
 import { parseBoolean } from '@ashlar/core'

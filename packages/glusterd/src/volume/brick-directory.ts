@@ -1,6 +1,6 @@
 /**
- * The directory of a brick before a process serves it: whether it may become one, and the marks
- * that make it belong to a volume (glusterd-utils.c, glusterd-volume-ops.c).
+ * Validates a brick directory, and sets the xattrs that assign it to a volume (glusterd-utils.c,
+ * glusterd-volume-ops.c).
  */
 
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmdirSync, rmSync } from 'node:fs'
@@ -39,7 +39,7 @@ function invalid(message: string): ManagementError {
   return new ManagementError('BRICK_INVALID', message)
 }
 
-/** Bytes of a path with its end, and of a name (limits.h). */
+/** PATH_MAX includes the NUL (limits.h). */
 const PATH_MAX = 4096
 const NAME_MAX = 255
 
@@ -111,7 +111,7 @@ function refuseLong({ host, path }: BrickDirectory): void {
   throw invalid(`brick path ${host}:${path} is too long.`)
 }
 
-/** Volfiles quote what has blanks, and have no way to quote these. */
+/** Volfiles can quote spaces, but not these characters. */
 function refuseUnwritable({ host, path }: BrickDirectory): void {
   if (!/["\n\r\0]|\\$/.test(path)) return
   throw invalid(
@@ -203,9 +203,9 @@ function setVolumeId(path: string, volumeId: string): number {
 }
 
 /**
- * Checks before a process is started on the brick. With `force` a brick is left to itself that is not there: the others
- * of the volume start. A volume id that is missing is set then, though not in an empty directory, which is all there is
- * to see of a disk that is not mounted.
+ * Checks a brick before its process starts. With `force` a missing directory is skipped, so that
+ * the other bricks start, and a missing volume id is set, except in an empty directory, which may
+ * be an unmounted disk's mount point.
  */
 export function verifyBrick(
   brick: BrickDirectory,
@@ -241,7 +241,7 @@ export function verifyBrick(
   }
 }
 
-/** statvfs f_fsid of the brick's file system as text, '0' when it cannot be had. */
+/** The f_fsid of the brick's file system as text; '0' if statvfs fails. */
 export function filesystemId(path: string): string {
   const statfs = statvfs(path)
   return typeof statfs === 'number' ? '0' : String(statfs.fsid)

@@ -1,5 +1,5 @@
 /**
- * The C library's words for errors, which GlusterFS puts into its messages.
+ * The strerror(3) texts that GlusterFS uses in its messages.
  */
 
 import { getSystemErrorMap } from 'node:util'
@@ -22,7 +22,7 @@ const TEXTS: Readonly<Record<string, string>> = {
   EIO: 'Input/output error',
 }
 
-/** Of a negative errno as system calls give it, or of an error of Node's. */
+/** `error` is a negative errno or a Node error. */
 export function errnoText(error: unknown): string {
   const number =
     typeof error === 'number' ? error : ((error as NodeJS.ErrnoException | undefined)?.errno ?? 0)

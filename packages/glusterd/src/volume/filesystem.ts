@@ -5,7 +5,7 @@
 import type { BrickFilesystem } from '@ashlar/contract'
 import { type Mounted, mounts, statvfs } from '@ashlar/sys'
 
-/** Undefined when the directory cannot be looked at. */
+/** Undefined if the directory is not accessible. */
 export function brickFilesystem(path: string): BrickFilesystem | undefined {
   const totals = statvfs(path)
   const mount = mountOf(path)

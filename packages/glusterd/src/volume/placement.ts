@@ -138,7 +138,7 @@ export function refuseSharedFileNames(
   }
 }
 
-/** The sets that the bricks of a new volume make up; none for a distributed one. */
+/** The replica or disperse sets of a new volume; none for a distributed one. */
 export function setsOf(request: CreateVolumeRequest, bricks: readonly Brick[]): Brick[][] {
   const width =
     request.replica === undefined ? (request.disperse ?? 0) : request.arbiter ? 3 : request.replica
@@ -154,7 +154,7 @@ export function inSets<T>(items: readonly T[], width: number): T[][] {
   return sets
 }
 
-/** Copies on one server are lost together. */
+/** Rejects a set with several bricks on one server, which would fail together. */
 export function refuseOneServer(kind: 'replicate' | 'disperse', sets: readonly Brick[][]): void {
   for (const set of sets) {
     if (new Set(set.map(brick => brick.peer)).size === set.length) continue

@@ -1,6 +1,6 @@
 /**
- * What a process has told of itself, from the dict of its answer (host/src/status-operations.ts writes
- * it). Bricks of GlusterFS leave out what is ours.
+ * Parses a process's status reply, which host/src/status-operations.ts writes. GlusterFS bricks
+ * omit Ashlar's additional keys.
  */
 
 import {
@@ -18,7 +18,7 @@ import {
 import { Dict } from '@ashlar/core'
 import { StatusCommand } from '@ashlar/host'
 
-/** What can be asked of processes. */
+/** The details that a process reports itself. */
 export type ProcessDetail = Exclude<StatusDetail, 'filesystem'>
 
 const COMMANDS: Readonly<Record<ProcessDetail, number>> = {
@@ -29,12 +29,12 @@ const COMMANDS: Readonly<Record<ProcessDetail, number>> = {
   calls: StatusCommand.CALLPOOL,
 }
 
-/** The question. */
+/** The input of the status request. */
 export function statusQuestion(detail: ProcessDetail, volume: string): Dict {
   return new Dict().setInt('cmd', COMMANDS[detail]).setString('volname', volume)
 }
 
-/** What can be told of a process; one member, after what was asked. */
+/** A process's state. Only the requested member is set. */
 export interface ProcessState {
   clients?: BrickClient[]
   memory?: MemoryView
@@ -59,7 +59,7 @@ export function processState(detail: ProcessDetail, answer: Dict): ProcessState 
   }
 }
 
-/** A dict, of which what is missing is 0 or empty. */
+/** A dict in which missing keys read as 0 or ''. */
 class Answer {
   readonly #dict: Dict
 
@@ -87,7 +87,7 @@ class Answer {
     return this.#dict.getString(key) ?? null
   }
 
-  /** So many as are there, of those that can be told apart by `mark`. */
+  /** Reads up to `count` items, stopping at the first whose key `mark(n)` is missing. */
   list<T>(count: number, mark: (n: number) => string, read: (n: number) => T): T[] {
     const found: T[] = []
     for (let n = 0; n < count && this.has(mark(n)); n++) found.push(read(n))
@@ -125,7 +125,7 @@ function memoryIn(answer: Answer): MemoryView {
 
 function inodesIn(answer: Answer): InodesView {
   const connections = answer.number('conncount')
-  // The one table is that of any connection: of the first on our bricks, on others of one of many.
+  // An Ashlar brick reports its table under the first connection, a GlusterFS brick under any.
   const tables = Array.from({ length: Math.max(connections, 1) }, (_, n) => `conn${n}.itable`)
   const table = tables.find(each => answer.has(`${each}.lru_limit`))
   if (table === undefined) return { connections, table: null }
@@ -167,7 +167,7 @@ function fdTablesIn(answer: Answer): FdTableView[] {
   })
 }
 
-/** Of each table. Their numbers have gaps, so that only the keys themselves say which there are. */
+/** The fds of each table. Their numbers have gaps, so they are found by scanning the keys. */
 function fdsIn(answer: Answer): Map<string, FdView[]> {
   const tables = new Map<string, FdView[]>()
   for (const key of answer.keys()) {

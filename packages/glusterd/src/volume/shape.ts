@@ -1,5 +1,5 @@
 /**
- * From what `volume create` asks for to a Volume: how bricks are grouped, and its first identity.
+ * Builds a new Volume from a `volume create` request: its topology, id and credentials.
  */
 
 import { type CreateVolumeRequest, ManagementError } from '@ashlar/contract'
@@ -9,7 +9,7 @@ import { updateOpVersions } from '../options/op-version.ts'
 import { NO_SNAPSHOT } from '../store/volume-file.ts'
 import type { Volume, VolumeKind } from './volume.ts'
 
-/** GlusterFS's answer when the number of bricks does not fit the type. */
+/** GlusterFS's message when the number of bricks does not fit the type. */
 const MISFIT = 'Failed to create volume files'
 
 interface Shape {

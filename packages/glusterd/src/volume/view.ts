@@ -14,7 +14,7 @@ import {
   type Volume,
 } from './volume.ts'
 
-/** The definition, with the options of the pool behind the volume's own, newest first. */
+/** The definition. The pool's options follow the volume's own, newest first. */
 export function volumeView(volume: Volume, pool: ReadonlyMap<string, string>): VolumeView {
   return {
     name: volume.name,
@@ -52,7 +52,7 @@ export function optionView(
   return { key, value: row.default ?? null, isDefault: true }
 }
 
-/** What translators make of the shape of the volume. GlusterFS tells it of three copies alone. */
+/** Defaults that depend on the topology. GlusterFS shows this one only for replica 3 and above. */
 function shapeDefault(key: string, volume: Volume | undefined): string | undefined {
   if (key !== 'cluster.quorum-type' || volume === undefined || !isReplicated(volume))
     return undefined

@@ -6,7 +6,7 @@
 export type VolumeStatus = 'created' | 'started' | 'stopped'
 export type TransportKind = 'tcp' | 'rdma' | 'tcp,rdma'
 
-/** What the bricks of one subvolume do for each other; the number is that of the `info` file. */
+/** The volume types, with their numbers in the `info` file. */
 export const VOLUME_KIND_CODE = {
   distribute: 0,
   stripe: 1,
@@ -28,13 +28,13 @@ export interface Brick {
   port: number
   rdmaPort: number
   decommissioned: boolean
-  /** `VOL-client-N`: keeps its number when other bricks go. */
+  /** `VOL-client-N`. The number does not change when other bricks are removed. */
   id: string
   /** Path below the mount point of its file system. */
   mountDirectory: string
   /** statvfs f_fsid on its own server, 0 elsewhere. */
   fsid: string
-  /** Lines of the store that we do not interpret. */
+  /** Stored lines that are preserved but not interpreted. */
   extra: [string, string][]
   /** Taken down by `reset-brick start`; stays down until the commit or `volume start force`. */
   offline?: boolean
@@ -67,7 +67,7 @@ export interface Volume {
   snapshotHardLimit: string
   /** Options that were set, oldest first. */
   options: Map<string, string>
-  /** Lines of `info` that we keep but do not interpret (geo-replication sessions, snapshots). */
+  /** Lines of `info` that are preserved but not interpreted (geo-replication, snapshots). */
   extra: [string, string][]
   bricks: Brick[]
 }
