@@ -14,7 +14,7 @@ import {
   type BrickSpec,
   Glusterd,
   type HealProgram,
-  type HealQuestion,
+  type HealRequest,
   type Launcher,
   type ProcessSpec,
   resolveSettings,
@@ -174,7 +174,7 @@ class PretendedHealProgram implements HealProgram {
   bricks: (volume: string) => { host: string; path: string }[] = () => []
   readonly marked: string[] = []
 
-  run(volume: string, question: HealQuestion): Promise<unknown> {
+  run(volume: string, question: HealRequest): Promise<unknown> {
     if (question.kind === 'mark-empty') {
       this.marked.push(...question.bricks)
       return Promise.resolve({})

@@ -33,9 +33,9 @@ export class OpenFile {
   appendedTo: number | undefined
   #fd: Fd
   /** The brick was down at a graph switch, so the fd still belongs to the old graph. */
-  #away = false
+  #disconnected = false
   /** The reopen in flight, shared by concurrent callers. */
-  #fetching: Promise<Failure | undefined> | undefined
+  #reopening: Promise<Failure | undefined> | undefined
   #lost = false
   /** A write error from before a graph switch. The next sync or close reports it. */
   #writeError: Failure | undefined
@@ -63,8 +63,8 @@ export class OpenFile {
     return this.session.run(async graph => {
       if (this.#closed) return failure(Errno.EBADF)
       if (this.#lost) return failure(Errno.EBADFD)
-      if (this.#away) {
-        const problem = await this.#fetch(graph)
+      if (this.#disconnected) {
+        const problem = await this.#reopenOnce(graph)
         if (problem !== undefined) return problem
       }
       const fd = this.#fd.ref()
@@ -160,7 +160,7 @@ export class OpenFile {
   /** Reopens the file on `next`. If it no longer exists, everything but close fails afterwards. */
   async moveTo(next: Graph): Promise<void> {
     if (this.#lost) return
-    if (!this.#away && isWritable(this.flags)) {
+    if (!this.#disconnected && isWritable(this.flags)) {
       const xdata = new Dict().setInt('last-fsync', 1)
       const args = { fd: this.#fd, datasync: false, xdata }
       const reply = await this.session.graph.top.fsync(this.session.ctx, args)
@@ -175,11 +175,11 @@ export class OpenFile {
     return reply.ok ? earlier : reply
   }
 
-  #fetch(graph: Graph): Promise<Failure | undefined> {
-    this.#fetching ??= this.#openOn(graph).finally(() => {
-      this.#fetching = undefined
+  #reopenOnce(graph: Graph): Promise<Failure | undefined> {
+    this.#reopening ??= this.#openOn(graph).finally(() => {
+      this.#reopening = undefined
     })
-    return this.#fetching
+    return this.#reopening
   }
 
   /** Reopens the file on `graph`. On failure it becomes disconnected (ENOTCONN) or lost. */
@@ -187,13 +187,13 @@ export class OpenFile {
     const old = this.#fd
     const fd = await this.#reopened(graph)
     if (!('ok' in fd)) {
-      this.#away = false
+      this.#disconnected = false
       this.#fd = fd
       old.unref()
       return undefined
     }
-    this.#away = fd.errno === Errno.ENOTCONN
-    this.#lost = !this.#away
+    this.#disconnected = fd.errno === Errno.ENOTCONN
+    this.#lost = !this.#disconnected
     return this.#lost ? failure(Errno.EBADFD) : fd
   }
 
@@ -221,13 +221,13 @@ export class OpenFile {
 async function inPieces(
   length: number,
   piece: (start: number, size: number) => Promise<number | Failure>,
-  atATime = PIECES_MAX,
+  concurrency = PIECES_MAX,
 ): Promise<number | Failure> {
   if (length <= PIECE_BYTES) return length === 0 ? 0 : piece(0, length)
   let total = 0
   for (let start = 0; start < length; ) {
     const batch: { size: number; result: Promise<number | Failure> }[] = []
-    for (; batch.length < atATime && start < length; start += PIECE_BYTES) {
+    for (; batch.length < concurrency && start < length; start += PIECE_BYTES) {
       const size = Math.min(PIECE_BYTES, length - start)
       batch.push({ size, result: piece(start, size) })
     }

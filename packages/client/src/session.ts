@@ -9,7 +9,7 @@ import { FsError } from './errors.ts'
 import type { OpenFile } from './open-file.ts'
 
 /** Counts the calls running on one graph. */
-interface Tenure {
+interface GraphUse {
   readonly graph: Graph
   running: number
   /** Called when `running` falls to 0 after the graph was switched away. */
@@ -31,7 +31,7 @@ export class Session {
   readonly umask: number
   readonly files = new Set<OpenFile>()
   readonly #gfids: GfidSource
-  #tenure: Tenure
+  #current: GraphUse
   #switching: Promise<void> | undefined
   #closed = false
 
@@ -40,11 +40,11 @@ export class Session {
     this.ctx = options.ctx
     this.umask = options.umask
     this.#gfids = new GfidSource(options.env.random)
-    this.#tenure = { graph: options.graph, running: 0, whenIdle: undefined }
+    this.#current = { graph: options.graph, running: 0, whenIdle: undefined }
   }
 
   get graph(): Graph {
-    return this.#tenure.graph
+    return this.#current.graph
   }
 
   get closed(): boolean {
@@ -55,19 +55,19 @@ export class Session {
   async run<T>(work: (graph: Graph) => Promise<T>): Promise<T> {
     while (this.#switching !== undefined) await this.#switching
     if (this.#closed) throw new FsError(Errno.EBADF, { syscall: 'volume' })
-    const tenure = this.#tenure
-    tenure.running += 1
+    const use = this.#current
+    use.running += 1
     try {
-      return await work(tenure.graph)
+      return await work(use.graph)
     } finally {
-      tenure.running -= 1
-      if (tenure.running === 0) tenure.whenIdle?.()
+      use.running -= 1
+      if (use.running === 0) use.whenIdle?.()
     }
   }
 
   /** Switches to `next`. Resolves when the old graph is idle. */
   async switchTo(next: Graph): Promise<void> {
-    const old = this.#tenure
+    const old = this.#current
     this.#switching = this.#move(next)
     try {
       await this.#switching
@@ -90,7 +90,7 @@ export class Session {
 
   async #move(next: Graph): Promise<void> {
     for (const file of this.files) await file.moveTo(next)
-    this.#tenure = { graph: next, running: 0, whenIdle: undefined }
+    this.#current = { graph: next, running: 0, whenIdle: undefined }
   }
 
   /** xdata with the gfid for a new object, which the client chooses. */

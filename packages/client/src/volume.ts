@@ -75,10 +75,10 @@ const W_OK = 2
 const NAME_LETTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789'
 const MKDTEMP_TRIES_MAX = 100
 /** Maximum number of times a path is resolved while other clients keep replacing its target. */
-const LOOKS_MAX = 10
+const ATTEMPTS_MAX = 10
 
 /** One attempt to resolve a path. */
-interface Look {
+interface Attempt {
   /** Ignore the dentries in the inode table. */
   readonly fresh: boolean
   readonly last: boolean
@@ -701,12 +701,12 @@ export class Volume implements AsyncDisposable {
     work: (graph: Graph, place: Place) => Promise<T | Failure>,
   ): Promise<T> {
     const text = pathText(path)
-    const result = await this.#look(({ fresh, last }) =>
+    const result = await this.#retryStale(({ fresh, last }) =>
       this.#session.run(async graph => {
         const place = await walk(this.#session, graph, text, { ...options, fresh })
         if ('ok' in place) return place
         try {
-          return unlessGone(await work(graph, place), last)
+          return missingAsStale(await work(graph, place), last)
         } finally {
           place.release()
         }
@@ -731,7 +731,7 @@ export class Volume implements AsyncDisposable {
   ): Promise<void> {
     const path = pathText(first)
     const dest = pathText(second)
-    const result = await this.#look(({ fresh, last }) =>
+    const result = await this.#retryStale(({ fresh, last }) =>
       this.#session.run(async graph => {
         const one = await walk(this.#session, graph, path, { fresh, entry: options.entry === true })
         if ('ok' in one) return one
@@ -739,7 +739,7 @@ export class Volume implements AsyncDisposable {
           const two = await walk(this.#session, graph, dest, { ...options, fresh })
           if ('ok' in two) return two
           try {
-            return unlessGone(await work(graph, one, two), last)
+            return missingAsStale(await work(graph, one, two), last)
           } finally {
             two.release()
           }
@@ -752,10 +752,10 @@ export class Volume implements AsyncDisposable {
   }
 
   /** Retries `attempt` after ESTALE, up to `ATTEMPTS_MAX` attempts in all. */
-  async #look<T>(attempt: (look: Look) => Promise<T | Failure>): Promise<T | Failure> {
+  async #retryStale<T>(attempt: (options: Attempt) => Promise<T | Failure>): Promise<T | Failure> {
     let result = await attempt({ fresh: false, last: false })
-    for (let looks = 2; isStale(result) && looks <= LOOKS_MAX; looks++)
-      result = await attempt({ fresh: true, last: looks === LOOKS_MAX })
+    for (let attempts = 2; isStale(result) && attempts <= ATTEMPTS_MAX; attempts++)
+      result = await attempt({ fresh: true, last: attempts === ATTEMPTS_MAX })
     return result
   }
 }
@@ -781,7 +781,7 @@ function isStale(value: unknown): boolean {
  * Turns ENOENT for a resolved object into ESTALE, unless this is the last attempt. GlusterFS bricks
  * return ENOENT for a missing gfid too.
  */
-function unlessGone<T>(result: T | Failure, last: boolean): T | Failure {
+function missingAsStale<T>(result: T | Failure, last: boolean): T | Failure {
   return !last && isFailure(result) && result.errno === Errno.ENOENT
     ? failure(Errno.ESTALE)
     : result

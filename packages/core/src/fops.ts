@@ -116,7 +116,7 @@ export function failure(errno: Errno, xdata?: Dict): Failure {
 }
 
 /** True if the fop may or may not have been applied: the brick disconnected or failed midway. */
-export function isUnanswered({ errno }: Failure): boolean {
+export function isOutcomeUnknown({ errno }: Failure): boolean {
   return errno === Errno.ENOTCONN || errno === Errno.EIO
 }
 

@@ -85,9 +85,9 @@ const REPEATS_MS = 60_000
 const LEFT_OUT = 'left out for a minute'
 
 /** Rate limiter. Suppressed lines are counted, and the count is logged with the next line. */
-class Repeats {
+class RateLimiter {
   readonly #clock: Clock
-  readonly #said = new Map<string, { since: number; count: number }>()
+  readonly #counts = new Map<string, { since: number; count: number }>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -96,13 +96,13 @@ class Repeats {
   /** Returns the fields to log, with the number of suppressed lines, or undefined to suppress. */
   pass(message: string, fields: LogFields | undefined): LogFields | undefined {
     const now = this.#clock.monotonic()
-    const before = this.#said.get(message)
+    const before = this.#counts.get(message)
     if (before !== undefined && now - before.since < REPEATS_MS) {
       before.count += 1
       if (before.count > REPEATS_MAX) return undefined
       return before.count < REPEATS_MAX ? (fields ?? {}) : { ...fields, further: LEFT_OUT }
     }
-    this.#said.set(message, { since: now, count: 1 })
+    this.#counts.set(message, { since: now, count: 1 })
     const omitted = before === undefined ? 0 : before.count - REPEATS_MAX
     return omitted > 0 ? { ...fields, omitted } : (fields ?? {})
   }
@@ -144,25 +144,25 @@ export function openLog(options: LogOptions): Log {
         })
   const base = pino({ level: PINO_LEVEL[options.level], base: null }, output)
   const all = new Set<pino.Logger>()
-  return wrap(base, options.area, all, new Repeats(options.clock ?? systemClock))
+  return wrap(base, options.area, all, new RateLimiter(options.clock ?? systemClock))
 }
 
-function wrap(logger: pino.Logger, area: string, all: Set<pino.Logger>, repeats: Repeats): Log {
+function wrap(logger: pino.Logger, area: string, all: Set<pino.Logger>, limiter: RateLimiter): Log {
   const own = logger.child({ area })
   all.add(own)
-  const often = (level: 'info' | 'warn', message: string, fields?: LogFields): void => {
+  const rateLimited = (level: 'info' | 'warn', message: string, fields?: LogFields): void => {
     if (!own.isLevelEnabled(level)) return
-    const passed = repeats.pass(message, fields)
+    const passed = limiter.pass(message, fields)
     if (passed !== undefined) own[level](passed, message)
   }
   return {
     trace: (message, fields) => own.trace(fields ?? {}, message),
     debug: (message, fields) => own.debug(fields ?? {}, message),
-    info: (message, fields) => often('info', message, fields),
-    warning: (message, fields) => often('warn', message, fields),
+    info: (message, fields) => rateLimited('info', message, fields),
+    warning: (message, fields) => rateLimited('warn', message, fields),
     error: (message, fields) => own.error(fields ?? {}, message),
     critical: (message, fields) => own.fatal(fields ?? {}, message),
-    child: name => wrap(logger, name, all, repeats),
+    child: name => wrap(logger, name, all, limiter),
     setLevel: level => {
       for (const each of all) each.level = PINO_LEVEL[level]
     },

@@ -41,7 +41,7 @@ export interface StreamHandler {
 }
 
 /** TCP user timeout and keepalive settings, in seconds; see tcp(7). */
-export interface Patience {
+export interface KeepaliveOptions {
   /** TCP_USER_TIMEOUT: how long sent data may stay unacknowledged. 0: about 15 minutes. */
   readonly unacknowledged: number
   /** Idle time before the first probe. */
@@ -53,7 +53,12 @@ export interface Patience {
 }
 
 /** GlusterFS's (rpc/rpc-transport/socket/src/socket.c, xlators/protocol/server/src/server.c). */
-export const DEFAULT_PATIENCE: Patience = { unacknowledged: 42, idle: 20, interval: 2, probes: 9 }
+export const DEFAULT_KEEPALIVE: KeepaliveOptions = {
+  unacknowledged: 42,
+  idle: 20,
+  interval: 2,
+  probes: 9,
+}
 
 export interface Stream {
   /** The peer: a TCP address, or the path of the unix socket that was connected to. */
@@ -74,7 +79,7 @@ export interface Stream {
   /** Closes immediately; queued data may be lost. */
   close(): void
   /** Absent if the peer is in the same process or on the same machine. */
-  setPatience?(patience: Patience): void
+  setKeepalive?(keepalive: KeepaliveOptions): void
 }
 
 export interface Listener {

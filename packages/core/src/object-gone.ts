@@ -10,27 +10,27 @@ import type { Gfid } from './gfid.ts'
 
 export const OBJECT_GONE = 'ashlar.object-gone'
 /** Shared by requests without other xdata. This is safe because request xdata is read-only. */
-const QUESTION = new Dict().setUint(OBJECT_GONE, 1)
+const REQUEST_XDATA = new Dict().setUint(OBJECT_GONE, 1)
 
 /** Returns the request's xdata with the key added. */
-export function askingWhatGoes(xdata: Dict | undefined): Dict {
-  return xdata?.clone().setUint(OBJECT_GONE, 1) ?? QUESTION
+export function requestDeletedGfid(xdata: Dict | undefined): Dict {
+  return xdata?.clone().setUint(OBJECT_GONE, 1) ?? REQUEST_XDATA
 }
 
 /** Returns the reply's xdata with the gfid `gone` added, if the request has the key. */
-export function tellingWhatWent(
-  asked: Dict | undefined,
+export function reportDeletedGfid(
+  request: Dict | undefined,
   gone: Gfid | undefined,
   xdata?: Dict,
 ): Dict | undefined {
-  if (gone === undefined || asked?.has(OBJECT_GONE) !== true) return xdata
+  if (gone === undefined || request?.has(OBJECT_GONE) !== true) return xdata
   return (xdata ?? new Dict()).setGfid(OBJECT_GONE, gone)
 }
 
 /**
  * Removes the deleted object's gfid from the reply's xdata and returns it. It may still be open.
  */
-export function takeWhatWent(xdata: Dict | undefined): Gfid | undefined {
+export function takeDeletedGfid(xdata: Dict | undefined): Gfid | undefined {
   const gone = xdata?.getGfid(OBJECT_GONE)
   if (gone !== undefined) xdata?.delete(OBJECT_GONE)
   return gone

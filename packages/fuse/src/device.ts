@@ -70,7 +70,7 @@ export class FuseDevice {
   #open = true
   #trace = false
   #markClosed: () => void = () => {}
-  #news: Promise<unknown> = Promise.resolve()
+  #notifications: Promise<unknown> = Promise.resolve()
 
   constructor(fd: number, mountpoint: string, log: Log) {
     this.fd = fd
@@ -181,10 +181,10 @@ export class FuseDevice {
     const message = Buffer.allocUnsafe(OUT_HEADER_BYTES + body.length)
     writeHeader(message, message.length, code, 0)
     body.copy(message, OUT_HEADER_BYTES)
-    const sent = this.#news.then(() =>
+    const sent = this.#notifications.then(() =>
       this.#open ? sys.writeAsync(this.fd, message) : -Errno.ENODEV,
     )
-    this.#news = sent
+    this.#notifications = sent
     return sent
   }
 

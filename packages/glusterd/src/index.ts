@@ -6,7 +6,7 @@
 
 export type { Launcher, ProcessSpec } from './bricks/launcher.ts'
 export type { BrickSpec } from './bricks/spec.ts'
-export type { HealProgram, HealQuestion } from './heal/program.ts'
+export type { HealProgram, HealRequest } from './heal/program.ts'
 export * from './daemon.ts'
 export * from './settings-file.ts'
 export * from './settings.ts'

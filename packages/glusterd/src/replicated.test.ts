@@ -13,7 +13,7 @@ import type { BrickHealInfo, Healer, HealEntry } from '@ashlar/xlators'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Launcher, ProcessSpec } from './bricks/launcher.ts'
 import { Glusterd } from './daemon.ts'
-import type { HealProgram, HealQuestion } from './heal/program.ts'
+import type { HealProgram, HealRequest } from './heal/program.ts'
 import { resolveSettings, type Settings } from './settings.ts'
 
 const env = {
@@ -76,12 +76,12 @@ class Processes implements Launcher {
 
 /** Notes what it was asked; fails when it shall. */
 class Questions implements HealProgram {
-  readonly asked: HealQuestion[] = []
+  readonly asked: HealRequest[] = []
   failing = false
   during: () => void = () => {}
   answer: unknown = {}
 
-  run(_volume: string, question: HealQuestion): Promise<unknown> {
+  run(_volume: string, question: HealRequest): Promise<unknown> {
     this.asked.push(question)
     this.during()
     return this.failing

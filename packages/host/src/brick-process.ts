@@ -50,7 +50,7 @@ export class BrickProcess {
   #stopped = false
   #sealTimer: Timer | undefined
   /** Releases the lock on the brick's directory. */
-  #giveBack: () => void = () => {}
+  #unlockDirectory: () => void = () => {}
   #onStopped: () => void = () => {}
   /** Resolves when the brick has stopped. */
   readonly stopped: Promise<void>
@@ -90,7 +90,7 @@ export class BrickProcess {
   /** Resolves when the brick serves; rejects when it cannot. */
   async start(): Promise<void> {
     const { env, brickName, controlSocket } = this.#options
-    this.#giveBack = await claimBrickDirectory(env, brickName)
+    this.#unlockDirectory = await claimBrickDirectory(env, brickName)
     if (controlSocket !== undefined) await listenForControl(this.#control, controlSocket)
     await new Promise<void>((resolve, reject) => {
       this.#source.start({
@@ -125,7 +125,7 @@ export class BrickProcess {
     await this.#control.close()
     if (this.#options.controlSocket !== undefined)
       rmSync(this.#options.controlSocket, { force: true })
-    this.#giveBack()
+    this.#unlockDirectory()
     this.#onStopped()
   }
 

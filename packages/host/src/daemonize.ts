@@ -88,7 +88,7 @@ export function redirectErrors(file: string): void {
  * Signals readiness to the waiting parent, if any, detaches from its terminal, and redirects
  * standard error to `errorFile`.
  */
-export function sayReady(errorFile: string): void {
+export function signalReady(errorFile: string): void {
   const fd = process.env[READY_FD_VARIABLE]
   if (fd === undefined) return
   delete process.env[READY_FD_VARIABLE]

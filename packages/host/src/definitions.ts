@@ -4,7 +4,7 @@
  */
 
 import { type AnyXlatorDefinition, type Log, type Volfile } from '@ashlar/core'
-import { isPassive, passedOver, xlators } from '@ashlar/xlators'
+import { isPassive, passThrough, xlators } from '@ashlar/xlators'
 
 /** A volfile that must not be served or mounted, with the reason. */
 export class UnsupportedVolumeError extends Error {
@@ -28,7 +28,7 @@ export function definitionsFor(
         `volume '${node.name}' needs the translator ${node.type}, which this release does not have; its files would be read wrongly without it`,
       )
     }
-    definitions.set(node.type, passedOver(node.type))
+    definitions.set(node.type, passThrough(node.type))
     if (!QUIET.test(node.type)) missing.push(node.type)
   }
   if (missing.length > 0)

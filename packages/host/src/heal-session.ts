@@ -205,11 +205,11 @@ export class HealSession {
     }
     return all.set(client.type, {
       ...client,
-      create: self => client.create(this.#overheard(self)),
+      create: self => client.create(this.#observed(self)),
     })
   }
 
-  #overheard(self: XlatorSelf): XlatorSelf {
+  #observed(self: XlatorSelf): XlatorSelf {
     const notify = (event: GraphEvent): void => {
       self.notify(event)
       if (event.kind !== 'child-up' && event.kind !== 'child-down' && event.kind !== 'auth-failed')

@@ -10,7 +10,7 @@ import { tcpNetwork } from '@ashlar/transport'
 execFileSync('ip', ['link', 'set', 'lo', 'up'])
 const quiet = { opened() {}, target: () => undefined, received() {}, drained() {}, closed() {} }
 const network = tcpNetwork(socketCalls)
-const patience = { unacknowledged: 1, idle: 1, interval: 1, probes: 2 }
+const keepalive = { unacknowledged: 1, idle: 1, interval: 1, probes: 2 }
 let accepted = 0
 const closed = []
 const done = () => {
@@ -21,7 +21,7 @@ const done = () => {
 }
 const { address } = await network.listen({ host: '127.0.0.1', port: 0 }, stream => {
   const name = accepted++ === 0 ? 'busy' : 'idle'
-  stream.setPatience(patience)
+  stream.setKeepalive(keepalive)
   if (accepted === 2) {
     setImmediate(() => {
       execFileSync('ip', ['link', 'set', 'lo', 'down'])

@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs'
 import {
   addressText,
-  DEFAULT_PATIENCE,
+  DEFAULT_KEEPALIVE,
   Dict,
   type Env,
   Errno,
@@ -80,9 +80,9 @@ export class ServerVolfileSource implements VolfileSource {
   #tries = 0
   #text: string | undefined
   /** The current disconnection has been reported. */
-  #told = false
-  #asking = false
-  #askAgain = false
+  #disconnectReported = false
+  #fetching = false
+  #fetchAgain = false
 
   constructor(options: ServerSourceOptions) {
     this.#options = options
@@ -93,15 +93,15 @@ export class ServerVolfileSource implements VolfileSource {
       address: () => this.#nextServer(),
       pingTimeoutMs: PING_TIMEOUT_MS,
       // The connection is idle: only keepalive probes detect a server that lost power.
-      patience: () => DEFAULT_PATIENCE,
+      keepalive: () => DEFAULT_KEEPALIVE,
       connected: () => {
-        this.#told = false
-        this.#asking = false
-        this.#ask()
+        this.#disconnectReported = false
+        this.#fetching = false
+        this.#scheduleFetch()
         options.connected?.()
       },
       disconnected: reason => {
-        this.#asking = false
+        this.#fetching = false
         this.#unreached(reason)
       },
       callback: (program, procedure) => {
@@ -109,7 +109,7 @@ export class ServerVolfileSource implements VolfileSource {
           program === callbackProgram.number &&
           procedure === callbackProgram.procedures.FETCHSPEC.num
         )
-          this.#ask()
+          this.#scheduleFetch()
       },
     })
   }
@@ -158,27 +158,27 @@ export class ServerVolfileSource implements VolfileSource {
     const { attempts, servers } = this.#options
     const final =
       attempts !== undefined && this.#text === undefined && this.#tries >= attempts * servers.length
-    if (this.#told && !final) return
-    this.#told = true
+    if (this.#disconnectReported && !final) return
+    this.#disconnectReported = true
     this.#listener?.failed(`${this.#serverText()} is not reached: ${reason}`, final)
   }
 
-  #ask(): void {
-    if (this.#asking) {
-      this.#askAgain = true
+  #scheduleFetch(): void {
+    if (this.#fetching) {
+      this.#fetchAgain = true
       return
     }
-    this.#asking = true
+    this.#fetching = true
     this.#fetch().then(
       () => {
-        this.#asking = false
-        if (this.#askAgain) {
-          this.#askAgain = false
-          this.#ask()
+        this.#fetching = false
+        if (this.#fetchAgain) {
+          this.#fetchAgain = false
+          this.#scheduleFetch()
         }
       },
       (error: unknown) => {
-        this.#asking = false
+        this.#fetching = false
         this.#listener?.failed(String(error), false)
       },
     )

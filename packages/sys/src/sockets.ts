@@ -1,6 +1,6 @@
 /** Sockets between processes: pairs, descriptors passed along, and poll. */
 
-import { Errno, type Patience } from '@ashlar/core'
+import { Errno, type KeepaliveOptions } from '@ashlar/core'
 import { addressOf, native, outcome } from './ffi.ts'
 import { write } from './io.ts'
 
@@ -52,12 +52,12 @@ export function receiveDescriptor(socket: number): number {
 }
 
 /** Sets the keepalive and user timeout of a TCP socket. Returns 0 or the first −errno. */
-export function setPatience(socket: number, patience: Patience): number {
+export function setKeepalive(socket: number, keepalive: KeepaliveOptions): number {
   const options = [
-    [TcpOption.KEEPIDLE, patience.idle],
-    [TcpOption.KEEPINTVL, patience.interval],
-    [TcpOption.KEEPCNT, patience.probes],
-    [TcpOption.USER_TIMEOUT, patience.unacknowledged * 1000],
+    [TcpOption.KEEPIDLE, keepalive.idle],
+    [TcpOption.KEEPINTVL, keepalive.interval],
+    [TcpOption.KEEPCNT, keepalive.probes],
+    [TcpOption.USER_TIMEOUT, keepalive.unacknowledged * 1000],
   ] as const
   const value = Buffer.alloc(4)
   for (const [option, number] of options) {
@@ -85,4 +85,4 @@ export function ioctl(fd: number, request: number, argument: Buffer): number {
 }
 
 /** The calls that `tcpNetwork` in `transport` needs. */
-export const socketCalls = { setPatience, write }
+export const socketCalls = { setKeepalive, write }

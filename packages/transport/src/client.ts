@@ -13,7 +13,7 @@ import {
   Errno,
   type Failure,
   failure,
-  type Patience,
+  type KeepaliveOptions,
   type Timer,
 } from '@ashlar/core'
 import {
@@ -98,7 +98,7 @@ export interface RpcClientOptions {
   /** Longest wait before a new attempt. */
   readonly retryMaxMs?: number
   /** Keepalive settings, which detect a dead server while no call is outstanding. */
-  readonly patience?: () => Patience
+  readonly keepalive?: () => KeepaliveOptions
   /** True: connect from a port below 1024. A process without that privilege uses any port. */
   readonly privilegedPort?: () => boolean
 }
@@ -125,7 +125,7 @@ export class RpcClient {
   #xid = 0
   #retryMs = RETRY_FIRST_MS
   /** When the last good connection was lost. */
-  #aloneSince: number | undefined
+  #disconnectedAt: number | undefined
   #retry: Timer | undefined
   #connecting: Timer | undefined
   #pingTimeoutMs: number
@@ -179,7 +179,7 @@ export class RpcClient {
   /** Resets the reconnect backoff after a successful handshake. */
   settled(): void {
     this.#retryMs = RETRY_FIRST_MS
-    this.#aloneSince = undefined
+    this.#disconnectedAt = undefined
   }
 
   /** Drops the connection and reconnects, immediately (to another address) or after the backoff. */
@@ -247,9 +247,9 @@ export class RpcClient {
   }
 
   /** Applies changed keepalive options. */
-  patienceChanged(): void {
-    const patience = this.#options.patience?.()
-    if (patience !== undefined) this.#connection?.stream?.setPatience?.(patience)
+  keepaliveChanged(): void {
+    const keepalive = this.#options.keepalive?.()
+    if (keepalive !== undefined) this.#connection?.stream?.setKeepalive?.(keepalive)
   }
 
   #nextXid(): number {
@@ -272,7 +272,7 @@ export class RpcClient {
         this.#connecting?.cancel()
         this.#open = true
         this.#silentTicks = 0
-        this.patienceChanged()
+        this.keepaliveChanged()
         this.#options.connected()
       },
       record: (reader, memory) => this.#record(reader, memory),
@@ -303,8 +303,8 @@ export class RpcClient {
     if (this.#retry !== undefined) return
     this.#retry = this.#options.env.clock.after(this.#retryMs, () => this.#connect())
     const now = this.#options.env.clock.monotonic()
-    this.#aloneSince ??= now
-    const longest = now - this.#aloneSince < SOON_MS ? RETRY_SOON_MS : RETRY_MAX_MS
+    this.#disconnectedAt ??= now
+    const longest = now - this.#disconnectedAt < SOON_MS ? RETRY_SOON_MS : RETRY_MAX_MS
     this.#retryMs = Math.min(this.#retryMs * 2, this.#options.retryMaxMs ?? longest)
   }
 

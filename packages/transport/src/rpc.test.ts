@@ -724,7 +724,7 @@ describe('a server', () => {
 
   test('keeps little for all strangers together who do not finish what they say', async () => {
     const RECORD = 100_000
-    const { server, address } = await serve(echo, { strangersBytesMax: 4 * RECORD })
+    const { server, address } = await serve(echo, { untrustedBytesMax: 4 * RECORD })
     const half = unfinishedRecord(RECORD)
     const closed: number[] = []
     for (let i = 0; i < 6; i++) {
@@ -745,7 +745,7 @@ describe('a server', () => {
         call.connection.trusted()
         echo(call)
       },
-      { strangerBytesMax: 1000, unfinishedBytesMax: 4 * RECORD },
+      { untrustedRecordBytesMax: 1000, unfinishedBytesMax: 4 * RECORD },
     )
     const half = unfinishedRecord(RECORD)
     const closed: number[] = []
@@ -890,7 +890,7 @@ describe('a server', () => {
         call.connection.trusted()
         echo(call)
       },
-      { strangerBytesMax: 1000 },
+      { untrustedRecordBytesMax: 1000 },
     )
     const long = Buffer.alloc(4 + 5000)
     long.writeUInt32BE(0x8000_0000 + 5000, 0)

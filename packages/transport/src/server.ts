@@ -14,7 +14,7 @@ import {
   type Env,
   type Listener,
   type Log,
-  type Patience,
+  type KeepaliveOptions,
   type Stream,
 } from '@ashlar/core'
 import {
@@ -39,7 +39,7 @@ import {
   WireError,
 } from '@ashlar/wire'
 import { type Recyclable, RpcConnection } from './connection.ts'
-import { Unanswered } from './unanswered.ts'
+import { PendingCalls } from './pending-calls.ts'
 
 const CONNECTIONS_MAX = 16_384
 /**
@@ -52,9 +52,9 @@ const IN_FLIGHT_MAX = 256
 /** Unsent bytes at which reading from a connection pauses. */
 const QUEUED_BYTES_MAX = 16 * 1024 * 1024
 /** The same limit for untrusted connections, of which there may be thousands. */
-const STRANGER_QUEUED_BYTES_MAX = 256 * 1024
+const UNTRUSTED_QUEUED_BYTES_MAX = 256 * 1024
 /** Memory limit for all untrusted connections together: incomplete records and unsent replies. */
-const STRANGERS_BYTES_MAX = 128 * 1024 * 1024
+const UNTRUSTED_BYTES_MAX = 128 * 1024 * 1024
 /** Memory limit for the incomplete records of all trusted connections together. */
 const UNFINISHED_BYTES_MAX = 1024 * 1024 * 1024
 
@@ -69,13 +69,13 @@ const BURST_CALLS = 128
 /** While it receives a longer record, which is rare, a connection yields after every read. */
 const LONG_RECORD_BYTES = 4 * 1024 * 1024
 /** Untrusted connections resumed per tick, so that thousands of them cannot starve clients. */
-const STRANGERS_A_TURN = 16
+const UNTRUSTED_PER_TICK = 16
 /** Read size for a connection that has exceeded the burst limit. */
 const WINDOW_BYTES = 16 * 1024
 /** Shared by all connections, because its content is consumed synchronously. */
 const WINDOW = Buffer.allocUnsafeSlow(WINDOW_BYTES)
 /** Read buffer for untrusted connections. */
-const STRANGER_WINDOW = WINDOW.subarray(0, 512)
+const UNTRUSTED_WINDOW = WINDOW.subarray(0, 512)
 
 /** A program and its handler. */
 export interface ServedProgram {
@@ -95,20 +95,20 @@ export interface RpcServerOptions {
   readonly inFlightMax?: number
   readonly recordBytesMax?: number
   /** Maximum record size until a connection is `trusted`. */
-  readonly strangerBytesMax?: number
+  readonly untrustedRecordBytesMax?: number
   /** Memory limit for all untrusted connections. Beyond it the longest holder is evicted. */
-  readonly strangersBytesMax?: number
+  readonly untrustedBytesMax?: number
   /** Memory limit for incomplete records of trusted connections, with the same eviction. */
   readonly unfinishedBytesMax?: number
   /** Keepalive settings, which detect a dead client. */
-  readonly patience?: () => Patience
+  readonly keepalive?: () => KeepaliveOptions
 }
 
 /**
  * The shorter TCP user timeout for a client whose lock others are waiting for. A network that is
  * merely slow still acknowledges within it.
  */
-const AWAITED_PATIENCE_SECONDS = 10
+const CONTENDED_TIMEOUT_SECONDS = 10
 
 /** A client's connection as programs see it. `session` is theirs to use. */
 export class ServerConnection {
@@ -117,15 +117,15 @@ export class ServerConnection {
   readonly local: Address
   session: unknown = undefined
   /** Calls without a reply yet, including blocking ones, oldest first. */
-  readonly unanswered = new Unanswered<IncomingCall>()
+  readonly unanswered = new PendingCalls<IncomingCall>()
   readonly #rpc: RpcConnection
   readonly #log: Log
   readonly #clock: Clock
-  readonly #turns: StrangersTurns
+  readonly #untrustedQueue: UntrustedQueue
   readonly #inFlightMax: number
   readonly #recordBytesMax: number
-  readonly #patience: (() => Patience) | undefined
-  #awaited = false
+  readonly #keepalive: (() => KeepaliveOptions) | undefined
+  #contended = false
   #xid = 0
   #inFlight = 0
   #paused = false
@@ -136,26 +136,26 @@ export class ServerConnection {
   #burst = 0
   #arrival = 0
   /** Reading is paused to yield to other connections. */
-  #resting = false
+  #yielding = false
 
   constructor(
     id: number,
     stream: Stream,
     rpc: RpcConnection,
     options: RpcServerOptions,
-    turns: StrangersTurns,
+    untrustedQueue: UntrustedQueue,
   ) {
     this.id = id
-    this.#turns = turns
+    this.#untrustedQueue = untrustedQueue
     this.remote = stream.remote
     this.local = stream.local
     this.#rpc = rpc
     this.#log = options.env.log
     this.#clock = options.env.clock
-    rpc.window = STRANGER_WINDOW
+    rpc.window = UNTRUSTED_WINDOW
     this.#inFlightMax = options.inFlightMax ?? IN_FLIGHT_MAX
     this.#recordBytesMax = options.recordBytesMax ?? RECORD_BYTES_DEFAULT
-    this.#patience = options.patience
+    this.#keepalive = options.keepalive
   }
 
   get open(): boolean {
@@ -190,9 +190,9 @@ export class ServerConnection {
 
   /** Shortens the TCP user timeout until the client's next call, because it blocks others. */
   awaited(): void {
-    if (this.#awaited) return
-    this.#awaited = true
-    this.patienceChanged()
+    if (this.#contended) return
+    this.#contended = true
+    this.keepaliveChanged()
   }
 
   /**
@@ -201,34 +201,34 @@ export class ServerConnection {
    */
   arrived(): void {
     // Rejected calls have added output too.
-    this.strain()
-    if (this.#resting || !this.#open) return
-    if (!this.#trusted) this.#rest(onwards => this.#turns.wait(onwards))
+    this.pauseIfBacklogged()
+    if (this.#yielding || !this.#open) return
+    if (!this.#trusted) this.#yieldToOthers(resume => this.#untrustedQueue.wait(resume))
     else if (this.#rpc.unfinished > LONG_RECORD_BYTES)
-      this.#rest(onwards => this.#clock.after(0, onwards))
+      this.#yieldToOthers(resume => this.#clock.after(0, resume))
   }
 
-  heard(): void {
-    if (this.#trusted) this.#takeTurns()
-    if (!this.#awaited) return
-    this.#awaited = false
-    this.patienceChanged()
+  recordReceived(): void {
+    if (this.#trusted) this.#limitBurst()
+    if (!this.#contended) return
+    this.#contended = false
+    this.keepaliveChanged()
   }
 
-  patienceChanged(): void {
-    const patience = this.#patience?.()
-    if (patience === undefined) return
-    const { unacknowledged } = patience
-    const shorter = unacknowledged === 0 || unacknowledged > AWAITED_PATIENCE_SECONDS
-    this.#rpc.stream?.setPatience?.(
-      this.#awaited && shorter
-        ? { ...patience, unacknowledged: AWAITED_PATIENCE_SECONDS }
-        : patience,
+  keepaliveChanged(): void {
+    const keepalive = this.#keepalive?.()
+    if (keepalive === undefined) return
+    const { unacknowledged } = keepalive
+    const shorter = unacknowledged === 0 || unacknowledged > CONTENDED_TIMEOUT_SECONDS
+    this.#rpc.stream?.setKeepalive?.(
+      this.#contended && shorter
+        ? { ...keepalive, unacknowledged: CONTENDED_TIMEOUT_SECONDS }
+        : keepalive,
     )
   }
 
   /** Logs a reply that a bug made unencodable. Only that call fails. */
-  unsent(row: AnyProcedure, error: unknown): void {
+  logUnencodable(row: AnyProcedure, error: unknown): void {
     this.#log.critical('an answer could not be encoded', {
       procedure: row.name,
       error: error instanceof Error ? (error.stack ?? error.message) : String(error),
@@ -246,17 +246,17 @@ export class ServerConnection {
 
   ended(): void {
     this.#inFlight -= 1
-    if (this.#paused) this.relax()
+    if (this.#paused) this.resumeIfDrained()
   }
 
   /** Pauses reading if too much output is queued. */
-  strain(): void {
+  pauseIfBacklogged(): void {
     if (!this.#paused && this.#rpc.queued > this.#queuedMax) this.#pause()
   }
 
   /** Resumes reading once output and calls in flight are down to half their limits. */
-  relax(): void {
-    if (!this.#paused || !this.#open || this.#resting) return
+  resumeIfDrained(): void {
+    if (!this.#paused || !this.#open || this.#yielding) return
     if (this.#inFlight > this.#inFlightMax / 2 || this.#rpc.queued > this.#queuedMax / 2) return
     this.#paused = false
     this.#rpc.stream?.resume()
@@ -267,7 +267,7 @@ export class ServerConnection {
   }
 
   /** True until the client has identified itself. Such connections are evicted first. */
-  get isStranger(): boolean {
+  get isUnidentified(): boolean {
     return !this.#known
   }
 
@@ -289,13 +289,13 @@ export class ServerConnection {
   }
 
   get #queuedMax(): number {
-    return this.#trusted ? QUEUED_BYTES_MAX : STRANGER_QUEUED_BYTES_MAX
+    return this.#trusted ? QUEUED_BYTES_MAX : UNTRUSTED_QUEUED_BYTES_MAX
   }
 
   /**
    * Fair scheduling: a client that floods the server is read in small pieces, yielding in between.
    */
-  #takeTurns(): void {
+  #limitBurst(): void {
     const { activity } = this.#rpc
     if (activity !== this.#arrival) {
       if (this.#burst < BURST_CALLS) this.#rpc.window = undefined
@@ -305,16 +305,16 @@ export class ServerConnection {
     this.#burst += 1
     if (this.#burst !== BURST_CALLS) return
     this.#rpc.window = WINDOW
-    this.#rest(onwards => this.#clock.after(0, onwards))
+    this.#yieldToOthers(resume => this.#clock.after(0, resume))
   }
 
   /** Pauses reading until other connections have been served. */
-  #rest(wait: (onwards: () => void) => void): void {
-    this.#resting = true
+  #yieldToOthers(wait: (resume: () => void) => void): void {
+    this.#yielding = true
     this.#pause()
     wait(() => {
-      this.#resting = false
-      this.relax()
+      this.#yielding = false
+      this.resumeIfDrained()
     })
   }
 
@@ -326,7 +326,7 @@ export class ServerConnection {
 }
 
 /** The queue in which untrusted connections wait to be read. */
-class StrangersTurns {
+class UntrustedQueue {
   readonly #clock: Clock
   readonly #waiting: (() => void)[] = []
 
@@ -334,14 +334,14 @@ class StrangersTurns {
     this.#clock = clock
   }
 
-  wait(onwards: () => void): void {
-    if (this.#waiting.push(onwards) === 1) this.#clock.after(0, this.#next)
+  wait(resume: () => void): void {
+    if (this.#waiting.push(resume) === 1) this.#clock.after(0, this.#next)
   }
 
   readonly #next = (): void => {
-    const turn = this.#waiting.splice(0, STRANGERS_A_TURN)
+    const turn = this.#waiting.splice(0, UNTRUSTED_PER_TICK)
     if (this.#waiting.length > 0) this.#clock.after(0, this.#next)
-    for (const onwards of turn) onwards()
+    for (const resume of turn) resume()
   }
 }
 
@@ -399,9 +399,9 @@ export class IncomingCall<Q = unknown> {
     } catch (error) {
       writer.abortRecord()
       sendStatus(this.connection, this.xid, AcceptStatus.SYSTEM_ERR)
-      if (!(error instanceof WireError)) this.connection.unsent(this.row, error)
+      if (!(error instanceof WireError)) this.connection.logUnencodable(this.row, error)
     }
-    this.connection.strain()
+    this.connection.pauseIfBacklogged()
   }
 
   /** Rejects the call with an RPC accept status. */
@@ -447,21 +447,21 @@ class HeldMemory {
 export class RpcServer {
   readonly connections = new Set<ServerConnection>()
   /** Connections that were unidentified when last checked, oldest first. */
-  readonly #strangers = new Set<ServerConnection>()
+  readonly #unidentified = new Set<ServerConnection>()
   /** Memory held by untrusted connections. */
-  readonly #strangersHeld = new HeldMemory()
+  readonly #untrustedHeld = new HeldMemory()
   /** Memory held by the incomplete records of trusted connections. */
   readonly #unfinished = new HeldMemory()
   readonly #options: RpcServerOptions
   readonly #programs = new Map<number, ServedProgram[]>()
   readonly #listeners: Listener[] = []
   readonly #pool = new BufferPool()
-  readonly #turns: StrangersTurns
+  readonly #untrustedQueue: UntrustedQueue
   #ids = 0
 
   constructor(options: RpcServerOptions) {
     this.#options = options
-    this.#turns = new StrangersTurns(options.env.clock)
+    this.#untrustedQueue = new UntrustedQueue(options.env.clock)
     const dump: ServedProgram = { program: dumpProgram, handle: call => this.#dump(call) }
     for (const served of [...options.programs, dump]) {
       const versions = this.#programs.get(served.program.number) ?? []
@@ -478,8 +478,8 @@ export class RpcServer {
   }
 
   /** Applies changed keepalive options. */
-  patienceChanged(): void {
-    for (const connection of this.connections) connection.patienceChanged()
+  keepaliveChanged(): void {
+    for (const connection of this.connections) connection.keepaliveChanged()
   }
 
   /** Closes listeners and connections. */
@@ -495,23 +495,29 @@ export class RpcServer {
         record: (reader, memory) => this.#record(connection, reader, memory),
         arrived: () => {
           connection.arrived()
-          this.#weigh(connection)
+          this.#account(connection)
         },
         drained: () => {
-          connection.relax()
-          this.#weigh(connection)
+          connection.resumeIfDrained()
+          this.#account(connection)
         },
         closed: why => this.#closed(connection, reason ?? why),
       },
       {
-        recordBytesMax: this.#options.strangerBytesMax ?? this.#options.recordBytesMax,
+        recordBytesMax: this.#options.untrustedRecordBytesMax ?? this.#options.recordBytesMax,
         pool: this.#pool,
       },
     )
     rpc.attach(stream)
-    const connection = new ServerConnection(++this.#ids, stream, rpc, this.#options, this.#turns)
-    connection.patienceChanged()
-    if (this.connections.size >= (this.#options.connectionsMax ?? CONNECTIONS_MAX)) this.#makeRoom()
+    const connection = new ServerConnection(
+      ++this.#ids,
+      stream,
+      rpc,
+      this.#options,
+      this.#untrustedQueue,
+    )
+    connection.keepaliveChanged()
+    if (this.connections.size >= (this.#options.connectionsMax ?? CONNECTIONS_MAX)) this.#evictOne()
     if (this.connections.size >= (this.#options.connectionsMax ?? CONNECTIONS_MAX)) {
       this.#options.env.log.warning('too many connections, one is refused')
       reason = 'too many connections'
@@ -520,7 +526,7 @@ export class RpcServer {
       return rpc
     }
     this.connections.add(connection)
-    this.#strangers.add(connection)
+    this.#unidentified.add(connection)
     this.#options.connected?.(connection)
     return rpc
   }
@@ -529,11 +535,11 @@ export class RpcServer {
    * Evicts the oldest unidentified connection: real clients identify themselves immediately, and a
    * connection flood does not. If there is none, evicts from the host that most exceeds its quota.
    */
-  #makeRoom(): void {
-    for (const connection of this.#strangers) {
-      this.#strangers.delete(connection)
-      if (!connection.isStranger) continue
-      this.#sendAway(connection, 'others need the room')
+  #evictOne(): void {
+    for (const connection of this.#unidentified) {
+      this.#unidentified.delete(connection)
+      if (!connection.isUnidentified) continue
+      this.#evict(connection, 'others need the room')
       return
     }
     const counts = new Map<string, number>()
@@ -547,40 +553,40 @@ export class RpcServer {
       most = count
       newest = connection
     }
-    if (newest !== undefined) this.#sendAway(newest, 'others need the room, and its host has much')
+    if (newest !== undefined) this.#evict(newest, 'others need the room, and its host has much')
   }
 
   /** Updates a connection's memory accounting, and evicts connections while over a limit. */
-  #weigh(connection: ServerConnection): void {
+  #account(connection: ServerConnection): void {
     const { open, isTrusted, rpc } = connection
-    this.#strangersHeld.set(connection, open && !isTrusted ? rpc.held : 0)
+    this.#untrustedHeld.set(connection, open && !isTrusted ? rpc.held : 0)
     this.#unfinished.set(connection, open && isTrusted ? rpc.unfinished : 0)
-    const { strangersBytesMax, unfinishedBytesMax } = this.#options
+    const { untrustedBytesMax, unfinishedBytesMax } = this.#options
     for (;;) {
       const oldest =
-        this.#strangersHeld.beyond(strangersBytesMax ?? STRANGERS_BYTES_MAX) ??
+        this.#untrustedHeld.beyond(untrustedBytesMax ?? UNTRUSTED_BYTES_MAX) ??
         this.#unfinished.beyond(unfinishedBytesMax ?? UNFINISHED_BYTES_MAX)
       if (oldest === undefined) return
-      this.#sendAway(oldest, 'what is kept of unfinished records has no room')
+      this.#evict(oldest, 'what is kept of unfinished records has no room')
     }
   }
 
-  #sendAway(connection: ServerConnection, reason: string): void {
+  #evict(connection: ServerConnection, reason: string): void {
     connection.close(reason)
     this.#closed(connection, reason)
   }
 
   #closed(connection: ServerConnection, reason: string): void {
     connection.gone()
-    this.#weigh(connection)
-    this.#strangers.delete(connection)
+    this.#account(connection)
+    this.#unidentified.delete(connection)
     if (!this.connections.delete(connection)) return
     this.#options.env.log.debug('a client disconnected', { connection: connection.id, reason })
     this.#options.disconnected?.(connection, reason)
   }
 
   #record(connection: ServerConnection, reader: Reader, memory: Buffer | undefined): void {
-    connection.heard()
+    connection.recordReceived()
     const { xid, type } = decodeMessageStart(reader)
     // Callbacks have no reply, so ignore a stray one.
     if (type !== MessageType.CALL) return

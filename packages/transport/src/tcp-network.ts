@@ -16,10 +16,10 @@ import {
 import {
   type Address,
   type ConnectOptions,
-  DEFAULT_PATIENCE,
+  DEFAULT_KEEPALIVE,
   type Listener,
   type Network,
-  type Patience,
+  type KeepaliveOptions,
   type Stream,
   type StreamHandler,
 } from '@ashlar/core'
@@ -41,7 +41,7 @@ interface HandleOwner {
 /** System calls on the descriptor of a socket, as the package `sys` has them. */
 export interface SocketCalls {
   /** Sets the keepalive options and user timeout. Node itself can set only the idle time. */
-  setPatience(descriptor: number, patience: Patience): void
+  setKeepalive(descriptor: number, keepalive: KeepaliveOptions): void
   /** write(2): a count, or −errno. By Node's streams it takes three times as long. */
   write(descriptor: number, bytes: Buffer, length: number): number
 }
@@ -123,9 +123,9 @@ class SocketStream implements Stream {
     this.#socket.destroy()
   }
 
-  setPatience(patience: Patience): void {
+  setKeepalive(keepalive: KeepaliveOptions): void {
     const descriptor = 'path' in this.remote ? -1 : descriptorOf(this.#socket)
-    if (descriptor >= 0) this.#calls?.setPatience(descriptor, patience)
+    if (descriptor >= 0) this.#calls?.setKeepalive(descriptor, keepalive)
   }
 }
 
@@ -266,7 +266,7 @@ export function tcpNetwork(calls?: SocketCalls): Network {
         },
       }
       const stream = new SocketStream(socket, relay, { remote, local }, calls)
-      stream.setPatience(DEFAULT_PATIENCE)
+      stream.setKeepalive(DEFAULT_KEEPALIVE)
       handler = accept(stream)
       if (!socket.destroyed && !socket.isPaused()) socket.resume()
     }

@@ -52,7 +52,7 @@ const PASSIVE: ReadonlyMap<string, (options: Options) => boolean> = new Map<
 const PERFORMANCE = 'performance/'
 
 /** A placeholder translator. It implements no fop, so every call bypasses it. */
-export function passedOver(type: string): AnyXlatorDefinition {
+export function passThrough(type: string): AnyXlatorDefinition {
   return defineXlator({ type, options: {}, defaultsToFirstChild: true, create: () => ({}) })
 }
 

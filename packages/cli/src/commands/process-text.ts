@@ -14,7 +14,7 @@ import type {
   MemoryView,
   VolumeProcesses,
 } from '@ashlar/contract'
-import { DAEMON_NAME, NARROW, notTold } from './status-text.ts'
+import { DAEMON_NAME, NARROW, noReportText } from './status-text.ts'
 
 /** The status types that the processes report themselves, by GlusterFS's keywords. */
 export type ProcessType = 'mem' | 'inode' | 'fd' | 'callpool'
@@ -53,8 +53,8 @@ function processStateBlock(process: Process, type: ProcessType, ofDaemon: boolea
   const [host, place] =
     'path' in process ? [process.host, process.path] : [DAEMON_NAME, process.peer]
   const lines = stateLines(process, type)
-  if (ofDaemon) return [`${host} : ${place}`, ...(lines ?? [notTold(host, process.online)])]
-  return [`Brick : ${host}:${place}`, ...(lines ?? [notTold('Brick', process.online)])]
+  if (ofDaemon) return [`${host} : ${place}`, ...(lines ?? [noReportText(host, process.online)])]
+  return [`Brick : ${host}:${place}`, ...(lines ?? [noReportText('Brick', process.online)])]
 }
 
 /** Undefined if the process reported nothing. */

@@ -93,7 +93,7 @@ export function humanSize(bytes: number): string {
 }
 
 /** The message for a process that reported nothing. */
-export function notTold(name: string, online: boolean): string {
+export function noReportText(name: string, online: boolean): string {
   return online ? `${name} does not answer` : `${name} is offline`
 }
 
@@ -109,7 +109,7 @@ export function clientLines({ volume, bricks }: VolumeProcesses): string[] {
     NARROW,
     ...bricks.flatMap(brick => {
       const name = `Brick : ${brick.host}:${brick.path}`
-      if (brick.clients === undefined) return [name, notTold('Brick', brick.online), NARROW]
+      if (brick.clients === undefined) return [name, noReportText('Brick', brick.online), NARROW]
       return [
         name,
         `Clients connected : ${brick.clients.length}`,

@@ -34,7 +34,7 @@ const DETAILS: Readonly<Partial<Record<StatusType, StatusDetail>>> = {
 }
 
 /** GlusterFS's error message for a daemon that Ashlar does not have. */
-function daemonComplaint({ volume, daemon }: StatusWords): string | undefined {
+function daemonError({ volume, daemon }: StatusWords): string | undefined {
   switch (daemon) {
     case 'quotad':
       return `Volume ${volume} does not have quota enabled`
@@ -57,7 +57,7 @@ export const volumeStatus: Command = async input => {
   }
   return reporting(input, form, async () => {
     const answer = await fetchStatus(input, words.volume, words)
-    const complaint = daemonComplaint(words)
+    const complaint = daemonError(words)
     if (complaint !== undefined) {
       throw new RefusedError({ code: 'OPTION_REFUSED', message: complaint, exitStatus: 1 })
     }

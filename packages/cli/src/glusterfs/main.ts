@@ -17,7 +17,7 @@ import {
   RebalanceProcess,
   removePidFile,
   runInBackground,
-  sayReady,
+  signalReady,
   writePidFile,
   writeStatedump,
   writeStatedumpText,
@@ -115,7 +115,7 @@ function adjustOomScore(log: Log, adjustment: number | undefined): void {
 function detach(args: GlusterfsArguments): void {
   const logFile = logFileOf(args)
   if (isBackgroundChild()) process.chdir('/')
-  sayReady(logFile)
+  signalReady(logFile)
 }
 
 /** The source that df shows. */

@@ -30,8 +30,8 @@ export async function getattr(state: BridgeState, request: Request): Promise<voi
   const { flags, fh } = request.take(GETATTR_IN)
   const file = (flags & GETATTR_FH) === 0 ? undefined : state.files.get(fh)
   const node = state.nodes.get(request.nodeid)
-  const departed = node === undefined ? undefined : state.departed.get(node)
-  if (departed !== undefined) return state.attributesReply(request, departed)
+  const removed = node === undefined ? undefined : state.removedDirectories.get(node)
+  if (removed !== undefined) return state.attributesReply(request, removed)
   const ctx = state.callers.ctx(request)
   const { top } = state.graph
   // An open file may have been unlinked; its fd still reaches it.

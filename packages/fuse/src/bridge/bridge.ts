@@ -27,7 +27,7 @@ const QUIET_MS = 10_000
 const QUIET_POLL_MS = 2
 
 /** Counts the requests running on one graph. */
-interface Tenure {
+interface GraphUse {
   readonly graph: Graph
   running: number
   /** Called when `running` falls to 0 after the graph was switched away. */
@@ -47,9 +47,9 @@ export class FuseBridge {
   readonly #state: BridgeState
   readonly #virtual: VirtualNodes
   readonly #linger: Linger
-  #tenure: Tenure
+  #current: GraphUse
   /** Blocked lock requests that have moved to another graph, by unique id. */
-  readonly #carried = new Map<number, Tenure>()
+  readonly #carried = new Map<number, GraphUse>()
   /** Requests that came during a graph switch; undefined outside of one. */
   #held: Buffer[] | undefined
   /** Resolves when INIT has been negotiated and the mount is usable. */
@@ -72,7 +72,7 @@ export class FuseBridge {
     })
     this.#virtual = new VirtualNodes(this.#state)
     this.#state.virtualLookup = (request, name) => this.#virtual.lookupInRoot(request, name)
-    this.#tenure = { graph, running: 0, whenIdle: undefined }
+    this.#current = { graph, running: 0, whenIdle: undefined }
     this.ready = new Promise(resolve => {
       this.#markReady = resolve
     })
@@ -114,14 +114,14 @@ export class FuseBridge {
   #previous: Promise<void> | undefined
 
   async #switch(next: Graph): Promise<void> {
-    const tenure = this.#tenure
-    await this.#quiet(tenure)
+    const use = this.#current
+    await this.#quiet(use)
     this.#adoptTable(next)
     const left = await moveToGraph(this.#state, next)
-    tenure.graph.inodes.setInvalidator(undefined)
-    this.#tenure = { graph: next, running: 0, whenIdle: undefined }
-    this.#carryOver(tenure)
-    this.#previous = this.#idle(tenure).then(() => {
+    use.graph.inodes.setInvalidator(undefined)
+    this.#current = { graph: next, running: 0, whenIdle: undefined }
+    this.#carryOver(use)
+    this.#previous = this.#idle(use).then(() => {
       for (const fd of left) fd.unref()
     })
     const held = this.#held ?? []
@@ -134,20 +134,20 @@ export class FuseBridge {
    * migration. Blocked lock requests are not awaited. An open that takes longer than `QUIET_MS` (on
    * a hung brick) may lose its file.
    */
-  async #quiet(tenure: Tenure): Promise<void> {
+  async #quiet(use: GraphUse): Promise<void> {
     const { env, waiting } = this.#state
     const until = env.clock.monotonic() + QUIET_MS
-    while (tenure.running > waiting.size && env.clock.monotonic() < until) {
+    while (use.running > waiting.size && env.clock.monotonic() < until) {
       await delay(env.clock, QUIET_POLL_MS)
     }
   }
 
   /** Counts blocked lock requests against the new graph, so that the old one can stop. */
-  #carryOver(from: Tenure): void {
+  #carryOver(from: GraphUse): void {
     for (const unique of this.#state.waiting.keys()) {
-      this.#carried.set(unique, this.#tenure)
+      this.#carried.set(unique, this.#current)
       from.running -= 1
-      this.#tenure.running += 1
+      this.#current.running += 1
     }
   }
 
@@ -161,7 +161,7 @@ export class FuseBridge {
     return {
       nodes: nodes.size,
       files: files.size,
-      running: this.#tenure.running,
+      running: this.#current.running,
       waitingForLocks: waiting.size,
       minor: session?.minor,
     }
@@ -172,10 +172,10 @@ export class FuseBridge {
     graph.inodes.setInvalidator(inode => this.#state.invalidations.names(inode))
   }
 
-  #idle(tenure: Tenure): Promise<void> {
-    if (tenure.running === 0) return Promise.resolve()
+  #idle(use: GraphUse): Promise<void> {
+    if (use.running === 0) return Promise.resolve()
     return new Promise(resolve => {
-      tenure.whenIdle = resolve
+      use.whenIdle = resolve
     })
   }
 
@@ -191,33 +191,32 @@ export class FuseBridge {
       else this.#state.device.replyError(request.unique, Errno.ENOSYS)
       return
     }
-    const tenure = this.#tenure
+    const use = this.#current
     if (CHANGING.has(request.opcode)) this.#state.changes += 1
     const running =
       request.nodeid >= FIRST_VIRTUAL_NODEID && this.#virtual.serves(request)
         ? this.#virtual.handle(request)
         : handler(this.#state, request)
     if (running === undefined) return
-    tenure.running += 1
+    use.running += 1
     running.then(
-      () => this.#done(request, tenure),
+      () => this.#done(request, use),
       (error: unknown) => {
         this.#crashed(request, error)
-        this.#done(request, tenure)
+        this.#done(request, use)
       },
     )
   }
 
-  #done({ opcode, unique }: Request, begun: Tenure): void {
+  #done({ opcode, unique }: Request, begun: GraphUse): void {
     if (CHANGING.has(opcode)) this.#state.changes += 1
-    const tenure = this.#carried.size === 0 ? begun : (this.#carried.get(unique) ?? begun)
+    const use = this.#carried.size === 0 ? begun : (this.#carried.get(unique) ?? begun)
     this.#carried.delete(unique)
-    tenure.running -= 1
-    if (tenure.running === 0) tenure.whenIdle?.()
+    use.running -= 1
+    if (use.running === 0) use.whenIdle?.()
     // Busy-poll only if nothing is running except blocked lock requests.
     const { options, waiting } = this.#state
-    if (options.linger && tenure === this.#tenure && tenure.running <= waiting.size)
-      this.#linger.wait()
+    if (options.linger && use === this.#current && use.running <= waiting.size) this.#linger.wait()
   }
 
   /**

@@ -57,7 +57,7 @@ export async function open(state: BridgeState, request: Request): Promise<void> 
     return
   }
   if ((openFlags & OPEN_KILL_SUIDGID) !== 0) {
-    const problem = await dropUnasked(state, node)
+    const problem = await dropPrivilegesAndInvalidate(state, node)
     if (problem !== undefined) return state.failInode(request, problem)
   }
   const { graph } = state
@@ -108,7 +108,7 @@ export async function write(state: BridgeState, request: Request): Promise<void>
   const data = loan === undefined ? request.bytes(size) : loan.data
   const ctx = state.callers.ctx(request, (writeFlags & WRITE_LOCKOWNER) === 0 ? '' : lockOwner)
   if ((writeFlags & WRITE_KILL_SUIDGID) !== 0 && (file.node.mode & 0o6000) !== 0) {
-    const problem = await dropUnasked(state, file.node)
+    const problem = await dropPrivilegesAndInvalidate(state, file.node)
     if (problem !== undefined) return state.failInode(request, problem)
   }
   file.dirty = true
@@ -129,7 +129,10 @@ export async function write(state: BridgeState, request: Request): Promise<void>
 /**
  * Clears set-id bits as a side effect, and invalidates the kernel's attributes before the reply.
  */
-async function dropUnasked(state: BridgeState, node: Node): Promise<Failure | undefined> {
+async function dropPrivilegesAndInvalidate(
+  state: BridgeState,
+  node: Node,
+): Promise<Failure | undefined> {
   const before = node.mode
   const problem = await dropPrivileges(state, node)
   if (node.mode !== before) state.invalidations.attributesNow(node.inode)
@@ -185,11 +188,11 @@ export async function flush(state: BridgeState, request: Request): Promise<void>
   const reply = await state.graph.top.flush(state.callers.ctx(request, lockOwner), { fd })
   fd.unref()
   state.files.closed(file.node, lockOwner)
-  answerSaved(state, request, file, reply)
+  replyWithWriteError(state, request, file, reply)
 }
 
 /** Replies to a flush or fsync, including any write error from before a graph switch. */
-function answerSaved(
+function replyWithWriteError(
   state: BridgeState,
   request: Request,
   file: OpenFile,
@@ -220,7 +223,7 @@ export async function fsync(state: BridgeState, request: Request): Promise<void>
   const datasync = (fsyncFlags & FSYNC_FDATASYNC) !== 0
   const reply = await state.graph.top.fsync(state.callers.ctx(request), { fd, datasync })
   fd.unref()
-  answerSaved(state, request, file, reply)
+  replyWithWriteError(state, request, file, reply)
 }
 
 /** Fsyncs every file that is open for writing on this mount. */
@@ -229,7 +232,7 @@ export async function syncfs(state: BridgeState, request: Request): Promise<void
   for (const file of state.files) {
     const writable = (file.fd.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY
     if (file.writeError !== undefined) return state.failInode(request, failure(file.writeError))
-    if (file.standing !== 'open' || !writable || file.fd.references === 0) continue
+    if (file.reopenState !== 'open' || !writable || file.fd.references === 0) continue
     const fd = file.fd.ref()
     const reply = await state.graph.top.fsync(ctx, { fd, datasync: false })
     fd.unref()
@@ -248,7 +251,7 @@ export async function fallocate(state: BridgeState, request: Request): Promise<v
   }
   // This request has no KILL_SUIDGID flag, so treat every caller but root as unprivileged.
   if (request.uid !== 0 && (file.node.mode & 0o6000) !== 0) {
-    const problem = await dropUnasked(state, file.node)
+    const problem = await dropPrivilegesAndInvalidate(state, file.node)
     if (problem !== undefined) return state.failInode(request, problem)
   }
   file.dirty = true
@@ -333,7 +336,7 @@ async function copy(
   range: { sourceOffset: number; targetOffset: number; length: number; flags: number },
 ): Promise<number | Failure> {
   if (request.uid !== 0 && (target.node.mode & 0o6000) !== 0) {
-    const problem = await dropUnasked(state, target.node)
+    const problem = await dropPrivilegesAndInvalidate(state, target.node)
     if (problem !== undefined) return problem
   }
   target.dirty = true

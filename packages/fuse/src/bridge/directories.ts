@@ -23,7 +23,7 @@ import {
   READDIR_IN,
   RELEASE_IN,
 } from '../protocol/table.ts'
-import { DirectoryStream, type PieceSource } from './directory-stream.ts'
+import { DirectoryStream, type BatchSource } from './directory-stream.ts'
 import { DIRENT_BYTES, padded } from './dirent-layout.ts'
 import type { OpenFile } from './files.ts'
 import type { Request } from './request.ts'
@@ -85,12 +85,12 @@ async function list(state: BridgeState, request: Request, plus: boolean): Promis
   const { fh, offset, size } = request.take(READDIR_IN)
   const file = state.file(request, fh)
   if (file === undefined) return
-  if (state.departed.has(file.node)) {
+  if (state.removedDirectories.has(file.node)) {
     state.device.replyBytes(request.unique, listing.subarray(0, 0))
     return
   }
   const stream = (file.stream ??= new DirectoryStream())
-  const source: PieceSource = {
+  const source: BatchSource = {
     graph: state.graph,
     fd: file.fd,
     ctx: state.callers.ctx(request),
@@ -99,17 +99,17 @@ async function list(state: BridgeState, request: Request, plus: boolean): Promis
     now: state.env.clock.monotonic(),
     changes: state.changes,
   }
-  const piece = await stream.at(source, offset)
-  if ('ok' in piece) {
-    state.failInode(request, piece)
+  const batch = await stream.at(source, offset)
+  if ('ok' in batch) {
+    state.failInode(request, batch)
     return
   }
   const limit = Math.min(size, listing.length)
   let length = 0
   let index = stream.index
   let cookie = offset
-  for (; index < piece.entries.length; index++) {
-    const entry = piece.entries[index] as Dirent | DirentPlus
+  for (; index < batch.entries.length; index++) {
+    const entry = batch.entries[index] as Dirent | DirentPlus
     const written = plus
       ? writePlus(state, file, entry as DirentPlus, length, limit)
       : writeDirent(state, entry, length, limit)
@@ -117,7 +117,7 @@ async function list(state: BridgeState, request: Request, plus: boolean): Promis
     length += written
     cookie = entry.offset
   }
-  if (length === 0 && index < piece.entries.length) {
+  if (length === 0 && index < batch.entries.length) {
     state.fail(request, failure(Errno.EINVAL))
     return
   }
@@ -177,7 +177,7 @@ function learn(state: BridgeState, file: OpenFile, entry: DirentPlus): number {
   const parent: Inode | undefined = file.fd.inode.table === inodes ? file.fd.inode : undefined
   const inode = inodes.link(candidate, { gfid: stat.gfid, type: stat.type }, parent, name)
   if (known === undefined) inode.needsLookup = true
-  const node = state.nodes.tell(inode, stat)
+  const node = state.nodes.addLookup(inode, stat)
   inodes.unref(candidate)
   return node.id
 }

@@ -12,11 +12,11 @@
 import type { Ctx, Dirent, DirentPlus, Failure, Fd, Graph } from '@ashlar/core'
 
 /** Batch size in bytes, as GlusterFS counts them. */
-const PIECE_BYTES = 128 * 1024
+const BATCH_BYTES = 128 * 1024
 /** Maximum age of prefetched entries, about that of cached attributes. */
-const PIECE_MS_MAX = 1000
+const BATCH_MS_MAX = 1000
 
-export interface Piece {
+export interface Batch {
   readonly entries: readonly (Dirent | DirentPlus)[]
   /** With attributes. */
   readonly plus: boolean
@@ -30,17 +30,17 @@ export interface Piece {
 }
 
 export class DirectoryStream {
-  #piece: Piece | undefined
+  #batch: Batch | undefined
   /** The kernel's position in the batch, and the cookie before that entry. */
   #index = 0
   #cookie = 0n
-  #ahead: { from: bigint; plus: boolean; piece: Promise<Piece | Failure> } | undefined
+  #ahead: { from: bigint; plus: boolean; batch: Promise<Batch | Failure> } | undefined
   /** The mount has made a change during this listing. */
   #disturbed = false
 
   /** Returns the batch with the entries after `cookie`, fetching it if needed. */
-  async at(source: PieceSource, cookie: bigint): Promise<Piece | Failure> {
-    const current = this.#piece
+  async at(source: BatchSource, cookie: bigint): Promise<Batch | Failure> {
+    const current = this.#batch
     if (
       current !== undefined &&
       this.#cookie === cookie &&
@@ -50,12 +50,12 @@ export class DirectoryStream {
       (this.#index < current.entries.length || current.eof)
     )
       return current
-    const piece = await this.#next(source, cookie)
-    if ('ok' in piece) return piece
-    this.#piece = piece
+    const batch = await this.#next(source, cookie)
+    if ('ok' in batch) return batch
+    this.#batch = batch
     this.#index = 0
     this.#cookie = cookie
-    return piece
+    return batch
   }
 
   /** Index of the first entry of the batch not yet returned to the kernel. */
@@ -64,39 +64,39 @@ export class DirectoryStream {
   }
 
   /** Records that the entries before `index`, ending at `cookie`, were returned, and prefetches. */
-  advance(source: PieceSource, index: number, cookie: bigint): void {
+  advance(source: BatchSource, index: number, cookie: bigint): void {
     this.#index = index
     this.#cookie = cookie
-    const piece = this.#piece as Piece
-    const last = piece.entries.at(-1)
-    if (this.#disturbed || piece.eof || last === undefined) return
+    const batch = this.#batch as Batch
+    const last = batch.entries.at(-1)
+    if (this.#disturbed || batch.eof || last === undefined) return
     if (this.#ahead?.from === last.offset) return
     this.#ahead = {
       from: last.offset,
       plus: source.plus,
-      piece: fetchPiece(source, last.offset, PIECE_BYTES),
+      batch: fetchBatch(source, last.offset, BATCH_BYTES),
     }
   }
 
-  async #next(source: PieceSource, cookie: bigint): Promise<Piece | Failure> {
+  async #next(source: BatchSource, cookie: bigint): Promise<Batch | Failure> {
     const ahead = this.#ahead
     this.#ahead = undefined
     if (ahead?.from === cookie && (ahead.plus || !source.plus) && cookie !== 0n) {
-      const piece = await ahead.piece
-      if (!('ok' in piece) && this.#holds(piece, source)) return piece
+      const batch = await ahead.batch
+      if (!('ok' in batch) && this.#holds(batch, source)) return batch
     }
-    return await fetchPiece(source, cookie, this.#disturbed ? source.size : PIECE_BYTES)
+    return await fetchBatch(source, cookie, this.#disturbed ? source.size : BATCH_BYTES)
   }
 
   /** True if a batch fetched before this request is still valid. */
-  #holds({ changes, fetchedAt }: Piece, source: PieceSource): boolean {
+  #holds({ changes, fetchedAt }: Batch, source: BatchSource): boolean {
     if (changes !== source.changes) this.#disturbed = true
-    return changes === source.changes && source.now - fetchedAt < PIECE_MS_MAX
+    return changes === source.changes && source.now - fetchedAt < BATCH_MS_MAX
   }
 }
 
 /** Where a listing gets its entries from. */
-export interface PieceSource {
+export interface BatchSource {
   readonly graph: Graph
   readonly fd: Fd
   readonly ctx: Ctx
@@ -108,11 +108,11 @@ export interface PieceSource {
   readonly changes: number
 }
 
-async function fetchPiece(
-  source: PieceSource,
+async function fetchBatch(
+  source: BatchSource,
   from: bigint,
   size: number,
-): Promise<Piece | Failure> {
+): Promise<Batch | Failure> {
   const { graph, ctx, plus, now, changes } = source
   const fd = source.fd.ref()
   const args = { fd, size, offset: from }

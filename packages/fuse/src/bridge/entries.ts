@@ -8,7 +8,7 @@ import {
   type FopArgs,
   type Inode,
   inodeLoc,
-  isUnanswered,
+  isOutcomeUnknown,
   type Loc,
   nameByteLength,
   NULL_GFID,
@@ -32,7 +32,7 @@ import type { BridgeState } from './state.ts'
 const NAME_MAX = 255
 const RENAME_NOREPLACE = 1
 /** No cache holds this key, so a lookup that requests it always reaches the bricks. */
-const ASKED_ANEW = 'glusterfs.open-fd-count'
+const BYPASS_CACHE_KEY = 'glusterfs.open-fd-count'
 
 /** The client that creates an object chooses its gfid. */
 function identity(state: BridgeState): Dict {
@@ -64,8 +64,12 @@ export async function lookup(state: BridgeState, request: Request): Promise<void
   const { top, inodes } = state.graph
   let loc = state.entry(parent, name)
   const known = loc.inode.linked
-  const made = known && state.isMade(loc.inode.gfid)
-  const xdata = made ? new Dict().setUint(ASKED_ANEW, 0) : known ? undefined : identity(state)
+  const created = known && state.isJustCreated(loc.inode.gfid)
+  const xdata = created
+    ? new Dict().setUint(BYPASS_CACHE_KEY, 0)
+    : known
+      ? undefined
+      : identity(state)
   let reply = await top.lookup(ctx, { loc, xdata })
   if (!reply.ok && known) {
     // Revalidation failed: retry as a fresh lookup.
@@ -247,7 +251,7 @@ export async function rmdir(state: BridgeState, request: Request): Promise<void>
   const reply = await graph.top.rmdir(ctx, { loc, xflags: 0 })
   if (reply.ok) {
     graph.inodes.unlink(parent, name)
-    if (node !== undefined) state.depart(node, last?.ok === true ? last.stat : undefined)
+    if (node !== undefined) state.markRemoved(node, last?.ok === true ? last.stat : undefined)
     state.ok(request)
   } else {
     state.fail(request, reply)
@@ -335,11 +339,11 @@ async function moveTo(
     graph.inodes.rename(oldloc.parent as Inode, oldloc.name, newloc.parent as Inode, newloc.name)
     // A renamed file is usually just replaced by the next rename, so it needs no forced lookup.
     const node = state.nodes.find(oldloc.inode.gfid)
-    if (node !== undefined) state.setMade(node, oldloc.inode.isDirectory)
+    if (node !== undefined) state.setCreated(node, oldloc.inode.isDirectory)
     state.ok(request)
   } else {
     // The rename may have succeeded. A write to the old name must not reach the renamed file.
-    if (isUnanswered(reply)) {
+    if (isOutcomeUnknown(reply)) {
       state.invalidations.name(oldloc.parent as Inode, oldloc.name)
       state.invalidations.name(newloc.parent as Inode, newloc.name)
     }

@@ -10,7 +10,7 @@ import type { Node } from './nodes.ts'
  * A file's state after a graph switch: `open` on the current graph; `disconnected` until its brick
  * returns and it is reopened; or `lost`, after which everything but release fails.
  */
-export type Standing = 'open' | 'away' | 'lost'
+export type ReopenState = 'open' | 'disconnected' | 'lost'
 
 export interface OpenFile {
   readonly handle: number
@@ -19,7 +19,7 @@ export interface OpenFile {
   fd: Fd
   /** The caller of the open: under root-squash only this user can reopen the file. */
   readonly opener: Ctx
-  standing: Standing
+  reopenState: ReopenState
   /** A write error from before a graph switch, until an fsync or close has reported it. */
   writeError: Errno | undefined
   /** Something was written through it since it was last flushed. */
@@ -46,7 +46,7 @@ export class FileTable {
       node,
       fd,
       opener,
-      standing: 'open',
+      reopenState: 'open',
       writeError: undefined,
       dirty: false,
       stream: undefined,
@@ -60,12 +60,12 @@ export class FileTable {
   /** Undefined for a handle that is not open on the graph in use. */
   get(handle: number): OpenFile | undefined {
     const file = this.#byHandle.get(handle)
-    return file?.standing === 'open' ? file : undefined
+    return file?.reopenState === 'open' ? file : undefined
   }
 
   /** True if the file is waiting for its brick to return. */
-  isAway(handle: number): boolean {
-    return this.#byHandle.get(handle)?.standing === 'away'
+  isDisconnected(handle: number): boolean {
+    return this.#byHandle.get(handle)?.reopenState === 'disconnected'
   }
 
   has(file: OpenFile): boolean {

@@ -28,8 +28,8 @@ import type { BridgeState } from './state.ts'
 const ONCE_ONLY = OpenFlag.CREAT | OpenFlag.EXCL | OpenFlag.TRUNC
 
 /** Initial retry interval for files whose brick is down. */
-const AWAY_RETRY_MS = 500
-const AWAY_RETRY_MAX_MS = 5000
+const REOPEN_RETRY_MS = 500
+const REOPEN_RETRY_MAX_MS = 5000
 
 /**
  * Makes `next` the graph of the bridge. The caller has stopped new requests. Returns the fds of the
@@ -58,11 +58,11 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
   }
   const left: Fd[] = []
   for (const file of state.files) {
-    if (file.standing === 'lost') continue
+    if (file.reopenState === 'lost') continue
     const before = file.fd
     left.push(before)
     file.stream = undefined
-    if (file.standing === 'open') await save(old, file)
+    if (file.reopenState === 'open') await save(old, file)
     const moved = await reopen(state, file, old)
     if ('ok' in moved) {
       // The table gives up its reference when the kernel releases the handle.
@@ -70,10 +70,10 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
       settle(state, file, moved)
     } else {
       file.fd = moved
-      file.standing = 'open'
+      file.reopenState = 'open'
     }
   }
-  void fetchAway(state, next)
+  void reopenDisconnected(state, next)
   return left
 }
 
@@ -89,8 +89,8 @@ async function save(old: Graph, file: OpenFile): Promise<void> {
 
 /** Records that a file could not be reopened on the current graph. */
 function settle(state: BridgeState, file: OpenFile, { errno }: Failure): void {
-  file.standing = errno === Errno.ENOTCONN ? 'away' : 'lost'
-  if (file.standing === 'away') return
+  file.reopenState = errno === Errno.ENOTCONN ? 'disconnected' : 'lost'
+  if (file.reopenState === 'disconnected') return
   state.files.unlocked(file)
   state.env.log.warning('an open file is lost in the change of graph', {
     path: file.node.inode.path(),
@@ -99,14 +99,14 @@ function settle(state: BridgeState, file: OpenFile, { errno }: Failure): void {
 }
 
 /** Retries disconnected files until all are reopened or the graph changes again. */
-async function fetchAway(state: BridgeState, graph: Graph): Promise<void> {
-  let wait = AWAY_RETRY_MS
+async function reopenDisconnected(state: BridgeState, graph: Graph): Promise<void> {
+  let wait = REOPEN_RETRY_MS
   for (;;) {
-    const away = [...state.files].filter(file => file.standing === 'away')
-    if (away.length === 0) return
+    const disconnected = [...state.files].filter(file => file.reopenState === 'disconnected')
+    if (disconnected.length === 0) return
     await delay(state.env.clock, wait)
-    wait = Math.min(2 * wait, AWAY_RETRY_MAX_MS)
-    for (const file of away) {
+    wait = Math.min(2 * wait, REOPEN_RETRY_MAX_MS)
+    for (const file of disconnected) {
       if (state.graph !== graph) return
       if (!state.files.has(file)) continue
       const moved = await reopen(state, file)
@@ -115,7 +115,7 @@ async function fetchAway(state: BridgeState, graph: Graph): Promise<void> {
       } else if (state.graph === graph && state.files.has(file)) {
         file.fd.unref()
         file.fd = moved
-        file.standing = 'open'
+        file.reopenState = 'open'
       } else moved.unref()
     }
   }

@@ -59,7 +59,9 @@ export class Invalidations {
   attributesNow(inode: Inode): void {
     const node = this.#nodes.find(inode.gfid)
     if (node !== undefined)
-      this.#judge(this.#device.notifyNow(Notify.INVAL_INODE, inodeNews(node.id, false)))
+      this.#checkResult(
+        this.#device.notifyNow(Notify.INVAL_INODE, inodeInvalidation(node.id, false)),
+      )
   }
 
   /**
@@ -133,7 +135,9 @@ export class Invalidations {
   }
 
   async #dropInode(nodeid: number, pages: boolean): Promise<void> {
-    this.#judge(await this.#device.notify(Notify.INVAL_INODE, inodeNews(nodeid, pages)))
+    this.#checkResult(
+      await this.#device.notify(Notify.INVAL_INODE, inodeInvalidation(nodeid, pages)),
+    )
   }
 
   async #dropNames(inode: Inode): Promise<void> {
@@ -150,17 +154,17 @@ export class Invalidations {
     const body = Buffer.alloc(INVAL_ENTRY_OUT.size + bytes.length + 1)
     INVAL_ENTRY_OUT.encode(body, 0, { parent: parent.id, namelen: bytes.length, flags: 0 })
     bytes.copy(body, INVAL_ENTRY_OUT.size)
-    this.#judge(await this.#device.notify(Notify.INVAL_ENTRY, body))
+    this.#checkResult(await this.#device.notify(Notify.INVAL_ENTRY, body))
   }
 
-  #judge(result: number): void {
+  #checkResult(result: number): void {
     if (result < 0 && !HARMLESS.has(-result))
       this.#log.warning('the kernel refused an invalidation', { errno: -result })
   }
 }
 
 /** A negative offset spares the pages. */
-function inodeNews(nodeid: number, pages: boolean): Buffer {
+function inodeInvalidation(nodeid: number, pages: boolean): Buffer {
   const body = Buffer.allocUnsafe(INVAL_INODE_OUT.size)
   INVAL_INODE_OUT.encode(body, 0, { nodeid, offset: pages ? 0 : -1, length: 0 })
   return body

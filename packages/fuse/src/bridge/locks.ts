@@ -58,11 +58,15 @@ export async function getlk(state: BridgeState, request: Request): Promise<void>
 
 export async function setlk(state: BridgeState, request: Request): Promise<void> {
   const wanted = takeLock(state, request)
-  if (wanted !== undefined) await setAtOnce(state, request, wanted)
+  if (wanted !== undefined) await setNonBlocking(state, request, wanted)
 }
 
 /** Acquires or releases a lock without blocking. */
-async function setAtOnce(state: BridgeState, request: Request, wanted: LockRequest): Promise<void> {
+async function setNonBlocking(
+  state: BridgeState,
+  request: Request,
+  wanted: LockRequest,
+): Promise<void> {
   const { file, flock } = wanted
   if (flock.type !== LockType.UNLCK) file.node.locked = true
   const ctx = state.callers.ctx(request, flock.lkOwner)
@@ -71,14 +75,14 @@ async function setAtOnce(state: BridgeState, request: Request, wanted: LockReque
   fd.unref()
   if (!reply.ok) return state.failInode(request, reply)
   state.files.granted(file, flock)
-  await answerGranted(state, request, wanted)
+  await replyGranted(state, request, wanted)
 }
 
 /**
  * Invalidates the kernel's cache of the file before reporting a granted lock. The previous holder
  * may have changed the file through another mount.
  */
-async function answerGranted(
+async function replyGranted(
   state: BridgeState,
   request: Request,
   { file, flock }: LockRequest,
@@ -101,14 +105,15 @@ export async function setlkw(state: BridgeState, request: Request): Promise<void
   if (wanted === undefined) return
   const { file, flock } = wanted
   // An unlock never blocks, even when sent as SETLKW, so a graph switch must wait for it.
-  if (flock.type === LockType.UNLCK) return setAtOnce(state, request, wanted)
+  if (flock.type === LockType.UNLCK) return setNonBlocking(state, request, wanted)
   file.node.locked = true
   const waiting: Waiting = { reason: undefined, controller: new AbortController() }
   state.waiting.set(request.unique, waiting)
   let outcome = await waitForLock(state, request, wanted, waiting)
   while (outcome === 'switched') {
     await state.moved
-    if (file.standing !== 'open') outcome = file.standing === 'away' ? Errno.ENOTCONN : Errno.EBADF
+    if (file.reopenState !== 'open')
+      outcome = file.reopenState === 'disconnected' ? Errno.ENOTCONN : Errno.EBADF
     else {
       waiting.controller = new AbortController()
       if (waiting.reason === 'interrupted') waiting.controller.abort()
@@ -120,7 +125,7 @@ export async function setlkw(state: BridgeState, request: Request): Promise<void
   if (outcome === 'interrupted') state.device.replyError(request.unique, Errno.EINTR)
   else if (outcome === undefined) {
     state.files.granted(file, flock)
-    await answerGranted(state, request, wanted)
+    await replyGranted(state, request, wanted)
   } else state.failInode(request, failure(outcome))
 }
 
@@ -137,11 +142,11 @@ async function waitForLock(
   const ctx = state.callers.ctx(request, flock.lkOwner, signal)
   const fd = file.fd.ref()
   const granted = graph.top.lk(ctx, { fd, command: LockCommand.SETLKW, flock })
-  const calledOff = new Promise<undefined>(resolve => {
+  const cancelled = new Promise<undefined>(resolve => {
     if (signal.aborted) resolve(undefined)
     signal.addEventListener('abort', () => resolve(undefined), { once: true })
   })
-  const reply = await Promise.race([granted, calledOff])
+  const reply = await Promise.race([granted, cancelled])
   if (reply !== undefined && waiting.reason === undefined) {
     fd.unref()
     return reply.ok ? undefined : reply.errno

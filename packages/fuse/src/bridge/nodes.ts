@@ -32,7 +32,7 @@ export interface Node {
    * A lookup before then precedes a create of the same name, so it must bypass the caches: only the
    * bricks know whether the name is free.
    */
-  madeUntil: number
+  createdUntil: number
 }
 
 export class NodeTable {
@@ -62,19 +62,19 @@ export class NodeTable {
   }
 
   /** Returns the node of a linked inode, and increments its lookup count. */
-  tell(inode: Inode, stat: Iatt): Node {
-    return this.#tell(inode, stat, this.#byGfid)
+  addLookup(inode: Inode, stat: Iatt): Node {
+    return this.#addLookup(inode, stat, this.#byGfid)
   }
 
   /**
    * A second node of a directory, for `/.gfid`. The kernel allows a directory one name only, and
    * would move the first node away from its real path.
    */
-  tellAlias(inode: Inode, stat: Iatt): Node {
-    return this.#tell(inode, stat, this.#aliases)
+  addAliasLookup(inode: Inode, stat: Iatt): Node {
+    return this.#addLookup(inode, stat, this.#aliases)
   }
 
-  #tell(inode: Inode, stat: Iatt, index: Map<Gfid, Node>): Node {
+  #addLookup(inode: Inode, stat: Iatt, index: Map<Gfid, Node>): Node {
     assert(inode.linked, 'a node needs an identity')
     let node = index.get(inode.gfid)
     if (node === undefined) node = this.#add(this.#next++, inode.gfid, inode, index)
@@ -127,7 +127,7 @@ export class NodeTable {
       directIo: false,
       locked: false,
       shared: false,
-      madeUntil: 0,
+      createdUntil: 0,
     }
     this.#byId.set(id, node)
     index.set(gfid, node)

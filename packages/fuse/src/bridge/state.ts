@@ -56,7 +56,7 @@ export interface Waiting {
 }
 
 /** How long md-cache serves lookups of a newly created entry. */
-const MADE_MS = 1000
+const CREATED_MS = 1000
 const LOW_32 = 0xffff_ffffn
 
 export class BridgeState {
@@ -68,7 +68,7 @@ export class BridgeState {
   readonly files = new FileTable()
   readonly invalidations: Invalidations
   /** Attributes of directories removed through this mount, which may still be open or a cwd. */
-  readonly departed = new WeakMap<Node, Iatt>()
+  readonly removedDirectories = new WeakMap<Node, Iatt>()
   readonly gfids: GfidSource
   /** By the unique number of the request. */
   readonly waiting = new Map<number, Waiting>()
@@ -168,16 +168,16 @@ export class BridgeState {
    * Records the last attributes of a removed directory. Without `stat` (it is not open), mode and
    * owner suffice for a process to leave it as its cwd.
    */
-  depart(node: Node, stat: Iatt | undefined): void {
-    const departed = stat?.clone() ?? new Iatt()
+  markRemoved(node: Node, stat: Iatt | undefined): void {
+    const removed = stat?.clone() ?? new Iatt()
     if (stat === undefined) {
-      departed.gfid = node.gfid
-      departed.mode = node.mode
-      departed.uid = node.uid
-      departed.gid = node.gid
+      removed.gfid = node.gfid
+      removed.mode = node.mode
+      removed.uid = node.uid
+      removed.gid = node.gid
     }
-    departed.nlink = 0
-    this.departed.set(node, departed)
+    removed.nlink = 0
+    this.removedDirectories.set(node, removed)
   }
 
   fail(request: Request, problem: Failure): void {
@@ -203,8 +203,8 @@ export class BridgeState {
   }
 
   /** Links the result of a create or lookup into the inode table, and replies. */
-  entryReply(request: Request, loc: Loc, stat: Iatt, made = true): void {
-    const node = this.linkEntry(loc, stat, made)
+  entryReply(request: Request, loc: Loc, stat: Iatt, created = true): void {
+    const node = this.linkEntry(loc, stat, created)
     if (node === undefined) {
       this.device.replyError(request.unique, Errno.EIO)
       return
@@ -214,28 +214,30 @@ export class BridgeState {
   }
 
   /** Links the result of a create or lookup and returns its node; undefined if it has no gfid. */
-  linkEntry(loc: Loc, stat: Iatt, made = true): Node | undefined {
+  linkEntry(loc: Loc, stat: Iatt, created = true): Node | undefined {
     if (stat.gfid === NULL_GFID || stat.mode === 0) return undefined
     const { inodes } = this.graph
     const inode = this.linkInode(loc, stat)
-    const node = this.nodes.tell(inode, stat)
-    this.setMade(node, made)
+    const node = this.nodes.addLookup(inode, stat)
+    this.setCreated(node, created)
     // Another client's directory self-heal may have recreated a removed directory.
-    this.departed.delete(node)
+    this.removedDirectories.delete(node)
     inodes.unref(inode)
     return node
   }
 
   /** Records whether the kernel's dentry comes from a create; see `Node.createdUntil`. */
-  setMade(node: Node, made: boolean): void {
+  setCreated(node: Node, created: boolean): void {
     const { entryTimeout } = this.options
-    node.madeUntil = made ? this.env.clock.monotonic() + Math.max(entryTimeout * 1000, MADE_MS) : 0
+    node.createdUntil = created
+      ? this.env.clock.monotonic() + Math.max(entryTimeout * 1000, CREATED_MS)
+      : 0
   }
 
   /** True while the kernel's dentry from a create is still cached. */
-  isMade(gfid: Gfid): boolean {
+  isJustCreated(gfid: Gfid): boolean {
     const node = this.nodes.find(gfid)
-    return node !== undefined && node.madeUntil > this.env.clock.monotonic()
+    return node !== undefined && node.createdUntil > this.env.clock.monotonic()
   }
 
   /**
@@ -296,7 +298,7 @@ export class BridgeState {
   file(request: Request, handle: number): OpenFile | undefined {
     const file = this.files.get(handle)
     if (file === undefined) {
-      const errno = this.files.isAway(handle) ? Errno.ENOTCONN : Errno.EBADF
+      const errno = this.files.isDisconnected(handle) ? Errno.ENOTCONN : Errno.EBADF
       this.device.replyError(request.unique, errno)
     }
     return file

@@ -156,7 +156,7 @@ export class VirtualNodes {
     }
     if (!reply.stat.isDirectory) return state.entryReply(request, loc, reply.stat, false)
     const inode = state.linkInode(loc, reply.stat)
-    const node = state.nodes.tellAlias(inode, reply.stat)
+    const node = state.nodes.addAliasLookup(inode, reply.stat)
     inode.table.unref(inode)
     state.writeEntry(state.device.scratch, OUT_HEADER_BYTES, request.nodeid, node.id, reply.stat)
     if (!state.device.reply(request.unique, ENTRY_OUT.size)) state.nodes.forget(node.id, 1)

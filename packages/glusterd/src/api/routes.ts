@@ -6,7 +6,7 @@ import type { FastifyInstance } from 'fastify'
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
 import type { Manager } from '../manager.ts'
 
-export interface ApiParts {
+export interface ApiDeps {
   readonly env: Env
   readonly manager: Manager
   readonly server: () => ServerView

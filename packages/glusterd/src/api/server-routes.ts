@@ -5,11 +5,11 @@
 import { serverView, volfileAnswer } from '@ashlar/contract'
 import { z } from 'zod'
 import { failures } from './failures.ts'
-import type { Api, ApiParts } from './routes.ts'
+import type { Api, ApiDeps } from './routes.ts'
 
 const tags = ['server']
 
-export function serverRoutes(api: Api, { manager, server }: ApiParts): void {
+export function serverRoutes(api: Api, { manager, server }: ApiDeps): void {
   api.get(
     '/server',
     { schema: { tags, summary: 'This server.', response: { 200: serverView } } },

@@ -19,7 +19,7 @@ import { jobRoutes } from '../jobs/routes.ts'
 import { healRoutes } from './heal-routes.ts'
 import { optionRoutes } from './option-routes.ts'
 import { peerRoutes } from './peer-routes.ts'
-import type { Api, ApiParts } from './routes.ts'
+import type { Api, ApiDeps } from './routes.ts'
 import { serverRoutes } from './server-routes.ts'
 import { brickRoutes, volumeRoutes } from './volume-routes.ts'
 
@@ -27,7 +27,7 @@ import { brickRoutes, volumeRoutes } from './volume-routes.ts'
 const BODY_BYTES_MAX = 1024 * 1024
 
 /** All routes, not listening yet. */
-export async function buildApi(parts: ApiParts): Promise<FastifyInstance> {
+export async function buildApi(deps: ApiDeps): Promise<FastifyInstance> {
   const app = fastify({ bodyLimit: BODY_BYTES_MAX })
   app.setValidatorCompiler(validatorCompiler)
   app.setSerializerCompiler(serializerCompiler)
@@ -43,7 +43,7 @@ export async function buildApi(parts: ApiParts): Promise<FastifyInstance> {
       const refused = new ManagementError('REQUEST_INVALID', error.message)
       return reply.code(error.statusCode).send(refused.body)
     }
-    parts.env.log.error('a request failed', { reason: error.stack ?? error.message })
+    deps.env.log.error('a request failed', { reason: error.stack ?? error.message })
     const broken = new ManagementError('INTERNAL', error.message)
     return reply.code(broken.httpStatus).send(broken.body)
   })
@@ -54,14 +54,14 @@ export async function buildApi(parts: ApiParts): Promise<FastifyInstance> {
   await app.register(
     async routes => {
       const api = routes.withTypeProvider<ZodTypeProvider>() as unknown as Api
-      serverRoutes(api, parts)
-      peerRoutes(api, parts.manager.peers)
-      volumeRoutes(api, parts.manager)
-      brickRoutes(api, parts.manager)
-      healRoutes(api, parts.manager)
-      optionRoutes(api, parts.manager)
-      jobRoutes(api, parts.manager.context)
-      diagnosticRoutes(api, parts.manager.context)
+      serverRoutes(api, deps)
+      peerRoutes(api, deps.manager.peers)
+      volumeRoutes(api, deps.manager)
+      brickRoutes(api, deps.manager)
+      healRoutes(api, deps.manager)
+      optionRoutes(api, deps.manager)
+      jobRoutes(api, deps.manager.context)
+      diagnosticRoutes(api, deps.manager.context)
       api.get('/openapi.json', { schema: { hide: true } }, () => app.swagger())
     },
     { prefix: '/v1' },

@@ -10,7 +10,7 @@ import { brickProgram } from '@ashlar/wire'
 /** The default reply timeout. */
 const ANSWER_MS_MAX = 5_000
 
-export interface ProcessAnswer {
+export interface ProcessReply {
   readonly ret: number
   readonly output: Dict
   readonly message: string
@@ -25,7 +25,7 @@ export type ProcessOperation =
   | 'SVC_ATTACH'
   | 'SVC_DETACH'
 
-export interface Question {
+export interface ProcessRequest {
   /** A brick's path, a volfile id, or nothing. */
   readonly name?: string
   /** A dict, or the bytes of a volfile for SVC_ATTACH. */
@@ -35,16 +35,16 @@ export interface Question {
 }
 
 /** Undefined when the process cannot be reached or does not answer in time. */
-export function askProcess(
+export function callProcess(
   env: Env,
   socket: string,
   operation: ProcessOperation,
-  question: Question,
-): Promise<ProcessAnswer | undefined> {
+  question: ProcessRequest,
+): Promise<ProcessReply | undefined> {
   if (!existsSync(socket)) return Promise.resolve(undefined)
   return new Promise(resolve => {
     const row = brickProgram.procedures[operation as 'STATUS']
-    const finish = (answer: ProcessAnswer | undefined): void => {
+    const finish = (answer: ProcessReply | undefined): void => {
       timer.cancel()
       client.stop()
       resolve(answer)

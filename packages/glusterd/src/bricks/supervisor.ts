@@ -12,7 +12,7 @@ import type { LocalState } from '../store/local-state.ts'
 import { withTimeLimit } from '../time-limit.ts'
 import { type Brick, brickName, type Volume } from '../volume/volume.ts'
 import { type Launcher, pidIn } from './launcher.ts'
-import { askProcess } from './operations.ts'
+import { callProcess } from './operations.ts'
 import { freePort, isFree, type PortReservations } from './ports.ts'
 import type { Portmap } from './portmap.ts'
 import type { SocketNamer } from './socket-name.ts'
@@ -34,7 +34,7 @@ export interface BrickState {
   readonly pid: number | undefined
 }
 
-export interface SupervisorParts {
+export interface BrickSupervisorDeps {
   readonly settings: Settings
   readonly env: Env
   readonly state: LocalState
@@ -44,32 +44,32 @@ export interface SupervisorParts {
 }
 
 export class BrickSupervisor {
-  readonly #parts: SupervisorParts
+  readonly #deps: BrickSupervisorDeps
   /** Ports reserved for processes that have not signed in yet. */
   readonly #promised = new Set<number>()
   readonly #reservations: PortReservations = {
     reserve: port => {
-      if (this.#parts.portmap.uses(port) || this.#promised.has(port)) return false
+      if (this.#deps.portmap.uses(port) || this.#promised.has(port)) return false
       this.#promised.add(port)
       return true
     },
     release: port => this.#promised.delete(port),
   }
 
-  constructor(parts: SupervisorParts) {
-    this.#parts = parts
+  constructor(deps: BrickSupervisorDeps) {
+    this.#deps = deps
   }
 
   /** Control socket and files of the brick's process. */
   spec(volume: Volume, brick: Brick): BrickSpec {
-    const { settings, state, nameSocket } = this.#parts
+    const { settings, state, nameSocket } = this.#deps
     return brickSpec(settings, state.serverId, nameSocket, volume, brick, state.port(brick.path))
   }
 
   /** A brick is online if its process runs, has signed in, and still has its directory. */
   async state(volume: Volume, brick: Brick): Promise<BrickState> {
-    const pid = this.#parts.launcher.running(this.spec(volume, brick))
-    const port = this.#parts.portmap.port(brick.path)
+    const pid = this.#deps.launcher.running(this.spec(volume, brick))
+    const port = this.#deps.portmap.port(brick.path)
     const online = pid !== undefined && port !== undefined && (await this.#hasDirectory(brick))
     return { online, port, pid }
   }
@@ -80,7 +80,7 @@ export class BrickSupervisor {
    * because glusterd died before it could stop them.
    */
   adopt(strays: boolean): BrickSpec[] {
-    const { state, launcher, portmap, settings } = this.#parts
+    const { state, launcher, portmap, settings } = this.#deps
     const running = strays ? this.#fromPidFiles() : []
     for (const volume of state.volumes()) {
       for (const brick of state.localBricks(volume)) {
@@ -97,7 +97,7 @@ export class BrickSupervisor {
 
   /** Resolves when the brick is online; does nothing if it is already. */
   async start(volume: Volume, brick: Brick): Promise<void> {
-    const { launcher, portmap, state } = this.#parts
+    const { launcher, portmap, state } = this.#deps
     if (launcher.running(this.spec(volume, brick)) === undefined) await this.#launch(volume, brick)
     else await this.#signedIn(volume, brick, () => Promise.resolve())
     state.setPort(brick.path, portmap.port(brick.path) ?? state.port(brick.path))
@@ -106,7 +106,7 @@ export class BrickSupervisor {
   }
 
   async #launch(volume: Volume, brick: Brick): Promise<void> {
-    const { launcher, portmap, env, settings, state } = this.#parts
+    const { launcher, portmap, env, settings, state } = this.#deps
     portmap.signOut(brick.path)
     // The socket stays: an earlier glusterd may have started this brick just now. The process that
     // locks the brick's directory replaces the socket.
@@ -133,12 +133,12 @@ export class BrickSupervisor {
       () => true,
       () => false,
     )
-    return withTimeLimit(this.#parts.env.clock, DIRECTORY_CHECK_MS_MAX, exists, true)
+    return withTimeLimit(this.#deps.env.clock, DIRECTORY_CHECK_MS_MAX, exists, true)
   }
 
   /** The brick processes of this server that have a pid file, described by their command lines. */
   #fromPidFiles(): BrickSpec[] {
-    const { settings, launcher, state } = this.#parts
+    const { settings, launcher, state } = this.#deps
     const directory = join(settings.runDirectory, 'vols')
     if (!existsSync(directory)) return []
     const names = readdirSync(directory, { recursive: true, encoding: 'utf8' })
@@ -159,7 +159,7 @@ export class BrickSupervisor {
 
   /** Runs `launch` and waits until the brick has signed in. */
   async #signedIn(volume: Volume, brick: Brick, launch: () => Promise<void>): Promise<void> {
-    const { portmap, env } = this.#parts
+    const { portmap, env } = this.#deps
     const spec = this.spec(volume, brick)
     const name = brickName(brick)
     let finish: () => void = () => {}
@@ -189,10 +189,10 @@ export class BrickSupervisor {
 
   /** Asks the brick to exit, then sends SIGTERM, then SIGKILL. Rejects if it survives all three. */
   async stop(spec: BrickSpec): Promise<void> {
-    const { launcher, portmap, env } = this.#parts
+    const { launcher, portmap, env } = this.#deps
     const pid = launcher.running(spec)
     if (pid !== undefined) {
-      const asked = await askProcess(env, spec.socket, 'TERMINATE', { name: spec.path })
+      const asked = await callProcess(env, spec.socket, 'TERMINATE', { name: spec.path })
       let ended = asked !== undefined && (await this.#ended(spec))
       for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
         if (ended) break
@@ -208,7 +208,7 @@ export class BrickSupervisor {
   }
 
   async #ended(spec: BrickSpec): Promise<boolean> {
-    const { launcher, env } = this.#parts
+    const { launcher, env } = this.#deps
     const deadline = env.clock.monotonic() + END_MS_MAX
     while (launcher.running(spec) !== undefined) {
       if (env.clock.monotonic() > deadline) return false

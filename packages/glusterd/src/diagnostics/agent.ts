@@ -9,7 +9,7 @@ import {
   DIAGNOSTIC_RESULT_KEY,
   openRegularLog,
 } from '@ashlar/host'
-import { askProcess } from '../bricks/operations.ts'
+import { callProcess } from '../bricks/operations.ts'
 import type { BrickSupervisor } from '../bricks/supervisor.ts'
 import type { Pool } from '../pool/pool.ts'
 import type { Handlers } from '../pool/transport/procedures.ts'
@@ -122,7 +122,7 @@ class LocalBrick {
   async #send(request: BrickDiagnostic): Promise<unknown> {
     const { pool, bricks } = this.#deps
     const { socket } = bricks.spec(this.#volume, this.#brick)
-    const reply = await askProcess(pool.env, socket, 'XLATOR_INFO', {
+    const reply = await callProcess(pool.env, socket, 'XLATOR_INFO', {
       name: this.#brick.path,
       input: new Dict().setString(DIAGNOSTIC_REQUEST_KEY, JSON.stringify(request)),
       answerMs: BRICK_REPLY_MS_MAX,

@@ -36,7 +36,7 @@ import { healRequest } from './request.ts'
 import { canHeal, healIsEnabled, healSwitch } from './spec.ts'
 
 /** With more entries on one brick, glfsheal lists them so that the daemon can keep healing. */
-const TOLD_ENTRIES_MAX = 20_000
+const DAEMON_ENTRIES_MAX = 20_000
 /** How long the daemon may take to connect to a brick that has just started. */
 const CONNECT_MS_MAX = 2_000
 const CONNECT_POLL_MS = 50
@@ -58,7 +58,7 @@ export class HealCommands {
 
   /** Lists the pending heals, or only the split-brains, with the reason for each. */
   async info(name: string, paths = true, only?: 'split-brain'): Promise<HealInfoView> {
-    const volume = only === undefined ? this.#lookedAt(name) : this.#lookedAtCopies(name)
+    const volume = only === undefined ? this.#inspectable(name) : this.#inspectableReplicated(name)
     const bricks = (await this.#infoOf(volume, paths)).map(brick => ({
       ...brick,
       entries: brick.entries
@@ -89,7 +89,7 @@ export class HealCommands {
   async #infoOfDaemon(volume: Volume, paths: boolean): Promise<BrickHealView[] | undefined> {
     if (!healIsEnabled(volume)) return undefined
     const down = await this.#downBricks(volume)
-    if (!(await this.#daemonCanTell(volume, down))) return undefined
+    if (!(await this.#daemonCanList(volume, down))) return undefined
     const request = healRequest(volume, HealOperation.INFO, paths)
     const answer = await this.#context.deps.healer.ask(request, HEAL_REPLY_MS_MAX)
     if (answer === undefined || answer.ret < 0) return undefined
@@ -116,7 +116,7 @@ export class HealCommands {
    * True if the daemon is connected to every online brick and no index is too large. Waits briefly
    * for bricks that have just started.
    */
-  async #daemonCanTell(volume: Volume, down: readonly Brick[]): Promise<boolean> {
+  async #daemonCanList(volume: Volume, down: readonly Brick[]): Promise<boolean> {
     const { healer, pool } = this.#context.deps
     const { env } = pool
     const width = setWidth(volume)
@@ -127,7 +127,7 @@ export class HealCommands {
       const counts = volume.bricks.map((_, n) =>
         answer.output.getNumber(`${Math.floor(n / width)}-${n % width}-hardlinks`),
       )
-      if (counts.some(count => (count ?? 0) > TOLD_ENTRIES_MAX)) return false
+      if (counts.some(count => (count ?? 0) > DAEMON_ENTRIES_MAX)) return false
       const missing = volume.bricks.filter((_, n) => counts[n] === undefined)
       // It does not know the volume.
       if (missing.length === volume.bricks.length) return false
@@ -139,7 +139,7 @@ export class HealCommands {
 
   /** Resolves split-brains by the requested policy. */
   async resolve(name: string, request: SplitBrainRequest): Promise<SplitBrainAnswer> {
-    const volume = this.#lookedAtCopies(name)
+    const volume = this.#inspectableReplicated(name)
     const { file } = request
     if (file !== undefined && !/^(\/|gfid:)/.test(file)) {
       throw new ManagementError(
@@ -186,7 +186,8 @@ export class HealCommands {
   ): Promise<VolumeView> {
     return this.#context.change(async () => {
       const { enabled, granular } = settings
-      const volume = granular === true ? this.#lookedAtCopies(name) : this.#context.find(name)
+      const volume =
+        granular === true ? this.#inspectableReplicated(name) : this.#context.find(name)
       if (!canHeal(volume) || (granular === false && !isReplicated(volume))) {
         throw new ManagementError('HEAL_UNAVAILABLE', 'operation failed')
       }
@@ -228,7 +229,7 @@ export class HealCommands {
     throw isDisabled(volume)
   }
 
-  #lookedAt(name: string): Volume {
+  #inspectable(name: string): Volume {
     const volume = this.#context.find(name)
     if (volume.status !== 'started') {
       throw new ManagementError(
@@ -244,10 +245,10 @@ export class HealCommands {
     )
   }
 
-  #lookedAtCopies(name: string): Volume {
+  #inspectableReplicated(name: string): Volume {
     const volume = this.#context.find(name)
-    if (volume.status !== 'started') return this.#lookedAt(name)
-    refuseNoCopies(volume)
+    if (volume.status !== 'started') return this.#inspectable(name)
+    requireReplicated(volume)
     return volume
   }
 
@@ -303,7 +304,7 @@ function refuseDisperse(volume: Volume): void {
   )
 }
 
-function refuseNoCopies(volume: Volume): void {
+function requireReplicated(volume: Volume): void {
   if (isReplicated(volume)) return
   throw new ManagementError(
     'HEAL_UNAVAILABLE',

@@ -10,7 +10,7 @@ import type { Env } from '@ashlar/core'
 import { GLUSTERD_PORT, ownHost, type Settings } from '../settings.ts'
 
 /** The requests that glfsheal accepts. */
-export type HealQuestion =
+export type HealRequest =
   | { readonly kind: 'info'; readonly paths: boolean }
   | { readonly kind: 'bigger-file' | 'latest-mtime'; readonly file: string }
   | { readonly kind: 'source-brick'; readonly brick: string; readonly file: string | undefined }
@@ -19,7 +19,7 @@ export type HealQuestion =
 
 /** Runs a request for a volume, named by its volfile id. Resolves with the JSON output. */
 export interface HealProgram {
-  run(volume: string, question: HealQuestion): Promise<unknown>
+  run(volume: string, question: HealRequest): Promise<unknown>
 }
 
 /** GlusterFS's command line waits ten minutes. */
@@ -36,7 +36,7 @@ export class ProcessHealProgram implements HealProgram {
     this.#env = env
   }
 
-  run(volume: string, question: HealQuestion): Promise<unknown> {
+  run(volume: string, question: HealRequest): Promise<unknown> {
     const { healProgram, port, logDirectory } = this.#settings
     const words = [volume, ...questionWords(question), '--json']
     words.push('--volfile-server', ownHost(this.#settings))
@@ -72,7 +72,7 @@ export class ProcessHealProgram implements HealProgram {
   }
 }
 
-function questionWords(question: HealQuestion): string[] {
+function questionWords(question: HealRequest): string[] {
   switch (question.kind) {
     case 'info':
       return question.paths ? ['info'] : ['info', '--no-paths']

@@ -8,10 +8,10 @@ import { join } from 'node:path'
 import { delay, Dict, type Env, type Timer } from '@ashlar/core'
 import type { Launcher, ProcessSpec } from '../bricks/launcher.ts'
 import {
-  askProcess,
-  type ProcessAnswer,
+  callProcess,
+  type ProcessReply,
   type ProcessOperation,
-  type Question,
+  type ProcessRequest,
 } from '../bricks/operations.ts'
 import type { SocketNamer } from '../bricks/socket-name.ts'
 import type { Settings } from '../settings.ts'
@@ -28,7 +28,7 @@ const ATTACH_MS_MAX = 15_000
 const END_MS_MAX = 5_000
 const POLL_MS = 20
 
-export interface HealSupervisorParts {
+export interface HealSupervisorDeps {
   readonly settings: Settings
   readonly env: Env
   readonly state: LocalState
@@ -37,7 +37,7 @@ export interface HealSupervisorParts {
 }
 
 export class HealSupervisor {
-  readonly #parts: HealSupervisorParts
+  readonly #deps: HealSupervisorDeps
   #turn: Promise<void> = Promise.resolve()
   #watch: Timer | undefined
   #ended = false
@@ -45,8 +45,8 @@ export class HealSupervisor {
   #pauseMs = 0
   #notBefore = 0
 
-  constructor(parts: HealSupervisorParts) {
-    this.#parts = parts
+  constructor(deps: HealSupervisorDeps) {
+    this.#deps = deps
   }
 
   /** Resolves when the daemon serves the started volumes, or the failure has been logged. */
@@ -66,7 +66,7 @@ export class HealSupervisor {
   /** Pid of the daemon when it runs. */
   get pid(): number | undefined {
     for (const name of this.#volumeNames()) {
-      const pid = this.#parts.launcher.running(this.#spec(name))
+      const pid = this.#deps.launcher.running(this.#spec(name))
       if (pid !== undefined) return pid
     }
     return undefined
@@ -74,38 +74,38 @@ export class HealSupervisor {
 
   /** The daemon's pid, if `volume` is attached to it. */
   pidFor(volume: Volume): number | undefined {
-    return this.#parts.launcher.running(this.#spec(volume.name))
+    return this.#deps.launcher.running(this.#spec(volume.name))
   }
 
   /** Sends XLATOR_OP to the daemon. Undefined if it does not reply. */
-  ask(input: Dict, answerMs: number): Promise<ProcessAnswer | undefined> {
+  ask(input: Dict, answerMs: number): Promise<ProcessReply | undefined> {
     return this.#ask('XLATOR_OP', { input, answerMs })
   }
 
   /** Sends NODE_STATUS for a volume. Undefined if the daemon does not reply. */
-  state(volume: Volume, input: Dict): Promise<ProcessAnswer | undefined> {
+  state(volume: Volume, input: Dict): Promise<ProcessReply | undefined> {
     return this.#ask('NODE_STATUS', { name: healVolfileId(volume.name), input })
   }
 
   /** The control socket is named after the volume that the daemon began with. */
-  #ask(operation: ProcessOperation, question: Question): Promise<ProcessAnswer | undefined> {
-    const { env, launcher } = this.#parts
+  #ask(operation: ProcessOperation, question: ProcessRequest): Promise<ProcessReply | undefined> {
+    const { env, launcher } = this.#deps
     const { pid } = this
     const words = pid === undefined ? [] : (launcher.commandLine(pid) ?? [])
     const socket = words[words.indexOf('-S') + 1]
     if (socket === undefined) return Promise.resolve(undefined)
-    return askProcess(env, socket, operation, question)
+    return callProcess(env, socket, operation, question)
   }
 
   #spec(volume: string): ProcessSpec {
-    const { settings, state, nameSocket } = this.#parts
+    const { settings, state, nameSocket } = this.#deps
     return healSpec(settings, state.serverId, nameSocket, volume)
   }
 
   /** The volumes that may have a pid file. Some may have left the definition by now. */
   #volumeNames(): string[] {
-    const directory = join(this.#parts.settings.runDirectory, 'shd')
-    if (!existsSync(directory)) return [...this.#parts.state.definition.volumes.keys()]
+    const directory = join(this.#deps.settings.runDirectory, 'shd')
+    if (!existsSync(directory)) return [...this.#deps.state.definition.volumes.keys()]
     const entries = readdirSync(directory, { withFileTypes: true })
     return entries.filter(entry => entry.isDirectory()).map(entry => entry.name)
   }
@@ -114,7 +114,7 @@ export class HealSupervisor {
     this.#turn = this.#turn
       .then(() => this.#reconcile())
       .catch((error: unknown) => {
-        this.#parts.env.log.error('the self-heal daemon is not as it should be', {
+        this.#deps.env.log.error('the self-heal daemon is not as it should be', {
           reason: (error as Error).message,
         })
       })
@@ -123,7 +123,7 @@ export class HealSupervisor {
   }
 
   #wanted(): Volume[] {
-    const { state } = this.#parts
+    const { state } = this.#deps
     return state
       .volumes()
       .filter(volume => volume.status === 'started' && canHeal(volume) && healIsEnabled(volume))
@@ -135,10 +135,10 @@ export class HealSupervisor {
   #watchOn(): void {
     this.#watch?.cancel()
     if (this.#ended || this.#wanted().length === 0) return
-    this.#watch = this.#parts.env.clock.after(WATCH_MS, () => {
+    this.#watch = this.#deps.env.clock.after(WATCH_MS, () => {
       const lost = this.#wanted().some(volume => this.pidFor(volume) === undefined)
-      if (lost && this.#parts.env.clock.monotonic() >= this.#notBefore) {
-        if (this.pid === undefined) this.#parts.env.log.warning('the self-heal daemon has ended')
+      if (lost && this.#deps.env.clock.monotonic() >= this.#notBefore) {
+        if (this.pid === undefined) this.#deps.env.log.warning('the self-heal daemon has ended')
         void this.#inTurn()
       } else this.#watchOn()
     })
@@ -155,7 +155,7 @@ export class HealSupervisor {
     }
     const served = pid === undefined ? undefined : await this.#served()
     if (pid !== undefined && served === undefined) {
-      this.#parts.env.log.warning('the self-heal daemon does not answer; it is started anew', {
+      this.#deps.env.log.warning('the self-heal daemon does not answer; it is started anew', {
         pid,
       })
       await this.#end(pid)
@@ -177,7 +177,7 @@ export class HealSupervisor {
   }
 
   async #start(volume: Volume): Promise<void> {
-    const { env, launcher, settings } = this.#parts
+    const { env, launcher, settings } = this.#deps
     const now = env.clock.monotonic()
     const short = this.#startedAt !== undefined && now - this.#startedAt < SHORT_LIFE_MS
     this.#pauseMs = short ? Math.min(Math.max(WATCH_MS, this.#pauseMs * 2), PAUSE_MS_MAX) : 0
@@ -191,7 +191,7 @@ export class HealSupervisor {
   }
 
   async #attach(volume: Volume): Promise<void> {
-    const { env, settings, state } = this.#parts
+    const { env, settings, state } = this.#deps
     const answer = await this.#ask('SVC_ATTACH', {
       name: healVolfileId(volume.name),
       input: Buffer.from(state.volfile(volume.name, `${volume.name}-shd.vol`) ?? ''),
@@ -213,7 +213,7 @@ export class HealSupervisor {
   }
 
   async #end(pid: number): Promise<void> {
-    const { env, launcher, settings } = this.#parts
+    const { env, launcher, settings } = this.#deps
     for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
       launcher.signal(pid, signal)
       const deadline = env.clock.monotonic() + END_MS_MAX

@@ -4,9 +4,9 @@
  */
 
 import { delay, type Env } from '@ashlar/core'
-import { askProcess } from '../bricks/operations.ts'
+import { callProcess } from '../bricks/operations.ts'
 import type { BrickSpec } from '../bricks/spec.ts'
-import { processState, statusQuestion } from '../volume/process-state.ts'
+import { processState, statusRequest } from '../volume/process-state.ts'
 
 /** An idle GlusterFS client keeps its old graph, and switches at its next request. */
 const LINGER_MS_MAX = 10_000
@@ -15,9 +15,9 @@ const POLL_MS = 100
 /** Resolves when the brick has no clients, does not reply, or the limit has passed. */
 export async function awaitClientsGone(env: Env, spec: BrickSpec): Promise<void> {
   const deadline = env.clock.monotonic() + LINGER_MS_MAX
-  const input = statusQuestion('clients', spec.volume).setString('brick-name', spec.path)
+  const input = statusRequest('clients', spec.volume).setString('brick-name', spec.path)
   while (env.clock.monotonic() < deadline) {
-    const reply = await askProcess(env, spec.socket, 'STATUS', { name: spec.path, input })
+    const reply = await callProcess(env, spec.socket, 'STATUS', { name: spec.path, input })
     if (reply?.ret !== 0 || processState('clients', reply.output).clients?.length === 0) return
     await delay(env.clock, POLL_MS)
   }

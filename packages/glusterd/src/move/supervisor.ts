@@ -11,7 +11,7 @@ import {
   type MoveReport,
   type MoveRequest,
 } from '@ashlar/xlators'
-import { askProcess } from '../bricks/operations.ts'
+import { callProcess } from '../bricks/operations.ts'
 import type { BrickSpec } from '../bricks/spec.ts'
 import type { BrickSupervisor } from '../bricks/supervisor.ts'
 import { Periodic } from '../periodic.ts'
@@ -163,7 +163,7 @@ export class MoveSupervisor {
     }
     const spec = action === 'receive' ? bricks.spec(volume, destination) : this.#sourceSpec(move)
     const input = new Dict().setString(MOVE_REQUEST_KEY, JSON.stringify(request))
-    const reply = await askProcess(env, spec.socket, 'XLATOR_OP', { input, answerMs })
+    const reply = await callProcess(env, spec.socket, 'XLATOR_OP', { input, answerMs })
     const report = reply?.output.getString(MOVE_REPORT_KEY)
     if (report !== undefined) return JSON.parse(report) as MoveReport
     const silent = `the source brick ${brickName(move.source)} is down or does not reply`

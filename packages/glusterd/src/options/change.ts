@@ -77,7 +77,7 @@ export function changedOptions(
     options.set(key, value)
     checkRules(rowsOf(key), { key, value, volume, options })
     for (const each of rowsOf(key)) {
-      if (putsInOrOut(each) && parseBoolean(value) === undefined) {
+      if (togglesTranslator(each) && parseBoolean(value) === undefined) {
         throw new ManagementError('OPTION_INVALID', 'Error, Validation Failed')
       }
       rows.push([each, value])
@@ -107,7 +107,7 @@ function refuseUnwritable({ key, value }: OptionSetting): void {
 }
 
 /** True if the option adds or removes a translator. */
-function putsInOrOut({ toggle, handler }: OptionRow): boolean {
+function togglesTranslator({ toggle, handler }: OptionRow): boolean {
   return handler === 'perf' || (toggle === true && handler !== undefined)
 }
 

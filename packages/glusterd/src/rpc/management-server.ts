@@ -28,7 +28,7 @@ const { GETSPEC, EVENT_NOTIFY, GET_VOLUME_INFO, GET_SNAPSHOT_INFO, PING, SET_LK_
   handshakeProgram.procedures
 const { PORTBYBRICK, BRICKBYPORT, SIGNIN, SIGNOUT } = portmapProgram.procedures
 
-export interface ManagementServerParts {
+export interface ManagementServerDeps {
   readonly env: Env
   readonly state: LocalState
   readonly links: Pick<PeerLinks, 'members' | 'isMemberAddress'>
@@ -45,25 +45,25 @@ const CONNECTIONS_MAX = 16_384
 type GetspecArgs = { key: string; xdata: Dict | undefined }
 
 export class ManagementServer {
-  readonly #parts: ManagementServerParts
+  readonly #deps: ManagementServerDeps
   readonly #server: RpcServer
   #port = GLUSTERD_PORT
 
-  constructor(parts: ManagementServerParts) {
-    this.#parts = parts
+  constructor(deps: ManagementServerDeps) {
+    this.#deps = deps
     this.#server = new RpcServer({
-      env: parts.env,
+      env: deps.env,
       programs: [
         { program: handshakeProgram, handle: call => this.#handshake(call) },
         { program: portmapProgram, handle: call => this.#portmap(call) },
-        { program: cliProgram, handle: call => handleVolumeQuery(parts.state, call) },
+        { program: cliProgram, handle: call => handleVolumeQuery(deps.state, call) },
       ],
-      disconnected: connection => parts.portmap.drop(connection),
+      disconnected: connection => deps.portmap.drop(connection),
       recordBytesMax: RECORD_BYTES_MAX,
       // Only bricks that have signed in are safe from eviction. Any host may fetch a volfile, and
       // an evicted client reconnects and fetches it again.
       connectionsMax:
-        parts.connectionsMax ?? Math.min(CONNECTIONS_MAX, Math.floor(openFilesMax() / 2)),
+        deps.connectionsMax ?? Math.min(CONNECTIONS_MAX, Math.floor(openFilesMax() / 2)),
     })
   }
 
@@ -117,13 +117,13 @@ export class ManagementServer {
     const refuse = (errno: number): void =>
       call.reply({ ret: -1, errno, spec: '', xdata: undefined })
     if (key.length > VOLFILE_ID_BYTES_MAX) return refuse(Errno.EINVAL)
-    const { state, links } = this.#parts
+    const { state, links } = this.#deps
     const { remote } = call.connection
     const member = 'host' in remote && links.isMemberAddress(remote.host)
     const spec = findVolfile(state, key, member || isLocal(call.connection))
     // A client gets no volfile of a stopped volume, so that its mount fails without a timeout.
     if (spec === undefined || (!spec.internal && spec.volume.status !== 'started')) {
-      this.#parts.env.log.warning('no volfile for this id', { id: key })
+      this.#deps.env.log.warning('no volfile for this id', { id: key })
       return refuse(Errno.ENOENT)
     }
     // A process that sends no op-versions is GlusterFS 3.3.
@@ -146,14 +146,14 @@ export class ManagementServer {
    * of its server's glusterd, where the client then asks the portmap.
    */
   #remotePort({ peer, path }: Brick): number {
-    const { state, portmap } = this.#parts
+    const { state, portmap } = this.#deps
     const own = peer === state.serverId ? (portmap.port(path) ?? state.port(path)) : 0
     return own === 0 ? this.#port : own
   }
 
   /** The volfile servers that a client can fall back to, the connected ones first. */
   #otherServers(): Dict | undefined {
-    const members = this.#parts.links.members()
+    const members = this.#deps.links.members()
     if (members.length === 0) return undefined
     const list = members
       .toSorted((a, b) => Number(b.connected) - Number(a.connected))
@@ -163,7 +163,7 @@ export class ManagementServer {
 
   #volumeInfo(call: IncomingCall<{ dict: Dict | undefined }>): void {
     const name = call.args.dict?.getString('volname') ?? ''
-    const volume = this.#parts.state.volume(name.replace(/^\/+/, ''))
+    const volume = this.#deps.state.volume(name.replace(/^\/+/, ''))
     if (volume === undefined) {
       return call.reply({
         ret: -1,
@@ -177,7 +177,7 @@ export class ManagementServer {
   }
 
   #portmap(call: IncomingCall): void {
-    const { portmap } = this.#parts
+    const { portmap } = this.#deps
     switch (call.row) {
       case PORTBYBRICK: {
         const { brick } = call.args as { brick: string }
@@ -198,7 +198,7 @@ export class ManagementServer {
         const { brick, port, pid } = call.args as { brick: string; port: number; pid: number }
         if (!isLocal(call.connection)) return call.reply({ ret: -1, errno: Errno.EPERM })
         call.connection.known()
-        this.#parts.env.log.info('brick signed in', { brick, port, pid })
+        this.#deps.env.log.info('brick signed in', { brick, port, pid })
         const moved = portmap.port(brick) !== port
         portmap.signIn(brick, port, pid, call.connection)
         if (moved && this.#port !== GLUSTERD_PORT) this.volfilesChanged()

@@ -10,13 +10,13 @@ import {
   type StatusDetail,
 } from '@ashlar/contract'
 import type { Env } from '@ashlar/core'
-import { askProcess } from '../bricks/operations.ts'
+import { callProcess } from '../bricks/operations.ts'
 import type { BrickSupervisor } from '../bricks/supervisor.ts'
 import type { HealSupervisor } from '../heal/supervisor.ts'
 import type { ReplyOf, RequestOf } from '../pool/transport/procedures.ts'
 import type { LocalState } from '../store/local-state.ts'
 import { brickFilesystem } from './filesystem.ts'
-import { processState, statusQuestion } from './process-state.ts'
+import { processState, statusRequest } from './process-state.ts'
 import type { Brick, Volume } from './volume.ts'
 
 export interface LocalStatusDeps {
@@ -48,7 +48,7 @@ async function daemonStatus(
   const peer = state.serverId
   const view = { kind: 'selfHeal', host: 'localhost', peer, online: pid !== null, pid } as const
   if (detail !== 'memory' && detail !== 'inodes' && detail !== 'calls') return view
-  const reply = await healer.state(volume, statusQuestion(detail, volume.name))
+  const reply = await healer.state(volume, statusRequest(detail, volume.name))
   if (reply?.ret !== 0) {
     throw new ManagementError('HEAL_UNAVAILABLE', 'Unable to obtain volume status information.')
   }
@@ -76,8 +76,8 @@ async function brickStatus(
     return filesystem === undefined ? view : { ...view, filesystem }
   }
   if (detail === undefined || !online) return view
-  const input = statusQuestion(detail, volume.name).setString('brick-name', brick.path)
+  const input = statusRequest(detail, volume.name).setString('brick-name', brick.path)
   const { socket } = bricks.spec(volume, brick)
-  const reply = await askProcess(env, socket, 'STATUS', { name: brick.path, input })
+  const reply = await callProcess(env, socket, 'STATUS', { name: brick.path, input })
   return reply?.ret === 0 ? { ...view, ...processState(detail, reply.output) } : view
 }

@@ -24,7 +24,7 @@ import {
   type ProcessDetail,
   type ProcessState,
   processState,
-  statusQuestion,
+  statusRequest,
 } from './process-state.ts'
 
 const random = systemRandom()
@@ -33,7 +33,7 @@ const NOTHING: StatusSource = { inodes: undefined, clients: [], calls: [] }
 
 /** Question and answer as they go over the control socket. */
 function ask(detail: ProcessDetail, source: Partial<StatusSource> = {}): ProcessState {
-  const command = statusQuestion(detail, 'gv0').getNumber('cmd') as number
+  const command = statusRequest(detail, 'gv0').getNumber('cmd') as number
   const writer = new Writer()
   dictS.encode(writer, statusOperation(command, { ...NOTHING, ...source }))
   const answer = dictS.decode(Reader.of(writer.toBuffer()))

@@ -30,7 +30,7 @@ const COMMANDS: Readonly<Record<ProcessDetail, number>> = {
 }
 
 /** The input of the status request. */
-export function statusQuestion(detail: ProcessDetail, volume: string): Dict {
+export function statusRequest(detail: ProcessDetail, volume: string): Dict {
   return new Dict().setInt('cmd', COMMANDS[detail]).setString('volname', volume)
 }
 
@@ -83,7 +83,7 @@ class Answer {
     return this.#dict.getString(key) ?? ''
   }
 
-  textIfTold(key: string): string | null {
+  optionalText(key: string): string | null {
     return this.#dict.getString(key) ?? null
   }
 
@@ -194,13 +194,13 @@ function callsIn(answer: Answer): CallsView {
     count,
     n => `${key(n)}.unique`,
     n => ({
-      client: answer.textIfTold(`${key(n)}.client`),
+      client: answer.optionalText(`${key(n)}.client`),
       uid: answer.number(`${key(n)}.uid`),
       gid: answer.number(`${key(n)}.gid`),
       pid: answer.number(`${key(n)}.pid`),
       unique: answer.number(`${key(n)}.unique`),
-      translator: answer.textIfTold(`${key(n)}.frame1.translator`),
-      call: answer.textIfTold(`${key(n)}.frame1.windto`),
+      translator: answer.optionalText(`${key(n)}.frame1.translator`),
+      call: answer.optionalText(`${key(n)}.frame1.windto`),
     }),
   )
   return { count, listed }

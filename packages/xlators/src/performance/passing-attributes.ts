@@ -14,34 +14,34 @@ import {
   type Xlator,
 } from '@ashlar/core'
 
-type Telling = 'lookup' | 'stat' | 'fstat' | 'link' | 'rename'
+type AttributeFop = 'lookup' | 'stat' | 'fstat' | 'link' | 'rename'
 
 /** Returns fops to assign to a translator. `seen` gets the attributes of each known file. */
 export function passingAttributes(
   child: Subvolume,
   inodes: InodeTable,
   seen: (inode: Inode, stat: Iatt) => void,
-): Xlator & Required<Pick<Xlator, Telling | 'readdirp'>> {
-  const tell = (stat: Iatt): void => {
+): Xlator & Required<Pick<Xlator, AttributeFop | 'readdirp'>> {
+  const report = (stat: Iatt): void => {
     const inode = stat.isRegular && stat.gfid !== NULL_GFID ? inodes.find(stat.gfid) : undefined
     if (inode !== undefined) seen(inode, stat)
   }
-  const telling = <F extends Telling>(fop: Fop<F>): Fop<F> => {
+  const observing = <F extends AttributeFop>(fop: Fop<F>): Fop<F> => {
     return async (ctx, args) => {
       const reply = await fop(ctx, args)
-      if (reply.ok) tell(reply.stat)
+      if (reply.ok) report(reply.stat)
       return reply
     }
   }
   return {
-    lookup: telling<'lookup'>((ctx, args) => child.lookup(ctx, args)),
-    stat: telling<'stat'>((ctx, args) => child.stat(ctx, args)),
-    fstat: telling<'fstat'>((ctx, args) => child.fstat(ctx, args)),
-    link: telling<'link'>((ctx, args) => child.link(ctx, args)),
-    rename: telling<'rename'>((ctx, args) => child.rename(ctx, args)),
+    lookup: observing<'lookup'>((ctx, args) => child.lookup(ctx, args)),
+    stat: observing<'stat'>((ctx, args) => child.stat(ctx, args)),
+    fstat: observing<'fstat'>((ctx, args) => child.fstat(ctx, args)),
+    link: observing<'link'>((ctx, args) => child.link(ctx, args)),
+    rename: observing<'rename'>((ctx, args) => child.rename(ctx, args)),
     readdirp: async (ctx, args) => {
       const reply = await child.readdirp(ctx, args)
-      if (reply.ok) for (const { stat } of reply.entries) tell(stat)
+      if (reply.ok) for (const { stat } of reply.entries) report(stat)
       return reply
     },
   }

@@ -1,6 +1,6 @@
 /** A client that others wait for is missed sooner when its host is out of reach. */
 
-import { EntrylkCommand, EntrylkType, type Patience } from '@ashlar/core'
+import { EntrylkCommand, EntrylkType, type KeepaliveOptions } from '@ashlar/core'
 import { write } from '@ashlar/sys'
 import { SocketBrick, memoryStorage, type TestVolume, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
@@ -10,8 +10,8 @@ import { locks } from '../features/locks/index.ts'
 const WAIT_MS = 5000
 
 test('while somebody waits for its lock a client has less time to acknowledge', async () => {
-  const given: Patience[] = []
-  const network = tcpNetwork({ write, setPatience: (_, patience) => void given.push(patience) })
+  const given: KeepaliveOptions[] = []
+  const network = tcpNetwork({ write, setKeepalive: (_, keepalive) => void given.push(keepalive) })
   const last = (): number | undefined => given.at(-1)?.unacknowledged
   await using brick = await SocketBrick.start({
     layers: [memoryStorage, locks],

@@ -13,7 +13,7 @@ import {
   type Failure,
   type FopArgs,
   hasLinktoMode,
-  isUnanswered,
+  isOutcomeUnknown,
   type Loc,
   OpenFlag,
   type Reply,
@@ -64,7 +64,7 @@ async function place(
       if (failed !== undefined) return failed
       const reply = await make(chosen, args.xdata)
       // Otherwise the file may be there, and only this leads to it.
-      if (!reply.ok && !isUnanswered(reply)) await removeLinkto(ctx, loc, hashed)
+      if (!reply.ok && !isOutcomeUnknown(reply)) await removeLinkto(ctx, loc, hashed)
       return remembered(volume, loc, chosen, reply)
     })
   })
@@ -208,7 +208,7 @@ function linkOn(
       if (failed !== undefined) return failed
       const reply = await cached.link(ctx, args)
       // Otherwise the data may have the name, and only this leads to it.
-      if (!reply.ok && reply.errno !== Errno.EEXIST && !isUnanswered(reply))
+      if (!reply.ok && reply.errno !== Errno.EEXIST && !isOutcomeUnknown(reply))
         await removeLinkto(ctx, newloc, hashed)
       return remembered(volume, newloc, cached, reply)
     })

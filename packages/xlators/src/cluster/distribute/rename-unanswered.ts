@@ -12,7 +12,7 @@ import {
   type Failure,
   type FopArgs,
   type Gfid,
-  isUnanswered,
+  isOutcomeUnknown,
   type Loc,
   type Reply,
   type Subvolume,
@@ -47,7 +47,7 @@ export async function refusalOf(
   removed: Reply<'unlink'> | undefined,
 ): Promise<Refusal | undefined> {
   if (removed === undefined || removed.ok || isGone(removed)) return undefined
-  if (!isUnanswered(removed)) return { failure: removed, open: false }
+  if (!isOutcomeUnknown(removed)) return { failure: removed, open: false }
   const there = await on.lookup(ctx, { loc: newInodeLoc(loc) })
   return isGone(there) ? undefined : { failure: removed, open: !there.ok }
 }

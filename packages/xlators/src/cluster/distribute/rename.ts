@@ -18,7 +18,7 @@ import {
   Errno,
   failure,
   isExclusive,
-  isUnanswered,
+  isOutcomeUnknown,
   type Failure,
   type FopArgs,
   type Inode,
@@ -211,13 +211,13 @@ async function renameLocked(
   if (taken && (await dropHidden(root, sourceCached, args.newloc))) linked = await link()
   if (!linked.ok) {
     if (targetHashed !== sourceHashed) await removeLinkto(ctx, args.oldloc, targetHashed)
-    if (isUnanswered(linked)) settleLater(volume, ctx, args, places)
+    if (isOutcomeUnknown(linked)) settleLater(volume, ctx, args, places)
     return linked
   }
   const moved = await moveLinkto(volume, ctx, args, places)
   if (moved?.ok === false) {
     // What the new name had may be gone: then it is this link that the name leads to.
-    if (isUnanswered(moved)) settleLater(volume, ctx, args, places)
+    if (isOutcomeUnknown(moved)) settleLater(volume, ctx, args, places)
     else {
       const undone = await sourceCached.unlink(root, { loc: args.newloc, xflags: 0 })
       if (!undone.ok) settleLater(volume, ctx, args, places)
@@ -282,7 +282,7 @@ async function renameBehindLinkto(
       : await sourceCached.rename(ctx, args)
   if (reply.ok) {
     if (sourceHashed !== sourceCached) await removeLinkto(ctx, args.oldloc, sourceHashed)
-  } else if (!isUnanswered(reply)) {
+  } else if (!isOutcomeUnknown(reply)) {
     // Otherwise the data may have the new name, and only this leads to it.
     await removeLinkto(ctx, args.newloc, targetHashed)
   }
@@ -347,7 +347,7 @@ async function renameInPlace(
   // The new name's linkto file is replaced after: a rename that fails must leave what was there.
   const reply = await sourceCached.rename(ctx, args)
   if (!reply.ok) {
-    if (isUnanswered(reply)) settleLater(volume, ctx, args, places)
+    if (isOutcomeUnknown(reply)) settleLater(volume, ctx, args, places)
     return reply
   }
   const root = internalCtx(ctx)

@@ -9,7 +9,7 @@ import {
   failure,
   type Failure,
   type FopArgs,
-  isUnanswered,
+  isOutcomeUnknown,
   type RenameReply,
   type Reply,
   type Subvolume,
@@ -54,7 +54,7 @@ export class RenamedCopies {
         else if (await this.#isMissing(child, reply)) this.#missing.push(child)
         else {
           failures.push(reply)
-          lost ||= child === this.#sourceHashed && isUnanswered(reply)
+          lost ||= child === this.#sourceHashed && isOutcomeUnknown(reply)
         }
       }),
     )

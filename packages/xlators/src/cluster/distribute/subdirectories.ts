@@ -4,7 +4,7 @@
  * belong there would be in no listing until somebody looked them up by name.
  */
 
-import { type Ctx, eachAtOnce, entryLoc, inodeLoc } from '@ashlar/core'
+import { type Ctx, forEachConcurrently, entryLoc, inodeLoc } from '@ashlar/core'
 import { listCopy } from './copy-listing.ts'
 import type { DirectoryView } from './directory-view.ts'
 import { healCopies, lookAgain } from './heal.ts'
@@ -36,7 +36,7 @@ export async function bringSubdirectories(
       const home = now.layout.search(volume.names.hash(name))
       return stat.isDirectory && home !== undefined && gained[home] === true
     })
-    await eachAtOnce(moved, AT_ONCE, async ({ name, stat }) => {
+    await forEachConcurrently(moved, AT_ONCE, async ({ name, stat }) => {
       const entry = entryLoc(directory, name, volume.self.inodes.create())
       const view = await lookAgain(volume, root, entry, stat)
       if (view !== undefined) await healCopies(volume, root, entry, view)

@@ -14,7 +14,7 @@ import {
   type FopArgs,
   type Gfid,
   Iatt,
-  isUnanswered,
+  isOutcomeUnknown,
   type Loc,
   OpenFlag,
   renameOnly,
@@ -132,7 +132,7 @@ async function hasNoEffect(
   failed: Failure,
 ): Promise<boolean> {
   if (failed.xdata?.has(PARENT_CHECK_FAILED) === true) return true
-  if (isUnanswered(failed)) return false
+  if (isOutcomeUnknown(failed)) return false
   const found = await set.first.lookup(asRoot(ctx), { loc: set.nameLoc(name.loc) })
   return found.ok ? found.stat.gfid !== gfid : isAbsent(found)
 }

@@ -5,7 +5,7 @@
  */
 
 import {
-  askingWhatGoes,
+  requestDeletedGfid,
   assert,
   type ContextKey,
   type Ctx,
@@ -28,7 +28,7 @@ import {
   type Reply,
   ROOT_CTX,
   type Subvolume,
-  takeWhatWent,
+  takeDeletedGfid,
   WITHOUT_LOCKED,
   Xattrop,
   type Xlator,
@@ -344,8 +344,8 @@ class Index implements Xlator {
     R extends Reply<'unlink'> | Reply<'rename'>,
   >(args: A, kind: 'file' | 'directory' | 'either', call: (args: A) => Promise<R>): Promise<R> {
     if (this.#watch.isEmpty) return call(args)
-    const reply = await call({ ...args, xdata: askingWhatGoes(args.xdata) })
-    const gone = reply.ok ? takeWhatWent(reply.xdata) : undefined
+    const reply = await call({ ...args, xdata: requestDeletedGfid(args.xdata) })
+    const gone = reply.ok ? takeDeletedGfid(reply.xdata) : undefined
     if (gone === undefined) return reply
     const inode = this.#self.inodes.find(gone)
     if (kind !== 'file') this.#afterQueued(inode, () => this.#store.purgeNames(gfidText(gone)))

@@ -158,13 +158,13 @@ class IoCache implements Xlator {
     const now = this.#now()
     const timeout = this.#self.options['cache-timeout'] * 1000
     if (cache.isFresh(now, Math.min(timeout, now - this.#downAt))) return undefined
-    cache.validation ??= this.#ask(ctx, cache, fd)
+    cache.validation ??= this.#revalidate(ctx, cache, fd)
     await cache.validation
     return undefined
   }
 
   /** If the fstat fails, the cache is dropped and the read itself reports the error. */
-  async #ask(ctx: Ctx, cache: FileCache, fd: Fd): Promise<void> {
+  async #revalidate(ctx: Ctx, cache: FileCache, fd: Fd): Promise<void> {
     const { generation } = cache
     const reply = await this.#child.fstat(ctx, { fd })
     cache.validation = undefined
@@ -227,12 +227,12 @@ class IoCache implements Xlator {
     const { size } = reply.stat
     const short = reply.data.length < args.size
     if (short && args.offset + reply.data.length < size) return reply
-    if (cache.validate(reply.stat, this.#now()) && this.#isKept(size))
+    if (cache.validate(reply.stat, this.#now()) && this.#isCacheable(size))
       this.#store.add(cache.pages, args.offset, reply.data)
     return short ? { ...reply, eof: true } : reply
   }
 
-  #isKept(size: number): boolean {
+  #isCacheable(size: number): boolean {
     const { options } = this.#self
     const max = options['max-file-size']
     return size >= options['min-file-size'] && (max === 0 || size <= max)

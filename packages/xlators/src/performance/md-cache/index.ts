@@ -31,36 +31,37 @@ import {
   takesLock,
   type Xlator,
 } from '@ashlar/core'
-import { Knowledge, type Self } from './knowledge.ts'
+import { AttributeCache, type Self } from './attribute-cache.ts'
 import { LookAhead } from './look-ahead.ts'
-import { isLoc, watchLost } from './lost.ts'
+import { isLoc, watchStale } from './stale-inodes.ts'
 import { CachedNames, mdCacheOptions } from './options.ts'
 
 class MdCache implements Xlator {
   readonly #self: Self
   readonly #child: Subvolume
-  readonly #known: Knowledge
+  readonly #cache: AttributeCache
   readonly #ahead: LookAhead
   #names: CachedNames
 
   constructor(self: Self) {
     this.#self = self
-    this.#child = watchLost(self.child, inode => this.#lost(inode))
-    this.#known = new Knowledge(self)
+    this.#child = watchStale(self.child, inode => this.#onStale(inode))
+    this.#cache = new AttributeCache(self)
     this.#names = new CachedNames(self.options)
     this.#ahead = new LookAhead({
       clock: self.env.clock,
       child: this.#child,
       usages: self.contextKey(),
       openFd: inode => self.openFd(inode, { flags: OpenFlag.RDONLY, pid: 0 }),
-      asking: () => (this.#known.wanted.size === 0 ? undefined : this.#known.asking(undefined)),
+      lookupXdata: () =>
+        this.#cache.wanted.size === 0 ? undefined : this.#cache.lookupXdata(undefined),
       timeout: () => (self.options['pass-through'] ? 0 : self.options['md-cache-timeout'] * 1000),
     })
-    for (const fop of MODIFYING_FOPS) this.#tellAhead(fop)
+    for (const fop of MODIFYING_FOPS) this.#invalidateAround(fop)
   }
 
   /** Wraps a modifying fop to invalidate prefetched entries both before and after it. */
-  #tellAhead<F extends FopName>(fop: F): void {
+  #invalidateAround<F extends FopName>(fop: F): void {
     const ahead = this.#ahead
     const change = (this as Xlator)[fop] as Fop<F> | undefined
     if (change === undefined) return
@@ -92,9 +93,9 @@ class MdCache implements Xlator {
   }
 
   /** Invalidates a stale inode and every cached entry on the path to it. */
-  #lost(inode: Inode): void {
-    this.#ahead.lost(inode)
-    for (const { gfid } of this.#known.lost(inode)) this.#ahead.changed(gfid)
+  #onStale(inode: Inode): void {
+    this.#ahead.stale(inode)
+    for (const { gfid } of this.#cache.stale(inode)) this.#ahead.changed(gfid)
   }
 
   stop(): void {
@@ -103,14 +104,14 @@ class MdCache implements Xlator {
 
   reconfigure(): void {
     this.#names = new CachedNames(this.#self.options)
-    this.#known.wantNone()
+    this.#cache.wantNone()
     this.#ahead.clear()
     if (this.#self.options['cache-invalidation']) this.#register()
   }
 
   dump(): Readonly<Record<string, unknown>> {
     return {
-      wanted: [...this.#known.wanted],
+      wanted: [...this.#cache.wanted],
       timeout: this.#self.options['md-cache-timeout'],
       ahead: this.#ahead.dump(),
     }
@@ -118,7 +119,7 @@ class MdCache implements Xlator {
 
   notify(event: GraphEvent): void {
     if (event.kind === 'child-down' || event.kind === 'some-descendent-down') {
-      this.#known.down()
+      this.#cache.down()
       this.#ahead.clear()
     } else if (event.kind === 'names-recall') this.#ahead.recalled(event.gfid)
     else if (event.kind === 'child-up') this.#register()
@@ -126,7 +127,7 @@ class MdCache implements Xlator {
       const { gfid, parentStat, oldParentStat } = event.change
       for (const changed of [gfid, parentStat.gfid, oldParentStat.gfid])
         this.#ahead.changed(changed)
-      this.#known.news(event.change)
+      this.#cache.upcall(event.change)
     }
     this.#self.notify(event)
   }
@@ -153,21 +154,21 @@ class MdCache implements Xlator {
 
   async lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
     const { loc, xdata } = args
-    const known = this.#known.answer(loc, xdata) ?? this.#listed(loc, xdata)
+    const known = this.#cache.lookup(loc, xdata) ?? this.#listed(loc, xdata)
     if (known !== undefined) return known
-    const before = this.#known.tickets(loc.inode)
+    const before = this.#cache.tickets(loc.inode)
     const reply = await this.#child.lookup(
       ctx,
-      this.#known.wanted.size === 0 ? args : { ...args, xdata: this.#known.asking(xdata) },
+      this.#cache.wanted.size === 0 ? args : { ...args, xdata: this.#cache.lookupXdata(xdata) },
     )
     this.#ahead.answered(loc, reply.ok ? reply.stat : undefined)
     if (!reply.ok) {
-      if (loc.inode.linked) this.#known.of(loc.inode).invalidate()
+      if (loc.inode.linked) this.#cache.of(loc.inode).invalidate()
       if (reply.errno === Errno.ENOENT) this.#ahead.asked(ctx, loc, false)
       return reply
     }
     this.#ahead.asked(ctx, loc, true)
-    this.#known.found(loc, reply, before)
+    this.#cache.found(loc, reply, before)
     return reply
   }
 
@@ -177,32 +178,32 @@ class MdCache implements Xlator {
     if (this.#ahead.idle || loc.name === '' || parent === undefined) return undefined
     // Internal entries of the root are hidden from listings, so their absence proves nothing.
     const hidden = parent.isRoot && loc.name.startsWith('.')
-    if (!loc.inode.linked && !hidden && this.#ahead.isFree(loc)) return failure(Errno.ENOENT)
-    if (!this.#known.wants(xdata)) return undefined
-    const since = this.#known.namesSince(parent)
+    if (!loc.inode.linked && !hidden && this.#ahead.isKnownAbsent(loc)) return failure(Errno.ENOENT)
+    if (!this.#cache.wants(xdata)) return undefined
+    const since = this.#cache.namesSince(parent)
     const entry = this.#ahead.take(loc, since)
-    return entry === undefined ? undefined : this.#known.listed(loc, entry, since)
+    return entry === undefined ? undefined : this.#cache.listed(loc, entry, since)
   }
 
   async stat(ctx: Ctx, args: FopArgs['stat']): Promise<Reply<'stat'>> {
     const { inode } = args.loc
-    const stat = args.xdata === undefined ? this.#known.fresh(inode) : undefined
+    const stat = args.xdata === undefined ? this.#cache.fresh(inode) : undefined
     if (stat !== undefined) return { ok: true, stat }
-    const before = this.#known.tickets(inode)
+    const before = this.#cache.tickets(inode)
     const reply = await this.#child.stat(ctx, args)
-    if (reply.ok) this.#known.seen(inode, reply.stat, before)
-    else this.#known.of(inode).invalidate()
+    if (reply.ok) this.#cache.seen(inode, reply.stat, before)
+    else this.#cache.of(inode).invalidate()
     return reply
   }
 
   async fstat(ctx: Ctx, args: FopArgs['fstat']): Promise<Reply<'fstat'>> {
     const { inode } = args.fd
-    const stat = args.xdata === undefined ? this.#known.fresh(inode) : undefined
+    const stat = args.xdata === undefined ? this.#cache.fresh(inode) : undefined
     if (stat !== undefined) return { ok: true, stat }
-    const before = this.#known.tickets(inode)
+    const before = this.#cache.tickets(inode)
     const reply = await this.#child.fstat(ctx, args)
-    if (reply.ok) this.#known.seen(inode, reply.stat, before)
-    else this.#known.of(inode).invalidate()
+    if (reply.ok) this.#cache.seen(inode, reply.stat, before)
+    else this.#cache.of(inode).invalidate()
     return reply
   }
 
@@ -215,7 +216,7 @@ class MdCache implements Xlator {
   async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
     const started = this.#self.env.clock.monotonic()
     const reply = await this.#child.readdirp(ctx, args)
-    if (reply.ok) this.#known.seenEntries(reply.entries, started)
+    if (reply.ok) this.#cache.seenEntries(reply.entries, started)
     return reply
   }
 
@@ -224,7 +225,7 @@ class MdCache implements Xlator {
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
     // O_TRUNC changes the attributes, and the reply does not return them.
     const truncates = (args.flags & OpenFlag.TRUNC) !== 0
-    const metadata = this.#known.of(args.loc.inode)
+    const metadata = this.#cache.of(args.loc.inode)
     if (truncates) metadata.changing += 1
     const reply = await this.#child.open(ctx, args)
     if (truncates) metadata.changing -= 1
@@ -237,70 +238,70 @@ class MdCache implements Xlator {
 
   async opendir(ctx: Ctx, args: FopArgs['opendir']): Promise<Reply<'opendir'>> {
     const reply = await this.#child.opendir(ctx, args)
-    if (!reply.ok) this.#known.of(args.loc.inode).invalidate()
+    if (!reply.ok) this.#cache.of(args.loc.inode).invalidate()
     return reply
   }
 
   async readlink(ctx: Ctx, args: FopArgs['readlink']): Promise<Reply<'readlink'>> {
     const reply = await this.#child.readlink(ctx, args)
-    if (!reply.ok) this.#known.of(args.loc.inode).invalidate()
+    if (!reply.ok) this.#cache.of(args.loc.inode).invalidate()
     return reply
   }
 
   // Data: it changes size and times.
 
   async readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
-    const before = this.#known.tickets(args.fd.inode)
+    const before = this.#cache.tickets(args.fd.inode)
     const reply = await this.#child.readv(ctx, args)
-    if (reply.ok && !reply.stat.isEmpty) this.#known.seen(args.fd.inode, reply.stat, before)
+    if (reply.ok && !reply.stat.isEmpty) this.#cache.seen(args.fd.inode, reply.stat, before)
     return reply
   }
 
   async writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
     const { inode } = args.fd
-    const ticket = this.#known.begin(inode)
+    const ticket = this.#cache.begin(inode)
     const reply = await this.#child.writev(ctx, args)
-    this.#known.end(inode, reply, ticket)
+    this.#cache.end(inode, reply, ticket)
     return reply
   }
 
   async truncate(ctx: Ctx, args: FopArgs['truncate']): Promise<Reply<'truncate'>> {
     const { inode } = args.loc
-    const ticket = this.#known.begin(inode)
+    const ticket = this.#cache.begin(inode)
     const reply = await this.#child.truncate(ctx, args)
-    this.#known.end(inode, reply, ticket)
+    this.#cache.end(inode, reply, ticket)
     return reply
   }
 
   async ftruncate(ctx: Ctx, args: FopArgs['ftruncate']): Promise<Reply<'ftruncate'>> {
     const { inode } = args.fd
-    const ticket = this.#known.begin(inode)
+    const ticket = this.#cache.begin(inode)
     const reply = await this.#child.ftruncate(ctx, args)
-    this.#known.end(inode, reply, ticket)
+    this.#cache.end(inode, reply, ticket)
     return reply
   }
 
   async fallocate(ctx: Ctx, args: FopArgs['fallocate']): Promise<Reply<'fallocate'>> {
     const { inode } = args.fd
-    const ticket = this.#known.begin(inode)
+    const ticket = this.#cache.begin(inode)
     const reply = await this.#child.fallocate(ctx, args)
-    this.#known.end(inode, reply, ticket)
+    this.#cache.end(inode, reply, ticket)
     return reply
   }
 
   async discard(ctx: Ctx, args: FopArgs['discard']): Promise<Reply<'discard'>> {
     const { inode } = args.fd
-    const ticket = this.#known.begin(inode)
+    const ticket = this.#cache.begin(inode)
     const reply = await this.#child.discard(ctx, args)
-    this.#known.end(inode, reply, ticket)
+    this.#cache.end(inode, reply, ticket)
     return reply
   }
 
   async zerofill(ctx: Ctx, args: FopArgs['zerofill']): Promise<Reply<'zerofill'>> {
     const { inode } = args.fd
-    const ticket = this.#known.begin(inode)
+    const ticket = this.#cache.begin(inode)
     const reply = await this.#child.zerofill(ctx, args)
-    this.#known.end(inode, reply, ticket)
+    this.#cache.end(inode, reply, ticket)
     return reply
   }
 
@@ -309,17 +310,17 @@ class MdCache implements Xlator {
     args: FopArgs['copy_file_range'],
   ): Promise<Reply<'copy_file_range'>> {
     const { inode } = args.target
-    const ticket = this.#known.begin(inode)
+    const ticket = this.#cache.begin(inode)
     const reply = await this.#child.copy_file_range(ctx, args)
-    this.#known.end(inode, reply, ticket)
+    this.#cache.end(inode, reply, ticket)
     return reply
   }
 
   async fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
     const { inode } = args.fd
-    const before = this.#known.tickets(inode)
+    const before = this.#cache.tickets(inode)
     const reply = await this.#child.fsync(ctx, args)
-    if (reply.ok && !reply.poststat.isEmpty) this.#known.seen(inode, reply.poststat, before)
+    if (reply.ok && !reply.poststat.isEmpty) this.#cache.seen(inode, reply.poststat, before)
     return reply
   }
 
@@ -332,23 +333,23 @@ class MdCache implements Xlator {
     if (!reply.ok || !takesLock(args)) return reply
     const { inode } = args.fd
     this.#ahead.changed(inode.gfid)
-    this.#known.locked(inode)
+    this.#cache.locked(inode)
     return reply
   }
 
   async setattr(ctx: Ctx, args: FopArgs['setattr']): Promise<Reply<'setattr'>> {
     const { inode } = args.loc
-    const ticket = this.#known.begin(inode)
+    const ticket = this.#cache.begin(inode)
     const reply = await this.#child.setattr(ctx, args)
-    this.#known.end(inode, reply, ticket)
+    this.#cache.end(inode, reply, ticket)
     return reply
   }
 
   async fsetattr(ctx: Ctx, args: FopArgs['fsetattr']): Promise<Reply<'fsetattr'>> {
     const { inode } = args.fd
-    const ticket = this.#known.begin(inode)
+    const ticket = this.#cache.begin(inode)
     const reply = await this.#child.fsetattr(ctx, args)
-    this.#known.end(inode, reply, ticket)
+    this.#cache.end(inode, reply, ticket)
     return reply
   }
 
@@ -356,54 +357,54 @@ class MdCache implements Xlator {
 
   async create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
     const reply = await this.#child.create(ctx, args)
-    this.#known.made(args.loc, reply)
+    this.#cache.created(args.loc, reply)
     return reply
   }
 
   async mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
     const reply = await this.#child.mknod(ctx, args)
-    this.#known.made(args.loc, reply)
+    this.#cache.created(args.loc, reply)
     return reply
   }
 
   async mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
     const reply = await this.#child.mkdir(ctx, args)
-    this.#known.made(args.loc, reply)
+    this.#cache.created(args.loc, reply)
     return reply
   }
 
   async symlink(ctx: Ctx, args: FopArgs['symlink']): Promise<Reply<'symlink'>> {
     const reply = await this.#child.symlink(ctx, args)
-    this.#known.made(args.loc, reply)
+    this.#cache.created(args.loc, reply)
     return reply
   }
 
   async link(ctx: Ctx, args: FopArgs['link']): Promise<Reply<'link'>> {
-    this.#known.of(args.oldloc.inode).invalidate()
+    this.#cache.of(args.oldloc.inode).invalidate()
     const reply = await this.#child.link(ctx, args)
-    this.#known.made(args.newloc, reply)
+    this.#cache.created(args.newloc, reply)
     return reply
   }
 
   async unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
-    this.#known.leave(args.loc)
+    this.#cache.beginRemoval(args.loc)
     const reply = await this.#child.unlink(ctx, args)
-    this.#known.gone(args.loc, reply)
+    this.#cache.removed(args.loc, reply)
     return reply
   }
 
   async rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
-    this.#known.leave(args.loc)
+    this.#cache.beginRemoval(args.loc)
     const reply = await this.#child.rmdir(ctx, args)
-    this.#known.gone(args.loc, reply)
+    this.#cache.removed(args.loc, reply)
     return reply
   }
 
   async rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
-    this.#known.leave(args.oldloc)
-    this.#known.leave(args.newloc)
+    this.#cache.beginRemoval(args.oldloc)
+    this.#cache.beginRemoval(args.newloc)
     const reply = await this.#child.rename(ctx, args)
-    this.#known.moved(args.oldloc, args.newloc, reply)
+    this.#cache.renamed(args.oldloc, args.newloc, reply)
     return reply
   }
 
@@ -413,8 +414,8 @@ class MdCache implements Xlator {
     const { name, loc } = args
     if (!this.#names.has(name)) return this.#child.getxattr(ctx, args)
     return (
-      this.#known.xattr(loc.inode, name) ??
-      this.#known.learn(loc.inode, name, () => this.#child.getxattr(ctx, args))
+      this.#cache.xattr(loc.inode, name) ??
+      this.#cache.learn(loc.inode, name, () => this.#child.getxattr(ctx, args))
     )
   }
 
@@ -422,32 +423,32 @@ class MdCache implements Xlator {
     const { name, fd } = args
     if (!this.#names.has(name)) return this.#child.fgetxattr(ctx, args)
     return (
-      this.#known.xattr(fd.inode, name) ??
-      this.#known.learn(fd.inode, name, () => this.#child.fgetxattr(ctx, args))
+      this.#cache.xattr(fd.inode, name) ??
+      this.#cache.learn(fd.inode, name, () => this.#child.fgetxattr(ctx, args))
     )
   }
 
   async setxattr(ctx: Ctx, args: FopArgs['setxattr']): Promise<Reply<'setxattr'>> {
     const reply = await this.#child.setxattr(ctx, args)
-    this.#known.xattrsChanged(args.loc.inode)
+    this.#cache.xattrsChanged(args.loc.inode)
     return reply
   }
 
   async fsetxattr(ctx: Ctx, args: FopArgs['fsetxattr']): Promise<Reply<'fsetxattr'>> {
     const reply = await this.#child.fsetxattr(ctx, args)
-    this.#known.xattrsChanged(args.fd.inode)
+    this.#cache.xattrsChanged(args.fd.inode)
     return reply
   }
 
   async removexattr(ctx: Ctx, args: FopArgs['removexattr']): Promise<Reply<'removexattr'>> {
     const reply = await this.#child.removexattr(ctx, args)
-    this.#known.xattrsChanged(args.loc.inode)
+    this.#cache.xattrsChanged(args.loc.inode)
     return reply
   }
 
   async fremovexattr(ctx: Ctx, args: FopArgs['fremovexattr']): Promise<Reply<'fremovexattr'>> {
     const reply = await this.#child.fremovexattr(ctx, args)
-    this.#known.xattrsChanged(args.fd.inode)
+    this.#cache.xattrsChanged(args.fd.inode)
     return reply
   }
 }

@@ -112,7 +112,7 @@ describe('look-ahead', () => {
     return call !== undefined
   }
 
-  async function isFree(name: string, parent = directory): Promise<boolean> {
+  async function isKnownAbsent(name: string, parent = directory): Promise<boolean> {
     const before = world.calls.filter(call => call.fop === 'lookup').length
     const reply = lookup(name, parent)
     await settled()
@@ -197,7 +197,7 @@ describe('look-ahead', () => {
       await list([listed('a')])
       expect(directory.fds.size).toBe(0)
       world.clock.advance(1500)
-      expect(await isFree('free')).toBe(true)
+      expect(await isKnownAbsent('free')).toBe(true)
       await opened('first')
       expect(directory.fds.size).toBe(0)
 
@@ -360,7 +360,7 @@ describe('look-ahead', () => {
       await list([listed('a')])
       world.notify({ kind: 'some-descendent-down' })
       expect(await asks('a')).toBe(true)
-      expect(await isFree('free')).toBe(false)
+      expect(await isKnownAbsent('free')).toBe(false)
     })
   })
 
@@ -519,13 +519,13 @@ describe('look-ahead', () => {
   describe('a name that was not listed', () => {
     test('is not there, while the lease lasts', async () => {
       await list([listed('a')])
-      expect(await isFree('b')).toBe(true)
-      expect(await isFree('b')).toBe(true)
-      expect(await isFree('a')).toBe(false)
+      expect(await isKnownAbsent('b')).toBe(true)
+      expect(await isKnownAbsent('b')).toBe(true)
+      expect(await isKnownAbsent('a')).toBe(false)
       world.clock.advance(1949)
-      expect(await isFree('c')).toBe(true)
+      expect(await isKnownAbsent('c')).toBe(true)
       world.clock.advance(1)
-      expect(await isFree('c')).toBe(false)
+      expect(await isKnownAbsent('c')).toBe(false)
     })
 
     test('counts from when the lease was asked for', async () => {
@@ -534,16 +534,16 @@ describe('look-ahead', () => {
       await opened('first')
       await read([])
       world.clock.advance(949)
-      expect(await isFree('b')).toBe(true)
+      expect(await isKnownAbsent('b')).toBe(true)
       world.clock.advance(1)
-      expect(await isFree('b')).toBe(false)
+      expect(await isKnownAbsent('b')).toBe(false)
     })
 
     test('is asked for once the lease is wanted back; what is there is still answered for', async () => {
       await list([listed('a')])
-      expect(await isFree('b')).toBe(true)
+      expect(await isKnownAbsent('b')).toBe(true)
       world.notify({ kind: 'names-recall', gfid: directory.gfid, lease: 'first' })
-      expect(await isFree('c')).toBe(false)
+      expect(await isKnownAbsent('c')).toBe(false)
       expect(await asks('a')).toBe(false)
     })
 
@@ -557,14 +557,14 @@ describe('look-ahead', () => {
       expect(world.outstanding).toEqual([])
       await scan(2)
       await read([listed('last')])
-      expect(await isFree('other')).toBe(true)
+      expect(await isKnownAbsent('other')).toBe(true)
     })
 
     test('is asked for when there is no lease, or not all was listed', async () => {
       for (let i = 0; i < RUN; i++) await asked(`n${i}`, fileStat(`n${i}`, 10))
       await opened(undefined)
       await read([listed('a')])
-      expect(await isFree('b')).toBe(false)
+      expect(await isKnownAbsent('b')).toBe(false)
 
       start()
       await scan()
@@ -572,7 +572,7 @@ describe('look-ahead', () => {
       const many = Array.from({ length: 600 }, (_, i) => listed(`many-${i}`))
       await read(many, false)
       expect(world.outstanding).toEqual([])
-      expect(await isFree('b')).toBe(false)
+      expect(await isKnownAbsent('b')).toBe(false)
       expect(await asks('many-1')).toBe(false)
       world.clock.advance(250)
       await settled()
@@ -584,21 +584,21 @@ describe('look-ahead', () => {
       await scan()
       await opened('first')
       await read([listed('a')], false)
-      expect(await isFree('b')).toBe(false)
+      expect(await isKnownAbsent('b')).toBe(false)
       await read([listed('c')])
-      expect(await isFree('a')).toBe(false)
-      expect(await isFree('c')).toBe(false)
-      expect(await isFree('b')).toBe(true)
+      expect(await isKnownAbsent('a')).toBe(false)
+      expect(await isKnownAbsent('c')).toBe(false)
+      expect(await isKnownAbsent('b')).toBe(true)
     })
 
     test('is asked for when it is hidden at the root, or too long', async () => {
       const { root } = world.graph.inodes
       await list([], 'first', root)
-      expect(await isFree('.hidden', root)).toBe(false)
-      expect(await isFree('plain', root)).toBe(true)
-      expect(await isFree('n'.repeat(255), root)).toBe(true)
-      expect(await isFree('n'.repeat(256), root)).toBe(false)
-      expect(await isFree('é'.repeat(128), root)).toBe(false)
+      expect(await isKnownAbsent('.hidden', root)).toBe(false)
+      expect(await isKnownAbsent('plain', root)).toBe(true)
+      expect(await isKnownAbsent('n'.repeat(255), root)).toBe(true)
+      expect(await isKnownAbsent('n'.repeat(256), root)).toBe(false)
+      expect(await isKnownAbsent('é'.repeat(128), root)).toBe(false)
     })
 
     test('may be there once a brick has said that it is', async () => {
@@ -608,13 +608,13 @@ describe('look-ahead', () => {
       const answer = { ok: true, stat: fileStat('a', 10), postparent: EMPTY_IATT } as const
       await world.waiting('lookup').answer(answer)
       world.clock.advance(1100)
-      expect(await isFree('a')).toBe(false)
-      expect(await isFree('b')).toBe(true)
+      expect(await isKnownAbsent('a')).toBe(false)
+      expect(await isKnownAbsent('b')).toBe(true)
     })
 
     test('may be there when its attributes were not listed', async () => {
       await list([listed('linkto', EMPTY_IATT)])
-      expect(await isFree('linkto')).toBe(false)
+      expect(await isKnownAbsent('linkto')).toBe(false)
     })
 
     test('is asked for after the lease was recalled, however far the listing is', async () => {
@@ -622,9 +622,9 @@ describe('look-ahead', () => {
         world.notify({ kind: 'names-recall', gfid: directory.gfid, lease: 'first' })
       await list([listed('a')])
       world.notify({ kind: 'names-recall', gfid: gfidOf('another'), lease: 'other' })
-      expect(await isFree('b')).toBe(true)
+      expect(await isKnownAbsent('b')).toBe(true)
       recall()
-      expect(await isFree('b')).toBe(false)
+      expect(await isKnownAbsent('b')).toBe(false)
 
       start()
       await scan()
@@ -637,15 +637,15 @@ describe('look-ahead', () => {
       await opened('first')
       recall()
       await read([], true)
-      expect(await isFree('b')).toBe(false)
+      expect(await isKnownAbsent('b')).toBe(false)
 
       start()
       await list([])
       world.clock.advance(1500)
-      expect(await isFree('b')).toBe(true)
+      expect(await isKnownAbsent('b')).toBe(true)
       recall()
       await opened('first')
-      expect(await isFree('b')).toBe(false)
+      expect(await isKnownAbsent('b')).toBe(false)
     })
 
     test('the lease is renewed while it is used, and counts on when it is unbroken', async () => {
@@ -653,16 +653,16 @@ describe('look-ahead', () => {
       expect(world.outstanding).toEqual([])
       for (let i = 0; i < 5; i++) {
         world.clock.advance(1200)
-        expect(await isFree('b')).toBe(true)
-        expect(await isFree('c')).toBe(true)
+        expect(await isKnownAbsent('b')).toBe(true)
+        expect(await isKnownAbsent('c')).toBe(true)
         expect(world.outstanding).toEqual(['opendir'])
         await opened('first')
       }
       // It has run out, and nobody has made a name.
       world.clock.advance(10_000)
-      expect(await isFree('b')).toBe(false)
+      expect(await isKnownAbsent('b')).toBe(false)
       await opened('first')
-      expect(await isFree('d')).toBe(true)
+      expect(await isKnownAbsent('d')).toBe(true)
     })
 
     test.each([
@@ -672,9 +672,9 @@ describe('look-ahead', () => {
     ])('is asked for when a renewal brings %s', async (_what, reply) => {
       await list([])
       world.clock.advance(1500)
-      expect(await isFree('b')).toBe(true)
+      expect(await isKnownAbsent('b')).toBe(true)
       await world.waiting('opendir').answer(reply)
-      expect(await isFree('b')).toBe(false)
+      expect(await isKnownAbsent('b')).toBe(false)
     })
 
     describe('is there once this client has given it', () => {
@@ -715,10 +715,10 @@ describe('look-ahead', () => {
         const fop = how.split(' ')[0] as FopName
         const make = MAKERS[how] as (name: string) => unknown
         await list([])
-        expect(await isFree('new')).toBe(true)
+        expect(await isKnownAbsent('new')).toBe(true)
         await change(fop, () => make('new'), REPLY)
-        expect(await isFree('new')).toBe(false)
-        expect(await isFree('newer')).toBe(true)
+        expect(await isKnownAbsent('new')).toBe(false)
+        expect(await isKnownAbsent('newer')).toBe(true)
       })
 
       test.each(Object.keys(MAKERS))('%s, under way since before the listing', async how => {
@@ -729,7 +729,7 @@ describe('look-ahead', () => {
         await read([])
         await world.waiting(fop).answer({ ok: true, ...REPLY } as never)
         await made
-        expect(await isFree('new')).toBe(false)
+        expect(await isKnownAbsent('new')).toBe(false)
       })
     })
   })

@@ -45,9 +45,9 @@ const PIECE_BYTES = 128 * 1024
 const ENTRIES_PER_LOOKUP = 64
 const ENTRIES_MAX = 20_000
 /** If less than this share of a listing is used, prefetch backs off for the directory. */
-const USED_PART = 1 / 4
-const REST_FIRST_MS = 5000
-const REST_MAX_MS = 600_000
+const USED_SHARE_MIN = 1 / 4
+const BACKOFF_FIRST_MS = 5000
+const BACKOFF_MAX_MS = 600_000
 /**
  * Maximum age of prefetched attributes. A longer md-cache timeout relies on upcalls, which bricks
  * need not send for files that were only listed.
@@ -113,7 +113,7 @@ class Listing {
  * True if the listing was useful and its entries are being looked up again: a new scan has begun.
  */
 function isSpent({ ended, used, listed, again }: Listing): boolean {
-  return ended && again >= RUN && used >= listed * USED_PART
+  return ended && again >= RUN && used >= listed * USED_SHARE_MIN
 }
 
 /** The access pattern of one directory. */
@@ -123,26 +123,26 @@ class Usage {
   found = 0
   lastAt = Number.NEGATIVE_INFINITY
   listing: Listing | undefined
-  restUntil = Number.NEGATIVE_INFINITY
-  restMs = REST_FIRST_MS
+  backoffUntil = Number.NEGATIVE_INFINITY
+  backoffMs = BACKOFF_FIRST_MS
   /** No lease is requested until this time, because other clients create entries here. */
   sharedUntil = Number.NEGATIVE_INFINITY
-  sharedMs = REST_FIRST_MS
+  sharedMs = BACKOFF_FIRST_MS
 }
 
-export interface LookAheadParts {
+export interface LookAheadDeps {
   readonly clock: Clock
   readonly child: Subvolume
   readonly usages: ContextKey<Usage>
   openFd(inode: Inode): Fd
   /** The xattrs that lookups request. */
-  asking(): Dict | undefined
+  lookupXdata(): Dict | undefined
   /** md-cache's timeout in milliseconds; 0 disables caching. */
   timeout(): number
 }
 
 export class LookAhead {
-  readonly #parts: LookAheadParts
+  readonly #deps: LookAheadDeps
   /** Listings by directory, oldest first. */
   readonly #listings = new Map<Gfid, Listing>()
   /** The listings that still have attributes. */
@@ -151,15 +151,15 @@ export class LookAhead {
   readonly #changed = new Map<Gfid, number>()
   #names = 0
 
-  constructor(parts: LookAheadParts) {
-    this.#parts = parts
+  constructor(deps: LookAheadDeps) {
+    this.#deps = deps
   }
 
   /** Records a lookup that went to the bricks. `found`: the entry exists. */
   asked(ctx: Ctx, { parent, name }: Loc, found: boolean): void {
     if (parent === undefined || name === '') return
-    const usage = this.#parts.usages.obtain(parent, () => new Usage())
-    const now = this.#parts.clock.monotonic()
+    const usage = this.#deps.usages.obtain(parent, () => new Usage())
+    const now = this.#deps.clock.monotonic()
     if (now - usage.lastAt < STEP_MS_MAX) usage.run += 1
     else {
       usage.run = 1
@@ -180,7 +180,7 @@ export class LookAhead {
     // The entry was listed and has already been served.
     const told = listing.names.has(name) && !listing.entries.has(name)
     if (told && stat?.isDirectory === false && !listing.newerNames.has(name)) listing.again += 1
-    this.#overtake(listing, name)
+    this.#supersede(listing, name)
     if (stat !== undefined) this.#know(listing, name)
   }
 
@@ -190,7 +190,7 @@ export class LookAhead {
     const listing = this.#listingOf(loc)
     const entry = listing?.entries.get(loc.name)
     if (listing === undefined || entry === undefined) return undefined
-    const youngest = this.#parts.clock.monotonic() - ATTRIBUTES_MS_MAX
+    const youngest = this.#deps.clock.monotonic() - ATTRIBUTES_MS_MAX
     if (entry.at <= since || entry.at <= youngest || listing.newerNames.has(loc.name))
       return undefined
     if ((this.#changed.get(entry.stat.gfid) ?? Number.NEGATIVE_INFINITY) >= listing.began)
@@ -201,13 +201,13 @@ export class LookAhead {
   }
 
   /** True if the name is known not to exist. */
-  isFree(loc: Loc): boolean {
+  isKnownAbsent(loc: Loc): boolean {
     const { name } = loc
     const listing = this.#listingOf(loc)
     if (listing === undefined || !listing.complete || listing.names.has(name)) return false
     // Let the brick return ENAMETOOLONG.
     if (name.length * 3 > NAME_BYTES_MAX && nameByteLength(name) > NAME_BYTES_MAX) return false
-    const left = listing.leasedUntil - this.#parts.clock.monotonic()
+    const left = listing.leasedUntil - this.#deps.clock.monotonic()
     if (left < NAMES_LEASE_MS / 2) this.#renew(listing)
     if (left <= 0) return false
     listing.used += 1
@@ -221,18 +221,18 @@ export class LookAhead {
   /** Records that this or another client has changed the file. */
   changed(gfid: Gfid): void {
     if (gfid === NULL_GFID || this.#attributed.size === 0) return
-    this.#changed.set(gfid, this.#parts.clock.monotonic())
+    this.#changed.set(gfid, this.#deps.clock.monotonic())
     if (this.#changed.size <= CHANGES_MAX) return
     for (const listing of this.#attributed) this.#drop(listing)
   }
 
   /** Drops the listing of a stale inode, and its entries in its parents' listings. */
-  lost({ gfid, dentries }: Inode): void {
+  stale({ gfid, dentries }: Inode): void {
     const listing = this.#listings.get(gfid)
     if (listing !== undefined) this.#drop(listing)
     for (const { parent, name } of dentries) {
       const beside = this.#listings.get(parent.gfid)
-      if (beside !== undefined) this.#overtake(beside, name)
+      if (beside !== undefined) this.#supersede(beside, name)
     }
   }
 
@@ -243,7 +243,7 @@ export class LookAhead {
     // The old object loses a link, so the nlink listed under its other names is stale.
     const before = listing.entries.get(loc.name)
     if (before !== undefined) this.changed(before.stat.gfid)
-    this.#overtake(listing, loc.name)
+    this.#supersede(listing, loc.name)
     this.#know(listing, loc.name)
   }
 
@@ -251,9 +251,9 @@ export class LookAhead {
   recalled(directory: Gfid): void {
     const listing = this.#listings.get(directory)
     if (listing === undefined) return
-    const usage = this.#parts.usages.obtain(listing.inode, () => new Usage())
-    usage.sharedUntil = this.#parts.clock.monotonic() + usage.sharedMs
-    usage.sharedMs = Math.min(usage.sharedMs * 2, REST_MAX_MS)
+    const usage = this.#deps.usages.obtain(listing.inode, () => new Usage())
+    usage.sharedUntil = this.#deps.clock.monotonic() + usage.sharedMs
+    usage.sharedMs = Math.min(usage.sharedMs * 2, BACKOFF_MAX_MS)
     // The attributes of existing entries stay valid.
     if (this.#attributed.has(listing)) this.#unlease(listing)
     else this.#drop(listing)
@@ -279,19 +279,19 @@ export class LookAhead {
     return name === '' ? undefined : this.#listings.get(parent?.gfid ?? pargfid)
   }
 
-  #overtake(listing: Listing, name: string): void {
+  #supersede(listing: Listing, name: string): void {
     if (!this.#attributed.has(listing)) return
     listing.entries.delete(name)
     listing.newerNames.add(name)
   }
 
   #begin(ctx: Ctx, inode: Inode, usage: Usage, now: number): void {
-    if (now < usage.restUntil || this.#parts.timeout() <= 0) return
+    if (now < usage.backoffUntil || this.#deps.timeout() <= 0) return
     const before = this.#listings.get(inode.gfid)
     // Keep a listing that is in progress or still mostly unused.
     if (before !== undefined && this.#attributed.has(before) && !isSpent(before)) return
-    this.#judge(usage, now)
-    if (now < usage.restUntil) return
+    this.#backOffIfUnused(usage, now)
+    if (now < usage.backoffUntil) return
     if (before !== undefined) this.#drop(before)
     const listing = new Listing(inode, now, usage.run * ENTRIES_PER_LOOKUP)
     listing.shared = now < usage.sharedUntil
@@ -316,7 +316,7 @@ export class LookAhead {
     if (listing.listed < listing.limit) return true
     if (listing.listed >= ENTRIES_MAX) return false
     return new Promise(resolve => {
-      const timer = this.#parts.clock.after(STEP_MS_MAX, () => {
+      const timer = this.#deps.clock.after(STEP_MS_MAX, () => {
         listing.resume = undefined
         resolve(false)
       })
@@ -329,32 +329,32 @@ export class LookAhead {
   }
 
   /** Backs off exponentially if too little of the last listing was used. */
-  #judge(usage: Usage, now: number): void {
+  #backOffIfUnused(usage: Usage, now: number): void {
     const { listing } = usage
     usage.listing = undefined
     if (listing === undefined) return
-    if (listing.used >= listing.listed * USED_PART) {
-      usage.restMs = REST_FIRST_MS
+    if (listing.used >= listing.listed * USED_SHARE_MIN) {
+      usage.backoffMs = BACKOFF_FIRST_MS
       return
     }
-    usage.restUntil = now + usage.restMs
-    usage.restMs = Math.min(usage.restMs * 2, REST_MAX_MS)
+    usage.backoffUntil = now + usage.backoffMs
+    usage.backoffMs = Math.min(usage.backoffMs * 2, BACKOFF_MAX_MS)
   }
 
   /** Lists the directory. Without a lease it does so only if `attributes` are wanted. */
   async #list({ uid, gid, groups }: Ctx, listing: Listing, attributes: boolean): Promise<void> {
-    const { child, clock } = this.#parts
+    const { child, clock } = this.#deps
     // List with the caller's credentials, because the reply may include file contents.
     const caller: Ctx = { ...ROOT_CTX, uid, gid, groups }
     // Opened as root. The kernel checks the search permission that lookups require.
-    const fd = this.#parts.openFd(listing.inode)
+    const fd = this.#deps.openFd(listing.inode)
     try {
       if (!(await this.#open(listing, fd)).ok) return
       if (listing.lease === undefined && !attributes) return
       let offset = 0n
       while (!listing.dropped) {
         const asked = clock.monotonic()
-        const xdata = this.#parts.asking() ?? new Dict()
+        const xdata = this.#deps.lookupXdata() ?? new Dict()
         // Under a lease the listing must also include hidden entries.
         if (listing.lease !== undefined) xdata.setString(NAMES_LEASE, listing.lease)
         const reply = await child.readdirp(caller, { fd, size: PIECE_BYTES, offset, xdata })
@@ -376,7 +376,7 @@ export class LookAhead {
 
   /** Opens the directory and requests its entry lease. */
   async #open(listing: Listing, fd: Fd): Promise<Reply<'opendir'>> {
-    const { child, clock } = this.#parts
+    const { child, clock } = this.#deps
     const asked = clock.monotonic()
     const xdata = listing.shared ? undefined : new Dict().setString(NAMES_LEASE, 'wanted')
     const reply = await child.opendir(ROOT_CTX, { loc: inodeLoc(listing.inode), fd, xdata })
@@ -394,7 +394,7 @@ export class LookAhead {
   #renew(listing: Listing): void {
     if (listing.renewing || listing.dropped) return
     listing.renewing = true
-    const fd = this.#parts.openFd(listing.inode)
+    const fd = this.#deps.openFd(listing.inode)
     this.#open(listing, fd).then(
       reply => {
         listing.renewing = false
@@ -435,8 +435,8 @@ export class LookAhead {
   #ended(listing: Listing): void {
     listing.ended = true
     if (listing.dropped) return
-    const kept = Math.min(this.#parts.timeout(), ATTRIBUTES_MS_MAX)
-    listing.expiry = this.#parts.clock.after(kept, () => {
+    const kept = Math.min(this.#deps.timeout(), ATTRIBUTES_MS_MAX)
+    listing.expiry = this.#deps.clock.after(kept, () => {
       this.#forgetAttributes(listing)
       if (!listing.complete) this.#drop(listing)
     })

@@ -14,7 +14,7 @@ export class Metadata {
   /** This client's changes in flight. Their effects must not be attributed to another client. */
   changing = 0
   /** Fops in flight that remove a dentry of the inode. Meanwhile lookups go to the bricks. */
-  leaving = 0
+  removals = 0
   /** For a directory: when a file in it was last locked. Older dentries are invalid. */
   lockedAt = -Infinity
   /** The name under which the inode was last found, and when. */
@@ -86,7 +86,7 @@ export class Metadata {
   }
 
   isNamed(parent: Gfid, name: string, since: number): boolean {
-    if (this.leaving > 0 || this.#namedAt <= since) return false
+    if (this.removals > 0 || this.#namedAt <= since) return false
     return this.#name === name && this.#parent === parent
   }
 

@@ -37,12 +37,12 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import { openBehindOptions } from './options.ts'
-import { RecentRights, type Rights } from './recent-rights.ts'
+import { RecentPermissions, type Permissions } from './recent-permissions.ts'
 
 type Self = XlatorSelf<typeof openBehindOptions>
 
 /** How long cached permissions are valid. */
-const RIGHTS_MS = 1000
+const PERMISSIONS_MS = 1000
 /** An fd open for this long is opened on the brick, so that the file survives an unlink. */
 const HELD_MS = 100
 const S_IRUSR = 0o400
@@ -51,7 +51,7 @@ const NOT_DELAYED =
   OpenFlag.ACCMODE | OpenFlag.TRUNC | OpenFlag.CREAT | OpenFlag.DIRECT | OpenFlag.DIRECTORY
 
 /** A deferred open: acknowledged to the caller, but not completed on the brick. */
-class Delayed {
+class DeferredOpen {
   readonly ctx: Ctx
   readonly args: FopArgs['open']
   /** The real open, once it has been sent. */
@@ -68,14 +68,14 @@ class OpenBehind implements Xlator {
   readonly #self: Self
   readonly #child: Subvolume
   readonly #delayed
-  readonly #rights
+  readonly #permissions
   /** Number of fops in flight that remove a dentry of the inode. */
-  readonly #leaves
-  readonly #listed = new RecentRights(RIGHTS_MS)
+  readonly #removals
+  readonly #listed = new RecentPermissions(PERMISSIONS_MS)
   /** When rights were last changed through this client. */
   #changedAt = -Infinity
   /** Deferred opens not yet sent, oldest first, with the time of each. */
-  readonly #held = new Map<Delayed, number>()
+  readonly #held = new Map<DeferredOpen, number>()
   #timer: Timer | undefined
   #downAt = -Infinity
   #early = 0
@@ -84,9 +84,9 @@ class OpenBehind implements Xlator {
   constructor(self: Self) {
     this.#self = self
     this.#child = self.child
-    this.#delayed = self.contextKey<Delayed>()
-    this.#rights = self.contextKey<Rights>()
-    this.#leaves = self.contextKey<number>()
+    this.#delayed = self.contextKey<DeferredOpen>()
+    this.#permissions = self.contextKey<Permissions>()
+    this.#removals = self.contextKey<number>()
   }
 
   dump(): Readonly<Record<string, unknown>> {
@@ -99,7 +99,7 @@ class OpenBehind implements Xlator {
     else if (event.kind === 'cache-invalidation') {
       const inode = this.#self.inodes.find(event.change.gfid)
       this.#listed.delete(event.change.gfid)
-      if (inode !== undefined) this.#rights.set(inode, undefined)
+      if (inode !== undefined) this.#permissions.set(inode, undefined)
     }
     this.#self.notify(event)
   }
@@ -107,7 +107,7 @@ class OpenBehind implements Xlator {
   async lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
     const reply = await this.#child.lookup(ctx, args)
     if (reply.ok) this.#learn(args.loc.inode, reply.stat, this.#now())
-    else this.#rights.set(args.loc.inode, undefined)
+    else this.#permissions.set(args.loc.inode, undefined)
     return reply
   }
 
@@ -128,9 +128,9 @@ class OpenBehind implements Xlator {
   }
 
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
-    if (!this.#mayWait(ctx, args)) return this.#child.open(ctx, args)
+    if (!this.#mayDefer(ctx, args)) return this.#child.open(ctx, args)
     this.#early += 1
-    const delayed = new Delayed(ctx, args)
+    const delayed = new DeferredOpen(ctx, args)
     this.#delayed.set(args.fd, delayed)
     if (this.#self.options['lazy-open']) this.#hold(delayed)
     else void this.#send(delayed)
@@ -145,7 +145,11 @@ class OpenBehind implements Xlator {
   }
 
   /** Sends the open and the read in parallel. Data is returned only if the open succeeds. */
-  async #readOpening(ctx: Ctx, args: FopArgs['readv'], delayed: Delayed): Promise<Reply<'readv'>> {
+  async #readOpening(
+    ctx: Ctx,
+    args: FopArgs['readv'],
+    delayed: DeferredOpen,
+  ): Promise<Reply<'readv'>> {
     const { options } = this.#self
     if (options['use-anonymous-fd'] && !options['read-after-open'])
       return this.#child.readv(ctx, args)
@@ -180,11 +184,11 @@ class OpenBehind implements Xlator {
   // Fops that change permissions or remove a dentry first complete the deferred opens.
 
   unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
-    return this.#leaving(args.loc.inode, () => this.#child.unlink(ctx, args))
+    return this.#removing(args.loc.inode, () => this.#child.unlink(ctx, args))
   }
 
   rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
-    return this.#leaving(args.newloc.inode, () => this.#child.rename(ctx, args))
+    return this.#removing(args.newloc.inode, () => this.#child.rename(ctx, args))
   }
 
   setattr(ctx: Ctx, args: FopArgs['setattr']): Promise<Reply<'setattr'>> {
@@ -214,7 +218,7 @@ class OpenBehind implements Xlator {
   }
 
   /** Wraps a fop so that it first completes the deferred open. */
-  needing<F extends FdFop>(fop: F): Fop<F> {
+  requiringOpen<F extends FdFop>(fop: F): Fop<F> {
     const down = this.#child[fop] as (ctx: Ctx, args: FopArgs[F]) => Promise<Reply<F>>
     return (ctx, args) => {
       if (this.#delayed.get(args.fd) === undefined) return down(ctx, args)
@@ -229,15 +233,15 @@ class OpenBehind implements Xlator {
     return undefined
   }
 
-  #mayWait(ctx: Ctx, { loc, flags, contentHeld, xdata }: FopArgs['open']): boolean {
+  #mayDefer(ctx: Ctx, { loc, flags, contentHeld, xdata }: FopArgs['open']): boolean {
     if (this.#self.options['pass-through'] || contentHeld !== true || xdata !== undefined)
       return false
     if ((flags & NOT_DELAYED) !== OpenFlag.RDONLY) return false
-    if ((this.#leaves.get(loc.inode) ?? 0) > 0) return false
-    const rights = this.#rights.get(loc.inode) ?? this.#listed.get(loc.inode.gfid)
-    if (rights === undefined || rights.at <= this.#downAt) return false
-    if (this.#now() - rights.at >= RIGHTS_MS) return false
-    return ctx.uid === 0 || (ctx.uid === rights.uid && (rights.mode & S_IRUSR) !== 0)
+    if ((this.#removals.get(loc.inode) ?? 0) > 0) return false
+    const permissions = this.#permissions.get(loc.inode) ?? this.#listed.get(loc.inode.gfid)
+    if (permissions === undefined || permissions.at <= this.#downAt) return false
+    if (this.#now() - permissions.at >= PERMISSIONS_MS) return false
+    return ctx.uid === 0 || (ctx.uid === permissions.uid && (permissions.mode & S_IRUSR) !== 0)
   }
 
   #now(): number {
@@ -246,18 +250,18 @@ class OpenBehind implements Xlator {
 
   #learn(inode: Inode, stat: Iatt, at: number): void {
     const known = this.#self.inodes.find(stat.gfid) ?? inode
-    const rights = stat.isRegular ? { uid: stat.uid, mode: stat.mode, at } : undefined
+    const permissions = stat.isRegular ? { uid: stat.uid, mode: stat.mode, at } : undefined
     this.#listed.delete(stat.gfid)
-    this.#rights.set(known, rights)
+    this.#permissions.set(known, permissions)
   }
 
   #forget(inode: Inode): void {
     this.#changedAt = this.#now()
     this.#listed.delete(inode.gfid)
-    this.#rights.set(inode, undefined)
+    this.#permissions.set(inode, undefined)
   }
 
-  #hold(delayed: Delayed): void {
+  #hold(delayed: DeferredOpen): void {
     this.#held.set(delayed, this.#now())
     if (this.#timer === undefined) this.#timer = this.#self.env.clock.after(HELD_MS, this.#openHeld)
   }
@@ -278,7 +282,7 @@ class OpenBehind implements Xlator {
   }
 
   /** Sends the open, once. */
-  #send(delayed: Delayed): Promise<Reply<'open'>> {
+  #send(delayed: DeferredOpen): Promise<Reply<'open'>> {
     this.#held.delete(delayed)
     if (delayed.sent === undefined) {
       this.#sent += 1
@@ -308,13 +312,13 @@ class OpenBehind implements Xlator {
   }
 
   /** Runs a fop that removes a dentry, perhaps the last. No open is deferred during or after it. */
-  async #leaving<R>(inode: Inode, take: () => Promise<R>): Promise<R> {
-    this.#leaves.set(inode, (this.#leaves.get(inode) ?? 0) + 1)
+  async #removing<R>(inode: Inode, take: () => Promise<R>): Promise<R> {
+    this.#removals.set(inode, (this.#removals.get(inode) ?? 0) + 1)
     if (inode.fds.size > 0) await this.#openAll(inode)
     const reply = await take()
-    this.#leaves.set(inode, (this.#leaves.get(inode) ?? 0) - 1)
+    this.#removals.set(inode, (this.#removals.get(inode) ?? 0) - 1)
     this.#listed.delete(inode.gfid)
-    this.#rights.set(inode, undefined)
+    this.#permissions.set(inode, undefined)
     return reply
   }
 
@@ -328,7 +332,7 @@ class OpenBehind implements Xlator {
 }
 
 /** Fops that need the brick's fd number. fstat works with an anonymous fd. */
-const NEEDING = [
+const FOPS_REQUIRING_OPEN = [
   'writev',
   'fsync',
   'ftruncate',
@@ -345,14 +349,16 @@ const NEEDING = [
   'zerofill',
   'seek',
 ] as const satisfies readonly PlainFop[]
-type FdFop = (typeof NEEDING)[number]
+type FdFop = (typeof FOPS_REQUIRING_OPEN)[number]
 
 export const openBehind = defineXlator({
   type: 'performance/open-behind',
   options: openBehindOptions,
   create: self => {
     const xlator = new OpenBehind(self)
-    const needing = Object.fromEntries(NEEDING.map(fop => [fop, xlator.needing(fop)]))
-    return Object.assign(xlator as Xlator, needing)
+    const requiringOpen = Object.fromEntries(
+      FOPS_REQUIRING_OPEN.map(fop => [fop, xlator.requiringOpen(fop)]),
+    )
+    return Object.assign(xlator as Xlator, requiringOpen)
   },
 })

@@ -47,7 +47,7 @@ const CHANGED = UpcallFlag.SIZE | UpcallFlag.TIMES | UpcallFlag.FORGET | UpcallF
 const READING_MS = 200
 
 /** Maximum prefetch credit. Each lookup that prefetches content costs 1. */
-const PATIENCE = 64
+const PREFETCH_CREDIT_MAX = 64
 /** The credit earned by reading a small file. */
 const READ_WEIGHT = 2
 /** Maximum number of unread files prefetched by readdirp. */
@@ -62,7 +62,7 @@ class QuickRead implements Xlator {
   readonly #share = new ReadingShare()
   #expiring = false
   /** Prefetch credit, from 0 (prefetch is off) to `PREFETCH_CREDIT_MAX`. */
-  #interest = PATIENCE / 2
+  #credit = PREFETCH_CREDIT_MAX / 2
   #downAt = -Infinity
   #hits = 0
   #misses = 0
@@ -99,7 +99,7 @@ class QuickRead implements Xlator {
       listed,
       hits: this.#hits,
       misses: this.#misses,
-      interest: this.#interest,
+      interest: this.#credit,
       share: this.#share.share,
     }
   }
@@ -126,9 +126,12 @@ class QuickRead implements Xlator {
       return this.#child.lookup(ctx, args)
     if (loc.name !== '') this.#share.lookedUp()
     const known = this.#key.get(loc.inode)
-    const asks = loc.name !== '' && known?.content === undefined && this.#interest > 0
+    const prefetches = loc.name !== '' && known?.content === undefined && this.#credit > 0
     const generation = known?.generation ?? 0
-    const reply = await this.#child.lookup(ctx, asks ? { loc, xdata: this.#asking(xdata) } : args)
+    const reply = await this.#child.lookup(
+      ctx,
+      prefetches ? { loc, xdata: this.#withContentRequest(xdata) } : args,
+    )
     if (!reply.ok) {
       this.#prune(loc.inode)
       return reply
@@ -136,8 +139,8 @@ class QuickRead implements Xlator {
     const { stat } = reply
     if (!stat.isRegular) return reply
     const inode = this.#self.inodes.find(stat.gfid) ?? loc.inode
-    const content = asks ? reply.xdata?.getBytes(CONTENT) : undefined
-    if (asks && stat.size <= this.#self.options['max-file-size']) this.#interest -= 1
+    const content = prefetches ? reply.xdata?.getBytes(CONTENT) : undefined
+    if (prefetches && stat.size <= this.#self.options['max-file-size']) this.#credit -= 1
     if (reply.xdata?.has(BAD_INODE) === true) this.#prune(inode)
     else if (content?.length === stat.size) this.#take(inode, { stat, content, generation })
     else this.#validate(inode, stat)
@@ -157,8 +160,8 @@ class QuickRead implements Xlator {
   /** Sends a readdirp, requesting content while small files are being read. */
   async #list(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
     const limit = this.#self.options['max-file-size']
-    const asks = this.#share.isWorth && this.#listed.count < LISTED_MAX && limit > 0
-    if (!asks || this.#self.options['pass-through']) return this.#child.readdirp(ctx, args)
+    const prefetches = this.#share.isWorth && this.#listed.count < LISTED_MAX && limit > 0
+    if (!prefetches || this.#self.options['pass-through']) return this.#child.readdirp(ctx, args)
     const xdata = (args.xdata?.clone() ?? new Dict()).setUint(LISTED_CONTENT, limit)
     let reply: Reply<'readdirp'> | undefined
     await this.#listed.during(
@@ -182,7 +185,7 @@ class QuickRead implements Xlator {
   }
 
   /** Moves content prefetched by readdirp into the main cache. */
-  #come(inode: Inode): SmallFile | undefined {
+  #promoteListed(inode: Inode): SmallFile | undefined {
     if (this.#listed.count === 0) return undefined
     const oldest = this.#now() - this.#self.options['cache-timeout'] * 1000
     const listed = this.#listed.take(inode.gfid, Math.max(oldest, this.#downAt))
@@ -199,7 +202,7 @@ class QuickRead implements Xlator {
   /** Returns the file if its content is cached and fresh. */
   #held(inode: Inode): SmallFile | undefined {
     const known = this.#key.get(inode)
-    const file = known?.content === undefined ? this.#come(inode) : known
+    const file = known?.content === undefined ? this.#promoteListed(inode) : known
     return file !== undefined && this.#isFresh(file) ? file : undefined
   }
 
@@ -219,7 +222,7 @@ class QuickRead implements Xlator {
       if (file !== undefined && content !== undefined && offset < content.length) {
         this.#files.used(file)
         this.#hits += 1
-        if (offset === 0) this.#interested()
+        if (offset === 0) this.#earnCredit()
         const data = content.subarray(offset, offset + size)
         // The cache does not know the current attributes.
         return { ok: true, data, stat: EMPTY_IATT, eof: offset + data.length === content.length }
@@ -228,7 +231,7 @@ class QuickRead implements Xlator {
     const reply = await this.#child.readv(ctx, args)
     if (reply.ok && offset === 0 && reply.eof && this.#isSmall(reply.data.length)) {
       this.#misses += 1
-      this.#interested()
+      this.#earnCredit()
     }
     return reply
   }
@@ -256,12 +259,12 @@ class QuickRead implements Xlator {
     return size <= this.#self.options['max-file-size']
   }
 
-  #interested(): void {
-    this.#interest = Math.min(PATIENCE, this.#interest + READ_WEIGHT)
+  #earnCredit(): void {
+    this.#credit = Math.min(PREFETCH_CREDIT_MAX, this.#credit + READ_WEIGHT)
     this.#share.read()
   }
 
-  #asking(xdata: Dict | undefined): Dict {
+  #withContentRequest(xdata: Dict | undefined): Dict {
     return (xdata?.clone() ?? new Dict()).setUint(CONTENT, this.#self.options['max-file-size'])
   }
 
@@ -275,11 +278,11 @@ class QuickRead implements Xlator {
   }
 
   /** Caches content from a lookup, unless the file has changed since `generation`. */
-  #take(inode: Inode, come: { stat: Iatt; content: Buffer; generation: number }): void {
+  #take(inode: Inode, fetched: { stat: Iatt; content: Buffer; generation: number }): void {
     const file = this.#key.obtain(inode, () => new SmallFile())
-    if (file.changing > 0 || file.generation !== come.generation) return
-    this.#files.keep(file, come.content)
-    file.describe(come.stat)
+    if (file.changing > 0 || file.generation !== fetched.generation) return
+    this.#files.keep(file, fetched.content)
+    file.describe(fetched.stat)
     file.validatedAt = this.#now()
   }
 

@@ -76,9 +76,9 @@ class WriteBehind implements Xlator {
   }
 
   dump(): Readonly<Record<string, unknown>> {
-    let promised = 0
-    for (const queue of this.#busy) promised += queue.promised
-    return { filesWithWrites: this.#busy.size, bytesPromised: promised, ...this.#policy }
+    let acknowledged = 0
+    for (const queue of this.#busy) acknowledged += queue.acknowledged
+    return { filesWithWrites: this.#busy.size, bytesPromised: acknowledged, ...this.#policy }
   }
 
   async writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
@@ -87,7 +87,7 @@ class WriteBehind implements Xlator {
     const queue = this.#queueOf(fd.inode)
     const error = queue.takeError(fd)
     if (error !== undefined) return error
-    const early = this.#mayAnswerEarly(fd.flags | flags)
+    const early = this.#mayAcknowledgeEarly(fd.flags | flags)
     const append = isAppend(args)
     return queue.write({ ctx, fd, data, offset, flags, xdata, loan, append, early })
   }
@@ -264,7 +264,7 @@ class WriteBehind implements Xlator {
     return this.#queues.get(inode)?.settle(0, TO_END)
   }
 
-  #mayAnswerEarly(flags: number): boolean {
+  #mayAcknowledgeEarly(flags: number): boolean {
     const { options } = this.#self
     if (options['pass-through']) return false
     // O_SYNC includes the bit of O_DSYNC.

@@ -93,7 +93,7 @@ class Write {
   open: boolean
   sent = false
   /** The brick has replied, and the caller will get that reply instead of an early one. */
-  over = false
+  replied = false
   /** Earlier writes that must be done first. */
   blockers = 0
   /** Writes and requests that wait for this one. */
@@ -136,14 +136,14 @@ export class WriteQueue {
   readonly #activity: (queue: WriteQueue, busy: boolean) => void
   /** Not done, in order of arrival. */
   #writes: Write[] = []
-  #inTransit = 0
+  #inFlight = 0
   /** Bytes acknowledged but not yet written. */
-  #promised = 0
+  #acknowledged = 0
   /** The last error of an acknowledged write, and the number of such errors. */
   #error: Failure | undefined
   #errors = 0
   /** The error count last reported to each fd. */
-  readonly #told = new WeakMap<Fd, number>()
+  readonly #reported = new WeakMap<Fd, number>()
   /** The translator's transition count when the queue last became idle. */
   idleSince = 0
   /** A lock has been requested on the inode. */
@@ -159,8 +159,8 @@ export class WriteQueue {
     return this.#writes.length === 0
   }
 
-  get promised(): number {
-    return this.#promised
+  get acknowledged(): number {
+    return this.#acknowledged
   }
 
   /** Queues a write, and acknowledges it immediately if the window has room. */
@@ -168,13 +168,13 @@ export class WriteQueue {
     const size = write.data.length
     const room = write.early && this.#hasRoom()
     if (room && this.#merge(write)) {
-      this.#promised += size
+      this.#acknowledged += size
       this.#dispatch()
       return early(size)
     }
     let reply: Reply<'writev'> | Promise<Reply<'writev'>>
     if (room) {
-      this.#promised += size
+      this.#acknowledged += size
       this.#add(new Write(write, undefined))
       reply = early(size)
     } else {
@@ -209,15 +209,15 @@ export class WriteQueue {
   /** Returns the error of an earlier write, once per fd. */
   takeError(fd: Fd): Failure | undefined {
     if (this.#errors === 0) return undefined
-    const told = this.#told.get(fd) ?? 0
-    if (told === this.#errors) return undefined
-    this.#told.set(fd, this.#errors)
+    const reported = this.#reported.get(fd) ?? 0
+    if (reported === this.#errors) return undefined
+    this.#reported.set(fd, this.#errors)
     return this.#error
   }
 
   /** Exempts a newly opened fd from earlier errors. */
   opened(fd: Fd): void {
-    if (this.#errors > 0) this.#told.set(fd, this.#errors)
+    if (this.#errors > 0) this.#reported.set(fd, this.#errors)
   }
 
   /**
@@ -267,7 +267,7 @@ export class WriteQueue {
     const last = this.#writes.at(-1)
     if (last?.open === true) {
       const full = last.size >= this.#policy.aggregate
-      const nothingElse = this.#policy.trickling && this.#inTransit === 0
+      const nothingElse = this.#policy.trickling && this.#inFlight === 0
       if (full || (nothingElse && last.blockers === 0)) last.open = false
     }
     this.#sendReady()
@@ -283,7 +283,7 @@ export class WriteQueue {
     const data = parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts, write.size)
     parts.length = 0
     write.sent = true
-    this.#inTransit += 1
+    this.#inFlight += 1
     this.#deliver(write, data).then(
       reply => this.#done(write, reply),
       // A bug in a lower layer. The data was not written, so an error must be reported.
@@ -304,24 +304,24 @@ export class WriteQueue {
         flags,
         xdata,
       })
-      const promised = write.answer === undefined
-      write.over = !promised
-      if (!reply.ok) return at > 0 && !promised ? early(at) : reply
+      const acknowledged = write.answer === undefined
+      write.replied = !acknowledged
+      if (!reply.ok) return at > 0 && !acknowledged ? early(at) : reply
       at += reply.written
       if (at >= data.length) return at === reply.written ? reply : { ...reply, written: at }
-      if (!promised) return { ...reply, written: at }
+      if (!acknowledged) return { ...reply, written: at }
       if (reply.written <= 0) return failure(Errno.EIO)
     }
   }
 
   #done(write: Write, reply: Reply<'writev'>): void {
-    this.#inTransit -= 1
+    this.#inFlight -= 1
     const at = this.#writes.indexOf(write)
     assert(at !== -1, 'a write is done once')
     this.#writes.splice(at, 1)
     const { answer } = write
     if (answer === undefined) {
-      this.#promised -= write.size
+      this.#acknowledged -= write.size
       if (!reply.ok) {
         this.#error = reply
         this.#errors += 1
@@ -339,7 +339,7 @@ export class WriteQueue {
     }
     // With nothing in flight, waiting for more data to merge gains nothing.
     const last = this.#writes.at(-1)
-    if (last !== undefined && this.#inTransit === 0 && last.blockers === 0) last.open = false
+    if (last !== undefined && this.#inFlight === 0 && last.blockers === 0) last.open = false
     this.#sendReady()
     this.#openWindow()
     if (this.#writes.length === 0) this.#activity(this, false)
@@ -349,17 +349,17 @@ export class WriteQueue {
   /** Acknowledges the oldest waiting writes while the window has room. */
   #openWindow(): void {
     for (const write of this.#writes) {
-      if (!write.early || write.over || write.answer === undefined) continue
+      if (!write.early || write.replied || write.answer === undefined) continue
       if (!this.#hasRoom()) return
       const { answer } = write
       write.answer = undefined
-      this.#promised += write.size
+      this.#acknowledged += write.size
       answer(early(write.size))
     }
   }
 
   #hasRoom(): boolean {
-    return this.#promised <= this.#policy.window && this.#writes.length < WRITES_MAX
+    return this.#acknowledged <= this.#policy.window && this.#writes.length < WRITES_MAX
   }
 }
 

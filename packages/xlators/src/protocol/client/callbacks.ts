@@ -12,11 +12,11 @@ const C = callbackProgram.procedures
 export function eventOf(procedure: number, reader: Reader): GraphEvent | undefined {
   switch (procedure) {
     case C.CACHE_INVALIDATION.num: {
-      const news = C.CACHE_INVALIDATION.request.decode(reader)
-      const gfid = parseGfid(news.gfid) ?? NULL_GFID
-      const lease = news.xdata?.getString(NAMES_LEASE)
+      const upcall = C.CACHE_INVALIDATION.request.decode(reader)
+      const gfid = parseGfid(upcall.gfid) ?? NULL_GFID
+      const lease = upcall.xdata?.getString(NAMES_LEASE)
       if (lease !== undefined) return { kind: 'names-recall', gfid, lease }
-      const { flags, expireTime, stat, parentStat, oldParentStat, xdata } = news
+      const { flags, expireTime, stat, parentStat, oldParentStat, xdata } = upcall
       return {
         kind: 'cache-invalidation',
         change: { gfid, flags, expireTime, stat, parentStat, oldParentStat, xdata },

@@ -66,14 +66,14 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     if (program !== callbackProgram.number) return
     const event = eventOf(procedure, reader)
     if (event === undefined) return
-    if (event.kind === 'child-up') peer.raise()
-    else if (event.kind === 'child-down') peer.sink()
+    if (event.kind === 'child-up') peer.childUp()
+    else if (event.kind === 'child-down') peer.childDown()
     else self.notify(event)
-    if (event.kind === 'names-recall') returnNames(event.lease)
+    if (event.kind === 'names-recall') returnLease(event.lease)
   }
 
   /** Returns a recalled lease. The translators above have been notified and no longer use it. */
-  function returnNames(lease: string): void {
+  function returnLease(lease: string): void {
     sendIpc({ op: IPC_NAMES_RETURNED, xdata: new Dict().setString(NAMES_LEASE, lease) })
   }
 

@@ -162,7 +162,7 @@ async function send(
       link.credential(ctx),
       ctx.lazy,
     )
-    const failed = handOut(reply, collected)
+    const failed = dispatchReplies(reply, collected)
     if (failed !== undefined) {
       for (const answer of collected.answer) answer(failed as never)
       return failed
@@ -194,13 +194,13 @@ function gather(
 }
 
 /** Passes each step its reply, or returns the failure of the whole record. */
-function handOut(
+function dispatchReplies(
   reply: (CompoundReply & Recyclable) | Failure,
   { steps, answer }: Collected,
 ): Failure | undefined {
   if (isFailure(reply)) return reply
   if (reply.ret < 0) return failure(reply.errno)
-  if (!isAnswerTo(reply, steps)) return failure(Errno.EIO)
+  if (!matchesSteps(reply, steps)) return failure(Errno.EIO)
   const last = reply.steps.at(-1)
   if (last?.row.fop === 'readv' && reply.done !== undefined)
     (last.reply as Recyclable).done = reply.done
@@ -209,7 +209,7 @@ function handOut(
 }
 
 /** Checks that the replies match the steps, and end early only after a failure. */
-function isAnswerTo({ steps: replies }: CompoundReply, steps: readonly CompoundStep[]): boolean {
+function matchesSteps({ steps: replies }: CompoundReply, steps: readonly CompoundStep[]): boolean {
   if (replies.length === 0 || replies.length > steps.length) return false
   const failed = (reply: unknown): boolean => (reply as { ret: number }).ret < 0
   return replies.every(({ row, reply }, i) => {

@@ -155,7 +155,7 @@ export function fdFops(link: Link): FdFops {
     async fsetxattr(ctx, { fd, dict, flags, xdata }) {
       const number = link.fdNumber(fd)
       if (typeof number !== 'number') return number
-      if (dict.has(LOCK_INFO)) link.fds.asksForLock(fd)
+      if (dict.has(LOCK_INFO)) link.fds.markLocking(fd)
       const { gfid } = fd.inode
       const reply = await link.call(P.FSETXATTR, ctx, { gfid, fd: number, flags, dict, xdata })
       return 'ok' in reply ? reply : { ok: true, xdata: reply.xdata }
@@ -168,7 +168,7 @@ export function fdFops(link: Link): FdFops {
       const named = name === '' ? 0 : 1
       const reply = await link.call(P.FGETXATTR, ctx, { gfid, fd: number, named, name, xdata })
       if ('ok' in reply) return reply
-      if (name === LOCK_INFO) link.fds.handsOn(fd)
+      if (name === LOCK_INFO) link.fds.migrateLocks(fd)
       return { ok: true, xdata: reply.xdata, dict: reply.dict ?? new Dict() }
     },
 

@@ -79,7 +79,7 @@ export function lockFops(link: Link): LockFops {
       const { fd, command, flock, xdata } = args
       const changes = command === LockCommand.SETLK || command === LockCommand.SETLKW
       if (args.whenBack === true && !link.peer.ready) {
-        link.fds.asksForLock(fd)
+        link.fds.markLocking(fd)
         link.fds.obtain(fd)
         link.fds.locked(fd, { ...flock, lkOwner: ctx.lkOwner })
         link.changesLocks(() => lockLate(link, fd))
@@ -92,7 +92,7 @@ export function lockFops(link: Link): LockFops {
       }
       const number = link.fdNumber(fd)
       if (typeof number !== 'number') return number
-      link.fds.asksForLock(fd)
+      link.fds.markLocking(fd)
       const { gfid } = fd.inode
       const ask = (lock: Flock, how: number) =>
         link.call(P.LK, ctx, {

@@ -1,7 +1,7 @@
 /** Options of protocol/client. All volfile options are also sent to the brick in SETVOLUME. */
 
 import { defineOptions } from '@ashlar/core'
-import { patienceOptions } from '../patience.ts'
+import { keepaliveOptions } from '../keepalive.ts'
 import { tlsOptions } from '../tls.ts'
 
 export const clientOptions = defineOptions({
@@ -17,10 +17,10 @@ export const clientOptions = defineOptions({
     kind: 'path',
     doc: 'Unix socket of the brick instead of a host.',
   },
-  ...patienceOptions,
+  ...keepaliveOptions,
   ...tlsOptions,
   // Off by default: the ping timeout detects a dead brick sooner.
-  'transport.tcp-user-timeout': { ...patienceOptions['transport.tcp-user-timeout'], default: '0' },
+  'transport.tcp-user-timeout': { ...keepaliveOptions['transport.tcp-user-timeout'], default: '0' },
   'ping-timeout': {
     kind: 'time',
     default: '42',

@@ -21,9 +21,9 @@ import {
   portmapProgram,
   type Reader,
 } from '@ashlar/wire'
-import { patienceOf } from '../patience.ts'
+import { keepaliveOf } from '../keepalive.ts'
 import { type ClientOptions, GLUSTERD_PORT } from './options.ts'
-import { introduction } from './introduction.ts'
+import { setvolumeRequest } from './setvolume.ts'
 
 /** The credential of SETVOLUME and of the client's own requests. */
 export const BRICK_CREDENTIAL: Credential = {
@@ -65,7 +65,7 @@ export class Peer {
   #announced: 'up' | 'down' | undefined
   /** Connection generation. A handshake is abandoned when it changes. */
   #connections = 0
-  #introductions = 0
+  #handshakes = 0
   #nextHealAt = Number.NEGATIVE_INFINITY
   /** The brick may admit privileged ports only (server.allow-insecure off): use one from now on. */
   #refusedOnce = false
@@ -82,7 +82,7 @@ export class Peer {
       callback: (program, procedure, reader) => events.callback(program, procedure, reader),
       pingTimeoutMs: self.options['ping-timeout'] * 1000,
       frameTimeoutMs: self.options['frame-timeout'] * 1000,
-      patience: () => patienceOf(self.options),
+      keepalive: () => keepaliveOf(self.options),
       privilegedPort: () => this.#refusedOnce || !self.options['client-bind-insecure'],
       ...(self.graph.process.clientPid === SpecialPid.SELF_HEALD
         ? { retryMaxMs: HEALER_RETRY_MAX_MS }
@@ -102,7 +102,7 @@ export class Peer {
 
   reconfigure(): void {
     this.rpc.setPingTimeout(this.#self.options['ping-timeout'] * 1000)
-    this.rpc.patienceChanged()
+    this.rpc.keepaliveChanged()
   }
 
   #nextAddress(): Address {
@@ -119,7 +119,7 @@ export class Peer {
 
   #connected(): void {
     const connection = ++this.#connections
-    this.#shakeHands(connection).catch((bug: unknown) => {
+    this.#handshake(connection).catch((bug: unknown) => {
       this.#self.env.log.critical('the handshake failed with an exception', { error: String(bug) })
       if (connection === this.#connections) this.#later('an exception')
     })
@@ -128,16 +128,16 @@ export class Peer {
   /** Also called for failed connection attempts. */
   #disconnected(): void {
     this.#connections += 1
-    this.#gone()
+    this.#closed()
   }
 
-  #gone(): void {
+  #closed(): void {
     this.#admitted = false
     this.#events.lost()
-    this.#fallen()
+    this.#reportDown()
   }
 
-  #fallen(): void {
+  #reportDown(): void {
     this.#ready = false
     if (this.#announced === 'down') return
     if (this.#announced === 'up') this.#self.env.log.info('disconnected from the brick')
@@ -150,10 +150,10 @@ export class Peer {
     this.#self.env.log.debug('the brick is not to be had yet', { reason })
     this.#connections += 1
     this.rpc.reconnect('later')
-    this.#gone()
+    this.#closed()
   }
 
-  async #shakeHands(connection: number): Promise<void> {
+  async #handshake(connection: number): Promise<void> {
     const current = (): boolean => connection === this.#connections
     const { DUMP } = dumpProgram.procedures
     const dump = await this.rpc.call(dumpProgram, DUMP, { id: DUMP_ID })
@@ -162,13 +162,13 @@ export class Peer {
     const has = (program: { number: number; version: number }): boolean =>
       dump.programs.some(each => each.number === program.number && each.version === program.version)
     if (has(portmapProgram) && !has(fopProgram) && !this.#atBrickPort)
-      return this.#askForPort(current)
+      return this.#queryPortmap(current)
     if (!has(fopProgram)) return this.#later('it does not serve GlusterFS 4.x v1')
     this.#compounds = has(compoundProgram)
-    return this.#introduce(current)
+    return this.#setvolume(current)
   }
 
-  async #askForPort(current: () => boolean): Promise<void> {
+  async #queryPortmap(current: () => boolean): Promise<void> {
     const { PORTBYBRICK } = portmapProgram.procedures
     const brick = this.#self.options['remote-subvolume'] as string
     const answer = await this.rpc.call(portmapProgram, PORTBYBRICK, { brick })
@@ -181,16 +181,16 @@ export class Peer {
     this.rpc.reconnect('now')
   }
 
-  async #introduce(current: () => boolean): Promise<void> {
+  async #setvolume(current: () => boolean): Promise<void> {
     const { SETVOLUME } = handshakeProgram.procedures
-    const dict = introduction(this.#self, this.#introductions++)
+    const dict = setvolumeRequest(this.#self, this.#handshakes++)
     const answer = await this.rpc.call(handshakeProgram, SETVOLUME, { dict }, BRICK_CREDENTIAL)
     if (!current()) return
     if (isFailure(answer)) return this.#later('SETVOLUME was not answered')
     if (answer.ret < 0) {
       const healed = answer.errno === Errno.ENOENT && (await this.#healSubdirectory())
       if (!current()) return
-      if (!healed) return this.#turnedAway(answer.errno, answer.dict)
+      if (!healed) return this.#rejected(answer.errno, answer.dict)
       this.#connections += 1
       return this.rpc.reconnect('now')
     }
@@ -199,8 +199,8 @@ export class Peer {
     if (!current()) return
     this.rpc.settled()
     this.#admitted = true
-    if (childUp === 0) this.#fallen()
-    else this.raise()
+    if (childUp === 0) this.#reportDown()
+    else this.childUp()
   }
 
   /** The brick lacks the mounted subdirectory, as after add-brick. Returns true if it may have it now. */
@@ -213,7 +213,7 @@ export class Peer {
   }
 
   /** Handles a failed SETVOLUME. A pending mount fails; an established one keeps retrying. */
-  #turnedAway(errno: Errno, dict: Dict | undefined): void {
+  #rejected(errno: Errno, dict: Dict | undefined): void {
     const reason = dict?.getString('ERROR') ?? ''
     this.#self.env.log.warning('the brick turned us away', { reason, errno })
     if (errno === Errno.EACCES && !this.#refusedOnce) {
@@ -228,7 +228,7 @@ export class Peer {
   }
 
   /** Reports child-up, after a CHILD_UP callback or a completed handshake. */
-  raise(): void {
+  childUp(): void {
     if (!this.#admitted || this.#announced === 'up') return
     this.#ready = true
     this.#announced = 'up'
@@ -237,7 +237,7 @@ export class Peer {
   }
 
   /** Reports child-down, after a CHILD_DOWN callback. */
-  sink(): void {
-    this.#fallen()
+  childDown(): void {
+    this.#reportDown()
   }
 }

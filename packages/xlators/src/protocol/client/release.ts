@@ -36,7 +36,7 @@ export function releaseRemote(link: Link, fd: Fd): void {
   const send = (): void =>
     link.peer.rpc.cast(fopProgram, row, args, credentialOf(ROOT_CTX, true), lazyMs)
   // A disconnect fails the pending fops immediately, and the release is then dropped.
-  if (remote.asked > 0) remote.whenAnswered = send
+  if (remote.inFlight > 0) remote.whenIdle = send
   else send()
 }
 
@@ -82,9 +82,9 @@ export function beforeRelease(link: Link, fops: Pick<Fops, FdFop>): Pick<Fops, F
 function counted<R>(link: Link, fd: Fd, ask: () => Promise<R>): Promise<R> {
   const remote = link.peer.compounds ? undefined : link.fds.get(fd)
   if (remote === undefined) return ask()
-  remote.asked += 1
+  remote.inFlight += 1
   return ask().finally(() => {
-    remote.asked -= 1
-    if (remote.asked === 0) remote.whenAnswered?.()
+    remote.inFlight -= 1
+    if (remote.inFlight === 0) remote.whenIdle?.()
   })
 }

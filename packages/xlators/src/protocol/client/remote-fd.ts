@@ -34,8 +34,8 @@ export class RemoteFd {
   /** The on-demand open in flight. */
   opening: Promise<Errno> | undefined
   /** Number of fops in flight on the fd, and the action to run when the last one completes. */
-  asked = 0
-  whenAnswered: (() => void) | undefined
+  inFlight = 0
+  whenIdle: (() => void) | undefined
 
   constructor(gfid: Gfid, number: number, flags: number, directory: boolean) {
     this.gfid = gfid
@@ -125,7 +125,7 @@ export class RemoteFds {
   }
 
   /** Records that a lock is about to be requested through the fd. */
-  asksForLock(fd: Fd): void {
+  markLocking(fd: Fd): void {
     this.#locking.add(fd)
   }
 
@@ -137,7 +137,7 @@ export class RemoteFds {
   }
 
   /** The fd's locks are migrating to another connection, so this one must not reacquire them. */
-  handsOn(fd: Fd): void {
+  migrateLocks(fd: Fd): void {
     const remote = this.#key.get(fd)
     if (remote !== undefined) remote.locks = undefined
   }

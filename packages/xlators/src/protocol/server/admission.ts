@@ -80,7 +80,7 @@ export async function admit(
   if (why !== undefined) return refuse(Errno.EACCES, why)
   const root = await rootOf(brick, subdirectory)
   if (typeof root !== 'string') {
-    return refuse(root.errno, rootComplaint(subdirectory, root.errno))
+    return refuse(root.errno, rootErrorMessage(subdirectory, root.errno))
   }
   const trusted = hasPassword(name, applicant, settings)
   const session = new Session({
@@ -102,7 +102,7 @@ function refuse(errno: Errno, reason: string): Refused {
   return { errno, reason }
 }
 
-function rootComplaint(subdirectory: string, errno: Errno): string {
+function rootErrorMessage(subdirectory: string, errno: Errno): string {
   if (subdirectory === '') return 'the root of the brick cannot be looked up'
   return errno === Errno.ENOTDIR
     ? `subdirectory for mount "${subdirectory}" is not a directory`
@@ -133,7 +133,7 @@ async function rootOf(brick: Brick, subdirectory: string): Promise<Gfid | Failur
 }
 
 /** The reply's dict of a successful SETVOLUME. */
-export function welcome(processUuid: string, volumeId: string | undefined): Dict {
+export function setvolumeReply(processUuid: string, volumeId: string | undefined): Dict {
   const dict = new Dict()
     .setString('ERROR', 'Success')
     .setString('process-uuid', processUuid)

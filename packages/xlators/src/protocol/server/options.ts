@@ -1,7 +1,7 @@
 /** Options of protocol/server. Per-brick keys (`auth.addr.<brick>.allow` …) are read as texts. */
 
 import { defineOptions } from '@ashlar/core'
-import { patienceOptions } from '../patience.ts'
+import { keepaliveOptions } from '../keepalive.ts'
 import { tlsOptions } from '../tls.ts'
 
 export const serverOptions = defineOptions({
@@ -14,7 +14,7 @@ export const serverOptions = defineOptions({
   },
   'transport.socket.bind-address': { kind: 'string', doc: 'Address to listen on; all by default.' },
   'transport.socket.listen-path': { kind: 'path', doc: 'Unix socket to listen on instead.' },
-  ...patienceOptions,
+  ...keepaliveOptions,
   ...tlsOptions,
   'rpc-auth-allow-insecure': {
     kind: 'bool',

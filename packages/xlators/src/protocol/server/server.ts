@@ -26,9 +26,9 @@ import {
   handshakeProgram,
   type RequestOf,
 } from '@ashlar/wire'
-import { patienceOf } from '../patience.ts'
+import { keepaliveOf } from '../keepalive.ts'
 import { RebalancePacer } from './rebalance-pacer.ts'
-import { admit, type AdmissionSettings, welcome } from './admission.ts'
+import { admit, type AdmissionSettings, setvolumeReply } from './admission.ts'
 import { refusal } from './authentication.ts'
 import { Brick } from './brick.ts'
 import { Callers } from './callers.ts'
@@ -46,7 +46,7 @@ import {
   type ServingXlator,
 } from './serving.ts'
 import type { Session } from './session.ts'
-import { tell } from './upcalls.ts'
+import { sendUpcall } from './upcalls.ts'
 
 const P = fopProgram.procedures
 const H = handshakeProgram.procedures
@@ -69,7 +69,7 @@ const WAITING_BYTES_MAX = 64 * 1024 * 1024
 const UNSUPPORTED: Failure = Object.freeze(failure(Errno.EOPNOTSUPP))
 const IN_FLIGHT_DEFAULT = 256
 /** Maximum record size before SETVOLUME, whose dict takes a few KiB and stays in memory. */
-const STRANGER_BYTES_MAX = 32 * 1024
+const UNTRUSTED_RECORD_BYTES_MAX = 32 * 1024
 
 const CONNECTIONS_MAX = 16_384
 /** Shares of the open file limit. The rest is for the brick's temporary descriptors. */
@@ -123,9 +123,9 @@ export class Server implements ServingXlator {
         { program: handshakeProgram, handle: call => this.#handshake(call) },
       ],
       disconnected: connection => this.#disconnected(connection),
-      patience: () => patienceOf(self.options),
+      keepalive: () => keepaliveOf(self.options),
       inFlightMax: limit === 0 ? IN_FLIGHT_DEFAULT : limit,
-      strangerBytesMax: STRANGER_BYTES_MAX,
+      untrustedRecordBytesMax: UNTRUSTED_RECORD_BYTES_MAX,
       connectionsMax: Math.min(CONNECTIONS_MAX, Math.floor(descriptors * CONNECTIONS_PART)),
     })
   }
@@ -146,7 +146,7 @@ export class Server implements ServingXlator {
   reconfigure(): void {
     this.#callers.reconfigure()
     this.#applyLruLimit()
-    this.#rpc.patienceChanged()
+    this.#rpc.keepaliveChanged()
     this.#rulesVersion += 1
     if (!this.#self.options['dynamic-auth']) return
     for (const client of this.#clients.values()) this.#authenticateAgain(client)
@@ -177,15 +177,15 @@ export class Server implements ServingXlator {
       case 'inodelk-contention':
       case 'entrylk-contention': {
         const client = event.client === undefined ? undefined : this.#clients.get(event.client)
-        if (client !== undefined) tell(client.session, event)
+        if (client !== undefined) sendUpcall(client.session, event)
         return
       }
       case 'child-down':
         this.#down.add(from.name)
-        this.#tellAll(event, from)
+        this.#notifyClients(event, from)
         break
       case 'child-up':
-        if (this.#down.delete(from.name)) this.#tellAll(event, from)
+        if (this.#down.delete(from.name)) this.#notifyClients(event, from)
         break
       default:
     }
@@ -235,9 +235,9 @@ export class Server implements ServingXlator {
     return { host: options['transport.socket.bind-address'] ?? '::', port }
   }
 
-  #tellAll(event: GraphEvent, from: Subvolume): void {
+  #notifyClients(event: GraphEvent, from: Subvolume): void {
     for (const { session, brick } of this.#clients.values()) {
-      if (brick.child.name === from.name) tell(session, event)
+      if (brick.child.name === from.name) sendUpcall(session, event)
     }
   }
 
@@ -378,7 +378,10 @@ export class Server implements ServingXlator {
     const result = await admit(connection, dict, this.#settings())
     if ('errno' in result) {
       env.log.info('a client is refused', { reason: result.reason, errno: result.errno })
-      const reply = welcome(graph.process.uuid, graph.volumeId).setString('ERROR', result.reason)
+      const reply = setvolumeReply(graph.process.uuid, graph.volumeId).setString(
+        'ERROR',
+        result.reason,
+      )
       call.reply({ ret: -1, errno: result.errno, dict: reply.setInt('child_up', 0) })
       return
     }
@@ -387,8 +390,8 @@ export class Server implements ServingXlator {
     // The same client has reconnected, so its old connection is dead: clean that up first.
     for (let before; !taken() && (before = this.#clients.get(client)) !== undefined; ) {
       const { session } = before
-      this.#leave(before)
-      await new Promise<void>(done => session.whenAtRest(done))
+      this.#cleanUp(before)
+      await new Promise<void>(done => session.whenIdle(done))
     }
     if (taken()) {
       call.reply({ ret: -1, errno: Errno.EINVAL, dict: undefined })
@@ -398,7 +401,7 @@ export class Server implements ServingXlator {
     connection.trusted()
     this.#clients.set(client, result)
     env.log.info('a client is admitted', { client, brick: result.brick.child.name })
-    call.reply({ ret: 0, errno: 0, dict: welcome(graph.process.uuid, graph.volumeId) })
+    call.reply({ ret: 0, errno: 0, dict: setvolumeReply(graph.process.uuid, graph.volumeId) })
     if (version !== this.#rulesVersion) this.#authenticateAgain(result)
   }
 
@@ -418,17 +421,17 @@ export class Server implements ServingXlator {
 
   #disconnected(connection: ServerConnection): void {
     const client = connection.session as Client | undefined
-    if (client !== undefined) this.#leave(client)
+    if (client !== undefined) this.#cleanUp(client)
   }
 
   /** Cleans up after a client: flushes and releases its fds, and drops its locks. */
-  #leave(client: Client): void {
+  #cleanUp(client: Client): void {
     const { session, brick } = client
     if (session.closed) return
     session.close()
     session.connection.session = undefined
     this.#self.env.log.info('a client has gone', { client: session.client })
-    session.whenAtRest(() => {
+    session.whenIdle(() => {
       if (this.#clients.get(session.client) === client) this.#clients.delete(session.client)
       const ctx = { ...ROOT_CTX, client: session.client }
       for (const fd of session.fds.clear()) {
@@ -448,7 +451,7 @@ export class Server implements ServingXlator {
    * slow disk could land after a heal, or after the next lock holder's write.
    */
   #dropLocks(session: Session): void {
-    session.whenAtRest(() => this.#self.clientGone(session.client))
+    session.whenIdle(() => this.#self.clientGone(session.client))
   }
 }
 

@@ -49,7 +49,7 @@ export class Session {
   #closed = false
   /** Number of running fops, excluding lock requests. */
   #running = 0
-  #atRest: (() => void)[] = []
+  #idleActions: (() => void)[] = []
 
   constructor(options: {
     connection: ServerConnection
@@ -96,16 +96,16 @@ export class Session {
 
   ended(): void {
     this.#running -= 1
-    if (this.#running > 0 || this.#atRest.length === 0) return
-    const actions = this.#atRest
-    this.#atRest = []
+    if (this.#running > 0 || this.#idleActions.length === 0) return
+    const actions = this.#idleActions
+    this.#idleActions = []
     for (const action of actions) action()
   }
 
   /** Runs `action` when no fop of the session is running, immediately if none is. */
-  whenAtRest(action: () => void): void {
+  whenIdle(action: () => void): void {
     if (this.#running === 0) action()
-    else this.#atRest.push(action)
+    else this.#idleActions.push(action)
   }
 
   /** The context of a request, which runs as `identity`. */

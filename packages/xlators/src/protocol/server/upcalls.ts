@@ -27,7 +27,7 @@ const WHOLE_FILE: Flock = {
 }
 
 /** Sends `event` to the client, if it has a callback. */
-export function tell(session: Session, event: GraphEvent): void {
+export function sendUpcall(session: Session, event: GraphEvent): void {
   const { connection } = session
   switch (event.kind) {
     case 'cache-invalidation': {

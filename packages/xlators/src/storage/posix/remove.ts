@@ -20,7 +20,7 @@ import {
   RMDIR_GFID,
   S_IFDIR,
   S_IFMT,
-  tellingWhatWent,
+  reportDeletedGfid,
   UNLINK_GFID,
   UNLINK_LAST,
   UNLINK_NO_LINKTO,
@@ -73,7 +73,7 @@ export function unlink(brick: Brick, ctx: Ctx, args: FopArgs['unlink']): Reply<'
     ok: true,
     preparent,
     postparent: brick.directoryIatt(entry.parent),
-    xdata: tellingWhatWent(args.xdata, gone, xdata),
+    xdata: reportDeletedGfid(args.xdata, gone, xdata),
   }
 }
 
@@ -173,7 +173,7 @@ export function rmdir(brick: Brick, ctx: Ctx, args: FopArgs['rmdir']): Reply<'rm
     ok: true,
     preparent,
     postparent: brick.directoryIatt(entry.parent),
-    xdata: tellingWhatWent(args.xdata, gfid === NULL_GFID ? undefined : gfid),
+    xdata: reportDeletedGfid(args.xdata, gfid === NULL_GFID ? undefined : gfid),
   }
 }
 

@@ -21,7 +21,7 @@ import {
   type Reply,
   S_IFDIR,
   S_IFMT,
-  tellingWhatWent,
+  reportDeletedGfid,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick, Entry } from './brick.ts'
@@ -113,7 +113,7 @@ export function rename(brick: Brick, ctx: Ctx, args: FopArgs['rename']): Reply<'
     postoldparent,
     prenewparent,
     postnewparent: within ? postoldparent : brick.directoryIatt(to.parent),
-    xdata: tellingWhatWent(args.xdata, gone, xdata),
+    xdata: reportDeletedGfid(args.xdata, gone, xdata),
   }
 }
 

@@ -2,7 +2,7 @@
  * The healer of a disperse set: the self-heal daemon's work, `heal info`, and brick replacement.
  */
 
-import { eachAtOnce, Errno, type Failure, failure, type Gfid } from '@ashlar/core'
+import { forEachConcurrently, Errno, type Failure, failure, type Gfid } from '@ashlar/core'
 import { first, NO_CHILDREN, only, size } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { HealDaemon } from '../../shared/heal/daemon.ts'
@@ -82,7 +82,7 @@ export class DisperseHealer implements Healer {
         const failed = await new IndexView(set, index, HEAL_CTX).each(
           IndexKind.PENDING,
           async page => {
-            await eachAtOnce(page, INFO_AT_ONCE, async ({ gfid }) => {
+            await forEachConcurrently(page, INFO_AT_ONCE, async ({ gfid }) => {
               if (!described.has(gfid)) described.set(gfid, this.#describe(gfid, paths))
               const entry = await described.get(gfid)
               if (entry !== undefined) entries.push(entry)

@@ -1,7 +1,7 @@
 /** The self-heal daemon's two passes over a brick: its heal index, or its whole tree. */
 
 import {
-  eachAtOnce,
+  forEachConcurrently,
   type Gfid,
   gfidText,
   inodeLoc,
@@ -45,7 +45,7 @@ export async function sweepIndex(sweep: Sweep): Promise<void> {
       const limit = directories ? 1 : set.options['shd-max-threads']
       const failed = await view.each(IndexKind.PENDING, async page => {
         const entries = page.filter(entry => entry.directory === directories)
-        await eachAtOnce(entries, limit, async ({ gfid }) => {
+        await forEachConcurrently(entries, limit, async ({ gfid }) => {
           if (stopped() || (await isTransient(sweep, gfid))) return
           const outcome = await heal(sweep, gfid, false)
           if (outcome.kind === 'gone') await view.remove(IndexKind.PENDING, gfid)
@@ -86,7 +86,7 @@ export async function crawl(sweep: Sweep): Promise<void> {
       const reading = { set, child: set.child(brick), ctx: HEAL_CTX, directory, plus: true }
       return readDirectory(reading, async page => {
         const stats = page.flatMap(({ stat }) => (stat && stat.gfid !== NULL_GFID ? [stat] : []))
-        await eachAtOnce(stats, set.options['shd-max-threads'], async stat => {
+        await forEachConcurrently(stats, set.options['shd-max-threads'], async stat => {
           if (stat.isDirectory) waiting.push(stat.gfid)
           else if (!stopped()) await heal(sweep, stat.gfid, true)
         })

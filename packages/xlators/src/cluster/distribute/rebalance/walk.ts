@@ -7,7 +7,7 @@
 import {
   type Ctx,
   direntType,
-  eachAtOnce,
+  forEachConcurrently,
   entryLoc,
   type FopArgs,
   type Inode,
@@ -61,7 +61,7 @@ export async function healSubdirectories(
   directory: Inode,
   names: readonly string[],
 ): Promise<void> {
-  await eachAtOnce(names, CONCURRENT_LOOKUPS, async name => {
+  await forEachConcurrently(names, CONCURRENT_LOOKUPS, async name => {
     await lookup(volume, ctx, { loc: entryLoc(directory, name, volume.self.inodes.create()) })
   })
 }

@@ -5,7 +5,7 @@
  * Source: xlators/cluster/afr/src/afr-self-heald.c (full sweep).
  */
 
-import { eachAtOnce, type Gfid, gfidText, ROOT_GFID, S_IFDIR } from '@ashlar/core'
+import { forEachConcurrently, type Gfid, gfidText, ROOT_GFID, S_IFDIR } from '@ashlar/core'
 import type { Tally } from '../../shared/heal/daemon.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { ANONYMOUS_INODE_PREFIX } from './anonymous-inode.ts'
@@ -45,7 +45,7 @@ async function crawlDirectory(
         const names = entries
           .map(entry => entry.name)
           .filter(name => !(directory.isRoot && name.startsWith(ANONYMOUS_INODE_PREFIX)))
-        await eachAtOnce(names, sweeper.parallel, async name => {
+        await forEachConcurrently(names, sweeper.parallel, async name => {
           if (sweeper.stopped()) return
           const found = await crawlName(sweeper, job, name, tally)
           if (found === undefined) return

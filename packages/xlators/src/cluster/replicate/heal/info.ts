@@ -4,7 +4,7 @@
  * heal/src/glfs-heal.c.
  */
 
-import { eachAtOnce, failure, type Failure, Errno, type Gfid } from '@ashlar/core'
+import { forEachConcurrently, failure, type Failure, Errno, type Gfid } from '@ashlar/core'
 import { type BrickChangelog, ChangeKind, isZero } from '../../../afr-changelog.ts'
 import { type ChildMask, NO_CHILDREN, only, size, without } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
@@ -77,7 +77,7 @@ async function entriesOf(
       for (const gfid of fresh) seen.add(gfid)
       const groups = groupsOf(fresh, GROUP_FILES)
       const found: (HealEntry | undefined)[][] = []
-      await eachAtOnce([...groups.entries()], PARALLEL_GROUPS, async ([k, gfids]) => {
+      await forEachConcurrently([...groups.entries()], PARALLEL_GROUPS, async ([k, gfids]) => {
         found[k] = await describe(gfids)
       })
       entries.push(...found.flat().filter(entry => entry !== undefined))

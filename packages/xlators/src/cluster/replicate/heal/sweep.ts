@@ -4,7 +4,7 @@
  * Source: xlators/cluster/afr/src/afr-self-heald.c.
  */
 
-import { eachAtOnce, Errno, type Gfid, gfidText } from '@ashlar/core'
+import { forEachConcurrently, Errno, type Gfid, gfidText } from '@ashlar/core'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { Tally } from '../../shared/heal/daemon.ts'
 import { type Indexed, IndexKind, IndexView } from '../../shared/heal/index-view.ts'
@@ -159,7 +159,7 @@ async function healAll(
       sweeper.set,
       meant.map(entry => entry.gfid),
     )
-    await eachAtOnce(meant, sweeper.newParallel, async ({ gfid }, n) => {
+    await forEachConcurrently(meant, sweeper.newParallel, async ({ gfid }, n) => {
       if (sweeper.stopped()) return
       const prefetch = await prefetcher.at(n)
       const heal = async (): Promise<void> => {

@@ -2,7 +2,7 @@
  * Combines the bricks' replies to one fop into an outcome. Pure; outcome.test.ts has the cases.
  */
 
-import { Errno, type Failure, failure, isUnanswered } from '@ashlar/core'
+import { Errno, type Failure, failure, isOutcomeUnknown } from '@ashlar/core'
 import {
   type ChildMask,
   has,
@@ -41,7 +41,7 @@ export function judge(
   }
   const worst = failures.length === 0 ? undefined : worstOf(failures)
   const alike = failures.every(each => each.errno === failures[0]?.errno)
-  if (done === NO_CHILDREN && worst !== undefined && alike && !isUnanswered(worst)) {
+  if (done === NO_CHILDREN && worst !== undefined && alike && !isOutcomeUnknown(worst)) {
     return { kind: 'refused', failure: worst }
   }
   return { kind: 'attempted', done, failed: without(members, done), failure: worst }
@@ -54,7 +54,7 @@ export function undecided(
 ): ChildMask {
   return where(replies.length, index => {
     const reply = replies[index]
-    return has(members, index) && (reply === undefined || (!reply.ok && isUnanswered(reply)))
+    return has(members, index) && (reply === undefined || (!reply.ok && isOutcomeUnknown(reply)))
   })
 }
 

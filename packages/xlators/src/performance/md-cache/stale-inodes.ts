@@ -19,23 +19,27 @@ import {
 } from '@ashlar/core'
 
 /** Wraps `child` to call `onStale`, before replying, for each inode that a failure shows stale. */
-export function watchLost(child: Subvolume, lost: (inode: Inode) => void): Subvolume {
+export function watchStale(child: Subvolume, onStale: (inode: Inode) => void): Subvolume {
   const watched: Record<string, unknown> = { ...child }
-  for (const fop of FOP_NAMES) watched[fop] = watch(child, fop, lost)
+  for (const fop of FOP_NAMES) watched[fop] = watch(child, fop, onStale)
   return { ...watched } as unknown as Subvolume
 }
 
-function watch<F extends PlainFop>(child: Subvolume, fop: F, lost: (inode: Inode) => void): Fop<F> {
+function watch<F extends PlainFop>(
+  child: Subvolume,
+  fop: F,
+  onStale: (inode: Inode) => void,
+): Fop<F> {
   const call = child[fop] as (ctx: Ctx, args: FopArgs[F]) => Promise<Reply<F>>
   return async (ctx, args) => {
     const reply = await call(ctx, args)
-    if (!reply.ok) for (const inode of lostBy(args, reply.errno)) lost(inode)
+    if (!reply.ok) for (const inode of staleInodesOf(args, reply.errno)) onStale(inode)
     return reply
   }
 }
 
 /** The inodes that may be stale after a fop with these arguments has failed with `errno`. */
-function lostBy(args: object, errno: number): Inode[] {
+function staleInodesOf(args: object, errno: number): Inode[] {
   if (errno !== Errno.ESTALE && errno !== Errno.ENOENT) return []
   const inodes: Inode[] = []
   for (const subject of Object.values(args) as unknown[]) {

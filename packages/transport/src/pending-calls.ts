@@ -9,7 +9,7 @@ export interface Linked<T> {
   next: T | undefined
 }
 
-export class Unanswered<T extends Linked<T>> {
+export class PendingCalls<T extends Linked<T>> {
   #first: T | undefined
   #last: T | undefined
 

@@ -55,10 +55,10 @@ interface Tickets {
 }
 
 type Changed = { ok: true; prestat: Iatt; poststat: Iatt } | { ok: false }
-type Made = { ok: true; stat: Iatt; postparent: Iatt } | { ok: false }
-type Gone = { ok: true; postparent: Iatt } | { ok: false }
+type CreateResult = { ok: true; stat: Iatt; postparent: Iatt } | { ok: false }
+type RemoveResult = { ok: true; postparent: Iatt } | { ok: false }
 
-export class Knowledge {
+export class AttributeCache {
   readonly #self: Self
   readonly #key: ContextKey<Metadata>
   /** Xattrs that a caller has read. */
@@ -90,7 +90,7 @@ export class Knowledge {
   }
 
   /** Serves a lookup if the attributes, the dentry and all requested xattrs are cached. */
-  answer(loc: Loc, xdata: Dict | undefined): Reply<'lookup'> | undefined {
+  lookup(loc: Loc, xdata: Dict | undefined): Reply<'lookup'> | undefined {
     const { inode, parent } = loc
     if (!inode.linked || loc.name === '' || parent === undefined) return undefined
     const metadata = this.#key.get(inode)
@@ -155,7 +155,7 @@ export class Knowledge {
       stat.isRegular &&
       !sameContent(last, stat)
     )
-      this.#foreign(inode)
+      this.#notifyExternalChange(inode)
     metadata.store(stat, now, this.#since(now), before.stat)
     return metadata
   }
@@ -208,7 +208,7 @@ export class Knowledge {
     const last = metadata.lastStat
     const alone = metadata.changing === 0 && metadata.ticket === ticket
     if (last !== undefined && alone && prestat.isRegular && !sameContent(last, prestat))
-      this.#foreign(inode)
+      this.#notifyExternalChange(inode)
     // With concurrent changes it is unknown which reply has the latest attributes.
     if (!alone) metadata.invalidate()
     else {
@@ -217,7 +217,7 @@ export class Knowledge {
     }
   }
 
-  made(loc: Loc, reply: Made): void {
+  created(loc: Loc, reply: CreateResult): void {
     if (!reply.ok) {
       this.#forgetParent(loc)
       return
@@ -231,21 +231,21 @@ export class Knowledge {
   }
 
   /** Called before an unlink, rmdir or rename removes the entry. */
-  leave(loc: Loc): void {
-    this.of(loc.inode).leaving += 1
+  beginRemoval(loc: Loc): void {
+    this.of(loc.inode).removals += 1
   }
 
-  #left(loc: Loc): void {
+  #endRemoval(loc: Loc): void {
     const metadata = this.of(loc.inode)
-    metadata.leaving -= 1
+    metadata.removals -= 1
     metadata.invalidate()
     metadata.unname()
   }
 
-  moved(oldloc: Loc, newloc: Loc, reply: Reply<'rename'>): void {
+  renamed(oldloc: Loc, newloc: Loc, reply: Reply<'rename'>): void {
     const metadata = this.of(oldloc.inode)
-    this.#left(oldloc)
-    this.#left(newloc)
+    this.#endRemoval(oldloc)
+    this.#endRemoval(newloc)
     if (!reply.ok) {
       this.#forgetParent(oldloc)
       this.#forgetParent(newloc)
@@ -258,8 +258,8 @@ export class Knowledge {
     if (newloc.parent !== undefined) this.#store(newloc.parent, reply.postnewparent, now)
   }
 
-  gone(loc: Loc, reply: Gone): void {
-    this.#left(loc)
+  removed(loc: Loc, reply: RemoveResult): void {
+    this.#endRemoval(loc)
     if (!reply.ok) this.#forgetParent(loc)
     else if (loc.parent !== undefined) this.#store(loc.parent, reply.postparent, this.#now())
   }
@@ -275,7 +275,7 @@ export class Knowledge {
    * Handles a stale inode. Some entry on its path now refers to another object, so all of them are
    * invalidated. Returns the inodes on that path.
    */
-  lost(inode: Inode): ReadonlySet<Inode> {
+  stale(inode: Inode): ReadonlySet<Inode> {
     const metadata = this.#key.get(inode)
     metadata?.invalidate()
     metadata?.invalidateXattrs()
@@ -305,10 +305,10 @@ export class Knowledge {
   }
 
   /** Returns `xdata` with the wanted xattrs added. */
-  asking(xdata: Dict | undefined): Dict {
-    const asking = xdata?.clone() ?? new Dict()
-    for (const name of this.#wanted) if (!asking.has(name)) asking.setUint(name, 0)
-    return asking
+  lookupXdata(xdata: Dict | undefined): Dict {
+    const lookupXdata = xdata?.clone() ?? new Dict()
+    for (const name of this.#wanted) if (!lookupXdata.has(name)) lookupXdata.setUint(name, 0)
+    return lookupXdata
   }
 
   xattr(inode: Inode, name: string): Reply<'getxattr'> | undefined {
@@ -347,11 +347,11 @@ export class Knowledge {
 
   // Applies a cache-invalidation upcall.
 
-  news(change: CacheInvalidation): void {
+  upcall(change: CacheInvalidation): void {
     const inode = this.#self.inodes.find(change.gfid)
     const { flags } = change
     if ((flags & UpcallFlag.PARENT_TIMES) !== 0)
-      for (const stat of [change.parentStat, change.oldParentStat]) this.#told(stat)
+      for (const stat of [change.parentStat, change.oldParentStat]) this.#storeUpcall(stat)
     const metadata = inode === undefined ? undefined : this.#key.get(inode)
     if (metadata === undefined) return
     if ((flags & (LOST | UpcallFlag.EXPLICIT_LOOKUP)) !== 0) metadata.unname()
@@ -362,13 +362,13 @@ export class Knowledge {
     }
     if ((flags & ATTRIBUTES) !== 0) {
       metadata.invalidate()
-      this.#told(change.stat)
+      this.#storeUpcall(change.stat)
     }
     if ((flags & XATTRS) !== 0) metadata.invalidateXattrs()
   }
 
   /** Stores attributes from an upcall. */
-  #told(stat: Iatt): void {
+  #storeUpcall(stat: Iatt): void {
     const inode = stat.isEmpty ? undefined : this.#self.inodes.find(stat.gfid)
     if (inode === undefined) return
     this.of(inode).invalidate()
@@ -404,7 +404,7 @@ export class Knowledge {
   }
 
   /** Notifies the caches above that another client has changed the file. */
-  #foreign(inode: Inode): void {
+  #notifyExternalChange(inode: Inode): void {
     if (inode.linked && this.#self.options['global-cache-invalidation'])
       this.#self.notify({ kind: 'inode-invalidate', inode })
   }

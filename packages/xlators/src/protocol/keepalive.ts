@@ -1,8 +1,8 @@
 /** The TCP keepalive and user timeout options of protocol/client and protocol/server. */
 
-import { defineOptions, type OptionValues, type Patience } from '@ashlar/core'
+import { defineOptions, type OptionValues, type KeepaliveOptions } from '@ashlar/core'
 
-export const patienceOptions = defineOptions({
+export const keepaliveOptions = defineOptions({
   'transport.tcp-user-timeout': {
     kind: 'time',
     default: '42',
@@ -33,7 +33,7 @@ export const patienceOptions = defineOptions({
   },
 })
 
-export function patienceOf(options: OptionValues<typeof patienceOptions>): Patience {
+export function keepaliveOf(options: OptionValues<typeof keepaliveOptions>): KeepaliveOptions {
   return {
     unacknowledged: options['transport.tcp-user-timeout'],
     idle: options['transport.socket.keepalive-time'],

@@ -12,7 +12,7 @@ export const CLIENT_VERSION = '10.3'
 export const OP_VERSION = 100_000
 
 /** `reconnects` counts earlier handshakes. It makes each connection a new client to the brick. */
-export function introduction(self: XlatorSelf<ClientOptions>, reconnects: number): Dict {
+export function setvolumeRequest(self: XlatorSelf<ClientOptions>, reconnects: number): Dict {
   const { process, id, volumeId } = self.graph
   const dict = new Dict()
     .setInt('opversion', OP_VERSION)

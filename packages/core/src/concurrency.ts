@@ -1,7 +1,7 @@
 /** A concurrency limiter for a list of items. */
 
 /** Calls `work` for each item, at most `limit` at a time. */
-export async function eachAtOnce<T>(
+export async function forEachConcurrently<T>(
   items: readonly T[],
   limit: number,
   work: (item: T, position: number) => Promise<void>,

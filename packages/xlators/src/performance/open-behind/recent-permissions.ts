@@ -11,21 +11,21 @@ import type { Gfid } from '@ashlar/core'
 const FILES_MAX = 50_000
 
 /** A file's owner and mode, from a reply. */
-export interface Rights {
+export interface Permissions {
   readonly uid: number
   readonly mode: number
   /** When, in milliseconds. */
   readonly at: number
 }
 
-export class RecentRights {
-  readonly #turnMs: number
-  #young = new Map<Gfid, Rights>()
-  #old = new Map<Gfid, Rights>()
-  #turnedAt = Number.NEGATIVE_INFINITY
+export class RecentPermissions {
+  readonly #generationMs: number
+  #young = new Map<Gfid, Permissions>()
+  #old = new Map<Gfid, Permissions>()
+  #rotatedAt = Number.NEGATIVE_INFINITY
 
-  constructor(turnMs: number) {
-    this.#turnMs = turnMs
+  constructor(generationMs: number) {
+    this.#generationMs = generationMs
   }
 
   /** Number of stored entries. */
@@ -33,17 +33,17 @@ export class RecentRights {
     return this.#young.size + this.#old.size
   }
 
-  set(gfid: Gfid, rights: Rights): void {
-    if (rights.at - this.#turnedAt >= this.#turnMs) {
+  set(gfid: Gfid, permissions: Permissions): void {
+    if (permissions.at - this.#rotatedAt >= this.#generationMs) {
       this.#old = this.#young
       this.#young = new Map()
-      this.#turnedAt = rights.at
+      this.#rotatedAt = permissions.at
     }
-    if (this.#young.size < FILES_MAX) this.#young.set(gfid, rights)
+    if (this.#young.size < FILES_MAX) this.#young.set(gfid, permissions)
     else this.delete(gfid)
   }
 
-  get(gfid: Gfid): Rights | undefined {
+  get(gfid: Gfid): Permissions | undefined {
     return this.#young.get(gfid) ?? this.#old.get(gfid)
   }
 
