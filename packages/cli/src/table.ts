@@ -98,7 +98,7 @@ const AVAILABLE: readonly GrammarRow[] = [
   {
     words: 'volume status',
     pattern: STATUS_PATTERN,
-    help: 'show the processes of volumes, and what they hold',
+    help: 'show the processes of volumes and their state',
     helpClass: 'volume',
     run: volumeStatus,
   },
@@ -120,14 +120,14 @@ const AVAILABLE: readonly GrammarRow[] = [
   {
     words: 'volume reset',
     pattern: 'volume reset <VOLNAME> [option] [force]',
-    help: 'take options back that were set',
+    help: 'reset options to their defaults',
     helpClass: 'volume',
     run: resetVolume,
   },
   {
     words: 'volume heal',
     pattern: HEAL_PATTERN,
-    help: 'show what is to be healed, heal it, decide split-brains',
+    help: 'list pending heals, start a heal, or resolve split-brains',
     helpClass: 'volume',
     timeoutSeconds: HEAL_SECONDS_MAX,
     run: volumeHeal,
@@ -136,7 +136,7 @@ const AVAILABLE: readonly GrammarRow[] = [
     words: 'volume add-brick',
     pattern:
       'volume add-brick <VOLNAME> [<replica> <COUNT> [arbiter <COUNT>]] <NEW-BRICK> ... [force]',
-    help: 'make a volume wider, or give it more copies',
+    help: 'add bricks to a volume, or raise its replica count',
     helpClass: 'volume',
     run: addBrick,
   },
@@ -174,7 +174,7 @@ const AVAILABLE: readonly GrammarRow[] = [
   {
     words: 'volume reset-brick',
     pattern: 'volume reset-brick <VOLNAME> <SOURCE-BRICK> {{start} | {<NEW-BRICK> commit}}',
-    help: 'take a brick down; take its emptied directory into use again',
+    help: 'stop a brick, and later restart it with an empty directory',
     helpClass: 'volume',
     run: resetBrick,
   },
@@ -262,12 +262,12 @@ const SECOND_FORMS: readonly GrammarRow[] = [
 ]
 
 const HELP_CLASSES: readonly (readonly [words: string, name: HelpClass, help: string])[] = [
-  ['peer help', 'peer', 'what can be done with servers'],
-  ['volume help', 'volume', 'what can be done with volumes'],
-  ['volume bitrot help', 'bitrot', 'what can be done against bit rot'],
-  ['volume quota help', 'quota', 'what can be done with quotas'],
-  ['snapshot help', 'snapshot', 'what can be done with snapshots'],
-  ['global help', 'global', 'what concerns the whole pool'],
+  ['peer help', 'peer', 'commands for servers'],
+  ['volume help', 'volume', 'commands for volumes'],
+  ['volume bitrot help', 'bitrot', 'commands for bit rot detection'],
+  ['volume quota help', 'quota', 'commands for quotas'],
+  ['snapshot help', 'snapshot', 'commands for snapshots'],
+  ['global help', 'global', 'commands for the whole pool'],
 ]
 
 /** GlusterFS's commands that this release does not have yet. */

@@ -177,7 +177,7 @@ class Link {
     } else if (event.kind === 'cache-invalidation') {
       this.#onUpcall?.(gfidText(event.change.gfid))
     } else if (event.kind === 'auth-failed') {
-      this.#down(new ConnectError(Errno.EACCES, `the volume refused us: ${event.reason}`))
+      this.#down(new ConnectError(Errno.EACCES, `the volume rejected this client: ${event.reason}`))
     }
   }
 

@@ -72,7 +72,7 @@ export const MANAGEMENT_ERRORS = {
     exitStatus: 1,
     meaning: 'The volume has no redundancy, or self-heal is not running for it.',
   },
-  HEAL_FAILED: { httpStatus: 500, exitStatus: 1, meaning: 'Bricks could not be looked at.' },
+  HEAL_FAILED: { httpStatus: 500, exitStatus: 1, meaning: 'The bricks could not be inspected.' },
   DIAGNOSTIC_FAILED: {
     httpStatus: 409,
     exitStatus: 1,

@@ -264,6 +264,6 @@ function adopt(fd: number): PipeHandle {
   const { Pipe, constants } = node.binding('pipe_wrap')
   const handle = new Pipe(constants.SOCKET)
   const result = handle.open(fd)
-  assert(result === 0, `libuv does not take the FUSE device: ${result}`)
+  assert(result === 0, `libuv cannot open the FUSE device: ${result}`)
   return handle
 }

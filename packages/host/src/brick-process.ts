@@ -154,7 +154,7 @@ export class BrickProcess {
     this.#source.signIn(this.#options.brickName, this.#options.port).then(
       done => {
         if (!done)
-          this.#options.env.log.warning('glusterd did not take the registration of the brick')
+          this.#options.env.log.warning('glusterd rejected the portmap sign-in')
       },
       () => undefined,
     )

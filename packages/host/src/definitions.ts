@@ -32,7 +32,7 @@ export function definitionsFor(
     if (!QUIET.test(node.type)) missing.push(node.type)
   }
   if (missing.length > 0)
-    log.warning('translators without effect here are passed over', { types: missing.join(' ') })
+    log.warning('skipping translators that have no effect in Ashlar', { types: missing.join(' ') })
   return definitions
 }
 

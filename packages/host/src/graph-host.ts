@@ -81,7 +81,7 @@ export class GraphHost {
       if (onSwitch !== undefined && !inPlace) return await this.#switch(volfile, current, onSwitch)
       this.#reconfigure(current, volfile)
     } catch (error) {
-      env.log.error('a changed volfile is not taken', { reason: (error as Error).message })
+      env.log.error('a changed volfile cannot be applied', { reason: (error as Error).message })
     }
   }
 

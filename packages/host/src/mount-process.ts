@@ -187,7 +187,7 @@ export class MountProcess {
       this.#settleUp.resolve()
       this.#nextUp.get(graph)?.()
     } else if (event.kind === 'auth-failed') {
-      this.#settleUp.reject(new MountError(`the volume refused us: ${event.reason}`))
+      this.#settleUp.reject(new MountError(`the volume rejected this client: ${event.reason}`))
     } else if (
       event.kind === 'child-down' &&
       this.#bridge === undefined &&

@@ -290,8 +290,8 @@ export class RpcClient {
     const connection: RpcConnection = new RpcConnection(events, { clock, pool: this.#pool })
     this.#connection = connection
     this.#connecting = clock.after(this.#options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS, () => {
-      connection.close('nobody answers')
-      if (this.#connection === connection) this.#lost('nobody answers')
+      connection.close('connection timed out')
+      if (this.#connection === connection) this.#lost('connection timed out')
     })
     const ports = PRIVILEGED_PORT_END - PRIVILEGED_PORT_MIN
     const source =
@@ -383,7 +383,7 @@ export class RpcClient {
     this.#silentTicks = silent ? this.#silentTicks + 1 : 0
     if (this.#pingTimeoutMs > 0) {
       if (this.#silentTicks >= PING_SILENT_TICKS) {
-        this.#options.env.log.warning('no answer for the ping-timeout, disconnecting', {
+        this.#options.env.log.warning('no reply within the ping-timeout, disconnecting', {
           name: this.#options.name,
           seconds: this.#pingTimeoutMs / 1000,
         })
@@ -404,7 +404,7 @@ export class RpcClient {
     for (const [xid, pending] of this.#pending) {
       if (this.#elapsed - pending.started < limit) break
       this.#pending.delete(xid)
-      this.#options.env.log.error('a call was not answered in time', {
+      this.#options.env.log.error('a call timed out (frame-timeout)', {
         name: this.#options.name,
         procedure: pending.row.name,
         seconds: limit / 1000,

@@ -189,7 +189,7 @@ export class RpcConnection implements StreamHandler {
       this.#assembler.received(buffer, length)
     } catch (error) {
       if (!(error instanceof WireError)) throw error
-      this.close(`garbage was received: ${error.message}`)
+      this.close(`malformed record: ${error.message}`)
     }
     this.#events.arrived?.()
   }

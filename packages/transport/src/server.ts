@@ -229,7 +229,7 @@ export class ServerConnection {
 
   /** Logs a reply that a bug made unencodable. Only that call fails. */
   logUnencodable(row: AnyProcedure, error: unknown): void {
-    this.#log.critical('an answer could not be encoded', {
+    this.#log.critical('a reply could not be encoded', {
       procedure: row.name,
       error: error instanceof Error ? (error.stack ?? error.message) : String(error),
     })
@@ -539,7 +539,7 @@ export class RpcServer {
     for (const connection of this.#unidentified) {
       this.#unidentified.delete(connection)
       if (!connection.isUnidentified) continue
-      this.#evict(connection, 'others need the room')
+      this.#evict(connection, 'evicted: too many connections')
       return
     }
     const counts = new Map<string, number>()
@@ -553,7 +553,7 @@ export class RpcServer {
       most = count
       newest = connection
     }
-    if (newest !== undefined) this.#evict(newest, 'others need the room, and its host has much')
+    if (newest !== undefined) this.#evict(newest, 'evicted: too many connections from its host')
   }
 
   /** Updates a connection's memory accounting, and evicts connections while over a limit. */
@@ -567,7 +567,7 @@ export class RpcServer {
         this.#untrustedHeld.beyond(untrustedBytesMax ?? UNTRUSTED_BYTES_MAX) ??
         this.#unfinished.beyond(unfinishedBytesMax ?? UNFINISHED_BYTES_MAX)
       if (oldest === undefined) return
-      this.#evict(oldest, 'what is kept of unfinished records has no room')
+      this.#evict(oldest, 'evicted: buffer memory limit exceeded')
     }
   }
 

@@ -119,7 +119,7 @@ export function chain<T>(element: Codec<T>): Codec<readonly T[]> {
     decode(r) {
       const values: T[] = []
       for (let more = r.u32(); more !== 0; more = r.u32()) {
-        if (more !== 1) throw new WireError(`${more} where a list goes on or ends`)
+        if (more !== 1) throw new WireError(`${more} is not a list continuation flag`)
         r.spend(4)
         values.push(element.decode(r))
       }

@@ -224,7 +224,7 @@ export class FuseBridge {
    */
   #crashed(request: Request, error: unknown): void {
     const { env, device } = this.#state
-    env.log.critical('a request failed by a mistake of ours', {
+    env.log.critical('a request failed with an exception', {
       opcode: request.opcode,
       error: error instanceof Error ? (error.stack ?? error.message) : String(error),
     })

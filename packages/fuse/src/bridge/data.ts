@@ -158,7 +158,7 @@ class BufferLoan implements Loan {
 
   release(): void {
     this.#users -= 1
-    assert(this.#users >= 0, 'a loan is released once for each that kept it')
+    assert(this.#users >= 0, 'a write buffer was released too often')
     if (this.#users === 0) this.#device.giveBuffer(this.#buffer)
   }
 }

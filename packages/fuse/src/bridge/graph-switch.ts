@@ -92,7 +92,7 @@ function settle(state: BridgeState, file: OpenFile, { errno }: Failure): void {
   file.reopenState = errno === Errno.ENOTCONN ? 'disconnected' : 'lost'
   if (file.reopenState === 'disconnected') return
   state.files.unlocked(file)
-  state.env.log.warning('an open file is lost in the change of graph', {
+  state.env.log.warning('an open file was lost in a graph switch', {
     path: file.node.inode.path(),
     errno,
   })
@@ -169,7 +169,7 @@ async function moveLocks(
     const ctx = { ...ROOT_CTX, pid: flock.pid, lkOwner: flock.lkOwner }
     const reply = await top.lk(ctx, { fd, command: LockCommand.SETLK, flock })
     if (reply.ok) continue
-    state.env.log.warning('a lock is lost in the change of graph', {
+    state.env.log.warning('a lock was lost in a graph switch', {
       path: fd.inode.path(),
       errno: reply.errno,
     })

@@ -124,7 +124,7 @@ export function struct<const F extends Fields>(fields: F): Struct<StructValue<F>
     else rows.push({ name, at: size, kind: kind as Kind<unknown> })
     size += kind.size
   }
-  assert(size % 4 === 0, 'a FUSE structure is made of words')
+  assert(size % 4 === 0, 'the size of a FUSE structure must be a multiple of 4')
   return {
     size,
     ...straightCode<StructValue<F>>(rows, padding, size),

@@ -33,7 +33,7 @@ function readingRoutes(api: Api, manager: Manager): void {
     {
       schema: {
         tags,
-        summary: 'What is to be healed on each brick, why it is not yet, and since when.',
+        summary: 'The pending heals of each brick, with their reasons and ages.',
         params: named,
         querystring: healInfoQuery,
         response: { 200: healInfo, ...failures },
@@ -46,7 +46,7 @@ function readingRoutes(api: Api, manager: Manager): void {
     {
       schema: {
         tags,
-        summary: 'How much each brick has noted.',
+        summary: 'The number of entries in the heal index of each brick.',
         params: named,
         querystring: healCountQuery,
         response: { 200: z.array(healCount), ...failures },

@@ -37,7 +37,7 @@ export function volumeRoutes(api: Api, manager: Manager): void {
     {
       schema: {
         tags,
-        summary: 'Makes a volume.',
+        summary: 'Creates a volume.',
         body: createVolumeRequest,
         response: { 201: volumeView, ...failures },
       },
@@ -133,7 +133,7 @@ export function brickRoutes(api: Api, manager: Manager): void {
     {
       schema: {
         tags,
-        summary: 'Adds bricks: whole sets, or more copies.',
+        summary: 'Adds bricks: whole sets, or more replicas.',
         params: named,
         body: addBricksRequest,
         response: answers,

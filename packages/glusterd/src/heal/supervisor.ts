@@ -114,7 +114,7 @@ export class HealSupervisor {
     this.#turn = this.#turn
       .then(() => this.#reconcile())
       .catch((error: unknown) => {
-        this.#deps.env.log.error('the self-heal daemon is not as it should be', {
+        this.#deps.env.log.error('supervising the self-heal daemon failed', {
           reason: (error as Error).message,
         })
       })
@@ -138,7 +138,7 @@ export class HealSupervisor {
     this.#watch = this.#deps.env.clock.after(WATCH_MS, () => {
       const lost = this.#wanted().some(volume => this.pidFor(volume) === undefined)
       if (lost && this.#deps.env.clock.monotonic() >= this.#notBefore) {
-        if (this.pid === undefined) this.#deps.env.log.warning('the self-heal daemon has ended')
+        if (this.pid === undefined) this.#deps.env.log.warning('the self-heal daemon has exited')
         void this.#inTurn()
       } else this.#watchOn()
     })
@@ -155,7 +155,7 @@ export class HealSupervisor {
     }
     const served = pid === undefined ? undefined : await this.#served()
     if (pid !== undefined && served === undefined) {
-      this.#deps.env.log.warning('the self-heal daemon does not answer; it is started anew', {
+      this.#deps.env.log.warning('the self-heal daemon does not reply; restarting it', {
         pid,
       })
       await this.#end(pid)
@@ -199,7 +199,7 @@ export class HealSupervisor {
       answerMs: ATTACH_MS_MAX,
     })
     if (answer?.ret === 0) return
-    env.log.error('the self-heal daemon does not take a volume', {
+    env.log.error('a volume cannot be attached to the self-heal daemon', {
       volume: volume.name,
       reason: answer?.message ?? 'no answer',
     })

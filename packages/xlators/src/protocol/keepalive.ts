@@ -29,7 +29,7 @@ export const keepaliveOptions = defineOptions({
     default: '9',
     min: 1,
     max: 127,
-    doc: 'So many probes without an answer end the connection.',
+    doc: 'Number of unanswered probes that close the connection.',
   },
 })
 

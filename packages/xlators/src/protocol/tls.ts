@@ -5,14 +5,14 @@ import { defineOptions, OptionError } from '@ashlar/core'
 const ENABLED = 'transport.socket.ssl-enabled'
 
 export const tlsOptions = defineOptions({
-  [ENABLED]: { kind: 'bool', default: 'off', doc: 'Talk TLS. This release cannot: it refuses.' },
+  [ENABLED]: { kind: 'bool', default: 'off', doc: 'Use TLS. Not supported: a volfile that enables it is rejected.' },
 })
 
 /** Throws OptionError when the volfile wants TLS. */
 export function refuseTls(name: string, options: { readonly [ENABLED]: boolean }): void {
   if (!options[ENABLED]) return
   throw new OptionError(
-    `${name} is to talk TLS, which this release cannot. Its servers switch it off by ` +
+    `${name} requires TLS, which this release does not support. Disable it on the servers with ` +
       '`volume reset VOLUME server.ssl` and `volume reset VOLUME client.ssl`',
   )
 }

@@ -140,10 +140,10 @@ class MdCache implements Xlator {
     this.#child.ipc(ROOT_CTX, { op: IPC_UPCALL, xdata }).then(
       reply => {
         if (!reply.ok)
-          this.#self.env.log.debug('bricks do not send news of xattrs', { errno: reply.errno })
+          this.#self.env.log.debug('registering xattrs for upcalls failed', { errno: reply.errno })
       },
       (bug: unknown) => {
-        this.#self.env.log.error('telling the bricks which xattrs are cached failed', {
+        this.#self.env.log.error('registering xattrs for upcalls failed with an exception', {
           error: String(bug),
         })
       },

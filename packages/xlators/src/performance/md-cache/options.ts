@@ -9,13 +9,13 @@ export const mdCacheOptions = defineOptions({
     min: 0,
     max: 600,
     since: 2,
-    doc: 'Seconds for which cached metadata is good.',
+    doc: 'Seconds for which cached metadata is valid.',
   },
   'cache-invalidation': {
     kind: 'bool',
     default: 'false',
     since: 30900,
-    doc: 'Drop cached metadata on news from the bricks that others changed it.',
+    doc: 'Invalidate cached metadata on upcalls from the bricks.',
   },
   'global-cache-invalidation': {
     kind: 'bool',
@@ -27,7 +27,7 @@ export const mdCacheOptions = defineOptions({
     kind: 'bool',
     default: 'true',
     since: 2,
-    doc: 'List directories with attributes, whatever was asked.',
+    doc: 'Send every readdir as a readdirp.',
   },
   'cache-capability-xattrs': {
     kind: 'bool',

@@ -13,7 +13,7 @@ export const openBehindOptions = defineOptions({
     kind: 'bool',
     default: 'yes',
     since: 3,
-    doc: 'Data is given out only once the file is open on its brick.',
+    doc: 'Return data only after the file has been opened on its brick.',
   },
   'use-anonymous-fd': {
     kind: 'bool',
@@ -25,6 +25,6 @@ export const openBehindOptions = defineOptions({
     kind: 'bool',
     default: 'false',
     since: 40100,
-    doc: 'Open at once, and wait for it.',
+    doc: 'Do not defer opens.',
   },
 })

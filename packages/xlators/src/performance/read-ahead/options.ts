@@ -23,7 +23,7 @@ export const readAheadOptions = defineOptions({
     kind: 'bool',
     default: 'false',
     since: 1,
-    doc: 'Accepted, and without effect: bricks keep the times of what is read ahead as well.',
+    doc: 'Accepted without effect: prefetched reads update the atime anyway.',
   },
   'pass-through': {
     kind: 'bool',

@@ -278,7 +278,7 @@ class WriteBehind implements Xlator {
       () => fd.unref(),
       (bug: unknown) => {
         fd.unref()
-        this.#self.env.log.error('a flush failed by a mistake', { error: String(bug) })
+        this.#self.env.log.error('a flush failed with an exception', { error: String(bug) })
       },
     )
   }

@@ -7,7 +7,7 @@ export const writeBehindOptions = defineOptions({
     kind: 'bool',
     default: 'on',
     since: 1,
-    doc: 'Answer flush once all data is on the bricks; tell them of it afterwards.',
+    doc: 'Acknowledge a flush once the data is on the bricks, without waiting for its reply.',
   },
   'cache-size': {
     kind: 'size',
@@ -15,25 +15,25 @@ export const writeBehindOptions = defineOptions({
     min: 512 * 1024,
     max: 1024 ** 3,
     since: 1,
-    doc: 'Bytes of a file that may be answered for and not yet be on the bricks.',
+    doc: 'Bytes per file that may be acknowledged before they reach the bricks.',
   },
   'aggregate-size': {
     kind: 'size',
     default: '128KB',
     since: 40100,
-    doc: 'Adjoining writes are put together up to this size, or up to a request of the kernel.',
+    doc: 'Adjacent writes are merged up to this size, and at least up to 1 MiB.',
   },
   'trickling-writes': {
     kind: 'bool',
     default: 'on',
     since: 31301,
-    doc: 'Send a small write at once when nothing else is on its way.',
+    doc: 'Send a small write immediately if no other is in flight.',
   },
   'strict-O_DIRECT': {
     kind: 'bool',
     default: 'off',
     since: 2,
-    doc: 'Do not answer writes early on files that are opened with O_DIRECT.',
+    doc: 'Do not acknowledge writes early on files opened with O_DIRECT.',
   },
   'strict-write-ordering': {
     kind: 'bool',
@@ -51,6 +51,6 @@ export const writeBehindOptions = defineOptions({
     kind: 'bool',
     default: 'false',
     since: 90000,
-    doc: 'Answer no write early.',
+    doc: 'Acknowledge no write early.',
   },
 })

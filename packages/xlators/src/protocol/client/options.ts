@@ -10,7 +10,7 @@ export const clientOptions = defineOptions({
     kind: 'int',
     min: 1,
     max: 65_535,
-    doc: 'Port of the brick itself; without it glusterd on the host is asked.',
+    doc: 'Port of the brick. Default: the one that the portmap on its host returns.',
   },
   'remote-subvolume': { kind: 'string', doc: 'Path of the brick on its host.' },
   'transport.socket.connect-path': {
@@ -26,14 +26,14 @@ export const clientOptions = defineOptions({
     default: '42',
     min: 0,
     max: 1013,
-    doc: 'Seconds of silence, with calls outstanding, after which a brick counts as gone; 0: never.',
+    doc: 'Seconds of silence, with calls outstanding, before a brick is disconnected; 0: never.',
   },
   'frame-timeout': {
     kind: 'time',
     default: '1800',
     min: 0,
     max: 86_400,
-    doc: 'Seconds after which a call without an answer fails.',
+    doc: 'Seconds after which a call without a reply fails.',
   },
   'client-bind-insecure': {
     kind: 'bool',

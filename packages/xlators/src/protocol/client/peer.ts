@@ -147,7 +147,7 @@ export class Peer {
 
   /** Drops this connection and retries after the backoff. */
   #later(reason: string): void {
-    this.#self.env.log.debug('the brick is not to be had yet', { reason })
+    this.#self.env.log.debug('the brick is not available yet', { reason })
     this.#connections += 1
     this.rpc.reconnect('later')
     this.#closed()
@@ -186,7 +186,7 @@ export class Peer {
     const dict = setvolumeRequest(this.#self, this.#handshakes++)
     const answer = await this.rpc.call(handshakeProgram, SETVOLUME, { dict }, BRICK_CREDENTIAL)
     if (!current()) return
-    if (isFailure(answer)) return this.#later('SETVOLUME was not answered')
+    if (isFailure(answer)) return this.#later('no reply to SETVOLUME')
     if (answer.ret < 0) {
       const healed = answer.errno === Errno.ENOENT && (await this.#healSubdirectory())
       if (!current()) return
@@ -215,7 +215,7 @@ export class Peer {
   /** Handles a failed SETVOLUME. A pending mount fails; an established one keeps retrying. */
   #rejected(errno: Errno, dict: Dict | undefined): void {
     const reason = dict?.getString('ERROR') ?? ''
-    this.#self.env.log.warning('the brick turned us away', { reason, errno })
+    this.#self.env.log.warning('the brick rejected this client', { reason, errno })
     if (errno === Errno.EACCES && !this.#refusedOnce) {
       this.#refusedOnce = true
       return this.#later(reason)

@@ -430,7 +430,7 @@ export class Server implements ServingXlator {
     if (session.closed) return
     session.close()
     session.connection.session = undefined
-    this.#self.env.log.info('a client has gone', { client: session.client })
+    this.#self.env.log.info('a client has disconnected', { client: session.client })
     session.whenIdle(() => {
       if (this.#clients.get(session.client) === client) this.#clients.delete(session.client)
       const ctx = { ...ROOT_CTX, client: session.client }
