@@ -5,7 +5,7 @@
 
 import { parseArgs } from 'node:util'
 import type { BrickHealView, ResolvedFileView } from '@ashlar/contract'
-import { type Env, errnoText, parseLogLevel } from '@ashlar/core'
+import { type Env, errnoText, GLUSTERD_PORT, parseLogLevel } from '@ashlar/core'
 import { healIndexView, HealSession, processEnv, type SessionInfo } from '@ashlar/host'
 import type { Resolved } from '@ashlar/xlators'
 import { healInfoText, resolvedText } from './commands/heal-text.ts'
@@ -34,7 +34,6 @@ const FLAGS = {
   help: { type: 'boolean' },
 } as const
 
-const GLUSTERD_PORT = 24_007
 const KEEP_ALIVE_MS = 1_000
 
 class UsageError extends Error {}

@@ -30,7 +30,6 @@ const USAGE = [
 ].join('\n')
 
 const REMOTE_COMMANDS: ReadonlySet<string> = new Set(['volume info', 'volume list'])
-const GLUSTERD_PORT = 24_007
 
 /** Exit status of an option that is not known. */
 const BAD_OPTION = 255
@@ -118,7 +117,7 @@ async function runWords(
   if (remoteHost !== undefined) {
     // Loaded on demand: the RPC stack would slow the start of every other command.
     const { remoteApi } = await import('./diagnostics/remote-host.ts')
-    api = remoteApi(remoteHost, Number(environment['ASHLAR_PORT'] ?? GLUSTERD_PORT), timeoutMs)
+    api = remoteApi(remoteHost, environment['ASHLAR_PORT'], timeoutMs)
   }
   try {
     return await row.run({ words: rest, options, terminal, api })

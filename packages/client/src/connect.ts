@@ -4,9 +4,10 @@ import {
   type Ctx,
   type Env,
   Errno,
+  gfidText,
+  GLUSTERD_PORT,
   type Graph,
   type GraphEvent,
-  gfidText,
   type Log,
   silentLog,
 } from '@ashlar/core'
@@ -45,7 +46,6 @@ export interface ConnectOptions {
   readonly xlatorOptions?: readonly string[]
 }
 
-const GLUSTERD_PORT = 24_007
 const TIMEOUT_MS_DEFAULT = 30_000
 /** A watcher's lookups must reach the bricks, and need no file data. */
 const OBSERVER_XLATOR_OPTIONS = ['*-md-cache.md-cache-timeout=0', '*-quick-read.max-file-size=0']

@@ -79,12 +79,3 @@ export async function runEach(
   }
   return replies
 }
-
-/** The reply of step `index`, which is the fop `fop`; undefined when that step did not run. */
-export function stepReply<F extends PlainFop>(
-  replies: readonly Reply<PlainFop>[],
-  index: number,
-  _fop: F,
-): Reply<F> | undefined {
-  return replies[index] as Reply<F> | undefined
-}

@@ -71,24 +71,15 @@ describe('fops', () => {
   }))
 
   it('go to the nearest translator below that has them', async () => {
-    const calls: string[] = []
     const { graph } = graphOf(
       node('a', 'leaf') +
         node('b', 'silent', 'a') +
         node('c', 'statter', 'b') +
         node('d', 'silent', 'c'),
       [silent, leaf, statter],
-      {
-        instrument: (edge, call) => (ctx, args) => {
-          calls.push(`${edge.from}>${edge.to} ${edge.fop}`)
-          return call(ctx, args)
-        },
-      },
     )
     expect(await fop(graph, 'access')).toMatchObject({ by: 'a' })
     expect(await fop(graph, 'stat')).toMatchObject({ errno: Errno.EIO })
-    // The layers that say nothing are not there at all.
-    expect(calls).toEqual(['>a access', '>c stat', 'c>a stat'])
   })
 
   it('of several children that nobody joins go to the first', async () => {

@@ -2,8 +2,7 @@
  * Graph: builds the translators that a volfile names and binds their edges.
  *
  * Each fop of each edge is bound when the graph is built, straight to the nearest translator below
- * that implements it. A translator with several children must implement or decline every fop. What
- * watches calls (latency, tracing) is put on edges here by `instrument`, never in translators.
+ * that implements it. A translator with several children must implement or decline every fop.
  */
 
 import { assert, AssertionError } from './assert.ts'
@@ -32,9 +31,6 @@ import type {
 
 type AnyFop = (ctx: Ctx, args: never) => Promise<Reply<FopName>>
 
-/** Wraps one fop of one edge; `from` is the upper translator's name, or '' above the top. */
-export type Instrument = (edge: { from: string; to: string; fop: FopName }, call: AnyFop) => AnyFop
-
 export interface GraphOptions {
   readonly volfile: Volfile
   /** By type. */
@@ -44,7 +40,6 @@ export interface GraphOptions {
   readonly id?: number
   /** Maximum number of unreferenced inodes in the table. */
   readonly lruLimit?: number
-  readonly instrument?: Instrument
   /** Receives the events that reach the top of the graph. */
   readonly onEvent?: (event: GraphEvent) => void
 }
@@ -111,7 +106,7 @@ export class Graph {
     this.#nodes = this.#build(options)
     const top = this.#nodes.at(-1) as Node
     if (FOP_NAMES.some(fop => top.xlator[fop] !== undefined)) requireAllFops(top)
-    this.top = makeEdge(top, '', 0, options.instrument)
+    this.top = makeEdge(top, 0)
     forgetters = this.#nodes.map(node => node.xlator).filter(xlator => xlator.forget !== undefined)
     this.#releasers = this.#nodes.flatMap(({ xlator }) => xlator.release?.bind(xlator) ?? [])
   }
@@ -220,9 +215,7 @@ export class Graph {
           `no translator of type '${source.type}' (volume '${source.name}')`,
         )
       const children = source.subvolumes.map(name => byName.get(name) as Node)
-      const edges = children.map((child, index) =>
-        makeEdge(child, source.name, index, options.instrument),
-      )
+      const edges = children.map((child, index) => makeEdge(child, index))
       for (const child of children) requireAllFops(child)
       const texts = new Map(source.options)
       const values = parseOptions(definition.options as OptionSchema, texts) as Record<
@@ -315,12 +308,7 @@ function leavesOf(volfile: Volfile): string[] {
  * Builds the parent's view of `child`. The child is created first, so a translator may choose its
  * fops in `create` according to its options.
  */
-function makeEdge(
-  child: Node,
-  from: string,
-  index: number,
-  instrument: Instrument | undefined,
-): Subvolume {
+function makeEdge(child: Node, index: number): Subvolume {
   const edge: Record<string, unknown> = {
     name: child.source.name,
     type: child.source.type,
@@ -328,20 +316,9 @@ function makeEdge(
     leaves: leafNames(child),
     capabilities: bindCapabilities(child),
   }
-  for (const fop of FOP_NAMES) {
-    const bound = bind(child, fop)
-    edge[fop] =
-      instrument === undefined ? bound.call : instrument({ from, to: bound.name, fop }, bound.call)
-  }
-  const native = bindCompound(child)
-  if (native === undefined) {
-    const stepwise: Subvolume['compound'] = (ctx, { steps }) => runSteps(subvolume, ctx, steps)
-    edge['compound'] = stepwise
-  } else {
-    const { name, call } = native
-    edge['compound'] =
-      instrument === undefined ? call : instrument({ from, to: name, fop: 'compound' }, call)
-  }
+  for (const fop of FOP_NAMES) edge[fop] = bind(child, fop)
+  const stepwise: Subvolume['compound'] = (ctx, { steps }) => runSteps(subvolume, ctx, steps)
+  edge['compound'] = bindCompound(child) ?? stepwise
   // An object filled key by key is in V8's dictionary mode; a copy of it is not.
   const subvolume = { ...edge } as unknown as Subvolume
   return subvolume
@@ -351,11 +328,10 @@ function makeEdge(
  * Finds the translator that takes a whole compound, skipping layers that implement no fop. Returns
  * undefined if a layer in between implements any: it must see the steps one by one.
  */
-function bindCompound(child: Node): { name: string; call: AnyFop } | undefined {
+function bindCompound(child: Node): AnyFop | undefined {
   for (let node: Node | undefined = child; node !== undefined; node = node.children[0]) {
     const { xlator } = node
-    if (xlator.compound !== undefined)
-      return { name: node.source.name, call: xlator.compound.bind(xlator) as AnyFop }
+    if (xlator.compound !== undefined) return xlator.compound.bind(xlator) as AnyFop
     if (node.definition.declines !== undefined) break
     if (node.children.length !== 1 || FOP_NAMES.some(fop => xlator[fop] !== undefined)) break
   }
@@ -373,11 +349,11 @@ function leafNames(node: Node): string[] {
   return [...new Set(node.children.flatMap(leafNames))]
 }
 
-function bind(child: Node, fop: PlainFop): { name: string; call: AnyFop } {
+function bind(child: Node, fop: PlainFop): AnyFop {
   for (let node: Node | undefined = child; node !== undefined; node = node.children[0]) {
     const method = node.xlator[fop] as AnyFop | undefined
-    if (method !== undefined) return { name: node.source.name, call: method.bind(node.xlator) }
+    if (method !== undefined) return method.bind(node.xlator)
     if (node.definition.declines?.includes(fop) === true) break
   }
-  return { name: child.source.name, call: () => Promise.resolve(failure(Errno.EOPNOTSUPP)) }
+  return () => Promise.resolve(failure(Errno.EOPNOTSUPP))
 }

@@ -6,6 +6,9 @@
  * every message.
  */
 
+/** GlusterFS's management port. */
+export const GLUSTERD_PORT = 24_007
+
 export interface TcpAddress {
   readonly host: string
   readonly port: number

@@ -5,6 +5,7 @@
 
 import { existsSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
+import { GLUSTERD_PORT } from '@ashlar/core'
 
 export interface Settings {
   /** Definitions of volumes and peers: /var/lib/glusterd. */
@@ -66,8 +67,6 @@ export function ownHost({ bindAddress, addressFamily }: Settings): string {
 /** What the command line gives; absent members come from the environment, else are the defaults. */
 export type SettingsInput = { readonly [K in keyof Settings]?: Settings[K] | undefined }
 
-/** GlusterFS's management port. */
-export const GLUSTERD_PORT = 24_007
 export const BASE_PORT = 49_152
 export const MAX_PORT = 60_999
 

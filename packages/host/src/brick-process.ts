@@ -153,8 +153,7 @@ export class BrickProcess {
       return
     this.#source.signIn(this.#options.brickName, this.#options.port).then(
       done => {
-        if (!done)
-          this.#options.env.log.warning('glusterd rejected the portmap sign-in')
+        if (!done) this.#options.env.log.warning('glusterd rejected the portmap sign-in')
       },
       () => undefined,
     )

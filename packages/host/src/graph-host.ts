@@ -10,8 +10,8 @@ import {
   globRegExp,
   Graph,
   type GraphEvent,
-  type Instrument,
   type Log,
+  Mutex,
   parseVolfile,
   type ProcessInfo,
   sameTopology,
@@ -26,7 +26,6 @@ export interface GraphHostOptions {
   /** `PATTERN.KEY=VALUE`: options set on the nodes whose name matches the pattern. */
   readonly xlatorOptions?: readonly string[]
   readonly lruLimit?: number
-  readonly instrument?: Instrument
   readonly onEvent?: (event: GraphEvent, graph: Graph) => void
   /** Selects the translator definitions for a volfile. Default: `definitionsFor`. */
   readonly definitions?: (volfile: Volfile, log: Log) => ReadonlyMap<string, AnyXlatorDefinition>
@@ -41,7 +40,7 @@ export class GraphHost {
   #next: Graph | undefined
   #stopped = false
   #ids = 0
-  #work: Promise<void> = Promise.resolve()
+  readonly #applying = new Mutex()
 
   constructor(options: GraphHostOptions) {
     this.#options = options
@@ -53,15 +52,13 @@ export class GraphHost {
 
   /** Applies a volfile, after all earlier ones. Rejects if the first volfile is unusable. */
   apply(text: string): Promise<void> {
-    const work = this.#work.then(() => this.#apply(text))
-    this.#work = work.catch(() => undefined)
-    return work
+    return this.#applying.run(() => this.#apply(text))
   }
 
   /** Abandons a graph switch in progress, which may be waiting for hung bricks. */
   async stop(): Promise<void> {
     this.#stopped = true
-    if (this.#next === undefined) await this.#work
+    if (this.#next === undefined) await this.#applying.idle()
     await Promise.all([this.#graph?.stop(), this.#next?.stop()])
   }
 
@@ -128,7 +125,7 @@ export class GraphHost {
   }
 
   #build(volfile: Volfile): Graph {
-    const { env, process, lruLimit, instrument, onEvent } = this.#options
+    const { env, process, lruLimit, onEvent } = this.#options
     const graph: Graph = new Graph({
       volfile,
       definitions: this.#definitions(volfile),
@@ -136,7 +133,6 @@ export class GraphHost {
       process,
       id: this.#ids++,
       ...(lruLimit === undefined ? {} : { lruLimit }),
-      ...(instrument === undefined ? {} : { instrument }),
       onEvent: event => onEvent?.(event, graph),
     })
     return graph

@@ -178,7 +178,8 @@ export class HealProcess {
   /** The status of a volume and the process. The call list omits this request itself. */
   #status(question: Call, command: number): Dict {
     const volume = this.#volumes.get(question.args.name)
-    if (volume === undefined) throw new Error(`${question.args.name} is not attached to the self-heal daemon`)
+    if (volume === undefined)
+      throw new Error(`${question.args.name} is not attached to the self-heal daemon`)
     const calls = [...this.#control.connections]
       .flatMap(({ unanswered }) => [...unanswered])
       .filter(call => call !== question)

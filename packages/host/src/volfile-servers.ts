@@ -3,10 +3,9 @@
  * members that the last GETSPEC reply listed (glusterfsd/src/glusterfsd-mgmt.c, mgmt_getspec_cbk).
  */
 
-import { type Address, addressText, type Dict } from '@ashlar/core'
+import { type Address, addressText, type Dict, GLUSTERD_PORT } from '@ashlar/core'
 import { parseHostPort } from '@ashlar/transport'
 
-const GLUSTERD_PORT = 24_007
 /** Keys of the reply's xdata; each holds `host` or `host:port` items separated by spaces. */
 const SERVER_LIST_KEYS = ['cluster.brick-vol-servers', 'servers-list']
 /** Listed servers beyond this number are ignored. */

@@ -7,7 +7,6 @@
 export const AT_FDCWD = -100
 export const AT_SYMLINK_NOFOLLOW = 0x100
 export const AT_REMOVEDIR = 0x200
-export const AT_SYMLINK_FOLLOW = 0x400
 export const AT_EMPTY_PATH = 0x1000
 
 const arm = process.arch === 'arm64' || process.arch === 'arm'
@@ -37,8 +36,6 @@ export const O = {
 
 /** renameat2 flags (linux/fs.h). */
 export const RENAME_NOREPLACE = 1
-export const RENAME_EXCHANGE = 2
-export const RENAME_WHITEOUT = 4
 
 /** setxattr flags (linux/xattr.h). */
 export const XATTR_CREATE = 1
@@ -50,32 +47,15 @@ export const FALLOC_FL_PUNCH_HOLE = 0x02
 export const FALLOC_FL_COLLAPSE_RANGE = 0x08
 export const FALLOC_FL_ZERO_RANGE = 0x10
 export const FALLOC_FL_INSERT_RANGE = 0x20
-export const FALLOC_FL_UNSHARE_RANGE = 0x40
 
 /** lseek whences. */
-export const SEEK_SET = 0
-export const SEEK_CUR = 1
-export const SEEK_END = 2
 export const SEEK_DATA = 3
 export const SEEK_HOLE = 4
 
 /** preadv2 and pwritev2 flags (linux/fs.h). */
-export const RWF_HIPRI = 1
-export const RWF_DSYNC = 2
-export const RWF_SYNC = 4
 export const RWF_NOWAIT = 8
-export const RWF_APPEND = 16
 
-/** fcntl lock commands and types; OFD forms belong to the open file, not to the process. */
-export const F_GETLK = 5
-export const F_SETLK = 6
-export const F_SETLKW = 7
-export const F_OFD_GETLK = 36
-export const F_OFD_SETLK = 37
-export const F_OFD_SETLKW = 38
-export const F_RDLCK = 0
-export const F_WRLCK = 1
-export const F_UNLCK = 2
+/** fcntl commands. */
 export const F_GETFL = 3
 export const F_SETFL = 4
 
@@ -96,27 +76,11 @@ export const MS_DIRSYNC = 128
 export const MS_NOATIME = 1024
 export const MS_NODIRATIME = 2048
 export const MS_NOSYMFOLLOW = 256
-export const MS_BIND = 4096
-export const MS_REC = 16384
-export const MS_PRIVATE = 1 << 18
 export const MS_RELATIME = 1 << 21
 export const MS_STRICTATIME = 1 << 24
 export const MS_LAZYTIME = 1 << 25
-export const MNT_FORCE = 1
 export const MNT_DETACH = 2
 export const UMOUNT_NOFOLLOW = 8
 
-/** unshare and setns flags (linux/sched.h). */
-export const CLONE_NEWNS = 0x00020000
-export const CLONE_NEWUSER = 0x10000000
-export const CLONE_NEWNET = 0x40000000
-
 /** poll events. */
 export const POLLIN = 1
-export const POLLOUT = 4
-export const POLLERR = 8
-export const POLLHUP = 16
-
-/** prctl operations. */
-export const PR_SET_PDEATHSIG = 1
-export const PR_SET_NAME = 15

@@ -75,7 +75,7 @@ export function renameat2(
   return outcome(renameat2Call(oldDirfd, text(oldPath), newDirfd, text(newPath), flags))
 }
 
-/** `flags`: AT_SYMLINK_FOLLOW, AT_EMPTY_PATH. */
+/** `flags`: AT_EMPTY_PATH, or 0. */
 export function linkat(
   oldDirfd: number,
   oldPath: string,

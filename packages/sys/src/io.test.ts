@@ -80,12 +80,6 @@ test('locks of open files exclude each other', async () => {
   writeFileSync(join(directory, 'locks'), '')
   const one = open('locks')
   const two = open('locks')
-  const lock = { type: sys.F_WRLCK, whence: 0, start: 10, len: 2 ** 35, pid: 0 }
-  expect(sys.fcntlLock(one, sys.F_OFD_SETLK, lock)).toBe(0)
-  expect(sys.fcntlLock(two, sys.F_OFD_SETLK, lock)).toBe(-11)
-  const query = { type: sys.F_RDLCK, whence: 0, start: 0, len: 0, pid: 0 }
-  expect(sys.fcntlLock(two, sys.F_OFD_GETLK, query)).toBe(0)
-  expect(query).toMatchObject({ type: sys.F_WRLCK, start: 10, len: 2 ** 35 })
   expect(sys.flock(one, sys.LOCK_EX | sys.LOCK_NB)).toBe(0)
   expect(sys.flock(two, sys.LOCK_SH | sys.LOCK_NB)).toBe(-11)
   const waiting = sys.flockAsync(two, sys.LOCK_EX)
@@ -105,9 +99,6 @@ test('extended attributes, by name and by descriptor', () => {
   expect(sys.fsetxattr(fd, 'user.two', Buffer.alloc(0))).toBe(0)
   expect(sys.lgetxattr(path, 'user.one')).toEqual(Buffer.from([0, 1, 2]))
   expect(sys.fgetxattr(fd, 'user.two')).toEqual(Buffer.alloc(0))
-  const small = Buffer.alloc(2)
-  expect(sys.lgetxattrInto(path, 'user.one', small)).toBe(-34)
-  expect(sys.fgetxattrInto(fd, 'user.one', Buffer.alloc(3))).toBe(3)
   expect(sys.lgetxattr(path, 'user.none')).toBe(-61)
   expect(sys.llistxattr(path)).toEqual(expect.arrayContaining(['user.one', 'user.two']))
   expect(sys.fremovexattr(fd, 'user.one')).toBe(0)

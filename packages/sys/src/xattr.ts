@@ -55,16 +55,6 @@ export function fgetxattr(fd: number, name: string): Buffer | number {
   return copyOut(read(size => fgetCall(fd, text(name), scratch, size)))
 }
 
-/** Reads the value into `target`: its length, or −errno (−ERANGE when it is longer). */
-export function lgetxattrInto(path: string, name: string, target: Buffer): number {
-  return outcome(lgetCall(text(path), text(name), target, target.length))
-}
-
-/** Reads the value into `target`: its length, or −errno (−ERANGE when it is longer). */
-export function fgetxattrInto(fd: number, name: string, target: Buffer): number {
-  return outcome(fgetCall(fd, text(name), target, target.length))
-}
-
 /** `flags`: XATTR_CREATE, XATTR_REPLACE, or 0. */
 export function lsetxattr(path: string, name: string, value: Buffer, flags = 0): number {
   return outcome(lsetCall(text(path), text(name), value, value.length, flags))

@@ -27,7 +27,6 @@ import {
   token,
   uhyper,
   uint,
-  wideGfid,
   WireError,
   Writer,
 } from './index.ts'
@@ -136,7 +135,6 @@ describe('numbers and texts', () => {
     expect(through(optional(point), undefined)).toBeUndefined()
     expect(through(optional(point), value)).toEqual(value)
     expect(point.zero).toEqual({ x: 0, name: '', raw: Buffer.alloc(0) })
-    fc.assert(fc.property(gfids, gfid => through(wideGfid, gfid) === gfid))
   })
 
   test('a hostile count is refused before anything is made', () => {

@@ -52,18 +52,6 @@ export const payload: Codec<Buffer> = {
   decode: r => r.rest(),
   zero: Buffer.alloc(0),
 }
-/** `unsigned char x[16]` of glusterd's structures: a word for each byte (glusterd1-xdr.x). */
-export const wideGfid: Codec<Gfid> = {
-  encode(w, v) {
-    for (let i = 0; i < 16; i++) w.u32(v.charCodeAt(i))
-  },
-  decode(r) {
-    let text = ''
-    for (let i = 0; i < 16; i++) text += String.fromCharCode(r.u32() & 0xff)
-    return text as Gfid
-  },
-  zero: NULL_GFID,
-}
 
 type StructOf<F> = { -readonly [K in keyof F]: ValueOf<F[K]> }
 

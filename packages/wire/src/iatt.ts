@@ -8,8 +8,6 @@ import type { Codec } from './codec.ts'
 import type { Reader } from './reader.ts'
 import type { Writer } from './writer.ts'
 
-export const IATTX_BYTES = 148
-export const IATT_OLD_BYTES = 100
 /** Of `gfx_iattx` from its size on. */
 const NUMBERS_BYTES = 100
 

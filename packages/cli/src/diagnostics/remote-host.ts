@@ -4,7 +4,7 @@
  */
 
 import type { VolumeView } from '@ashlar/contract'
-import { Dict } from '@ashlar/core'
+import { Dict, GLUSTERD_PORT } from '@ashlar/core'
 import { isFailure, plainHost, type RpcClient } from '@ashlar/transport'
 import { cliProgram, GetVolume } from '@ashlar/wire'
 import { type ApiClient, ConnectionError, RefusedError } from '../api-client.ts'
@@ -18,7 +18,12 @@ const TRANSPORTS = ['tcp', 'rdma', 'tcp,rdma'] as const
 const OPTION_PREFIX = 'volume0.option.'
 
 /** Serves `GET /volumes` and `GET /volumes/NAME`. */
-export function remoteApi(host: string, port: number, timeoutMs: number): ApiClient {
+export function remoteApi(
+  host: string,
+  portText: string | undefined,
+  timeoutMs: number,
+): ApiClient {
+  const port = Number(portText ?? GLUSTERD_PORT)
   const unsupported = (): Promise<never> =>
     Promise.reject(new Error('a remote host serves only the definitions of volumes'))
   const get = <T>(path: string): Promise<T> => {

@@ -6,6 +6,7 @@
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import {
+  GLUSTERD_PORT,
   type LogLevel,
   parseBoolean,
   parseLogLevel,
@@ -26,8 +27,6 @@ import {
 export class UsageError extends Error {
   override name = 'UsageError'
 }
-
-export const GLUSTERD_PORT = 24_007
 
 export interface GlusterfsArguments {
   readonly mountpoint: string | undefined

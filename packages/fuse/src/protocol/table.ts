@@ -32,7 +32,6 @@ export const IN_HEADER = struct({
   extensionWords: u16,
   padding: u16,
 })
-export const OUT_HEADER = struct({ len: u32, error: i32, unique: u64 })
 
 export const ENTRY_OUT = struct({
   nodeid: u64,

@@ -154,7 +154,13 @@ function poolOptionRoutes(api: Api, manager: Manager): void {
   )
   api.get(
     '/option-help',
-    { schema: { tags, summary: 'The options that can be set.', response: { 200: z.array(optionHelp) } } },
+    {
+      schema: {
+        tags,
+        summary: 'The options that can be set.',
+        response: { 200: z.array(optionHelp) },
+      },
+    },
     () => manager.help(),
   )
   api.get(

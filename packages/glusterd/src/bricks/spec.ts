@@ -4,7 +4,8 @@
  */
 
 import { join } from 'node:path'
-import { GLUSTERD_PORT, type Settings } from '../settings.ts'
+import { GLUSTERD_PORT } from '@ashlar/core'
+import type { Settings } from '../settings.ts'
 import { type Brick, brickVolfileName, dashed, type Volume } from '../volume/volume.ts'
 import type { ProcessSpec } from './launcher.ts'
 import type { SocketNamer } from './socket-name.ts'

@@ -5,9 +5,10 @@
 
 import { spawn } from 'node:child_process'
 import { basename } from 'node:path'
+import { GLUSTERD_PORT } from '@ashlar/core'
 import { ManagementError } from '@ashlar/contract'
 import type { Env } from '@ashlar/core'
-import { GLUSTERD_PORT, ownHost, type Settings } from '../settings.ts'
+import { ownHost, type Settings } from '../settings.ts'
 
 /** The requests that glfsheal accepts. */
 export type HealRequest =

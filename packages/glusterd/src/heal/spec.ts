@@ -4,11 +4,11 @@
  */
 
 import { join } from 'node:path'
-import { parseBoolean } from '@ashlar/core'
+import { GLUSTERD_PORT, parseBoolean } from '@ashlar/core'
 import type { ProcessSpec } from '../bricks/launcher.ts'
 import type { SocketNamer } from '../bricks/socket-name.ts'
 import { isReplicated, type Volume } from '../volume/volume.ts'
-import { GLUSTERD_PORT, ownHost, type Settings } from '../settings.ts'
+import { ownHost, type Settings } from '../settings.ts'
 
 /** The process name, which identifies the daemon in its command line. */
 export const HEAL_DAEMON = 'glustershd'

@@ -5,7 +5,7 @@
 
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { delay, Dict, type Env, type Timer } from '@ashlar/core'
+import { delay, Dict, type Env, Mutex, type Timer } from '@ashlar/core'
 import type { Launcher, ProcessSpec } from '../bricks/launcher.ts'
 import {
   callProcess,
@@ -38,7 +38,7 @@ export interface HealSupervisorDeps {
 
 export class HealSupervisor {
   readonly #deps: HealSupervisorDeps
-  #turn: Promise<void> = Promise.resolve()
+  readonly #mutex = new Mutex()
   #watch: Timer | undefined
   #ended = false
   #startedAt: number | undefined
@@ -53,14 +53,14 @@ export class HealSupervisor {
   follow(): Promise<void> {
     this.#pauseMs = 0
     this.#notBefore = 0
-    return this.#inTurn()
+    return this.#queuePass()
   }
 
   /** Stops supervising. The daemon keeps running. */
   async stop(): Promise<void> {
     this.#ended = true
     this.#watch?.cancel()
-    await this.#turn
+    await this.#mutex.idle()
   }
 
   /** Pid of the daemon when it runs. */
@@ -110,16 +110,15 @@ export class HealSupervisor {
     return entries.filter(entry => entry.isDirectory()).map(entry => entry.name)
   }
 
-  #inTurn(): Promise<void> {
-    this.#turn = this.#turn
-      .then(() => this.#reconcile())
-      .catch((error: unknown) => {
+  #queuePass(): Promise<void> {
+    return this.#mutex.run(async () => {
+      await this.#reconcile().catch((error: unknown) => {
         this.#deps.env.log.error('supervising the self-heal daemon failed', {
           reason: (error as Error).message,
         })
       })
-      .then(() => this.#watchOn())
-    return this.#turn
+      this.#watchOn()
+    })
   }
 
   #wanted(): Volume[] {
@@ -139,7 +138,7 @@ export class HealSupervisor {
       const lost = this.#wanted().some(volume => this.pidFor(volume) === undefined)
       if (lost && this.#deps.env.clock.monotonic() >= this.#notBefore) {
         if (this.pid === undefined) this.#deps.env.log.warning('the self-heal daemon has exited')
-        void this.#inTurn()
+        void this.#queuePass()
       } else this.#watchOn()
     })
   }

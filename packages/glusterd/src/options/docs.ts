@@ -14,8 +14,7 @@ export const OPTION_DOCS: Readonly<Record<string, string>> = {
     'New files avoid a subvolume with a lower percentage of free inodes than this.',
   'cluster.rebalance-stats': 'Log how long each file took during a rebalance.',
   'cluster.subvols-per-directory': 'Spread each directory over this many subvolumes only.',
-  'cluster.readdir-optimize':
-    'List subdirectories from the first subvolume only.',
+  'cluster.readdir-optimize': 'List subdirectories from the first subvolume only.',
   'cluster.rebal-throttle':
     'Files that each server moves at a time in a rebalance: lazy: 1, normal: 8, aggressive: 32.',
   'cluster.lock-migration': 'Migrate a file’s locks when a rebalance moves it.',
@@ -33,8 +32,10 @@ export const OPTION_DOCS: Readonly<Record<string, string>> = {
   'diagnostics.client-log-format': 'Whether the log lines of clients include message ids.',
   'diagnostics.brick-log-buf-size': 'Number of repeated log messages that a brick suppresses.',
   'diagnostics.client-log-buf-size': 'Number of repeated log messages that a client suppresses.',
-  'diagnostics.brick-log-flush-timeout': 'Seconds for which a brick suppresses repeated log messages.',
-  'diagnostics.client-log-flush-timeout': 'Seconds for which a client suppresses repeated log messages.',
+  'diagnostics.brick-log-flush-timeout':
+    'Seconds for which a brick suppresses repeated log messages.',
+  'diagnostics.client-log-flush-timeout':
+    'Seconds for which a client suppresses repeated log messages.',
   'diagnostics.stats-dump-interval': 'Seconds between dumps of the statistics to a file; 0: never.',
   'diagnostics.fop-sample-interval': 'Sample every Nth fop; 0: none.',
   'diagnostics.stats-dump-format': 'Format of the statistics dump.',
@@ -49,7 +50,8 @@ export const OPTION_DOCS: Readonly<Record<string, string>> = {
   'performance.cache-size': 'Memory for cached file data.',
   'performance.flush-behind':
     'close(2) waits until the bricks have the data, but not for the flush.',
-  'performance.write-behind-window-size': 'Bytes per file that may be acknowledged before they reach the bricks.',
+  'performance.write-behind-window-size':
+    'Bytes per file that may be acknowledged before they reach the bricks.',
   'performance.resync-failed-syncs-after-fsync':
     'Retry failed writes even after an fsync has reported them.',
   'performance.strict-o-direct': 'Disable write-behind for files opened with O_DIRECT.',
@@ -66,7 +68,8 @@ export const OPTION_DOCS: Readonly<Record<string, string>> = {
   'performance.xattr-cache-list': 'Further xattrs to cache, separated by commas.',
   'performance.cache-invalidation':
     'Invalidate cached metadata when a brick reports a change by another client.',
-  'performance.global-cache-invalidation': 'Propagate invalidations to the other caches, including the kernel’s.',
+  'performance.global-cache-invalidation':
+    'Propagate invalidations to the other caches, including the kernel’s.',
   'performance.force-readdirp': 'Send every readdir as a readdirp.',
   'performance.md-cache-pass-through': 'Bypass md-cache.',
   'performance.io-cache-pass-through': 'Bypass io-cache.',
@@ -134,12 +137,13 @@ export const OPTION_DOCS: Readonly<Record<string, string>> = {
     'Seconds after its last access to a file during which a client gets upcalls for it.',
   'locks.trace': 'Log every lock request.',
   'locks.mandatory-locking': 'Mandatory locking mode: off, file, forced or optimal.',
-  'features.locks-revocation-secs':
-    'Seconds after which a contended lock is revoked.',
+  'features.locks-revocation-secs': 'Seconds after which a contended lock is revoked.',
   'features.locks-revocation-clear-all': 'Also clear the blocked requests when a lock is revoked.',
   'features.locks-revocation-max-blocked': 'Number of blocked requests at which a lock is revoked.',
-  'features.locks-notify-contention': 'Notify the holder of a lock when another client waits for it.',
-  'features.locks-notify-contention-delay': 'Seconds between contention notifications for one inode.',
+  'features.locks-notify-contention':
+    'Notify the holder of a lock when another client waits for it.',
+  'features.locks-notify-contention-delay':
+    'Seconds between contention notifications for one inode.',
   'cluster.server-quorum-type': 'Stop the volume’s bricks on a server that has lost server quorum.',
   'cluster.server-quorum-ratio': 'Percentage of the servers that server quorum requires.',
   'dht.force-readdirp': 'Send every readdir as a readdirp.',

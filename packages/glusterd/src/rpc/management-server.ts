@@ -4,7 +4,7 @@
  */
 
 import { isIPv6 } from 'node:net'
-import { type Address, Dict, type Env, Errno } from '@ashlar/core'
+import { type Address, Dict, type Env, Errno, GLUSTERD_PORT } from '@ashlar/core'
 import { openFilesMax } from '@ashlar/sys'
 import { type IncomingCall, RpcServer, type ServerConnection } from '@ashlar/transport'
 import {
@@ -17,7 +17,6 @@ import {
 import type { Portmap } from '../bricks/portmap.ts'
 import { isLocalAddress } from '../pool/hosts.ts'
 import type { PeerLinks } from '../pool/peer-links.ts'
-import { GLUSTERD_PORT } from '../settings.ts'
 import type { LocalState } from '../store/local-state.ts'
 import type { Brick } from '../volume/volume.ts'
 import { withRemotePorts } from './relocated.ts'

@@ -17,7 +17,6 @@ import {
   OpenFlag,
   ROOT_CTX,
   type Step,
-  stepReply,
   systemRandom,
 } from '@ashlar/core'
 import { countedNetwork, memoryStorage, SocketBrick, type TestVolume, until } from '@ashlar/testkit'
@@ -90,9 +89,9 @@ describe.each([
       knows ? ['COMPOUND(ENTRYLK CREATE WRITE)'] : ['ENTRYLK', 'CREATE', 'WRITE'],
     )
     if (!reply.ok) throw new Error(`errno ${reply.errno}`)
-    const made = stepReply(reply.replies, 1, 'create')
+    const made = reply.replies[1]
     if (made?.ok !== true) throw new Error('not created')
-    expect(stepReply(reply.replies, 2, 'writev')).toMatchObject({ ok: true, written: 4 })
+    expect(reply.replies[2]).toMatchObject({ ok: true, written: 4 })
     const inode = graph.inodes.link(fd.inode, made.stat, graph.inodes.root, 'f')
     if (inode !== fd.inode) fd.moveTo(inode)
     fd.bind()
@@ -108,7 +107,7 @@ describe.each([
       steps: [unlock, mine, { fop: 'readv', args: { fd, size: 10, offset: 1, flags: 0 } }],
     })
     if (!freed.ok) throw new Error(`errno ${freed.errno}`)
-    const last = stepReply(freed.replies, 2, 'readv')
+    const last = freed.replies[2]
     expect(last?.ok === true && last.data.toString()).toBe('ext')
     fd.unref()
     await until('the release', WAIT_MS, () => openFiles()[0] === 0)
@@ -173,7 +172,7 @@ describe.each([
     }
     const lock: Step = { fop: 'lk', args: { fd, command: LockCommand.SETLK, flock } }
     const reply = await graph.top.compound(ctx, { steps: [step, lock] })
-    const made = reply.ok ? stepReply(reply.replies, 0, 'create') : reply
+    const made = reply.ok ? reply.replies[0] : reply
     if (made?.ok !== true) throw new Error('not created')
     const inode = graph.inodes.link(fd.inode, made.stat, graph.inodes.root, 'f')
     ;(inode === fd.inode ? fd : fd.moveTo(inode)).bind()

@@ -5,7 +5,11 @@ import { defineOptions, OptionError } from '@ashlar/core'
 const ENABLED = 'transport.socket.ssl-enabled'
 
 export const tlsOptions = defineOptions({
-  [ENABLED]: { kind: 'bool', default: 'off', doc: 'Use TLS. Not supported: a volfile that enables it is rejected.' },
+  [ENABLED]: {
+    kind: 'bool',
+    default: 'off',
+    doc: 'Use TLS. Not supported: a volfile that enables it is rejected.',
+  },
 })
 
 /** Throws OptionError when the volfile wants TLS. */

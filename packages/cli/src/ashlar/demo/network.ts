@@ -3,9 +3,8 @@
 import { lookup } from 'node:dns/promises'
 import { type AddressInfo, createServer } from 'node:net'
 import { hostname, networkInterfaces } from 'node:os'
+import { GLUSTERD_PORT } from '@ashlar/core'
 import { DemoError } from './programs.ts'
-
-const GLUSTERD_PORT = 24_007
 
 /** The standard port if it is free, otherwise any free port. */
 export async function listeningPort(): Promise<number> {

@@ -28,6 +28,7 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
+import { LOOKUP_CONTENT } from '../../extensions/registry.ts'
 import { contentChanges } from '../content-changes.ts'
 import { passingAttributes } from '../passing-attributes.ts'
 import { ListedContents } from './listed-contents.ts'
@@ -37,8 +38,6 @@ import { SmallFile, SmallFiles } from './small-files.ts'
 
 type Self = XlatorSelf<typeof quickReadOptions>
 
-/** xdata key: the largest file size wanted in a request, and the content in the reply. */
-const CONTENT = 'glusterfs.content'
 /** In a reply: the replicas differ, so the file must not be cached. */
 const BAD_INODE = 'glusterfs.bad-inode'
 const CHANGED = UpcallFlag.SIZE | UpcallFlag.TIMES | UpcallFlag.FORGET | UpcallFlag.INVAL_ATTR
@@ -139,7 +138,7 @@ class QuickRead implements Xlator {
     const { stat } = reply
     if (!stat.isRegular) return reply
     const inode = this.#self.inodes.find(stat.gfid) ?? loc.inode
-    const content = prefetches ? reply.xdata?.getBytes(CONTENT) : undefined
+    const content = prefetches ? reply.xdata?.getBytes(LOOKUP_CONTENT) : undefined
     if (prefetches && stat.size <= this.#self.options['max-file-size']) this.#credit -= 1
     if (reply.xdata?.has(BAD_INODE) === true) this.#prune(inode)
     else if (content?.length === stat.size) this.#take(inode, { stat, content, generation })
@@ -265,7 +264,10 @@ class QuickRead implements Xlator {
   }
 
   #withContentRequest(xdata: Dict | undefined): Dict {
-    return (xdata?.clone() ?? new Dict()).setUint(CONTENT, this.#self.options['max-file-size'])
+    return (xdata?.clone() ?? new Dict()).setUint(
+      LOOKUP_CONTENT,
+      this.#self.options['max-file-size'],
+    )
   }
 
   /** True if the content is valid and stays so for `forMs` milliseconds. */

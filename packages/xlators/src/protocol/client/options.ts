@@ -49,6 +49,3 @@ export const clientOptions = defineOptions({
 })
 
 export type ClientOptions = typeof clientOptions
-
-/** Port of glusterd. */
-export const GLUSTERD_PORT = 24_007

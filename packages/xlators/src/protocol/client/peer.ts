@@ -7,7 +7,14 @@
  *        └───────────── back-off ◀─ any failure ◀────────────────────────────┘
  */
 
-import { type Address, type Dict, Errno, SpecialPid, type XlatorSelf } from '@ashlar/core'
+import {
+  type Address,
+  type Dict,
+  Errno,
+  GLUSTERD_PORT,
+  SpecialPid,
+  type XlatorSelf,
+} from '@ashlar/core'
 import { isFailure, RpcClient } from '@ashlar/transport'
 import {
   AuthFlavor,
@@ -22,7 +29,7 @@ import {
   type Reader,
 } from '@ashlar/wire'
 import { keepaliveOf } from '../keepalive.ts'
-import { type ClientOptions, GLUSTERD_PORT } from './options.ts'
+import type { ClientOptions } from './options.ts'
 import { setvolumeRequest } from './setvolume.ts'
 
 /** The credential of SETVOLUME and of the client's own requests. */

@@ -5,6 +5,7 @@
  */
 
 import { BlockList, isIP } from 'node:net'
+import { globRegExp } from '@ashlar/core'
 import { plainHost } from '@ashlar/transport'
 
 /**
@@ -66,13 +67,5 @@ function withoutZone(address: string): string {
 
 /** fnmatch(3) with `*`, `?` and sets, ignoring case. */
 export function globMatches(glob: string, text: string): boolean {
-  const source = glob
-    .replace(/[.+^${}()|\\]/g, '\\$&')
-    .replace(/\*+/g, '.*')
-    .replaceAll('?', '.')
-  try {
-    return new RegExp(`^${source}$`, 'i').test(text)
-  } catch {
-    return false // a set that is not closed
-  }
+  return globRegExp(glob.toLowerCase()).test(text.toLowerCase())
 }

@@ -5,8 +5,8 @@
  */
 
 import type { Dict } from '@ashlar/core'
+import { LOOKUP_CONTENT } from '../../extensions/registry.ts'
 
-const CONTENT = 'glusterfs.content'
 /** Limit for all lookups of one compound. */
 export const COMPOUND_CONTENT_BYTES = 1024 * 1024
 /** With more unsent output than this, no content is added. */
@@ -14,11 +14,11 @@ const QUEUED_BYTES_MAX = 4 * 1024 * 1024
 
 /** Returns a lookup's xdata with its content request capped at `bytes`. */
 export function withContentUpTo(xdata: Dict | undefined, bytes: number): Dict | undefined {
-  const asked = xdata?.getNumber(CONTENT)
+  const asked = xdata?.getNumber(LOOKUP_CONTENT)
   if (xdata === undefined || asked === undefined || asked <= bytes) return xdata
   const limited = xdata.clone()
-  if (bytes > 0) limited.setUint(CONTENT, bytes)
-  else limited.delete(CONTENT)
+  if (bytes > 0) limited.setUint(LOOKUP_CONTENT, bytes)
+  else limited.delete(LOOKUP_CONTENT)
   return limited
 }
 
@@ -29,5 +29,5 @@ export function contentLeft(queued: number): number {
 
 /** Bytes of content in a reply. */
 export function contentIn(xdata: Dict | undefined): number {
-  return xdata?.getBytes(CONTENT)?.length ?? 0
+  return xdata?.getBytes(LOOKUP_CONTENT)?.length ?? 0
 }
