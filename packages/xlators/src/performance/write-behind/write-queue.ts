@@ -10,10 +10,10 @@
  * Invariants, checked by assertions:
  *
  * - A write is sent once, after it is closed and every earlier conflicting write is done.
- * - Data is merged only into an acknowledged write that has not been sent.
+ * - Data is never merged into a write that has been sent.
  * - A write that must not be acknowledged early is acknowledged only by the brick's reply.
- * - A non-empty queue has a write in flight, unless its only write is open for merging.
- * - An empty queue has nothing in flight and no acknowledged bytes.
+ * - The oldest write is in flight or still open for merging, so the queue cannot stall.
+ * - The counters of acknowledged bytes and of writes in flight stay within their bounds.
  */
 
 import {
@@ -241,6 +241,7 @@ export class WriteQueue {
       for (const other of this.#writes)
         if (other !== last && other.conflicts(write.offset, end)) return false
     }
+    assert(!last.sent, 'data was merged into a write that has been sent')
     last.parts.push(write.data)
     if (write.loan !== undefined) last.lend(write.loan)
     last.size += size
@@ -276,9 +277,15 @@ export class WriteQueue {
   #sendReady(): void {
     for (const write of this.#writes)
       if (!write.sent && !write.open && write.blockers === 0) this.#transmit(write)
+    const oldest = this.#writes[0]
+    assert(oldest === undefined || oldest.sent || oldest.open, 'the oldest write is stalled')
   }
 
   #transmit(write: Write): void {
+    assert(
+      !this.#hasEarlierConflict(write),
+      'a write would overtake an earlier one that it overlaps',
+    )
     const { parts } = write
     const data = parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts, write.size)
     parts.length = 0
@@ -289,6 +296,14 @@ export class WriteQueue {
       // A bug in a lower layer. The data was not written, so an error must be reported.
       () => this.#done(write, failure(Errno.EIO)),
     )
+  }
+
+  #hasEarlierConflict(write: Write): boolean {
+    for (const other of this.#writes) {
+      if (other === write) break
+      if (write.append || other.conflicts(write.start, write.start + write.size)) return true
+    }
+    return false
   }
 
   /** Sends a write. After a short write of acknowledged data, it sends the remainder. */
@@ -319,8 +334,14 @@ export class WriteQueue {
     const at = this.#writes.indexOf(write)
     assert(at !== -1, 'a write is done once')
     this.#writes.splice(at, 1)
+    assert(
+      this.#inFlight >= 0 && this.#inFlight <= this.#writes.length,
+      'the count of writes in flight is wrong',
+    )
     const { answer } = write
     if (answer === undefined) {
+      assert(write.early, 'a synchronous write was acknowledged before it was done')
+      assert(this.#acknowledged >= write.size, 'the count of acknowledged bytes is wrong')
       this.#acknowledged -= write.size
       if (!reply.ok) {
         this.#error = reply
