@@ -39,7 +39,7 @@ const log: Log = {
   ...silentLog,
   child: () => log,
   info: text => {
-    if (text === 'a client has gone') noticed += 1
+    if (text === 'a client has disconnected') noticed += 1
   },
 }
 const clients = (): string[] => brick.clients().map(each => each.client)
