@@ -39,10 +39,14 @@ export class Migrations {
     this.#loop = loop()
   }
 
-  /** After the faults: ends the current job, drains one subvolume, and returns what is wrong. */
+  /** The current job is the last, and is not killed. */
+  stop(): void {
+    this.#calm = true
+  }
+
+  /** After `stop` and the repair: drains one subvolume, and returns what is wrong. */
   async finish(): Promise<string[]> {
     const { timeline, plan } = this.#cluster
-    this.#calm = true
     let problems = ['the rebalance hangs']
     let done = false
     void this.#loop

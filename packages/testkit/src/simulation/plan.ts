@@ -157,7 +157,13 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
     shape,
     clients: (crowded || blackout ? 4 : 1) + dice.integer(3),
     operations:
-      (crowded ? 200 : replaced || blackout || shape === 'server' ? 60 : 10) + dice.integer(40),
+      (crowded
+        ? 200
+        : replaced || blackout || shape === 'server'
+          ? 60
+          : shape === 'migration'
+            ? 35
+            : 10) + dice.integer(40),
     troubles,
     incidents: troubles.length === 0 ? 0 : (crowded ? 5 : 1) + dice.integer(6),
     setSize,

@@ -89,6 +89,7 @@ class Run {
     incidents.schedule(operations * OPERATION_MS[manner])
     const ended = await timeline.run(timeline.now + WORK_MS, () => this.#allDone())
     if (!ended) this.#problems.push('clients have not ended their work: something hangs')
+    migrations?.stop()
     this.#history.note('--- repair')
     await incidents.repair()
     await this.#settle()

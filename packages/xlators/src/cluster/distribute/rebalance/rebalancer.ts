@@ -147,6 +147,7 @@ export class Rebalancer {
       if (volume.space.weights().includes(0)) throw new MigrationError('retry', 'statfs failed')
     })
     if (begun instanceof MigrationError) throw new JobEnded(`cannot begin: ${begun.message}`)
+    if (this.#pass > 0) return
     // Until then a client may still trust its cached layouts.
     await delay(volume.self.env.clock, 1.5 * COMMIT_HASH_MS_MAX, this.#stop.signal)
   }

@@ -1,0 +1,105 @@
+/** Whole jobs on bricks in this process. e2e/rebalance*.ts and the simulator add clients and faults. */
+
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { Errno } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
+import {
+  breakableLink,
+  errnoOf,
+  good,
+  linkedBrick,
+  scratchParent,
+  TestVolume,
+} from '@ashlar/testkit'
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { locks } from '../../../features/locks/index.ts'
+import { posix } from '../../../storage/posix/index.ts'
+import { distribute, rebalancerOf } from '../index.ts'
+
+const RECORDING = new URL('../../../../fixtures/dht/rebalance.json', import.meta.url)
+const { stages } = JSON.parse(readFileSync(RECORDING, 'utf8'))
+const [threeBricks, , fixed, rebalanced] = stages
+const COMMIT_HASH = 0x5817c9aa
+const KEY = `${sys.geteuid() === 0 ? '' : 'user.'}trusted.glusterfs.dht`
+
+let home: string
+let volume: TestVolume | undefined
+beforeEach(async () => {
+  home = mkdtempSync(`${scratchParent()}/ashlar-rebalance-`)
+  for (const n of [0, 1, 2, 3]) mkdirSync(`${home}/${n}`)
+  const small = await start(3)
+  for (const { dir } of threeBricks.directories.slice(1)) good(await small.mkdir(dir))
+  for (const [directory, files] of Object.entries(threeBricks.placement)) {
+    for (const name of Object.keys(files)) await small.write(`${directory}/${name}`, name)
+  }
+  await start(4)
+})
+afterEach(async () => {
+  await volume?.stop()
+  volume = undefined
+  rmSync(home, { recursive: true })
+})
+
+async function start(count: number) {
+  await volume?.stop()
+  const names = Array.from({ length: count }, (_, n) => `dist3-client-${n}`)
+  const bricks = names.map((name, n) => linkedBrick(n, `${home}/${n}`).replace(`link-${n}`, name))
+  volume = await TestVolume.start({
+    definitions: [posix, locks, breakableLink, distribute],
+    volfile: `${bricks.join('')}
+volume dht
+  type cluster/distribute
+  option min-free-disk 0%
+  subvolumes ${names.join(' ')}
+end-volume`,
+  })
+  good(await volume.lookup('/'))
+  return volume
+}
+
+function job(kind, checkpoint?) {
+  const shares = [0, 1, 2, 3].map(subvolume => ({ subvolume, part: 0, parts: 1 }))
+  const spec = { kind, force: true, commitHash: COMMIT_HASH, shares }
+  return rebalancerOf(volume!.graph.xlator('dht')!, spec, checkpoint)!
+}
+
+/** Without the root's commit hash, which Ashlar confirms on a new volume and GlusterFS does not. */
+function expectLayouts(stage) {
+  for (const { dir, layout } of stage.directories.filter(({ dir }) => dir !== '/newdir')) {
+    const skip = dir === '/' && stage === fixed ? 8 : 0
+    const stored = [0, 1, 2, 3].map(n => sys.lgetxattr(`${home}/${n}${dir}`, KEY).toString('hex'))
+    expect(stored.map(hex => hex.slice(skip))).toEqual(layout.map(hex => hex.slice(2 + skip)))
+  }
+}
+
+it('writes the recorded layouts, and moves exactly the files that GlusterFS moved', async () => {
+  await job('fix-layout').run()
+  expectLayouts(fixed)
+  const rebalance = job('rebalance')
+  await rebalance.run()
+  expectLayouts(rebalanced)
+  let moved = 0
+  for (const [directory, files] of Object.entries(threeBricks.placement)) {
+    for (const [name, [before]] of Object.entries(files)) {
+      const on = ['0', '1', '2', '3'].filter(n =>
+        readdirSync(`${home}/${n}${directory}`).includes(name),
+      )
+      expect(on).toEqual(rebalanced.placement[directory][name])
+      if (on[0] !== before) moved++
+    }
+  }
+  expect(rebalance.progress).toMatchObject({ state: 'completed', files: moved, filesLeft: 0 })
+})
+
+it('resumes after the directory of its checkpoint', async () => {
+  const layouts = job('fix-layout')
+  await layouts.run()
+  const resumed = job('rebalance', { ...layouts.checkpoint, pass: 1, after: ['dir00'] })
+  await resumed.run()
+  expect(readdirSync(`${home}/3/dir00`)).toEqual([])
+  expect(readdirSync(`${home}/3/dir01`)).not.toEqual([])
+  // Its files have no linkto files yet.
+  for (const name of Object.keys(threeBricks.placement['/dir00'])) {
+    expect(errnoOf(await volume!.mknod(`/dir00/${name}`, 0o100644))).toBe(Errno.EEXIST)
+  }
+})
