@@ -1,4 +1,7 @@
-/** Listing of one subvolume's copy of a directory, with all that the listing of the whole directory hides. */
+/**
+ * Lists a directory on one subvolume, including the linkto files and subdirectories that
+ * distribute's readdir hides.
+ */
 
 import {
   type Ctx,
@@ -14,7 +17,7 @@ import type { Distribution } from './volume.ts'
 
 const LISTING_BYTES = 65_536
 
-/** Its entries, piece by piece, without itself and its parent; a failure ends it. */
+/** Yields the entries page by page, without `.` and `..`. A failure is the last value. */
 export async function* listCopy(
   volume: Distribution,
   ctx: Ctx,

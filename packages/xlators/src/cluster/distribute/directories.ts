@@ -1,7 +1,7 @@
 /**
- * Directories: made and changed on every subvolume, the hashed one first, so that a directory that is half
- * there can always be healed or removed again (remove-directory.ts).
- * Facts: xlators/cluster/dht/src/dht-common.c, dht-selfheal.c.
+ * Directory fops. A directory is created and changed on every subvolume, the hashed one first, so
+ * that a partly created directory can always be healed or removed (remove-directory.ts). Facts:
+ * xlators/cluster/dht/src/dht-common.c, dht-selfheal.c.
  */
 
 import {
@@ -38,12 +38,12 @@ import { type Distribution, internalCtx, namelessLoc, newInodeLoc, worstFailure 
 
 const PREOP_KEY = 'glusterfs.preop.parent.key'
 const PREOP_FAILED = 'glusterfs.preop.check.failed'
-/** How often an operation is tried again after its parent's layout changed under it. */
+/** Retries of an entry fop whose parent's layout has changed. */
 const LAYOUT_RETRIES_MAX = 5
 
 /**
- * Asks the brick to make an entry only if the parent's range there is still the one we know: then
- * the name still hashes there.
+ * Adds the pre-op check: the brick creates the entry only if the parent's range there equals the
+ * cached one, so that the name still hashes to it.
  */
 export function withParentCheck(
   volume: Distribution,
@@ -60,7 +60,10 @@ export function withParentCheck(
   return dict.setString(PREOP_KEY, volume.layoutKey).setBytes(volume.layoutKey, printRange(range))
 }
 
-/** The subvolume that a name hashes to, looked for anew where the parent's layout is not known or has a hole. */
+/**
+ * Returns the hashed subvolume of a name. Refreshes the parent's layout if it is not cached or has
+ * a hole.
+ */
 export async function placeOf(
   volume: Distribution,
   ctx: Ctx,
@@ -72,7 +75,9 @@ export async function placeOf(
   return failed ?? volume.hashedChild(parent, name) ?? volume.unplaced()
 }
 
-/** Runs an operation on the subvolume a name hashes to, again if the parent's layout has changed. */
+/**
+ * Runs an entry fop on the name's hashed subvolume, and retries if the parent's layout has changed.
+ */
 export async function onHashed<R extends { ok: true; xdata?: Dict | undefined }>(
   volume: Distribution,
   ctx: Ctx,
@@ -127,7 +132,7 @@ export async function mkdir(
     if (gfid === undefined) return failure(Errno.EINVAL)
     const layout = layoutFor(volume, args.loc, gfid)
     const making = mkdirHashed(volume, args, hashed)
-    // It is known by its gfid as soon as it is made.
+    // The setxattr can share the compound: it addresses the new directory by its gfid.
     const ranging = hashed.capabilities().compounds
       ? rangeHashed(volume, ctx, args.loc, { gfid, hashed, layout })
       : undefined
@@ -171,7 +176,9 @@ function layoutFor(volume: Distribution, loc: Loc, gfid: string): Layout | undef
   })
 }
 
-/** The hashed subvolume decides whether the directory comes to be. */
+/**
+ * The mkdir on the hashed subvolume, which decides the outcome and makes that subvolume the MDS.
+ */
 function mkdirHashed(volume: Distribution, args: FopArgs['mkdir'], hashed: Subvolume): Work {
   const xdata = withParentCheck(volume, args.xdata, args.loc, hashed).setBytes(
     volume.mdsKey,
@@ -180,7 +187,7 @@ function mkdirHashed(volume: Distribution, args: FopArgs['mkdir'], hashed: Subvo
   return { on: hashed, step: { fop: 'mkdir', args: { ...args, xdata } } }
 }
 
-/** The range of the hashed subvolume, on the directory that was just made there. */
+/** The setxattr that writes the hashed subvolume's range to the new directory. */
 function rangeHashed(
   volume: Distribution,
   ctx: Ctx,
@@ -195,7 +202,10 @@ function rangeHashed(
   return { on: hashed, step: { fop: 'setxattr', args, ctx: internalCtx(ctx) } }
 }
 
-/** The other subvolumes get it, each with its range, and the hashed one its own. */
+/**
+ * Creates the directory with its range on the other subvolumes, and writes the hashed subvolume's
+ * range.
+ */
 async function mkdirElsewhere(
   volume: Distribution,
   ctx: Ctx,
@@ -235,7 +245,7 @@ async function mkdirElsewhere(
     const narrower = newLayout(volume, loc, directory)
     if (narrower !== undefined) await writeLayout(volume, internalCtx(ctx), target, narrower)
   }
-  // What could not be made is made by the next lookup, which sees the directory missing there.
+  // Where mkdir failed, the next lookup heals the missing directory.
   const whole = made.length === volume.children.length
   volume.remember(loc.inode, first.stat.gfid, whole ? { layout, mds: hashed } : {})
   if (!whole) volume.states.set(loc.inode, undefined)
@@ -256,9 +266,9 @@ function lacksParent(volume: Distribution, { parent }: Loc, child: Subvolume): b
 }
 
 /**
- * The name may be a file's that lies elsewhere, of which nothing told where the name hashes: a brick of
- * GlusterFS that removes the file before it can take the linkto file along. The directory goes again then, and
- * what leads to the file comes back. False when there is no such file.
+ * Handles a name that belongs to a file on another subvolume, whose linkto file was missing: an
+ * unlink of the name's previous file on a GlusterFS brick can remove it. Rolls the mkdir back and
+ * recreates the linkto file. Returns false if there is no such file.
  */
 async function yieldToFile(
   volume: Distribution,
@@ -275,7 +285,7 @@ async function yieldToFile(
     const { gfid, uid, gid } = there.stat
     const made = volume.children.filter(child => !taken.includes(child))
     const removed = await Promise.all(made.map(on => on.rmdir(root, { loc, xflags: 0 })))
-    // Somebody may have made something in it already.
+    // Another client may already have created an entry in it.
     if (removed.some(reply => !reply.ok)) return false
     await makeLinkto(volume, root, {
       loc: newInodeLoc(loc),
@@ -296,7 +306,7 @@ function tidy(reply: EntryReply): EntryReply {
   return reply
 }
 
-/** stat of a directory: all copies together. */
+/** Merges the directory's attributes from all subvolumes that are up. */
 export async function statDirectory(
   volume: Distribution,
   call: (child: Subvolume) => Promise<Reply<'stat'>>,
@@ -319,7 +329,7 @@ export async function statDirectory(
   }
 }
 
-/** A change of attributes: first where they count, then on the other copies. */
+/** Changes a directory's attributes on its MDS subvolume first, then on the others. */
 export async function changeDirectory(
   volume: Distribution,
   ctx: Ctx,
@@ -353,14 +363,17 @@ export async function changeDirectory(
   }
 }
 
-/** Opens all copies. Their lease on its names is one only if all of them grant it. */
+/**
+ * Opens the directory on all subvolumes. The reply has an entry lease only if all of them grant
+ * one.
+ */
 export async function opendir(
   volume: Distribution,
   ctx: Ctx,
   args: FopArgs['opendir'],
 ): Promise<Reply<'opendir'>> {
   const { inode } = args.loc
-  // Which of the copies shows a directory in it is a question of its layout.
+  // The layout decides from which subvolume a subdirectory is listed.
   const unknown = !volume.single && volume.states.get(inode)?.layout === undefined
   const [replies] = await Promise.all([
     Promise.all(volume.upChildren().map(child => child.opendir(ctx, args))),
@@ -376,7 +389,7 @@ export async function opendir(
     : { ok: true, xdata: new Dict().setString(NAMES_LEASE, lease) }
 }
 
-/** Runs a fop on every subvolume that is up; succeeds when one does (fsyncdir, ipc). */
+/** Runs a fop on every subvolume that is up, and succeeds if it does on any. */
 export async function onAnyCopy<F extends FopName>(
   volume: Distribution,
   call: (child: Subvolume) => Promise<Reply<F>>,

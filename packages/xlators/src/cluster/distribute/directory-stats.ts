@@ -1,21 +1,21 @@
 /**
- * The attributes of a directory: those that are the same for all, and those of its copies together.
+ * Merges a directory's attributes from its subvolumes.
  */
 
 import { type Iatt, isPostdated } from '@ashlar/core'
 
-/** Size and blocks that every directory shows, whatever the bricks say. */
+/** The size and blocks that every directory reports, whatever the bricks return. */
 const DIRECTORY_BYTES = 4096
 const DIRECTORY_BLOCKS = 8
 
-/** Sets what is the same for every directory of a volume. */
+/** Sets the fixed size and blocks of a directory. */
 export function asDirectory(stat: Iatt): Iatt {
   stat.size = DIRECTORY_BYTES
   stat.blocks = DIRECTORY_BLOCKS
   return stat
 }
 
-/** The attributes of a directory from those of its copies: times and link count are the greatest. */
+/** Takes the latest times and the highest link count. Owner and mode are those of `leading`. */
 export function mergeDirectoryStats(stats: readonly Iatt[], leading?: Iatt): Iatt {
   const merged = (leading ?? (stats[0] as Iatt)).clone()
   // A change of entries resets a future mtime on one subvolume only; the others must not hide it.

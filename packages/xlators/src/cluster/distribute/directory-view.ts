@@ -1,5 +1,5 @@
 /**
- * What a lookup asks of every subvolume, and a directory as the answers show it.
+ * The xdata that distribute requests in a lookup, and the merged view of a directory's replies.
  * Facts: xlators/cluster/dht/src/dht-layout.c.
  */
 
@@ -10,13 +10,13 @@ import type { Distribution } from './volume.ts'
 
 export const MDS_BYTES = 4
 
-/** A subvolume's answer to a lookup. */
+/** A subvolume's reply to a lookup. */
 export interface Answer {
   readonly child: Subvolume
   readonly reply: Reply<'lookup'>
 }
 
-/** The keys distribute asks of every lookup, added to those the caller asks. */
+/** Adds distribute's keys to those that the caller requests. */
 export function lookupXdata(volume: Distribution, xdata: Dict | undefined): Dict {
   const dict = xdata?.clone() ?? new Dict()
   dict.setUint(volume.linktoKey, LINKTO_BYTES_MAX)
@@ -27,18 +27,18 @@ export function lookupXdata(volume: Distribution, xdata: Dict | undefined): Dict
     .setUint('glusterfs.open-fd-count', MDS_BYTES)
 }
 
-/** A directory as all subvolumes together see it. */
+/** A directory's state on all subvolumes. */
 export interface DirectoryView {
   readonly gfid: Gfid
   readonly layout: Layout
-  /** Attributes by child; undefined where the directory is not. */
+  /** Attributes by child; undefined where the directory is missing. */
   readonly stats: readonly (Iatt | undefined)[]
   readonly mds: Subvolume | undefined
-  /** Not zero: a change of extended attributes may be missing on some copies. */
+  /** The MDS counter. Nonzero: some subvolumes may have missed an xattr change. */
   readonly counted: number
 }
 
-/** Puts the answers of a directory's subvolumes together. */
+/** Merges the lookup replies of a directory's subvolumes. */
 export function viewDirectory(
   volume: Distribution,
   answers: readonly Answer[],

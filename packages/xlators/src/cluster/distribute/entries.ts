@@ -1,7 +1,7 @@
 /**
- * Entries: files, links and nodes made. A file lies on the subvolume its name hashes to
- * unless that is short of space; then a linkto file stands there for it.
- * Facts: xlators/cluster/dht/src/dht-common.c, dht-linkfile.c.
+ * create, mknod, symlink and link. A file is created on its hashed subvolume unless that is short
+ * of space; the hashed subvolume then gets a linkto file. Facts:
+ * xlators/cluster/dht/src/dht-common.c, dht-linkfile.c.
  */
 
 import {
@@ -29,7 +29,10 @@ import { lookup } from './lookup.ts'
 import { onFile } from './migration.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
-/** Makes a file where it belongs, or elsewhere with a linkto file when that place is full. */
+/**
+ * Creates a file on its hashed subvolume, or elsewhere with a linkto file if that is full or
+ * decommissioned.
+ */
 async function place(
   volume: Distribution,
   ctx: Ctx,
@@ -63,16 +66,16 @@ async function place(
       const failed = await makeLinkto(volume, ctx, link)
       if (failed !== undefined) return failed
       const reply = await make(chosen, args.xdata)
-      // Otherwise the file may be there, and only this leads to it.
-      if (!reply.ok && !isOutcomeUnknown(reply)) await removeLinkto(ctx, loc, hashed)
+      // After an unknown outcome the file may exist, and needs its linkto file.
+      if (!reply.ok && !isUnanswered(reply)) await removeLinkto(ctx, loc, hashed)
       return remembered(volume, loc, chosen, reply)
     })
   })
 }
 
 /**
- * Runs what makes a linkto file ahead of its data under the name's lock: to a lookup in between it
- * would be one that leads nowhere, to be removed.
+ * Runs `work`, which creates a linkto file before its data file, under the entry lock. A concurrent
+ * lookup would otherwise remove the linkto file as stale.
  */
 async function withName<R extends { ok: true }>(
   volume: Distribution,
@@ -121,9 +124,9 @@ export async function create(
 }
 
 /**
- * A create without O_EXCL may have met a linkto file: somebody has made the name since this client
- * looked it up. The brick has opened it, or, as its mode allows nothing, refused to. What is to be
- * opened is the file behind it.
+ * A create without O_EXCL hits a linkto file if another client has created the name since this
+ * client's lookup. The brick has then opened the linkto file, or failed with EACCES because of its
+ * mode. Opens the data file instead.
  */
 async function openBehindLinkto(
   volume: Distribution,
@@ -168,7 +171,7 @@ export async function symlink(
   )
 }
 
-/** A further name: the data stays, the new name's own subvolume gets a linkto file if it is another. */
+/** Links on the cached subvolume. If the new name hashes elsewhere, it gets a linkto file there. */
 export async function link(
   volume: Distribution,
   ctx: Ctx,
@@ -178,7 +181,8 @@ export async function link(
   if (isFailure(state)) return state
   if (!volume.single && state.cached === undefined) return failure(Errno.EPERM) // a directory
   const loc = args.newloc
-  // The migrator moves one name only: a link added while it copies would be left on the stub.
+  // The migrator moves only the names that it knows: a link added while it copies would be left on
+  // the stub.
   return onFile<'link'>(volume, ctx, {
     inode: args.oldloc.inode,
     once: true,
@@ -207,8 +211,8 @@ function linkOn(
       const failed = await makeLinkto(volume, ctx, link)
       if (failed !== undefined) return failed
       const reply = await cached.link(ctx, args)
-      // Otherwise the data may have the name, and only this leads to it.
-      if (!reply.ok && reply.errno !== Errno.EEXIST && !isOutcomeUnknown(reply))
+      // After an unknown outcome the link may exist, and needs its linkto file.
+      if (!reply.ok && reply.errno !== Errno.EEXIST && !isUnanswered(reply))
         await removeLinkto(ctx, newloc, hashed)
       return remembered(volume, newloc, cached, reply)
     })

@@ -1,6 +1,6 @@
 /**
- * FreeSpace: which subvolumes have room for new files, refreshed in the background at most once a
- * second while files are being made (`min-free-disk`, `min-free-inodes`).
+ * FreeSpace: the free space and inodes of each subvolume (`min-free-disk`, `min-free-inodes`).
+ * While files are being created, it is refreshed asynchronously at most once a second.
  */
 
 import {
@@ -66,7 +66,7 @@ export class FreeSpace {
     )
   }
 
-  /** MiB chunks of every subvolume, 0 where not known yet. */
+  /** The size of every subvolume in MiB; 0 while unknown. */
   weights(): readonly number[] {
     return this.#chunks
   }
@@ -88,7 +88,10 @@ export class FreeSpace {
     return space === undefined ? 100 : afterStoring(space, bytes).freePercent
   }
 
-  /** Where a file goes whose own subvolume is full: the emptiest with room, else the emptiest of all. */
+  /**
+   * The subvolume for a file whose hashed subvolume is full: the emptiest above its reserve, else
+   * the emptiest of all.
+   */
   alternative(hashed: Subvolume): Subvolume {
     let best: Subvolume | undefined
     let bestSpace: Space | undefined

@@ -70,7 +70,7 @@ export function hashBytes(bytes: Buffer): number {
 /** The default of `rsync-hash-regex`: rsync's temporary names hash as the name they will get. */
 export const RSYNC_REGEX_DEFAULT = '^\\.(.+)\\.[^.]+$'
 
-/** What the named classes of a POSIX bracket hold: `[[:digit:]]`. Letters are those of ASCII. */
+/** The POSIX character classes, as in `[[:digit:]]`, for ASCII. */
 const CLASSES: Readonly<Record<string, string>> = {
   alnum: '0-9A-Za-z',
   alpha: 'A-Za-z',
@@ -85,11 +85,11 @@ const CLASSES: Readonly<Record<string, string>> = {
 
 function regexOf(posix: string): RegExp {
   const source = posix.replace(/\[:([a-z]+):\]/g, (whole, name: string) => CLASSES[name] ?? whole)
-  // A dot there stands for any character, line breaks too.
+  // In a POSIX regex a dot also matches line breaks.
   return new RegExp(source, 's')
 }
 
-/** Hashes names as a volume is told to. */
+/** Hashes names according to the volume's hash regexes. */
 export class NameHash {
   readonly #regexes: readonly RegExp[]
 

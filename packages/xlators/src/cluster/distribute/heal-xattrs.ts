@@ -1,7 +1,7 @@
 /**
- * Extended attributes of a directory that some of its copies have missed: they get those of the copy that
- * counts. ACLs are among them, and each brick goes by its own.
- * Facts: `dht_dir_heal_xattrs`, xlators/cluster/dht/src/dht-selfheal.c.
+ * Heals a directory's xattrs from its MDS subvolume to the others. They include ACLs, which each
+ * brick enforces from its own xattrs. Facts: `dht_dir_heal_xattrs`,
+ * xlators/cluster/dht/src/dht-selfheal.c.
  */
 
 import {
@@ -16,7 +16,9 @@ import {
 } from '@ashlar/core'
 import type { Distribution } from './volume.ts'
 
-/** So often somebody else may change them while they are copied. Then the next lookup goes on. */
+/**
+ * Attempts while other clients keep changing the xattrs. The next lookup then continues the heal.
+ */
 const ROUNDS_MAX = 5
 const MDATA = 'trusted.glusterfs.mdata'
 const HEALABLE_PREFIXES = ['user.']
@@ -33,7 +35,7 @@ export function isHealable(key: string): boolean {
   return HEALABLE.has(key) || HEALABLE_PREFIXES.some(prefix => key.startsWith(prefix))
 }
 
-/** Changes the counter of a directory's changes that are not on all copies yet. */
+/** Adjusts the MDS counter of xattr changes that have not reached all subvolumes. */
 export function count(
   volume: Distribution,
   ctx: Ctx,
@@ -51,10 +53,10 @@ export function count(
 }
 
 /**
- * Whoever changes attributes does so on the copy that counts first. As long as that is as it was when the others
- * had been written, he comes to them after us. `counted` was its counter before, and is taken off, not set to
- * zero: who changes them now, and does not reach all copies, stays counted. Whatever is left, as when two heal at
- * the same moment, the next lookup sets right likewise. `others`: the copies that get them.
+ * Copies the xattrs from `mds` to `others` without a lock. A client changes the MDS first, so if
+ * the MDS is unchanged after the copy, any concurrent change reaches the others after this heal.
+ * `counted`, the counter before the heal, is subtracted instead of resetting the counter, so that a
+ * concurrent partial change stays recorded. If two heals race, the next lookup heals any remainder.
  */
 export async function healXattrs(
   volume: Distribution,
@@ -86,13 +88,13 @@ async function read(ctx: Ctx, loc: Loc, child: Subvolume): Promise<Values | unde
   if (!reply.ok) return undefined
   const values = new Map<string, Buffer>()
   for (const [key, value] of reply.dict) {
-    // Each copy has times of its own.
+    // Each subvolume has its own times.
     if (isHealable(key) && key !== MDATA) values.set(key, valueBytes(value) ?? Buffer.alloc(0))
   }
   return values
 }
 
-/** Keys that one has and the other has not, or with another value. */
+/** The keys that are missing on one side or have different values. */
 function differing(one: Values, other: Values): string[] {
   return [...new Set([...one.keys(), ...other.keys()])].filter(key => {
     const value = one.get(key)
@@ -100,7 +102,7 @@ function differing(one: Values, other: Values): string[] {
   })
 }
 
-/** Gives a copy what it lacks, and takes what it should not have. */
+/** Makes the healable xattrs on `child` equal to `wanted`. */
 async function write(ctx: Ctx, loc: Loc, child: Subvolume, wanted: Values): Promise<boolean> {
   const present = await read(ctx, loc, child)
   if (present === undefined) return false

@@ -1,7 +1,7 @@
 /**
- * Healing of directories: a directory exists on every subvolume, with the same attributes, and its
- * ranges cover the ring. Lookup calls `healDirectory` with what it saw; nothing is touched while a
- * subvolume is down. Facts: xlators/cluster/dht/src/dht-selfheal.c.
+ * Directory self-heal: a directory must exist on every subvolume with the same attributes, and its
+ * ranges must cover the hash ring. Lookup calls `healDirectory` with its replies. Nothing is healed
+ * while a subvolume is down. Facts: xlators/cluster/dht/src/dht-selfheal.c.
  */
 
 import {
@@ -46,7 +46,7 @@ import {
 
 const PERMISSION_BITS = 0o7777
 
-/** What the directory is like afterwards: as seen, when nothing was or could be done. */
+/** Returns the view after the heal, or `view` itself if no heal was needed or possible. */
 export async function healDirectory(
   volume: Distribution,
   ctx: Ctx,
@@ -59,14 +59,15 @@ export async function healDirectory(
   const broken = anomalies.holes > 0 || anomalies.overlaps > 0
   const audited = !broken && wantsAudit(volume, loc.inode, view.layout)
   const unmarked = view.mds === undefined && loc.name !== '' && !loc.inode.isRoot
-  // A new brick's root has no layout yet, nor what the others have of extended attributes.
+  // A new brick's root has neither a layout nor the xattrs of the others.
   const added = loc.inode.isRoot && anomalies.noLayout > 0
   const whole = !broken && !uneven && anomalies.missing === 0 && !added
   if (whole && !audited && !unmarked && view.counted === 0) return view
   const root = internalCtx(ctx)
   let healed = await healCopies(volume, root, loc, view)
   const after = healed.layout.anomalies()
-  // By its gfid alone no copy can be made: somebody may be just making them, with the ranges that he gave them.
+  // A nameless lookup cannot create the directory. Its mkdir may be in flight, and will write the
+  // missing ranges.
   if (after.missing > 0 && loc.name === '') return healed
   if (audited || after.holes > 0 || after.overlaps > 0) {
     healed = await healLayout(volume, root, loc, healed)
@@ -74,7 +75,10 @@ export async function healDirectory(
   return unmarked && healed.mds === undefined ? markMetadata(volume, root, loc, healed) : healed
 }
 
-/** The directory itself on all subvolumes, with the same attributes. Its ranges stay as they are. */
+/**
+ * Creates the directory where it is missing, and heals owner, mode and xattrs. Leaves the layout
+ * alone.
+ */
 export async function healCopies(
   volume: Distribution,
   ctx: Ctx,
@@ -91,7 +95,7 @@ export async function healCopies(
   return healed
 }
 
-/** Gives new bricks' copies of the root the extended attributes that it has. */
+/** Copies the root's xattrs to new bricks. */
 async function fillRoot(
   volume: Distribution,
   ctx: Ctx,
@@ -106,8 +110,8 @@ async function fillRoot(
 }
 
 /**
- * A directory of a time when the volume had one subvolume has no mark of whose attributes count, nor one whose
- * marked copy is lost: from now on those of the subvolume that its name belongs to, if it has them.
+ * Assigns an MDS to a directory that has none: it was created while the volume had one subvolume,
+ * or its MDS was lost. The hashed subvolume is preferred.
  */
 async function markMetadata(
   volume: Distribution,
@@ -135,9 +139,10 @@ function attributesDiffer(view: DirectoryView): boolean {
 }
 
 /**
- * The subvolume whose copy counts: the metadata subvolume, else the one changed last. That is so for the root,
- * too, which clients of GlusterFS mark for its xattrs alone. A new brick has a root as whoever made its folder
- * left it, and no layout: that does not count. Where none has a layout there was one brick, the first.
+ * The source for a heal of owner and mode: the MDS, else the subvolume with the latest ctime. The
+ * root always uses the latter, because GlusterFS's clients assign it an MDS for xattrs only. A root
+ * without a layout is on a new brick, has arbitrary attributes, and is never the source. If no
+ * subvolume has a layout, the volume had one brick, the first.
  */
 function leadingCopy(volume: Distribution, view: DirectoryView): Subvolume {
   const marked = view.gfid === ROOT_GFID ? undefined : view.mds
@@ -187,8 +192,9 @@ function ownerAndMode(loc: Loc, gfid: Gfid, stat: Iatt, more = 0) {
 }
 
 /**
- * Makes a copy of the directory `loc` where it is missing, with the owner and mode of another. The owner may
- * not be allowed to make anything in the parent: root makes it, for the owner. `first`: done before, or nothing is.
+ * Creates the directory `loc` on a subvolume that lacks it, with the attributes of `like`. It is
+ * created as root, because its owner may lack write access to the parent. The `first` steps run
+ * before it, and must succeed.
  */
 export async function makeCopy(
   ctx: Ctx,
@@ -212,16 +218,16 @@ export async function makeCopy(
 }
 
 /**
- * A directory was to replace an empty one, which was broken off before the last rename, that where the name
- * hashes: others have the new one. It takes the place of the old one everywhere, if that is empty still. False
- * when it is something else.
+ * Completes a rename over an empty directory that was interrupted before its last step, on the
+ * hashed subvolume. The other subvolumes already have the new directory; it replaces the old one
+ * everywhere, if that is still empty. Returns false if the gfid mismatch has another cause.
  */
 export async function finishReplacing(volume: Distribution, ctx: Ctx, loc: Loc): Promise<boolean> {
   const { parent, name } = loc
   const hashed = volume.hashedChild(parent, name)
   if (parent === undefined || hashed === undefined) return false
   const root = internalCtx(ctx)
-  // Whoever is just renaming it ends first.
+  // Waits for a rename that is still in progress.
   const locks = await acquire(volume, root, namespaceLocks(hashed, inodeLoc(parent), name))
   if (!locks.ok) return false
   try {
@@ -268,7 +274,7 @@ async function makeMissing(
     if (fresh === undefined) return view
     const leading = leadingStat(volume, fresh)
     const creator = { ...ctx, time: ownTimesOnly(volume) }
-    // Before there are new copies, which have no extended attributes yet.
+    // Assigned first, so that a new directory without xattrs cannot become the MDS.
     if (fresh.mds === undefined) await markMetadata(volume, ctx, loc, fresh)
     await Promise.all(
       volume.children.map(async (child, index) => {
@@ -291,7 +297,10 @@ async function makeMissing(
   }
 }
 
-/** The directory as it is now; undefined when it is gone or a subvolume does not answer. */
+/**
+ * Looks the directory up again on all subvolumes. Returns undefined if it was deleted or replaced,
+ * or a subvolume fails.
+ */
 export async function lookAgain(
   volume: Distribution,
   ctx: Ctx,
@@ -355,7 +364,7 @@ async function healLayout(
   }
 }
 
-/** A layout for a directory over the subvolumes that may take files; undefined when there is none. */
+/** Plans a layout over the subvolumes that may take files. Returns undefined if there is none. */
 export function newLayout(
   volume: Distribution,
   loc: Loc,
@@ -386,7 +395,7 @@ export function newLayout(
   })
 }
 
-/** Writes each subvolume's range to its copy; true when all have it. */
+/** Writes each subvolume's range. Returns true if all writes succeeded. */
 export async function writeLayout(
   volume: Distribution,
   ctx: Ctx,

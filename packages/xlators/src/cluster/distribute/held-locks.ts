@@ -1,12 +1,12 @@
 /**
- * Taking locks and letting go of them.
+ * Acquires and releases distribute's locks.
  *
- * All locks of an operation are first asked for at once, without waiting for anybody. Only when one
- * is taken are they asked for again one after the other, in the order that all clients keep.
+ * All locks of an operation are first requested in parallel without blocking. On contention they
+ * are released and requested again, blocking, in the order that all clients use.
  *
- * On subvolumes that take compounds, the locks of one of them are one round trip, and what is to be
- * done there under them may come along (`work`): it runs as soon as the locks before it are held.
- * **Whoever gives work along answers for it that no lock on another subvolume protects it.**
+ * On a subvolume that accepts compounds, its locks take one round trip, and the fops to run under
+ * them (`work`) can join that compound. **The caller must ensure that such work needs no lock on
+ * another subvolume.**
  */
 
 import {
@@ -27,13 +27,13 @@ import {
 import { type LockRequest, lockStep } from './locks.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
-/** Something to be done under the locks of `on`. */
+/** A fop to run under the locks on `on`. */
 export interface Work {
   readonly on: Subvolume
   readonly step: Step
 }
 
-/** Locks held; let go of with `release`. */
+/** The locks of one operation. The caller must call `release`. */
 export class HeldLocks {
   readonly ok = true
   readonly #owner: Ctx
@@ -50,19 +50,19 @@ export class HeldLocks {
     this.#replies = replies
   }
 
-  /** The subvolumes on which something is locked. */
+  /** The subvolume of each held lock. */
   get subvolumes(): readonly Subvolume[] {
     return this.#held.map(({ on }) => on)
   }
 
-  /** What came of a piece of work, which is the fop `fop`; undefined when it has not been run. */
+  /** The reply to `work`, whose fop is `fop`; undefined if it has not run. */
   reply<F extends PlainFop>(work: Work | undefined, _fop: F): Reply<F> | undefined {
     return work === undefined ? undefined : (this.#replies.get(work) as Reply<F> | undefined)
   }
 
   /**
-   * The last thing that is done under these locks: those on `on` go with it when it succeeds. The
-   * others, and these when it fails, are still to be released.
+   * Runs the last fop under these locks. If it succeeds, the same compound releases the locks on
+   * `on`. The caller must still call `release` for the others, and after a failure.
    */
   async finish<F extends PlainFop>(
     ctx: Ctx,
@@ -80,7 +80,7 @@ export class HeldLocks {
     return reply.replies[0] as Reply<F>
   }
 
-  /** Sends the unlocks; nobody needs to wait for their answers. */
+  /** Sends the unlocks asynchronously. */
   release(): void {
     const held = this.#held
     this.#held = []
@@ -101,13 +101,13 @@ function runStep(on: Subvolume, ctx: Ctx, step: Step): Promise<Reply<PlainFop>> 
 }
 
 /**
- * In whose name locks are taken. A brick lets nobody remove a file that a client has locked, and who has locked
- * one may wait for the name that the remover holds; but for locks of internal processes it does not wait
- * (`pl_inode_has_owners`, xlators/features/locks/src/common.c).
+ * The pid of all locks. A brick delays the unlink of a file that a client has locked, which
+ * deadlocks if the lock holder waits for the unlinker's entry lock. It does not wait for the locks
+ * of internal processes (`pl_inode_has_owners`, xlators/features/locks/src/common.c).
  */
 const LOCKS_PID = SpecialPid.NO_ROOT_SQUASH
 
-/** Missing files cannot move: their lock is not needed (`optional`). */
+/** A missing file cannot migrate, so an `optional` lock on it may fail with these. */
 const GONE: ReadonlySet<number> = new Set([Errno.ENOENT, Errno.ESTALE, Errno.EIO])
 
 function isForgiven(request: LockRequest, reply: Failure): boolean {
@@ -115,18 +115,21 @@ function isForgiven(request: LockRequest, reply: Failure): boolean {
 }
 
 interface Options {
-  /** False: a lock that somebody has is EAGAIN. For repairs, which may run under what they want. */
+  /**
+   * False: fail with EAGAIN on contention. For repairs, whose caller may already hold the same
+   * lock.
+   */
   readonly wait?: boolean
   /**
-   * Runs in order on its subvolume, up to the first that fails; where compounds are not one round
-   * trip, side by side.
+   * Runs in order on its subvolume, up to the first failure; in parallel on a subvolume without
+   * compounds.
    */
   readonly work?: readonly Work[]
 }
 
 /**
- * Takes all locks or none. Requests must come in the order that all clients keep, which is that of
- * the functions in locks.ts, with the names of an operation sorted by `namespaceOrder`.
+ * Takes all locks or none. To avoid deadlock, requests must be in the order that all clients use:
+ * migration locks, then `namespaceLocks`, each sorted by `namespaceOrder`.
  */
 export async function acquire(
   volume: Distribution,
@@ -163,7 +166,7 @@ interface Tried {
   readonly refused: Failure[]
 }
 
-/** Asks for the locks of one subvolume without waiting for anybody, and runs its work under them. */
+/** Requests the locks of one subvolume without blocking, and runs its work under them. */
 async function tryAll(
   ctx: Ctx,
   owner: Ctx,
@@ -189,7 +192,8 @@ async function tryAll(
     })
     if (!reply.ok) {
       refused.push(reply)
-      // Nobody knows which were granted: all are given back, unless they went with the connection.
+      // Any of them may have been granted, so all are released. A disconnect has released them
+      // already.
       if (reply.errno !== Errno.ENOTCONN) held.push(...requests.slice(next))
       break
     }
@@ -203,7 +207,7 @@ async function tryAll(
   return { held, refused }
 }
 
-/** Runs, under all locks, the work that could not go with them. */
+/** Runs the work that could not share a compound with its locks. */
 async function catchUp(
   ctx: Ctx,
   work: readonly Work[],

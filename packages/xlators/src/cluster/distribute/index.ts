@@ -1,7 +1,7 @@
 /**
  * cluster/distribute: spreads files over subvolumes by the hash of their names. Every directory is
- * on all of them; a file is on one. What it writes to bricks is GlusterFS's: layouts, linkto files,
- * the metadata marker (see README.md beside this file).
+ * on all subvolumes, and a file is on one. Layouts, linkto files and the MDS xattr have GlusterFS's
+ * format (README.md).
  */
 
 import {
@@ -55,7 +55,7 @@ class Distribute implements Xlator {
     return new Rebalancer(this.#volume, job, checkpoint)
   }
 
-  /** Listings that were read ahead must know of changes made meanwhile. */
+  /** Counts modifying fops, which invalidate prefetched listing pages. */
   #countChanges<F extends FopName>(fop: F): void {
     const { ahead } = this.#volume
     const change = (this as Xlator)[fop] as Fop<F> | undefined
@@ -301,7 +301,8 @@ class Distribute implements Xlator {
     switch (event.kind) {
       case 'child-up':
         volume.childUp[from.index] = true
-        // Of the root's copies the one counts that was changed last: this one does with the next name made there.
+        // Heals the root now. Its heal source is the subvolume with the latest ctime, which the
+        // next create could make this stale one.
         if (this.#announced && !volume.single && !volume.childUp.includes(false))
           void refreshLayout(volume, ROOT_CTX, volume.self.inodes.root)
         this.#report(from, volume.upChildren().length === 1 ? 'child-up' : undefined)
@@ -344,7 +345,7 @@ class Distribute implements Xlator {
     }
   }
 
-  /** The layers above hear of us once every subvolume has said whether it is up. */
+  /** The first event goes to the parent only after every subvolume has reported up or down. */
   #report(
     from: Subvolume,
     kind: 'child-up' | 'child-down' | 'some-descendent-down' | undefined,

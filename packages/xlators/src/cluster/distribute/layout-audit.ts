@@ -1,12 +1,12 @@
 /**
- * Whether every name of a directory is to be found where it hashes. A layout that says so (its commit
- * hash is the volume's) lets a name that is missing there be missing altogether, so that nobody else
- * is asked; while a brick is down that is the difference between "not there" and "not known".
+ * Verifies that every entry of a directory is reachable through its hashed subvolume. A layout that
+ * asserts this (its commit hash is the volume's) lets a lookup trust ENOENT from the hashed
+ * subvolume. While another brick is down, that is the difference between ENOENT and ENOTCONN.
  *
- * The root's layout is the one that no mkdir has written. GlusterFS leaves it unconfirmed for good
- * (`DHT_LAYOUT_HASH_INVALID`, xlators/cluster/dht/src/dht-selfheal.c); here it is confirmed by looking,
- * under the locks of whoever changes layouts. Later operations keep it true: each leaves a linkto file
- * where a name hashes, and whoever changes the ranges changes the commit hash with them.
+ * No mkdir writes the root's layout, and GlusterFS leaves it unconfirmed
+ * (`DHT_LAYOUT_HASH_INVALID`, xlators/cluster/dht/src/dht-selfheal.c). Ashlar confirms it by
+ * listing the root under the layout locks. It stays valid: every later operation leaves a linkto
+ * file on the hashed subvolume, and a change of the ranges also changes the commit hash.
  */
 
 import type { Ctx, Inode, Loc, Subvolume } from '@ashlar/core'
@@ -15,13 +15,16 @@ import type { Layout } from './layout.ts'
 import { isLinktoEntry } from './linkto.ts'
 import type { Distribution } from './volume.ts'
 
-/** Names of one subvolume that are looked at; of a larger directory nothing is known. */
+/** Entries listed on one subvolume. A larger directory stays unconfirmed. */
 const NAMES_MAX = 1000
 
-/** A name, and whether more than a linkto file stands there. */
+/** `real`: the entry is not a linkto file. */
 type Names = ReadonlyMap<string, { readonly real: boolean }>
 
-/** True when all is in its place by `layout`; false also when that cannot be told. */
+/**
+ * True if every entry is on its hashed subvolume or has a linkto file there; false if that is
+ * unknown.
+ */
 export async function allInPlace(
   volume: Distribution,
   ctx: Ctx,
@@ -41,7 +44,7 @@ export async function allInPlace(
   })
 }
 
-/** Undefined when the subvolume does not tell, or when there are too many. */
+/** Returns undefined if the listing fails or is too long. */
 async function namesOn(
   volume: Distribution,
   ctx: Ctx,
@@ -56,7 +59,7 @@ async function namesOn(
   return names
 }
 
-/** True when it is worth looking: the root, once, with a layout that nobody has confirmed. */
+/** Only the root is audited, once, and only while its layout is unconfirmed. */
 export function wantsAudit(volume: Distribution, inode: Inode, layout: Layout): boolean {
   return (
     inode.isRoot &&

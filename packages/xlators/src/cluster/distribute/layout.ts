@@ -1,15 +1,17 @@
 /**
- * Layouts: which part of the hash ring each subvolume of a directory answers for.
+ * Layouts: the range of the hash ring that each subvolume of a directory holds.
  *
- * On disk, every subvolume's copy of a directory carries its own range in `trusted.glusterfs.dht`
- * (16 bytes: commit hash, type, start, stop, big-endian); a directory's layout is the ranges of all
- * of them. Facts: xlators/cluster/dht/src/dht-layout.c. All functions here are pure.
+ * On each subvolume the directory has its own range in `trusted.glusterfs.dht` (16 bytes: commit
+ * hash, type, start, stop, big-endian). The layout is the set of these ranges. All functions here
+ * are pure. Facts: xlators/cluster/dht/src/dht-layout.c.
  */
 
 import { assert, Errno } from '@ashlar/core'
 
 export const LAYOUT_BYTES = 16
-/** `DHT_LAYOUT_HASH_INVALID`: written by heals, so that lookups ask everywhere. */
+/**
+ * `DHT_LAYOUT_HASH_INVALID`: written by heals, so that a negative lookup goes to all subvolumes.
+ */
 export const COMMIT_HASH_INVALID = 1
 const HASH_TYPE_DM = 0
 const HASH_TYPE_DM_USER = 1
@@ -20,20 +22,20 @@ export interface Range {
   /** Position of the subvolume among the children of distribute. */
   readonly subvolume: number
   readonly start: number
-  /** Inclusive; start === stop: takes no part. */
+  /** Inclusive. A range with start === stop is empty. */
   readonly stop: number
   readonly commitHash: number
   readonly type: number
   /**
-   * 0: has a range. NO_LAYOUT: the directory is there, the xattr is not. Else why the directory
-   * could not be seen there (ENOENT: missing, ENOTCONN: brick down).
+   * 0: the range is valid. NO_LAYOUT: the directory has no layout xattr. Otherwise the errno of the
+   * lookup (ENOENT: missing, ENOTCONN: subvolume down).
    */
   readonly state: number
 }
 
 export const NO_LAYOUT = -1
 
-/** Throws nothing: undefined for a value that is no layout. */
+/** Returns undefined for a malformed value. */
 export function parseRange(subvolume: number, value: Buffer): Range | undefined {
   if (value.length < LAYOUT_BYTES) return undefined
   const type = value.readUInt32BE(4)
@@ -57,7 +59,7 @@ export function printRange(range: Range): Buffer {
   return value
 }
 
-/** A subvolume where the directory has no range, and why. */
+/** The entry for a subvolume without a range; `state` is the reason. */
 export function absentRange(subvolume: number, state: number): Range {
   assert(state !== 0, 'an absent range needs a reason')
   return { subvolume, start: 0, stop: 0, commitHash: 0, type: HASH_TYPE_DM, state }
@@ -68,7 +70,7 @@ export class Layout {
   readonly ranges: readonly Range[]
   /** Common commit hash of all ranges; COMMIT_HASH_INVALID when they differ. */
   readonly commitHash: number
-  /** Ranges that take part, by start. */
+  /** The non-empty ranges, sorted by start. */
   readonly #ring: readonly Range[]
 
   constructor(ranges: readonly Range[]) {
@@ -122,7 +124,7 @@ export class Layout {
     )
   }
 
-  /** True when every subvolume says the same as `other`'s. */
+  /** True if all ranges, states and commit hashes are equal. */
   equals(other: Layout): boolean {
     return this.ranges.every((range, i) => {
       const twin = other.ranges[i]
@@ -153,9 +155,9 @@ export interface LayoutPlan {
   readonly names: readonly string[]
   /** Subvolumes that may get a range. */
   readonly usable: readonly boolean[]
-  /** MiB chunks of each subvolume's disk; 0 anywhere: all weigh the same. */
+  /** Size of each subvolume in MiB. If any is 0, all get equal ranges. */
   readonly weights: readonly number[]
-  /** Hash of the directory's path (or gfid): where on the ring the first range goes. */
+  /** Hash of the directory's path (or gfid). It selects the subvolume that gets the first range. */
   readonly startHash: number
   /** Most subvolumes to use (`directory-layout-spread`). */
   readonly spread: number
@@ -163,8 +165,8 @@ export interface LayoutPlan {
 }
 
 /**
- * A whole new layout. Subvolumes take their turn in the order of their names (bytewise: client-10
- * before client-2), beginning at `startHash` mod their number.
+ * Plans a new layout. Subvolumes get their ranges in the bytewise order of their names (client-10
+ * before client-2), starting at `startHash` modulo their number.
  */
 export function planLayout(plan: LayoutPlan): Layout {
   const order = plan.names
@@ -213,9 +215,8 @@ function overlap(one: Range, other: Range): number {
 }
 
 /**
- * The ranges of `planned` handed out anew so that as much as possible of the ring stays where it
- * was in `old`: for each subvolume in turn the swap that gains most. Subvolumes are visited in the
- * order of their names, as `planLayout` does.
+ * Reassigns the ranges of `planned` to maximize their overlap with `old`, so that few files move.
+ * Each subvolume, in the order of `planLayout`, makes the swap that gains most.
  */
 export function keepOverlap(
   planned: Layout,

@@ -1,7 +1,8 @@
 /**
- * Leftovers: names that stand in the way of a directory's removal and that no listing shows, as linkto files
- * that lead nowhere, and directories that are missing where their names hash. Interrupted operations and races
- * of clients leave them. Facts: `dht_rmdir_is_subvol_empty`, xlators/cluster/dht/src/dht-common.c.
+ * Leftovers: entries that make an rmdir fail although no listing shows them: stale linkto files,
+ * and directories that are missing on their hashed subvolume. Interrupted operations and races
+ * between clients leave them. Facts: `dht_rmdir_is_subvol_empty`,
+ * xlators/cluster/dht/src/dht-common.c.
  */
 
 import {
@@ -24,7 +25,7 @@ import { type Distribution, internalCtx, isGone } from './volume.ts'
 const GFID_WAIT_MS = 2500
 const GFID_POLL_MS = 100
 
-/** The first entries of a directory's copy; none where it is missing. */
+/** The first page of a directory on one subvolume; empty if the directory is missing there. */
 export async function firstEntries(
   volume: Distribution,
   ctx: Ctx,
@@ -37,8 +38,8 @@ export async function firstEntries(
 }
 
 /**
- * Looks up what is left in a directory that shows nothing: linkto files that lead nowhere go, and what is
- * really there can be seen then. Returns true if at least one entry was removed.
+ * Looks up the entries of a directory whose listing is empty. That removes stale linkto files, and
+ * heals real entries so that they are listed. Returns true if at least one entry was removed.
  */
 export async function dropLeftovers(
   volume: Distribution,

@@ -1,6 +1,6 @@
 /**
- * Linkto files set right after a lookup has asked every subvolume: those that lead nowhere are removed, and a
- * missing one is made.
+ * Repairs linkto files after a lookup on all subvolumes: removes stale ones and creates a missing
+ * one.
  */
 
 import { type Ctx, Errno, inodeLoc, type Loc, type LookupReply, type Subvolume } from '@ashlar/core'
@@ -11,16 +11,16 @@ import { isLinkto, linktoTarget, makeLinkto, removeStaleLinkto } from './linkto.
 import { namespaceLocks } from './locks.ts'
 import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
 
-/** What a subvolume has of a name. */
+/** A subvolume's entry for the name. */
 export interface Found {
   readonly child: Subvolume
   readonly reply: LookupReply
 }
 
 /**
- * Linkto files that point at nothing and that nobody holds open are in the way of the name. One that
- * somebody is just making, ahead of its data, looks the same: only under the name's lock can they be
- * told apart. While that is held by another, they stay.
+ * Removes stale linkto files that no client has open; they would make a create fail. A linkto file
+ * that another client has just created ahead of its data file looks the same, so this needs the
+ * entry lock, and does nothing on contention.
  */
 export async function dropStaleLinks(
   volume: Distribution,
@@ -63,8 +63,9 @@ async function layoutIsStale(
 }
 
 /**
- * True for a linkto file that is still one, away from where its name hashes or leading nowhere. A brick of
- * GlusterFS would let nobody remove, or even try to, what has taken its place and is locked.
+ * True if the entry is still a linkto file, and is not on the hashed subvolume or has no data file.
+ * It is checked again because a GlusterFS brick blocks even a conditional unlink if a locked file
+ * has replaced it.
  */
 async function isStale(
   volume: Distribution,
@@ -82,7 +83,10 @@ async function isStale(
   return isLinkto(volume, there.stat, there.xdata) || there.stat.gfid !== link.stat.gfid
 }
 
-/** The file lies away from where its name hashes: leave a linkto file there, and nowhere else. */
+/**
+ * Ensures a linkto file on the hashed subvolume if the file is cached elsewhere, and removes all
+ * others.
+ */
 export async function repairLinkto(
   volume: Distribution,
   ctx: Ctx,

@@ -1,6 +1,6 @@
 /**
- * Linkto files: an empty file of mode 01000 on the subvolume a name hashes to, whose xattr names the
- * subvolume where the data lies. Facts: xlators/cluster/dht/src/dht-linkfile.c.
+ * Linkto files: an empty file of mode 01000 on a name's hashed subvolume, whose xattr names the
+ * cached subvolume. Facts: xlators/cluster/dht/src/dht-linkfile.c.
  */
 
 import {
@@ -26,7 +26,7 @@ import {
 } from '@ashlar/core'
 import { type Distribution, internalCtx, namelessLoc, NO_TIMES, ownTimesOnly } from './volume.ts'
 
-/** Room for a subvolume's name in the answer to a lookup. */
+/** The size requested for the xattr in a lookup. */
 export const LINKTO_BYTES_MAX = 256
 
 /** True for the attributes of a linkto file, when `xdata` carries its xattr. */
@@ -34,12 +34,12 @@ export function isLinkto(volume: Distribution, stat: Iatt, xdata: Dict | undefin
   return hasLinktoMode(stat) && xdata?.has(volume.linktoKey) === true
 }
 
-/** True for an entry of a listing that is a linkto file, also where its attributes are not told. */
+/** True for a listed linkto file, also if the listing omits its attributes. */
 export function isLinktoEntry(volume: Distribution, { stat, mode, dict }: DirentPlus): boolean {
   return hasLinktoMode({ mode: mode ?? stat.mode }) && dict?.has(volume.linktoKey) === true
 }
 
-/** The subvolume that a linkto file points to; undefined when it names none of ours. */
+/** The subvolume to which a linkto file points; undefined if this graph has none of that name. */
 export function linktoTarget(volume: Distribution, xdata: Dict | undefined): Subvolume | undefined {
   const name = xdata?.getString(volume.linktoKey)
   return name === undefined ? undefined : volume.childByName(name)
@@ -52,12 +52,12 @@ export interface LinktoRequest {
   readonly on: Subvolume
   /** Subvolume with the data. */
   readonly to: Subvolume
-  /** Replaces a linkto file of that name, of which nothing is there for a moment. */
+  /** Replaces another file's linkto file of that name. The name is briefly missing. */
   readonly force?: boolean
   readonly owner?: { uid: number; gid: number }
 }
 
-/** Makes a linkto file. One of the same file that is there already is as good. */
+/** Creates a linkto file. Succeeds if one with the same gfid exists. */
 export async function makeLinkto(
   volume: Distribution,
   ctx: Ctx,
@@ -66,7 +66,7 @@ export async function makeLinkto(
   const xdata = internalFop()
     .setGfid('gfid-req', request.gfid)
     .setString(volume.linktoKey, request.to.name)
-  // A lookup brings no time, and all copies of the linkto file are to have the same.
+  // A lookup carries no time, and all replicas of the linkto file must get the same.
   const time = ctx.time === undefined || ctx.time === NO_TIMES ? ownTimesOnly(volume) : ctx.time
   const root = { ...internalCtx(ctx), time }
   const loc = { ...request.loc, gfid: request.gfid }
@@ -76,7 +76,7 @@ export async function makeLinkto(
   const make = async (): Promise<Reply<'mknod'>> => {
     const reply = await request.on.mknod({ ...root, uid, gid }, args)
     if (reply.ok || reply.errno !== Errno.EACCES) return reply
-    // Whose file it is need not be allowed to make names here: it is given to him afterwards.
+    // The file's owner may lack write access to the directory: create as root, then chown.
     const made = await request.on.mknod(root, args)
     if (made.ok) await giveTo(root, request, { uid, gid })
     return made
@@ -84,7 +84,7 @@ export async function makeLinkto(
   const reply = await make()
   if (reply.ok) return undefined
   if (reply.errno !== Errno.EEXIST) return reply
-  // Anything else of that name is somebody's file: the name is taken.
+  // Any entry other than a linkto file means that the name is taken.
   const asked = new Dict().setUint(volume.linktoKey, LINKTO_BYTES_MAX)
   const taken = { ...request.loc, inode: volume.self.inodes.create(), gfid: NULL_GFID }
   const there = await request.on.lookup(root, { loc: taken, xdata: asked })
@@ -92,14 +92,15 @@ export async function makeLinkto(
   if (!isLinkto(volume, there.stat, there.xdata)) return reply
   if (there.stat.gfid === request.gfid) return undefined
   if (request.force !== true) return reply
-  // GlusterFS has `force-replace` for it. Its server refuses a name that it knows before the brick could replace
-  // it (server-resolve.c), and the brick loses the name when it has another linkto file of that file.
+  // GlusterFS's `force-replace` cannot be used: its server rejects a name that it has cached before
+  // posix can replace it (server-resolve.c), and its brick loses the name if it has another linkto
+  // file with that gfid.
   await removeLinkto(ctx, taken, request.on)
   const again = await make()
   return again.ok ? undefined : again
 }
 
-/** Makes a linkto file somebody's; that it fails matters in sticky directories only. */
+/** Sets the owner of a linkto file. A failure matters only in sticky directories. */
 async function giveTo(
   ctx: Ctx,
   { loc, gfid, on }: LinktoRequest,
@@ -113,7 +114,7 @@ async function giveTo(
   await on.setattr(ctx, { loc: namelessLoc(loc, gfid), stat, valid, xdata })
 }
 
-/** Removes a name only if it is a linkto file that nobody has open. */
+/** Unlinks the name only if it is a linkto file that no client has open. */
 export async function removeStaleLinkto(ctx: Ctx, loc: Loc, on: Subvolume): Promise<void> {
   const xdata = new Dict()
     .setInt('unlink-only-if-dht-linkto-file', 1)
@@ -122,8 +123,8 @@ export async function removeStaleLinkto(ctx: Ctx, loc: Loc, on: Subvolume): Prom
 }
 
 /**
- * Removes the linkto file of a name whose data is gone or moved; that it fails harms nobody. With `gfid` only
- * that of this file, on bricks of ours.
+ * Removes the linkto file of a deleted or renamed file; a failure is harmless. With `gfid`, an
+ * Ashlar brick removes it only if the gfid matches.
  */
 export async function removeLinkto(ctx: Ctx, loc: Loc, on: Subvolume, gfid?: Gfid): Promise<void> {
   const xdata = new Dict().setInt('unlink-only-if-dht-linkto-file', 1)

@@ -1,25 +1,28 @@
 /**
- * ListedDirectories: what the listings of all subvolumes, read through one fd, tell of a directory.
- * Once each has told of its copy, and they say the same, that is as good as a lookup of all copies;
- * where they differ the reader has to look it up, which also heals it.
+ * ListedDirectories: merges the attributes of subdirectories from the listings of all subvolumes on
+ * one fd. If all subvolumes agree, the result is equivalent to a lookup. Otherwise the reader must
+ * look the directory up, which also heals it.
  */
 
 import type { ContextKey, Dict, DirentPlus, Fd, Iatt } from '@ashlar/core'
 import { mergeDirectoryStats } from './directory-stats.ts'
 
-/** Directories of one fd of which not all copies have been listed yet; more are not kept. */
+/**
+ * Subdirectories per fd that are waiting for the entries of further subvolumes. More are not
+ * tracked.
+ */
 const WAITING_MAX = 20_000
 
-/** One copy as its subvolume lists it. */
+/** A subdirectory as one subvolume lists it. */
 export interface ListedCopy {
-  /** The subvolume's place among all. */
+  /** The subvolume's position among the children. */
   readonly index: number
   readonly entry: DirentPlus
-  /** When it was asked for, monotonic. */
+  /** When the listing was requested (monotonic). */
   readonly askedAt: number
 }
 
-/** A directory as all its copies have it, none of them asked for before `askedAt`. */
+/** The merged attributes. None of them was requested before `askedAt`. */
 export interface WholeDirectory {
   readonly stat: Iatt
   readonly dict: Dict | undefined
@@ -30,7 +33,7 @@ export type WaitingCopies = Map<string, (ListedCopy | undefined)[]>
 
 export class ListedDirectories {
   readonly #count: number
-  /** The xattr of the copy whose attributes count: other than zero when the others lack some. */
+  /** The MDS xattr. It is nonzero while other subvolumes may lack an xattr change. */
   readonly #mdsKey: () => string
   readonly #fds: ContextKey<WaitingCopies>
 
@@ -40,7 +43,7 @@ export class ListedDirectories {
     this.#fds = fds
   }
 
-  /** Takes in one copy; the last one of a directory gives the whole, if all are alike. */
+  /** Adds one subvolume's entry. The last one returns the merged attributes, if all agree. */
   add(fd: Fd, copy: ListedCopy): WholeDirectory | undefined {
     const waiting = this.#fds.obtain(fd, () => new Map())
     const { name } = copy.entry

@@ -1,20 +1,19 @@
 /**
- * ListingAhead: pieces of a listing asked for before they are needed, so that all subvolumes read
- * their parts while the reader is still at the first, and a brick its next pieces while the reader
- * takes the last.
+ * ListingAhead: prefetches readdirp pages, so that the next subvolume and the next pages are read
+ * while the reader processes the current page.
  *
- * A piece holds attributes; after any change through this client they may be older than what the
- * reader knows already. Such a piece is thrown away, and the fd reads ahead no more: who changes a
- * directory while listing it would only throw away again.
+ * After any change through this client, a page's attributes may be older than those that the reader
+ * already has. Such a page is discarded, and prefetching stops for that fd: a reader that changes
+ * the directory would discard the next pages too.
  */
 
 import type { Clock, ContextKey, Fd, Reply, Subvolume } from '@ashlar/core'
 
-/** Pieces older than this are asked for anew: others change files, too. */
+/** An older page is requested again, because other clients change files too. */
 const AGE_MS_MAX = 500
 /**
- * Pieces of a subvolume that are asked for, or wait for the reader: as many as its brick can make
- * while another one's are read, and no more than is soon thrown away in a large directory.
+ * Prefetched pages for each subvolume: enough to keep its brick busy, and little to discard in a
+ * large directory.
  */
 const PIECES_MAX = 4
 
@@ -24,21 +23,21 @@ interface Piece {
   readonly offset: bigint
   readonly size: number
   readonly reply: Promise<Reply<'readdirp'>>
-  /** The reply, once it is there. */
+  /** The reply, once it has arrived. */
   told?: Reply<'readdirp'>
   readonly askedAt: number
-  /** Changes made through this client when it was asked for. */
+  /** The value of `changes` when the page was requested. */
   readonly changes: number
 }
 
 interface FdState {
-  /** Of each subvolume without gaps, the next one first. */
+  /** The consecutive pages of each subvolume, the next one first. */
   readonly pieces: Map<Subvolume, Piece[]>
   off: boolean
 }
 
 export class ListingAhead {
-  /** Counts every change through this client, when it begins and when it ends. */
+  /** Incremented at the start and at the end of every modifying fop. */
   changes = 0
   readonly #clock: Clock
   readonly #fds: ContextKey<FdState>
@@ -48,7 +47,7 @@ export class ListingAhead {
     this.#fds = fds
   }
 
-  /** Asks for a piece that will be wanted soon, and in its time for those after it. */
+  /** Prefetches a page, and then the pages after it. */
   ask(fd: Fd, child: Subvolume, piece: { offset: bigint; size: number }, ask: AskPiece): void {
     const state = this.#fds.obtain(fd, () => ({ pieces: new Map(), off: false }))
     const known = state.pieces.get(child)
@@ -60,7 +59,7 @@ export class ListingAhead {
     }
   }
 
-  /** A piece that was asked for and still holds. */
+  /** Returns a prefetched page, if there is one and it is still valid. */
   take(
     fd: Fd,
     child: Subvolume,
@@ -71,7 +70,7 @@ export class ListingAhead {
     if (state === undefined || pieces === undefined) return undefined
     const at = pieces.findIndex(each => each.offset === piece.offset)
     const found = pieces[at]
-    // The reader went elsewhere on this subvolume: what was asked for is of no use.
+    // The reader has moved to another offset, or the page has expired.
     if (found === undefined || found.size !== piece.size || !this.#isFresh(found)) {
       state.pieces.delete(child)
       return undefined
@@ -113,7 +112,9 @@ export class ListingAhead {
     })
   }
 
-  /** Asks for what comes after the last piece, when that is known and somebody will take it. */
+  /**
+   * Requests the page after the last one, once its offset is known and while the reader keeps up.
+   */
   #goOn(fd: Fd, state: FdState, child: Subvolume, ask: AskPiece): void {
     const pieces = state.pieces.get(child)
     const last = pieces?.at(-1)

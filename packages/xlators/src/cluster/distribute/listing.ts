@@ -1,10 +1,11 @@
 /**
- * Listing: one directory read from all its subvolumes, one after the other. Every subvolume has the
- * directories; a directory is listed from the one its name hashes to, so that it appears once.
- * Linkto files never appear. Only who lists under a lease on the names (core/names-lease.ts) hears of
- * everything that is not shown, by name alone: a name that only one subvolume has, or that is on its
- * way from one to the other, is not free. Such a reader gets the attributes of directories as well,
- * with the last of their copies. Facts: `dht_do_readdir`, xlators/cluster/dht/src/dht-common.c.
+ * readdir and readdirp: lists a directory's subvolumes sequentially. A subdirectory is listed from
+ * its hashed subvolume only, so that it appears once. Linkto files are hidden.
+ *
+ * A reader with an entry lease (core/names-lease.ts) also receives the hidden entries, without
+ * attributes: a name that exists on one subvolume only, or is moving between two, must not be
+ * cached as absent. It receives a subdirectory's attributes with the entry of the last subvolume.
+ * Facts: `dht_do_readdir`, xlators/cluster/dht/src/dht-common.c.
  */
 
 import {
@@ -38,7 +39,7 @@ const SKIPPED: ReadonlySet<number> = new Set([
 ])
 const NAME_ONLY = { stat: EMPTY_IATT, dict: undefined }
 
-/** The subvolume an offset belongs to: offsets carry the position of their leaf. */
+/** The subvolume of an offset, which encodes the position of its leaf. */
 function childOf(volume: Distribution, offset: bigint): Subvolume | undefined {
   const leaves = volume.self.graph.leaves
   if (offset === 0n) return volume.children[0]
@@ -121,7 +122,7 @@ export async function readdirp(
   }
 }
 
-/** What will be wanted next: the rest of this subvolume's part, and the beginning of the next one's. */
+/** Prefetches this subvolume's next page and the next subvolume's first. */
 function askAhead(
   volume: Distribution,
   args: FopArgs['readdirp'],
@@ -139,14 +140,15 @@ function askAhead(
 }
 
 /**
- * A brick that goes down while a directory is listed, or lacks it, hides only its own part. One of GlusterFS finds
- * something else (ENOTDIR) when a lookup has met a rename of the directory: its gfid handle has the old name then.
+ * A subvolume that goes down during a listing, or lacks the directory, is skipped. A GlusterFS
+ * brick returns ENOTDIR after a lookup has raced with a rename of the directory: its gfid handle
+ * then has the old name.
  */
 function skipAfter(volume: Distribution, child: Subvolume, reply: Failure): Subvolume | undefined {
   return SKIPPED.has(reply.errno) ? volume.children[child.index + 1] : undefined
 }
 
-/** A directory's copy, of which every subvolume has one. */
+/** True for a subdirectory, which every subvolume lists. */
 function isCopy(volume: Distribution, { name, type }: DirentPlus): boolean {
   return !volume.single && type === DT_DIR && name !== '.' && name !== '..'
 }
@@ -173,7 +175,8 @@ function shown(volume: Distribution, child: Subvolume, entry: DirentPlus): Diren
     if (!volume.single && !entry.stat.isEmpty) volume.listed.note(entry.stat.gfid, child)
     return entry
   }
-  // What one subvolume knows of a directory is not all (its times least): its reader looks it up.
+  // One subvolume's attributes of a directory are incomplete, especially its times. The reader
+  // looks it up.
   if (!volume.single) return { ...entry, stat: EMPTY_IATT }
   if (entry.stat !== EMPTY_IATT) asDirectory(entry.stat)
   return entry

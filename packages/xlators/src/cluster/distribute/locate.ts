@@ -1,6 +1,6 @@
 /**
- * Locate: which subvolume serves an inode, learnt by a lookup by gfid when this client has never
- * looked it up.
+ * Finds the cached subvolume or the layout of an inode, by a nameless lookup if this client has
+ * none cached.
  */
 
 import {
@@ -15,7 +15,7 @@ import {
 import { lookup } from './lookup.ts'
 import { type Distribution, internalCtx, type InodeState, namelessLoc } from './volume.ts'
 
-/** What is known of an inode, looked up by gfid if need be. */
+/** Returns the inode's state, after a nameless lookup if necessary. */
 export async function locate(
   volume: Distribution,
   ctx: Ctx,
@@ -31,7 +31,10 @@ export async function locate(
   return volume.states.get(inode) ?? failure(Errno.ESTALE)
 }
 
-/** Seen while a subvolume was down that has returned: it may be the one whose copy of the attributes counts. */
+/**
+ * True for a directory's state that was cached while a subvolume was down. That subvolume is back,
+ * and may be the MDS.
+ */
 function isOfOutage(volume: Distribution, inode: Inode, state: InodeState): boolean {
   const { cached, mds, layout } = state
   if (cached !== undefined || mds !== undefined || inode.isRoot) return false
@@ -43,9 +46,9 @@ export function isFailure(state: InodeState | Failure): state is Failure {
 }
 
 /**
- * The subvolume where a directory's owner, mode and extended attributes count, and are changed first. undefined
- * while that is down: once it is back it would undo on the others what was changed without it. Of the root's owner
- * and mode those count that were changed last, whatever is marked.
+ * The subvolume on which a directory's owner, mode and xattrs are changed first: its MDS. Returns
+ * undefined while that is down, because a later heal from it would undo the change. For the root
+ * any subvolume will do, since the latest ctime decides its owner and mode.
  */
 export function leaderOf(
   volume: Distribution,
@@ -54,6 +57,6 @@ export function leaderOf(
 ): Subvolume | undefined {
   if (directory.isRoot) return volume.firstUp()
   if (mds !== undefined) return volume.childUp[mds.index] === true ? mds : undefined
-  // The mark may be on a copy that has not been seen.
+  // A subvolume that is down may be the MDS.
   return volume.childUp.includes(false) ? undefined : volume.firstUp()
 }

@@ -1,13 +1,13 @@
 /**
- * The locks by which clients keep out of each other's way in a directory, the same that GlusterFS's
- * clients take (xlators/cluster/dht/src/dht-lock.c):
+ * Distribute's locks, which are the same that GlusterFS's clients take
+ * (xlators/cluster/dht/src/dht-lock.c):
  *
- *   dht.layout.heal   inodelk on a directory: read while names in it are made, write while its
- *                     layout changes
+ *   dht.layout.heal   inodelk on a directory: read lock to change its entries, write lock to change
+ *                     its layout
  *   dht.entry.sync    entrylk on a name
- *   dht.file.migrate  inodelk on a file: its data must not move
+ *   dht.file.migrate  inodelk on a file: excludes its migration
  *
- * What is asked for; held-locks.ts takes them.
+ * This file builds the requests; held-locks.ts acquires them.
  */
 
 import {
@@ -36,7 +36,7 @@ export type LockRequest =
     }
   | { readonly kind: 'entry'; readonly on: Subvolume; readonly loc: Loc; readonly name: string }
 
-/** Both locks of the name space: the parent's layout stays, and the name is ours. */
+/** The namespace locks: a read lock on the parent's layout, and the entry lock of the name. */
 export function namespaceLocks(on: Subvolume, parent: Loc, name: string): LockRequest[] {
   return [
     { kind: 'inode', on, loc: parent, domain: LAYOUT_DOMAIN, write: false },
@@ -58,7 +58,7 @@ export function layoutWriteLocks(subvolumes: readonly Subvolume[], loc: Loc): Lo
     .map(on => ({ kind: 'inode', on, loc, domain: LAYOUT_DOMAIN, write: true }) as const)
 }
 
-/** The request as a step in the name of `owner`. */
+/** The request as a compound step with `owner` as its lock owner. */
 export function lockStep(owner: Ctx, request: LockRequest, how: 'try' | 'wait' | 'unlock'): Step {
   const { loc } = request
   if (request.kind === 'entry') {
@@ -80,7 +80,7 @@ export function lockStep(owner: Ctx, request: LockRequest, how: 'try' | 'wait' |
   return { fop: 'inodelk', args: { loc, domain, command, flock }, ctx: owner }
 }
 
-/** Order of two names for locking: by subvolume, then by parent and name. */
+/** The lock order of two names: by subvolume, then by parent gfid and name. */
 export function namespaceOrder(
   one: { on: Subvolume; loc: Loc; name: string },
   other: { on: Subvolume; loc: Loc; name: string },

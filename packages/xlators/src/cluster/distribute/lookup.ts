@@ -1,17 +1,17 @@
 /**
- * Lookup: finding where a name or a gfid lies.
+ * Lookup: finds the cached subvolume of a file, or the layout of a directory.
  *
- *   named   hashed subvolume ─ file ──────────────▶ there
- *                            ├ linkto ────────────▶ the subvolume it names
- *                            ├ directory ─────────▶ all subvolumes, layouts merged, healed if need be
+ *   named   hashed subvolume ─ file ──────────────▶ found
+ *                            ├ linkto ────────────▶ the subvolume that it names
+ *                            ├ directory ─────────▶ all subvolumes; merge the layout, heal if needed
  *                            └ ENOENT ─ layout current? ─ yes ▶ ENOENT
- *                                                       └ no  ▶ everywhere
- *   by gfid          ─▶ all subvolumes
- *   known already    ─▶ where it was; everywhere when it is gone from there
+ *                                                       └ no  ▶ all subvolumes
+ *   nameless         ─▶ all subvolumes
+ *   revalidation     ─▶ the cached subvolume; all subvolumes if the file is no longer there
  *
- * A rename over a name may move its data from one subvolume to another while it is looked up, and a
- * linkto file that led to the old data then leads nowhere. So where nothing but such is found the name
- * is looked up again, before it is said not to exist.
+ * A rename over the name can race with the lookup, and leave it with a linkto file whose data file
+ * was just replaced. A lookup that finds only linkto files is therefore retried before it returns
+ * ENOENT.
  *
  * Facts: `dht_lookup`, xlators/cluster/dht/src/dht-common.c.
  */
@@ -53,7 +53,7 @@ import {
 
 type LookupArgs = FopArgs['lookup']
 
-/** Lookups of a name of which only linkto files are found, before these are believed. */
+/** Attempts of a lookup that finds only linkto files, before they are treated as stale. */
 const LOOKS_MAX = 4
 
 export async function lookup(
@@ -119,7 +119,10 @@ async function lookupFresh(
   return followLinkto(volume, ctx, args, answer as Answer & { reply: LookupReply })
 }
 
-/** False when the parent's layout is current, so that every name lies where it hashes. */
+/**
+ * False if ENOENT from the hashed subvolume is authoritative, as when the parent's layout is
+ * current.
+ */
 function mayLieElsewhere(volume: Distribution, loc: Loc): boolean {
   const options = volume.self.options
   if (options['lookup-optimize']) {
@@ -171,7 +174,7 @@ async function followLinkto(
   return lookupEverywhere(volume, ctx, args, [link, { child: target, reply }])
 }
 
-/** A file that lies where it was known to lie, or wherever it has gone since. */
+/** Looks the file up on its cached subvolume, and searches for it if it is no longer there. */
 async function revalidateFile(
   volume: Distribution,
   ctx: Ctx,
@@ -198,7 +201,7 @@ function found(volume: Distribution, loc: Loc, child: Subvolume, reply: LookupRe
     asDirectory(reply.postparent)
     return visible(volume, reply)
   }
-  // Another subvolume may have changed the parent later: this one's times say nothing.
+  // Another subvolume may have later times of the parent, so none are returned.
   return visible(volume, { ...reply, postparent: EMPTY_IATT })
 }
 
@@ -218,7 +221,7 @@ function visible(volume: Distribution, reply: LookupReply): LookupReply {
   return reply
 }
 
-/** Asks every subvolume that has not answered yet. */
+/** Sends the lookup to every subvolume that has not replied yet. */
 async function askOthers(
   volume: Distribution,
   ctx: Ctx,
@@ -280,8 +283,9 @@ async function lookupEverywhere(
 }
 
 /**
- * Asks every subvolume for a name, wherever it hashes, and sets right what they have of it. What was left
- * without a gfid, as by a mkdir while a directory above was renamed, gets one, or nobody could remove it.
+ * Looks a name up on all subvolumes, and repairs its linkto files or directories. An entry without
+ * a gfid, as a mkdir leaves it when an ancestor is renamed meanwhile, gets one; otherwise it could
+ * not be removed.
  */
 export function mendName(volume: Distribution, ctx: Ctx, loc: Loc): Promise<Reply<'lookup'>> {
   const xdata = lookupXdata(volume, undefined).setGfid('gfid-req', volume.self.env.random.uuid())
@@ -323,7 +327,8 @@ async function lookupDirectory(
   args: LookupArgs,
   known: readonly Answer[],
 ): Promise<Reply<'lookup'>> {
-  // A copy that its brick was only just making when it was killed has no gfid yet: it is to get this one.
+  // A brick that was killed during the mkdir has the directory without a gfid. `gfid-req` assigns
+  // it.
   const seen = known[0]?.reply
   const gfid = seen?.ok === true ? seen.stat.gfid : args.loc.inode.gfid
   if (gfid !== NULL_GFID) args.xdata?.setGfid('gfid-req', gfid)
@@ -388,8 +393,9 @@ function learnCommitHash(volume: Distribution, replies: readonly LookupReply[]):
 }
 
 /**
- * Reads a directory's layout anew from all subvolumes. Where it is missing from some (they were away when
- * it was made) it is made there, too: who works in it need not look it up by its name again.
+ * Reads a directory's layout from all subvolumes. It also creates the directory on subvolumes that
+ * were down during its mkdir, because a process that works inside it may never look it up by name
+ * again.
  */
 export async function refreshLayout(
   volume: Distribution,
@@ -405,20 +411,20 @@ export async function refreshLayout(
   return undefined
 }
 
-/** True when it is known that subvolumes which are up do not have the directory. */
+/** True if all subvolumes are up and some lack the directory. */
 function lacksCopies(volume: Distribution, directory: Inode): boolean {
   const anomalies = volume.states.get(directory)?.layout?.anomalies()
   return anomalies !== undefined && anomalies.missing > 0 && anomalies.down === 0
 }
 
-/** Looks a directory up by the name that it is known by, which heals it: first those above it. */
+/** Heals a directory's ancestors and then the directory, by lookups of their cached names. */
 async function makeWhole(volume: Distribution, ctx: Ctx, directory: Inode): Promise<void> {
   const [dentry] = directory.dentries
   if (dentry === undefined) return
   const { parent, name } = dentry
   await refreshLayout(volume, ctx, parent)
   if (lacksCopies(volume, parent)) return
-  // The name may be another's by now: nothing is learnt of `directory` then.
+  // The name may belong to another directory by now; `directory` then stays unhealed.
   await lookup(volume, internalCtx(ctx), {
     loc: entryLoc(parent, name, volume.self.inodes.create()),
   })

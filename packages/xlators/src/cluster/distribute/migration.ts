@@ -258,7 +258,8 @@ async function destinationOf(
   const found = await lookupOn(volume, ctx, inode, source)
   if (!found.ok && !isGone(found)) return found
   let xattrs = found.ok ? found.xdata : undefined
-  // A lookup returns the xattr only for a marked file, and a chmod may just have erased the marks.
+  // Older Ashlar bricks return the xattr in a lookup only for a marked file, and a chmod may just
+  // have erased the marks.
   if (found.ok && markedPhase(found.stat) === undefined) {
     const args = { loc: inodeLoc(inode), name: volume.linktoKey }
     const read = await source.getxattr(internalCtx(ctx), args)

@@ -1,7 +1,8 @@
 /**
- * A copy of a directory that has another name on one subvolume, since a rename was broken off: it is moved. Bricks of
- * ours do that when they are told to make the directory. GlusterFS's would make a second one with the same gfid, and
- * nobody would find what is in the first (`posix_mkdir`, xlators/storage/posix/src/posix-entry-ops.c).
+ * Heals a directory that still has another name on one subvolume after an interrupted rename, by
+ * renaming it there. An Ashlar brick does that itself on mkdir. A GlusterFS brick would create a
+ * second directory with the same gfid, and the entries of the first would be unreachable
+ * (`posix_mkdir`, xlators/storage/posix/src/posix-entry-ops.c).
  */
 
 import {
@@ -17,7 +18,10 @@ import {
 import { directoryNames, placeByNames } from '../shared/paths-on-brick.ts'
 import { isGone, namelessLoc, newInodeLoc } from './volume.ts'
 
-/** Gives the copy on `on` of the directory `loc`, which has a gfid, that name. undefined: there is none. */
+/**
+ * Renames the directory with the gfid of `loc` to that name on `on`. Returns undefined if `on` does
+ * not have it.
+ */
 export async function moveCopy(
   ctx: Ctx,
   on: Subvolume,
@@ -32,7 +36,7 @@ export async function moveCopy(
     const old = await placeByNames(on, ctx, directory, names)
     if ('errno' in old) return old
     const target = loc.parent === undefined ? undefined : await directoryNames(on, ctx, loc.parent)
-    // GlusterFS's brick loses sight of a directory that it is to move into itself.
+    // A GlusterFS brick loses the gfid handle of a directory that it is asked to move into itself.
     if (target === undefined || names?.every((name, depth) => target[depth] === name) !== false)
       return failure(Errno.EIO)
     const parent = table.obtain(old.parent)

@@ -1,8 +1,9 @@
 /**
- * Patience: how long a client keeps names locked while a brick of GlusterFS does not answer. Such a brick removes and
- * replaces no file that another client has locked, and who has locked it may wait for the name. It goes by the file
- * that its server remembers under the name, and after renames by several clients that may be another one than on its
- * disk: no client can know beforehand. Facts: `resolve_entry_simple`, xlators/protocol/server/src/server-resolve.c;
+ * The lock hold timeout, which breaks a deadlock on GlusterFS bricks. Such a brick delays the
+ * unlink or replacement of a file that another client has locked, and that client may be waiting
+ * for this client's entry lock. The brick checks the inode that its server has cached for the name,
+ * which after renames by several clients can differ from the one on disk, so no client can predict
+ * it. Facts: `resolve_entry_simple`, xlators/protocol/server/src/server-resolve.c;
  * `pl_inode_remove_prepare`, xlators/features/locks/src/common.c.
  */
 

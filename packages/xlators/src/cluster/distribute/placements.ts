@@ -1,14 +1,14 @@
 /**
- * Placements: on which subvolume a listing has just seen a file. Who lists a directory uses its files
- * next; where they lie need then not be asked. Kept for moments only, as files may move, and whoever
- * goes by it asks again when the file is not there.
+ * Placements: the subvolumes on which a recent listing has found files. A reader usually accesses
+ * those files next, and needs no lookup to locate them. Entries expire quickly because files
+ * migrate, and a fop that misses its file falls back to a lookup.
  */
 
 import type { Clock, Gfid, Subvolume } from '@ashlar/core'
 
-/** How long a placement is kept, twice this at most. */
+/** The length of one generation. An entry lives for at most two. */
 const KEPT_MS = 2000
-/** Placements of one such span; more drop the span before. */
+/** Entries in one generation. More start the next generation early. */
 const SPAN_MAX = 50_000
 
 export class Placements {

@@ -1,6 +1,6 @@
 /**
- * Removing directories: from every subvolume, last from the one that the name hashes to, so that what is half
- * removed can be healed or removed again. Facts: `dht_rmdir`, xlators/cluster/dht/src/dht-common.c.
+ * rmdir: on every subvolume, the hashed one last, so that a partly removed directory can be healed
+ * or removed again. Facts: `dht_rmdir`, xlators/cluster/dht/src/dht-common.c.
  */
 
 import {
@@ -24,7 +24,7 @@ import { type Distribution, internalCtx, isGone, worstFailure } from './volume.t
 /** Rounds of one rmdir, each of which removes a page of stale linkto files per subvolume; then ENOTEMPTY. */
 const ROUNDS_MAX = 1000
 
-/** Parents show the size that all directories do. */
+/** Gives the parent's attributes the fixed size of a directory. */
 export function tidyParents(reply: Reply<'unlink'>): Reply<'unlink'> {
   if (reply.ok) {
     asDirectory(reply.preparent)
@@ -64,8 +64,8 @@ async function rmdirEverywhere(
   } finally {
     locks?.release()
   }
-  // Removed from some and not from others: a lookup makes the missing copies again at once, before
-  // anybody misses them.
+  // The rmdir succeeded on some subvolumes only. A lookup recreates the directory there before
+  // another client needs it.
   if (!reply.ok && reply.errno !== Errno.ENOENT && volume.states.get(args.loc.inode) === undefined)
     await lookup(volume, internalCtx(ctx), { loc: args.loc })
   return reply
@@ -90,7 +90,7 @@ async function rmdirLocked(
   return rest.ok ? mergeParents([rest, last]) : last
 }
 
-/** Removes an empty directory from some subvolumes; where it is gone already is no failure. */
+/** Removes an empty directory from some subvolumes. ENOENT on some of them is not a failure. */
 async function removeFrom(
   volume: Distribution,
   ctx: Ctx,
@@ -102,7 +102,7 @@ async function removeFrom(
   const failures = replies.filter((reply): reply is Failure => !reply.ok)
   const serious = failures.filter(reply => !isGone(reply))
   if (serious.length === 0 && removed.length > 0) return mergeParents(removed)
-  // Half removed.
+  // Partly removed: the cached layout is invalid.
   if (removed.length > 0) volume.states.set(args.loc.inode, undefined)
   return worstFailure(serious.length > 0 ? serious : failures)
 }

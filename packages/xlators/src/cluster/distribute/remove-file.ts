@@ -1,7 +1,7 @@
 /**
- * Removing files: the data where it lies, then the linkto file where the name hashes. Another client may give
- * the name to another file meanwhile, of which nothing must be left. Facts: `dht_unlink`,
- * xlators/cluster/dht/src/dht-common.c.
+ * unlink: removes the data file on the cached subvolume, then the linkto file on the hashed one.
+ * Another client may rename a file to the name in between, and neither step may touch that file.
+ * Facts: `dht_unlink`, xlators/cluster/dht/src/dht-common.c.
  */
 
 import {
@@ -29,9 +29,9 @@ import { releaseInTime } from './patience.ts'
 import { tidyParents } from './remove-directory.ts'
 import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
 
-/** How often a file is looked for that has gone elsewhere while it was to be removed. */
+/** Attempts of an unlink whose file keeps moving to another subvolume. */
 const LOOKS_MAX = 10
-/** Asks a brick for the attributes of what it removes (`DHT_IATT_IN_XDATA_KEY`). */
+/** Requests the attributes of the removed entry (`DHT_IATT_IN_XDATA_KEY`). */
 const TELL_REMOVED = 'dht-get-iatt-in-xattr'
 
 export async function unlink(
@@ -49,7 +49,7 @@ export async function unlink(
       : await unlinkFrom(volume, ctx, { ...args, loc }, state.cached)
     const missed = reply.ok ? hasTakenLinkto(reply.xdata) : reply.errno === Errno.ENOENT
     if (!missed || look === LOOKS_MAX) return tidyParents(reply)
-    // It may have gone elsewhere since we saw it there, or another file have its name.
+    // The file may have migrated since its lookup, or another file may have the name now.
     volume.states.set(loc.inode, undefined)
     loc = newInodeLoc(loc)
     const found = await mendName(volume, ctx, loc)
@@ -59,8 +59,9 @@ export async function unlink(
 }
 
 /**
- * Where the name hashes elsewhere it could be given to another file between both steps, which would lose what
- * leads to it. Bricks of ours remove by gfid; else the steps are done under the locks of a rename.
+ * If the name hashes elsewhere, another file could take it between the two steps and lose its
+ * linkto file. Ashlar bricks prevent that by unlinking conditionally on the gfid. Otherwise both
+ * steps run under the locks of a rename.
  */
 async function unlinkFrom(
   volume: Distribution,
@@ -73,7 +74,7 @@ async function unlinkFrom(
   const hashed = volume.hashedChild(loc.parent, loc.name)
   const xdata = (args.xdata?.clone() ?? new Dict()).setUint(UNLINK_NO_LINKTO, 1)
   if (hashed === undefined || hashed === cached) {
-    // Bricks of GlusterFS remove a linkto file as well, and can only say so.
+    // A GlusterFS brick also removes a linkto file, and can only report that afterwards.
     if (!cached.capabilities().conditionalUnlink) xdata.setUint(TELL_REMOVED, 1)
     return cached.unlink(ctx, { ...args, xdata })
   }
@@ -85,13 +86,14 @@ async function unlinkFrom(
     migrateLock(cached, loc, true),
     ...namespaceLocks(hashed, parentLoc(loc), loc.name),
   ])
-  // A linkto file on a brick that is away leads nowhere when it comes back, and goes with the next lookup.
+  // The linkto file on a brick that is down becomes stale, and a later lookup removes it.
   if (!locks.ok)
     return locks.errno === Errno.ENOTCONN ? cached.unlink(ctx, { ...args, xdata }) : locks
   const release = releaseInTime(volume, ctx, locks, [loc])
   try {
-    // A brick of GlusterFS removes no file that a client has locked, who may wait for the name that is locked here.
-    // The same check covers subvolumes that ignore UNLINK_NO_LINKTO.
+    // A GlusterFS brick delays the unlink of a file that another client has locked, and that client
+    // may be waiting for this entry lock. The same check covers subvolumes that ignore
+    // UNLINK_NO_LINKTO.
     const { conditionalUnlink, removesLockedFiles } = cached.capabilities()
     if (!(conditionalUnlink && removesLockedFiles) && !(await leadsTo(ctx, cached, loc)))
       return failure(Errno.ENOENT)
@@ -104,8 +106,9 @@ async function unlinkFrom(
 }
 
 /**
- * Without locks, as a file that has no name left gets none again: what leads to it leads nowhere. One of several
- * names could be made again at once.
+ * Unlinks a file's last link without locks: the file cannot get a name again, so its linkto file is
+ * stale for good. With other links left, the name could be recreated in between; that fails with
+ * EMLINK.
  */
 async function unlinkLast(
   ctx: Ctx,
@@ -123,7 +126,9 @@ async function unlinkLast(
   return reply
 }
 
-/** False when the name leads elsewhere by now, to a file that somebody else may have locked. */
+/**
+ * False if the name is missing or belongs to another file, which another client may have locked.
+ */
 async function leadsTo(ctx: Ctx, on: Subvolume, loc: Loc): Promise<boolean> {
   const there = await on.lookup(internalCtx(ctx), { loc: newInodeLoc(loc) })
   return there.ok ? there.stat.gfid === loc.gfid : !isGone(there)

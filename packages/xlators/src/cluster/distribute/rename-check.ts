@@ -1,8 +1,9 @@
 /**
- * What is settled under the locks of a rename, before its first change: the source is still what and
- * where it was, the caller may make the rename at all, and what has the new name now.
+ * The checks of a rename under its locks, before its first change: the source is unchanged, the
+ * caller has permission, and which file has the target name now.
  *
- * Each lookup goes with the locks of its subvolume when no lock on another one protects what it sees.
+ * A lookup shares the compound of its subvolume's locks if its result does not depend on a lock on
+ * another subvolume.
  */
 
 import {
@@ -40,30 +41,32 @@ export function stalePlaces(errno: Errno): Failure {
   return failure(errno, new Dict().setInt(STALE_PLACES, 1))
 }
 
-/** Where both names hash, and where their data lies. */
+/** The hashed and cached subvolumes of both names. */
 export interface Places {
   readonly sourceCached: Subvolume
   readonly sourceHashed: Subvolume
   readonly targetCached: Subvolume | undefined
   readonly targetHashed: Subvolume
-  /** What has the new name now. */
+  /** The file that has the target name now. */
   readonly targetGfid?: Gfid
-  /** The source's: linkto files are its too, or a sticky directory would not let them move. */
+  /**
+   * The source's owner. Its linkto files need the same owner to be renamed in a sticky directory.
+   */
   readonly owner?: { readonly uid: number; readonly gid: number }
-  /** Nothing at all has the new name where it hashes. */
+  /** The target name does not exist on its hashed subvolume, not even as a linkto file. */
   readonly free?: boolean
 }
 
-/** The questions of one rename, asked early or late. */
+/** The lookups and permission checks of one rename, sent with its locks or after them. */
 export class Questions {
   readonly #ctx: Ctx
   readonly #source: Work
   readonly #target: Work
   readonly #range: Work
   readonly #rights: readonly Work[]
-  /** The target's name with an inode of its own: looking it up changes nothing that is known. */
+  /** The target name with a fresh inode, so that its lookup changes no cached state. */
   readonly target: Loc
-  /** What may be asked together with the locks. */
+  /** The checks that can share a compound with the locks. */
   readonly early: readonly Work[]
 
   constructor(volume: Distribution, ctx: Ctx, args: RenameArgs, places: Places) {
@@ -86,7 +89,7 @@ export class Questions {
     this.#rights = isFree(ctx)
       ? []
       : [access(sourceHashed, args.oldloc), access(targetHashed, args.newloc)]
-    // Names that are free fail: nothing stands behind the target's lookup.
+    // The target's lookup comes last: it fails for a free name, and that ends the compound.
     this.early = [
       this.#range,
       ...this.#rights,
@@ -95,7 +98,7 @@ export class Questions {
     ]
   }
 
-  /** The answers; what was not answered with the locks is asked now. */
+  /** Returns the replies, and sends the checks that did not run with the locks. */
   async answers(locks: HeldLocks): Promise<{
     source: Reply<'lookup'>
     there: Reply<'lookup'>
@@ -128,19 +131,19 @@ export class Questions {
   }
 }
 
-/** Root and the processes of the pool may do anything. */
+/** Root and internal processes bypass permission checks. */
 function isFree(ctx: Ctx): boolean {
   return ctx.uid === 0 || ctx.pid < 0
 }
 
 const WRITE_AND_ENTER = 3
 
-/** Bricks judge the rights to both directories. */
+/** The brick checks the caller's access to the entry's directory. */
 function access(on: Subvolume, entry: Loc): Work {
   return { on, step: { fop: 'access', args: { loc: parentLoc(entry), mask: WRITE_AND_ENTER } } }
 }
 
-/** The places as they are, or what the rename comes to without being made. */
+/** Returns the current places, or the result of a rename that needs no change or must fail. */
 export async function settle(
   volume: Distribution,
   ctx: Ctx,
@@ -163,7 +166,7 @@ export async function settle(
   const root = internalCtx(ctx)
   if (!there.ok) {
     if (there.errno !== Errno.ENOENT) return there
-    // Another file may have the name by now, where it hashes.
+    // Another file may have taken the name on its hashed subvolume.
     return places.targetCached === undefined || places.targetCached === places.targetHashed
       ? { ...settled, targetCached: undefined, free: true }
       : followTarget(volume, root, args, target, settled)
@@ -180,8 +183,8 @@ export async function settle(
 }
 
 /**
- * True when the new name is another name of the file itself, and not a linkto file that an earlier
- * rename has left behind.
+ * True if the target is a hard link of the source, and not a stale linkto file of an earlier
+ * rename.
  */
 async function isSameFile(
   volume: Distribution,
@@ -195,7 +198,7 @@ async function isSameFile(
   return reply.ok && reply.stat.gfid === args.oldloc.gfid
 }
 
-/** Two names of one file: nothing is to be done, and both stay. */
+/** The reply for two links of one file: the rename does nothing, and both stay. */
 export function unchanged(source: LookupReply): RenameReply {
   return {
     ok: true,
@@ -210,8 +213,8 @@ export function unchanged(source: LookupReply): RenameReply {
 const S_ISVTX = 0o1000
 
 /**
- * A name in a sticky directory that is neither the caller's file nor in the caller's directory. It
- * is judged here, as a rename takes several steps, some of them by ourselves.
+ * True for an entry in a sticky directory where the caller owns neither. Distribute checks this
+ * itself, because it runs some steps of a rename as root.
  */
 function isGuarded(ctx: Ctx, found: LookupReply): boolean {
   if (isFree(ctx)) return false
@@ -223,7 +226,7 @@ function overDirectory(args: RenameArgs): Failure {
   return failure(isExclusive(args) ? Errno.EEXIST : Errno.EISDIR)
 }
 
-/** The target's name leads to a linkto file: its data is wherever a whole lookup finds it. */
+/** The target is a linkto file or has moved: a full lookup finds its data file. */
 async function followTarget(
   volume: Distribution,
   ctx: Ctx,

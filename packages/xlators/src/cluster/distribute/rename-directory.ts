@@ -1,7 +1,7 @@
 /**
- * Rename of directories, which are on every subvolume: first where the new name hashes, then on the
- * others; last there when it takes the place of an empty one. Back again everywhere when one of them
- * refuses. Facts: dht_rename_dir in xlators/cluster/dht/src/dht-rename.c.
+ * Renames a directory on all subvolumes. The target's hashed subvolume goes first, or last if the
+ * rename replaces an empty directory. A failure on any subvolume rolls the others back. Facts:
+ * dht_rename_dir in xlators/cluster/dht/src/dht-rename.c.
  */
 
 import {
@@ -49,7 +49,7 @@ export async function renameDirectory(
   const early = sourceHashed === targetHashed && targetHashed.capabilities().compounds
   if (early && !newloc.inode.linked) {
     const reply = await renameEarly(volume, ctx, args, { ...places, requests })
-    // Otherwise somebody has made the new name since it was looked up.
+    // EEXIST: another client has created the target since its lookup.
     if (reply.ok || reply.errno !== Errno.EEXIST || isExclusive(args))
       return gathered(volume, ctx, args, reply)
   }
@@ -57,7 +57,7 @@ export async function renameDirectory(
   return gathered(volume, ctx, args, reply)
 }
 
-/** Copies that nobody knows the names of are seen to when their subvolumes answer again. */
+/** After an unknown outcome, schedules a heal for when the subvolumes are back. */
 function gathered(
   volume: Distribution,
   ctx: Ctx,
@@ -75,7 +75,10 @@ interface Places {
   readonly requests: readonly LockRequest[]
 }
 
-/** To a free name, all locks being on one subvolume: the rename there comes along with them. */
+/**
+ * Fast path for a free target with all locks on one subvolume: the rename there shares their
+ * compound.
+ */
 async function renameEarly(
   volume: Distribution,
   ctx: Ctx,
@@ -120,7 +123,7 @@ async function renameChecked(
     const [source, target] = looks.map(
       each => locks.reply(each, 'lookup') ?? failure(Errno.ENOTCONN),
     ) as [Reply<'lookup'>, Reply<'lookup'>]
-    // The name may have gone to another, a file even.
+    // The name may belong to another directory by now, or to a file.
     if (!source.ok) return source
     if (source.stat.gfid !== oldloc.gfid) return failure(Errno.ESTALE)
     if (!target.ok && !isGone(target)) return target
@@ -133,7 +136,8 @@ async function renameChecked(
     }
     const copies = new RenamedCopies(ctx, args, sourceHashed)
     const others = volume.children.filter(child => child !== targetHashed)
-    // Where the new name hashes there is always a directory when any other subvolume has one.
+    // In this order the hashed subvolume has a directory under the target name whenever any other
+    // has one.
     const refused = replaces
       ? ((await copies.rename(others)) ?? (await copies.rename([targetHashed])))
       : ((await copies.rename([targetHashed])) ?? (await copies.rename(others)))
@@ -141,12 +145,12 @@ async function renameChecked(
   } finally {
     locks.release()
   }
-  // What keeps the new name has lost copies: a lookup makes them again.
+  // The replaced directory keeps its name but is missing on some subvolumes; a lookup heals it.
   if (!reply.ok && replaces) await lookup(volume, internalCtx(ctx), { loc: newInodeLoc(newloc) })
   return reply
 }
 
-/** A failure when the directory to be replaced is one that holds entries on any subvolume. */
+/** Returns ENOTEMPTY if the directory to be replaced has entries on any subvolume. */
 async function isOccupied(
   volume: Distribution,
   ctx: Ctx,

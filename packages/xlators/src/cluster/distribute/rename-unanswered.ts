@@ -1,9 +1,10 @@
 /**
- * Renames that were not answered. A subvolume that loses its bricks in the midst of one may have given the
- * file its new name, beside the file that had that name on another subvolume. Whoever asked was told of
- * the failure, and may find either; not both, and neither while the subvolume is away that settles it. When
- * the subvolumes answer again the name keeps what it leads to, and the other file goes back to its old name,
- * or, as the one that was replaced, away.
+ * Recovery of renames with an unknown outcome. A subvolume that disconnects during a rename may
+ * have given the source the target name, while the old target still has it on another subvolume.
+ * The caller got an error and may find either file under the name, but never both, and neither
+ * while the hashed subvolume is down. Once the subvolumes are back, the name keeps the file to
+ * which the hashed subvolume leads. If that is the old target, the source gets its old name back;
+ * otherwise the old target is deleted.
  */
 
 import {
@@ -30,16 +31,18 @@ type RenameArgs = FopArgs['rename']
 
 const LOOK_MS = 1000
 const LOOK_MS_MAX = 10_000
-/** About ten minutes: whoever is away for longer may leave both files. */
+/** About ten minutes. A longer outage can leave both files. */
 const LOOKS_MAX = 60
 
-/** Why a name is still there, or may be: `open` when nobody knows. */
+/** A failed unlink. `open`: its outcome is unknown. */
 export interface Refusal {
   readonly failure: Failure
   readonly open: boolean
 }
 
-/** Whether a name has gone; who did not answer is asked. Undefined: it has. */
+/**
+ * Returns undefined if the unlink has removed the name. After an unknown outcome a lookup decides.
+ */
 export async function refusalOf(
   ctx: Ctx,
   on: Subvolume,
@@ -52,7 +55,9 @@ export async function refusalOf(
   return isGone(there) ? undefined : { failure: removed, open: !there.ok }
 }
 
-/** Sees to both names, should two files have the new one. Nobody waits for it. */
+/**
+ * Starts the asynchronous recovery of a rename that may have left two files under the target name.
+ */
 export function settleLater(
   volume: Distribution,
   ctx: Ctx,
@@ -68,8 +73,9 @@ export function settleLater(
 }
 
 /**
- * The same of a directory, of which some copies may have the new name, and the others the old one: looking up
- * either brings them together, and files in it are not to be seen until then. Nobody waits for it.
+ * Starts the asynchronous recovery of a directory that may have the new name on some subvolumes and
+ * the old name on others. A lookup of either name heals it; until then some of its files are
+ * invisible.
  */
 export function gatherLater(
   volume: Distribution,
@@ -78,7 +84,7 @@ export function gatherLater(
 ): void {
   watch(volume, async () => {
     if (volume.childUp.includes(false)) return false
-    // Copies were given the old name again wherever that could be done.
+    // The rollback has restored the old name wherever it could.
     const old = await mendName(volume, ctx, newInodeLoc(oldloc))
     if (!old.ok && !isGone(old)) return false
     const found = await mendName(volume, ctx, newInodeLoc(newloc))
@@ -87,11 +93,11 @@ export function gatherLater(
 }
 
 interface Unanswered extends Places {
-  /** What had the new name before. */
+  /** The file that had the target name before. */
   readonly replaced: { readonly on: Subvolume; readonly gfid: Gfid }
 }
 
-/** Looks until `isDone`, or for as long as anybody may expect; calls `ended` then. */
+/** Polls `isDone` with backoff until it is true or the attempts run out, and then calls `ended`. */
 function watch(volume: Distribution, isDone: () => Promise<boolean>, ended?: () => void): void {
   const { signal } = volume.ended
   const look = async (): Promise<void> => {
@@ -109,7 +115,9 @@ function watch(volume: Distribution, isDone: () => Promise<boolean>, ended?: () 
     .finally(ended)
 }
 
-/** Under the locks of the rename. False: it is to be looked at again. */
+/**
+ * One attempt at recovery, under the rename's namespace locks. Returns false if it must be retried.
+ */
 async function isSettled(
   volume: Distribution,
   root: Ctx,
@@ -136,11 +144,12 @@ async function isSettled(
     ])
     const holds = (reply: Reply<'lookup'>, gfid: Gfid): boolean =>
       reply.ok && reply.stat.gfid === gfid && !isLinkto(volume, reply.stat, reply.xdata)
-    // A brick that has made the new name, or had it, may still be away.
+    // A brick that has or had the target name may still be down.
     if (![moved, before, hashed].every(reply => reply.ok || isGone(reply))) return false
     const kept = holds(before, replaced.gfid)
     if (!hashed.ok) {
-      // Removed meanwhile, or the way to it went with the rename: it is to be found, and is not ours to remove.
+      // The name was deleted meanwhile, or the rename removed its linkto file. A surviving old
+      // target must stay reachable.
       if (before.ok && kept) {
         const { uid, gid } = before.stat
         const way = { on: targetHashed, to: replaced.on, owner: { uid, gid } }
@@ -153,7 +162,7 @@ async function isSettled(
       : targetHashed
     if (leadsTo === undefined) return false
     const unchanged = kept && leadsTo === replaced.on
-    // The name may be that of a third file by now, which was renamed to it later.
+    // A later rename may have given the name to a third file.
     if (kept && !unchanged) {
       if (!holds(await look(leadsTo, newloc), hashed.stat.gfid)) return false
       const gone = await replaced.on.unlink(root, { loc: newInodeLoc(newloc), xflags: 0 })

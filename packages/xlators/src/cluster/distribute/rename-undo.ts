@@ -1,7 +1,7 @@
 /**
- * Rename, taken back: when the new name is there already, the subvolume with the old name or with the
- * data that is replaced may still refuse its part (too few bricks). Whoever asked is told so, and finds
- * both files as they were. Under the rename's locks.
+ * Rolls a rename back, under its locks. After the target name has been created, the unlink of the
+ * old name or of the replaced file can still fail, for example without quorum. The caller then gets
+ * the error and finds both files as they were.
  */
 
 import type { Ctx, Failure, FopArgs, Reply } from '@ashlar/core'
@@ -12,8 +12,8 @@ import { type Distribution, newInodeLoc } from './volume.ts'
 type RenameArgs = FopArgs['rename']
 
 /**
- * The data has been renamed where it lies; the linkto file of the new name went with that. False: that cannot
- * be undone.
+ * Undoes a rename on the cached subvolume, and restores the target's linkto file that it has
+ * replaced. Returns false if that fails.
  */
 export async function takeBackRename(
   volume: Distribution,
@@ -32,8 +32,8 @@ export async function takeBackRename(
 }
 
 /**
- * The data has got the new name beside the old one, which may have gone since. False: that cannot be
- * undone, and the new name keeps the file.
+ * Undoes the link of the target name, and first restores the old name if that was unlinked. Returns
+ * false if that is impossible; the file then keeps the target name.
  */
 export async function takeBackLink(
   volume: Distribution,
@@ -43,7 +43,7 @@ export async function takeBackLink(
   oldNameGone: boolean,
 ): Promise<boolean> {
   const { sourceCached, targetCached, targetHashed } = places
-  // What the new name had was replaced in one stroke.
+  // The old target was replaced atomically, and is gone.
   if (targetCached === targetHashed) return false
   if (oldNameGone) {
     const linked = await sourceCached.link(root, { oldloc, newloc: oldloc })
@@ -56,7 +56,9 @@ export async function takeBackLink(
   return unlinked.ok
 }
 
-/** Where the new name hashes it leads again to what it had. */
+/**
+ * Restores the target's linkto file on its hashed subvolume, or removes it if the name was free.
+ */
 async function leadBack(
   volume: Distribution,
   root: Ctx,

@@ -1,14 +1,13 @@
 /**
- * Rename: of files between names that may hash to other subvolumes than where the data lies. Facts:
+ * Renames a file, whose names may hash to other subvolumes than the cached one. Facts:
  * xlators/cluster/dht/src/dht-rename.c.
  *
- *   SC, SH  where the source's data lies, where its name hashes; DC, DH the same of the target
+ *   SC, SH  the source's cached and hashed subvolumes; DC, DH those of the target
  *
- *   data already where the target's name hashes (SC = DH)   rename there
- *   target's data on the same subvolume (SC = DC)           rename there, linkto file on DH
- *   no target                                               linkto file on DH, rename on SC
- *   else                                                    the new name is linked on SC, a linkto
- *                                                           file takes its place on DH
+ *   SC = DH     rename on SC
+ *   SC = DC     rename on SC, linkto file on DH
+ *   no target   linkto file on DH, rename on SC
+ *   otherwise   link the target name on SC, rename a linkto file over it on DH, unlink the old name
  */
 
 import {
@@ -134,7 +133,7 @@ async function renameFile(
     ...names.flatMap(({ on, loc, name }) => namespaceLocks(on, loc, name)),
   ]
   const locks = await acquire(volume, ctx, requests, { work: questions.early })
-  // The lock on the source fails where it no longer is.
+  // The migration lock fails if the source has left that subvolume.
   if (!locks.ok) return isGone(locks) ? stalePlaces(locks.errno) : locks
   const release = releaseInTime(volume, ctx, locks, [oldloc, newloc])
   let settled: Awaited<ReturnType<typeof settle>>
@@ -143,9 +142,9 @@ async function renameFile(
     if ('ok' in settled) return settled
     if (isExclusive(args)) {
       if ('same' in settled || settled.targetCached !== undefined) return failure(Errno.EEXIST)
-      // A linkto file that leads nowhere; nobody else is making it, as the name is ours.
+      // The linkto file is stale: no other client can be creating it under this entry lock.
       if (settled.free !== true) await removeStaleLinkto(ctx, args.newloc, places.targetHashed)
-      // What is made under the new name meanwhile is in the way of each step from here on.
+      // From here on, each step fails if another client has created the target.
       return await renameLocked(volume, ctx, args, { ...settled, free: true }, locks)
     }
     if ('same' in settled) return unchanged(settled.same)
@@ -154,8 +153,9 @@ async function renameFile(
   } finally {
     await release()
   }
-  // Another file has the name by now. A client of GlusterFS may have locked that, and wait for the name: a brick
-  // of GlusterFS would not replace the file until it lets go. Whoever has it locked himself is not kept waiting.
+  // Another file has the target name now, so retry with its migration lock. A GlusterFS client may
+  // hold that lock and wait for the entry lock, and a GlusterFS brick would then delay the rename:
+  // a deadlock. The brick does not delay the lock holder's own rename.
   const { targetCached, targetGfid: gfid } = settled
   const { table } = newloc.inode
   const inode = table.ref(table.link(table.create(), { gfid, type: 0 }))
@@ -216,8 +216,9 @@ async function renameLocked(
   }
   const moved = await moveLinkto(volume, ctx, args, places)
   if (moved?.ok === false) {
-    // What the new name had may be gone: then it is this link that the name leads to.
-    if (isOutcomeUnknown(moved)) settleLater(volume, ctx, args, places)
+    // After an unknown outcome the old target may be gone, and this link is then the only file with
+    // the name.
+    if (isUnanswered(moved)) settleLater(volume, ctx, args, places)
     else {
       const undone = await sourceCached.unlink(root, { loc: args.newloc, xflags: 0 })
       if (!undone.ok) settleLater(volume, ctx, args, places)
@@ -233,10 +234,10 @@ async function renameLocked(
   const refused = await refusalOf(root, sourceCached, args.oldloc, removed)
   const problem = refused ?? (await dropTarget(root, args, places))
   if (problem !== undefined) {
-    // What may have lost its old name, or what it had, keeps the new one.
+    // If the old name or the old target may be gone, the file keeps the target name.
     const undone =
       !problem.open && (await takeBackLink(volume, root, args, places, refused === undefined))
-    // Both names lead to the file then; what the new one had must not stand beside it.
+    // The file now has both names; the old target must not remain under one of them.
     if (!undone && refused !== undefined) await dropTarget(root, args, places)
     if (!undone) settleLater(volume, ctx, args, places)
     return problem.failure
@@ -256,9 +257,9 @@ async function renameLocked(
 }
 
 /**
- * Nothing has the new name, so nothing is to be replaced in one stroke: its linkto file goes ahead,
- * and the data is renamed where it lies. Should that not happen, the linkto file leads nowhere, and
- * the next lookup removes it. Undefined: somebody has made the new name meanwhile.
+ * For a free target, which needs no atomic replacement: creates the linkto file, then renames on
+ * the cached subvolume. If the rename fails, the next lookup removes the stale linkto file. Returns
+ * undefined if another client has created the target meanwhile.
  */
 async function renameBehindLinkto(
   volume: Distribution,
@@ -282,16 +283,16 @@ async function renameBehindLinkto(
       : await sourceCached.rename(ctx, args)
   if (reply.ok) {
     if (sourceHashed !== sourceCached) await removeLinkto(ctx, args.oldloc, sourceHashed)
-  } else if (!isOutcomeUnknown(reply)) {
-    // Otherwise the data may have the new name, and only this leads to it.
+  } else if (!isUnanswered(reply)) {
+    // After an unknown outcome the file may have the target name, and needs its linkto file.
     await removeLinkto(ctx, args.newloc, targetHashed)
   }
   return tidy(reply)
 }
 
 /**
- * Takes a name from a file that it does not lead to: of a rename that went no further, and the file has its old
- * name still. The only name of a file is never taken. True when it is free.
+ * Removes a link that an interrupted rename has left under the target name. A file's last link is
+ * never removed. Returns true if the name is free now.
  */
 async function dropHidden(root: Ctx, on: Subvolume, name: Loc): Promise<boolean> {
   const loc = newInodeLoc(name)
@@ -301,8 +302,8 @@ async function dropHidden(root: Ctx, on: Subvolume, name: Loc): Promise<boolean>
 }
 
 /**
- * The linkto file takes the new name. Where it was missing it is made anew: the data has its new name
- * already. Undefined: done without a reply of a rename.
+ * Renames the linkto file to the target name, or recreates it if it is missing: the data file
+ * already has that name. Returns undefined after recreating it.
  */
 async function moveLinkto(
   volume: Distribution,
@@ -312,7 +313,7 @@ async function moveLinkto(
 ): Promise<RenameReply | Failure | undefined> {
   const { sourceCached, targetCached, targetHashed } = places
   const moved = await targetHashed.rename(ctx, args)
-  // Old data under the new name must go by this very rename: there is no other way to replace it.
+  // If the old target is on the hashed subvolume, only this rename can replace it.
   if (moved.ok || targetCached === targetHashed) return moved
   if (!isGone(moved)) return moved
   volume.self.env.log.info('a linkto file was not where it should be and is made again', {
@@ -344,7 +345,7 @@ async function renameInPlace(
     (targetCached === undefined || targetCached === sourceCached)
   )
     return tidy(await locks.finish<'rename'>(ctx, sourceCached, { fop: 'rename', args }))
-  // The new name's linkto file is replaced after: a rename that fails must leave what was there.
+  // The target's linkto file is replaced afterwards, so that a failed rename leaves it intact.
   const reply = await sourceCached.rename(ctx, args)
   if (!reply.ok) {
     if (isOutcomeUnknown(reply)) settleLater(volume, ctx, args, places)
@@ -365,8 +366,8 @@ async function renameInPlace(
 }
 
 /**
- * The target's linkto file is replaced in one stroke, or others would not find the name meanwhile: one of the
- * old name takes its place.
+ * Replaces the target's linkto file atomically, by renaming one of the old name over it. Other
+ * clients would otherwise briefly get ENOENT.
  */
 async function replaceLinkto(
   volume: Distribution,
@@ -384,7 +385,7 @@ async function replaceLinkto(
   if (!moved.ok) await makeLinkto(volume, root, { ...linkto, loc, force: true })
 }
 
-/** The linkto file of the old name, unless the rename itself has moved it. */
+/** Removes the old name's linkto file, unless the rename has moved it. */
 async function dropSourceLinkto(ctx: Ctx, args: RenameArgs, places: Places): Promise<void> {
   const { sourceCached, sourceHashed, targetHashed } = places
   const renamedOn =
@@ -395,7 +396,7 @@ async function dropSourceLinkto(ctx: Ctx, args: RenameArgs, places: Places): Pro
     await removeLinkto(ctx, args.oldloc, sourceHashed)
 }
 
-/** Removes the data that the target's name had, where no rename has replaced it. */
+/** Unlinks the old target's data file, unless a rename has replaced it. */
 async function dropTarget(
   ctx: Ctx,
   { newloc }: RenameArgs,

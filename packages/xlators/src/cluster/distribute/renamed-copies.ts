@@ -1,6 +1,6 @@
 /**
- * RenamedCopies: the copies of one directory while it is renamed on one subvolume after the other, under the
- * locks of both names.
+ * DirectoryRename: tracks the rename of one directory across its subvolumes, under the locks of
+ * both names.
  */
 
 import {
@@ -27,7 +27,10 @@ export class RenamedCopies {
   readonly #renamed: Map<Subvolume, RenameReply>
   readonly #missing: Subvolume[] = []
 
-  /** `sourceHashed`: where the old name hashes. `done`: copies that have their new name already. */
+  /**
+   * `sourceHashed`: the old name's hashed subvolume. `done`: subvolumes that have already renamed
+   * it.
+   */
   constructor(
     ctx: Ctx,
     args: RenameArgs,
@@ -41,8 +44,8 @@ export class RenamedCopies {
   }
 
   /**
-   * Renames further copies. When one of them refuses, all that were renamed get their old name again, unless that
-   * may have gone where it hashes: nobody would find it then.
+   * Renames on further subvolumes. A failure rolls all of them back, unless the outcome on the old
+   * name's hashed subvolume is unknown: the directory might then be unreachable under the old name.
    */
   async rename(on: readonly Subvolume[]): Promise<Failure | undefined> {
     const failures: Failure[] = []
@@ -64,8 +67,8 @@ export class RenamedCopies {
   }
 
   /**
-   * Makes a copy where there was none to rename; the next lookup gives it its range. What the caller is told:
-   * all copies together, `leading` first.
+   * Creates the directory on subvolumes that lacked it; the next lookup heals its layout. Returns
+   * the merged reply, with the attributes of `leading`.
    */
   async finish(leading: Subvolume): Promise<Reply<'rename'>> {
     const replies = [...this.#renamed.values()]
@@ -78,7 +81,10 @@ export class RenamedCopies {
     return tidy({ ...first, stat: mergeDirectoryStats(stats, first.stat) })
   }
 
-  /** True when a subvolume had no copy to rename, and has nothing of the new name any more. */
+  /**
+   * True if the subvolume lacks the directory. A directory that has the target name there is
+   * removed.
+   */
   async #isMissing(child: Subvolume, refused: Failure): Promise<boolean> {
     if (!isGone(refused)) return false
     const { oldloc, newloc } = this.#args
@@ -88,7 +94,7 @@ export class RenamedCopies {
     return replaced.ok || isGone(replaced)
   }
 
-  /** A directory must not have two names. */
+  /** Rolls back, because a directory must not have two names. */
   async #takeBack(): Promise<void> {
     const { oldloc, newloc } = this.#args
     const { gfid, inode } = oldloc
@@ -98,7 +104,7 @@ export class RenamedCopies {
   }
 }
 
-/** What every directory of a volume shows, in the replies of renames. */
+/** Gives the directories in a rename reply their fixed size. */
 export function tidy(reply: RenameReply | Failure): RenameReply | Failure {
   if (!reply.ok) return reply
   for (const parent of [

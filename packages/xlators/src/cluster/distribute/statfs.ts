@@ -17,7 +17,7 @@ export async function statfs(
   args: FopArgs['statfs'],
 ): Promise<Reply<'statfs'>> {
   if (volume.single) return (volume.children[0] as Subvolume).statfs(ctx, args)
-  // Any directory's subvolumes are all; a path that one of them lacks must not hide its space.
+  // Uses the root, because a subvolume that lacks the caller's path would not report its space.
   const root = volume.self.inodes.root
   const loc = { ...args.loc, gfid: root.gfid, inode: root, name: '', path: '/', parent: undefined }
   const replies = await Promise.all(

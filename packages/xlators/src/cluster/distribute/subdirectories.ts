@@ -1,7 +1,7 @@
 /**
- * Subdirectories of a directory of which a subvolume has just got its first range, as after `add-brick` or with an
- * empty brick in place of a lost one. A directory is listed from where its name hashes, so those that now
- * belong there would be in no listing until somebody looked them up by name.
+ * Heals the subdirectories of a directory after a subvolume has received its first range, as after
+ * `add-brick` or the replacement of a lost brick. A subdirectory is listed from its hashed
+ * subvolume, so those that now hash there would be invisible until a client looked them up by name.
  */
 
 import { type Ctx, forEachConcurrently, entryLoc, inodeLoc } from '@ashlar/core'
@@ -14,8 +14,8 @@ import { type Distribution, internalCtx } from './volume.ts'
 const AT_ONCE = 16
 
 /**
- * Makes those subdirectories of a directory that belong to subvolumes with a range in `now` and none in `before`.
- * They get no ranges yet: their own lookup gives them these, and brings what is in them.
+ * Creates the subdirectories that hash to subvolumes with a range in `now` and none in `before`.
+ * They get no ranges yet: their own lookup heals their layouts and their subdirectories.
  */
 export async function bringSubdirectories(
   volume: Distribution,

@@ -1,7 +1,6 @@
 /**
- * Distribution: what all parts of cluster/distribute share — the subvolumes and which are up, what
- * is known of each inode (where its data lies, how a directory is laid out), and small questions
- * about both.
+ * Distribution: the state that all parts of cluster/distribute share: the subvolumes and which are
+ * up, and each inode's cached subvolume or layout.
  */
 
 import {
@@ -31,15 +30,15 @@ import { OpenFiles } from './open-files.ts'
 import type { distributeOptions } from './options.ts'
 import { Placements } from './placements.ts'
 
-/** What distribute remembers of an inode. */
+/** Distribute's context of an inode. */
 export interface InodeState {
-  /** Files: the subvolume with the data. */
+  /** Files: the cached subvolume, which has the data. */
   cached?: Subvolume | undefined
   /** Files: last seen in phase 1 of a migration. */
   migrating?: boolean
   /** Directories: the ranges of all subvolumes. */
   layout?: Layout | undefined
-  /** Directories: the subvolume whose copy of the attributes counts. */
+  /** Directories: the MDS, whose owner, mode and xattrs are authoritative. */
   mds?: Subvolume | undefined
 }
 
@@ -61,20 +60,20 @@ export class Distribution {
   readonly directories: ListedDirectories
   readonly listed: Placements
   readonly absent: AbsentNames
-  /** By directory and name: the last rename that was not answered, and may have given the name to its file. */
+  /** By parent and name: the latest rename to that name whose outcome is unknown. */
   readonly #unanswered = new Map<string, symbol>()
   /** By fd: the layout that its directory had when the listing began. */
   readonly #listedBy: ContextKey<{ readonly layout: Layout | undefined }>
   names: NameHash
   /** Subvolumes that are being removed. */
   decommissioned: ReadonlySet<string> = new Set()
-  /** From the root's `…dht.commithash`: what a directory's ranges carry when they are current. */
+  /** The root's `…dht.commithash`. A layout is current if all its ranges carry this value. */
   volumeCommitHash = 0
   /** When a brick last returned `volumeCommitHash`. */
   commitHashReadAt = Number.NEGATIVE_INFINITY
-  /** Whether all names of the root are in their places has been looked at. */
+  /** The root's layout has been audited (layout-audit.ts). */
   rootAudited = false
-  /** Aborted when the volume stops: for what is done later. */
+  /** Aborted when the translator stops; ends asynchronous recoveries. */
   readonly ended = new AbortController()
   #transactions = 0
 
@@ -128,7 +127,7 @@ export class Distribution {
     )
   }
 
-  /** The hashes of names; a bad regex is logged and left out, as a mount must not fail by it. */
+  /** An invalid regex is logged and ignored, because it must not fail a mount. */
   #nameHash(): NameHash {
     const options = this.self.options
     try {
@@ -157,12 +156,15 @@ export class Distribution {
     return this.children.filter((_, i) => this.childUp[i])
   }
 
-  /** The first subvolume that is up: shows directories whose own one is down. */
+  /** The first subvolume that is up. It lists the subdirectories whose hashed subvolume is down. */
   firstUp(): Subvolume | undefined {
     return this.children.find((_, i) => this.childUp[i])
   }
 
-  /** The subvolume a name belongs to by its parent's layout; undefined when that is not known. */
+  /**
+   * The hashed subvolume of a name; undefined if the parent's layout is not cached or has a hole
+   * there.
+   */
   hashedChild(parent: Inode | undefined, name: string): Subvolume | undefined {
     if (this.single) return this.children[0]
     if (parent === undefined) return undefined
@@ -174,7 +176,10 @@ export class Distribution {
     return index === undefined ? undefined : this.children[index]
   }
 
-  /** Nobody knows what a name leads to, until the function that is returned is called. */
+  /**
+   * Marks a name as the target of a rename with an unknown outcome, until the returned function is
+   * called.
+   */
   leaveOpen({ pargfid, name }: Loc): () => void {
     const key = `${pargfid}/${name}`
     const rename = Symbol(key)
@@ -185,23 +190,25 @@ export class Distribution {
   }
 
   /**
-   * True while the subvolume that settles it is away: what others have of the name may be the file that it is
-   * to get, or the one that it had.
+   * True for such a name while its hashed subvolume is down. Other subvolumes may have either the
+   * renamed file or the old target, so neither may be shown.
    */
   isOpen(parent: Inode | undefined, name: string): boolean {
-    // Asked for each name that is looked up or listed, and hardly ever is there one.
+    // Fast path: this runs for every lookup and listed entry, and the map is almost always empty.
     if (this.#unanswered.size === 0 || parent === undefined) return false
     if (!this.#unanswered.has(`${parent.gfid}/${name}`)) return false
     const hashed = this.hashedChild(parent, name)
     return hashed !== undefined && this.childUp[hashed.index] !== true
   }
 
-  /** A listing begins: what is learnt of the directory's layout from now on does not change what it shows. */
+  /** Pins the layout for one listing, so that a refresh cannot duplicate or omit a subdirectory. */
   beginListing(fd: Fd): void {
     this.#listedBy.set(fd, { layout: this.states.get(fd.inode)?.layout })
   }
 
-  /** The subvolume from which a listing shows a directory; undefined when that is not known. */
+  /**
+   * The subvolume from which this listing shows a subdirectory; undefined if the layout is unknown.
+   */
   listedChild(fd: Fd, name: string): Subvolume | undefined {
     const begun = this.#listedBy.get(fd)
     return begun === undefined
@@ -209,12 +216,15 @@ export class Distribution {
       : this.#placeIn(begun.layout, name)
   }
 
-  /** Why a name has no place: its range's subvolume is down, or the layout has a hole. */
+  /**
+   * The error for a name without a hashed subvolume: ENOTCONN if a subvolume is down, else EIO for
+   * a hole.
+   */
   unplaced(): Failure {
     return failure(this.childUp.includes(false) ? Errno.ENOTCONN : Errno.EIO)
   }
 
-  /** Where the inode lies, by what is remembered of it or by a listing of just now. */
+  /** The inode's cached state, or the subvolume on which a recent listing has found it. */
   placed(inode: Inode): InodeState | undefined {
     const state = this.states.get(inode)
     if (state !== undefined || this.single || !inode.linked || inode.isDirectory) return state
@@ -226,8 +236,8 @@ export class Distribution {
   }
 
   /**
-   * Remembers where an inode lies: on `inode`, and on the inode that the table has for the gfid,
-   * when a lookup used a temporary one.
+   * Caches the state on `inode`, and on the table's inode for the gfid if the lookup used a
+   * temporary one.
    */
   remember(inode: Inode, gfid: Gfid, state: InodeState): void {
     this.states.set(inode, state)
@@ -235,7 +245,7 @@ export class Distribution {
     if (known !== undefined && known !== inode) this.states.set(known, state)
   }
 
-  /** An identity for the locks of one operation: unlike any other operation's of this client. */
+  /** A lock owner that is unique to one operation of this client. */
   transactionOwner(): string {
     this.#transactions = (this.#transactions + 1) % 2 ** 48
     const owner = Buffer.alloc(8)
@@ -246,7 +256,7 @@ export class Distribution {
   }
 }
 
-/** The caller's identity for what distribute does on its own behalf: root, with `lkOwner`. */
+/** The context of distribute's internal fops: root, on behalf of the caller, with `lkOwner`. */
 export function internalCtx(ctx: Ctx, lkOwner = ctx.lkOwner): Ctx {
   return { ...ctx, uid: 0, gid: 0, groups: onBehalfOf(ctx), lkOwner }
 }
@@ -268,8 +278,9 @@ export function isGone(reply: { readonly ok: true } | Failure): boolean {
 }
 
 /**
- * Of several failures the one to answer: anything says more than "not there" or "not connected", and
- * who is not connected may have what the others have not. Where a name is not there its directory is.
+ * Selects the error to return. Any other errno ranks above ENOTCONN, which ranks above ENOENT
+ * because a subvolume that is down may have the entry. ENOENT ranks above ESTALE because it shows
+ * that the parent exists.
  */
 export function worstFailure(failures: readonly Failure[]): Failure {
   const telling = failures.find(each => !NOT_THERE.has(each.errno) && each.errno !== Errno.ENOTCONN)
@@ -282,12 +293,12 @@ export function worstFailure(failures: readonly Failure[]): Failure {
   )
 }
 
-/** A loc that names the object of `loc` by gfid alone. */
+/** A loc that addresses the object of `loc` by gfid alone. */
 export function namelessLoc(loc: Loc, gfid: Gfid): Loc {
   return { gfid, pargfid: NULL_GFID, name: '', path: loc.path, inode: loc.inode, parent: undefined }
 }
 
-/** The name with an inode of its own. */
+/** The same name with a fresh inode. */
 export function newInodeLoc(loc: Loc): Loc {
   const inode = loc.inode.table.create()
   return { ...loc, gfid: inode.gfid, inode }

@@ -1,6 +1,6 @@
 /**
- * Extended attributes: a file's lie with its data, a directory's on every copy, led by its metadata
- * subvolume whose `…dht.mds` counter says whether the other copies have them too.
+ * Extended attributes. A file's are on its cached subvolume. A directory's are on every subvolume;
+ * its MDS is authoritative, and the `…dht.mds` counter there shows whether the others need a heal.
  * Facts: `dht_setxattr` and `dht_getxattr`, xlators/cluster/dht/src/dht-common.c.
  */
 
@@ -22,7 +22,7 @@ import { isFailure, leaderOf, locate } from './locate.ts'
 import { onFile } from './migration.ts'
 import { type Distribution, internalCtx, isGone, worstFailure } from './volume.ts'
 
-/** Layouts and linkto names are distribute's: users and applications do not write them. */
+/** Only internal processes may write distribute's own xattrs. */
 function isReserved(volume: Distribution, ctx: Ctx, key: string): boolean {
   return ctx.pid >= 0 && (key === volume.layoutKey || key.startsWith(`${volume.layoutKey}.`))
 }
@@ -57,7 +57,7 @@ async function change(
     return onFile<'setxattr'>(volume, ctx, { inode: loc.inode, fd, probe, exclusive, call, repeat })
   }
   if (!keys.some(isHealable)) return onAllCopies(volume, call)
-  // Nothing would tell that a copy of the root has missed it.
+  // The root has no MDS counter that could record a missed change.
   if (loc.inode.isRoot && volume.childUp.includes(false)) return failure(Errno.ENOTCONN)
   if (leaderOf(volume, loc.inode, state) === undefined) return failure(Errno.ENOTCONN)
   if (state.mds === undefined) return onAllCopies(volume, call)
@@ -71,7 +71,10 @@ async function onAllCopies(volume: Distribution, call: Change): Promise<Reply<'s
   return replies[0] ?? failure(Errno.ENOTCONN)
 }
 
-/** Counted down before, up after: a counter that is not zero tells that a copy may lack the change. */
+/**
+ * The MDS counter is decremented before the change and incremented after it, like a pre-op and
+ * post-op. It stays nonzero if a subvolume may have missed the change.
+ */
 async function changeLed(
   volume: Distribution,
   ctx: Ctx,
@@ -142,7 +145,7 @@ export function fremovexattr(
 const PATHINFO = 'trusted.glusterfs.pathinfo'
 const GATHERED = new Set(['trusted.glusterfs.node-uuid', 'trusted.glusterfs.list-node-uuids'])
 
-/** Reads xattrs; `call` asks one subvolume. */
+/** Reads xattrs; `call` sends the fop to one subvolume. */
 export async function readXattrs(
   volume: Distribution,
   ctx: Ctx,
@@ -153,7 +156,7 @@ export async function readXattrs(
 ): Promise<Reply<'getxattr'>> {
   const state = await locate(volume, ctx, loc.inode)
   if (isFailure(state)) return state
-  // GlusterFS passes over a distribute with one subvolume.
+  // GlusterFS omits a distribute with one subvolume from pathinfo.
   if (!volume.single && (name === PATHINFO || name === 'glusterfs.pathinfo'))
     return pathinfo(volume, state.cached, name, call)
   if (state.cached !== undefined) {
@@ -167,13 +170,13 @@ export async function readXattrs(
   let reply: Reply<'getxattr'> = failure(Errno.ENOTCONN)
   for (const child of counts ? [state.mds as Subvolume] : volume.upChildren()) {
     reply = await call(child)
-    // Made while this one was away: the next one may have it.
+    // This subvolume may have been down during the mkdir; try the next.
     if (!isGone(reply)) break
   }
   return hide(volume, name, reply)
 }
 
-/** A listing without layouts and linkto names; by name they can still be read. */
+/** Hides distribute's xattrs from a listing. They can still be read by name. */
 function hide(volume: Distribution, name: string, reply: Reply<'getxattr'>): Reply<'getxattr'> {
   if (!reply.ok || name !== '') return reply
   for (const key of reply.dict.keys()) {

@@ -96,8 +96,9 @@ it('resumes after the directory of its checkpoint', async () => {
   await layouts.run()
   const resumed = job('rebalance', { ...layouts.checkpoint, pass: 1, after: ['dir00'] })
   await resumed.run()
-  expect(readdirSync(`${home}/3/dir00`)).toEqual([])
-  expect(readdirSync(`${home}/3/dir01`)).not.toEqual([])
+  const arrived = path => readdirSync(`${home}/3${path}`).filter(name => name.startsWith('file'))
+  expect(arrived('/dir00')).toEqual([])
+  expect(arrived('/dir01')).not.toEqual([])
   // Its files have no linkto files yet.
   for (const name of Object.keys(threeBricks.placement['/dir00'])) {
     expect(errnoOf(await volume!.mknod(`/dir00/${name}`, 0o100644))).toBe(Errno.EEXIST)
