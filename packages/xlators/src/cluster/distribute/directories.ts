@@ -233,7 +233,7 @@ async function mkdirElsewhere(
     const reply = others[i]
     return reply?.ok === false && reply.errno === Errno.EEXIST
   })
-  if (taken.length > 0 && (await yieldToFile(volume, internalCtx(ctx), loc, { hashed, taken })))
+  if (taken.length > 0 && (await rollBackForFile(volume, internalCtx(ctx), loc, { hashed, taken })))
     return failure(Errno.EEXIST)
   const made = [first, ...others.filter((reply): reply is EntryReply => reply.ok)]
   const lacking = elsewhere.filter((child, i) => !others[i]?.ok && lacksParent(volume, loc, child))
@@ -270,7 +270,7 @@ function lacksParent(volume: Distribution, { parent }: Loc, child: Subvolume): b
  * unlink of the name's previous file on a GlusterFS brick can remove it. Rolls the mkdir back and
  * recreates the linkto file. Returns false if there is no such file.
  */
-async function yieldToFile(
+async function rollBackForFile(
   volume: Distribution,
   root: Ctx,
   loc: Loc,
@@ -390,7 +390,7 @@ export async function opendir(
 }
 
 /** Runs a fop on every subvolume that is up, and succeeds if it does on any. */
-export async function onAnyCopy<F extends FopName>(
+export async function onAnySubvolume<F extends FopName>(
   volume: Distribution,
   call: (child: Subvolume) => Promise<Reply<F>>,
 ): Promise<Reply<F>> {

@@ -11,7 +11,7 @@ import type { Distribution } from './volume.ts'
 export const MDS_BYTES = 4
 
 /** A subvolume's reply to a lookup. */
-export interface Answer {
+export interface ChildReply {
   readonly child: Subvolume
   readonly reply: Reply<'lookup'>
 }
@@ -41,7 +41,7 @@ export interface DirectoryView {
 /** Merges the lookup replies of a directory's subvolumes. */
 export function viewDirectory(
   volume: Distribution,
-  answers: readonly Answer[],
+  answers: readonly ChildReply[],
   gfid: Gfid,
 ): DirectoryView {
   const ranges: Range[] = volume.children.map(child => absentRange(child.index, Errno.ENOTCONN))

@@ -34,7 +34,7 @@ import { healXattrs } from './heal-xattrs.ts'
 import { acquire } from './held-locks.ts'
 import { allInPlace, wantsAudit } from './layout-audit.ts'
 import { layoutWriteLocks, namespaceLocks } from './locks.ts'
-import { moveCopy } from './moved-copy.ts'
+import { moveDirectoryOn } from './moved-directory.ts'
 import {
   type Distribution,
   internalCtx,
@@ -64,7 +64,7 @@ export async function healDirectory(
   const whole = !broken && !uneven && anomalies.missing === 0 && !added
   if (whole && !audited && !unmarked && view.counted === 0) return view
   const root = internalCtx(ctx)
-  let healed = await healCopies(volume, root, loc, view)
+  let healed = await healDirectoryAttributes(volume, root, loc, view)
   const after = healed.layout.anomalies()
   // A nameless lookup cannot create the directory. Its mkdir may be in flight, and will write the
   // missing ranges.
@@ -72,14 +72,14 @@ export async function healDirectory(
   if (audited || after.holes > 0 || after.overlaps > 0) {
     healed = await healLayout(volume, root, loc, healed)
   }
-  return unmarked && healed.mds === undefined ? markMetadata(volume, root, loc, healed) : healed
+  return unmarked && healed.mds === undefined ? assignMds(volume, root, loc, healed) : healed
 }
 
 /**
  * Creates the directory where it is missing, and heals owner, mode and xattrs. Leaves the layout
  * alone.
  */
-export async function healCopies(
+export async function healDirectoryAttributes(
   volume: Distribution,
   ctx: Ctx,
   loc: Loc,
@@ -87,7 +87,7 @@ export async function healCopies(
 ): Promise<DirectoryView> {
   const { missing, noLayout } = view.layout.anomalies()
   const healed = missing > 0 ? await makeMissing(volume, ctx, loc, view) : view
-  if (attributesDiffer(healed)) await evenOut(volume, ctx, loc, healed)
+  if (attributesDiffer(healed)) await healOwnerAndMode(volume, ctx, loc, healed)
   const { mds, counted, layout } = healed
   if (mds !== undefined && (counted !== 0 || layout.anomalies().missing < missing))
     await healXattrs(volume, ctx, namelessLoc(loc, view.gfid), mds, counted)
@@ -102,7 +102,7 @@ async function fillRoot(
   loc: Loc,
   view: DirectoryView,
 ): Promise<void> {
-  const from = view.mds ?? leadingCopy(volume, view)
+  const from = view.mds ?? healSource(volume, view)
   const to = volume.children.filter(
     child => child !== from && view.layout.ranges[child.index]?.state === NO_LAYOUT,
   )
@@ -113,7 +113,7 @@ async function fillRoot(
  * Assigns an MDS to a directory that has none: it was created while the volume had one subvolume,
  * or its MDS was lost. The hashed subvolume is preferred.
  */
-async function markMetadata(
+async function assignMds(
   volume: Distribution,
   ctx: Ctx,
   loc: Loc,
@@ -144,7 +144,7 @@ function attributesDiffer(view: DirectoryView): boolean {
  * without a layout is on a new brick, has arbitrary attributes, and is never the source. If no
  * subvolume has a layout, the volume had one brick, the first.
  */
-function leadingCopy(volume: Distribution, view: DirectoryView): Subvolume {
+function healSource(volume: Distribution, view: DirectoryView): Subvolume {
   const marked = view.gfid === ROOT_GFID ? undefined : view.mds
   if (marked !== undefined && view.stats[marked.index] !== undefined) return marked
   const present = volume.children.filter(child => view.stats[child.index] !== undefined)
@@ -160,17 +160,17 @@ function changedAfter(one: Iatt, other: Iatt): boolean {
   return one.ctime > other.ctime || (one.ctime === other.ctime && one.ctimeNsec > other.ctimeNsec)
 }
 
-function leadingStat(volume: Distribution, view: DirectoryView): Iatt {
-  return view.stats[leadingCopy(volume, view).index] as Iatt
+function healSourceStat(volume: Distribution, view: DirectoryView): Iatt {
+  return view.stats[healSource(volume, view).index] as Iatt
 }
 
-async function evenOut(
+async function healOwnerAndMode(
   volume: Distribution,
   ctx: Ctx,
   loc: Loc,
   view: DirectoryView,
 ): Promise<void> {
-  const leading = leadingStat(volume, view)
+  const leading = healSourceStat(volume, view)
   await Promise.all(
     view.stats.map(async (stat, index) => {
       if (stat === undefined || stat === leading) return
@@ -196,14 +196,16 @@ function ownerAndMode(loc: Loc, gfid: Gfid, stat: Iatt, more = 0) {
  * created as root, because its owner may lack write access to the parent. The `first` steps run
  * before it, and must succeed.
  */
-export async function makeCopy(
+export async function createDirectoryOn(
   ctx: Ctx,
   on: Subvolume,
   loc: Loc,
   like: Iatt,
   first: readonly Step[] = [],
 ): Promise<Reply<PlainFop>> {
-  const moved = on.capabilities().mkdirMovesDirectory ? undefined : await moveCopy(ctx, on, loc)
+  const moved = on.capabilities().mkdirMovesDirectory
+    ? undefined
+    : await moveDirectoryOn(ctx, on, loc)
   if (moved !== undefined) return moved
   const xdata = new Dict().setGfid('gfid-req', loc.gfid).setInt('glusterfs.internal-ctx', 1)
   const mkdir = { loc, mode: like.mode & PERMISSION_BITS, umask: 0, xdata }
@@ -244,7 +246,7 @@ export async function finishReplacing(volume: Distribution, ctx: Ctx, loc: Loc):
     const removal = { loc: { ...fresh, gfid: replaced }, xflags: 0 }
     const replace = async (on: Subvolume): Promise<boolean> => {
       const steps = stats[on.index] === undefined ? [] : [{ fop: 'rmdir', args: removal } as const]
-      return (await makeCopy(root, on, { ...fresh, gfid: first.gfid }, first, steps)).ok
+      return (await createDirectoryOn(root, on, { ...fresh, gfid: first.gfid }, first, steps)).ok
     }
     if (!(await replace(hashed))) return false
     const rest = volume.children.filter(
@@ -270,18 +272,18 @@ async function makeMissing(
   const locks = await acquire(volume, ctx, namespaceLocks(hashed, parentLoc, loc.name))
   if (!locks.ok) return view
   try {
-    const fresh = await lookAgain(volume, ctx, loc, view)
+    const fresh = await lookupAgain(volume, ctx, loc, view)
     if (fresh === undefined) return view
-    const leading = leadingStat(volume, fresh)
+    const leading = healSourceStat(volume, fresh)
     const creator = { ...ctx, time: ownTimesOnly(volume) }
     // Assigned first, so that a new directory without xattrs cannot become the MDS.
-    if (fresh.mds === undefined) await markMetadata(volume, ctx, loc, fresh)
+    if (fresh.mds === undefined) await assignMds(volume, ctx, loc, fresh)
     await Promise.all(
       volume.children.map(async (child, index) => {
         if ((fresh.layout.ranges[index] as Range).state !== Errno.ENOENT) return
-        const reply = await makeCopy(creator, child, { ...loc, gfid: fresh.gfid }, leading)
+        const reply = await createDirectoryOn(creator, child, { ...loc, gfid: fresh.gfid }, leading)
         if (!reply.ok && reply.errno !== Errno.EEXIST) {
-          volume.self.env.log.warning('a missing directory could not be made', {
+          volume.self.env.log.warning('cannot create a missing directory', {
             path: loc.path,
             subvolume: child.name,
             errno: reply.errno,
@@ -289,8 +291,8 @@ async function makeMissing(
         }
       }),
     )
-    const healed = (await lookAgain(volume, ctx, loc, view)) ?? view
-    if (attributesDiffer(healed)) await evenOut(volume, ctx, loc, healed)
+    const healed = (await lookupAgain(volume, ctx, loc, view)) ?? view
+    if (attributesDiffer(healed)) await healOwnerAndMode(volume, ctx, loc, healed)
     return healed
   } finally {
     locks.release()
@@ -301,7 +303,7 @@ async function makeMissing(
  * Looks the directory up again on all subvolumes. Returns undefined if it was deleted or replaced,
  * or a subvolume fails.
  */
-export async function lookAgain(
+export async function lookupAgain(
   volume: Distribution,
   ctx: Ctx,
   loc: Loc,
@@ -337,7 +339,7 @@ async function healLayout(
   const locks = await acquire(volume, ctx, layoutWriteLocks(volume.children, target))
   if (!locks.ok) return view
   try {
-    const fresh = await lookAgain(volume, ctx, loc, view)
+    const fresh = await lookupAgain(volume, ctx, loc, view)
     if (fresh === undefined) return view
     const anomalies = fresh.layout.anomalies()
     const whole = anomalies.holes === 0 && anomalies.overlaps === 0

@@ -110,7 +110,7 @@ const LOCKS_PID = SpecialPid.NO_ROOT_SQUASH
 /** A missing file cannot migrate, so an `optional` lock on it may fail with these. */
 const GONE: ReadonlySet<number> = new Set([Errno.ENOENT, Errno.ESTALE, Errno.EIO])
 
-function isForgiven(request: LockRequest, reply: Failure): boolean {
+function isOptionalMiss(request: LockRequest, reply: Failure): boolean {
   return request.kind === 'inode' && request.optional === true && GONE.has(reply.errno)
 }
 
@@ -178,7 +178,7 @@ async function tryAll(
   const refused: Failure[] = []
   const judge = (request: LockRequest, reply: Reply<PlainFop>): void => {
     if (reply.ok) held.push(request)
-    else if (!isForgiven(request, reply)) refused.push(reply)
+    else if (!isOptionalMiss(request, reply)) refused.push(reply)
   }
   const steps = requests.map(request => lockStep(owner, request, 'try'))
   if (!on.capabilities().compounds) {
@@ -239,7 +239,7 @@ async function acquireInOrder(
   for (const request of requests) {
     const reply = await runStep(request.on, ctx, lockStep(owner, request, 'wait'))
     if (reply.ok) held.push(request)
-    else if (!isForgiven(request, reply)) {
+    else if (!isOptionalMiss(request, reply)) {
       new HeldLocks(owner, held).release()
       return reply
     }

@@ -22,7 +22,7 @@ import {
   type Xlator,
 } from '@ashlar/core'
 import { asDirectory } from './directory-stats.ts'
-import { changeDirectory, mkdir, onAnyCopy, opendir, statDirectory } from './directories.ts'
+import { changeDirectory, mkdir, onAnySubvolume, opendir, statDirectory } from './directories.ts'
 import { create, link, mknod, symlink } from './entries.ts'
 import * as file from './file-fops.ts'
 import { readdir, readdirp } from './listing.ts'
@@ -185,7 +185,7 @@ class Distribute implements Xlator {
   }
 
   async fsyncdir(ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {
-    return onAnyCopy<'fsyncdir'>(this.#volume, child => child.fsyncdir(ctx, args))
+    return onAnySubvolume<'fsyncdir'>(this.#volume, child => child.fsyncdir(ctx, args))
   }
 
   access(ctx: Ctx, args: FopArgs['access']): Promise<Reply<'access'>> {

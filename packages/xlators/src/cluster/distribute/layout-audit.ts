@@ -10,7 +10,7 @@
  */
 
 import type { Ctx, Inode, Loc, Subvolume } from '@ashlar/core'
-import { listCopy } from './copy-listing.ts'
+import { listSubvolume } from './subvolume-listing.ts'
 import type { Layout } from './layout.ts'
 import { isLinktoEntry } from './linkto.ts'
 import type { Distribution } from './volume.ts'
@@ -51,7 +51,7 @@ async function namesOn(
   copy: { child: Subvolume; loc: Loc },
 ): Promise<Names | undefined> {
   const names = new Map<string, { real: boolean }>()
-  for await (const entries of listCopy(volume, ctx, copy)) {
+  for await (const entries of listSubvolume(volume, ctx, copy)) {
     if ('ok' in entries) return undefined
     for (const entry of entries) names.set(entry.name, { real: !isLinktoEntry(volume, entry) })
     if (names.size > NAMES_MAX) return undefined

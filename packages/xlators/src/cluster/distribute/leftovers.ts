@@ -16,9 +16,9 @@ import {
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
-import { listCopy } from './copy-listing.ts'
+import { listSubvolume } from './subvolume-listing.ts'
 import { isLinktoEntry } from './linkto.ts'
-import { mendName } from './lookup.ts'
+import { repairName } from './lookup.ts'
 import { type Distribution, internalCtx, isGone } from './volume.ts'
 
 /** For about a second, a brick reports ENOENT for a new entry without a gfid: its creator may still be at work. */
@@ -32,7 +32,10 @@ export async function firstEntries(
   inode: Inode,
   child: Subvolume,
 ): Promise<readonly DirentPlus[] | Failure> {
-  for await (const entries of listCopy(volume, internalCtx(ctx), { child, loc: inodeLoc(inode) }))
+  for await (const entries of listSubvolume(volume, internalCtx(ctx), {
+    child,
+    loc: inodeLoc(inode),
+  }))
     return 'ok' in entries && isGone(entries) ? [] : entries
   return []
 }
@@ -65,7 +68,7 @@ export async function dropLeftovers(
   const deadline = clock.monotonic() + GFID_WAIT_MS
   for (const [name, { shown }] of names) {
     const repair = (): Promise<Reply<'lookup'>> =>
-      mendName(volume, ctx, entryLoc(directory, name, volume.self.inodes.create()))
+      repairName(volume, ctx, entryLoc(directory, name, volume.self.inodes.create()))
     while (isGone(await repair()) && shown && clock.monotonic() < deadline)
       await delay(clock, GFID_POLL_MS)
   }

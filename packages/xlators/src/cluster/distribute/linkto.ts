@@ -78,7 +78,7 @@ export async function makeLinkto(
     if (reply.ok || reply.errno !== Errno.EACCES) return reply
     // The file's owner may lack write access to the directory: create as root, then chown.
     const made = await request.on.mknod(root, args)
-    if (made.ok) await giveTo(root, request, { uid, gid })
+    if (made.ok) await setOwner(root, request, { uid, gid })
     return made
   }
   const reply = await make()
@@ -101,7 +101,7 @@ export async function makeLinkto(
 }
 
 /** Sets the owner of a linkto file. A failure matters only in sticky directories. */
-async function giveTo(
+async function setOwner(
   ctx: Ctx,
   { loc, gfid, on }: LinktoRequest,
   { uid, gid }: { uid: number; gid: number },

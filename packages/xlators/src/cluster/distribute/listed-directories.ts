@@ -14,7 +14,7 @@ import { mergeDirectoryStats } from './directory-stats.ts'
 const WAITING_MAX = 20_000
 
 /** A subdirectory as one subvolume lists it. */
-export interface ListedCopy {
+export interface ListedEntry {
   /** The subvolume's position among the children. */
   readonly index: number
   readonly entry: DirentPlus
@@ -29,22 +29,22 @@ export interface WholeDirectory {
   readonly askedAt: number
 }
 
-export type WaitingCopies = Map<string, (ListedCopy | undefined)[]>
+export type WaitingEntries = Map<string, (ListedEntry | undefined)[]>
 
 export class ListedDirectories {
   readonly #count: number
   /** The MDS xattr. It is nonzero while other subvolumes may lack an xattr change. */
   readonly #mdsKey: () => string
-  readonly #fds: ContextKey<WaitingCopies>
+  readonly #fds: ContextKey<WaitingEntries>
 
-  constructor(count: number, mdsKey: () => string, fds: ContextKey<WaitingCopies>) {
+  constructor(count: number, mdsKey: () => string, fds: ContextKey<WaitingEntries>) {
     this.#count = count
     this.#mdsKey = mdsKey
     this.#fds = fds
   }
 
   /** Adds one subvolume's entry. The last one returns the merged attributes, if all agree. */
-  add(fd: Fd, copy: ListedCopy): WholeDirectory | undefined {
+  add(fd: Fd, copy: ListedEntry): WholeDirectory | undefined {
     const waiting = this.#fds.obtain(fd, () => new Map())
     const { name } = copy.entry
     const places = waiting.get(name) ?? Array.from({ length: this.#count }, () => undefined)
@@ -58,7 +58,7 @@ export class ListedDirectories {
     return this.#whole(copies)
   }
 
-  #whole(copies: readonly ListedCopy[]): WholeDirectory | undefined {
+  #whole(copies: readonly ListedEntry[]): WholeDirectory | undefined {
     const mdsKey = this.#mdsKey()
     const [leader, ...others] = copies
       .map(({ entry }) => entry)

@@ -26,7 +26,7 @@ import {
 import { asDirectory } from './directory-stats.ts'
 import { MDS_BYTES } from './directory-view.ts'
 import { isLinktoEntry, LINKTO_BYTES_MAX } from './linkto.ts'
-import type { AskPiece } from './listing-ahead.ts'
+import type { RequestPage } from './listing-prefetch.ts'
 import { hideMarks } from './migration-marks.ts'
 import { type Distribution, isGone } from './volume.ts'
 
@@ -89,7 +89,7 @@ export async function readdirp(
     answered = true
     const entries: DirentPlus[] = []
     for (const entry of reply.entries) {
-      if (leased && isCopy(volume, entry)) {
+      if (leased && isSubdirectory(volume, entry)) {
         const askedAt = reply.askedAt ?? asked
         const whole = volume.directories.add(args.fd, { index: child.index, entry, askedAt })
         const { stat, dict } = whole ?? NAME_ONLY
@@ -99,7 +99,7 @@ export async function readdirp(
     }
     const next: Subvolume | undefined = volume.children[child.index + 1]
     const ended = reply.eof || reply.entries.length === 0
-    askAhead(volume, args, { child, offset, reply, ended }, ask)
+    prefetch(volume, args, { child, offset, reply, ended }, ask)
     if (entries.length > 0)
       return {
         ok: true,
@@ -123,11 +123,11 @@ export async function readdirp(
 }
 
 /** Prefetches this subvolume's next page and the next subvolume's first. */
-function askAhead(
+function prefetch(
   volume: Distribution,
   args: FopArgs['readdirp'],
   at: { child: Subvolume; offset: bigint; reply: ReaddirpReply; ended: boolean },
-  ask: AskPiece,
+  ask: RequestPage,
 ): void {
   const last = at.reply.entries.at(-1)
   if (!at.ended && last !== undefined) {
@@ -149,7 +149,7 @@ function skipAfter(volume: Distribution, child: Subvolume, reply: Failure): Subv
 }
 
 /** True for a subdirectory, which every subvolume lists. */
-function isCopy(volume: Distribution, { name, type }: DirentPlus): boolean {
+function isSubdirectory(volume: Distribution, { name, type }: DirentPlus): boolean {
   return !volume.single && type === DT_DIR && name !== '.' && name !== '..'
 }
 
@@ -162,7 +162,7 @@ function isShown(
   if (entry.name === '.' || entry.name === '..') return volume.single || child === volume.firstUp()
   if (isLinktoEntry(volume, entry)) return false
   if (volume.single) return true
-  if (entry.type !== DT_DIR) return !volume.isOpen(args.fd.inode, entry.name)
+  if (entry.type !== DT_DIR) return !volume.isUncertain(args.fd.inode, entry.name)
   if (volume.self.options['readdir-optimize']) return child === volume.firstUp()
   const hashed = volume.listedChild(args.fd, entry.name)
   if (hashed !== undefined && volume.childUp[hashed.index] === true) return child === hashed

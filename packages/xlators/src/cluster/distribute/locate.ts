@@ -22,7 +22,7 @@ export async function locate(
   inode: Inode,
 ): Promise<InodeState | Failure> {
   const known = volume.placed(inode)
-  if (known !== undefined && !isOfOutage(volume, inode, known)) return known
+  if (known !== undefined && !isFromOutage(volume, inode, known)) return known
   if (!inode.linked) return failure(Errno.ESTALE)
   const reply = await lookup(volume, internalCtx(ctx), {
     loc: namelessLoc(inodeLoc(inode), inode.gfid),
@@ -35,7 +35,7 @@ export async function locate(
  * True for a directory's state that was cached while a subvolume was down. That subvolume is back,
  * and may be the MDS.
  */
-function isOfOutage(volume: Distribution, inode: Inode, state: InodeState): boolean {
+function isFromOutage(volume: Distribution, inode: Inode, state: InodeState): boolean {
   const { cached, mds, layout } = state
   if (cached !== undefined || mds !== undefined || inode.isRoot) return false
   return !volume.childUp.includes(false) && (layout === undefined || layout.anomalies().down > 0)

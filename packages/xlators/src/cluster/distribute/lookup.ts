@@ -35,12 +35,12 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
-import { type Answer, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
+import { type ChildReply, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
 import { finishReplacing, healDirectory } from './heal.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
 import { dropStaleLinks, type Found, repairLinkto } from './linkto-repair.ts'
 import { hideMarks, markedPhase } from './migration-marks.ts'
-import { bringSubdirectories } from './subdirectories.ts'
+import { healNewSubdirectories } from './subdirectories.ts'
 import {
   COMMIT_HASH_MS_MAX,
   type Distribution,
@@ -54,7 +54,7 @@ import {
 type LookupArgs = FopArgs['lookup']
 
 /** Attempts of a lookup that finds only linkto files, before they are treated as stale. */
-const LOOKS_MAX = 4
+const ATTEMPTS_MAX = 4
 
 export async function lookup(
   volume: Distribution,
@@ -63,7 +63,7 @@ export async function lookup(
 ): Promise<Reply<'lookup'>> {
   const request = { loc: args.loc, xdata: lookupXdata(volume, args.xdata) }
   if (volume.single) return lookupSingle(volume, ctx, request)
-  if (volume.isOpen(args.loc.parent, args.loc.name)) return failure(Errno.ENOTCONN)
+  if (volume.isUncertain(args.loc.parent, args.loc.name)) return failure(Errno.ENOTCONN)
   if (args.loc.inode.isRoot) request.xdata.setUint(volume.commitHashKey, MDS_BYTES)
   const state = volume.placed(args.loc.inode)
   if (state?.cached !== undefined) return revalidateFile(volume, ctx, request, state.cached)
@@ -103,27 +103,27 @@ async function lookupFresh(
   }
   if (hashed === undefined) return lookupEverywhere(volume, ctx, args, [])
   const reply = await hashed.lookup(ctx, args)
-  const answer: Answer = { child: hashed, reply }
+  const answer: ChildReply = { child: hashed, reply }
   if (!reply.ok) {
     if (reply.errno === Errno.ENOTCONN || reply.errno === Errno.ENODATA) {
       return lookupEverywhere(volume, ctx, args, [answer])
     }
     if (reply.errno !== Errno.ENOENT) return reply
-    if (!mayLieElsewhere(volume, loc)) await confirmCommitHash(volume, ctx, hashed)
-    if (!mayLieElsewhere(volume, loc)) return reply
+    if (!mayBeElsewhere(volume, loc)) await confirmCommitHash(volume, ctx, hashed)
+    if (!mayBeElsewhere(volume, loc)) return reply
     return lookupEverywhere(volume, ctx, args, [answer])
   }
   if (reply.stat.isDirectory) return lookupDirectory(volume, ctx, args, [answer])
   if (isUnfinishedCopy(volume, reply)) return lookupEverywhere(volume, ctx, args, [answer])
   if (!isLinkto(volume, reply.stat, reply.xdata)) return found(volume, loc, hashed, reply)
-  return followLinkto(volume, ctx, args, answer as Answer & { reply: LookupReply })
+  return followLinkto(volume, ctx, args, answer as ChildReply & { reply: LookupReply })
 }
 
 /**
  * False if ENOENT from the hashed subvolume is authoritative, as when the parent's layout is
  * current.
  */
-function mayLieElsewhere(volume: Distribution, loc: Loc): boolean {
+function mayBeElsewhere(volume: Distribution, loc: Loc): boolean {
   const options = volume.self.options
   if (options['lookup-optimize']) {
     const layout = loc.parent === undefined ? undefined : volume.states.get(loc.parent)?.layout
@@ -156,7 +156,7 @@ async function followLinkto(
   volume: Distribution,
   ctx: Ctx,
   args: LookupArgs,
-  link: Answer & { reply: LookupReply },
+  link: ChildReply & { reply: LookupReply },
 ): Promise<Reply<'lookup'>> {
   const target = linktoTarget(volume, link.reply.xdata)
   if (target === undefined || target === link.child)
@@ -222,12 +222,12 @@ function visible(volume: Distribution, reply: LookupReply): LookupReply {
 }
 
 /** Sends the lookup to every subvolume that has not replied yet. */
-async function askOthers(
+async function lookupOthers(
   volume: Distribution,
   ctx: Ctx,
   args: LookupArgs,
-  known: readonly Answer[],
-): Promise<Answer[]> {
+  known: readonly ChildReply[],
+): Promise<ChildReply[]> {
   const asked = new Set(known.map(answer => answer.child))
   const others = await Promise.all(
     volume.children
@@ -241,11 +241,11 @@ async function lookupEverywhere(
   volume: Distribution,
   ctx: Ctx,
   args: LookupArgs,
-  known: readonly Answer[],
-  looks = 1,
+  known: readonly ChildReply[],
+  attempts = 1,
 ): Promise<Reply<'lookup'>> {
   const layout = args.loc.parent && volume.states.get(args.loc.parent)?.layout
-  const answers = await askOthers(volume, ctx, args, known)
+  const answers = await lookupOthers(volume, ctx, args, known)
   const files: Found[] = []
   const links: Found[] = []
   const failures: Failure[] = []
@@ -270,9 +270,9 @@ async function lookupEverywhere(
       links.length > 0 &&
       failures.every(each => (args.loc.name === '' ? isGone(each) : each.errno === Errno.ENOENT))
     // A migration can finish between the replies of its destination and its source.
-    const missed = looks === 1 && volume.volumeCommitHash !== 0 && failures.every(isGone)
-    if (missed || (moving && looks < LOOKS_MAX))
-      return lookupEverywhere(volume, ctx, args, [], looks + 1)
+    const missed = attempts === 1 && volume.volumeCommitHash !== 0 && failures.every(isGone)
+    if (missed || (moving && attempts < ATTEMPTS_MAX))
+      return lookupEverywhere(volume, ctx, args, [], attempts + 1)
     await dropStaleLinks(volume, ctx, args.loc, links)
     if (failures.every(isGone)) volume.absent.add(args.loc, layout)
     return worstFailure(failures.length > 0 ? failures : [failure(Errno.ENOENT)])
@@ -287,7 +287,7 @@ async function lookupEverywhere(
  * a gfid, as a mkdir leaves it when an ancestor is renamed meanwhile, gets one; otherwise it could
  * not be removed.
  */
-export function mendName(volume: Distribution, ctx: Ctx, loc: Loc): Promise<Reply<'lookup'>> {
+export function repairName(volume: Distribution, ctx: Ctx, loc: Loc): Promise<Reply<'lookup'>> {
   const xdata = lookupXdata(volume, undefined).setGfid('gfid-req', volume.self.env.random.uuid())
   const args = { loc, xdata }
   return lookupEverywhere(volume, internalCtx(ctx), args, [])
@@ -303,7 +303,7 @@ export async function refuseMisplaced(
   loc: Loc,
 ): Promise<Failure | undefined> {
   const fresh = newInodeLoc(loc)
-  const found = await mendName(volume, ctx, fresh)
+  const found = await repairName(volume, ctx, fresh)
   if (!found.ok) return isGone(found) ? undefined : found
   const cached = volume.states.get(fresh.inode)?.cached
   return cached === volume.hashedChild(loc.parent, loc.name) ? undefined : failure(Errno.EEXIST)
@@ -325,22 +325,22 @@ async function lookupDirectory(
   volume: Distribution,
   ctx: Ctx,
   args: LookupArgs,
-  known: readonly Answer[],
+  known: readonly ChildReply[],
 ): Promise<Reply<'lookup'>> {
   // A brick that was killed during the mkdir has the directory without a gfid. `gfid-req` assigns
   // it.
   const seen = known[0]?.reply
   const gfid = seen?.ok === true ? seen.stat.gfid : args.loc.inode.gfid
   if (gfid !== NULL_GFID) args.xdata?.setGfid('gfid-req', gfid)
-  return mergeDirectory(volume, ctx, args, await askOthers(volume, ctx, args, known))
+  return mergeDirectory(volume, ctx, args, await lookupOthers(volume, ctx, args, known))
 }
 
 async function mergeDirectory(
   volume: Distribution,
   ctx: Ctx,
   args: LookupArgs,
-  answers: readonly Answer[],
-  mended = false,
+  answers: readonly ChildReply[],
+  repaired = false,
 ): Promise<Reply<'lookup'>> {
   const replies = answers.map(answer => answer.reply)
   const present = replies.filter(
@@ -353,8 +353,8 @@ async function mergeDirectory(
     return worstFailure(replies.filter((reply): reply is Failure => !reply.ok))
   }
   if (present.some(reply => reply.stat.gfid !== first.stat.gfid)) {
-    if (!mended && (await finishReplacing(volume, ctx, args.loc)))
-      return mergeDirectory(volume, ctx, args, await askOthers(volume, ctx, args, []), true)
+    if (!repaired && (await finishReplacing(volume, ctx, args.loc)))
+      return mergeDirectory(volume, ctx, args, await lookupOthers(volume, ctx, args, []), true)
     volume.self.env.log.error('a directory has different gfids on its subvolumes', {
       path: args.loc.path,
     })
@@ -366,11 +366,11 @@ async function mergeDirectory(
   const { layout } = view
   view = await healDirectory(volume, ctx, args.loc, view)
   volume.remember(args.loc.inode, view.gfid, { layout: view.layout, mds: view.mds })
-  await bringSubdirectories(volume, ctx, layout, view)
+  await healNewSubdirectories(volume, ctx, layout, view)
 
   const stats = view.stats.filter((stat): stat is Iatt => stat !== undefined)
   const leading = view.mds === undefined ? undefined : view.stats[view.mds.index]
-  const source = (view.mds === undefined ? undefined : answerOf(answers, view.mds)) ?? first
+  const source = (view.mds === undefined ? undefined : replyOf(answers, view.mds)) ?? first
   return visible(volume, {
     ok: true,
     stat: mergeDirectoryStats(stats, leading),
@@ -379,7 +379,7 @@ async function mergeDirectory(
   })
 }
 
-function answerOf(answers: readonly Answer[], child: Subvolume): LookupReply | undefined {
+function replyOf(answers: readonly ChildReply[], child: Subvolume): LookupReply | undefined {
   const reply = answers.find(answer => answer.child === child)?.reply
   return reply?.ok === true ? reply : undefined
 }
@@ -407,23 +407,23 @@ export async function refreshLayout(
   if (directory.isRoot) args.xdata.setUint(volume.commitHashKey, MDS_BYTES)
   const reply = await lookupDirectory(volume, internalCtx(ctx), args, [])
   if (!reply.ok) return reply
-  if (lacksCopies(volume, directory)) await makeWhole(volume, ctx, directory)
+  if (isMissingSomewhere(volume, directory)) await healByName(volume, ctx, directory)
   return undefined
 }
 
 /** True if all subvolumes are up and some lack the directory. */
-function lacksCopies(volume: Distribution, directory: Inode): boolean {
+function isMissingSomewhere(volume: Distribution, directory: Inode): boolean {
   const anomalies = volume.states.get(directory)?.layout?.anomalies()
   return anomalies !== undefined && anomalies.missing > 0 && anomalies.down === 0
 }
 
 /** Heals a directory's ancestors and then the directory, by lookups of their cached names. */
-async function makeWhole(volume: Distribution, ctx: Ctx, directory: Inode): Promise<void> {
+async function healByName(volume: Distribution, ctx: Ctx, directory: Inode): Promise<void> {
   const [dentry] = directory.dentries
   if (dentry === undefined) return
   const { parent, name } = dentry
   await refreshLayout(volume, ctx, parent)
-  if (lacksCopies(volume, parent)) return
+  if (isMissingSomewhere(volume, parent)) return
   // The name may belong to another directory by now; `directory` then stays unhealed.
   await lookup(volume, internalCtx(ctx), {
     loc: entryLoc(parent, name, volume.self.inodes.create()),

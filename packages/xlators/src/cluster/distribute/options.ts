@@ -8,7 +8,7 @@ export const distributeOptions = defineOptions({
     kind: 'string',
     default: 'on',
     since: 1,
-    doc: 'Without lookup-optimize: ask every subvolume for a name that its own one does not have (on, off, auto).',
+    doc: 'Without lookup-optimize: look a name up on every subvolume if the hashed one lacks it (on, off, auto).',
   },
   'lookup-optimize': {
     kind: 'bool',
@@ -67,7 +67,7 @@ export const distributeOptions = defineOptions({
     kind: 'bool',
     default: 'off',
     since: 30600,
-    doc: "Turn a directory's layout by its gfid instead of its path.",
+    doc: "Rotate a directory's layout by its gfid instead of its path.",
   },
   'decommissioned-bricks': {
     kind: 'string',

@@ -7,9 +7,9 @@
 import type { Clock, Gfid, Subvolume } from '@ashlar/core'
 
 /** The length of one generation. An entry lives for at most two. */
-const KEPT_MS = 2000
+const GENERATION_MS = 2000
 /** Entries in one generation. More start the next generation early. */
-const SPAN_MAX = 50_000
+const GENERATION_ENTRIES_MAX = 50_000
 
 export class Placements {
   readonly #clock: Clock
@@ -23,7 +23,7 @@ export class Placements {
 
   note(gfid: Gfid, child: Subvolume): void {
     this.#turn()
-    if (this.#now.size >= SPAN_MAX) this.#next()
+    if (this.#now.size >= GENERATION_ENTRIES_MAX) this.#next()
     this.#now.set(gfid, child)
   }
 
@@ -34,9 +34,9 @@ export class Placements {
 
   #turn(): void {
     const age = this.#clock.monotonic() - this.#since
-    if (age < KEPT_MS) return
+    if (age < GENERATION_MS) return
     this.#next()
-    if (age >= 2 * KEPT_MS) this.#before = new Map()
+    if (age >= 2 * GENERATION_MS) this.#before = new Map()
   }
 
   #next(): void {

@@ -24,15 +24,15 @@ import { acquire } from './held-locks.ts'
 import { removeLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { migrateLock, namespaceLocks } from './locks.ts'
-import { mendName } from './lookup.ts'
-import { releaseInTime } from './patience.ts'
+import { repairName } from './lookup.ts'
+import { releaseWithTimeout } from './lock-timeout.ts'
 import { tidyParents } from './remove-directory.ts'
 import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
 
 /** Attempts of an unlink whose file keeps moving to another subvolume. */
-const LOOKS_MAX = 10
+const ATTEMPTS_MAX = 10
 /** Requests the attributes of the removed entry (`DHT_IATT_IN_XDATA_KEY`). */
-const TELL_REMOVED = 'dht-get-iatt-in-xattr'
+const RETURN_REMOVED_IATT = 'dht-get-iatt-in-xattr'
 
 export async function unlink(
   volume: Distribution,
@@ -48,11 +48,11 @@ export async function unlink(
       ? failure(Errno.ENOENT)
       : await unlinkFrom(volume, ctx, { ...args, loc }, state.cached)
     const missed = reply.ok ? hasTakenLinkto(reply.xdata) : reply.errno === Errno.ENOENT
-    if (!missed || look === LOOKS_MAX) return tidyParents(reply)
+    if (!missed || look === ATTEMPTS_MAX) return tidyParents(reply)
     // The file may have migrated since its lookup, or another file may have the name now.
     volume.states.set(loc.inode, undefined)
     loc = newInodeLoc(loc)
-    const found = await mendName(volume, ctx, loc)
+    const found = await repairName(volume, ctx, loc)
     if (!found.ok) return isGone(found) ? tidyParents(reply) : found
     loc = { ...loc, gfid: found.stat.gfid }
   }
@@ -75,7 +75,7 @@ async function unlinkFrom(
   const xdata = (args.xdata?.clone() ?? new Dict()).setUint(UNLINK_NO_LINKTO, 1)
   if (hashed === undefined || hashed === cached) {
     // A GlusterFS brick also removes a linkto file, and can only report that afterwards.
-    if (!cached.capabilities().conditionalUnlink) xdata.setUint(TELL_REMOVED, 1)
+    if (!cached.capabilities().conditionalUnlink) xdata.setUint(RETURN_REMOVED_IATT, 1)
     return cached.unlink(ctx, { ...args, xdata })
   }
   if ([cached, hashed].every(child => child.capabilities().conditionalUnlink)) {
@@ -89,7 +89,7 @@ async function unlinkFrom(
   // The linkto file on a brick that is down becomes stale, and a later lookup removes it.
   if (!locks.ok)
     return locks.errno === Errno.ENOTCONN ? cached.unlink(ctx, { ...args, xdata }) : locks
-  const release = releaseInTime(volume, ctx, locks, [loc])
+  const release = releaseWithTimeout(volume, ctx, locks, [loc])
   try {
     // A GlusterFS brick delays the unlink of a file that another client has locked, and that client
     // may be waiting for this entry lock. The same check covers subvolumes that ignore
@@ -135,6 +135,6 @@ async function leadsTo(ctx: Ctx, on: Subvolume, loc: Loc): Promise<boolean> {
 }
 
 function hasTakenLinkto(xdata: Dict | undefined): boolean {
-  const removed = xdata?.getIatt(TELL_REMOVED)
+  const removed = xdata?.getIatt(RETURN_REMOVED_IATT)
   return removed !== undefined && hasLinktoMode(removed)
 }

@@ -58,7 +58,7 @@ export interface Places {
 }
 
 /** The lookups and permission checks of one rename, sent with its locks or after them. */
-export class Questions {
+export class RenameChecks {
   readonly #ctx: Ctx
   readonly #source: Work
   readonly #target: Work
@@ -86,7 +86,7 @@ export class Questions {
     }
     const directory = args.newloc.parent as Inode
     this.#range = { on: targetHashed, step: { ...rangeLookup(volume, directory), ctx: root } }
-    this.#rights = isFree(ctx)
+    this.#rights = isPrivileged(ctx)
       ? []
       : [access(sourceHashed, args.oldloc), access(targetHashed, args.newloc)]
     // The target's lookup comes last: it fails for a free name, and that ends the compound.
@@ -132,7 +132,7 @@ export class Questions {
 }
 
 /** Root and internal processes bypass permission checks. */
-function isFree(ctx: Ctx): boolean {
+function isPrivileged(ctx: Ctx): boolean {
   return ctx.uid === 0 || ctx.pid < 0
 }
 
@@ -149,10 +149,10 @@ export async function settle(
   ctx: Ctx,
   args: RenameArgs,
   places: Places,
-  asked: { questions: Questions; locks: HeldLocks },
+  asked: { checks: RenameChecks; locks: HeldLocks },
 ): Promise<Places | { same: LookupReply } | Failure> {
-  const { target } = asked.questions
-  const { source, there, range, forbidden } = await asked.questions.answers(asked.locks)
+  const { target } = asked.checks
+  const { source, there, range, forbidden } = await asked.checks.answers(asked.locks)
   // Rebalance may have migrated the source, or changed the layout of the target's directory.
   if (!source.ok) return isGone(source) ? stalePlaces(source.errno) : source
   if (isLinkto(volume, source.stat, source.xdata)) return stalePlaces(Errno.EBUSY)
@@ -162,7 +162,8 @@ export async function settle(
   const { uid, gid } = source.stat
   const settled: Places = { ...places, owner: { uid, gid } }
   if (forbidden !== undefined) return forbidden
-  if (isGuarded(ctx, source) || (there.ok && isGuarded(ctx, there))) return failure(Errno.EPERM)
+  if (isStickyProtected(ctx, source) || (there.ok && isStickyProtected(ctx, there)))
+    return failure(Errno.EPERM)
   const root = internalCtx(ctx)
   if (!there.ok) {
     if (there.errno !== Errno.ENOENT) return there
@@ -216,8 +217,8 @@ const S_ISVTX = 0o1000
  * True for an entry in a sticky directory where the caller owns neither. Distribute checks this
  * itself, because it runs some steps of a rename as root.
  */
-function isGuarded(ctx: Ctx, found: LookupReply): boolean {
-  if (isFree(ctx)) return false
+function isStickyProtected(ctx: Ctx, found: LookupReply): boolean {
+  if (isPrivileged(ctx)) return false
   const { stat, postparent } = found
   return (postparent.mode & S_ISVTX) !== 0 && postparent.uid !== ctx.uid && stat.uid !== ctx.uid
 }

@@ -23,8 +23,8 @@ import { acquire, type Work } from './held-locks.ts'
 import { firstEntries } from './leftovers.ts'
 import { type LockRequest, namespaceLocks, namespaceOrder } from './locks.ts'
 import { lookup } from './lookup.ts'
-import { gatherLater } from './rename-unanswered.ts'
-import { RenamedCopies } from './renamed-copies.ts'
+import { healDirectoryLater } from './rename-recovery.ts'
+import { DirectoryRename } from './directory-rename.ts'
 import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
@@ -51,20 +51,20 @@ export async function renameDirectory(
     const reply = await renameEarly(volume, ctx, args, { ...places, requests })
     // EEXIST: another client has created the target since its lookup.
     if (reply.ok || reply.errno !== Errno.EEXIST || isExclusive(args))
-      return gathered(volume, ctx, args, reply)
+      return withRecovery(volume, ctx, args, reply)
   }
   const reply = await renameChecked(volume, ctx, args, { ...places, requests })
-  return gathered(volume, ctx, args, reply)
+  return withRecovery(volume, ctx, args, reply)
 }
 
 /** After an unknown outcome, schedules a heal for when the subvolumes are back. */
-function gathered(
+function withRecovery(
   volume: Distribution,
   ctx: Ctx,
   args: RenameArgs,
   reply: Reply<'rename'>,
 ): Reply<'rename'> {
-  if (!reply.ok && reply.errno === Errno.ENOTCONN) gatherLater(volume, ctx, args)
+  if (!reply.ok && reply.errno === Errno.ENOTCONN) healDirectoryLater(volume, ctx, args)
   return reply
 }
 
@@ -95,7 +95,7 @@ async function renameEarly(
   try {
     const first = locks.reply(renaming, 'rename') ?? failure(Errno.ENOTCONN)
     if (!first.ok) return first
-    const copies = new RenamedCopies(ctx, args, sourceHashed, [targetHashed, first])
+    const copies = new DirectoryRename(ctx, args, sourceHashed, [targetHashed, first])
     const refused = await copies.rename(volume.children.filter(child => child !== targetHashed))
     return refused ?? (await copies.finish(targetHashed))
   } finally {
@@ -114,13 +114,13 @@ async function renameChecked(
     on,
     step: { fop: 'lookup', args: { loc: newInodeLoc(loc) }, ctx: internalCtx(ctx) },
   })
-  const looks = [look(sourceHashed, oldloc), look(targetHashed, newloc)] as const
-  const locks = await acquire(volume, ctx, requests, { work: looks })
+  const attempts = [look(sourceHashed, oldloc), look(targetHashed, newloc)] as const
+  const locks = await acquire(volume, ctx, requests, { work: attempts })
   if (!locks.ok) return locks
   let reply: Reply<'rename'>
   let replaces: boolean
   try {
-    const [source, target] = looks.map(
+    const [source, target] = attempts.map(
       each => locks.reply(each, 'lookup') ?? failure(Errno.ENOTCONN),
     ) as [Reply<'lookup'>, Reply<'lookup'>]
     // The name may belong to another directory by now, or to a file.
@@ -134,7 +134,7 @@ async function renameChecked(
       const occupied = await isOccupied(volume, ctx, target.stat.gfid)
       if (occupied !== undefined) return occupied
     }
-    const copies = new RenamedCopies(ctx, args, sourceHashed)
+    const copies = new DirectoryRename(ctx, args, sourceHashed)
     const others = volume.children.filter(child => child !== targetHashed)
     // In this order the hashed subvolume has a directory under the target name whenever any other
     // has one.

@@ -15,7 +15,7 @@ type RenameArgs = FopArgs['rename']
  * Undoes a rename on the cached subvolume, and restores the target's linkto file that it has
  * replaced. Returns false if that fails.
  */
-export async function takeBackRename(
+export async function rollBackRename(
   volume: Distribution,
   root: Ctx,
   { oldloc, newloc }: RenameArgs,
@@ -27,7 +27,7 @@ export async function takeBackRename(
     newloc: newInodeLoc(oldloc),
   })
   report(volume, oldloc.path, back)
-  if (back.ok) await leadBack(volume, root, newloc, places)
+  if (back.ok) await restoreTargetLinkto(volume, root, newloc, places)
   return back.ok
 }
 
@@ -35,7 +35,7 @@ export async function takeBackRename(
  * Undoes the link of the target name, and first restores the old name if that was unlinked. Returns
  * false if that is impossible; the file then keeps the target name.
  */
-export async function takeBackLink(
+export async function rollBackLink(
   volume: Distribution,
   root: Ctx,
   { oldloc, newloc }: RenameArgs,
@@ -52,14 +52,14 @@ export async function takeBackLink(
   }
   const unlinked = await sourceCached.unlink(root, { loc: newloc, xflags: 0 })
   report(volume, newloc.path, unlinked)
-  if (unlinked.ok) await leadBack(volume, root, newloc, places)
+  if (unlinked.ok) await restoreTargetLinkto(volume, root, newloc, places)
   return unlinked.ok
 }
 
 /**
  * Restores the target's linkto file on its hashed subvolume, or removes it if the name was free.
  */
-async function leadBack(
+async function restoreTargetLinkto(
   volume: Distribution,
   root: Ctx,
   newloc: RenameArgs['newloc'],
@@ -80,5 +80,5 @@ function report(
 ): void {
   if (reply === undefined || reply.ok) return
   const { errno } = reply
-  volume.self.env.log.warning('a rename that was refused is not wholly taken back', { path, errno })
+  volume.self.env.log.warning('the rollback of a failed rename is incomplete', { path, errno })
 }

@@ -32,19 +32,19 @@ import { makeLinkto, removeLinkto, removeStaleLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { migrateLock, namespaceLocks, namespaceOrder } from './locks.ts'
 import { refreshLayout } from './lookup.ts'
-import { releaseInTime } from './patience.ts'
+import { releaseWithTimeout } from './lock-timeout.ts'
 import {
   type Places,
-  Questions,
+  RenameChecks,
   settle,
   STALE_PLACES,
   stalePlaces,
   unchanged,
 } from './rename-check.ts'
 import { renameDirectory } from './rename-directory.ts'
-import { takeBackLink, takeBackRename } from './rename-undo.ts'
-import { tidy } from './renamed-copies.ts'
-import { type Refusal, refusalOf, settleLater } from './rename-unanswered.ts'
+import { rollBackLink, rollBackRename } from './rename-undo.ts'
+import { tidy } from './directory-rename.ts'
+import { type FailedUnlink, failedUnlink, recoverLater } from './rename-recovery.ts'
 import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
@@ -127,18 +127,18 @@ async function renameFile(
       ? []
       : [{ on: places.targetCached, loc: newloc, name: '' }]),
   ].sort(namespaceOrder)
-  const questions = new Questions(volume, ctx, args, places)
+  const checks = new RenameChecks(volume, ctx, args, places)
   const requests = [
     ...files.map(({ on, loc }) => migrateLock(on, loc, loc === newloc)),
     ...names.flatMap(({ on, loc, name }) => namespaceLocks(on, loc, name)),
   ]
-  const locks = await acquire(volume, ctx, requests, { work: questions.early })
+  const locks = await acquire(volume, ctx, requests, { work: checks.early })
   // The migration lock fails if the source has left that subvolume.
   if (!locks.ok) return isGone(locks) ? stalePlaces(locks.errno) : locks
-  const release = releaseInTime(volume, ctx, locks, [oldloc, newloc])
+  const release = releaseWithTimeout(volume, ctx, locks, [oldloc, newloc])
   let settled: Awaited<ReturnType<typeof settle>>
   try {
-    settled = await settle(volume, ctx, args, places, { questions, locks })
+    settled = await settle(volume, ctx, args, places, { checks, locks })
     if ('ok' in settled) return settled
     if (isExclusive(args)) {
       if ('same' in settled || settled.targetCached !== undefined) return failure(Errno.EEXIST)
@@ -211,17 +211,17 @@ async function renameLocked(
   if (taken && (await dropHidden(root, sourceCached, args.newloc))) linked = await link()
   if (!linked.ok) {
     if (targetHashed !== sourceHashed) await removeLinkto(ctx, args.oldloc, targetHashed)
-    if (isOutcomeUnknown(linked)) settleLater(volume, ctx, args, places)
+    if (isUnanswered(linked)) recoverLater(volume, ctx, args, places)
     return linked
   }
   const moved = await moveLinkto(volume, ctx, args, places)
   if (moved?.ok === false) {
     // After an unknown outcome the old target may be gone, and this link is then the only file with
     // the name.
-    if (isUnanswered(moved)) settleLater(volume, ctx, args, places)
+    if (isUnanswered(moved)) recoverLater(volume, ctx, args, places)
     else {
       const undone = await sourceCached.unlink(root, { loc: args.newloc, xflags: 0 })
-      if (!undone.ok) settleLater(volume, ctx, args, places)
+      if (!undone.ok) recoverLater(volume, ctx, args, places)
     }
     if (targetHashed !== sourceHashed) await removeLinkto(ctx, args.oldloc, targetHashed)
     return moved
@@ -231,15 +231,15 @@ async function renameLocked(
     xflags: 0,
     xdata: args.xdata,
   })
-  const refused = await refusalOf(root, sourceCached, args.oldloc, removed)
+  const refused = await failedUnlink(root, sourceCached, args.oldloc, removed)
   const problem = refused ?? (await dropTarget(root, args, places))
   if (problem !== undefined) {
     // If the old name or the old target may be gone, the file keeps the target name.
     const undone =
-      !problem.open && (await takeBackLink(volume, root, args, places, refused === undefined))
+      !problem.open && (await rollBackLink(volume, root, args, places, refused === undefined))
     // The file now has both names; the old target must not remain under one of them.
     if (!undone && refused !== undefined) await dropTarget(root, args, places)
-    if (!undone) settleLater(volume, ctx, args, places)
+    if (!undone) recoverLater(volume, ctx, args, places)
     return problem.failure
   }
   await dropSourceLinkto(ctx, args, places)
@@ -316,7 +316,7 @@ async function moveLinkto(
   // If the old target is on the hashed subvolume, only this rename can replace it.
   if (moved.ok || targetCached === targetHashed) return moved
   if (!isGone(moved)) return moved
-  volume.self.env.log.info('a linkto file was not where it should be and is made again', {
+  volume.self.env.log.info('recreating a missing linkto file', {
     path: args.newloc.path,
     errno: moved.errno,
   })
@@ -348,14 +348,14 @@ async function renameInPlace(
   // The target's linkto file is replaced afterwards, so that a failed rename leaves it intact.
   const reply = await sourceCached.rename(ctx, args)
   if (!reply.ok) {
-    if (isOutcomeUnknown(reply)) settleLater(volume, ctx, args, places)
+    if (isUnanswered(reply)) recoverLater(volume, ctx, args, places)
     return reply
   }
   const root = internalCtx(ctx)
   const refused = await dropTarget(root, args, places)
   if (refused !== undefined) {
-    const undone = !refused.open && (await takeBackRename(volume, root, args, places))
-    if (!undone) settleLater(volume, ctx, args, places)
+    const undone = !refused.open && (await rollBackRename(volume, root, args, places))
+    if (!undone) recoverLater(volume, ctx, args, places)
     return refused.failure
   }
   await Promise.all([
@@ -401,10 +401,10 @@ async function dropTarget(
   ctx: Ctx,
   { newloc }: RenameArgs,
   places: Places,
-): Promise<Refusal | undefined> {
+): Promise<FailedUnlink | undefined> {
   const { sourceCached, targetCached, targetHashed } = places
   if (targetCached === undefined || targetCached === targetHashed || targetCached === sourceCached)
     return undefined
   const removed = await targetCached.unlink(ctx, { loc: newloc, xflags: 0 })
-  return refusalOf(ctx, targetCached, newloc, removed)
+  return failedUnlink(ctx, targetCached, newloc, removed)
 }

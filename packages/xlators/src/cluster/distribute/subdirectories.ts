@@ -4,20 +4,20 @@
  * subvolume, so those that now hash there would be invisible until a client looked them up by name.
  */
 
-import { type Ctx, forEachConcurrently, entryLoc, inodeLoc } from '@ashlar/core'
-import { listCopy } from './copy-listing.ts'
+import { type Ctx, eachAtOnce, entryLoc, inodeLoc } from '@ashlar/core'
+import { listSubvolume } from './subvolume-listing.ts'
 import type { DirectoryView } from './directory-view.ts'
-import { healCopies, lookAgain } from './heal.ts'
+import { healDirectoryAttributes, lookupAgain } from './heal.ts'
 import type { Layout } from './layout.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
-const AT_ONCE = 16
+const CONCURRENT_HEALS = 16
 
 /**
  * Creates the subdirectories that hash to subvolumes with a range in `now` and none in `before`.
  * They get no ranges yet: their own lookup heals their layouts and their subdirectories.
  */
-export async function bringSubdirectories(
+export async function healNewSubdirectories(
   volume: Distribution,
   ctx: Ctx,
   before: Layout,
@@ -30,16 +30,16 @@ export async function bringSubdirectories(
   const root = internalCtx(ctx)
   const directory = volume.self.inodes.obtain(now.gfid)
   volume.remember(directory, now.gfid, { layout: now.layout, mds: now.mds })
-  for await (const entries of listCopy(volume, root, { child, loc: inodeLoc(directory) })) {
+  for await (const entries of listSubvolume(volume, root, { child, loc: inodeLoc(directory) })) {
     if ('ok' in entries) return
     const moved = entries.filter(({ name, stat }) => {
       const home = now.layout.search(volume.names.hash(name))
       return stat.isDirectory && home !== undefined && gained[home] === true
     })
-    await forEachConcurrently(moved, AT_ONCE, async ({ name, stat }) => {
+    await eachAtOnce(moved, CONCURRENT_HEALS, async ({ name, stat }) => {
       const entry = entryLoc(directory, name, volume.self.inodes.create())
-      const view = await lookAgain(volume, root, entry, stat)
-      if (view !== undefined) await healCopies(volume, root, entry, view)
+      const view = await lookupAgain(volume, root, entry, stat)
+      if (view !== undefined) await healDirectoryAttributes(volume, root, entry, view)
     })
   }
 }

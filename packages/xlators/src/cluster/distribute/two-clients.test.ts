@@ -30,7 +30,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { Peer } from '../../protocol/client/peer.ts'
 import { distribute } from './index.ts'
 import { Layout, parseRange, type Range } from './layout.ts'
-import { PATIENCE_MS } from './patience.ts'
+import { LOCK_HOLD_MS_MAX } from './lock-timeout.ts'
 
 const BRICKS = 3
 /** Enough to hash to every brick. */
@@ -260,7 +260,7 @@ test.each(['unlink', 'rename'] as const)(
   async how => {
     await start(true)
     const after: Clock['after'] = (ms, action) =>
-      systemClock.after(ms === PATIENCE_MS ? 50 : ms, action)
+      systemClock.after(ms === LOCK_HOLD_MS_MAX ? 50 : ms, action)
     const patient = await set.join(distribute, {}, { clock: { ...systemClock, after } })
     for (const i of ROUNDS) {
       const path = `/d/f${i}`

@@ -24,7 +24,7 @@ import { AbsentNames } from './absent-names.ts'
 import { FreeSpace } from './free-space.ts'
 import { NameHash } from './hash.ts'
 import { ListedDirectories } from './listed-directories.ts'
-import { ListingAhead } from './listing-ahead.ts'
+import { ListingPrefetch } from './listing-prefetch.ts'
 import type { Layout } from './layout.ts'
 import { OpenFiles } from './open-files.ts'
 import type { distributeOptions } from './options.ts'
@@ -56,7 +56,7 @@ export class Distribution {
   readonly states: ContextKey<InodeState>
   readonly files: OpenFiles
   readonly space: FreeSpace
-  readonly ahead: ListingAhead
+  readonly ahead: ListingPrefetch
   readonly directories: ListedDirectories
   readonly listed: Placements
   readonly absent: AbsentNames
@@ -85,7 +85,7 @@ export class Distribution {
     this.states = self.contextKey<InodeState>()
     this.files = new OpenFiles(self.contextKey(), self.env.log)
     this.space = new FreeSpace(this)
-    this.ahead = new ListingAhead(self.env.clock, self.contextKey())
+    this.ahead = new ListingPrefetch(self.env.clock, self.contextKey())
     this.directories = new ListedDirectories(
       this.children.length,
       () => this.mdsKey,
@@ -136,7 +136,7 @@ export class Distribution {
         rsyncRegex: options['rsync-hash-regex'],
       })
     } catch (error) {
-      this.self.env.log.warning('a hash regex is not understood and left out', {
+      this.self.env.log.warning('ignoring an invalid hash regex', {
         error: String(error),
       })
       return new NameHash({ rsyncRegex: undefined })
@@ -180,7 +180,7 @@ export class Distribution {
    * Marks a name as the target of a rename with an unknown outcome, until the returned function is
    * called.
    */
-  leaveOpen({ pargfid, name }: Loc): () => void {
+  markUncertain({ pargfid, name }: Loc): () => void {
     const key = `${pargfid}/${name}`
     const rename = Symbol(key)
     this.#unanswered.set(key, rename)
@@ -193,7 +193,7 @@ export class Distribution {
    * True for such a name while its hashed subvolume is down. Other subvolumes may have either the
    * renamed file or the old target, so neither may be shown.
    */
-  isOpen(parent: Inode | undefined, name: string): boolean {
+  isUncertain(parent: Inode | undefined, name: string): boolean {
     // Fast path: this runs for every lookup and listed entry, and the map is almost always empty.
     if (this.#unanswered.size === 0 || parent === undefined) return false
     if (!this.#unanswered.has(`${parent.gfid}/${name}`)) return false

@@ -56,15 +56,15 @@ async function change(
     const probe = keys.includes(LOCK_INFO) ? undefined : 'after'
     return onFile<'setxattr'>(volume, ctx, { inode: loc.inode, fd, probe, exclusive, call, repeat })
   }
-  if (!keys.some(isHealable)) return onAllCopies(volume, call)
+  if (!keys.some(isHealable)) return onAllSubvolumes(volume, call)
   // The root has no MDS counter that could record a missed change.
   if (loc.inode.isRoot && volume.childUp.includes(false)) return failure(Errno.ENOTCONN)
   if (leaderOf(volume, loc.inode, state) === undefined) return failure(Errno.ENOTCONN)
-  if (state.mds === undefined) return onAllCopies(volume, call)
-  return changeLed(volume, ctx, loc, state.mds, call)
+  if (state.mds === undefined) return onAllSubvolumes(volume, call)
+  return changeThroughMds(volume, ctx, loc, state.mds, call)
 }
 
-async function onAllCopies(volume: Distribution, call: Change): Promise<Reply<'setxattr'>> {
+async function onAllSubvolumes(volume: Distribution, call: Change): Promise<Reply<'setxattr'>> {
   const replies = await Promise.all(volume.upChildren().map(child => call(child)))
   const failures = replies.filter((reply): reply is Failure => !reply.ok)
   if (failures.length > 0) return worstFailure(failures)
@@ -75,7 +75,7 @@ async function onAllCopies(volume: Distribution, call: Change): Promise<Reply<'s
  * The MDS counter is decremented before the change and incremented after it, like a pre-op and
  * post-op. It stays nonzero if a subvolume may have missed the change.
  */
-async function changeLed(
+async function changeThroughMds(
   volume: Distribution,
   ctx: Ctx,
   loc: Loc,

@@ -12,11 +12,11 @@ import {
   type Loc,
   type Subvolume,
 } from '@ashlar/core'
-import { listCopy } from '../copy-listing.ts'
+import { listSubvolume } from '../subvolume-listing.ts'
 import { lookupXdata } from '../directory-view.ts'
 import { hashBytes } from '../hash.ts'
 import { isLinkto, isLinktoEntry } from '../linkto.ts'
-import { mendName } from '../lookup.ts'
+import { repairName } from '../lookup.ts'
 import { type Distribution, isGone, newInodeLoc } from '../volume.ts'
 import { handOverTimes } from './directory-times.ts'
 import type { RebalanceJob, Share, Tally } from './job.ts'
@@ -139,7 +139,7 @@ export class FileMover {
   ): Promise<void> {
     const { volume, ctx, job, signal } = this.#deps
     const source = volume.children[share.subvolume] as Subvolume
-    const listing = listCopy(volume, ctx, { child: source, loc: inodeLoc(directory) })
+    const listing = listSubvolume(volume, ctx, { child: source, loc: inodeLoc(directory) })
     for await (const entries of listing) {
       if ('ok' in entries) {
         if (isGone(entries)) return
@@ -238,7 +238,7 @@ export class FileMover {
     if (stat === undefined || stat.isDirectory) return undefined
     if (hashed === undefined) throw new MigrationError('failed', 'the layout has a hole')
     // The hashed subvolume must lead to the file before its old linkto file is removed.
-    if (isStub) await mendName(volume, ctx, unnamed.loc)
+    if (isStub) await repairName(volume, ctx, unnamed.loc)
     volume.space.refreshSoon()
     const inode = inodes.ref(inodes.link(inodes.create(), stat))
     const names = links.map(link => entryLoc(link.directory, link.name, inode)) as [Loc, ...Loc[]]
@@ -283,7 +283,7 @@ export class FileMover {
   async #ensureLinkto({ directory, name }: Candidate): Promise<boolean> {
     const { volume, ctx } = this.#deps
     const loc = entryLoc(directory, name, volume.self.inodes.create())
-    const found = await mendName(volume, ctx, loc)
+    const found = await repairName(volume, ctx, loc)
     if (!found.ok) return isGone(found)
     const hashed = volume.hashedChild(directory, name)
     return (await hashed?.lookup(ctx, { loc: newInodeLoc(loc) }))?.ok === true

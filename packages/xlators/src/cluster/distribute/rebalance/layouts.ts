@@ -6,7 +6,7 @@
  */
 
 import { type Ctx, Dict, type Inode, inodeLoc, internalFop, type Subvolume } from '@ashlar/core'
-import { lookAgain, writeLayout } from '../heal.ts'
+import { lookupAgain, writeLayout } from '../heal.ts'
 import { acquire } from '../held-locks.ts'
 import { COMMIT_HASH_INVALID, keepOverlap, type Layout, planLayout, type Range } from '../layout.ts'
 import { layoutWriteLocks } from '../locks.ts'
@@ -102,7 +102,7 @@ async function underLayoutLock<T>(
   const locks = await unlessGone('locking', acquire(volume, ctx, layoutWriteLocks(on, loc)))
   if (locks === undefined) return undefined
   try {
-    const view = await lookAgain(volume, ctx, loc, directory)
+    const view = await lookupAgain(volume, ctx, loc, directory)
     if (view === undefined || view.stats.includes(undefined)) {
       throw new MigrationError('retry', 'the directory is not on all subvolumes')
     }

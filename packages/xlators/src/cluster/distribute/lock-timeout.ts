@@ -9,10 +9,10 @@
 
 import type { Ctx, Loc } from '@ashlar/core'
 import type { HeldLocks } from './held-locks.ts'
-import { mendName } from './lookup.ts'
+import { repairName } from './lookup.ts'
 import { type Distribution, newInodeLoc } from './volume.ts'
 
-export const PATIENCE_MS = 3000
+export const LOCK_HOLD_MS_MAX = 3000
 
 /**
  * Returns a function that releases `locks`. Unless every locked subvolume has `removesLockedFiles`, the
@@ -20,7 +20,7 @@ export const PATIENCE_MS = 3000
  * timeout the function looks up `names` on all subvolumes and repairs their linkto files. Two concurrent
  * renames to one name can then leave two files with that name.
  */
-export function releaseInTime(
+export function releaseWithTimeout(
   volume: Distribution,
   ctx: Ctx,
   locks: HeldLocks,
@@ -30,13 +30,13 @@ export function releaseInTime(
   let late = false
   const timer = deadlockFree
     ? undefined
-    : volume.self.env.clock.after(PATIENCE_MS, () => {
+    : volume.self.env.clock.after(LOCK_HOLD_MS_MAX, () => {
         late = true
         locks.release()
       })
   return async () => {
     timer?.cancel()
     locks.release()
-    if (late) for (const name of names) await mendName(volume, ctx, newInodeLoc(name))
+    if (late) for (const name of names) await repairName(volume, ctx, newInodeLoc(name))
   }
 }

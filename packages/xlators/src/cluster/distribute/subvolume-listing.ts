@@ -18,7 +18,7 @@ import type { Distribution } from './volume.ts'
 const LISTING_BYTES = 65_536
 
 /** Yields the entries page by page, without `.` and `..`. A failure is the last value. */
-export async function* listCopy(
+export async function* listSubvolume(
   volume: Distribution,
   ctx: Ctx,
   { child, loc }: { readonly child: Subvolume; readonly loc: Loc },

@@ -23,19 +23,19 @@ import { acquire } from './held-locks.ts'
 import { isLinkto, linktoTarget, makeLinkto } from './linkto.ts'
 import { lookupXdata } from './directory-view.ts'
 import { namespaceLocks, namespaceOrder } from './locks.ts'
-import { mendName } from './lookup.ts'
+import { repairName } from './lookup.ts'
 import type { Places } from './rename-check.ts'
 import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
 
-const LOOK_MS = 1000
-const LOOK_MS_MAX = 10_000
+const POLL_MS = 1000
+const POLL_MS_MAX = 10_000
 /** About ten minutes. A longer outage can leave both files. */
-const LOOKS_MAX = 60
+const ATTEMPTS_MAX = 60
 
 /** A failed unlink. `open`: its outcome is unknown. */
-export interface Refusal {
+export interface FailedUnlink {
   readonly failure: Failure
   readonly open: boolean
 }
@@ -43,12 +43,12 @@ export interface Refusal {
 /**
  * Returns undefined if the unlink has removed the name. After an unknown outcome a lookup decides.
  */
-export async function refusalOf(
+export async function failedUnlink(
   ctx: Ctx,
   on: Subvolume,
   loc: Loc,
   removed: Reply<'unlink'> | undefined,
-): Promise<Refusal | undefined> {
+): Promise<FailedUnlink | undefined> {
   if (removed === undefined || removed.ok || isGone(removed)) return undefined
   if (!isOutcomeUnknown(removed)) return { failure: removed, open: false }
   const there = await on.lookup(ctx, { loc: newInodeLoc(loc) })
@@ -58,7 +58,7 @@ export async function refusalOf(
 /**
  * Starts the asynchronous recovery of a rename that may have left two files under the target name.
  */
-export function settleLater(
+export function recoverLater(
   volume: Distribution,
   ctx: Ctx,
   args: RenameArgs,
@@ -68,8 +68,8 @@ export function settleLater(
   if (targetCached === undefined || targetCached === sourceCached || targetGfid === undefined)
     return
   const replaced = { on: targetCached, gfid: targetGfid }
-  const look = () => isSettled(volume, internalCtx(ctx), args, { ...places, replaced })
-  watch(volume, look, volume.leaveOpen(args.newloc))
+  const look = () => tryRecovery(volume, internalCtx(ctx), args, { ...places, replaced })
+  watch(volume, look, volume.markUncertain(args.newloc))
 }
 
 /**
@@ -77,7 +77,7 @@ export function settleLater(
  * the old name on others. A lookup of either name heals it; until then some of its files are
  * invisible.
  */
-export function gatherLater(
+export function healDirectoryLater(
   volume: Distribution,
   ctx: Ctx,
   { oldloc, newloc }: Pick<RenameArgs, 'oldloc' | 'newloc'>,
@@ -85,9 +85,9 @@ export function gatherLater(
   watch(volume, async () => {
     if (volume.childUp.includes(false)) return false
     // The rollback has restored the old name wherever it could.
-    const old = await mendName(volume, ctx, newInodeLoc(oldloc))
+    const old = await repairName(volume, ctx, newInodeLoc(oldloc))
     if (!old.ok && !isGone(old)) return false
-    const found = await mendName(volume, ctx, newInodeLoc(newloc))
+    const found = await repairName(volume, ctx, newInodeLoc(newloc))
     return found.ok || isGone(found)
   })
 }
@@ -101,16 +101,16 @@ interface Unanswered extends Places {
 function watch(volume: Distribution, isDone: () => Promise<boolean>, ended?: () => void): void {
   const { signal } = volume.ended
   const look = async (): Promise<void> => {
-    let wait = LOOK_MS
-    for (let looks = 0; looks < LOOKS_MAX; looks++) {
+    let wait = POLL_MS
+    for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
       await delay(volume.self.env.clock, wait, signal)
       if (signal.aborted || (await isDone())) return
-      wait = Math.min(2 * wait, LOOK_MS_MAX)
+      wait = Math.min(2 * wait, POLL_MS_MAX)
     }
   }
   look()
     .catch((bug: unknown) => {
-      volume.self.env.log.critical('a rename was left as it is', { error: String(bug) })
+      volume.self.env.log.critical('the recovery of a rename failed', { error: String(bug) })
     })
     .finally(ended)
 }
@@ -118,7 +118,7 @@ function watch(volume: Distribution, isDone: () => Promise<boolean>, ended?: () 
 /**
  * One attempt at recovery, under the rename's namespace locks. Returns false if it must be retried.
  */
-async function isSettled(
+async function tryRecovery(
   volume: Distribution,
   root: Ctx,
   { oldloc, newloc }: RenameArgs,

@@ -9,7 +9,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { beforeEach, describe, expect, test } from 'vitest'
-import { ListingAhead } from './listing-ahead.ts'
+import { ListingPrefetch } from './listing-prefetch.ts'
 
 const SIZE = 4096
 const PIECES = 9
@@ -17,7 +17,7 @@ const first = { index: 0 } as Subvolume
 const second = { index: 1 } as Subvolume
 
 let now: number
-let ahead: ListingAhead
+let ahead: ListingPrefetch
 let fd: Fd
 /** `SUBVOLUME@OFFSET` of what the bricks were asked for. */
 let asked: string[]
@@ -27,7 +27,7 @@ beforeEach(() => {
   now = 0
   asked = []
   released = 0
-  ahead = new ListingAhead({ monotonic: () => now } as Clock, new ContextKey(0))
+  ahead = new ListingPrefetch({ monotonic: () => now } as Clock, new ContextKey(0))
   const inode = new InodeTable({ name: 'v', lruLimit: 0 }).create()
   fd = new Fd({ inode, flags: 0, pid: 1, onRelease: () => released++ })
 })

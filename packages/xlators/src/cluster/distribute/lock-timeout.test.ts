@@ -10,7 +10,7 @@ import { FakeClock } from '@ashlar/testkit'
 import { expect, it } from 'vitest'
 import { HeldLocks } from './held-locks.ts'
 import { migrateLock } from './locks.ts'
-import { PATIENCE_MS, releaseInTime } from './patience.ts'
+import { LOCK_HOLD_MS_MAX, releaseWithTimeout } from './lock-timeout.ts'
 import type { Distribution } from './volume.ts'
 
 // A volume whose other subvolume has not been up yet took all bricks for GlusterFS's.
@@ -33,7 +33,7 @@ it.each([
   const volume = { self: { env: { clock } } } as unknown as Distribution
   const loc = inodeLoc(new InodeTable({ name: 'test', lruLimit: 0 }).root)
   const locks = new HeldLocks(ROOT_CTX, [migrateLock(on, loc)])
-  releaseInTime(volume, ROOT_CTX, locks, [])
-  clock.advance(PATIENCE_MS)
+  releaseWithTimeout(volume, ROOT_CTX, locks, [])
+  clock.advance(LOCK_HOLD_MS_MAX)
   expect(released).toBe(early)
 })

@@ -22,7 +22,7 @@ import { isGone, namelessLoc, newInodeLoc } from './volume.ts'
  * Renames the directory with the gfid of `loc` to that name on `on`. Returns undefined if `on` does
  * not have it.
  */
-export async function moveCopy(
+export async function moveDirectoryOn(
   ctx: Ctx,
   on: Subvolume,
   loc: Loc,

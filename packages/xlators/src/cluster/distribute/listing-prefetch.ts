@@ -1,5 +1,5 @@
 /**
- * ListingAhead: prefetches readdirp pages, so that the next subvolume and the next pages are read
+ * ListingPrefetch: prefetches readdirp pages, so that the next subvolume and the next pages are read
  * while the reader processes the current page.
  *
  * After any change through this client, a page's attributes may be older than those that the reader
@@ -15,16 +15,16 @@ const AGE_MS_MAX = 500
  * Prefetched pages for each subvolume: enough to keep its brick busy, and little to discard in a
  * large directory.
  */
-const PIECES_MAX = 4
+const PAGES_MAX = 4
 
-export type AskPiece = (child: Subvolume, offset: bigint) => Promise<Reply<'readdirp'>>
+export type RequestPage = (child: Subvolume, offset: bigint) => Promise<Reply<'readdirp'>>
 
-interface Piece {
+interface Page {
   readonly offset: bigint
   readonly size: number
   readonly reply: Promise<Reply<'readdirp'>>
   /** The reply, once it has arrived. */
-  told?: Reply<'readdirp'>
+  received?: Reply<'readdirp'>
   readonly askedAt: number
   /** The value of `changes` when the page was requested. */
   readonly changes: number
@@ -32,11 +32,11 @@ interface Piece {
 
 interface FdState {
   /** The consecutive pages of each subvolume, the next one first. */
-  readonly pieces: Map<Subvolume, Piece[]>
+  readonly pages: Map<Subvolume, Page[]>
   off: boolean
 }
 
-export class ListingAhead {
+export class ListingPrefetch {
   /** Incremented at the start and at the end of every modifying fop. */
   changes = 0
   readonly #clock: Clock
@@ -48,14 +48,14 @@ export class ListingAhead {
   }
 
   /** Prefetches a page, and then the pages after it. */
-  ask(fd: Fd, child: Subvolume, piece: { offset: bigint; size: number }, ask: AskPiece): void {
-    const state = this.#fds.obtain(fd, () => ({ pieces: new Map(), off: false }))
-    const known = state.pieces.get(child)
-    if (known?.some(each => each.offset === piece.offset) === true) {
-      this.#goOn(fd, state, child, ask)
+  ask(fd: Fd, child: Subvolume, page: { offset: bigint; size: number }, ask: RequestPage): void {
+    const state = this.#fds.obtain(fd, () => ({ pages: new Map(), off: false }))
+    const known = state.pages.get(child)
+    if (known?.some(each => each.offset === page.offset) === true) {
+      this.#prefetchNext(fd, state, child, ask)
     } else {
-      state.pieces.set(child, [])
-      this.#add(fd, state, child, piece, ask)
+      state.pages.set(child, [])
+      this.#add(fd, state, child, page, ask)
     }
   }
 
@@ -63,51 +63,51 @@ export class ListingAhead {
   take(
     fd: Fd,
     child: Subvolume,
-    piece: { offset: bigint; size: number },
+    page: { offset: bigint; size: number },
   ): Promise<Reply<'readdirp'>> | undefined {
     const state = this.#fds.get(fd)
-    const pieces = state?.pieces.get(child)
-    if (state === undefined || pieces === undefined) return undefined
-    const at = pieces.findIndex(each => each.offset === piece.offset)
-    const found = pieces[at]
+    const pages = state?.pages.get(child)
+    if (state === undefined || pages === undefined) return undefined
+    const at = pages.findIndex(each => each.offset === page.offset)
+    const found = pages[at]
     // The reader has moved to another offset, or the page has expired.
-    if (found === undefined || found.size !== piece.size || !this.#isFresh(found)) {
-      state.pieces.delete(child)
+    if (found === undefined || found.size !== page.size || !this.#isFresh(found)) {
+      state.pages.delete(child)
       return undefined
     }
     if (found.changes !== this.changes) {
       state.off = true
-      state.pieces.clear()
+      state.pages.clear()
       return undefined
     }
-    pieces.splice(0, at + 1)
+    pages.splice(0, at + 1)
     const { askedAt, reply } = found
-    return reply.then(told => (told.ok ? { ...told, askedAt } : told))
+    return reply.then(received => (received.ok ? { ...received, askedAt } : received))
   }
 
-  #isFresh(piece: Piece): boolean {
-    return this.#clock.monotonic() - piece.askedAt <= AGE_MS_MAX
+  #isFresh(page: Page): boolean {
+    return this.#clock.monotonic() - page.askedAt <= AGE_MS_MAX
   }
 
   #add(
     fd: Fd,
     state: FdState,
     child: Subvolume,
-    piece: { offset: bigint; size: number },
-    ask: AskPiece,
+    page: { offset: bigint; size: number },
+    ask: RequestPage,
   ): void {
     if (state.off || fd.references === 0) return
     const held = fd.ref()
-    const added: Piece = {
-      ...piece,
-      reply: ask(child, piece.offset),
+    const added: Page = {
+      ...page,
+      reply: ask(child, page.offset),
       askedAt: this.#clock.monotonic(),
       changes: this.changes,
     }
-    state.pieces.get(child)?.push(added)
-    void added.reply.then(told => {
-      added.told = told
-      if (fd.references > 1) this.#goOn(fd, state, child, ask)
+    state.pages.get(child)?.push(added)
+    void added.reply.then(received => {
+      added.received = received
+      if (fd.references > 1) this.#prefetchNext(fd, state, child, ask)
       held.unref()
     })
   }
@@ -115,12 +115,12 @@ export class ListingAhead {
   /**
    * Requests the page after the last one, once its offset is known and while the reader keeps up.
    */
-  #goOn(fd: Fd, state: FdState, child: Subvolume, ask: AskPiece): void {
-    const pieces = state.pieces.get(child)
-    const last = pieces?.at(-1)
-    if (pieces === undefined || last?.told?.ok !== true || pieces.length >= PIECES_MAX) return
-    const offset = last.told.entries.at(-1)?.offset
-    if (last.told.eof || offset === undefined || !this.#isFresh(last)) return
+  #prefetchNext(fd: Fd, state: FdState, child: Subvolume, ask: RequestPage): void {
+    const pages = state.pages.get(child)
+    const last = pages?.at(-1)
+    if (pages === undefined || last?.received?.ok !== true || pages.length >= PAGES_MAX) return
+    const offset = last.received.entries.at(-1)?.offset
+    if (last.received.eof || offset === undefined || !this.#isFresh(last)) return
     this.#add(fd, state, child, { offset, size: last.size }, ask)
   }
 }

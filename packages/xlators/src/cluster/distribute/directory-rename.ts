@@ -15,12 +15,12 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
-import { makeCopy } from './heal.ts'
+import { createDirectoryOn } from './heal.ts'
 import { internalCtx, isGone, newInodeLoc, worstFailure } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
 
-export class RenamedCopies {
+export class DirectoryRename {
   readonly #ctx: Ctx
   readonly #args: RenameArgs
   readonly #sourceHashed: Subvolume
@@ -62,7 +62,7 @@ export class RenamedCopies {
       }),
     )
     if (failures.length === 0) return undefined
-    if (!lost) await this.#takeBack()
+    if (!lost) await this.#rollBack()
     return worstFailure(failures)
   }
 
@@ -76,7 +76,7 @@ export class RenamedCopies {
     if (first === undefined) return failure(Errno.ENOENT)
     const loc = { ...this.#args.newloc, gfid: first.stat.gfid }
     const root = internalCtx(this.#ctx)
-    await Promise.all(this.#missing.map(child => makeCopy(root, child, loc, first.stat)))
+    await Promise.all(this.#missing.map(child => createDirectoryOn(root, child, loc, first.stat)))
     const stats = replies.map(reply => reply.stat)
     return tidy({ ...first, stat: mergeDirectoryStats(stats, first.stat) })
   }
@@ -95,7 +95,7 @@ export class RenamedCopies {
   }
 
   /** Rolls back, because a directory must not have two names. */
-  async #takeBack(): Promise<void> {
+  async #rollBack(): Promise<void> {
     const { oldloc, newloc } = this.#args
     const { gfid, inode } = oldloc
     const back = { oldloc: { ...newloc, gfid, inode }, newloc: newInodeLoc(oldloc) }
