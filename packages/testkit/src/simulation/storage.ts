@@ -47,6 +47,7 @@ const INSTRUCTIONS =
 /** Names an xattr that the parent must have with the request's value: distribute's layout. */
 const PARENT_CHECK = 'glusterfs.preop.parent.key'
 const PARENT_CHECK_FAILED = 'glusterfs.preop.check.failed'
+const REMOVED_IATT = 'dht-get-iatt-in-xattr'
 const LIST = 'list-xattr'
 const SIZE = 'get-size'
 const INTERNAL = 'glusterfs-internal-fop'
@@ -124,8 +125,7 @@ class Storage {
       mkdir: async (ctx, args) => this.#make(ctx, 'mkdir', args),
       symlink: async (ctx, args) => this.#make(ctx, 'symlink', args),
       rmdir: (ctx, args) => this.#rmdir(ctx, args),
-      unlink: async (ctx, args) =>
-        this.#unlinkRefusal(args) ?? this.#removing(args.loc, () => this.#base.unlink(ctx, args)),
+      unlink: async (ctx, args) => this.#unlinkRefusal(args) ?? this.#unlink(ctx, args),
       rename: (ctx, args) => this.#removing(args.newloc, () => this.#base.rename(ctx, args)),
       open: async (ctx, args) => this.#opened(args.fd, await this.#base.open(ctx, args)),
       writev: (ctx, args) => this.#writev(ctx, args),
@@ -171,6 +171,13 @@ class Storage {
     const left = (this.#open.get(file) ?? 1) - 1
     this.#open.set(file, left)
     if (left === 0) this.#disk.store.unlinked.delete(file.gfid)
+  }
+
+  async #unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
+    const file = this.#disk.store.named(args.loc)
+    const reply = await this.#removing(args.loc, () => this.#base.unlink(ctx, args))
+    if (!reply.ok || 'ok' in file || args.xdata?.has(REMOVED_IATT) !== true) return reply
+    return { ...reply, xdata: new Dict().setIatt(REMOVED_IATT, file.iatt()) }
   }
 
   /** The conditions that distribute attaches to an unlink. */

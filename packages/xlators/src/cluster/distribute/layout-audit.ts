@@ -59,11 +59,12 @@ async function namesOn(
   return names
 }
 
-/** Only the root is audited, once, and only while its layout is unconfirmed. */
+/** Only the root is audited, once, and only before the first rebalance, which may be about to change it. */
 export function wantsAudit(volume: Distribution, inode: Inode, layout: Layout): boolean {
   return (
     inode.isRoot &&
     !volume.rootAudited &&
+    volume.volumeCommitHash === 0 &&
     volume.self.options['lookup-optimize'] &&
     layout.commitHash !== volume.volumeCommitHash
   )

@@ -37,6 +37,8 @@ import {
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
 import { type ChildReply, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
 import { finishReplacing, healDirectory } from './heal.ts'
+import { printRange } from './layout.ts'
+import { rangeLookup } from './layout-check.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
 import { dropStaleLinks, type Found, repairLinkto } from './linkto-repair.ts'
 import { hideMarks, markedPhase } from './migration-marks.ts'
@@ -110,7 +112,8 @@ async function lookupFresh(
     }
     if (reply.errno !== Errno.ENOENT) return reply
     if (!mayBeElsewhere(volume, loc)) await confirmCommitHash(volume, ctx, hashed)
-    if (!mayBeElsewhere(volume, loc)) return reply
+    if (!mayBeElsewhere(volume, loc) && (await stillHashesTo(volume, ctx, loc, hashed)))
+      return reply
     return lookupEverywhere(volume, ctx, args, [answer])
   }
   if (reply.stat.isDirectory) return lookupDirectory(volume, ctx, args, [answer])
@@ -145,6 +148,32 @@ export async function confirmCommitHash(
   const xdata = new Dict().setUint(volume.commitHashKey, MDS_BYTES)
   const reply = await on.lookup(internalCtx(ctx), { loc: inodeLoc(volume.self.inodes.root), xdata })
   if (reply.ok) learnCommitHash(volume, [reply])
+}
+
+/**
+ * A directory that was created during a remove-brick carries the job's commit hash, and may still
+ * get another layout. So once a volume has been rebalanced, a cached layout is checked as well.
+ */
+async function stillHashesTo(
+  volume: Distribution,
+  ctx: Ctx,
+  { parent }: Loc,
+  hashed: Subvolume,
+): Promise<boolean> {
+  const state = parent === undefined ? undefined : volume.states.get(parent)
+  if (volume.volumeCommitHash === 0 || parent === undefined || state === undefined) return true
+  const now = volume.self.env.clock.monotonic()
+  const checkedAt = (state.rangesCheckedAt ??= [])
+  if (now - (checkedAt[hashed.index] ?? Number.NEGATIVE_INFINITY) < COMMIT_HASH_MS_MAX) return true
+  const reply = await hashed.lookup(internalCtx(ctx), rangeLookup(volume, parent).args)
+  const stored = reply.ok ? reply.xdata?.getBytes(volume.layoutKey) : undefined
+  const cached = state.layout?.ranges[hashed.index]
+  if (stored === undefined || cached === undefined || stored.equals(printRange(cached))) {
+    checkedAt[hashed.index] = now
+    return true
+  }
+  await refreshLayout(volume, ctx, parent)
+  return false
 }
 
 /** True for a destination that has its final mode while the source may still be authoritative. */

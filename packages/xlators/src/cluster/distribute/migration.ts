@@ -25,6 +25,7 @@ import {
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
+import { finishAbandoned } from './abandoned-migration.ts'
 import { lookupXdata } from './directory-view.ts'
 import { acquire, type HeldLocks } from './held-locks.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
@@ -88,7 +89,8 @@ async function follow<F extends FopName>(
     if (lock?.ok === false) return lock
     let outcome: Outcome<F>
     try {
-      outcome = await attemptOn(volume, ctx, fop, child, waits)
+      const moved = waits ? await afterMigrator(volume, ctx, inode, child) : undefined
+      outcome = moved ?? (await attemptOn(volume, ctx, fop, child, waits))
     } finally {
       lock?.release()
     }
@@ -105,6 +107,18 @@ async function follow<F extends FopName>(
 type Outcome<F extends FopName> =
   | Reply<F>
   | { readonly retryOn: Subvolume; readonly waits: boolean }
+
+/** Under the migration lock: moves on to the destination if a crashed migrator had committed. */
+async function afterMigrator(
+  volume: Distribution,
+  ctx: Ctx,
+  inode: Inode,
+  source: Subvolume,
+): Promise<Failure | { retryOn: Subvolume; waits: boolean } | undefined> {
+  const found = await lookupOn(volume, ctx, inode, source)
+  const next = found.ok ? await finishAbandoned(volume, ctx, { inode, source }, found) : undefined
+  return next === undefined || 'ok' in next ? next : { retryOn: next, waits: false }
+}
 
 async function attemptOn<F extends FopName>(
   volume: Distribution,

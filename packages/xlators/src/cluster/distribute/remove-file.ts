@@ -19,20 +19,20 @@ import {
   UNLINK_LAST,
   UNLINK_NO_LINKTO,
 } from '@ashlar/core'
+import { RETURN_REMOVED_IATT } from '../../removed-iatt.ts'
 import { parentLoc } from './directories.ts'
 import { acquire } from './held-locks.ts'
 import { removeLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { migrateLock, namespaceLocks } from './locks.ts'
 import { repairName } from './lookup.ts'
+import { markedPhase } from './migration-marks.ts'
 import { releaseWithTimeout } from './lock-timeout.ts'
 import { tidyParents } from './remove-directory.ts'
 import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
 
 /** Attempts of an unlink whose file keeps moving to another subvolume. */
 const ATTEMPTS_MAX = 10
-/** Requests the attributes of the removed entry (`DHT_IATT_IN_XDATA_KEY`). */
-const RETURN_REMOVED_IATT = 'dht-get-iatt-in-xattr'
 
 export async function unlink(
   volume: Distribution,
@@ -47,6 +47,7 @@ export async function unlink(
     const reply = isFailure(state)
       ? failure(Errno.ENOENT)
       : await unlinkFrom(volume, ctx, { ...args, loc }, state.cached)
+    if (reply.ok && !isFailure(state)) await unlinkCopy(volume, ctx, loc, state.cached, reply.xdata)
     const missed = reply.ok ? hasTakenLinkto(reply.xdata) : reply.errno === Errno.ENOENT
     if (!missed || look === ATTEMPTS_MAX) return tidyParents(reply)
     // The file may have migrated since its lookup, or another file may have the name now.
@@ -72,10 +73,10 @@ async function unlinkFrom(
   if (cached === undefined) return failure(Errno.EISDIR)
   const { loc } = args
   const hashed = volume.hashedChild(loc.parent, loc.name)
-  const xdata = (args.xdata?.clone() ?? new Dict()).setUint(UNLINK_NO_LINKTO, 1)
+  const xdata = (args.xdata?.clone() ?? new Dict())
+    .setUint(UNLINK_NO_LINKTO, 1)
+    .setUint(RETURN_REMOVED_IATT, 1)
   if (hashed === undefined || hashed === cached) {
-    // A GlusterFS brick also removes a linkto file, and can only report that afterwards.
-    if (!cached.capabilities().conditionalUnlink) xdata.setUint(RETURN_REMOVED_IATT, 1)
     return cached.unlink(ctx, { ...args, xdata })
   }
   if ([cached, hashed].every(child => child.capabilities().conditionalUnlink)) {
@@ -134,6 +135,25 @@ async function leadsTo(ctx: Ctx, on: Subvolume, loc: Loc): Promise<boolean> {
   return there.ok ? there.stat.gfid === loc.gfid : !isGone(there)
 }
 
+/** If the file was migrating, its copy on the destination would bring the name back. */
+async function unlinkCopy(
+  volume: Distribution,
+  ctx: Ctx,
+  loc: Loc,
+  source: Subvolume | undefined,
+  replyXdata: Dict | undefined,
+): Promise<void> {
+  const removed = replyXdata?.getIatt(RETURN_REMOVED_IATT)
+  if (removed === undefined || markedPhase(removed) !== 'copying') return
+  const xdata = new Dict().setGfid(UNLINK_GFID, loc.gfid)
+  const unlinkOn = async (child: Subvolume): Promise<void> => {
+    if (await leadsTo(ctx, child, loc))
+      await child.unlink(internalCtx(ctx), { loc, xflags: 0, xdata })
+  }
+  await Promise.all(volume.children.filter(child => child !== source).map(unlinkOn))
+}
+
+/** A GlusterFS brick also removes a linkto file, and can only report that afterwards. */
 function hasTakenLinkto(xdata: Dict | undefined): boolean {
   const removed = xdata?.getIatt(RETURN_REMOVED_IATT)
   return removed !== undefined && hasLinktoMode(removed)

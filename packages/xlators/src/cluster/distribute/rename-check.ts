@@ -24,6 +24,7 @@ import {
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
+import { finishAbandoned } from './abandoned-migration.ts'
 import { parentLoc } from './directories.ts'
 import { lookupXdata } from './directory-view.ts'
 import type { HeldLocks, Work } from './held-locks.ts'
@@ -159,6 +160,9 @@ export async function settle(
   if (hashesElsewhere(volume, args.newloc.name, places.targetHashed, range))
     return stalePlaces(Errno.EIO)
   if (source.stat.gfid !== args.oldloc.gfid) return failure(Errno.ESTALE)
+  const file = { inode: args.oldloc.inode, source: places.sourceCached }
+  const moved = await finishAbandoned(volume, ctx, file, source)
+  if (moved !== undefined) return 'ok' in moved ? moved : stalePlaces(Errno.EBUSY)
   const { uid, gid } = source.stat
   const settled: Places = { ...places, owner: { uid, gid } }
   if (forbidden !== undefined) return forbidden

@@ -38,6 +38,8 @@ export interface InodeState {
   migrating?: boolean
   /** Directories: the ranges of all subvolumes. */
   layout?: Layout | undefined
+  /** Directories: when each subvolume last confirmed its range. */
+  rangesCheckedAt?: number[]
   /** Directories: the MDS, whose owner, mode and xattrs are authoritative. */
   mds?: Subvolume | undefined
 }

@@ -40,6 +40,7 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
+import { WRITE_BARRIER } from '../shared/write-barrier.ts'
 import { NO_CHILDREN } from '../shared/child-mask.ts'
 import type { HealingXlator } from '../shared/heal/healer.ts'
 import type { ListingProgress } from '../shared/listing-progress.ts'
@@ -211,7 +212,11 @@ class Replicate implements HealingXlator {
   }
 
   fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
-    return this.#files.fsync(ctx, args)
+    if (args.xdata?.has(WRITE_BARRIER) !== true) return this.#files.fsync(ctx, args)
+    // An empty write takes the data lock, and learns from its pre-op which replicas are stale.
+    return this.#data
+      .writev(ctx, { fd: args.fd, data: Buffer.alloc(0), offset: 0, flags: 0 })
+      .then(reply => (reply.ok ? this.#files.fsync(ctx, args) : reply))
   }
 
   fsyncdir(ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {

@@ -26,6 +26,7 @@ import {
   UNLINK_NO_LINKTO,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { RETURN_REMOVED_IATT } from '../../removed-iatt.ts'
 import type { Brick, Entry } from './brick.ts'
 import { eraseName } from './names-record.ts'
 import type { Place } from './xattr-space.ts'
@@ -33,6 +34,7 @@ import type { Place } from './xattr-space.ts'
 const REMOVE_TOUCH = MdataFlag.CTIME | MdataFlag.PAR_CTIME | MdataFlag.PAR_MTIME
 /** The rmdir flag that removes a whole tree. */
 const RECURSIVE = 1
+const S_ISVTX = 0o1000
 
 export function unlink(brick: Brick, ctx: Ctx, args: FopArgs['unlink']): Reply<'unlink'> {
   const entry = brick.entry(args.loc)
@@ -58,16 +60,19 @@ export function unlink(brick: Brick, ctx: Ctx, args: FopArgs['unlink']): Reply<'
 
   const links = brick.stat.nlink - 1
   if (args.xdata?.has(UNLINK_LAST) === true && links > 1) return failure(Errno.EMLINK)
+  const sticky = (brick.stat.mode & S_ISVTX) !== 0 && args.xdata?.has(RETURN_REMOVED_IATT) === true
+  const before = sticky && inode !== undefined ? brick.iatt(inode, entry) : undefined
   const removed =
     inode === undefined
       ? sys.unlinkat(entry.directoryFd, entry.name)
       : dropName(brick, ctx, entry, inode, links)
   if (removed < 0) return failure(-removed)
   brick.touchParent(ctx, entry.parent, REMOVE_TOUCH)
-  const xdata =
+  let xdata =
     args.xdata?.has('get-link-count') === true
       ? new Dict().setUint('get-link-count', links)
       : undefined
+  if (before !== undefined) xdata = (xdata ?? new Dict()).setIatt(RETURN_REMOVED_IATT, before)
   const gone = links <= 1 ? inode?.gfid : undefined
   return {
     ok: true,

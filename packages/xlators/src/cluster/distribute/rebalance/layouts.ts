@@ -5,12 +5,20 @@
  * Facts: xlators/cluster/dht/src/dht-selfheal.c, dht-rebalance.c.
  */
 
-import { type Ctx, Dict, type Inode, inodeLoc, internalFop, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  delay,
+  Dict,
+  type Inode,
+  inodeLoc,
+  internalFop,
+  type Subvolume,
+} from '@ashlar/core'
 import { lookupAgain, writeLayout } from '../heal.ts'
 import { acquire } from '../held-locks.ts'
 import { COMMIT_HASH_INVALID, keepOverlap, type Layout, planLayout, type Range } from '../layout.ts'
 import { layoutWriteLocks } from '../locks.ts'
-import type { Distribution } from '../volume.ts'
+import { COMMIT_HASH_MS_MAX, type Distribution } from '../volume.ts'
 import { MigrationError, must, together, unlessGone } from './steps.ts'
 
 /** A range within this fraction of the ring of its planned size is not worth moving files for. */
@@ -36,12 +44,21 @@ export async function fixLayout(
 ): Promise<Layout | undefined> {
   const known = volume.states.get(directory)?.layout
   if (known !== undefined && fixedLayout(volume, directory, known) === known) return known
-  return underLayoutLock(volume, ctx, directory, volume.children, async current => {
+  let trusted = false
+  const fixed = await underLayoutLock(volume, ctx, directory, volume.children, async current => {
     const layout = fixedLayout(volume, directory, current)
+    trusted = layout !== current && current.commitHash === volume.volumeCommitHash
     if (layout !== current) await write(volume, ctx, directory, layout, volume.children)
     volume.states.set(directory, { ...volume.states.get(directory), layout })
     return layout
   })
+  if (trusted) await awaitClients(volume)
+  return fixed
+}
+
+/** Waits until no client trusts a commit hash or a range that it has read before. */
+export function awaitClients(volume: Distribution): Promise<void> {
+  return delay(volume.self.env.clock, 1.5 * COMMIT_HASH_MS_MAX)
 }
 
 /** Records that the files of `child` fit the layout `scanned`, unless that has changed since. */
@@ -82,7 +99,13 @@ export function fixedLayout(volume: Distribution, directory: Inode, current: Lay
     const wanted = size(planned.ranges[n] as Range)
     return (wanted === 0) === (size(range) === 0) && Math.abs(size(range) - wanted) < SIZE_TOLERANCE
   })
-  if (sound && drained && (fits || current.ranges.some(({ type }) => type === TYPE_USER))) {
+  // A directory that was created during the job leaves out full subvolumes on purpose.
+  const isNew = current.commitHash === volume.volumeCommitHash
+  if (
+    sound &&
+    drained &&
+    (fits || isNew || current.ranges.some(({ type }) => type === TYPE_USER))
+  ) {
     return current
   }
   // Ranges can be exchanged only between subvolumes of the same weight, all of which have one.

@@ -6,12 +6,12 @@
  * into a directory that is already done. A pass resumes after its last finished directory.
  */
 
-import { type Ctx, delay, type Inode, inodeLoc, ROOT_CTX, SpecialPid } from '@ashlar/core'
+import { type Ctx, type Inode, inodeLoc, ROOT_CTX, SpecialPid } from '@ashlar/core'
 import { lookup } from '../lookup.ts'
-import { COMMIT_HASH_MS_MAX, type Distribution, NO_TIMES } from '../volume.ts'
+import { type Distribution, NO_TIMES } from '../volume.ts'
 import { FileMover } from './files.ts'
 import type { Checkpoint, RebalanceJob, RebalanceProgress, Tally } from './job.ts'
-import { fixedLayout, fixLayout, setCommitHash } from './layouts.ts'
+import { awaitClients, fixedLayout, fixLayout, setCommitHash } from './layouts.ts'
 import { JobEnded, Retrier } from './retry.ts'
 import { MigrationError, must } from './steps.ts'
 import { addProblem, emptyTally, sumTallies } from './tally.ts'
@@ -139,17 +139,13 @@ export class Rebalancer {
   async #begin(): Promise<void> {
     const volume = this.#volume
     const { commitHash } = this.#job
-    // The audit would confirm the root's old layout under the new commit hash.
-    volume.rootAudited = true
     const begun = await this.#retrier.run(async () => {
       await setCommitHash(volume, CTX, commitHash)
       await volume.space.refresh()
       if (volume.space.weights().includes(0)) throw new MigrationError('retry', 'statfs failed')
     })
     if (begun instanceof MigrationError) throw new JobEnded(`cannot begin: ${begun.message}`)
-    if (this.#pass > 0) return
-    // Until then a client may still trust its cached layouts.
-    await delay(volume.self.env.clock, 1.5 * COMMIT_HASH_MS_MAX, this.#stop.signal)
+    if (this.#pass === 0) await awaitClients(volume)
   }
 
   async #runPasses(): Promise<void> {

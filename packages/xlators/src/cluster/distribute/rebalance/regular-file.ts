@@ -1,8 +1,8 @@
 /**
  * Moves a regular file in GlusterFS's two phases (../migration-marks.ts), under its migration lock:
  *
- *   1. Create the destination as a linkto file, and mark the source (phase 1).
- *   2. Copy and verify the data and xattrs. Sync both files.
+ *   1. Create the destination as a linkto file, and mark and sync the source (phase 1).
+ *   2. Copy and verify the data and xattrs, and sync the destination.
  *   3. Flag the destination as verified. This is the commit point.
  *   4. Give the destination its mode, and sync it. GlusterFS clients may now write to it alone.
  *   5. Turn the source into a stub (phase 2), clean the destination, and unlink the stub.
@@ -26,6 +26,7 @@ import {
   SetAttr,
   type Subvolume,
 } from '@ashlar/core'
+import { WRITE_BARRIER } from '../../shared/write-barrier.ts'
 import { lookupXdata } from '../directory-view.ts'
 import { PROTECT_WRITES } from '../file-fops.ts'
 import { isLinkto, makeLinkto } from '../linkto.ts'
@@ -82,14 +83,12 @@ export async function migrateRegular(move: Move, names: Names, stat: Iatt): Prom
   try {
     return await withOpenCopies(move, async copy => {
       await prepareDestination(copy, stat, reused)
-      const marked = await mark(move, stat)
+      await mark(move, stat)
+      const marked = await awaitEarlierWrites(copy, stat)
       await copyData(copy, marked)
       await verifyData(copy)
       const xattrs = await copyXattrs(move)
-      const [{ poststat: there }] = await together([
-        sync(move, destination, copy.destinationFd),
-        sync(move, source, copy.sourceFd),
-      ])
+      const { poststat: there } = await sync(move, destination, copy.destinationFd)
       await excludeLocks(copy)
       const now = (await must('stat', source.fstat(move.ctx, { fd: copy.sourceFd }))).stat
       requireUndisturbed(marked, now, names.length, there.nlink)
@@ -201,9 +200,9 @@ async function prepareDestination(copy: Copy, stat: Iatt, reused: boolean): Prom
   if (stat.size > 0) await must('truncate', destination.ftruncate(ctx, { fd, offset: stat.size }))
 }
 
-/** Phase 1. Returns the attributes from which on clients repeat their changes. */
-async function mark(move: Move, stat: Iatt): Promise<Iatt> {
-  const { volume, ctx, source, destination, inode } = move
+/** Phase 1. */
+async function mark(move: Move, stat: Iatt): Promise<void> {
+  const { volume, source, destination } = move
   const permissions = stat.mode & PERMISSION_BITS
   const record = new Dict().setString(MODE_KEY, permissions.toString(8))
   const linkto = new Dict().setString(volume.linktoKey, destination.name)
@@ -222,8 +221,18 @@ async function mark(move: Move, stat: Iatt): Promise<Iatt> {
     throw new MigrationError('retry', 'its mode changed')
   }
   if (late) await setXattrs(move, source, linkto)
-  if (!late && !before.isEmpty) return withPermissions(before, permissions | COPYING_BITS)
-  return (await must('stat', source.stat(ctx, { loc: inodeLoc(inode) }))).stat
+}
+
+/**
+ * Syncs the marks, and waits for the writes that began before them: their clients do not repeat
+ * them. Returns the attributes from which on all changes are repeated.
+ */
+async function awaitEarlierWrites({ ctx, source, sourceFd: fd }: Copy, stat: Iatt): Promise<Iatt> {
+  const xdata = new Dict().setInt(WRITE_BARRIER, 1)
+  await must('fsync', source.fsync(ctx, { fd, datasync: false, xdata }))
+  const { size, blocks } = (await must('stat', source.fstat(ctx, { fd }))).stat
+  const marked = withPermissions(stat, (stat.mode & PERMISSION_BITS) | COPYING_BITS)
+  return Object.assign(marked, { size, blocks })
 }
 
 /** A client that locks the source from now on waits, and then finds the stub. */

@@ -1,0 +1,50 @@
+/**
+ * A migrator that crashes after its commit leaves a complete destination beside the marked source.
+ * A chmod, link or rename of the source alone would make the two diverge, so a client that needs
+ * one of these finishes the switch itself.
+ */
+
+import {
+  type Ctx,
+  type Failure,
+  type Inode,
+  inodeLoc,
+  LINKTO_MODE,
+  type LookupReply,
+  OpenFlag,
+  SetAttr,
+  type Subvolume,
+} from '@ashlar/core'
+import { lookupXdata } from './directory-view.ts'
+import { isLinkto, linktoTarget } from './linkto.ts'
+import { markedPhase } from './migration-marks.ts'
+import { type Distribution, internalCtx, isGone, NO_TIMES } from './volume.ts'
+
+/**
+ * The caller holds the migration lock on `source`, and `found` is a lookup there under that lock.
+ * Returns the destination once the source is a stub, or undefined if the source is authoritative.
+ */
+export async function finishAbandoned(
+  volume: Distribution,
+  caller: Ctx,
+  { inode, source }: { readonly inode: Inode; readonly source: Subvolume },
+  found: LookupReply,
+): Promise<Subvolume | Failure | undefined> {
+  const destination = linktoTarget(volume, found.xdata)
+  if (markedPhase(found.stat) !== 'copying' || destination === undefined) return undefined
+  const ctx = { ...internalCtx(caller), time: NO_TIMES }
+  const loc = inodeLoc(inode)
+  const copy = await destination.lookup(ctx, { loc, xdata: lookupXdata(volume, undefined) })
+  if (!copy.ok) return isGone(copy) ? undefined : copy
+  if (destination === source || isLinkto(volume, copy.stat, copy.xdata)) return undefined
+  // The crash may have left the final mode on some replicas only, or unsynced.
+  const set = await destination.setattr(ctx, { loc, stat: copy.stat, valid: SetAttr.MODE })
+  if (!set.ok) return set
+  const fd = volume.self.anonymousFd(inode, OpenFlag.RDWR)
+  const synced = await destination.fsync(ctx, { fd, datasync: false }).finally(() => fd.unref())
+  if (!synced.ok) return synced
+  const stat = found.stat.clone()
+  stat.mode = stat.type | LINKTO_MODE
+  const stubbed = await source.setattr(ctx, { loc, stat, valid: SetAttr.MODE })
+  return stubbed.ok ? destination : stubbed
+}
