@@ -67,7 +67,7 @@ async function place(
       if (failed !== undefined) return failed
       const reply = await make(chosen, args.xdata)
       // After an unknown outcome the file may exist, and needs its linkto file.
-      if (!reply.ok && !isUnanswered(reply)) await removeLinkto(ctx, loc, hashed)
+      if (!reply.ok && !isOutcomeUnknown(reply)) await removeLinkto(ctx, loc, hashed)
       return remembered(volume, loc, chosen, reply)
     })
   })
@@ -212,7 +212,7 @@ function linkOn(
       if (failed !== undefined) return failed
       const reply = await cached.link(ctx, args)
       // After an unknown outcome the link may exist, and needs its linkto file.
-      if (!reply.ok && reply.errno !== Errno.EEXIST && !isUnanswered(reply))
+      if (!reply.ok && reply.errno !== Errno.EEXIST && !isOutcomeUnknown(reply))
         await removeLinkto(ctx, newloc, hashed)
       return remembered(volume, newloc, cached, reply)
     })

@@ -211,14 +211,14 @@ async function renameLocked(
   if (taken && (await dropHidden(root, sourceCached, args.newloc))) linked = await link()
   if (!linked.ok) {
     if (targetHashed !== sourceHashed) await removeLinkto(ctx, args.oldloc, targetHashed)
-    if (isUnanswered(linked)) recoverLater(volume, ctx, args, places)
+    if (isOutcomeUnknown(linked)) recoverLater(volume, ctx, args, places)
     return linked
   }
   const moved = await moveLinkto(volume, ctx, args, places)
   if (moved?.ok === false) {
     // After an unknown outcome the old target may be gone, and this link is then the only file with
     // the name.
-    if (isUnanswered(moved)) recoverLater(volume, ctx, args, places)
+    if (isOutcomeUnknown(moved)) recoverLater(volume, ctx, args, places)
     else {
       const undone = await sourceCached.unlink(root, { loc: args.newloc, xflags: 0 })
       if (!undone.ok) recoverLater(volume, ctx, args, places)
@@ -283,7 +283,7 @@ async function renameBehindLinkto(
       : await sourceCached.rename(ctx, args)
   if (reply.ok) {
     if (sourceHashed !== sourceCached) await removeLinkto(ctx, args.oldloc, sourceHashed)
-  } else if (!isUnanswered(reply)) {
+  } else if (!isOutcomeUnknown(reply)) {
     // After an unknown outcome the file may have the target name, and needs its linkto file.
     await removeLinkto(ctx, args.newloc, targetHashed)
   }
@@ -348,7 +348,7 @@ async function renameInPlace(
   // The target's linkto file is replaced afterwards, so that a failed rename leaves it intact.
   const reply = await sourceCached.rename(ctx, args)
   if (!reply.ok) {
-    if (isUnanswered(reply)) recoverLater(volume, ctx, args, places)
+    if (isOutcomeUnknown(reply)) recoverLater(volume, ctx, args, places)
     return reply
   }
   const root = internalCtx(ctx)

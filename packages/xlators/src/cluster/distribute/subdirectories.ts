@@ -4,7 +4,7 @@
  * subvolume, so those that now hash there would be invisible until a client looked them up by name.
  */
 
-import { type Ctx, eachAtOnce, entryLoc, inodeLoc } from '@ashlar/core'
+import { type Ctx, forEachConcurrently, entryLoc, inodeLoc } from '@ashlar/core'
 import { listSubvolume } from './subvolume-listing.ts'
 import type { DirectoryView } from './directory-view.ts'
 import { healDirectoryAttributes, lookupAgain } from './heal.ts'
@@ -36,7 +36,7 @@ export async function healNewSubdirectories(
       const home = now.layout.search(volume.names.hash(name))
       return stat.isDirectory && home !== undefined && gained[home] === true
     })
-    await eachAtOnce(moved, CONCURRENT_HEALS, async ({ name, stat }) => {
+    await forEachConcurrently(moved, CONCURRENT_HEALS, async ({ name, stat }) => {
       const entry = entryLoc(directory, name, volume.self.inodes.create())
       const view = await lookupAgain(volume, root, entry, stat)
       if (view !== undefined) await healDirectoryAttributes(volume, root, entry, view)
