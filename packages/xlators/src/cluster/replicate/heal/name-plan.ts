@@ -55,6 +55,9 @@ export function entrySource(direction: Direction, members: ChildMask): EntrySour
     return { source: -1, sources: NO_CHILDREN, sinks: members }
   }
   if (witnessed) return { source: -1, sources: direction.sources, sinks: members }
+  // The blamed bricks only blame each other. The source has recorded none of their changes, so it
+  // may have missed them, and removing the entries that it lacks would lose data.
+  if (direction.sinks === NO_CHILDREN) return { source: -1, sources: NO_CHILDREN, sinks: members }
   return { source: first(direction.sources), sources: direction.sources, sinks }
 }
 

@@ -369,6 +369,14 @@ describe('planName', () => {
     ])
   })
   // Found by simulation: a file that was removed while a brick was away came back with it.
+  it('keeps the entries of two bricks that blame each other while the third blames neither', () => {
+    const pending = { pending: true, dirty: false, splitBrain: false }
+    const at = entrySource({ sources: 0b010, sinks: 0, witness: [0, 0, 0], ...pending }, 0b111)
+    expect(planName(set, at, replicas('absent', 'absent', {}))).toEqual([
+      { kind: 'create', on: 0, from: 2 },
+      { kind: 'create', on: 1, from: 2 },
+    ])
+  })
   it('removes an entry that only a blamed brick has, even after an interrupted operation', () => {
     const pending = { pending: true, dirty: true, splitBrain: false }
     const direction = { sources: 0b110, sinks: 0b001, witness: [0, 2, 2], ...pending }
