@@ -1,4 +1,5 @@
-import { EntrylkCommand, EntrylkType, Errno, failure, inodeLoc, SetAttr } from '@ashlar/core'
+import { statSync, writeFileSync } from 'node:fs'
+import { Dict, EntrylkCommand, EntrylkType, Errno, failure, entryLoc, inodeLoc, SetAttr, systemRandom } from '@ashlar/core'
 import { BrickSet, errnoOf, good, type SetGraph, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { replicate } from './index.ts'
@@ -188,4 +189,19 @@ it('reports a gfid mismatch that no index lists, with lookup-all-bricks', async 
   // The first lookups start the poll that finds the indices empty.
   for (let n = 0; n < 10; n++) good(await volume.lookup('/agreed'))
   expect(errnoOf(await volume.lookup('/file'))).toBe(Errno.EIO)
+})
+
+it("gives an entry without a gfid the other replica's gfid, not the requested one", async () => {
+  await bricks.write('/file', 'content', [0])
+  const paths = [1, 2].map(index => `${bricks.roots[index]}/file`)
+  for (const path of paths) writeFileSync(path, '')
+  await until('the bricks take the create for abandoned', HEARD_MS, () =>
+    paths.every(path => Date.now() - statSync(path).ctimeMs > 2000),
+  )
+  const { gfid } = good(await bricks.brick(0).lookup('/file')).stat
+  const { volume } = client
+  const loc = entryLoc(volume.graph.inodes.root, 'file', volume.graph.inodes.create())
+  const xdata = new Dict().setGfid('gfid-req', systemRandom().uuid())
+  expect(good(await volume.top.lookup(volume.ctx, { loc, xdata })).stat.gfid).toBe(gfid)
+  expect(good(await bricks.brick(2).lookup('/file')).stat.gfid).toBe(gfid)
 })

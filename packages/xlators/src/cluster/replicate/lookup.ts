@@ -38,6 +38,7 @@ import { accusedBy } from './direction.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import { parentLoc } from './transaction/entry.ts'
 
+const GFID_REQ = 'gfid-req'
 const PARENT_ENTRYLK = 'glusterfs.parent-entrylk'
 /** Retries of a lookup on which the bricks disagree, and the first delay, which doubles. */
 const ATTEMPTS_MAX = 4
@@ -63,7 +64,23 @@ export interface LookupDeps {
   readonly found: (gfid: Gfid) => void
 }
 
+/**
+ * A brick assigns `gfid-req` to an entry that has no gfid. If another brick already has a gfid for
+ * the entry, that would be a split-brain, so the key is sent only after no brick has returned one.
+ */
 export async function lookup(
+  deps: LookupDeps,
+  ctx: Ctx,
+  args: FopArgs['lookup'],
+): Promise<Reply<'lookup'>> {
+  if (args.xdata?.has(GFID_REQ) !== true) return await lookupReplicas(deps, ctx, args)
+  const xdata = args.xdata.clone()
+  xdata.delete(GFID_REQ)
+  const reply = await lookupReplicas(deps, ctx, { loc: args.loc, xdata })
+  return reply.ok || reply.errno !== Errno.ENODATA ? reply : await lookupReplicas(deps, ctx, args)
+}
+
+async function lookupReplicas(
   deps: LookupDeps,
   ctx: Ctx,
   args: FopArgs['lookup'],
@@ -123,7 +140,7 @@ async function lookupOne(
 ): Promise<Reply<'lookup'> | undefined> {
   const { set, selector } = deps
   const { loc } = args
-  if (set.self.options['lookup-all-bricks']) return undefined
+  if (set.self.options['lookup-all-bricks'] || args.xdata?.has(GFID_REQ) === true) return undefined
   // The root shows whether the bricks are in sync, so its lookup always goes to all.
   if (loc.inode.isRoot || !selector.inSync.holds()) return undefined
   const { generation } = set

@@ -112,7 +112,11 @@ async function repairGfidless(job: HealJob, name: string, replicas: Replicas): P
   const gfidless = replicas.map(replica => isReplica(replica) && replica.stat.gfid === NULL_GFID)
   if (!gfidless.includes(true)) return replicas
   const { set, ctx, inode } = job
-  const known = replicas.find(replica => isReplica(replica) && replica.stat.gfid !== NULL_GFID)
+  // An entry of another type gets another gfid, so that lookups detect the mismatch.
+  const { type } = statOf(replicas, gfidless.indexOf(true))
+  const known = replicas.find(
+    replica => isReplica(replica) && replica.stat.gfid !== NULL_GFID && replica.stat.type === type,
+  )
   const gfid = isReplica(known) ? known.stat.gfid : set.env.random.uuid()
   const xdata = new Dict().setGfid('gfid-req', gfid)
   await set.onAll(set.all, async (child, index) => {
