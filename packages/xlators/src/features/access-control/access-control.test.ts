@@ -3,7 +3,17 @@
 import { statSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { type Ctx, Dict, Errno, inodeLoc, OpenFlag, SetAttr } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  entryLoc,
+  Errno,
+  inodeLoc,
+  OpenFlag,
+  SetAttr,
+  SpecialPid,
+  systemRandom,
+} from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { breakableLink, errnoOf, good, linkOf, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
@@ -107,6 +117,24 @@ end-volume`,
     const internal: Ctx = { ...volume.ctx, uid: 1001, pid: -6 }
     volume.ctx = internal
     expect(errnoOf(await volume.lookup('/mine/f'))).toBe(Errno.EACCES)
+  })
+
+  it('lets self-heal create entries for an owner who cannot write to the directory', async () => {
+    const create = async (name: string) => {
+      const loc = entryLoc(volume.graph.inodes.root, name, volume.graph.inodes.create())
+      const xdata = new Dict().setGfid('gfid-req', systemRandom().uuid())
+      const args = { loc, umask: 0, xdata }
+      if (name === 'directory') return volume.top.mkdir(volume.ctx, { ...args, mode: 0o755 })
+      if (name === 'link') return volume.top.symlink(volume.ctx, { ...args, target: 'file' })
+      return volume.top.mknod(volume.ctx, { ...args, mode: 0o100644, rdev: 0n })
+    }
+    good(await volume.setattr('/', SetAttr.MODE, { mode: 0o755 }))
+    for (const name of ['file', 'directory', 'link']) {
+      volume.ctx = { ...volume.ctx, uid: 36, gid: 36, pid: SpecialPid.NO_ROOT_SQUASH }
+      expect(errnoOf(await create(name))).toBe(Errno.EACCES)
+      volume.ctx = { ...volume.ctx, pid: SpecialPid.SELF_HEALD }
+      expect(good(await create(name)).stat.uid).toBe(36)
+    }
   })
 
   it('opens by mode bits: owner, group, supplementary groups, others', async () => {

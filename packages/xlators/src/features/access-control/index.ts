@@ -31,6 +31,7 @@ import {
   type Subvolume,
   type Xlator,
   type XlatorSelf,
+  SpecialPid,
 } from '@ashlar/core'
 import { isSquashed } from '../../delegation.ts'
 import {
@@ -110,7 +111,7 @@ class AccessControl implements Xlator {
 
   async mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
     if (setsCapability(ctx, args.xdata) || (isSquashed(ctx) && isDevice(args))) return NOT_PERMITTED
-    const refused = await this.#mayChange(ctx, args.loc)
+    const refused = await this.#mayCreate(ctx, args.loc)
     if (refused !== undefined) {
       if (!isSquashed(ctx) || !createsLinkto(args)) return refused
       // Owned by root and without further xattrs, so that the caller cannot turn it into a file.
@@ -134,7 +135,7 @@ class AccessControl implements Xlator {
   }
 
   async #mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
-    const refused = await this.#mayChange(ctx, args.loc)
+    const refused = await this.#mayCreate(ctx, args.loc)
     if (refused !== undefined) return refused
     return this.#child.mkdir(ctx, {
       ...args,
@@ -186,7 +187,7 @@ class AccessControl implements Xlator {
   }
 
   async symlink(ctx: Ctx, args: FopArgs['symlink']): Promise<Reply<'symlink'>> {
-    return (await this.#mayChange(ctx, args.loc)) ?? this.#child.symlink(ctx, args)
+    return (await this.#mayCreate(ctx, args.loc)) ?? this.#child.symlink(ctx, args)
   }
 
   async link(ctx: Ctx, args: FopArgs['link']): Promise<Reply<'link'>> {
@@ -383,6 +384,15 @@ class AccessControl implements Xlator {
     return reply.ok
   }
 
+  /**
+   * Self-heal creates an entry under its owner's uid, and the owner may lack write access to the
+   * directory. protocol/server clears that pid for a client outside the pool.
+   */
+  async #mayCreate(ctx: Ctx, loc: Loc): Promise<Failure | undefined> {
+    if (ctx.pid === SpecialPid.SELF_HEALD && !isSquashed(ctx)) return undefined
+    return this.#mayChange(ctx, loc)
+  }
+
   async #mayChange(ctx: Ctx, loc: Loc): Promise<Failure | undefined> {
     if (isRoot(ctx) || loc.parent === undefined) return undefined
     return this.#check(ctx, loc.parent, WRITE | EXECUTE)
@@ -546,7 +556,7 @@ function binaryAcls(dict: Dict): Dict | undefined {
   return binary
 }
 
-/** A negative pid grants nothing: a mount with no-root-squash sends one for every user. */
+/** A negative pid does not count: a mount with no-root-squash sends one for every user. */
 function isRoot(ctx: Ctx): boolean {
   return ctx.uid === 0
 }
