@@ -22,6 +22,7 @@ import {
 } from '@ashlar/core'
 import { type ChildMask, first, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
+import type { InodeState } from './inode-state.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import type { DataTransactions } from './transaction/data.ts'
@@ -58,6 +59,12 @@ export class Files {
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
     const set = this.#set
     if (!set.hasQuorum(set.up)) return NO_QUORUM
+    // Write-behind would acknowledge a write to a file in split-brain, and fail only the close.
+    const writes = (args.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY
+    if (writes && this.#hasNoGoodReplica(this.#selector.known(args.loc.inode))) {
+      const state = await this.#selector.refresh(ctx, args.loc.inode)
+      if (!('ok' in state) && this.#hasNoGoodReplica(state)) return failure(Errno.EIO)
+    }
     // O_TRUNC is a data change: it runs as an ftruncate transaction, not as part of the open.
     const truncates = (args.flags & OpenFlag.TRUNC) !== 0
     const request = truncates ? { ...args, flags: args.flags & ~OpenFlag.TRUNC } : args
@@ -75,6 +82,12 @@ export class Files {
       if (!cut.ok) return cut
     }
     return replies[first(opened)] as Reply<'open'>
+  }
+
+  #hasNoGoodReplica(state: InodeState | undefined): boolean {
+    const set = this.#set
+    if (state === undefined || state.favorite !== undefined || set.up !== set.all) return false
+    return state.disputed || state.data === NO_CHILDREN
   }
 
   /**

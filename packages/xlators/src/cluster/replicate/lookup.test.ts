@@ -1,5 +1,16 @@
 import { statSync, writeFileSync } from 'node:fs'
-import { Dict, EntrylkCommand, EntrylkType, Errno, failure, entryLoc, inodeLoc, SetAttr, systemRandom } from '@ashlar/core'
+import {
+  Dict,
+  EntrylkCommand,
+  EntrylkType,
+  Errno,
+  failure,
+  entryLoc,
+  inodeLoc,
+  OpenFlag,
+  SetAttr,
+  systemRandom,
+} from '@ashlar/core'
 import { BrickSet, errnoOf, good, type SetGraph, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { replicate } from './index.ts'
@@ -204,4 +215,16 @@ it("gives an entry without a gfid the other replica's gfid, not the requested on
   const xdata = new Dict().setGfid('gfid-req', systemRandom().uuid())
   expect(good(await volume.top.lookup(volume.ctx, { loc, xdata })).stat.gfid).toBe(gfid)
   expect(good(await bricks.brick(2).lookup('/file')).stat.gfid).toBe(gfid)
+})
+
+it('fails an open for writing of a file in data split-brain', async () => {
+  await bricks.write('/file', 'content')
+  for (const index of [0, 1, 2])
+    for (const other of [1, 2]) await bricks.blame(index, '/file', (index + other) % 3, [1, 0, 0])
+  const { volume } = await bricks.join(replicate, { 'lookup-all-bricks': 'on' })
+  const loc = await volume.loc('/file')
+  const flags = OpenFlag.WRONLY
+  const fd = volume.graph.openFd(loc.inode, { flags, pid: 1 })
+  expect(errnoOf(await volume.top.open(volume.ctx, { loc, fd, flags }))).toBe(Errno.EIO)
+  fd.unref()
 })
