@@ -18,6 +18,7 @@ for i in 1 2 3 4 5 6; do
   echo linked$i > links/first$i; ln links/first$i links/second$i; ln links/first$i a/third$i
 done
 setfacl -d -m u:12:rwx shared
+setfattr -n security.NTACL -v list a/deep
 # One subvolume alone has the latest times of each of these.
 for i in 1 2 3 4 5 6; do mkdir single$i; : > single$i/file; done`
 
@@ -28,4 +29,4 @@ find . -type f ! -name 'sparse*' -print0 | sort -z | xargs -0 md5sum
 for f in $(find . -name 'sparse*' | sort); do
   echo $f $(( $(stat -c %b $f) < 8192 )) $(dd if=$f bs=1M skip=143 count=1 status=none | md5sum)
 done
-find . -mindepth 1 ! -type l -print0 | sort -z | xargs -0 getfattr -d -m '^(user|system)\\.' -e hex`
+find . -mindepth 1 ! -type l -print0 | sort -z | xargs -0 getfattr -d -m '^(user|system|security)\\.' -e hex`

@@ -184,6 +184,54 @@ describe.skipIf((obstacle ?? poolSkipReason()) !== undefined)(
       await first.gluster(`volume stop ${volume}`)
     })
 
+    test('waits while the only current replica may be down, and outlives a lost server', async () => {
+      const volume = 'stale'
+      await first.gluster(`volume create ${volume} replica 2 server{1,2}:/data/${volume}-0 force`)
+      await first.gluster(`volume start ${volume}`)
+      const path = await mount(ours, volume, 'one')
+      const before = await ours.sh(
+        `cd ${path}; for i in $(seq 20); do echo $i > $i; done; ${LISTING}`,
+      )
+      await first.gluster(`volume add-brick ${volume} server{2,3}:/data/${volume}-1 force`)
+      await first.sh(`kill -9 $(cat /run/gluster/vols/${volume}/server1-*.pid)`)
+      await first.gluster(`volume rebalance ${volume} start force`)
+      await until('the job waits', WAIT_MS_MAX, async () =>
+        /only current data/.test((await jobOf(volume)).reason ?? ''),
+      )
+      expect((await jobOf(volume)).files).toBe(0)
+      await first.gluster(`volume start ${volume} force`)
+      expect((await ended(volume)).files).toBeGreaterThan(0)
+      expect(await ours.sh(`cd ${path}; ${LISTING}; cd /; umount ${path}`)).toBe(before)
+
+      await pool.server(3).stopGlusterd()
+      await until(
+        'server3 is missed',
+        WAIT_MS_MAX,
+        async () => (await jobOf(volume)).warnings?.length === 1,
+      )
+      await first.gluster(`volume stop ${volume}`)
+      await pool.server(3).startGlusterd()
+      await first.settled(3, 3)
+    })
+
+    test('does not commit a drain whose directories could not be created', async () => {
+      const volume = 'inodes'
+      await first.gluster(`volume create ${volume} server1:/data/${volume}-0 force`)
+      await first.gluster(`volume set ${volume} cluster.min-free-disk 0% storage.reserve 0`)
+      await first.gluster(`volume start ${volume}`)
+      const path = await mount(ours, volume, 'one')
+      await ours.sh(`mkdir ${path}/d{1..12}; umount ${path}`)
+      await first.sh(`mkdir /data/${volume}-1; mount -t tmpfs tmpfs /data/${volume}-1`)
+      await first.gluster(`volume add-brick ${volume} server1:/data/${volume}-1 force`)
+      await first.sh(
+        `mount -o remount,nr_inodes=$(df --output=iused /data/${volume}-1 | tail -1 | xargs) /data/${volume}-1`,
+      )
+      const drain = `volume remove-brick ${volume} server1:/data/${volume}-0`
+      expect((await first.attempt(`--wait ${drain} start`)).status).toBe(1)
+      expect((await first.attempt(`${drain} commit`)).err).toMatch(/failed to move:\n  "\/d/)
+      await first.gluster(`volume stop ${volume}`)
+    })
+
     test('skips files when the destination fills up, and resumes after a stop', async () => {
       const volume = 'full'
       const sets = [0, 1, 2].map(set => bricks(volume, 2, set))

@@ -38,7 +38,7 @@ function attempt(what, file, work) {
   } catch (error) {
     process.stdout.write(`${what} ${file.name}: ${error.code}\n`)
     forget(file)
-    spoiled.push(...names)
+    spoiled.push({ names, mustExist: what !== 'create' && what !== 'delete' })
   }
 }
 
@@ -81,4 +81,8 @@ while (!fs.existsSync(stop)) {
   if (file !== undefined) attempt(kind, file, names => OPERATIONS[kind](file, names))
 }
 for (const file of files) for (const fd of file.fds) fs.closeSync(fd)
-for (const name of spoiled) for (const root of roots) fs.rmSync(`${root}/${name}`, { force: true })
+for (const { names, mustExist } of spoiled) {
+  const kept = names.filter(name => fs.existsSync(`${directory}/${name}`))
+  if (mustExist && kept.length === 0) throw new Error(`${names[0]} was lost by a failed operation`)
+  for (const root of roots) for (const name of names) fs.rmSync(`${root}/${name}`, { force: true })
+}

@@ -88,10 +88,8 @@ export class RebalanceProcess {
         },
       })
     })
-    const checkpoint = this.#savedCheckpoint()
-    for (const { xlator } of this.#host.graph?.xlators() ?? []) {
-      this.#rebalancer ??= rebalancerOf(xlator, this.#file.job, checkpoint)
-    }
+    const { graph } = this.#host
+    this.#rebalancer = graph && rebalancerOf(graph, this.#file.job, this.#savedCheckpoint())
     if (this.#rebalancer === undefined) throw new Error('the volume does not distribute')
   }
 

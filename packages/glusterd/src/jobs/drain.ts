@@ -16,10 +16,14 @@ import {
 import { newJob } from './plan.ts'
 import { replaceJob, requireNoPendingJob } from './rebalance.ts'
 import { requireRoom } from './room.ts'
-import { jobView, volumeJob } from './view.ts'
+import { isActive, jobView, volumeJob } from './view.ts'
 
 /** A server walks all directories of its drained bricks. */
 const SCAN_MS_MAX = 30 * 60_000
+const LISTED_PROBLEMS_MAX = 20
+const RETRY_HINT =
+  "'remove-brick ... status' gives the reasons, and 'start' retries. 'force' removes the bricks " +
+  'together with their contents.'
 
 /** A drain that has ended can be started again for the same bricks, to retry the files it left. */
 export async function startDrain(
@@ -36,7 +40,7 @@ export async function startDrain(
     )
   }
   const previous = context.pool.state.definition.jobs.get(name)
-  const running = (await volumeJob(context, volume))?.state === 'running'
+  const running = isActive(await volumeJob(context, volume))
   if (previous?.kind !== 'remove-brick') requireNoPendingJob(name, previous)
   else if (running || !drains(previous, bricks)) {
     throw new ManagementError(
@@ -96,14 +100,21 @@ export async function requireDrained(
   }
   const job = context.pool.state.definition.jobs.get(volume.name)
   // A drain that GlusterFS began has no job; the bricks' contents decide.
-  if (job !== undefined) {
-    const { state } = await jobView(context, volume, drainOf(context, volume, bricks))
+  const view = job && (await jobView(context, volume, drainOf(context, volume, bricks)))
+  if (view !== undefined) {
+    const { state } = view
     const down = bricks.find(({ peer }) => !context.pool.links.isConnected(peer))
     if (down !== undefined) throw hostDown(down)
     if (state === 'running') throw incomplete("use 'force' option as migration is in progress")
     if (state === 'failed') throw incomplete("use 'force' option as migration has failed")
   }
   await requireEmpty(context, volume, bricks)
+  // A directory that could not be created on the remaining bricks would disappear.
+  if (view === undefined || view.failures === 0) return
+  const listed = view.problems
+    .slice(0, LISTED_PROBLEMS_MAX)
+    .map(({ path, reason }) => `  ${JSON.stringify(path)}: ${reason}`)
+  throw incomplete(['These entries have failed to move:', ...listed, RETRY_HINT].join('\n'))
 }
 
 async function requireEmpty(
@@ -130,14 +141,7 @@ async function requireEmpty(
   if (files.length === 0) return
   const listed = files.map(file => `  ${JSON.stringify(file)}`)
   if (replies.some(({ more }) => more)) listed.push('  and more')
-  throw incomplete(
-    [
-      'These files are still on the bricks:',
-      ...listed,
-      "'remove-brick ... status' gives the reasons, and 'start' retries. 'force' removes the " +
-        'bricks together with these files.',
-    ].join('\n'),
-  )
+  throw incomplete(['These files are still on the bricks:', ...listed, RETRY_HINT].join('\n'))
 }
 
 async function requireOnline(

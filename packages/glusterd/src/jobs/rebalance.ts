@@ -6,7 +6,7 @@ import { withJob } from '../store/definition.ts'
 import type { Job } from '../store/job.ts'
 import { distributeCount, type Volume } from '../volume/volume.ts'
 import { newJob } from './plan.ts'
-import { jobView, volumeJob } from './view.ts'
+import { isActive, jobView, volumeJob } from './view.ts'
 
 export function startRebalance(
   context: CommandContext,
@@ -17,14 +17,14 @@ export function startRebalance(
     const volume = distributedVolume(context, name)
     const previous = context.pool.state.definition.jobs.get(name)
     requireNoPendingJob(name, previous)
-    const state = (await volumeJob(context, volume))?.state
-    if (state === 'running') {
+    const latest = await volumeJob(context, volume)
+    if (isActive(latest)) {
       throw new ManagementError('JOB_CONFLICT', `Rebalance on ${name} is already started`)
     }
     const kind = fixLayout ? 'fix-layout' : 'rebalance'
     let job = newJob(context, volume, { kind, force, bricks: [] })
     // The servers' checkpoints hold only for the same layouts and the same division of the files.
-    if (previous !== undefined && state !== 'completed' && isSameWork(previous, job)) {
+    if (previous !== undefined && latest?.state !== 'completed' && isSameWork(previous, job)) {
       job = { ...job, commitHash: previous.commitHash }
     }
     await replaceJob(context, volume, previous, job)

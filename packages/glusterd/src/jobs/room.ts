@@ -62,6 +62,12 @@ async function measure(
     server => ({ paths: paths(on(server, bricks)), measure: paths(on(server, leaving)) }),
     MEASURE_MS_MAX,
   )
+  const silent = outcomes.find(({ server, reply }) => !reply && on(server, leaving).length > 0)
+  if (silent !== undefined) {
+    const where = context.pool.nameOf(silent.server)
+    const message = `The bricks on ${where} cannot be measured: ${silent.error?.message}`
+    throw new ManagementError('PEER_UNREACHABLE', message)
+  }
   return outcomes.flatMap(({ server, reply }) =>
     (reply?.bricks ?? []).map((space, n) => ({ ...space, brick: on(server, bricks)[n] as Brick })),
   )

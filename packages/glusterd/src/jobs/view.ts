@@ -14,9 +14,11 @@ import { brickName, type Volume } from '../volume/volume.ts'
 
 export async function jobView(context: CommandContext, volume: Volume, job: Job): Promise<JobView> {
   const { pool } = context
-  const { serverId } = pool.state
-  // GlusterFS lists the local server last.
-  const workers = workersOf(job).sort((a, b) => Number(a === serverId) - Number(b === serverId))
+  const { serverId, definition } = pool.state
+  // A detached server has no share any more. GlusterFS lists the local server last.
+  const workers = workersOf(job)
+    .filter(uuid => uuid === serverId || definition.peers.has(uuid))
+    .sort((a, b) => Number(a === serverId) - Number(b === serverId))
   const request = { volume: volume.name, id: job.id }
   await pool.links.settled()
   const outcomes = await context.callAll(workers, 'jobProgress', () => request, PROMPT_MS_MAX)
@@ -71,8 +73,12 @@ export async function requireNoRunningJob(
   volume: Volume,
   message: string,
 ): Promise<void> {
-  const job = await volumeJob(context, volume)
-  if (job?.state === 'running') throw new ManagementError('JOB_CONFLICT', message)
+  if (isActive(await volumeJob(context, volume))) throw new ManagementError('JOB_CONFLICT', message)
+}
+
+/** A server that is down may have finished long ago, and must not block the commands that replace it. */
+export function isActive(job: JobView | undefined): boolean {
+  return job?.servers.some(({ state }) => state === 'running') === true
 }
 
 function sum(servers: readonly ServerJobProgress[]): JobProgress {

@@ -54,8 +54,12 @@ export function isIncoming(path: string): boolean {
 /** Deletes a partial copy. The marker goes last, so that an interrupted deletion is resumed. */
 export async function discardCopy(path: string, before: RootAttributes | null): Promise<void> {
   const remove = (name: string): Promise<void> =>
-    rm(join(path, name), { recursive: true, force: true })
-  for (const name of readdirSync(path)) {
+    rm(Buffer.concat([Buffer.from(`${path}/`), Buffer.from(name, 'latin1')]), {
+      recursive: true,
+      force: true,
+    })
+  // latin1 keeps the bytes of names that are not UTF-8.
+  for (const name of readdirSync(path, 'latin1')) {
     if (name !== '.glusterfs' && (name !== LOST_AND_FOUND || before === null)) await remove(name)
   }
   for (const name of readdirSync(join(path, '.glusterfs'))) {

@@ -94,9 +94,7 @@ export class Migrations {
     for (;;) {
       const process = await this.#cluster.addRebalanceProcess(drains ? leaving : undefined)
       const { graph } = process.volume
-      const rebalancer = [...graph.xlators()]
-        .map(({ xlator }) => rebalancerOf(xlator, job, checkpoint))
-        .find(each => each !== undefined) as Rebalancer
+      const rebalancer = rebalancerOf(graph, job, checkpoint) as Rebalancer
       this.#note(`--- ${process.name} runs ${job.kind} of ${subvolumes.join(', ')}`)
       const killed = await Promise.race([rebalancer.run(), this.#killTime(process, rebalancer)])
       this.moved += rebalancer.checkpoint.files - (checkpoint?.files ?? 0)

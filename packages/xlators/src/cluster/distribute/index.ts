@@ -31,8 +31,6 @@ import { lookup, refreshLayout } from './lookup.ts'
 import { onFile } from './migration.ts'
 import { markedPhase } from './migration-marks.ts'
 import { distributeOptions } from './options.ts'
-import type { Checkpoint, RebalanceJob } from './rebalance/job.ts'
-import { Rebalancer } from './rebalance/rebalancer.ts'
 import { rmdir } from './remove-directory.ts'
 import { unlink } from './remove-file.ts'
 import { rename } from './rename.ts'
@@ -51,8 +49,8 @@ class Distribute implements Xlator {
     for (const fop of MODIFYING_FOPS) this.#countChanges(fop)
   }
 
-  rebalancer(job: RebalanceJob, checkpoint: Checkpoint | undefined): Rebalancer {
-    return new Rebalancer(this.#volume, job, checkpoint)
+  get volume(): Distribution {
+    return this.#volume
   }
 
   /** Counts modifying fops, which invalidate prefetched listing pages. */
@@ -309,7 +307,8 @@ class Distribute implements Xlator {
         return
       case 'child-down':
       case 'some-descendent-down':
-        if (event.kind === 'child-down') volume.childDown(from)
+        volume.outages += 1
+        if (event.kind === 'child-down') volume.childUp[from.index] = false
         this.#report(from, volume.firstUp() === undefined ? 'child-down' : 'some-descendent-down')
         return
       case 'cache-invalidation': {
@@ -380,12 +379,8 @@ class Distribute implements Xlator {
 }
 
 /** Returns undefined unless `xlator` is cluster/distribute. */
-export function rebalancerOf(
-  xlator: Xlator,
-  job: RebalanceJob,
-  checkpoint?: Checkpoint,
-): Rebalancer | undefined {
-  return xlator instanceof Distribute ? xlator.rebalancer(job, checkpoint) : undefined
+export function distributionOf(xlator: Xlator): Distribution | undefined {
+  return xlator instanceof Distribute ? xlator.volume : undefined
 }
 
 export const distribute = defineXlator({

@@ -53,8 +53,8 @@ export class Distribution {
   readonly self: Self
   readonly children: readonly Subvolume[]
   readonly childUp: boolean[]
-  /** By subvolume: how often it has gone down, which releases this client's locks there. */
-  readonly outages: number[]
+  /** How often a brick or subvolume has gone down, which releases this client's locks there. */
+  outages = 0
   readonly states: ContextKey<InodeState>
   readonly files: OpenFiles
   readonly space: FreeSpace
@@ -83,7 +83,6 @@ export class Distribution {
     this.self = self
     this.children = self.children
     this.childUp = self.children.map(() => false)
-    this.outages = self.children.map(() => 0)
     this.states = self.contextKey<InodeState>()
     this.files = new OpenFiles(self.contextKey(), self.env.log)
     this.space = new FreeSpace(this)
@@ -143,11 +142,6 @@ export class Distribution {
       })
       return new NameHash({ rsyncRegex: undefined })
     }
-  }
-
-  childDown({ index }: Subvolume): void {
-    this.childUp[index] = false
-    this.outages[index] = (this.outages[index] ?? 0) + 1
   }
 
   childByName(name: string): Subvolume | undefined {

@@ -39,6 +39,7 @@ import {
   sharedCapabilities,
   type Step,
   type Subvolume,
+  type Xlator,
 } from '@ashlar/core'
 import { WRITE_BARRIER } from '../shared/write-barrier.ts'
 import { NO_CHILDREN } from '../shared/child-mask.ts'
@@ -209,6 +210,13 @@ class Replicate implements HealingXlator {
 
   flush(ctx: Ctx, args: FopArgs['flush']): Promise<Reply<'flush'>> {
     return this.#files.flush(ctx, args)
+  }
+
+  /** Without an overlapping quorum, the bricks that are up may have missed writes unknowingly. */
+  get mayServeStaleData(): boolean {
+    const set = this.#set
+    const down = set.all & ~set.up
+    return down !== NO_CHILDREN && set.hasQuorum(down)
   }
 
   fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
@@ -669,6 +677,11 @@ type ChangingFop =
   | 'fremovexattr'
   | 'xattrop'
   | 'fxattrop'
+
+/** True for a replica set in which the bricks that are down could have accepted writes alone. */
+export function mayServeStaleData(xlator: Xlator): boolean {
+  return xlator instanceof Replicate && xlator.mayServeStaleData
+}
 
 export const replicate = defineXlator({
   type: 'cluster/replicate',

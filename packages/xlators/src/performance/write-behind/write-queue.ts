@@ -226,6 +226,8 @@ export class WriteQueue {
   #merge(write: NewWrite): boolean {
     const last = this.#writes.at(-1)
     if (last === undefined || !last.open || write.xdata !== undefined) return false
+    // Its caller still waits, and would be told that it had written the merged data too.
+    if (last.answer !== undefined) return false
     const size = write.data.length
     const fits =
       last.fd === write.fd &&

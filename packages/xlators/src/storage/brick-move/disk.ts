@@ -51,6 +51,13 @@ export function directoryFd(brick: Brick, gfid: Gfid): number | undefined {
   return isMissing(fd) || fd === -Errno.ENOTDIR ? undefined : must(fd, 'open a directory')
 }
 
+/** A user's symbolic link can look like a directory's handle, but has its name as a second link. */
+export function isDirectoryGfid({ handles }: Brick, gfid: Gfid): boolean {
+  if (gfid === ROOT_GFID) return true
+  if (typeof handles.readDirectoryHandle(gfid) === 'number') return false
+  return statOf(sys.AT_FDCWD, handles.path(gfid))?.nlink === 1
+}
+
 export interface Located {
   /** Of a directory: valid only until the next await. */
   readonly path: string
@@ -61,7 +68,7 @@ export interface Located {
 export function locate(brick: Brick, gfid: Gfid): Located | undefined {
   const { handles } = brick
   let path = handles.path(gfid)
-  if (gfid === ROOT_GFID || typeof handles.readDirectoryHandle(gfid) !== 'number') {
+  if (isDirectoryGfid(brick, gfid)) {
     const fd = directoryFd(brick, gfid)
     if (fd === undefined) return undefined
     path = handles.directoryPath(fd, gfid)

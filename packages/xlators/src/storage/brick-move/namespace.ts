@@ -11,6 +11,7 @@ import {
   directoryFd,
   fdPath,
   isDirectory,
+  isDirectoryGfid,
   isSymlink,
   must,
   pagesOf,
@@ -71,7 +72,7 @@ export class Namespace {
   /** Deletes the handle of a file, and its staged link. */
   remove(gfid: Gfid): void {
     const { handles, xattrs } = this.#brick
-    if (gfid === ROOT_GFID || typeof handles.readDirectoryHandle(gfid) !== 'number') return
+    if (isDirectoryGfid(this.#brick, gfid)) return
     sys.unlinkat(handles.rootFd, this.#staged(gfid).name)
     xattrs.forget(handles.path(gfid))
     handles.unlink(gfid)

@@ -18,7 +18,7 @@ import { hashBytes } from '../hash.ts'
 import { isLinkto, isLinktoEntry } from '../linkto.ts'
 import { repairName } from '../lookup.ts'
 import { type Distribution, isGone, newInodeLoc } from '../volume.ts'
-import { handOverTimes } from './directory-times.ts'
+import { handOverDirectory } from './hand-over.ts'
 import type { RebalanceJob, Share, Tally } from './job.ts'
 import { settleLayout } from './layouts.ts'
 import { migrate } from './migrate.ts'
@@ -76,8 +76,9 @@ export class FileMover {
   }
 
   /** Throws MigrationError if a listing fails. Errors of single files go to `tally`. */
-  async move(directory: Inode, tally: Tally): Promise<void> {
-    await together(this.#sharesOf(directory).map(share => this.#moveShare(directory, share, tally)))
+  async move(directory: Inode, tally: Tally, requireStable: () => void): Promise<void> {
+    const shares = this.#sharesOf(directory)
+    await together(shares.map(share => this.#moveShare(directory, share, tally, requireStable)))
   }
 
   /** Ends a pass: reports the hard-linked files of which some names were not found. */
@@ -92,7 +93,12 @@ export class FileMover {
     this.#pendingLinks = 0
   }
 
-  async #moveShare(directory: Inode, share: Share, tally: Tally): Promise<void> {
+  async #moveShare(
+    directory: Inode,
+    share: Share,
+    tally: Tally,
+    requireStable: () => void,
+  ): Promise<void> {
     const { volume, ctx, job } = this.#deps
     const scanned = volume.states.get(directory)?.layout
     const running = new Set<Promise<void>>()
@@ -114,9 +120,10 @@ export class FileMover {
     } finally {
       await together([...running])
     }
+    requireStable()
     const child = volume.children[share.subvolume] as Subvolume
     if (job.kind === 'remove-brick') {
-      if (isInShare(directory.gfid, share)) await handOverTimes(volume, ctx, directory, child)
+      if (isInShare(directory.gfid, share)) await handOverDirectory(volume, ctx, directory, child)
     } else if (reachable && scanned !== undefined) {
       await settleLayout(volume, ctx, directory, { child, scanned })
     }
@@ -213,7 +220,7 @@ export class FileMover {
     const { inodes } = volume.self
     const [first] = links as [Candidate]
     try {
-      const result = await retrier.run(() => this.#attempt(links))
+      const result = await retrier.run(requireStable => this.#attempt(links, requireStable))
       if (typeof result === 'number') {
         this.files += 1
         this.bytes += result
@@ -226,7 +233,10 @@ export class FileMover {
     }
   }
 
-  async #attempt(links: readonly Candidate[]): Promise<number | undefined> {
+  async #attempt(
+    links: readonly Candidate[],
+    requireStable: () => void,
+  ): Promise<number | undefined> {
     const { volume, ctx, signal } = this.#deps
     const { inodes } = volume.self
     const [{ directory, name, source, stat: listed, isStub }] = links as [Candidate]
@@ -250,6 +260,7 @@ export class FileMover {
         hashed,
         names,
         signal,
+        requireStable,
         destinationFor: found => this.#destination(source, hashed, found.stat),
         copied: bytes => {
           copied += bytes

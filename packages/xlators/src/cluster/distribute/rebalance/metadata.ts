@@ -95,6 +95,6 @@ export function withPermissions(stat: Iatt, permissions: number): Iatt {
   return copy
 }
 
-function userKeys(xattrs: Dict): string[] {
+export function userKeys(xattrs: Dict): string[] {
   return [...xattrs.keys()].filter(key => !INTERNAL_XATTR.test(key))
 }

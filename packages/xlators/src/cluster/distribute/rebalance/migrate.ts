@@ -25,7 +25,8 @@ import { lockedError, MigrationError, type Move, unlessGone } from './steps.ts'
 
 const POSIX_LOCK_COUNT = 'glusterfs.posixlk-count'
 
-export interface MigrationRequest extends Pick<Move, 'inode' | 'source' | 'signal' | 'copied'> {
+export interface MigrationRequest
+  extends Pick<Move, 'inode' | 'source' | 'signal' | 'requireStable' | 'copied'> {
   /** Every known name of the file. */
   readonly names: readonly [Loc, ...Loc[]]
   /** The hashed subvolume of the first name, where clients lock it. */

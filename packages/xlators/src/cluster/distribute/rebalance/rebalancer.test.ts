@@ -14,7 +14,8 @@ import {
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { locks } from '../../../features/locks/index.ts'
 import { posix } from '../../../storage/posix/index.ts'
-import { distribute, rebalancerOf } from '../index.ts'
+import { rebalancerOf } from '../../rebalancer.ts'
+import { distribute } from '../index.ts'
 
 const RECORDING = new URL('../../../../fixtures/dht/rebalance.json', import.meta.url)
 const { stages } = JSON.parse(readFileSync(RECORDING, 'utf8'))
@@ -60,7 +61,7 @@ end-volume`,
 function job(kind, checkpoint?) {
   const shares = [0, 1, 2, 3].map(subvolume => ({ subvolume, part: 0, parts: 1 }))
   const spec = { kind, force: true, commitHash: COMMIT_HASH, shares }
-  return rebalancerOf(volume!.graph.xlator('dht')!, spec, checkpoint)!
+  return rebalancerOf(volume!.graph, spec, checkpoint)!
 }
 
 /** Without the root's commit hash, which Ashlar confirms on a new volume and GlusterFS does not. */

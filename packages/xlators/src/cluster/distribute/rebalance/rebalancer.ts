@@ -29,6 +29,13 @@ const PASSES_MAX = 100
 /** For the estimate: a file costs about as much time as this many bytes of data. */
 const FILE_COST_BYTES = 1024 * 1024
 
+export interface RebalancerDeps {
+  readonly volume: Distribution
+  readonly job: RebalanceJob
+  /** The replica sets whose reachable bricks may all be stale. */
+  readonly uncertainSets: () => string[]
+}
+
 interface Visit {
   readonly path: readonly string[]
   readonly tally: Tally
@@ -52,12 +59,12 @@ export class Rebalancer {
   #baseline: { readonly at: number; readonly work: number } | undefined
 
   /** A checkpoint of other layouts is ignored. */
-  constructor(volume: Distribution, job: RebalanceJob, checkpoint?: Checkpoint) {
+  constructor({ volume, job, uncertainSets }: RebalancerDeps, checkpoint?: Checkpoint) {
     const saved = checkpoint?.commitHash === job.commitHash ? checkpoint : undefined
     const { signal } = this.#stop
     this.#volume = volume
     this.#job = job
-    this.#retrier = new Retrier(volume, signal)
+    this.#retrier = new Retrier(volume, uncertainSets, signal)
     this.#mover = new FileMover({ volume, ctx: CTX, job, retrier: this.#retrier, signal })
     this.#mover.files = saved?.files ?? 0
     this.#mover.bytes = saved?.bytes ?? 0
@@ -178,11 +185,12 @@ export class Rebalancer {
     const volume = this.#volume
     const position = compareToCheckpoint(path, this.#after)
     if (position < 0) return
-    const opened = await this.#retrier.run(async () => {
+    const opened = await this.#retrier.run(async requireStable => {
       const directory = await open()
       if (directory === undefined) return undefined
       try {
         const names = await listSubdirectories(volume, CTX, directory)
+        requireStable()
         if (position > 0) await this.#fixLayout(directory, names)
         return { directory, names }
       } catch (error) {
@@ -216,10 +224,12 @@ export class Rebalancer {
     const { inodes } = this.#volume.self
     inodes.ref(directory)
     try {
-      return await this.#retrier.run(() => {
+      return await this.#retrier.run(requireStable => {
         Object.assign(tally, emptyTally())
         const mover = this.#mover
-        return this.#pass === 0 ? mover.count(directory, tally) : mover.move(directory, tally)
+        return this.#pass === 0
+          ? mover.count(directory, tally)
+          : mover.move(directory, tally, requireStable)
       })
     } finally {
       inodes.unref(directory)

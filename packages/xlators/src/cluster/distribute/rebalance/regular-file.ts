@@ -74,10 +74,7 @@ interface Original {
 
 /** Returns the size of the file. */
 export async function migrateRegular(move: Move, names: Names, stat: Iatt): Promise<number> {
-  const { volume, source, destination } = move
-  const outages = (): string =>
-    `${volume.outages[source.index]} ${volume.outages[destination.index]}`
-  const outagesBefore = outages()
+  const { source, destination } = move
   const reused = await createDestination(move, names, stat)
   let committing = false
   try {
@@ -92,8 +89,7 @@ export async function migrateRegular(move: Move, names: Names, stat: Iatt): Prom
       await excludeLocks(copy)
       const now = (await must('stat', source.fstat(move.ctx, { fd: copy.sourceFd }))).stat
       requireUndisturbed(marked, now, names.length, there.nlink)
-      // A brick that has restarted has lost the migration lock, and perhaps unsynced data.
-      if (outages() !== outagesBefore) throw new MigrationError('retry', 'a brick disconnected')
+      move.requireStable()
       throwIfStopped(move)
       committing = true
       await setXattrs(move, destination, new Dict().setString(VERIFIED_KEY, '1'))

@@ -19,9 +19,11 @@ export class JobEnded extends Error {
 
 export class Retrier {
   readonly #volume: Distribution
+  readonly #uncertainSets: () => string[]
   readonly #signal: AbortSignal
 
-  constructor(volume: Distribution, signal: AbortSignal) {
+  constructor(volume: Distribution, uncertainSets: () => string[], signal: AbortSignal) {
+    this.#uncertainSets = uncertainSets
     this.#volume = volume
     this.#signal = signal
   }
@@ -30,19 +32,27 @@ export class Retrier {
   get waitingFor(): string | undefined {
     const { children, childUp } = this.#volume
     const down = children.filter(child => childUp[child.index] !== true).map(({ name }) => name)
-    return down.length === 0 ? undefined : `subvolume ${down.join(', ')} is down`
+    if (down.length > 0) return `subvolume ${down.join(', ')} is down`
+    // Migrating a stale replica would make self-heal delete the current one.
+    const [set] = this.#uncertainSets()
+    return set && `a brick of ${set} is down, and may have the only current data`
   }
 
-  /** Returns the step's result, or its last error. Throws JobEnded. */
-  async run<T>(step: () => Promise<T>): Promise<T | MigrationError> {
+  /**
+   * Returns the step's result, or its last error. Throws JobEnded. Before it acts on what it has
+   * read, the step calls `requireStable`, which throws if a brick has gone down meanwhile.
+   */
+  async run<T>(step: (requireStable: () => void) => Promise<T>): Promise<T | MigrationError> {
     const { clock } = this.#volume.self.env
-    const outages = (): number => this.#volume.outages.reduce((sum, count) => sum + count)
+    const outages = (): number => this.#volume.outages
     const outagesAtFirst = outages()
     for (let attempts = 1; ; ) {
       await this.#allUp()
       const before = outages()
       try {
-        return await step()
+        return await step(() => {
+          if (outages() !== before) throw new MigrationError('retry', 'a brick disconnected')
+        })
       } catch (error) {
         if (!(error instanceof MigrationError)) throw error
         if (this.#signal.aborted) throw new JobEnded('stopped')

@@ -34,6 +34,7 @@ export async function migrateSpecial(
   await copyAcl(move, (await copyXattrs(move)).source)
   await setAttributes(move, destination, stat, TIMES)
   for (const name of names) await syncDirectory(move, name)
+  move.requireStable()
   // A client unlinks a file's last name without taking the migration lock.
   await dropDeletedNames(move, names)
   for (const name of names) await removeName(move, source, name)

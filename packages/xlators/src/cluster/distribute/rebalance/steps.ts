@@ -13,6 +13,8 @@ export interface Move {
   readonly destination: Subvolume
   /** Aborted when the job is stopped. */
   readonly signal: AbortSignal
+  /** Throws if a brick has gone down during this attempt: locks and unsynced data may be lost. */
+  readonly requireStable: () => void
   /** Reports data as it is copied, for the progress of large files. */
   readonly copied: (bytes: number) => void
 }
