@@ -73,7 +73,12 @@ export class Migrations {
     const isMarked = (file: MemoryFile): boolean =>
       (file.mode & COPYING_BITS) !== 0 || file.xattrs.has(LINKTO_KEY)
     return [
-      ...files.filter(isMarked).map(file => `${file.gfidText} has migration marks`),
+      ...files
+        .filter(isMarked)
+        .map(
+          file =>
+            `${file.gfidText} has migration marks: mode ${file.mode.toString(8)}, ${[...file.xattrs.keys()].join(' ')}`,
+        ),
       ...files
         .filter((file, at) => files.findIndex(other => other.gfid === file.gfid) !== at)
         .map(file => `${file.gfidText} is on two subvolumes`),

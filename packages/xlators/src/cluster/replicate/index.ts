@@ -41,7 +41,8 @@ import {
   type Subvolume,
   type Xlator,
 } from '@ashlar/core'
-import { WRITE_BARRIER } from '../shared/write-barrier.ts'
+import { BARRIER_KEY } from '../shared/write-barrier.ts'
+import { passBarrier } from './barrier.ts'
 import { NO_CHILDREN } from '../shared/child-mask.ts'
 import type { HealingXlator } from '../shared/heal/healer.ts'
 import type { ListingProgress } from '../shared/listing-progress.ts'
@@ -220,11 +221,22 @@ class Replicate implements HealingXlator {
   }
 
   fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
-    if (args.xdata?.has(WRITE_BARRIER) !== true) return this.#files.fsync(ctx, args)
-    // An empty write takes the data lock, and learns from its pre-op which replicas are stale.
-    return this.#data
-      .writev(ctx, { fd: args.fd, data: Buffer.alloc(0), offset: 0, flags: 0 })
-      .then(reply => (reply.ok ? this.#files.fsync(ctx, args) : reply))
+    const barrier = args.xdata?.getNumber(BARRIER_KEY)
+    if (barrier === undefined) return this.#files.fsync(ctx, args)
+    return this.#fsyncBehindBarrier(ctx, args, barrier)
+  }
+
+  async #fsyncBehindBarrier(
+    ctx: Ctx,
+    args: FopArgs['fsync'],
+    barrier: number,
+  ): Promise<Reply<'fsync'>> {
+    const { fd } = args
+    // An empty write waits for the data lock.
+    const written = await this.#data.writev(ctx, { fd, data: Buffer.alloc(0), offset: 0, flags: 0 })
+    if (!written.ok) return written
+    const deps = { set: this.#set, selector: this.#selector }
+    return (await passBarrier(deps, ctx, fd.inode, barrier)) ?? this.#files.fsync(ctx, args)
   }
 
   fsyncdir(ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {
@@ -271,7 +283,17 @@ class Replicate implements HealingXlator {
     return this.#change<'fsetattr'>(ctx, args.fd.inode, { fop: 'fsetattr', args })
   }
 
-  async setxattr(ctx: Ctx, args: FopArgs['setxattr']): Promise<Reply<'setxattr'>> {
+  setxattr(ctx: Ctx, args: FopArgs['setxattr']): Promise<Reply<'setxattr'>> {
+    const barrier = args.xdata?.getNumber(BARRIER_KEY)
+    const done = this.#setxattr(ctx, args)
+    if (barrier === undefined) return done
+    const deps = { set: this.#set, selector: this.#selector }
+    return done.then(
+      async reply => (reply.ok && (await passBarrier(deps, ctx, args.loc.inode, barrier))) || reply,
+    )
+  }
+
+  async #setxattr(ctx: Ctx, args: FopArgs['setxattr']): Promise<Reply<'setxattr'>> {
     const special = await this.#setSpecial(ctx, args.loc.inode, args)
     if (special !== undefined) return special
     const once = args.flags !== 0

@@ -9,6 +9,7 @@
  */
 
 import { delay, Errno, failure, type Fd, type Iatt, type Subvolume } from '@ashlar/core'
+import { Barrier, barrierXdata } from '../../shared/write-barrier.ts'
 import { MigrationError, type Move, must, stepError, throwIfStopped, together } from './steps.ts'
 
 const BLOCK_BYTES = 1024 * 1024
@@ -47,6 +48,7 @@ export async function copyData(copy: Copy, stat: Iatt): Promise<void> {
 
 /** Returns the attributes of the source that the verification covers. */
 export async function verifyData(copy: Copy): Promise<Iatt> {
+  await syncSource(copy)
   const stat = await sourceOnceNotShorter(copy)
   const ends: End[] = [
     [copy.source, copy.sourceFd],
@@ -63,6 +65,12 @@ export async function verifyData(copy: Copy): Promise<Iatt> {
   // The files may end in a hole, where no block was compared.
   if (sought.length > 0) await verifyBlock(copy, stat.size - 1, 1)
   return stat
+}
+
+/** Makes the marks durable, and later reads of the source current: they may go to any replica. */
+export async function syncSource({ ctx, source, sourceFd: fd }: Copy): Promise<void> {
+  const xdata = barrierXdata(Barrier.OWN_READS)
+  await must('fsync', source.fsync(ctx, { fd, datasync: false, xdata }))
 }
 
 /** Waits for the repeats of appends, without which the next append would overwrite them. */
@@ -106,6 +114,7 @@ async function verifyBlock(copy: Copy, start: number, length: number): Promise<b
     const writable = Math.min(to, stored.length) - from
     if (previous !== undefined && writable > 0) {
       await write(copy, data.subarray(0, writable), offset + from)
+      await syncSource(copy)
       repaired = true
       previous = undefined
     } else {

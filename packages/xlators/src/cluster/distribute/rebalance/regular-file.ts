@@ -1,8 +1,8 @@
 /**
  * Moves a regular file in GlusterFS's two phases (../migration-marks.ts), under its migration lock:
  *
- *   1. Create the destination as a linkto file, and mark and sync the source (phase 1).
- *   2. Copy and verify the data and xattrs, and sync the destination.
+ *   1. Create the destination as a linkto file, and mark the source (phase 1).
+ *   2. Copy and verify the data and xattrs. Sync both files.
  *   3. Flag the destination as verified. This is the commit point.
  *   4. Give the destination its mode, and sync it. GlusterFS clients may now write to it alone.
  *   5. Turn the source into a stub (phase 2), clean the destination, and unlink the stub.
@@ -26,12 +26,12 @@ import {
   SetAttr,
   type Subvolume,
 } from '@ashlar/core'
-import { WRITE_BARRIER } from '../../shared/write-barrier.ts'
+import { Barrier, barrierXdata } from '../../shared/write-barrier.ts'
 import { lookupXdata } from '../directory-view.ts'
 import { PROTECT_WRITES } from '../file-fops.ts'
 import { isLinkto, makeLinkto } from '../linkto.ts'
 import { COPYING_BITS, markedPhase } from '../migration-marks.ts'
-import { awaitSize, copyData, type OpenCopies, verifyData } from './data.ts'
+import { awaitSize, copyData, type OpenCopies, syncSource, verifyData } from './data.ts'
 import {
   copyAcl,
   copyXattrs,
@@ -80,12 +80,13 @@ export async function migrateRegular(move: Move, names: Names, stat: Iatt): Prom
   try {
     return await withOpenCopies(move, async copy => {
       await prepareDestination(copy, stat, reused)
-      await mark(move, stat)
-      const marked = await awaitEarlierWrites(copy, stat)
+      const marked = await mark(move, stat)
       await copyData(copy, marked)
       await verifyData(copy)
-      const xattrs = await copyXattrs(move)
-      const { poststat: there } = await sync(move, destination, copy.destinationFd)
+      const xattrs = await copyXattrs(move, () => syncSource(copy))
+      // A replica that has missed a write of the copy holds zeros there.
+      const everywhere = barrierXdata(Barrier.ALL_READS)
+      const { poststat: there } = await sync(move, destination, copy.destinationFd, everywhere)
       await excludeLocks(copy)
       const now = (await must('stat', source.fstat(move.ctx, { fd: copy.sourceFd }))).stat
       requireUndisturbed(marked, now, names.length, there.nlink)
@@ -196,15 +197,20 @@ async function prepareDestination(copy: Copy, stat: Iatt, reused: boolean): Prom
   if (stat.size > 0) await must('truncate', destination.ftruncate(ctx, { fd, offset: stat.size }))
 }
 
-/** Phase 1. */
-async function mark(move: Move, stat: Iatt): Promise<void> {
+/** Phase 1. Returns the attributes from which on clients repeat their changes. */
+async function mark(move: Move, stat: Iatt): Promise<Iatt> {
   const { volume, source, destination } = move
   const permissions = stat.mode & PERMISSION_BITS
   const record = new Dict().setString(MODE_KEY, permissions.toString(8))
   const linkto = new Dict().setString(volume.linktoKey, destination.name)
   // A user's file of mode 01000 would be a linkto file between the xattr and the marks.
   const late = hasLinktoMode(stat)
-  await setXattrs(move, source, late ? record : record.merge(linkto))
+  await setXattrs(
+    move,
+    source,
+    late ? record : record.merge(linkto),
+    barrierXdata(Barrier.OWN_READS),
+  )
   const marked = withPermissions(stat, permissions | COPYING_BITS)
   const before = await setAttributes(move, source, marked, SetAttr.MODE)
   if (!before.isEmpty && before.mode !== stat.mode) {
@@ -217,17 +223,7 @@ async function mark(move: Move, stat: Iatt): Promise<void> {
     throw new MigrationError('retry', 'its mode changed')
   }
   if (late) await setXattrs(move, source, linkto)
-}
-
-/**
- * Syncs the marks, and waits for the writes that began before them: their clients do not repeat
- * them. Returns the attributes from which on all changes are repeated.
- */
-async function awaitEarlierWrites({ ctx, source, sourceFd: fd }: Copy, stat: Iatt): Promise<Iatt> {
-  const xdata = new Dict().setInt(WRITE_BARRIER, 1)
-  await must('fsync', source.fsync(ctx, { fd, datasync: false, xdata }))
-  const { size, blocks } = (await must('stat', source.fstat(ctx, { fd }))).stat
-  const marked = withPermissions(stat, (stat.mode & PERMISSION_BITS) | COPYING_BITS)
+  const { size, blocks } = before.isEmpty ? stat : before
   return Object.assign(marked, { size, blocks })
 }
 
@@ -324,10 +320,20 @@ function originalPermissions(stat: Iatt, xattrs: Dict): number {
   return (permissions & ~COPYING_BITS) | (recorded & COPYING_BITS)
 }
 
-async function setXattrs({ ctx, inode }: Move, on: Subvolume, dict: Dict): Promise<void> {
-  await must('setxattr', on.setxattr(ctx, { loc: inodeLoc(inode), dict, flags: 0 }))
+async function setXattrs(
+  { ctx, inode }: Move,
+  on: Subvolume,
+  dict: Dict,
+  xdata?: Dict,
+): Promise<void> {
+  await must('setxattr', on.setxattr(ctx, { loc: inodeLoc(inode), dict, flags: 0, xdata }))
 }
 
-function sync({ ctx }: Move, on: Subvolume, fd: Fd): Promise<{ readonly poststat: Iatt }> {
-  return must('fsync', on.fsync(ctx, { fd, datasync: false }))
+function sync(
+  { ctx }: Move,
+  on: Subvolume,
+  fd: Fd,
+  xdata?: Dict,
+): Promise<{ readonly poststat: Iatt }> {
+  return must('fsync', on.fsync(ctx, { fd, datasync: false, xdata }))
 }
