@@ -1,0 +1,32 @@
+/** The recent history of throughput and capacity, for charts. */
+
+import { z } from 'zod'
+
+export const HISTORY_SECONDS_MAX = 1800
+
+export const historyQuery = z.object({
+  /** One volume. Without it: the whole pool. */
+  volume: z.string().max(256).optional(),
+  seconds: z.coerce.number().int().min(10).max(HISTORY_SECONDS_MAX).default(600),
+})
+export type HistoryQuery = z.infer<typeof historyQuery>
+
+/** One value for each of `times`; null where there is no sample. */
+const series = z.array(z.number().nullable())
+
+/** Rates are summed over the bricks: a write to three replicas counts three times. */
+export const metricHistory = z
+  .object({
+    stepSeconds: z.number(),
+    /** Seconds since 1970, ascending. */
+    times: z.array(z.number()),
+    readBytesPerSecond: series,
+    writeBytesPerSecond: series,
+    fopsPerSecond: series,
+    usedBytes: series,
+    totalBytes: series,
+    /** The servers that did not reply. The rates lack their bricks. */
+    warnings: z.array(z.string()).optional(),
+  })
+  .meta({ id: 'MetricHistory' })
+export type MetricHistory = z.infer<typeof metricHistory>
