@@ -15,6 +15,30 @@ interface ErrorRow {
 /** The registry. A code never changes its meaning. */
 export const MANAGEMENT_ERRORS = {
   REQUEST_INVALID: { httpStatus: 400, exitStatus: 1, meaning: 'The request has the wrong form.' },
+  UNAUTHENTICATED: {
+    httpStatus: 401,
+    exitStatus: 1,
+    meaning: 'The token or session is missing, wrong or revoked.',
+  },
+  FORBIDDEN: {
+    httpStatus: 403,
+    exitStatus: 1,
+    meaning: 'The role of the token does not allow the request, or it comes from another origin.',
+  },
+  LIMIT_EXCEEDED: {
+    httpStatus: 429,
+    exitStatus: 1,
+    meaning: 'A rate or a number is at its limit.',
+  },
+  TOKEN_EXISTS: { httpStatus: 409, exitStatus: 1, meaning: 'A token has this name already.' },
+  TOKEN_NOT_FOUND: { httpStatus: 404, exitStatus: 1, meaning: 'There is no such token.' },
+  LISTENER_FAILED: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning: 'A server cannot use the port or the certificate of the API.',
+  },
+  STORAGE_INVALID: { httpStatus: 422, exitStatus: 1, meaning: 'The directory cannot be storage.' },
+  STORAGE_NOT_FOUND: { httpStatus: 404, exitStatus: 1, meaning: 'There is no such storage.' },
   VOLUME_NOT_FOUND: { httpStatus: 404, exitStatus: 1, meaning: 'There is no such volume.' },
   VOLUME_EXISTS: { httpStatus: 409, exitStatus: 1, meaning: 'The name is taken.' },
   VOLUME_STARTED: { httpStatus: 409, exitStatus: 1, meaning: 'The volume must be stopped first.' },

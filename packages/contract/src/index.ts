@@ -4,14 +4,18 @@
  * command line and the web console alike.
  */
 
+export * from './access.ts'
 export * from './bricks.ts'
 export * from './diagnostics.ts'
 export * from './errors.ts'
 export * from './events.ts'
 export * from './heal.ts'
+export * from './health.ts'
+export * from './inventory.ts'
 export * from './jobs.ts'
 export * from './metrics.ts'
 export * from './pool.ts'
 export * from './process-state.ts'
+export * from './provisioning.ts'
 export * from './status.ts'
 export * from './volume.ts'

@@ -60,6 +60,15 @@ export const jobView = jobProgress.extend({
 })
 export type JobView = z.infer<typeof jobView>
 
+/** A job as `/v1/jobs` lists it. `provision` creates a volume by size, and `grow` enlarges one. */
+export const poolJob = jobView.extend({
+  kind: z.enum([...jobKind.options, 'provision', 'grow']),
+  volumeId: z.string(),
+  /** The ids of the volume and the bricks that the job has created. */
+  created: z.object({ volumeId: z.string().optional(), brickIds: z.array(z.string()) }),
+})
+export type PoolJob = z.infer<typeof poolJob>
+
 export const rebalanceRequest = z.object({
   /** Only spread the layouts of directories over the bricks; move no file. */
   fixLayout: z.boolean().default(false),

@@ -75,7 +75,7 @@ export class Admission {
     }
     const callerName = await hosts.nameOf(caller.address)
     const proof = token === undefined ? undefined : prove(token, 'callee', exchange)
-    return { uuid, verdict: this.#reserve(request, caller), callerName, proof }
+    return { uuid, verdict: this.#reserve(request, caller), callerName, proof, readsSections: true }
   }
 
   #reserve(request: RequestOf<'hello'>, caller: Caller): ReplyOf<'hello'>['verdict'] {

@@ -30,7 +30,7 @@ export class CopySync {
       const { state, links } = this.#pool
       if (uuid !== undefined) {
         links.get(uuid)?.heardFrom(address)
-        return { standing: 'member', position: state.position }
+        return { standing: 'member', position: state.position, readsSections: true }
       }
       return state.definition.detached.includes(fingerprint)
         ? { standing: 'detached', position: state.position }

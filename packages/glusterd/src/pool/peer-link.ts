@@ -34,6 +34,8 @@ export class PeerLink {
   /** This server's membership according to the peer's last reply. */
   standing: ReplyOf<'ping'>['standing'] | undefined
   position: Position | undefined
+  /** According to its last reply. */
+  readsSections = false
   /** The addresses of its names, and those from which it has called with its key. */
   addresses: ReadonlySet<string> = new Set()
   /** Settles with the first heartbeat, and with each one that `check` has requested. */
@@ -165,6 +167,7 @@ export class PeerLink {
       const reply = await this.call('ping', {}, this.connected ? PING_MS_MAX : PROMPT_MS_MAX)
       this.standing = reply.standing
       this.position = reply.position
+      this.readsSections = reply.readsSections === true
     } catch (error) {
       this.standing = undefined
       this.position = undefined

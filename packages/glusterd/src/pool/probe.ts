@@ -152,6 +152,9 @@ function refuseUnless({ state, settings }: PoolContext, { target, reply }: Greet
   if (!/^[0-9a-f-]{36}$/.test(reply.uuid) || !isHostName(reply.callerName)) {
     refuse(`${host} sent a malformed reply`)
   }
+  if (state.definition.sections.size > 0 && reply.readsSections !== true) {
+    refuse(`${host} runs an earlier release. Upgrade it first`)
+  }
   if (state.definition.peers.size >= PEERS_MAX) refuse(`A pool has at most ${PEERS_MAX} servers`)
 }
 

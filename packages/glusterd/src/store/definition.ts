@@ -66,6 +66,8 @@ export interface Definition {
   readonly operations: ReadonlyMap<string, Operation>
   /** By volume name. */
   readonly jobs: ReadonlyMap<string, Job>
+  /** The JSON text of each Section, by its name. */
+  readonly sections: ReadonlyMap<string, string>
 }
 
 /** Older entries are dropped; such a server is not notified of its removal when it returns. */
@@ -82,6 +84,7 @@ export function emptyDefinition(opVersion: number): Definition {
     volumes: new Map(),
     operations: new Map(),
     jobs: new Map(),
+    sections: new Map(),
   }
 }
 

@@ -211,6 +211,7 @@ export class LocalState extends EventEmitter<Events> {
       this.epoch !== undefined ||
       this.definition.operations.size > 0 ||
       this.definition.jobs.size > 0 ||
+      this.definition.sections.size > 0 ||
       this.volumes().some(volume => volume.bricks.some(brick => brick.offline === true))
     )
   }

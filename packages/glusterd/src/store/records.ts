@@ -8,6 +8,7 @@
  *   vols/NAME     a volume
  *   ops/NAME      the operation that is running on a volume
  *   jobs/NAME     the latest job of a volume
+ *   sections/NAME the state of a management feature (section.ts)
  */
 
 import { z } from 'zod'
@@ -24,7 +25,7 @@ export const serializedDefinition = z.object({
 export type SerializedDefinition = z.infer<typeof serializedDefinition>
 
 /** Volume names and UUIDs become file names. */
-const SAFE_KEY = /^(peers|vols|ops|jobs)\/(?!\.\.?$)([^/\0]+)$/
+const SAFE_KEY = /^(peers|vols|ops|jobs|sections)\/(?!\.\.?$)([^/\0]+)$/
 
 const lines = z.array(z.tuple([z.string(), z.string()]))
 const settingsRecord = z.object({
@@ -68,6 +69,7 @@ export function serialize(definition: Definition): SerializedDefinition {
     // Parsing puts the keys in one order, so that equal jobs have equal records.
     records[`jobs/${name}`] = JSON.stringify(jobRecord.parse(job))
   }
+  for (const [name, text] of definition.sections) records[`sections/${name}`] = text
   return { generation, records }
 }
 
@@ -81,6 +83,7 @@ export function deserialize(serialized: SerializedDefinition, previous?: Definit
   const volumes = new Map<string, Volume>()
   const operations = new Map<string, Operation>()
   const jobs = new Map<string, Job>()
+  const sections = new Map<string, string>()
   for (const [key, text] of Object.entries(records)) {
     if (key === 'settings') continue
     const [, kind, name = ''] = SAFE_KEY.exec(key) ?? []
@@ -93,6 +96,7 @@ export function deserialize(serialized: SerializedDefinition, previous?: Definit
       const record = parse(operationRecord, key, text)
       operations.set(name, { ...record, pending: parseVolume(name, record.pending) })
     } else if (kind === 'jobs') jobs.set(name, parse(jobRecord, key, text))
+    else if (kind === 'sections') sections.set(name, text)
     else throw new StoreError(`the pool's record '${key}' is unknown to this release`)
   }
   const settings = parse(settingsRecord, 'settings', records['settings'] ?? '')
@@ -105,6 +109,7 @@ export function deserialize(serialized: SerializedDefinition, previous?: Definit
     volumes,
     operations,
     jobs,
+    sections,
   }
 }
 

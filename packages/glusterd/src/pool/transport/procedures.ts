@@ -12,6 +12,8 @@ import { epochSchema, positionSchema } from '../../store/epoch.ts'
 import { serializedDefinition } from '../../store/records.ts'
 
 const nothing = z.object({})
+/** Absent in the replies of releases that cannot read a definition with sections. */
+const readsSections = z.boolean().optional()
 const hook = z.object({
   operation: z.enum(HOOKED_OPERATIONS),
   volume: z.string(),
@@ -40,6 +42,7 @@ export const PROCEDURES = {
       verdict: z.enum(['accepted', 'busy', 'occupied', 'wrong-token', 'no-etcd']),
       /** The name or address under which the callee sees the caller. */
       callerName: z.string(),
+      readsSections,
       proof: z.string().optional(),
     }),
   },
@@ -68,6 +71,7 @@ export const PROCEDURES = {
     reply: z.object({
       standing: z.enum(['member', 'detached', 'unknown']),
       position: positionSchema.optional(),
+      readsSections,
     }),
   },
   fetch: {

@@ -1,0 +1,125 @@
+/** Access to the API over the network: its settings, tokens, sessions and the audit log. */
+
+import { z } from 'zod'
+
+export const API_PORT = 24_080
+
+/**
+ * A caller that authenticates with the session cookie must send this header, with any value, on
+ * every request other than GET and HEAD. A page of another origin cannot add it.
+ */
+export const CSRF_HEADER = 'x-ashlar-request'
+
+/** What glusterd accepts from a caller. */
+export const API_LIMITS = {
+  bodyBytes: 1024 * 1024,
+  /** Of a request without a token. */
+  publicBodyBytes: 1024,
+  /** Levels of arrays and objects in a body. */
+  nesting: 16,
+  pageSize: 1000,
+  /** To receive a whole request. */
+  requestSeconds: 30,
+  connections: 512,
+  /** For each client address. */
+  failedLoginsPerMinute: 10,
+  /** For each token, on each server. */
+  requestsPerMinute: 6000,
+  tokens: 256,
+  sessionsPerToken: 32,
+  sessionHours: 12,
+} as const
+
+/** `read-only` may use only the routes that change nothing and show no secret. */
+export const role = z.enum(['admin', 'read-only'])
+export type Role = z.infer<typeof role>
+
+export const createTokenRequest = z.object({
+  name: z.string().regex(/^\w[\w.@-]{0,63}$/, 'must be 1 to 64 letters, digits or . _ @ -'),
+  role,
+})
+export type CreateTokenRequest = z.infer<typeof createTokenRequest>
+
+export const tokenView = z.object({ name: z.string(), role, created: z.iso.datetime() })
+export type TokenView = z.infer<typeof tokenView>
+
+/** The only reply that holds the token: the pool stores its hash. */
+export const createdToken = tokenView.extend({
+  token: z.string(),
+  warnings: z.array(z.string()).optional(),
+})
+export type CreatedToken = z.infer<typeof createdToken>
+
+/** The warnings name the servers that accept the token until they learn of its revocation. */
+export const revokedToken = tokenView.extend({ warnings: z.array(z.string()).optional() })
+export type RevokedToken = z.infer<typeof revokedToken>
+
+export const loginRequest = z.object({ token: z.string().max(256) })
+
+/** The caller: the name and role of its token. On the unix socket, `(socket)` and `admin`. */
+export const sessionView = z.object({ name: z.string(), role })
+export type SessionView = z.infer<typeof sessionView>
+
+export const liveness = z.object({ status: z.literal('ok') })
+
+const absolutePath = z.string().startsWith('/').max(4095)
+
+export const enableApiRequest = z.object({
+  port: z.number().int().min(1).max(65_535).default(API_PORT),
+  /** PEM files at the same paths on every server. Default: the pool issues the certificates. */
+  certificate: z.object({ certFile: absolutePath, keyFile: absolutePath }).optional(),
+})
+export type EnableApiRequest = z.input<typeof enableApiRequest>
+
+export const apiStatus = z.object({
+  enabled: z.boolean(),
+  port: z.number().int(),
+  /** The given certificate file; null if the pool issues the certificates. */
+  certFile: z.string().nullable(),
+  /** The pool's API authority in PEM form, for clients to trust; null with a given certificate. */
+  authority: z.string().nullable(),
+  /** The same, as a file on this server. */
+  authorityFile: z.string().nullable(),
+  /** This server comes first. */
+  servers: z.array(
+    z.object({
+      id: z.string(),
+      hostname: z.string(),
+      url: z.string(),
+      listening: z.boolean(),
+      /** Why it does not listen although the API is enabled. */
+      reason: z.string().optional(),
+    }),
+  ),
+})
+export type ApiStatus = z.infer<typeof apiStatus>
+
+/** A request that changed something or tried to, or a login. */
+export const auditEntry = z.object({
+  time: z.iso.datetime(),
+  /** UUID of the server that received the request. */
+  server: z.string(),
+  /** The token's name, `(socket)`, or null for a failed login. */
+  caller: z.string().nullable(),
+  /** The client's address; null on the unix socket. */
+  address: z.string().nullable(),
+  /** The operationId. */
+  operation: z.string(),
+  method: z.string(),
+  url: z.string(),
+  /** The body as JSON text, without secrets, and truncated. */
+  body: z.string().optional(),
+  status: z.number().int(),
+})
+export type AuditEntry = z.infer<typeof auditEntry>
+
+export const auditQuery = z.object({
+  limit: z.coerce.number().int().min(1).max(API_LIMITS.pageSize).default(100),
+})
+
+/** The latest entries of all reachable servers, newest first. */
+export const auditPage = z.object({
+  entries: z.array(auditEntry),
+  warnings: z.array(z.string()).optional(),
+})
+export type AuditPage = z.infer<typeof auditPage>

@@ -1,0 +1,53 @@
+/** The health of the pool, a server, a volume or a brick: what is wrong, and what fixes it. */
+
+import { z } from 'zod'
+
+/** `critical`: data or a process is unavailable now. `warning`: it works, with less margin. */
+export const healthState = z.enum(['ok', 'warning', 'critical'])
+export type HealthState = z.infer<typeof healthState>
+
+/** A code never changes its meaning. Later releases may add codes. */
+export const problemCode = z.enum([
+  'SERVER_DOWN',
+  'POOL_QUORUM_LOST',
+  'POOL_NEEDS_ATTENTION',
+  'SELF_HEAL_DOWN',
+  'BRICK_DOWN',
+  'BRICK_UNREACHABLE',
+  'BRICK_FILLING',
+  'BRICK_FULL',
+  'SET_UNAVAILABLE',
+  'HEAL_PENDING',
+  'SPLIT_BRAIN',
+])
+export type ProblemCode = z.infer<typeof problemCode>
+
+/** The request that carries out a remedy. It needs the admin role. */
+export const remedyAction = z.object({
+  /** For a button. */
+  label: z.string(),
+  method: z.literal('POST'),
+  /** With the `/v1` prefix, and URL-encoded. */
+  path: z.string(),
+  body: z.record(z.string(), z.unknown()),
+})
+export type RemedyAction = z.infer<typeof remedyAction>
+
+export const healthProblem = z.object({
+  code: problemCode,
+  severity: z.enum(['warning', 'critical']),
+  /** A sentence that names the affected object. */
+  reason: z.string(),
+  /** A shell command. Words in capitals are for the operator to fill in. */
+  remedy: z.string(),
+  action: remedyAction.optional(),
+  /** The name of the affected volume, and the ids of the affected server and brick. */
+  volume: z.string().optional(),
+  serverId: z.string().optional(),
+  brickId: z.string().optional(),
+})
+export type HealthProblem = z.infer<typeof healthProblem>
+
+/** The worst problem comes first. */
+export const health = z.object({ state: healthState, problems: z.array(healthProblem) })
+export type Health = z.infer<typeof health>

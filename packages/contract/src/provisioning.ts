@@ -1,0 +1,125 @@
+/**
+ * Provisioning: directories registered as storage, and volumes whose bricks the pool chooses. A
+ * size guides placement and is not a quota: a volume can fill the file systems of its bricks.
+ */
+
+import { z } from 'zod'
+import { brickPlace } from './bricks.ts'
+import { capacity, volumeType } from './inventory.ts'
+import { poolJob } from './jobs.ts'
+import { volumeView } from './volume.ts'
+
+export const registerStorageRequest = brickPlace.extend({
+  /** Accept a directory on the root file system. */
+  force: z.boolean().default(false),
+})
+export type RegisterStorageRequest = z.input<typeof registerStorageRequest>
+
+/** A directory below which the pool may create bricks. */
+export const storageView = z.object({
+  id: z.string(),
+  serverId: z.string(),
+  host: z.string(),
+  path: z.string(),
+  /** Its server replies and the directory is accessible. */
+  online: z.boolean(),
+  /** Of its file system; the last known figures while it is not online. */
+  capacity: capacity.nullable(),
+  /** The share of the sizes of provisioned volumes that falls on its file system. */
+  allocatedBytes: z.number(),
+  /** For new bricks: the free or the unallocated space, whichever is less. */
+  availableBytes: z.number(),
+  bricks: z.number().int(),
+})
+export type StorageView = z.infer<typeof storageView>
+
+const sizeBytes = z.number().int().min(1)
+const sets = z.number().int().min(1).max(256)
+
+/** A count that does not apply to the type is rejected. */
+const topology = z.object({
+  type: volumeType,
+  /** Default 3. */
+  replica: z.number().int().min(2).max(16).optional(),
+  /** With `replica` 3: the third brick of each set holds no data. */
+  arbiter: z.number().int().min(1).max(1).optional(),
+  /** Bricks of a set, redundancy included. Default 3. */
+  disperse: z.number().int().min(3).max(31).optional(),
+  /** Default 1, or 2 for six bricks and more. */
+  redundancy: z.number().int().min(1).optional(),
+  /** Default 2. */
+  stripe: z.number().int().min(2).max(31).optional(),
+  /** Children of distribute. Default: the fewest that hold the size; 2 or more if `distributed-`. */
+  distribute: sets.optional(),
+})
+export type Topology = z.infer<typeof topology>
+
+const name = z.string().min(1).max(256)
+
+export const provisionRequest = topology.extend({
+  name,
+  /** Usable bytes. */
+  sizeBytes,
+  start: z.boolean().default(true),
+})
+export type ProvisionRequest = z.input<typeof provisionRequest>
+
+/** Either `sizeBytes`, for the pool to choose the bricks, or `bricks`, in the volume's order. */
+export const planRequest = topology.extend({
+  name,
+  sizeBytes: sizeBytes.optional(),
+  bricks: z.array(brickPlace).min(1).max(1024).optional(),
+})
+export type PlanRequest = z.input<typeof planRequest>
+
+export const plannedBrick = brickPlace.extend({
+  serverId: z.string(),
+  set: z.number().int(),
+  arbiter: z.boolean(),
+  /** Of its file system; null if its server does not reply. */
+  freeBytes: z.number().nullable(),
+})
+export type PlannedBrick = z.infer<typeof plannedBrick>
+
+/** A preview. Nothing is created or reserved. */
+export const volumePlan = z.object({
+  name: z.string(),
+  type: volumeType,
+  /** With `name` and `bricks`, the body of `POST /v1/volumes`. */
+  shape: z.object({
+    stripe: z.number().int().optional(),
+    replica: z.number().int().optional(),
+    arbiter: z.number().int().optional(),
+    disperse: z.number().int().optional(),
+    redundancy: z.number().int().optional(),
+  }),
+  distributeCount: z.number().int(),
+  bricks: z.array(plannedBrick),
+  /** What the volume could store now, after redundancy; null if a server does not reply. */
+  usableBytes: z.number().nullable(),
+  /** How many may fail, whichever they are, while every file stays readable and writable. */
+  tolerates: z.object({ bricks: z.number().int(), servers: z.number().int() }),
+  /** What may fail, in a sentence. */
+  summary: z.string(),
+  warnings: z.array(z.string()),
+})
+export type VolumePlan = z.infer<typeof volumePlan>
+
+export const growRequest = z.object({
+  /** Usable bytes to add. */
+  bySizeBytes: sizeBytes,
+  /** Children of distribute to add. Default: none if the present bricks have room, else the fewest. */
+  distribute: sets.optional(),
+  /** Start a rebalance if bricks were added. */
+  rebalance: z.boolean().default(true),
+})
+export type GrowRequest = z.input<typeof growRequest>
+
+/** `job.created` has the ids. The job has completed, unless it is a growth that still rebalances. */
+export const provisionResult = z.object({
+  volume: volumeView,
+  sizeBytes: z.number(),
+  job: poolJob,
+  warnings: z.array(z.string()),
+})
+export type ProvisionResult = z.infer<typeof provisionResult>
