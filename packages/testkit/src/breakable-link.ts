@@ -1,8 +1,7 @@
 /**
- * testing/link: stands where protocol/client and protocol/server stand, without a network. What
- * passes is what a wire carries: objects by gfid, entries by their directory's gfid and a name. It
- * folds its leaf's position into directory offsets, and can be cut: then every fop fails with
- * ENOTCONN, as of a brick that is down, until it is mended.
+ * testing/link: replaces protocol/client and protocol/server, without a network. It passes only
+ * what the wire carries: objects by gfid, entries by parent gfid and name. It encodes its leaf's
+ * position in directory offsets. While it is cut, every fop fails with ENOTCONN.
  */
 
 import {
@@ -26,14 +25,14 @@ import {
 
 type AnyFop = (ctx: Ctx, args: FopArgs[FopName]) => Promise<Reply<FopName>>
 
-/** What a test does to a link; `linkOf` finds it. */
+/** The controls of a link; `linkOf` returns them. */
 export interface BreakableLink {
   readonly up: boolean
   cut(): void
   mend(): void
-  /** What each call waits for before it arrives; set by a test. */
+  /** Set by a test: each call awaits this before it reaches the brick. */
   before: (fop: FopName) => Promise<void> | undefined
-  /** Calls of each fop since the link was made. */
+  /** The number of calls of each fop. */
   readonly calls: ReadonlyMap<FopName, number>
 }
 
@@ -66,7 +65,7 @@ function entryLoc(table: InodeTable, loc: Loc): Loc {
   return { ...loc, gfid: inode.gfid, inode, parent: table.obtain(loc.pargfid) }
 }
 
-/** The arguments as the other end of a wire would make them. */
+/** The arguments as protocol/server would rebuild them. */
 function carried(table: InodeTable, fop: FopName, args: FopArgs[FopName]): FopArgs[FopName] {
   if ('newloc' in args) {
     const oldloc = fop === 'link' ? objectLoc(table, args.oldloc) : entryLoc(table, args.oldloc)
@@ -102,7 +101,7 @@ function create(self: XlatorSelf): Xlator {
     const child = self.child[fop] as AnyFop
     fops[fop] = async (ctx: Ctx, args: FopArgs[FopName]): Promise<Reply<FopName>> => {
       calls.set(fop, (calls.get(fop) ?? 0) + 1)
-      // A request may be on its way when the link is cut: neither it nor its answer arrives.
+      // A request in flight when the link is cut is lost, and so is its reply.
       if (!up) return failure(Errno.ENOTCONN)
       const waiting = link.before(fop)
       if (waiting !== undefined) await waiting

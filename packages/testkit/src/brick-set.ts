@@ -1,7 +1,7 @@
 /**
- * BrickSet: the bricks of one replica set on temporary directories, each with the layers of a real
- * brick and reached over a socket, below a translator under test. A brick can be cut off and mended,
- * changed by itself (as operations did that the others missed), and read as it lies on the disk.
+ * BrickSet: the bricks of one replica set in temporary directories, each with a real brick's
+ * translators behind a socket, below the translator under test. A test can disconnect a brick,
+ * change it alone (as if the others had missed an operation), and read its directory.
  */
 
 import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
@@ -48,7 +48,7 @@ export interface SetGraph {
   cut(index: number): Promise<void>
   /** Resolves when it has the brick again. */
   mend(index: number): Promise<void>
-  /** What lies between it and a brick. */
+  /** The translator between this graph and a brick. */
   meddler(index: number): Meddler
 }
 
@@ -94,7 +94,7 @@ export class BrickSet {
     return `${this.name}-client-${index}`
   }
 
-  /** Brick `index` loses everything and is another, empty one. Graphs over the bricks are gone. */
+  /** Replaces brick `index` with an empty one. Existing client graphs are stopped. */
   async replace(index: number): Promise<void> {
     const root = this.roots[index] as string
     await this.leave()
@@ -113,7 +113,7 @@ export class BrickSet {
   async join(
     top: AnyXlatorDefinition,
     options: Readonly<Record<string, string>> = {},
-    /** What of the world this graph has otherwise than the bricks. */
+    /** Overrides of this graph's environment. */
     { newestVolfile, ...env }: Partial<Env> & Pick<ProcessInfo, 'newestVolfile'> = {},
   ): Promise<SetGraph> {
     const network = cutNetwork(env.network ?? tcpNetwork(socketCalls))
@@ -180,7 +180,7 @@ end-volume`,
     }
   }
 
-  /** Makes a file of one gfid and content on the bricks (all, unless some are named). */
+  /** Creates a file with one gfid and content on the given bricks, or on all. */
   async write(
     path: string,
     content: string | Buffer,
@@ -200,7 +200,7 @@ end-volume`,
     return gfid
   }
 
-  /** Makes a directory of one gfid on the bricks. */
+  /** Creates a directory with one gfid on the bricks. */
   async mkdir(path: string, bricks: Iterable<number> = this.bricks.keys()): Promise<Gfid> {
     const gfid = this.#random.uuid()
     for (const index of bricks)
@@ -218,8 +218,8 @@ end-volume`,
   }
 
   /**
-   * Brick `index` blames another: its counters of data, metadata and entries are raised, and names
-   * of the directory noted. `accused` 'dirty' is nobody.
+   * Brick `index` blames another: raises its data, metadata and entry counters, and records entries
+   * in the granular index. `accused` 'dirty' raises the dirty counters.
    */
   async blame(
     index: number,
@@ -293,7 +293,7 @@ end-volume`,
     })
   }
 
-  /** An xattr as it lies on the brick's disk; undefined: it has none. */
+  /** An xattr as stored on the brick; undefined if absent. */
   xattr(index: number, path: string, name: string): Buffer | undefined {
     const value = sys.lgetxattr(`${this.roots[index]}${path}`, name)
     return typeof value === 'number' ? undefined : value
@@ -305,7 +305,7 @@ end-volume`,
     return typeof names === 'number' ? [] : names.toSorted()
   }
 
-  /** What the brick's index holds, base files left out. */
+  /** The gfids in the brick's index, without the base files. */
   indices(index: number): Indices {
     const base = `${this.roots[index]}/.glusterfs/indices`
     const names = (kind: string): string[] =>

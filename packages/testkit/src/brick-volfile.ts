@@ -1,4 +1,4 @@
-/** Volfile text of bricks that stand in a test's own graph: their directory is made, and locked. */
+/** Volfile text for bricks inside a test's own graph: posix on a new directory, below locks. */
 
 import { mkdirSync } from 'node:fs'
 

@@ -1,9 +1,9 @@
 /**
- * CountedNetwork: a network that keeps the calls of fops that go out through it, so that a test can
- * say how many round trips an operation takes, and which.
+ * CountedNetwork: a network that records outgoing fops, so that a test can assert an operation's
+ * round trips.
  *
- * A call's round is one more than that of the latest call answered before it was sent: calls that
- * are under way together share a round, however many bricks they go to.
+ * A call's round is one more than that of the latest call whose reply had arrived when it was sent.
+ * Concurrent calls share a round, however many bricks they go to.
  */
 
 import type { Network, StreamHandler } from '@ashlar/core'
@@ -30,7 +30,7 @@ export interface SentCall {
 }
 
 export interface CountedNetwork extends Network {
-  /** The last round of which an answer has come, since the last `take`. */
+  /** The latest round with a reply since the last `take`. */
   readonly rounds: number
   /** Calls that were sent since the last `take`, in order. */
   take(): SentCall[]

@@ -2,14 +2,14 @@
 
 import { type Gfid, gfidFromRandom, type Random } from '@ashlar/core'
 
-/** What is given to translators as randomness, and what the simulation itself decides by. */
+/** A seeded random source, for translators and for the simulator's own decisions. */
 export class Dice implements Random {
   #a: number
   #b: number
   #c: number
   #d: number
 
-  /** `name` sets dice of one seed apart: what one of them throws does not move the others. */
+  /** `name` selects an independent stream of the same seed. */
   constructor(seed: number, name: string) {
     let hash = 0x811c9dc5 ^ seed
     for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193)
@@ -59,7 +59,7 @@ export class Dice implements Random {
     return of[this.integer(of.length)] as T
   }
 
-  /** One of the keys, each as often as its weight says. */
+  /** A random key, with probability proportional to its weight. */
   weighted<K extends string>(weights: Readonly<Record<K, number>>): K {
     const entries = Object.entries(weights) as [K, number][]
     let rest = this.between(

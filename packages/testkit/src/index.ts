@@ -1,6 +1,6 @@
 /**
  * @packageDocumentation
- * What tests share. Imported by tests only.
+ * Shared test fixtures. Only tests import this package.
  */
 
 export * from './cluster/index.ts'

@@ -1,6 +1,6 @@
 /**
- * PretendedHealer: what glusterd sees of a self-heal daemon, its control socket, inside the test's
- * own process: volumes are attached and detached, operations go to healers that the test gives.
+ * PretendedHealer: a fake self-heal daemon in the test's process. Its control socket attaches and
+ * detaches volumes, and passes operations to healers that the test supplies.
  */
 
 import { Dict, Errno, silentLog, systemClock, systemRandom } from '@ashlar/core'

@@ -1,6 +1,5 @@
 /**
- * Scripted: one translator over a child whose every answer the test gives itself, on a clock that
- * stands still until it is told otherwise.
+ * Scripted: one translator over a child whose replies the test supplies, on a manual clock.
  */
 
 import {
@@ -27,7 +26,7 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 
-/** Time as the test tells it. */
+/** A clock that only the test advances. */
 export class FakeClock implements Clock {
   #now = 1000
   readonly #timers = new Set<{ at: number; action: () => void }>()
@@ -43,12 +42,12 @@ export class FakeClock implements Clock {
   after(ms: number, action: () => void): Timer {
     const timer = { at: this.#now + ms, action }
     this.#timers.add(timer)
-    // What is due at once needs no time to pass.
+    // A timer of zero fires without an advance.
     if (ms <= 0) setImmediate(() => this.advance(0))
     return { cancel: () => this.#timers.delete(timer) }
   }
 
-  /** Lets time pass; what falls due happens. */
+  /** Advances the clock and fires the timers that fall due. */
   advance(ms: number): void {
     this.#now += ms
     for (const timer of this.#timers) {
@@ -59,13 +58,13 @@ export class FakeClock implements Clock {
   }
 }
 
-/** A fop that has reached the child and waits for its answer. */
+/** A fop that has reached the child and awaits its reply. */
 export interface PendingCall<F extends FopName = FopName> {
   readonly fop: F
   readonly ctx: Ctx
   readonly args: FopArgs[F]
   answered: boolean
-  /** Resolves after everything that follows from the answer at once has happened. */
+  /** Resolves after the immediate consequences of the reply have run. */
   answer(reply: Reply<F>): Promise<void>
 }
 
@@ -78,9 +77,9 @@ export interface Scripted {
   readonly events: GraphEvent[]
   /** News from the child. */
   readonly notify: (event: GraphEvent) => void
-  /** The oldest call of that fop without an answer; there must be one. */
+  /** The oldest pending call of that fop, which must exist. */
   waiting<F extends FopName>(fop: F): PendingCall<F>
-  /** Fops without an answer, in order. */
+  /** The pending fops, in order. */
   readonly outstanding: readonly FopName[]
   /** An inode of a regular file that the table knows. */
   file(gfid: string): Inode
@@ -91,7 +90,7 @@ export async function settled(): Promise<void> {
   for (let i = 0; i < 4; i++) await new Promise(resolve => setImmediate(resolve))
 }
 
-/** Makes the graph: the translator of `definition` with `options` over the script. */
+/** Builds the graph: the translator of `definition` with `options` over the scripted child. */
 export function scripted(
   definition: AnyXlatorDefinition,
   options: Readonly<Record<string, string>> = {},

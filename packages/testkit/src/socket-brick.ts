@@ -19,7 +19,7 @@ import { until } from './cluster/until.ts'
 import { good, TestVolume, type TestVolumeOptions } from './test-volume.ts'
 
 const UP_MS = 8000
-/** Name of the brick's topmost translator: what clients ask for, and keys of `auth` contain. */
+/** The name of the brick's top translator, which clients request and `auth` keys contain. */
 const BRICK = '/b'
 const SERVER = xlators.get('protocol/server') as AnyXlatorDefinition
 const CLIENT = xlators.get('protocol/client') as AnyXlatorDefinition
@@ -30,7 +30,9 @@ type OptionTexts = Readonly<Record<string, string>>
 export type Layer = AnyXlatorDefinition | readonly [AnyXlatorDefinition, OptionTexts]
 
 export interface SocketBrickOptions {
-  /** From the storage up; the last is called `/b`. protocol/server lies above them, as `server`. */
+  /**
+   * From the storage up; the last is named `/b`. protocol/server is added above them, as `server`.
+   */
   readonly layers: readonly Layer[]
   /** Of protocol/server, instead of a free port of 127.0.0.1 where everybody is admitted. */
   readonly options?: OptionTexts
@@ -55,7 +57,7 @@ export interface BrickClient {
   readonly client: string
   /** Files it has open. */
   readonly fds: number
-  /** Locks it has asked for and not been granted yet. */
+  /** Its blocked lock requests. */
   readonly waitingLocks: number
   /** Requests of it that are not answered yet. */
   readonly inFlight: number
@@ -131,7 +133,7 @@ export class SocketBrick {
     return volume
   }
 
-  /** Who is admitted now, the earliest first. */
+  /** The connected clients, oldest first. */
   clients(): readonly BrickClient[] {
     return this.#server.dump?.()['clients'] as readonly BrickClient[]
   }

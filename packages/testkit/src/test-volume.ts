@@ -1,7 +1,6 @@
 /**
- * A graph with hands: the operations of a volume by path, for tests of translators. It does what a
- * face of a volume does (looks names up, keeps inodes and fds, brings a gfid for what is new) and
- * nothing more, and gives replies as they came.
+ * Path-based operations on a graph, for tests of translators. Like a mount, it looks names up,
+ * tracks inodes and fds, and supplies a gfid for each new object. Replies are returned unchanged.
  */
 
 import {
@@ -52,7 +51,7 @@ export interface TestVolumeOptions {
   readonly uuid?: string
   /** The directory that a client has as its root. */
   readonly subdirectory?: string | undefined
-  /** What glusterd has by now. */
+  /** The latest volfile, as glusterd would return it. */
   readonly newestVolfile?: ProcessInfo['newestVolfile']
 }
 
@@ -71,7 +70,7 @@ export class TestVolume {
   readonly graph: Graph
   readonly env: Env
   readonly events: GraphEvent[] = []
-  /** The caller of everything that is not told another one. */
+  /** The default caller. */
   ctx: Ctx = { ...ROOT_CTX, pid: 4711, lkOwner: 'owner' }
   readonly #brick: boolean
 
@@ -142,7 +141,7 @@ export class TestVolume {
     return entryLoc(parent, name, this.#known(parent, name))
   }
 
-  /** For something to be made: a name whose inode is not known. */
+  /** A loc for a create: the name with a fresh inode. */
   async free(path: string): Promise<Loc> {
     const { parent, name } = await this.#parentOf(path)
     return entryLoc(parent, name, this.graph.inodes.create())
@@ -211,7 +210,7 @@ export class TestVolume {
     return { reply, fd }
   }
 
-  /** Makes a file with this content and closes it. */
+  /** Creates a file with this content and closes it. */
   async write(path: string, content: string, mode = 0o644): Promise<Iatt> {
     const { reply, fd } = await this.create(path, { mode })
     const { stat } = good(reply)
@@ -320,8 +319,8 @@ export class TestVolume {
   }
 
   /**
-   * Looks a name up, as mounts do: what was known of it may be another client's work by now, and is
-   * forgotten then, or the next operation would act on the file that had the name before.
+   * Looks a name up as a mount does. If another client has replaced the entry, the cached inode is
+   * dropped; the next operation would otherwise act on the previous file.
    */
   async #look(loc: Loc, xdata?: Dict): Promise<{ loc: Loc; reply: Reply<'lookup'> }> {
     const reply = await this.top.lookup(this.ctx, { loc, xdata })

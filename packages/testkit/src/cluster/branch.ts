@@ -1,6 +1,6 @@
 /**
- * Branch: a network of a client's own, joined to this machine by a cable on which the traffic with single
- * ports can be made to vanish. Nobody is told of it, as when a switch fails. Needs root, iproute2 and
+ * Branch: a client's own network namespace, joined to this machine by a veth pair on which the
+ * traffic of chosen ports can be dropped silently, as when a switch fails. Needs root, iproute2 and
  * nftables.
  */
 
@@ -14,7 +14,7 @@ const FIRST_NETWORK = 214
 let count = 0
 
 export class Branch implements AsyncDisposable {
-  /** What every branch calls this machine; there while one exists. */
+  /** This machine's address in every branch. It exists while any branch does. */
   static readonly HOST = `10.213.${OWN}`
   /** Of its network namespace. */
   readonly name: string
@@ -60,7 +60,7 @@ export class Branch implements AsyncDisposable {
     await succeed('nsenter', words, { input: `flush ruleset\n${rules}\n` })
   }
 
-  /** The cable goes with the last process in the network. */
+  /** The veth pair is deleted with the last process in the namespace. */
   async [Symbol.asyncDispose](): Promise<void> {
     await succeed('ip', ['netns', 'delete', this.name])
   }
@@ -70,7 +70,7 @@ function ip(words: string): Promise<string> {
   return succeed('ip', words.split(' '))
 }
 
-/** What stands in the way of branches here, root aside; undefined when nothing does. */
+/** Why branches cannot be used here, apart from root; undefined if they can. */
 export function branchObstacle(): string | undefined {
   return programObstacle('ip', 'nft')
 }

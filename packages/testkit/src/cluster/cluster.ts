@@ -1,7 +1,6 @@
 /**
- * Cluster: our own glusterd, bricks and mounts as real processes, with all their state in a folder
- * of their own and on ports that nobody has. Whatever a test has left is taken down by `dispose`,
- * process by process.
+ * Cluster: Ashlar's glusterd, bricks and mounts as real processes, with their state in a private
+ * directory and on free ports. `dispose` stops every process that a test has left.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -45,7 +44,7 @@ export class Cluster implements AsyncDisposable {
     }
   }
 
-  /** A cluster of one server, its glusterd started. `name`: what the server is called. */
+  /** Starts glusterd for a cluster of one server. `name`: its host name. */
   static async start(name?: string): Promise<Cluster> {
     const path = mkdtempSync(join(tmpdir(), 'ashlar-e2e-'))
     const host = name ?? (await ownHost())
@@ -78,7 +77,7 @@ export class Cluster implements AsyncDisposable {
     })
   }
 
-  /** Ends glusterd and waits until it is gone. */
+  /** Signals glusterd and waits until it has exited. */
   async stopGlusterd(name: NodeJS.Signals = 'SIGTERM'): Promise<void> {
     const child = this.#glusterd
     this.#glusterd = undefined
@@ -88,7 +87,7 @@ export class Cluster implements AsyncDisposable {
     await until('glusterd ends', END_MS_MAX, () => !isAlive(pid))
   }
 
-  /** Runs a command of ours; questions are answered with yes. */
+  /** Runs `gluster`, confirming every question. */
   gluster(...words: readonly string[]): Promise<Outcome> {
     return run(join(BIN, 'gluster'), ['--mode=script', ...words], { env: this.env })
   }
@@ -189,7 +188,7 @@ export class Cluster implements AsyncDisposable {
   }
 }
 
-/** What the pid files of a folder and its subfolders say. */
+/** The pids in the pid files below a directory. */
 function pidsBelow(folder: string): (number | undefined)[] {
   if (!existsSync(folder)) return []
   return readdirSync(folder, { recursive: true })
@@ -198,7 +197,7 @@ function pidsBelow(folder: string): (number | undefined)[] {
     .map(pidIn)
 }
 
-/** A name or address of this machine that is not loopback by its look: bricks need one. */
+/** A name or address of this machine that does not look like loopback, as bricks require. */
 export async function ownHost(): Promise<string> {
   const entries = Object.values(networkInterfaces()).flatMap(list => list ?? [])
   try {

@@ -1,7 +1,7 @@
 /**
- * Machine: a machine inside this one, for daemons that want the system's own paths and ports. It has
- * namespaces of its own for processes, mounts and network, and private copies of the folders that a
- * server writes to. Everything in it ends with it. Needs root, overlayfs and iproute2.
+ * Machine: private pid, mount and network namespaces with overlays of the directories that a server
+ * writes to, for daemons that use the system's paths and ports. Its processes are killed with it.
+ * Needs root, overlayfs and iproute2.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -128,7 +128,7 @@ export class Machine implements AsyncDisposable {
   }
 }
 
-/** What stands in the way of machines here; undefined when nothing does. */
+/** Why machines cannot be used here; undefined if they can. */
 export function machineObstacle(): string | undefined {
   if (process.getuid?.() !== 0) return 'a machine inside this one needs root'
   if (!readFileSync('/proc/filesystems', 'utf8').includes('overlay'))

@@ -1,4 +1,4 @@
-/** Mount: a volume mounted by a real process, ours or GlusterFS's. */
+/** Mount: a volume mounted by a real process of Ashlar or GlusterFS. */
 
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { mounts } from '@ashlar/sys'
@@ -66,7 +66,7 @@ export class Mount {
     await until(`${this.path} is mounted`, 10_000, () => isMounted(this.path))
   }
 
-  /** Unmounts and waits until the process is gone. */
+  /** Unmounts and waits until the process has exited. */
   async unmount(): Promise<void> {
     const { pid } = this
     await unmountPath(this.path, false)
@@ -97,7 +97,7 @@ export function isMounted(path: string): boolean {
   return mounts().some(mounted => mounted.path === path)
 }
 
-/** What is mounted in a folder, the innermost first. */
+/** The mount points below a directory, innermost first. */
 export function mountsBelow(folder: string): string[] {
   return mounts()
     .map(({ path }) => path)
@@ -105,13 +105,13 @@ export function mountsBelow(folder: string): string[] {
     .reverse()
 }
 
-/** Rejects with what umount says when it cannot. */
+/** Rejects with umount's error message. */
 export async function unmountPath(path: string, lazy: boolean): Promise<void> {
   const { status, err } = await run('umount', lazy ? ['-l', path] : [path])
   if (status !== 0 && isMounted(path)) throw new Error(`umount ${path}: ${err}`)
 }
 
-/** What stands in the way of mounts here; undefined when nothing does. */
+/** Why mounts cannot be used here; undefined if they can. */
 export function mountObstacle(): string | undefined {
   if (process.getuid?.() !== 0) return 'mounting needs root here'
   if (!existsSync('/dev/fuse')) return 'there is no /dev/fuse'

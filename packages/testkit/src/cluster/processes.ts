@@ -44,13 +44,13 @@ export function run(
         resolve({ status, out, err: status === -1 ? `${err}${error?.message ?? ''}` : err })
       },
     )
-    // A program may end without having read what it was given.
+    // A program may exit without reading its input.
     child.stdin?.on('error', () => undefined)
     child.stdin?.end(input)
   })
 }
 
-/** As `run`, and rejects with everything it said when its status is not 0. */
+/** As `run`, but rejects with the program's output if its status is not 0. */
 export async function succeed(
   program: string,
   words: readonly string[],
@@ -80,7 +80,7 @@ export function isAlive(pid: number): boolean {
   }
 }
 
-/** Signals a process that may be gone. */
+/** Signals a process, which may have exited already. */
 export function signal(pid: number | undefined, name: NodeJS.Signals): void {
   if (pid === undefined) return
   try {
@@ -91,8 +91,8 @@ export function signal(pid: number | undefined, name: NodeJS.Signals): void {
 }
 
 /**
- * Processes that have the folder in their command line or their environment, ours left out: daemons
- * with their state there, whether or not they got to writing a pid file, and programs at work in it.
+ * Other processes that have the directory in their command line or environment: daemons with their
+ * state there, even without a pid file, and programs that work in it.
  */
 export function processesOf(folder: string): number[] {
   return readdirSync('/proc')
@@ -110,7 +110,7 @@ function mentions(pid: number, folder: string): boolean {
   })
 }
 
-/** Ends processes: asks them to, and kills those that do not in time. Rejects if some live on. */
+/** Terminates processes, and kills those that do not exit in time. Rejects if any survive. */
 export async function endAll(find: () => readonly number[], ms: number): Promise<void> {
   for (const pid of find()) {
     signal(pid, 'SIGTERM')

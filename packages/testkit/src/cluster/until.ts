@@ -1,12 +1,12 @@
-/** Waiting for a condition with a deadline: what tests do instead of sleeping. */
+/** Waits for a condition with a deadline. Tests use this instead of sleeping. */
 
 import { setTimeout as pause } from 'node:timers/promises'
 
 const POLL_MS = 25
 
 /**
- * Resolves with what `probe` gives as soon as that is neither false nor undefined. A probe that
- * throws is tried again. Rejects after `ms`, with the last error and what was waited for.
+ * Resolves with the first result of `probe` that is neither false nor undefined. A probe that
+ * throws is retried. Rejects after `ms`, with the condition and the last error.
  */
 export async function until<T>(
   what: string,

@@ -57,8 +57,8 @@ export function memoryStoreOf(xlator: Xlator | undefined): MemoryStore | undefin
 }
 
 /**
- * A graph over a store, for what stands on graphs; two over one store are one volume before and after
- * its options have changed. `failing` may be changed while it is in use: fops that fail, and with what.
+ * A graph over a store, for testing the users of graphs. Two graphs over one store model a volume
+ * before and after an option change. `failing` maps fops to errnos, and may be changed at any time.
  */
 export function memoryGraph(
   store: MemoryStore,
@@ -127,7 +127,7 @@ export function memoryFops(store: MemoryStore): Xlator {
     if (problem !== undefined) return problem
     return { ok: true, prestat, poststat: file.iatt() }
   }
-  /** What makes the file reach to `end`, as far as files can. */
+  /** Extends the file to `end`, within the size limit. */
   const reach = (
     file: MemoryFile | Failure,
     end: number,
@@ -402,7 +402,7 @@ function setAttributes(store: MemoryStore, file: MemoryFile, stat: Iatt, valid: 
   if ((valid & (SetAttr.UID | SetAttr.GID)) !== 0) {
     if ((valid & SetAttr.UID) !== 0) file.uid = stat.uid
     if ((valid & SetAttr.GID) !== 0) file.gid = stat.gid
-    // As chown(2): whoever owns the file now did not put these bits there.
+    // As chown(2): the new owner did not set these bits.
     if (!file.isDirectory) file.mode &= (file.mode & 0o010) === 0 ? ~0o4000 : ~0o6000
   }
   if ((valid & SetAttr.MODE) !== 0) file.mode = (file.mode & 0o170000) | (stat.mode & 0o7777)

@@ -3,7 +3,7 @@
 import { type DirentPlus, direntType, gfidInode, type ReaddirpReply } from '@ashlar/core'
 import type { MemoryFile } from './memory-file.ts'
 
-/** What an entry counts for besides its name, about as GlusterFS counts it. */
+/** The size of an entry besides its name, roughly as GlusterFS counts it. */
 const ENTRY_BYTES = 24
 
 export function listDirectory(

@@ -24,7 +24,7 @@ export class MemoryStore {
   readonly env: Env
   readonly root: MemoryFile
   readonly #byGfid = new Map<Gfid, MemoryFile>()
-  /** Without a name, and yet to be found by gfid: as long as somebody has them open. */
+  /** Unlinked files that are still open, and so reachable by gfid. */
   readonly unlinked = new Map<Gfid, MemoryFile>()
   readonly #byFd = new WeakMap<Fd, MemoryFile>()
 
@@ -70,7 +70,7 @@ export class MemoryStore {
     return this.named(loc)
   }
 
-  /** By parent and name: what a lookup of an entry means, whatever gfid is expected. */
+  /** Resolves by parent and name, as a lookup does, ignoring the loc's gfid. */
   named(loc: Loc): MemoryFile | Failure {
     const parent = this.parent(loc)
     if ('ok' in parent) return parent

@@ -47,7 +47,7 @@ export class Pages {
     this.#size = size
   }
 
-  /** Makes room: the pages of a range exist from now on. */
+  /** Allocates the pages of a range. */
   allocate(offset: number, length: number): void {
     for (let at = Math.floor(offset / PAGE_BYTES) * PAGE_BYTES; at < offset + length; ) {
       this.#page(at / PAGE_BYTES)

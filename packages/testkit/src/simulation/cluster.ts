@@ -124,7 +124,10 @@ end-volume`,
     })
   }
 
-  /** Ends a brick. `power`: its machine goes down, with what was not synced. What was lost, for people. */
+  /**
+   * Kills a brick. `power`: its machine loses power, and unsynced data. Returns a description of
+   * the losses.
+   */
   stopBrick(index: number, power: boolean): string[] {
     const brick = this.brick(index)
     if (brick.volume === undefined) return []
@@ -195,7 +198,7 @@ end-volume`,
     return host
   }
 
-  /** What a host has of the world, in this life of it. */
+  /** The environment of a host's current process. */
   #env(host: Host): Env {
     const { seed } = this.plan
     const { life } = host

@@ -1,4 +1,4 @@
-/** The bricks of a set side by side: what differs between them, and what heals have left behind. */
+/** Compares the bricks of each replica set, and finds the leftovers of heals. */
 
 import { gfidText, S_IFMT } from '@ashlar/core'
 import { isShared } from './shared-xattrs.ts'
@@ -19,7 +19,7 @@ export function treeOf(brick: SimulatedBrick, withData: boolean): Map<string, st
     const isFile = (file.mode & S_IFMT) === 0o100000
     const data = isFile && withData ? file.pages.read(0, file.pages.size).toString('latin1') : ''
     const { sec, nsec } = file.mtime
-    // An arbiter does not see writes, nor when they were made.
+    // An arbiter stores neither data nor the times of writes.
     const written = isFile && withData ? ` written ${sec}.${nsec}` : ''
     const links = file.isDirectory ? '' : ` links ${file.nlink}${written}`
     tree.set(
@@ -37,7 +37,7 @@ export function treeOf(brick: SimulatedBrick, withData: boolean): Map<string, st
   return tree
 }
 
-/** In what the copies of each set differ. */
+/** The differences between the replicas of each set. */
 export function differences(cluster: SimulatedCluster): string[] {
   const { plan } = cluster
   const found: string[] = []
@@ -75,8 +75,8 @@ function brief(text: string | undefined): string {
 }
 
 /**
- * Changelogs, heal indices and what was put aside: all is to be empty after heals. Noted names may
- * stay: an operation that was refused does not know whether the note was there before it.
+ * Changelogs, heal indices and the anonymous inode directory must be empty after healing. Granular
+ * index entries may stay: a failed operation cannot tell whether its entry existed before.
  */
 function leftovers(brick: SimulatedBrick): string[] {
   const found: string[] = []
@@ -98,7 +98,7 @@ function leftovers(brick: SimulatedBrick): string[] {
   return found
 }
 
-/** Locks that bricks still have, as their statedumps tell them. */
+/** The locks that bricks still hold, from their statedumps. */
 export function heldLocks(cluster: SimulatedCluster): string[] {
   return cluster.bricks.flatMap(brick => {
     const dump = brick.volume?.graph.xlator('locks')?.dump?.() ?? {}

@@ -1,6 +1,6 @@
 /** Counters in extended attributes, as xattrop adds to them: big-endian numbers of 32 bits. */
 
-/** The sum of what is stored, if anything, and what is added; as long as the longer of them. */
+/** Adds the counters to the stored ones, if any. The result has the length of the longer. */
 export function addCounters(stored: Buffer | undefined, added: Buffer): Buffer {
   const sum = Buffer.alloc(Math.max(stored?.length ?? 0, added.length))
   stored?.copy(sum)

@@ -1,10 +1,9 @@
 /**
- * Disk: what of a simulated brick outlives its process: files, and the heal index.
+ * Disk: the state of a simulated brick that outlives its process: files and the heal index.
  *
- * A process that dies takes nothing with it: what it wrote is in the system's cache. When the machine
- * loses its power, data that was not synced may be lost, each write of it by itself, or be there in
- * part, up to a sector. Names, attributes and extended attributes are kept, in the order in which they
- * were made, as by a file system with a journal that is written at once; so is a truncation.
+ * A killed process loses nothing, because its writes are in the page cache. On power loss each
+ * unsynced write may be lost, or survive in part, in whole sectors. Entries, attributes, xattrs and
+ * truncations always survive in order, as with a synchronous journal.
  */
 
 import { type Env, type Gfid } from '@ashlar/core'
@@ -12,20 +11,20 @@ import type { MemoryFile } from '../memory/memory-file.ts'
 import { MemoryStore } from '../memory/memory-store.ts'
 import type { Dice } from '../dice.ts'
 
-/** What a torn write consists of. */
+/** The unit of a torn write. */
 export const SECTOR_BYTES = 128
 
 type Unsynced =
   | { readonly kind: 'write'; readonly offset: number; readonly data: Buffer }
   | { readonly kind: 'resize'; readonly size: number }
 
-/** A file's content as it was last synced, and what was done since. */
+/** A file's content at its last sync, and the changes since. */
 interface Volatile {
   readonly base: Buffer
   readonly changes: Unsynced[]
 }
 
-/** What is wrong with a disk at the moment. */
+/** The disk's current faults. */
 export interface DiskTroubles {
   full: boolean
   /** Probability with which reads, writes and syncs fail. */
@@ -73,12 +72,12 @@ export class Disk {
     }
   }
 
-  /** A write is about to be made. */
+  /** Call before a write. */
   writing(file: MemoryFile, offset: number, data: Buffer): void {
     this.#changes(file).push({ kind: 'write', offset, data: Buffer.from(data) })
   }
 
-  /** A truncation is about to be made. */
+  /** Call before a truncation. */
   resizing(file: MemoryFile, size: number): void {
     if (this.#volatile.has(file)) this.#changes(file).push({ kind: 'resize', size })
   }
@@ -87,7 +86,7 @@ export class Disk {
     this.#volatile.delete(file)
   }
 
-  /** Power is lost. Gives what was lost, for people. */
+  /** Simulates a power loss. Returns a description of the lost data. */
   lose(): string[] {
     const lost: string[] = []
     for (const [file, { base, changes }] of this.#volatile) {

@@ -1,7 +1,7 @@
 /**
- * testing/heal-index: features/index over a simulated disk. What has counters that are not zero is
- * listed, with the names of directories that were noted; healers read the lists through directories
- * that the volume's tree does not have.
+ * testing/heal-index: features/index over a simulated disk. It lists the files with nonzero
+ * counters and the granular entries of directories. Healers read the lists through virtual
+ * directories.
  */
 
 import {
@@ -219,7 +219,10 @@ function listOf(gfids: Set<Gfid>): GfidList {
   return { add: gfid => gfids.add(gfid), remove: gfid => gfids.delete(gfid), all: () => gfids }
 }
 
-/** Lists or crosses off what counters say; true when there was one of pending among them. */
+/**
+ * Adds to or removes from the indices according to the counters. Returns true if one was a pending
+ * counter.
+ */
 function list(disk: Disk, gfid: Gfid, counters: Dict, all: boolean): boolean {
   let pending = false
   let blames = false

@@ -1,7 +1,7 @@
 /**
- * History: what clients asked for, when, and what they were told. Everything that the checks look at
- * is a register: a block of a file, an attribute of it, a name of a directory. Operations write some
- * registers or read some.
+ * History: the clients' operations, their times and their results. The checks work on registers: a
+ * block of a file, one of its attributes, or a directory entry. Each operation writes or reads some
+ * registers.
  */
 
 /** Bytes of one register of a file's data: a block, written whole or not at all. */
@@ -9,7 +9,7 @@ export const BLOCK_BYTES = 128
 /** Blocks of a file. */
 export const BLOCKS = 4
 
-/** What a register holds: the name of what was written, or one of the words below. */
+/** A register's value: the label of a write, or one of the constants below. */
 export type Value = string
 /** A block that was never written; a name that is not there. */
 export const EMPTY: Value = '-'
@@ -25,15 +25,15 @@ export interface Operation {
   errno: number
   /** Answered at all. */
   answered: boolean
-  /** By register: what it writes. */
+  /** The values written, by register. */
   readonly writes: Map<string, Value>
-  /** By register: what it has read. */
+  /** The values read, by register. */
   readonly reads: Map<string, Value>
   /** Answered well, and yet it may have done nothing. */
   unsure: boolean
 }
 
-/** Errno of an operation of which nobody was told. */
+/** The errno of an operation whose result never arrived. */
 export const UNKNOWN = -1
 
 export class History {
@@ -98,7 +98,7 @@ export function blockOf(value: Value): Buffer {
   return value === EMPTY ? Buffer.alloc(BLOCK_BYTES) : Buffer.alloc(BLOCK_BYTES, `<${value}>`)
 }
 
-/** The value of a block; what is in none of ours is told as it is. */
+/** The label of a block. Content that no write produced is returned verbatim. */
 export function valueOf(block: Buffer): Value {
   if (block.every(byte => byte === 0)) return EMPTY
   const value = block.toString('latin1', 1, block.indexOf('>'))

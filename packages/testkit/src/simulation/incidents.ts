@@ -1,4 +1,4 @@
-/** Incidents: what goes wrong in a simulation, and when it is well again. */
+/** Incidents: injects the faults of a simulation, and repairs them. */
 
 import type { SimulatedCluster } from './cluster.ts'
 import type { Dice } from '../dice.ts'
@@ -9,7 +9,7 @@ const LASTS_MS = 9000
 const CROWDED_LASTS_MS = 500
 /** When a brick is replaced, as a part of the time in which things go wrong. */
 const REPLACED_AT = 0.3
-/** How long bricks are away after everything has died. */
+/** The longest downtime of a brick after a blackout. */
 const BLACKOUT_MS = 3000
 
 export class Incidents {
@@ -18,7 +18,7 @@ export class Incidents {
   readonly #note: (text: string) => void
   /** Called when a client has died; the one that takes its place. */
   readonly #clientDied: (index: number, told: boolean) => void
-  /** Brick that may lose its power: no two copies are lost at a time. */
+  /** The one brick that may lose power, so that two replicas never do. */
   readonly #weak: number
 
   constructor(options: {
@@ -74,7 +74,8 @@ export class Incidents {
   #happen(trouble: Trouble): void {
     const { bricks, timeline, network, clients, plan } = this.#cluster
     const any = trouble === 'slow' ? this.#dice.integer(bricks.length) : this.#fallible()
-    // What has been killed for a moment is not healed yet: another one would be one too many.
+    // A brick that was just killed is not healed yet, so killing another would exceed the
+    // redundancy.
     const index = plan.crowded ? this.#weak : any
     const brick = this.#cluster.brick(index)
     const lasts = this.#dice.chance(0.3)
@@ -135,7 +136,10 @@ export class Incidents {
     for (const index of alive) this.#clientDied(index, told)
   }
 
-  /** Everybody is killed in the midst of work, and nobody is left to tell of what was under way. */
+  /**
+   * Kills all clients and bricks during their operations, so that no client can record what was in
+   * flight.
+   */
   #blackOut(): void {
     this.#endClients(true)
     for (const index of this.#cluster.bricks.keys())

@@ -4,7 +4,7 @@ import { parseArgs } from 'node:util'
 import { ASKED_SHAPES, planText, type Shape, SHAPES } from './plan.ts'
 import { simulate } from './simulate.ts'
 
-/** Failing seeds that are told in full. */
+/** Failing seeds that are printed in full. */
 const TOLD_MAX = 20
 const ALL_SHAPES: readonly Shape[] = [...SHAPES, ...ASKED_SHAPES]
 

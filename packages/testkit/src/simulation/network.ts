@@ -1,13 +1,11 @@
 /**
- * SimulatedNetwork: byte streams between hosts of a simulation. Within a connection bytes stay in
- * order; each connection has delays of its own, so that several overtake each other. What TCP does
- * when a network or a peer fails is what connections do here:
+ * SimulatedNetwork: byte streams between simulated hosts. Bytes stay in order within a connection,
+ * and each connection has its own delays. Failures behave as in TCP:
  *
- *   - a host that dies is refused afterwards, and its connections are reset, after what was on its way;
- *   - a link that is cut resets its connections and refuses new ones until it is mended;
- *   - a link that is silent holds everything back; when it speaks again all of it arrives, on the
- *     connections that nobody has given up meanwhile. An end that its peer has given up learns of
- *     it then, or from its keepalive.
+ * - A dead host refuses connections, and its existing ones are reset after the data in flight.
+ * - A cut link resets its connections and refuses new ones until it is repaired.
+ * - A silent link buffers everything, and delivers it on recovery over the connections that are
+ *   still open. An end whose peer has closed learns of that then, or from its keepalive.
  */
 
 import {
@@ -41,7 +39,7 @@ class End implements Stream {
   peer!: End
   handler!: StreamHandler
   queued = 0
-  /** What is on its way to this end, in order; `undefined` is the end of the stream. */
+  /** The data in flight to this end, in order; `undefined` is the end of the stream. */
   readonly arriving: { at: number; bytes: Buffer | undefined; reason: string }[] = []
   closed = false
   /** No more is sent from here. */
@@ -114,8 +112,8 @@ export class SimulatedNetwork {
   }
 
   /**
-   * A host has died. Told: its system resets its connections, after what it has sent. Untold: its
-   * peers hear nothing any more (the machine is gone).
+   * A host has died. With `told`, its kernel resets its connections after the data in flight.
+   * Without, the machine is gone and its peers receive nothing.
    */
   died(host: string, told: boolean): void {
     for (const name of [...this.#listeners.keys()])
@@ -144,7 +142,7 @@ export class SimulatedNetwork {
       if (!from.closed && this.#alive(from.host)) from.handler.drained()
     })
     if (this.state(from.host, peer.host) === 'silent') this.#keepalive(from)
-    // A machine that was started again knows nothing of the connection, and says so.
+    // A rebooted machine does not know the connection, and resets it.
     else if (peer.closed && this.#alive(peer.host)) this.#reset(from, 'reset by peer')
   }
 

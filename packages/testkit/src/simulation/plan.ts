@@ -1,20 +1,23 @@
-/** Plan: what a seed's simulation consists of: the kind of volume, its options, clients and troubles. */
+/** Plan: the volume type, options, clients and faults that a seed selects. */
 
 import { Dice } from '../dice.ts'
 
 /** Kinds of volumes that are simulated. */
 export const SHAPES = ['replica-2', 'replica-2-quorum', 'replica-3', 'arbiter', 'two-sets'] as const
 /**
- * Kinds that run only when they are asked for: which seed has which of the others stays as it is.
- * `crowd`: three copies, and many clients that move names of one directory over one another without
- * rest, while one brick is killed again and again. `replaced`: three copies, or two
- * and an arbiter, where an empty brick takes the place of one before anything else goes wrong.
- * `blackout`: three copies, or two and an arbiter; all bricks and all clients are killed at one moment.
- * `server`: three copies, and a machine that has one of them and the clients loses its power.
- * `striped`: a stripe of two or three replica sets. `striped-distributed`: two such stripes.
- * `dispersed`: one or two disperse sets, in each of which as many bricks fail as the redundancy allows.
- * `dispersed-crash`: one disperse set whose clients crash. The write hole may leave files unreadable.
- * `migration`: two replica sets, between which rebalance jobs move all files back and forth.
+ * Shapes that run only on request, so that existing seeds keep their shapes.
+ *
+ * - `crowd`: replica 3; many clients rename entries of one directory over each other while one
+ *   brick is killed repeatedly.
+ * - `replaced`: replica 3 or arbiter; an empty brick replaces one before any other fault.
+ * - `blackout`: replica 3 or arbiter; all bricks and clients are killed at the same moment.
+ * - `server`: replica 3; a machine with one brick and the clients loses power.
+ * - `striped`: a stripe of two or three replica sets. `striped-distributed`: two such stripes.
+ * - `dispersed`: one or two disperse sets, in each of which as many bricks fail as the redundancy
+ *   allows.
+ * - `dispersed-crash`: one disperse set whose clients crash. The write hole may leave files
+ *   unreadable.
+ * - `migration`: two replica sets, between which rebalance jobs move all files back and forth.
  */
 export const ASKED_SHAPES = [
   'replica-4',
@@ -31,7 +34,7 @@ export const ASKED_SHAPES = [
 ] as const
 export type Shape = (typeof SHAPES)[number] | (typeof ASKED_SHAPES)[number]
 
-/** What can go wrong; a seed has some of these. */
+/** The kinds of fault. A seed selects some of them. */
 export const TROUBLES = [
   'kill',
   'power',
@@ -63,7 +66,7 @@ export interface Plan {
   /** Operations of each client, about. */
   readonly operations: number
   readonly troubles: readonly Trouble[]
-  /** Number of times that something goes wrong. */
+  /** The number of faults. */
   readonly incidents: number
   /** Bricks of each set. */
   readonly setSize: number
@@ -83,7 +86,7 @@ export interface Plan {
   readonly options: Readonly<Record<string, string>>
 }
 
-/** What may be fixed instead of left to the seed. */
+/** Overrides of the seed's choices. */
 export interface PlanWishes {
   readonly shape?: Shape | undefined
   readonly troubles?: readonly Trouble[] | undefined
@@ -126,7 +129,7 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
   const blackout = shape === 'blackout'
   const granular = dice.chance(0.7)
   const options: Record<string, string> = {
-    // Users of more than two copies say nothing, and have a quorum.
+    // With more than two replicas, quorum is the default.
     ...(setSize > 2 ? {} : { 'quorum-type': quorum ? 'auto' : 'none' }),
     'granular-entry-heal': granular ? 'yes' : 'no',
     'use-anonymous-inode': dice.chance(0.8) ? 'yes' : 'no',

@@ -1,11 +1,11 @@
 /**
- * The check of registers: a read returns what was written, and nothing older than what had been
- * acknowledged when it began. What was begun and not acknowledged may have happened or not; what has
- * failed has happened, if at all, by the time it failed.
+ * The register check: a read returns a written value, and none older than the last write
+ * acknowledged before the read began. An unacknowledged write may or may not take effect; a failed
+ * one takes effect, if at all, before it fails.
  *
- * That is a regular register with several writers (Lamport), not an atomic one: of two reads during a
- * write, or after one that failed, the first may see it and the second not. Copies of a file are
- * read without locks, by GlusterFS's clients too.
+ * This is a multi-writer regular register (Lamport), not an atomic one: of two reads during a
+ * write, or after a failed one, the first may see it and the second not. Replicas are read without
+ * locks, by GlusterFS's clients too.
  */
 
 import { EMPTY, type History, type Operation, type Value } from './history.ts'
@@ -45,7 +45,7 @@ export class Registers {
     }
   }
 
-  /** Why a read cannot be; undefined: it can. `slackMs`: how old an answer may be. */
+  /** Returns why a read is invalid, or undefined. `slackMs`: the allowed staleness. */
   problem(register: string, read: Read, slackMs = 0): string | undefined {
     const writes = this.#of(register)
     const candidates = writes.filter(
@@ -90,7 +90,7 @@ function nameOf(operation: Operation): string {
   return `${operation.client} ${operation.text} [${operation.started.toFixed(1)}, ${end}] ${outcome}`
 }
 
-/** What is wrong with the reads of a history. */
+/** The invalid reads of a history. */
 export function checkReads(history: History, slackMs: number): string[] {
   const registers = new Registers(history)
   const problems: string[] = []

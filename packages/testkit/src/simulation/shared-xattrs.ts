@@ -1,4 +1,4 @@
-/** Which extended attributes the copies of a file have in common: all but those of each brick. */
+/** The xattrs that must be equal on all replicas: all but the brick-specific ones. */
 
 const OWN_PREFIXES = ['trusted.afr.', 'trusted.gfid', 'trusted.glusterfs.mdata']
 

@@ -17,20 +17,20 @@ import { Workload } from './workload.ts'
 
 /** Longest time for all clients to do their work. */
 const WORK_MS = 240_000
-/** What an operation takes with the pause before it, about. */
+/** The approximate duration of an operation, including the pause before it. */
 const OPERATION_MS = { calm: 150, hasty: 10, crowded: 15 } as const
 /** Time between two looks at whether everything is healed, and how many there are at most. */
 const LOOK_MS = 5000
 const LOOKS_MAX = 60
-/** See `Run.#slackMs`: the second, and the time for an answer. */
+/** See `Run.#slackMs`: one second, plus the time for a reply. */
 const SLACK_MS = 1100
 const INFO_MS = 60_000
-/** Looks before a full heal is asked for. */
+/** Polls before a full heal is requested. */
 const FULL_AFTER = 40
 
 export interface Simulation {
   readonly plan: Plan
-  /** What is wrong; empty: every promise was kept. */
+  /** The violated guarantees; empty if there are none. */
   readonly problems: readonly string[]
   /** The history, line by line. */
   readonly lines: readonly string[]
@@ -189,14 +189,14 @@ class Run {
   }
 
   /**
-   * Without quorum both sides of a partition may change the same: nobody promises to undo that, nor
-   * that what one side has acknowledged is seen on the other.
+   * Without quorum both sides of a partition may change the same file. Neither convergence nor the
+   * visibility of acknowledged writes is guaranteed then.
    */
   get #promises(): boolean {
     return this.#plan.quorum || this.#plan.troubles.length === 0
   }
 
-  /** How old the answer of a read may be. */
+  /** The allowed staleness of a read. */
   get #slackMs(): number {
     if (!this.#promises) return Number.POSITIVE_INFINITY
     // While heal indices are empty one brick speaks for all; other clients' blame is seen after 1 s.
@@ -204,7 +204,7 @@ class Run {
     return calm || this.#plan.disperse !== undefined ? 0 : SLACK_MS
   }
 
-  /** Copies differ, and `heal info` says nothing of it. */
+  /** Reports replicas that differ while `heal info` lists nothing. */
   async #untold(differing: readonly string[]): Promise<readonly string[]> {
     if (differing.length === 0) return []
     const infos = Promise.all(this.#cluster.healers.map(healer => healer.info()))
@@ -219,7 +219,7 @@ class Run {
     return told === true ? [] : ['heal info says nothing of this:', ...differing]
   }
 
-  /** What the copies have in the end is what a reader would have been right to see. */
+  /** The final state of the replicas must be a valid result for a read. */
   #checkState(): string[] {
     const registers = new Registers(this.#history)
     const now = this.#cluster.timeline.now

@@ -1,7 +1,6 @@
 /**
- * testing/simulated-storage: storage/posix as cluster/replicate knows it, over a simulated disk: the
- * memory brick, with the changelog's xattrops and the answers that xdata asks for, and with the
- * troubles of a disk.
+ * testing/simulated-storage: storage/posix over a simulated disk. It adds xattrops, xdata requests
+ * and disk faults to the memory brick.
  */
 
 import { createHash } from 'node:crypto'
@@ -51,7 +50,7 @@ const REMOVED_IATT = 'dht-get-iatt-in-xattr'
 const LIST = 'list-xattr'
 const SIZE = 'get-size'
 const INTERNAL = 'glusterfs-internal-fop'
-/** rmdir xflags: the whole tree goes. */
+/** The rmdir flag for a recursive removal. */
 const RECURSIVE = 1
 
 /** Fops that need room on the disk. */
@@ -90,7 +89,7 @@ class Storage {
   constructor(self: XlatorSelf, disk: Disk) {
     this.#self = self
     this.#disk = disk
-    // What only descriptors of an earlier life had kept is gone.
+    // Unlinked files that the previous process held open are deleted.
     disk.store.unlinked.clear()
     this.#base = memoryFops(disk.store) as Required<Pick<Xlator, FopName>>
   }
@@ -193,7 +192,7 @@ class Storage {
     return xdata.has(UNLINK_LAST) && file.nlink > 1 ? failure(Errno.EMLINK) : undefined
   }
 
-  /** A name goes; its file stays for those who have it open. */
+  /** Removes an entry. Its file stays while it is open. */
   async #removing<R>(loc: Loc, remove: () => Promise<R>): Promise<R> {
     const { store } = this.#disk
     const file = store.named(loc)
@@ -235,7 +234,7 @@ class Storage {
     return all as unknown as Xlator
   }
 
-  /** Heals say that what they write is no change: its times stay. */
+  /** Writes of a heal leave the file's times unchanged. */
   async #untouched<R>(args: { fd?: Fd; loc?: Loc }, write: () => Promise<R>): Promise<R> {
     const { store } = this.#disk
     const file = args.fd === undefined ? store.find(args.loc as Loc) : store.ofFd(args.fd)
@@ -294,7 +293,7 @@ class Storage {
     return { ok: true, dict: reply, xdata: answer(file, xdata) }
   }
 
-  /** What is to be made has a gfid that no other object has. */
+  /** Creates an object, unless another one has its gfid. */
   async #make<F extends 'mknod' | 'create' | 'mkdir' | 'symlink'>(
     ctx: Ctx,
     fop: F,
@@ -370,7 +369,7 @@ class Storage {
     if ('ok' in file) return file
     const { data } = args
     const appends = (args.fd.flags & OpenFlag.APPEND) !== 0
-    // What fails may have been done in part.
+    // A failed write may have been applied in part.
     const partly = troubles.eio > 0 && dice.chance(troubles.eio / 2)
     const some = partly
       ? data.subarray(0, dice.integer(data.length / SECTOR_BYTES + 1) * SECTOR_BYTES)
@@ -411,7 +410,7 @@ function bare(loc: Loc): Loc {
     : { ...inodeLoc(loc.inode), pargfid: loc.pargfid, name: loc.name }
 }
 
-/** What xdata asks of a file. */
+/** The values that xdata requests of a file. */
 function answer(file: MemoryFile, xdata: Dict | undefined): Dict | undefined {
   if (xdata === undefined) return undefined
   const reply = new Dict()

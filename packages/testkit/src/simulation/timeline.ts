@@ -8,7 +8,7 @@ import type { Clock, Timer } from '@ashlar/core'
 
 interface Happening {
   readonly at: number
-  /** Of two at one time the earlier made comes first. */
+  /** Of two events at the same time, the one scheduled first runs first. */
   readonly serial: number
   readonly action: () => void
   cancelled: boolean
@@ -37,7 +37,7 @@ export class Timeline {
     }
   }
 
-  /** Lets things happen until `done` says so; false when the time `until` came first. */
+  /** Runs events until `done` returns true. Returns false if the time `until` comes first. */
   async run(until: number, done: () => boolean = () => false): Promise<boolean> {
     await settled()
     for (;;) {
@@ -56,7 +56,7 @@ export class Timeline {
     }
   }
 
-  /** The clock of a host; nothing of it goes off while `alive` says no. */
+  /** The clock of a host. Its timers do not fire while `alive` returns false. */
   clock(alive: () => boolean): Clock {
     return {
       monotonic: () => this.now,

@@ -1,4 +1,4 @@
-/** Workload: what a simulated client does, one operation after the other, and what it notes of it. */
+/** Workload: the sequential operations of a simulated client, recorded in the history. */
 
 import {
   delay,
@@ -103,7 +103,7 @@ export class Workload {
     history: History
     dice: Dice
     operations: number
-    /** What a listing does not show is not there. */
+    /** Listings are complete: an entry that they omit does not exist. */
     complete: boolean
     manner: keyof typeof MANNERS
     /** See `Plan.repeat`. */
@@ -158,8 +158,8 @@ export class Workload {
   }
 
   /**
-   * Looks the directory of a path up, as programs do before they work in it. That does not tell the
-   * register of its name: the next walk may lead to a directory that another client has put there.
+   * Looks up the parent of a path, as programs do before they work in it. This is not recorded as a
+   * read: the next walk may reach a directory that another client has put there.
    */
   async #visit(path: string): Promise<void> {
     const cut = path.lastIndexOf('/')
@@ -286,7 +286,7 @@ export class Workload {
     const reply = await this.#volume.rename(oldloc, newloc)
     if (reply.ok && gfidText(reply.stat.gfid) !== gfid)
       operation.writes.set(target, gfidText(reply.stat.gfid))
-    // If both are names of one file nothing is renamed, and the answer does not tell.
+    // If both are links of one file nothing is renamed, and the reply does not show that.
     operation.unsure = reply.ok && !reply.stat.isDirectory && reply.stat.nlink !== 1
     this.#end(operation, errnoOf(reply), gfid.slice(0, 8))
   }
@@ -397,8 +397,8 @@ export class Workload {
     const entries = await this.#volume.list(loc)
     for (const name of NAMES) {
       const entry = entries.find(each => each.name === name)
-      // As GlusterFS's, a listing shows what the sets have that are in reach, and what an outdated
-      // copy has when it is the only one in reach that is not an arbiter.
+      // As in GlusterFS, a listing shows the entries of the reachable sets, and those of a stale
+      // replica if it is the only reachable data brick.
       const register = nameRegister(directory, name)
       if (entry === undefined) {
         if (this.#complete) operation.reads.set(register, EMPTY)
