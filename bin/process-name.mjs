@@ -9,8 +9,15 @@ const ARG_START_FIELD = 48
 /** The first field after the command name, which may contain spaces. */
 const STATE_FIELD = 3
 
+/** The programs to which logrotate sends SIGHUP by name. */
+const DAEMONS = new Set(['glusterd', 'glusterfs', 'glusterfsd'])
+
 /** Sets the command name (pgrep -x, ps -C) and argv[0] (pidof). */
 export function setProcessName(name) {
+  // Operators send SIGUSR1 by name for statedumps. Without a listener Node opens its debugger port
+  // on that signal, through which any local user could run code as root.
+  process.on('SIGUSR1', () => {})
+  if (DAEMONS.has(name)) process.on('SIGHUP', () => {})
   try {
     writeFileSync('/proc/self/comm', name)
     dropInterpreterArguments()

@@ -21,9 +21,6 @@ export function openProgramLog(options: LogOptions): Log {
       log.error('the log cannot be reopened', { reason: (error as Error).message })
     }
   })
-  // Operators send SIGUSR1 for statedumps. Without a listener Node opens its debugger port on that
-  // signal, through which any local user could run code as root.
-  process.on('SIGUSR1', () => undefined)
   return log
 }
 
