@@ -313,6 +313,8 @@ class Locks implements Xlator {
   #cleared(ctx: Ctx, inode: Inode, name: string): Reply<'getxattr'> | undefined {
     const request = parseClearLocks(name)
     if (request === undefined) return undefined
+    // Any user who can read the file could otherwise break other users' locks and replicate's own.
+    if (!request.interrupt && ctx.uid !== 0) return failure(Errno.EPERM)
     const locks = this.#key.get(inode)
     const cleared =
       locks === undefined ? { blocked: 0, granted: 0 } : clearLocks(locks, request, ctx)

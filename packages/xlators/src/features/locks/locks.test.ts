@@ -279,6 +279,16 @@ it('a waiting fcntl lock is called off by the process that asked for it, and no 
   expect(errnoOf(await waits)).toBe(Errno.EINTR)
 })
 
+it('only root can clear locks', async () => {
+  good(await posixlk(by('a'), LockType.WRLCK))
+  const clear = (uid: number) =>
+    volume.top.fgetxattr({ ...by('b'), uid }, { fd, name: 'glusterfs.clrlk.tposix.kgranted' })
+  expect(errnoOf(await clear(65534))).toBe(Errno.EPERM)
+  expect(errnoOf(await posixlk(by('b'), LockType.WRLCK))).toBe(Errno.EAGAIN)
+  good(await clear(0))
+  good(await posixlk(by('b'), LockType.WRLCK))
+})
+
 // Clients of GlusterFS tell of a close when the process may have opened the file again, and wait for a lock.
 it('a waiting fcntl lock is not called off when its process closes the file elsewhere', async () => {
   good(await posixlk(by('a'), LockType.WRLCK))
