@@ -75,8 +75,11 @@ class Copy {
       await this.#checkNotInside(source, destination)
       if (!recursive) throw copyError('ERR_FS_EISDIR', Errno.EISDIR, 'recursive is not set', source)
     }
-    if (isTop && existing === undefined)
+    if (isTop && existing === undefined) {
       await this.#volume.mkdir(posix.dirname(destination), { recursive: true })
+      // A destination such as `missing/../source/in` resolves only now.
+      if (stats.isDirectory()) await this.#checkNotInside(source, destination)
+    }
 
     if (stats.isDirectory()) return this.#directory(stats, existing, source, destination)
     if (stats.isSymbolicLink()) return this.#symlink(existing, source, destination)

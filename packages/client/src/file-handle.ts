@@ -26,6 +26,7 @@ import { checkSignal, FsError } from './errors.ts'
 import type { OpenFile } from './open-file.ts'
 import { type BigIntStats, type StatOptions, type Stats, statsOf } from './stats.ts'
 import {
+  endWrites,
   ReadStream,
   type ReadStreamOptions,
   readStreamOptions,
@@ -71,6 +72,8 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
   readonly #pending = new Set<Promise<void>>()
   /** Calls of `readFile` and `writeFile` in progress. They take several transfers. */
   readonly #wholeFile = new Set<Promise<void>>()
+  /** `close` waits for their buffered data. */
+  readonly #writeStreams = new Set<WriteStream>()
   #hasWebStream = false
 
   constructor(file: OpenFile) {
@@ -294,7 +297,9 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
   }
 
   createWriteStream(options?: WriteStreamOptions | BufferEncoding): WriteStream {
-    return new WriteStream(Promise.resolve(this), writeStreamOptions(options))
+    const stream = new WriteStream(Promise.resolve(this), writeStreamOptions(options))
+    this.#writeStreams.add(stream)
+    return stream.once('close', () => this.#writeStreams.delete(stream))
   }
 
   /** A byte stream from the handle's position. It leaves the handle open, and ends when that is closed. */
@@ -314,6 +319,7 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
 
   /** Rejects if written data could not be flushed to the brick. A second call does nothing. */
   async close(): Promise<void> {
+    if (this.#writeStreams.size > 0) await Promise.all([...this.#writeStreams].map(endWrites))
     await Promise.all([...this.#pending, ...this.#wholeFile])
     if (this.#file.closed) return
     const problem = await this.#file.close()

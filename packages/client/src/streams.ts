@@ -57,6 +57,9 @@ const READ_BYTES = 256 * 1024
 /** Default number of bytes that a write stream buffers. */
 const WRITE_BYTES = 1024 * 1024
 
+/** The event of a write stream that has ended and written all its data. */
+const WRITTEN = Symbol('written')
+
 /** A stream of an open file's bytes. */
 export class ReadStream extends Readable {
   bytesRead = 0
@@ -173,6 +176,7 @@ export class WriteStream extends Writable {
   }
 
   override _final(done: Done): void {
+    this.emit(WRITTEN)
     this.#finish().then(() => done(), done)
   }
 
@@ -198,6 +202,16 @@ export class WriteStream extends Writable {
       if (this.#position !== undefined) this.#position += bytesWritten
     }
   }
+}
+
+/** Ends the stream and waits until its buffered data is written or it has failed. */
+export async function endWrites(stream: WriteStream): Promise<void> {
+  if (stream.destroyed || stream.errored !== null || stream.writableLength === 0) return
+  await new Promise<void>(resolve => {
+    // `finish` would deadlock: the stream emits it only after the handle is closed.
+    stream.once(WRITTEN, resolve).once('close', resolve)
+    if (!stream.writableEnded) stream.end()
+  })
 }
 
 type Done = (error?: Error | null) => void

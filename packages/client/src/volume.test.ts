@@ -448,6 +448,23 @@ describe('a volume', () => {
     ).rejects.toMatchObject({ code: 'ENOENT' })
   })
 
+  test('closing a handle waits for the buffered data of its write stream', async () => {
+    const handle = await volume.open('/buffered', 'w')
+    const stream = handle.createWriteStream()
+    stream.write('one ')
+    stream.write('two ')
+    stream.end('three')
+    await handle.close()
+    expect(await volume.readFile('/buffered', 'utf8')).toBe('one two three')
+  })
+
+  test('cp rejects a destination that leads into the source through a missing directory', async () => {
+    await volume.mkdir('/tree')
+    await expect(
+      volume.cp('/tree', '/absent/../tree/in', { recursive: true }),
+    ).rejects.toMatchObject({ code: 'ERR_FS_CP_EINVAL' })
+  })
+
   test('real paths', async () => {
     await volume.mkdir('/real/dir', { recursive: true })
     await volume.symlink('/real/dir', '/short')
