@@ -29,7 +29,7 @@ export function buildDeb({ root, output, release }) {
   const architecture = process.arch === 'x64' ? 'amd64' : process.arch
   const { glibc, atomic } = nodeRequirements()
   const script = (action, name) =>
-    `#!/bin/sh\nset -e\n[ "$1" = ${action} ] || exit 0\n${packagingFile(name)}`
+    `#!/bin/sh\nset -e\n[ "$1" = ${action} ] || exit 0\nupgrade=$2\n${packagingFile(name)}`
   const control = `Package: ashlar
 Version: ${MANIFEST.version}-${release}
 Architecture: ${architecture}
@@ -93,6 +93,8 @@ mkdir -p '%{buildroot}'
 cp -a '${root}/.' '%{buildroot}/'
 
 %post
+upgrade=
+[ "$1" = 1 ] || upgrade=yes
 ${scriptlet('after-install.sh')}
 %preun
 [ "$1" = 0 ] || exit 0
