@@ -19,6 +19,11 @@ const mistake = (text: string): { line: number; message: string } => {
 }
 
 describe('volfiles', () => {
+  it('may start with a byte order mark', () => {
+    const text = 'volume a\n type debug/sink\nend-volume\n'
+    expect(parseVolfile(`\uFEFF${text}`)).toEqual(parseVolfile(text))
+  })
+
   it.each(recorded)('of GlusterFS are printed as they were read: %s', name => {
     expect(printVolfile(parseVolfile(read(name)))).toBe(read(name))
   })

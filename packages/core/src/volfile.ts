@@ -65,7 +65,7 @@ interface Draft {
 
 /** Throws VolfileError with the line of the first mistake. */
 export function parseVolfile(text: string): Volfile {
-  const all = [...words(text)]
+  const all = [...words(text.replace(/^\uFEFF/, ''))]
   const nodes: VolfileNode[] = []
   const names = new Set<string>()
   let draft: Draft | undefined
