@@ -15,6 +15,7 @@ import {
   sized,
   succeed,
   until,
+  skipReason,
 } from '@ashlar/testkit'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
@@ -23,7 +24,7 @@ const ROUNDS = sized(30, 150)
 const python =
   obstacle === undefined && (await run('python3', ['-c', 'import sqlite3'])).status === 0
 const missing = obstacle ?? (python ? undefined : 'python3 with sqlite3 is not installed')
-if (missing !== undefined) process.stderr.write(`no locks in this test: ${missing}\n`)
+skipReason('locks', missing)
 
 /** Adds one to a number in a file, under a lock, so many times; what it read is on its way out. */
 const COUNT = `

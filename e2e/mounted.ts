@@ -1,11 +1,11 @@
 /** What end-to-end tests of mounts share: a cluster for a file of tests, or the reason for none. */
 
-import { Cluster, type Mount, mountObstacle } from '@ashlar/testkit'
+import { Cluster, type Mount, mountObstacle, skipReason } from '@ashlar/testkit'
 import { afterAll, beforeAll } from 'vitest'
 
 /** Why mounts cannot be tested here; printed once for each file of tests. */
 export const obstacle = mountObstacle()
-if (obstacle !== undefined) process.stderr.write(`no mounts in this test: ${obstacle}\n`)
+skipReason('mounts', obstacle)
 
 /** A cluster with one started volume, `gv0`, and a mount of it, for all tests of a file. */
 export function mountedVolume(

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { longOnly, Machine, machineObstacle } from '@ashlar/testkit'
+import { longOnly, Machine, machineObstacle, skipReason } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 
 const CHECKOUT = fileURLToPath(new URL('..', import.meta.url)).replace(/\/$/, '')
@@ -17,7 +17,7 @@ function blocksOf(document: string): string[] {
 const BLOCKS = blocksOf(README)
 
 const blocked = machineObstacle()
-if (blocked !== undefined) process.stderr.write(`no machine in this test: ${blocked}\n`)
+skipReason('the README', blocked)
 
 async function inMachine(script: string): Promise<string> {
   await using machine = await Machine.start()

@@ -5,14 +5,14 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import * as fs from 'node:fs/promises'
 import type { VolumeProcesses } from '@ashlar/contract'
-import { Cluster, type Mount, run, signal, until } from '@ashlar/testkit'
+import { Cluster, type Mount, run, signal, until, skipReason } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
 const WAIT_MS = 30_000
 const COPIES = 2
 const python = obstacle === undefined && (await run('python3', ['--version'])).status === 0
-const missing = obstacle ?? (python ? undefined : 'python3 is not installed')
+const missing = obstacle ?? skipReason('status', python ? undefined : 'python3 is not installed')
 
 /** Says so when it has the lock, and keeps it until its input ends. */
 const LOCK = `

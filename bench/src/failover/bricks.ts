@@ -43,7 +43,7 @@ export async function startBricks(target: VolumeTarget): Promise<void> {
 
 /** See `healedUnasked`. */
 export const UNASKED_SECONDS_MAX = 60
-/** Between two questions for what is to be healed: they cost the machine something, too. */
+/** Interval between two `heal info` queries, which load the machine too. */
 export const ASK_MS = 500
 
 /** True when `heal info summary` has every brick and nothing to heal. */
@@ -61,8 +61,8 @@ export async function healed(target: VolumeTarget): Promise<number> {
 }
 
 /**
- * As `healed`, after a brick that nobody has started again: undefined when nothing comes of itself
- * within a minute, so that the daemon is told to look (it does so by itself every ten minutes).
+ * As `healed`, for a brick that was not restarted. Returns undefined if no heal completes within a
+ * minute; the caller then requests a sweep, which the self-heal daemon runs only every ten minutes.
  */
 export async function healedUnasked(target: VolumeTarget): Promise<number | undefined> {
   const start = performance.now()

@@ -1,7 +1,7 @@
 /**
  * @packageDocumentation
- * The HTTP API of glusterd, version 1: schemas, types and errors, shared by the daemon, the
- * command line and the web console alike.
+ * The HTTP API of glusterd, version 1: schemas, types and errors, shared by the daemon and the
+ * command line.
  */
 
 export * from './access.ts'

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { skipReason } from '@ashlar/testkit'
 import { expect, test } from 'vitest'
 
 // A network of its own, which goes down under a connection: nobody says goodbye.
@@ -40,7 +41,7 @@ const obstacle =
     : spawnSync('ip', ['-V']).status === 0
       ? undefined
       : 'there is no `ip` (iproute2)'
-if (obstacle !== undefined) process.stderr.write(`no test of vanished peers: ${obstacle}\n`)
+skipReason('vanished peers', obstacle)
 
 test.skipIf(obstacle !== undefined)('a peer that has vanished is given up, busy or idle', () => {
   const { stdout, stderr } = spawnSync(

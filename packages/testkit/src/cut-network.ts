@@ -1,6 +1,6 @@
 /**
  * CutNetwork: a network of which single addresses can be cut off. Connections to them break, and new
- * ones fail, until they are mended.
+ * ones fail, until they are reconnected.
  */
 
 import { type Address, addressText, type Network, type Stream } from '@ashlar/core'

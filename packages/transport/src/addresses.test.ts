@@ -1,5 +1,6 @@
 import { Server } from 'node:net'
 import { type Address, silentLog, systemClock, systemRandom, type TcpAddress } from '@ashlar/core'
+import { rootSkipReason } from '@ashlar/testkit'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { RpcClient } from './client.ts'
 import { tcpNetwork } from './tcp-network.ts'
@@ -42,16 +43,19 @@ test('without IPv6 it listens on 0.0.0.0', async () => {
   await expect.poll(() => peers.length).toBe(1)
 })
 
-test.runIf(process.getuid?.() === 0)('a taken privileged port is skipped silently', async () => {
-  await listen('127.0.0.1', 665)
-  const { peers, port } = await listen('127.0.0.1')
-  const draws = [0, 0, 7]
-  const random = { ...env.random, integer: () => draws.shift() ?? 8 }
-  const disconnected = vi.fn<() => void>()
-  connect(
-    { host: '127.0.0.1', port },
-    { env: { ...env, random }, privilegedPort: () => true, disconnected },
-  )
-  await expect.poll(() => peers.map(peer => peer.port)).toEqual([672])
-  expect(disconnected).not.toHaveBeenCalled()
-})
+test.skipIf(rootSkipReason('privileged ports'))(
+  'a taken privileged port is skipped silently',
+  async () => {
+    await listen('127.0.0.1', 665)
+    const { peers, port } = await listen('127.0.0.1')
+    const draws = [0, 0, 7]
+    const random = { ...env.random, integer: () => draws.shift() ?? 8 }
+    const disconnected = vi.fn<() => void>()
+    connect(
+      { host: '127.0.0.1', port },
+      { env: { ...env, random }, privilegedPort: () => true, disconnected },
+    )
+    await expect.poll(() => peers.map(peer => peer.port)).toEqual([672])
+    expect(disconnected).not.toHaveBeenCalled()
+  },
+)

@@ -17,7 +17,7 @@ import {
   systemRandom,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { memoryGraph, MemoryStore, until } from '@ashlar/testkit'
+import { memoryGraph, MemoryStore, until, skipReason } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { FuseBridge, type FuseDevice, mountFuse } from '../index.ts'
 
@@ -34,7 +34,7 @@ function mountable(): string | undefined {
 }
 
 const obstacle = mountable()
-if (obstacle !== undefined) process.stderr.write(`no mounts in this test: ${obstacle}\n`)
+skipReason('the FUSE bridge', obstacle)
 
 const env: Env = {
   clock: systemClock,

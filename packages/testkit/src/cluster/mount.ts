@@ -16,7 +16,7 @@ export interface MountOptions {
   readonly branch?: Branch
 }
 
-export interface MountParts extends MountOptions {
+export interface MountDeps extends MountOptions {
   readonly program: string
   readonly env: NodeJS.ProcessEnv
   readonly host: string
@@ -30,10 +30,10 @@ export interface MountParts extends MountOptions {
 export class Mount {
   readonly path: string
   readonly log: string
-  readonly #parts: MountParts
+  readonly #parts: MountDeps
   readonly #pidFile: string
 
-  constructor(parts: MountParts) {
+  constructor(parts: MountDeps) {
     this.#parts = parts
     this.path = parts.path
     this.log = `${parts.files}.log`

@@ -26,3 +26,8 @@ export function programObstacle(...programs: readonly string[]): string | undefi
 export function etcdSkipReason(): string | undefined {
   return skipReason('etcd', programObstacle('etcd'))
 }
+
+/** `skipReason` for tests that need root and nothing else. */
+export function rootSkipReason(subject: string): string | undefined {
+  return skipReason(subject, process.geteuid?.() === 0 ? undefined : 'they need root')
+}

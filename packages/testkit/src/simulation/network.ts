@@ -219,7 +219,7 @@ export class SimulatedNetwork {
       if (end.closed || !this.#alive(host)) return
       const accept = this.#listeners.get(addressText(address))
       const state = this.state(host, target)
-      if (state === 'silent') return // nobody answers: the caller's timeout ends it
+      if (state === 'silent') return // no reply: the caller times out
       if (accept === undefined || state === 'cut') {
         end.closed = true
         handler.closed('connection refused')

@@ -52,7 +52,7 @@ export class Registers {
       write => write.value === read.value && write.started <= read.ended,
     )
     if (candidates.length === 0)
-      return `${read.by} has read ${read.value} of ${register}, which nobody wrote`
+      return `${read.by} has read ${read.value} of ${register}, which no client wrote`
     const later = (write: Write): Write | undefined =>
       writes.find(
         other => other.sure && other.started > write.ended && other.ended < read.started - slackMs,

@@ -15,7 +15,7 @@ import {
   systemRandom,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { breakableLink, errnoOf, good, linkOf, TestVolume } from '@ashlar/testkit'
+import { breakableLink, errnoOf, good, linkOf, TestVolume, rootSkipReason } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { posix } from '../../storage/posix/index.ts'
 import { ACL_ACCESS_KEY, ACL_DEFAULT_KEY, AclTag, parseAcl, printAcl } from './acl.ts'
@@ -63,7 +63,7 @@ async function open(path: string, flags: number): Promise<{ ok: boolean }> {
 }
 
 // Owners and ACLs of other users take root.
-describe.runIf(sys.geteuid() === 0)('features/access-control', () => {
+describe.skipIf(rootSkipReason('permissions'))('features/access-control', () => {
   beforeEach(async () => {
     root = await mkdtemp(`${tmpdir()}/access-`)
     volume = await TestVolume.start({

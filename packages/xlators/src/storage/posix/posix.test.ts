@@ -32,7 +32,7 @@ import {
   Xattrop,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { errnoOf, good, TestVolume } from '@ashlar/testkit'
+import { errnoOf, good, TestVolume, rootSkipReason } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { Brick } from './brick.ts'
 import { Handles } from './handles.ts'
@@ -973,7 +973,7 @@ describe('data', () => {
   })
 
   // tmpfs cannot zero a range by itself.
-  it.skipIf(sys.geteuid() !== 0 || !existsSync('/dev/shm'))(
+  it.skipIf(rootSkipReason('bricks on tmpfs') ?? !existsSync('/dev/shm'))(
     'is zeroed no further when the client has gone',
     async () => {
       await volume.stop()

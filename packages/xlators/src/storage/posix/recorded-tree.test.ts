@@ -17,7 +17,7 @@ import {
   SetAttr,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { good, TestVolume } from '@ashlar/testkit'
+import { good, TestVolume, rootSkipReason } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { posix } from './index.ts'
 import { parseMdata, printMdata } from './mdata.ts'
@@ -142,24 +142,27 @@ function tree(directory: string, hidden = false): string[] {
 }
 
 describe('a brick', () => {
-  it.runIf(asRoot)('that is new has the directories of one by GlusterFS', () => {
-    // glusterd makes `.glusterfs` itself, and features/index its own.
-    const ours = recorded.fresh.filter(
-      ({ path }) => path !== '.glusterfs' && !path.includes('indices'),
-    )
-    expect(ours.length).toBeGreaterThan(2)
-    for (const { path, mode, target } of ours) {
-      expect([path, lstatSync(`${root}/${path}`).mode.toString(8)]).toEqual([
-        path,
-        mode.replace(/^0/, ''),
-      ])
-      if (target !== undefined) expect(readlinkSync(`${root}/${path}`)).toBe(target)
-    }
-    const value = sys.lgetxattr(root, 'trusted.gfid')
-    expect(value).toEqual(Buffer.from(ROOT_GFID, 'latin1'))
-  })
+  it.skipIf(rootSkipReason('recorded bricks'))(
+    'that is new has the directories of one by GlusterFS',
+    () => {
+      // glusterd makes `.glusterfs` itself, and features/index its own.
+      const ours = recorded.fresh.filter(
+        ({ path }) => path !== '.glusterfs' && !path.includes('indices'),
+      )
+      expect(ours.length).toBeGreaterThan(2)
+      for (const { path, mode, target } of ours) {
+        expect([path, lstatSync(`${root}/${path}`).mode.toString(8)]).toEqual([
+          path,
+          mode.replace(/^0/, ''),
+        ])
+        if (target !== undefined) expect(readlinkSync(`${root}/${path}`)).toBe(target)
+      }
+      const value = sys.lgetxattr(root, 'trusted.gfid')
+      expect(value).toEqual(Buffer.from(ROOT_GFID, 'latin1'))
+    },
+  )
 
-  it.runIf(asRoot).each([0, 1])(
+  it.skipIf(rootSkipReason('recorded bricks')).each([0, 1])(
     'holds what recorded brick %i holds, byte for byte',
     async index => {
       const { entries, handles } = recorded.bricks[index] as Recorded['bricks'][0]
