@@ -60,8 +60,9 @@ export class Files {
     const set = this.#set
     if (!set.hasQuorum(set.up)) return NO_QUORUM
     // Write-behind would acknowledge a write to a file in split-brain, and fail only the close.
-    const writes = (args.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY
-    if (writes && this.#hasNoGoodReplica(this.#selector.known(args.loc.inode))) {
+    // O_RDWR still opens, so that the replica named by `replica.split-brain-choice` can be read.
+    const writeOnly = (args.flags & OpenFlag.ACCMODE) === OpenFlag.WRONLY
+    if (writeOnly && this.#hasNoGoodReplica(this.#selector.known(args.loc.inode))) {
       const state = await this.#selector.refresh(ctx, args.loc.inode)
       if (!('ok' in state) && this.#hasNoGoodReplica(state)) return failure(Errno.EIO)
     }
