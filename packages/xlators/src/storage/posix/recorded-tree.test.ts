@@ -42,7 +42,6 @@ interface Recorded {
 const recorded = JSON.parse(
   readFileSync(new URL('../../../fixtures/brick-tree/dist2.json', import.meta.url), 'utf8'),
 ) as Recorded
-const asRoot = sys.geteuid() === 0
 const MDATA_KEY = 'trusted.glusterfs.mdata'
 const OF_THE_BRICK = new Set(['trusted.gfid', MDATA_KEY, 'trusted.glusterfs.volume-id'])
 
