@@ -6,6 +6,9 @@ import { MANAGEMENT_ERRORS } from '@ashlar/contract'
 import { code, fenced, page, table } from './markdown.ts'
 
 interface Schema {
+  readonly $ref?: string
+  readonly allOf?: readonly Schema[]
+  readonly nullable?: boolean
   readonly type?: string
   readonly enum?: readonly unknown[]
   readonly items?: Schema
@@ -20,6 +23,8 @@ interface Body {
 }
 
 interface Operation {
+  readonly operationId?: string
+  readonly 'x-access'?: string
   readonly summary?: string
   readonly parameters?: readonly { name: string; in: string; required?: boolean; schema?: Schema }[]
   readonly requestBody?: Body
@@ -28,6 +33,7 @@ interface Operation {
 
 interface OpenApi {
   readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>
+  readonly components: { readonly schemas: Readonly<Record<string, Schema>> }
 }
 
 function fetchOpenApi(socketPath: string): Promise<OpenApi> {
@@ -41,8 +47,10 @@ function fetchOpenApi(socketPath: string): Promise<OpenApi> {
 /** The schema in TypeScript's notation, with objects expanded `depth` levels deep. */
 function typeOf(schema: Schema | undefined, depth: number): string {
   if (schema === undefined) return 'any'
+  if (schema.nullable === true) return `${typeOf({ ...schema, nullable: false }, depth)} | null`
+  if (schema.$ref !== undefined) return schema.$ref.replace(/.*\//, '')
   if (schema.enum !== undefined) return schema.enum.map(each => JSON.stringify(each)).join(' | ')
-  const alternatives = schema.anyOf ?? schema.oneOf
+  const alternatives = schema.anyOf ?? schema.oneOf ?? schema.allOf
   if (alternatives !== undefined) return alternatives.map(each => typeOf(each, depth)).join(' | ')
   if (schema.type === 'array') return `Array<${typeOf(schema.items, depth)}>`
   if (schema.properties === undefined || depth === 0) return schema.type ?? 'any'
@@ -61,6 +69,7 @@ function bodyType(body: Body, depth: number): string | undefined {
 function section(method: string, path: string, operation: Operation): string {
   const { summary = '', parameters = [], requestBody, responses } = operation
   const details = [
+    `- Operation: ${code(operation.operationId ?? '')}; access: ${operation['x-access']}`,
     ...parameters
       .filter(parameter => parameter.in === 'query')
       .map(({ name, schema }) => `- Query ${code(name)}: ${code(typeOf(schema, 1))}`),
@@ -74,15 +83,24 @@ function section(method: string, path: string, operation: Operation): string {
 }
 
 export async function apiReference(socketPath: string): Promise<string> {
-  const { paths } = await fetchOpenApi(socketPath)
+  const { paths, components } = await fetchOpenApi(socketPath)
   return page(
     'HTTP API',
     'glusterd serves JSON over HTTP on a Unix socket of mode 0600. Any process that can open the socket has full\n' +
-      'control. `GET /v1/openapi.json` returns the complete schemas, including nested objects.',
+      'control. The same routes can be [served over TLS](management.md), where each needs the access that is stated\n' +
+      'here. `GET /v1/openapi.json` returns the OpenAPI document. Operation ids and schema names are stable.',
     fenced('curl --unix-socket /var/run/gluster/glusterd-api.sock http://localhost/v1/volumes'),
     '## Routes',
     ...Object.entries(paths).flatMap(([path, methods]) =>
       Object.entries(methods).map(([method, operation]) => section(method, path, operation)),
+    ),
+    '## Schemas',
+    table(
+      ['Name', 'Type'],
+      Object.entries(components.schemas).map(([name, schema]) => [
+        code(name),
+        code(name === 'ErrorBody' ? '{ code, message, exitStatus }' : typeOf(schema, 2)),
+      ]),
     ),
     '## Errors',
     'Every error reply is `{ code, message, exitStatus }`. Test the code; the message is for people.',

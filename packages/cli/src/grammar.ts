@@ -5,7 +5,15 @@
 
 import type { Command } from './command.ts'
 
-export type HelpClass = 'volume' | 'peer' | 'snapshot' | 'global' | 'bitrot' | 'quota'
+export type HelpClass =
+  | 'volume'
+  | 'peer'
+  | 'snapshot'
+  | 'global'
+  | 'bitrot'
+  | 'quota'
+  | 'api'
+  | 'storage'
 
 export interface GrammarRow {
   /** The command's keywords, separated by spaces. */

@@ -23,6 +23,7 @@ import { DIAGNOSTIC_ROWS } from './diagnostics/rows.ts'
 import { volumeRebalance } from './jobs/rebalance.ts'
 import { removeBrick } from './jobs/remove-brick.ts'
 import type { GrammarRow, HelpClass } from './grammar.ts'
+import { API_ROWS } from './management/api.ts'
 import { classHelp, overview } from './help.ts'
 
 const CREATE_PATTERN =
@@ -249,6 +250,7 @@ const AVAILABLE: readonly GrammarRow[] = [
     run: uuidGet,
   },
   ...DIAGNOSTIC_ROWS,
+  ...API_ROWS,
 ]
 
 /** Shown in help besides the rows above. */
@@ -267,6 +269,7 @@ const HELP_CLASSES: readonly (readonly [words: string, name: HelpClass, help: st
   ['volume bitrot help', 'bitrot', 'commands for bit rot detection'],
   ['volume quota help', 'quota', 'commands for quotas'],
   ['snapshot help', 'snapshot', 'commands for snapshots'],
+  ['api help', 'api', 'commands for the API over TLS'],
   ['global help', 'global', 'commands for the whole pool'],
 ]
 

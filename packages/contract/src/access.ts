@@ -21,6 +21,7 @@ export const API_LIMITS = {
   /** To receive a whole request. */
   requestSeconds: 30,
   connections: 512,
+  connectionsPerAddress: 128,
   /** For each client address. */
   failedLoginsPerMinute: 10,
   /** For each token, on each server. */
@@ -68,6 +69,8 @@ export const enableApiRequest = z.object({
   port: z.number().int().min(1).max(65_535).default(API_PORT),
   /** PEM files at the same paths on every server. Default: the pool issues the certificates. */
   certificate: z.object({ certFile: absolutePath, keyFile: absolutePath }).optional(),
+  /** Replaces the pool's API authority, whose key every former member of the pool has had. */
+  newAuthority: z.boolean().default(false),
 })
 export type EnableApiRequest = z.input<typeof enableApiRequest>
 
@@ -91,6 +94,7 @@ export const apiStatus = z.object({
       reason: z.string().optional(),
     }),
   ),
+  warnings: z.array(z.string()).optional(),
 })
 export type ApiStatus = z.infer<typeof apiStatus>
 
@@ -99,7 +103,7 @@ export const auditEntry = z.object({
   time: z.iso.datetime(),
   /** UUID of the server that received the request. */
   server: z.string(),
-  /** The token's name, `(socket)`, or null for a failed login. */
+  /** The token's name, `(socket)`, or null if the token was missing or wrong. */
   caller: z.string().nullable(),
   /** The client's address; null on the unix socket. */
   address: z.string().nullable(),

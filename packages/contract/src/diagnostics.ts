@@ -133,3 +133,12 @@ export const stateFileRequest = z.object({
 export type StateFileRequest = z.infer<typeof stateFileRequest>
 
 export const stateFileResult = fileResult.extend({ warnings: z.array(z.string()).optional() })
+
+export const throughputRequest = throughputTest.extend(brickChoice.shape)
+
+export const brickList = brickResults(emptyResult)
+export const brickFiles = brickResults(fileResult)
+export const brickProfiles = brickResults(profileResult)
+export const brickTopLists = brickResults(topResult)
+export const brickThroughputs = brickResults(throughputResult)
+export const brickClearedLocks = brickResults(clearedLocks)

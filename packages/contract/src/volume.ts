@@ -58,6 +58,8 @@ export type VolumeView = z.infer<typeof volumeView>
 export const optionNotices = z.object({ notices: z.array(z.string()) })
 export type OptionNotices = z.infer<typeof optionNotices>
 
+export const volumeWithNotices = volumeView.extend(optionNotices.shape)
+
 /** How bricks are grouped; absent members have GlusterFS's defaults. */
 export const volumeShape = z.object({
   stripe: z.number().int().min(2).max(31).optional(),

@@ -4,6 +4,8 @@
 
 import { ManagementError } from '@ashlar/contract'
 import { HealOperation } from '@ashlar/host'
+import type { AuditLog } from './access/audit-log.ts'
+import type { ApiListener } from './access/listener.ts'
 import type { Claims } from './bricks/claims.ts'
 import type { BrickSupervisor } from './bricks/supervisor.ts'
 import { diagnosticHandlers } from './diagnostics/agent.ts'
@@ -12,6 +14,7 @@ import { healRequest } from './heal/request.ts'
 import { canHeal, healIsEnabled } from './heal/spec.ts'
 import type { HealSupervisor } from './heal/supervisor.ts'
 import type { Hooks } from './hooks.ts'
+import type { Surveyor } from './inventory/surveyor.ts'
 import { jobHandlers } from './jobs/agent.ts'
 import type { RebalanceSupervisor } from './jobs/supervisor.ts'
 import { moveOf } from './move/plan.ts'
@@ -39,6 +42,9 @@ export interface AgentDeps {
   readonly rebalancer: RebalanceSupervisor
   readonly mover: MoveSupervisor
   readonly hooks: Hooks
+  readonly listener: ApiListener
+  readonly audit: AuditLog
+  readonly surveyor: Surveyor
 }
 
 export function agentHandlers(deps: AgentDeps): Handlers<AgentProcedure> {
@@ -51,6 +57,9 @@ export function agentHandlers(deps: AgentDeps): Handlers<AgentProcedure> {
     status: request =>
       localProcesses(volumeNamed(deps, request.volume), request, { ...deps, env, state }),
     heal: request => heal(deps, request),
+    apiListener: () => deps.listener.reconcile(),
+    audit: async ({ limit }) => ({ entries: await deps.audit.latest(limit) }),
+    survey: () => deps.surveyor.report(),
     ...diagnosticHandlers(deps),
     ...jobHandlers(deps),
   }

@@ -139,7 +139,7 @@ export class CommandContext {
   ): Promise<ReplyOf<'prepare'>['claimed']> {
     const { position, serverId } = this.pool.state
     const full = { ...request, position }
-    const outcomes = await this.callAll(this.#servers(), 'prepare', () => full, STEP_MS_MAX)
+    const outcomes = await this.callAll(this.servers(), 'prepare', () => full, STEP_MS_MAX)
     for (const { server, error } of outcomes) {
       if (!(error instanceof ManagementError)) continue
       if (server === serverId) throw error
@@ -155,7 +155,7 @@ export class CommandContext {
   /** Waits until every connected server has reconciled with the local copy. */
   async apply(request: Omit<RequestOf<'apply'>, 'position'> = {}): Promise<Applied> {
     const full = { ...request, position: this.pool.state.position }
-    const outcomes = await this.callAll(this.#servers(), 'apply', () => full, STEP_MS_MAX)
+    const outcomes = await this.callAll(this.servers(), 'apply', () => full, STEP_MS_MAX)
     const unconfirmed = outcomes.filter(({ error }) => error !== undefined)
     return {
       failures: outcomes.flatMap(({ server, reply }) =>
@@ -182,7 +182,8 @@ export class CommandContext {
     if (messages.length > 0) throw new ManagementError(code, messages.join('\n'))
   }
 
-  #servers(): string[] {
+  /** UUIDs of all members, this server first. */
+  servers(): string[] {
     const { state, links } = this.pool
     return [state.serverId, ...links.members().map(link => link.peer.uuid)]
   }

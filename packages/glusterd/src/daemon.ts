@@ -9,7 +9,11 @@ import { join } from 'node:path'
 import type { ServerView } from '@ashlar/contract'
 import { type Address, addressText, type Env } from '@ashlar/core'
 import type { FastifyInstance } from 'fastify'
+import { AuditLog } from './access/audit-log.ts'
+import { socketGate } from './access/gate.ts'
+import { ApiListener } from './access/listener.ts'
 import { agentHandlers } from './agent.ts'
+import type { ApiDeps } from './api/routes.ts'
 import { buildApi, listenApi } from './api/server.ts'
 import { Claims } from './bricks/claims.ts'
 import { type Launcher, ProcessLauncher } from './bricks/launcher.ts'
@@ -19,6 +23,8 @@ import { BrickSupervisor } from './bricks/supervisor.ts'
 import { type HealProgram, ProcessHealProgram } from './heal/program.ts'
 import { HealSupervisor } from './heal/supervisor.ts'
 import { Hooks } from './hooks.ts'
+import { Inventory } from './inventory/inventory.ts'
+import { Surveyor } from './inventory/surveyor.ts'
 import { RebalanceSupervisor } from './jobs/supervisor.ts'
 import { Manager, SERVED_KINDS } from './manager.ts'
 import { MoveSupervisor } from './move/supervisor.ts'
@@ -52,6 +58,8 @@ interface Parts {
   readonly address: Address
   readonly adopted: Promise<void>
   readonly api: FastifyInstance
+  readonly listener: ApiListener
+  readonly inventory: Inventory
   readonly server: ManagementServer
   readonly hooks: Hooks
   readonly healer: HealSupervisor
@@ -121,20 +129,34 @@ export class Glusterd {
       healProgram: options.healProgram ?? new ProcessHealProgram(settings, env),
       servedKinds: options.servedKinds ?? SERVED_KINDS,
     })
-    const api = await buildApi({ env, manager, server: () => serverView(settings, state) })
+    const audit = new AuditLog(settings.logDirectory, env.log)
+    const inventory = new Inventory(manager.context)
+    const surveyor = new Surveyor({ pool, bricks, healer, version: VERSION })
+    const apiDeps: ApiDeps = {
+      env,
+      manager,
+      inventory,
+      audit,
+      server: () => serverView(settings, state),
+    }
+    const api = await buildApi(apiDeps, socketGate())
+    const listener = new ApiListener(pool, (gate, https) => buildApi(apiDeps, gate, https))
+    const supervisors = { bricks, healer, rebalancer, mover }
     await pool.start(
-      agentHandlers({ pool, reconciler, claims, bricks, healer, rebalancer, mover, hooks }),
+      agentHandlers({ ...supervisors, pool, reconciler, claims, hooks, listener, audit, surveyor }),
     )
+    listener.start()
     const adopted = reconciler.start()
     await listenApi(api, settings.apiSocket)
     const parts = { manager, portmap, address, adopted, api, server, hooks, healer }
-    return new Glusterd({ ...parts, pool, reconciler })
+    return new Glusterd({ ...parts, pool, reconciler, listener, inventory })
   }
 
   /** Stops serving. Bricks, the self-heal daemon and etcd keep running. */
   async stop(): Promise<void> {
-    const { hooks, api, server, healer, pool, reconciler } = this.#parts
-    await api.close()
+    const { hooks, api, server, healer, pool, reconciler, listener, inventory } = this.#parts
+    await Promise.all([api.close(), listener.stop()])
+    await inventory.stop()
     await Promise.all([reconciler.stop(), pool.stop()])
     await healer.stop()
     await hooks.idle()

@@ -22,6 +22,8 @@ export interface Settings {
   readonly addressFamily: 'inet' | 'inet6'
   /** Unix socket of the HTTP API. */
   readonly apiSocket: string
+  /** The address of the API's TLS listener, if it is not `bindAddress`. */
+  readonly apiAddress: string | undefined
   /** Ports given to bricks. */
   readonly basePort: number
   readonly maxPort: number
@@ -102,6 +104,7 @@ export function resolveSettings(
     bindAddress: bindAddress === '0.0.0.0' || bindAddress === '::' ? undefined : bindAddress,
     addressFamily: given('addressFamily') ?? 'inet',
     apiSocket: path(given('apiSocket')) ?? join(runDirectory, API_SOCKET_NAME),
+    apiAddress: given('apiAddress'),
     basePort: given('basePort') ?? BASE_PORT,
     maxPort: given('maxPort') ?? MAX_PORT,
     brickProgram: program(given('brickProgram')) ?? brickProgram,
@@ -150,6 +153,7 @@ function fromEnvironment(environment: Environment): SettingsInput {
     port: integer(environment['ASHLAR_PORT']),
     bindAddress: environment['ASHLAR_BIND_ADDRESS'],
     apiSocket: environment['ASHLAR_API_SOCKET'],
+    apiAddress: environment['ASHLAR_API_ADDRESS'],
     basePort: integer(environment['ASHLAR_BASE_PORT']),
     maxPort: integer(environment['ASHLAR_MAX_PORT']),
     brickProgram: environment['ASHLAR_BRICK_PROGRAM'],

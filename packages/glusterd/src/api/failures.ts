@@ -2,7 +2,31 @@
  * The error responses of every route.
  */
 
-import { errorBody } from '@ashlar/contract'
+import { errorBody, ManagementError } from '@ashlar/contract'
+import type { Log } from '@ashlar/core'
+import type { FastifyError, FastifyInstance } from 'fastify'
 
 /** Responses by HTTP status class. */
 export const failures = { '4xx': errorBody, '5xx': errorBody } as const
+
+export function replyWithErrors(app: FastifyInstance, log: Log): void {
+  app.setErrorHandler<FastifyError | ManagementError>((error, request, reply) => {
+    if (error instanceof ManagementError) {
+      if (error.code === 'UNAUTHENTICATED') reply.header('www-authenticate', 'Bearer')
+      return reply.code(error.httpStatus).send(error.body)
+    }
+    if (error.statusCode !== undefined && error.statusCode < 500) {
+      const refused = new ManagementError('REQUEST_INVALID', error.message)
+      return reply.code(error.statusCode).send(refused.body)
+    }
+    log.error('a request failed', { reason: error.stack ?? error.message })
+    // The message of an unexpected error may quote anything, including a volfile.
+    const message = request.caller?.role === 'admin' ? error.message : "See glusterd's log"
+    const broken = new ManagementError('INTERNAL', message)
+    return reply.code(broken.httpStatus).send(broken.body)
+  })
+  app.setNotFoundHandler((request, reply) => {
+    const refused = new ManagementError('REQUEST_INVALID', `There is no ${request.url}`)
+    return reply.code(404).send(refused.body)
+  })
+}

@@ -17,7 +17,7 @@ import {
 import { z } from 'zod'
 import type { Manager } from '../manager.ts'
 import { failures } from './failures.ts'
-import type { Api } from './routes.ts'
+import { type Api, readOnly } from './routes.ts'
 
 const named = z.object({ name: z.string() })
 const tags = ['healing']
@@ -31,7 +31,9 @@ function readingRoutes(api: Api, manager: Manager): void {
   api.get(
     '/volumes/:name/heal',
     {
+      config: readOnly,
       schema: {
+        operationId: 'getHealInfo',
         tags,
         summary: 'The pending heals of each brick, with their reasons and ages.',
         params: named,
@@ -44,7 +46,9 @@ function readingRoutes(api: Api, manager: Manager): void {
   api.get(
     '/volumes/:name/heal/counts',
     {
+      config: readOnly,
       schema: {
+        operationId: 'getHealCounts',
         tags,
         summary: 'The number of entries in the heal index of each brick.',
         params: named,
@@ -57,7 +61,9 @@ function readingRoutes(api: Api, manager: Manager): void {
   api.get(
     '/volumes/:name/heal/statistics',
     {
+      config: readOnly,
       schema: {
+        operationId: 'getHealStatistics',
         tags,
         summary: 'The crawls of the self-heal daemon.',
         params: named,
@@ -73,8 +79,9 @@ function changingRoutes(api: Api, manager: Manager): void {
     '/volumes/:name/heal',
     {
       schema: {
+        operationId: 'startHeal',
         tags,
-        summary: 'Lets the self-heal daemon crawl now.',
+        summary: 'Starts an index heal or a full heal.',
         params: named,
         body: healRequest,
         response: { 202: healRequest, ...failures },
@@ -89,8 +96,9 @@ function changingRoutes(api: Api, manager: Manager): void {
     '/volumes/:name/heal',
     {
       schema: {
+        operationId: 'setHealSettings',
         tags,
-        summary: 'Switches of healing.',
+        summary: 'Enables or disables self-heal or granular entry heal.',
         params: named,
         body: healSettings,
         response: { 200: volumeView, ...failures },
@@ -102,8 +110,9 @@ function changingRoutes(api: Api, manager: Manager): void {
     '/volumes/:name/heal/split-brain',
     {
       schema: {
+        operationId: 'resolveSplitBrain',
         tags,
-        summary: 'Decides which copy wins.',
+        summary: 'Resolves split-brains by a policy.',
         params: named,
         body: splitBrainRequest,
         response: { 200: splitBrainAnswer, ...failures },

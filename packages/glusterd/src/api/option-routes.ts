@@ -4,19 +4,18 @@
 
 import {
   optionHelp,
-  optionNotices,
   optionSetting,
   optionValue,
   resetAnswer,
   setOptionsRequest,
-  volumeView,
+  volumeWithNotices,
 } from '@ashlar/contract'
 import { z } from 'zod'
 import type { Manager } from '../manager.ts'
 import { completeKey } from '../options/lookup.ts'
 import { noticesFor } from '../options/support.ts'
 import { failures } from './failures.ts'
-import type { Api } from './routes.ts'
+import { type Api, readOnly } from './routes.ts'
 
 const named = z.object({ name: z.string() })
 const keyed = named.extend({ key: z.string() })
@@ -32,7 +31,9 @@ function volumeOptionRoutes(api: Api, manager: Manager): void {
   api.get(
     '/volumes/:name/options',
     {
+      config: readOnly,
       schema: {
+        operationId: 'listVolumeOptions',
         tags,
         summary: 'Every option of a volume with its value.',
         params: named,
@@ -44,7 +45,9 @@ function volumeOptionRoutes(api: Api, manager: Manager): void {
   api.get(
     '/volumes/:name/options/:key',
     {
+      config: readOnly,
       schema: {
+        operationId: 'getVolumeOption',
         tags,
         summary: 'The value of one option.',
         params: keyed,
@@ -57,11 +60,12 @@ function volumeOptionRoutes(api: Api, manager: Manager): void {
     '/volumes/:name/options',
     {
       schema: {
+        operationId: 'setVolumeOptions',
         tags,
         summary: 'Sets options, all of them or none.',
         params: named,
         body: setOptionsRequest,
-        response: { 200: volumeView.extend(optionNotices.shape), ...failures },
+        response: { 200: volumeWithNotices, ...failures },
       },
     },
     async ({ params, body }) => ({
@@ -73,8 +77,9 @@ function volumeOptionRoutes(api: Api, manager: Manager): void {
     '/volumes/:name/options',
     {
       schema: {
+        operationId: 'resetVolumeOptions',
         tags,
-        summary: 'Takes back all options that were set.',
+        summary: 'Resets all options of a volume.',
         params: named,
         querystring: forced,
         response: { 200: resetAnswer, ...failures },
@@ -88,8 +93,9 @@ function volumeOptionRoutes(api: Api, manager: Manager): void {
     '/volumes/:name/options/:key',
     {
       schema: {
+        operationId: 'resetVolumeOption',
         tags,
-        summary: 'Takes back one option.',
+        summary: 'Resets one option.',
         params: keyed,
         querystring: forced,
         response: { 200: resetAnswer, ...failures },
@@ -105,13 +111,23 @@ function poolOptionRoutes(api: Api, manager: Manager): void {
   const key = z.object({ key: z.string() })
   api.get(
     '/options',
-    { schema: { tags, summary: 'Options of the pool.', response: { 200: z.array(optionValue) } } },
+    {
+      config: readOnly,
+      schema: {
+        operationId: 'listPoolOptions',
+        tags,
+        summary: 'Options of the pool.',
+        response: { 200: z.array(optionValue) },
+      },
+    },
     () => manager.poolOptions(),
   )
   api.get(
     '/options/:key',
     {
+      config: readOnly,
       schema: {
+        operationId: 'getPoolOption',
         tags,
         summary: 'One option of the pool.',
         params: key,
@@ -124,6 +140,7 @@ function poolOptionRoutes(api: Api, manager: Manager): void {
     '/options',
     {
       schema: {
+        operationId: 'setPoolOption',
         tags,
         summary: 'Sets an option of the pool.',
         body: setOptionsRequest,
@@ -144,8 +161,9 @@ function poolOptionRoutes(api: Api, manager: Manager): void {
     '/options',
     {
       schema: {
+        operationId: 'resetPoolOptions',
         tags,
-        summary: 'Takes back an option of the pool, or all.',
+        summary: 'Resets one option of the pool, or all.',
         querystring: key.partial(),
         response: { 200: resetAnswer, ...failures },
       },
@@ -155,7 +173,9 @@ function poolOptionRoutes(api: Api, manager: Manager): void {
   api.get(
     '/option-help',
     {
+      config: readOnly,
       schema: {
+        operationId: 'listOptionHelp',
         tags,
         summary: 'The options that can be set.',
         response: { 200: z.array(optionHelp) },
@@ -166,7 +186,9 @@ function poolOptionRoutes(api: Api, manager: Manager): void {
   api.get(
     '/groups/:name',
     {
+      config: readOnly,
       schema: {
+        operationId: 'getOptionGroup',
         tags,
         summary: 'The settings of an option profile.',
         params: named,

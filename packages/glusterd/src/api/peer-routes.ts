@@ -13,7 +13,7 @@ import {
 import { z } from 'zod'
 import type { PeerCommands } from '../pool/commands.ts'
 import { failures } from './failures.ts'
-import type { Api } from './routes.ts'
+import { type Api, readOnly } from './routes.ts'
 
 const tags = ['pool']
 
@@ -21,7 +21,9 @@ export function peerRoutes(api: Api, peers: PeerCommands): void {
   api.get(
     '/peers',
     {
+      config: readOnly,
       schema: {
+        operationId: 'listPeers',
         tags,
         summary: 'The other servers of the pool.',
         response: { 200: z.array(peerView) },
@@ -33,6 +35,7 @@ export function peerRoutes(api: Api, peers: PeerCommands): void {
     '/peers',
     {
       schema: {
+        operationId: 'probePeer',
         tags,
         summary: 'Adds a server to the pool, or a name to a server of the pool.',
         body: probeRequest,
@@ -45,6 +48,7 @@ export function peerRoutes(api: Api, peers: PeerCommands): void {
     '/peers/:host',
     {
       schema: {
+        operationId: 'detachPeer',
         tags,
         summary: 'Removes a server that has no bricks from the pool.',
         params: z.object({ host: z.string() }),
@@ -61,7 +65,9 @@ function poolRoutes(api: Api, peers: PeerCommands): void {
   api.get(
     '/pool',
     {
+      config: readOnly,
       schema: {
+        operationId: 'getPoolStatus',
         tags,
         summary: 'Quorum, voters and problems of the pool.',
         response: { 200: poolView },
@@ -73,6 +79,7 @@ function poolRoutes(api: Api, peers: PeerCommands): void {
     '/pool/recover',
     {
       schema: {
+        operationId: 'recoverPool',
         tags,
         summary: 'Restores quorum from the newest reachable copy of the definition.',
         body: forceRequest,
@@ -85,6 +92,7 @@ function poolRoutes(api: Api, peers: PeerCommands): void {
     '/pool/sync',
     {
       schema: {
+        operationId: 'syncPool',
         tags,
         summary: 'Catches up with a server and rewrites the files of one or all volumes.',
         body: syncRequest,

@@ -5,22 +5,31 @@
 import { serverView, volfileAnswer } from '@ashlar/contract'
 import { z } from 'zod'
 import { failures } from './failures.ts'
-import type { Api, ApiDeps } from './routes.ts'
+import { type Api, type ApiDeps, readOnly } from './routes.ts'
 
 const tags = ['server']
 
 export function serverRoutes(api: Api, { manager, server }: ApiDeps): void {
   api.get(
     '/server',
-    { schema: { tags, summary: 'This server.', response: { 200: serverView } } },
+    {
+      config: readOnly,
+      schema: {
+        operationId: 'getServer',
+        tags,
+        summary: 'This server.',
+        response: { 200: serverView },
+      },
+    },
     () => server(),
   )
   api.get(
     '/volfiles/*',
     {
       schema: {
+        operationId: 'getVolfile',
         tags,
-        summary: 'The volfile that a process of this server would get for an id.',
+        summary: 'The volfile that a process of this server would get. It holds passwords.',
         params: z.object({ '*': z.string() }),
         response: { 200: volfileAnswer, ...failures },
       },

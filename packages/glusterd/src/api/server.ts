@@ -1,59 +1,73 @@
 /**
- * glusterd's HTTP server: the API of @ashlar/contract on a unix socket, with its OpenAPI
- * description at /v1/openapi.json. The socket's file mode is the only access control.
+ * glusterd's HTTP server: the API of @ashlar/contract, with its OpenAPI description at
+ * /v1/openapi.json. The unix socket and the TLS listener each have an instance, with their own gate.
  */
 
 import { chmodSync, mkdirSync, rmSync } from 'node:fs'
+import type { ServerOptions } from 'node:https'
 import { dirname } from 'node:path'
-import swagger from '@fastify/swagger'
-import { ManagementError } from '@ashlar/contract'
-import fastify, { type FastifyError, type FastifyInstance } from 'fastify'
-import {
-  jsonSchemaTransform,
-  serializerCompiler,
-  validatorCompiler,
-  type ZodTypeProvider,
-} from 'fastify-type-provider-zod'
+import { API_LIMITS, liveness } from '@ashlar/contract'
+import fastify, { type FastifyInstance, type FastifyServerOptions } from 'fastify'
+import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
+import { auditRequests } from '../access/audit.ts'
+import type { Gate } from '../access/gate.ts'
+import { accessRoutes } from '../access/routes.ts'
 import { diagnosticRoutes } from '../diagnostics/routes.ts'
+import { inventoryRoutes } from '../inventory/routes.ts'
 import { jobRoutes } from '../jobs/routes.ts'
+import { replyWithErrors } from './failures.ts'
 import { healRoutes } from './heal-routes.ts'
+import { acceptJsonBodies } from './json-body.ts'
+import { describeRoutes } from './openapi.ts'
 import { optionRoutes } from './option-routes.ts'
 import { peerRoutes } from './peer-routes.ts'
-import type { Api, ApiDeps } from './routes.ts'
+import { type Api, type ApiDeps, isSafeMethod, readOnly, unauthenticated } from './routes.ts'
 import { serverRoutes } from './server-routes.ts'
 import { brickRoutes, volumeRoutes } from './volume-routes.ts'
 
-/** Largest request that is read. */
-const BODY_BYTES_MAX = 1024 * 1024
+const OPTIONS: FastifyServerOptions = {
+  bodyLimit: API_LIMITS.bodyBytes,
+  requestTimeout: API_LIMITS.requestSeconds * 1000,
+  // The longest volume name, percent-encoded.
+  routerOptions: { maxParamLength: 1024 },
+}
 
 /** All routes, not listening yet. */
-export async function buildApi(deps: ApiDeps): Promise<FastifyInstance> {
-  const app = fastify({ bodyLimit: BODY_BYTES_MAX })
+export async function buildApi(
+  deps: ApiDeps,
+  gate: Gate,
+  https?: ServerOptions,
+): Promise<FastifyInstance> {
+  const app = fastify({ ...OPTIONS, https } as FastifyServerOptions)
   app.setValidatorCompiler(validatorCompiler)
   app.setSerializerCompiler(serializerCompiler)
-  await app.register(swagger, {
-    openapi: {
-      info: { title: 'Ashlar glusterd', version: '1', description: 'Management of volumes.' },
+  app.decorateRequest('caller', null)
+  // Hooks cover only the routes that are added after them.
+  auditRequests(app, deps)
+  gate.install(app)
+  acceptJsonBodies(app)
+  replyWithErrors(app, deps.env.log)
+  app.addHook('onSend', async request => {
+    const mayHaveChanged = request.caller?.role === 'admin' && !isSafeMethod(request)
+    if (mayHaveChanged && request.routeOptions.config.audited !== false) deps.inventory.invalidate()
+  })
+  await describeRoutes(app)
+  app.get(
+    '/healthz',
+    {
+      config: unauthenticated,
+      schema: {
+        operationId: 'checkLiveness',
+        tags: ['server'],
+        summary: 'Succeeds while this glusterd serves requests.',
+        response: { 200: liveness },
+      },
     },
-    transform: jsonSchemaTransform,
-  })
-  app.setErrorHandler<FastifyError | ManagementError>((error, _request, reply) => {
-    if (error instanceof ManagementError) return reply.code(error.httpStatus).send(error.body)
-    if (error.statusCode !== undefined && error.statusCode < 500) {
-      const refused = new ManagementError('REQUEST_INVALID', error.message)
-      return reply.code(error.statusCode).send(refused.body)
-    }
-    deps.env.log.error('a request failed', { reason: error.stack ?? error.message })
-    const broken = new ManagementError('INTERNAL', error.message)
-    return reply.code(broken.httpStatus).send(broken.body)
-  })
-  app.setNotFoundHandler((request, reply) => {
-    const refused = new ManagementError('REQUEST_INVALID', `There is no ${request.url}`)
-    return reply.code(404).send(refused.body)
-  })
+    () => ({ status: 'ok' }),
+  )
   await app.register(
     async routes => {
-      const api = routes.withTypeProvider<ZodTypeProvider>() as unknown as Api
+      const api = routes as unknown as Api
       serverRoutes(api, deps)
       peerRoutes(api, deps.manager.peers)
       volumeRoutes(api, deps.manager)
@@ -62,7 +76,9 @@ export async function buildApi(deps: ApiDeps): Promise<FastifyInstance> {
       optionRoutes(api, deps.manager)
       jobRoutes(api, deps.manager.context)
       diagnosticRoutes(api, deps.manager.context)
-      api.get('/openapi.json', { schema: { hide: true } }, () => app.swagger())
+      accessRoutes(api, deps.manager.context, gate)
+      inventoryRoutes(api, deps.inventory)
+      api.get('/openapi.json', { config: readOnly, schema: { hide: true } }, () => app.swagger())
     },
     { prefix: '/v1' },
   )

@@ -21,7 +21,7 @@ import type { Manager } from '../manager.ts'
 import { moveBrick } from '../move/commands.ts'
 import { renameVolume } from '../volume/rename.ts'
 import { failures } from './failures.ts'
-import type { Api } from './routes.ts'
+import { type Api, readOnly } from './routes.ts'
 
 const named = z.object({ name: z.string() })
 const tags = ['volumes']
@@ -29,13 +29,22 @@ const tags = ['volumes']
 export function volumeRoutes(api: Api, manager: Manager): void {
   api.get(
     '/volumes',
-    { schema: { tags, summary: 'All volumes.', response: { 200: z.array(volumeView) } } },
+    {
+      config: readOnly,
+      schema: {
+        operationId: 'listVolumes',
+        tags,
+        summary: 'All volumes.',
+        response: { 200: z.array(volumeView) },
+      },
+    },
     () => manager.volumes(),
   )
   api.post(
     '/volumes',
     {
       schema: {
+        operationId: 'createVolume',
         tags,
         summary: 'Creates a volume.',
         body: createVolumeRequest,
@@ -50,7 +59,9 @@ export function volumeRoutes(api: Api, manager: Manager): void {
   api.get(
     '/volumes/:name',
     {
+      config: readOnly,
       schema: {
+        operationId: 'getVolume',
         tags,
         summary: 'A volume’s definition.',
         params: named,
@@ -63,8 +74,9 @@ export function volumeRoutes(api: Api, manager: Manager): void {
     '/volumes/:name',
     {
       schema: {
+        operationId: 'deleteVolume',
         tags,
-        summary: 'Forgets a volume; its bricks keep their files.',
+        summary: 'Deletes a stopped volume. Its bricks keep their files.',
         params: named,
         response: { 200: volumeView, ...failures },
       },
@@ -75,6 +87,7 @@ export function volumeRoutes(api: Api, manager: Manager): void {
     '/volumes/:name/start',
     {
       schema: {
+        operationId: 'startVolume',
         tags,
         summary: 'Starts a volume; with force also bricks that have died.',
         params: named,
@@ -88,6 +101,7 @@ export function volumeRoutes(api: Api, manager: Manager): void {
     '/volumes/:name/stop',
     {
       schema: {
+        operationId: 'stopVolume',
         tags,
         summary: 'Stops a volume.',
         params: named,
@@ -101,6 +115,7 @@ export function volumeRoutes(api: Api, manager: Manager): void {
     '/volumes/:name/rename',
     {
       schema: {
+        operationId: 'renameVolume',
         tags,
         summary: 'Renames a stopped volume.',
         params: named,
@@ -113,7 +128,9 @@ export function volumeRoutes(api: Api, manager: Manager): void {
   api.get(
     '/volumes/:name/status',
     {
+      config: readOnly,
       schema: {
+        operationId: 'getVolumeStatus',
         tags,
         summary: 'The processes of a started volume.',
         params: named,
@@ -132,6 +149,7 @@ export function brickRoutes(api: Api, manager: Manager): void {
     '/volumes/:name/bricks',
     {
       schema: {
+        operationId: 'addBricks',
         tags,
         summary: 'Adds bricks: whole sets, or more replicas.',
         params: named,
@@ -145,6 +163,7 @@ export function brickRoutes(api: Api, manager: Manager): void {
     '/volumes/:name/bricks/remove',
     {
       schema: {
+        operationId: 'removeBricks',
         tags,
         summary: 'Drains and removes whole sets of bricks, or removes replicas.',
         params: named,
@@ -158,6 +177,7 @@ export function brickRoutes(api: Api, manager: Manager): void {
     '/volumes/:name/bricks/replace',
     {
       schema: {
+        operationId: 'replaceBrick',
         tags,
         summary: 'Puts an empty brick in the place of another; it is healed.',
         params: named,
@@ -171,6 +191,7 @@ export function brickRoutes(api: Api, manager: Manager): void {
     '/volumes/:name/bricks/move',
     {
       schema: {
+        operationId: 'moveBrick',
         tags,
         summary: 'Moves a brick with its data while the volume is in use, as a job.',
         params: named,
@@ -184,6 +205,7 @@ export function brickRoutes(api: Api, manager: Manager): void {
     '/volumes/:name/bricks/reset',
     {
       schema: {
+        operationId: 'resetBrick',
         tags,
         summary: 'Takes a brick down, or takes its emptied directory into use again.',
         params: named,

@@ -2,25 +2,24 @@
 
 import {
   brickChoice,
-  brickResults,
-  clearedLocks,
+  brickClearedLocks,
+  brickFiles,
+  brickList,
+  brickProfiles,
+  brickThroughputs,
+  brickTopLists,
   clearLocksRequest,
-  emptyResult,
-  fileResult,
   logFileRequest,
-  profileResult,
   profileSwitch,
   stateFileRequest,
   stateFileResult,
-  throughputResult,
-  throughputTest,
+  throughputRequest,
   topQuery,
-  topResult,
   volumeView,
 } from '@ashlar/contract'
 import { z } from 'zod'
 import { failures } from '../api/failures.ts'
-import type { Api } from '../api/routes.ts'
+import { type Api, readOnly } from '../api/routes.ts'
 import type { CommandContext } from '../command-context.ts'
 import { DiagnosticCommands } from './commands.ts'
 import { writeStateFile } from './state-file.ts'
@@ -38,6 +37,7 @@ export function diagnosticRoutes(api: Api, context: CommandContext): void {
     '/server/state-files',
     {
       schema: {
+        operationId: 'writeStateFile',
         tags,
         summary: 'Writes the state of the pool to a file on this server.',
         body: stateFileRequest,
@@ -52,12 +52,14 @@ function logRoutes(api: Api, commands: DiagnosticCommands): void {
   api.get(
     '/volumes/:name/logs',
     {
+      config: readOnly,
       schema: {
+        operationId: 'getBrickLogs',
         tags,
         summary: 'The log file of each brick.',
         params: named,
         querystring: brickChoice,
-        response: { 200: brickResults(fileResult), ...failures },
+        response: { 200: brickFiles, ...failures },
       },
     },
     ({ params, query }) => commands.locateLogs(params.name, query.brick),
@@ -66,11 +68,12 @@ function logRoutes(api: Api, commands: DiagnosticCommands): void {
     '/volumes/:name/logs',
     {
       schema: {
+        operationId: 'setBrickLogs',
         tags,
         summary: 'Moves the logs of bricks to another file or directory, also after restarts.',
         params: named,
         body: logFileRequest,
-        response: { 200: brickResults(fileResult), ...failures },
+        response: { 200: brickFiles, ...failures },
       },
     },
     ({ params, body }) => commands.setLogFile(params.name, body.path, body.brick),
@@ -79,11 +82,12 @@ function logRoutes(api: Api, commands: DiagnosticCommands): void {
     '/volumes/:name/logs/rotate',
     {
       schema: {
+        operationId: 'rotateBrickLogs',
         tags,
         summary: 'Renames the logs of bricks and starts new ones. Returns the renamed files.',
         params: named,
-        body: brickChoice.default({}),
-        response: { 200: brickResults(fileResult), ...failures },
+        body: brickChoice,
+        response: { 200: brickFiles, ...failures },
       },
     },
     ({ params, body }) => commands.rotateLogs(params.name, body.brick),
@@ -95,6 +99,7 @@ function profileRoutes(api: Api, commands: DiagnosticCommands): void {
     '/volumes/:name/profile',
     {
       schema: {
+        operationId: 'setProfiling',
         tags,
         summary: 'Starts or stops profiling.',
         params: named,
@@ -107,11 +112,13 @@ function profileRoutes(api: Api, commands: DiagnosticCommands): void {
   api.get(
     '/volumes/:name/profile',
     {
+      config: readOnly,
       schema: {
+        operationId: 'getProfile',
         tags,
         summary: 'The fop statistics of each brick. The current interval continues.',
         params: named,
-        response: { 200: brickResults(profileResult), ...failures },
+        response: { 200: brickProfiles, ...failures },
       },
     },
     ({ params }) => commands.profile(params.name, false),
@@ -120,10 +127,11 @@ function profileRoutes(api: Api, commands: DiagnosticCommands): void {
     '/volumes/:name/profile/intervals',
     {
       schema: {
+        operationId: 'startProfileInterval',
         tags,
         summary: 'Returns the fop statistics of each brick, and begins a new interval.',
         params: named,
-        response: { 200: brickResults(profileResult), ...failures },
+        response: { 200: brickProfiles, ...failures },
       },
     },
     ({ params }) => commands.profile(params.name, true),
@@ -132,10 +140,11 @@ function profileRoutes(api: Api, commands: DiagnosticCommands): void {
     '/volumes/:name/profile',
     {
       schema: {
+        operationId: 'clearProfile',
         tags,
         summary: 'Resets the fop statistics.',
         params: named,
-        response: { 200: brickResults(emptyResult), ...failures },
+        response: { 200: brickList, ...failures },
       },
     },
     ({ params }) => commands.clearProfile(params.name),
@@ -146,12 +155,14 @@ function topRoutes(api: Api, commands: DiagnosticCommands): void {
   api.get(
     '/volumes/:name/top',
     {
+      config: readOnly,
       schema: {
+        operationId: 'getTop',
         tags,
         summary: 'The busiest files of each brick.',
         params: named,
         querystring: topQuery,
-        response: { 200: brickResults(topResult), ...failures },
+        response: { 200: brickTopLists, ...failures },
       },
     },
     ({ params, query }) => commands.top(params.name, query.list, query.limit, query.brick),
@@ -160,11 +171,12 @@ function topRoutes(api: Api, commands: DiagnosticCommands): void {
     '/volumes/:name/top',
     {
       schema: {
+        operationId: 'clearTop',
         tags,
         summary: 'Resets the lists of the busiest files.',
         params: named,
         querystring: brickChoice,
-        response: { 200: brickResults(emptyResult), ...failures },
+        response: { 200: brickList, ...failures },
       },
     },
     ({ params, query }) => commands.clearTop(params.name, query.brick),
@@ -173,11 +185,12 @@ function topRoutes(api: Api, commands: DiagnosticCommands): void {
     '/volumes/:name/top/throughput',
     {
       schema: {
+        operationId: 'testBrickThroughput',
         tags,
         summary: 'Measures the throughput of each brick with a temporary file.',
         params: named,
-        body: throughputTest.extend(brickChoice.shape),
-        response: { 200: brickResults(throughputResult), ...failures },
+        body: throughputRequest,
+        response: { 200: brickThroughputs, ...failures },
       },
     },
     ({ params, body: { brick, ...test } }) => commands.testThroughput(params.name, test, brick),
@@ -189,10 +202,11 @@ function lockAndDumpRoutes(api: Api, commands: DiagnosticCommands): void {
     '/volumes/:name/statedumps',
     {
       schema: {
+        operationId: 'writeStatedumps',
         tags,
         summary: 'Writes a statedump of each brick, on its server.',
         params: named,
-        response: { 200: brickResults(fileResult), ...failures },
+        response: { 200: brickFiles, ...failures },
       },
     },
     ({ params }) => commands.statedump(params.name),
@@ -201,11 +215,12 @@ function lockAndDumpRoutes(api: Api, commands: DiagnosticCommands): void {
     '/volumes/:name/clear-locks',
     {
       schema: {
+        operationId: 'clearLocks',
         tags,
         summary: 'Removes locks of a file or directory on all bricks that have it.',
         params: named,
         body: clearLocksRequest,
-        response: { 200: brickResults(clearedLocks), ...failures },
+        response: { 200: brickClearedLocks, ...failures },
       },
     },
     ({ params, body }) => commands.clearLocks(params.name, body),

@@ -3,7 +3,7 @@
 import { jobView, rebalanceRequest } from '@ashlar/contract'
 import { z } from 'zod'
 import { failures } from '../api/failures.ts'
-import type { Api } from '../api/routes.ts'
+import { type Api, readOnly } from '../api/routes.ts'
 import type { CommandContext } from '../command-context.ts'
 import { rebalanceStatus, startRebalance, stopRebalance } from './rebalance.ts'
 import { allJobs, jobWithId } from './view.ts'
@@ -16,7 +16,9 @@ export function jobRoutes(api: Api, context: CommandContext): void {
   api.get(
     '/jobs',
     {
+      config: readOnly,
       schema: {
+        operationId: 'listJobs',
         tags,
         summary: 'The latest job of each volume.',
         response: { 200: z.array(jobView) },
@@ -27,7 +29,9 @@ export function jobRoutes(api: Api, context: CommandContext): void {
   api.get(
     '/jobs/:id',
     {
+      config: readOnly,
       schema: {
+        operationId: 'getJob',
         tags,
         summary: 'The progress of a job.',
         params: z.object({ id: z.string() }),
@@ -40,6 +44,7 @@ export function jobRoutes(api: Api, context: CommandContext): void {
     '/volumes/:name/rebalance',
     {
       schema: {
+        operationId: 'startRebalance',
         tags,
         summary: 'Starts a rebalance, or resumes one that was stopped.',
         params,
@@ -51,12 +56,29 @@ export function jobRoutes(api: Api, context: CommandContext): void {
   )
   api.get(
     '/volumes/:name/rebalance',
-    { schema: { tags, summary: 'The progress of the latest rebalance.', params, response } },
+    {
+      config: readOnly,
+      schema: {
+        operationId: 'getRebalance',
+        tags,
+        summary: 'The progress of the latest rebalance.',
+        params,
+        response,
+      },
+    },
     request => rebalanceStatus(context, request.params.name),
   )
   api.post(
     '/volumes/:name/rebalance/stop',
-    { schema: { tags, summary: 'Stops a rebalance at a checkpoint.', params, response } },
+    {
+      schema: {
+        operationId: 'stopRebalance',
+        tags,
+        summary: 'Stops a rebalance at a checkpoint.',
+        params,
+        response,
+      },
+    },
     request => stopRebalance(context, request.params.name),
   )
 }

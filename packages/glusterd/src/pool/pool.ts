@@ -3,6 +3,7 @@
  * to other servers.
  */
 
+import { hostname } from 'node:os'
 import { ManagementError, type ProbeResult } from '@ashlar/contract'
 import type { Env } from '@ashlar/core'
 import { poolPorts, type Settings } from '../settings.ts'
@@ -141,6 +142,14 @@ export class Pool implements PoolContext {
     const peer: Peer | undefined = this.state.definition.peers.get(uuid)
     if (uuid === this.state.serverId) return 'localhost'
     return peer === undefined ? uuid : peerName(peer)
+  }
+
+  /** The name of a server for callers on other machines, to which `localhost` means nothing. */
+  publicNameOf(uuid: string): string {
+    const peer = this.state.definition.peers.get(uuid)
+    if (peer !== undefined) return peerName(peer)
+    if (uuid !== this.state.serverId) return uuid
+    return this.settings.hostnames[0] ?? this.settings.bindAddress ?? hostname()
   }
 
   /** Calls a server's agent, which may be the local one. Rejects with UnreachableError. */

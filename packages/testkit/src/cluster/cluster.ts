@@ -29,7 +29,12 @@ export class Cluster implements AsyncDisposable {
   #glusterd: ChildProcess | undefined
   #names = 0
 
-  private constructor(options: { path: string; host: string; port: number }) {
+  private constructor(options: {
+    path: string
+    host: string
+    port: number
+    env: NodeJS.ProcessEnv
+  }) {
     this.path = options.path
     this.host = options.host
     this.port = options.port
@@ -41,14 +46,19 @@ export class Cluster implements AsyncDisposable {
       ASHLAR_LOGDIR: join(this.path, 'log'),
       ASHLAR_API_SOCKET: join(this.path, 'run/api.sock'),
       ASHLAR_PORT: String(this.port),
+      ...options.env,
     }
   }
 
   /** Starts glusterd for a cluster of one server. `name`: its host name. */
-  static async start(name?: string): Promise<Cluster> {
+  static async start(
+    name?: string,
+    options: { port?: number; env?: NodeJS.ProcessEnv } = {},
+  ): Promise<Cluster> {
     const path = mkdtempSync(join(tmpdir(), 'ashlar-e2e-'))
     const host = name ?? (await ownHost())
-    const cluster = new Cluster({ path, host, port: await reservePortBlock() })
+    const { port = await reservePortBlock(), env = {} } = options
+    const cluster = new Cluster({ path, host, port, env })
     try {
       await cluster.startGlusterd()
     } catch (error) {

@@ -5,7 +5,7 @@
 
 import { createHash, X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
-import type { Clock } from '@ashlar/core'
+import type { Clock, Env } from '@ashlar/core'
 import type { CertificateExtension } from 'selfsigned'
 
 /** Both in PEM form. */
@@ -29,6 +29,11 @@ const LEAF: readonly CertificateExtension[] = [
   { name: 'extKeyUsage', serverAuth: true, clientAuth: true },
 ]
 
+const AUTHORITY: readonly CertificateExtension[] = [
+  { name: 'basicConstraints', cA: true, critical: true },
+  { name: 'keyUsage', keyCertSign: true, digitalSignature: true, critical: true },
+]
+
 /** A self-signed certificate. Other servers trust it by its fingerprint. */
 export function createIdentity(clock: Clock, serverId: string): Promise<KeyPair> {
   return generate(clock, serverId, LEAF)
@@ -36,10 +41,12 @@ export function createIdentity(clock: Clock, serverId: string): Promise<KeyPair>
 
 /** The certificate authority of one epoch's etcd cluster. */
 export function createAuthority(clock: Clock, epochId: string): Promise<KeyPair> {
-  return generate(clock, `ashlar-epoch-${epochId}`, [
-    { name: 'basicConstraints', cA: true, critical: true },
-    { name: 'keyUsage', keyCertSign: true, digitalSignature: true, critical: true },
-  ])
+  return generate(clock, `ashlar-epoch-${epochId}`, AUTHORITY)
+}
+
+/** The certificate authority of the pool's TLS listeners. Its name is unique in a trust store. */
+export function createApiAuthority({ clock, random }: Env): Promise<KeyPair> {
+  return generate(clock, `ashlar-api-${random.bytes(8).toString('hex')}`, AUTHORITY)
 }
 
 /** A certificate for `hostnames`, signed by `authority`. */

@@ -5,8 +5,10 @@
 
 import { brickCrawls, brickStatus, daemonStatus, healCount, statusDetail } from '@ashlar/contract'
 import { z } from 'zod'
+import { ACCESS_PROCEDURES } from '../../access/procedures.ts'
 import { DIAGNOSTIC_PROCEDURES } from '../../diagnostics/procedures.ts'
 import { HOOKED_OPERATIONS } from '../../hooks.ts'
+import { INVENTORY_PROCEDURES } from '../../inventory/procedures.ts'
 import { JOB_PROCEDURES } from '../../jobs/procedures.ts'
 import { epochSchema, positionSchema } from '../../store/epoch.ts'
 import { serializedDefinition } from '../../store/records.ts'
@@ -152,6 +154,8 @@ export const PROCEDURES = {
     }),
     reply: z.object({ bricks: z.array(healCount.extend(brickCrawls.shape)) }),
   },
+  ...ACCESS_PROCEDURES,
+  ...INVENTORY_PROCEDURES,
   ...DIAGNOSTIC_PROCEDURES,
   ...JOB_PROCEDURES,
 } as const

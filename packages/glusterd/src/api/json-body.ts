@@ -1,0 +1,37 @@
+/** Request bodies: JSON only, with limited nesting. An absent body is an empty object. */
+
+import { API_LIMITS, ManagementError } from '@ashlar/contract'
+import type { FastifyInstance } from 'fastify'
+
+export function acceptJsonBodies(app: FastifyInstance): void {
+  const parse = app.getDefaultJsonParser('error', 'error')
+  app.removeAllContentTypeParsers()
+  app.addContentTypeParser<string>(
+    'application/json',
+    { parseAs: 'string' },
+    (request, text, done) => {
+      if (text === '') return done(null, {})
+      if (nestingOf(text) <= API_LIMITS.nesting) return parse(request, text, done)
+      const message = `The body is nested deeper than ${API_LIMITS.nesting} levels`
+      return done(new ManagementError('REQUEST_INVALID', message))
+    },
+  )
+  app.addHook('preValidation', async request => {
+    if (request.method === 'POST') request.body ??= {}
+  })
+}
+
+/** The greatest depth of arrays and objects, in one pass and without building the value. */
+export function nestingOf(json: string): number {
+  let depth = 0
+  let deepest = 0
+  let inString = false
+  for (let at = 0; at < json.length; at++) {
+    const character = json[at]
+    if (character === '"') inString = !inString
+    else if (inString) at += character === '\\' ? 1 : 0
+    else if (character === '[' || character === '{') deepest = Math.max(deepest, ++depth)
+    else if (character === ']' || character === '}') depth--
+  }
+  return deepest
+}
