@@ -26,7 +26,7 @@ export const DIAGNOSTIC_RESULT_KEY = 'ashlar.result'
 export const LOG_FILE_OPTION = 'brick-log-file'
 
 export type BrickDiagnostic =
-  | { readonly kind: 'locate-log' | 'rotate-log' | 'clear-profile' | 'clear-top' }
+  | { readonly kind: 'locate-log' | 'rotate-log' | 'clear-profile' | 'clear-top' | 'meter' }
   | { readonly kind: 'profile'; readonly advance: boolean }
   | { readonly kind: 'top'; readonly list: TopListName; readonly limit: number }
   /** `directory` applies unless server.statedump-path is set. */
@@ -99,6 +99,8 @@ export class BrickDiagnostics {
       }
       case 'profile':
         return this.#stats.profile(request.advance)
+      case 'meter':
+        return this.#stats.meter.read()
       case 'clear-profile':
         this.#stats.clearProfile()
         return {}

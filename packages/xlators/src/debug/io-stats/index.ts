@@ -1,6 +1,6 @@
 /**
  * debug/io-stats: the top of every graph. Counts and times fops while `volume profile` is on, keeps
- * a brick's lists for `volume top`, and sets the process's log level.
+ * a brick's lists for `volume top` and its histograms for metrics, and sets the process's log level.
  */
 
 import {
@@ -31,6 +31,7 @@ import {
   type Score,
   type ThroughputList,
 } from './file-rankings.ts'
+import { Meter } from './meter.ts'
 import { Interval, type PeriodReport } from './statistics.ts'
 
 const options = defineOptions({
@@ -80,6 +81,7 @@ export interface TopReport {
 export class IoStats {
   /** Whether fops are counted and timed. */
   measuring = false
+  readonly meter: Meter = new Meter()
   readonly #self: Self
   readonly #isOpen: ContextKey<boolean>
   readonly #callCounts: ContextKey<CallCounts>
@@ -138,6 +140,24 @@ export class IoStats {
       this.#rankings.measure(list, inode, bytes / microseconds, this.#now())
     }
     return reply
+  }
+
+  /** Adds the meter to a fop. */
+  metered(fop: FopName, call: AnyFop): AnyFop {
+    const { meter } = this
+    const { clock } = this.#self.env
+    const histogram = meter.histogram(fop)
+    return (ctx, args) => {
+      if (!meter.running) return call(ctx, args)
+      const start = clock.monotonic()
+      return call(ctx, args).then(reply => {
+        histogram.record(clock.monotonic() - start, reply.ok)
+        if (!reply.ok) return reply
+        if (fop === 'readv') meter.bytesRead += (reply as { data: Buffer }).data.length
+        else if (fop === 'writev') meter.bytesWritten += (reply as { written: number }).written
+        return reply
+      })
+    }
   }
 
   /** Adds the accounting for `volume top` to a fop. It counts requests, so it awaits no reply. */
@@ -252,7 +272,7 @@ function create(self: Self): Xlator {
   const fops: Record<string, unknown> = {}
   for (const fop of FOP_NAMES) {
     const plain = self.child[fop] as AnyFop
-    const call = onBrick ? stats.ranked(fop, plain) : plain
+    const call = onBrick ? stats.metered(fop, stats.ranked(fop, plain)) : plain
     fops[fop] = (ctx: Ctx, args: FopArgs[FopName]) =>
       stats.measuring ? stats.measured(fop, call, ctx, args) : call(ctx, args)
   }

@@ -1,4 +1,4 @@
-import { Errno, parseVolfile, silentLog, type LogLevel } from '@ashlar/core'
+import { Errno, parseVolfile, ROOT_CTX, silentLog, type LogLevel } from '@ashlar/core'
 import { errnoOf, good, memoryStorage, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { ioStats, ioStatsOf } from './index.ts'
@@ -92,6 +92,20 @@ describe('debug/io-stats', () => {
     volume.graph.reconfigure(parseVolfile(volfile('')))
     good(await volume.lookup('/'))
     expect(callsOf(stats().profile(false).cumulative, 'LOOKUP')).toBe(1)
+  })
+
+  it('meters fops from the first reading on, whatever the profile does', async () => {
+    const write = (reply: object) =>
+      stats().metered('writev', async () => reply as never)(ROOT_CTX, {} as never)
+    await write({ ok: true, written: 1 })
+    expect(stats().meter.read().fops).toEqual([])
+    await write({ ok: true, written: 5000 })
+    await write({ ok: false, errno: Errno.ENOSPC })
+    stats().clearProfile()
+    const { fops, boundsSeconds, bytesWritten } = stats().meter.read()
+    expect(fops).toMatchObject([{ name: 'WRITE', failures: 1, seconds: 0.002 }])
+    expect(fops[0]?.buckets.indexOf(2)).toBe(boundsSeconds.indexOf(0.001))
+    expect(bytesWritten).toBe(5000)
   })
 
   it("sets the process's log level as the volume has it, and only then", () => {

@@ -75,7 +75,7 @@ export class Interval {
         writes: this.writes.get(size) ?? 0,
       })),
       fops: [...this.fops].map(([fop, { calls, failures, total, min, max }]) => ({
-        name: fop.replace(/^(read|write)v$/, '$1').toUpperCase(),
+        name: glusterName(fop),
         calls,
         failures,
         averageNs: Math.round((total / calls) * 1000),
@@ -84,6 +84,10 @@ export class Interval {
       })),
     }
   }
+}
+
+export function glusterName(fop: FopName): string {
+  return fop.replace(/^(read|write)v$/, '$1').toUpperCase()
 }
 
 function count(sizes: Map<number, number>, bytes: number): void {
