@@ -20,6 +20,7 @@ import { volumeHeal } from './commands/volume-heal.ts'
 import { volumeInfo, volumeList } from './commands/volume-info.ts'
 import { volumeStatus } from './commands/volume-status.ts'
 import { DIAGNOSTIC_ROWS } from './diagnostics/rows.ts'
+import { EVENT_ROWS } from './events/rows.ts'
 import { volumeRebalance } from './jobs/rebalance.ts'
 import { removeBrick } from './jobs/remove-brick.ts'
 import type { GrammarRow, HelpClass } from './grammar.ts'
@@ -249,6 +250,7 @@ const AVAILABLE: readonly GrammarRow[] = [
     helpClass: undefined,
     run: uuidGet,
   },
+  ...EVENT_ROWS,
   ...DIAGNOSTIC_ROWS,
   ...API_ROWS,
 ]

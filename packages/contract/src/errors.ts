@@ -118,6 +118,12 @@ export const MANAGEMENT_ERRORS = {
     exitStatus: 1,
     meaning: 'The destination bricks lack the space for the data.',
   },
+  WEBHOOK_NOT_FOUND: { httpStatus: 404, exitStatus: 1, meaning: 'There is no such webhook.' },
+  WEBHOOK_REFUSED: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning: 'A webhook has this URL already, or the pool has too many webhooks.',
+  },
   VOLFILE_NOT_FOUND: { httpStatus: 404, exitStatus: 1, meaning: 'No volfile has this id.' },
   NOT_AVAILABLE: {
     httpStatus: 501,

@@ -9,27 +9,26 @@ export const eventSeverity = z.enum(['info', 'warning', 'critical'])
 export type EventSeverity = z.infer<typeof eventSeverity>
 
 /** `event`, `nodeid`, `ts` and `message` are the fields of GlusterFS's events. */
-export const poolEvent = z
-  .object({
-    /** Unique in the pool, and the same on every server. */
-    id: z.string(),
-    /** For example `VOLUME_START`. Later releases may add names. */
-    event: z.string(),
-    /** UUID of the server that recorded the event. */
-    nodeid: z.string(),
-    /** Seconds since 1970. */
-    ts: z.number().int(),
-    /** The same time in ISO 8601, with milliseconds. */
-    time: z.string(),
-    severity: eventSeverity,
-    /** One sentence for an operator. */
-    summary: z.string(),
-    /** The volume that the event concerns. */
-    volume: z.string().optional(),
-    /** The details, under GlusterFS's keys. */
-    message: z.record(z.string(), z.string()),
-  })
-  .meta({ id: 'Event' })
+export const poolEvent = z.object({
+  /** Unique in the pool, and the same on every server. */
+  id: z.string(),
+  /** For example `VOLUME_START`. Later releases may add names. */
+  event: z.string(),
+  /** UUID of the server that recorded the event. */
+  nodeid: z.string(),
+  /** Seconds since 1970. */
+  ts: z.number().int(),
+  /** The same time in ISO 8601, with milliseconds. */
+  time: z.string(),
+  severity: eventSeverity,
+  /** One sentence for an operator. */
+  summary: z.string(),
+  /** The volume that the event concerns. */
+  volume: z.string().optional(),
+  /** The details, under GlusterFS's keys. */
+  message: z.record(z.string(), z.string()),
+})
+
 export type PoolEvent = z.infer<typeof poolEvent>
 
 const cursor = z.string().max(EVENTS_CURSOR_LENGTH_MAX)
@@ -43,18 +42,17 @@ export const eventQuery = z.object({
 })
 export type EventQuery = z.infer<typeof eventQuery>
 
-export const eventPage = z
-  .object({
-    /** Oldest first. */
-    events: z.array(poolEvent),
-    /** Reads on after this page, on any server of the pool. */
-    cursor: z.string(),
-    /** The limit has cut the page short. */
-    more: z.boolean(),
-    /** Events after the given cursor have been evicted. */
-    missed: z.boolean(),
-  })
-  .meta({ id: 'EventPage' })
+export const eventPage = z.object({
+  /** Oldest first. */
+  events: z.array(poolEvent),
+  /** Reads on after this page, on any server of the pool. */
+  cursor: z.string(),
+  /** The limit has cut the page short. */
+  more: z.boolean(),
+  /** Events after the given cursor have been evicted. */
+  missed: z.boolean(),
+})
+
 export type EventPage = z.infer<typeof eventPage>
 
 /**
@@ -63,54 +61,51 @@ export type EventPage = z.infer<typeof eventPage>
  */
 export const eventStreamQuery = eventQuery.omit({ limit: true })
 
-export const webhookRequest = z
-  .object({
-    /** `http:` or `https:`. */
-    url: z.string().max(2048),
-    /** The key of the signatures. Generated when absent. */
-    secret: z.string().min(16).max(256).optional(),
-    /** Only events with these names. Empty: all. */
-    events: z.array(z.string().max(64)).max(64).default([]),
-  })
-  .meta({ id: 'WebhookRequest' })
+export const webhookRequest = z.object({
+  /** `http:` or `https:`. */
+  url: z.string().max(2048),
+  /** The key of the signatures. Generated when absent. */
+  secret: z.string().min(16).max(256).optional(),
+  /** Only events with these names. Empty: all. */
+  events: z.array(z.string().max(64)).max(64).default([]),
+})
+
 export type WebhookRequest = z.input<typeof webhookRequest>
 
 /** The deliveries of one server to one webhook. */
-export const webhookDelivery = z
-  .object({
-    server: z.string(),
-    /** Events that wait for delivery. */
-    pending: z.number().int(),
-    /** Since glusterd started. */
-    delivered: z.number().int(),
-    dropped: z.number().int(),
-    /** Why the latest attempt failed; null if it succeeded. */
-    failure: z.string().nullable(),
-  })
-  .meta({ id: 'WebhookDelivery' })
+export const webhookDelivery = z.object({
+  server: z.string(),
+  /** Events that wait for delivery. */
+  pending: z.number().int(),
+  /** Since glusterd started. */
+  delivered: z.number().int(),
+  dropped: z.number().int(),
+  /** Why the latest attempt failed; null if it succeeded. */
+  failure: z.string().nullable(),
+})
+
 export type WebhookDelivery = z.infer<typeof webhookDelivery>
 
-export const webhookView = z
-  .object({
-    id: z.string(),
-    /** May contain a credential, so only administrators can list webhooks. */
-    url: z.string(),
-    events: z.array(z.string()),
-    created: z.string(),
-    /** Of each server that replies. */
-    deliveries: z.array(webhookDelivery),
-  })
-  .meta({ id: 'Webhook' })
+export const webhookView = z.object({
+  id: z.string(),
+  /** May contain a credential, so only administrators can list webhooks. */
+  url: z.string(),
+  events: z.array(z.string()),
+  created: z.string(),
+  /** Of each server that replies. */
+  deliveries: z.array(webhookDelivery),
+})
+
 export type WebhookView = z.infer<typeof webhookView>
 
 /** The only reply that contains the secret. */
-export const createdWebhook = webhookView
-  .extend({ secret: z.string() })
-  .meta({ id: 'CreatedWebhook' })
+export const createdWebhook = webhookView.extend({ secret: z.string() })
+
 export type CreatedWebhook = z.infer<typeof createdWebhook>
 
 /** The result of sending a test event from each server. */
-export const webhookTest = z
-  .object({ servers: z.array(z.object({ server: z.string(), failure: z.string().nullable() })) })
-  .meta({ id: 'WebhookTest' })
+export const webhookTest = z.object({
+  servers: z.array(z.object({ server: z.string(), failure: z.string().nullable() })),
+})
+
 export type WebhookTest = z.infer<typeof webhookTest>

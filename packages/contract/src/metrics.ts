@@ -15,18 +15,17 @@ export type HistoryQuery = z.infer<typeof historyQuery>
 const series = z.array(z.number().nullable())
 
 /** Rates are summed over the bricks: a write to three replicas counts three times. */
-export const metricHistory = z
-  .object({
-    stepSeconds: z.number(),
-    /** Seconds since 1970, ascending. */
-    times: z.array(z.number()),
-    readBytesPerSecond: series,
-    writeBytesPerSecond: series,
-    fopsPerSecond: series,
-    usedBytes: series,
-    totalBytes: series,
-    /** The servers that did not reply. The rates lack their bricks. */
-    warnings: z.array(z.string()).optional(),
-  })
-  .meta({ id: 'MetricHistory' })
+export const metricHistory = z.object({
+  stepSeconds: z.number(),
+  /** Seconds since 1970, ascending. */
+  times: z.array(z.number()),
+  readBytesPerSecond: series,
+  writeBytesPerSecond: series,
+  fopsPerSecond: series,
+  usedBytes: series,
+  totalBytes: series,
+  /** The servers that did not reply. The rates lack their bricks. */
+  warnings: z.array(z.string()).optional(),
+})
+
 export type MetricHistory = z.infer<typeof metricHistory>

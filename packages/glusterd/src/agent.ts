@@ -9,6 +9,7 @@ import type { ApiListener } from './access/listener.ts'
 import type { Claims } from './bricks/claims.ts'
 import type { BrickSupervisor } from './bricks/supervisor.ts'
 import { diagnosticHandlers } from './diagnostics/agent.ts'
+import type { EventProcedure } from './events/procedures.ts'
 import { crawlsOf } from './heal/crawls.ts'
 import { healRequest } from './heal/request.ts'
 import { canHeal, healIsEnabled } from './heal/spec.ts'
@@ -17,6 +18,7 @@ import type { Hooks } from './hooks.ts'
 import type { Surveyor } from './inventory/surveyor.ts'
 import { jobHandlers } from './jobs/agent.ts'
 import type { RebalanceSupervisor } from './jobs/supervisor.ts'
+import type { MetricProcedure } from './metrics/procedures.ts'
 import { moveOf } from './move/plan.ts'
 import type { MoveSupervisor } from './move/supervisor.ts'
 import type { AgentProcedure, Pool } from './pool/pool.ts'
@@ -47,7 +49,10 @@ export interface AgentDeps {
   readonly surveyor: Surveyor
 }
 
-export function agentHandlers(deps: AgentDeps): Handlers<AgentProcedure> {
+/** The services of events and metrics bring their own handlers. */
+export function agentHandlers(
+  deps: AgentDeps,
+): Handlers<Exclude<AgentProcedure, EventProcedure | MetricProcedure>> {
   const { env, state } = deps.pool
   return {
     prepare: (request, caller) => prepare(deps, request, caller),

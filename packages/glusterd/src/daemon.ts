@@ -20,6 +20,7 @@ import { type Launcher, ProcessLauncher } from './bricks/launcher.ts'
 import { Portmap } from './bricks/portmap.ts'
 import { loadSocketNamer } from './bricks/socket-name.ts'
 import { BrickSupervisor } from './bricks/supervisor.ts'
+import { EventService } from './events/service.ts'
 import { type HealProgram, ProcessHealProgram } from './heal/program.ts'
 import { HealSupervisor } from './heal/supervisor.ts'
 import { Hooks } from './hooks.ts'
@@ -27,6 +28,7 @@ import { Inventory } from './inventory/inventory.ts'
 import { Surveyor } from './inventory/surveyor.ts'
 import { RebalanceSupervisor } from './jobs/supervisor.ts'
 import { Manager, SERVED_KINDS } from './manager.ts'
+import { MetricService } from './metrics/service.ts'
 import { MoveSupervisor } from './move/supervisor.ts'
 import { MAX_OP_VERSION } from './options/change.ts'
 import { plainAddress } from './pool/hosts.ts'
@@ -65,6 +67,8 @@ interface Parts {
   readonly healer: HealSupervisor
   readonly pool: Pool
   readonly reconciler: Reconciler
+  readonly events: EventService
+  readonly metrics: MetricService
 }
 
 export class Glusterd {
@@ -132,7 +136,17 @@ export class Glusterd {
     const audit = new AuditLog(settings.logDirectory, env.log)
     const inventory = new Inventory(manager.context)
     const surveyor = new Surveyor({ pool, bricks, healer, version: VERSION })
+    const events = new EventService({ pool, portmap, reconciler, healer, rebalancer })
+    const metrics = new MetricService({
+      pool,
+      portmap,
+      bricks,
+      inventory,
+      context: manager.context,
+    })
     const apiDeps: ApiDeps = {
+      events,
+      metrics,
       env,
       manager,
       inventory,
@@ -142,19 +156,44 @@ export class Glusterd {
     const api = await buildApi(apiDeps, socketGate())
     const listener = new ApiListener(pool, (gate, https) => buildApi(apiDeps, gate, https))
     const supervisors = { bricks, healer, rebalancer, mover }
-    await pool.start(
-      agentHandlers({ ...supervisors, pool, reconciler, claims, hooks, listener, audit, surveyor }),
-    )
+    await pool.start({
+      ...agentHandlers({
+        ...supervisors,
+        pool,
+        reconciler,
+        claims,
+        hooks,
+        listener,
+        audit,
+        surveyor,
+      }),
+      ...events.handlers,
+      ...metrics.handlers,
+    })
     listener.start()
     const adopted = reconciler.start()
+    events.start()
+    metrics.start()
     await listenApi(api, settings.apiSocket)
-    const parts = { manager, portmap, address, adopted, api, server, hooks, healer }
+    const parts = {
+      manager,
+      portmap,
+      address,
+      adopted,
+      api,
+      server,
+      hooks,
+      healer,
+      events,
+      metrics,
+    }
     return new Glusterd({ ...parts, pool, reconciler, listener, inventory })
   }
 
   /** Stops serving. Bricks, the self-heal daemon and etcd keep running. */
   async stop(): Promise<void> {
     const { hooks, api, server, healer, pool, reconciler, listener, inventory } = this.#parts
+    await Promise.all([this.#parts.events.stop(), this.#parts.metrics.stop()])
     await Promise.all([api.close(), listener.stop()])
     await inventory.stop()
     await Promise.all([reconciler.stop(), pool.stop()])

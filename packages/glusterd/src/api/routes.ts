@@ -5,12 +5,16 @@ import type { Env } from '@ashlar/core'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { ZodTypeProvider } from 'fastify-type-provider-zod'
 import type { AuditLog } from '../access/audit-log.ts'
+import type { EventService } from '../events/service.ts'
 import type { Inventory } from '../inventory/inventory.ts'
 import type { Manager } from '../manager.ts'
+import type { MetricService } from '../metrics/service.ts'
 
 export interface ApiDeps {
   readonly env: Env
   readonly manager: Manager
+  readonly events: EventService
+  readonly metrics: MetricService
   readonly server: () => ServerView
   readonly inventory: Inventory
   readonly audit: AuditLog

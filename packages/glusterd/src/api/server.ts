@@ -13,8 +13,10 @@ import { auditRequests } from '../access/audit.ts'
 import type { Gate } from '../access/gate.ts'
 import { accessRoutes } from '../access/routes.ts'
 import { diagnosticRoutes } from '../diagnostics/routes.ts'
+import { eventRoutes } from '../events/routes.ts'
 import { inventoryRoutes } from '../inventory/routes.ts'
 import { jobRoutes } from '../jobs/routes.ts'
+import { historyRoute, scrapeRoute } from '../metrics/routes.ts'
 import { replyWithErrors } from './failures.ts'
 import { healRoutes } from './heal-routes.ts'
 import { acceptJsonBodies } from './json-body.ts'
@@ -65,6 +67,7 @@ export async function buildApi(
     },
     () => ({ status: 'ok' }),
   )
+  scrapeRoute(app as unknown as Api, deps.metrics)
   await app.register(
     async routes => {
       const api = routes as unknown as Api
@@ -75,6 +78,8 @@ export async function buildApi(
       healRoutes(api, deps.manager)
       optionRoutes(api, deps.manager)
       jobRoutes(api, deps.manager.context)
+      eventRoutes(api, deps.manager.context, deps.events)
+      historyRoute(api, deps.metrics)
       diagnosticRoutes(api, deps.manager.context)
       accessRoutes(api, deps.manager.context, gate)
       inventoryRoutes(api, deps.inventory)

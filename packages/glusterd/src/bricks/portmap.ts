@@ -12,6 +12,8 @@ interface Entry {
 }
 
 export class Portmap {
+  /** Called when a brick has signed in or its entry is removed. */
+  onChange: () => void = () => undefined
   readonly #entries = new Map<string, Entry>()
   readonly #waiting = new Map<string, Set<() => void>>()
 
@@ -19,17 +21,18 @@ export class Portmap {
   signIn(path: string, port: number, pid: number, owner: object | undefined): void {
     this.#entries.set(path, { port, pid, owner })
     for (const arrived of this.#waiting.get(path) ?? []) arrived()
+    this.onChange()
   }
 
   /** Removes the entry of a brick that has signed out or exited. */
   signOut(path: string): void {
-    this.#entries.delete(path)
+    if (this.#entries.delete(path)) this.onChange()
   }
 
   /** Removes the entries of a closed connection. */
   drop(owner: object): void {
     for (const [path, entry] of this.#entries) {
-      if (entry.owner === owner) this.#entries.delete(path)
+      if (entry.owner === owner) this.signOut(path)
     }
   }
 

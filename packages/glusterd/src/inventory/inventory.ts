@@ -53,10 +53,13 @@ export class Inventory {
     state.on('change', () => this.invalidate())
   }
 
-  /** It includes every change that this server had completed at the time of the call. */
-  async snapshot(): Promise<Snapshot & { readonly ageMs: number }> {
-    if (!this.#inUse) this.#background.wake(REFRESH_INTERVAL_MS)
-    this.#readAt = this.#now
+  /**
+   * It includes every change that this server had completed at the time of the call. A rare
+   * reader turns `keepFresh` off, and then causes no background refreshes.
+   */
+  async snapshot({ keepFresh = true } = {}): Promise<Snapshot & { readonly ageMs: number }> {
+    if (keepFresh && !this.#inUse) this.#background.wake(REFRESH_INTERVAL_MS)
+    if (keepFresh) this.#readAt = this.#now
     const revision = this.#revision
     let taken = this.#taken
     if (taken !== undefined && this.#now - taken.finishedAt > SNAPSHOT_AGE_MS_MAX) taken = undefined

@@ -31,6 +31,8 @@ export interface PoolStoreDeps {
 }
 
 export class PoolStore {
+  /** Called after each commit that this server has made. */
+  onCommit: (before: Definition, after: Definition) => void = () => undefined
   readonly #deps: PoolStoreDeps
   /** The ledger's commit marker is per server, so this server commits one change at a time. */
   readonly #commits = new Mutex()
@@ -73,6 +75,7 @@ export class PoolStore {
           await delay(env.clock, env.random.integer(RETRY_MS))
           continue
         }
+        this.onCommit(base, next)
         return next
       }
       throw new ManagementError(

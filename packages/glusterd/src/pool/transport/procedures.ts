@@ -7,9 +7,11 @@ import { brickCrawls, brickStatus, daemonStatus, healCount, statusDetail } from 
 import { z } from 'zod'
 import { ACCESS_PROCEDURES } from '../../access/procedures.ts'
 import { DIAGNOSTIC_PROCEDURES } from '../../diagnostics/procedures.ts'
+import { EVENT_PROCEDURES } from '../../events/procedures.ts'
 import { HOOKED_OPERATIONS } from '../../hooks.ts'
 import { INVENTORY_PROCEDURES } from '../../inventory/procedures.ts'
 import { JOB_PROCEDURES } from '../../jobs/procedures.ts'
+import { METRIC_PROCEDURES } from '../../metrics/procedures.ts'
 import { epochSchema, positionSchema } from '../../store/epoch.ts'
 import { serializedDefinition } from '../../store/records.ts'
 
@@ -156,6 +158,8 @@ export const PROCEDURES = {
   },
   ...ACCESS_PROCEDURES,
   ...INVENTORY_PROCEDURES,
+  ...EVENT_PROCEDURES,
+  ...METRIC_PROCEDURES,
   ...DIAGNOSTIC_PROCEDURES,
   ...JOB_PROCEDURES,
 } as const

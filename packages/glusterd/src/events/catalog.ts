@@ -1,0 +1,73 @@
+/**
+ * The events that glusterd records. Names and message keys are GlusterFS's (events/eventskeygen.py),
+ * except VOLUME_RENAME.
+ */
+
+import type { EventSeverity } from '@ashlar/contract'
+
+/** Severity, and the summary in which `{key}` stands for a value of the message. */
+const CATALOG = {
+  PEER_ATTACH: ['info', 'Server {host} joined the pool.'],
+  PEER_DETACH: ['info', 'Server {host} left the pool.'],
+  PEER_CONNECT: ['info', 'Server {host} is connected.'],
+  PEER_DISCONNECT: ['critical', 'Server {peer} is unreachable.'],
+  QUORUM_LOST: ['critical', 'Volume {volume} lost server quorum.'],
+  QUORUM_REGAINED: ['info', 'Volume {volume} regained server quorum.'],
+  VOLUME_CREATE: ['info', 'Volume {name} was created.'],
+  VOLUME_START: ['info', 'Volume {name} was started.'],
+  VOLUME_STOP: ['info', 'Volume {name} was stopped.'],
+  VOLUME_DELETE: ['info', 'Volume {name} was deleted.'],
+  VOLUME_RENAME: ['info', 'Volume {previous} was renamed to {name}.'],
+  VOLUME_SET: ['info', 'Options of {name} were set: {options}'],
+  VOLUME_RESET: ['info', 'Options of {name} were reset: {option}'],
+  VOLUME_ADD_BRICK: ['info', 'Bricks were added to {volume}: {bricks}'],
+  VOLUME_REMOVE_BRICK_START: ['info', 'Bricks of {volume} are being drained: {bricks}'],
+  VOLUME_REMOVE_BRICK_STOP: ['info', 'Bricks of {volume} are no longer drained: {bricks}'],
+  VOLUME_REMOVE_BRICK_COMMIT: ['info', 'Drained bricks were removed from {volume}: {bricks}'],
+  VOLUME_REMOVE_BRICK_FORCE: ['warning', 'Undrained bricks were removed from {volume}: {bricks}'],
+  VOLUME_REBALANCE_START: ['info', 'A rebalance of {volume} was started.'],
+  VOLUME_REBALANCE_STOP: ['info', 'The rebalance of {volume} was stopped.'],
+  VOLUME_REBALANCE_COMPLETE: ['info', 'A server completed its share of the {kind} of {volume}.'],
+  VOLUME_REBALANCE_FAILED: ['warning', 'A server failed in its share of the {kind} of {volume}.'],
+  BRICK_REPLACE: ['info', 'Brick {source-brick} was replaced by {destination-brick}.'],
+  BRICK_RESET_START: ['info', 'Brick {source-brick} was taken offline for a reset.'],
+  BRICK_RESET_COMMIT: ['info', 'Brick {source-brick} was reset.'],
+  BRICK_CONNECTED: ['info', 'Brick {peer}:{brick} is online.'],
+  BRICK_DISCONNECTED: ['critical', 'Brick {peer}:{brick} is offline.'],
+  BRICK_START_FAILED: ['critical', 'Brick {peer}:{brick} did not start: {error}'],
+  SVC_CONNECTED: ['info', 'The self-heal daemon is running.'],
+  SVC_DISCONNECTED: ['warning', 'The self-heal daemon has exited.'],
+} as const satisfies Record<string, readonly [EventSeverity, string]>
+
+export type EventName = keyof typeof CATALOG
+export const EVENT_NAMES: readonly string[] = Object.keys(CATALOG)
+
+/** An event before the journal gives it an id and a time. */
+export interface Occurrence {
+  readonly event: string
+  readonly severity: EventSeverity
+  readonly summary: string
+  readonly volume?: string | undefined
+  readonly message: Record<string, string>
+}
+
+/** Longer values and summaries are truncated, which bounds the size of the journal. */
+export const VALUE_LENGTH_MAX = 2048
+const SUMMARY_LENGTH_MAX = 512
+
+export function occurrence(
+  event: EventName,
+  volume: string | undefined,
+  values: Readonly<Record<string, string>>,
+): Occurrence {
+  const [severity, template] = CATALOG[event]
+  const summary = template.replace(/\{([\w-]+)\}/g, (_match, key: string) => values[key] ?? '')
+  const message = Object.fromEntries(
+    Object.entries(values).map(([key, value]) => [key, truncated(value, VALUE_LENGTH_MAX)]),
+  )
+  return { event, severity, summary: truncated(summary, SUMMARY_LENGTH_MAX), volume, message }
+}
+
+function truncated(text: string, length: number): string {
+  return text.length <= length ? text : `${text.slice(0, length - 1)}…`
+}
