@@ -1,0 +1,83 @@
+# Alert rules for a scrape job named "ashlar". Every server reports the whole pool, so the rules
+# aggregate over "instance". For several pools, give the targets of each a "cluster" label.
+groups:
+  - name: ashlar
+    rules:
+      - alert: GlusterServerNotScraped
+        expr: up{job="ashlar"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.instance }}."
+          remedy: "Check glusterd and 'gluster api status' on that server, and the token."
+
+      - alert: GlusterServerDown
+        expr: min without (instance) (ashlar_server_up) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Other servers cannot reach {{ $labels.hostname }}."
+          remedy: "Start glusterd on that server, or repair its network."
+
+      - alert: GlusterPoolQuorumLost
+        expr: max without (instance) (ashlar_pool_quorum) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Too few servers are up for changes to the pool."
+          remedy: "gluster pool status"
+
+      - alert: GlusterBrickDown
+        expr: max without (instance) (gluster_brick_up) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Brick {{ $labels.hostname }}:{{ $labels.brick_path }} is down."
+          remedy: "gluster volume start {{ $labels.volume }} force"
+
+      - alert: GlusterVolumeUnavailable
+        expr: max without (instance) (ashlar_volume_available) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A set of {{ $labels.volume }} has too few bricks for reads and writes."
+          remedy: "gluster volume status {{ $labels.volume }}"
+
+      - alert: GlusterSplitBrain
+        expr: max without (instance) (gluster_volume_split_brain_heal_count) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.volume }} has entries in split-brain."
+          remedy: "gluster volume heal {{ $labels.volume }} info split-brain"
+
+      - alert: GlusterHealStalled
+        expr: >-
+          max without (instance) (gluster_volume_heal_count) > 0
+          and max without (instance) (gluster_volume_heal_count)
+          >= max without (instance) (gluster_volume_heal_count offset 30m)
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The heal backlog on {{ $labels.host }}:{{ $labels.brick_path }} is not shrinking."
+          remedy: "gluster volume heal {{ $labels.volume }} info summary"
+
+      - alert: GlusterBrickFilling
+        expr: >-
+          max without (instance)
+          (gluster_brick_capacity_used_bytes / gluster_brick_capacity_bytes_total) > 0.8 <= 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Brick {{ $labels.host }}:{{ $labels.brick_path }} is {{ $value | humanizePercentage }} full."
+          remedy: "Add bricks to {{ $labels.volume }} and rebalance it."
+
+      - alert: GlusterBrickFull
+        expr: >-
+          max without (instance)
+          (gluster_brick_capacity_used_bytes / gluster_brick_capacity_bytes_total) > 0.9
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Brick {{ $labels.host }}:{{ $labels.brick_path }} is {{ $value | humanizePercentage }} full."
+          remedy: "Add bricks to {{ $labels.volume }} and rebalance it."
