@@ -46,17 +46,13 @@ export class Migrations {
 
   /** After `stop` and the repair: drains one subvolume, and returns what is wrong. */
   async finish(): Promise<string[]> {
-    const { timeline, plan } = this.#cluster
+    const { timeline } = this.#cluster
     let problems = ['the rebalance hangs']
     let done = false
     void this.#loop
       .then(() => this.#runJob(true))
       .then(({ progress }) => {
-        const drained = filesOfSet(this.#cluster, this.#jobs % plan.sets).filter(isDataFile)
-        problems = [
-          ...progress.problems.map(({ path, reason }) => `not moved: ${path}: ${reason}`),
-          ...drained.map(file => `${file.gfidText} is still on the drained subvolume`),
-        ]
+        problems = progress.problems.map(({ path, reason }) => `not moved: ${path}: ${reason}`)
       })
       .catch((bug: unknown) => (problems = [`the rebalance threw: ${(bug as Error).stack}`]))
       .finally(() => (done = true))
@@ -64,7 +60,7 @@ export class Migrations {
     return problems
   }
 
-  /** Once the replicas are healed: no file is on two subvolumes or left with migration marks. */
+  /** Once the replicas are healed: no file is on the drained subvolume or on two, or has migration marks. */
   check(): string[] {
     const { sets } = this.#cluster.plan
     const files = Array.from({ length: sets }, (_, set) => filesOfSet(this.#cluster, set))
@@ -72,7 +68,9 @@ export class Migrations {
       .filter(isDataFile)
     const isMarked = (file: MemoryFile): boolean =>
       (file.mode & COPYING_BITS) !== 0 || file.xattrs.has(LINKTO_KEY)
+    const drained = filesOfSet(this.#cluster, this.#jobs % sets).filter(isDataFile)
     return [
+      ...drained.map(file => `${file.gfidText} is still on the drained subvolume`),
       ...files
         .filter(isMarked)
         .map(

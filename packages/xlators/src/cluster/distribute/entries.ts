@@ -22,12 +22,13 @@ import {
 import { asDirectory } from './directory-stats.ts'
 import { onHashed, onVerifiedHashed, parentLoc, withParentCheck } from './directories.ts'
 import { acquire } from './held-locks.ts'
+import { hashesElsewhere, rangeLookup } from './layout-check.ts'
 import { makeLinkto, removeLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { namespaceLocks } from './locks.ts'
-import { lookup } from './lookup.ts'
+import { lookup, refreshLayout, repairName } from './lookup.ts'
 import { onFile } from './migration.ts'
-import { type Distribution, internalCtx } from './volume.ts'
+import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 /**
  * Creates a file on its hashed subvolume, or elsewhere with a linkto file if that is full or
@@ -204,6 +205,12 @@ function linkOn(
 ): Promise<Reply<'link'>> {
   const { newloc, oldloc } = args
   return onVerifiedHashed<EntryReply>(volume, ctx, newloc, async hashed => {
+    const reply = await linkBehind(hashed)
+    if (reply.ok) await followLayout(volume, ctx, newloc, hashed)
+    return reply
+  })
+
+  async function linkBehind(hashed: Subvolume): Promise<Reply<'link'>> {
     if (hashed === cached) return remembered(volume, newloc, cached, await cached.link(ctx, args))
     return withName(volume, ctx, newloc, hashed, async () => {
       const loc = { ...newloc, inode: oldloc.inode }
@@ -216,5 +223,23 @@ function linkOn(
         await removeLinkto(ctx, newloc, hashed)
       return remembered(volume, newloc, cached, reply)
     })
-  })
+  }
+}
+
+/**
+ * A link can wait long for its locks. If a fix-layout has run meanwhile, rebalance may have passed
+ * the directory already, so the new hashed subvolume gets its linkto file here.
+ */
+async function followLayout(
+  volume: Distribution,
+  ctx: Ctx,
+  loc: Loc,
+  hashed: Subvolume,
+): Promise<void> {
+  if (volume.single || loc.parent === undefined) return
+  const root = internalCtx(ctx)
+  const range = await hashed.lookup(root, rangeLookup(volume, loc.parent).args)
+  if (!hashesElsewhere(volume, loc.name, hashed, range)) return
+  await refreshLayout(volume, root, loc.parent)
+  await repairName(volume, root, newInodeLoc(loc))
 }

@@ -285,7 +285,10 @@ async function destinationOf(
     if (target === undefined) return failure(Errno.ENOTCONN)
     return target === source ? undefined : target
   }
-  const elsewhere = found.ok ? undefined : await findElsewhere(volume, ctx, inode, source)
+  const search = found.ok ? undefined : await searchElsewhere(volume, ctx, inode, source)
+  const elsewhere = search?.found
+  // The migration may have completed on a subvolume that is unreachable, without this change.
+  if (elsewhere === undefined && search?.complete === false) return failure(Errno.ENOTCONN)
   if (elsewhere !== undefined || phase === 'copying' || fd === undefined) return elsewhere
   // The fd may lead to an unlinked stub of a file that has since migrated back, or been deleted.
   const stub = await source.fgetxattr(internalCtx(ctx), { fd, name: volume.linktoKey })
@@ -304,12 +307,25 @@ async function findElsewhere(
   former: Subvolume,
   finished = false,
 ): Promise<Subvolume | undefined> {
-  if (!inode.linked) return undefined
+  return (await searchElsewhere(volume, ctx, inode, former, finished)).found
+}
+
+/** Like `findElsewhere`. `complete`: every other subvolume has replied. */
+async function searchElsewhere(
+  volume: Distribution,
+  ctx: Ctx,
+  inode: Inode,
+  former: Subvolume,
+  finished = false,
+): Promise<{ readonly found: Subvolume | undefined; readonly complete: boolean }> {
+  if (!inode.linked) return { found: undefined, complete: true }
   const others = volume.upChildren().filter(child => child !== former)
   const replies = await Promise.all(others.map(child => lookupOn(volume, ctx, inode, child)))
-  return others.find((_, i) => {
+  const found = others.find((_, i) => {
     const reply = replies[i]
     if (reply?.ok !== true || isLinkto(volume, reply.stat, reply.xdata)) return false
     return !finished || reply.xdata?.has(volume.linktoKey) !== true
   })
+  const answered = replies.filter(reply => reply.ok || isGone(reply)).length
+  return { found, complete: answered === volume.children.length - 1 }
 }

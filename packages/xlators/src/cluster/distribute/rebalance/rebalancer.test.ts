@@ -1,7 +1,7 @@
 /** Whole jobs on bricks in this process. e2e/rebalance*.ts and the simulator add clients and faults. */
 
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
-import { Errno } from '@ashlar/core'
+import { Dict, Errno, LINKTO_KEY, LINKTO_MODE, NO_CAPABILITIES, S_IFREG } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import {
   breakableLink,
@@ -22,6 +22,15 @@ const { stages } = JSON.parse(readFileSync(RECORDING, 'utf8'))
 const [threeBricks, , fixed, rebalanced] = stages
 const COMMIT_HASH = 0x5817c9aa
 const KEY = `${sys.geteuid() === 0 ? '' : 'user.'}trusted.glusterfs.dht`
+
+/** Without protocol/client, a brick in this process announces no capabilities. */
+const ashlarPosix: typeof posix = {
+  ...posix,
+  create: self =>
+    Object.assign(posix.create(self), {
+      capabilities: () => ({ ...NO_CAPABILITIES, stableHandles: true }),
+    }),
+}
 
 let home: string
 let volume: TestVolume | undefined
@@ -46,7 +55,7 @@ async function start(count: number) {
   const names = Array.from({ length: count }, (_, n) => `dist3-client-${n}`)
   const bricks = names.map((name, n) => linkedBrick(n, `${home}/${n}`).replace(`link-${n}`, name))
   volume = await TestVolume.start({
-    definitions: [posix, locks, breakableLink, distribute],
+    definitions: [ashlarPosix, locks, breakableLink, distribute],
     volfile: `${bricks.join('')}
 volume dht
   type cluster/distribute
@@ -58,8 +67,8 @@ end-volume`,
   return volume
 }
 
-function job(kind, checkpoint?) {
-  const shares = [0, 1, 2, 3].map(subvolume => ({ subvolume, part: 0, parts: 1 }))
+function job(kind, checkpoint?, subvolumes = [0, 1, 2, 3]) {
+  const shares = subvolumes.map(subvolume => ({ subvolume, part: 0, parts: 1 }))
   const spec = { kind, force: true, commitHash: COMMIT_HASH, shares }
   return rebalancerOf(volume!.graph, spec, checkpoint)!
 }
@@ -104,4 +113,21 @@ it('resumes after the directory of its checkpoint', async () => {
   for (const name of Object.keys(threeBricks.placement['/dir00'])) {
     expect(errnoOf(await volume!.mknod(`/dir00/${name}`, 0o100644))).toBe(Errno.EEXIST)
   }
+})
+
+it('removes a stale linkto file that the destination has under an earlier name', async () => {
+  const { gfid } = await volume!.stat('/dir00/1000')
+  await volume!.stop()
+  volume = await TestVolume.start({
+    definitions: [posix, locks, breakableLink],
+    volfile: linkedBrick(3, `${home}/3`),
+  })
+  const xdata = new Dict().setGfid('gfid-req', gfid).setString(LINKTO_KEY, 'dist3-client-0')
+  good(await volume.mknod('/dir00/earlier', S_IFREG | LINKTO_MODE, xdata))
+  await start(4)
+  const rebalancer = job('rebalance', undefined, [0, 1, 2])
+  await rebalancer.run()
+  expect(rebalancer.progress.problems).toEqual([])
+  expect(readdirSync(`${home}/3/dir00`)).not.toContain('earlier')
+  expect(readFileSync(`${home}/3/dir00/1000`, 'utf8')).toBe('1000')
 })

@@ -42,6 +42,7 @@ import {
   TIMES,
   withPermissions,
 } from './metadata.ts'
+import { dropStaleLinks } from './stale-links.ts'
 import { claimName, dropDeletedNames, hasName, linkNames, removeName } from './names.ts'
 import {
   lockedError,
@@ -89,6 +90,7 @@ export async function migrateRegular(move: Move, names: Names, stat: Iatt): Prom
       const { poststat: there } = await sync(move, destination, copy.destinationFd, everywhere)
       await excludeLocks(copy)
       const now = (await must('stat', source.fstat(move.ctx, { fd: copy.sourceFd }))).stat
+      if (there.nlink > names.length) await dropStaleLinks(move)
       requireUndisturbed(marked, now, names.length, there.nlink)
       move.requireStable()
       throwIfStopped(move)
