@@ -22,6 +22,8 @@ export interface GrammarRow {
   readonly pattern: string
   readonly help: string
   readonly helpClass: HelpClass | undefined
+  /** A prefix does not match its last keyword, so that `volume g` stays `volume get`. */
+  readonly spelledOut?: boolean
   /** Overrides the default reply timeout. */
   readonly timeoutSeconds?: number
   /** Absent for a command that is recognized but not implemented. */
@@ -51,7 +53,7 @@ export function matchLine(rows: readonly GrammarRow[], line: readonly string[]):
   }
 }
 
-function choose<T extends { readonly fixed: readonly string[] }>(
+function choose<T extends { readonly row: GrammarRow; readonly fixed: readonly string[] }>(
   candidates: readonly T[],
   depth: number,
   word: string,
@@ -60,7 +62,9 @@ function choose<T extends { readonly fixed: readonly string[] }>(
 ): T[] {
   const exact = candidates.filter(({ fixed }) => fixed[depth] === word)
   if (exact.length > 0 || exactly) return exact
-  const begun = candidates.filter(({ fixed }) => fixed[depth]?.startsWith(word) === true)
+  const begun = candidates
+    .filter(({ fixed }) => fixed[depth]?.startsWith(word) === true)
+    .filter(({ row, fixed }) => row.spelledOut !== true || depth < fixed.length - 1)
   return new Set(begun.map(({ fixed }) => fixed[depth])).size === 1 ? begun : []
 }
 

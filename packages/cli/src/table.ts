@@ -25,6 +25,8 @@ import { volumeRebalance } from './jobs/rebalance.ts'
 import { removeBrick } from './jobs/remove-brick.ts'
 import type { GrammarRow, HelpClass } from './grammar.ts'
 import { API_ROWS } from './management/api.ts'
+import { HEALTH_ROW } from './management/health.ts'
+import { PROVISIONING_ROWS } from './management/provisioning.ts'
 import { classHelp, overview } from './help.ts'
 
 const CREATE_PATTERN =
@@ -253,6 +255,8 @@ const AVAILABLE: readonly GrammarRow[] = [
   ...EVENT_ROWS,
   ...DIAGNOSTIC_ROWS,
   ...API_ROWS,
+  ...PROVISIONING_ROWS,
+  HEALTH_ROW,
 ]
 
 /** Shown in help besides the rows above. */
@@ -272,6 +276,7 @@ const HELP_CLASSES: readonly (readonly [words: string, name: HelpClass, help: st
   ['volume quota help', 'quota', 'commands for quotas'],
   ['snapshot help', 'snapshot', 'commands for snapshots'],
   ['api help', 'api', 'commands for the API over TLS'],
+  ['storage help', 'storage', 'commands for volumes by size'],
   ['global help', 'global', 'commands for the whole pool'],
 ]
 

@@ -54,6 +54,8 @@ export const jobView = jobProgress.extend({
   volume: z.string(),
   /** `HOST:/PATH` of the bricks that the job empties. */
   bricks: z.array(z.string()),
+  /** Of replace-brick: `HOST:/PATH` of the destination. */
+  replacement: z.string().optional(),
   /** The servers that take part and have replied. One that has not counts as running. */
   servers: z.array(serverJobProgress),
   warnings: z.array(z.string()).optional(),

@@ -23,6 +23,7 @@ import { moveOf } from './move/plan.ts'
 import type { MoveSupervisor } from './move/supervisor.ts'
 import type { AgentProcedure, Pool } from './pool/pool.ts'
 import type { Caller, Handlers, ReplyOf, RequestOf } from './pool/transport/procedures.ts'
+import { provisioningHandlers } from './provisioning/agent.ts'
 import type { Reconciler } from './reconciler.ts'
 import type { Position } from './store/epoch.ts'
 import { verifyBrick } from './volume/brick-directory.ts'
@@ -67,6 +68,7 @@ export function agentHandlers(
     survey: () => deps.surveyor.report(),
     ...diagnosticHandlers(deps),
     ...jobHandlers(deps),
+    ...provisioningHandlers(deps.pool),
   }
 }
 

@@ -33,6 +33,7 @@ import { MoveSupervisor } from './move/supervisor.ts'
 import { MAX_OP_VERSION } from './options/change.ts'
 import { plainAddress } from './pool/hosts.ts'
 import { Pool } from './pool/pool.ts'
+import { Provisioner } from './provisioning/provisioner.ts'
 import { Reconciler } from './reconciler.ts'
 import { ManagementServer } from './rpc/management-server.ts'
 import { refuseSecureAccess } from './settings-file.ts'
@@ -150,6 +151,7 @@ export class Glusterd {
       env,
       manager,
       inventory,
+      provisioner: new Provisioner(manager, inventory),
       audit,
       server: () => serverView(settings, state),
     }

@@ -9,6 +9,7 @@ import type { EventService } from '../events/service.ts'
 import type { Inventory } from '../inventory/inventory.ts'
 import type { Manager } from '../manager.ts'
 import type { MetricService } from '../metrics/service.ts'
+import type { Provisioner } from '../provisioning/provisioner.ts'
 
 export interface ApiDeps {
   readonly env: Env
@@ -17,6 +18,7 @@ export interface ApiDeps {
   readonly metrics: MetricService
   readonly server: () => ServerView
   readonly inventory: Inventory
+  readonly provisioner: Provisioner
   readonly audit: AuditLog
 }
 

@@ -17,6 +17,7 @@ import { eventRoutes } from '../events/routes.ts'
 import { inventoryRoutes } from '../inventory/routes.ts'
 import { jobRoutes } from '../jobs/routes.ts'
 import { historyRoute, scrapeRoute } from '../metrics/routes.ts'
+import { provisioningRoutes } from '../provisioning/routes.ts'
 import { replyWithErrors } from './failures.ts'
 import { healRoutes } from './heal-routes.ts'
 import { acceptJsonBodies } from './json-body.ts'
@@ -83,6 +84,7 @@ export async function buildApi(
       diagnosticRoutes(api, deps.manager.context)
       accessRoutes(api, deps.manager.context, gate)
       inventoryRoutes(api, deps.inventory)
+      provisioningRoutes(api, deps)
       api.get('/openapi.json', { config: readOnly, schema: { hide: true } }, () => app.swagger())
     },
     { prefix: '/v1' },

@@ -1,12 +1,12 @@
 /** HTTP routes of jobs and of rebalance. */
 
-import { jobView, rebalanceRequest } from '@ashlar/contract'
+import { jobView, poolJob, rebalanceRequest } from '@ashlar/contract'
 import { z } from 'zod'
 import { failures } from '../api/failures.ts'
 import { type Api, readOnly } from '../api/routes.ts'
 import type { CommandContext } from '../command-context.ts'
+import { allJobs, jobWithId } from '../provisioning/jobs.ts'
 import { rebalanceStatus, startRebalance, stopRebalance } from './rebalance.ts'
-import { allJobs, jobWithId } from './view.ts'
 
 const tags = ['jobs']
 const params = z.object({ name: z.string() })
@@ -20,8 +20,8 @@ export function jobRoutes(api: Api, context: CommandContext): void {
       schema: {
         operationId: 'listJobs',
         tags,
-        summary: 'The latest job of each volume.',
-        response: { 200: z.array(jobView) },
+        summary: 'The latest data movement of each volume, and the last 100 provisioning jobs.',
+        response: { 200: z.array(poolJob) },
       },
     },
     () => allJobs(context),
@@ -35,7 +35,7 @@ export function jobRoutes(api: Api, context: CommandContext): void {
         tags,
         summary: 'The progress of a job.',
         params: z.object({ id: z.string() }),
-        response,
+        response: { ...response, 200: poolJob },
       },
     },
     request => jobWithId(context, request.params.id),

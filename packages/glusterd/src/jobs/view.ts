@@ -38,6 +38,7 @@ export async function jobView(context: CommandContext, volume: Volume, job: Job)
     kind: job.kind,
     volume: volume.name,
     bricks: volume.bricks.filter(({ id }) => job.bricks.includes(id)).map(brickName),
+    ...(job.destination === undefined ? {} : { replacement: brickName(job.destination) }),
     ...total,
     servers,
     ...(warnings.length === 0 ? {} : { state: effective('running'), secondsLeft: null, warnings }),
@@ -51,20 +52,6 @@ export async function volumeJob(
 ): Promise<JobView | undefined> {
   const job = context.pool.state.definition.jobs.get(volume.name)
   return job === undefined ? undefined : jobView(context, volume, job)
-}
-
-export async function allJobs(context: CommandContext): Promise<JobView[]> {
-  const volumes = context.pool.state.volumes()
-  const views = await Promise.all(volumes.map(volume => volumeJob(context, volume)))
-  return views.filter(view => view !== undefined)
-}
-
-/** Throws JOB_NOT_FOUND. */
-export function jobWithId(context: CommandContext, id: string): Promise<JobView> {
-  for (const [name, job] of context.pool.state.definition.jobs) {
-    if (job.id === id) return jobView(context, context.find(name), job)
-  }
-  throw new ManagementError('JOB_NOT_FOUND', `Job ${id} does not exist`)
 }
 
 /** Throws JOB_CONFLICT with `message` while a job moves the volume's data. */

@@ -17,9 +17,10 @@ export type Storage = z.infer<typeof storageRecord>
 export const STORAGE = new Section('storage', z.array(storageRecord), [])
 
 const jobRecord = z.object({
-  /** A growth that has started a rebalance has the id of that job. */
   id: z.string(),
   kind: z.enum(['provision', 'grow']),
+  /** A growth that continues as the rebalance of the same id, and is dropped with it. */
+  rebalances: z.boolean(),
   volume: z.string(),
   volumeId: z.string(),
   brickIds: z.array(z.string()),

@@ -152,7 +152,7 @@ function refusePartition({ host, path }: BrickDirectory, rootPath: string): void
   }
 }
 
-function testAttributes({ host, path }: BrickDirectory): void {
+export function testAttributes({ host, path }: BrickDirectory): void {
   const set = lsetxattr(path, own(TEST), Buffer.from('working\0'))
   if (set < 0) {
     throw invalid(
@@ -167,7 +167,7 @@ function testAttributes({ host, path }: BrickDirectory): void {
 }
 
 /** A directory below a brick, or one that was a brick, is not taken without force. */
-function refuseUsed(path: string): void {
+export function refuseUsed(path: string): void {
   for (let at = path; ; at = dirname(at)) {
     const used = [VOLUME_ID, GFID].some(name => typeof lgetxattr(at, own(name)) !== 'number')
     if (used) {

@@ -96,7 +96,8 @@ function normalPath(path: string): string {
   return posix.resolve('/', path)
 }
 
-async function memberNamed(hostname: string, { hosts, state }: Pool): Promise<string> {
+/** Returns the server's UUID. Throws HOST_UNKNOWN. */
+export async function memberNamed(hostname: string, { hosts, state }: Pool): Promise<string> {
   const uuid = isHostName(hostname) ? await hosts.serverOf(hostname) : undefined
   const member = state.definition.peers.get(uuid ?? '')?.state === PeerState.MEMBER
   if (uuid !== undefined && (member || uuid === state.serverId)) return uuid

@@ -12,6 +12,7 @@ import { HOOKED_OPERATIONS } from '../../hooks.ts'
 import { INVENTORY_PROCEDURES } from '../../inventory/procedures.ts'
 import { JOB_PROCEDURES } from '../../jobs/procedures.ts'
 import { METRIC_PROCEDURES } from '../../metrics/procedures.ts'
+import { PROVISIONING_PROCEDURES } from '../../provisioning/procedures.ts'
 import { epochSchema, positionSchema } from '../../store/epoch.ts'
 import { serializedDefinition } from '../../store/records.ts'
 
@@ -160,6 +161,7 @@ export const PROCEDURES = {
   ...INVENTORY_PROCEDURES,
   ...EVENT_PROCEDURES,
   ...METRIC_PROCEDURES,
+  ...PROVISIONING_PROCEDURES,
   ...DIAGNOSTIC_PROCEDURES,
   ...JOB_PROCEDURES,
 } as const

@@ -1,0 +1,147 @@
+/** `gluster storage`, `volume provision` and `volume grow`: volumes by size. */
+
+import type { ProvisionResult, StorageView, VolumePlan } from '@ashlar/contract'
+import { RefusedError, segment } from '../api-client.ts'
+import { parseBricks } from '../brick-words.ts'
+import { type Command, type CommandInput, UsageError } from '../command.ts'
+import type { GrammarRow } from '../grammar.ts'
+import { report, table } from './output.ts'
+import { parseSize, sizeText } from './sizes.ts'
+import { countOf, keywords } from './words.ts'
+
+const COUNTS = ['replica', 'arbiter', 'disperse', 'redundancy', 'stripe', 'distribute']
+const NOT_A_QUOTA = 'The size guides placement and is not a quota.'
+
+const addStorage: Command = input => {
+  const [place] = parseBricks(input.words.slice(0, 1))
+  const force = keywords(input.words.slice(1), { flags: ['force'] }).has('force')
+  const request = input.api.post<StorageView>('/storage', { ...place, force })
+  return report(input, { title: 'storage add', key: 'storage' }, request, storage => [
+    `storage add: success: ${sizeText(storage.availableBytes)} available`,
+  ])
+}
+
+const listStorage: Command = input => {
+  keywords(input.words, {})
+  const request = input.api.get<StorageView[]>('/storage')
+  return report(input, { title: 'storage list', key: 'storage' }, request, all =>
+    table([
+      ['Storage', 'Online', 'Size', 'Allocated', 'Available', 'Bricks'],
+      ...all.map(({ host, path, online, capacity, allocatedBytes, availableBytes, bricks }) => [
+        `${host}:${path}`,
+        online ? 'yes' : 'no',
+        ...[capacity?.totalBytes, allocatedBytes, availableBytes].map(sizeText),
+        String(bricks),
+      ]),
+    ]),
+  )
+}
+
+const removeStorage: Command = input => {
+  const [name, ...rest] = input.words
+  if (name === undefined || rest.length > 0) throw new UsageError('')
+  return report(input, { title: 'storage remove', key: 'storage' }, unregister(input, name), () => [
+    'storage remove: success',
+  ])
+}
+
+async function unregister({ api }: CommandInput, name: string): Promise<StorageView> {
+  const all = await api.get<StorageView[]>('/storage')
+  const found = all.find(({ host, path }) => `${host}:${path}` === name.replace(/(?<!:)\/+$/, ''))
+  if (found !== undefined) return api.delete(`/storage/${found.id}`)
+  const message = `${name} is not registered; see 'gluster storage list'`
+  throw new RefusedError({ code: 'STORAGE_NOT_FOUND', message, exitStatus: 1 })
+}
+
+const provision: Command = input => {
+  const [name, type, size, ...rest] = input.words
+  if (size === undefined) throw new UsageError('')
+  const given = keywords(rest, { valued: COUNTS, flags: ['dry-run'] })
+  const counts = Object.fromEntries(COUNTS.map(count => [count, countOf(given, count)]))
+  const body = { name, type, sizeBytes: parseSize(size), ...counts }
+  const title = `volume provision: ${name}`
+  if (given.has('dry-run')) {
+    const plan = input.api.post<VolumePlan>('/volumes/plan', body)
+    return report(input, { title, key: 'plan' }, plan, planLines)
+  }
+  const request = input.api.post<ProvisionResult>('/volumes/provision', body)
+  return report(input, { title, key: 'result' }, request, ({ volume }) => [
+    `${title}: success. ${NOT_A_QUOTA}`,
+    ...volume.bricks.map(({ host, path }, index) => `Brick${index + 1}: ${host}:${path}`),
+  ])
+}
+
+const grow: Command = input => {
+  const [name = '', size, ...rest] = input.words
+  if (size === undefined) throw new UsageError('')
+  const given = keywords(rest, { valued: ['distribute'], flags: ['no-rebalance'] })
+  const request = input.api.post<ProvisionResult>(`/volumes/${segment(name)}/grow`, {
+    bySizeBytes: parseSize(size),
+    distribute: countOf(given, 'distribute'),
+    rebalance: !given.has('no-rebalance'),
+  })
+  const title = `volume grow: ${name}`
+  return report(input, { title, key: 'result' }, request, ({ sizeBytes, job }) => [
+    `${title}: success: ${sizeText(sizeBytes)}, ${job.created.brickIds.length} new bricks`,
+    ...(job.state === 'running'
+      ? [`Follow it with 'gluster volume rebalance ${name} status'.`]
+      : []),
+  ])
+}
+
+function planLines({ type, usableBytes, summary, bricks }: VolumePlan): string[] {
+  return [
+    `Type: ${type}`,
+    `Usable space: ${sizeText(usableBytes)}. ${NOT_A_QUOTA}`,
+    summary,
+    '',
+    ...table([
+      ['Set', 'Brick', 'Free'],
+      ...bricks.map(({ set, host, path, arbiter, freeBytes }) => [
+        String(set),
+        `${host}:${path}${arbiter ? ' (arbiter)' : ''}`,
+        sizeText(freeBytes),
+      ]),
+    ]),
+  ]
+}
+
+export const PROVISIONING_ROWS: readonly GrammarRow[] = [
+  {
+    words: 'storage add',
+    pattern: 'storage add <HOSTNAME>:<DIRECTORY> [force]',
+    help: 'let the pool create bricks in a directory; force accepts the root file system',
+    helpClass: 'storage',
+    run: addStorage,
+  },
+  {
+    words: 'storage list',
+    pattern: 'storage list',
+    help: 'show the registered directories and their space',
+    helpClass: 'storage',
+    run: listStorage,
+  },
+  {
+    words: 'storage remove',
+    pattern: 'storage remove <HOSTNAME>:<DIRECTORY>',
+    help: 'create no further bricks in a directory',
+    helpClass: 'storage',
+    run: removeStorage,
+  },
+  {
+    words: 'volume provision',
+    pattern: `volume provision <NEW-VOLNAME> <TYPE> <SIZE> [{${COUNTS.join('|')}} <COUNT>]... [dry-run]`,
+    help: 'create and start a volume on registered storage; the size guides placement and is not a quota',
+    helpClass: 'storage',
+    spelledOut: true,
+    run: provision,
+  },
+  {
+    words: 'volume grow',
+    pattern: 'volume grow <VOLNAME> <SIZE> [distribute <COUNT>] [no-rebalance]',
+    help: 'raise the size of a volume by SIZE, adding bricks if the present ones lack the room',
+    helpClass: 'storage',
+    spelledOut: true,
+    run: grow,
+  },
+]
