@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { get } from 'node:https'
 import { join } from 'node:path'
-import { API_LIMITS, CSRF_HEADER } from '@ashlar/contract'
+import { API_LIMITS, type AuditPage, CSRF_HEADER, type PoolJob } from '@ashlar/contract'
 import {
   ApiPool,
   programObstacle,
@@ -15,12 +15,21 @@ import {
 } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
+type Body = { content?: Record<string, { schema: { $ref?: string; items?: { $ref?: string } } }> }
+interface Operation {
+  operationId: string
+  'x-access': string
+  requestBody?: Body
+  responses: Record<string, Body>
+}
+type OpenApi = { paths: Record<string, Record<string, Operation>> }
+
 const MIB = 1024 ** 2
 const skipped = rootSkipReason('the API') ?? skipReason('the API', programObstacle('etcd', 'curl'))
 
 describe.skipIf(skipped !== undefined)('the API over TLS', () => {
   let pool: ApiPool
-  let operations: { method: string; path: string; id: string; access: string; spec: any }[]
+  let operations: { method: string; path: string; id: string; access: string; spec: Operation }[]
 
   /** Verifies the server's certificate against the pool's authority. */
   async function curl(server: number, method: string, path: string, body?: unknown) {
@@ -42,9 +51,9 @@ describe.skipIf(skipped !== undefined)('the API over TLS', () => {
 
   beforeAll(async () => {
     pool = await ApiPool.start(3)
-    const { paths } = await pool.call<any>('GET', '/v1/openapi.json')
-    operations = Object.entries<any>(paths).flatMap(([path, methods]) =>
-      Object.entries<any>(methods).map(([method, spec]) => ({
+    const { paths } = await pool.call<OpenApi>('GET', '/v1/openapi.json')
+    operations = Object.entries(paths).flatMap(([path, methods]) =>
+      Object.entries(methods).map(([method, spec]) => ({
         method: method.toUpperCase(),
         path: path.replace(/\{[^}]*\}/g, 'x'),
         id: spec.operationId,
@@ -57,7 +66,7 @@ describe.skipIf(skipped !== undefined)('the API over TLS', () => {
 
   test('curl inventories the pool, and provisions, grows and deletes a volume', async () => {
     const servers = await curl(0, 'GET', '/inventory/servers')
-    expect(servers.items.map((each: any) => [each.hostname, each.connected])).toEqual(
+    expect(servers.items.map(each => [each.hostname, each.connected])).toEqual(
       pool.servers.map(({ host }) => [host, true]),
     )
     const { id: poolId } = await curl(1, 'GET', '/inventory/pool')
@@ -73,11 +82,11 @@ describe.skipIf(skipped !== undefined)('the API over TLS', () => {
     }
     const request = { name: 'data', type: 'replicate', sizeBytes: 80 * MIB }
     const { volume, job } = await curl(1, 'POST', '/volumes/provision', request)
-    expect(new Set(volume.bricks.map((brick: any) => brick.peer)).size).toBe(3)
+    expect(new Set(volume.bricks.map(brick => brick.peer)).size).toBe(3)
     const created = await curl(1, 'GET', `/inventory/volumes/${job.created.volumeId}`)
     expect(created).toMatchObject({ ...request, replicaCount: 3, health: { state: 'ok' } })
     expect(created.capacity.totalBytes).toBe(100 * MIB)
-    expect(created.sets[0].bricks.map((brick: any) => brick.id)).toEqual(job.created.brickIds)
+    expect(created.sets[0].bricks.map(brick => brick.id)).toEqual(job.created.brickIds)
     expect(await curl(2, 'GET', `/jobs/${job.id}`)).toMatchObject({ state: 'completed' })
 
     const mount = await pool.first.mount('data')
@@ -87,14 +96,14 @@ describe.skipIf(skipped !== undefined)('the API over TLS', () => {
     const growth = await curl(2, 'POST', '/volumes/data/grow', { bySizeBytes: 60 * MIB })
     expect(growth.job.created.brickIds).toHaveLength(3)
     const ended = await until('the rebalance ends', 60_000, async () => {
-      const progress = await pool.call<any>('GET', `/v1/jobs/${growth.job.id}`)
+      const progress = await pool.call<PoolJob>('GET', `/v1/jobs/${growth.job.id}`)
       return progress.state !== 'running' && progress
     })
     expect(ended).toMatchObject({ kind: 'grow', state: 'completed', failures: 0 })
     const grown = await curl(0, 'GET', '/inventory/volumes/data')
     expect(grown).toMatchObject({ type: 'distributed-replicate', sizeBytes: 140 * MIB })
     expect(grown.capacity.totalBytes).toBe(200 * MIB)
-    expect(grown.sets[0].bricks.map((brick: any) => brick.id)).toEqual(job.created.brickIds)
+    expect(grown.sets[0].bricks.map(brick => brick.id)).toEqual(job.created.brickIds)
     expect(names.map(name => readFileSync(join(mount.path, name), 'utf8'))).toEqual(names)
 
     await mount.unmount()
@@ -102,7 +111,7 @@ describe.skipIf(skipped !== undefined)('the API over TLS', () => {
     await curl(0, 'DELETE', '/volumes/data')
     expect((await curl(1, 'GET', '/inventory/volumes')).total).toBe(0)
     const storage = await curl(2, 'GET', '/storage')
-    expect(storage.map((each: any) => each.allocatedBytes)).toEqual([0, 0, 0, 0, 0, 0])
+    expect(storage.map(each => each.allocatedBytes)).toEqual([0, 0, 0, 0, 0, 0])
   }, 180_000)
 
   test('every operation has a unique id, and named schemas', () => {
@@ -110,7 +119,7 @@ describe.skipIf(skipped !== undefined)('the API over TLS', () => {
     expect(operations.filter(({ id }) => id === undefined)).toEqual([])
     expect(new Set(operations.map(({ id }) => id)).size).toBe(operations.length)
     const unnamed = operations.filter(({ spec }) =>
-      [spec.requestBody, ...Object.values(spec.responses)].some((body: any) => {
+      [spec.requestBody, ...Object.values(spec.responses)].some(body => {
         const schema = body?.content?.['application/json']?.schema
         return schema !== undefined && (schema.items ?? schema).$ref === undefined
       }),
@@ -214,7 +223,7 @@ describe.skipIf(skipped !== undefined)('the API over TLS', () => {
   }, 30_000)
 
   test('the audit log has the changes of all servers, and no file holds a token', async () => {
-    const { entries } = await pool.call<any>('GET', '/v1/audit?limit=1000')
+    const { entries } = await pool.call<AuditPage>('GET', '/v1/audit?limit=1000')
     const has = (entry: object) => expect(entries).toContainEqual(expect.objectContaining(entry))
     has({ operation: 'provisionVolume', caller: 'test-admin', status: 201, address: '127.0.0.1' })
     has({ operation: 'growVolume', caller: 'test-admin', status: 200 })

@@ -24,13 +24,13 @@ const skipped = rootSkipReason(subject) ?? skipReason(subject, programObstacle('
 describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, () => {
   let pool: ApiPool
   const call = (method: string, path: string, body?: unknown) =>
-    pool.call<any>(method, `/v1${path}`, body)
+    pool.call(method, `/v1${path}`, body)
   const gluster = (line: string) => pool.first.command(...line.split(' '))
   const failure = async (line: string) => (await pool.first.gluster(...line.split(' '))).stderr
   const healthBecomes = (path: string, codes: string[]) =>
-    until(`${path} has ${codes}`, 60_000, async () => {
+    until(`${path} has ${codes.join()}`, 60_000, async () => {
       const entry = await call('GET', path)
-      const found = entry.health.problems.map((problem: any) => problem.code)
+      const found = entry.health.problems.map(problem => problem.code)
       if (found.join() === codes.join()) return entry
       throw new Error(JSON.stringify(entry.health))
     })
@@ -67,9 +67,9 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
 
     await call('POST', '/volumes/provision', { ...request, start: false })
     const volume = await call('GET', `/inventory/volumes/${type}`)
-    const bricks = volume.sets.flatMap((set: any) => set.bricks)
+    const bricks = volume.sets.flatMap(set => set.bricks)
     expect(volume.type).toBe(type)
-    expect(bricks.map((each: any) => each.path)).toEqual(plan.bricks.map((each: any) => each.path))
+    expect(bricks.map(each => each.path)).toEqual(plan.bricks.map(each => each.path))
     expect(volume.capacity.freeBytes).toBe(plan.usableBytes)
     await call('DELETE', `/volumes/${type}`)
   })
@@ -149,7 +149,7 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
     const bad = `cert ${pool.caFile} key ${pool.caFile}`
     expect(await failure(`api enable port ${pool.apiPort} ${bad}`)).toContain('not a certificate')
     const { port: current, servers } = await call('GET', '/api')
-    expect([current, ...servers.map((each: any) => each.listening)]).toEqual([
+    expect([current, ...servers.map(each => each.listening)]).toEqual([
       pool.apiPort,
       true,
       true,
