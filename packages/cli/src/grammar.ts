@@ -22,7 +22,7 @@ export interface GrammarRow {
   readonly pattern: string
   readonly help: string
   readonly helpClass: HelpClass | undefined
-  /** A prefix does not match its last keyword, so that `volume g` stays `volume get`. */
+  /** A prefix does not match its last keyword, so that `volume pro` stays `volume profile`. */
   readonly spelledOut?: boolean
   /** Overrides the default reply timeout. */
   readonly timeoutSeconds?: number

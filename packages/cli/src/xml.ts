@@ -46,8 +46,12 @@ export function cliDocument(content: readonly (XmlElement | undefined)[]): strin
   return `<?xml version="1.0" encoding="UTF-8" standalone="yes"?>\n${printElement(root, '')}`
 }
 
+/** A file name may have these control characters, but XML 1.0 cannot hold them in any form. */
+const NOT_IN_XML = /(?![\t\n\r\x7f-\x9f])\p{Cc}/gu
+
 function escapeText(text: string): string {
-  return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')
+  const allowed = text.replace(NOT_IN_XML, '\ufffd')
+  return allowed.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')
 }
 
 function openingTag({ name, attributes }: XmlElement): string {

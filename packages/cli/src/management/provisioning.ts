@@ -141,7 +141,6 @@ export const PROVISIONING_ROWS: readonly GrammarRow[] = [
     pattern: 'volume grow <VOLNAME> <SIZE> [distribute <COUNT>] [no-rebalance]',
     help: 'raise the size of a volume by SIZE, adding bricks if the present ones lack the room',
     helpClass: 'storage',
-    spelledOut: true,
     run: grow,
   },
 ]

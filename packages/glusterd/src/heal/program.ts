@@ -25,12 +25,15 @@ export interface HealProgram {
 
 /** GlusterFS's command line waits ten minutes. */
 const RUN_MS_MAX = 600_000
+/** A read-only caller of the API can request `heal info`, and each run is a process. */
+const INFO_RUNS_MAX = 16
 const OUTPUT_BYTES_MAX = 256 * 1024 * 1024
 
 /** Runs the executable of the settings. Rejects with HEAL_FAILED. */
 export class ProcessHealProgram implements HealProgram {
   readonly #settings: Settings
   readonly #env: Env
+  #infoRuns = 0
 
   constructor(settings: Settings, env: Env) {
     this.#settings = settings
@@ -38,6 +41,16 @@ export class ProcessHealProgram implements HealProgram {
   }
 
   run(volume: string, question: HealRequest): Promise<unknown> {
+    if (question.kind !== 'info') return this.#spawn(volume, question)
+    if (this.#infoRuns >= INFO_RUNS_MAX) {
+      const message = `${INFO_RUNS_MAX} heal info commands are running. Please try again later.`
+      return Promise.reject(new ManagementError('BUSY', message))
+    }
+    this.#infoRuns += 1
+    return this.#spawn(volume, question).finally(() => (this.#infoRuns -= 1))
+  }
+
+  #spawn(volume: string, question: HealRequest): Promise<unknown> {
     const { healProgram, port, logDirectory } = this.#settings
     const words = [volume, ...questionWords(question), '--json']
     words.push('--volfile-server', ownHost(this.#settings))

@@ -103,7 +103,10 @@ function insufficient(
   const width = setWidthOf(shape)
   const advice = "Register storage with 'gluster storage add HOST:/DIRECTORY'"
   if (servers < width) {
-    const cause = `Each set needs storage on ${width} different servers; it is online on ${servers}`
+    const cause =
+      servers === 0
+        ? 'No storage is online'
+        : `Each set needs storage on ${width} different servers; it is online on ${servers}`
     return new ManagementError('SPACE_INSUFFICIENT', `${cause}. ${advice}.`)
   }
   const mebibytes = (bytes: number): string => `${Math.floor(bytes / 1024 ** 2)} MiB`

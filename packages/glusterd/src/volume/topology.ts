@@ -45,8 +45,8 @@ export function limitedBy(parts: readonly (Capacity | null)[], factor: number): 
   const known = parts.filter(part => part !== null)
   if (known.length === 0) return null
   const totalBytes = Math.min(...known.map(part => part.totalBytes))
-  const usedBytes = Math.min(totalBytes, Math.max(...known.map(part => part.usedBytes)))
-  const freeBytes = Math.min(...known.map(part => part.freeBytes))
+  const { freeBytes, usedBytes: used } = known.reduce((a, b) => (b.freeBytes < a.freeBytes ? b : a))
+  const usedBytes = Math.min(used, totalBytes - freeBytes)
   return scaled({ totalBytes, usedBytes, freeBytes }, factor)
 }
 

@@ -1,0 +1,25 @@
+import { expect, test } from 'vitest'
+import { matchLine } from '../grammar.ts'
+import { GRAMMAR } from '../table.ts'
+import { cliDocument, element } from '../xml.ts'
+import { parseSize, sizeText } from './sizes.ts'
+
+test('sizes are powers of 1024', () => {
+  expect(['7', '2kb', '1.5G', '1TiB'].map(parseSize)).toEqual([7, 2048, 3 * 2 ** 29, 2 ** 40])
+  expect([0, 1023, 3 * 2 ** 29].map(sizeText)).toEqual(['0 B', '1023 B', '1.5 GiB'])
+  for (const word of ['0', '-1G', 'GB', '1e3', '9PB']) expect(() => parseSize(word)).toThrow(word)
+})
+
+test('provision does not take the abbreviations of profile', () => {
+  const commandOf = (word: string) => {
+    const match = matchLine(GRAMMAR, ['volume', word, 'gv0'])
+    return match.kind === 'found' ? match.row.words : undefined
+  }
+  expect(['pro', 'provision'].map(commandOf)).toEqual(['volume profile', 'volume provision'])
+})
+
+test('a name stays text in XML', () => {
+  expect(cliDocument([element('path', '/<a>&\u0001')])).toContain(
+    '<path>/&lt;a&gt;&amp;\ufffd</path>',
+  )
+})
