@@ -26,7 +26,7 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
   const call = (method: string, path: string, body?: unknown) =>
     pool.call(method, `/v1${path}`, body)
   const gluster = (line: string) => pool.first.command(...line.split(' '))
-  const failure = async (line: string) => (await pool.first.gluster(...line.split(' '))).stderr
+  const failure = async (line: string) => (await pool.first.gluster(...line.split(' '))).err
   const healthBecomes = (path: string, codes: string[]) =>
     until(`${path} has ${codes.join()}`, 60_000, async () => {
       const entry = await call('GET', path)
@@ -41,7 +41,7 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
   afterAll(() => pool?.[Symbol.asyncDispose](), 60_000)
 
   test('registers only directories that can hold bricks', async () => {
-    expect(await failure('volume provision v replicate 1MB')).toContain('3 different servers')
+    expect(await failure('volume provision v replicate 1MB')).toContain('No storage is online')
     for (const { host, path } of pool.servers) {
       for (const disk of [join(path, 'disk1'), join(path, 'disk2')]) {
         mkdirSync(disk)
