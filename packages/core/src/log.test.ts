@@ -36,3 +36,11 @@ test('what is said without end does not fill the disk', () => {
   expect(lines.at(-1)).toMatch(/nobody knows this \{omitted=4900\}$/)
   rmSync(directory, { recursive: true })
 })
+
+test('a value with control characters stays on its line', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'ashlar-log-'))
+  const file = join(directory, 'it.log')
+  openLog({ area: 'brick', level: 'info', file }).info('healed', { path: '/a\nb\x7f' })
+  expect(readFileSync(file, 'utf8')).toMatch(/^[^\n]* healed \{path=\/a\\nb\\x7f\}\n$/)
+  rmSync(directory, { recursive: true })
+})

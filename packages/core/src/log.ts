@@ -62,7 +62,7 @@ function formatLine(json: string): string {
   const { level, time, area, msg, ...fields } = JSON.parse(json) as Line
   const stamp = new Date(time).toISOString().replace('T', ' ').replace('Z', '000 +0000')
   const rest = Object.entries(fields)
-    .map(([key, value]) => `{${key}=${String(value)}}`)
+    .map(([key, value]) => `{${key}=${oneLine(value)}}`)
     .join(', ')
   return `[${stamp}] ${LETTER[level] ?? '?'} [${area}] ${msg}${rest === '' ? '' : ` ${rest}`}\n`
 }
@@ -179,4 +179,12 @@ export const silentLog: Log = {
   critical: () => {},
   child: () => silentLog,
   setLevel: () => {},
+}
+
+/** Escapes control characters: a file name with a line break would forge a log line. */
+function oneLine(value: unknown): string {
+  return String(value).replace(/\p{Cc}/gu, character => {
+    const escaped = JSON.stringify(character).slice(1, -1)
+    return escaped === character ? `\\x${character.charCodeAt(0).toString(16)}` : escaped
+  })
 }
