@@ -486,6 +486,16 @@ describe('bricks of a replicated volume', () => {
     expect(manager.volume('one')).toMatchObject({ replicaCount: 2, arbiterCount: 0 })
   })
 
+  it('pauses self-heal while an added replica is marked but not published', async () => {
+    const manager = await houseAt()
+    await house.volume('one', ['a1', 'a2'], 2)
+    const duringMarking: unknown[] = []
+    house.questions.during = () => duringMarking.push(house.processes.healer?.volumes)
+    await manager.bricks.add('one', { bricks: [house.place('a3')], replica: 3, force: true })
+    expect(duringMarking).toEqual([undefined])
+    expect(house.processes.healer?.volumes).toEqual(['one'])
+  })
+
   it('a brick that takes another’s place inherits its identity and port', async () => {
     const manager = await houseAt()
     await house.volume('one', ['a1', 'a2', 'a3'], 3)

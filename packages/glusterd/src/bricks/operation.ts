@@ -120,7 +120,13 @@ async function complete(
       const { failures, unconfirmed } = await advance('marking', false)
       context.throwFailures(failures, 'BRICK_STOP_FAILED')
       // An outgoing brick may outlive its glusterd. Healing it would clear the marks made below.
-      pauseHeal = outgoingBricks(current, pending).some(({ peer }) => unconfirmed.includes(peer))
+      const outlives = outgoingBricks(current, pending).some(({ peer }) =>
+        unconfirmed.includes(peer),
+      )
+      // A self-heal daemon that does not know an added brick yet takes its mark for that of a
+      // removed brick, and clears it. The new replica would then stay empty.
+      const adds = pending.bricks.length > (current?.bricks.length ?? 0)
+      pauseHeal = outlives || adds
       if (pauseHeal) await advance('marking', true)
       const question = { kind: 'mark-empty', bricks: required.map(({ id }) => id) } as const
       await context.deps.healProgram.run(pendingVolfileId(name), question)
