@@ -396,7 +396,7 @@ describe('glusterd', () => {
     await houseWithVolume()
     const description = await house.get('/v1/openapi.json')
     expect(description.status).toBe(200)
-    const { paths } = description.body as { paths: Record<string, unknown> }
+    const { paths, components } = description.body as Record<string, Record<string, unknown>>
     expect(Object.keys(paths)).toEqual(
       expect.arrayContaining([
         '/v1/volumes/{name}/start',
@@ -409,8 +409,9 @@ describe('glusterd', () => {
     for (const detail of ['filesystem', 'clients', 'memory', 'inodes', 'fds', 'calls']) {
       expect(status).toContain(`"${detail}"`)
     }
+    expect(status).toContain('#/components/schemas/VolumeProcesses')
     for (const field of ['heapUsed', 'keepcost', 'lruLimit', 'firstFree', 'unique']) {
-      expect(status).toContain(`"${field}":{"type"`)
+      expect(JSON.stringify(components)).toContain(`"${field}":{"type"`)
     }
     expect(await house.get('/v1/volumes/none')).toEqual({
       status: 404,
