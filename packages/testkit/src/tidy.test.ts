@@ -11,6 +11,7 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url)).replace(/\/$/, 
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   core: [],
   contract: [],
+  console: ['contract'],
   wire: ['core'],
   sys: ['core'],
   transport: ['wire', 'core'],
@@ -46,7 +47,7 @@ function walk(directory: string): string[] {
   return readdirSync(directory).flatMap(name => {
     const path = join(directory, name)
     if (name === 'dist' || name === 'node_modules' || name === 'fixtures') return []
-    return statSync(path).isDirectory() ? walk(path) : path.endsWith('.ts') ? [path] : []
+    return statSync(path).isDirectory() ? walk(path) : /\.tsx?$/.test(path) ? [path] : []
   })
 }
 
@@ -232,7 +233,7 @@ describe('tidy', () => {
     )
     // Programs that bin/ loads by name, and a thread's.
     const programs =
-      /^packages\/(cli\/src\/(.*\/)?(main|gluster|glusterd|glfsheal|mount-helper)|sys\/src\/warm-worker)\.ts$/
+      /^packages\/(cli\/src\/(.*\/)?(main|gluster|glusterd|glfsheal|mount-helper)|sys\/src\/warm-worker|console\/src\/main)\.tsx?$/
     const findings = shipped
       .filter(
         source =>

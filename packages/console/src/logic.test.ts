@@ -1,0 +1,64 @@
+import { describe, expect, test } from 'vitest'
+import { url, withQuery } from './api/client.ts'
+import { formatBytes, formatDuration } from './format.ts'
+import { pendingFiles } from './pages/healing/pending-files.ts'
+import { percentDone } from './pages/jobs/job-progress.ts'
+import { parsePlace, parsePlaces } from './places.ts'
+
+test('a name stays one segment or one parameter of a URL', () => {
+  expect(url`/v1/tokens/${'a/b?c#d'}`).toBe('/v1/tokens/a%2Fb%3Fc%23d')
+  expect(withQuery('/v1/events', { volume: 'a&b', search: '', limit: 0, cursor: undefined })).toBe(
+    '/v1/events?volume=a%26b&limit=0',
+  )
+})
+
+test('sizes have at most three digits, and durations their largest units', () => {
+  expect([0, 999, 1023, 1536, 2 ** 40].map(formatBytes)).toEqual([
+    '0 B',
+    '999 B',
+    '0.999 KiB',
+    '1.5 KiB',
+    '1 TiB',
+  ])
+  expect([-1, 59.6, 3660, 200_000].map(formatDuration)).toEqual([
+    '0 s',
+    '1 min',
+    '1 h 1 min',
+    '2 days',
+  ])
+})
+
+describe('places', () => {
+  test('may have IPv6 hosts and colons in their paths', () => {
+    expect(parsePlaces(' fd00::1:/a:/b \n\nhost:/c\n')).toEqual([
+      { host: 'fd00::1', path: '/a:/b' },
+      { host: 'host', path: '/c' },
+    ])
+  })
+
+  test.each(['/data', ':/data', 'host:data'])('%s is rejected by name', text => {
+    expect(() => parsePlace(text)).toThrow(text)
+  })
+})
+
+test('progress reaches 100 only when the job has completed', () => {
+  const job = { state: 'running', files: 3, filesLeft: 1, bytes: 0, bytesLeft: 0 }
+  const done = (change: object) => percentDone({ ...job, ...change } as never)
+  expect(done({})).toBe(75)
+  expect(done({ bytes: 10, bytesLeft: 90 })).toBe(10)
+  expect(done({ bytes: 10, bytesLeft: -5 })).toBe(99)
+  expect(done({ filesLeft: null })).toBeUndefined()
+  expect(done({ state: 'completed', filesLeft: null })).toBe(100)
+})
+
+test('a file that several bricks list appears once, with its most urgent state', () => {
+  const entry = (path: string | null, state: string) => ({ gfid: 'g', path, state })
+  const bricks = [
+    { host: 'a', path: '/1', entries: [entry(null, 'pending'), entry('/f', 'pending')] },
+    { host: 'b', path: '/2', entries: [entry('/f', 'split-brain')] },
+  ]
+  expect(pendingFiles({ bricks } as never)).toMatchObject([
+    { name: '/f', state: 'split-brain', bricks: ['b:/2', 'a:/1'] },
+    { name: 'gfid:g', state: 'pending', bricks: ['a:/1'] },
+  ])
+})

@@ -1,0 +1,16 @@
+/** For administrators: tokens, webhooks and the audit log. */
+
+import { Page } from '../../ui/page.tsx'
+import { AuditPanel } from './audit-panel.tsx'
+import { TokensPanel } from './tokens-panel.tsx'
+import { WebhooksPanel } from './webhooks-panel.tsx'
+
+export function AccessPage() {
+  return (
+    <Page title="Access" subtitle="Tokens for people and programs, webhooks, and the audit log">
+      <TokensPanel />
+      <WebhooksPanel />
+      <AuditPanel />
+    </Page>
+  )
+}

@@ -1,0 +1,109 @@
+/** Lists, creates and revokes tokens. */
+
+import type { CreatedToken, TokenView } from '@ashlar/contract'
+import { Radio, Stack, Text, TextInput } from '@mantine/core'
+import { use, useState } from 'react'
+import { send, url } from '../../api/client.ts'
+import { useTokens } from '../../api/queries.ts'
+import { SessionContext } from '../../api/session.ts'
+import { formatTime } from '../../format.ts'
+import { ChangeDialog } from '../../ui/change-dialog.tsx'
+import { type Column, DataTable } from '../../ui/data-table.tsx'
+import { DialogButton, useShowDialog } from '../../ui/dialogs.tsx'
+import { useText } from '../../ui/fields.tsx'
+import { Loaded } from '../../ui/loaded.tsx'
+import { Notice } from '../../ui/notice.tsx'
+import { Panel } from '../../ui/panel.tsx'
+import { Status } from '../../ui/status.tsx'
+import { SecretDialog } from './secret-dialog.tsx'
+
+const COLUMNS: readonly Column<TokenView>[] = [
+  { title: 'Name', cell: ({ name }) => <Text fw={520}>{name}</Text> },
+  {
+    title: 'Role',
+    cell: ({ role }) => <Status tone={role === 'admin' ? 'info' : 'neutral'}>{role}</Status>,
+  },
+  { title: 'Created', cell: ({ created }) => formatTime(created) },
+  {
+    cell: ({ name }) => (
+      <DialogButton
+        size="xs"
+        variant="default"
+        aria-label={`Revoke ${name}`}
+        dialog={<RevokeDialog name={name} />}
+      >
+        Revoke
+      </DialogButton>
+    ),
+  },
+]
+
+export function TokensPanel() {
+  const tokens = useTokens()
+  return (
+    <Panel
+      flush
+      title="Tokens"
+      description="A token is valid for the console, the API and the metrics, on every server."
+      actions={
+        <DialogButton size="xs" dialog={<CreateDialog />}>
+          Create token
+        </DialogButton>
+      }
+    >
+      <Loaded query={tokens}>
+        {rows => <DataTable columns={COLUMNS} rows={rows} rowKey={token => token.name} />}
+      </Loaded>
+    </Panel>
+  )
+}
+
+function CreateDialog() {
+  const show = useShowDialog()
+  const name = useText()
+  const [role, setRole] = useState('read-only')
+  return (
+    <ChangeDialog
+      title="Create a token"
+      submit="Create"
+      run={() => send<CreatedToken>('POST', '/v1/tokens', { name: name.value, role })}
+      onDone={created =>
+        show(<SecretDialog title={`Token ${created.name}`} secret={created.token} />)
+      }
+    >
+      <TextInput
+        label="Name"
+        description="It appears in the audit log."
+        required
+        data-autofocus
+        {...name}
+      />
+      <Radio.Group label="Role" value={role} onChange={setRole}>
+        <Stack gap="xs" mt="xs">
+          <Radio
+            value="read-only"
+            label="Read-only"
+            description="Changes nothing, sees no secret."
+          />
+          <Radio value="admin" label="Admin" description="As powerful as root on the servers." />
+        </Stack>
+      </Radio.Group>
+    </ChangeDialog>
+  )
+}
+
+function RevokeDialog({ name }: { name: string }) {
+  const own = use(SessionContext)?.name === name
+  return (
+    <ChangeDialog
+      destructive
+      title={`Revoke ${name}?`}
+      submit="Revoke"
+      run={() => send('DELETE', url`/v1/tokens/${name}`)}
+      done={`${name} is revoked.`}
+    >
+      <Text>Programs that use the token lose access, and its sessions end.</Text>
+      {own && <Notice tone="warning">You are logged in with this token.</Notice>}
+    </ChangeDialog>
+  )
+}

@@ -1,0 +1,121 @@
+/** Lists, adds, tests and deletes webhooks. */
+
+import type { CreatedWebhook, WebhookTest, WebhookView } from '@ashlar/contract'
+import { Group, Text, TextInput } from '@mantine/core'
+import { send, url } from '../../api/client.ts'
+import { useWebhooks } from '../../api/queries.ts'
+import { ChangeButton } from '../../ui/change-button.tsx'
+import { ChangeDialog } from '../../ui/change-dialog.tsx'
+import { type Column, DataTable, Stacked } from '../../ui/data-table.tsx'
+import { DialogButton, useShowDialog } from '../../ui/dialogs.tsx'
+import { useText } from '../../ui/fields.tsx'
+import { Loaded } from '../../ui/loaded.tsx'
+import { Panel } from '../../ui/panel.tsx'
+import { Status } from '../../ui/status.tsx'
+import { SecretDialog } from './secret-dialog.tsx'
+
+const COLUMNS: readonly Column<WebhookView>[] = [
+  {
+    title: 'URL',
+    cell: hook => <Stacked below={hook.events.join(', ') || 'All events'}>{hook.url}</Stacked>,
+  },
+  { title: 'Deliveries', cell: hook => <Deliveries hook={hook} /> },
+  {
+    cell: hook => (
+      <Group gap={6} wrap="nowrap">
+        <ChangeButton
+          size="xs"
+          variant="default"
+          run={() => test(hook)}
+          done="The test has passed."
+        >
+          Test
+        </ChangeButton>
+        <DialogButton size="xs" variant="default" dialog={<DeleteDialog hook={hook} />}>
+          Delete
+        </DialogButton>
+      </Group>
+    ),
+  },
+]
+
+export function WebhooksPanel() {
+  const hooks = useWebhooks()
+  return (
+    <Panel
+      flush
+      title="Webhooks"
+      description="Each server posts its events to these URLs, with a signature."
+      actions={
+        <DialogButton size="xs" variant="default" dialog={<AddDialog />}>
+          Add webhook
+        </DialogButton>
+      }
+    >
+      <Loaded query={hooks}>
+        {rows => <DataTable columns={COLUMNS} rows={rows} rowKey={hook => hook.id} />}
+      </Loaded>
+    </Panel>
+  )
+}
+
+function Deliveries({ hook: { deliveries } }: { hook: WebhookView }) {
+  const failure = deliveries.find(each => each.failure !== null)?.failure
+  const [delivered, pending, dropped] = (['delivered', 'pending', 'dropped'] as const).map(key =>
+    deliveries.reduce((sum, each) => sum + each[key], 0),
+  )
+  return (
+    <Stacked below={failure}>
+      {delivered} delivered, {pending} pending, {dropped} dropped{' '}
+      {failure && <Status tone="critical">Failing</Status>}
+    </Stacked>
+  )
+}
+
+/** The route replies 200 also if deliveries have failed. */
+async function test({ id }: WebhookView): Promise<void> {
+  const { servers } = await send<WebhookTest>('POST', url`/v1/webhooks/${id}/test`)
+  const failed = servers.filter(({ failure }) => failure !== null)
+  if (failed.length > 0)
+    throw new Error(failed.map(({ server, failure }) => `${server}: ${failure}`).join('; '))
+}
+
+function AddDialog() {
+  const show = useShowDialog()
+  const target = useText()
+  const events = useText()
+  return (
+    <ChangeDialog
+      title="Add a webhook"
+      submit="Add"
+      run={() =>
+        send<CreatedWebhook>('POST', '/v1/webhooks', {
+          url: target.value,
+          events: events.value.match(/[^\s,]+/g) ?? [],
+        })
+      }
+      onDone={({ secret }) => show(<SecretDialog title="Key of the signatures" secret={secret} />)}
+    >
+      <TextInput label="URL" type="url" required data-autofocus {...target} />
+      <TextInput
+        label="Events"
+        description="Names such as BRICK_DISCONNECTED, separated by commas. Empty: all events."
+        {...events}
+      />
+    </ChangeDialog>
+  )
+}
+
+function DeleteDialog({ hook }: { hook: WebhookView }) {
+  return (
+    <ChangeDialog
+      destructive
+      title="Delete the webhook?"
+      submit="Delete"
+      run={() => send('DELETE', url`/v1/webhooks/${hook.id}`)}
+      done="The webhook is deleted."
+    >
+      <Text>{hook.url} will receive no more events.</Text>
+    </ChangeDialog>
+  )
+}

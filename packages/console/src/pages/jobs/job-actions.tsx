@@ -1,0 +1,99 @@
+/** The steps that a job allows in its state: pause, resume, commit and abort. */
+
+import type { PoolJob } from '@ashlar/contract'
+import { Text } from '@mantine/core'
+import { send, url } from '../../api/client.ts'
+import { parsePlace } from '../../places.ts'
+import { ChangeButton } from '../../ui/change-button.tsx'
+import { ChangeDialog } from '../../ui/change-dialog.tsx'
+import { DialogButton } from '../../ui/dialogs.tsx'
+
+type Step = () => Promise<unknown>
+
+interface Steps {
+  readonly pause: Step
+  readonly resume: Step
+  readonly commit?: Step
+  readonly abort?: Step
+}
+
+function stepsOf({ kind, volume, bricks, replacement }: PoolJob): Steps {
+  const post = (route: string, body?: object) => () =>
+    send('POST', url`/v1/volumes/${volume}` + route, body)
+  const places = bricks.map(parsePlace)
+  if (kind === 'remove-brick') {
+    const step = (name: string) => post('/bricks/remove', { step: name, bricks: places })
+    return { pause: step('stop'), resume: step('start'), commit: step('commit') }
+  }
+  if (replacement !== undefined) {
+    const move = { brick: places[0], replacement: parsePlace(replacement) }
+    const step = (name: string) => post('/bricks/move', { step: name, ...move })
+    return {
+      pause: step('pause'),
+      resume: step('start'),
+      commit: step('commit'),
+      abort: step('abort'),
+    }
+  }
+  return {
+    pause: post('/rebalance/stop'),
+    resume: post('/rebalance', { fixLayout: kind === 'fix-layout' }),
+  }
+}
+
+export function JobActions({ job }: { job: PoolJob }) {
+  const { pause, resume, commit, abort } = stepsOf(job)
+  const { state, bricks } = job
+  return (
+    <>
+      {state === 'running' && (
+        <ChangeButton size="xs" variant="default" run={pause} done="The job is stopped.">
+          Stop
+        </ChangeButton>
+      )}
+      {(state === 'stopped' || state === 'failed') && (
+        <ChangeButton size="xs" variant="default" run={resume} done="The job is running.">
+          Resume
+        </ChangeButton>
+      )}
+      {abort !== undefined && (
+        <DialogButton size="xs" variant="default" dialog={<AbortDialog run={abort} />}>
+          Abort
+        </DialogButton>
+      )}
+      {state === 'completed' && commit !== undefined && (
+        <DialogButton size="xs" dialog={<CommitDialog run={commit} bricks={bricks} />}>
+          Commit
+        </DialogButton>
+      )}
+    </>
+  )
+}
+
+function AbortDialog({ run }: { run: Step }) {
+  return (
+    <ChangeDialog
+      destructive
+      title="Abort the move?"
+      submit="Abort"
+      run={run}
+      done="The move is aborted."
+    >
+      <Text>The copy on the new brick is deleted. The old brick stays in use.</Text>
+    </ChangeDialog>
+  )
+}
+
+function CommitDialog({ run, bricks }: { run: Step; bricks: readonly string[] }) {
+  return (
+    <ChangeDialog
+      destructive
+      title="Commit the job?"
+      submit="Commit"
+      run={run}
+      done="The job is committed."
+    >
+      <Text>These bricks leave the volume: {bricks.join(', ')}</Text>
+    </ChangeDialog>
+  )
+}

@@ -1,0 +1,27 @@
+/** A job's progress as a percentage and as text. */
+
+import type { JobProgress } from '@ashlar/contract'
+import { count, formatBytes, formatDuration, percent } from '../../format.ts'
+
+/** 100 only for a completed job. Undefined until the job has counted its files. */
+export function percentDone(job: JobProgress): number | undefined {
+  const { state, bytes, bytesLeft, files, filesLeft } = job
+  if (state === 'completed') return 100
+  if (bytesLeft === null || filesLeft === null) return undefined
+  const done =
+    bytes + bytesLeft > 0 ? percent(bytes, bytes + bytesLeft) : percent(files, files + filesLeft)
+  return Math.min(99, Math.floor(done))
+}
+
+export function describeProgress(job: JobProgress): string {
+  const { state, files, bytes, scanned, failures, skipped, seconds, secondsLeft } = job
+  return [
+    `${count(files, 'file')} moved (${formatBytes(bytes)})`,
+    `${count(scanned, 'file')} scanned in ${formatDuration(seconds)}`,
+    failures > 0 && `${failures} failed`,
+    skipped > 0 && `${skipped} skipped`,
+    state === 'running' && secondsLeft !== null && `about ${formatDuration(secondsLeft)} left`,
+  ]
+    .filter(Boolean)
+    .join(' · ')
+}

@@ -1,0 +1,103 @@
+/** The options of a volume or of the pool, with their descriptions. Those that are set come first. */
+
+import type { OptionHelp, OptionValueView } from '@ashlar/contract'
+import { Group, Text } from '@mantine/core'
+import { SearchX } from 'lucide-react'
+import { type ReactNode, useState } from 'react'
+import { useOptionHelp, useOptions } from '../../api/queries.ts'
+import { type Column, DataTable, Stacked } from '../../ui/data-table.tsx'
+import { DialogButton } from '../../ui/dialogs.tsx'
+import { Empty } from '../../ui/empty.tsx'
+import { Loaded } from '../../ui/loaded.tsx'
+import { Panel } from '../../ui/panel.tsx'
+import { matches, SearchInput } from '../../ui/search-input.tsx'
+import { Status } from '../../ui/status.tsx'
+import { type Option, ResetOptionDialog, SetOptionDialog } from './option-dialogs.tsx'
+
+interface OptionsPanelProps {
+  /** The route that lists and sets the options. */
+  readonly path: string
+  readonly resetPath: (key: string) => string
+  readonly isSet: (option: OptionValueView) => boolean
+}
+
+export function OptionsPanel({ path, resetPath, isSet }: OptionsPanelProps) {
+  const values = useOptions(path)
+  const { data: help } = useOptionHelp()
+  const [search, setSearch] = useState('')
+  const options = described(values.data ?? [], help ?? [], isSet)
+  const columns: Column<Option>[] = [
+    { title: 'Option', cell: option => <Stacked below={option.description}>{option.key}</Stacked> },
+    { title: 'Value', width: '28%', cell: option => <Value option={option} /> },
+    {
+      cell: option => (
+        <Group gap={6} justify="flex-end" wrap="nowrap">
+          {option.isSet && (
+            <RowButton
+              label="Reset"
+              option={option}
+              dialog={<ResetOptionDialog path={resetPath(option.key)} option={option} />}
+            />
+          )}
+          <RowButton
+            label="Edit"
+            option={option}
+            dialog={<SetOptionDialog path={path} option={option} />}
+          />
+        </Group>
+      ),
+    },
+  ]
+  return (
+    <Panel
+      flush
+      title="Options"
+      actions={<SearchInput label="Search options" value={search} onChange={setSearch} />}
+    >
+      <Loaded query={values}>
+        {() => (
+          <DataTable
+            key={search}
+            columns={columns}
+            rows={options.filter(option => matches(search, option.key, option.description))}
+            rowKey={option => option.key}
+            empty={<Empty icon={SearchX} title="No option matches" />}
+          />
+        )}
+      </Loaded>
+    </Panel>
+  )
+}
+
+function described(
+  values: readonly OptionValueView[],
+  help: readonly OptionHelp[],
+  isSet: OptionsPanelProps['isSet'],
+): Option[] {
+  const descriptions = new Map(help.map(({ key, description }) => [key, description]))
+  const rank = (option: Option) => (option.isSet ? 0 : option.description ? 1 : 2)
+  // A key that configures two translators is listed twice.
+  return [...new Map(values.map(value => [value.key, value])).values()]
+    .map(value => ({ ...value, isSet: isSet(value), description: descriptions.get(value.key) }))
+    .toSorted((a, b) => rank(a) - rank(b))
+}
+
+function Value({ option: { value, isSet } }: { option: Option }) {
+  return (
+    <Group gap="xs">
+      <Text ff="monospace" size="xs" c={value === null ? 'dimmed' : undefined}>
+        {value ?? 'not set'}
+      </Text>
+      {isSet && <Status tone="info">Set</Status>}
+    </Group>
+  )
+}
+
+function RowButton(props: { label: string; option: Option; dialog: ReactNode }) {
+  const { label, option, dialog } = props
+  return (
+    <DialogButton size="xs" variant="default" aria-label={`${label} ${option.key}`} dialog={dialog}>
+      {label}
+    </DialogButton>
+  )
+}

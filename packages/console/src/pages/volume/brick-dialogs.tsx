@@ -1,0 +1,86 @@
+/** Moving, replacing and draining a brick. */
+
+import type { InventoryBrick, InventoryVolume } from '@ashlar/contract'
+import { List, Text, TextInput } from '@mantine/core'
+import { send, url } from '../../api/client.ts'
+import { parsePlace } from '../../places.ts'
+import { ChangeDialog } from '../../ui/change-dialog.tsx'
+import { useText } from '../../ui/fields.tsx'
+
+export function MoveBrickDialog({ brick }: { brick: InventoryBrick }) {
+  const replacement = useText()
+  return (
+    <ChangeDialog
+      title="Move a brick"
+      submit="Start copying"
+      run={() =>
+        send('POST', url`/v1/volumes/${brick.volume}/bricks/move`, {
+          step: 'start',
+          brick: parsePlace(brick.name),
+          replacement: parsePlace(replacement.value),
+        })
+      }
+      done="The job has started. Commit it when it has completed."
+    >
+      <Text>A job copies {brick.name}, which stays in use until you commit the job.</Text>
+      <NewBrickInput {...replacement} />
+    </ChangeDialog>
+  )
+}
+
+export function ReplaceBrickDialog({ brick }: { brick: InventoryBrick }) {
+  const replacement = useText()
+  return (
+    <ChangeDialog
+      destructive
+      title="Replace a brick?"
+      submit="Replace"
+      run={() =>
+        send('POST', url`/v1/volumes/${brick.volume}/bricks/replace`, {
+          brick: parsePlace(brick.name),
+          replacement: parsePlace(replacement.value),
+        })
+      }
+      done="The brick is replaced, and is being healed."
+    >
+      <Text>
+        {brick.name} leaves the volume immediately. Its set has less redundancy until self-heal has
+        filled the new brick.
+      </Text>
+      <NewBrickInput {...replacement} />
+    </ChangeDialog>
+  )
+}
+
+/** Drains the child of distribute that holds `brick`: its set, or all sets of its stripe. */
+export function DrainDialog({ volume, brick }: { volume: InventoryVolume; brick: InventoryBrick }) {
+  const subvolume = volume.sets[brick.set]?.subvolume
+  const names = volume.sets
+    .filter(set => set.subvolume === subvolume)
+    .flatMap(set => set.bricks.map(({ name }) => name))
+  return (
+    <ChangeDialog
+      destructive
+      title="Drain bricks for removal?"
+      submit="Start draining"
+      run={() =>
+        send('POST', url`/v1/volumes/${volume.name}/bricks/remove`, {
+          step: 'start',
+          bricks: names.map(parsePlace),
+        })
+      }
+      done="The job has started. Commit it when it has completed."
+    >
+      <Text>A job moves the files off these bricks. They leave the volume when you commit it.</Text>
+      <List>
+        {names.map(name => (
+          <List.Item key={name}>{name}</List.Item>
+        ))}
+      </List>
+    </ChangeDialog>
+  )
+}
+
+function NewBrickInput(field: ReturnType<typeof useText>) {
+  return <TextInput label="New brick" placeholder="HOST:/PATH" required data-autofocus {...field} />
+}

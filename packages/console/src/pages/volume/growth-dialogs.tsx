@@ -1,0 +1,88 @@
+/** Enlarging a volume, and spreading its files over the new bricks. */
+
+import type { InventoryVolume } from '@ashlar/contract'
+import { Checkbox, Text, Textarea } from '@mantine/core'
+import { useState } from 'react'
+import { send, url } from '../../api/client.ts'
+import { count } from '../../format.ts'
+import { parsePlaces } from '../../places.ts'
+import { ChangeDialog } from '../../ui/change-dialog.tsx'
+import {
+  ForceCheckbox,
+  type Size,
+  sizeBytes,
+  SizeInput,
+  useCheck,
+  useText,
+} from '../../ui/fields.tsx'
+
+export function GrowDialog({ name }: { name: string }) {
+  const [size, setSize] = useState<Size>({ amount: '10', unit: 'GiB' })
+  const rebalance = useCheck(true)
+  return (
+    <ChangeDialog
+      title={`Grow ${name}`}
+      submit="Grow"
+      run={() =>
+        send('POST', url`/v1/volumes/${name}/grow`, {
+          bySizeBytes: sizeBytes(size),
+          rebalance: rebalance.checked,
+        })
+      }
+      done={`${name} has grown.`}
+    >
+      <Text>If the present bricks lack the room, the pool adds bricks on registered storage.</Text>
+      <SizeInput label="Usable space to add" value={size} onChange={setSize} />
+      <Checkbox label="Rebalance if bricks are added" {...rebalance} />
+    </ChangeDialog>
+  )
+}
+
+export function AddBricksDialog({ volume }: { volume: InventoryVolume }) {
+  const bricks = useText()
+  const force = useCheck()
+  const group = volume.sets.flatMap(set => set.bricks).length / volume.distributeCount
+  return (
+    <ChangeDialog
+      title={`Add bricks to ${volume.name}`}
+      submit="Add bricks"
+      run={() =>
+        send('POST', url`/v1/volumes/${volume.name}/bricks`, {
+          bricks: parsePlaces(bricks.value),
+          force: force.checked,
+        })
+      }
+      done="The bricks are added. Rebalance to move files onto them."
+    >
+      <Textarea
+        label="Bricks"
+        description={`One HOST:/PATH on each line, in groups of ${count(group, 'brick')}.`}
+        rows={6}
+        required
+        data-autofocus
+        spellCheck={false}
+        {...bricks}
+      />
+      <ForceCheckbox {...force} />
+    </ChangeDialog>
+  )
+}
+
+export function RebalanceDialog({ name }: { name: string }) {
+  const fixLayout = useCheck()
+  return (
+    <ChangeDialog
+      title={`Rebalance ${name}`}
+      submit="Start rebalance"
+      run={() => send('POST', url`/v1/volumes/${name}/rebalance`, { fixLayout: fixLayout.checked })}
+      done="The rebalance has started."
+    >
+      <Text>Spreads the files over all bricks while the volume is in use.</Text>
+      <Checkbox
+        label="Only fix the layout"
+        description="New files use all bricks; no file is moved."
+        {...fixLayout}
+      />
+    </ChangeDialog>
+  )
+}

@@ -1,0 +1,65 @@
+/** Stopping, renaming and deleting a volume. */
+
+import type { VolumeView } from '@ashlar/contract'
+import { Text, TextInput } from '@mantine/core'
+import { useLocation } from 'wouter'
+import { send, url } from '../../api/client.ts'
+import { ChangeDialog } from '../../ui/change-dialog.tsx'
+import { useText } from '../../ui/fields.tsx'
+import { volumePath } from '../../ui/volume-link.tsx'
+
+export function StopDialog({ name }: { name: string }) {
+  return (
+    <ChangeDialog
+      destructive
+      title={`Stop ${name}?`}
+      submit="Stop volume"
+      run={() => send('POST', url`/v1/volumes/${name}/stop`, {})}
+      done={`${name} is stopped.`}
+    >
+      <Text>Every mount of the volume fails with errors until it is started again.</Text>
+    </ChangeDialog>
+  )
+}
+
+export function RenameDialog({ name }: { name: string }) {
+  const [, navigate] = useLocation()
+  const field = useText(name)
+  return (
+    <ChangeDialog
+      title={`Rename ${name}`}
+      submit="Rename"
+      run={() => send<VolumeView>('POST', url`/v1/volumes/${name}/rename`, { name: field.value })}
+      done={renamed => `${name} is now ${renamed.name}.`}
+      onDone={renamed => navigate(volumePath(renamed.name), { replace: true })}
+    >
+      <TextInput
+        label="New name"
+        description="Clients must mount the volume by this name."
+        required
+        data-autofocus
+        {...field}
+      />
+    </ChangeDialog>
+  )
+}
+
+export function DeleteDialog({ name }: { name: string }) {
+  const [, navigate] = useLocation()
+  return (
+    <ChangeDialog
+      destructive
+      title={`Delete ${name}?`}
+      submit="Delete volume"
+      confirmName={name}
+      run={() => send('DELETE', url`/v1/volumes/${name}`)}
+      done={`${name} is deleted.`}
+      onDone={() => navigate('/volumes')}
+    >
+      <Text>
+        The pool deletes the volume’s definition and options. The files stay in the brick
+        directories until you remove them on each server.
+      </Text>
+    </ChangeDialog>
+  )
+}

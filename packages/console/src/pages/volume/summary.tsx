@@ -1,0 +1,61 @@
+/** A volume's problems, figures, job, bricks and charts. */
+
+import type { InventoryVolume } from '@ashlar/contract'
+import { Stack } from '@mantine/core'
+import { useJobs } from '../../api/queries.ts'
+import { ActivityPanel } from '../../charts/activity-panel.tsx'
+import { count, formatBytes, formatNumber } from '../../format.ts'
+import { CapacityBar } from '../../ui/capacity-bar.tsx'
+import { Command } from '../../ui/command.tsx'
+import { Panel } from '../../ui/panel.tsx'
+import { ProblemsPanel } from '../../ui/problems-panel.tsx'
+import { Stat, Stats } from '../../ui/stat.tsx'
+import { hasRedundancy } from '../../volume-types.ts'
+import { JobRow, isOpen } from '../jobs/job-row.tsx'
+import { BricksPanel } from './bricks-panel.tsx'
+
+export function Summary({ volume }: { volume: InventoryVolume }) {
+  const { name, health, sets } = volume
+  const job = useJobs().data?.find(each => each.volumeId === volume.id && isOpen(each))
+  const host = sets[0]?.bricks[0]?.host ?? 'SERVER'
+  return (
+    <Stack gap="lg">
+      <ProblemsPanel problems={health.problems} />
+      <Figures volume={volume} />
+      {job !== undefined && (
+        <Panel flush title="Job">
+          <JobRow job={job} />
+        </Panel>
+      )}
+      <BricksPanel volume={volume} />
+      <ActivityPanel volume={name} />
+      <Panel title="Mounting" description="As root, on a client.">
+        <Command text={`mount -t glusterfs ${host}:/${name} /mnt`} />
+      </Panel>
+    </Stack>
+  )
+}
+
+function Figures({ volume }: { volume: InventoryVolume }) {
+  const { capacity, sizeBytes, sets, pendingHeals, splitBrains } = volume
+  const bricks = sets.flatMap(set => set.bricks)
+  const online = bricks.filter(brick => brick.state === 'online')
+  const servers = new Set(bricks.map(brick => brick.serverId))
+  const heals = hasRedundancy(volume)
+  return (
+    <Stats>
+      <Stat label="Usable space" value={capacity ? `${formatBytes(capacity.freeBytes)} free` : '–'}>
+        <CapacityBar capacity={capacity} />
+      </Stat>
+      <Stat label="Provisioned size" value={sizeBytes === null ? '–' : formatBytes(sizeBytes)}>
+        {sizeBytes === null ? 'Created from given bricks' : 'Guides placement; not a quota'}
+      </Stat>
+      <Stat label="Bricks online" value={`${online.length} of ${bricks.length}`}>
+        {count(sets.length, 'set')} on {count(servers.size, 'server')}
+      </Stat>
+      <Stat label="Pending heals" value={heals ? formatNumber(pendingHeals) : '–'}>
+        {heals ? `${formatNumber(splitBrains)} in split-brain` : 'The volume has no redundancy'}
+      </Stat>
+    </Stats>
+  )
+}

@@ -1,0 +1,87 @@
+/** The wizard's input, and the requests that it stands for. */
+
+import type { PlanRequest, Topology, VolumePlan, VolumeType } from '@ashlar/contract'
+import { send, url } from '../../api/client.ts'
+import { parsePlaces } from '../../places.ts'
+import { type Size, sizeBytes } from '../../ui/fields.tsx'
+import { VOLUME_TYPES } from '../../volume-types.ts'
+
+export interface Draft {
+  readonly type: VolumeType
+  readonly name: string
+  readonly replica: number
+  readonly arbiter: boolean
+  readonly disperse: number
+  readonly redundancy: number
+  readonly stripe: number
+  /** `size`: the pool chooses the bricks. */
+  readonly placement: 'size' | 'bricks'
+  readonly size: Size
+  /** One `HOST:/PATH` on each line. */
+  readonly bricks: string
+  readonly force: boolean
+  readonly start: boolean
+}
+
+export interface StepProps {
+  readonly draft: Draft
+  readonly update: (change: Partial<Draft>) => void
+}
+
+export const NEW_DRAFT: Draft = {
+  type: 'replicate',
+  name: '',
+  replica: 3,
+  arbiter: false,
+  disperse: 3,
+  redundancy: 1,
+  stripe: 2,
+  placement: 'size',
+  size: { amount: '10', unit: 'GiB' },
+  bricks: '',
+  force: false,
+  start: true,
+}
+
+/** Only the counts that apply to the type: glusterd rejects the others. */
+function topologyOf(draft: Draft): Topology {
+  const { type, replica, disperse, stripe } = draft
+  const { redundancy, striped } = VOLUME_TYPES[type]
+  return {
+    type,
+    ...(striped && { stripe }),
+    ...(redundancy === 'replica' && { replica }),
+    ...(offersArbiter(draft) && draft.arbiter && { arbiter: 1 }),
+    ...(redundancy === 'disperse' && { disperse, redundancy: draft.redundancy }),
+  }
+}
+
+export function offersArbiter({ type, replica }: Draft): boolean {
+  return VOLUME_TYPES[type].redundancy === 'replica' && replica === 3
+}
+
+export function isComplete({ name, placement, size, bricks }: Draft): boolean {
+  return name !== '' && (placement === 'size' ? sizeBytes(size) > 0 : bricks.trim() !== '')
+}
+
+/** Throws if a brick is malformed. */
+export function planRequest(draft: Draft): PlanRequest {
+  const placement =
+    draft.placement === 'size'
+      ? { sizeBytes: sizeBytes(draft.size) }
+      : { bricks: parsePlaces(draft.bricks) }
+  return { name: draft.name, ...topologyOf(draft), ...placement }
+}
+
+export async function createVolume(draft: Draft, plan: VolumePlan): Promise<unknown> {
+  const { name, start, force } = draft
+  if (draft.placement === 'size')
+    return send('POST', '/v1/volumes/provision', { ...planRequest(draft), start })
+  const bricks = parsePlaces(draft.bricks)
+  const created = await send('POST', '/v1/volumes', { name, ...plan.shape, bricks, force })
+  if (!start) return created
+  // The volume exists now, so a failed start must not leave the wizard open for a second attempt.
+  return send('POST', url`/v1/volumes/${name}/start`, {}).catch((error: Error) => ({
+    warnings: [`${name} did not start: ${error.message}`],
+  }))
+}

@@ -1,0 +1,30 @@
+/** glusterd's preview of a draft, requested when the operator pauses typing. */
+
+import type { VolumePlan } from '@ashlar/contract'
+import { useDebouncedValue } from '@mantine/hooks'
+import { keepPreviousData, useQuery } from '@tanstack/react-query'
+import { send } from '../../api/client.ts'
+import { type Draft, isComplete, planRequest } from './draft.ts'
+
+const TYPING_PAUSE_MS = 250
+
+export interface Preview {
+  readonly plan: VolumePlan | undefined
+  readonly error: Error | undefined
+  /** The plan belongs to the draft as it is now. */
+  readonly current: boolean
+}
+
+export function usePlan(draft: Draft): Preview {
+  const [settled] = useDebouncedValue(draft, TYPING_PAUSE_MS)
+  const enabled = isComplete(settled)
+  const { data, error, isPlaceholderData } = useQuery({
+    queryKey: ['api', 'plan', settled],
+    queryFn: async () => send<VolumePlan>('POST', '/v1/volumes/plan', planRequest(settled)),
+    enabled,
+    placeholderData: keepPreviousData,
+  })
+  const plan = enabled && error === null ? data : undefined
+  const current = plan !== undefined && settled === draft && !isPlaceholderData
+  return { plan, error: error ?? undefined, current }
+}

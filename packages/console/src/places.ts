@@ -1,0 +1,24 @@
+/** `HOST:/PATH`, as operators write bricks and storage. */
+
+import type { BrickPlaceView } from '@ashlar/contract'
+
+export function placeName({ host, path }: BrickPlaceView): string {
+  return `${host}:${path}`
+}
+
+/** Throws an Error that names the text if it is not `HOST:/PATH`. */
+export function parsePlace(text: string): BrickPlaceView {
+  const name = text.trim()
+  // The host may be an IPv6 address, and the path may contain colons.
+  const colon = name.indexOf(':/')
+  if (colon < 1) throw new Error(`“${name}” does not have the form HOST:/PATH.`)
+  return { host: name.slice(0, colon), path: name.slice(colon + 1) }
+}
+
+/** One place on each line that is not blank. */
+export function parsePlaces(text: string): BrickPlaceView[] {
+  return text
+    .split('\n')
+    .filter(line => line.trim() !== '')
+    .map(parsePlace)
+}

@@ -1,0 +1,74 @@
+/** Form fields that several dialogs share. */
+
+import { Checkbox, Group, NativeSelect, TextInput } from '@mantine/core'
+import { type ChangeEvent, useState } from 'react'
+
+interface Field<T> {
+  readonly value: T
+  readonly onChange: (value: T) => void
+}
+
+/** The state of a text field, as its props. */
+export function useText(initial = '') {
+  const [value, setValue] = useState(initial)
+  return {
+    value,
+    onChange: (event: ChangeEvent<{ value: string }>) => setValue(event.target.value),
+  }
+}
+
+/** The state of a checkbox, as its props. */
+export function useCheck(initial = false) {
+  const [checked, setChecked] = useState(initial)
+  return {
+    checked,
+    onChange: (event: ChangeEvent<HTMLInputElement>) => setChecked(event.target.checked),
+  }
+}
+
+export function ForceCheckbox(props: ReturnType<typeof useCheck>) {
+  return (
+    <Checkbox
+      label="Force"
+      description="Accept bricks on the root file system, or several of one set on one server."
+      {...props}
+    />
+  )
+}
+
+const UNIT_BYTES = { MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 }
+
+export interface Size {
+  readonly amount: string
+  readonly unit: keyof typeof UNIT_BYTES
+}
+
+export function sizeBytes({ amount, unit }: Size): number {
+  return Math.round(Number(amount) * UNIT_BYTES[unit])
+}
+
+export function SizeInput({ label, value, onChange }: { label: string } & Field<Size>) {
+  return (
+    <Group gap="xs" align="flex-end" wrap="nowrap">
+      <TextInput
+        label={label}
+        description="Guides placement; not a quota."
+        type="number"
+        min={0}
+        step="any"
+        required
+        data-autofocus
+        flex={1}
+        value={value.amount}
+        onChange={event => onChange({ ...value, amount: event.target.value })}
+      />
+      <NativeSelect
+        aria-label="Unit"
+        w={90}
+        data={Object.keys(UNIT_BYTES)}
+        value={value.unit}
+        onChange={event => onChange({ ...value, unit: event.target.value as Size['unit'] })}
+      />
+    </Group>
+  )
+}

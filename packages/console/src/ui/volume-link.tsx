@@ -1,0 +1,17 @@
+/** A link to a volume's page. */
+
+import { Anchor } from '@mantine/core'
+import { Link } from 'wouter'
+import { url } from '../api/client.ts'
+
+export function volumePath(name: string, tab?: string): string {
+  return tab === undefined ? url`/volumes/${name}` : url`/volumes/${name}/${tab}`
+}
+
+export function VolumeLink({ name, tab }: { name: string; tab?: string }) {
+  return (
+    <Anchor component={Link} href={volumePath(name, tab)} fw={580}>
+      {name}
+    </Anchor>
+  )
+}
