@@ -32,6 +32,8 @@ echo hello > /mnt/hello
 echo bricks: $(cat /data/{1,2,3}/hello)
 gluster volume heal gv0 info
 ashlar doctor /data
+gluster api enable
+curl -sS --noproxy '*' --cacert /var/lib/glusterd/api-ca.pem https://localhost:24080/
 `
 
 let scratch: string
@@ -60,6 +62,7 @@ umount /mnt`)
   expect(output).toContain('bricks: hello hello hello')
   expect(output.match(/Number of entries: 0/g)).toHaveLength(3)
   expect(output).toContain('Failures: 0.')
+  expect(output).toContain('<title>Ashlar</title>')
   return output
 }
 

@@ -12,6 +12,7 @@ import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod
 import { auditRequests } from '../access/audit.ts'
 import type { Gate } from '../access/gate.ts'
 import { accessRoutes } from '../access/routes.ts'
+import { consoleRoutes } from '../console/routes.ts'
 import { diagnosticRoutes } from '../diagnostics/routes.ts'
 import { eventRoutes } from '../events/routes.ts'
 import { inventoryRoutes } from '../inventory/routes.ts'
@@ -55,6 +56,7 @@ export async function buildApi(
     if (mayHaveChanged && request.routeOptions.config.audited !== false) deps.inventory.invalidate()
   })
   await describeRoutes(app)
+  if (https !== undefined) consoleRoutes(app, deps.env)
   app.get(
     '/healthz',
     {
