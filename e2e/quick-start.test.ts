@@ -24,6 +24,7 @@ import { VOLUME_TYPES } from './volume-types.ts'
 
 const CHECKOUT = fileURLToPath(new URL('..', import.meta.url))
 const NOBODY = 65_534
+const CURL_CANNOT_CONNECT = 7
 const START_MS_MAX = 60_000
 const END_MS_MAX = 40_000
 
@@ -106,6 +107,17 @@ async function started(quick: Started): Promise<void> {
   })
 }
 
+/** The printed token is valid at the printed address, and at no other address of the machine. */
+async function logInToConsole(quick: Started): Promise<void> {
+  const printed = /^Console: https:\/\/127\.0\.0\.1:(\d+) .*\nToken: +(\S+)$/m
+  expect(quick.output()).toMatch(printed)
+  const [, port, token] = printed.exec(quick.output()) as string[]
+  const flags = ['-sk', '--noproxy', '*', '-H', `Authorization: Bearer ${token}`]
+  const session = (host: string) => run('curl', [...flags, `https://${host}:${port}/v1/session`])
+  expect(JSON.parse((await session('127.0.0.1')).out)).toEqual({ name: 'demo', role: 'admin' })
+  expect((await session('127.0.0.2')).status).toBe(CURL_CANNOT_CONNECT)
+}
+
 afterEach(async () => {
   for (const child of running.splice(0)) if (child.exitCode === null) signal(child.pid, 'SIGKILL')
   for (const home of homes.splice(0)) {
@@ -129,6 +141,8 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     const said = await succeed('bash', ['-ec', `export ${exported}\ngluster volume info gv0`])
     expect(said).toMatch(/Status: Started[^]*Number of Bricks: 1 x 3 = 3/)
 
+    await logInToConsole(first)
+
     const rival = await run(QUICK[0] as string, QUICK.slice(1), {
       cwd: CHECKOUT,
       env: { ...process.env, ASHLAR_HOME: home },
@@ -145,6 +159,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     const second = start(home, QUICK)
     await started(second)
     await succeed('diff', ['-r', join(CHECKOUT, 'docs'), join(mount, 'docs')])
+    await logInToConsole(second)
     expect(await second.end('SIGTERM')).toBe(0)
     expect(isMounted(mount)).toBe(false)
     expect(processesOf(home)).toEqual([])

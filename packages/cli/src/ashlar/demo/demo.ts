@@ -2,12 +2,14 @@
  * `ashlar demo`: runs a volume on this machine until Ctrl-C.
  *
  * Starts glusterd (or a pool of them) with all state in one directory, creates or restarts a volume,
- * mounts it and prints commands to try. No mount or process outlives the demo; the data does.
+ * mounts it, and prints the console's address and commands to try. No mount or process outlives the
+ * demo; the data does.
  */
 
 import { parseArgs } from 'node:util'
 import type { Terminal } from '../../terminal.ts'
 import { checkFuse } from '../doctor/machine.ts'
+import { openConsole } from './console-access.ts'
 import { type Home, openHome } from './home.ts'
 import { mountVolume, unmountVolume } from './mount.ts'
 import { brickHost, isFree, listeningPort } from './network.ts'
@@ -89,7 +91,7 @@ class Demo {
     this.teardown.push(() => unmountVolume(home, this.#print))
     await mountVolume(home, { host: servers[0].address, port, volume: VOLUME })
     // The user may stop and restart these glusterds, so their exit does not end the demo.
-    await this.#serve(poolNextSteps(home, servers, port))
+    await this.#serve(poolNextSteps(home, servers, port, await openConsole(servers)))
   }
 
   async #runServer(home: Home): Promise<void> {
@@ -105,7 +107,8 @@ class Demo {
     await openVolumes(home, host, this.#print)
     this.teardown.push(() => unmountVolume(home, this.#print))
     await mountVolume(home, source)
-    await Promise.race([this.#serve(nextSteps(home, source)), daemon.exited])
+    const login = await openConsole([{ ...home, address: host }])
+    await Promise.race([this.#serve(nextSteps(home, source, login)), daemon.exited])
     if (!this.#stop.signal.aborted)
       throw new DemoError(`glusterd has ended (${daemon.exitReason}). See ${home.daemonLog}`)
   }

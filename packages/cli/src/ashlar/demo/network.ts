@@ -6,9 +6,9 @@ import { hostname, networkInterfaces } from 'node:os'
 import { GLUSTERD_PORT } from '@ashlar/core'
 import { DemoError } from './programs.ts'
 
-/** The standard port if it is free, otherwise any free port. */
-export async function listeningPort(): Promise<number> {
-  const port = (await tryPort(GLUSTERD_PORT)) ?? (await tryPort(0))
+/** `standard` if it is free, otherwise any free port. */
+export async function listeningPort(standard = GLUSTERD_PORT): Promise<number> {
+  const port = (await tryPort(standard)) ?? (await tryPort(0))
   if (port === undefined) throw new DemoError('There is no free TCP port.')
   return port
 }

@@ -5,7 +5,7 @@ import { isRoot } from '../executables.ts'
 import type { Home } from './home.ts'
 import type { MountSource } from './mount.ts'
 
-export function nextSteps(home: Home, { host, port, volume }: MountSource): string {
+export function nextSteps(home: Home, { host, port, volume }: MountSource, login: string): string {
   const mount = quote(home.mount)
   const options = port === 24_007 ? '' : `-o server-port=${port} `
   const source = `${options}${host}:/${volume}`
@@ -22,6 +22,7 @@ Kill a brick, and bring it back:
     : "GlusterFS's own client or this one"
   return `
 Mounted: ${home.mount}
+${login}
 
 Use it like any directory:
   cp -r ${quote(join(home.bin, '../docs'))} ${mount}/

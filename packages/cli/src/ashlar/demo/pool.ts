@@ -78,7 +78,7 @@ export async function closePool(servers: Servers): Promise<void> {
   )
 }
 
-export function poolNextSteps(home: Home, servers: Servers, port: number): string {
+export function poolNextSteps(home: Home, servers: Servers, port: number, login: string): string {
   const [first, last] = [servers[0], servers.at(-1) as Server]
   const mount = quote(home.mount)
   const directory = quote(last.run)
@@ -92,6 +92,7 @@ Stop the server ${last.address}, write without it, and restart it:
 `
   return `
 Mounted: ${home.mount}
+${login}
 
 Manage the pool, in another shell:
   export PATH=${quote(home.bin)}:"$PATH" ASHLAR_RUNDIR=${quote(first.run)}

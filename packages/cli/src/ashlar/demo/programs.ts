@@ -31,6 +31,7 @@ function environment(server: ServerPaths): NodeJS.ProcessEnv {
     ASHLAR_RUNDIR: server.run,
     ASHLAR_LOGDIR: server.log,
     ASHLAR_API_SOCKET: server.apiSocket,
+    ASHLAR_API_ADDRESS: undefined,
   }
 }
 
@@ -89,10 +90,12 @@ export class Daemon {
   constructor(server: ServerPaths, port: number) {
     this.#server = server
     this.port = port
+    // Other machines may mount the volume, but only this one may open the console.
+    const env = { ...environment(server), ASHLAR_API_ADDRESS: '127.0.0.1' }
     const child = spawn(
       join(server.bin, 'glusterd'),
       ['--no-daemon', '--port', String(port), '--pid-file', server.daemonPidFile],
-      { env: environment(server), stdio: ['ignore', 'ignore', 'pipe'], detached: true },
+      { env, stdio: ['ignore', 'ignore', 'pipe'], detached: true },
     )
     this.#child = child
     child.stderr.setEncoding('utf8').on('data', (text: string) => (this.#errors += text))
