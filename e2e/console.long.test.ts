@@ -1,0 +1,224 @@
+// The web console in Chromium, on a pool of three servers. The tests build on each other.
+import { mkdirSync } from 'node:fs'
+import * as fs from 'node:fs/promises'
+import { join } from 'node:path'
+import type { InventoryBrick, InventoryVolume } from '@ashlar/contract'
+import {
+  ApiPool,
+  isAlive,
+  longOnly,
+  programObstacle,
+  signal,
+  skipReason,
+  until,
+} from '@ashlar/testkit'
+import type { Browser, Page } from 'playwright-core'
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { accessibilityFindings, launchChromium, openPage } from './browser.ts'
+import { obstacle } from './mounted.ts'
+
+const MARKUP = '<img src=x onerror=alert(1)>'
+const BRICK_DOWN_SHOWN_MS_MAX = 5000
+const SETUP_MS_MAX = 180_000
+
+const skipped = skipReason('the console', obstacle ?? programObstacle('chromium', 'etcd'))
+
+describe.skipIf(skipped !== undefined)('the console', () => {
+  let pool: ApiPool
+  let browser: Browser
+  let page: Page
+  const incidents: string[] = []
+
+  const button = (name: string) => page.getByRole('button', { name, exact: true })
+  const link = (name: string) => page.getByRole('link', { name, exact: true })
+  const tab = (name: string) => page.getByRole('tab', { name })
+  const heading = (name: string) => page.getByRole('heading', { name, level: 1 })
+  const visit = (path: string) => page.goto(`${pool.url}/#${path}`)
+  const checkAccessibility = async () => expect.soft(await accessibilityFindings(page)).toEqual([])
+
+  async function logIn(token: string) {
+    await page.getByLabel('Token').fill(token)
+    await page.keyboard.press('Enter')
+  }
+
+  async function killBrick(volume: string, index: number): Promise<InventoryBrick> {
+    let brick: InventoryBrick | undefined
+    await until('the brick is online', 30_000, async () => {
+      const { sets } = await pool.call<InventoryVolume>('GET', `/v1/inventory/volumes/${volume}`)
+      brick = sets[0]?.bricks[index]
+      return brick?.state === 'online'
+    })
+    const pid = brick?.pid as number
+    signal(pid, 'SIGKILL')
+    await until('the brick is dead', 5000, () => !isAlive(pid))
+    return brick as InventoryBrick
+  }
+
+  /** Two replicas of the file MARKUP, each written while the other's brick was down. */
+  async function createSplitBrain(volume: string) {
+    const bricks = pool.servers.slice(0, 2).map(({ host, path }) => {
+      mkdirSync(join(path, 'bricks'))
+      return { host, path: join(path, 'bricks', volume) }
+    })
+    const start = () => pool.call('POST', `/v1/volumes/${volume}/start`, { force: true })
+    await pool.call('POST', '/v1/volumes', { name: volume, replica: 2, bricks, force: true })
+    await pool.call('PATCH', `/v1/volumes/${volume}/heal`, { enabled: false })
+    await start()
+    const before = await pool.first.mount(volume)
+    await fs.writeFile(join(before.path, MARKUP), 'base')
+    await killBrick(volume, 1)
+    await fs.writeFile(join(before.path, MARKUP), 'first')
+    await before.unmount()
+    await start()
+    await killBrick(volume, 0)
+    const mount = await pool.first.mount(volume)
+    await fs.writeFile(join(mount.path, MARKUP), 'second')
+    await start()
+    await pool.call('PATCH', `/v1/volumes/${volume}/heal`, { enabled: true })
+    return bricks
+  }
+
+  beforeAll(async () => {
+    browser = await launchChromium()
+    pool = await ApiPool.start(3)
+    await pool.registerStorage()
+    page = await openPage(browser, pool.url, incidents)
+  }, SETUP_MS_MAX)
+  afterEach(() => expect(incidents.splice(0)).toEqual([]))
+  afterAll(async () => {
+    await browser?.close()
+    await pool?.[Symbol.asyncDispose]()
+  })
+
+  test('is served without a token, under a strict policy, and only by name', async () => {
+    const get = (path: string) => pool.request('GET', path, { token: null })
+    const policies = [await get('/'), await get('/')].map(r => r.headers['content-security-policy'])
+    expect(policies[0]).toMatch(/^default-src 'none'; script-src 'self';/)
+    expect(policies[0]).not.toContain('unsafe')
+    expect(policies[0]).not.toBe(policies[1])
+    expect((await get('/assets/..%2Findex.html')).status).toBe(404)
+  })
+
+  test('rejects a wrong token, and accepts a valid one', async () => {
+    await logIn('wrong')
+    await page.getByText('The token is wrong or revoked').waitFor()
+    await checkAccessibility()
+    await logIn(pool.tokens.admin)
+    await page.getByText('3 connected').waitFor()
+  })
+
+  test('creates a volume with the wizard, by keyboard', async () => {
+    await link('Create volume').press('Enter')
+    await page.getByRole('radio', { name: 'Replicated', exact: true }).waitFor()
+    expect(await page.getByRole('radio').count()).toBe(9)
+    await checkAccessibility()
+    await button('Next').press('Enter')
+    await page.getByLabel('Usable size').fill('0.1')
+    await page.getByRole('textbox', { name: 'Name' }).pressSequentially('photos')
+    await page.getByText('Servers that may fail1 of 3').waitFor()
+    await checkAccessibility()
+    await page.locator('button[type=submit]:enabled').press('Enter')
+    await button('Create volume').press('Enter')
+    await heading('photos').waitFor()
+    await page.getByText('Bricks online3 of 3').waitFor()
+    expect(await pool.first.command('volume', 'info', 'photos')).toMatch(/Started[^]*1 x 3 = 3/)
+  })
+
+  test('shows a killed brick in red with its remedy, restarts it, and follows the heal', async () => {
+    const mount = await pool.first.mount('photos')
+    const brick = await killBrick('photos', 2)
+    const tile = page.getByRole('group', { name: brick.name })
+    await Promise.all(
+      [
+        tile.and(page.locator('[data-tone=critical]')).getByText('Offline'),
+        page.getByText('gluster volume start photos force'),
+      ].map(each => each.waitFor({ timeout: BRICK_DOWN_SHOWN_MS_MAX })),
+    )
+    await fs.writeFile(join(mount.path, 'missed'), 'written meanwhile')
+    await checkAccessibility()
+    await tab('Healing').click()
+    await page.getByRole('row', { name: '/missed' }).waitFor()
+    await tab('Summary').click()
+    await button('Restart brick').click()
+    await tile.getByText('Online').waitFor()
+    await tab('Healing').click()
+    await page.getByText('All bricks are in sync.').waitFor()
+    expect(await fs.readFile(join(brick.path, 'missed'), 'utf8')).toBe('written meanwhile')
+  })
+
+  test('resolves the split-brain of a file whose name is markup', async () => {
+    const bricks = await createSplitBrain('pair')
+    await visit('/')
+    await page
+      .locator('.panel-row', { hasText: 'in split-brain' })
+      .getByRole('link', { name: 'Show files' })
+      .click()
+    const row = page.getByRole('row').filter({ hasText: `/${MARKUP}` })
+    await row.getByRole('button', { name: 'Resolve' }).click()
+    expect(await page.locator('img[src=x]').count()).toBe(0)
+    await page.getByRole('radio', { name: `The one on ${bricks[0]?.host}` }).check()
+    await checkAccessibility()
+    await button('Overwrite the other replicas').click()
+    await page.getByText(`/${MARKUP} is healed.`).waitFor()
+    await row.waitFor({ state: 'detached' })
+    for (const { path } of bricks)
+      expect(await fs.readFile(join(path, MARKUP), 'utf8')).toBe('first')
+  })
+
+  longOnly(test)('sets an option, and keeps the dialog open for an invalid value', async () => {
+    const key = 'performance.cache-size'
+    await tab('Options').click()
+    await page.getByLabel('Search options').fill(key)
+    await button(`Edit ${key}`).first().click()
+    await page.getByLabel('Value').fill(MARKUP)
+    await button('Save').click()
+    await page.getByRole('dialog').getByRole('alert').getByText(MARKUP).waitFor()
+    await page.getByLabel('Value').fill('64MB')
+    await button('Save').click()
+    await button(`Reset ${key}`).first().waitFor()
+    await checkAccessibility()
+    expect(await pool.first.command('volume', 'info', 'pair')).toContain(`${key}: 64MB`)
+  })
+
+  longOnly(test)('deletes a volume only after its name is typed', async () => {
+    await button('Stop').click()
+    await button('Stop volume').click()
+    await button('Start').waitFor()
+    await button('More actions').click()
+    await page.getByRole('menuitem', { name: 'Delete' }).click()
+    expect(await button('Delete volume').isDisabled()).toBe(true)
+    await page.getByLabel('Type pair to confirm').fill('pair')
+    await page.keyboard.press('Enter')
+    await page.getByRole('heading', { name: '1 volume' }).waitFor()
+    expect(await pool.first.command('volume', 'list')).toBe('photos\n')
+  })
+
+  test('has no serious accessibility finding on the other pages, in the dark theme', async () => {
+    await button('Switch to dark theme').click()
+    for (const name of ['Volumes', 'Servers', 'Healing', 'Jobs', 'Events', 'Access', 'Overview']) {
+      await page.getByRole('navigation').getByRole('link', { name }).click()
+      await heading(name).waitFor()
+      await checkAccessibility()
+      expect(await page.getByRole('main').getByRole('alert').allTextContents()).toEqual([])
+    }
+    expect(await page.locator('.uplot canvas').count()).toBe(3)
+  })
+
+  test('offers a read-only token no change, and ends its session when it is revoked', async () => {
+    await link('Access').click()
+    await button('Create token').click()
+    await page.getByRole('textbox', { name: 'Name' }).fill('viewer')
+    await button('Create').click()
+    const token = await page.getByRole('dialog').locator('code').innerText()
+    await button('Done').click()
+    await button('Log out').click()
+    await logIn(token)
+    await heading('Page not found').waitFor()
+    await visit('/volumes/photos')
+    await page.getByText('Bricks online3 of 3').waitFor()
+    const controls = page.getByRole('main').getByRole('button')
+    expect(await controls.count()).toBe(await button('Copy').count())
+    await pool.call('DELETE', '/v1/tokens/viewer')
+    await button('Log in').waitFor()
+  })
+})
