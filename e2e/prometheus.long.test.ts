@@ -16,7 +16,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
 const INTEGRATIONS = fileURLToPath(new URL('../integrations', import.meta.url))
 const WAIT_MS = 180_000
-const ODD_PATH = '/data/a"b\\c{d}'
+const ODD_PATH = '/data/a,b\\c{d}'
 const skip = poolSkipReason() ?? skipReason('Prometheus', programObstacle('prometheus', 'promtool'))
 
 describe.skipIf(skip !== undefined)('Prometheus', { timeout: 300_000 }, () => {

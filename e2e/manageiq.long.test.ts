@@ -1,0 +1,39 @@
+/** The ManageIQ provider's plain Ruby, run by the system's Ruby against a live pool. */
+
+import { execFileSync } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { poolSkipReason, programObstacle, skipReason, TestPool } from '@ashlar/testkit'
+import { describe, expect, test } from 'vitest'
+
+const GEM = fileURLToPath(new URL('../integrations/manageiq', import.meta.url))
+const PASSED = /\b[1-9]\d* runs, \d+ assertions, 0 failures, 0 errors, 0 skips/
+const skip = poolSkipReason() ?? skipReason('the ManageIQ provider', programObstacle('ruby'))
+const ruby = (...words: string[]) => execFileSync('ruby', words, { cwd: GEM, encoding: 'utf8' })
+
+describe.skipIf(skip !== undefined)('the ManageIQ provider', () => {
+  test('compiles, and has a gemspec and settings that load', () => {
+    const script = `
+      Dir["{app,lib}/**/*.rb"].each { |file| RubyVM::InstructionSequence.compile_file(file) }
+      YAML.load_file("config/settings.yml").fetch(:workers)
+      puts Gem::Specification.load(Dir["*.gemspec"].first).files`
+    expect(ruby('-ryaml', '-e', script)).toContain('lib/manageiq/providers/ashlar/engine.rb')
+  })
+
+  test('never returns a partial inventory', () => {
+    expect(ruby('test/listing_test.rb')).toMatch(PASSED)
+  })
+
+  test('maps, changes and follows a live pool', { timeout: 300_000 }, async () => {
+    await using pool = await TestPool.create()
+    const one = (await pool.form(3))[0]!
+    await one.sh(`gluster api enable
+      for n in 1 2 3; do gluster storage add server$n:/data force; done
+      gluster volume provision gv0 replicate 64MB`)
+    const token = async (role: string) =>
+      (await one.gluster(`api token create ${role} ${role}`)).trim().split('\n').pop()
+    const { authorityFile } = await one.get<{ authorityFile: string }>('/api')
+    const variables = `ASHLAR_HOST=server1 ASHLAR_AUTHORITY=${authorityFile} \
+      ASHLAR_TOKEN=${await token('admin')} ASHLAR_READ_ONLY_TOKEN=${await token('read-only')}`
+    expect(await one.sh(`${variables} ruby ${GEM}/test/live_pool_test.rb || true`)).toMatch(PASSED)
+  })
+})

@@ -1,0 +1,2 @@
+class ManageIQ::Providers::Ashlar::Inventory::Collector < ManageIQ::Providers::Inventory::Collector
+end

@@ -1,0 +1,2 @@
+class ManageIQ::Providers::Ashlar::Inventory::Parser < ManageIQ::Providers::Inventory::Parser
+end

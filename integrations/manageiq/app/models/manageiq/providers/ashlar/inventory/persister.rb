@@ -1,0 +1,2 @@
+class ManageIQ::Providers::Ashlar::Inventory::Persister < ManageIQ::Providers::Inventory::Persister
+end

@@ -1,0 +1,2 @@
+class ManageIQ::Providers::Ashlar::StorageManager::PhysicalStorage < ::PhysicalStorage
+end

@@ -1,0 +1,2 @@
+class ManageIQ::Providers::Ashlar::StorageManager::Refresher < ManageIQ::Providers::BaseManager::Refresher
+end

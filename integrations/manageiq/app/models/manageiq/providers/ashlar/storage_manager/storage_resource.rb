@@ -1,0 +1,2 @@
+class ManageIQ::Providers::Ashlar::StorageManager::StorageResource < ::StorageResource
+end

@@ -1,0 +1,2 @@
+require "manageiq/providers/ashlar"
+require "manageiq/providers/ashlar/engine"

@@ -1,0 +1,86 @@
+require "erb"
+require_relative "connection"
+
+module ManageIQ
+  module Providers
+    module Ashlar
+      # The operations that the provider needs of a pool. It takes the arguments of Connection.
+      class Client
+        PAGE_SIZE = 500
+        # A listing starts again if the pool's definition changes between two of its pages.
+        LISTING_ATTEMPTS_MAX = 5
+
+        def initialize(page_size: PAGE_SIZE, **connection)
+          @page_size = page_size
+          @connection = Connection.new(**connection)
+        end
+
+        # The name and role of the token.
+        def session = @connection.get("/v1/session")
+
+        # All servers and volumes, of one generation of the pool. A refresh deletes the rows that it
+        # is not given, so this raises rather than return a part.
+        def inventory
+          LISTING_ATTEMPTS_MAX.times do
+            pages = {:servers => pages_of("servers"), :volumes => pages_of("volumes")}
+            next if pages.values.flatten.map { |page| page["generation"] }.uniq.size > 1
+
+            return pages.to_h { |kind, list| [kind, items_of(kind, list)] }
+          end
+          raise Error, "The pool kept changing while it was listed"
+        end
+
+        # A page of the events after `cursor`.
+        def events(cursor) = @connection.get("/v1/events", :cursor => cursor, :limit => @page_size)
+
+        # Creates and starts a volume on bricks that the pool chooses, and returns its id. The size
+        # guides placement and is not a quota.
+        def create_volume(name:, type:, size_bytes:)
+          request = {:name => name, :type => type, :sizeBytes => size_bytes}
+          @connection.post("/v1/volumes/provision", request).fetch("volume").fetch("id")
+        end
+
+        # If this adds bricks, a rebalance continues after it returns.
+        def grow_volume(id, by_bytes:)
+          @connection.post("#{path_of(volume(id))}/grow", :bySizeBytes => by_bytes)
+        end
+
+        # Stops the volume if it is started. The files stay in its brick directories.
+        def delete_volume(id)
+          found = volume(id)
+          @connection.post("#{path_of(found)}/stop") if found.fetch("status") == "started"
+          @connection.delete(path_of(found))
+        end
+
+        private
+
+        def pages_of(kind)
+          pages = []
+          loop do
+            query = {:offset => pages.size * @page_size, :limit => @page_size}
+            page = @connection.get("/v1/inventory/#{kind}", query)
+            unless page.kind_of?(Hash) && page["items"].kind_of?(Array) && page["total"].kind_of?(Integer)
+              raise Error, "The reply is not a list of #{kind}"
+            end
+
+            pages << page
+            return pages if page["items"].empty? || pages.size * @page_size >= page["total"]
+          end
+        end
+
+        def items_of(kind, pages)
+          items = pages.flat_map { |page| page["items"] }
+          total = pages.last["total"]
+          raise Error, "The pool listed #{items.size} of its #{total} #{kind}" if items.size != total
+
+          items
+        end
+
+        # By id, because the name in ManageIQ's row may belong to another volume by now.
+        def volume(id) = @connection.get("/v1/inventory/volumes/#{ERB::Util.url_encode(id)}")
+
+        def path_of(volume) = "/v1/volumes/#{ERB::Util.url_encode(volume.fetch("name"))}"
+      end
+    end
+  end
+end
