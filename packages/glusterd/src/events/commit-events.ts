@@ -3,12 +3,10 @@
  * yields its events once, whichever command or route has made it.
  */
 
+import { isSecretName } from '../access/secrets.ts'
 import { type Definition, peerName, PeerState } from '../store/definition.ts'
 import { type Brick, brickName, type Volume } from '../volume/volume.ts'
 import { type EventName, type Occurrence, occurrence } from './catalog.ts'
-
-/** Read-only callers and webhooks receive events. */
-const SECRET_OPTION = /password|secret|token/i
 
 export function commitEvents(before: Definition, after: Definition): Occurrence[] {
   const previous = new Map([...before.volumes.values()].map(volume => [volume.id, volume]))
@@ -61,7 +59,7 @@ function* optionEvents(
   const name = volume ?? 'all'
   const set = [...options]
     .filter(([key, value]) => old.get(key) !== value)
-    .map(([key, value]) => `${key},${SECRET_OPTION.test(key) ? '(hidden)' : value}`)
+    .map(([key, value]) => `${key},${isSecretName(key) ? '(hidden)' : value}`)
   const reset = [...old.keys()].filter(key => !options.has(key))
   if (set.length > 0) yield occurrence('VOLUME_SET', volume, { name, options: set.join(',') })
   if (reset.length > 0) yield occurrence('VOLUME_RESET', volume, { name, option: reset.join(',') })
