@@ -4,7 +4,7 @@
  */
 
 import type { InventoryBrick, InventoryVolume } from '@ashlar/contract'
-import { Counter, Gauge, type Metric, Registry } from 'prom-client'
+import { type Metric, Registry } from 'prom-client'
 import type { Snapshot } from '../inventory/snapshot.ts'
 import type { MeteredBrick } from './brick-meters.ts'
 
@@ -151,13 +151,13 @@ function addMeters(registry: Registry, metered: readonly MeteredBrick[]): void {
         each => each.bytesWritten,
       ],
     ],
-    Counter,
+    'counter',
   )
   add(
     registry,
     fops,
     [['ashlar_brick_fop_errors_total', 'Fops that returned an errno.', each => each.failures]],
-    Counter,
+    'counter',
   )
   const name = 'ashlar_brick_fop_duration_seconds'
   const values = fops.flatMap(([{ boundsSeconds, buckets, seconds }, labels]) => {
@@ -173,9 +173,7 @@ function addMeters(registry: Registry, metered: readonly MeteredBrick[]): void {
       { metricName: `${name}_count`, labels, value: calls },
     ]
   })
-  // prom-client's Histogram takes single observations only, and the brick has counted them already.
-  const histogram = { name, help: 'Time of a fop on the brick.', type: 'histogram', values }
-  registry.registerMetric({ name, get: () => histogram } as unknown as Metric)
+  register(registry, { name, help: 'Time of a fop on the brick.', type: 'histogram', values })
 }
 
 /** Adds families that have one sample for each subject. */
@@ -183,17 +181,27 @@ function add<T>(
   registry: Registry,
   subjects: Labelled<T>,
   families: readonly Family<T>[],
-  Type: typeof Gauge | typeof Counter = Gauge,
+  type: 'gauge' | 'counter' = 'gauge',
 ): void {
-  if (subjects[0] === undefined) return
-  const labelNames = Object.keys(subjects[0][1])
   for (const [name, help, valueOf] of families) {
-    const metric = new Type({ name, help, labelNames, registers: [registry] })
-    for (const [subject, labels] of subjects) {
+    const values = subjects.flatMap(([subject, labels]) => {
       const value = valueOf(subject)
-      if (value !== null && value !== undefined) metric.inc(labels, Number(value))
-    }
+      return value === null || value === undefined ? [] : [{ labels, value: Number(value) }]
+    })
+    register(registry, { name, help, type, values })
   }
+}
+
+/**
+ * Registers samples that are complete already. prom-client's Histogram takes only single
+ * observations, and its Gauge would validate and hash the labels of every sample.
+ */
+function register(
+  registry: Registry,
+  family: { name: string; help: string; type: string; values: readonly object[] },
+): void {
+  if (family.values.length === 0) return
+  registry.registerMetric({ name: family.name, get: () => family } as unknown as Metric)
 }
 
 function isStarted({ status }: InventoryVolume): boolean {
