@@ -8,11 +8,13 @@
 
 import { fileURLToPath } from 'node:url'
 import { ArgumentError } from './arguments.ts'
+import { everyday } from './everyday/everyday.ts'
 import { failover } from './failover/failover.ts'
 import { enterNamespaces, isInside, prepareNamespaces } from './namespaces.ts'
 import { throughput } from './throughput.ts'
 
 const USAGE = `Usage: npm run bench -- [OPTIONS]             what they do in a second
+       npm run bench -- everyday [OPTIONS]    git status, ls -lR, untar and new volumes [replica 3]
        npm run bench -- failover [OPTIONS]    what the loss of one brick of three costs
 
   --rounds N           [3]
@@ -50,6 +52,7 @@ prepareNamespaces()
 const [kind, ...words] = process.argv.slice(2)
 try {
   if (kind === 'failover') await failover(words)
+  else if (kind === 'everyday') await everyday(words)
   else await throughput(process.argv.slice(2))
 } catch (error) {
   if (!isMistake(error)) throw error

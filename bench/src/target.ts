@@ -17,8 +17,8 @@ export interface VolumeTarget extends Target {
   gluster(...words: readonly string[]): string
   /** Where the brick lies, counted from 0. */
   brickPath(index: number): string
-  /** Mounts it; `start` has done so once. Resolves with the directory. */
-  mount(): Promise<string>
+  /** Mounts it; `start` has done so once. `flags` are those of `glusterfs`. Resolves with the directory. */
+  mount(flags?: readonly string[]): Promise<string>
   unmount(): void
 }
 

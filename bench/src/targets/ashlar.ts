@@ -28,8 +28,9 @@ export function ashlar(directory: string, port: number, shape: VolumeShape): Vol
   const gluster = (...words: readonly string[]): string =>
     run(`${BIN}gluster`, ['--mode=script', ...words], env)
   const brickPath = (index: number): string => `${home}/b${index + 1}`
-  const mount = async (): Promise<string> => {
-    const words = [`${ADDRESS}:/${VOLUME}`, mountpoint, '-o', `server-port=${port}`]
+  const mount = async (flags: readonly string[] = []): Promise<string> => {
+    const options = [`server-port=${port}`, ...flags.map(flag => flag.slice('--'.length))]
+    const words = [`${ADDRESS}:/${VOLUME}`, mountpoint, '-o', options.join(',')]
     run(`${BIN}mount.glusterfs`, words, env)
     await until('the mount', 15, () =>
       readFileSync('/proc/self/mounts', 'utf8').includes(` ${mountpoint} fuse.glusterfs`),

@@ -23,8 +23,8 @@ export function glusterfs(directory: string, shape: VolumeShape): VolumeTarget {
   const pidFile = `${home}/glusterd.pid`
   const gluster = (...words: readonly string[]): string => run(GLUSTER, ['--mode=script', ...words])
   const brickPath = (index: number): string => `${home}/b${index + 1}`
-  const mount = async (): Promise<string> => {
-    run(GLUSTERFS, [`--volfile-server=${HOST}`, `--volfile-id=${VOLUME}`, mountpoint])
+  const mount = async (flags: readonly string[] = []): Promise<string> => {
+    run(GLUSTERFS, [`--volfile-server=${HOST}`, `--volfile-id=${VOLUME}`, ...flags, mountpoint])
     await until('the mount', 15, () =>
       readFileSync('/proc/self/mounts', 'utf8').includes(` ${mountpoint} fuse.glusterfs`),
     )
