@@ -317,6 +317,14 @@ interface EntrylkArgs {
   readonly type: number
 }
 
+interface KernelHeld {
+  /**
+   * The kernel has the content or listing cached, and the caller has opened the unchanged object
+   * before. open-behind may defer the open. Never sent on the wire.
+   */
+  readonly kernelHeld?: boolean | undefined
+}
+
 /**
  * Arguments and contract of each fop. `mode` is st_mode, `umask` is the caller's, and offsets and
  * sizes are in bytes. An `f…` fop is its namesake on an fd, and works after the last unlink.
@@ -384,9 +392,9 @@ export interface FopArgs {
     readonly flags: number
     /** quick-read has the whole content cached and will serve reads. Never sent on the wire. */
     readonly contentHeld?: boolean | undefined
-  }
+  } & KernelHeld
   /** Opens a directory as `fd`; see open. ENOTDIR. xdata may request a lease (names-lease.ts). */
-  opendir: OnLoc & { readonly fd: Fd }
+  opendir: OnLoc & { readonly fd: Fd } & KernelHeld
   /**
    * Reads up to `size` bytes; fewer at the end of the file. Cluster: retry on another readable
    * child after a failure, and fail with EIO rather than return stale data.

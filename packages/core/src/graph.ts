@@ -99,6 +99,7 @@ export class Graph {
     this.info = {
       id: this.id,
       leaves: leavesOf(options.volfile),
+      watchedLeaves: new Set(),
       volumeId: volumeIdOf(options.volfile),
       process: options.process,
       healSubdirectory: () => this.#healSubdirectory(options),

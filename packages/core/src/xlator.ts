@@ -27,6 +27,8 @@ export interface CacheInvalidation {
   readonly parentStat: Iatt
   readonly oldParentStat: Iatt
   readonly xdata?: Dict | undefined
+  /** Set for a change watch (change-watch.ts). `name` is the directory's changed entry, or empty. */
+  readonly watched?: { readonly name: string } | undefined
 }
 
 /** libglusterfs/src/glusterfs/upcall-utils.h `UP_*`. */
@@ -84,6 +86,8 @@ export type GraphEvent =
       /** The lease id. */
       readonly lease: string
     } & ForClient)
+  /** Change notifications may have been missed, or `GraphInfo.watchedLeaves` has changed. */
+  | ({ readonly kind: 'watches-lost' } & ForClient)
   /** Another client has changed the file; the kernel must drop its cached data. */
   | { readonly kind: 'inode-invalidate'; readonly inode: Inode }
 
@@ -155,6 +159,8 @@ export interface GraphInfo {
   readonly id: number
   /** Names of the graph's leaves (`protocol/client`s), depth first: their positions encode d_off. */
   readonly leaves: readonly string[]
+  /** The leaves whose bricks currently send change notifications (change-watch.ts). */
+  readonly watchedLeaves: Set<string>
   /** The volume's UUID, from the volfile's `debug/io-stats`; undefined when it names none. */
   readonly volumeId: string | undefined
   /** Facts of the process that translators report: its uuid, name, host, volfile id, subdirectory mount. */
@@ -173,6 +179,8 @@ export interface ProcessInfo {
   readonly volfileId: string
   /** Directory of the volume to present as its root, from `subdir-mount`. */
   readonly subdirectory?: string | undefined
+  /** Subscribe to the bricks' change notifications. */
+  readonly watchesChanges?: boolean | undefined
   /** UUID of this server's glusterd, on bricks. */
   readonly glusterdUuid?: string | undefined
   /** The pid in this process's own fops: -6 for the self-heal daemon, -7 for `heal info`. */

@@ -7,7 +7,7 @@
  * `takeBuffer`.
  *
  * Replies are written synchronously, since they never block. Notifications can block on kernel
- * locks that only a reply releases, so they are written one at a time from the thread pool.
+ * locks that only a reply releases, so they are written from the thread pool.
  */
 
 import { Socket } from 'node:net'
@@ -178,22 +178,19 @@ export class FuseDevice {
    * inode or dentry.
    */
   notify(code: number, body: Buffer): Promise<number> {
-    const message = Buffer.allocUnsafe(OUT_HEADER_BYTES + body.length)
-    writeHeader(message, message.length, code, 0)
-    body.copy(message, OUT_HEADER_BYTES)
-    const sent = this.#notifications.then(() =>
-      this.#open ? sys.writeAsync(this.fd, message) : -Errno.ENODEV,
-    )
+    const sent = this.#notifications.then(() => this.notifyUnordered(code, body))
     this.#notifications = sent
     return sent
   }
 
+  /** Like `notify`, without waiting for earlier notifications. The caller limits their number. */
+  async notifyUnordered(code: number, body: Buffer): Promise<number> {
+    return this.#open ? await sys.writeAsync(this.fd, notification(code, body)) : -Errno.ENODEV
+  }
+
   /** Synchronous `notify`. Only for notifications that cannot block on a pending reply. */
   notifyNow(code: number, body: Buffer): number {
-    const message = Buffer.allocUnsafe(OUT_HEADER_BYTES + body.length)
-    writeHeader(message, message.length, code, 0)
-    body.copy(message, OUT_HEADER_BYTES)
-    return this.#open ? sys.write(this.fd, message) : -Errno.ENODEV
+    return this.#open ? sys.write(this.fd, notification(code, body)) : -Errno.ENODEV
   }
 
   /**
@@ -250,6 +247,13 @@ export class FuseDevice {
 
 function newBuffer(): Buffer {
   return Buffer.allocUnsafeSlow(BUFFER_BYTES)
+}
+
+function notification(code: number, body: Buffer): Buffer {
+  const message = Buffer.allocUnsafe(OUT_HEADER_BYTES + body.length)
+  writeHeader(message, message.length, code, 0)
+  body.copy(message, OUT_HEADER_BYTES)
+  return message
 }
 
 function writeHeader(buffer: Buffer, length: number, error: number, unique: number): void {

@@ -4,7 +4,7 @@
  */
 
 export { FuseBridge, type BridgeStatus } from './bridge/bridge.ts'
-export type { BridgeOptions } from './bridge/options.ts'
+export { allowsLongCaching, type BridgeOptions } from './bridge/options.ts'
 export { FuseDevice, type FuseDeviceOptions, mountFuse } from './device.ts'
 export { FS_SUBTYPE, MountError, type MountOptions, unmountPath } from './mount.ts'
 export { printReply, printRequest } from './protocol/print.ts'

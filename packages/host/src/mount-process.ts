@@ -10,7 +10,7 @@ import {
   type TcpAddress,
   type UnixAddress,
 } from '@ashlar/core'
-import { type BridgeOptions, FuseBridge, mountFuse } from '@ashlar/fuse'
+import { allowsLongCaching, type BridgeOptions, FuseBridge, mountFuse } from '@ashlar/fuse'
 import { GraphHost } from './graph-host.ts'
 import { brickOverlapping } from './local-bricks.ts'
 import { processInfo } from './process-environment.ts'
@@ -78,6 +78,7 @@ export class MountProcess {
       process: processInfo(env, {
         name: options.processName ?? 'fuse',
         volfileId: options.volfileId,
+        watchesChanges: allowsLongCaching(options.bridge),
         ...(options.subdirectory === undefined ? {} : { subdirectory: options.subdirectory }),
       }),
       xlatorOptions: [

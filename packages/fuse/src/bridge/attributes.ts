@@ -32,6 +32,7 @@ export async function getattr(state: BridgeState, request: Request): Promise<voi
   const node = state.nodes.get(request.nodeid)
   const removed = node === undefined ? undefined : state.removedDirectories.get(node)
   if (removed !== undefined) return state.attributesReply(request, removed)
+  if (node !== undefined && state.replyGrantedAttributes(request, node)) return
   const ctx = state.callers.ctx(request)
   const { top } = state.graph
   // An open file may have been unlinked; its fd still reaches it.
@@ -39,8 +40,9 @@ export async function getattr(state: BridgeState, request: Request): Promise<voi
     file?.fd ?? (node?.inode.table === state.graph.inodes ? state.openFd(node.inode) : undefined)
   if (fd !== undefined) {
     const reply = await top.fstat(ctx, { fd })
-    if (reply.ok) state.attributesReply(request, reply.stat)
-    else state.failInode(request, reply)
+    const stat = reply.ok ? reply.stat : unlinkedAttributes(node, reply)
+    if (stat !== undefined) state.attributesReply(request, stat)
+    else if (!reply.ok) state.failInode(request, reply)
     return
   }
   const ready = state.ready(request.nodeid)
@@ -51,6 +53,18 @@ export async function getattr(state: BridgeState, request: Request): Promise<voi
   const reply = await top.stat(ctx, { loc: inodeLoc(ready) })
   if (reply.ok) state.attributesReply(request, reply.stat)
   else state.failInode(request, reply)
+}
+
+/**
+ * The last attributes of a file that another client has removed while its open was deferred. With
+ * them the kernel goes on serving reads from its cache.
+ */
+function unlinkedAttributes(node: Node | undefined, { errno }: Failure): Iatt | undefined {
+  if (node?.cache.mayBeUnlinked !== true) return undefined
+  if (errno !== Errno.ENOENT && errno !== Errno.ESTALE) return undefined
+  const stat = node.cache.stat?.clone()
+  if (stat !== undefined) stat.nlink = 0
+  return stat
 }
 
 /** The first use of an inode needs a lookup, which also returns the attributes. */

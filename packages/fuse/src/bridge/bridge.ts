@@ -9,13 +9,13 @@
 
 import { delay, type Env, Errno, type Graph, type GraphEvent } from '@ashlar/core'
 import type { FuseDevice } from '../device.ts'
-import { Opcode, OUT_HEADER_BYTES } from '../protocol/constants.ts'
+import { Init2, Opcode, OUT_HEADER_BYTES } from '../protocol/constants.ts'
 import { INIT_OUT } from '../protocol/table.ts'
 import { Linger } from '../linger.ts'
 import { ConnectionGuard } from './connection-guard.ts'
 import { moveToGraph } from './graph-switch.ts'
 import { CHANGING, HANDLERS } from './handlers.ts'
-import { type BridgeOptions, completeOptions } from './options.ts'
+import { allowsLongCaching, type BridgeOptions, completeOptions } from './options.ts'
 import { raiseReadAhead } from './read-ahead.ts'
 import { Request } from './request.ts'
 import { negotiate } from './session.ts'
@@ -47,6 +47,7 @@ export class FuseBridge {
   readonly #state: BridgeState
   readonly #virtual: VirtualNodes
   readonly #linger: Linger
+  readonly #allowsLongCaching: boolean
   #current: GraphUse
   /** Blocked lock requests that have moved to another graph, by unique id. */
   readonly #carried = new Map<number, GraphUse>()
@@ -70,6 +71,7 @@ export class FuseBridge {
       env: { ...env, log: env.log.child('fuse') },
       options: completeOptions(options.options ?? {}),
     })
+    this.#allowsLongCaching = allowsLongCaching(options.options ?? {})
     this.#virtual = new VirtualNodes(this.#state)
     this.#state.virtualLookup = (request, name) => this.#virtual.lookupInRoot(request, name)
     this.#current = { graph, running: 0, whenIdle: undefined }
@@ -93,7 +95,15 @@ export class FuseBridge {
 
   /** Handles an event from the top of the graph (`GraphOptions.onEvent`). */
   graphEvent(event: GraphEvent): void {
-    this.#state.invalidations.event(event)
+    const { cache, graph, invalidations, nodes } = this.#state
+    if (event.kind === 'watches-lost') return cache.reset(graph)
+    if (event.kind === 'inode-invalidate') cache.changedHere(nodes.find(event.inode.gfid))
+    if (event.kind === 'cache-invalidation') {
+      const { change } = event
+      if (change.watched !== undefined) return cache.notified(change, change.watched.name)
+      cache.changedHere(nodes.find(change.gfid))
+    }
+    invalidations.event(event)
   }
 
   /**
@@ -118,6 +128,7 @@ export class FuseBridge {
     await this.#quiet(use)
     this.#adoptTable(next)
     const left = await moveToGraph(this.#state, next)
+    this.#state.cache.reset(next)
     use.graph.inodes.setInvalidator(undefined)
     this.#current = { graph: next, running: 0, whenIdle: undefined }
     this.#carryOver(use)
@@ -184,7 +195,7 @@ export class FuseBridge {
       this.#held.push(Buffer.from(buffer.subarray(0, length)))
       return
     }
-    const request = new Request(buffer, length, copied)
+    const request = new Request(buffer, length, this.#state.env.clock.monotonic(), copied)
     const handler = HANDLERS[request.opcode]
     if (handler === undefined) {
       if (request.opcode === Opcode.INIT) this.#initialise(request)
@@ -192,7 +203,7 @@ export class FuseBridge {
       return
     }
     const use = this.#current
-    if (CHANGING.has(request.opcode)) this.#state.changes += 1
+    if (CHANGING.has(request.opcode)) this.#state.changed(request.nodeid)
     const running =
       request.nodeid >= FIRST_VIRTUAL_NODEID && this.#virtual.serves(request)
         ? this.#virtual.handle(request)
@@ -208,8 +219,8 @@ export class FuseBridge {
     )
   }
 
-  #done({ opcode, unique }: Request, begun: GraphUse): void {
-    if (CHANGING.has(opcode)) this.#state.changes += 1
+  #done({ opcode, unique, nodeid }: Request, begun: GraphUse): void {
+    if (CHANGING.has(opcode)) this.#state.changed(nodeid)
     const use = this.#carried.size === 0 ? begun : (this.#carried.get(unique) ?? begun)
     this.#carried.delete(unique)
     use.running -= 1
@@ -245,6 +256,10 @@ export class FuseBridge {
       return
     }
     this.#state.session = negotiation.session
+    const { cache, graph } = this.#state
+    cache.enabled =
+      this.#allowsLongCaching && (negotiation.session.flags2 & Init2.HAS_EXPIRE_ONLY) !== 0
+    cache.reset(graph)
     negotiation.reply(device.scratch, OUT_HEADER_BYTES)
     device.reply(request.unique, INIT_OUT.size)
     env.log.info('FUSE session started', { minor: negotiation.session.minor })

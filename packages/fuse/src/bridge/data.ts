@@ -65,14 +65,17 @@ export async function open(state: BridgeState, request: Request): Promise<void> 
   const fd = graph.openFd(inode, { flags: mapped, pid: request.pid })
   const ctx = state.callers.ctx(request)
   const truncates = (mapped & OpenFlag.TRUNC) !== 0
-  if (truncates) state.changes += 1
-  const reply = await graph.top.open(ctx, { loc: inodeLoc(inode), fd, flags: mapped })
-  if (truncates) state.changes += 1
+  if (truncates) state.changed(node.id)
+  const cached = state.options.directIoMode !== 'on'
+  const kernelHeld = cached && node.cache.isHeld(ctx.uid, request.receivedAt)
+  const reply = await graph.top.open(ctx, { loc: inodeLoc(inode), fd, flags: mapped, kernelHeld })
+  if (truncates) state.changed(node.id)
   if (!reply.ok) {
     fd.unref()
     state.failInode(request, reply)
     return
   }
+  if ((mapped & OpenFlag.ACCMODE) === OpenFlag.RDONLY) node.cache.opened(ctx.uid)
   const file = state.files.add(node, fd.bind(), ctx)
   OPEN_OUT.encode(state.device.scratch, OUT_HEADER_BYTES, {
     fh: file.handle,
@@ -93,7 +96,9 @@ export async function read(state: BridgeState, request: Request): Promise<void> 
   if (!reply.ok) state.failInode(request, reply)
   else if (reply.data.length <= size) state.device.replyBytes(request.unique, reply.data)
   else state.device.replyBytes(request.unique, reply.data.subarray(0, size))
-  if (reply.ok) reply.done?.()
+  if (!reply.ok) return
+  if ((fd.flags & OpenFlag.DIRECT) === 0) file.node.cache.read(offset, reply.data.length)
+  reply.done?.()
 }
 
 export async function write(state: BridgeState, request: Request): Promise<void> {
@@ -347,6 +352,7 @@ async function copy(
     target: to,
     ...range,
   })
+  state.changed(target.node.id)
   from.unref()
   to.unref()
   return reply.ok ? reply.copied : reply

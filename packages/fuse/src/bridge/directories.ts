@@ -26,6 +26,7 @@ import {
 import { DirectoryStream, type BatchSource } from './directory-stream.ts'
 import { DIRENT_BYTES, padded } from './dirent-layout.ts'
 import type { OpenFile } from './files.ts'
+import type { Node } from './nodes.ts'
 import type { Request } from './request.ts'
 import type { BridgeState } from './state.ts'
 
@@ -40,14 +41,16 @@ export async function opendir(state: BridgeState, request: Request): Promise<voi
   const { graph } = state
   const fd = graph.openFd(inode, { flags: flags & OpenFlag.ACCMODE, pid: request.pid })
   const ctx = state.callers.ctx(request)
-  const reply = await graph.top.opendir(ctx, { loc: inodeLoc(inode), fd })
+  const kernelHeld = node.cache.isHeld(ctx.uid, request.receivedAt)
+  const reply = await graph.top.opendir(ctx, { loc: inodeLoc(inode), fd, kernelHeld })
   if (!reply.ok) {
     fd.unref()
     state.failInode(request, reply)
     return
   }
   const file = state.files.add(node, fd.bind(), ctx)
-  const out = { fh: file.handle, openFlags: 0, backingId: 0 }
+  node.cache.opened(ctx.uid)
+  const out = { fh: file.handle, openFlags: state.cache.grantListing(request, node), backingId: 0 }
   OPEN_OUT.encode(state.device.scratch, OUT_HEADER_BYTES, out)
   if (!state.device.reply(request.unique, OPEN_OUT.size)) state.files.remove(file.handle)
 }
@@ -111,7 +114,7 @@ async function list(state: BridgeState, request: Request, plus: boolean): Promis
   for (; index < batch.entries.length; index++) {
     const entry = batch.entries[index] as Dirent | DirentPlus
     const written = plus
-      ? writePlus(state, file, entry as DirentPlus, length, limit)
+      ? writePlus(state, { request, file }, entry as DirentPlus, length, limit)
       : writeDirent(state, entry, length, limit)
     if (written === 0) break
     length += written
@@ -146,7 +149,7 @@ function writeDirent(state: BridgeState, entry: Dirent, at: number, limit: numbe
 /** Writes an entry with its attributes. If they are unknown, the kernel looks the entry up. */
 function writePlus(
   state: BridgeState,
-  file: OpenFile,
+  { request, file }: { request: Request; file: OpenFile },
   entry: DirentPlus,
   at: number,
   limit: number,
@@ -161,14 +164,14 @@ function writePlus(
     return ENTRY_OUT.size + written
   }
   const shown = state.shown(stat)
-  state.writeEntry(listing, at, file.node.id, learn(state, file, entry), stat)
+  state.writeEntry(listing, at, request, { name, node: learn(state, file, entry), stat })
   writeInode(listing, at + ENTRY_OUT.size, shown)
   listing.writeUInt32LE(direntType(stat.mode), at + ENTRY_OUT.size + 20)
   return ENTRY_OUT.size + written
 }
 
-/** Links an entry into the inode table, counts a kernel lookup, and returns its nodeid. */
-function learn(state: BridgeState, file: OpenFile, entry: DirentPlus): number {
+/** Links an entry into the inode table, counts a kernel lookup, and returns its node. */
+function learn(state: BridgeState, file: OpenFile, entry: DirentPlus): Node {
   const { inodes } = state.graph
   const { stat, name } = entry
   const known = inodes.find(stat.gfid)
@@ -179,5 +182,5 @@ function learn(state: BridgeState, file: OpenFile, entry: DirentPlus): number {
   if (known === undefined) inode.needsLookup = true
   const node = state.nodes.addLookup(inode, stat)
   inodes.unref(candidate)
-  return node.id
+  return node
 }

@@ -26,7 +26,7 @@ import {
 } from '../protocol/table.ts'
 import { graphOpenFlags, kernelOpenFlags } from './open-flags.ts'
 import type { Request } from './request.ts'
-import type { BridgeState } from './state.ts'
+import { type BridgeState, LONG_TIME } from './state.ts'
 
 /** Longest name of the protocol on bricks (limits.h NAME_MAX). */
 const NAME_MAX = 255
@@ -81,19 +81,24 @@ export async function lookup(state: BridgeState, request: Request): Promise<void
     state.entryReply(request, loc, reply.stat, false)
   } else if (parent.isRoot && state.virtualLookup(request, name)) {
     return
-  } else if (reply.errno === Errno.ENOENT && state.options.negativeTimeout > 0) {
-    negativeReply(state, request)
+  } else if (reply.errno === Errno.ENOENT) {
+    negativeReply(state, request, name)
   } else {
     state.fail(request, reply)
   }
 }
 
 /** Nodeid 0 makes the kernel cache a negative entry. */
-function negativeReply(state: BridgeState, request: Request): void {
+function negativeReply(state: BridgeState, request: Request, name: string): void {
+  const parent = state.nodes.get(request.nodeid)
+  const long = parent !== undefined && state.cache.grantMissingName(request, parent, name)
+  if (!long && state.options.negativeTimeout === 0)
+    return state.fail(request, failure(Errno.ENOENT))
+  const valid = long ? LONG_TIME : state.negativeTimeout
   const { scratch } = state.device
   scratch.fill(0, OUT_HEADER_BYTES, OUT_HEADER_BYTES + ENTRY_OUT.size)
-  scratch.writeUInt32LE(state.negativeTimeout.sec, OUT_HEADER_BYTES + 16)
-  scratch.writeUInt32LE(state.negativeTimeout.nsec, OUT_HEADER_BYTES + 32)
+  scratch.writeUInt32LE(valid.sec, OUT_HEADER_BYTES + 16)
+  scratch.writeUInt32LE(valid.nsec, OUT_HEADER_BYTES + 32)
   state.device.reply(request.unique, ENTRY_OUT.size)
 }
 
@@ -162,7 +167,7 @@ export async function create(state: BridgeState, request: Request): Promise<void
   fd.bind()
   const file = state.files.add(node, fd, ctx)
   const { scratch } = state.device
-  state.writeEntry(scratch, OUT_HEADER_BYTES, request.nodeid, node.id, reply.stat)
+  state.writeEntry(scratch, OUT_HEADER_BYTES, request, { name, node, stat: reply.stat })
   OPEN_OUT.encode(scratch, OUT_HEADER_BYTES + ENTRY_OUT.size, {
     fh: file.handle,
     openFlags: kernelOpenFlags(state, node, fd),
@@ -227,6 +232,7 @@ export async function unlink(state: BridgeState, request: Request): Promise<void
   if (loc === undefined) return
   const { graph } = state
   const reply = await graph.top.unlink(state.callers.ctx(request), { loc, xflags: 0 })
+  state.cache.changedHere(state.nodes.find(loc.inode.gfid))
   if (reply.ok) {
     graph.inodes.unlink(parent, name)
     state.ok(request)
@@ -249,6 +255,7 @@ export async function rmdir(state: BridgeState, request: Request): Promise<void>
   const open = node !== undefined && node.opened > 0
   const last = open ? await graph.top.stat(ctx, { loc: inodeLoc(loc.inode) }) : undefined
   const reply = await graph.top.rmdir(ctx, { loc, xflags: 0 })
+  state.cache.changedHere(node)
   if (reply.ok) {
     graph.inodes.unlink(parent, name)
     if (node !== undefined) state.markRemoved(node, last?.ok === true ? last.stat : undefined)
@@ -335,7 +342,12 @@ async function moveTo(
   const { graph } = state
   const { oldloc, newloc } = args
   const reply = await graph.top.rename(state.callers.ctx(request), args)
+  const [from, to] = [oldloc, newloc].map(loc => state.nodes.find((loc.parent as Inode).gfid))
+  for (const { inode } of [oldloc, newloc]) state.cache.changedHere(state.nodes.find(inode.gfid))
+  state.cache.changedHere(to)
   if (reply.ok) {
+    if (from !== undefined && to !== undefined)
+      state.cache.renamed(from, oldloc.name, to, newloc.name)
     graph.inodes.rename(oldloc.parent as Inode, oldloc.name, newloc.parent as Inode, newloc.name)
     // A renamed file is usually just replaced by the next rename, so it needs no forced lookup.
     const node = state.nodes.find(oldloc.inode.gfid)

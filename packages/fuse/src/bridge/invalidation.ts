@@ -8,8 +8,9 @@
 
 import { encodeName, Errno, type GraphEvent, type Inode, type Log, UpcallFlag } from '@ashlar/core'
 import type { FuseDevice } from '../device.ts'
-import { Notify } from '../protocol/constants.ts'
+import { EXPIRE_ONLY, Notify } from '../protocol/constants.ts'
 import { INVAL_ENTRY_OUT, INVAL_INODE_OUT } from '../protocol/table.ts'
+import { NameExpiry } from './name-expiry.ts'
 import type { Node, NodeTable } from './nodes.ts'
 
 /** What of an inode the kernel is to drop. */
@@ -39,6 +40,10 @@ export class Invalidations {
   readonly #nodes: NodeTable
   readonly #log: Log
   readonly #pending = new Map<Inode, number>()
+  readonly #expiry = new NameExpiry(async (directory, name) => {
+    const body = entryInvalidation(directory.id, name, EXPIRE_ONLY)
+    this.#checkResult(await this.#device.notifyUnordered(Notify.INVAL_ENTRY, body))
+  })
   #busy = false
 
   constructor(options: { device: FuseDevice; nodes: NodeTable; log: Log }) {
@@ -91,6 +96,11 @@ export class Invalidations {
   name(parent: Inode, name: string): void {
     const node = this.#nodes.find(parent.gfid)
     if (node !== undefined) void this.#dropName(node, name)
+  }
+
+  /** Makes the kernel look the names up again, and resolves when that is done. */
+  expireNames(directory: Node, names: readonly string[]): Promise<void> {
+    return this.#expiry.expire(directory, names)
   }
 
   /** Invalidates every dentry of an inode, after which the kernel soon forgets the inode. */
@@ -150,10 +160,7 @@ export class Invalidations {
 
   async #dropName(parent: Node, name: string): Promise<void> {
     if (!this.#device.isOpen) return
-    const bytes = encodeName(name)
-    const body = Buffer.alloc(INVAL_ENTRY_OUT.size + bytes.length + 1)
-    INVAL_ENTRY_OUT.encode(body, 0, { parent: parent.id, namelen: bytes.length, flags: 0 })
-    bytes.copy(body, INVAL_ENTRY_OUT.size)
+    const body = entryInvalidation(parent.id, name, 0)
     this.#checkResult(await this.#device.notify(Notify.INVAL_ENTRY, body))
   }
 
@@ -167,5 +174,13 @@ export class Invalidations {
 function inodeInvalidation(nodeid: number, pages: boolean): Buffer {
   const body = Buffer.allocUnsafe(INVAL_INODE_OUT.size)
   INVAL_INODE_OUT.encode(body, 0, { nodeid, offset: pages ? 0 : -1, length: 0 })
+  return body
+}
+
+function entryInvalidation(parent: number, name: string, flags: number): Buffer {
+  const bytes = encodeName(name)
+  const body = Buffer.alloc(INVAL_ENTRY_OUT.size + bytes.length + 1)
+  INVAL_ENTRY_OUT.encode(body, 0, { parent, namelen: bytes.length, flags })
+  bytes.copy(body, INVAL_ENTRY_OUT.size)
   return body
 }

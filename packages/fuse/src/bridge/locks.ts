@@ -88,7 +88,12 @@ async function replyGranted(
   { file, flock }: LockRequest,
 ): Promise<void> {
   if (flock.type !== LockType.UNLCK) {
+    state.cache.changedHere(file.node)
     await state.invalidations.shareDirectories(file.node)
+    for (const { parent } of file.node.inode.dentries) {
+      const directory = state.nodes.find(parent.gfid)
+      if (directory !== undefined) await state.cache.revokeNames(directory)
+    }
     await state.invalidations.dataNow(file.node)
   }
   state.ok(request)

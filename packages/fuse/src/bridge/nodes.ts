@@ -7,6 +7,7 @@
 
 import { assert, type Gfid, type Iatt, type Inode, ROOT_GFID } from '@ashlar/core'
 import { ROOT_NODEID } from '../protocol/constants.ts'
+import { NodeCache } from './node-cache.ts'
 
 export interface Node {
   readonly id: number
@@ -33,6 +34,7 @@ export interface Node {
    * bricks know whether the name is free.
    */
   createdUntil: number
+  readonly cache: NodeCache
 }
 
 export class NodeTable {
@@ -128,6 +130,7 @@ export class NodeTable {
       locked: false,
       shared: false,
       createdUntil: 0,
+      cache: new NodeCache(),
     }
     this.#byId.set(id, node)
     index.set(gfid, node)

@@ -68,6 +68,17 @@ const DEFAULTS: FullBridgeOptions = {
   linger: true,
 }
 
+/** True if the options leave the kernel's caching to the bridge (kernel-cache.ts). */
+export function allowsLongCaching(options: BridgeOptions): boolean {
+  const timeouts = [options.attributeTimeout, options.entryTimeout, options.negativeTimeout]
+  if (timeouts.some(timeout => timeout !== undefined)) return false
+  // A directory has a second node below `/.gfid`, which notifications do not reach.
+  if (options.auxGfidMount === true) return false
+  // The kernel would ignore the sizes of the bricks, and an invalidation could wait for write-back.
+  if (options.kernelWritebackCache === true) return false
+  return options.autoInvalidation !== false && options.fopenKeepCache !== 'off'
+}
+
 /** Fills in the defaults; members that are undefined count as absent. */
 export function completeOptions(options: BridgeOptions): FullBridgeOptions {
   const given = Object.entries(options).filter(([, value]) => value !== undefined)

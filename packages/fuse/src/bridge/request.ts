@@ -20,9 +20,12 @@ export class Request {
   readonly end: number
   /** The buffer is a private copy. It may be retained, but must not go to the device's pool. */
   readonly copied: boolean
+  /** By the monotonic clock. */
+  readonly receivedAt: number
   #at = IN_HEADER_BYTES
 
-  constructor(buffer: Buffer, length: number, copied = false) {
+  constructor(buffer: Buffer, length: number, receivedAt: number, copied = false) {
+    this.receivedAt = receivedAt
     this.copied = copied
     this.buffer = buffer
     this.end = Math.min(readU32(buffer, 0), length)

@@ -56,7 +56,7 @@ export function negotiate(request: Request, options: FullBridgeOptions): Negotia
   const session: Session = {
     minor: Math.min(offer.minor, FUSE_MINOR),
     flags: (wantedFlags(options) & offer.flags) >>> 0,
-    flags2: (Init2.DIRECT_IO_ALLOW_MMAP & offered2) >>> 0,
+    flags2: ((Init2.DIRECT_IO_ALLOW_MMAP | Init2.HAS_EXPIRE_ONLY) & offered2) >>> 0,
   }
   const bigRequests = (session.flags & Init.MAX_PAGES) !== 0
   return {

@@ -22,6 +22,7 @@ import {
   NULL_GFID,
   type Reply,
   ROOT_CTX,
+  WATCHED_CACHE_MS,
 } from '@ashlar/core'
 import type { FuseDevice } from '../device.ts'
 import { OUT_HEADER_BYTES } from '../protocol/constants.ts'
@@ -29,6 +30,7 @@ import { ATTR_OUT, ENTRY_OUT } from '../protocol/table.ts'
 import { Callers } from './callers.ts'
 import { FileTable, type OpenFile } from './files.ts'
 import { Invalidations } from './invalidation.ts'
+import { KernelCache } from './kernel-cache.ts'
 import { type Node, NodeTable } from './nodes.ts'
 import type { FullBridgeOptions } from './options.ts'
 import type { Request } from './request.ts'
@@ -46,6 +48,8 @@ function timeout(seconds: number): Timeout {
   const sec = Math.floor(seconds)
   return { sec, nsec: Math.floor((seconds - sec) * 1e9) }
 }
+
+export const LONG_TIME: Timeout = timeout(WATCHED_CACHE_MS / 1000)
 
 /** A blocked lock request, which can be cancelled. */
 export interface Waiting {
@@ -67,6 +71,7 @@ export class BridgeState {
   readonly nodes: NodeTable
   readonly files = new FileTable()
   readonly invalidations: Invalidations
+  readonly cache: KernelCache
   /** Attributes of directories removed through this mount, which may still be open or a cwd. */
   readonly removedDirectories = new WeakMap<Node, Iatt>()
   readonly gfids: GfidSource
@@ -105,9 +110,20 @@ export class BridgeState {
       nodes: this.nodes,
       log: options.env.log,
     })
+    this.cache = new KernelCache({
+      clock: options.env.clock,
+      nodes: this.nodes,
+      invalidations: this.invalidations,
+    })
     this.entryTimeout = timeout(this.options.entryTimeout)
     this.attributeTimeout = timeout(this.options.attributeTimeout)
     this.negativeTimeout = timeout(this.options.negativeTimeout)
+  }
+
+  /** Records that a change of the node through this mount begins or ends. */
+  changed(nodeid: number): void {
+    this.changes += 1
+    this.cache.changedHere(this.nodes.get(nodeid))
   }
 
   /** The inode behind a node, when it can be used as it stands: else `resolve` it. */
@@ -189,6 +205,7 @@ export class BridgeState {
    */
   failInode(request: Request, problem: Failure): void {
     const errno = problem.errno === Errno.ENOENT ? Errno.ESTALE : problem.errno
+    if (errno === Errno.ESTALE) this.cache.changedHere(this.nodes.get(request.nodeid))
     this.device.replyError(request.unique, sane(errno))
   }
 
@@ -209,7 +226,7 @@ export class BridgeState {
       this.device.replyError(request.unique, Errno.EIO)
       return
     }
-    this.writeEntry(this.device.scratch, OUT_HEADER_BYTES, request.nodeid, node.id, stat)
+    this.writeEntry(this.device.scratch, OUT_HEADER_BYTES, request, { name: loc.name, node, stat })
     if (!this.device.reply(request.unique, ENTRY_OUT.size)) this.nodes.forget(node.id, 1)
   }
 
@@ -220,6 +237,7 @@ export class BridgeState {
     const inode = this.linkInode(loc, stat)
     const node = this.nodes.addLookup(inode, stat)
     this.setCreated(node, created)
+    if (created) this.cache.changedHere(node)
     // Another client's directory self-heal may have recreated a removed directory.
     this.removedDirectories.delete(node)
     inodes.unref(inode)
@@ -263,13 +281,26 @@ export class BridgeState {
     return inode
   }
 
-  /** `struct fuse_entry_out` at `at`, of a name in the directory `parent`. */
-  writeEntry(buffer: Buffer, at: number, parent: number, nodeid: number, stat: Iatt): void {
-    const shared = this.nodes.get(parent)?.shared === true
-    const entry = shared ? NO_TIME : this.entryTimeout
-    const attribute = shared ? NO_TIME : this.attributeTimeout
+  /** Writes `struct fuse_entry_out` at `at`, for an entry of the request's directory. */
+  writeEntry(
+    buffer: Buffer,
+    at: number,
+    request: Request,
+    { name, node, stat }: { name: string; node: Node; stat: Iatt },
+  ): void {
+    const parent = this.nodes.get(request.nodeid)
+    let entry = this.entryTimeout
+    let attribute = this.attributeTimeout
+    // Both are long or both are short: md-cache prefetches for lookups, but not for GETATTR.
+    const long = this.cache.grantAttributes(request, node, stat)
+    if (parent?.shared === true) {
+      node.cache.attributesUntil = 0
+      entry = attribute = NO_TIME
+    } else if (long && parent !== undefined && this.cache.grantName(request, parent, name)) {
+      entry = attribute = LONG_TIME
+    }
     ENTRY_OUT.encode(buffer, at, {
-      nodeid,
+      nodeid: node.id,
       generation: 0,
       entryValid: entry.sec,
       attrValid: attribute.sec,
@@ -286,9 +317,26 @@ export class BridgeState {
       node.uid = stat.uid
       node.gid = stat.gid
     }
+    const long = node !== undefined && this.cache.grantAttributes(request, node, stat)
+    this.#sendAttributes(request, stat, long ? LONG_TIME : this.attributeTimeout)
+  }
+
+  /**
+   * Replies with the attributes that the kernel was granted, if they are still valid. The kernel
+   * requests them again after each read, to update the atime.
+   */
+  replyGrantedAttributes(request: Request, { cache }: Node): boolean {
+    const leftMs = cache.attributesUntil - request.receivedAt
+    if (cache.stat === undefined || leftMs <= 0) return false
+    cache.grantedAt = request.receivedAt
+    this.#sendAttributes(request, cache.stat, timeout(leftMs / 1000))
+    return true
+  }
+
+  #sendAttributes(request: Request, stat: Iatt, valid: Timeout): void {
     ATTR_OUT.encode(this.device.scratch, OUT_HEADER_BYTES, {
-      attrValid: this.attributeTimeout.sec,
-      attrValidNsec: this.attributeTimeout.nsec,
+      attrValid: valid.sec,
+      attrValidNsec: valid.nsec,
       attr: this.shown(stat),
     })
     this.device.reply(request.unique, ATTR_OUT.size)

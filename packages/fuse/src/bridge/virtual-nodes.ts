@@ -158,7 +158,11 @@ export class VirtualNodes {
     const inode = state.linkInode(loc, reply.stat)
     const node = state.nodes.addAliasLookup(inode, reply.stat)
     inode.table.unref(inode)
-    state.writeEntry(state.device.scratch, OUT_HEADER_BYTES, request.nodeid, node.id, reply.stat)
+    state.writeEntry(state.device.scratch, OUT_HEADER_BYTES, request, {
+      name: '',
+      node,
+      stat: reply.stat,
+    })
     if (!state.device.reply(request.unique, ENTRY_OUT.size)) state.nodes.forget(node.id, 1)
   }
 

@@ -93,6 +93,7 @@ export const Init = {
 
 /** Flags of INIT, the high word (`flags2`): bit 32 of the whole is bit 0 here. */
 export const Init2 = {
+  HAS_EXPIRE_ONLY: 1 << 3,
   DIRECT_IO_ALLOW_MMAP: 1 << 4,
 } as const
 
@@ -122,6 +123,8 @@ export const Fattr = {
   KILL_SUIDGID: 1 << 11,
 } as const
 
+/** Flag of INVAL_ENTRY. */
+export const EXPIRE_ONLY = 1 << 0
 export const GETATTR_FH = 1
 export const READ_LOCKOWNER = 1 << 1
 export const WRITE_CACHE = 1 << 0

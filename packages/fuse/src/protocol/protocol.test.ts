@@ -141,7 +141,7 @@ function initRequest(minor: number, flags: number): Request {
   body.writeUInt32LE(131_072, 8)
   body.writeUInt32LE(flags >>> 0, 12)
   const bytes = message(Opcode.INIT, body)
-  return new Request(bytes, bytes.length)
+  return new Request(bytes, bytes.length, 0)
 }
 
 test('INIT asks for nothing that the kernel does not offer', () => {

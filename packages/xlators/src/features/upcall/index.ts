@@ -5,8 +5,8 @@
  * change, except the one that made it. Off unless `cache-invalidation` is on. Facts:
  * xlators/features/upcall/src.
  *
- * Names leases (names-leases.ts) are granted regardless, since they notify only clients that
- * requested one.
+ * Names leases (names-leases.ts) and change watches (watches.ts) work regardless, since they notify
+ * only clients that requested them.
  */
 
 import {
@@ -37,6 +37,8 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import { leasingFops, NamesLeases } from './names-leases.ts'
+import { Watches } from './watches.ts'
+import { watchingFops } from './watching-fops.ts'
 
 const options = defineOptions({
   'cache-invalidation': {
@@ -471,13 +473,22 @@ function create(self: Self): Xlator {
   const leases = new NamesLeases(clock, gfidText(random.uuid()), (client, gfid, lease) =>
     self.notify({ kind: 'names-recall', client, gfid, lease }),
   )
+  const watches = new Watches(clock, event => self.notify(event))
+  Object.assign(fops, watchingFops(watches, { ...self.child, ...fops }))
   return Object.assign(fops as Xlator, leasingFops(leases, { ...fops } as unknown as Fops), {
+    // An option can change what a user may read.
+    reconfigure: () => watches.revokeAll(),
     forget: (inode: Inode) => upcalls.forget?.(inode),
     clientGone: (client: string) => {
       leases.clientGone(client)
+      watches.unsubscribe(client)
       upcalls.clientGone?.(client)
     },
-    dump: () => ({ namesLeases: leases.size }),
+    dump: () => ({
+      namesLeases: leases.size,
+      watchers: watches.watcherCount,
+      watchedObjects: watches.objectCount,
+    }),
   })
 }
 

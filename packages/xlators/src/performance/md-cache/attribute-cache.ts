@@ -167,7 +167,9 @@ export class AttributeCache {
     const metadata = this.seen(inode, reply.stat, before, now)
     if (loc.name !== '') {
       metadata.named(parentGfid(loc), loc.name, now)
-      if (loc.parent !== undefined && !reply.postparent.isEmpty)
+      // These are one subvolume's times, which the kernel must not cache for long.
+      const cachesLong = this.#self.graph.watchedLeaves.size > 0
+      if (loc.parent !== undefined && !reply.postparent.isEmpty && !cachesLong)
         this.#store(loc.parent, reply.postparent, now)
     }
     if (inode === loc.inode || metadata.xattrTicket === before.xattrs)

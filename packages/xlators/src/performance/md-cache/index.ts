@@ -10,6 +10,7 @@
  */
 
 import {
+  type CacheInvalidation,
   type Ctx,
   defineXlator,
   Dict,
@@ -123,13 +124,17 @@ class MdCache implements Xlator {
       this.#ahead.clear()
     } else if (event.kind === 'names-recall') this.#ahead.recalled(event.gfid)
     else if (event.kind === 'child-up') this.#register()
-    else if (event.kind === 'cache-invalidation' && this.#self.options['cache-invalidation']) {
+    else if (event.kind === 'cache-invalidation' && this.#obeys(event.change)) {
       const { gfid, parentStat, oldParentStat } = event.change
       for (const changed of [gfid, parentStat.gfid, oldParentStat.gfid])
         this.#ahead.changed(changed)
       this.#cache.upcall(event.change)
     }
     this.#self.notify(event)
+  }
+
+  #obeys(change: CacheInvalidation): boolean {
+    return change.watched !== undefined || this.#self.options['cache-invalidation']
   }
 
   /** Registers the cached xattrs with the bricks' upcall translator. */

@@ -12,6 +12,8 @@
  *   reported now: the kernel retries the lookup for an open, but not for a read. (GlusterFS defers
  *   such opens too, and the read fails.)
  *
+ * An open or opendir is also deferred if the FUSE bridge marks it as `kernelHeld`.
+ *
  * Opens for writing are not deferred: a write follows, so nothing would be gained.
  *
  * Source: xlators/performance/open-behind/src/open-behind.c.
@@ -112,6 +114,8 @@ class OpenBehind implements Xlator {
   }
 
   async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
+    const failed = await this.#opened(args.fd)
+    if (failed !== undefined) return failed
     const asked = this.#now()
     const reply = await this.#child.readdirp(ctx, args)
     if (!reply.ok) return reply
@@ -129,9 +133,18 @@ class OpenBehind implements Xlator {
 
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
     if (!this.#mayDefer(ctx, args)) return this.#child.open(ctx, args)
+    return this.#defer(new DeferredOpen(ctx, args))
+  }
+
+  async opendir(ctx: Ctx, args: FopArgs['opendir']): Promise<Reply<'opendir'>> {
+    if (args.kernelHeld !== true || this.#self.options['pass-through'])
+      return this.#child.opendir(ctx, args)
+    return this.#defer(new DeferredOpen(ctx, { ...args, flags: args.fd.flags }))
+  }
+
+  #defer(delayed: DeferredOpen): Reply<'open'> {
     this.#early += 1
-    const delayed = new DeferredOpen(ctx, args)
-    this.#delayed.set(args.fd, delayed)
+    this.#delayed.set(delayed.args.fd, delayed)
     if (this.#self.options['lazy-open']) this.#hold(delayed)
     else void this.#send(delayed)
     return { ok: true }
@@ -187,6 +200,10 @@ class OpenBehind implements Xlator {
     return this.#removing(args.loc.inode, () => this.#child.unlink(ctx, args))
   }
 
+  rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
+    return this.#removing(args.loc.inode, () => this.#child.rmdir(ctx, args))
+  }
+
   rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
     return this.#removing(args.newloc.inode, () => this.#child.rename(ctx, args))
   }
@@ -233,11 +250,12 @@ class OpenBehind implements Xlator {
     return undefined
   }
 
-  #mayDefer(ctx: Ctx, { loc, flags, contentHeld, xdata }: FopArgs['open']): boolean {
-    if (this.#self.options['pass-through'] || contentHeld !== true || xdata !== undefined)
-      return false
+  #mayDefer(ctx: Ctx, { loc, flags, contentHeld, kernelHeld, xdata }: FopArgs['open']): boolean {
+    if (this.#self.options['pass-through'] || xdata !== undefined) return false
     if ((flags & NOT_DELAYED) !== OpenFlag.RDONLY) return false
     if ((this.#removals.get(loc.inode) ?? 0) > 0) return false
+    if (kernelHeld === true) return true
+    if (contentHeld !== true) return false
     const permissions = this.#permissions.get(loc.inode) ?? this.#listed.get(loc.inode.gfid)
     if (permissions === undefined || permissions.at <= this.#downAt) return false
     if (this.#now() - permissions.at >= PERMISSIONS_MS) return false
@@ -288,7 +306,8 @@ class OpenBehind implements Xlator {
       this.#sent += 1
       const { fd } = delayed.args
       fd.ref()
-      delayed.sent = this.#child.open(delayed.ctx, delayed.args).then(reply => {
+      const open = fd.inode.isDirectory ? this.#child.opendir : this.#child.open
+      delayed.sent = open(delayed.ctx, delayed.args).then(reply => {
         // A failed open stays recorded, so that every later fop on the fd gets its error.
         if (reply.ok) this.#delayed.set(fd, undefined)
         fd.unref()
@@ -335,6 +354,8 @@ class OpenBehind implements Xlator {
 const FOPS_REQUIRING_OPEN = [
   'writev',
   'fsync',
+  'readdir',
+  'fsyncdir',
   'ftruncate',
   'fsetxattr',
   'fgetxattr',

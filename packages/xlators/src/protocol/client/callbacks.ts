@@ -3,7 +3,7 @@
  */
 
 import type { GraphEvent } from '@ashlar/core'
-import { NAMES_LEASE, NULL_GFID, parseGfid } from '@ashlar/core'
+import { decodeName, NAMES_LEASE, NULL_GFID, parseGfid, WATCH_KEY } from '@ashlar/core'
 import { callbackProgram, type Reader } from '@ashlar/wire'
 
 const C = callbackProgram.procedures
@@ -16,10 +16,13 @@ export function eventOf(procedure: number, reader: Reader): GraphEvent | undefin
       const gfid = parseGfid(upcall.gfid) ?? NULL_GFID
       const lease = upcall.xdata?.getString(NAMES_LEASE)
       if (lease !== undefined) return { kind: 'names-recall', gfid, lease }
+      const entry = upcall.xdata?.getBytes(WATCH_KEY)
+      if (entry !== undefined && gfid === NULL_GFID) return { kind: 'watches-lost' }
+      const watched = entry === undefined ? undefined : { name: decodeName(entry, 1, entry.length) }
       const { flags, expireTime, stat, parentStat, oldParentStat, xdata } = upcall
       return {
         kind: 'cache-invalidation',
-        change: { gfid, flags, expireTime, stat, parentStat, oldParentStat, xdata },
+        change: { gfid, flags, expireTime, stat, parentStat, oldParentStat, xdata, watched },
       }
     }
     case C.CHILD_UP.num:

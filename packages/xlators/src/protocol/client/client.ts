@@ -8,6 +8,7 @@ import {
   type FopArgs,
   IPC_NAMES_RETURNED,
   IPC_UPCALL,
+  IPC_WATCH,
   NAMES_LEASE,
   NO_CAPABILITIES,
   OptionError,
@@ -29,6 +30,7 @@ import type { ClientOptions } from './options.ts'
 import { Peer } from './peer.ts'
 import { recover } from './recovery.ts'
 import { beforeRelease, releaseRemote } from './release.ts'
+import { Subscription } from './subscription.ts'
 
 /** Throws OptionError when the volfile does not say where the brick is, or wants TLS. */
 export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
@@ -46,15 +48,23 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
 
   /** The last upcall registration. A brick that restarts, or was down at the time, needs it again. */
   let registration: FopArgs['ipc'] | undefined
+  const subscription = new Subscription(self, () => fops.ipc(ROOT_CTX, { op: IPC_WATCH }))
   const peer: Peer = new Peer(self, {
     admitted: () => recover(link),
-    lost: () => link.lost(),
+    lost: () => {
+      subscription.stop()
+      link.lost()
+    },
     up: () => {
       link.ready()
       if (registration !== undefined) sendIpc(registration)
+      if (self.graph.process.watchesChanges === true && peer.compounds) subscription.start()
       self.notify({ kind: 'child-up' })
     },
-    down: () => self.notify({ kind: 'child-down' }),
+    down: () => {
+      subscription.stop()
+      self.notify({ kind: 'child-down' })
+    },
     refused: reason => self.notify({ kind: 'auth-failed', reason }),
     callback: (program, procedure, reader) => callback(program, procedure, reader),
   })
@@ -101,6 +111,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     },
 
     stop(): void {
+      subscription.stop()
       peer.rpc.stop()
     },
 

@@ -173,6 +173,7 @@ export class Server implements ServingXlator {
   notify(event: GraphEvent, from: Subvolume): void {
     switch (event.kind) {
       case 'cache-invalidation':
+      case 'watches-lost':
       case 'names-recall':
       case 'inodelk-contention':
       case 'entrylk-contention': {

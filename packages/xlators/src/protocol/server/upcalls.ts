@@ -6,11 +6,15 @@
 import {
   Dict,
   EMPTY_IATT,
+  encodeName,
   type Flock,
+  type Gfid,
   type GraphEvent,
   gfidText,
   LockType,
   NAMES_LEASE,
+  NULL_GFID,
+  WATCH_KEY,
 } from '@ashlar/core'
 import { callbackProgram, UPCALL_CACHE_INVALIDATION } from '@ashlar/wire'
 import type { Session } from './session.ts'
@@ -40,21 +44,15 @@ export function sendUpcall(session: Session, event: GraphEvent): void {
         stat: session.outward(change.stat),
         parentStat: session.outward(change.parentStat),
         oldParentStat: session.outward(change.oldParentStat ?? EMPTY_IATT),
-        xdata: change.xdata,
+        xdata: change.watched === undefined ? change.xdata : watchXdata(change.watched.name),
       })
       break
     }
     case 'names-recall':
-      connection.callback(C.CACHE_INVALIDATION, {
-        gfid: gfidText(session.outwardGfid(event.gfid)),
-        eventType: UPCALL_CACHE_INVALIDATION,
-        flags: 0,
-        expireTime: 0,
-        stat: EMPTY_IATT,
-        parentStat: EMPTY_IATT,
-        oldParentStat: EMPTY_IATT,
-        xdata: new Dict().setString(NAMES_LEASE, event.lease),
-      })
+      sendBare(session, event.gfid, new Dict().setString(NAMES_LEASE, event.lease))
+      break
+    case 'watches-lost':
+      sendBare(session, NULL_GFID, watchXdata(''))
       break
     case 'inodelk-contention':
       connection.awaited()
@@ -85,4 +83,23 @@ export function sendUpcall(session: Session, event: GraphEvent): void {
       break
     default:
   }
+}
+
+/** Sends an extension as a cache invalidation without flags or attributes. */
+function sendBare(session: Session, gfid: Gfid, xdata: Dict): void {
+  session.connection.callback(C.CACHE_INVALIDATION, {
+    gfid: gfidText(session.outwardGfid(gfid)),
+    eventType: UPCALL_CACHE_INVALIDATION,
+    flags: 0,
+    expireTime: 0,
+    stat: EMPTY_IATT,
+    parentStat: EMPTY_IATT,
+    oldParentStat: EMPTY_IATT,
+    xdata,
+  })
+}
+
+/** The slash keeps the value from being empty, which a dict does not preserve. */
+function watchXdata(name: string): Dict {
+  return new Dict().setBytes(WATCH_KEY, encodeName(`/${name}`))
 }

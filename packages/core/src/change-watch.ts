@@ -1,0 +1,35 @@
+/**
+ * Change watches between Ashlar mounts and bricks. They let the kernel cache for minutes.
+ *
+ *   mount ─ ipc IPC_WATCH ─────────────▶ brick   subscribes; repeated as a heartbeat
+ *   mount ─ any fop ───────────────────▶ brick   the brick watches the objects involved
+ *   mount ◀─ cache-invalidation ──────── brick   another client has changed a watched object
+ *   mount ◀─ watches-lost ────────────── brick   notifications may have been missed
+ *
+ * The watch on a file ends with its first notification. The watch on a directory also covers its
+ * entries, and each notification names the entry. The brick does not wait for the mount.
+ */
+
+import { UpcallFlag } from './xlator.ts'
+
+/** The ipc op that subscribes a connection. Bricks of earlier releases fail it. */
+export const IPC_WATCH = 0x4157
+/** xdata key of a notification. Its value is a slash and the name of the changed entry, if any. */
+export const WATCH_KEY = 'ashlar.watch'
+
+/** How long the kernel may cache a watched object. */
+export const WATCHED_CACHE_MS = 600_000
+/** How long a brick keeps a watch at least: the kernel's time, md-cache's maximum, and a margin. */
+export const WATCH_MS = WATCHED_CACHE_MS + 600_000 + 60_000
+
+/** Each includes XATTR: no second notification follows, so md-cache must drop everything. */
+export const WatchFlags = {
+  DATA: UpcallFlag.SIZE | UpcallFlag.TIMES | UpcallFlag.XATTR,
+  ATTRIBUTES: UpcallFlag.MODE | UpcallFlag.OWN | UpcallFlag.XATTR,
+  /** The object has been renamed or has lost a link. */
+  LINKS: UpcallFlag.NLINK | UpcallFlag.XATTR,
+  /** The object must be looked up again, and so must all entries of a directory. */
+  LOOKUP: UpcallFlag.EXPLICIT_LOOKUP | UpcallFlag.MODE | UpcallFlag.XATTR,
+  /** One entry of a directory has been created or removed. */
+  ENTRY: UpcallFlag.TIMES,
+} as const

@@ -1,0 +1,231 @@
+/**
+ * KernelCache: decides how long the kernel may cache, and revokes what it has granted.
+ *
+ * While every brick sends change notifications (core/change-watch.ts), attributes, entries, missing
+ * names and listings get a long timeout. Everything else gets the mount's short timeouts.
+ *
+ * Invariant: a long timeout is granted only for a quiet object, one without a change during
+ * `QUIET_MS`. A reply can be older than a notification that has overtaken it, or come from a cache in
+ * the graph. Neither is older than `QUIET_MS`, so a stale reply never gets a long timeout.
+ */
+
+import {
+  type CacheInvalidation,
+  type Clock,
+  type Gfid,
+  type Graph,
+  type Iatt,
+  UpcallFlag,
+  WATCHED_CACHE_MS,
+} from '@ashlar/core'
+import { Fopen } from '../protocol/constants.ts'
+import type { Invalidations } from './invalidation.ts'
+import type { NodeCache } from './node-cache.ts'
+import type { Node, NodeTable } from './nodes.ts'
+import { RecentChanges } from './recent-changes.ts'
+import type { Request } from './request.ts'
+
+/** A reply to a request that has taken longer gets a short timeout. */
+const REQUEST_MS_MAX = 1000
+/** `REQUEST_MS_MAX`, a second in md-cache, and a second in a directory stream. */
+export const QUIET_MS = 3000
+/**
+ * The kernel applies a reply some time after it is written, and an invalidation can overtake it. So
+ * an invalidation that follows a grant within this time is repeated after it.
+ */
+const REPEAT_MS = 500
+/** Limits on the names with a long timeout. They bound the time to revoke them, and the memory. */
+const DIRECTORY_NAMES_MAX = 16_384
+const NAMES_MAX = 500_000
+
+export class KernelCache {
+  readonly #clock: Clock
+  readonly #nodes: NodeTable
+  readonly #invalidations: Invalidations
+  /** Notified changes: of objects by gfid, of entries by `entryKey`. */
+  readonly #recent = new RecentChanges(QUIET_MS)
+  /** The kernel and the mount's options allow long timeouts. */
+  enabled = false
+  /** The time from which long timeouts are granted; Infinity while a brick sends no notifications. */
+  #activeFrom = Number.POSITIVE_INFINITY
+  /** Something has been granted since the last `reset`. */
+  #granted = false
+  /** An upper bound of the number of granted names. */
+  #nameCount = 0
+
+  constructor(deps: { clock: Clock; nodes: NodeTable; invalidations: Invalidations }) {
+    this.#clock = deps.clock
+    this.#nodes = deps.nodes
+    this.#invalidations = deps.invalidations
+  }
+
+  /** Revokes everything. Granting resumes after `QUIET_MS` if all bricks of `graph` are watched. */
+  reset({ info }: Graph): void {
+    const watched = this.enabled && info.watchedLeaves.size === info.leaves.length
+    this.#activeFrom = watched ? this.#clock.monotonic() + QUIET_MS : Number.POSITIVE_INFINITY
+    this.#revokeAll()
+  }
+
+  // Grants.
+
+  /** Returns true if the attributes get the long timeout. */
+  grantAttributes(request: Request, node: Node, stat: Iatt): boolean {
+    const { cache } = node
+    const now = this.#clock.monotonic()
+    const long = this.#isQuiet(request, node, now)
+    cache.setAttributes(stat, long ? now + WATCHED_CACHE_MS : 0)
+    if (long) this.#noteGrant(cache, now)
+    return long
+  }
+
+  /** Returns true if the entry, present or missing, gets the long timeout. */
+  grantName(request: Request, parent: Node, name: string): boolean {
+    const now = this.#clock.monotonic()
+    if (now < this.#activeFrom || parent.shared || isSlow(request, now)) return false
+    if (this.#recent.has(entryKey(parent.gfid, name), now)) return false
+    if (this.#recent.has(entryKey(parent.gfid, ''), now)) return false
+    return this.#addName(parent, name, now)
+  }
+
+  /** Like `grantName`. While this mount changes a directory, its missing names are about to exist. */
+  grantMissingName(request: Request, parent: Node, name: string): boolean {
+    const isChanging = this.#clock.monotonic() - parent.cache.changedAt < QUIET_MS
+    return !isChanging && this.grantName(request, parent, name)
+  }
+
+  /** Returns the `FOPEN_*` flags for a directory that has been opened. */
+  grantListing(request: Request, node: Node): number {
+    const { cache } = node
+    const now = this.#clock.monotonic()
+    if (node.shared || !this.#isQuiet(request, node, now)) return 0
+    if (cache.listingUntil > now) return Fopen.CACHE_DIR | Fopen.KEEP_CACHE
+    cache.listingUntil = now + WATCHED_CACHE_MS
+    this.#noteGrant(cache, now)
+    return Fopen.CACHE_DIR
+  }
+
+  // Changes by this mount.
+
+  /** The kernel updates its own cache, but the graph may return approximate attributes for a while. */
+  changedHere(node: Node | undefined): void {
+    node?.cache.changed(this.#clock.monotonic())
+  }
+
+  /** The kernel keeps the timeout of a renamed dentry, so the grant moves with it. */
+  renamed(from: Node, oldName: string, to: Node, newName: string): void {
+    if (from.cache.names?.delete(oldName) !== true) return
+    const now = this.#clock.monotonic()
+    const raced = this.#recent.has(entryKey(to.gfid, newName), now)
+    if (!raced && !to.shared && this.#addName(to, newName, now)) return
+    void this.#invalidations.expireNames(to, [newName])
+  }
+
+  // Revocation.
+
+  /** Handles a brick's notification. `name` is the changed entry of a directory, or empty. */
+  notified({ gfid, flags }: CacheInvalidation, name: string): void {
+    const now = this.#clock.monotonic()
+    const lookUpAgain = (flags & UpcallFlag.EXPLICIT_LOOKUP) !== 0
+    this.#recent.add(gfid, now)
+    if (name !== '' || lookUpAgain) this.#recent.add(entryKey(gfid, name), now)
+    const node = this.#nodes.find(gfid)
+    if (node === undefined) return
+    const { cache, inode } = node
+    let names: string[] = []
+    if (name !== '') {
+      if (cache.names?.delete(name) === true || inode.children.has(name)) names = [name]
+    } else if (lookUpAgain && inode.isDirectory) {
+      names = cache.takeNames()
+      this.#expireDentries(node)
+    }
+    if ((flags & UpcallFlag.NLINK) !== 0) cache.mayBeUnlinked = true
+    this.#revoke(node, names, (flags & UpcallFlag.SIZE) !== 0)
+  }
+
+  /** Revokes the names and the listing of a directory, and resolves when the kernel has done so. */
+  async revokeNames(directory: Node): Promise<void> {
+    directory.cache.listingUntil = 0
+    await this.#invalidations.expireNames(directory, directory.cache.takeNames())
+  }
+
+  #revokeAll(): void {
+    if (!this.#granted) return
+    this.#granted = false
+    this.#nameCount = 0
+    // File contents stay: the kernel drops them when it sees another mtime or size.
+    for (const node of this.#nodes)
+      if (node.cache.grantedAt > 0) this.#revoke(node, node.cache.takeNames(), false)
+  }
+
+  #revoke(node: Node, names: readonly string[], contents: boolean): void {
+    const { cache, inode } = node
+    const pages = contents || cache.listingUntil > 0
+    const invalidate = (): void => {
+      this.#invalidations.attributesNow(inode)
+      if (pages) this.#invalidations.data(inode)
+      if (names.length > 0) void this.#invalidations.expireNames(node, names)
+    }
+    const now = this.#clock.monotonic()
+    cache.revoke()
+    invalidate()
+    if (now - cache.grantedAt < REPEAT_MS) this.#clock.after(REPEAT_MS, invalidate)
+  }
+
+  /** Makes the kernel look a directory up by name, which refreshes distribute's layout. */
+  #expireDentries(node: Node): void {
+    for (const { parent, name } of node.inode.dentries) {
+      const directory = this.#nodes.find(parent.gfid)
+      if (directory?.cache.names?.delete(name) === true)
+        void this.#invalidations.expireNames(directory, [name])
+    }
+  }
+
+  #isQuiet(request: Request, { cache, gfid }: Node, now: number): boolean {
+    if (now < this.#activeFrom) return false
+    // The caches in the graph now hold a slow reply too.
+    if (isSlow(request, now)) cache.changed(now)
+    return now - cache.changedAt >= QUIET_MS && !this.#recent.has(gfid, now)
+  }
+
+  #addName(parent: Node, name: string, now: number): boolean {
+    const { cache } = parent
+    if (this.#nameCount >= NAMES_MAX && !this.#recountNames(now)) return false
+    if (cache.names === undefined) {
+      cache.names = new Set()
+      cache.namesSince = now
+    }
+    const before = cache.names.size
+    if (before >= DIRECTORY_NAMES_MAX && !cache.names.has(name)) {
+      // The set also holds names that have been removed or have expired.
+      if (now - cache.namesSince > WATCHED_CACHE_MS) this.#revoke(parent, cache.takeNames(), false)
+      return false
+    }
+    this.#nameCount += cache.names.add(name).size - before
+    this.#noteGrant(cache, now)
+    return true
+  }
+
+  /** Revokes everything and returns false if too many names are still granted. */
+  #recountNames(now: number): boolean {
+    this.#nameCount = 0
+    for (const { cache } of this.#nodes) this.#nameCount += cache.names?.size ?? 0
+    if (this.#nameCount < NAMES_MAX / 2) return true
+    this.#activeFrom = Math.max(this.#activeFrom, now + QUIET_MS)
+    this.#revokeAll()
+    return false
+  }
+
+  #noteGrant(cache: NodeCache, now: number): void {
+    cache.grantedAt = now
+    this.#granted = true
+  }
+}
+
+function isSlow(request: Request, now: number): boolean {
+  return now - request.receivedAt > REQUEST_MS_MAX
+}
+
+/** The empty name stands for all entries of the directory. */
+function entryKey(gfid: Gfid, name: string): string {
+  return `${gfid}/${name}`
+}

@@ -1,0 +1,65 @@
+/**
+ * Expires dentries in the kernel, so that their next use sends a lookup. Unlike an invalidation, this
+ * does not detach mounts below a directory or break `getcwd` in it.
+ *
+ * The kernel takes the directory's lock for each name, and a slow request can hold that lock. So
+ * each directory has its own queue.
+ */
+
+import type { Node } from './nodes.ts'
+
+/** Maximum number of pool threads that wait for directory locks. */
+const WORKERS_MAX = 4
+/** Names that are sent for one directory before the next one gets its turn. */
+const TURN_NAMES = 64
+
+interface Queue {
+  /** Sent from the end: a single changed name must not wait for a whole directory. */
+  readonly names: string[]
+  readonly drained: (() => void)[]
+}
+
+export class NameExpiry {
+  readonly #send: (directory: Node, name: string) => Promise<void>
+  readonly #queues = new Map<Node, Queue>()
+  /** The directories that have a queue and no worker, in order. */
+  readonly #waiting = new Set<Node>()
+  #workers = 0
+
+  constructor(send: (directory: Node, name: string) => Promise<void>) {
+    this.#send = send
+  }
+
+  /** Resolves when the directory's queue is empty. */
+  expire(directory: Node, names: readonly string[]): Promise<void> {
+    let queue = this.#queues.get(directory)
+    if (queue === undefined) {
+      if (names.length === 0) return Promise.resolve()
+      queue = { names: [], drained: [] }
+      this.#queues.set(directory, queue)
+      this.#waiting.add(directory)
+    }
+    for (const name of names) queue.names.push(name)
+    const { drained } = queue
+    const done = new Promise<void>(resolve => drained.push(resolve))
+    if (this.#workers < WORKERS_MAX) void this.#work()
+    return done
+  }
+
+  async #work(): Promise<void> {
+    this.#workers += 1
+    for (const directory of this.#waiting) {
+      this.#waiting.delete(directory)
+      const { names, drained } = this.#queues.get(directory) as Queue
+      for (let sent = 0; sent < TURN_NAMES && names.length > 0; sent++)
+        await this.#send(directory, names.pop() as string)
+      if (names.length > 0) {
+        this.#waiting.add(directory)
+        continue
+      }
+      this.#queues.delete(directory)
+      for (const resolve of drained) resolve()
+    }
+    this.#workers -= 1
+  }
+}

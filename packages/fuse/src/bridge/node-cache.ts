@@ -1,0 +1,78 @@
+/** NodeCache: what the kernel caches of one node. Times are monotonic; see kernel-cache.ts. */
+
+import type { Iatt } from '@ashlar/core'
+
+/** The kernel evicts parts of larger files, and their open costs little beside the reading. */
+const HELD_BYTES_MAX = 1024 * 1024
+const NO_USER = -1
+
+export class NodeCache {
+  /** The attributes last reported to the kernel. */
+  stat: Iatt | undefined
+  /** The end of the long timeouts; 0 if there is none. */
+  attributesUntil = 0
+  listingUntil = 0
+  /** A directory's entries with a long timeout, present or missing, and when the set was created. */
+  names: Set<string> | undefined
+  namesSince = 0
+  /** The last grant of a long timeout; 0 if there was none. */
+  grantedAt = 0
+  /** The last change through this mount. */
+  changedAt = Number.NEGATIVE_INFINITY
+  /** Another client has removed or renamed one of the file's entries. */
+  mayBeUnlinked = false
+  /** The kernel has read the file from its start up to this offset. */
+  #readTo = 0
+  /** The user whose open last succeeded. Only a brick can evaluate ACLs and squashing. */
+  #opener = NO_USER
+
+  setAttributes(stat: Iatt, until: number): void {
+    if (this.stat !== undefined && !isSameVersion(this.stat, stat)) this.#forgetContents()
+    this.stat = stat
+    this.attributesUntil = until
+  }
+
+  opened(uid: number): void {
+    this.#opener = uid
+  }
+
+  read(offset: number, length: number): void {
+    if (offset <= this.#readTo) this.#readTo = Math.max(this.#readTo, offset + length)
+  }
+
+  /** True if the user's open is certain to succeed, and the kernel will serve the reads itself. */
+  isHeld(uid: number, now: number): boolean {
+    const { stat } = this
+    if (stat === undefined || this.#opener !== uid || this.attributesUntil <= now) return false
+    if (stat.isDirectory) return this.listingUntil > now
+    return stat.size <= Math.min(this.#readTo, HELD_BYTES_MAX)
+  }
+
+  changed(now: number): void {
+    this.changedAt = now
+    this.attributesUntil = 0
+    this.#forgetContents()
+  }
+
+  revoke(): void {
+    this.attributesUntil = 0
+    this.listingUntil = 0
+    this.#forgetContents()
+  }
+
+  takeNames(): string[] {
+    const names = [...(this.names ?? [])]
+    this.names = undefined
+    return names
+  }
+
+  #forgetContents(): void {
+    this.#readTo = 0
+    this.#opener = NO_USER
+  }
+}
+
+function isSameVersion(a: Iatt, b: Iatt): boolean {
+  const sameMtime = a.mtime === b.mtime && a.mtimeNsec === b.mtimeNsec
+  return sameMtime && a.size === b.size && a.ctime === b.ctime && a.ctimeNsec === b.ctimeNsec
+}
