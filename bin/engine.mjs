@@ -2,16 +2,7 @@
 //
 // `--v8-pool-size=1` cannot be set at run time and is in the shebang line of each program. With the default of four
 // compiler threads in each daemon, compilation starves request handling after all daemons of a server have started.
-import { executionAsyncResource } from 'node:async_hooks'
 import { setFlagsFromString } from 'node:v8'
-
-// Each message costs two nextTick calls, which become five times slower once V8 has seen their objects with several
-// hidden classes. These calls settle the class before type feedback is on; `tick` keeps it from being collected.
-export let tick
-for (let i = 0; i < 3; i += 1)
-  process.nextTick(() => {
-    tick = executionAsyncResource()
-  })
 
 // A daemon runs many functions a few thousand times each. Without baseline compilation most of them are
 // interpreted for that long, which costs a fifth more processor time.

@@ -48,8 +48,6 @@ test('allocates, punches, zeroes and copies', async () => {
   const fd = open('alloc')
   expect(sys.fallocate(fd, 0, 0, 65_536)).toBe(0)
   expect(sys.pwrite(fd, Buffer.alloc(65_536, 'a'), 0)).toBe(65_536)
-  expect(await sys.writeOutAsync(fd, 0, 65_536)).toBe(0)
-  expect(await sys.writeOutAsync(-1, 0, 1)).toBe(-9)
   expect(
     await sys.fallocateAsync(fd, sys.FALLOC_FL_PUNCH_HOLE | sys.FALLOC_FL_KEEP_SIZE, 4096, 4096),
   ).toBe(0)

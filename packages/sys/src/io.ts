@@ -30,8 +30,6 @@ const closeRangeCall = nativeIfPresent('int close_range(uint, uint, int)')
 const fsyncCall = native('int fsync(int)')
 const fdatasyncCall = native('int fdatasync(int)')
 const syncfsCall = native('int syncfs(int)')
-const syncRangeCall = nativeIfPresent('int sync_file_range(int, int64_t, int64_t, uint)')
-const SYNC_FILE_RANGE_WRITE = 2
 const readaheadCall = native('long readahead(int, int64_t, size_t)')
 
 /** Buffers of one gathered write (limits.h IOV_MAX). */
@@ -239,12 +237,6 @@ export function writeAsync(fd: number, buffer: Buffer): Promise<number> {
 
 export function syncfsAsync(fd: number): Promise<number> {
   return outcomeLater(syncfsCall, fd)
-}
-
-/** Starts write-back of a range, without waiting for it (sync_file_range(2)). */
-export function writeOutAsync(fd: number, offset: number, length: number): Promise<number> {
-  if (syncRangeCall === undefined) return Promise.resolve(-Errno.ENOSYS)
-  return outcomeLater(syncRangeCall, fd, offset, length, SYNC_FILE_RANGE_WRITE)
 }
 
 export function fallocateAsync(

@@ -41,10 +41,8 @@ import {
   touchOf,
 } from './mdata.ts'
 import type { posixOptions } from './options.ts'
-import { DiskPace } from './disk-pace.ts'
 import { RemovedFiles } from './removed-files.ts'
 import { UnstoredTimes } from './unstored-times.ts'
-import type { WriteStream } from './write-out.ts'
 import { evictingNameRecords, type Place, type Subject, type XattrSpace } from './xattr-space.ts'
 
 export type Self = XlatorSelf<typeof posixOptions>
@@ -81,10 +79,6 @@ export interface FdState {
   readonly fd: number
   /** Directories: the descriptor's current offset. */
   cookie: bigint
-  /** Files: consecutive reads that missed the page cache. */
-  misses: number
-  /** Files: the current run of sequential writes, if any. */
-  stream?: WriteStream
 }
 
 /** An entry of a directory, as system calls take it. */
@@ -115,7 +109,6 @@ export class Brick {
   readonly stat = new sys.Stat()
   readonly #directoryStat = new sys.Stat()
   readonly #gfidBytes = Buffer.alloc(GFID_BYTES)
-  readonly pace: DiskPace
   readonly removed: RemovedFiles
   readonly #dirty = new Map<Gfid, Inode>()
   readonly changing: ChangingName
@@ -130,7 +123,6 @@ export class Brick {
     this.handles = new Handles(opened)
     this.inodes = self.contextKey<InodeState>()
     this.fds = self.contextKey<FdState>()
-    this.pace = new DiskPace(self.env.clock)
     this.removed = new RemovedFiles(self.env.clock)
     this.changing = new ChangingName(opened.root)
     this.#recoverName()

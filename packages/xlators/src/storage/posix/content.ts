@@ -37,7 +37,7 @@ export function withContent(
 ): Reply<'lookup'> | Promise<Reply<'lookup'>> {
   const limit = reply.ok ? args.xdata?.getNumber(LOOKUP_CONTENT) : undefined
   if (!reply.ok || limit === undefined || !isWanted(ctx, reply.stat, limit)) return reply
-  const content = contentOf(brick, openContent(brick, reply.stat), reply.stat.size)
+  const content = contentOf(openContent(brick, reply.stat), reply.stat.size)
   if (content instanceof Promise)
     return content.then(read => (read === undefined ? reply : filled(reply, read)))
   return content === undefined ? reply : filled(reply, content)
@@ -90,7 +90,7 @@ function contentsOf(
     if (fd >= 0) sys.readahead(fd, 0, stat.size)
     return { fd, size: stat.size }
   })
-  return Promise.all(asked.map(async file => file && contentOf(brick, file.fd, file.size)))
+  return Promise.all(asked.map(async file => file && contentOf(file.fd, file.size)))
 }
 
 /**
@@ -105,21 +105,14 @@ function openContent(brick: Brick, { gfid, size }: Iatt): number {
 
 /** Reads and closes the result of `openContent`; undefined after an error or a short read. */
 function contentOf(
-  brick: Brick,
   fd: number,
   size: number,
 ): Buffer | undefined | Promise<Buffer | undefined> {
   const content = Buffer.allocUnsafe(size)
   if (fd < 0) return size === 0 ? content : undefined
-  const { pace } = brick
-  if (!pace.isQuick(size) && sys.preadv2(fd, content, 0, sys.RWF_NOWAIT) >= size) {
+  if (sys.preadv2(fd, content, 0, sys.RWF_NOWAIT) >= size) {
     sys.close(fd)
     return content
-  }
-  if (pace.isTried(size)) {
-    const read = pace.measured(() => sys.pread(fd, content, 0))
-    sys.close(fd)
-    return read === size ? content : undefined
   }
   return sys.preadAsync(fd, content, 0).then(read => {
     sys.close(fd)

@@ -385,7 +385,7 @@ export function create(brick: Brick, ctx: Ctx, args: FopArgs['create']): Reply<'
 }
 
 function remember(brick: Brick, args: FopArgs['create'], inode: Inode, fd: number): void {
-  brick.fds.set(args.fd, { fd, cookie: 0n, misses: 0 })
+  brick.fds.set(args.fd, { fd, cookie: 0n })
   const state = brick.state(inode)
   state.openFds += 1
 }

@@ -4,7 +4,6 @@
  * stalled disk blocks only the requests that need it.
  */
 
-import { setImmediate } from 'node:timers/promises'
 import {
   BufferPool,
   type Ctx,
@@ -29,7 +28,6 @@ import { isReserveReached } from './create.ts'
 import { isBeyond, within } from './extent.ts'
 import { guardOverwrite } from './overwrite-guard.ts'
 import { releaseUnlinked } from './remove.ts'
-import { WriteOut } from './write-out.ts'
 
 const WRITE_TOUCH = MdataFlag.MTIME | MdataFlag.CTIME
 /** Writes of this size or more run on a worker thread, while the loop receives the next. */
@@ -38,10 +36,6 @@ const THREAD_WRITE_BYTES = 256 * 1024
 const POOLED_BYTES = 64 * 1024
 /** Reads up to this size are not clamped to the file's size first. */
 const PLAIN_READ_BYTES = 1024 * 1024
-/** After this many consecutive page cache misses on a descriptor, the cache is not probed. */
-const COLD_READS = 4
-/** From then on, one read in this many still probes it. */
-const COLD_READS_PER_TRY = 8
 /** Longest read; a larger request gets a short reply. */
 const READ_BYTES_MAX = 64 * 1024 * 1024
 /** A synchronous write that takes longer than this marks the disk as slow. */
@@ -56,7 +50,6 @@ export class DataPath {
   readonly #brick: Brick
   readonly #batch: BatchSync
   readonly #pool = new BufferPool()
-  readonly #out = new WriteOut(sys.writeOutAsync)
   #slowUntil = Number.NEGATIVE_INFINITY
 
   constructor(brick: Brick) {
@@ -76,7 +69,7 @@ export class DataPath {
       (args.flags & ~NOT_FOR_BACKEND) | sys.O.CLOEXEC | (object.directory ? 0 : sys.O.NOFOLLOW)
     const fd = sys.openat(sys.AT_FDCWD, object.path, flags)
     if (fd < 0) return failure(-fd)
-    brick.fds.set(args.fd, { fd, cookie: 0n, misses: 0 })
+    brick.fds.set(args.fd, { fd, cookie: 0n })
     const state = brick.state(inode)
     state.openFds += 1
     if ((args.flags & OpenFlag.TRUNC) !== 0) brick.touch(ctx, inode, object.path, WRITE_TOUCH)
@@ -108,9 +101,7 @@ export class DataPath {
       if (size < 0) return failure(-size)
       const memory = this.#memory(size)
       const buffer = memory.length === size ? memory : memory.subarray(0, size)
-      let length = await (brick.pace.isQuick(size)
-        ? this.#readQuick(borrowed.fd, buffer, args.offset)
-        : this.#read(borrowed.fd, buffer, args))
+      let length = await this.#read(borrowed.fd, buffer, args.offset)
       if (length < 0) return failure(-length)
       let result = sys.fstat(borrowed.fd, brick.stat)
       // Clients take a short reply for the end of the file, but a read may be short anywhere: on
@@ -152,45 +143,15 @@ export class DataPath {
     return size < POOLED_BYTES ? Buffer.allocUnsafeSlow(size) : this.#pool.take(size)
   }
 
-  /**
-   * Reads from a fast disk on the loop. A RWF_NOWAIT miss starts the disk I/O; yielding then lets
-   * other queued requests start theirs, so that the reads overlap.
-   */
-  async #readQuick(fd: number, buffer: Buffer, offset: number): Promise<number> {
-    const known = sys.preadv2(fd, buffer, offset, sys.RWF_NOWAIT)
-    if (known === buffer.length) return known
-    if (known === -Errno.EAGAIN) await setImmediate()
-    return this.#brick.pace.measured(() => sys.pread(fd, buffer, offset))
-  }
-
-  /** Reads what the page cache has, and the rest from the disk. */
-  #read(fd: number, buffer: Buffer, args: FopArgs['readv']): number | Promise<number> {
-    const known = this.#readMemory(fd, buffer, args)
-    if (known === 0 || known === buffer.length) return known
-    const there = Math.max(0, known)
-    const more = this.#readDisk(fd, buffer.subarray(there), args.offset + there)
-    const sum = (read: number): number => (read < 0 ? (there > 0 ? there : read) : there + read)
-    return typeof more === 'number' ? sum(more) : more.then(sum)
-  }
-
-  #readDisk(fd: number, buffer: Buffer, offset: number): number | Promise<number> {
-    if (!this.#brick.pace.isTried(buffer.length)) return sys.preadAsync(fd, buffer, offset)
-    return this.#brick.pace.measured(() => sys.pread(fd, buffer, offset))
-  }
-
-  /**
-   * Reads from the page cache; −EAGAIN on a miss. After a run of misses, as with random reads of a
-   * large file, the probe is mostly skipped: it costs as much as the read on the thread.
-   */
-  #readMemory(fd: number, buffer: Buffer, args: FopArgs['readv']): number {
-    const open = this.#brick.fds.get(args.fd)
-    const misses = open?.misses ?? 0
-    const length =
-      misses >= COLD_READS && misses % COLD_READS_PER_TRY !== 0
-        ? -Errno.EAGAIN
-        : sys.preadv2(fd, buffer, args.offset, sys.RWF_NOWAIT)
-    if (open !== undefined) open.misses = length === -Errno.EAGAIN ? misses + 1 : 0
-    return length
+  /** Reads what the page cache has on the event loop, and the rest on a worker thread. */
+  #read(fd: number, buffer: Buffer, offset: number): number | Promise<number> {
+    const cached = sys.preadv2(fd, buffer, offset, sys.RWF_NOWAIT)
+    if (cached === 0 || cached === buffer.length) return cached
+    const done = Math.max(0, cached)
+    return sys.preadAsync(fd, buffer.subarray(done), offset + done).then(read => {
+      if (read >= 0) return done + read
+      return done > 0 ? done : read
+    })
   }
 
   /** The buffer size for a read, or −errno. A large request is clamped to the file's size. */
@@ -222,11 +183,6 @@ export class DataPath {
       const writing = this.#write(inode, borrowed.fd, args.data, args.offset)
       const written = typeof writing === 'number' ? writing : await writing
       if (written < 0) return failure(-written)
-      const open = brick.fds.get(args.fd)
-      if (open !== undefined) {
-        open.stream ??= { start: args.offset, end: args.offset, given: args.offset }
-        this.#out.follow(open.fd, open.stream, args.offset, written)
-      }
       if ((args.flags & (OpenFlag.DSYNC | OpenFlag.SYNC)) !== 0) {
         const synced = await sys.fdatasyncAsync(borrowed.fd)
         if (synced < 0) return failure(-synced)

@@ -55,7 +55,7 @@ export class Listing {
     )
     if (fd < 0) return failure(-fd)
     brick.state(args.loc.inode).directory = true
-    brick.fds.set(args.fd, { fd, cookie: 0n, misses: 0 })
+    brick.fds.set(args.fd, { fd, cookie: 0n })
     return { ok: true }
   }
 
