@@ -83,8 +83,9 @@ async function cache(reader: Mount, top: string) {
   })
 }
 
-async function expectChangesSeen(writer: Mount, reader: Mount, top: string) {
+async function expectChangesSeen(writer: Mount, reader: Mount, top: string, except = '') {
   for (const [name, [observe, change]] of Object.entries(CHANGES)) {
+    if (name === except) continue
     const [there, here] = [writer, reader].map(({ path }) => `${path}/${top}/${name}`)
     const before = await outcome(observe, there)
     await change(there)
@@ -144,6 +145,19 @@ describe.skipIf(obstacle !== undefined)('long kernel caching', { timeout: 300_00
       await cluster.command('volume', 'set', 'switched', 'performance.io-cache', 'on')
       await expectChangesSeen(writer, reader, 'top')
     }))
+
+  test.each([0, 1, 2])('changes are seen that the writer could not send to replica %i', index => {
+    const name = `partition${index}`
+    return withMounts(replica3(name), async (_, reader) => {
+      const words = [`--xlator-option=${name}-client-${index}.remote-subvolume=/missing`]
+      const writer = await cluster.mount(name, { words })
+      await cluster.command('volume', 'set', name, 'cluster.self-heal-daemon', 'off')
+      await cache(reader, 'top')
+      // A link blames only the directory, so the stale replica reports the old link count until its heal.
+      await expectChangesSeen(writer, reader, 'top', 'link')
+      await writer.unmount()
+    })
+  })
 
   test('a mount whose brick stops answering drops its cache', () =>
     withMounts({ name: 'frozen', shape: [], bricks: 1 }, async (_, reader) => {

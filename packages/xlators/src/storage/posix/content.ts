@@ -104,10 +104,7 @@ function openContent(brick: Brick, { gfid, size }: Iatt): number {
 }
 
 /** Reads and closes the result of `openContent`; undefined after an error or a short read. */
-function contentOf(
-  fd: number,
-  size: number,
-): Buffer | undefined | Promise<Buffer | undefined> {
+function contentOf(fd: number, size: number): Buffer | undefined | Promise<Buffer | undefined> {
   const content = Buffer.allocUnsafe(size)
   if (fd < 0) return size === 0 ? content : undefined
   if (sys.preadv2(fd, content, 0, sys.RWF_NOWAIT) >= size) {
