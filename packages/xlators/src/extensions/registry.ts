@@ -21,6 +21,7 @@ import {
   UNLINK_GFID,
   UNLINK_LAST,
   UNLINK_NO_LINKTO,
+  WATCH_KEY,
   WITHOUT_LOCKED,
 } from '@ashlar/core'
 
@@ -58,6 +59,7 @@ export const EXTENSIONS: ReadonlyMap<string, Extension> = new Map([
   [RMDIR_GFID, CONDITION],
   [SYNC_WHOLE_BRICK, { crosses: true, reason: 'each brick flushes itself' }],
   [ONLY_GRANTED, { crosses: true, reason: 'each brick migrates its own locks' }],
+  [WATCH_KEY, { crosses: true, reason: 'it is part of upcalls only, and names an entry' }],
   [OBJECT_GONE, { crosses: true, reason: 'it never leaves a brick' }],
 ])
 

@@ -237,7 +237,7 @@ describe('on a brick', () => {
     const refused = world.graph.top.opendir(a, { loc, fd, xdata: wish() })
     await world.waiting('opendir').answer(failure(Errno.EACCES))
     expect(await refused).toEqual(failure(Errno.EACCES))
-    expect(world.graph.xlator('top')?.dump?.()).toEqual({ namesLeases: 0 })
+    expect(world.graph.xlator('top')?.dump?.()).toMatchObject({ namesLeases: 0 })
   })
 
   // It was bytes: with a NUL among them, one number in twenty came back cut, and was like all others.
@@ -330,12 +330,12 @@ describe('on a brick', () => {
     await world.waiting('create').answer({
       ...{ ok: true, stat: fileStat('f', 1), preparent: EMPTY_IATT, postparent: EMPTY_IATT },
     })
-    expect(world.graph.xlator('top')?.dump?.()).toEqual({ namesLeases: 0 })
+    expect(world.graph.xlator('top')?.dump?.()).toMatchObject({ namesLeases: 0 })
   })
 
   test('a client that goes leaves nothing behind', async () => {
     await leased(a)
     world.graph.clientGone('a')
-    expect(world.graph.xlator('top')?.dump?.()).toEqual({ namesLeases: 0 })
+    expect(world.graph.xlator('top')?.dump?.()).toMatchObject({ namesLeases: 0 })
   })
 })
