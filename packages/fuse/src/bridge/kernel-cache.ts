@@ -87,10 +87,12 @@ export class KernelCache {
     return this.#addName(parent, name, now)
   }
 
-  /** Like `grantName`. While this mount changes a directory, its missing names are about to exist. */
+  /**
+   * Like `grantName`, but not in a directory that any client is changing. Its missing names are likely
+   * to be created next, and a program that is told so could look one up before the notification arrives.
+   */
   grantMissingName(request: Request, parent: Node, name: string): boolean {
-    const isChanging = this.#clock.monotonic() - parent.cache.changedAt < QUIET_MS
-    return !isChanging && this.grantName(request, parent, name)
+    return !this.#isChanging(parent) && this.grantName(request, parent, name)
   }
 
   /** Returns the `FOPEN_*` flags for a directory that has been opened. */
@@ -185,6 +187,14 @@ export class KernelCache {
     // The caches in the graph now hold a slow reply too.
     if (isSlow(request, now)) cache.changed(now)
     return now - cache.changedAt >= QUIET_MS && !this.#recent.has(gfid, now)
+  }
+
+  #isChanging({ cache, gfid }: Node): boolean {
+    const now = this.#clock.monotonic()
+    if (now - cache.changedAt < QUIET_MS || this.#recent.has(gfid, now)) return true
+    // Only the ctime shows a change from before the watch. A skewed clock loses just this precaution.
+    const ageMs = (this.#clock.wall().sec - (cache.stat?.ctime ?? 0)) * 1000
+    return Math.abs(ageMs) < QUIET_MS
   }
 
   #addName(parent: Node, name: string, now: number): boolean {
