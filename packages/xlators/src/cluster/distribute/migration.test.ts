@@ -221,6 +221,8 @@ it.each(['stub', 'unlinked'])('rename finds a file that has migrated: %s', async
   const { inode } = await client.loc('/f')
   const oldloc = entryLoc(inode.table.root, 'f', inode)
   const newloc = entryLoc(oldloc.inode.table.root, 'g', oldloc.inode.table.create())
+  // The listing records the subvolume that the file is about to leave.
+  await client.list('/')
   await migrator.begin()
   await migrator.switchOver()
   if (stage !== 'stub') await migrator.finish()

@@ -32,6 +32,11 @@ export class Placements {
     return this.#now.get(gfid) ?? this.#before.get(gfid)
   }
 
+  forget(gfid: Gfid): void {
+    this.#now.delete(gfid)
+    this.#before.delete(gfid)
+  }
+
   #turn(): void {
     const age = this.#clock.monotonic() - this.#since
     if (age < GENERATION_MS) return

@@ -69,6 +69,7 @@ export async function rename(
     if (reply.ok || reply.xdata?.has(STALE_PLACES) !== true) return reply
     if (attempt === RELOCATIONS_MAX) return failure(reply.errno)
     volume.states.set(oldloc.inode, undefined)
+    volume.listed.forget(oldloc.inode.gfid)
     source = await locate(volume, ctx, oldloc.inode)
     if (isFailure(source) || source.cached === undefined) return failure(reply.errno)
     // The file has not migrated, so it has really lost this name.
