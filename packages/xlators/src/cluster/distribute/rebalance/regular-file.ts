@@ -215,7 +215,8 @@ async function mark(move: Move, stat: Iatt): Promise<Iatt> {
   )
   const marked = withPermissions(stat, permissions | COPYING_BITS)
   const before = await setAttributes(move, source, marked, SetAttr.MODE)
-  if (!before.isEmpty && before.mode !== stat.mode) {
+  // Replicate repeats a setattr after lock contention, so `before` can already have the marks.
+  if (!before.isEmpty && before.mode !== stat.mode && before.mode !== marked.mode) {
     await setXattrs(
       move,
       source,
@@ -274,7 +275,8 @@ async function catchUp(copy: Copy, seen: Iatt, last: Iatt, there: Iatt): Promise
   if (last.size > there.size) await awaitSize(copy, last.size)
   let valid = 0
   if (last.uid !== seen.uid || last.gid !== seen.gid) valid |= OWNER
-  if (last.mode !== (seen.mode | COPYING_BITS)) valid |= SetAttr.MODE
+  // As in `mark`, `last` can already show the stub's mode.
+  if (last.mode !== (seen.mode | COPYING_BITS) && !hasLinktoMode(last)) valid |= SetAttr.MODE
   // The commit may have overwritten times that the client had already repeated.
   const touched = last.mtime !== seen.mtime || last.mtimeNsec !== seen.mtimeNsec
   if (touched && there.mtime === seen.mtime && there.mtimeNsec === seen.mtimeNsec) valid |= TIMES
