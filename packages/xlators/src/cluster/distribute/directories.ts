@@ -87,6 +87,8 @@ export async function onHashed<R extends { ok: true; xdata?: Dict | undefined }>
   for (let attempt = 0; ; attempt++) {
     const hashed = volume.hashedChild(loc.parent, loc.name) ?? (await placeOf(volume, ctx, loc))
     if ('ok' in hashed) return hashed
+    // A layout keeps its commit hash through a fix-layout, so an outdated hash of the volume would match it.
+    if (!mayBeMisplaced(volume, loc)) await confirmCommitHash(volume, ctx, hashed)
     const taken = mayBeMisplaced(volume, loc) ? await refuseMisplaced(volume, ctx, loc) : undefined
     if (taken !== undefined) return taken
     const reply = await operation(hashed)
