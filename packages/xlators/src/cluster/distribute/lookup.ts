@@ -295,6 +295,7 @@ async function lookupEverywhere(
   // At the end of phase 1 the destination has its final mode too, but the source is authoritative.
   const file = files.find(({ reply }) => isCopying(volume, reply)) ?? files[0]
   if (file === undefined) {
+    if (mayBeReplaced(args.loc, failures)) return failure(Errno.ESTALE)
     const moving =
       links.length > 0 &&
       failures.every(each => (args.loc.name === '' ? isGone(each) : each.errno === Errno.ENOENT))
@@ -309,6 +310,15 @@ async function lookupEverywhere(
   if (files.length === 1 || !isCopying(volume, file.reply))
     await repairLinkto(volume, ctx, args.loc, file, links)
   return found(volume, args.loc, file.child, file.reply)
+}
+
+/**
+ * A subvolume fails a revalidation with ESTALE if another file has the name there. ENOENT from the
+ * others then proves nothing, and the caller must look the name up afresh.
+ */
+function mayBeReplaced({ name, inode }: Loc, failures: readonly Failure[]): boolean {
+  if (name === '' || !inode.linked || !failures.every(isGone)) return false
+  return failures.some(({ errno }) => errno === Errno.ESTALE)
 }
 
 /**
