@@ -54,6 +54,15 @@ describe('a simulated cluster', () => {
       expect((await simulate(seed, { shape: 'server' })).problems, `seed ${seed}`).toEqual([])
   })
 
+  it.each([
+    ['keeps the mode when replicate repeats the setattr of the stub', 714],
+    ['keeps the mode when replicate repeats the setattr of the marks', 955],
+    ['creates no second file under an outdated commit hash', 1153],
+    ['finds a file that has replaced a cached one', 1321],
+  ])('during migrations, %s', async (_, seed) => {
+    expect((await simulate(seed, { shape: 'migration' })).problems).toEqual([])
+  })
+
   it.each<Shape>(ASKED_SHAPES)('keeps every promise of %s', { timeout: ALL_MS }, async shape => {
     const seeds = shape === 'crowd' || shape === 'dispersed-crash' ? CROWD_SEEDS : ASKED_SEEDS
     for (let seed = 1; seed <= seeds; seed++) {

@@ -94,6 +94,8 @@ class Run {
     await incidents.repair()
     await this.#settle()
     if (migrations !== undefined) {
+      // The successor of a client that died late may still create files on the subvolume to be drained.
+      await timeline.run(timeline.now + WORK_MS, () => this.#allDone())
       this.#problems.push(...(await migrations.finish()))
       await this.#settle()
       this.#problems.push(...migrations.check(), ...this.#checkNames())

@@ -40,6 +40,7 @@ import { type Disk, SECTOR_BYTES } from './disk.ts'
 import { addCounters, addCounters64 } from './counters.ts'
 
 const PATH_INFO = 'trusted.glusterfs.pathinfo'
+const GFID_TO_PATH = 'glusterfs.gfidtopath'
 /** Keys of a creating request that are instructions; the others are xattrs of the new object. */
 const INSTRUCTIONS =
   /^(gfid-req|glusterfs\.|glusterfs-internal-fop|force-replace|umask|mode|list-xattr|link-count|get-link-count|gfidless-lookup)/
@@ -107,7 +108,7 @@ class Storage {
       xattrop: async (_ctx, args) => this.#xattrop(this.#disk.store.find(args.loc), args),
       fxattrop: async (_ctx, args) => this.#xattrop(this.#disk.store.ofFd(args.fd), args),
       getxattr: async (ctx, args) =>
-        args.name === PATH_INFO
+        args.name === PATH_INFO || args.name === GFID_TO_PATH
           ? this.#pathInfo(args.loc, args.name)
           : this.#base.getxattr(ctx, args),
       removexattr: async (ctx, args) => {
@@ -332,14 +333,14 @@ class Storage {
     return reply
   }
 
-  /** Where the brick has an object, as if its directory were named after the disk. */
+  /** The path of an object. For pathinfo, the brick is named after the disk. */
   #pathInfo(loc: Loc, name: string): Reply<'getxattr'> {
     const { store, name: brick } = this.#disk
     const file = store.find(loc)
     if ('ok' in file) return file
     const path = store.pathOf(file)
     if (path === undefined) return failure(Errno.ENOENT)
-    const text = `<POSIX(/${brick}):${brick}:/${brick}${path}>`
+    const text = name === GFID_TO_PATH ? path : `<POSIX(/${brick}):${brick}:/${brick}${path}>`
     return { ok: true, dict: new Dict().setString(name, text) }
   }
 
