@@ -178,14 +178,20 @@ export class FuseDevice {
    * inode or dentry.
    */
   notify(code: number, body: Buffer): Promise<number> {
-    const sent = this.#notifications.then(() => this.notifyUnordered(code, body))
+    const sent = this.#notifications.then(() =>
+      this.#open ? sys.writeAsync(this.fd, notification(code, body)) : -Errno.ENODEV,
+    )
     this.#notifications = sent
     return sent
   }
 
-  /** Like `notify`, without waiting for earlier notifications. The caller limits their number. */
-  async notifyUnordered(code: number, body: Buffer): Promise<number> {
-    return this.#open ? await sys.writeAsync(this.fd, notification(code, body)) : -Errno.ENODEV
+  /**
+   * Like `notify` for up to `WRITE_EACH_MAX` notifications, without waiting for earlier ones. The caller
+   * limits the number of concurrent calls.
+   */
+  async notifyEach(code: number, bodies: readonly Buffer[]): Promise<number[]> {
+    const messages = bodies.map(body => notification(code, body))
+    return this.#open ? await sys.writeEachAsync(this.fd, messages) : []
   }
 
   /** Synchronous `notify`. Only for notifications that cannot block on a pending reply. */

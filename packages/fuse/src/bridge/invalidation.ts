@@ -40,9 +40,10 @@ export class Invalidations {
   readonly #nodes: NodeTable
   readonly #log: Log
   readonly #pending = new Map<Inode, number>()
-  readonly #expiry = new NameExpiry(async (directory, name) => {
-    const body = entryInvalidation(directory.id, name, EXPIRE_ONLY)
-    this.#checkResult(await this.#device.notifyUnordered(Notify.INVAL_ENTRY, body))
+  readonly #expiry = new NameExpiry(async (directory, names) => {
+    const bodies = names.map(name => entryInvalidation(directory.id, name, EXPIRE_ONLY))
+    for (const result of await this.#device.notifyEach(Notify.INVAL_ENTRY, bodies))
+      this.#checkResult(result)
   })
   #busy = false
 
@@ -179,7 +180,7 @@ function inodeInvalidation(nodeid: number, pages: boolean): Buffer {
 
 function entryInvalidation(parent: number, name: string, flags: number): Buffer {
   const bytes = encodeName(name)
-  const body = Buffer.alloc(INVAL_ENTRY_OUT.size + bytes.length + 1)
+  const body = Buffer.allocUnsafe(INVAL_ENTRY_OUT.size + bytes.length + 1).fill(0)
   INVAL_ENTRY_OUT.encode(body, 0, { parent, namelen: bytes.length, flags })
   bytes.copy(body, INVAL_ENTRY_OUT.size)
   return body

@@ -3,15 +3,16 @@
  * does not detach mounts below a directory or break `getcwd` in it.
  *
  * The kernel takes the directory's lock for each name, and a slow request can hold that lock. So
- * each directory has its own queue.
+ * each directory has its own queue, and the directories take turns, one batch at a time.
  */
 
+import { WRITE_EACH_MAX } from '@ashlar/sys'
 import type { Node } from './nodes.ts'
 
 /** Maximum number of pool threads that wait for directory locks. */
 const WORKERS_MAX = 4
-/** Names that are sent for one directory before the next one gets its turn. */
-const TURN_NAMES = 64
+
+type Send = (directory: Node, names: readonly string[]) => Promise<void>
 
 interface Queue {
   /** Sent from the end: a single changed name must not wait for a whole directory. */
@@ -20,13 +21,13 @@ interface Queue {
 }
 
 export class NameExpiry {
-  readonly #send: (directory: Node, name: string) => Promise<void>
+  readonly #send: Send
   readonly #queues = new Map<Node, Queue>()
   /** The directories that have a queue and no worker, in order. */
   readonly #waiting = new Set<Node>()
   #workers = 0
 
-  constructor(send: (directory: Node, name: string) => Promise<void>) {
+  constructor(send: Send) {
     this.#send = send
   }
 
@@ -51,8 +52,7 @@ export class NameExpiry {
     for (const directory of this.#waiting) {
       this.#waiting.delete(directory)
       const { names, drained } = this.#queues.get(directory) as Queue
-      for (let sent = 0; sent < TURN_NAMES && names.length > 0; sent++)
-        await this.#send(directory, names.pop() as string)
+      await this.#send(directory, names.splice(-WRITE_EACH_MAX))
       if (names.length > 0) {
         this.#waiting.add(directory)
         continue
