@@ -12,6 +12,7 @@ const QUIET_MS = 3500
 const SHORT_TIMEOUT_MS = 1200
 /** Far below the long timeout, with room for a busy machine. */
 const VISIBLE_MS = 5000
+const OLD_TIME = 1000
 
 type Step = (directory: string) => Promise<unknown>
 const read: Step = d => fs.readFile(`${d}/f`, 'utf8')
@@ -33,6 +34,7 @@ const CHANGES: Record<string, readonly [observe: Step, change: Step]> = {
   'chmod of a directory': [stat('s'), d => fs.chmod(`${d}/s`, 0o700)],
   utimes: [stat('f'), d => fs.utimes(`${d}/f`, 1, 1)],
   link: [stat('f'), d => fs.link(`${d}/f`, `${d}/s/n`)],
+  'overwrite with the old mtime, after a chmod': [read, async d => { await fs.chmod(`${d}/f`, 0o600); await fs.writeFile(`${d}/f`, 'new', { flag: 'r+' }); await fs.utimes(`${d}/f`, OLD_TIME, OLD_TIME) }],
   unlink: [stat('f'), d => fs.unlink(`${d}/f`)],
   create: [stat('n'), d => fs.writeFile(`${d}/n`, 'x')],
   mkdir: [d => fs.access(`${d}/n`), d => fs.mkdir(`${d}/n`)],
@@ -56,6 +58,7 @@ async function plant(writer: Mount, top: string) {
     const directory = `${writer.path}/${top}/${name}`
     await fs.mkdir(`${directory}/s`, { recursive: true })
     await fs.writeFile(`${directory}/f`, 'old')
+    await fs.utimes(`${directory}/f`, OLD_TIME, OLD_TIME)
     await fs.writeFile(`${directory}/s/g`, 'other')
     await fs.symlink('f', `${directory}/l`)
   }
@@ -188,6 +191,24 @@ describe.skipIf(obstacle !== undefined)('long kernel caching', { timeout: 300_00
       const script = `cd ${reader.path}/top/chmod/s; setfattr -n user.a -v 1 ${writer.path}/top/chmod; sleep 1; pwd -P; /bin/pwd`
       const { out } = await run('bash', ['-ec', script])
       expect(out).toBe(`${reader.path}/top/chmod/s\n`.repeat(2))
+    }))
+
+  test('an open directory lists new entries although its mtime is restored', () =>
+    withMounts(replica3('rewound'), async (writer, reader) => {
+      const script = `
+import os, sys, time
+there, here = sys.argv[1:]
+fd = os.open(here, os.O_RDONLY)
+mtime = os.stat(there).st_mtime_ns
+for name in 'abc':
+    os.listdir(fd)
+    os.mkdir(there + '/' + name)
+    os.utime(there, ns=(mtime, mtime))
+    while name not in os.listdir(fd):
+        time.sleep(0.01)`
+      const paths = [writer, reader].map(({ path }) => `${path}/top/create`)
+      const seconds = String((3 * VISIBLE_MS) / 1000)
+      expect((await run('timeout', [seconds, 'python3', '-c', script, ...paths])).status).toBe(0)
     }))
 
   test('an explicit timeout turns long caching off', () =>

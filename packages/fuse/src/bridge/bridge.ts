@@ -72,6 +72,7 @@ export class FuseBridge {
       options: completeOptions(options.options ?? {}),
     })
     this.#allowsLongCaching = allowsLongCaching(options.options ?? {})
+    this.#state.cache.grantsMissingNames = options.options?.negativeTimeout === undefined
     this.#virtual = new VirtualNodes(this.#state)
     this.#state.virtualLookup = (request, name) => this.#virtual.lookupInRoot(request, name)
     this.#current = { graph, running: 0, whenIdle: undefined }

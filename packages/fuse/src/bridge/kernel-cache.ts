@@ -46,6 +46,8 @@ export class KernelCache {
   readonly #recent = new RecentChanges(QUIET_MS)
   /** The kernel and the mount's options allow long timeouts. */
   enabled = false
+  /** False if the mount has its own `negative-timeout`. */
+  grantsMissingNames = true
   /** The time from which long timeouts are granted; Infinity while a brick sends no notifications. */
   #activeFrom = Number.POSITIVE_INFINITY
   /** Something has been granted since the last `reset`. */
@@ -92,7 +94,8 @@ export class KernelCache {
    * to be created next, and a program that is told so could look one up before the notification arrives.
    */
   grantMissingName(request: Request, parent: Node, name: string): boolean {
-    return !this.#isChanging(parent) && this.grantName(request, parent, name)
+    if (!this.grantsMissingNames || this.#isChanging(parent)) return false
+    return this.grantName(request, parent, name)
   }
 
   /** Returns the `FOPEN_*` flags for a directory that has been opened. */
@@ -140,8 +143,11 @@ export class KernelCache {
       names = cache.takeNames()
       this.#expireDentries(node)
     }
-    if ((flags & UpcallFlag.NLINK) !== 0) cache.mayBeUnlinked = true
-    this.#revoke(node, names, (flags & UpcallFlag.SIZE) !== 0)
+    const unlinked = (flags & UpcallFlag.NLINK) !== 0
+    if (unlinked) cache.mayBeUnlinked = true
+    // The watch has ended, so a write that follows is not reported. Only a file that may have been
+    // deleted keeps its pages, for the fds whose open was deferred.
+    this.#revoke(node, names, !unlinked)
   }
 
   /** Revokes the names and the listing of a directory, and resolves when the kernel has done so. */
@@ -161,7 +167,8 @@ export class KernelCache {
 
   #revoke(node: Node, names: readonly string[], contents: boolean): void {
     const { cache, inode } = node
-    const pages = contents || cache.listingUntil > 0
+    // An fd that is still open refills a directory's listing without a new grant.
+    const pages = contents || inode.isDirectory
     const invalidate = (): void => {
       this.#invalidations.attributesNow(inode)
       if (pages) this.#invalidations.data(inode)

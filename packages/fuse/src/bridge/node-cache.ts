@@ -2,8 +2,8 @@
 
 import type { Iatt } from '@ashlar/core'
 
-/** The kernel evicts parts of larger files, and their open costs little beside the reading. */
-const HELD_BYTES_MAX = 1024 * 1024
+/** As in quick-read. A larger file is opened on the bricks at once, so that it survives an unlink. */
+const HELD_BYTES_MAX = 64 * 1024
 const NO_USER = -1
 
 export class NodeCache {

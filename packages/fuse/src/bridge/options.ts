@@ -70,8 +70,7 @@ const DEFAULTS: FullBridgeOptions = {
 
 /** True if the options leave the kernel's caching to the bridge (kernel-cache.ts). */
 export function allowsLongCaching(options: BridgeOptions): boolean {
-  const timeouts = [options.attributeTimeout, options.entryTimeout, options.negativeTimeout]
-  if (timeouts.some(timeout => timeout !== undefined)) return false
+  if (options.attributeTimeout !== undefined || options.entryTimeout !== undefined) return false
   // A directory has a second node below `/.gfid`, which notifications do not reach.
   if (options.auxGfidMount === true) return false
   // The kernel would ignore the sizes of the bricks, and an invalidation could wait for write-back.

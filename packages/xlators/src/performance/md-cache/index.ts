@@ -119,7 +119,8 @@ class MdCache implements Xlator {
   }
 
   notify(event: GraphEvent): void {
-    if (event.kind === 'child-down' || event.kind === 'some-descendent-down') {
+    const down = event.kind === 'child-down' || event.kind === 'some-descendent-down'
+    if (down || event.kind === 'watches-lost') {
       this.#cache.down()
       this.#ahead.clear()
     } else if (event.kind === 'names-recall') this.#ahead.recalled(event.gfid)

@@ -101,7 +101,11 @@ class OpenBehind implements Xlator {
     else if (event.kind === 'cache-invalidation') {
       const inode = this.#self.inodes.find(event.change.gfid)
       this.#listed.delete(event.change.gfid)
-      if (inode !== undefined) this.#permissions.set(inode, undefined)
+      if (inode !== undefined) {
+        this.#permissions.set(inode, undefined)
+        // The kernel drops its pages now, and the other client may delete the file next.
+        void this.#openAll(inode)
+      }
     }
     this.#self.notify(event)
   }
