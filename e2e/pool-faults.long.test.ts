@@ -238,6 +238,49 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     expect(await note(second)).toBe('chosen')
   })
 
+  test('keeps a token revoked after a recovery that lacked the revocation', async () => {
+    await using pool = await TestPool.create()
+    const servers = await pool.form(3)
+    const [first, second, third] = servers as [TestServer, TestServer, TestServer]
+    await first.settled(3, 3)
+    await first.gluster('api enable')
+    const create = async (name: string) =>
+      (await first.gluster(`api token create ${name} read-only`)).trim().split('\n').at(-1)
+    const [revoked, valid] = [await create('revoked'), await create('valid')]
+    const statusOn = (server: TestServer, token: string | undefined) =>
+      server.sh(`curl --silent --noproxy '*' --cacert /var/lib/glusterd/api-ca.pem -o /dev/null \
+        -w '%{http_code}' --oauth2-bearer ${token} https://localhost:24080/v1/session`)
+
+    await first.setConnected(false)
+    await first.gluster('pool recover')
+    await second.gluster('api token revoke revoked')
+    await third.powerOff()
+
+    // server2 follows the new epoch but cannot commit in it, because its etcd does not reply.
+    await first.sh('kill -STOP $(cat /run/gluster/etcd.pid)')
+    await first.setConnected(true)
+    await until('server2 follows', WAIT_MS_MAX, async () => (await second.status()).epoch === 2)
+    expect(await statusOn(second, revoked)).toBe('401')
+    await second.stopGlusterd('KILL')
+    await second.startGlusterd()
+    await until('it listens', WAIT_MS_MAX, async () => (await statusOn(second, valid)) === '200')
+    expect(await statusOn(second, revoked)).toBe('401')
+    expect(await statusOn(first, revoked)).toBe('200')
+
+    await first.sh('kill -CONT $(cat /run/gluster/etcd.pid)')
+    await until('server1 has the revocation', WAIT_MS_MAX, async () => {
+      return (await first.get<unknown[]>('/tokens')).length === 1
+    })
+    await third.boot()
+    await third.settled(3, 3)
+    for (const server of servers) {
+      expect([await statusOn(server, revoked), await statusOn(server, valid)]).toEqual([
+        '401',
+        '200',
+      ])
+    }
+  })
+
   test('needs etcd on both servers and the same join token', async () => {
     await using pool = await TestPool.create()
     const [first, second] = [pool.server(1), pool.server(2)]

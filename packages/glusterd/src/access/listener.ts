@@ -60,9 +60,9 @@ export class ApiListener {
   }
 
   start(): void {
-    const { state } = this.#pool
+    const { state, revocations } = this.#pool
     const follow = (): void => {
-      this.#credentials.follow(state.definition)
+      this.#credentials.follow(state.definition, revocations.hashes)
       this.#periodic.wake()
     }
     state.on('change', follow)

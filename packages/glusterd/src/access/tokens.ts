@@ -16,6 +16,7 @@ import {
 import { z } from 'zod'
 import type { CommandContext } from '../command-context.ts'
 import { updateSection } from '../pool/sections.ts'
+import type { Definition } from '../store/definition.ts'
 import { Section } from '../store/section.ts'
 import { isoTime } from './iso-time.ts'
 
@@ -29,6 +30,18 @@ const tokenRecord = tokenView.extend({ hash: z.string() })
 export type TokenRecord = z.infer<typeof tokenRecord>
 
 export const TOKENS = new Section('tokens', z.array(tokenRecord), [])
+
+/** The hashes of the latest revoked tokens, oldest first. See `CarriedRevocations`. */
+export const TOMBSTONES = new Section('revoked', z.array(z.string()), [])
+export const TOMBSTONES_MAX = 1024
+
+/** Removes the tokens that have these hashes, and records their tombstones. */
+export function withRevoked(definition: Definition, hashes: readonly string[]): Definition {
+  const tokens = TOKENS.read(definition).filter(({ hash }) => !hashes.includes(hash))
+  const earlier = TOMBSTONES.read(definition).filter(hash => !hashes.includes(hash))
+  const tombstones = [...earlier, ...hashes].slice(-TOMBSTONES_MAX)
+  return TOMBSTONES.write(TOKENS.write(definition, tokens), tombstones)
+}
 
 export function hashOf(secret: string): string {
   return createHash('sha256').update(secret).digest('hex')
@@ -67,8 +80,8 @@ export function revokeToken(context: CommandContext, name: string): Promise<Revo
   }
   return context.change(async () => {
     const record = find(TOKENS.read(context.pool.state.definition))
-    await updateSection(context.pool, TOKENS, tokens =>
-      tokens.toSpliced(tokens.indexOf(find(tokens)), 1),
+    await context.pool.store.update(definition =>
+      withRevoked(definition, [find(TOKENS.read(definition)).hash]),
     )
     const { warnings } = await context.apply()
     return { ...viewOf(record), warnings: [...warnings] }

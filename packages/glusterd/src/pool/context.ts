@@ -3,6 +3,7 @@
  */
 
 import type { Env } from '@ashlar/core'
+import type { CarriedRevocations } from '../access/carried-revocations.ts'
 import type { Settings } from '../settings.ts'
 import type { LocalState } from '../store/local-state.ts'
 import type { EtcdSupervisor } from './etcd/supervisor.ts'
@@ -17,6 +18,7 @@ export interface PoolContext {
   readonly settings: Settings
   readonly state: LocalState
   readonly store: PoolStore
+  readonly revocations: CarriedRevocations
   readonly hosts: Hosts
   readonly identity: ServerIdentity
   readonly client: PoolClient

@@ -84,7 +84,7 @@ export class CopySync {
 
   /** Installs a copy if it is of a later generation or a later epoch. */
   follow(epoch: Epoch, definition: Definition): void {
-    const { state, env } = this.#pool
+    const { state, revocations, env } = this.#pool
     if (epoch.id === state.epoch?.id) return state.accept(definition)
     if (epoch.number <= state.position.epoch) return
     const diverged =
@@ -92,6 +92,7 @@ export class CopySync {
         ? state.volumes().some(v => v.version > (definition.volumes.get(v.name)?.version ?? 0))
         : hasDiverged(state.position, epoch)
     if (diverged) {
+      revocations.carryInto(definition)
       const file = state.copyFile.keepDiverged({ definition: state.definition, epoch: state.epoch })
       env.log.error('the pool was recovered without changes that this server had', { file })
       this.onDiverged(definition)

@@ -6,6 +6,8 @@
 import { hostname } from 'node:os'
 import { ManagementError, type ProbeResult } from '@ashlar/contract'
 import type { Env } from '@ashlar/core'
+import { CarriedRevocations } from '../access/carried-revocations.ts'
+import { Periodic } from '../periodic.ts'
 import { poolPorts, type Settings } from '../settings.ts'
 import { type Peer, peerName } from '../store/definition.ts'
 import type { LocalState } from '../store/local-state.ts'
@@ -26,6 +28,8 @@ import { ServerIdentity } from './transport/identity.ts'
 import type { Handlers, ProcedureName, ReplyOf, RequestOf } from './transport/procedures.ts'
 import { PoolServer } from './transport/server.ts'
 
+const REVOCATION_RETRY_MS = 2_000
+
 /** The procedures that act on a server's own bricks and daemons. */
 export type AgentProcedure = Exclude<
   ProcedureName,
@@ -41,6 +45,7 @@ export class Pool implements PoolContext {
   readonly client: PoolClient
   readonly links: PeerLinks
   readonly store: PoolStore
+  readonly revocations: CarriedRevocations
   readonly etcd: EtcdSupervisor
   readonly sync: CopySync
   readonly takeover: Takeover
@@ -48,6 +53,7 @@ export class Pool implements PoolContext {
   /** Called when a peer connects or disconnects. */
   onConnectionChange: () => void = () => undefined
   readonly #admission: Admission
+  readonly #revoker: Periodic
   #agent: Handlers<AgentProcedure> | undefined
   #server: PoolServer | undefined
   #listenFailure: string | undefined
@@ -74,6 +80,10 @@ export class Pool implements PoolContext {
       observed: (link, changed) => this.#observed(link, changed),
     })
     this.store = new PoolStore({ env, settings, state, links: this.links })
+    this.revocations = new CarriedRevocations(state)
+    this.#revoker = new Periodic(env, 'repeating token revocations', REVOCATION_RETRY_MS, () =>
+      this.revocations.commit(this.store),
+    )
     this.etcd = new EtcdSupervisor({ env, settings, state })
     this.sync = new CopySync(this)
     this.#admission = new Admission(this, this.sync)
@@ -108,8 +118,12 @@ export class Pool implements PoolContext {
       env.log.warning('this server cannot join a pool', { reason: this.#listenFailure })
     }
     this.links.start()
-    state.on('change', () => this.keeper.wake())
-    this.keeper.wake()
+    const wake = (): void => {
+      this.keeper.wake()
+      this.#revoker.wake()
+    }
+    state.on('change', wake)
+    wake()
   }
 
   /** etcd keeps running. */
@@ -117,7 +131,7 @@ export class Pool implements PoolContext {
     this.links.stop()
     this.#server?.close()
     this.client.close()
-    await this.keeper.stop()
+    await Promise.all([this.keeper.stop(), this.#revoker.stop()])
     this.store.close()
   }
 
