@@ -11,6 +11,7 @@ const FILLING_PERCENT = 90
 const FULL_PERCENT = 99
 
 const START_GLUSTERD = 'systemctl start glusterd'
+const POOL_STATUS = 'gluster pool status'
 
 export function healthOf(problems: readonly HealthProblem[]): Health {
   const critical = problems.filter(({ severity }) => severity === 'critical')
@@ -46,17 +47,16 @@ export function selfHealDown(serverId: string, host: string): HealthProblem {
 
 /** `text` is a problem of `pool status`. */
 export function poolProblem(text: string): HealthProblem {
-  const reason = `${text}.`
   if (!text.startsWith('etcd has no quorum')) {
-    return {
-      code: 'POOL_NEEDS_ATTENTION',
-      severity: 'warning',
-      reason,
-      remedy: 'gluster pool status',
-    }
+    const reason = `${text}.`
+    return { code: 'POOL_NEEDS_ATTENTION', severity: 'warning', reason, remedy: POOL_STATUS }
   }
-  // Recovery can drop changes, so it has no action.
-  return { code: 'POOL_QUORUM_LOST', severity: 'critical', reason, remedy: 'gluster pool recover' }
+  // On the minority side of a partition, a recovery would drop the changes of the majority.
+  const reason =
+    'etcd has no quorum, so nothing can be changed on this server. Bring the unreachable servers ' +
+    "back. 'gluster pool recover' is only for servers that are permanently lost: it drops the " +
+    'changes that only those servers have.'
+  return { code: 'POOL_QUORUM_LOST', severity: 'critical', reason, remedy: POOL_STATUS }
 }
 
 export function brickDown(volume: Volume, brick: Brick): HealthProblem {

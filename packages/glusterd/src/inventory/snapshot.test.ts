@@ -5,7 +5,7 @@ import { toleranceOf } from '../provisioning/tolerance.ts'
 import { emptyDefinition, withVolume } from '../store/definition.ts'
 import { newVolume } from '../volume/shape.ts'
 import type { Brick, Volume } from '../volume/volume.ts'
-import { quoted } from './problems.ts'
+import { poolProblem, quoted } from './problems.ts'
 import { buildSnapshot } from './snapshot.ts'
 
 /** One letter for each brick's server. A server has one file system of 100 bytes, 10 of them used. */
@@ -63,6 +63,14 @@ test('a volume is critical only when files are unavailable', () => {
   )
   expect(summary(replicated, { splitBrains: 1 })).toBe('critical SPLIT_BRAIN HEAL_PENDING')
   expect(summary(volumeOn('ab'), { down: [1] })).toBe('critical BRICK_DOWN')
+})
+
+test('a recovery is not the remedy for lost quorum', () => {
+  expect(poolProblem('etcd has no quorum: bring servers back')).toMatchObject({
+    code: 'POOL_QUORUM_LOST',
+    reason: expect.stringContaining('only for servers that are permanently lost'),
+    remedy: 'gluster pool status',
+  })
 })
 
 test('a brick keeps its id in a renamed volume, and its replacement gets another', () => {
