@@ -119,6 +119,25 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
     await mount.unmount()
   })
 
+  test('an empty directory in place of a brick is not offered for a restart', async () => {
+    const [brick] = (await healthBecomes('/inventory/volumes/gv', [])).sets[0].bricks.slice(-1)
+    signal(brick.pid, 'SIGKILL')
+    await healthBecomes('/inventory/volumes/gv', ['BRICK_DOWN'])
+    // As after an unmount, the path leads to an empty directory of another file system.
+    await succeed('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'parent', brick.path])
+    try {
+      const missing = await until('the brick is missing', 30_000, async () => {
+        const entry = (await call('GET', '/inventory/volumes/gv')).sets[0].bricks[2]
+        return entry.health.problems[0].reason.includes('Mount its disk') && entry
+      })
+      expect(missing.health.problems[0].action).toBeUndefined()
+      expect(missing.capacity.totalBytes).toBe(brick.capacity.totalBytes)
+    } finally {
+      await succeed('umount', ['--lazy', brick.path])
+    }
+    await call('POST', '/volumes/gv/start', { force: true })
+  })
+
   test('a server that is down keeps its capacity, and serves the API when it returns', async () => {
     const third = pool.servers[2]!
     const before = await healthBecomes('/inventory/pool', [])

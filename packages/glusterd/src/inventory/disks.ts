@@ -1,7 +1,8 @@
 /** Reads file system totals and heal index sizes, without blocking glusterd's thread. */
 
-import { opendir, stat, statfs } from 'node:fs/promises'
+import { access, opendir, stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
+import { hasVolumeId } from '../volume/brick-directory.ts'
 import type { FilesystemReport } from './procedures.ts'
 
 const INDEX_ENTRIES_MAX = 10_000
@@ -14,6 +15,17 @@ export function filesystemOf(path: string): Promise<string | undefined> {
   return stat(path).then(
     ({ dev }) => String(dev),
     () => undefined,
+  )
+}
+
+/**
+ * False for the empty directory that an unmounted disk can leave at a brick's path. getxattr blocks
+ * the thread, so it is called only for a directory without `.glusterfs`.
+ */
+export function holdsBrick(path: string): Promise<boolean> {
+  return access(join(path, '.glusterfs')).then(
+    () => true,
+    () => hasVolumeId(path),
   )
 }
 

@@ -77,10 +77,23 @@ export function brickMissing(volume: Volume, brick: Brick): HealthProblem {
   return {
     code: 'BRICK_DOWN',
     severity: 'critical',
-    reason: `The directory of brick ${brickName(brick)} is missing. ${advice}`,
+    reason: `The directory of brick ${brickName(brick)} is missing or has no volume id. ${advice}`,
     remedy: canHeal(volume)
       ? `gluster volume replace-brick ${name} ${place} NEW-BRICK commit force`
       : `gluster volume start ${name} force`,
+    ...subject(volume, brick),
+  }
+}
+
+/** It has no action: `volume start force` fails without server quorum. */
+export function brickWithoutQuorum(volume: Volume, brick: Brick): HealthProblem {
+  return {
+    code: 'BRICK_DOWN',
+    severity: 'critical',
+    reason:
+      `Brick ${brickName(brick)} of volume ${volume.name} is stopped because its server has lost ` +
+      'server quorum. It starts again when enough servers are connected.',
+    remedy: POOL_STATUS,
     ...subject(volume, brick),
   }
 }

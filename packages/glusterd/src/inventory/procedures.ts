@@ -10,6 +10,7 @@ export type FilesystemReport = z.infer<typeof filesystemReport>
 const directoryReport = z.object({
   /** The last known one if the directory is missing; null if none is known. */
   filesystem: z.string().nullable(),
+  /** Also true if another directory is at its path, as when its disk is not mounted. */
   missing: z.boolean(),
 })
 
@@ -26,6 +27,8 @@ const serverReport = z.object({
   version: z.string(),
   /** A volume needs the self-heal daemon, and it does not run. */
   selfHealDown: z.boolean(),
+  /** Absent in the report of an earlier release. */
+  serverQuorumLost: z.boolean().optional(),
   filesystems: z.array(filesystemReport),
   /** All bricks and registered storage, by path. */
   directories: z.record(z.string(), directoryReport),

@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { type Env, systemRandom } from '@ashlar/core'
 import { expect, test } from 'vitest'
+import { QUORUM_TYPE } from '../pool/server-quorum.ts'
 import { toleranceOf } from '../provisioning/tolerance.ts'
 import { emptyDefinition, withVolume } from '../store/definition.ts'
 import { newVolume } from '../volume/shape.ts'
@@ -17,13 +18,17 @@ function volumeOn(servers: string, shape = {}): Volume {
   return { ...newVolume({ name: 'v', bricks: [], ...shape }, bricks, env), status: 'started' }
 }
 
-function inventory(volume: Volume, { down = [] as number[], splitBrains = 0 } = {}) {
+function inventory(
+  volume: Volume,
+  { down = [] as number[], splitBrains = 0, serverQuorumLost = false } = {},
+) {
   const perBrick = <T>(value: (n: number) => T) =>
     Object.fromEntries(volume.bricks.map(({ path }, n) => [path, value(n)]))
   const heals = { pendingHeals: splitBrains, splitBrains }
   const report = {
     version: '0',
     selfHealDown: false,
+    serverQuorumLost,
     filesystems: [{ id: '1', isRoot: false, totalBytes: 100, usedBytes: 10, freeBytes: 90 }],
     directories: perBrick(() => ({ filesystem: '1', missing: false })),
     bricks: perBrick(n => ({ online: !down.includes(n), pid: 1, port: 1, ...heals })),
@@ -63,6 +68,18 @@ test('a volume is critical only when files are unavailable', () => {
   )
   expect(summary(replicated, { splitBrains: 1 })).toBe('critical SPLIT_BRAIN HEAL_PENDING')
   expect(summary(volumeOn('ab'), { down: [1] })).toBe('critical BRICK_DOWN')
+})
+
+test('a brick that server quorum has stopped has no restart action', () => {
+  const problems = (volume: Volume) =>
+    inventory(volume, { down: [0, 1], serverQuorumLost: true }).health.problems
+  const volume = volumeOn('abc', { replica: 3 })
+  expect(problems(volume).map(({ action }) => action?.label)).toEqual(
+    Array(3).fill('Restart brick'),
+  )
+  const stopped = problems({ ...volume, options: new Map([[QUORUM_TYPE, 'server']]) })
+  expect(stopped.map(({ action }) => action)).toEqual([undefined, undefined, undefined])
+  expect(stopped[1]?.reason).toContain('lost server quorum')
 })
 
 test('a recovery is not the remedy for lost quorum', () => {

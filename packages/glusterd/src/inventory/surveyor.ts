@@ -10,9 +10,10 @@ import { healRequest } from '../heal/request.ts'
 import { canHeal, healIsEnabled } from '../heal/spec.ts'
 import type { HealSupervisor } from '../heal/supervisor.ts'
 import type { PoolContext } from '../pool/context.ts'
+import { hasServerQuorum } from '../pool/server-quorum.ts'
 import { storageOf } from '../provisioning/records.ts'
 import { type Brick, setWidth, type Volume } from '../volume/volume.ts'
-import { countPendingHeals, filesystemOf, measureFilesystem } from './disks.ts'
+import { countPendingHeals, filesystemOf, holdsBrick, measureFilesystem } from './disks.ts'
 import { Latest } from './latest.ts'
 import type { BrickReport, FilesystemReport, ServerReport } from './procedures.ts'
 
@@ -66,6 +67,7 @@ export class Surveyor {
     return {
       version,
       selfHealDown: needsHealer && healer.pid === undefined,
+      serverQuorumLost: !pool.state.frozen && !hasServerQuorum(pool),
       ...this.#lastDisks,
       bricks: Object.fromEntries(await Promise.all(reports)),
     }
@@ -87,8 +89,11 @@ export class Surveyor {
     ]
     const filesystems = new Map<string, FilesystemReport>()
     const directories: Disks['directories'] = {}
-    for (const { path } of places) {
-      const id = await filesystemOf(path)
+    for (const place of places) {
+      const { path } = place
+      const found = await filesystemOf(path)
+      const inPlace = found !== undefined && ('serverId' in place || (await holdsBrick(path)))
+      const id = inPlace ? found : undefined
       const filesystem = id ?? previous.directories[path]?.filesystem ?? null
       directories[path] = { filesystem, missing: id === undefined }
       if (id === undefined || filesystems.has(id)) continue

@@ -1,6 +1,7 @@
 /** Builds a volume's entry of the inventory, with its sets and bricks, from a survey. */
 
 import type { HealthProblem, InventoryBrick, InventorySet, InventoryVolume } from '@ashlar/contract'
+import { usesServerQuorum } from '../pool/server-quorum.ts'
 import { inSets } from '../volume/placement.ts'
 import { isAvailable, scaled, typeOf } from '../volume/topology.ts'
 import {
@@ -16,6 +17,7 @@ import {
 import { brickId } from './brick-id.ts'
 import { usableSpace } from './capacity.ts'
 import * as problem from './problems.ts'
+import type { ServerReport } from './procedures.ts'
 import { filesystemAt, type Survey } from './survey.ts'
 
 export function volumeEntry(
@@ -80,8 +82,7 @@ function brickEntry(volume: Volume, brick: Brick, index: number, survey: Survey)
     if (server?.connected !== true) problems.unshift(problem.brickUnreachable(volume, brick))
   } else if (!process.online) {
     state = 'offline'
-    const missing = report?.directories[brick.path]?.missing === true
-    problems.unshift((missing ? problem.brickMissing : problem.brickDown)(volume, brick))
+    problems.unshift(offlineProblem(volume, brick, report))
   }
   return {
     id: brickId(volume, brick),
@@ -100,6 +101,13 @@ function brickEntry(volume: Volume, brick: Brick, index: number, survey: Survey)
     pendingHeals: process?.pendingHeals ?? null,
     health: problem.healthOf(problems),
   }
+}
+
+function offlineProblem(volume: Volume, brick: Brick, report?: ServerReport): HealthProblem {
+  if (report?.directories[brick.path]?.missing === true) return problem.brickMissing(volume, brick)
+  const byQuorum =
+    report?.serverQuorumLost === true && usesServerQuorum(volume) && brick.offline !== true
+  return (byQuorum ? problem.brickWithoutQuorum : problem.brickDown)(volume, brick)
 }
 
 function setProblems(volume: Volume, { name, available, bricks }: InventorySet): HealthProblem[] {

@@ -31,7 +31,7 @@ const TEST = 'trusted.glusterfs.test'
 const IS_ROOT = process.geteuid?.() === 0
 
 /** The name on disk: without root a brick keeps its attributes under `user.`, as posix does. */
-function own(name: string): string {
+export function own(name: string): string {
   return IS_ROOT ? name : `user.${name}`
 }
 
@@ -63,6 +63,10 @@ export function inspectDirectory(path: string): DirectoryState {
     volumeId: xattr(VOLUME_ID),
     gfid: xattr(GFID),
   }
+}
+
+export function hasVolumeId(path: string): boolean {
+  return typeof lgetxattr(path, own(VOLUME_ID)) !== 'number'
 }
 
 /** Undoes `prepareBrick`, `claimBrick` and the first start of a brick. Never deletes user files. */
