@@ -57,6 +57,23 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
     expect((await gluster('storage list')).match(/ yes +100\.0 MiB/g)).toHaveLength(6)
   })
 
+  test('storage is offline while its disk is not mounted, also below another disk', async () => {
+    const { host, path } = pool.servers[1]!
+    const [parent, disk] = [join(path, 'parent'), join(path, 'parent/disk')]
+    for (const directory of [parent, disk]) {
+      mkdirSync(directory)
+      await succeed('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'disk', directory])
+    }
+    const { id, online } = await call('POST', '/storage', { host, path: disk })
+    expect(online).toBe(true)
+    await succeed('umount', [disk])
+    await until('the storage is offline', 30_000, async () =>
+      (await call('GET', '/storage')).some(each => each.id === id && !each.online),
+    )
+    await call('DELETE', `/storage/${id}`)
+    await succeed('umount', [parent])
+  })
+
   test.each(volumeType.options)('previews and creates a volume of type %s', async type => {
     const request = { name: type, type, sizeBytes: 4 * MIB }
     const plan = await call('POST', '/volumes/plan', request)

@@ -21,7 +21,7 @@ export const storageView = z.object({
   serverId: z.string(),
   host: z.string(),
   path: z.string(),
-  /** Its server replies and the directory is accessible. */
+  /** Its server replies and the directory is accessible, with its disk mounted. */
   online: z.boolean(),
   /** Of its file system; the last known figures while it is not online. */
   capacity: capacity.nullable(),

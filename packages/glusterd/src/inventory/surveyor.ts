@@ -12,6 +12,7 @@ import type { HealSupervisor } from '../heal/supervisor.ts'
 import type { PoolContext } from '../pool/context.ts'
 import { hasServerQuorum } from '../pool/server-quorum.ts'
 import { storageOf } from '../provisioning/records.ts'
+import { MarkCheck } from '../provisioning/storage-mark.ts'
 import { type Brick, setWidth, type Volume } from '../volume/volume.ts'
 import { countPendingHeals, filesystemOf, holdsBrick, measureFilesystem } from './disks.ts'
 import { Latest } from './latest.ts'
@@ -36,6 +37,7 @@ const NO_HEALS: Heals = { pendingHeals: null, splitBrains: 0 }
 export class Surveyor {
   readonly #deps: SurveyorDeps
   readonly #measured: Latest<Disks & { heals: Map<string, Heals> }>
+  readonly #marks = new MarkCheck()
   #lastDisks = NO_DISKS
 
   constructor(deps: SurveyorDeps) {
@@ -92,7 +94,9 @@ export class Surveyor {
     for (const place of places) {
       const { path } = place
       const found = await filesystemOf(path)
-      const inPlace = found !== undefined && ('serverId' in place || (await holdsBrick(path)))
+      const inPlace =
+        found !== undefined &&
+        (await ('serverId' in place ? this.#marks.matches(place) : holdsBrick(path)))
       const id = inPlace ? found : undefined
       const filesystem = id ?? previous.directories[path]?.filesystem ?? null
       directories[path] = { filesystem, missing: id === undefined }

@@ -3,6 +3,7 @@
 import { stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
+import { gfidText } from '@ashlar/core'
 import { measureFilesystem } from '../inventory/disks.ts'
 import type { FilesystemReport } from '../inventory/procedures.ts'
 import type { PoolContext } from '../pool/context.ts'
@@ -10,8 +11,10 @@ import type { Handlers } from '../pool/transport/procedures.ts'
 import { refuseUsed, testAttributes } from '../volume/brick-directory.ts'
 import { contains, locate, realPathOf } from '../volume/brick-location.ts'
 import type { PROVISIONING_PROCEDURES } from './procedures.ts'
+import { markStorage } from './storage-mark.ts'
 
 export function provisioningHandlers({
+  env,
   settings,
 }: PoolContext): Handlers<keyof typeof PROVISIONING_PROCEDURES> {
   const nearestFilesystem = async (path: string): Promise<FilesystemReport | null> =>
@@ -32,7 +35,7 @@ export function provisioningHandlers({
       if (onRoot && !force) refuse("is on the root file system. Mount its disk, or use 'force'")
       refuseUsed(realPath)
       testAttributes({ host: 'localhost', path: realPath })
-      return { realPath, onRoot }
+      return { realPath, onRoot, mark: markStorage(realPath, gfidText(env.random.uuid())) }
     },
     locatePaths: async ({ paths }) => {
       const filesystems = []

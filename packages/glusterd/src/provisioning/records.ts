@@ -11,6 +11,8 @@ const storageRecord = z.object({
   path: z.string(),
   /** It was accepted on the root file system. */
   onRoot: z.boolean(),
+  /** The value of the directory's xattr. Absent if an earlier release has registered it. */
+  mark: z.string().optional(),
 })
 export type Storage = z.infer<typeof storageRecord>
 

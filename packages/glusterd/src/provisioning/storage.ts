@@ -86,8 +86,8 @@ export class StorageCommands {
     if (outcome?.reply === undefined) {
       throw new ManagementError('PEER_UNREACHABLE', `Host ${host} not connected`)
     }
-    const { realPath, onRoot } = outcome.reply
-    return { id: gfidText(pool.env.random.uuid()), serverId, host, path: realPath, onRoot }
+    const { realPath, onRoot, mark } = outcome.reply
+    return { id: gfidText(pool.env.random.uuid()), serverId, host, path: realPath, onRoot, mark }
   }
 }
 
