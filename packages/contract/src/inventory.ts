@@ -84,7 +84,7 @@ export const inventoryVolume = z.object({
   capacity: capacity.nullable(),
   /** The size that it was provisioned or grown to; null if it was created from given bricks. */
   sizeBytes: z.number().nullable(),
-  /** The sum over its bricks, so a file may count more than once. */
+  /** The entries in the largest heal index of each set, summed over the sets. */
   pendingHeals: z.number().int(),
   /** Entries that the self-heal daemons found in split-brain in their latest sweeps. */
   splitBrains: z.number().int(),

@@ -82,6 +82,12 @@ test('a brick that server quorum has stopped has no restart action', () => {
   expect(stopped[1]?.reason).toContain('lost server quorum')
 })
 
+test('an entry that several bricks of a set list counts once', () => {
+  const { pendingHeals, health } = inventory(volumeOn('abcabc', { replica: 3 }), { splitBrains: 4 })
+  expect(pendingHeals).toBe(8)
+  expect(health.problems.at(-1)?.reason).toBe('Volume v has 8 entries to heal.')
+})
+
 test('a recovery is not the remedy for lost quorum', () => {
   expect(poolProblem('etcd has no quorum: bring servers back')).toMatchObject({
     code: 'POOL_QUORUM_LOST',

@@ -40,8 +40,10 @@ export function volumeEntry(
       bricks: members,
     }),
   )
-  const pendingHeals = sum(bricks.map(brick => brick.pendingHeals ?? 0))
-  // Every replica lists the same entries.
+  // The bricks of a set list the same entries.
+  const pendingHeals = sum(
+    sets.map(set => Math.max(...set.bricks.map(brick => brick.pendingHeals ?? 0))),
+  )
   const splitBrains = sum(sets.map(set => Math.max(...set.bricks.map(splitBrainsOf(survey)))))
   return {
     id: volume.id,
