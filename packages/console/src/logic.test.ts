@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { url, withQuery } from './api/client.ts'
 import { formatBytes, formatDuration } from './format.ts'
-import { pendingFiles } from './pages/healing/pending-files.ts'
+import { pendingFiles, resolveTarget } from './pages/healing/pending-files.ts'
 import { percentDone } from './pages/jobs/job-progress.ts'
 import { parsePlace, parsePlaces } from './places.ts'
 
@@ -61,4 +61,10 @@ test('a file that several bricks list appears once, with its most urgent state',
     { name: '/f', state: 'split-brain', bricks: ['b:/2', 'a:/1'] },
     { name: 'gfid:g', state: 'pending', bricks: ['a:/1'] },
   ])
+})
+
+test('a split-brain is resolved by gfid unless the path was edited', () => {
+  const file = { gfid: 'g', name: '/caf\uFFFD' }
+  expect(resolveTarget(file, file.name)).toBe('gfid:g')
+  expect(resolveTarget(file, '/directory/entry')).toBe('/directory/entry')
 })

@@ -25,3 +25,11 @@ export function pendingFiles(info: HealInfoView): PendingFile[] {
   }
   return [...files.values()]
 }
+
+/**
+ * The `file` of a split-brain request. It is the gfid unless the operator has entered another path:
+ * a name that is not UTF-8 does not survive JSON.
+ */
+export function resolveTarget(file: Pick<PendingFile, 'name' | 'gfid'>, entered: string): string {
+  return entered === file.name ? `gfid:${file.gfid}` : entered
+}

@@ -7,7 +7,7 @@ import { send, url } from '../../api/client.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { useText } from '../../ui/fields.tsx'
 import { Notice } from '../../ui/notice.tsx'
-import type { PendingFile } from './pending-files.ts'
+import { type PendingFile, resolveTarget } from './pending-files.ts'
 
 export function ResolveDialog({ volume, file }: { volume: InventoryVolume; file: PendingFile }) {
   const path = useText(file.name)
@@ -16,16 +16,17 @@ export function ResolveDialog({ volume, file }: { volume: InventoryVolume; file:
   const candidates = volume.sets
     .filter(set => set.bricks.some(brick => file.bricks.includes(brick.name)))
     .flatMap(set => set.bricks.filter(brick => !brick.arbiter))
+  const target = resolveTarget(file, path.value)
   const request: SplitBrainRequest =
     source === 'latest-mtime' || source === 'bigger-file'
-      ? { policy: source, file: path.value }
-      : { policy: 'source-brick', brick: source, file: path.value }
+      ? { policy: source, file: target }
+      : { policy: 'source-brick', brick: source, file: target }
   return (
     <ChangeDialog
       destructive
       title="Resolve a split-brain"
       submit="Overwrite the other replicas"
-      run={() => resolve(volume.name, request)}
+      run={() => resolve(volume.name, request, path.value)}
       done={`${path.value} is healed.`}
     >
       <TextInput
@@ -52,9 +53,9 @@ export function ResolveDialog({ volume, file }: { volume: InventoryVolume; file:
 }
 
 /** The route replies 200 also for a file that it could not heal. */
-async function resolve(volume: string, request: SplitBrainRequest): Promise<void> {
+async function resolve(volume: string, request: SplitBrainRequest, name: string): Promise<void> {
   const path = url`/v1/volumes/${volume}/heal/split-brain`
   const { files } = await send<SplitBrainAnswer>('POST', path, request)
   const failed = files.find(each => !each.healed)
-  if (failed !== undefined) throw new Error(`${failed.file} was not healed: ${failed.reason}`)
+  if (failed !== undefined) throw new Error(`${name} was not healed: ${failed.reason}`)
 }
