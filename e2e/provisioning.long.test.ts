@@ -1,7 +1,7 @@
 // Provisioning of all nine types, health with its remedies, and the life cycle of the TLS listener.
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { connect } from 'node:tls'
@@ -212,5 +212,14 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
     expect((await served()).verify(old.publicKey)).toBe(false)
     expect(await call('POST', '/api/disable')).toMatchObject({ enabled: false })
     await expect(served()).rejects.toThrow('ECONNREFUSED')
+  })
+
+  test('a detached server deletes the key of its listener', async () => {
+    const { host, path } = pool.servers[2]!
+    const key = join(path, 'glusterd/pool/api-server.pem')
+    for (const line of ['stop', 'delete']) await gluster(`--mode=script volume ${line} gv`)
+    expect(existsSync(key)).toBe(true)
+    await gluster(`--mode=script peer detach ${host}`)
+    await until('the key is deleted', 30_000, () => !existsSync(key))
   })
 })

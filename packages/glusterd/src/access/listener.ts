@@ -15,7 +15,7 @@ import type { ReplyOf } from '../pool/transport/procedures.ts'
 import { API_SETTINGS } from './api-settings.ts'
 import { Credentials } from './credentials.ts'
 import { type Gate, NetworkGate } from './gate.ts'
-import { serverCertificate } from './server-certificate.ts'
+import { discardIssuedCertificate, serverCertificate } from './server-certificate.ts'
 
 const CHECK_INTERVAL_MS = 10_000
 /** Lets the request that has disabled or moved the listener receive its reply. */
@@ -91,6 +91,7 @@ export class ApiListener {
     const api = API_SETTINGS.read(this.#pool.state.definition)
     const current = this.#listening
     if (this.#stopped) return
+    if (api.authority === undefined) discardIssuedCertificate(this.#pool)
     const pair = api.enabled ? await serverCertificate(this.#pool, api) : undefined
     if (pair === undefined || current?.port !== api.port) {
       this.#listening = pair === undefined ? undefined : await this.#open(api.port, pair)

@@ -1,7 +1,7 @@
 /** The certificate and key of this server's TLS listener. It never uses the server's pool identity. */
 
 import { X509Certificate } from 'node:crypto'
-import { chmodSync, readFileSync, statSync } from 'node:fs'
+import { chmodSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { hostname, networkInterfaces } from 'node:os'
 import { join } from 'node:path'
@@ -21,6 +21,15 @@ export async function serverCertificate(pool: PoolContext, api: ApiSettings): Pr
   const published = authorityFile(pool.settings)
   if (updateFile(published, api.authority.cert)) chmodSync(published, 0o644)
   return issuedCertificate(pool, api.authority)
+}
+
+/** Clients that trust the pool's authority would still accept the key of a detached server. */
+export function discardIssuedCertificate(pool: PoolContext): void {
+  rmSync(issuedFile(pool), { force: true })
+}
+
+function issuedFile({ state }: PoolContext): string {
+  return join(state.copyFile.directory, 'api-server.pem')
 }
 
 function givenCertificate({ certFile, keyFile }: { certFile: string; keyFile: string }): KeyPair {
@@ -46,7 +55,7 @@ function readPem(file: string): string {
 /** It is saved, so that a browser's exception for it survives a restart. */
 async function issuedCertificate(pool: PoolContext, authority: KeyPair): Promise<KeyPair> {
   const { env, state } = pool
-  const file = join(state.copyFile.directory, 'api-server.pem')
+  const file = issuedFile(pool)
   const hostnames = ownNames(pool)
   let pem = readIfPresent(file)
   if (pem === undefined || !isCurrent(pem, authority, hostnames)) {
