@@ -4,6 +4,7 @@ import { expect, test } from 'vitest'
 import { nestingOf } from '../api/json-body.ts'
 import { emptyDefinition } from '../store/definition.ts'
 import { deserialize, serialize } from '../store/records.ts'
+import { OmittedEntries } from './audit.ts'
 import { Credentials } from './credentials.ts'
 import { RateLimit } from './rate-limit.ts'
 import { maskSecrets } from './secrets.ts'
@@ -67,6 +68,19 @@ test('a rate limit holds for each key until the minute ends', () => {
   expect([limit.isExhausted('a'), limit.secondsLeft]).toEqual([true, 1])
   time.now = 60_000
   expect(limit.take('a')).toBe(true)
+})
+
+test('omitted audit entries are logged as one count for each minute', () => {
+  const { env, time } = setUp()
+  const logged: unknown[] = []
+  const log = { warning: (_message: string, fields: unknown) => logged.push(fields) }
+  const omitted = new OmittedEntries({ ...env, log } as unknown as Env)
+  for (const count of [3, 0, 1]) {
+    for (let n = 0; n < count; n++) omitted.add()
+    for (const expire of time.timers.keys()) expire()
+  }
+  omitted.flush()
+  expect(logged).toEqual([{ count: 3 }, { count: 1 }])
 })
 
 test('masks secrets in properties, options and URLs', () => {

@@ -1,6 +1,7 @@
 /** Which requests enter the audit log, and the log of the whole pool. */
 
 import type { AuditPage } from '@ashlar/contract'
+import type { Env, Timer } from '@ashlar/core'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type ApiDeps, isSafeMethod } from '../api/routes.ts'
 import type { CommandContext } from '../command-context.ts'
@@ -14,14 +15,44 @@ const URL_CHARACTERS_MAX = 512
 const BODY_CHARACTERS_MAX = 2048
 /** For each read-only token, and for all unknown callers together: they must not flush the log. */
 const UNPRIVILEGED_ENTRIES_PER_MINUTE = 60
+const OMITTED_REPORT_MS = 60_000
+
+/** Counts the entries beyond the rate limit, and logs the count at most once a minute. */
+export class OmittedEntries {
+  readonly #env: Env
+  #count = 0
+  #timer: Timer | undefined
+
+  constructor(env: Env) {
+    this.#env = env
+  }
+
+  add(): void {
+    this.#count += 1
+    this.#timer ??= this.#env.clock.after(OMITTED_REPORT_MS, () => this.flush())
+  }
+
+  flush(): void {
+    if (this.#timer === undefined) return
+    this.#env.log.warning('audit entries over the rate limit were omitted', { count: this.#count })
+    this.#timer.cancel()
+    this.#timer = undefined
+    this.#count = 0
+  }
+}
 
 /** Uses `onSend`, which also runs when the client has disconnected before the reply. */
 export function auditRequests(app: FastifyInstance, { env, audit, manager }: ApiDeps): void {
   const unprivileged = new RateLimit(env.clock, UNPRIVILEGED_ENTRIES_PER_MINUTE)
+  const omitted = new OmittedEntries(env)
+  app.addHook('onClose', async () => omitted.flush())
   app.addHook('onSend', async (request, { statusCode: status }) => {
     const { caller, method, body, socket } = request
     if (!isAudited(request, status)) return
-    if (caller?.role !== 'admin' && !unprivileged.take(caller?.name ?? '(unknown)')) return
+    if (caller?.role !== 'admin' && !unprivileged.take(caller?.name ?? '(unknown)')) {
+      omitted.add()
+      return
+    }
     // The body of a failed login may be a token in the wrong place.
     const text = caller === null ? undefined : JSON.stringify(maskSecrets(body))
     audit.append({
