@@ -61,7 +61,11 @@ export function occurrence(
   values: Readonly<Record<string, string>>,
 ): Occurrence {
   const [severity, template] = CATALOG[event]
-  const summary = template.replace(/\{([\w-]+)\}/g, (_match, key: string) => values[key] ?? '')
+  const { peer, brick, error } = values
+  // Most errors of a brick's start are complete sentences about that brick.
+  const summary = error?.startsWith(`Brick ${peer}:${brick} `)
+    ? error
+    : template.replace(/\{([\w-]+)\}/g, (_match, key: string) => values[key] ?? '')
   const message = Object.fromEntries(
     Object.entries(values).map(([key, value]) => [key, truncated(value, VALUE_LENGTH_MAX)]),
   )

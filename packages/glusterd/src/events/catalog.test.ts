@@ -1,0 +1,11 @@
+import { expect, test } from 'vitest'
+import { occurrence } from './catalog.ts'
+
+test.each([
+  ['Brick h:/b did not start: exit 1.', 'Brick h:/b did not start: exit 1.'],
+  ['Brick h:/b has lost its directory.', 'Brick h:/b has lost its directory.'],
+  ['No port is free.', 'Brick h:/b did not start: No port is free.'],
+])('the summary of a failed start names the brick once: %s', (error, summary) => {
+  const event = occurrence('BRICK_START_FAILED', 'v', { peer: 'h', brick: '/b', error })
+  expect(event).toMatchObject({ summary, message: { error } })
+})
