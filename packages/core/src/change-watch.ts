@@ -25,7 +25,8 @@ export const WATCH_MS = WATCHED_CACHE_MS + 600_000 + 60_000
 /** Each includes XATTR: no second notification follows, so md-cache must drop everything. */
 export const WatchFlags = {
   DATA: UpcallFlag.SIZE | UpcallFlag.TIMES | UpcallFlag.XATTR,
-  ATTRIBUTES: UpcallFlag.MODE | UpcallFlag.OWN | UpcallFlag.XATTR,
+  /** TIMES makes the data caches drop the file, for the same reason. */
+  ATTRIBUTES: UpcallFlag.TIMES | UpcallFlag.MODE | UpcallFlag.OWN | UpcallFlag.XATTR,
   /** The object has been renamed or has lost a link. */
   LINKS: UpcallFlag.NLINK | UpcallFlag.XATTR,
   /** The object must be looked up again, and so must all entries of a directory. */
