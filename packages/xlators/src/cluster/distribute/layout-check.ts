@@ -4,9 +4,18 @@
  * entry would be on a subvolume where no other client looks for it.
  */
 
-import { Dict, type Inode, inodeLoc, type Reply, type Step, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  type Inode,
+  inodeLoc,
+  type Loc,
+  type Reply,
+  type Step,
+  type Subvolume,
+} from '@ashlar/core'
 import { LAYOUT_BYTES, parseRange } from './layout.ts'
-import type { Distribution } from './volume.ts'
+import { type Distribution, internalCtx } from './volume.ts'
 
 /** The lookup that returns the directory's range on one subvolume. */
 export function rangeLookup(volume: Distribution, directory: Inode): Step & { fop: 'lookup' } {
@@ -26,4 +35,20 @@ export function hashesElsewhere(
   if (range === undefined) return false
   const hash = volume.names.hash(name)
   return range.start === range.stop || hash < range.start || hash > range.stop
+}
+
+/**
+ * For a directory's name that is locked on `hashed`. Under an outdated layout that lock does not exclude
+ * another client's directory heal, which would recreate the name after an rmdir or rename. A volume
+ * that was never rebalanced needs no check.
+ */
+export async function isLockMisplaced(
+  volume: Distribution,
+  ctx: Ctx,
+  { parent, name }: Loc,
+  hashed: Subvolume,
+): Promise<boolean> {
+  if (volume.volumeCommitHash === 0 || parent === undefined) return false
+  const range = await hashed.lookup(internalCtx(ctx), rangeLookup(volume, parent).args)
+  return hashesElsewhere(volume, name, hashed, range)
 }

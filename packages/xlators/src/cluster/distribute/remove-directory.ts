@@ -9,6 +9,7 @@ import {
   failure,
   type Failure,
   type FopArgs,
+  type Loc,
   type ParentReply,
   type Reply,
   type Subvolume,
@@ -16,13 +17,19 @@ import {
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
 import { parentLoc } from './directories.ts'
 import { acquire, type HeldLocks } from './held-locks.ts'
+import { isLockMisplaced } from './layout-check.ts'
 import { dropLeftovers } from './leftovers.ts'
 import { namespaceLocks } from './locks.ts'
-import { lookup } from './lookup.ts'
+import { confirmCommitHash, lookup, refreshLayout } from './lookup.ts'
 import { type Distribution, internalCtx, isGone, worstFailure } from './volume.ts'
 
 /** Rounds of one rmdir, each of which removes a page of stale linkto files per subvolume; then ENOTEMPTY. */
 const ROUNDS_MAX = 1000
+
+interface LockedName {
+  readonly hashed: Subvolume | undefined
+  readonly locks: HeldLocks | undefined
+}
 
 /** Gives the parent's attributes the fixed size of a directory. */
 export function tidyParents(reply: Reply<'unlink'>): Reply<'unlink'> {
@@ -51,13 +58,10 @@ async function rmdirEverywhere(
   ctx: Ctx,
   args: FopArgs['rmdir'],
 ): Promise<Reply<'rmdir'>> {
-  const hashed = volume.hashedChild(args.loc.parent, args.loc.name)
   if (volume.upChildren().length < volume.children.length) return failure(Errno.ENOTCONN)
-  const locks =
-    hashed === undefined
-      ? undefined
-      : await acquire(volume, ctx, namespaceLocks(hashed, parentLoc(args.loc), args.loc.name))
-  if (locks?.ok === false) return locks
+  const locked = await lockName(volume, ctx, args.loc)
+  if ('ok' in locked) return locked
+  const { hashed, locks } = locked
   let reply: Reply<'rmdir'>
   try {
     reply = await rmdirLocked(volume, ctx, args, { hashed, locks })
@@ -71,11 +75,29 @@ async function rmdirEverywhere(
   return reply
 }
 
+/** Locks the name on its hashed subvolume, if it has one. */
+async function lockName(
+  volume: Distribution,
+  ctx: Ctx,
+  loc: Loc,
+  verify = true,
+): Promise<LockedName | Failure> {
+  const { parent, name } = loc
+  const hashed = volume.hashedChild(parent, name)
+  if (hashed === undefined || parent === undefined) return { hashed: undefined, locks: undefined }
+  await confirmCommitHash(volume, ctx, hashed)
+  const locks = await acquire(volume, ctx, namespaceLocks(hashed, parentLoc(loc), name))
+  if (!locks.ok) return locks
+  if (!verify || !(await isLockMisplaced(volume, ctx, loc, hashed))) return { hashed, locks }
+  locks.release()
+  return (await refreshLayout(volume, ctx, parent)) ?? lockName(volume, ctx, loc, false)
+}
+
 async function rmdirLocked(
   volume: Distribution,
   ctx: Ctx,
   args: FopArgs['rmdir'],
-  { hashed, locks }: { hashed: Subvolume | undefined; locks: HeldLocks | undefined },
+  { hashed, locks }: LockedName,
 ): Promise<Reply<'rmdir'>> {
   if (hashed === undefined || locks === undefined)
     return removeFrom(volume, ctx, args, volume.children)

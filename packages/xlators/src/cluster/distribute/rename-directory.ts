@@ -12,6 +12,7 @@ import {
   type Failure,
   type FopArgs,
   type Gfid,
+  type Inode,
   isExclusive,
   type Loc,
   renameOnly,
@@ -20,9 +21,11 @@ import {
 } from '@ashlar/core'
 import { parentLoc, placeOf } from './directories.ts'
 import { acquire, type Work } from './held-locks.ts'
+import { isLockMisplaced } from './layout-check.ts'
 import { firstEntries } from './leftovers.ts'
 import { type LockRequest, namespaceLocks, namespaceOrder } from './locks.ts'
-import { lookup } from './lookup.ts'
+import { confirmCommitHash, lookup, refreshLayout } from './lookup.ts'
+import { STALE_PLACES, stalePlaces } from './rename-check.ts'
 import { healDirectoryLater } from './rename-recovery.ts'
 import { DirectoryRename } from './directory-rename.ts'
 import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
@@ -30,6 +33,18 @@ import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts
 type RenameArgs = FopArgs['rename']
 
 export async function renameDirectory(
+  volume: Distribution,
+  ctx: Ctx,
+  args: RenameArgs,
+): Promise<Reply<'rename'>> {
+  const reply = await placeAndRename(volume, ctx, args)
+  if (reply.ok || reply.xdata?.has(STALE_PLACES) !== true) return reply
+  const directories = [...new Set([args.oldloc.parent, args.newloc.parent])] as Inode[]
+  await Promise.all(directories.map(directory => refreshLayout(volume, ctx, directory)))
+  return placeAndRename(volume, ctx, args)
+}
+
+async function placeAndRename(
   volume: Distribution,
   ctx: Ctx,
   args: RenameArgs,
@@ -47,7 +62,9 @@ export async function renameDirectory(
   const requests = names.flatMap(({ on, loc, name }) => namespaceLocks(on, loc, name))
   const places = { sourceHashed, targetHashed }
   const early = sourceHashed === targetHashed && targetHashed.capabilities().compounds
-  if (early && !newloc.inode.linked) {
+  await confirmCommitHash(volume, ctx, sourceHashed)
+  // The fast path cannot check the layout before its first change.
+  if (early && !newloc.inode.linked && volume.volumeCommitHash === 0) {
     const reply = await renameEarly(volume, ctx, args, { ...places, requests })
     // EEXIST: another client has created the target since its lookup.
     if (reply.ok || reply.errno !== Errno.EEXIST || isExclusive(args))
@@ -120,6 +137,11 @@ async function renameChecked(
   let reply: Reply<'rename'>
   let replaces: boolean
   try {
+    const misplaced = await Promise.all([
+      isLockMisplaced(volume, ctx, oldloc, sourceHashed),
+      isLockMisplaced(volume, ctx, newloc, targetHashed),
+    ])
+    if (misplaced.includes(true)) return stalePlaces(Errno.EBUSY)
     const [source, target] = attempts.map(
       each => locks.reply(each, 'lookup') ?? failure(Errno.ENOTCONN),
     ) as [Reply<'lookup'>, Reply<'lookup'>]
