@@ -4,6 +4,7 @@
  * Source: xlators/cluster/dht/src/dht-linkfile.c.
  */
 
+import type { Dict } from './dict.ts'
 import { S_IFMT, S_IFREG } from './iatt.ts'
 
 export const LINKTO_KEY = 'trusted.glusterfs.dht.linkto'
@@ -17,9 +18,25 @@ export const UNLINK_NO_LINKTO = 'ashlar.unlink-no-linkto'
 export const UNLINK_GFID = 'ashlar.unlink-gfid'
 /** Unlink xdata: fail with EMLINK unless the entry is the file's last hard link. */
 export const UNLINK_LAST = 'ashlar.unlink-last'
+/** The mode bits that rebalance adds to a file while it copies it. */
+export const COPYING_BITS = 0o3000
+/**
+ * Setattr xdata: fail with EBUSY if the file has a linkto xattr and a mode that the value names. A
+ * chmod would erase that mode, and another client's write would not notice the migration.
+ */
+export const KEEP_MARKS = 'ashlar.keep-marks'
+export const KeepMarks = { STUB: 1, STUB_OR_COPYING: 2 } as const
 const PERMISSION_BITS = 0o7777
 
 /** True for a linkto file's mode. A user file matches only if just its sticky bit is set. */
 export function hasLinktoMode({ mode }: { readonly mode: number }): boolean {
   return (mode & S_IFMT) === S_IFREG && (mode & PERMISSION_BITS) === LINKTO_MODE
+}
+
+/** True if `KEEP_MARKS` in `xdata` names the mode of `stat`. The caller checks the xattr. */
+export function keepsMarks(xdata: Dict | undefined, stat: { readonly mode: number }): boolean {
+  const kept = xdata?.getNumber(KEEP_MARKS)
+  if (kept === undefined) return false
+  const copying = (stat.mode & (S_IFMT | COPYING_BITS)) === (S_IFREG | COPYING_BITS)
+  return hasLinktoMode(stat) || (copying && kept === KeepMarks.STUB_OR_COPYING)
 }

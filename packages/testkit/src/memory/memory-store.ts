@@ -45,17 +45,14 @@ export class MemoryStore {
     return this.#byGfid.values()
   }
 
-  /** A path of a file; undefined when it has no name. */
-  pathOf(file: MemoryFile): string | undefined {
-    if (file === this.root) return ''
-    for (const directory of this.#byGfid.values()) {
-      for (const entry of directory.entries.values()) {
-        if (entry.file !== file) continue
-        const above = this.pathOf(directory)
-        if (above !== undefined) return `${above}/${entry.name}`
-      }
-    }
-    return undefined
+  /** The path of each of a file's names. */
+  pathsOf(file: MemoryFile): string[] {
+    if (file === this.root) return ['']
+    return [...this.#byGfid.values()].flatMap(directory =>
+      [...directory.entries.values()]
+        .filter(entry => entry.file === file)
+        .flatMap(({ name }) => this.pathsOf(directory).map(above => `${above}/${name}`)),
+    )
   }
 
   now(): Moment {

@@ -4,7 +4,7 @@
  * and resumes from its last checkpoint.
  */
 
-import { delay, hasLinktoMode, LINKTO_KEY } from '@ashlar/core'
+import { COPYING_BITS, delay, hasLinktoMode, LINKTO_KEY } from '@ashlar/core'
 import { type Checkpoint, type RebalanceJob, type Rebalancer, rebalancerOf } from '@ashlar/xlators'
 import { Dice } from '../dice.ts'
 import type { MemoryFile } from '../memory/memory-file.ts'
@@ -14,7 +14,6 @@ import { filesOfSet } from './models/replicated.ts'
 const JOB_MS_MAX = 600_000
 /** A process is killed within this time after it has begun to migrate. */
 const KILL_MS_MAX = 300
-const COPYING_BITS = 0o3000
 
 export class Migrations {
   /** Files moved by all jobs. */

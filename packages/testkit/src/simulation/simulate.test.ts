@@ -58,6 +58,9 @@ describe('a simulated cluster', () => {
     ['keeps the mode when replicate repeats the setattr of the stub', 714],
     ['keeps the mode when replicate repeats the setattr of the marks', 955],
     ['creates no second file under an outdated commit hash', 1153],
+    ['does not recreate a directory that is removed under an outdated layout', 128],
+    ['does not recreate a directory that is renamed under an outdated layout', 1494],
+    ['loses no write to a chmod of the stub', 1150],
     ['finds a file that has replaced a cached one', 1321],
   ])('during migrations, %s', async (_, seed) => {
     expect((await simulate(seed, { shape: 'migration' })).problems).toEqual([])

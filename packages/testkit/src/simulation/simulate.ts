@@ -86,6 +86,7 @@ class Run {
       this.#plan.shape === 'migration' ? new Migrations(this.#cluster, note) : undefined
     migrations?.start()
     const { operations, manner } = this.#plan
+    const incidentsEnd = timeline.now + operations * OPERATION_MS[manner]
     incidents.schedule(operations * OPERATION_MS[manner])
     const ended = await timeline.run(timeline.now + WORK_MS, () => this.#allDone())
     if (!ended) this.#problems.push('clients have not ended their work: something hangs')
@@ -94,7 +95,9 @@ class Run {
     await incidents.repair()
     await this.#settle()
     if (migrations !== undefined) {
-      // The successor of a client that died late may still create files on the subvolume to be drained.
+      // The last drain must succeed, so it waits for late incidents and for the clients that they start.
+      await timeline.run(Math.max(timeline.now, incidentsEnd) + LOOK_MS)
+      await incidents.repair()
       await timeline.run(timeline.now + WORK_MS, () => this.#allDone())
       this.#problems.push(...(await migrations.finish()))
       await this.#settle()

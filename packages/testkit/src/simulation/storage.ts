@@ -20,6 +20,7 @@ import {
   hasLinktoMode,
   type Iatt,
   inodeLoc,
+  keepsMarks,
   LINKTO_KEY,
   type Loc,
   NULL_GFID,
@@ -145,10 +146,12 @@ class Storage {
         return this.#base.fsync(ctx, args)
       },
       setattr: async (ctx, args) => {
+        if (isProtected(this.#disk.store.find(args.loc), args)) return failure(Errno.EBUSY)
         const reply = await this.#base.setattr(ctx, args)
         return this.#withCtime(reply, this.#disk.store.find(args.loc), args)
       },
       fsetattr: async (ctx, args) => {
+        if (isProtected(this.#disk.store.ofFd(args.fd), args)) return failure(Errno.EBUSY)
         const reply = await this.#base.fsetattr(ctx, args)
         return this.#withCtime(reply, this.#disk.store.ofFd(args.fd), args)
       },
@@ -338,9 +341,11 @@ class Storage {
     const { store, name: brick } = this.#disk
     const file = store.find(loc)
     if ('ok' in file) return file
-    const path = store.pathOf(file)
+    const paths = store.pathsOf(file)
+    const [path] = paths
     if (path === undefined) return failure(Errno.ENOENT)
-    const text = name === GFID_TO_PATH ? path : `<POSIX(/${brick}):${brick}:/${brick}${path}>`
+    const text =
+      name === GFID_TO_PATH ? paths.join(':') : `<POSIX(/${brick}):${brick}:/${brick}${path}>`
     return { ok: true, dict: new Dict().setString(name, text) }
   }
 
@@ -426,4 +431,8 @@ function answer(file: MemoryFile, xdata: Dict | undefined): Dict | undefined {
     }
   }
   return reply.size === 0 ? undefined : reply
+}
+
+function isProtected(file: MemoryFile | Failure, { xdata }: { xdata?: Dict | undefined }): boolean {
+  return !('ok' in file) && keepsMarks(xdata, file) && file.xattrs.has(LINKTO_KEY)
 }

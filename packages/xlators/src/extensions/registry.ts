@@ -8,6 +8,7 @@
 
 import {
   COPY_TORN,
+  KEEP_MARKS,
   LISTED_CONTENT,
   LOCK_CHANGES,
   LOCK_CLEAN,
@@ -57,6 +58,7 @@ export const EXTENSIONS: ReadonlyMap<string, Extension> = new Map([
   [RENAME_NOREPLACE_KEY, CONDITION],
   [RENAME_GFID, CONDITION],
   [RMDIR_GFID, CONDITION],
+  [KEEP_MARKS, { crosses: true, reason: 'after a refusal the change is repeated on all pieces' }],
   [SYNC_WHOLE_BRICK, { crosses: true, reason: 'each brick flushes itself' }],
   [ONLY_GRANTED, { crosses: true, reason: 'each brick migrates its own locks' }],
   [WATCH_KEY, { crosses: true, reason: 'it is part of upcalls only, and names an entry' }],

@@ -13,6 +13,8 @@ import {
   inodeLoc,
   inPlace,
   isAppend,
+  KEEP_MARKS,
+  KeepMarks,
   LockCommand,
   LockType,
   OpenFlag,
@@ -138,7 +140,8 @@ export async function open(
 
 /**
  * A change of mode or owner can erase the marks on the source, and would make the destination look
- * like a second data file. It therefore waits for the migration. Times are repeated.
+ * like a second data file. It therefore waits for the migration. Ashlar bricks reject the first
+ * attempt; on GlusterFS bricks it is undone. Times are repeated.
  */
 export function setattr(
   volume: Distribution,
@@ -158,7 +161,10 @@ export function setattr(
     inode,
     fd,
     exclusive,
-    call: child => ('fd' in args ? child.fsetattr(ctx, args) : child.setattr(ctx, args)),
+    call: (child, locked = false) => {
+      const request = exclusive && !volume.single ? keepingMarks(args, locked) : args
+      return 'fd' in request ? child.fsetattr(ctx, request) : child.setattr(ctx, request)
+    },
     repeat: async (destination, caller) =>
       exclusive ? { ok: true } : destination.setattr(caller, { loc: inodeLoc(inode), stat, valid }),
     undo: async (source, { prestat, poststat }) => {
@@ -169,6 +175,15 @@ export function setattr(
       if (markedPhase(restored.prestat) === 'moved') await setMode(source, restored.prestat)
     },
   })
+}
+
+/** Under the migration lock, marks of phase 1 are those of a crashed migrator, and may be erased. */
+function keepingMarks<A extends { readonly xdata?: Dict | undefined }>(
+  args: A,
+  locked: boolean,
+): A {
+  const kept = locked ? KeepMarks.STUB : KeepMarks.STUB_OR_COPYING
+  return { ...args, xdata: (args.xdata?.clone() ?? new Dict()).setUint(KEEP_MARKS, kept) }
 }
 
 /** The probe finds a lock that was granted on a stub, where it would exclude no other client. */

@@ -9,9 +9,7 @@
  * Facts: xlators/cluster/dht/src/dht-rebalance.c.
  */
 
-import { hasLinktoMode, type Iatt, S_IFMT, S_IFREG } from '@ashlar/core'
-
-export const COPYING_BITS = 0o3000
+import { COPYING_BITS, hasLinktoMode, type Iatt, S_IFMT, S_IFREG } from '@ashlar/core'
 
 export type MigrationPhase = 'copying' | 'moved'
 

@@ -10,6 +10,8 @@ import {
   Iatt,
   inodeLoc,
   internalFop,
+  KEEP_MARKS,
+  KeepMarks,
   LINKTO_KEY,
   LockCommand,
   LockType,
@@ -187,6 +189,24 @@ it('chmod keeps the marks and waits for the migration', async () => {
   good(await changing)
   expect((await direct[first]!.stat('/f')).mode & 0o7777).toBe(0o1000)
   expect((await direct[second]!.stat('/f')).mode & 0o7777).toBe(0o600)
+})
+
+it('a brick rejects a chmod that would erase the marks', async () => {
+  const { migrator, direct, first } = await setUp()
+  const source = direct[first]!
+  const chmod = async (kept: number) => {
+    const stat = Object.assign(new Iatt(), { mode: 0o3600 })
+    const xdata = new Dict().setUint(KEEP_MARKS, kept)
+    const args = { loc: await source.loc('/f'), stat, valid: SetAttr.MODE, xdata }
+    return source.top.setattr(source.ctx, args)
+  }
+  good(await chmod(KeepMarks.STUB_OR_COPYING))
+  good(await chmod(KeepMarks.STUB_OR_COPYING))
+  await migrator.begin()
+  expect(errnoOf(await chmod(KeepMarks.STUB_OR_COPYING))).toBe(Errno.EBUSY)
+  good(await chmod(KeepMarks.STUB))
+  await migrator.switchOver()
+  expect(errnoOf(await chmod(KeepMarks.STUB))).toBe(Errno.EBUSY)
 })
 
 it('a hard link waits for the migration and reaches the data', async () => {

@@ -43,7 +43,8 @@ const POSTSTAT = 'virt-gf-poststat'
 export interface FileFop<F extends FopName> {
   readonly inode: Inode
   readonly fd?: Fd | undefined
-  call(child: Subvolume): Promise<Reply<F>>
+  /** `locked`: the file's migration lock is held. */
+  call(child: Subvolume, locked?: boolean): Promise<Reply<F>>
   /** For a reply without attributes: when to send the stat that reveals the phase. */
   readonly probe?: 'after' | 'parallel' | undefined
   /** Must not run twice, so it is not retried after a disconnect that leaves its outcome unknown. */
@@ -131,7 +132,7 @@ async function attemptOn<F extends FopName>(
   const wasUp = volume.childUp[child.index] === true
   const usable = fd === undefined || volume.files.isUsableOn(fd, child)
   const unopened = usable ? undefined : await volume.files.reopen(ctx, fd, child)
-  const calling = unopened === undefined ? fop.call(child) : Promise.resolve(unopened)
+  const calling = unopened === undefined ? fop.call(child, locked) : Promise.resolve(unopened)
   const probing = fop.probe === 'parallel' ? probe(ctx, fop, child) : undefined
   const reply: Reply<F> = await calling
   const retryOn = async (next: Subvolume, waits = false): Promise<Outcome<F>> => {
@@ -146,8 +147,11 @@ async function attemptOn<F extends FopName>(
       const next = await findElsewhere(volume, ctx, inode, child, unreachable)
       return next === undefined ? reply : retryOn(next)
     }
+    // The brick has protected the marks (`KEEP_MARKS`).
+    const marked = fop.exclusive === true && reply.errno === Errno.EBUSY
+    if (marked && !locked) return retryOn(child, true)
     // A stub has no permission bits.
-    if (fop.probe === undefined && reply.errno !== Errno.EACCES) return reply
+    if (fop.probe === undefined && reply.errno !== Errno.EACCES && !marked) return reply
   }
 
   let stat = reply.ok ? telltale(reply, fop.exclusive === true) : undefined

@@ -8,6 +8,8 @@ import {
   type FopArgs,
   type Iatt,
   type Inode,
+  keepsMarks,
+  LINKTO_KEY,
   type Mdata,
   MdataFlag,
   type Reply,
@@ -27,16 +29,26 @@ const OWNER_BITS = 0o700
 const DATA_TOUCH = MdataFlag.MTIME | MdataFlag.CTIME
 
 export function setattr(brick: Brick, ctx: Ctx, args: FopArgs['setattr']): Reply<'setattr'> {
-  return change(brick, ctx, args.loc.inode, args.stat, args.valid)
+  return change(brick, ctx, args.loc.inode, args)
 }
 
 export function fsetattr(brick: Brick, ctx: Ctx, args: FopArgs['fsetattr']): Reply<'fsetattr'> {
-  return change(brick, ctx, args.fd.inode, args.stat, args.valid)
+  return change(brick, ctx, args.fd.inode, args)
 }
 
-function change(brick: Brick, ctx: Ctx, inode: Inode, to: Iatt, valid: number): Reply<'setattr'> {
+function change(
+  brick: Brick,
+  ctx: Ctx,
+  inode: Inode,
+  { stat: to, valid, xdata }: Omit<FopArgs['setattr'], 'loc'>,
+): Reply<'setattr'> {
   const object = brick.object(inode)
   if (typeof object === 'number') return failure(-object)
+  if (
+    keepsMarks(xdata, brick.stat) &&
+    typeof brick.xattrs.get(object.path, LINKTO_KEY) !== 'number'
+  )
+    return failure(Errno.EBUSY)
   const sizes = (valid & SetAttr.SIZE) !== 0 && isRegular(brick.stat.mode)
   if (sizes && isBeyond(to.size)) return failure(Errno.EFBIG)
   const prestat = brick.iatt(inode, object.path)

@@ -12,6 +12,7 @@
  */
 
 import {
+  COPYING_BITS,
   Dict,
   Errno,
   type Fd,
@@ -30,7 +31,7 @@ import { Barrier, barrierXdata } from '../../shared/write-barrier.ts'
 import { lookupXdata } from '../directory-view.ts'
 import { PROTECT_WRITES } from '../file-fops.ts'
 import { isLinkto, makeLinkto } from '../linkto.ts'
-import { COPYING_BITS, markedPhase } from '../migration-marks.ts'
+import { markedPhase } from '../migration-marks.ts'
 import { awaitSize, copyData, type OpenCopies, syncSource, verifyData } from './data.ts'
 import {
   copyAcl,
