@@ -13,6 +13,7 @@ import {
   type LookupReply,
   type Subvolume,
 } from '@ashlar/core'
+import { finishAbandoned } from '../abandoned-migration.ts'
 import { parentLoc } from '../directories.ts'
 import { lookupXdata } from '../directory-view.ts'
 import { acquire } from '../held-locks.ts'
@@ -21,7 +22,7 @@ import { entryLock, migrateLock } from '../locks.ts'
 import { type Distribution, newInodeLoc } from '../volume.ts'
 import { migrateRegular, recoverRegular, removeStub } from './regular-file.ts'
 import { migrateSpecial } from './special-file.ts'
-import { lockedError, MigrationError, type Move, unlessGone } from './steps.ts'
+import { ArrivingError, lockedError, MigrationError, type Move, unlessGone } from './steps.ts'
 
 const POSIX_LOCK_COUNT = 'glusterfs.posixlk-count'
 
@@ -37,6 +38,41 @@ export interface MigrationRequest
 
 /** Returns the size of the file, or undefined if there was nothing to move. Throws MigrationError. */
 export async function migrate(
+  volume: Distribution,
+  caller: Ctx,
+  request: MigrationRequest,
+): Promise<number | undefined> {
+  try {
+    return await lockAndMigrate(volume, caller, request)
+  } catch (error) {
+    if (error instanceof ArrivingError)
+      await finishArrival(volume, caller, request.inode, error.from)
+    throw error
+  }
+}
+
+/**
+ * A job that does not crawl `source` would never see its abandoned migration. This runs without the
+ * other locks, because a client takes the source's migration lock first.
+ */
+async function finishArrival(
+  volume: Distribution,
+  ctx: Ctx,
+  inode: Inode,
+  source: Subvolume,
+): Promise<void> {
+  const loc = inodeLoc(inode)
+  const lock = await acquire(volume, ctx, [migrateLock(source, loc)])
+  if (!lock.ok) return
+  try {
+    const found = await source.lookup(ctx, { loc, xdata: lookupXdata(volume, undefined) })
+    if (found.ok) await finishAbandoned(volume, ctx, { inode, source }, found)
+  } finally {
+    lock.release()
+  }
+}
+
+async function lockAndMigrate(
   volume: Distribution,
   caller: Ctx,
   request: MigrationRequest,

@@ -46,6 +46,7 @@ import {
 import { dropStaleLinks } from './stale-links.ts'
 import { claimName, dropDeletedNames, hasName, linkNames, removeName } from './names.ts'
 import {
+  ArrivingError,
   lockedError,
   MigrationError,
   type Move,
@@ -118,7 +119,7 @@ export async function recoverRegular(move: Move, names: Names): Promise<boolean>
   if (markedPhase(stat) !== 'copying') {
     // The xattr is a leftover: of a crash before the marks, or of the migration that brought it here.
     if (inUse && markedPhase(copy.stat) === 'copying') {
-      throw new MigrationError('retry', `it is still arriving from ${destination.name}`)
+      throw new ArrivingError(destination)
     }
     if (inUse) throw new MigrationError('failed', `a second copy is on ${destination.name}`)
     await unmark(move)

@@ -77,3 +77,13 @@ export function throwIfStopped({ signal }: Pick<Move, 'signal'>): void {
 export function lockedError(): MigrationError {
   return new MigrationError('skipped', 'a client holds a POSIX lock on it')
 }
+
+/** The file's previous migration is committed, but its source is not a stub yet. */
+export class ArrivingError extends MigrationError {
+  readonly from: Subvolume
+
+  constructor(from: Subvolume) {
+    super('retry', `it is still arriving from ${from.name}`)
+    this.from = from
+  }
+}
