@@ -60,6 +60,8 @@ describe('a simulated cluster', () => {
     ['creates no second file under an outdated commit hash', 1153],
     ['does not recreate a directory that is removed under an outdated layout', 128],
     ['does not recreate a directory that is renamed under an outdated layout', 1494],
+    ['does not heal a directory under an outdated layout', 655],
+    ['completes an abandoned migration into a drained subvolume', 1167],
     ['loses no write to a chmod of the stub', 1150],
     ['finds a file that has replaced a cached one', 1321],
   ])('during migrations, %s', async (_, seed) => {

@@ -38,9 +38,8 @@ export function hashesElsewhere(
 }
 
 /**
- * For a directory's name that is locked on `hashed`. Under an outdated layout that lock does not exclude
- * another client's directory heal, which would recreate the name after an rmdir or rename. A volume
- * that was never rebalanced needs no check.
+ * For a directory's name that is locked on `hashed`. Under an outdated layout the locks of a directory heal
+ * and of an rmdir or rename do not exclude each other, and the heal would recreate the name.
  */
 export async function isLockMisplaced(
   volume: Distribution,
@@ -48,7 +47,7 @@ export async function isLockMisplaced(
   { parent, name }: Loc,
   hashed: Subvolume,
 ): Promise<boolean> {
-  if (volume.volumeCommitHash === 0 || parent === undefined) return false
+  if (parent === undefined) return false
   const range = await hashed.lookup(internalCtx(ctx), rangeLookup(volume, parent).args)
   return hashesElsewhere(volume, name, hashed, range)
 }

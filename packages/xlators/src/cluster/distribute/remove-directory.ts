@@ -88,7 +88,9 @@ async function lockName(
   await confirmCommitHash(volume, ctx, hashed)
   const locks = await acquire(volume, ctx, namespaceLocks(hashed, parentLoc(loc), name))
   if (!locks.ok) return locks
-  if (!verify || !(await isLockMisplaced(volume, ctx, loc, hashed))) return { hashed, locks }
+  const rebalanced = volume.volumeCommitHash !== 0
+  if (!verify || !rebalanced || !(await isLockMisplaced(volume, ctx, loc, hashed)))
+    return { hashed, locks }
   locks.release()
   return (await refreshLayout(volume, ctx, parent)) ?? lockName(volume, ctx, loc, false)
 }

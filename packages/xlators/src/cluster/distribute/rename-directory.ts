@@ -137,11 +137,13 @@ async function renameChecked(
   let reply: Reply<'rename'>
   let replaces: boolean
   try {
-    const misplaced = await Promise.all([
-      isLockMisplaced(volume, ctx, oldloc, sourceHashed),
-      isLockMisplaced(volume, ctx, newloc, targetHashed),
-    ])
-    if (misplaced.includes(true)) return stalePlaces(Errno.EBUSY)
+    if (volume.volumeCommitHash !== 0) {
+      const misplaced = await Promise.all([
+        isLockMisplaced(volume, ctx, oldloc, sourceHashed),
+        isLockMisplaced(volume, ctx, newloc, targetHashed),
+      ])
+      if (misplaced.includes(true)) return stalePlaces(Errno.EBUSY)
+    }
     const [source, target] = attempts.map(
       each => locks.reply(each, 'lookup') ?? failure(Errno.ENOTCONN),
     ) as [Reply<'lookup'>, Reply<'lookup'>]
