@@ -62,6 +62,7 @@ describe('a simulated cluster', () => {
     ['does not recreate a directory that is renamed under an outdated layout', 1494],
     ['does not heal a directory under an outdated layout', 655],
     ['completes an abandoned migration into a drained subvolume', 1167],
+    ['heals a negative dirty counter', 888],
     ['loses no write to a chmod of the stub', 1150],
     ['finds a file that has replaced a cached one', 1321],
   ])('during migrations, %s', async (_, seed) => {

@@ -84,7 +84,8 @@ function witnesses(
   return logs.map((log, i) => {
     const row = matrix[i] ?? []
     const own = row[i] ?? 0
-    let witness = log?.dirty[kind] ?? 0
+    // A delayed post-op leaves -1 on a file that rebalance has recreated since the pre-op.
+    let witness = Math.abs(log?.dirty[kind] ?? 0)
     if (own === 0) return witness
     for (const [j, value] of row.entries()) if (j !== i) witness += value
     if (nobodyAccuses || (accuses[i] as number) > 0) witness += own
