@@ -4,10 +4,12 @@
  */
 
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { run } from './command.ts'
 
 const INSIDE = 'ASHLAR_BENCH_INSIDE'
+/** GlusterFS's option groups, which the private state directory would hide. */
+const GROUPS = '/var/lib/glusterd/groups'
 
 /** True in the process that `enterNamespaces` has started. */
 export function isInside(): boolean {
@@ -36,11 +38,15 @@ export function prepareNamespaces(): void {
   run('ip', ['link', 'set', 'lo', 'up'])
   for (const address of ['10.77.0.1/24', '10.77.0.2/24'])
     run('ip', ['address', 'add', address, 'dev', 'lo'])
+  const groups = existsSync(GROUPS) ? readdirSync(GROUPS) : []
+  const contents = new Map(groups.map(name => [name, readFileSync(`${GROUPS}/${name}`)]))
   // All of /run: GlusterFS's glusterd has its socket there, beside its folder.
   for (const path of ['/var/lib/glusterd', '/run', '/run/gluster', '/var/log/glusterfs']) {
     mkdirSync(path, { recursive: true })
     run('mount', ['-t', 'tmpfs', 'none', path])
   }
+  mkdirSync(GROUPS)
+  for (const [name, content] of contents) writeFileSync(`${GROUPS}/${name}`, content)
 }
 
 /** USER_HZ, the unit of the times in /proc. */
