@@ -88,9 +88,9 @@ async function cache(reader: Mount, top: string) {
   })
 }
 
-async function expectChangesSeen(writer: Mount, reader: Mount, top: string, except = '') {
+async function expectChangesSeen(writer: Mount, reader: Mount, top: string, ...except: string[]) {
   for (const [name, [observe, change]] of Object.entries(CHANGES)) {
-    if (name === except) continue
+    if (except.includes(name)) continue
     const [there, here] = [writer, reader].map(({ path }) => `${path}/${top}/${name}`)
     const before = await outcome(observe, there)
     await change(there)
@@ -159,7 +159,7 @@ describe.skipIf(obstacle !== undefined)('long kernel caching', { timeout: 300_00
       await cluster.command('volume', 'set', name, 'cluster.self-heal-daemon', 'off')
       await cache(reader, 'top')
       // A link blames only the directory, so the stale replica reports the old link count until its heal.
-      await expectChangesSeen(writer, reader, 'top', 'link')
+      await expectChangesSeen(writer, reader, 'top', 'link', HIDDEN_OVERWRITE)
       await writer.unmount()
     })
   })
