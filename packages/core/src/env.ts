@@ -35,6 +35,8 @@ export interface Env {
   readonly log: Log
   /** `offlineNetwork` if no network is needed. */
   readonly network: Network
+  /** Stops the graph after a violated assertion, in a process that must outlive it. See `onBug`. */
+  readonly halt?: (bug: Error) => void
 }
 
 const { timeOrigin } = performance

@@ -15,6 +15,7 @@ import {
   type Gfid,
   isOutcomeUnknown,
   type Loc,
+  onBug,
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
@@ -108,11 +109,7 @@ function watch(volume: Distribution, isDone: () => Promise<boolean>, ended?: () 
       wait = Math.min(2 * wait, POLL_MS_MAX)
     }
   }
-  look()
-    .catch((bug: unknown) => {
-      volume.self.env.log.critical('the recovery of a rename failed', { error: String(bug) })
-    })
-    .finally(ended)
+  look().catch(onBug(volume.self.env, 'the recovery of a rename')).finally(ended)
 }
 
 /**

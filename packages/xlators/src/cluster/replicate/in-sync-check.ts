@@ -8,7 +8,7 @@
  * attributes anyway.
  */
 
-import { Dict, inodeLoc, ROOT_CTX } from '@ashlar/core'
+import { Dict, inodeLoc, onBug, ROOT_CTX } from '@ashlar/core'
 import type { ReplicaSet } from './replica-set.ts'
 
 const LINK_COUNT = 'link-count'
@@ -117,10 +117,6 @@ export class InSyncCheck {
         this.#polledAt = renewals === this.#renewals ? asked : Number.NEGATIVE_INFINITY
         this.#polledGeneration = generation
       })
-      .catch((bug: unknown) => {
-        set.env.log.critical('polling the heal indices failed with an exception', {
-          error: String(bug),
-        })
-      })
+      .catch(onBug(set.env, 'polling the heal indices'))
   }
 }

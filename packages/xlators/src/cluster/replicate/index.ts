@@ -27,6 +27,7 @@ import {
   LockCommand,
   LockType,
   NULL_GFID,
+  onBug,
   OpenFlag,
   OptionError,
   type ParentReply,
@@ -657,9 +658,7 @@ class Replicate implements HealingXlator {
       options['metadata-self-heal'] ||
       options['entry-self-heal']
     if (!heals || options['iam-self-heal-daemon']) return
-    this.healer.healInode(gfid).catch((bug: unknown) => {
-      this.#set.env.log.critical('a heal failed with an exception', { error: String(bug) })
-    })
+    this.healer.healInode(gfid).catch(onBug(this.#set.env, 'a heal'))
   }
 
   #brickUp(from: Subvolume): void {
@@ -668,9 +667,7 @@ class Replicate implements HealingXlator {
     set.gained(from.index)
     if (!set.hasQuorum(before) && set.hasQuorum(set.up)) set.env.log.info('quorum is met')
     this.healer.brickUp(from.index)
-    this.#selector.locate(from.index).catch((bug: unknown) => {
-      set.env.log.critical('checking whether a brick is local failed', { error: String(bug) })
-    })
+    this.#selector.locate(from.index).catch(onBug(set.env, 'checking whether a brick is local'))
     set.report(from, set.up !== NO_CHILDREN, before === NO_CHILDREN ? 'child-up' : undefined)
   }
 

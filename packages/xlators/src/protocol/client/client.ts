@@ -11,6 +11,7 @@ import {
   IPC_WATCH,
   NAMES_LEASE,
   NO_CAPABILITIES,
+  onBug,
   OptionError,
   ROOT_CTX,
   type Xlator,
@@ -88,9 +89,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
   }
 
   function sendIpc(args: FopArgs['ipc']): void {
-    fops.ipc(ROOT_CTX, args).catch((bug: unknown) => {
-      self.env.log.error('an ipc failed with an exception', { op: args.op, error: String(bug) })
-    })
+    fops.ipc(ROOT_CTX, args).catch(onBug(self.env, 'an ipc'))
   }
 
   const plain = { ...entryFops(link), ...inodeFops(link), ...fdFops(link), ...lockFops(link) }

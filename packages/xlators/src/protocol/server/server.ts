@@ -11,6 +11,7 @@ import {
   failure,
   Errno,
   type GraphEvent,
+  onBug,
   ROOT_CTX,
   type Subvolume,
   type XlatorSelf,
@@ -438,9 +439,7 @@ export class Server implements ServingXlator {
       for (const fd of session.fds.clear()) {
         brick.child
           .flush(ctx, { fd })
-          .catch((bug: unknown) => {
-            this.#self.env.log.critical('a flush failed with an exception', { error: String(bug) })
-          })
+          .catch(onBug(this.#self.env, 'a flush'))
           .finally(() => fd.unref())
       }
     })

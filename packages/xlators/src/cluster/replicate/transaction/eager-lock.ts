@@ -21,6 +21,7 @@ import {
   type Fd,
   type Inode,
   internalFop,
+  onBug,
   type PlainFop,
   type Reply,
   type Step,
@@ -173,9 +174,7 @@ export class EagerLock {
   /** Blames a disconnected brick for the writes so far, before it can reconnect without them. */
   brickDisconnected(): void {
     if (this.#phase !== 'held') return
-    this.#handleDisconnects().catch((bug: unknown) => {
-      this.#set.env.log.critical('blaming a disconnected brick failed', { error: String(bug) })
-    })
+    this.#handleDisconnects().catch(onBug(this.#set.env, 'blaming a disconnected brick'))
   }
 
   /**

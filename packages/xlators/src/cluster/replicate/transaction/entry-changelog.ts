@@ -14,6 +14,7 @@ import {
   type Ctx,
   type Gfid,
   type Inode,
+  onBug,
   type PlainFop,
   type Reply,
   type Step,
@@ -89,7 +90,7 @@ export class EntryChangelog {
   postOp(ctx: Ctx, change: EntryChange, done: ChildMask, complete: boolean): void {
     const lazy: Ctx = { ...internalCtx(ctx, ctx.lkOwner), lazy: true }
     const updates = parentUpdates(change, { blamed: NO_CHILDREN, dirty: -1, pending: !complete })
-    this.#write(lazy, done, updates).catch(() => undefined)
+    this.#write(lazy, done, updates).catch(onBug(this.#set.env, 'a changelog update'))
   }
 
   /**
@@ -113,7 +114,9 @@ export class EntryChangelog {
         dirty: less,
         readsAll: true,
       }
-      this.#write(lazy, recorded[k] ?? NO_CHILDREN, [update]).catch(() => undefined)
+      this.#write(lazy, recorded[k] ?? NO_CHILDREN, [update]).catch(
+        onBug(this.#set.env, 'a changelog update'),
+      )
     }
   }
 

@@ -22,6 +22,7 @@ import {
   LockCommand,
   LockType,
   NULL_GFID,
+  onBug,
   type Step,
   type Subvolume,
 } from '@ashlar/core'
@@ -151,7 +152,9 @@ export function unlockAll(
   const lazy: Ctx = { ...ctx, lazy: true }
   for (const index of indices(members)) {
     for (const request of requests) {
-      callLock(set.child(index), set.name, lazy, request, 'unlock').catch(() => undefined)
+      callLock(set.child(index), set.name, lazy, request, 'unlock').catch(
+        onBug(set.env, 'an unlock'),
+      )
     }
   }
 }
@@ -192,7 +195,7 @@ export async function waitForAll(
   const lazy: Ctx = { ...ctx, lazy: true }
   for (const { index, request } of held) {
     if (has(left, index)) continue
-    callLock(set.child(index), set.name, lazy, request, 'unlock').catch(() => undefined)
+    callLock(set.child(index), set.name, lazy, request, 'unlock').catch(onBug(set.env, 'an unlock'))
   }
   return left === NO_CHILDREN
     ? (gone ?? failures.findLast(Boolean) ?? failure(Errno.ENOTCONN))

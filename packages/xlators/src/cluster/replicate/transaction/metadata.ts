@@ -6,7 +6,7 @@
  * that is not idempotent takes its locks first.
  */
 
-import { type Ctx, Errno, type Failure, failure, type Inode, type Step } from '@ashlar/core'
+import { type Ctx, Errno, type Failure, failure, type Inode, onBug, type Step } from '@ashlar/core'
 import {
   type BrickChangelog,
   ChangeKind,
@@ -224,7 +224,9 @@ export class MetadataTransactions {
     if (judged.kind === 'refused') {
       if (recorded !== undefined) {
         const back = this.#changelogStep(inode, lazy, absent, negated(ONCE), negated(ONCE))
-        set.onAll(recorded, child => callStep(child, lazy, back)).catch(() => undefined)
+        set
+          .onAll(recorded, child => callStep(child, lazy, back))
+          .catch(onBug(set.env, 'a changelog update'))
       }
       return judged.failure
     }
@@ -249,7 +251,9 @@ export class MetadataTransactions {
       if (!set.hasQuorum(succeeded(blamed))) return NO_QUORUM
     } else if (hasPreOp) {
       const clear = this.#changelogStep(inode, lazy, NO_CHILDREN, ZERO_COUNTERS, negated(ONCE))
-      set.onAll(done, child => callStep(child, lazy, clear)).catch(() => undefined)
+      set
+        .onAll(done, child => callStep(child, lazy, clear))
+        .catch(onBug(set.env, 'a changelog update'))
     }
     return replies[await this.#selector.replyChild(ctx, inode, done)] as R
   }

@@ -5,7 +5,7 @@
  * xlators/cluster/afr/src/afr-self-heald.c.
  */
 
-import { inodeLoc, type Timer } from '@ashlar/core'
+import { inodeLoc, onBug, type Timer } from '@ashlar/core'
 import { indices } from '../child-mask.ts'
 import type { ChildSet } from '../child-set.ts'
 import { HEAL_CTX } from './context.ts'
@@ -147,11 +147,7 @@ export class HealDaemon {
   #armWatch(): void {
     this.#watch = this.#set.env.clock.after(WATCH_MS, () => {
       this.#poll()
-        .catch((bug: unknown) => {
-          this.#set.env.log.critical('watching indices failed with an exception', {
-            error: String(bug),
-          })
-        })
+        .catch(onBug(this.#set.env, 'watching indices'))
         .finally(() => {
           if (!this.#stopped) this.#armWatch()
         })
