@@ -4,7 +4,7 @@ import * as fs from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { gzipSync } from 'node:zlib'
-import { GROUP_PROFILES } from '../packages/glusterd/dist/options/groups.js'
+import { GROUP_PROFILES } from '../packages/glusterd/dist/model/options/groups.js'
 import { bashCompletion } from './completion.mjs'
 import { manPages } from './man-pages.mjs'
 

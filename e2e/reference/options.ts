@@ -2,10 +2,10 @@
 
 import type { OptionSpec } from '@ashlar/core'
 import { xlators } from '@ashlar/xlators'
-import { OPTION_DOCS } from '../../packages/glusterd/src/options/docs.ts'
-import type { OptionRow } from '../../packages/glusterd/src/options/row.ts'
-import { type Support, supportOf } from '../../packages/glusterd/src/options/support.ts'
-import { OPTION_TABLE } from '../../packages/glusterd/src/options/table.ts'
+import { OPTION_DOCS } from '../../packages/glusterd/src/model/options/docs.ts'
+import type { OptionRow } from '../../packages/glusterd/src/model/options/row.ts'
+import { type Support, supportOf } from '../../packages/glusterd/src/model/options/support.ts'
+import { OPTION_TABLE } from '../../packages/glusterd/src/model/options/table.ts'
 import { code, page, table } from './markdown.ts'
 
 /** Keys from which glusterd computes the name of the translator's option. */

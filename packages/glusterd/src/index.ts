@@ -4,9 +4,9 @@
  * servers.
  */
 
-export type { Launcher, ProcessSpec } from './bricks/launcher.ts'
-export type { BrickSpec } from './bricks/spec.ts'
-export type { HealProgram, HealRequest } from './heal/program.ts'
-export * from './daemon.ts'
-export * from './settings-file.ts'
-export * from './settings.ts'
+export type { Launcher, ProcessSpec } from './system/launcher.ts'
+export type { BrickSpec } from './services/bricks/spec.ts'
+export type { HealProgram, HealRequest } from './services/heal-program.ts'
+export * from './daemon/daemon.ts'
+export * from './system/settings-file.ts'
+export * from './system/settings.ts'

@@ -19,7 +19,7 @@ function filesUnder(folder: string, end: string): string[] {
 
 test('documents lead somewhere and name options that there are', () => {
   const findings: string[] = []
-  const table = readFileSync(join(ROOT, 'packages/glusterd/src/options/table.ts'), 'utf8')
+  const table = readFileSync(join(ROOT, 'packages/glusterd/src/model/options/table.ts'), 'utf8')
   const documents = [
     ...readdirSync(ROOT).filter(name => name.endsWith('.md')),
     ...filesUnder('docs', '.md'),

@@ -8,7 +8,7 @@
  */
 
 import { ManagementError } from '@ashlar/contract'
-import { PeerState, withPeer } from '../store/definition.ts'
+import { PeerState, withPeer } from '../model/definition/definition.ts'
 import type { PoolContext } from './context.ts'
 import type { CopySync } from './copy-sync.ts'
 import { findEtcd } from './etcd/process.ts'

@@ -3,8 +3,8 @@
  */
 
 import type { Env } from '@ashlar/core'
-import type { CarriedRevocations } from '../access/carried-revocations.ts'
-import type { Settings } from '../settings.ts'
+import type { CarriedRevocations } from '../features/access/carried-revocations.ts'
+import type { Settings } from '../system/settings.ts'
 import type { LocalState } from '../store/local-state.ts'
 import type { EtcdSupervisor } from './etcd/supervisor.ts'
 import type { Hosts } from './hosts.ts'

@@ -5,8 +5,8 @@
  */
 
 import { Mutex } from '@ashlar/core'
-import { type Definition, emptyDefinition, PeerState } from '../store/definition.ts'
-import { type Epoch, hasDiverged, isAhead, type Position } from '../store/epoch.ts'
+import { type Definition, emptyDefinition, PeerState } from '../model/definition/definition.ts'
+import { type Epoch, hasDiverged, isAhead, type Position } from '../model/definition/epoch.ts'
 import { deserialize, serialize } from '../store/records.ts'
 import type { PoolContext } from './context.ts'
 import type { PeerLink } from './peer-link.ts'

@@ -11,7 +11,7 @@ import {
   type Peer,
   PeerState,
   withPeer,
-} from '../store/definition.ts'
+} from '../model/definition/definition.ts'
 import type { PoolContext } from './context.ts'
 import { requirePeerQuorum } from './server-quorum.ts'
 

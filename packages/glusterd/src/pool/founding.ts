@@ -6,8 +6,8 @@
 
 import { ManagementError } from '@ashlar/contract'
 import { assert, delay } from '@ashlar/core'
-import type { Definition } from '../store/definition.ts'
-import type { Epoch } from '../store/epoch.ts'
+import type { Definition } from '../model/definition/definition.ts'
+import type { Epoch } from '../model/definition/epoch.ts'
 import type { PoolContext } from './context.ts'
 import { EtcdError } from './etcd/client.ts'
 import { connectEtcd } from './etcd/connection.ts'

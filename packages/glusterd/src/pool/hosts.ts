@@ -6,9 +6,9 @@ import { lookup, lookupService } from 'node:dns/promises'
 import { isIP } from 'node:net'
 import { hostname, networkInterfaces } from 'node:os'
 import type { Clock } from '@ashlar/core'
-import type { Peer } from '../store/definition.ts'
+import type { Peer } from '../model/definition/definition.ts'
 import type { LocalState } from '../store/local-state.ts'
-import { withTimeLimit } from '../time-limit.ts'
+import { withTimeLimit } from '../system/time-limit.ts'
 
 const LOOKUP_MS_MAX = 3_000
 const HOST_NAME = /^\w[\w.-]{0,252}$/

@@ -5,7 +5,7 @@
  * derived from stored state and is fenced by etcd, so two keepers at a time do no harm.
  */
 
-import { poolPorts } from '../settings.ts'
+import { poolPorts } from '../system/settings.ts'
 import {
   type Operation,
   type Peer,
@@ -14,8 +14,8 @@ import {
   withoutOperation,
   withoutPeer,
   withPeerDetached,
-} from '../store/definition.ts'
-import { Periodic } from '../periodic.ts'
+} from '../model/definition/definition.ts'
+import { Periodic } from '../system/periodic.ts'
 import type { Admission } from './admission.ts'
 import type { PoolContext } from './context.ts'
 import type { CopySync } from './copy-sync.ts'

@@ -2,9 +2,9 @@
  * PeerLinks: one PeerLink for every other server in the definition.
  */
 
-import { PeerState } from '../store/definition.ts'
+import { PeerState } from '../model/definition/definition.ts'
 import type { LocalState } from '../store/local-state.ts'
-import { withTimeLimit } from '../time-limit.ts'
+import { withTimeLimit } from '../system/time-limit.ts'
 import { plainAddress } from './hosts.ts'
 import { PeerLink, type PeerLinkDeps, PROMPT_MS_MAX } from './peer-link.ts'
 

@@ -5,8 +5,8 @@
 
 import { ManagementError, type ProbeResult } from '@ashlar/contract'
 import { delay } from '@ashlar/core'
-import { poolPorts } from '../settings.ts'
-import { type Peer, PeerState, withoutPeer, withPeer } from '../store/definition.ts'
+import { poolPorts } from '../system/settings.ts'
+import { type Peer, PeerState, withoutPeer, withPeer } from '../model/definition/definition.ts'
 import type { Admission } from './admission.ts'
 import type { PoolContext } from './context.ts'
 import { ETCD_MISSING } from './etcd/process.ts'

@@ -4,7 +4,7 @@
  */
 
 import { ManagementError } from '@ashlar/contract'
-import { PeerState } from '../store/definition.ts'
+import { PeerState } from '../model/definition/definition.ts'
 import type { PoolContext } from './context.ts'
 import type { CopySync } from './copy-sync.ts'
 import { foundEpoch } from './founding.ts'

@@ -6,8 +6,8 @@
 import { ManagementError } from '@ashlar/contract'
 import { gfidText } from '@ashlar/core'
 import { z } from 'zod'
-import { type Definition, peerName } from '../store/definition.ts'
-import { Section } from '../store/section.ts'
+import { type Definition, peerName } from '../model/definition/definition.ts'
+import { Section } from '../model/definition/section.ts'
 import type { PoolContext } from './context.ts'
 
 /** The pool's UUID. It is assigned with the first section, and survives recoveries. */

@@ -5,7 +5,7 @@
  */
 
 import { ManagementError } from '@ashlar/contract'
-import type { Volume } from '../volume/volume.ts'
+import type { Volume } from '../model/volume/volume.ts'
 import type { PoolContext } from './context.ts'
 
 type QuorumView = Pick<PoolContext, 'state' | 'links'>

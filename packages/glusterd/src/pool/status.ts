@@ -3,8 +3,8 @@
  */
 
 import type { PeerView, PoolView } from '@ashlar/contract'
-import { peerName } from '../store/definition.ts'
-import { isConflict } from '../store/epoch.ts'
+import { peerName } from '../model/definition/definition.ts'
+import { isConflict } from '../model/definition/epoch.ts'
 import type { Member } from './etcd/cluster.ts'
 import type { Pool } from './pool.ts'
 import { hasServerQuorum, usesServerQuorum } from './server-quorum.ts'

@@ -4,9 +4,9 @@
  */
 
 import { ManagementError } from '@ashlar/contract'
-import { type Definition, type Peer, PeerState } from '../store/definition.ts'
+import { type Definition, type Peer, PeerState } from '../model/definition/definition.ts'
 import { volumeLines } from '../store/volume-file.ts'
-import type { Volume } from '../volume/volume.ts'
+import type { Volume } from '../model/volume/volume.ts'
 
 /** What one server reports. Its definition lists the other servers, not itself. */
 export interface CensusEntry {

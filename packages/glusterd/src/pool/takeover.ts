@@ -10,7 +10,7 @@
 import { hostname } from 'node:os'
 import { ManagementError } from '@ashlar/contract'
 import { Mutex } from '@ashlar/core'
-import { type Definition, type Peer, peerName, withPeer } from '../store/definition.ts'
+import { type Definition, type Peer, peerName, withPeer } from '../model/definition/definition.ts'
 import { deserialize, serialize } from '../store/records.ts'
 import type { PoolContext } from './context.ts'
 import type { CopySync } from './copy-sync.ts'

@@ -8,9 +8,15 @@
 import { mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { z } from 'zod'
-import type { Definition } from './definition.ts'
-import { type Epoch, epochSchema } from './epoch.ts'
-import { commitFile, readIfPresent, StoreError, syncDirectory, updateFile } from './files.ts'
+import type { Definition } from '../model/definition/definition.ts'
+import { type Epoch, epochSchema } from '../model/definition/epoch.ts'
+import {
+  commitFile,
+  readIfPresent,
+  StoreError,
+  syncDirectory,
+  updateFile,
+} from '../system/files.ts'
 import { deserialize, serialize, serializedDefinition } from './records.ts'
 
 const FORMAT = 1

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { StoreError } from './files.ts'
+import { StoreError } from '../system/files.ts'
 import { parseKeyFile, printKeyFile } from './key-file.ts'
 
 it('reads back what it prints', () => {

@@ -3,7 +3,7 @@
  * (libglusterfs/src/store.c).
  */
 
-import { readIfPresent, StoreError } from './files.ts'
+import { readIfPresent, StoreError } from '../system/files.ts'
 
 export type KeyValue = readonly [string, string]
 

@@ -6,14 +6,19 @@
 
 import { EventEmitter } from 'node:events'
 import { type Env, gfidText } from '@ashlar/core'
-import { pendingVolume } from '../move/plan.ts'
-import { volumeVolfiles } from '../volgen/files.ts'
-import { filesystemId } from '../volume/brick-directory.ts'
-import type { Brick, Volume } from '../volume/volume.ts'
+import { pendingVolume } from '../model/definition/move.ts'
+import { volumeVolfiles } from '../model/volgen/files.ts'
+import { filesystemId } from '../system/brick-directory.ts'
+import type { Brick, Volume } from '../model/volume/volume.ts'
 import { type Copy, CopyFile } from './copy-file.ts'
-import { type Definition, emptyDefinition, type Peer, volumesOf } from './definition.ts'
-import type { Epoch, Position } from './epoch.ts'
-import { StoreError } from './files.ts'
+import {
+  type Definition,
+  emptyDefinition,
+  type Peer,
+  volumesOf,
+} from '../model/definition/definition.ts'
+import type { Epoch, Position } from '../model/definition/epoch.ts'
+import { StoreError } from '../system/files.ts'
 import { IDENTITY_FILE, readIdentity, readLayout } from './layout-reader.ts'
 import { createLayout, LayoutWriter, type RenderedVolume, writeIdentity } from './layout-writer.ts'
 import { deserialize, serialize } from './records.ts'

@@ -12,10 +12,15 @@
  */
 
 import { z } from 'zod'
-import type { Volume } from '../volume/volume.ts'
-import { type Definition, emptyDefinition, type Operation, type Peer } from './definition.ts'
-import { StoreError } from './files.ts'
-import { type Job, jobRecord } from './job.ts'
+import type { Volume } from '../model/volume/volume.ts'
+import {
+  type Definition,
+  emptyDefinition,
+  type Operation,
+  type Peer,
+} from '../model/definition/definition.ts'
+import { StoreError } from '../system/files.ts'
+import { type Job, jobRecord } from '../model/definition/job.ts'
 import { brickFileName, brickLines, volumeFromLines, volumeLines } from './volume-file.ts'
 
 export const serializedDefinition = z.object({

@@ -10,8 +10,8 @@ import {
   type VolumeKind,
   type VolumeStatus,
   type TransportKind,
-} from '../volume/volume.ts'
-import { StoreError } from './files.ts'
+} from '../model/volume/volume.ts'
+import { StoreError } from '../system/files.ts'
 import type { KeyValue } from './key-file.ts'
 
 const STATUSES: readonly VolumeStatus[] = ['created', 'started', 'stopped']

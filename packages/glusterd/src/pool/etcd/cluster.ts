@@ -3,7 +3,7 @@
  */
 
 import { z } from 'zod'
-import type { Peer } from '../../store/definition.ts'
+import type { Peer } from '../../model/definition/definition.ts'
 import { sameHost } from '../hosts.ts'
 import type { EtcdClient } from './client.ts'
 

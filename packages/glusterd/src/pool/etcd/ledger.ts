@@ -8,7 +8,7 @@
  */
 
 import { z } from 'zod'
-import type { Definition } from '../../store/definition.ts'
+import type { Definition } from '../../model/definition/definition.ts'
 import { deserialize, serialize } from '../../store/records.ts'
 import { type EtcdClient, EtcdError } from './client.ts'
 

@@ -8,7 +8,7 @@ import { createPrivateKey } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clock } from '@ashlar/core'
-import { commitFile, readIfPresent, StoreError } from '../../store/files.ts'
+import { commitFile, readIfPresent, StoreError } from '../../system/files.ts'
 import { createIdentity, fingerprintOf, type KeyPair } from './certificates.ts'
 
 export interface Credentials extends KeyPair {

@@ -5,7 +5,7 @@
 
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { ManagementError } from '@ashlar/contract'
-import { readIfPresent } from '../../store/files.ts'
+import { readIfPresent } from '../../system/files.ts'
 
 /** A shorter token could be guessed offline from one proof. */
 const TOKEN_LENGTH_MIN = 16

@@ -1,0 +1,220 @@
+/**
+ * glusterd's TCP server: the Handshake and Portmap programs for clients and bricks, and FETCHSPEC
+ * notifications (xlators/mgmt/glusterd/src/glusterd-handshake.c, glusterd-pmap.c).
+ */
+
+import { isIPv6 } from 'node:net'
+import { type Address, Dict, type Env, Errno, GLUSTERD_PORT } from '@ashlar/core'
+import { openFilesMax } from '@ashlar/sys'
+import { type IncomingCall, RpcServer, type ServerConnection } from '@ashlar/transport'
+import {
+  AcceptStatus,
+  callbackProgram,
+  cliProgram,
+  handshakeProgram,
+  portmapProgram,
+} from '@ashlar/wire'
+import type { Portmap } from '../../services/bricks/portmap.ts'
+import { isLocalAddress } from '../../pool/hosts.ts'
+import type { PeerLinks } from '../../pool/peer-links.ts'
+import type { LocalState } from '../../store/local-state.ts'
+import type { Brick } from '../../model/volume/volume.ts'
+import { withRemotePorts } from './relocated.ts'
+import { findVolfile, VOLFILE_ID_BYTES_MAX } from '../../store/volfile-id.ts'
+import { handleVolumeQuery } from './volume-queries.ts'
+
+const { GETSPEC, EVENT_NOTIFY, GET_VOLUME_INFO, GET_SNAPSHOT_INFO, PING, SET_LK_VER } =
+  handshakeProgram.procedures
+const { PORTBYBRICK, BRICKBYPORT, SIGNIN, SIGNOUT } = portmapProgram.procedures
+
+export interface ManagementServerDeps {
+  readonly env: Env
+  readonly state: LocalState
+  readonly links: Pick<PeerLinks, 'members' | 'isMemberAddress'>
+  readonly portmap: Portmap
+  /** Absent: as many as descriptors allow. */
+  readonly connectionsMax?: number
+}
+
+/** Requests of clients and bricks take a few KiB. */
+const RECORD_BYTES_MAX = 1024 * 1024
+/** At most half of the descriptors that glusterd may have: it needs some for its own files. */
+const CONNECTIONS_MAX = 16_384
+
+type GetspecArgs = { key: string; xdata: Dict | undefined }
+
+export class ManagementServer {
+  readonly #deps: ManagementServerDeps
+  readonly #server: RpcServer
+  #port = GLUSTERD_PORT
+
+  constructor(deps: ManagementServerDeps) {
+    this.#deps = deps
+    this.#server = new RpcServer({
+      env: deps.env,
+      programs: [
+        { program: handshakeProgram, handle: call => this.#handshake(call) },
+        { program: portmapProgram, handle: call => this.#portmap(call) },
+        { program: cliProgram, handle: call => handleVolumeQuery(deps.state, call) },
+      ],
+      disconnected: connection => deps.portmap.drop(connection),
+      recordBytesMax: RECORD_BYTES_MAX,
+      // Only bricks that have signed in are safe from eviction. Any host may fetch a volfile, and
+      // an evicted client reconnects and fetches it again.
+      connectionsMax:
+        deps.connectionsMax ?? Math.min(CONNECTIONS_MAX, Math.floor(openFilesMax() / 2)),
+    })
+  }
+
+  /** Rejects with a Node-style error when the address is taken. */
+  async listen(address: Address): Promise<Address> {
+    const bound = await this.#server.listen(address)
+    if ('port' in bound) this.#port = bound.port
+    return bound
+  }
+
+  close(): Promise<void> {
+    return this.#server.close()
+  }
+
+  /** Sends FETCHSPEC to every client and brick. */
+  volfilesChanged(): void {
+    for (const connection of this.#server.connections) {
+      connection.callback(callbackProgram.procedures.FETCHSPEC, undefined)
+    }
+  }
+
+  #handshake(call: IncomingCall): void {
+    switch (call.row) {
+      case GETSPEC:
+        return this.#getspec(call as IncomingCall<GetspecArgs>)
+      case EVENT_NOTIFY:
+        // Rebalance progress is ignored: glusterd reads it from the job's state file.
+        return call.reply({ ret: 0, errno: 0, dict: undefined })
+      case GET_VOLUME_INFO:
+        return this.#volumeInfo(call as IncomingCall<{ dict: Dict | undefined }>)
+      case GET_SNAPSHOT_INFO:
+        return call.reply({
+          ret: 0,
+          errno: 0,
+          errstr: '',
+          dict: new Dict().setInt('snap-count', 0),
+        })
+      case PING:
+        return call.reply({ ret: 0, errno: 0, xdata: Buffer.alloc(0) })
+      case SET_LK_VER: {
+        const { version } = call.args as { version: number }
+        return call.reply({ ret: 0, errno: 0, version })
+      }
+      default:
+        return call.refuse(AcceptStatus.PROC_UNAVAIL)
+    }
+  }
+
+  #getspec(call: IncomingCall<GetspecArgs>): void {
+    const { key, xdata } = call.args
+    const refuse = (errno: number): void =>
+      call.reply({ ret: -1, errno, spec: '', xdata: undefined })
+    if (key.length > VOLFILE_ID_BYTES_MAX) return refuse(Errno.EINVAL)
+    const { state, links } = this.#deps
+    const { remote } = call.connection
+    const member = 'host' in remote && links.isMemberAddress(remote.host)
+    const spec = findVolfile(state, key, member || isLocal(call.connection))
+    // A client gets no volfile of a stopped volume, so that its mount fails without a timeout.
+    if (spec === undefined || (!spec.internal && spec.volume.status !== 'started')) {
+      this.#deps.env.log.warning('no volfile for this id', { id: key })
+      return refuse(Errno.ENOENT)
+    }
+    // A process that sends no op-versions is GlusterFS 3.3.
+    const oldest = xdata === undefined ? 1 : xdata.getNumber('min-op-version')
+    const newest = xdata === undefined ? 1 : xdata.getNumber('max-op-version')
+    if (oldest === undefined || newest === undefined) return refuse(Errno.EINVAL)
+    const needed = spec.volume.clientOpVersion
+    if (!spec.internal && (oldest > needed || newest < needed)) return refuse(Errno.EOPNOTSUPP)
+    const text =
+      this.#port !== GLUSTERD_PORT && !spec.brick
+        ? withRemotePorts(spec.text, spec.volume, brick => this.#remotePort(brick))
+        : spec.text
+    // Bricks and daemons belong to this glusterd and must not fall back to another.
+    const servers = spec.internal ? undefined : this.#otherServers()
+    call.reply({ ret: Buffer.byteLength(text), errno: 0, spec: text, xdata: servers })
+  }
+
+  /**
+   * A local brick's own port, which it keeps across restarts if it can. For any other brick the port
+   * of its server's glusterd, where the client then asks the portmap.
+   */
+  #remotePort({ peer, path }: Brick): number {
+    const { state, portmap } = this.#deps
+    const own = peer === state.serverId ? (portmap.port(path) ?? state.port(path)) : 0
+    return own === 0 ? this.#port : own
+  }
+
+  /** The volfile servers that a client can fall back to, the connected ones first. */
+  #otherServers(): Dict | undefined {
+    const members = this.#deps.links.members()
+    if (members.length === 0) return undefined
+    const list = members
+      .toSorted((a, b) => Number(b.connected) - Number(a.connected))
+      .map(({ host }) => `${isIPv6(host) ? `[${host}]` : host}:${this.#port} `)
+    return new Dict().setString('cluster.brick-vol-servers', list.join(''))
+  }
+
+  #volumeInfo(call: IncomingCall<{ dict: Dict | undefined }>): void {
+    const name = call.args.dict?.getString('volname') ?? ''
+    const volume = this.#deps.state.volume(name.replace(/^\/+/, ''))
+    if (volume === undefined) {
+      return call.reply({
+        ret: -1,
+        errno: Errno.EINVAL,
+        errstr: `Volume ${name} does not exist`,
+        dict: undefined,
+      })
+    }
+    const dict = new Dict().setString('volume_id', volume.id)
+    call.reply({ ret: 0, errno: 0, errstr: '', dict })
+  }
+
+  #portmap(call: IncomingCall): void {
+    const { portmap } = this.#deps
+    switch (call.row) {
+      case PORTBYBRICK: {
+        const { brick } = call.args as { brick: string }
+        const port = portmap.port(brick)
+        return call.reply({
+          ret: port === undefined ? -1 : 0,
+          errno: 0,
+          status: port === undefined ? -1 : 0,
+          port: port ?? 0,
+        })
+      }
+      case BRICKBYPORT: {
+        const brick = portmap.brickAt((call.args as { port: number }).port)
+        const ret = brick === undefined ? -1 : 0
+        return call.reply({ ret, errno: 0, status: ret, brick: brick ?? '' })
+      }
+      case SIGNIN: {
+        const { brick, port, pid } = call.args as { brick: string; port: number; pid: number }
+        if (!isLocal(call.connection)) return call.reply({ ret: -1, errno: Errno.EPERM })
+        call.connection.known()
+        this.#deps.env.log.info('brick signed in', { brick, port, pid })
+        const moved = portmap.port(brick) !== port
+        portmap.signIn(brick, port, pid, call.connection)
+        if (moved && this.#port !== GLUSTERD_PORT) this.volfilesChanged()
+        return call.reply({ ret: 0, errno: 0 })
+      }
+      case SIGNOUT: {
+        const { brick } = call.args as { brick: string }
+        if (isLocal(call.connection)) portmap.signOut(brick)
+        return call.reply({ ret: 0, errno: 0 })
+      }
+      default:
+        return call.refuse(AcceptStatus.PROC_UNAVAIL)
+    }
+  }
+}
+
+/** Only a process on this machine may sign a brick in or out. */
+function isLocal(connection: ServerConnection): boolean {
+  return 'path' in connection.remote || isLocalAddress(connection.remote.host)
+}

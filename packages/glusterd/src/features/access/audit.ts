@@ -1,0 +1,95 @@
+/** Which requests enter the audit log, and the log of the whole pool. */
+
+import type { AuditPage } from '@ashlar/contract'
+import type { Env, Timer } from '@ashlar/core'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { type ApiDeps, isSafeMethod } from '../shared/route.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import { plainAddress } from '../../pool/hosts.ts'
+import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
+import { isoTime } from './iso-time.ts'
+import { RateLimit } from './rate-limit.ts'
+import { maskSecrets } from './secrets.ts'
+
+const URL_CHARACTERS_MAX = 512
+const BODY_CHARACTERS_MAX = 2048
+/** For each read-only token, and for all unknown callers together: they must not flush the log. */
+const UNPRIVILEGED_ENTRIES_PER_MINUTE = 60
+const OMITTED_REPORT_MS = 60_000
+
+/** Counts the entries beyond the rate limit, and logs the count at most once a minute. */
+export class OmittedEntries {
+  readonly #env: Env
+  #count = 0
+  #timer: Timer | undefined
+
+  constructor(env: Env) {
+    this.#env = env
+  }
+
+  add(): void {
+    this.#count += 1
+    this.#timer ??= this.#env.clock.after(OMITTED_REPORT_MS, () => this.flush())
+  }
+
+  flush(): void {
+    if (this.#timer === undefined) return
+    this.#env.log.warning('audit entries over the rate limit were omitted', { count: this.#count })
+    this.#timer.cancel()
+    this.#timer = undefined
+    this.#count = 0
+  }
+}
+
+/** Uses `onSend`, which also runs when the client has disconnected before the reply. */
+export function auditRequests(app: FastifyInstance, { env, audit, manager }: ApiDeps): void {
+  const unprivileged = new RateLimit(env.clock, UNPRIVILEGED_ENTRIES_PER_MINUTE)
+  const omitted = new OmittedEntries(env)
+  app.addHook('onClose', async () => omitted.flush())
+  app.addHook('onSend', async (request, { statusCode: status }) => {
+    const { caller, method, body, socket } = request
+    if (!isAudited(request, status)) return
+    if (caller?.role !== 'admin' && !unprivileged.take(caller?.name ?? '(unknown)')) {
+      omitted.add()
+      return
+    }
+    // The body of a failed login may be a token in the wrong place.
+    const text = caller === null ? undefined : JSON.stringify(maskSecrets(body))
+    audit.append({
+      time: isoTime(env.clock),
+      server: manager.context.pool.state.serverId,
+      caller: caller?.name ?? null,
+      address: socket.remoteAddress === undefined ? null : plainAddress(socket.remoteAddress),
+      operation: request.routeOptions.schema?.operationId ?? '',
+      method,
+      url: request.url.slice(0, URL_CHARACTERS_MAX),
+      body: text?.slice(0, BODY_CHARACTERS_MAX),
+      status,
+    })
+  })
+  // A socket forgets its peer's address when it closes, unless the address was read before.
+  app.addHook('onRequest', async ({ socket }) => void socket.remoteAddress)
+}
+
+function isAudited(request: FastifyRequest, status: number): boolean {
+  if (status === 401 && request.headers.authorization !== undefined) return true
+  if (request.is404 || (status === 429 && request.caller === null)) return false
+  return request.routeOptions.config.audited ?? !isSafeMethod(request)
+}
+
+export async function poolAudit(context: CommandContext, limit: number): Promise<AuditPage> {
+  const { pool } = context
+  const outcomes = await context.callAll(
+    context.servers(),
+    'audit',
+    () => ({ limit }),
+    PROMPT_MS_MAX,
+  )
+  const entries = outcomes
+    .flatMap(({ reply }) => reply?.entries ?? [])
+    .sort((a, b) => b.time.localeCompare(a.time))
+  const warnings = outcomes
+    .filter(({ reply }) => reply === undefined)
+    .map(({ server }) => `${pool.nameOf(server)} is unreachable. Its entries are not included.`)
+  return { entries: entries.slice(0, limit), warnings }
+}

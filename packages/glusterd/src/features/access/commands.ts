@@ -1,0 +1,90 @@
+/** `gluster api enable`, `disable` and `status`. */
+
+import { isIPv6 } from 'node:net'
+import { API_PORT, type ApiStatus, type EnableApiRequest, ManagementError } from '@ashlar/contract'
+import type { CommandContext } from '../shared/command-context.ts'
+import { updateSection } from '../../pool/sections.ts'
+import { createApiAuthority } from '../../pool/transport/certificates.ts'
+import { API_SETTINGS, type ApiSettings, authorityFile } from './api-settings.ts'
+
+/** Covers issuing a certificate on a busy server. */
+const LISTENER_MS_MAX = 30_000
+
+/** If a reachable server cannot use the port or the certificate, the previous settings return. */
+export function enableApi(context: CommandContext, request: EnableApiRequest): Promise<ApiStatus> {
+  const { pool } = context
+  const { port = API_PORT, certificate, newAuthority = false } = request
+  return context.change(async () => {
+    const before = API_SETTINGS.read(pool.state.definition)
+    const needed = newAuthority || (before.authority === undefined && certificate === undefined)
+    const created = needed ? await createApiAuthority(pool.env) : undefined
+    const { status, failures } = await commit(context, ({ authority }) => ({
+      enabled: true,
+      port,
+      certificate,
+      authority: newAuthority ? created : (authority ?? created),
+    }))
+    if (failures.length === 0) return status
+    await commit(context, () => before)
+    throw new ManagementError('LISTENER_FAILED', `Nothing was changed. ${failures.join('; ')}`)
+  })
+}
+
+/** Tokens and the authority stay. */
+export function disableApi(context: CommandContext): Promise<ApiStatus> {
+  return context.change(
+    async () => {
+      if (!API_SETTINGS.read(context.pool.state.definition).enabled) return apiStatus(context)
+      return (await commit(context, settings => ({ ...settings, enabled: false }))).status
+    },
+    { serverQuorum: false },
+  )
+}
+
+export async function apiStatus(context: CommandContext): Promise<ApiStatus> {
+  await context.pool.links.settled()
+  return (await queryListeners(context)).status
+}
+
+interface Listeners {
+  readonly status: ApiStatus
+  /** Of the servers that have replied. */
+  readonly failures: readonly string[]
+}
+
+async function commit(
+  context: CommandContext,
+  plan: (settings: ApiSettings) => ApiSettings,
+): Promise<Listeners> {
+  await updateSection(context.pool, API_SETTINGS, plan)
+  const { warnings } = await context.apply()
+  const { status, failures } = await queryListeners(context)
+  return { status: { ...status, warnings: [...warnings] }, failures }
+}
+
+async function queryListeners(context: CommandContext): Promise<Listeners> {
+  const { pool } = context
+  const { enabled, port, certificate, authority } = API_SETTINGS.read(pool.state.definition)
+  const all = await context.callAll(context.servers(), 'apiListener', () => ({}), LISTENER_MS_MAX)
+  const servers = all.map(({ server: id, reply, error }) => {
+    const hostname = pool.publicNameOf(id)
+    const host = reply?.address ?? hostname
+    const url = `https://${isIPv6(host) ? `[${host}]` : host}:${port}`
+    const reason = reply?.failure ?? error?.message
+    return { id, hostname, url, listening: reply?.listening ?? false, reason }
+  })
+  const issuer = certificate === undefined ? authority : undefined
+  return {
+    status: {
+      enabled,
+      port,
+      certFile: certificate?.certFile ?? null,
+      authority: issuer?.cert ?? null,
+      authorityFile: issuer === undefined ? null : authorityFile(pool.settings),
+      servers,
+    },
+    failures: all.flatMap(({ server, reply }) =>
+      reply?.failure === undefined ? [] : [`On ${pool.publicNameOf(server)}: ${reply.failure}`],
+    ),
+  }
+}

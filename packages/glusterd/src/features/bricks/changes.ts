@@ -1,0 +1,236 @@
+/**
+ * BrickChanges: `add-brick`, `remove-brick`, `replace-brick` and `reset-brick`. They validate the
+ * request and compute the volume's next version; operation.ts brings new bricks into use.
+ */
+
+import {
+  type AddBricksRequest,
+  type BrickPlaceView,
+  ManagementError,
+  type RemoveBricksRequest,
+  type ReplaceBrickRequest,
+  type ResetBrickRequest,
+  type VolumeView,
+  type VolumeWithJob,
+} from '@ashlar/contract'
+import { type CommandContext, notConnected } from '../shared/command-context.ts'
+import { canHeal } from '../heal/spec.ts'
+import { requireNoRunningJob } from '../shared/job-view.ts'
+import { requireNoMove } from '../../model/definition/move.ts'
+import { updateOpVersions } from '../../model/changes/op-version.ts'
+import type { HookCall } from '../../pool/transport/procedures.ts'
+import { findBrick, inSets, placeBricks, refuseOneServer } from '../shared/placement.ts'
+import { volumeProcesses } from '../shared/status.ts'
+import {
+  type Brick,
+  brickName,
+  changed,
+  isReplicated,
+  setWidth,
+  translatorPrefix,
+  type Volume,
+} from '../../model/volume/volume.ts'
+import { runOperation } from '../shared/operation.ts'
+import { removeBricks } from './remove.ts'
+import { grownShape } from './shape-change.ts'
+
+export class BrickChanges {
+  readonly #context: CommandContext
+
+  constructor(context: CommandContext) {
+    this.#context = context
+  }
+
+  /** Adds whole sets, or more replicas to each set. */
+  add(name: string, request: AddBricksRequest): Promise<VolumeView> {
+    return this.#context.change(() => this.#add(name, request))
+  }
+
+  remove(name: string, request: RemoveBricksRequest): Promise<VolumeWithJob> {
+    return removeBricks(this.#context, name, request)
+  }
+
+  /** An empty directory takes a brick's place and is healed from the others. */
+  replace(name: string, { brick, replacement }: ReplaceBrickRequest): Promise<VolumeView> {
+    return this.#context.change(async () => {
+      const volume = this.#startedVolume(name)
+      if (volume.kind === 'stripe') {
+        throw new ManagementError(
+          'VOLUME_SHAPE_INVALID',
+          'replace-brick is not permitted on striped volumes without replicas: ' +
+            'no other brick has the data.',
+        )
+      }
+      if (setWidth(volume) === 1) {
+        throw new ManagementError(
+          'VOLUME_SHAPE_INVALID',
+          'replace-brick is not permitted on distribute only volumes. ' +
+            'Please use add-brick and remove-brick operations instead.',
+        )
+      }
+      const old = await this.#brick(volume, brick)
+      await requireNoRunningJob(this.#context, volume, jobInProgress(name))
+      const request = { volume: name, firstId: 0, bricks: [replacement] }
+      const [placed] = await placeBricks(request, this.#context.pool)
+      // It inherits the id, under which the other bricks record what it lacks.
+      return this.#exchange(volume, {
+        ...(placed as Brick),
+        id: old.id,
+        decommissioned: old.decommissioned,
+      })
+    })
+  }
+
+  /** `start` takes a brick down; `commit` takes its emptied directory into use again. */
+  reset(name: string, request: ResetBrickRequest): Promise<VolumeView> {
+    const context = this.#context
+    return context.change(async () => {
+      const volume = this.#startedVolume(name)
+      const brick = await this.#brick(volume, request.brick)
+      if (!context.pool.links.isConnected(brick.peer)) throw notConnected(brick)
+      if (request.step === 'commit') await this.#checkReset(volume, brick, request)
+      const down = await context.updateVolume(name, latest => ({
+        ...latest,
+        bricks: latest.bricks.map(each =>
+          each.id === brick.id ? { ...each, offline: true } : each,
+        ),
+      }))
+      const applied = await context.apply({ volume: name })
+      context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')
+      if (request.step === 'start') return context.view(down, applied)
+      return this.#exchange(context.find(name), { ...brick, offline: false })
+    })
+  }
+
+  async #checkReset(volume: Volume, brick: Brick, request: ResetBrickRequest): Promise<void> {
+    const { replacement = request.brick, force } = request
+    if ((await findBrick(volume, replacement, this.#context.pool)) !== brick) {
+      throw new ManagementError(
+        'REQUEST_INVALID',
+        'When destination brick is new, please use gluster volume replace-brick <volname> ' +
+          '<src-brick> <dst-brick> commit force',
+      )
+    }
+    const { bricks } = await volumeProcesses(this.#context, volume, { brick: brickName(brick) })
+    if (bricks.some(({ online }) => online)) {
+      throw new ManagementError(
+        'BRICK_IN_USE',
+        'Source brick must be stopped. Please use gluster volume reset-brick <volname> ' +
+          '<dst-brick> start.',
+      )
+    }
+    if (force === true) return
+    throw new ManagementError(
+      'BRICK_IN_USE',
+      'Brick not available.It may be containing or be contained by an existing brick.' +
+        "Use 'force' option to override this.",
+    )
+  }
+
+  /** `next` is empty and takes the place of the brick that has its id. */
+  async #exchange(current: Volume, next: Brick): Promise<VolumeView> {
+    const bricks = current.bricks.map(brick => (brick.id === next.id ? next : brick))
+    const { volume, applied } = await runOperation(this.#context, {
+      current,
+      pending: changed(current, { bricks }),
+      force: true,
+      replicas: canHeal(current),
+    })
+    return this.#context.view(volume, applied)
+  }
+
+  async #add(name: string, request: AddBricksRequest): Promise<VolumeView> {
+    const context = this.#context
+    const { force = false } = request
+    const current = context.find(name, `Unable to get volinfo for volume name ${name}`)
+    requireNoMove(context.pool.state.definition, name)
+    const shape = grownShape(current, request)
+    await requireNoRunningJob(context, current, jobInProgress(name))
+    const replicas = shape.replicaCount > current.replicaCount
+    if (replicas) await this.#checkAllUp(current)
+    const added = await placeBricks(
+      {
+        volume: name,
+        prefix: translatorPrefix(current),
+        firstId: nextId(current),
+        bricks: request.bricks,
+      },
+      context.pool,
+    )
+    const order = insertBricks(current, added, shape.replicaCount)
+    const pending = changed(current, { ...shape, bricks: order })
+    if (!force && setWidth(pending) > 1) {
+      const touched = inSets(order, setWidth(pending)).filter(set =>
+        set.some(brick => added.includes(brick)),
+      )
+      refuseOneServer(pending.kind === 'disperse' ? 'disperse' : 'replicate', touched)
+    }
+    if (isReplicated(pending) && !isReplicated(current)) {
+      pending.options = new Map(current.options).set('performance.client-io-threads', 'off')
+    }
+    updateOpVersions(pending)
+    const words = ['--version=1', '--volume-op=add-brick']
+    const hook: HookCall = { operation: 'add-brick', volume: name, words }
+    const { volume, applied } = await runOperation(context, {
+      current,
+      pending,
+      force,
+      replicas,
+      hook,
+    })
+    return context.view(volume, applied)
+  }
+
+  async #checkAllUp(volume: Volume): Promise<void> {
+    if (volume.status === 'stopped') {
+      throw new ManagementError(
+        'VOLUME_NOT_STARTED',
+        'Volume must not be in stopped state when replica-count needs to  be increased.',
+      )
+    }
+    if (volume.status !== 'started') return
+    const { bricks } = await volumeProcesses(this.#context, volume, {})
+    const down = bricks.find(brick => !brick.online)
+    if (down === undefined) return
+    throw new ManagementError(
+      'BRICK_IN_USE',
+      `Brick ${down.host}:${down.path} is down, changing replica count needs all the bricks ` +
+        'to be up to avoid data loss',
+    )
+  }
+
+  #startedVolume(name: string): Volume {
+    const volume = this.#context.find(name)
+    requireNoMove(this.#context.pool.state.definition, name)
+    if (volume.status === 'started') return volume
+    throw new ManagementError('VOLUME_NOT_STARTED', `volume: ${name} is not started`)
+  }
+
+  /** Throws BRICK_NOT_FOUND. */
+  async #brick(volume: Volume, place: BrickPlaceView): Promise<Brick> {
+    const found = await findBrick(volume, place, this.#context.pool)
+    if (found !== undefined) return found
+    throw new ManagementError(
+      'BRICK_NOT_FOUND',
+      `brick: ${place.host}:${place.path} does not exist in volume: ${volume.name}`,
+    )
+  }
+}
+
+function jobInProgress(name: string): string {
+  return `Volume name ${name} rebalance is in progress. Please retry after completion`
+}
+
+/** One more than the highest number in a brick id. Numbers are not reused. */
+function nextId(volume: Volume): number {
+  const numbers = volume.bricks.map(({ id }) => Number(/-client-(\d+)$/.exec(id)?.[1] ?? -1))
+  return Math.max(-1, ...numbers) + 1
+}
+
+/** New replicas follow those of their set; whole sets follow all bricks. */
+function insertBricks(volume: Volume, added: readonly Brick[], replicaCount: number): Brick[] {
+  const more = replicaCount - volume.replicaCount
+  if (more === 0) return [...volume.bricks, ...added]
+  const sets = inSets(volume.bricks, setWidth(volume))
+  return sets.flatMap((set, n) => [...set, ...added.slice(n * more, (n + 1) * more)])
+}

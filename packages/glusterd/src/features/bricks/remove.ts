@@ -1,0 +1,81 @@
+/** `volume remove-brick` in all its steps. jobs/drain.ts has those that concern migration. */
+
+import type { RemoveBricksRequest, VolumeWithJob } from '@ashlar/contract'
+import type { CommandContext } from '../shared/command-context.ts'
+import {
+  drainStatus,
+  REBALANCE_IN_PROGRESS,
+  requireDrained,
+  startDrain,
+  stopDrain,
+} from '../rebalance/drain.ts'
+import { replaceJob, requireNoPendingJob } from '../rebalance/rebalance.ts'
+import { requireNoRunningJob } from '../shared/job-view.ts'
+import { updateOpVersions } from '../../model/changes/op-version.ts'
+import type { HookCall } from '../../pool/transport/procedures.ts'
+import { findBrick } from '../shared/placement.ts'
+import type { Volume } from '../../model/volume/volume.ts'
+import { namedBricks, shrunkVolume } from './shape-change.ts'
+
+export async function removeBricks(
+  context: CommandContext,
+  name: string,
+  request: RemoveBricksRequest,
+): Promise<VolumeWithJob> {
+  const run = async (): Promise<VolumeWithJob> => {
+    const volume = context.find(name)
+    const resolved = await withStoredNames(context, volume, request)
+    if (request.step === 'commit' || request.step === 'force') {
+      return dropBricks(context, volume, resolved)
+    }
+    if (request.step === 'start') shrunkVolume(volume, resolved)
+    const step = { start: startDrain, status: drainStatus, stop: stopDrain }[request.step]
+    const job = await step(context, volume, namedBricks(volume, resolved))
+    return { ...context.view(context.find(name), { warnings: job.warnings ?? [] }), job }
+  }
+  return request.step === 'status' ? run() : context.change(run)
+}
+
+async function dropBricks(
+  context: CommandContext,
+  volume: Volume,
+  request: RemoveBricksRequest,
+): Promise<VolumeWithJob> {
+  const { name } = volume
+  const next = shrunkVolume(volume, request)
+  if (next.replicaCount === 1) {
+    // GlusterFS sets this on every volume that is left without replicas.
+    next.options = new Map(volume.options).set('performance.client-io-threads', 'on')
+  }
+  updateOpVersions(next)
+  const job = context.pool.state.definition.jobs.get(name)
+  if (request.step === 'commit') await requireDrained(context, volume, namedBricks(volume, request))
+  // `force` ends a drain only if it removes all of that drain's bricks.
+  const endsDrain =
+    job?.kind === 'remove-brick' && !next.bricks.some(({ id }) => job.bricks.includes(id))
+  if (!endsDrain) {
+    requireNoPendingJob(name, job)
+    await requireNoRunningJob(context, volume, REBALANCE_IN_PROGRESS)
+  }
+  const hook: HookCall = { operation: 'remove-brick', volume: name, words: [] }
+  await context.prepare({ hook })
+  await replaceJob(context, volume, job, undefined, next)
+  const applied = await context.apply({ volume: name, hook })
+  context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')
+  return context.view(next, applied)
+}
+
+/** A brick may be named by any name of its server. */
+async function withStoredNames(
+  context: CommandContext,
+  volume: Volume,
+  request: RemoveBricksRequest,
+): Promise<RemoveBricksRequest> {
+  const bricks = await Promise.all(
+    request.bricks.map(async place => {
+      const brick = await findBrick(volume, place, context.pool)
+      return brick === undefined ? place : { host: brick.hostname, path: brick.path }
+    }),
+  )
+  return { ...request, bricks }
+}

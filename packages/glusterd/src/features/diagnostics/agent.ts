@@ -1,0 +1,136 @@
+/** Runs the diagnostic procedures on this server's bricks. */
+
+import { closeSync, statSync } from 'node:fs'
+import { type FileResult, ManagementError } from '@ashlar/contract'
+import { delay, Dict } from '@ashlar/core'
+import {
+  type BrickDiagnostic,
+  DIAGNOSTIC_REQUEST_KEY,
+  DIAGNOSTIC_RESULT_KEY,
+  openRegularLog,
+} from '@ashlar/host'
+import { callProcess } from '../../system/control-call.ts'
+import type { BrickSupervisor } from '../../services/bricks/supervisor.ts'
+import type { Pool } from '../../pool/pool.ts'
+import type { Handlers } from '../../pool/transport/procedures.ts'
+import { realPathOf } from '../../system/brick-location.ts'
+import type { Brick, Volume } from '../../model/volume/volume.ts'
+import { chosenLogFile, logFileIn, logFileOfVolume } from '../../model/options/log-options.ts'
+import type { BrickOutcome, BrickTask, DiagnosticProcedure } from './procedures.ts'
+import { measureThroughput } from './throughput.ts'
+
+/** A statedump of a busy brick takes the longest. */
+const BRICK_REPLY_MS_MAX = 20_000
+/** Timeout for a brick to fetch the volfile that names its new log file. */
+const LOG_SWITCH_MS_MAX = 5_000
+const POLL_MS = 20
+
+interface DiagnosticDeps {
+  readonly pool: Pool
+  readonly bricks: BrickSupervisor
+}
+
+export function diagnosticHandlers(deps: DiagnosticDeps): Handlers<DiagnosticProcedure> {
+  const { state } = deps.pool
+  return {
+    diagnose: async ({ volume: name, paths, task }) => {
+      const volume = state.volume(name)
+      if (volume === undefined) {
+        throw new ManagementError('VOLUME_NOT_FOUND', `Volume ${name} does not exist`)
+      }
+      const run = (path: string): Promise<BrickOutcome> => {
+        const brick = state.localBricks(volume).find(each => each.path === path)
+        if (brick === undefined) return Promise.resolve({ status: 'offline' })
+        return new LocalBrick(deps, volume, brick)
+          .run(task)
+          .catch((error: Error) => ({ status: 'failed', message: error.message }))
+      }
+      if (task.kind !== 'throughput') return { outcomes: await Promise.all(paths.map(run)) }
+      // Bricks may share a disk, so their tests must not overlap.
+      const outcomes: BrickOutcome[] = []
+      for (const path of paths) outcomes.push(await run(path))
+      return { outcomes }
+    },
+  }
+}
+
+class LocalBrick {
+  readonly #deps: DiagnosticDeps
+  readonly #volume: Volume
+  readonly #brick: Brick
+
+  constructor(deps: DiagnosticDeps, volume: Volume, brick: Brick) {
+    this.#deps = deps
+    this.#volume = volume
+    this.#brick = brick
+  }
+
+  async run(task: BrickTask): Promise<BrickOutcome> {
+    const { pool, bricks } = this.#deps
+    const done = (result: unknown): BrickOutcome => ({ status: 'done', result })
+    if (task.kind === 'prepare-log') return done(this.#prepareLog(task.path, task.wholeVolume))
+    const { online } = await bricks.state(this.#volume, this.#brick)
+    if (!online) {
+      const locating = task.kind === 'locate-log' || task.kind === 'await-log'
+      return locating ? done({ file: this.#configuredLog }) : { status: 'offline' }
+    }
+    switch (task.kind) {
+      case 'await-log':
+        return done(await this.#awaitLog())
+      case 'throughput':
+        return done(await measureThroughput(pool.env, this.#brick.path, task))
+      case 'statedump':
+        return done(await this.#send({ kind: 'statedump', directory: pool.settings.runDirectory }))
+      default:
+        return done(await this.#send(task))
+    }
+  }
+
+  get #configuredLog(): string {
+    const { logFile } = this.#deps.bricks.spec(this.#volume, this.#brick)
+    return chosenLogFile(this.#volume.options, this.#brick) ?? logFile
+  }
+
+  #prepareLog(path: string, wholeVolume: boolean): FileResult {
+    let file = path
+    if (wholeVolume) file = logFileOfVolume(path, this.#brick)
+    else if (path.endsWith('/') || statSync(path, { throwIfNoEntry: false })?.isDirectory()) {
+      file = logFileIn(path, this.#brick)
+    }
+    const { state } = this.#deps.pool
+    const real = realPathOf(file)
+    const covering = state
+      .volumes()
+      .flatMap(volume => state.localBricks(volume))
+      .find(brick => real.startsWith(`${realPathOf(brick.path)}/`))
+    if (covering !== undefined) throw new Error(`${file} is inside the brick ${covering.path}`)
+    closeSync(openRegularLog(file))
+    return { file }
+  }
+
+  async #awaitLog(): Promise<FileResult> {
+    const { clock } = this.#deps.pool.env
+    const deadline = clock.monotonic() + LOG_SWITCH_MS_MAX
+    for (;;) {
+      const { file } = (await this.#send({ kind: 'locate-log' })) as FileResult
+      if (file === this.#configuredLog) return { file }
+      if (clock.monotonic() > deadline) throw new Error(`the brick still logs to ${file}`)
+      await delay(clock, POLL_MS)
+    }
+  }
+
+  async #send(request: BrickDiagnostic): Promise<unknown> {
+    const { pool, bricks } = this.#deps
+    const { socket } = bricks.spec(this.#volume, this.#brick)
+    const reply = await callProcess(pool.env, socket, 'XLATOR_INFO', {
+      name: this.#brick.path,
+      input: new Dict().setString(DIAGNOSTIC_REQUEST_KEY, JSON.stringify(request)),
+      answerMs: BRICK_REPLY_MS_MAX,
+    })
+    if (reply === undefined) throw new Error('the brick does not reply')
+    const result = reply.output.getString(DIAGNOSTIC_RESULT_KEY)
+    if (result !== undefined) return JSON.parse(result)
+    const outdated = reply.message === '' || reply.message.startsWith('XLATOR_INFO')
+    throw new Error(outdated ? 'the brick runs an earlier release; restart it' : reply.message)
+  }
+}

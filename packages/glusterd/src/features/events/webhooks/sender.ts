@@ -1,0 +1,117 @@
+/**
+ * Sender: delivers this server's events to one webhook, in order and at least once. The journal is
+ * its queue, and a file holds its position, so deliveries resume after a restart of glusterd.
+ */
+
+import { mkdirSync } from 'node:fs'
+import { dirname } from 'node:path'
+import type { WebhookDelivery } from '@ashlar/contract'
+import { delay, type Env } from '@ashlar/core'
+import { Periodic } from '../../../system/periodic.ts'
+import { readIfPresent, replaceFile } from '../../../system/files.ts'
+import type { Entry, Journal } from '../journal.ts'
+import { postEvent } from './post.ts'
+import type { Webhook } from './webhook.ts'
+
+const RETRY_MS_MIN = 1_000
+const RETRY_MS_MAX = 60_000
+/** An event of this age is dropped at its next failure. */
+const EVENT_SECONDS_MAX = 24 * 3600
+
+export class Sender {
+  readonly #env: Env
+  readonly #journal: Journal
+  readonly #webhook: Webhook
+  readonly #file: string
+  readonly #task: Periodic
+  readonly #stopped = new AbortController()
+  /** The sequence number of the last event that was delivered or dropped. */
+  #position: number
+  #delivered = 0
+  #dropped = 0
+  #failure: string | null = null
+
+  /** A new webhook receives the events from now on. */
+  constructor(env: Env, journal: Journal, webhook: Webhook, file: string) {
+    this.#env = env
+    this.#journal = journal
+    this.#webhook = webhook
+    this.#file = file
+    this.#task = new Periodic(env, `webhook ${webhook.id}`, RETRY_MS_MAX, () => this.#drain())
+    const saved = this.#load()
+    this.#position = saved ?? journal.ownHead
+    if (saved === undefined) this.#save()
+    this.wake()
+  }
+
+  get status(): Omit<WebhookDelivery, 'server'> {
+    const pending = this.#pending().length
+    return { pending, delivered: this.#delivered, dropped: this.#dropped, failure: this.#failure }
+  }
+
+  wake(): void {
+    this.#task.wake()
+  }
+
+  /** Aborts the request in flight. */
+  stop(): Promise<void> {
+    this.#stopped.abort()
+    return this.#task.stop()
+  }
+
+  async #drain(): Promise<void> {
+    const { clock, log } = this.#env
+    const { signal } = this.#stopped
+    let pauseMs = RETRY_MS_MIN
+    for (let [entry] = this.#pending(); entry !== undefined; [entry] = this.#pending()) {
+      const failure = await postEvent(clock, this.#webhook, entry.event, signal)
+      if (failure !== undefined && signal.aborted) return
+      if (failure !== undefined && failure.reason !== this.#failure) {
+        // The URL may contain a credential.
+        log.warning('a webhook has failed', { webhook: this.#webhook.id, reason: failure.reason })
+      }
+      this.#failure = failure?.reason ?? null
+      if (failure === undefined) this.#delivered += 1
+      else if (failure.permanent || clock.wall().sec - entry.event.ts > EVENT_SECONDS_MAX) {
+        this.#dropped += 1
+      } else {
+        await delay(clock, pauseMs, signal)
+        pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX)
+        continue
+      }
+      pauseMs = RETRY_MS_MIN
+      this.#position = entry.sequence
+      this.#save()
+    }
+  }
+
+  #pending(): Entry[] {
+    const { events } = this.#webhook
+    const entries = this.#journal.ownAfter(this.#position)
+    return events.length === 0 ? entries : entries.filter(each => events.includes(each.event.event))
+  }
+
+  #load(): number | undefined {
+    try {
+      const position = Number.parseInt(readIfPresent(this.#file) ?? '', 10)
+      return Number.isSafeInteger(position) ? position : undefined
+    } catch (error) {
+      this.#warnAboutFile(error)
+      return undefined
+    }
+  }
+
+  /** After a failure, a restart repeats deliveries. */
+  #save(): void {
+    try {
+      mkdirSync(dirname(this.#file), { recursive: true, mode: 0o700 })
+      replaceFile(this.#file, `${this.#position}\n`)
+    } catch (error) {
+      this.#warnAboutFile(error)
+    }
+  }
+
+  #warnAboutFile(error: unknown): void {
+    this.#env.log.warning("cannot keep a webhook's position", { reason: (error as Error).message })
+  }
+}

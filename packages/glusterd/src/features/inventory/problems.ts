@@ -1,0 +1,189 @@
+/** The problems that the inventory reports, each with its reason and the command that fixes it. */
+
+import type { Capacity, Health, HealthProblem, RemedyAction } from '@ashlar/contract'
+import { canHeal, healIsEnabled } from '../heal/spec.ts'
+import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
+import { brickId } from './brick-id.ts'
+
+/** By default, distribute avoids a brick for new files from here on (`cluster.min-free-disk`). */
+const FILLING_PERCENT = 90
+/** By default, a brick fails writes with ENOSPC from here on (`storage.reserve`). */
+const FULL_PERCENT = 99
+
+const START_GLUSTERD = 'systemctl start glusterd'
+const POOL_STATUS = 'gluster pool status'
+
+export function healthOf(problems: readonly HealthProblem[]): Health {
+  const critical = problems.filter(({ severity }) => severity === 'critical')
+  const warnings = problems.filter(({ severity }) => severity === 'warning')
+  const state = critical.length > 0 ? 'critical' : warnings.length > 0 ? 'warning' : 'ok'
+  return { state, problems: [...critical, ...warnings] }
+}
+
+/** A failed part is only a warning for a whole that works without it. */
+export function asWarning(problem: HealthProblem): HealthProblem {
+  return { ...problem, severity: 'warning' }
+}
+
+export function serverDown(serverId: string, host: string): HealthProblem {
+  return {
+    code: 'SERVER_DOWN',
+    severity: 'critical',
+    reason: `Server ${host} does not reply: it is down or cut off, or its glusterd has stopped.`,
+    remedy: `ssh ${quoted(host)} ${START_GLUSTERD}`,
+    serverId,
+  }
+}
+
+export function selfHealDown(serverId: string, host: string): HealthProblem {
+  return {
+    code: 'SELF_HEAL_DOWN',
+    severity: 'warning',
+    reason: `The self-heal daemon of ${host} is not running. Its log, glustershd.log, has the cause.`,
+    remedy: `ssh ${quoted(host)} systemctl restart glusterd`,
+    serverId,
+  }
+}
+
+/** `text` is a problem of `pool status`. */
+export function poolProblem(text: string): HealthProblem {
+  if (!text.startsWith('etcd has no quorum')) {
+    const reason = `${text}.`
+    return { code: 'POOL_NEEDS_ATTENTION', severity: 'warning', reason, remedy: POOL_STATUS }
+  }
+  // On the minority side of a partition, a recovery would drop the changes of the majority.
+  const reason =
+    'etcd has no quorum, so nothing can be changed on this server. Bring the unreachable servers ' +
+    "back. 'gluster pool recover' is only for servers that are permanently lost: it drops the " +
+    'changes that only those servers have.'
+  return { code: 'POOL_QUORUM_LOST', severity: 'critical', reason, remedy: POOL_STATUS }
+}
+
+export function brickDown(volume: Volume, brick: Brick): HealthProblem {
+  const cause = brick.offline === true ? 'was stopped by reset-brick' : 'is not running'
+  return {
+    code: 'BRICK_DOWN',
+    severity: 'critical',
+    reason: `Brick ${brickName(brick)} of volume ${volume.name} ${cause}.`,
+    remedy: `gluster volume start ${quoted(volume.name)} force`,
+    action: action('Restart brick', volume, 'start', { force: true }),
+    ...subject(volume, brick),
+  }
+}
+
+export function brickMissing(volume: Volume, brick: Brick): HealthProblem {
+  const [name, place] = [quoted(volume.name), quoted(brickName(brick))]
+  const advice = canHeal(volume) ? 'Mount its disk, or replace the brick.' : 'Mount its disk first.'
+  return {
+    code: 'BRICK_DOWN',
+    severity: 'critical',
+    reason: `The directory of brick ${brickName(brick)} is missing or has no volume id. ${advice}`,
+    remedy: canHeal(volume)
+      ? `gluster volume replace-brick ${name} ${place} NEW-BRICK commit force`
+      : `gluster volume start ${name} force`,
+    ...subject(volume, brick),
+  }
+}
+
+/** It has no action: `volume start force` fails without server quorum. */
+export function brickWithoutQuorum(volume: Volume, brick: Brick): HealthProblem {
+  return {
+    code: 'BRICK_DOWN',
+    severity: 'critical',
+    reason:
+      `Brick ${brickName(brick)} of volume ${volume.name} is stopped because its server has lost ` +
+      'server quorum. It starts again when enough servers are connected.',
+    remedy: POOL_STATUS,
+    ...subject(volume, brick),
+  }
+}
+
+export function brickUnreachable(volume: Volume, brick: Brick): HealthProblem {
+  return {
+    code: 'BRICK_UNREACHABLE',
+    severity: 'critical',
+    reason: `The server of brick ${brickName(brick)} does not reply. The brick may still be running.`,
+    remedy: `ssh ${quoted(brick.hostname)} ${START_GLUSTERD}`,
+    ...subject(volume, brick),
+  }
+}
+
+/** None while the brick has enough free space. */
+export function brickSpace(volume: Volume, brick: Brick, capacity: Capacity): HealthProblem[] {
+  const percent = Math.floor((100 * capacity.usedBytes) / (capacity.usedBytes + capacity.freeBytes))
+  if (!(percent >= FILLING_PERCENT)) return []
+  const full = percent >= FULL_PERCENT
+  const name = quoted(volume.name)
+  return [
+    {
+      code: full ? 'BRICK_FULL' : 'BRICK_FILLING',
+      severity: full ? 'critical' : 'warning',
+      reason: `The file system of brick ${brickName(brick)} is ${percent}% full.`,
+      remedy: `gluster volume add-brick ${name} NEW-BRICKS && gluster volume rebalance ${name} start`,
+      ...subject(volume, brick),
+    },
+  ]
+}
+
+/** `cause` is the problem of one of the set's bricks, whose remedy is the first step. */
+export function setUnavailable(
+  volume: Volume,
+  set: { readonly name: string; readonly online: number; readonly width: number },
+  cause: HealthProblem,
+): HealthProblem {
+  return {
+    code: 'SET_UNAVAILABLE',
+    severity: 'critical',
+    reason: `The files on ${set.name} are unavailable: ${set.online} of ${set.width} bricks are online.`,
+    remedy: cause.remedy,
+    ...(cause.action === undefined ? {} : { action: cause.action }),
+    volume: volume.name,
+  }
+}
+
+export function healPending(volume: Volume, entries: number): HealthProblem {
+  const enabled = healIsEnabled(volume)
+  const waiting = `Volume ${volume.name} has ${counted(entries)} to heal`
+  return {
+    code: 'HEAL_PENDING',
+    severity: 'warning',
+    reason: `${waiting}${enabled ? '' : ', and self-heal is disabled'}.`,
+    remedy: `gluster volume heal ${quoted(volume.name)}${enabled ? '' : ' enable'}`,
+    ...(enabled ? { action: action('Heal now', volume, 'heal', { scope: 'index' }) } : {}),
+    volume: volume.name,
+  }
+}
+
+export function splitBrain(volume: Volume, entries: number): HealthProblem {
+  const heal = `gluster volume heal ${quoted(volume.name)}`
+  return {
+    code: 'SPLIT_BRAIN',
+    severity: 'critical',
+    reason: `Volume ${volume.name} has ${counted(entries)} in split-brain. Choose a source for each.`,
+    remedy: `${heal} split-brain source-brick BRICK FILE`,
+    volume: volume.name,
+  }
+}
+
+/** As one word for a POSIX shell. */
+export function quoted(word: string): string {
+  return /^[\w.:/@-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
+}
+
+function counted(entries: number): string {
+  return entries === 1 ? '1 entry' : `${entries} entries`
+}
+
+function action(
+  label: string,
+  volume: Volume,
+  route: string,
+  body: RemedyAction['body'],
+): RemedyAction {
+  const path = `/v1/volumes/${encodeURIComponent(volume.name)}/${route}`
+  return { label, method: 'POST', path, body }
+}
+
+function subject(volume: Volume, brick: Brick): Partial<HealthProblem> {
+  return { volume: volume.name, serverId: brick.peer, brickId: brickId(volume, brick) }
+}

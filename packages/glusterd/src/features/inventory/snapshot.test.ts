@@ -1,0 +1,114 @@
+import { execFileSync } from 'node:child_process'
+import { type Env, systemRandom } from '@ashlar/core'
+import { expect, test } from 'vitest'
+import { QUORUM_TYPE } from '../../pool/server-quorum.ts'
+import { toleranceOf } from '../provisioning/tolerance.ts'
+import { emptyDefinition, withVolume } from '../../model/definition/definition.ts'
+import { newVolume } from '../volumes/shape.ts'
+import type { Brick, Volume } from '../../model/volume/volume.ts'
+import { poolProblem, quoted } from './problems.ts'
+import { buildSnapshot } from './snapshot.ts'
+
+/** One letter for each brick's server. A server has one file system of 100 bytes, 10 of them used. */
+function volumeOn(servers: string, shape = {}): Volume {
+  const bricks = servers
+    .split('')
+    .map((peer, n) => ({ id: `v-client-${n}`, hostname: peer, peer, path: `/b${n}` }) as Brick)
+  const env = { random: systemRandom() } as Env
+  return { ...newVolume({ name: 'v', bricks: [], ...shape }, bricks, env), status: 'started' }
+}
+
+function inventory(
+  volume: Volume,
+  { down = [] as number[], splitBrains = 0, serverQuorumLost = false } = {},
+) {
+  const perBrick = <T>(value: (n: number) => T) =>
+    Object.fromEntries(volume.bricks.map(({ path }, n) => [path, value(n)]))
+  const heals = { pendingHeals: splitBrains, splitBrains }
+  const report = {
+    version: '0',
+    selfHealDown: false,
+    serverQuorumLost,
+    filesystems: [{ id: '1', isRoot: false, totalBytes: 100, usedBytes: 10, freeBytes: 90 }],
+    directories: perBrick(() => ({ filesystem: '1', missing: false })),
+    bricks: perBrick(n => ({ online: !down.includes(n), pid: 1, port: 1, ...heals })),
+  }
+  const server = { local: false, connected: true, current: true, report }
+  const survey = new Map(volume.bricks.map(({ peer: id }) => [id, { id, hostname: id, ...server }]))
+  const definition = withVolume(emptyDefinition(100_000), volume)
+  return buildSnapshot(definition, survey, { quorum: true, problems: [] }).volumes[0]!
+}
+
+test.each([
+  ['abc', {}, 300, 0, 0],
+  ['aab', {}, 200, 0, 0],
+  ['ab', { replica: 2 }, 100, 1, 1],
+  ['abcdef', { replica: 3 }, 200, 1, 1],
+  ['abcd', { replica: 4 }, 100, 1, 1],
+  ['aab', { replica: 3 }, 50, 1, 0],
+  ['abccda', { replica: 3, arbiter: 1 }, 200, 1, 1],
+  ['aabbcc', { disperse: 6, redundancy: 2 }, 200, 2, 1],
+  ['abcd', { stripe: 2, replica: 2 }, 200, 1, 1],
+])('usable space and tolerance on servers %s with %o', (servers, shape, bytes, bricks, whole) => {
+  const volume = volumeOn(servers, shape)
+  expect(inventory(volume).capacity).toMatchObject({ totalBytes: bytes, usedBytes: bytes / 10 })
+  expect(toleranceOf(volume).tolerates).toEqual({ bricks, servers: whole })
+})
+
+test('a volume is critical only when files are unavailable', () => {
+  const summary = (volume: Volume, options: Parameters<typeof inventory>[1]) => {
+    const { state, problems } = inventory(volume, options).health
+    return [state, ...problems.map(({ code }) => code)].join(' ')
+  }
+  const replicated = volumeOn('abcabc', { replica: 3 })
+  expect(summary(replicated, {})).toBe('ok')
+  expect(summary(replicated, { down: [0, 3] })).toBe('warning BRICK_DOWN BRICK_DOWN')
+  expect(summary(replicated, { down: [0, 1] })).toBe(
+    'critical SET_UNAVAILABLE BRICK_DOWN BRICK_DOWN',
+  )
+  expect(summary(replicated, { splitBrains: 1 })).toBe('critical SPLIT_BRAIN HEAL_PENDING')
+  expect(summary(volumeOn('ab'), { down: [1] })).toBe('critical BRICK_DOWN')
+})
+
+test('a brick that server quorum has stopped has no restart action', () => {
+  const problems = (volume: Volume) =>
+    inventory(volume, { down: [0, 1], serverQuorumLost: true }).health.problems
+  const volume = volumeOn('abc', { replica: 3 })
+  expect(problems(volume).map(({ action }) => action?.label)).toEqual(
+    Array(3).fill('Restart brick'),
+  )
+  const stopped = problems({ ...volume, options: new Map([[QUORUM_TYPE, 'server']]) })
+  expect(stopped.map(({ action }) => action)).toEqual([undefined, undefined, undefined])
+  expect(stopped[1]?.reason).toContain('lost server quorum')
+})
+
+test('an entry that several bricks of a set list counts once', () => {
+  const { pendingHeals, health } = inventory(volumeOn('abcabc', { replica: 3 }), { splitBrains: 4 })
+  expect(pendingHeals).toBe(8)
+  expect(health.problems.at(-1)?.reason).toBe('Volume v has 8 entries to heal.')
+})
+
+test('a recovery is not the remedy for lost quorum', () => {
+  expect(poolProblem('etcd has no quorum: bring servers back')).toMatchObject({
+    code: 'POOL_QUORUM_LOST',
+    reason: expect.stringContaining('only for servers that are permanently lost'),
+    remedy: 'gluster pool status',
+  })
+})
+
+test('a brick keeps its id in a renamed volume, and its replacement gets another', () => {
+  const volume = volumeOn('ab', { replica: 2 })
+  const bricks = volume.bricks.map((brick, n) => ({
+    ...brick,
+    path: n === 0 ? brick.path : '/new',
+  }))
+  const [before, after] = [volume, { ...volume, name: 'w', bricks }].map(each =>
+    inventory(each).sets[0]!.bricks.map(({ id }) => id),
+  )
+  expect(after!.map((id, n) => id === before![n])).toEqual([true, false])
+})
+
+test('a path in a remedy is one word for the shell', () => {
+  const path = `host:/a b/$(echo x)'"\`;*`
+  expect(execFileSync('sh', ['-c', `printf %s ${quoted(path)}`]).toString()).toBe(path)
+})

@@ -1,0 +1,99 @@
+/** Builds the whole inventory from a definition and a survey. It does no I/O. */
+
+import {
+  type HealthProblem,
+  type InventoryBrick,
+  type InventoryPool,
+  type InventoryServer,
+  type InventoryVolume,
+  POOL_PROBLEMS_MAX,
+  type PoolView,
+} from '@ashlar/contract'
+import { POOL_ID } from '../../pool/sections.ts'
+import { PROVISIONED } from './storage-records.ts'
+import { type Definition, volumesOf } from '../../model/definition/definition.ts'
+import { sumOf } from '../../model/volume/topology.ts'
+import { asWarning, healthOf, poolProblem, selfHealDown, serverDown } from './problems.ts'
+import type { Survey, SurveyedServer } from './survey.ts'
+import { volumeEntry } from './volume-entry.ts'
+
+export interface Snapshot {
+  readonly definition: Definition
+  readonly survey: Survey
+  readonly pool: Omit<InventoryPool, 'ageMs'>
+  /** In the order of their names. */
+  readonly servers: readonly InventoryServer[]
+  readonly volumes: readonly InventoryVolume[]
+  /** In the order of their volumes. */
+  readonly bricks: readonly InventoryBrick[]
+}
+
+export function buildSnapshot(
+  definition: Definition,
+  survey: Survey,
+  status: Pick<PoolView, 'quorum' | 'problems'>,
+): Snapshot {
+  const { sizes } = PROVISIONED.read(definition)
+  const volumes = volumesOf(definition).map(each =>
+    volumeEntry(each, survey, sizes[each.id] ?? null),
+  )
+  const bricks = volumes.flatMap(({ sets }) => sets.flatMap(set => set.bricks))
+  const servers = [...survey.values()]
+    .map(server => serverEntry(server, bricks))
+    .sort((a, b) => a.hostname.localeCompare(b.hostname, 'en', { numeric: true }))
+  const { state, problems } = healthOf([
+    ...status.problems.map(poolProblem),
+    ...[...survey.values()].flatMap(ownProblems).map(asWarning),
+    ...volumes.flatMap(({ health }) => health.problems.filter(notCoveredByServerDown)),
+  ])
+  const pool = {
+    id: POOL_ID.read(definition),
+    quorum: status.quorum,
+    capacity: sumOf(servers.map(server => server.capacity)),
+    counts: {
+      servers: servers.length,
+      serversConnected: servers.filter(server => server.connected).length,
+      volumes: volumes.length,
+      volumesStarted: volumes.filter(volume => volume.status === 'started').length,
+      volumesHealthy: volumes.filter(volume => volume.health.state === 'ok').length,
+      bricks: bricks.length,
+      bricksOnline: bricks.filter(brick => brick.state === 'online').length,
+      problems: problems.length,
+    },
+    health: { state, problems: problems.slice(0, POOL_PROBLEMS_MAX) },
+  }
+  return { definition, survey, pool, servers, volumes, bricks }
+}
+
+function serverEntry(server: SurveyedServer, all: readonly InventoryBrick[]): InventoryServer {
+  const { id, hostname, local, connected, report } = server
+  const bricks = all.filter(brick => brick.serverId === id)
+  const ofBricks = connected ? bricks.flatMap(brick => brick.health.problems).map(asWarning) : []
+  return {
+    id,
+    hostname,
+    local,
+    connected,
+    version: report?.version ?? null,
+    capacity: sumOf(report?.filesystems ?? []),
+    bricks: bricks.length,
+    bricksOnline: bricks.filter(brick => brick.state === 'online').length,
+    health: healthOf([...ownProblems(server), ...ofBricks].slice(0, POOL_PROBLEMS_MAX)),
+  }
+}
+
+function ownProblems({
+  id,
+  hostname,
+  connected,
+  current,
+  report,
+}: SurveyedServer): HealthProblem[] {
+  if (!connected) return [serverDown(id, hostname)]
+  return current && report?.selfHealDown === true ? [selfHealDown(id, hostname)] : []
+}
+
+/** One server that is down must not fill the pool's list with its bricks. */
+function notCoveredByServerDown({ code, severity }: HealthProblem): boolean {
+  return code !== 'BRICK_UNREACHABLE' || severity === 'critical'
+}

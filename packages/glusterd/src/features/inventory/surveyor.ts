@@ -1,0 +1,134 @@
+/**
+ * Surveyor: this server's report for the inventory. Process states are always current. Disks are
+ * read by one call at a time, so a hung disk takes one thread and only makes the figures older.
+ */
+
+import { HealOperation } from '@ashlar/host'
+import type { BrickSupervisor } from '../../services/bricks/supervisor.ts'
+import { crawlsOf } from '../heal/crawls.ts'
+import { healRequest } from '../heal/request.ts'
+import { canHeal, healIsEnabled } from '../heal/spec.ts'
+import type { HealSupervisor } from '../heal/supervisor.ts'
+import type { PoolContext } from '../../pool/context.ts'
+import { hasServerQuorum } from '../../pool/server-quorum.ts'
+import { storageOf } from './storage-records.ts'
+import { MarkCheck } from './storage-mark.ts'
+import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
+import { countPendingHeals, filesystemOf, holdsBrick, measureFilesystem } from './disks.ts'
+import { Latest } from '../../system/latest.ts'
+import type { BrickReport, FilesystemReport, ServerReport } from './procedures.ts'
+
+const DISKS_WAIT_MS_MAX = 1_000
+const HEAL_DAEMON_MS_MAX = 500
+
+export interface SurveyorDeps {
+  readonly pool: PoolContext
+  readonly bricks: BrickSupervisor
+  readonly healer: HealSupervisor
+  readonly version: string
+}
+
+type Disks = Pick<ServerReport, 'filesystems' | 'directories'>
+type Heals = Pick<BrickReport, 'pendingHeals' | 'splitBrains'>
+
+const NO_DISKS: Disks = { filesystems: [], directories: {} }
+const NO_HEALS: Heals = { pendingHeals: null, splitBrains: 0 }
+
+export class Surveyor {
+  readonly #deps: SurveyorDeps
+  readonly #measured: Latest<Disks & { heals: Map<string, Heals> }>
+  readonly #marks = new MarkCheck()
+  #lastDisks = NO_DISKS
+
+  constructor(deps: SurveyorDeps) {
+    this.#deps = deps
+    this.#measured = new Latest(deps.pool.env.clock, async () => {
+      this.#lastDisks = await this.#measureDisks(this.#lastDisks)
+      return { ...this.#lastDisks, heals: await this.#countHeals() }
+    })
+  }
+
+  async report(): Promise<ServerReport> {
+    const { pool, bricks, healer, version } = this.#deps
+    const measured = await this.#measured.get(0, DISKS_WAIT_MS_MAX)
+    const started = this.#startedVolumes()
+    const reportOf = async (volume: Volume, brick: Brick): Promise<[string, BrickReport]> => {
+      const { online, pid = null, port = null } = await bricks.state(volume, brick)
+      const process = online ? { online, pid, port } : { online, pid: null, port: null }
+      return [brick.path, { ...process, ...(measured?.heals.get(brick.path) ?? NO_HEALS) }]
+    }
+    const reports = started.flatMap(volume =>
+      pool.state.localBricks(volume).map(brick => reportOf(volume, brick)),
+    )
+    const needsHealer = started.some(
+      volume =>
+        canHeal(volume) &&
+        healIsEnabled(volume) &&
+        !pool.state.definition.operations.has(volume.name),
+    )
+    return {
+      version,
+      selfHealDown: needsHealer && healer.pid === undefined,
+      serverQuorumLost: !pool.state.frozen && !hasServerQuorum(pool),
+      ...this.#lastDisks,
+      bricks: Object.fromEntries(await Promise.all(reports)),
+    }
+  }
+
+  /** Those with a brick on this server. */
+  #startedVolumes(): Volume[] {
+    const { state } = this.#deps.pool
+    return [...state.definition.volumes.values()].filter(
+      volume => volume.status === 'started' && state.localBricks(volume).length > 0,
+    )
+  }
+
+  async #measureDisks(previous: Disks): Promise<Disks> {
+    const { state, settings } = this.#deps.pool
+    const places = [
+      ...[...state.definition.volumes.values()].flatMap(volume => state.localBricks(volume)),
+      ...storageOf(state).filter(({ serverId }) => serverId === state.serverId),
+    ]
+    const filesystems = new Map<string, FilesystemReport>()
+    const directories: Disks['directories'] = {}
+    for (const place of places) {
+      const { path } = place
+      const found = await filesystemOf(path)
+      const inPlace =
+        found !== undefined &&
+        (await ('serverId' in place ? this.#marks.matches(place) : holdsBrick(path)))
+      const id = inPlace ? found : undefined
+      const filesystem = id ?? previous.directories[path]?.filesystem ?? null
+      directories[path] = { filesystem, missing: id === undefined }
+      if (id === undefined || filesystems.has(id)) continue
+      const measured = await measureFilesystem(path, settings.rootPath)
+      if (measured !== undefined) filesystems.set(id, measured)
+    }
+    const used = new Set(Object.values(directories).map(({ filesystem }) => filesystem))
+    const lastKnown = previous.filesystems.filter(({ id }) => used.has(id) && !filesystems.has(id))
+    return { filesystems: [...filesystems.values(), ...lastKnown], directories }
+  }
+
+  async #countHeals(): Promise<Map<string, Heals>> {
+    const heals = new Map<string, Heals>()
+    for (const volume of this.#startedVolumes().filter(canHeal)) {
+      for (const brick of this.#deps.pool.state.localBricks(volume)) {
+        const pendingHeals = await countPendingHeals(brick.path)
+        const found = pendingHeals ? await this.#splitBrains(volume, brick) : 0
+        // An entry that was resolved after the sweep has left the index.
+        heals.set(brick.path, { pendingHeals, splitBrains: Math.min(found, pendingHeals ?? 0) })
+      }
+    }
+    return heals
+  }
+
+  /** From the self-heal daemon's statistics of its last complete sweep. */
+  async #splitBrains(volume: Volume, brick: Brick): Promise<number> {
+    const request = healRequest(volume, HealOperation.STATISTICS)
+    const reply = await this.#deps.healer.ask(request, HEAL_DAEMON_MS_MAX)
+    if (reply === undefined || reply.ret < 0) return 0
+    const [index, width] = [volume.bricks.indexOf(brick), setWidth(volume)]
+    const crawls = crawlsOf(reply.output, Math.floor(index / width), index % width)
+    return crawls.findLast(({ ended }) => ended !== null)?.splitBrain ?? 0
+  }
+}

@@ -1,0 +1,139 @@
+/** Builds a volume's entry of the inventory, with its sets and bricks, from a survey. */
+
+import type { HealthProblem, InventoryBrick, InventorySet, InventoryVolume } from '@ashlar/contract'
+import { usesServerQuorum } from '../../pool/server-quorum.ts'
+import { inSets } from '../shared/placement.ts'
+import { isAvailable, scaled, typeOf } from '../../model/volume/topology.ts'
+import {
+  type Brick,
+  brickName,
+  distributeCount,
+  isArbiter,
+  setWidth,
+  stripeWidth,
+  translatorPrefix,
+  type Volume,
+} from '../../model/volume/volume.ts'
+import { brickId } from './brick-id.ts'
+import { usableSpace } from './capacity.ts'
+import * as problem from './problems.ts'
+import type { ServerReport } from './procedures.ts'
+import { filesystemAt, type Survey } from './survey.ts'
+
+export function volumeEntry(
+  volume: Volume,
+  survey: Survey,
+  sizeBytes: number | null,
+): InventoryVolume {
+  const filesystems = volume.bricks.map(({ peer, path }) => filesystemAt(survey, peer, path))
+  const space = usableSpace(volume, filesystems)
+  const bricks = volume.bricks.map((brick, index) => brickEntry(volume, brick, index, survey))
+  const sets = inSets(bricks, setWidth(volume)).map(
+    (members, index): InventorySet => ({
+      name: setName(volume, index),
+      subvolume: Math.floor(index / stripeWidth(volume)),
+      available: isAvailable(
+        volume,
+        members.map(({ state }) => state === 'online'),
+      ),
+      capacity: space.sets[index] ?? null,
+      bricks: members,
+    }),
+  )
+  // The bricks of a set list the same entries.
+  const pendingHeals = sum(
+    sets.map(set => Math.max(...set.bricks.map(brick => brick.pendingHeals ?? 0))),
+  )
+  const splitBrains = sum(sets.map(set => Math.max(...set.bricks.map(splitBrainsOf(survey)))))
+  return {
+    id: volume.id,
+    name: volume.name,
+    type: typeOf(volume),
+    status: volume.status,
+    distributeCount: distributeCount(volume),
+    stripeCount: stripeWidth(volume),
+    replicaCount: volume.replicaCount,
+    arbiterCount: volume.arbiterCount,
+    disperseCount: volume.disperseCount,
+    redundancyCount: volume.redundancyCount,
+    capacity: space.volume,
+    sizeBytes,
+    pendingHeals,
+    splitBrains,
+    sets,
+    health: problem.healthOf([
+      ...sets.flatMap(set => setProblems(volume, set)),
+      ...(splitBrains > 0 ? [problem.splitBrain(volume, splitBrains)] : []),
+      ...(pendingHeals > 0 ? [problem.healPending(volume, pendingHeals)] : []),
+    ]),
+  }
+}
+
+function brickEntry(volume: Volume, brick: Brick, index: number, survey: Survey): InventoryBrick {
+  const server = survey.get(brick.peer)
+  const report = server?.current === true ? server.report : undefined
+  const process = volume.status === 'started' ? report?.bricks[brick.path] : undefined
+  const filesystem = filesystemAt(survey, brick.peer, brick.path)
+  const capacity = filesystem === undefined ? null : scaled(filesystem, 1)
+  const problems = capacity === null ? [] : problem.brickSpace(volume, brick, capacity)
+  let state: InventoryBrick['state'] = 'online'
+  if (volume.status !== 'started') state = 'stopped'
+  else if (process === undefined) {
+    // A connected server may not have applied the latest change yet.
+    state = 'unknown'
+    if (server?.connected !== true) problems.unshift(problem.brickUnreachable(volume, brick))
+  } else if (!process.online) {
+    state = 'offline'
+    problems.unshift(offlineProblem(volume, brick, report))
+  }
+  return {
+    id: brickId(volume, brick),
+    name: brickName(brick),
+    host: brick.hostname,
+    path: brick.path,
+    serverId: brick.peer,
+    volume: volume.name,
+    volumeId: volume.id,
+    set: Math.floor(index / setWidth(volume)),
+    arbiter: isArbiter(volume, index),
+    state,
+    pid: process?.pid ?? null,
+    port: process?.port ?? null,
+    capacity,
+    pendingHeals: process?.pendingHeals ?? null,
+    health: problem.healthOf(problems),
+  }
+}
+
+function offlineProblem(volume: Volume, brick: Brick, report?: ServerReport): HealthProblem {
+  if (report?.directories[brick.path]?.missing === true) return problem.brickMissing(volume, brick)
+  const byQuorum =
+    report?.serverQuorumLost === true && usesServerQuorum(volume) && brick.offline !== true
+  return (byQuorum ? problem.brickWithoutQuorum : problem.brickDown)(volume, brick)
+}
+
+function setProblems(volume: Volume, { name, available, bricks }: InventorySet): HealthProblem[] {
+  const all = bricks.flatMap(brick => brick.health.problems)
+  const isOutage = ({ code }: HealthProblem): boolean =>
+    code === 'BRICK_DOWN' || code === 'BRICK_UNREACHABLE'
+  if (available) return all.map(each => (isOutage(each) ? problem.asWarning(each) : each))
+  const cause = all.find(isOutage)
+  if (cause === undefined || bricks.length === 1) return all
+  const online = bricks.filter(({ state }) => state === 'online').length
+  return [problem.setUnavailable(volume, { name, online, width: bricks.length }, cause), ...all]
+}
+
+function setName(volume: Volume, index: number): string {
+  if (setWidth(volume) === 1) return volume.bricks[index]?.id ?? ''
+  const type = volume.kind === 'disperse' ? 'disperse' : 'replicate'
+  return `${translatorPrefix(volume)}-${type}-${index}`
+}
+
+function splitBrainsOf(survey: Survey): (brick: InventoryBrick) => number {
+  return ({ serverId, path, state }) =>
+    state === 'online' ? (survey.get(serverId)?.report?.bricks[path]?.splitBrains ?? 0) : 0
+}
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((a, b) => a + b, 0)
+}

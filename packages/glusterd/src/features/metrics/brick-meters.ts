@@ -1,0 +1,76 @@
+/** BrickMeters: reads the meters of this server's bricks over their control sockets. */
+
+import { Dict } from '@ashlar/core'
+import { type BrickDiagnostic, DIAGNOSTIC_REQUEST_KEY, DIAGNOSTIC_RESULT_KEY } from '@ashlar/host'
+import type { MeterReading } from '@ashlar/xlators'
+import { callProcess } from '../../system/control-call.ts'
+import type { Portmap } from '../../services/bricks/portmap.ts'
+import type { BrickSupervisor } from '../../services/bricks/supervisor.ts'
+import type { Pool } from '../../pool/pool.ts'
+import { withTimeLimit } from '../../system/time-limit.ts'
+import type { Brick, Volume } from '../../model/volume/volume.ts'
+
+const REQUEST: BrickDiagnostic = { kind: 'meter' }
+
+export interface BrickMetersDeps {
+  readonly pool: Pool
+  readonly portmap: Portmap
+  readonly bricks: BrickSupervisor
+}
+
+export interface MeteredBrick {
+  readonly volume: Volume
+  readonly brick: Brick
+  readonly reading: MeterReading
+  /** Monotonic time of the reading. */
+  readonly at: number
+}
+
+export class BrickMeters {
+  readonly #deps: BrickMetersDeps
+  /** Both by brick path. */
+  readonly #latest = new Map<string, MeteredBrick>()
+  readonly #inFlight = new Map<string, Promise<void>>()
+
+  constructor(deps: BrickMetersDeps) {
+    this.#deps = deps
+  }
+
+  /**
+   * The readings of the running bricks. A brick that does not reply within `waitMs` has its previous
+   * reading, and a brick of an earlier release has none.
+   */
+  async read(waitMs: number): Promise<MeteredBrick[]> {
+    const { pool, portmap } = this.#deps
+    const running = pool.state
+      .volumes()
+      .flatMap(volume => pool.state.localBricks(volume).map(brick => ({ volume, brick })))
+      .filter(({ brick }) => portmap.port(brick.path) !== undefined)
+    const queries = running.map(({ volume, brick }) => this.#refresh(volume, brick))
+    await withTimeLimit<unknown>(pool.env.clock, waitMs, Promise.all(queries), undefined)
+    const paths = new Set(running.map(({ brick }) => brick.path))
+    for (const path of this.#latest.keys()) if (!paths.has(path)) this.#latest.delete(path)
+    return running.flatMap(({ brick }) => this.#latest.get(brick.path) ?? [])
+  }
+
+  /** A hung brick gets one request at a time, however often it is scraped. */
+  #refresh(volume: Volume, brick: Brick): Promise<void> {
+    const query =
+      this.#inFlight.get(brick.path) ??
+      this.#query(volume, brick).finally(() => this.#inFlight.delete(brick.path))
+    this.#inFlight.set(brick.path, query)
+    return query
+  }
+
+  async #query(volume: Volume, brick: Brick): Promise<void> {
+    const { pool, bricks } = this.#deps
+    const reply = await callProcess(pool.env, bricks.spec(volume, brick).socket, 'XLATOR_INFO', {
+      name: brick.path,
+      input: new Dict().setString(DIAGNOSTIC_REQUEST_KEY, JSON.stringify(REQUEST)),
+    })
+    const result = reply?.output.getString(DIAGNOSTIC_RESULT_KEY)
+    if (result === undefined) return
+    const reading = JSON.parse(result) as MeterReading
+    this.#latest.set(brick.path, { volume, brick, reading, at: pool.env.clock.monotonic() })
+  }
+}

@@ -1,0 +1,147 @@
+/**
+ * MetricService: serves scrapes, and samples this server's bricks for the history. It samples only
+ * while the API is enabled or the history has been requested recently; otherwise it costs nothing.
+ */
+
+import { HISTORY_SECONDS_MAX, type HistoryQuery, type MetricHistory } from '@ashlar/contract'
+import { API_SETTINGS } from '../access/api-settings.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import type { Inventory } from '../inventory/inventory.ts'
+import { Periodic } from '../../system/periodic.ts'
+import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
+import type { Handlers } from '../../pool/transport/procedures.ts'
+import { BrickMeters, type BrickMetersDeps } from './brick-meters.ts'
+import { History, type Series, STEP_SECONDS, sumOf } from './history.ts'
+import type { MetricProcedure } from './procedures.ts'
+import { RATE_COUNT, Rates } from './rates.ts'
+
+/** The key of the whole pool in a history; the other keys are volume ids. */
+const POOL = 'pool'
+/** How long a scrape, and a sample, wait for a brick. */
+const SCRAPE_WAIT_MS = 250
+const SAMPLE_WAIT_MS = 2_000
+/** Capacity is sampled once in this many slots, because that queries every server. */
+const CAPACITY_SLOTS = 12
+
+export interface MetricDeps extends BrickMetersDeps {
+  readonly context: CommandContext
+  readonly inventory: Inventory
+}
+
+export class MetricService {
+  readonly #deps: MetricDeps
+  readonly #meters: BrickMeters
+  readonly #task: Periodic
+  readonly #rates = new Rates()
+  /** Of this server's bricks. */
+  readonly #rateHistory = new History(RATE_COUNT)
+  /** Used and total bytes, of the whole pool. */
+  readonly #capacityHistory = new History(2)
+  #capacities = new Map<string, number[]>()
+  #capacitySlot = -Infinity
+  #requestedSlot = -Infinity
+
+  constructor(deps: MetricDeps) {
+    this.#deps = deps
+    this.#meters = new BrickMeters(deps)
+    this.#task = new Periodic(deps.pool.env, 'sampling metrics', STEP_SECONDS * 1000, () =>
+      this.#sample().finally(() => this.#schedule()),
+    )
+  }
+
+  get handlers(): Handlers<MetricProcedure> {
+    return {
+      rateHistory: ({ key, firstSlot, count }) => {
+        this.#requestedSlot = this.#slot()
+        return { rates: this.#rateHistory.read(key, firstSlot, count) }
+      },
+    }
+  }
+
+  start(): void {
+    this.#schedule()
+  }
+
+  stop(): Promise<void> {
+    return this.#task.stop()
+  }
+
+  /** The state of the whole pool, and the meters of this server's bricks. */
+  async scrape(): Promise<string> {
+    const [snapshot, metered, { renderScrape }] = await Promise.all([
+      this.#deps.inventory.snapshot(),
+      this.#meters.read(SCRAPE_WAIT_MS),
+      import('./exposition.ts'),
+    ])
+    return renderScrape({ ...snapshot, metered })
+  }
+
+  /** Throws VOLUME_NOT_FOUND. */
+  async history({ volume, seconds }: HistoryQuery): Promise<MetricHistory> {
+    const { context, pool } = this.#deps
+    const key = volume === undefined ? POOL : context.find(volume).id
+    const count = Math.floor(seconds / STEP_SECONDS)
+    // The current slot is left out: not every server has sampled it yet.
+    const firstSlot = this.#slot() - count
+    const servers = context.servers()
+    const request = { key, firstSlot, count }
+    const outcomes = await context.callAll(servers, 'rateHistory', () => request, PROMPT_MS_MAX)
+    const rate = (column: number): Series =>
+      sumOf(
+        outcomes.map(({ reply }) => reply?.rates[column] ?? []),
+        count,
+      )
+    const [usedBytes = [], totalBytes = []] = this.#capacityHistory.read(key, firstSlot, count)
+    const warnings = outcomes
+      .filter(({ reply }) => reply === undefined)
+      .map(({ server }) => `${pool.nameOf(server)} does not reply. Its bricks are not included.`)
+    return {
+      stepSeconds: STEP_SECONDS,
+      times: Array.from({ length: count }, (_, n) => (firstSlot + n) * STEP_SECONDS),
+      readBytesPerSecond: rate(0),
+      writeBytesPerSecond: rate(1),
+      fopsPerSecond: rate(2),
+      usedBytes,
+      totalBytes,
+      ...(warnings.length === 0 ? {} : { warnings }),
+    }
+  }
+
+  async #sample(): Promise<void> {
+    const slot = this.#slot()
+    const secondsSinceRequest = (slot - this.#requestedSlot) * STEP_SECONDS
+    const { definition } = this.#deps.pool.state
+    if (!API_SETTINGS.read(definition).enabled && secondsSinceRequest > HISTORY_SECONDS_MAX) return
+    const rates = this.#rates.advance(await this.#meters.read(SAMPLE_WAIT_MS))
+    const total = Array.from({ length: RATE_COUNT }, (_, n) =>
+      [...rates.values()].reduce((sum, each) => sum + (each[n] ?? 0), 0),
+    )
+    for (const [key, values] of rates.set(POOL, total)) this.#rateHistory.set(key, slot, values)
+    // While a chart is open, it gets fresh figures in every slot.
+    const watched = slot - this.#requestedSlot < CAPACITY_SLOTS
+    if (watched || slot - this.#capacitySlot >= CAPACITY_SLOTS) await this.#readCapacities(slot)
+    for (const [key, values] of this.#capacities) this.#capacityHistory.set(key, slot, values)
+    const keys = new Set([POOL, ...[...definition.volumes.values()].map(({ id }) => id)])
+    for (const history of [this.#rateHistory, this.#capacityHistory]) history.retain(keys)
+  }
+
+  async #readCapacities(slot: number): Promise<void> {
+    const { pool, volumes } = await this.#deps.inventory.snapshot({ keepFresh: false })
+    this.#capacitySlot = slot
+    this.#capacities = new Map(
+      [{ id: POOL, capacity: pool.capacity }, ...volumes].flatMap(({ id, capacity }) =>
+        capacity === null ? [] : [[id, [capacity.usedBytes, capacity.totalBytes]]],
+      ),
+    )
+  }
+
+  /** Samples are taken early in each slot. The offset absorbs a timer that fires too soon. */
+  #schedule(): void {
+    const { sec, nsec } = this.#deps.pool.env.clock.wall()
+    this.#task.wake((STEP_SECONDS - (sec % STEP_SECONDS)) * 1000 - nsec / 1e6 + 50)
+  }
+
+  #slot(): number {
+    return Math.floor(this.#deps.pool.env.clock.wall().sec / STEP_SECONDS)
+  }
+}

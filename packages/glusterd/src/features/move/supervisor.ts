@@ -1,0 +1,187 @@
+/**
+ * MoveSupervisor: tells this server's bricks their part in brick moves. The bricks store nothing about
+ * a move, so it repeats its requests every second, which also reaches a brick that has restarted.
+ */
+
+import { type JobProgress, ManagementError } from '@ashlar/contract'
+import { Dict, type Env } from '@ashlar/core'
+import {
+  MOVE_REPORT_KEY,
+  MOVE_REQUEST_KEY,
+  type MoveReport,
+  type MoveRequest,
+} from '@ashlar/xlators'
+import { callProcess } from '../../system/control-call.ts'
+import type { BrickSpec } from '../../services/bricks/spec.ts'
+import type { BrickSupervisor } from '../../services/bricks/supervisor.ts'
+import { Periodic } from '../../system/periodic.ts'
+import type { Settings } from '../../system/settings.ts'
+import type { LocalState } from '../../store/local-state.ts'
+import { brickName, setWidth } from '../../model/volume/volume.ts'
+import { type Move, moveOf, movesOf } from '../../model/definition/move.ts'
+
+const REPEAT_MS = 1_000
+const REPLY_MS_MAX = 3_000
+/** The source limits its last rounds to 80 s, and forwarding to 30 s. */
+export const SEAL_MS_MAX = 85_000
+const FORWARD_MS_MAX = 35_000
+
+export interface MoveSupervisorDeps {
+  readonly settings: Settings
+  readonly env: Env
+  readonly state: LocalState
+  readonly bricks: BrickSupervisor
+}
+
+export class MoveSupervisor {
+  readonly #deps: MoveSupervisorDeps
+  readonly #repeat: Periodic
+  /** The moves whose source is a brick of this server, by job id. */
+  readonly #sources = new Map<string, Move>()
+
+  constructor(deps: MoveSupervisorDeps) {
+    this.#deps = deps
+    this.#repeat = new Periodic(deps.env, 'supervising brick moves', REPEAT_MS, () =>
+      this.#direct(),
+    )
+  }
+
+  /** Resolves when the running bricks know the current definition's moves. */
+  async follow(): Promise<void> {
+    await this.#direct()
+    this.#repeat.wake(REPEAT_MS)
+  }
+
+  stop(): Promise<void> {
+    return this.#repeat.stop()
+  }
+
+  /** Resolves when the destination is complete and the source holds all fops. */
+  async seal(move: Move): Promise<void> {
+    const { saveFailure } = this.#deps.state
+    // After a restart from an older definition, glusterd would let the source serve again.
+    if (saveFailure !== undefined) throw new ManagementError('STATE_NOT_SAVED', saveFailure)
+    this.#sources.set(move.job.id, move)
+    const report = await this.#request(move, 'seal', SEAL_MS_MAX)
+    if (report.state === 'sealed') return
+    throw new ManagementError('JOB_INCOMPLETE', `Migration is not complete: ${report.error}`)
+  }
+
+  /**
+   * Called before a brick is stopped. If a commit has replaced it and no other brick has its data, it
+   * first forwards the fops of clients that have not switched to the destination yet.
+   */
+  async retire(spec: BrickSpec): Promise<void> {
+    for (const [id, move] of this.#sources) {
+      if (this.#sourceSpec(move).pidFile !== spec.pidFile) continue
+      this.#sources.delete(id)
+      const { destination, volume } = move
+      const current = this.#deps.state.volume(volume.name)
+      const committed = current?.bricks.some(
+        ({ peer, path }) => peer === destination.peer && path === destination.path,
+      )
+      if (committed === true && setWidth(volume) === 1) {
+        await this.#request(move, 'forward', FORWARD_MS_MAX)
+      }
+    }
+  }
+
+  async progress(name: string): Promise<JobProgress> {
+    const move = moveOf(this.#deps.state.definition, name)
+    const report = move === undefined ? DOWN : await this.#request(move, 'report')
+    const { files, bytes, filesTotal, bytesTotal, seconds, currentFile } = report
+    const complete = report.state === 'complete' || report.state === 'sealed'
+    const left = (total: number | null, done: number): number | null => {
+      if (complete) return 0
+      return total === null ? null : Math.max(0, total - done)
+    }
+    const bytesLeft = left(bytesTotal, bytes)
+    let state: JobProgress['state'] = complete ? 'completed' : 'running'
+    if (report.state === 'failed') state = 'failed'
+    if (move?.job.stopped === true) state = 'stopped'
+    const waiting = report.state === 'connecting' && state === 'running'
+    const reason = report.error ?? (waiting ? 'connecting to the destination brick' : undefined)
+    return {
+      state,
+      files,
+      bytes,
+      filesLeft: left(filesTotal, files),
+      bytesLeft,
+      scanned: files,
+      failures: 0,
+      skipped: 0,
+      seconds,
+      secondsLeft: bytesLeft === null || bytes === 0 ? null : (seconds * bytesLeft) / bytes,
+      problems: [],
+      currentFile,
+      ...(reason === undefined ? {} : { reason }),
+    }
+  }
+
+  async #direct(): Promise<void> {
+    const { definition, serverId } = this.#deps.state
+    const moves = movesOf(definition)
+    const requests: Promise<unknown>[] = []
+    for (const [id, { volume, source }] of this.#sources) {
+      const current = definition.volumes.get(volume.name)
+      const aborted =
+        !moves.some(({ job }) => job.id === id) &&
+        current?.bricks.some(({ peer, path }) => peer === source.peer && path === source.path)
+      if (aborted !== true) continue
+      requests.push(this.#request(this.#sources.get(id) as Move, 'end'))
+      this.#sources.delete(id)
+    }
+    for (const move of moves) {
+      if (move.source.peer === serverId) this.#sources.set(move.job.id, move)
+      if (move.switching || move.volume.status !== 'started') continue
+      if (move.destination.peer === serverId) requests.push(this.#request(move, 'receive'))
+      if (move.source.peer !== serverId) continue
+      requests.push(this.#request(move, move.job.stopped ? 'pause' : 'copy'))
+    }
+    await Promise.all(requests)
+  }
+
+  /** A request that fails is reported as the state `failed`. */
+  async #request(
+    move: Move,
+    action: MoveRequest['action'],
+    answerMs = REPLY_MS_MAX,
+  ): Promise<MoveReport> {
+    const { env, state, bricks, settings } = this.#deps
+    const { volume, destination } = move
+    const request: MoveRequest = {
+      action,
+      secret: `${move.job.id}:${volume.password}`,
+      position: [state.position.epoch, state.position.generation],
+      destination: {
+        'remote-host': destination.hostname,
+        'remote-port': String(settings.port),
+        'remote-subvolume': destination.path,
+        username: volume.username,
+        password: volume.password,
+      },
+    }
+    const spec = action === 'receive' ? bricks.spec(volume, destination) : this.#sourceSpec(move)
+    const input = new Dict().setString(MOVE_REQUEST_KEY, JSON.stringify(request))
+    const reply = await callProcess(env, spec.socket, 'XLATOR_OP', { input, answerMs })
+    const report = reply?.output.getString(MOVE_REPORT_KEY)
+    if (report !== undefined) return JSON.parse(report) as MoveReport
+    const silent = `the source brick ${brickName(move.source)} is down or does not reply`
+    return { ...DOWN, error: reply?.message ?? silent }
+  }
+
+  #sourceSpec({ volume, source }: Move): BrickSpec {
+    return this.#deps.bricks.spec(volume, source)
+  }
+}
+
+const DOWN: MoveReport = {
+  state: 'failed',
+  files: 0,
+  bytes: 0,
+  filesTotal: null,
+  bytesTotal: null,
+  seconds: 0,
+  currentFile: '',
+  error: null,
+}

@@ -1,0 +1,163 @@
+/**
+ * Provisioner: creates and grows volumes by size. It chooses the bricks and then runs the ordinary
+ * commands, with their checks and hooks. After a crash between the steps, an ordinary volume remains.
+ */
+
+import {
+  type GrowRequest,
+  ManagementError,
+  type ProvisionRequest,
+  type ProvisionResult,
+} from '@ashlar/contract'
+import { gfidText, Mutex } from '@ashlar/core'
+import type { CommandContext } from '../shared/command-context.ts'
+import { brickId } from '../inventory/brick-id.ts'
+import type { Inventory } from '../inventory/inventory.ts'
+import { startRebalance } from '../rebalance/rebalance.ts'
+import type { Manager } from '../options/commands.ts'
+import { isReplicated, isStriped, stripeWidth, type Volume } from '../../model/volume/volume.ts'
+import { jobWithId, recordJob } from '../jobs/listing.ts'
+import { planVolume } from './plan.ts'
+import type { ProvisioningJob } from '../inventory/storage-records.ts'
+import type { Shape } from './shape.ts'
+import { Space } from './space.ts'
+
+/** What a command has done by the time that its bricks exist. */
+interface Outcome {
+  readonly kind: ProvisioningJob['kind']
+  readonly name: string
+  readonly startedAt: number
+  readonly sizeBytes: number
+  /** Ids of the bricks that the volume had before. */
+  readonly previous: ReadonlySet<string>
+  readonly warnings: readonly string[]
+}
+
+export class Provisioner {
+  readonly #manager: Manager
+  readonly #context: CommandContext
+  readonly #inventory: Inventory
+  /** A placement must see the allocations of the one before it. */
+  readonly #mutex = new Mutex()
+
+  constructor(manager: Manager, inventory: Inventory) {
+    this.#manager = manager
+    this.#context = manager.context
+    this.#inventory = inventory
+  }
+
+  provision({ start = true, ...request }: ProvisionRequest): Promise<ProvisionResult> {
+    const { name, sizeBytes } = request
+    return this.#serialized(async startedAt => {
+      const plan = await planVolume(this.#context, this.#inventory, request)
+      // Only storage that was registered with `force` is online on a root file system.
+      const { shape, bricks, onRoot: force } = plan
+      const created = await this.#manager.create({ name, ...shape, bricks, force })
+      const warnings = [...plan.warnings, ...(created.warnings ?? [])]
+      const previous = new Set<string>()
+      return this.#finish(
+        { kind: 'provision', name, startedAt, sizeBytes, previous, warnings },
+        async () => void (start && (await this.#manager.start(name, false))),
+      )
+    })
+  }
+
+  grow(name: string, request: GrowRequest): Promise<ProvisionResult> {
+    const { bySizeBytes, distribute, rebalance = true } = request
+    return this.#serialized(async startedAt => {
+      const snapshot = await this.#inventory.snapshot()
+      const volume = this.#context.find(name)
+      const { sizeBytes: size = null, capacity } =
+        snapshot.volumes.find(each => each.name === name) ?? {}
+      const space = new Space(snapshot)
+      const outcome = {
+        kind: 'grow',
+        name,
+        startedAt,
+        sizeBytes: (size ?? capacity?.totalBytes ?? 0) + bySizeBytes,
+        previous: new Set(volume.bricks.map(({ id }) => id)),
+      } as const
+      if (distribute === undefined && size !== null && space.hasRoom(volume, bySizeBytes)) {
+        const warnings = ['The present bricks have room for the new size, so none was added.']
+        return this.#finish({ ...outcome, warnings }, async () => undefined)
+      }
+      const subvolumes = { min: distribute ?? 1, max: distribute ?? Infinity }
+      const bricks = space.place(name, {
+        shape: shapeOf(volume),
+        subvolumes,
+        sizeBytes: bySizeBytes,
+      })
+      const force = bricks.some(({ onRoot }) => onRoot)
+      const grown = await this.#manager.bricks.add(name, { bricks, force })
+      const rebalances = rebalance && grown.status === 'started'
+      const hint = `Existing directories use the new bricks after 'gluster volume rebalance ${name} start'.`
+      const warnings = [...(grown.warnings ?? []), ...(rebalances ? [] : [hint])]
+      return this.#finish({ ...outcome, warnings }, async () =>
+        rebalances ? (await startRebalance(this.#context, name, {})).id : undefined,
+      )
+    })
+  }
+
+  #serialized<T>(command: (startedAt: number) => Promise<T>): Promise<T> {
+    const { env, store } = this.#context.pool
+    return this.#mutex.run(async () => {
+      const startedAt = env.clock.monotonic()
+      await store.refresh()
+      this.#inventory.invalidate()
+      return command(startedAt)
+    })
+  }
+
+  /** `lastStep` resolves with the id of the rebalance that it has started, if any. */
+  async #finish(
+    { kind, name, startedAt, sizeBytes, previous, warnings }: Outcome,
+    lastStep: () => Promise<string | undefined>,
+  ): Promise<ProvisionResult> {
+    const context = this.#context
+    const { clock, random } = context.pool.env
+    const volume = context.find(name)
+    let failure: ManagementError | undefined
+    const rebalanceId = await lastStep().catch((error: unknown) => {
+      if (!(error instanceof ManagementError)) throw error
+      const done = kind === 'grow' ? 'has its new bricks, but its rebalance' : 'was created, but'
+      failure = new ManagementError(
+        error.code,
+        `Volume ${name} ${done} did not start: ${error.message}`,
+      )
+      return undefined
+    })
+    const job: ProvisioningJob = {
+      id: rebalanceId ?? gfidText(random.uuid()),
+      kind,
+      rebalances: rebalanceId !== undefined,
+      volume: name,
+      volumeId: volume.id,
+      brickIds: volume.bricks
+        .filter(({ id }) => !previous.has(id))
+        .map(each => brickId(volume, each)),
+      seconds: Math.round((clock.monotonic() - startedAt) / 1000),
+      failure: failure?.message,
+    }
+    await context.change(async () => {
+      await recordJob(context, job, sizeBytes)
+      await context.apply()
+    })
+    if (failure !== undefined) throw failure
+    return {
+      volume: this.#manager.volume(name),
+      sizeBytes,
+      job: await jobWithId(context, job.id),
+      warnings: [...warnings],
+    }
+  }
+}
+
+function shapeOf(volume: Volume): Shape {
+  const { replicaCount, arbiterCount, disperseCount, redundancyCount } = volume
+  return {
+    ...(isStriped(volume) ? { stripe: stripeWidth(volume) } : {}),
+    ...(isReplicated(volume) ? { replica: replicaCount } : {}),
+    ...(arbiterCount > 0 ? { arbiter: arbiterCount } : {}),
+    ...(disperseCount > 0 ? { disperse: disperseCount, redundancy: redundancyCount } : {}),
+  }
+}

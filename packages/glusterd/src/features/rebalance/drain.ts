@@ -1,0 +1,199 @@
+/** `volume remove-brick` with migration: `start`, `status`, `stop`, and the checks of `commit`. */
+
+import { type JobView, ManagementError } from '@ashlar/contract'
+import { type CommandContext, notConnected } from '../shared/command-context.ts'
+import type { Job } from '../../model/definition/job.ts'
+import { volumeProcesses } from '../shared/status.ts'
+import {
+  type Brick,
+  brickName,
+  changed,
+  leafCount,
+  serversOf,
+  setWidth,
+  type Volume,
+} from '../../model/volume/volume.ts'
+import { newJob } from './plan.ts'
+import { replaceJob, requireNoPendingJob } from './rebalance.ts'
+import { requireRoom } from './room.ts'
+import { isActive, jobView, volumeJob } from '../shared/job-view.ts'
+
+/** A server walks all directories of its drained bricks. */
+const SCAN_MS_MAX = 30 * 60_000
+const LISTED_PROBLEMS_MAX = 20
+const RETRY_HINT =
+  "'remove-brick ... status' gives the reasons, and 'start' retries. 'force' removes the bricks " +
+  'together with their contents.'
+
+/** A drain that has ended can be started again for the same bricks, to retry the files it left. */
+export async function startDrain(
+  context: CommandContext,
+  volume: Volume,
+  bricks: readonly Brick[],
+): Promise<JobView> {
+  const { name } = volume
+  if (volume.status !== 'started') {
+    throw new ManagementError(
+      'VOLUME_NOT_STARTED',
+      `Volume ${name} needs to be started before remove-brick (you can use 'force' or 'commit' ` +
+        'to override this behavior)',
+    )
+  }
+  const previous = context.pool.state.definition.jobs.get(name)
+  const running = isActive(await volumeJob(context, volume))
+  if (previous?.kind !== 'remove-brick') requireNoPendingJob(name, previous)
+  else if (running || !drains(previous, bricks)) {
+    throw new ManagementError(
+      'JOB_CONFLICT',
+      `An earlier remove-brick task exists for volume ${name}. Either commit it or stop it ` +
+        'before starting a new task.',
+    )
+  }
+  if (running) throw new ManagementError('JOB_CONFLICT', REBALANCE_IN_PROGRESS)
+  await requireOnline(context, volume, bricks)
+  await requireRoom(context, volume, bricks)
+  const job = newJob(context, volume, { kind: 'remove-brick', force: true, bricks })
+  const next = withDecommissioned(volume, job.bricks)
+  await replaceJob(context, volume, previous, job, next)
+  await context.apply({ volume: name })
+  return jobView(context, next, job)
+}
+
+export const REBALANCE_IN_PROGRESS = 'Rebalance is in progress. Please retry after completion'
+
+/** Accepts any subset of the drained bricks: Ansible names only the last one. */
+export function drainStatus(
+  context: CommandContext,
+  volume: Volume,
+  bricks: readonly Brick[],
+): Promise<JobView> {
+  const job = context.pool.state.definition.jobs.get(volume.name)
+  if (job?.kind === 'remove-brick' && bricks.every(({ id }) => job.bricks.includes(id)))
+    return jobView(context, volume, job)
+  return jobView(context, volume, drainOf(context, volume, bricks))
+}
+
+/** The bricks stay in the volume. Files that have moved stay where they are. */
+export async function stopDrain(
+  context: CommandContext,
+  volume: Volume,
+  bricks: readonly Brick[],
+): Promise<JobView> {
+  const job = drainOf(context, volume, bricks)
+  await replaceJob(context, volume, job, undefined, withDecommissioned(volume, []))
+  await context.apply({ volume: volume.name })
+  return jobView(context, volume, { ...job, stopped: true })
+}
+
+/** Throws unless the drain of exactly these bricks has ended and no file is left on them. */
+export async function requireDrained(
+  context: CommandContext,
+  volume: Volume,
+  bricks: readonly Brick[],
+): Promise<void> {
+  const active = bricks.find(brick => !brick.decommissioned)
+  if (active !== undefined) {
+    throw new ManagementError(
+      'OPTION_REFUSED',
+      `Brick ${brickName(active)} is not decommissioned. Use start or force option`,
+    )
+  }
+  const job = context.pool.state.definition.jobs.get(volume.name)
+  // A drain that GlusterFS began has no job; the bricks' contents decide.
+  const view = job && (await jobView(context, volume, drainOf(context, volume, bricks)))
+  if (view !== undefined) {
+    const { state } = view
+    const down = bricks.find(({ peer }) => !context.pool.links.isConnected(peer))
+    if (down !== undefined) throw hostDown(down)
+    if (state === 'running') throw incomplete("use 'force' option as migration is in progress")
+    if (state === 'failed') throw incomplete("use 'force' option as migration has failed")
+  }
+  await requireEmpty(context, volume, bricks)
+  // A directory that could not be created on the remaining bricks would disappear.
+  if (view === undefined || view.failures === 0) return
+  const listed = view.problems
+    .slice(0, LISTED_PROBLEMS_MAX)
+    .map(({ path, reason }) => `  ${JSON.stringify(path)}: ${reason}`)
+  throw incomplete(['These entries have failed to move:', ...listed, RETRY_HINT].join('\n'))
+}
+
+async function requireEmpty(
+  context: CommandContext,
+  volume: Volume,
+  bricks: readonly Brick[],
+): Promise<void> {
+  // The first member of a stripe is authoritative for its entries.
+  const authoritative = bricks.filter(
+    brick => volume.bricks.indexOf(brick) % leafCount(volume) < setWidth(volume),
+  )
+  const on = (server: string): Brick[] => authoritative.filter(({ peer }) => peer === server)
+  const outcomes = await context.callAll(
+    serversOf(authoritative),
+    'leftovers',
+    server => ({ paths: on(server).map(({ path }) => path) }),
+    SCAN_MS_MAX,
+  )
+  const replies = outcomes.map(({ server, reply, error }) => {
+    if (reply !== undefined) return reply
+    throw error instanceof ManagementError ? error : notConnected(on(server)[0] as Brick)
+  })
+  const files = [...new Set(replies.flatMap(reply => reply.files))].sort()
+  if (files.length === 0) return
+  const listed = files.map(file => `  ${JSON.stringify(file)}`)
+  if (replies.some(({ more }) => more)) listed.push('  and more')
+  throw incomplete(['These files are still on the bricks:', ...listed, RETRY_HINT].join('\n'))
+}
+
+async function requireOnline(
+  context: CommandContext,
+  volume: Volume,
+  bricks: readonly Brick[],
+): Promise<void> {
+  const processes = await volumeProcesses(context, volume, {})
+  for (const brick of bricks) {
+    if (!context.pool.links.isConnected(brick.peer)) throw hostDown(brick)
+    if (processes.bricks[volume.bricks.indexOf(brick)]?.online === true) continue
+    throw new ManagementError(
+      'BRICK_IN_USE',
+      `Found stopped brick ${brickName(brick)}. Use force option to remove the offline brick`,
+    )
+  }
+}
+
+function drainOf(context: CommandContext, volume: Volume, bricks: readonly Brick[]): Job {
+  const { name } = volume
+  const job = context.pool.state.definition.jobs.get(name)
+  if (job?.kind === 'remove-brick') {
+    if (drains(job, bricks)) return job
+    const names = volume.bricks.filter(({ id }) => job.bricks.includes(id)).map(brickName)
+    throw new ManagementError(
+      'BRICK_NOT_FOUND',
+      `Incorrect brick for volume ${name}. The remove-brick task has ${names.join(' ')}`,
+    )
+  }
+  throw new ManagementError(
+    'OPTION_REFUSED',
+    volume.status === 'started'
+      ? `remove-brick not started for volume ${name}.`
+      : `Volume ${name} needs to be started to perform rebalance`,
+  )
+}
+
+function drains(job: Job, bricks: readonly Brick[]): boolean {
+  const ids = new Set(bricks.map(({ id }) => id))
+  return ids.size === job.bricks.length && job.bricks.every(id => ids.has(id))
+}
+
+function withDecommissioned(volume: Volume, ids: readonly string[]): Volume {
+  const bricks = volume.bricks.map(brick => ({ ...brick, decommissioned: ids.includes(brick.id) }))
+  return changed(volume, { bricks })
+}
+
+function hostDown(brick: Brick): ManagementError {
+  const message = `Host node of the brick ${brickName(brick)} is down`
+  return new ManagementError('PEER_UNREACHABLE', message)
+}
+
+function incomplete(message: string): ManagementError {
+  return new ManagementError('JOB_INCOMPLETE', message)
+}

@@ -1,0 +1,35 @@
+/**
+ * Which bricks of a volume should be running, given the operation that is under way on it.
+ */
+
+import type { Operation } from './definition.ts'
+import type { Brick, Volume } from '../volume/volume.ts'
+
+/** The bricks that the operation brings into use: new ones, and one that is being reset. */
+export function incomingBricks(current: Volume | undefined, pending: Volume): Brick[] {
+  return pending.bricks.filter(
+    brick => brick.offline !== true && !current?.bricks.some(each => isSame(each, brick)),
+  )
+}
+
+/** Returns the bricks, and the version of the volume that has them. */
+export function wantedBricks(
+  current: Volume,
+  operation: Operation | undefined,
+): { volume: Volume; bricks: Brick[] } {
+  const volume = operation?.phase === 'starting' ? operation.pending : current
+  if (volume.status !== 'started') return { volume, bricks: [] }
+  // An outgoing replica that still ran would be healed, which clears the marks for its successor.
+  const outgoing = (brick: Brick): boolean =>
+    operation?.phase === 'marking' && !operation.pending.bricks.some(each => isSame(each, brick))
+  return { volume, bricks: volume.bricks.filter(each => each.offline !== true && !outgoing(each)) }
+}
+
+function isSame(a: Brick, b: Brick): boolean {
+  return (
+    a.id === b.id &&
+    a.peer === b.peer &&
+    a.path === b.path &&
+    (a.offline ?? false) === (b.offline ?? false)
+  )
+}

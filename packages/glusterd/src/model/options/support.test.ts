@@ -1,0 +1,123 @@
+// Keeps the classification of options true against the translators that exist.
+import { parseVolfile, silentLog } from '@ashlar/core'
+import { definitionsFor } from '@ashlar/host'
+import { xlators } from '@ashlar/xlators'
+import { describe, expect, it } from 'vitest'
+import { volumeVolfiles } from '../volgen/files.ts'
+import type { Volume } from '../volume/volume.ts'
+import { changedOptions, resetOptions } from '../changes/options.ts'
+import { GROUP_PROFILES } from './groups.ts'
+import { optionHelp } from './help.ts'
+import { rowsOf } from './lookup.ts'
+import { noticesFor, supportOf } from './support.ts'
+import { OPTION_TABLE } from './table.ts'
+
+const KEYS = [...new Set(OPTION_TABLE.map(row => row.key))]
+
+/** Keys that glusterd or volgen act on, so that no schema has them under the table's name. */
+const WITHOUT_SCHEMA = `auth.allow auth.reject cluster.max-op-version cluster.op-version
+  cluster.server-quorum-ratio cluster.server-quorum-type diagnostics.brick-log-level
+  diagnostics.client-log-level features.acl performance.io-cache performance.open-behind
+  performance.quick-read performance.read-ahead performance.stat-prefetch performance.write-behind
+  transport.address-family`.split(/\s+/)
+/** Keys that a schema declares only to accept or refuse a volfile. */
+const DECLARED_ONLY = `client.ssl cluster.consistent-metadata cluster.shd-wait-qlength
+  dht.force-readdirp locks.trace performance.resync-failed-syncs-after-fsync server.ssl`.split(
+  /\s+/,
+)
+
+const inSchema = (key: string) =>
+  rowsOf(key).some(row => xlators.get(row.xlator)?.options[row.option] !== undefined)
+
+function volume(options: Record<string, string> = {}) {
+  const bricks = [0, 1].map(n => ({ id: `v-client-${n}`, hostname: 'server1', path: `/b${n}` }))
+  const counts = { replicaCount: 2, arbiterCount: 0, quotaVersion: 0 }
+  const ids = { name: 'v', id: 'id', username: 'u', password: 'p', transport: 'tcp' }
+  const state = { kind: 'replicate', status: 'created', options: new Map(Object.entries(options)) }
+  return { ...ids, ...counts, ...state, bricks } as unknown as Volume
+}
+
+function accepted(key: string, value: string) {
+  try {
+    return changedOptions(volume(), [{ key, value }])
+  } catch {
+    return undefined
+  }
+}
+
+describe('the classification', () => {
+  it('calls a key working only if a translator or glusterd acts on it', () => {
+    const unexplained = KEYS.filter(key => supportOf(key) === 'works' && !inSchema(key))
+    expect(unexplained.sort()).toEqual(WITHOUT_SCHEMA)
+  })
+
+  it('calls every key working that a translator implements', () => {
+    expect(KEYS.filter(key => supportOf(key) !== 'works' && inSchema(key)).sort()).toEqual(
+      DECLARED_ONLY,
+    )
+  })
+
+  it('accepts no switch that makes a brick or a client unusable', () => {
+    const switched = KEYS.flatMap(key => accepted(key, 'on') ?? [])
+    expect(switched.length).toBeGreaterThan(100)
+    for (const options of switched) {
+      const files = volumeVolfiles({ ...volume(), options }, { workDirectory: '/w', peer: '' })
+      for (const text of files.values()) definitionsFor(parseVolfile(text), silentLog)
+    }
+  })
+
+  it('has help for every documented key', () => {
+    expect(
+      optionHelp()
+        .filter(entry => entry.description === '')
+        .map(entry => entry.key),
+    ).toEqual([])
+  })
+})
+
+describe('volume set', () => {
+  it.each(['features.worm', 'features.shard', 'trash', 'network.compression'])(
+    'refuses %s on',
+    key => {
+      expect(() => changedOptions(volume(), [{ key, value: 'enable' }])).toThrow(/is not available/)
+      expect(accepted(key, 'disable')).toBeDefined()
+    },
+  )
+
+  it('refuses the groups that need sharding', () => {
+    const refused = Object.entries(GROUP_PROFILES).filter(([, settings]) => {
+      try {
+        changedOptions(
+          volume(),
+          settings.map(([key, value]) => ({ key, value })),
+        )
+        return false
+      } catch (error) {
+        return (error as Error).message.startsWith('Sharding')
+      }
+    })
+    expect(refused.map(([name]) => name)).toEqual(['distributed-virt', 'gluster-block', 'virt'])
+  })
+
+  it('gives a notice for keys without effect only', () => {
+    const settings = Object.entries({
+      'io-thread-count': '8',
+      'server.root-squash': 'on',
+      'performance.readdir-ahead': 'off',
+      'user.note': 'a',
+      'config.transport': 'tcp,rdma',
+    })
+    expect(noticesFor(settings.map(([key, value]) => ({ key, value })))).toEqual([
+      'performance.io-thread-count is stored, but has no effect in Ashlar',
+      'RDMA is not available: TCP is used',
+    ])
+  })
+
+  it('can change and reset a volume that has refused options stored', () => {
+    const adopted = volume({ 'features.worm': 'on', 'features.quota': 'on' })
+    const changed = changedOptions(adopted, [{ key: 'server.root-squash', value: 'on' }])
+    expect(changed.get('server.root-squash')).toBe('on')
+    expect(resetOptions(adopted, 'features.worm', false).options.has('features.worm')).toBe(false)
+    expect(resetOptions(adopted, 'features.quota', true).options.has('features.quota')).toBe(false)
+  })
+})

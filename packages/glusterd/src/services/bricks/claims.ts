@@ -1,0 +1,179 @@
+/**
+ * Claims: the brick directories that this server has taken for operations that are not complete.
+ * A journal records the previous state of each before it is touched. When the operation's record
+ * disappears from the definition, a directory that did not become a brick is restored, also after a
+ * crash of either glusterd.
+ */
+
+import { existsSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { ManagementError } from '@ashlar/contract'
+import type { Log } from '@ashlar/core'
+import { z } from 'zod'
+import {
+  discardCopy,
+  inspectDestination,
+  isIncoming,
+  markIncoming,
+  rootAttributes,
+} from './move-directory.ts'
+import type { ReplyOf } from '../../pool/transport/procedures.ts'
+import type { Settings } from '../../system/settings.ts'
+import type { Definition } from '../../model/definition/definition.ts'
+import { commitFile, readIfPresent, StoreError } from '../../system/files.ts'
+import type { LocalState } from '../../store/local-state.ts'
+import {
+  claimBrick,
+  directoryState,
+  inspectDirectory,
+  mountDirectory,
+  prepareBrick,
+  restoreDirectory,
+} from '../../system/brick-directory.ts'
+import { contains, locate, realPathOf } from '../../system/brick-location.ts'
+import { notAvailable } from '../../features/shared/placement.ts'
+import type { Brick, Volume } from '../../model/volume/volume.ts'
+import { incomingBricks } from '../../model/definition/wanted-bricks.ts'
+
+const journalSchema = z.array(
+  z.object({
+    operation: z.string(),
+    volume: z.string(),
+    volumeId: z.string(),
+    path: z.string(),
+    before: directoryState,
+    /** Set for the destination of a brick move, whose claim lasts as long as the job. */
+    move: z
+      .object({ sourcePeer: z.string(), sourcePath: z.string(), root: rootAttributes.nullable() })
+      .optional(),
+  }),
+)
+type Claim = z.infer<typeof journalSchema>[number]
+
+export class Claims {
+  readonly #state: LocalState
+  readonly #settings: Settings
+  readonly #log: Log
+  readonly #file: string
+  #claims: readonly Claim[]
+
+  /** Throws StoreError when the journal is damaged. */
+  constructor(state: LocalState, settings: Settings, log: Log) {
+    this.#state = state
+    this.#settings = settings
+    this.#log = log
+    this.#file = join(state.copyFile.directory, 'claims.json')
+    try {
+      this.#claims = journalSchema.parse(JSON.parse(readIfPresent(this.#file) ?? '[]'))
+    } catch (error) {
+      throw new StoreError(`${this.#file} is truncated or damaged`, { cause: error })
+    }
+  }
+
+  /** Checks and claims the local bricks that the volume's operation adds. Throws ManagementError. */
+  claim(name: string, force: boolean, move = false): ReplyOf<'prepare'>['claimed'] {
+    const state = this.#state
+    const operation = state.definition.operations.get(name)
+    if (operation === undefined) {
+      throw new ManagementError('BUSY', `The operation on volume ${name} was undone meanwhile`)
+    }
+    const { pending } = operation
+    const current = state.volume(name)
+    const bricks = incomingBricks(current, pending).filter(({ peer }) => peer === state.serverId)
+    if (bricks.length === 0) return []
+    this.#refuseOverlap(operation.id, current, bricks)
+    const claims = bricks.map(({ id, hostname: host, path }): Claim => {
+      const claim = {
+        operation: operation.id,
+        volume: name,
+        volumeId: pending.id,
+        path,
+        before: inspectDirectory(path),
+      }
+      const source = current?.bricks.find(old => old.id === id)
+      if (!move || source === undefined) return claim
+      const root = inspectDestination({ host, path })
+      return { ...claim, move: { sourcePeer: source.peer, sourcePath: source.path, root } }
+    })
+    this.#save([...this.#claims, ...claims])
+    const { workDirectory, rootPath } = this.#settings
+    return bricks.map(({ id, hostname: host, path }) => {
+      prepareBrick({ host, path }, { force, workDirectory, rootPath })
+      claimBrick({ host, path }, pending.id)
+      const replaced = current?.bricks.find(old => old.id === id && old.peer === state.serverId)
+      if (move) markIncoming(path)
+      else if (replaced !== undefined) state.setPort(path, state.port(replaced.path))
+      const realPath = realPathOf(path)
+      return { id, realPath, mountDirectory: mountDirectory(realPath) }
+    })
+  }
+
+  /** Ends the claims of operations that are over. No process may be serving an unused directory. */
+  async settle(definition: Definition): Promise<void> {
+    // The definition may be older than a claim that was made while the caller stopped bricks.
+    const running = [definition, this.#state.definition].flatMap(each => [
+      ...each.operations.values(),
+      ...each.jobs.values(),
+    ])
+    const over = this.#claims.filter(claim => !running.some(({ id }) => id === claim.operation))
+    if (over.length === 0) return
+    for (const claim of over.toReversed()) {
+      if (this.#becameBrick(claim)) continue
+      try {
+        if (this.#holdsAbortedCopy(claim)) await discardCopy(claim.path, claim.move?.root ?? null)
+        restoreDirectory(claim.path, claim.before)
+      } catch (error) {
+        const reason = (error as Error).message
+        this.#log.warning('cannot restore an unused brick directory', { path: claim.path, reason })
+      }
+    }
+    this.#claims = this.#claims.filter(claim => !over.includes(claim))
+    this.#save(this.#claims)
+  }
+
+  /** A sealed copy is deleted only while its source is still the brick: else it may be the only one. */
+  #holdsAbortedCopy({ move, path, volumeId }: Claim): boolean {
+    if (move === undefined || !existsSync(join(path, '.glusterfs'))) return false
+    const bricks = this.#volumeWithId(volumeId)?.bricks ?? []
+    const isSource = (brick: Brick): boolean =>
+      brick.peer === move.sourcePeer && brick.path === move.sourcePath
+    return isIncoming(path) || bricks.some(isSource)
+  }
+
+  #volumeWithId(id: string): Volume | undefined {
+    return this.#state.volumes().find(volume => volume.id === id)
+  }
+
+  #becameBrick({ volumeId, path }: Claim): boolean {
+    const volume = this.#volumeWithId(volumeId)
+    return volume !== undefined && this.#state.localBricks(volume).some(b => b.path === path)
+  }
+
+  /** A brick that is being reset keeps its own directory. */
+  #refuseOverlap(operation: string, current: Volume | undefined, bricks: readonly Brick[]): void {
+    const state = this.#state
+    const isReset = (old: Brick): boolean =>
+      current?.bricks.includes(old) === true &&
+      bricks.some(({ id, path }) => id === old.id && path === old.path)
+    const existing = state.volumes().flatMap(volume => state.localBricks(volume))
+    const claimed = this.#claims.filter(claim => claim.operation !== operation)
+    const taken = [...existing.filter(old => !isReset(old)), ...claimed].map(b => locate(b.path))
+    for (const brick of bricks) {
+      const location = locate(brick.path)
+      if (taken.some(other => contains(other, location) || contains(location, other))) {
+        throw notAvailable(brick)
+      }
+      taken.push(location)
+    }
+  }
+
+  #save(claims: readonly Claim[]): void {
+    try {
+      if (claims.length === 0) rmSync(this.#file, { force: true })
+      else commitFile(this.#file, JSON.stringify(claims))
+    } catch (error) {
+      throw new ManagementError('STATE_NOT_SAVED', (error as Error).message)
+    }
+    this.#claims = claims
+  }
+}
