@@ -5,7 +5,15 @@
  */
 
 import { type BrickChangelog, ChangeKind, pendingOf } from '../../afr-changelog.ts'
-import { type ChildMask, has, NO_CHILDREN, only, where, without } from '../shared/child-mask.ts'
+import {
+  type ChildMask,
+  has,
+  indices,
+  NO_CHILDREN,
+  only,
+  where,
+  without,
+} from '../shared/child-mask.ts'
 
 export interface Direction {
   /** Heal sources: replicas that no brick blames. */
@@ -53,7 +61,10 @@ export function findDirection(
     }
   }
   let sources = where(count, i => has(members, i) && accusers[i] === NO_CHILDREN)
-  let sinks = NO_CHILDREN
+  // A replica that blames itself, and not a source beside it, is incomplete: see `NameWorker`.
+  const intact = indices(sources).filter(j => !selfAccused(j))
+  let sinks = sources & where(count, i => selfAccused(i) && intact.some(j => at(i, j) === 0))
+  sources = without(sources, sinks)
   for (let i = 0; i < count; i++) {
     if (!has(sources, i) || selfAccused(i)) continue
     for (let j = 0; j < count; j++) if (at(i, j) !== 0) sinks |= only(j)
@@ -104,6 +115,15 @@ export function accusedBy(
     for (const [j, value] of pendingOf(log, kind).entries()) if (value !== 0) accused |= only(j)
   }
   return accused
+}
+
+/** The bricks that blame any of `accused`. */
+export function accusersOf(
+  kind: ChangeKind,
+  logs: readonly (BrickChangelog | undefined)[],
+  accused: ChildMask,
+): ChildMask {
+  return where(logs.length, index => (accusedBy(kind, [logs[index]]) & accused) !== NO_CHILDREN)
 }
 
 /**

@@ -322,6 +322,8 @@ function conclude(
   if (found.needsHeal) deps.found(any.stat.gfid)
   const data = there & set.dataBricks
   if (data === NO_CHILDREN) return failure(Errno.ENOTCONN)
+  // Every reachable replica has stale attributes, and the good one may be down.
+  if (found.disputed && round.asked !== set.all && !any.stat.isDirectory) return failure(Errno.EIO)
   const both = there & found.data & found.metadata
   const attributes = there & found.metadata
   const good = both !== NO_CHILDREN ? both : attributes !== NO_CHILDREN ? attributes : data

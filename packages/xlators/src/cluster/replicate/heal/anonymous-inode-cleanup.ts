@@ -17,8 +17,7 @@ import { removeTree } from './tree-removal.ts'
 
 /** Returns true if an inode that belongs elsewhere had to stay. */
 export async function cleanAnonymousInodes(set: ReplicaSet): Promise<boolean> {
-  // Only when every brick is up to confirm that it does not have an inode.
-  const anonymous = set.up === set.all ? AnonymousInodeDirectory.of(set, HEAL_CTX) : undefined
+  const anonymous = AnonymousInodeDirectory.of(set, HEAL_CTX)
   if (anonymous === undefined) return false
   let stays = false
   try {
@@ -54,13 +53,14 @@ async function cleanEntry(
       isWanted(set, anonymous, other, loc),
     )
     const child = set.child(index)
+    // A brick that is down cannot confirm the deletion, so the last link stays until it returns.
     if (lives.includes(true) && !(await hasOtherName(child, loc)))
       return (await healMissingReplica(set, gfid)).kind === 'healed'
     const entry = entryLoc(anonymous.directory, name, inodes.create())
     const removed = await child.unlink(HEAL_CTX, { loc: entry, xflags: 0 })
     if (!removed.ok)
       await removeTree(
-        { set, ctx: HEAL_CTX, anonymous, on: index },
+        { set, ctx: HEAL_CTX, anonymous, members: set.all, on: index },
         anonymous.directory,
         name,
         gfid,

@@ -35,7 +35,7 @@ async function crawlDirectory(
   tally: Tally,
 ): Promise<Gfid[]> {
   const { set } = sweeper
-  const job = new HealJob(set, gfid, S_IFDIR)
+  const job = new HealJob(set, gfid, S_IFDIR, set.up)
   const directories: Gfid[] = []
   try {
     const { ctx, inode: directory } = job
@@ -79,7 +79,7 @@ async function crawlName(
   const [one] = replicas.filter(isReplica)
   if (one === undefined) return undefined
   const agreed = replicas.every(
-    replica => isReplica(replica) && replica.stat.gfid === one.stat.gfid,
+    replica => replica === undefined || (isReplica(replica) && replica.stat.gfid === one.stat.gfid),
   )
   if (!agreed) {
     const outcome = await healNameOutcome(set, job.inode.gfid, name)
@@ -102,7 +102,7 @@ async function healOne({ set, memory }: Sweeper, gfid: Gfid, tally: Tally): Prom
   const outcome = await healInode(set, gfid, { thorough: true })
   memory.note(gfid, outcome)
   if (outcome.kind === 'healed') tally.healed += 1
-  if (outcome.kind !== 'failed') return
+  if (outcome.kind !== 'failed' || outcome.waiting === true) return
   if (outcome.splitBrain) tally.splitBrain += 1
   else tally.failed += 1
 }

@@ -87,8 +87,8 @@ export class DataCopy {
    * in a power failure would never be healed. Returns the errno of each brick that failed.
    */
   async syncOthers(sinks: ChildMask): Promise<Map<number, Errno>> {
-    const { set, ctx } = this.#job
-    const others = without(set.dataBricks & set.up, sinks)
+    const { set, ctx, members } = this.#job
+    const others = without(set.dataBricks & set.up & members, sinks)
     const replies = await set.onAll(others, child =>
       child.fsync(ctx, { fd: this.#reader, datasync: true }),
     )

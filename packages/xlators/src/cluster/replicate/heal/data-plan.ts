@@ -17,11 +17,12 @@ import {
   without,
 } from '../../shared/child-mask.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
-import { tornAmong } from '../direction.ts'
+import { accusersOf, tornAmong } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Replicas, directionOf, logsOf, present, statOf } from './replicas.ts'
 import { type Unhealed, unhealed } from './job.ts'
-import { chooseWinner, ctimeOf, greatest, Refusal, sizeOf } from './split-brain.ts'
+import { lacksSource } from './partial.ts'
+import { chooseWinner, ctimeOf, greatest, mtimeOf, Refusal, sizeOf } from './split-brain.ts'
 
 export interface Plan {
   /** Index of the heal source. */
@@ -29,12 +30,14 @@ export interface Plan {
   readonly sinks: ChildMask
 }
 
-/** Plans a data heal; there may be no sinks. Requires a replica from every brick. */
+/** Plans a data heal; there may be no sinks. Requires a replica from each brick of the heal. */
 export function planData(
   set: ReplicaSet,
   replicas: Replicas,
   resolution: Resolution | undefined,
 ): Plan | Unhealed {
+  const waiting = lacksSource(set, replicas, ChangeKind.DATA)
+  if (waiting !== undefined) return waiting
   const members = present(replicas)
   const data = members & set.dataBricks
   const direction = directionOf(set, replicas, ChangeKind.DATA)
@@ -44,7 +47,11 @@ export function planData(
   const good = unaccused === NO_CHILDREN ? blamedOnlyByOutvoted(set, replicas) & data : unaccused
   if (good === NO_CHILDREN) return arbiterOnly(set, replicas, direction.sinks)
   const whole = without(good, tornAmong(good, logsOf(replicas)))
-  const sources = settleSources(replicas, whole, direction.witness)
+  const sources = settleSources(
+    replicas,
+    confirmed(replicas, whole, direction.sinks),
+    direction.witness,
+  )
   // An arbiter has no data that could differ. If it is dirty it becomes a sink, which clears that.
   const arbiter = where(
     replicas.length,
@@ -52,6 +59,20 @@ export function planData(
       has(direction.sources & ~set.dataBricks, index) && (direction.witness[index] ?? 0) === 0,
   )
   return { source: choose(replicas, sources), sinks: without(members, sources | arbiter) }
+}
+
+/**
+ * Leaves out a source that neither blames a sink nor has the mtime of a source that does. A partial
+ * heal may have filled it from that sink, while the only brick that blamed the sink was down.
+ */
+function confirmed(replicas: Replicas, sources: ChildMask, sinks: ChildMask): ChildMask {
+  const accusers = sources & accusersOf(ChangeKind.DATA, logsOf(replicas), sinks)
+  if (accusers === NO_CHILDREN) return sources
+  const times = new Set(indices(accusers).map(index => mtimeOf(statOf(replicas, index))))
+  return where(
+    replicas.length,
+    index => has(sources, index) && times.has(mtimeOf(statOf(replicas, index))),
+  )
 }
 
 function planSplit(

@@ -7,7 +7,7 @@
 
 import { Errno, errnoText, type Iatt, SetAttr, type Step } from '@ashlar/core'
 import { ChangeKind, pendingOf } from '../../../afr-changelog.ts'
-import { type ChildMask, indices, NO_CHILDREN, only } from '../../shared/child-mask.ts'
+import { type ChildMask, indices, NO_CHILDREN, only, without } from '../../shared/child-mask.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import {
   lookupStep,
@@ -21,7 +21,8 @@ import { BLOCK_BYTES, DataCopy } from './data-copy.ts'
 import { type Plan, planData } from './data-plan.ts'
 import { HealLocks, type Lock, rangeLock } from './heal-locks.ts'
 import { CLEAN, HEALED, type HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
-import { undoStep } from './undo.ts'
+import { absentToBlame } from './partial.ts'
+import { blameAbsent, undoStep } from './undo.ts'
 
 const NOT_LOST: ReadonlyMap<number, Errno> = new Map()
 
@@ -70,14 +71,16 @@ class DataHeal {
     const taken = await this.#locks.take(wanted, [lookupStep(this.#job)])
     if ('ok' in taken) return lockFailed(taken.errno)
     const replicas = taken.map(replies => parseReplica(set, replies[0]))
-    const missing = missingReplica(set, replicas)
+    const missing = missingReplica(this.#job, replicas)
     if (missing !== undefined) return missing
     const plan = planData(set, replicas, resolution)
     if ('kind' in plan) return plan
     if (plan.sinks === NO_CHILDREN) return CLEAN
+    const absent = absentToBlame(set, replicas, ChangeKind.DATA, plan.sinks)
+    if (typeof absent !== 'number') return absent
     const source = statOf(replicas, plan.source)
     const times = await this.#transfer(plan, replicas, source)
-    return 'kind' in times ? times : this.#finish(plan, replicas, times)
+    return 'kind' in times ? times : this.#finish(plan, replicas, times, absent)
   }
 
   /** Copies the data. Returns the source's final attributes, with the whole file locked again. */
@@ -161,9 +164,9 @@ class DataHeal {
 
   /**
    * Fsyncs the sinks, sets their times to the source's, and clears the blame. A good replica whose
-   * fsync fails is blamed instead.
+   * fsync fails is blamed instead. `absent`: see `absentToBlame`.
    */
-  async #finish(plan: Plan, replicas: Replicas, times: Iatt): Promise<Outcome> {
+  async #finish(plan: Plan, replicas: Replicas, times: Iatt, absent: ChildMask): Promise<Outcome> {
     const { set, inode, loc } = this.#job
     const setTimes: Step = { fop: 'setattr', args: { loc, stat: times, valid: TIMES } }
     const [lost = NOT_LOST] = await Promise.all([
@@ -178,15 +181,17 @@ class DataHeal {
     const healed = this.#copy === undefined ? plan.sinks : this.#copy.activeSinks
     if (healed === NO_CHILDREN) return this.#sinkFailed()
     const sinks = [...lost.keys()].reduce((all, index) => all | only(index), plan.sinks)
+    const on = without(this.#job.members, sinks) | healed
+    const unrecorded = await blameAbsent(this.#job, replicas, ChangeKind.DATA, { absent, on })
+    if (unrecorded !== undefined) return unrecorded
     const undone = { kind: ChangeKind.DATA, replicas, sinks, healed }
-    const replies = await this.#locks.finish([this.#whole, this.#guard], index => [
+    const failed = await this.#locks.finish([this.#whole, this.#guard], index => [
       undoStep(set, inode, undone, index),
     ])
-    const failed = replies.findIndex(reply => reply[0]?.ok !== true)
     if (healed !== plan.sinks) return this.#sinkFailed()
     for (const [index, why] of lost)
       return unhealed(why, `${this.#job.brick(index)} cannot sync it: ${errnoText(why)}`)
-    if (failed < 0) return HEALED
+    if (failed === undefined) return HEALED
     return unhealed(Errno.EIO, `${this.#job.brick(failed)} failed to clear the changelog`)
   }
 

@@ -137,12 +137,11 @@ class AllNames implements EntryNames {
    * needed: a concurrent change reaches all bricks, or is recorded in the changelog.
    */
   async #compare(): Promise<{ names: readonly string[] | undefined } | Unhealed> {
-    const { set } = this.#job
     const listings = new Map<number, Map<string, Gfid>>()
     let failed: Unhealed | undefined
     let tooMany = false
     await Promise.all(
-      indices(set.all).map(async index => {
+      indices(this.#job.members).map(async index => {
         const listing = new Map<string, Gfid>()
         listings.set(index, listing)
         failed =

@@ -28,9 +28,10 @@ import { HealLocks, type Lock, nameLock } from './heal-locks.ts'
 import { HEALED, type HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
 import { planFor } from './name-lookup.ts'
 import { type EntrySource, entrySource, type NameAction } from './name-plan.ts'
+import { absentToBlame, lacksSource } from './partial.ts'
 import { NameWorker } from './recreate.ts'
 import { ctimeOf, greatest } from './split-brain.ts'
-import { undoStep } from './undo.ts'
+import { blameAbsent, undoStep } from './undo.ts'
 
 /** Names that are healed under one lock, for which clients have to wait. */
 export const BATCH_NAMES = 32
@@ -79,14 +80,20 @@ class EntryHeal {
     if ('ok' in taken) return lockFailed(taken.errno)
     const replicas = taken.map(replies => parseReplica(this.#set, replies[0]))
     await this.#locks.release([this.#whole])
-    const missing = missingReplica(this.#set, replicas)
+    const missing = this.#obstacle(replicas)
     if (missing !== undefined) return missing
     const at = this.#sourceOf(replicas)
+    const absent = absentToBlame(this.#set, replicas, ChangeKind.ENTRY, at.sinks)
+    if (typeof absent !== 'number') return absent
     const names = entryNames(this.#job, replicas, at)
     this.#names = names
     const unread = await names.each(BATCH_NAMES, batch => this.#batch(batch))
     if (unread !== undefined) return unread
-    return this.#finish(replicas, at, names.full)
+    return this.#finish(replicas, at, names.full, absent)
+  }
+
+  #obstacle(replicas: Replicas): Unhealed | undefined {
+    return missingReplica(this.#job, replicas) ?? lacksSource(this.#set, replicas, ChangeKind.ENTRY)
   }
 
   #sourceOf(replicas: Replicas): EntrySource {
@@ -102,7 +109,7 @@ class EntryHeal {
     }
     try {
       const replicas = taken.map(replies => parseReplica(this.#set, replies[0]))
-      const missing = missingReplica(this.#set, replicas)
+      const missing = this.#obstacle(replicas)
       if (missing !== undefined) this.#failed ??= missing
       else await this.#healNames(names, this.#sourceOf(replicas))
       return missing === undefined
@@ -149,7 +156,12 @@ class EntryHeal {
     this.#failed = { ...why, reason: `${name}: ${why.reason}` }
   }
 
-  async #finish(replicas: Replicas, at: EntrySource, full: boolean): Promise<Outcome> {
+  async #finish(
+    replicas: Replicas,
+    at: EntrySource,
+    full: boolean,
+    absent: ChildMask,
+  ): Promise<Outcome> {
     const healed = this.#healedSinks(at)
     if (healed === NO_CHILDREN) {
       await this.#pruneGranularIndex(replicas)
@@ -158,23 +170,33 @@ class EntryHeal {
     const taken = await this.#locks.take([{ lock: this.#whole }], [lookupStep(this.#job)])
     if ('ok' in taken) return lockFailed(taken.errno)
     const now = taken.map(replies => parseReplica(this.#set, replies[0]))
+    const on = without(this.#job.members, at.sinks) | healed
+    // A source's granular index has the names that the bricks which it blames have missed.
+    const indexed = at.source >= 0 ? without(at.sources, at.sinks) : NO_CHILDREN
+    const unrecorded = await blameAbsent(this.#job, replicas, ChangeKind.ENTRY, {
+      absent,
+      on: without(on, indexed),
+    })
+    if (unrecorded !== undefined) return unrecorded
     const undone = { kind: ChangeKind.ENTRY, replicas, sinks: at.sinks, healed, full }
     const granular = this.#set.options['granular-entry-heal']
-    const purge = granular ? new Dict().setInt(PURGE, 1) : undefined
-    const replies = await this.#locks.finish([this.#whole, this.#guard], index => [
+    const purge = granular && !this.#job.isPartial ? new Dict().setInt(PURGE, 1) : undefined
+    const failed = await this.#locks.finish([this.#whole, this.#guard], index => [
       ...this.#times(now, at, index),
       undoStep(this.#set, this.#job.inode, undone, index, purge),
     ])
     if (this.#failed !== undefined) return this.#failed
-    if (replies.every(reply => reply.every(each => each.ok))) return HEALED
+    if (failed === undefined) return HEALED
     return unhealed(Errno.EIO, 'a brick failed to clear the changelog')
   }
 
   /**
    * After an incomplete heal, removes the healed names from the granular index. Not if the
-   * changelog has changed meanwhile: a healed name may be pending again.
+   * changelog has changed meanwhile: a healed name may be pending again. Nor in a partial heal: the
+   * absent bricks may have missed it too.
    */
   async #pruneGranularIndex(before: Replicas): Promise<void> {
+    if (this.#job.isPartial) return
     const taken = await this.#locks.take([{ lock: this.#whole }], [lookupStep(this.#job)])
     if ('ok' in taken) return
     try {
@@ -198,7 +220,7 @@ class EntryHeal {
 
   /** Healing entries changes the directory's times: these steps reset them to the source's. */
   #times(replicas: Replicas, at: EntrySource, index: number): Step[] {
-    if (!replicas.every(isReplica)) return []
+    if (present(replicas) !== this.#job.members) return []
     const from = at.source >= 0 ? at.source : first(greatest(replicas, present(replicas), ctimeOf))
     const targets = at.source >= 0 ? at.sinks : without(present(replicas), only(from))
     if (!has(targets, index)) return []

@@ -1,5 +1,5 @@
 /**
- * HealLocks: the locks of one heal. A heal needs them on every brick, and releases them on every
+ * HealLocks: the locks of one heal. A heal needs them on each of its bricks, and releases them on every
  * exit path.
  *
  * Locks are first requested on all bricks in parallel, without blocking. On contention all are
@@ -23,6 +23,7 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
+import { indices, NO_CHILDREN, size, without } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import type { HealJob } from './job.ts'
 
@@ -71,7 +72,7 @@ export function nameLock(directory: Inode, domain: string, name: string | undefi
   }
 }
 
-/** Replies of the steps that followed the locks, by brick. */
+/** Replies of the steps that followed the locks, by brick; none from a brick outside the heal. */
 export type StepReplies = readonly (readonly Reply<PlainFop>[])[]
 
 export class HealLocks {
@@ -96,8 +97,7 @@ export class HealLocks {
     wanted: readonly Wanted[],
     then: readonly Step[] = [],
   ): Promise<StepReplies | Failure> {
-    const set = this.#set
-    if (set.up !== set.all) return failure(Errno.ENOTCONN)
+    if (without(this.#job.members, this.#set.up) !== NO_CHILDREN) return failure(Errno.ENOTCONN)
     const locks = wanted.map(each => each.lock)
     const steps = [...locks.map(lock => lock.take(false)), ...then]
     const replies = await this.#onEvery(child => this.#run(child, steps, locks))
@@ -113,13 +113,13 @@ export class HealLocks {
 
   /**
    * Runs steps on each brick, then releases the locks there even if a step failed. Returns the
-   * replies of the steps that ran, by brick.
+   * first brick on which a step failed, if any.
    */
   async finish(
     locks: readonly Lock[],
     steps: (index: number) => readonly Step[],
-  ): Promise<StepReplies> {
-    return this.#onEvery(async (child, index) => {
+  ): Promise<number | undefined> {
+    const replies = await this.#onEvery(async (child, index) => {
       const own = steps(index)
       const held = locks.filter(lock => this.#held[index]?.has(lock))
       const unlocks = held.map(lock => lock.release())
@@ -132,11 +132,12 @@ export class HealLocks {
       if (ran < own.length + unlocks.length) await this.#releaseOn(child, index, held)
       return reply.replies.slice(0, own.length)
     })
+    return indices(this.#job.members).find(index => replies[index]?.some(reply => !reply.ok))
   }
 
   /** Releases the given locks, or all that are held. */
   async release(locks?: readonly Lock[]): Promise<void> {
-    await this.#onEvery((child, index) => this.#releaseOn(child, index, locks))
+    await this.#set.onAll(this.#job.members, (child, index) => this.#releaseOn(child, index, locks))
   }
 
   async #releaseOn(child: Subvolume, index: number, locks?: readonly Lock[]): Promise<void> {
@@ -167,16 +168,17 @@ export class HealLocks {
   async #breakTie(lock: Lock): Promise<Failure | undefined> {
     const replies = await this.#onEvery(child => this.#run(child, [lock.take(false)], [lock]))
     const count = replies.filter(reply => reply[0]?.ok === true).length
-    if (count === replies.length) return undefined
+    const needed = size(this.#job.members)
+    if (count === needed) return undefined
     await this.release([lock])
     const busy = replies.some(reply => reply[0] !== undefined && errnoOf(reply[0]) === Errno.EAGAIN)
     if (!busy) return failure(Errno.ENOTCONN)
-    return count * 2 > replies.length ? this.#wait(lock) : failure(Errno.EAGAIN)
+    return count * 2 > needed ? this.#wait(lock) : failure(Errno.EAGAIN)
   }
 
   async #wait(lock: Lock): Promise<Failure | undefined> {
-    for (const child of this.#set.children) {
-      const [reply] = await this.#run(child, [lock.take(true)], [lock])
+    for (const index of indices(this.#job.members)) {
+      const [reply] = await this.#run(this.#set.child(index), [lock.take(true)], [lock])
       if (reply?.ok !== true) return failure(reply === undefined ? Errno.ENOTCONN : errnoOf(reply))
     }
     return undefined
@@ -198,8 +200,11 @@ export class HealLocks {
     return reply.replies
   }
 
-  #onEvery<R>(call: (child: Subvolume, index: number) => Promise<R>): Promise<R[]> {
-    return Promise.all(this.#set.children.map((child, index) => call(child, index)))
+  async #onEvery(
+    call: (child: Subvolume, index: number) => Promise<readonly Reply<PlainFop>[]>,
+  ): Promise<StepReplies> {
+    const replies = await this.#set.onAll(this.#job.members, call)
+    return replies.map(each => each ?? [])
   }
 }
 

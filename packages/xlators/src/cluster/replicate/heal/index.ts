@@ -22,6 +22,7 @@ import { healInfo } from './info.ts'
 import { healInode, type Needs } from './inode.ts'
 import { markEmpty } from './mark-empty.ts'
 import { healName } from './name.ts'
+import { canHealAmong } from './partial.ts'
 import { HealQueue } from './heal-queue.ts'
 import { resolveSplitBrain } from './resolve.ts'
 import { sweepIndex } from './sweep.ts'
@@ -63,7 +64,7 @@ class SelfHeal implements SetHealer {
     this.#set = set
     this.#daemon = new HealDaemon(set, this.#memory, {
       options: set.options,
-      canHeal: () => set.up === set.all,
+      canHeal: () => canHealAmong(set, set.up),
       heal: (type, brick, tally, stopped) => {
         const threads = set.self.texts.has('shd-max-threads')
           ? set.options['shd-max-threads']

@@ -157,7 +157,7 @@ function reasonOf(
   if (absent.length > 0) parts.push(`it is not on ${absent.join(', ')} yet`)
   const down = set.all & ~set.up
   if (down !== NO_CHILDREN) parts.push(`waits for ${brickNames(set, down)}`)
-  else if (last !== undefined) parts.push(`the last heal: ${last}`)
+  if (last !== undefined) parts.push(`the last heal: ${last}`)
   return parts.join('; ')
 }
 

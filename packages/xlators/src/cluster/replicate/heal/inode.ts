@@ -6,10 +6,9 @@
 
 import { Errno, errnoText, type Gfid } from '@ashlar/core'
 import { ChangeKind } from '../../../afr-changelog.ts'
-import { size } from '../../shared/child-mask.ts'
+import { type ChildMask, has, size } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
-  brickNames,
   type Replicas,
   isAbsent,
   isReplica,
@@ -20,10 +19,11 @@ import {
 } from './replicas.ts'
 import { healData } from './data.ts'
 import { healEntries } from './entry.ts'
-import { CLEAN, HEALED, HealJob, type Outcome, unhealed } from './job.ts'
+import { CLEAN, HEALED, HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
 import { requestLockCounts, isInTransaction } from './lock-counts.ts'
 import { requestXattrs, attributesDiffer, healMetadata } from './metadata.ts'
 import { healNewFile, maybeNewFile } from './new-file.ts'
+import { canHealAmong, waitsForAbsent } from './partial.ts'
 
 /** The kinds of heal that an inode needs. */
 export interface Needs {
@@ -35,14 +35,15 @@ export interface Needs {
 /** `gone`: no brick has the inode. `busy`: a transaction is in flight, and nothing is pending. */
 export type InodeOutcome = Outcome | { readonly kind: 'gone' } | { readonly kind: 'busy' }
 
-/** Derives the needed heals from the replicas. */
-export function needsOf(set: ReplicaSet, replicas: Replicas): Needs {
+/** Derives from the replicas the heals that `members` need. */
+export function needsOf(set: ReplicaSet, replicas: Replicas, members: ChildMask = set.all): Needs {
   const logs = logsOf(replicas)
   const marked = (kind: ChangeKind): boolean =>
     logs.some(
       log =>
         log !== undefined &&
-        (log.dirty[kind] !== 0 || log.pending.some(counters => counters[kind] !== 0)),
+        (log.dirty[kind] !== 0 ||
+          log.pending.some((counters, index) => has(members, index) && counters[kind] !== 0)),
     )
   const found = replicas.filter(isReplica)
   const directory = found.some(replica => replica.stat.isDirectory)
@@ -52,6 +53,10 @@ export function needsOf(set: ReplicaSet, replicas: Replicas): Needs {
     metadata: marked(ChangeKind.METADATA) || attributesDiffer(replicas, present(replicas)),
     entry: directory && (marked(ChangeKind.ENTRY) || marked(ChangeKind.DATA)),
   }
+}
+
+function isAny({ data, metadata, entry }: Needs): boolean {
+  return data || metadata || entry
 }
 
 function sizesDiffer(set: ReplicaSet, replicas: Replicas): boolean {
@@ -78,14 +83,8 @@ export async function healInode(
     readonly thorough?: boolean
   } = {},
 ): Promise<InodeOutcome> {
-  if (set.up !== set.all) {
-    const down = brickNames(set, set.all & ~set.up)
-    return unhealed(
-      Errno.ENOTCONN,
-      `waits for ${down}, which ${down.includes(',') ? 'are' : 'is'} down`,
-    )
-  }
-  const job = new HealJob(set, gfid)
+  if (!canHealAmong(set, set.up)) return waitsForAbsent(set, set.up)
+  const job = new HealJob(set, gfid, 0, set.up)
   try {
     const seen = thorough
       ? await lookupReplicas(job, requestXattrs(requestLockCounts(job)))
@@ -111,14 +110,14 @@ async function healJob(
     const failure = replicas.find(
       replica => replica !== undefined && !isReplica(replica) && !isAbsent(replica),
     )
-    const errno = failure !== undefined && !isReplica(failure) ? failure.errno : Errno.ENOTCONN
-    return unhealed(errno, errnoText(errno))
+    if (failure === undefined || isReplica(failure)) return waitsForAbsent(set, job.members)
+    return unhealed(failure.errno, errnoText(failure.errno))
   }
   if (!sameIdentity(replicas))
     return unhealed(Errno.EIO, 'the bricks have different file types for this gfid', true)
   for (const replica of replicas) if (isReplica(replica)) job.inode.type ||= replica.stat.type
-  const needs = needsOf(set, replicas)
-  if (!needs.data && !needs.metadata && !needs.entry) return CLEAN
+  const needs = needsOf(set, replicas, job.members)
+  if (!isAny(needs)) return isAny(needsOf(set, replicas)) ? waitsForAbsent(set, job.members) : CLEAN
   if (isInTransaction(job, replicas))
     return prefetched === undefined ? { kind: 'busy' } : healJob(job, wanted, undefined)
   const both = needs.data && needs.metadata && wanted.data && wanted.metadata
@@ -133,13 +132,14 @@ async function healJob(
   return runAll(heals)
 }
 
-/** Runs every heal, even after a failure; returns the first failure. */
+/** Runs every heal, even after a failure; returns the first failure that a retry may fix, or the last. */
 async function runAll(heals: readonly (() => Promise<Outcome>)[]): Promise<Outcome> {
-  let failed: Outcome | undefined
+  let failed: Unhealed | undefined
   let healed = false
   for (const heal of heals) {
     const outcome = await heal()
-    if (outcome.kind === 'failed') failed ??= outcome
+    if (outcome.kind === 'failed' && (failed === undefined || failed.waiting === true))
+      failed = outcome
     healed ||= outcome.kind === 'healed'
   }
   return failed ?? (healed ? HEALED : CLEAN)

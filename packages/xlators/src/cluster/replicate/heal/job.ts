@@ -4,6 +4,7 @@
  */
 
 import { type Ctx, Errno, type Fd, type Gfid, type Inode, inodeLoc, type Loc } from '@ashlar/core'
+import type { ChildMask } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
@@ -21,6 +22,8 @@ export interface Unhealed {
   readonly splitBrain: boolean
   /** A brick does not have the inode at all. */
   readonly missing?: boolean
+  /** The heal needs a brick that is down. */
+  readonly waiting?: boolean
 }
 
 export const CLEAN: Outcome = { kind: 'clean' }
@@ -38,11 +41,14 @@ export class HealJob {
   /** The lock domain that only heals use, to exclude each other. */
   readonly healDomain: string
   readonly inode: Inode
+  /** The bricks that take part: all, or the quorum of a partial heal. */
+  readonly members: ChildMask
 
   /** The job holds a reference to the inode until `end`. */
-  constructor(set: ReplicaSet, gfid: Gfid, type = 0) {
+  constructor(set: ReplicaSet, gfid: Gfid, type = 0, members = set.all) {
     const { inodes } = set.self
     this.set = set
+    this.members = members
     this.domain = set.name
     this.healDomain = `${set.name}:self-heal`
     this.ctx = { ...HEAL_CTX, lkOwner: set.nextOwner() }
@@ -51,6 +57,10 @@ export class HealJob {
 
   end(): void {
     this.set.self.inodes.unref(this.inode)
+  }
+
+  get isPartial(): boolean {
+    return this.members !== this.set.all
   }
 
   get loc(): Loc {

@@ -6,6 +6,7 @@
 
 import { Dict } from '@ashlar/core'
 import { isZero } from '../../../afr-changelog.ts'
+import { has } from '../../shared/child-mask.ts'
 import { type Replicas, isReplica } from './replicas.ts'
 import type { HealJob } from './job.ts'
 
@@ -37,7 +38,9 @@ export function isBeingHealed(job: HealJob, replicas: Replicas): boolean {
  */
 export function isInTransaction(job: HealJob, replicas: Replicas): boolean {
   const found = replicas.filter(isReplica)
-  const pending = found.some(replica => !replica.log.pending.every(isZero))
+  const pending = found.some(({ log }) =>
+    log.pending.some((counters, index) => has(job.members, index) && !isZero(counters)),
+  )
   const dirty = found.some(replica => !isZero(replica.log.dirty))
   const twice = found.some(replica => replica.log.dirty.some(value => value > 1))
   return !pending && dirty && !twice && held(replicas, job.domain)

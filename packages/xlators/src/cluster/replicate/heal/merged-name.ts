@@ -9,6 +9,7 @@ import { type ChildMask, first, NO_CHILDREN, only, size, where } from '../../sha
 import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import type { NameAction } from './name-plan.ts'
+import { waitsForAbsent } from './partial.ts'
 
 /** Applies those exceptions to the actions that a merge has `planned` for a name. */
 export async function mergedName(
@@ -26,7 +27,9 @@ export async function mergedName(
   })
   if (!stat.isDirectory && !(stat.isRegular && job.set.arbiter >= 0 && here === arbiter))
     return planned
-  const elsewhere = await holdersOf(job, stat.gfid, job.set.all & ~here)
+  // The absent data brick may have the file.
+  if (!stat.isDirectory && job.isPartial) return waitsForAbsent(job.set, job.members)
+  const elsewhere = await holdersOf(job, stat.gfid, job.members & ~here)
   if ('kind' in elsewhere) return elsewhere
   const { members } = elsewhere
   if (!stat.isDirectory)

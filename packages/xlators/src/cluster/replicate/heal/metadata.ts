@@ -25,11 +25,13 @@ import {
   xattrChange,
 } from '../../shared/heal/attributes.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
+import { accusersOf } from '../direction.ts'
 import {
   lookupStep,
   type Replicas,
   type Replica,
   directionOf,
+  logsOf,
   missingReplica,
   present,
   parseReplica,
@@ -39,8 +41,9 @@ import { lockFailed, TIMES } from './data.ts'
 import type { Plan } from './data-plan.ts'
 import { HealLocks, rangeLock } from './heal-locks.ts'
 import { CLEAN, HEALED, type HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
+import { absentToBlame, lacksSource } from './partial.ts'
 import { chooseWinner, ctimeOf, greatest, mtimeOf, Refusal } from './split-brain.ts'
-import { blameStep, undoStep } from './undo.ts'
+import { blameAbsent, blameStep, undoStep } from './undo.ts'
 
 export function requestXattrs(more = new Dict()): Dict {
   return more.setInt(LIST_XATTRS, 1)
@@ -69,19 +72,24 @@ async function heal(job: HealJob, locks: HealLocks, options: MetadataOptions): P
   const taken = await locks.take([{ lock, tieBreaker: true }], [lookupStep(job, requestXattrs())])
   if ('ok' in taken) return lockFailed(taken.errno)
   const replicas = taken.map(replies => parseReplica(set, replies[0]))
-  const missing = missingReplica(set, replicas)
+  const missing = missingReplica(job, replicas)
   if (missing !== undefined) return missing
   const plan = planMetadata(job, replicas, options)
   if ('kind' in plan) return plan
   if (plan.sinks === NO_CHILDREN) return CLEAN
+  const absent = absentToBlame(set, replicas, ChangeKind.METADATA, plan.sinks)
+  if (typeof absent !== 'number') return absent
   if (plan.blame) await blame(job, plan)
   const failures = await apply(job, plan, replicas)
   const healed = where(set.count, index => has(plan.sinks, index) && !failures.has(index))
   if (healed === NO_CHILDREN) return sinkFailed(job, failures)
+  const on = without(job.members, plan.sinks) | healed
+  const unrecorded = await blameAbsent(job, replicas, ChangeKind.METADATA, { absent, on })
+  if (unrecorded !== undefined) return unrecorded
   const undone = { kind: ChangeKind.METADATA, replicas, sinks: plan.sinks, healed }
-  const replies = await locks.finish([lock], index => [undoStep(set, inode, undone, index)])
+  const failed = await locks.finish([lock], index => [undoStep(set, inode, undone, index)])
   if (failures.size > 0) return sinkFailed(job, failures)
-  if (replies.every(reply => reply[0]?.ok === true)) return HEALED
+  if (failed === undefined) return HEALED
   return unhealed(Errno.EIO, 'a brick failed to clear the changelog')
 }
 
@@ -99,6 +107,8 @@ export function planMetadata(
   options: MetadataOptions = {},
 ): MetadataPlan | Unhealed {
   const { set } = job
+  const waiting = lacksSource(set, replicas, ChangeKind.METADATA)
+  if (waiting !== undefined) return waiting
   const members = present(replicas)
   const direction = directionOf(set, replicas, ChangeKind.METADATA)
   if (direction.splitBrain) {
@@ -109,7 +119,9 @@ export function planMetadata(
   if (options.resolution !== undefined) return unhealed(Errno.EINVAL, Refusal.NOT_SPLIT)
   const witness = indices(direction.sources).find(index => (direction.witness[index] ?? 0) > 0)
   let sources = witness === undefined ? direction.sources : only(witness)
-  const source = first(sources)
+  // A source that does not blame the sinks may have been filled from one by a partial heal.
+  const accusers = sources & accusersOf(ChangeKind.METADATA, logsOf(replicas), direction.sinks)
+  const source = first(accusers === NO_CHILDREN ? sources : accusers)
   const own = replicas[source] as Replica
   for (const index of indices(without(sources, only(source)))) {
     const other = replicas[index] as Replica
@@ -144,7 +156,7 @@ function splitWinner(
 async function blame(job: HealJob, plan: Plan): Promise<void> {
   const counters = countersOf(ChangeKind.METADATA, 1)
   const { set, inode, ctx } = job
-  await set.onAll(without(set.all, plan.sinks), child =>
+  await set.onAll(without(job.members, plan.sinks), child =>
     child.compound(ctx, { steps: [blameStep(set, inode, plan.sinks, counters)] }),
   )
 }

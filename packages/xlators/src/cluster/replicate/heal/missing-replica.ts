@@ -60,10 +60,11 @@ function differ(replicas: Replicas): boolean {
   return new Set(replicas.filter(isReplica).map(replica => replica.stat.gfid)).size > 1
 }
 
-async function lookupEntry(set: ReplicaSet, parent: Gfid, name: string) {
-  const job = new HealJob(set, parent, S_IFDIR)
+/** The replies of the bricks that are up, in no particular order. */
+async function lookupEntry(set: ReplicaSet, parent: Gfid, name: string): Promise<Replicas> {
+  const job = new HealJob(set, parent, S_IFDIR, set.up)
   try {
-    return await lookupName(job, name)
+    return (await lookupName(job, name)).filter(replica => replica !== undefined)
   } finally {
     job.end()
   }

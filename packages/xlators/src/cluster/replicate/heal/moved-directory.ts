@@ -18,7 +18,7 @@ export async function moveHere(
   const old = await placeByNames(child, job.ctx, inode, await namesOn(child, job.ctx, inode))
   if ('errno' in old) return old
   if (old.parent === job.inode.gfid) return rename(job, child, job.inode, old.name, name)
-  const other = new HealJob(job.set, old.parent, S_IFDIR)
+  const other = new HealJob(job.set, old.parent, S_IFDIR, job.members)
   const locks = new HealLocks(other)
   try {
     // Lock the old name, so that no operation in the old parent races with the rename.

@@ -26,10 +26,12 @@ import { type EntrySource, type NameAction, planName } from './name-plan.ts'
 
 const GFIDLESS = 'gfidless-lookup'
 
-/** Looks up a name of the job's directory on every brick. */
+/** Looks up a name of the job's directory on each of its bricks. */
 export async function lookupName(job: HealJob, name: string): Promise<Replicas> {
   const { set, ctx, inode } = job
-  const replies = await set.onAll(set.all, child => lookupEntry({ set, ctx, child }, inode, name))
+  const replies = await set.onAll(job.members, child =>
+    lookupEntry({ set, ctx, child }, inode, name),
+  )
   return replies.map(reply => parseReplica(set, reply))
 }
 
@@ -117,9 +119,11 @@ async function repairGfidless(job: HealJob, name: string, replicas: Replicas): P
   const known = replicas.find(
     replica => isReplica(replica) && replica.stat.gfid !== NULL_GFID && replica.stat.type === type,
   )
+  // An absent brick may have the entry's gfid.
+  if (known === undefined && job.isPartial) return replicas
   const gfid = isReplica(known) ? known.stat.gfid : set.env.random.uuid()
   const xdata = new Dict().setGfid('gfid-req', gfid)
-  await set.onAll(set.all, async (child, index) => {
+  await set.onAll(job.members, async (child, index) => {
     if (gfidless[index] !== true) return
     const object = set.self.inodes.obtain(gfid)
     const loc = entryLoc(inode, name, set.self.inodes.create())

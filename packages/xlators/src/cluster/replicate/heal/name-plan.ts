@@ -6,7 +6,6 @@
 import { Errno, hasLinktoMode, NULL_GFID } from '@ashlar/core'
 import { ChangeKind } from '../../../afr-changelog.ts'
 import {
-  allChildren,
   type ChildMask,
   first,
   has,
@@ -21,6 +20,7 @@ import type { Direction } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { brickNames, type Replicas, type Replica, isAbsent, isReplica, statOf } from './replicas.ts'
 import { type Unhealed, unhealed } from './job.ts'
+import { waitsForAbsent } from './partial.ts'
 import { chooseWinner, ctimeOf } from './split-brain.ts'
 
 export type NameAction =
@@ -61,14 +61,16 @@ export function entrySource(direction: Direction, members: ChildMask): EntrySour
   return { source: first(direction.sources), sources: direction.sources, sinks }
 }
 
-/** Plans the heal of a name from each brick's lookup of it. */
+/** Plans the heal of a name from its lookup on each brick of the heal. */
 export function planName(
   set: ReplicaSet,
   where: EntrySource,
   replicas: Replicas,
   resolution?: Resolution,
 ): readonly NameAction[] | Unhealed {
-  const broken = replicas.findIndex(replica => !isReplica(replica) && !isAbsent(replica))
+  const broken = replicas.findIndex(
+    replica => replica !== undefined && !isReplica(replica) && !isAbsent(replica),
+  )
   if (broken >= 0) {
     const errno = (replicas[broken] as { errno?: Errno } | undefined)?.errno ?? Errno.ENOTCONN
     return unhealed(errno, `${set.child(broken).name} failed the lookup`)
@@ -155,7 +157,7 @@ function merge(
   replicas: Replicas,
   resolution: Resolution | undefined,
 ): readonly NameAction[] | Unhealed {
-  const all = allChildren(replicas.length)
+  const all = where(replicas.length, index => replicas[index] !== undefined)
   const anywhere = holdersOf(replicas)
   const holders = judges === NO_CHILDREN ? anywhere : anywhere & judges
   if (holders === NO_CHILDREN) return indices(anywhere).map(on => ({ kind: 'remove', on }))
@@ -168,6 +170,7 @@ function merge(
   const open = resolution !== undefined || disputed === true
   const majority = open ? NO_CHILDREN : quorumOf(set, replicas, holders)
   if (majority !== NO_CHILDREN) return towards(replicas, first(majority), all)
+  if (all !== set.all) return waitsForAbsent(set, all)
   // Size and time cannot decide between different file types: the user must name a source brick.
   if (!sameType && resolution?.policy !== 'source-brick') {
     const reason = `split-brain: ${brickNames(set, holders)} have different file types under that name`

@@ -14,6 +14,7 @@ import { HealLocks, nameLock } from './heal-locks.ts'
 import { CLEAN, HEALED, HealJob, type Outcome, unhealed } from './job.ts'
 import { planFor } from './name-lookup.ts'
 import { entrySource } from './name-plan.ts'
+import { canHealAmong, lacksSource, waitsForAbsent } from './partial.ts'
 import { NameWorker } from './recreate.ts'
 
 /** Like `healNameOutcome`, but returns only the failure, if any. */
@@ -32,7 +33,8 @@ export async function healNameOutcome(
   name: string,
   resolution?: Resolution,
 ): Promise<Outcome> {
-  const job = new HealJob(set, parent, S_IFDIR)
+  if (!canHealAmong(set, set.up)) return waitsForAbsent(set, set.up)
+  const job = new HealJob(set, parent, S_IFDIR, set.up)
   const locks = new HealLocks(job)
   const worker = new NameWorker(job)
   try {
@@ -40,7 +42,7 @@ export async function healNameOutcome(
     const taken = await locks.take([{ lock }], [lookupStep(job)])
     if ('ok' in taken) return lockFailed(taken.errno)
     const directory = taken.map(replies => parseReplica(set, replies[0]))
-    const missing = missingReplica(set, directory)
+    const missing = missingReplica(job, directory) ?? lacksSource(set, directory, ChangeKind.ENTRY)
     if (missing !== undefined) return missing
     const direction = directionOf(set, directory, ChangeKind.ENTRY)
     const at = entrySource(direction, present(directory))

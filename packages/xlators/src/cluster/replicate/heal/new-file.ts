@@ -34,13 +34,16 @@ import { planData } from './data-plan.ts'
 import { HealLocks, rangeLock, type Wanted } from './heal-locks.ts'
 import { HEALED, type HealJob, type Outcome, unhealed } from './job.ts'
 import { requestXattrs, attributeSteps, planMetadata } from './metadata.ts'
-import { undoCounters, undoStep } from './undo.ts'
+import { absentToBlame } from './partial.ts'
+import { blameAbsent, undoCounters, undoStep } from './undo.ts'
 import { Dict, Errno, type Fd, type Iatt, OpenFlag, type Step, SYNC_BATCHED } from '@ashlar/core'
 
 /** True if a lookup without locks suggests that the fast path applies. */
 export function maybeNewFile(set: ReplicaSet, replicas: Replicas): boolean {
   const window = windowOf(set)
-  const stats = replicas.map(replica => (isReplica(replica) ? replica.stat : undefined))
+  const stats = replicas
+    .filter(replica => replica !== undefined)
+    .map(replica => (isReplica(replica) ? replica.stat : undefined))
   return (
     stats.every(stat => stat?.isRegular === true && stat.size <= window) &&
     stats.some(stat => stat?.size === 0)
@@ -81,9 +84,10 @@ async function heal(
   // Good replicas must be on disk too before the blame is cleared: see `DataCopy.syncOthers`.
   const sync = syncStep(fds.reader, true)
   const taken = await locks.take(wanted, [lookupStep(job, requestXattrs()), sync])
-  if ('ok' in taken || taken.some(replies => replies[1]?.ok !== true)) return undefined
+  if ('ok' in taken || indices(job.members).some(index => taken[index]?.[1]?.ok !== true))
+    return undefined
   const replicas = taken.map(replies => parseReplica(set, replies[0]))
-  const plan = missingReplica(set, replicas) === undefined ? planOf(job, replicas) : undefined
+  const plan = missingReplica(job, replicas) === undefined ? planOf(job, replicas) : undefined
   if (plan === undefined) return undefined
   const { size } = statOf(replicas, plan.source)
   const child = set.child(plan.source)
@@ -100,11 +104,15 @@ async function heal(
     read?.ok === true ? read.data : undefined,
   )
   if (activeSinks !== plan.sinks) return undefined
-  const replies = await locks.finish(
+  for (const [kind, absent] of plan.absent) {
+    const unrecorded = await blameAbsent(job, replicas, kind, { absent, on: job.members })
+    if (unrecorded !== undefined) return unrecorded
+  }
+  const failed = await locks.finish(
     wanted.map(each => each.lock),
     index => [undoBoth(job, replicas, plan.sinks, index)],
   )
-  if (replies.every(reply => reply[0]?.ok === true)) return HEALED
+  if (failed === undefined) return HEALED
   return unhealed(Errno.EIO, 'a brick failed to clear the changelog')
 }
 
@@ -117,6 +125,8 @@ interface NewFilePlan {
   readonly source: number
   /** The sinks of both data and metadata. */
   readonly sinks: ChildMask
+  /** See `absentToBlame`. */
+  readonly absent: ReadonlyMap<ChangeKind, ChildMask>
 }
 
 function planOf(job: HealJob, replicas: Replicas): NewFilePlan | undefined {
@@ -131,7 +141,13 @@ function planOf(job: HealJob, replicas: Replicas): NewFilePlan | undefined {
   const stat = statOf(replicas, data.source)
   const empty = indices(data.sinks).every(index => statOf(replicas, index).size === 0)
   if (!empty || stat.size > windowOf(set) || isSparse(stat)) return undefined
-  return { source: data.source, sinks: data.sinks }
+  const absent = new Map<ChangeKind, ChildMask>()
+  for (const kind of [ChangeKind.DATA, ChangeKind.METADATA]) {
+    const blamed = absentToBlame(set, replicas, kind, data.sinks)
+    if (typeof blamed !== 'number') return undefined
+    absent.set(kind, blamed)
+  }
+  return { source: data.source, sinks: data.sinks, absent }
 }
 
 function isSparse(stat: Iatt): boolean {

@@ -1,6 +1,8 @@
 /**
  * Creates and removes entries on a sink. A new inode is empty, so the other replicas blame the sink
- * for all of it before it is created; the heal index then leads self-heal to it.
+ * for all of it before it is created; the heal index then leads self-heal to it. In a partial heal
+ * the sink also blames itself: it could otherwise form a quorum with the absent bricks, in which no
+ * changelog shows that its replica is empty.
  * Source: xlators/cluster/afr/src/afr-self-heal-entry.c, afr-self-heal-common.c.
  */
 
@@ -22,7 +24,7 @@ import {
   S_IFMT,
   type Subvolume,
 } from '@ashlar/core'
-import type { Counters } from '../../../afr-changelog.ts'
+import { type Counters, encodeCounters } from '../../../afr-changelog.ts'
 import { type ChildMask, has, NO_CHILDREN, only, where } from '../../shared/child-mask.ts'
 import { untouched } from '../../shared/heal/context.ts'
 import { isWithin } from '../../shared/paths-on-brick.ts'
@@ -34,7 +36,7 @@ import { moveHere } from './moved-directory.ts'
 import type { NameAction } from './name-plan.ts'
 import { ctimeOf } from './split-brain.ts'
 import { copiesElsewhere, removeTree } from './tree-removal.ts'
-import { blameStep } from './undo.ts'
+import { blameStep, touchCounters } from './undo.ts'
 
 const TARGET_BYTES = 4096
 
@@ -103,7 +105,7 @@ export class NameWorker {
     const child = set.child(on)
     const stat = statOf(replicas, on)
     const anonymous = this.#anonymous
-    const removal = { set, ctx, anonymous, on }
+    const removal = { set, ctx, anonymous, members: this.#job.members, on }
     // A directory has one name. Bricks that also have it under this name will lose it too, so they
     // do not count as another place.
     const alike = stat.isDirectory ? holdersOf(replicas, stat.gfid) : NO_CHILDREN
@@ -169,7 +171,11 @@ export class NameWorker {
         return failed
       }
       const blamed = await this.#markNew(inode, replicas, from, on)
-      return blamed ?? this.#createInode(name, child, set.child(from), inode, stat)
+      const failed = blamed ?? (await this.#createInode(name, child, set.child(from), inode, stat))
+      // Adds the inode to the sink's heal index. The other replicas have indexed it already.
+      if (failed === undefined && this.#job.isPartial)
+        await child.compound(ctx, { steps: [touchCounters(set, inode)] })
+      return failed
     })
   }
 
@@ -254,6 +260,11 @@ export class NameWorker {
     const ctx: Ctx = { ...this.#job.ctx, uid: stat.uid, gid: stat.gid, time }
     const loc = this.#loc(name)
     const xdata = internalFop().setGfid('gfid-req', stat.gfid)
+    if (this.#job.isPartial) {
+      const { pendingKeys, options } = this.#job.set
+      const counters = newEntryBlame(stat, options['granular-entry-heal'])
+      xdata.setBytes(pendingKeys[child.index] as string, encodeCounters(counters))
+    }
     if (stat.isDirectory) {
       const reply = await child.mkdir(ctx, { loc, mode: stat.mode & ~S_IFMT, umask: 0, xdata })
       return reply.ok ? undefined : reply

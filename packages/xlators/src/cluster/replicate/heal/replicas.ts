@@ -16,7 +16,7 @@ import {
   type Step,
 } from '@ashlar/core'
 import type { BrickChangelog, ChangeKind } from '../../../afr-changelog.ts'
-import { type ChildMask, indices, where } from '../../shared/child-mask.ts'
+import { type ChildMask, has, indices, where } from '../../shared/child-mask.ts'
 import { type Direction, findDirection } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
@@ -57,11 +57,13 @@ export function parseReplica(
   return { stat, log: set.changelog(xdata), xdata }
 }
 
-/** Looks up the inode on all bricks that are up, without locks. */
+/** Looks up the inode on the job's bricks that are up, without locks. */
 export async function lookupReplicas(job: HealJob, more?: Dict): Promise<Replicas> {
   const { set } = job
   const xdata = set.requestChangelog(more)
-  const replies = await set.onAll(set.up, child => child.lookup(job.ctx, { loc: job.loc, xdata }))
+  const replies = await set.onAll(set.up & job.members, child =>
+    child.lookup(job.ctx, { loc: job.loc, xdata }),
+  )
   return replies.map(reply => parseReplica(set, reply))
 }
 
@@ -95,10 +97,13 @@ export function statOf(replicas: Replicas, index: number): Iatt {
   return (replicas[index] as Replica).stat
 }
 
-/** A heal needs a replica on every brick. Returns the reason if one is missing. */
-export function missingReplica(set: ReplicaSet, replicas: Replicas): Unhealed | undefined {
+/** A heal needs a replica on each of its bricks. Returns the reason if one is missing. */
+export function missingReplica(
+  { set, members }: HealJob,
+  replicas: Replicas,
+): Unhealed | undefined {
   for (const [index, replica] of replicas.entries()) {
-    if (isReplica(replica)) continue
+    if (isReplica(replica) || !has(members, index)) continue
     const brick = set.child(index).name
     if (isAbsent(replica)) {
       const reason = `not on ${brick} yet: its directory is to be healed first`

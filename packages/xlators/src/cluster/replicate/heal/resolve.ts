@@ -76,7 +76,7 @@ async function resolvePath(
   const types = new Set(found.map(replica => replica.stat.type))
   if (types.size > 1 && resolution.policy !== 'source-brick')
     return resultOf(path, unhealed(Errno.EIO, Refusal.TYPES_DIFFER), 'gfid')
-  if (missingReplica(set, place.replicas) !== undefined && set.up !== set.all)
+  if (!place.replicas.every(isReplica) && set.up !== set.all)
     return resultOf(path, unhealed(Errno.ENOTCONN, Refusal.GFID_NEEDS_ALL), 'gfid')
   // GlusterFS compares the directories' own sizes here, and discards the contents of the smaller
   // one.
@@ -132,7 +132,7 @@ async function resolveFile(
   replicas: Replicas,
   resolution: Resolution,
 ): Promise<Outcome | Failure> {
-  if (missingReplica(job.set, replicas) !== undefined) return failure(Errno.ENOTCONN)
+  if (missingReplica(job, replicas) !== undefined) return failure(Errno.ENOTCONN)
   const split = (kind: ChangeKind): boolean => directionOf(job.set, replicas, kind).splitBrain
   const heals: Heal[] = []
   if (split(ChangeKind.DATA)) heals.push(() => healData(job, resolution))
@@ -149,7 +149,7 @@ async function resolveDirectory(
   resolution: Resolution,
 ): Promise<Outcome | Failure> {
   const { set } = job
-  if (missingReplica(set, replicas) !== undefined) return failure(Errno.ENOTCONN)
+  if (missingReplica(job, replicas) !== undefined) return failure(Errno.ENOTCONN)
   const entries = directionOf(set, replicas, ChangeKind.ENTRY)
   const heals: Heal[] = []
   if (directionOf(set, replicas, ChangeKind.METADATA).splitBrain)

@@ -184,6 +184,8 @@ async function healEntry(
   tally: Pass,
 ): Promise<void> {
   const outcome = await healInode(set, gfid, { prefetched })
+  // The brick's return starts a sweep, so no retry is needed.
+  if (outcome.kind === 'failed' && outcome.waiting === true) return
   const before = memory.reason(gfid)
   memory.note(gfid, outcome)
   switch (outcome.kind) {

@@ -33,6 +33,8 @@ export interface Removal {
   readonly ctx: Ctx
   /** Undefined if the volume does not use the directory; then no inode can be preserved. */
   readonly anonymous: AnonymousInodeDirectory | undefined
+  /** The bricks of the heal. */
+  readonly members: ChildMask
   /** The brick. */
   readonly on: number
 }
@@ -59,14 +61,14 @@ export async function removeTree(
  * reply.
  */
 export async function copiesElsewhere(
-  { set, ctx, on }: Removal,
+  { set, ctx, members, on }: Removal,
   gfid: Gfid,
   besides: ChildMask = NO_CHILDREN,
 ): Promise<Replicas> {
   const { inodes } = set.self
   const inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
   try {
-    const others = set.all & ~only(on) & ~besides
+    const others = members & ~only(on) & ~besides
     const replies = await set.onAll(others, child => child.lookup(ctx, { loc: inodeLoc(inode) }))
     return replies
       .filter((_, index) => has(others, index))

@@ -1,14 +1,16 @@
 /**
  * Undo-pending: clears the changelog after a heal. It subtracts the values that were read under the
- * lock, so that blame which clients have added since is preserved.
+ * lock, so that blame which clients have added since is preserved. So is the blame of bricks that
+ * took no part in the heal.
  * Source: xlators/cluster/afr/src/afr-self-heal-common.c (`afr_selfheal_undo_pending`).
  */
 
-import { Dict, inodeLoc, type Inode, type Step, Xattrop } from '@ashlar/core'
+import { Dict, errnoText, inodeLoc, type Inode, type Step, Xattrop } from '@ashlar/core'
 import { ChangeKind, type Counters, countersOf, encodeCounters } from '../../../afr-changelog.ts'
-import { type ChildMask, has } from '../../shared/child-mask.ts'
+import { type ChildMask, has, NO_CHILDREN, where } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { type Replicas, isReplica } from './replicas.ts'
+import { type HealJob, type Unhealed, unhealed } from './job.ts'
+import { type Replicas, isReplica, logsOf } from './replicas.ts'
 
 export interface UndoPending {
   readonly kind: ChangeKind
@@ -27,14 +29,14 @@ export function undoCounters(set: ReplicaSet, undone: UndoPending, index: number
   const replica = replicas[index]
   const log = isReplica(replica) ? replica.log : undefined
   const dict = new Dict()
-  const unhealed = (j: number): boolean => has(sinks, j) && !has(healed, j)
+  const isUnhealed = (j: number): boolean => has(sinks, j) && !has(healed, j)
   for (const [j, key] of set.pendingKeys.entries()) {
-    const found = log?.pending[j]
-    const change = (at: ChangeKind): number => (unhealed(j) ? 1 : -(found?.[at] ?? 0))
+    const found = isReplica(replicas[j]) ? log?.pending[j] : undefined
+    const change = (at: ChangeKind): number => (isUnhealed(j) ? 1 : -(found?.[at] ?? 0))
     dict.setBytes(key, encodeCounters(pick(kind, change(kind), full ? change(ChangeKind.DATA) : 0)))
   }
-  const dirty = unhealed(index) ? 0 : -(log?.dirty[kind] ?? 0)
-  const dirtyData = full && !unhealed(index) ? -(log?.dirty[ChangeKind.DATA] ?? 0) : 0
+  const dirty = isUnhealed(index) ? 0 : -(log?.dirty[kind] ?? 0)
+  const dirtyData = full && !isUnhealed(index) ? -(log?.dirty[ChangeKind.DATA] ?? 0) : 0
   return dict.setBytes(set.dirtyKey, encodeCounters(pick(kind, dirty, dirtyData)))
 }
 
@@ -80,4 +82,33 @@ export function blameStep(
     if (has(accused, j)) dict.setBytes(key, encodeCounters(counters))
   }
   return { fop: 'xattrop', args: { loc: inodeLoc(inode), op: Xattrop.ADD_ARRAY, dict } }
+}
+
+/**
+ * Has each of the bricks `on` blame `absent` for `kind`, unless it does already. This must
+ * succeed before the changelog is cleared.
+ */
+export async function blameAbsent(
+  job: HealJob,
+  replicas: Replicas,
+  kind: ChangeKind,
+  { absent, on }: { readonly absent: ChildMask; readonly on: ChildMask },
+): Promise<Unhealed | undefined> {
+  if (absent === NO_CHILDREN) return undefined
+  const { set, ctx, inode } = job
+  // The granular entry index lacks the names that the absent bricks missed: request a full heal.
+  const counters = pick(kind, 1, set.options['granular-entry-heal'] ? 1 : 0)
+  const logs = logsOf(replicas)
+  const failures = await set.onAll(on, async (child, index) => {
+    const lacks = (j: number): boolean =>
+      counters.some((value, at) => value !== 0 && (logs[index]?.pending[j]?.[at] ?? 0) === 0)
+    const accused = absent & where(set.count, lacks)
+    if (accused === NO_CHILDREN) return undefined
+    const reply = await child.compound(ctx, { steps: [blameStep(set, inode, accused, counters)] })
+    const last = reply.ok ? reply.replies.at(-1) : reply
+    if (last === undefined || last.ok) return undefined
+    const reason = `${child.name} failed to update the changelog: ${errnoText(last.errno)}`
+    return unhealed(last.errno, reason)
+  })
+  return failures.find(each => each !== undefined)
 }

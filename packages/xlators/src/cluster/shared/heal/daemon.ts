@@ -26,6 +26,8 @@ const RETRY_FIRST_MS = 15_000
 const WATCH_MS = 5_000
 /** Consecutive polls with dirty files before a sweep. Most dirty files are just being written. */
 const DIRTY_WATCHES = 2
+/** Polls between two sweeps while a brick is down, when every change adds to the indices. */
+const DEGRADED_WATCHES = 12
 const NODE_UUID = 'trusted.glusterfs.node-uuid'
 
 type Crawl = { -readonly [K in keyof CrawlStatistics]: CrawlStatistics[K] }
@@ -71,6 +73,8 @@ export class HealDaemon {
    * swept.
    */
   readonly #dirty = new Map<number, { readonly watches: number; readonly met: number }>()
+  /** Polls since the last sweep. */
+  #watches = 0
   #retryMs = RETRY_FIRST_MS
   #stopped = true
   #indexWanted = false
@@ -157,8 +161,10 @@ export class HealDaemon {
   /** Sweeps if an index has grown since the last sweep, or if a full brick has free space again. */
   async #poll(): Promise<void> {
     if (this.working || !this.#enabled || !this.#job.canHeal()) return
+    this.#watches += 1
+    const isDue = this.#set.up === this.#set.all || this.#watches >= DEGRADED_WATCHES
     for (const index of await this.#ownBricks()) {
-      const count = await this.#count(index)
+      const count = isDue ? await this.#count(index) : undefined
       if (count !== undefined && count > (this.#left.get(index) ?? 0)) return this.sweep()
       if (await this.#staysDirty(index)) return this.sweep()
     }
@@ -200,6 +206,7 @@ export class HealDaemon {
       this.#indexWanted = false
       this.#fullWanted = false
       if (!this.#job.canHeal()) continue
+      this.#watches = 0
       let again = false
       for (const index of await this.#ownBricks()) {
         if (!this.#enabled) return
@@ -243,7 +250,8 @@ export class HealDaemon {
       // Entries that were added during the sweep do not count as unhealable.
       const count = (await this.#count(index)) ?? 0
       const unhealed = tally.failed + tally.splitBrain
-      this.#left.set(index, Math.min(count, unhealed))
+      const isDegraded = this.#set.up !== this.#set.all
+      this.#left.set(index, isDegraded ? count : Math.min(count, unhealed))
       // A file that was being written may stay dirty after its writer has finished.
       const met = Math.min(this.#dirty.get(index)?.met ?? 0, unhealed)
       this.#dirty.set(index, { watches: 0, met })
