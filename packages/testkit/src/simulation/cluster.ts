@@ -143,6 +143,11 @@ end-volume`,
     this.stopBrick(index, false)
     const brick = this.brick(index)
     brick.disk = this.#disk(brick, `new disk ${brick.name}`)
+    await this.admitBrick(index)
+  }
+
+  /** Has the other bricks blame a stopped brick for the root, and starts it. */
+  async admitBrick(index: number): Promise<void> {
     const healer = this.healers[Math.floor(index / this.plan.setSize)]
     const failed = await healer?.markEmpty(this.childName(index))
     if (failed !== undefined) throw new Error(`not marked as empty: ${failed.errno}`)

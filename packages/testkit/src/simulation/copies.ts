@@ -54,7 +54,8 @@ export function differences(cluster: SimulatedCluster): string[] {
   return found
 }
 
-function compare(bricks: readonly SimulatedBrick[], withData: boolean): string[] {
+/** The differences between the trees of `bricks`. */
+export function compare(bricks: readonly SimulatedBrick[], withData: boolean): string[] {
   const [one, ...others] = bricks.map(brick => ({ brick, tree: treeOf(brick, withData) }))
   if (one === undefined) return []
   const found: string[] = []

@@ -37,7 +37,8 @@ export class Incidents {
   /** Spreads the plan's incidents over `span` ms. */
   schedule(span: number): void {
     const { plan, timeline } = this.#cluster
-    const first = plan.replaced ? span * REPLACED_AT : 0
+    const first = plan.replaced || plan.shape === 'returned' ? span * REPLACED_AT : 0
+    if (plan.shape === 'returned') this.#reset(first)
     if (plan.replaced) timeline.after(first, () => this.#replace())
     if (plan.blackout) timeline.after(this.#dice.between(0, span), () => this.#blackOut())
     for (let i = 0; i < plan.incidents; i++) {
@@ -163,6 +164,21 @@ export class Incidents {
         timeline.after(waits, () => network.set(healer.name, name, 'good'))
       })
       .catch((bug: unknown) => this.#note(`C ${String(bug)}`))
+  }
+
+  /** Takes a brick offline, and returns it with its files after `ms`. */
+  #reset(ms: number): void {
+    const cluster = this.#cluster
+    const index = this.#fallible()
+    const { name } = cluster.brick(index)
+    cluster.timeline.after(this.#dice.between(0, ms), () => {
+      this.#note(`--- ${name} is taken offline`)
+      cluster.stopBrick(index, false)
+    })
+    cluster.timeline.after(ms, () => {
+      this.#note(`--- ${name} returns with its old files`)
+      cluster.admitBrick(index).catch((bug: unknown) => this.#note(`C ${String(bug)}`))
+    })
   }
 
   #stop(index: number, power: boolean, lasts: number): void {

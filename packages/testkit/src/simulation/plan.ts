@@ -10,6 +10,10 @@ export const SHAPES = ['replica-2', 'replica-2-quorum', 'replica-3', 'arbiter', 
  * - `crowd`: replica 3; many clients rename entries of one directory over each other while one
  *   brick is killed repeatedly.
  * - `replaced`: replica 3 or arbiter; an empty brick replaces one before any other fault.
+ * - `returned`: replica 3, arbiter or a disperse set; a brick is taken offline, and returns with its
+ *   old files as in `reset-brick`.
+ * - `degraded`: replica 3 or arbiter; a brick that has missed changes, or is empty, must be healed
+ *   while another is down. The heal source then goes down, and the absent brick returns.
  * - `blackout`: replica 3 or arbiter; all bricks and clients are killed at the same moment.
  * - `server`: replica 3; a machine with one brick and the clients loses power.
  * - `striped`: a stripe of two or three replica sets. `striped-distributed`: two such stripes.
@@ -24,6 +28,8 @@ export const ASKED_SHAPES = [
   'replica-5',
   'crowd',
   'replaced',
+  'returned',
+  'degraded',
   'blackout',
   'server',
   'striped',
@@ -103,6 +109,8 @@ const SET_SIZES: Readonly<Record<Exclude<Shape, `dispersed${string}`>, number>> 
   'replica-5': 5,
   crowd: 3,
   replaced: 3,
+  returned: 3,
+  degraded: 3,
   blackout: 3,
   server: 3,
   striped: 3,
@@ -114,19 +122,22 @@ const SET_SIZES: Readonly<Record<Exclude<Shape, `dispersed${string}`>, number>> 
 const OWN_TROUBLES: Partial<Record<Shape, readonly Trouble[]>> = {
   blackout: [],
   crowd: ['kill'],
+  degraded: [],
   server: ['power'],
 }
 
 export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
   const dice = new Dice(seed, 'plan')
   const shape = wishes.shape ?? dice.pick(SHAPES)
-  if (shape === 'dispersed' || shape === 'dispersed-crash')
+  const dispersedReturn = shape === 'returned' && dice.chance(0.3)
+  if (shape === 'dispersed' || shape === 'dispersed-crash' || dispersedReturn)
     return dispersedPlan(seed, shape, dice, wishes)
   const setSize = SET_SIZES[shape]
   const quorum = shape !== 'replica-2'
   const crowded = shape === 'crowd'
   const replaced = shape === 'replaced'
   const blackout = shape === 'blackout'
+  const staged = replaced || blackout || shape === 'returned' || shape === 'degraded'
   const granular = dice.chance(0.7)
   const options: Record<string, string> = {
     // With more than two replicas, quorum is the default.
@@ -145,8 +156,7 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
   const stripe = shape.startsWith('striped')
     ? { count: dice.chance(0.8) ? 2 : 3, coalesce: dice.chance(0.7) }
     : undefined
-  const arbiter =
-    shape === 'arbiter' || ((replaced || blackout || stripe !== undefined) && dice.chance(0.4))
+  const arbiter = shape === 'arbiter' || ((staged || stripe !== undefined) && dice.chance(0.4))
   if (arbiter) options['arbiter-count'] = '1'
   // A write that half of four bricks have is acknowledged: one of those may not lose it.
   const sturdy = shape === 'replica-3' || shape === 'replica-5' || (shape === 'striped' && !arbiter)
@@ -160,13 +170,8 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
     shape,
     clients: (crowded || blackout ? 4 : 1) + dice.integer(3),
     operations:
-      (crowded
-        ? 200
-        : replaced || blackout || shape === 'server'
-          ? 60
-          : shape === 'migration'
-            ? 35
-            : 10) + dice.integer(40),
+      (crowded ? 200 : staged || shape === 'server' ? 60 : shape === 'migration' ? 35 : 10) +
+      dice.integer(40),
     troubles,
     incidents: troubles.length === 0 ? 0 : (crowded ? 5 : 1) + dice.integer(6),
     setSize,
@@ -222,7 +227,7 @@ function dispersedPlan(seed: number, shape: Shape, dice: Dice, wishes: PlanWishe
     quorum: true,
     crowded: false,
     manner: crashes || dice.chance(0.4) ? 'hasty' : 'calm',
-    replaced: !crashes && dice.chance(0.2),
+    replaced: shape === 'dispersed' && dice.chance(0.2),
     blackout: false,
     options,
   }

@@ -70,7 +70,9 @@ describe('a simulated cluster', () => {
   })
 
   it.each<Shape>(ASKED_SHAPES)('keeps every promise of %s', { timeout: ALL_MS }, async shape => {
-    const seeds = shape === 'crowd' || shape === 'dispersed-crash' ? CROWD_SEEDS : ASKED_SEEDS
+    const seeds = ['crowd', 'dispersed-crash', 'degraded', 'returned'].includes(shape)
+      ? CROWD_SEEDS
+      : ASKED_SEEDS
     for (let seed = 1; seed <= seeds; seed++) {
       const { problems } = await simulate(seed, { shape })
       expect(problems, `seed ${seed}`).toEqual([])

@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto'
 import { type SimulatedClient, SimulatedCluster } from './cluster.ts'
 import { heldLocks, treeOf } from './copies.ts'
+import { DegradedSet } from './degraded-set.ts'
 import { Dice } from '../dice.ts'
 import { blockRegister, condensed, History, nameRegister, valuesOf } from './history.ts'
 import { Incidents } from './incidents.ts'
@@ -88,9 +89,18 @@ class Run {
     const { operations, manner } = this.#plan
     const incidentsEnd = timeline.now + operations * OPERATION_MS[manner]
     incidents.schedule(operations * OPERATION_MS[manner])
+    const degraded =
+      this.#plan.shape === 'degraded' ? new DegradedSet(this.#cluster, note) : undefined
+    await degraded?.degrade(operations * OPERATION_MS[manner])
     const ended = await timeline.run(timeline.now + WORK_MS, () => this.#allDone())
     if (!ended) this.#problems.push('clients have not ended their work: something hangs')
     migrations?.stop()
+    if (degraded !== undefined) {
+      this.#problems.push(...(await degraded.awaitHeal()))
+      await degraded.swap()
+      this.#work(await this.#cluster.addClient())
+      await timeline.run(timeline.now + WORK_MS, () => this.#allDone())
+    }
     this.#history.note('--- repair')
     await incidents.repair()
     await this.#settle()
