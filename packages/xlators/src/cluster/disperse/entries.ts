@@ -14,12 +14,15 @@ import {
   type Loc,
   NULL_GFID,
   type RenameReply,
+  renameOnly,
+  RENAME_GFID,
   type Reply,
   S_IFDIR,
   S_IFMT,
   S_IFREG,
   type StatReply,
 } from '@ashlar/core'
+import { indices } from '../shared/child-mask.ts'
 import type { Success } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { withInitialState } from './format.ts'
@@ -70,7 +73,9 @@ export class EntryFops {
   }
 
   unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
-    return this.#run(ctx, [args.loc], child => child.unlink(ctx, args))
+    const call: Call<Extract<Reply<'unlink'>, Success>> = child => child.unlink(ctx, args)
+    if (this.#bricksSpareDirectories) return this.#run(ctx, [args.loc], call)
+    return this.#removeDirectory(ctx, [args.loc], args.loc, call)
   }
 
   rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
@@ -79,11 +84,25 @@ export class EntryFops {
 
   async rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
     const { oldloc, newloc } = args
+    const entries = [oldloc, newloc]
+    const { inode } = oldloc
+    if (inode.linked && !inode.isDirectory && this.#bricksSpareDirectories) {
+      // The source's name may be a directory's by now, which could replace another directory.
+      const request = args.xdata?.has(RENAME_GFID) === true ? args : renameOnly(args, inode.gfid)
+      const reply = await this.#run(ctx, entries, child => child.rename(ctx, request))
+      if (reply.ok || reply.errno !== Errno.ESTALE) return this.#sized(ctx, reply)
+    }
     const call: Call<RenameReply> = child => child.rename(ctx, args)
-    const reply = await (oldloc.inode.isDirectory
-      ? this.#removeDirectory(ctx, [oldloc, newloc], newloc, call)
-      : this.#run(ctx, [oldloc, newloc], call))
-    return this.#sized(ctx, reply)
+    return this.#sized(ctx, await this.#removeDirectory(ctx, entries, newloc, call))
+  }
+
+  /**
+   * An Ashlar brick fails the removal of a file immediately if a directory has taken its name. A GlusterFS
+   * brick first waits for that directory's locks.
+   */
+  get #bricksSpareDirectories(): boolean {
+    const set = this.#set
+    return indices(set.up).every(index => set.supports(index, 'removesLockedFiles'))
   }
 
   async #make(

@@ -22,6 +22,7 @@ import {
   type FopName,
   gfidText,
   type Inode,
+  isOther,
   type Loc,
   LOCK_INFO,
   LockCommand,
@@ -64,6 +65,15 @@ const options = defineOptions({
 
 type Self = XlatorSelf<typeof options>
 type Finished = { ok: true } | Failure
+
+interface Removal {
+  /** The entry that the fop removes. */
+  readonly removed: Loc
+  /** The entry whose lock counts the reply has. */
+  readonly counted: Loc
+  /** True if the fop fails in case `removed` is a directory. */
+  readonly sparesDirectory?: () => Promise<boolean>
+}
 
 /** Metadata locks go into a separate domain: the requested one with this suffix. */
 const METADATA_SUFFIX = ':metadata'
@@ -259,7 +269,8 @@ class Locks implements Xlator {
 
   unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
     if (this.#isAlone(ctx) && !requestsCounts(args.xdata)) return this.#child.unlink(ctx, args)
-    return this.#removing(ctx, args, { removed: args.loc, counted: args.loc }, this.#child.unlink)
+    const entries = { removed: args.loc, counted: args.loc, sparesDirectory: async () => true }
+    return this.#removing(ctx, args, entries, this.#child.unlink)
   }
 
   rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
@@ -269,12 +280,12 @@ class Locks implements Xlator {
 
   rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
     if (this.#isAlone(ctx) && !requestsCounts(args.xdata)) return this.#child.rename(ctx, args)
-    return this.#removing(
-      ctx,
-      args,
-      { removed: args.newloc, counted: args.oldloc },
-      this.#child.rename,
-    )
+    const sparesDirectory = async (): Promise<boolean> => {
+      const source = await this.#child.lookup(ROOT_CTX, { loc: args.oldloc })
+      return source.ok && (!source.stat.isDirectory || isOther(args, source.stat.gfid))
+    }
+    const entries = { removed: args.newloc, counted: args.oldloc, sparesDirectory }
+    return this.#removing(ctx, args, entries, this.#child.rename)
   }
 
   async getxattr(ctx: Ctx, args: FopArgs['getxattr']): Promise<Reply<'getxattr'>> {
@@ -404,20 +415,18 @@ class Locks implements Xlator {
     return this.#self.inodes.find((reply as { stat: { gfid: Inode['gfid'] } }).stat.gfid)
   }
 
-  /**
-   * Runs a fop that removes the entry `removed`, and returns the requested lock counts of
-   * `counted`.
-   */
+  /** Runs a fop that removes an entry, and returns the requested lock counts. */
   async #removing<
     A extends { xdata?: Dict | undefined },
     R extends { ok: boolean; xdata?: Dict | undefined },
   >(
     ctx: Ctx,
     args: A,
-    { removed, counted: loc }: { removed: Loc; counted: Loc },
+    removal: Removal,
     call: (ctx: Ctx, args: A) => Promise<R>,
   ): Promise<R | Failure> {
-    if (!(await this.#removable(ctx, removed))) return failure(Errno.ENOTCONN)
+    if (!(await this.#removable(ctx, removal))) return failure(Errno.ENOTCONN)
+    const loc = removal.counted
     const { xdata } = args
     if (!requestsCounts(xdata)) return call(ctx, args)
     const reply = await call(ctx, { ...args, xdata: withoutCounts(xdata) })
@@ -438,14 +447,16 @@ class Locks implements Xlator {
    * Waits until no other client holds an inodelk on the entry's inode. Returns false if the caller
    * has disconnected meanwhile, in which case nothing is removed.
    */
-  async #removable(ctx: Ctx, loc: Loc): Promise<boolean> {
+  async #removable(ctx: Ctx, { removed: loc, sparesDirectory }: Removal): Promise<boolean> {
     if (this.#isAlone(ctx)) return true
-    let inode: Inode | undefined = loc.inode
-    if (!inode.linked) {
-      // The brick's inode table may not know the entry by name, so look it up.
-      const found = await this.#child.lookup(ROOT_CTX, { loc })
-      inode = found.ok ? this.#self.inodes.find(found.stat.gfid) : undefined
-    }
+    if (loc.inode.linked && this.#key.get(loc.inode) === undefined) return true
+    // The brick's inode table may know neither the entry's name nor its type.
+    const found = await this.#child.lookup(ROOT_CTX, { loc })
+    if (!found.ok) return true
+    // The caller expected a file, so it has not locked the directory. Waiting would deadlock with
+    // an rmdir that holds the directory's lock and waits for the parent's, which the caller holds.
+    if (found.stat.isDirectory && (await sparesDirectory?.()) === true) return true
+    const inode = this.#self.inodes.find(found.stat.gfid)
     const locks = inode === undefined ? undefined : this.#key.get(inode)
     if (locks === undefined) return true
     return locks.removable(ctx, (holder, domain) => {
