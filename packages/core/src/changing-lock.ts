@@ -13,8 +13,13 @@
 export const LOCK_CHANGES = 'ashlar.lock-changes'
 /** In an unlock request: the changes are durable on all replicas. */
 export const LOCK_CLEAN = 'ashlar.lock-clean'
-/** In a query of the dirty count: exclude files that are dirty only because of such a lock. */
+/** In a query of an index's count: exclude inodes that it lists only for a change in progress. */
 export const WITHOUT_LOCKED = 'ashlar.without-locked'
+/**
+ * In a lookup. The reply has 1 if the inode's only dirty mark of cluster/disperse is that of a
+ * client which still holds its lock, and otherwise 0.
+ */
+export const MARK_HELD = 'ashlar.mark-held'
 /**
  * In a lookup reply, next to the dirty counter: the brick's machine crashed while the file was
  * being written.

@@ -113,13 +113,27 @@ export class Surveyor {
     const heals = new Map<string, Heals>()
     for (const volume of this.#startedVolumes().filter(canHeal)) {
       for (const brick of this.#deps.pool.state.localBricks(volume)) {
-        const pendingHeals = await countPendingHeals(brick.path)
+        const pendingHeals = await this.#pendingHeals(volume, brick)
         const found = pendingHeals ? await this.#splitBrains(volume, brick) : 0
         // An entry that was resolved after the sweep has left the index.
         heals.set(brick.path, { pendingHeals, splitBrains: Math.min(found, pendingHeals ?? 0) })
       }
     }
     return heals
+  }
+
+  /**
+   * The index of a dispersed brick also lists the files that are being written. The self-heal
+   * daemon's count excludes them.
+   */
+  async #pendingHeals(volume: Volume, brick: Brick): Promise<number | null> {
+    const listed = await countPendingHeals(brick.path)
+    if (!listed || volume.kind !== 'disperse') return listed
+    const request = healRequest(volume, HealOperation.COUNTS)
+    const reply = await this.#deps.healer.ask(request, HEAL_DAEMON_MS_MAX)
+    const [index, width] = [volume.bricks.indexOf(brick), setWidth(volume)]
+    const key = `${Math.floor(index / width)}-${index % width}-hardlinks`
+    return Math.min(listed, reply?.output.getNumber(key) ?? listed)
   }
 
   /** From the self-heal daemon's statistics of its last complete sweep. */

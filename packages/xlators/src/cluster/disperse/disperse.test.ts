@@ -1,5 +1,15 @@
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
-import { Errno, failure, type Fd, INTERNAL_FOP, OpenFlag, SetAttr } from '@ashlar/core'
+import {
+  defineXlator,
+  Errno,
+  failure,
+  type Fd,
+  INTERNAL_FOP,
+  MARK_HELD,
+  NO_CAPABILITIES,
+  OpenFlag,
+  SetAttr,
+} from '@ashlar/core'
 import {
   BrickSet,
   Dice,
@@ -9,6 +19,7 @@ import {
   sized,
   type TestVolume,
   until,
+  within,
 } from '@ashlar/testkit'
 import { afterEach, expect, test } from 'vitest'
 import { healerOf } from '../shared/heal/healer.ts'
@@ -429,4 +440,113 @@ test('a brick that lost a write together with its dirty mark is left out', async
   for (const index of [1, 2])
     good(await bricks.brick(index).setxattr('/f', { 'trusted.ec.dirty': dirty }))
   await expectContent('/f', content)
+})
+
+const listed = async (graph: SetGraph) =>
+  (await healerOf(graph.top)!.info()).map(({ entries }) => 'length' in entries && entries.length)
+
+/** Makes the bricks reply to `graph` like GlusterFS's, which ignore the key. */
+function withoutMarkHeld(graph: SetGraph): void {
+  for (const index of bricks.roots.keys())
+    graph.meddler(index).interfere((_, { xdata }) => void xdata?.delete(MARK_HELD))
+}
+
+test.each(['Ashlar', 'GlusterFS'])(
+  'a reader does not hide a dirty file on %s bricks',
+  async kind => {
+    await start(2, 1)
+    options['eager-lock-timeout'] = '60'
+    await rejoin()
+    const data = dice.bytes(5000)
+    await put('/f', data)
+    await cut(0, 1, 2)
+    await join()
+    const daemon = await bricks.join(disperse, {
+      ...options,
+      'iam-self-heal-daemon': 'yes',
+      'self-heal-daemon': 'off',
+    })
+    if (kind === 'GlusterFS') withoutMarkHeld(daemon)
+    await expectContent('/f', data)
+    const [info] = await healerOf(daemon.top)!.info()
+    expect(info?.entries).toContainEqual(expect.objectContaining({ path: '/f' }))
+    await expectContent('/f', data)
+    await heal()
+  },
+)
+
+test('a file that is being written is no pending heal, until a brick misses a write', async () => {
+  await start(2, 1)
+  await volume.write('/f', 'abc')
+  options['eager-lock-timeout'] = '60'
+  await rejoin()
+  const other = await bricks.join(disperse, options)
+  const healer = healerOf(other.top)!
+  const fd = await volume.open('/f')
+  good(await write(fd, dice.bytes(5000)))
+  expect(await listed(other)).toEqual([0, 0, 0])
+  expect(await healer.counts()).toEqual([0, 0, 0])
+  expect(bricks.indices(0).xattrop).toHaveLength(1)
+
+  withoutMarkHeld(other)
+  expect(await listed(other)).toEqual([0, 0, 0])
+
+  failFops([2], Errno.EIO, 'writev')
+  good(await write(fd, dice.bytes(5000)))
+  expect((await healer.counts()).slice(0, 2)).toEqual([1, 1])
+  expect(await listed(other)).toEqual([1, 1, 1])
+})
+
+/** Hides the capabilities of an Ashlar brick from the translator above. */
+const oldDisperse = defineXlator({
+  ...disperse,
+  type: 'testing/disperse-on-glusterfs',
+  create: self => {
+    const xlator = disperse.create(self)
+    const notify = xlator.notify!.bind(xlator)
+    xlator.notify = (event, from) => notify(event, { ...from, capabilities: () => NO_CAPABILITIES })
+    return xlator
+  },
+})
+
+test.each([
+  ['unlink', disperse, Errno.EISDIR],
+  ['rename', disperse, Errno.EISDIR],
+  ['rename of a replaced source', disperse, 0],
+  ['unlink', oldDisperse, Errno.ENOENT],
+])('%s with a stale inode does not deadlock with rmdir (%#)', async (fop, type, errno) => {
+  await start(2, 1)
+  const { top, ctx } = (client = await bricks.join(type, options)).volume
+  await client.volume.write('/x', 'file')
+  await client.volume.write('/y', 'file')
+  const [x, y] = [await client.volume.entry('/x'), await client.volume.entry('/y')]
+  const remover = await bricks.join(disperse, options)
+  for (const path of fop === 'rename of a replaced source' ? ['/x', '/y'] : ['/x']) {
+    good(await remover.volume.unlink(path))
+    good(await remover.volume.mkdir(path))
+  }
+  const directory = await remover.volume.entry('/x')
+  good(await client.volume.mkdir('/takes-the-lock-of-the-parent'))
+
+  // The rmdir locks the directory, whose gfid is the greater, and then requests the parent.
+  let removing: Promise<unknown> | undefined
+  const waits = new Promise<void>(resolve => {
+    remover.meddler(0).interfere((each, args) => {
+      if (each === 'inodelk' && args.loc.inode.isRoot) resolve()
+      return undefined
+    })
+  })
+  for (const index of [0, 1, 2])
+    client.meddler(index).interfere(async each => {
+      if (!['unlink', 'rename', 'lookup'].includes(each)) return undefined
+      removing ??= remover.volume.top.rmdir(ctx, { loc: directory, xflags: 0 })
+      await waits
+      return undefined
+    })
+  const stale =
+    fop === 'unlink'
+      ? top.unlink(ctx, { loc: x, xflags: 0 })
+      : top.rename(ctx, { oldloc: y, newloc: x })
+  expect(errnoOf(await within('the operation ends', 10_000, stale))).toBe(errno)
+  await within('the rmdir ends', 10_000, removing!)
 })

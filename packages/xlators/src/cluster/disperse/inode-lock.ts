@@ -5,6 +5,7 @@
  *   - Before a change is acknowledged, its size is stored, and every brick that missed it has a
  *     different version from the bricks that have it.
  *   - The dirty mark is removed only when every brick has every change on its disk.
+ *   - A mark that will stay is raised above 1, or healers would take it for a change in progress.
  *   - A changed file or directory that is clean has a new version, so an old copy of a brick is stale.
  */
 
@@ -71,6 +72,8 @@ export class InodeLock {
   #versioned = ''
   #level: boolean
   #keepDirty = false
+  /** The second mark has been added. */
+  #exposed = false
   #changes = 0
   #synced = 0
 
@@ -264,7 +267,9 @@ export class InodeLock {
       const size = this.size - this.#storedSize
       let step = changed && isNew ? 1 : 0
       if (this.#mustOutdate) step = 1 + set.env.random.integer(VERSION_STEP_MAX)
-      if (step === 0 && size === 0) break
+      const exposes = metadata === 1 && !this.#cleanable && !this.#exposed
+      if (step === 0 && size === 0 && !exposes) break
+      this.#exposed ||= exposes
       assert(metadata === 1, 'an inode is updated without a dirty mark')
       const version: Pair = [data * step, metadata * step]
       if (step > 0) this.#versioned = this.#versionKey
@@ -274,6 +279,7 @@ export class InodeLock {
       await this.#add(members, () => ({
         version: step === 0 ? undefined : version,
         size: size === 0 ? undefined : size,
+        dirty: exposes ? Change.METADATA : undefined,
       }))
       if (this.members === members) break
     }

@@ -23,6 +23,8 @@ import {
   inodeLoc,
   isInternal,
   type Loc,
+  LockType,
+  MARK_HELD,
   NULL_GFID,
   parseGfid,
   type Reply,
@@ -40,6 +42,7 @@ import { CHANGED_KEPT_MS, RecentChanges } from './recent-changes.ts'
 import { ChangingFiles } from './changing-files.ts'
 import { changesAttributes, ChangingNames } from './changing-names.ts'
 import type { DirtyList } from './dirty-list.ts'
+import { countersIn, HeldMarks } from './held-marks.ts'
 import { type Indexed, IndexStore } from './index-store.ts'
 import { TornFiles } from './torn-files.ts'
 import { isPlainName, type View, VIEW_NAMES, Views } from './views.ts'
@@ -99,6 +102,7 @@ class Index implements Xlator {
   /** Unlinked files that are still open. Writes to them are indexed like any other. */
   readonly #unlinkedOpen = new Set<Gfid>()
   readonly #changing: ChangingFiles
+  readonly #held = new HeldMarks()
   readonly #torn: TornFiles
   readonly #names: ChangingNames
   /** Inodes whose entries or metadata are being changed, or were a moment ago. */
@@ -169,6 +173,7 @@ class Index implements Xlator {
   clientGone(client: string): void {
     this.#names.clientGone(client)
     this.#changing.clientGone(client)
+    this.#held.clientGone(client)
   }
 
   async entrylk(ctx: Ctx, args: FopArgs['entrylk']): Promise<Reply<'entrylk'>> {
@@ -178,9 +183,15 @@ class Index implements Xlator {
   }
 
   async inodelk(ctx: Ctx, args: FopArgs['inodelk']): Promise<Reply<'inodelk'>> {
+    if (args.flock.type === LockType.UNLCK) this.#held.unlocked(ctx.client, args.loc.inode.gfid)
     const reply = await this.#changing.lock(ctx, args, asked => this.#child.inodelk(ctx, asked))
     if (reply.ok && changesAttributes(ctx, args)) this.#recent.touch(args.loc.inode.gfid)
     return reply
+  }
+
+  finodelk(ctx: Ctx, args: FopArgs['finodelk']): Promise<Reply<'finodelk'>> {
+    if (args.flock.type === LockType.UNLCK) this.#held.unlocked(ctx.client, args.fd.inode.gfid)
+    return this.#child.finodelk(ctx, args)
   }
 
   reconfigure(): void {
@@ -188,11 +199,11 @@ class Index implements Xlator {
   }
 
   xattrop(ctx: Ctx, args: FopArgs['xattrop']): Promise<Reply<'xattrop'>> {
-    return this.#follow(args.loc.inode, args, () => this.#child.xattrop(ctx, args))
+    return this.#follow(ctx, args.loc.inode, args, () => this.#child.xattrop(ctx, args))
   }
 
   fxattrop(ctx: Ctx, args: FopArgs['fxattrop']): Promise<Reply<'fxattrop'>> {
-    return this.#follow(args.fd.inode, args, () => this.#child.fxattrop(ctx, args))
+    return this.#follow(ctx, args.fd.inode, args, () => this.#child.fxattrop(ctx, args))
   }
 
   lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
@@ -205,7 +216,8 @@ class Index implements Xlator {
           : this.#views.lookupEntry(view, loc.name),
       )
     }
-    return this.#completed(xdata, () => this.#child.lookup(ctx, args))
+    const found = this.#completed(xdata, () => this.#child.lookup(ctx, args))
+    return xdata?.has(MARK_HELD) === true ? this.#withHeld(loc.gfid, found) : found
   }
 
   fstat(ctx: Ctx, args: FopArgs['fstat']): Promise<Reply<'fstat'>> {
@@ -223,8 +235,10 @@ class Index implements Xlator {
     if (Object.hasOwn(VIEW_NAMES, name)) {
       const kind = VIEW_NAMES[name as keyof typeof VIEW_NAMES]
       dict.setBytes(name, Buffer.from(this.#views.gfid(kind), 'latin1'))
-    } else if (name === COUNT_NAMES.pending) dict.setUint(name, this.#store.pendingCount)
-    else if (name === COUNT_NAMES.dirty) {
+    } else if (name === COUNT_NAMES.pending) {
+      const held = args.xdata?.has(WITHOUT_LOCKED) === true ? this.#held.size : 0
+      dict.setUint(name, Math.max(0, this.#store.pendingCount - held))
+    } else if (name === COUNT_NAMES.dirty) {
       const well = args.xdata?.has(WITHOUT_LOCKED) === true ? this.#changing.onlyLockedCount : 0
       dict.setUint(name, Math.max(0, this.#store.dirtyCount - well))
     } else return this.#child.getxattr(ctx, args)
@@ -362,6 +376,7 @@ class Index implements Xlator {
 
   #drop(gfid: Gfid, inode: Inode | undefined): void {
     this.#store.drop(gfid, inode)
+    this.#held.gone(gfid)
     this.#changing.gone(gfid)
   }
 
@@ -384,6 +399,7 @@ class Index implements Xlator {
   }
 
   #follow(
+    ctx: Ctx,
     inode: Inode,
     args: { op: number; dict: Dict; xdata?: Dict | undefined },
     call: () => Promise<Reply<'xattrop'>>,
@@ -409,6 +425,9 @@ class Index implements Xlator {
         if (noted === 0) this.#store.rollBackName(gfidText(inode.gfid), name as string)
         return reply
       }
+      const [mark] = this.#self.options['xattrop64-watchlist']
+      if (op === Xattrop.ADD_ARRAY64 && mark !== undefined)
+        this.#held.changed(ctx, inode.gfid, countersIn(dict, mark), countersIn(reply.dict, mark))
       const after = await this.#withUnnamed(inode, op, this.#watch.inspect(op, reply.dict))
       this.#store.add(inode, after.nonZero)
       const isDirty = (after.nonZero & Watch.DIRTY) !== 0
@@ -466,6 +485,15 @@ class Index implements Xlator {
   ): Promise<R> {
     const told = this.#changing.concerns(asked) ? this.#changing.withImplicitDirty(call) : call()
     return asked !== undefined && asksLinkCount(asked) ? this.#withLinkCount(told) : told
+  }
+
+  /** The mark may be raised or cleared while the lookup runs, so both moments count. */
+  async #withHeld(gfid: Gfid, call: Promise<Reply<'lookup'>>): Promise<Reply<'lookup'>> {
+    const before = this.#held.has(gfid)
+    const reply = await call
+    if (!reply.ok) return reply
+    const held = before || this.#held.has(reply.stat.gfid)
+    return { ...reply, xdata: (reply.xdata ?? new Dict()).setInt(MARK_HELD, Number(held)) }
   }
 
   async #withLinkCount<R extends Reply<'fstat'> | Reply<'lookup'>>(call: Promise<R>): Promise<R> {

@@ -1,6 +1,6 @@
-/** Decides, without a lock, whether an inode needs healing. */
+/** Decides whether an inode needs healing. On Ashlar bricks that takes no lock. */
 
-import { type Iatt, type Inode, inodeLoc, type LookupReply } from '@ashlar/core'
+import { type Iatt, type Inode, inodeLoc, type LookupReply, MARK_HELD } from '@ashlar/core'
 import { type ChildMask, first, has, NO_CHILDREN } from '../../shared/child-mask.ts'
 import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
@@ -10,9 +10,10 @@ import type { DisperseSet } from '../disperse-set.ts'
 import { COUNT_REPLY, COUNT_REQUEST } from '../eager-lock.ts'
 import { decodeState, isZero, requestState } from '../format.ts'
 import { xattrsKey } from '../metadata.ts'
+import { locked } from './outcome.ts'
 
 export interface Survey {
-  /** `busy`: the only dirty mark is that of a client that holds the lock. */
+  /** `busy`: the only dirty mark is that of a change in progress. */
   readonly kind: 'gone' | 'clean' | 'busy' | 'damaged'
   readonly present: ChildMask
   /** Bricks that are up and lack the inode. */
@@ -29,6 +30,7 @@ export function attributesKey({ stat, xdata }: LookupReply): string {
 
 export async function survey(set: DisperseSet, inode: Inode): Promise<Survey> {
   const xdata = requestState().setInt(LIST_XATTRS, 1).setString(COUNT_REQUEST, set.name)
+  xdata.setInt(MARK_HELD, 1)
   const replies = await set.onAll(set.up, child =>
     child.lookup(HEAL_CTX, { loc: inodeLoc(inode), xdata }),
   )
@@ -47,11 +49,38 @@ export async function survey(set: DisperseSet, inode: Inode): Promise<Survey> {
   const good = resolve(set, states)?.good
   const stale = good === undefined ? undefined : present & ~good
   const result = { present, missing, stale, stat: found(first(good ?? present)).stat }
+  if (present === set.all) {
+    const kind = await kindInUse(set, inode, replies as LookupReply[])
+    if (kind !== undefined) return { kind, ...result }
+  }
   if (good !== set.all) return { kind: 'damaged', ...result }
-  const isLocked = replies.some(reply => (reply?.xdata?.getNumber(COUNT_REPLY) ?? 0) > 0)
-  if (isLocked && states.every(state => state?.dirty.every(count => count <= 1)))
-    return { kind: 'busy', ...result }
   const identical = groupBy(present, index => attributesKey(found(index))).length === 1
   const clean = identical && states.every(state => state !== undefined && isZero(state.dirty))
   return { kind: clean ? 'clean' : 'damaged', ...result }
+}
+
+/**
+ * Judges an inode that a client has locked, from the replies of all bricks. Undefined if no change
+ * can be in progress. During a change the sizes and attributes of the bricks differ for moments.
+ */
+async function kindInUse(
+  set: DisperseSet,
+  inode: Inode,
+  replies: readonly LookupReply[],
+): Promise<'busy' | 'damaged' | undefined> {
+  if (!replies.some(({ xdata }) => (xdata?.getNumber(COUNT_REPLY) ?? 0) > 0)) return undefined
+  const states = replies.map(({ xdata }) => decodeState(xdata))
+  const versions = new Set(states.map(({ version }) => version.join()))
+  if (versions.size > 1 || states.some(({ healing }) => healing)) return undefined
+  const held = replies
+    .filter(({ xdata }) => !isZero(decodeState(xdata).dirty))
+    .map(({ xdata }) => xdata?.getNumber(MARK_HELD))
+  if (held.length === 0 || held.includes(0)) return undefined
+  if (!held.includes(undefined)) return 'busy'
+  // A GlusterFS brick does not tell a writer's lock from a reader's. A writer clears its mark
+  // before it hands over the lock.
+  const clean = await locked(set, inode, async ({ good, states }) =>
+    states.every(state => good === set.all && state !== undefined && isZero(state.dirty)),
+  )
+  return clean === true ? 'busy' : 'damaged'
 }

@@ -5,6 +5,7 @@ import {
   type Gfid,
   gfidText,
   inodeLoc,
+  MARK_HELD,
   NULL_GFID,
   ROOT_GFID,
   S_IFDIR,
@@ -16,7 +17,6 @@ import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { IndexKind, IndexView } from '../../shared/heal/index-view.ts'
 import type { HealMemory } from '../../shared/heal/memory.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { COUNT_REPLY, COUNT_REQUEST } from '../eager-lock.ts'
 import { decodeState, isZero, requestState, ZERO } from '../format.ts'
 import { healInode, type Outcome } from './inode.ts'
 
@@ -64,12 +64,11 @@ export async function sweepIndex(sweep: Sweep): Promise<void> {
  */
 function isTransient({ set, brick }: Sweep, gfid: Gfid): Promise<boolean> {
   return set.withInode(gfid, 0, async inode => {
-    const xdata = requestState().setString(COUNT_REQUEST, set.name)
+    const xdata = requestState().setInt(MARK_HELD, 1)
     const reply = await set.child(brick).lookup(HEAL_CTX, { loc: inodeLoc(inode), xdata })
     if (!reply.ok) return false
     const { dirty } = decodeState(reply.xdata)
-    if (!isZero(dirty))
-      return (reply.xdata?.getNumber(COUNT_REPLY) ?? 0) > 0 && dirty.every(count => count <= 1)
+    if (!isZero(dirty)) return reply.xdata?.getNumber(MARK_HELD) === 1
     // An xattrop that leaves the dirty counters at zero removes the index entry.
     await set.addTo(only(brick), HEAL_CTX, inode, () => ({ dirty: ZERO }))
     return true

@@ -1,6 +1,7 @@
 /** What people are told of a file that is to be healed. */
 
-import { BrickSet } from '@ashlar/testkit'
+import { LockCommand, LockType } from '@ashlar/core'
+import { BrickSet, good } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
 import { HealMemory } from '../../shared/heal/memory.ts'
 import { bare, bareSet } from './fixtures/bare-set.ts'
@@ -41,4 +42,24 @@ it.each(CASES)('%s', async (_what, blames, reason) => {
   for (const [by, accused, counters] of blames) await bricks.blame(by, '/f', accused, counters)
   const [first] = await healInfo(bareSet(), new HealMemory(), {})
   expect(first?.entries).toMatchObject([{ path: '/f', state: 'pending', reason }])
+})
+
+it.each([
+  ['a data transaction hides its own dirty counter', DATA, [''], 0],
+  ['a data transaction does not hide an interrupted change of metadata', ATTRIBUTES, [''], 1],
+  ['a running heal does not hide a dirty file', DATA, ['', ':self-heal'], 1],
+])('%s', async (_title, dirty, suffixes, count) => {
+  bricks = await BrickSet.start({ count: 3 })
+  await bricks.join(bare)
+  await bricks.write('/f', 'content')
+  await bricks.blame(0, '/f', 'dirty', dirty)
+  const brick = bricks.brick(0)
+  const flock = { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid: 1, lkOwner: 'a' }
+  for (const suffix of suffixes) {
+    const lock = { domain: `gv0-replicate-0${suffix}`, command: LockCommand.SETLK, flock }
+    const loc = await brick.loc('/f')
+    good(await brick.top.inodelk({ ...brick.ctx, lkOwner: 'a' }, { loc, ...lock }))
+  }
+  const [first] = await healInfo(bareSet(), new HealMemory(), {})
+  expect(first?.entries).toHaveLength(count)
 })

@@ -122,7 +122,8 @@ async function entryOf(
   if (members === NO_CHILDREN) return undefined
   const needs = needsOf(set, replicas)
   if (!needs.data && !needs.metadata && !needs.entry) return undefined
-  if (isInTransaction(job, replicas)) return undefined
+  // A healer takes the lock of transactions too.
+  if (isInTransaction(job, replicas) && !isBeingHealed(job, replicas)) return undefined
   const state = stateOf(job, replicas, needs)
   return {
     gfid: inode.gfid,

@@ -5,7 +5,7 @@
  */
 
 import { Dict } from '@ashlar/core'
-import { isZero } from '../../../afr-changelog.ts'
+import { ChangeKind, isZero } from '../../../afr-changelog.ts'
 import { has } from '../../shared/child-mask.ts'
 import { type Replicas, isReplica } from './replicas.ts'
 import type { HealJob } from './job.ts'
@@ -34,7 +34,7 @@ export function isBeingHealed(job: HealJob, replicas: Replicas): boolean {
 
 /**
  * True if the inode is merely dirty from a transaction that still holds its lock, and whose post-op
- * will clear that.
+ * will clear that. Only data transactions lock this domain, so any other counter is a leftover.
  */
 export function isInTransaction(job: HealJob, replicas: Replicas): boolean {
   const found = replicas.filter(isReplica)
@@ -42,6 +42,8 @@ export function isInTransaction(job: HealJob, replicas: Replicas): boolean {
     log.pending.some((counters, index) => has(job.members, index) && !isZero(counters)),
   )
   const dirty = found.some(replica => !isZero(replica.log.dirty))
-  const twice = found.some(replica => replica.log.dirty.some(value => value > 1))
-  return !pending && dirty && !twice && held(replicas, job.domain)
+  const leftover = found.some(replica =>
+    replica.log.dirty.some((value, kind) => value > (kind === ChangeKind.DATA ? 1 : 0)),
+  )
+  return !pending && dirty && !leftover && held(replicas, job.domain)
 }

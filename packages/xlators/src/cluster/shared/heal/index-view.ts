@@ -67,7 +67,7 @@ export class IndexView {
   async count(kind: keyof typeof COUNTS = IndexKind.PENDING): Promise<number | Failure> {
     const loc = inodeLoc(this.#set.self.inodes.root)
     const name = COUNTS[kind]
-    const xdata = kind === IndexKind.DIRTY ? new Dict().setInt(WITHOUT_LOCKED, 1) : undefined
+    const xdata = new Dict().setInt(WITHOUT_LOCKED, 1)
     const reply = await this.#child.getxattr(this.#ctx, { loc, name, xdata })
     return reply.ok ? (reply.dict.getNumber(name) ?? 0) : reply
   }
