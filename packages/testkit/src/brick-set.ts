@@ -5,6 +5,7 @@
  */
 
 import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import {
   type AnyXlatorDefinition,
   Dict,
@@ -36,6 +37,8 @@ export interface BrickSetOptions {
   readonly layers?: (index: number) => readonly AnyXlatorDefinition[]
   /** Volume name: children are called `NAME-client-0` … */
   readonly name?: string
+  /** Keeps the bricks off tmpfs, which does not report preallocated ranges. */
+  readonly onDisk?: boolean
   readonly env?: Partial<Env>
 }
 
@@ -82,7 +85,7 @@ export class BrickSet {
   static async start(options: BrickSetOptions): Promise<BrickSet> {
     const set = new BrickSet(options)
     for (let i = 0; i < options.count; i++) {
-      const root = mkdtempSync(`${scratchParent()}/brick-${i}-`)
+      const root = mkdtempSync(`${options.onDisk ? tmpdir() : scratchParent()}/brick-${i}-`)
       chmodSync(root, 0o755)
       set.roots.push(root)
       set.bricks.push(await set.#startBrick(root, i))

@@ -7,7 +7,9 @@
 import {
   type ChangeReply,
   type Ctx,
+  decodeRanges,
   type Dict,
+  encodeRanges,
   Errno,
   type Failure,
   failure,
@@ -17,8 +19,11 @@ import {
   internalFop,
   isAppend,
   isInternal,
+  KEEP_SIZE,
   OpenFlag,
   type Reply,
+  RESERVED_RANGES,
+  Seek,
 } from '@ashlar/core'
 import { NO_CHILDREN } from '../shared/child-mask.ts'
 import { internalCtx } from '../shared/child-set.ts'
@@ -30,9 +35,6 @@ import { Change, type InodeLock } from './inode-lock.ts'
 import { readStripes, writeStripes } from './stripes.ts'
 import { type Call, EVERYTHING, READ_ALL, type Transactions } from './transactions.ts'
 
-/** fallocate's FALLOC_FL_KEEP_SIZE. */
-const KEEP_SIZE = 1
-const SEEK_HOLE = 1
 /** Offsets stay exact integers when rounded up to a stripe. */
 const FILE_BYTES_MAX = Number.MAX_SAFE_INTEGER - 16_384
 /** A write that fails like this may have been applied in part. */
@@ -183,14 +185,19 @@ export class DataFops {
     const set = this.#set
     const { fd, offset, what } = args
     return this.#transactions.run(ctx, fd.inode, Change.NONE, READ_ALL, async lock => {
-      if (offset >= lock.size) return failure(Errno.ENXIO)
+      const listing = args.xdata?.has(RESERVED_RANGES) === true
+      if (offset >= lock.size && !listing) return failure(Errno.ENXIO)
       const request = { ...args, offset: set.stripeFloor(offset) / set.dataCount }
       const reply = await this.#transactions.fromOne(fd.inode.gfid, lock.good, child =>
         child.seek(ctx, request),
       )
       if (!reply.ok) return reply
-      const found = Math.max(offset, reply.offset * set.dataCount)
-      if (found >= lock.size && what !== SEEK_HOLE) return failure(Errno.ENXIO)
+      const scale = (bytes: number): number => bytes * set.dataCount
+      const ranges = decodeRanges(reply.xdata)?.map(([at, n]) => [scale(at), scale(n)] as const)
+      if (ranges !== undefined)
+        return { ok: true, offset: scale(reply.offset), xdata: encodeRanges(ranges) }
+      const found = Math.max(offset, scale(reply.offset))
+      if (found >= lock.size && what !== Seek.HOLE) return failure(Errno.ENXIO)
       return { ok: true, offset: Math.min(found, lock.size) }
     })
   }

@@ -5,6 +5,7 @@ import {
   failure,
   type Fd,
   INTERNAL_FOP,
+  KEEP_SIZE,
   MARK_HELD,
   NO_CAPABILITIES,
   OpenFlag,
@@ -31,8 +32,8 @@ let options: Record<string, string>
 let client: SetGraph
 let volume: TestVolume
 
-async function start(data = 4, redundancy = 2): Promise<void> {
-  bricks = await BrickSet.start({ count: data + redundancy })
+async function start(data = 4, redundancy = 2, onDisk = false): Promise<void> {
+  bricks = await BrickSet.start({ count: data + redundancy, onDisk })
   options = { redundancy: String(redundancy) }
   await join()
 }
@@ -549,4 +550,43 @@ test.each([
       : top.rename(ctx, { oldloc: y, newloc: x })
   expect(errnoOf(await within('the operation ends', 10_000, stale))).toBe(errno)
   await within('the rmdir ends', 10_000, removing!)
+})
+
+const MiB = 1024 * 1024
+
+test.each([
+  ['holes', 0, 0],
+  ['holes and a preallocated range', MiB, MiB],
+  ['holes and more preallocation beyond its size', 4 * MiB, 8 * MiB],
+])('a healed fragment of a file with %s takes the same space', async (_, offset, length) => {
+  await start(3, 1, true)
+  await cut(0)
+  const model = Buffer.alloc(4 * MiB - 100)
+  const fd = await put('/f', Buffer.alloc(0))
+  const { top, ctx } = volume
+  good(await top.ftruncate(ctx, { fd, offset: model.length }))
+  if (length > 0) good(await top.fallocate(ctx, { fd, flags: KEEP_SIZE, offset, length }))
+  for (let at = 70_001; at < 3.5 * MiB; at += 100_000) {
+    const data = dice.bytes(3000)
+    data.copy(model, at)
+    good(await write(fd, data, at))
+  }
+  await rejoin()
+  await heal()
+  const used = (index: number) => statSync(`${bricks.roots[index]}/f`).blocks * 512
+  expect(Math.abs(used(0) - used(1))).toBeLessThanOrEqual(64 * 1024)
+  await cut(1)
+  await expectContent('/f', model)
+})
+
+test('a heal reads no hole, and clears old data from it', async () => {
+  await start(2, 1)
+  const fd = await put('/f', dice.bytes(200_000))
+  await cut(0)
+  good(await volume.top.discard(volume.ctx, { fd, offset: 0, length: 200_000 }))
+  good(await write(fd, Buffer.from('end'), 2 ** 40))
+  await rejoin()
+  await heal()
+  await cut(1)
+  expect(Buffer.alloc(1 << 22).equals((await read('/f')) as Buffer)).toBe(true)
 })

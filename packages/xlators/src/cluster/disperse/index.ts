@@ -22,6 +22,7 @@ import {
   RENAME_GFID,
   RENAME_NOREPLACE_KEY,
   type Reply,
+  RESERVED_RANGES,
   RMDIR_GFID,
   S_IFREG,
   sharedCapabilities,
@@ -319,5 +320,5 @@ export const disperse = defineXlator({
   // For copy_file_range, callers fall back to reads and writes. A checksum of a fragment means
   // nothing.
   declines: ['copy_file_range', 'rchecksum', 'lease', 'getactivelk', 'setactivelk'],
-  create: self => confineExtensions(new Disperse(self), ENTRY_CONDITIONS),
+  create: self => confineExtensions(new Disperse(self), [...ENTRY_CONDITIONS, RESERVED_RANGES]),
 })

@@ -10,6 +10,7 @@ import {
   type FopArgs,
   type Iatt,
   type Reply,
+  Seek,
   type Subvolume,
 } from '@ashlar/core'
 import { hasMigrationMark, mergeStats } from './attributes.ts'
@@ -25,7 +26,6 @@ const UNCHECKED_READ_BYTES = 1024 * 1024
 const READ_BYTES_MAX = 64 * 1024 * 1024
 /** Requests to one sparse piece in search of a hole; then the end of the file is reported. */
 const HOLE_SEEKS_MAX = 64
-const SEEK_DATA = 0
 
 interface PieceRead {
   readonly ok: true
@@ -118,7 +118,7 @@ export async function seek(
   )
   if ('ok' in found) return found
   const nearest = Math.min(stat.size, ...found.map(reply => reply.offset))
-  return what === SEEK_DATA && nearest === stat.size
+  return what === Seek.DATA && nearest === stat.size
     ? failure(Errno.ENXIO)
     : { ok: true, offset: nearest }
 }
@@ -136,11 +136,11 @@ async function seekPiece(
   for (let seeks = 0; from < size && seeks < HOLE_SEEKS_MAX; seeks++) {
     const reply = await child.seek(ctx, { fd, offset: toPiece(pieces, index, from), what })
     if (!reply.ok && reply.errno !== Errno.ENXIO) return reply
-    if (!reply.ok) return { ok: true, offset: what === SEEK_DATA ? size : from }
+    if (!reply.ok) return { ok: true, offset: what === Seek.DATA ? size : from }
     const found = toFile(pieces, index, reply.offset)
     from = nextOwned(pieces, index, found)
     // A sparse piece also has holes where the blocks of the other pieces are.
-    if (what === SEEK_DATA || from === found) return { ok: true, offset: from }
+    if (what === Seek.DATA || from === found) return { ok: true, offset: from }
   }
   return { ok: true, offset: size }
 }

@@ -4,12 +4,15 @@ import { createHash } from 'node:crypto'
 import {
   type Ctx,
   Dict,
+  encodeRanges,
   Errno,
   failure,
   type FopArgs,
   type Inode,
   MdataFlag,
   type Reply,
+  RESERVED_RANGES,
+  Seek,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick } from './brick.ts'
@@ -118,17 +121,21 @@ export function seek(brick: Brick, _ctx: Ctx, args: FopArgs['seek']): Reply<'see
   const borrowed = brick.borrow(args.fd, sys.O.RDONLY)
   if (typeof borrowed === 'number') return failure(-borrowed)
   try {
-    const offset = sys.lseek(
-      borrowed.fd,
-      args.offset,
-      args.what === 0 ? sys.SEEK_DATA : sys.SEEK_HOLE,
-    )
-    if (offset < 0) return failure(-offset)
-    // On a directory, lseek may return 2^63 − 1.
-    return isBeyond(offset) ? failure(Errno.EOVERFLOW) : { ok: true, offset }
+    return seekIn(borrowed.fd, args)
   } finally {
     borrowed.done()
   }
+}
+
+/** A seek on an open descriptor. */
+export function seekIn(fd: number, args: Omit<FopArgs['seek'], 'fd'>): Reply<'seek'> {
+  const map = args.xdata?.has(RESERVED_RANGES) === true && sys.unwrittenRanges(fd, args.offset)
+  if (typeof map === 'object')
+    return { ok: true, offset: map.next, xdata: encodeRanges(map.ranges) }
+  const offset = sys.lseek(fd, args.offset, args.what === Seek.DATA ? sys.SEEK_DATA : sys.SEEK_HOLE)
+  if (offset < 0) return failure(-offset)
+  // On a directory, lseek may return 2^63 − 1.
+  return isBeyond(offset) ? failure(Errno.EOVERFLOW) : { ok: true, offset }
 }
 
 export async function copyFileRange(

@@ -1,12 +1,15 @@
 /**
  * Data heal. Sinks are marked as healing and emptied, then rebuilt a window at a time under the
- * lock. Clients write to marked sinks too, so the file stays in use. The same pass verifies a
- * suspect file and repairs the fragments that fail. Facts: xlators/cluster/ec/src/ec-heal.c.
+ * lock, with the holes and the preallocation of the good fragments. Clients write to marked sinks
+ * too, so the file stays in use. The same pass verifies a suspect file and repairs the fragments
+ * that fail. Facts: xlators/cluster/ec/src/ec-heal.c.
  */
 
-import { Errno, errnoText, type Fd, type Inode, OpenFlag } from '@ashlar/core'
-import { type ChildMask, NO_CHILDREN, where } from '../../shared/child-mask.ts'
+import { Errno, errnoText, type Fd, OpenFlag } from '@ashlar/core'
+import { type Extent, extentsOf, reserve, type Seeker, seekerOf } from '../../../extents.ts'
+import { type ChildMask, indices, NO_CHILDREN, where } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
+import { CHUNK_BYTES } from '../code/kernel.ts'
 import { fragmentBytes } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { ZERO } from '../format.ts'
@@ -25,7 +28,15 @@ import {
 const WINDOW_UNIT_BYTES = 128 * 1024
 /** The most that one brick reads or writes for a window. */
 const FRAGMENT_BYTES_MAX = 1024 * 1024
-const ZEROS = Buffer.alloc(64 * 1024)
+
+export interface Rebuild {
+  /** The lock under which the sinks were emptied. It has been released. */
+  readonly start: InodeLock
+  /** The 512-byte blocks that a good fragment occupies. */
+  readonly blocks: number
+  readonly sinks: ChildMask
+  readonly stopped: () => boolean
+}
 
 /** The bricks to rebuild. A brick that missed only metadata changes keeps its fragment. */
 export function dataSinks(set: DisperseSet, { states, good, initial }: InodeLock): ChildMask {
@@ -65,64 +76,90 @@ export async function prepareSinks(
 }
 
 /**
- * Heals the first `size` bytes, and flushes `bricks`. Clients have written anything beyond to the
- * sinks.
+ * Heals the file up to its size at the start, and flushes the bricks. Clients have written anything
+ * beyond to the sinks, and likewise anything that they have put into a hole since.
  */
-export async function rebuild(
-  set: DisperseSet,
-  inode: Inode,
-  job: { size: number; sinks: ChildMask; bricks: ChildMask; stopped: () => boolean },
-): Promise<Unhealed | undefined> {
+export async function rebuild(set: DisperseSet, job: Rebuild): Promise<Unhealed | undefined> {
+  const { start, sinks } = job
+  const { inode } = start
   const wanted = set.options['self-heal-window-size'] * WINDOW_UNIT_BYTES
   const windowBytes = set.stripeFloor(Math.min(wanted, FRAGMENT_BYTES_MAX * set.dataCount))
-  const window = Buffer.allocUnsafe(Math.min(windowBytes, set.stripeCeiling(job.size)))
+  const window = Buffer.allocUnsafe(Math.min(windowBytes, set.stripeCeiling(start.size)))
   const fd = set.self.anonymousFd(inode, OpenFlag.RDWR)
-  for (let offset = 0; offset < job.size; offset += windowBytes) {
+  const maxBytes = windowBytes / set.dataCount
+  const size = fragmentBytes(set, start.size)
+  // A fragment that is too short must fail to decode, and not pass for a hole.
+  const short = indices(start.good).some(i => (start.states[i]?.fragmentBytes ?? size) < size)
+  if (short) return unhealed(Errno.EIO, `fewer than ${set.dataCount} fragments are complete`)
+  const files = indices(start.good).map(index => seekerOf(set.child(index), HEAL_CTX, fd))
+  const extents = extentsOf({
+    files: files as [Seeker, ...Seeker[]],
+    stat: { size, blocks: job.blocks },
+    maxBytes,
+    alignBytes: CHUNK_BYTES,
+  })
+
+  let batch: Extent[] = []
+  const healBatch = async (): Promise<Unhealed | undefined> => {
     if (job.stopped()) return STOPPED
-    const failed = await locked(set, inode, lock =>
-      healWindow(set, lock, fd, job.sinks, offset, window),
-    )
+    const data = batch
+    batch = []
+    if (data.length === 0) return undefined
+    return locked(set, inode, lock => healWindow(set, lock, { fd, sinks, window }, data))
+  }
+  for await (const extent of extents) {
+    if (extent.kind === 'hole') continue
+    const fits = extent.offset + extent.length - (batch[0] ?? extent).offset <= maxBytes
+    let failed = extent.kind === 'data' && fits ? undefined : await healBatch()
+    if (extent.kind === 'data') batch.push(extent)
+    else {
+      const replies = await set.onAll(sinks, child => reserve(child, HEAL_CTX, fd, extent))
+      failed ??= firstFailure(set, replies, 'preallocate')
+    }
     if (failed !== undefined) return failed
   }
-  const synced = await set.onAll(job.bricks, child =>
+  const failed = await healBatch()
+  if (failed !== undefined) return failed
+  const synced = await set.onAll(start.present, child =>
     child.fsync(HEAL_CTX, { fd, datasync: false, xdata: BATCHED }),
   )
   return firstFailure(set, synced, 'flush')
 }
 
+/** Decodes one window, and writes its `extents`, whose offsets are those of a fragment. */
 async function healWindow(
   set: DisperseSet,
   lock: InodeLock,
-  fd: Fd,
-  sinks: ChildMask,
-  offset: number,
-  window: Buffer,
+  { fd, sinks, window }: { fd: Fd; sinks: ChildMask; window: Buffer },
+  extents: readonly Extent[],
 ): Promise<Unhealed | undefined> {
+  const { dataCount } = set
+  const { ctx } = lock
   const lost = sinks & ~lock.healing
   if (lost !== NO_CHILDREN) return unhealed(Errno.ENOTCONN, `${brickNames(set, lost)} failed`)
+  const offset = (extents[0] as Extent).offset * dataCount
   if (offset >= lock.size) return undefined
-  const data = window.subarray(0, set.stripeCeiling(lock.size) - offset)
-  const request = { ctx: lock.ctx, fd, offset, data }
-  const read = await readStripes(set, lock, request)
+  const last = extents.at(-1) as Extent
+  const end = Math.min((last.offset + last.length) * dataCount, set.stripeCeiling(lock.size))
+  const data = window.subarray(0, end - offset)
+  const read = await readStripes(set, lock, { ctx, fd, offset, data })
   if (!read.ok) {
-    const range = `bytes ${offset} to ${Math.min(offset + data.length, lock.size) - 1}`
+    const range = `bytes ${offset} to ${Math.min(end, lock.size) - 1}`
     return unhealed(read.errno, `${range} cannot be decoded: ${errnoText(read.errno)}`)
   }
   if (!lock.intact) return DISCONNECTED
-  let targets = read.damaged & lock.good
   const padding = data.subarray(lock.size - offset)
-  if (!isAllZero(padding)) targets = lock.good
+  const targets = sinks | (padding.some(byte => byte !== 0) ? lock.good : read.damaged & lock.good)
   padding.fill(0)
-  // An emptied sink reads as zeros already, and stays sparse.
-  if (targets !== NO_CHILDREN || !isAllZero(data)) targets |= sinks
   if (targets === NO_CHILDREN) return undefined
-  return firstFailure(set, await writeStripes(set, targets, request), 'write')
-}
-
-function isAllZero(data: Buffer): boolean {
-  for (let at = 0; at < data.length; at += ZEROS.length) {
-    const part = data.subarray(at, at + ZEROS.length)
-    if (!part.equals(ZEROS.subarray(0, part.length))) return false
-  }
-  return true
+  const failures = await Promise.all(
+    extents.map(async extent => {
+      const from = extent.offset * dataCount
+      const part = data.subarray(from - offset, from - offset + extent.length * dataCount)
+      if (part.length === 0) return undefined
+      const replies = await writeStripes(set, targets, { ctx, fd, offset: from, data: part })
+      return firstFailure(set, replies, 'write')
+    }),
+  )
+  return failures.find(failed => failed !== undefined)
 }

@@ -74,7 +74,7 @@ class InodeHeal {
     return this.#promoted || this.#names.progress
   }
 
-  async run({ present, missing, stale }: Survey): Promise<Unhealed | undefined> {
+  async run({ present, missing, stale, stat }: Survey): Promise<Unhealed | undefined> {
     const set = this.#set
     if (missing !== NO_CHILDREN && set.hasQuorum(present)) {
       const failed = await this.#healOwnEntry(present)
@@ -98,7 +98,7 @@ class InodeHeal {
       }
       if (!set.hasQuorum(held))
         return unhealed(Errno.EIO, `fewer than ${set.dataCount} bricks have it`)
-      return await this.#heal()
+      return await this.#heal(stat?.blocks ?? 0)
     } finally {
       await send(held, 'unlock')
     }
@@ -116,7 +116,7 @@ class InodeHeal {
     )
   }
 
-  async #heal(): Promise<Unhealed | undefined> {
+  async #heal(blocks: number): Promise<Unhealed | undefined> {
     const set = this.#set
     const inode = this.#inode
     const stopped = this.#stopped
@@ -133,7 +133,7 @@ class InodeHeal {
     let failed: Unhealed | undefined
     if (inode.isDirectory) failed = await healEntries(set, inode, entries)
     else if (inode.type === S_IFREG && (sinks !== NO_CHILDREN || start.suspect))
-      failed = await rebuild(set, inode, { size: start.size, sinks, bricks, stopped })
+      failed = await rebuild(set, { start, blocks, sinks, stopped })
     if (failed !== undefined) return failed
 
     return locked(set, inode, async end => {

@@ -1,0 +1,56 @@
+/** The preallocated ranges of a file. Facts: linux/fiemap.h, linux/fs.h, linux/magic.h. */
+
+import type { ByteRange } from '@ashlar/core'
+import { native } from './ffi.ts'
+import { ioctl } from './sockets.ts'
+
+const fstatfsCall = native('int fstatfs(int, void *)')
+
+const FS_IOC_FIEMAP = 0xc020660b
+const FS_IOC_FSGETXATTR = 0x801c581f
+const FS_XFLAG_PREALLOC = 0x2
+const XFS_SUPER_MAGIC = 0x58465342
+const HEADER_BYTES = 32
+const EXTENT_BYTES = 56
+const EXTENT_UNWRITTEN = 0x800
+/** Extents of any kind that one call inspects. */
+const EXTENTS_MAX = 1024
+
+export interface UnwrittenRanges {
+  readonly ranges: ByteRange[]
+  /** Where the next call continues; 0 if the file has no further extent. */
+  readonly next: number
+}
+
+/** Ranges from `offset` on that are allocated but not written, or −errno: tmpfs has no such map. */
+export function unwrittenRanges(fd: number, offset: number): UnwrittenRanges | number {
+  if (isOnlySpeculative(fd)) return { ranges: [], next: 0 }
+  const map = Buffer.alloc(HEADER_BYTES + EXTENTS_MAX * EXTENT_BYTES)
+  map.writeBigUInt64LE(BigInt(offset), 0)
+  map.writeBigUInt64LE(BigInt(Number.MAX_SAFE_INTEGER - offset), 8)
+  map.writeUInt32LE(EXTENTS_MAX, 24)
+  const result = ioctl(fd, FS_IOC_FIEMAP, map)
+  if (result < 0) return result
+  const count = map.readUInt32LE(20)
+  const ranges: ByteRange[] = []
+  let end = 0
+  for (let at = HEADER_BYTES; at < HEADER_BYTES + count * EXTENT_BYTES; at += EXTENT_BYTES) {
+    const logical = Number(map.readBigUInt64LE(at))
+    const start = Math.max(offset, logical)
+    end = logical + Number(map.readBigUInt64LE(at + 16))
+    if ((map.readUInt32LE(at + 40) & EXTENT_UNWRITTEN) !== 0) ranges.push([start, end - start])
+  }
+  return { ranges, next: count === EXTENTS_MAX ? end : 0 }
+}
+
+/**
+ * XFS allocates gigabytes ahead of a growing file, and frees them later unless fallocate has flagged
+ * the file. A copy of such a range would stay for ever.
+ */
+function isOnlySpeculative(fd: number): boolean {
+  const reply = Buffer.alloc(128)
+  if (fstatfsCall(fd, reply) < 0 || reply.readUInt32LE(0) !== XFS_SUPER_MAGIC) return false
+  return (
+    ioctl(fd, FS_IOC_FSGETXATTR, reply) >= 0 && (reply.readUInt32LE(0) & FS_XFLAG_PREALLOC) === 0
+  )
+}
