@@ -42,8 +42,8 @@ import {
   type Subvolume,
   type Xlator,
 } from '@ashlar/core'
-import { BARRIER_KEY } from '../shared/write-barrier.ts'
-import { passBarrier } from './barrier.ts'
+import { READ_FENCE_KEY } from '../shared/read-fence.ts'
+import { passFence } from './read-fence.ts'
 import { NO_CHILDREN } from '../shared/child-mask.ts'
 import type { HealingXlator } from '../shared/heal/healer.ts'
 import type { ListingProgress } from '../shared/listing-progress.ts'
@@ -222,22 +222,22 @@ class Replicate implements HealingXlator {
   }
 
   fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
-    const barrier = args.xdata?.getNumber(BARRIER_KEY)
-    if (barrier === undefined) return this.#files.fsync(ctx, args)
-    return this.#fsyncBehindBarrier(ctx, args, barrier)
+    const fence = args.xdata?.getNumber(READ_FENCE_KEY)
+    if (fence === undefined) return this.#files.fsync(ctx, args)
+    return this.#fsyncBehindFence(ctx, args, fence)
   }
 
-  async #fsyncBehindBarrier(
+  async #fsyncBehindFence(
     ctx: Ctx,
     args: FopArgs['fsync'],
-    barrier: number,
+    fence: number,
   ): Promise<Reply<'fsync'>> {
     const { fd } = args
     // An empty write waits for the data lock.
     const written = await this.#data.writev(ctx, { fd, data: Buffer.alloc(0), offset: 0, flags: 0 })
     if (!written.ok) return written
     const deps = { set: this.#set, selector: this.#selector }
-    return (await passBarrier(deps, ctx, fd.inode, barrier)) ?? this.#files.fsync(ctx, args)
+    return (await passFence(deps, ctx, fd.inode, fence)) ?? this.#files.fsync(ctx, args)
   }
 
   fsyncdir(ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {
@@ -285,12 +285,12 @@ class Replicate implements HealingXlator {
   }
 
   setxattr(ctx: Ctx, args: FopArgs['setxattr']): Promise<Reply<'setxattr'>> {
-    const barrier = args.xdata?.getNumber(BARRIER_KEY)
+    const fence = args.xdata?.getNumber(READ_FENCE_KEY)
     const done = this.#setxattr(ctx, args)
-    if (barrier === undefined) return done
+    if (fence === undefined) return done
     const deps = { set: this.#set, selector: this.#selector }
     return done.then(
-      async reply => (reply.ok && (await passBarrier(deps, ctx, args.loc.inode, barrier))) || reply,
+      async reply => (reply.ok && (await passFence(deps, ctx, args.loc.inode, fence))) || reply,
     )
   }
 

@@ -14,14 +14,14 @@ import {
   type Xlator,
 } from '@ashlar/core'
 import type { Brick } from '../posix/brick.ts'
-import type { ChangeLog } from './change-log.ts'
+import type { PendingChanges } from './pending-changes.ts'
 import { type Call, recordEntries, recordObject } from './tracking.ts'
 
 type AnyFop = (ctx: Ctx, args: never) => Promise<Reply<FopName>>
 
 export class Gate {
-  /** Its `log` receives the changes. */
-  recorder: { readonly log: ChangeLog } | undefined
+  /** Its `pending` receives the changes. */
+  recorder: { readonly pending: PendingChanges } | undefined
   /** Added to each change while the copy has to catch up with the writers. */
   throttleMs = 0
   /** Changes that storage/posix has begun and not finished. */
@@ -95,7 +95,8 @@ export class Gate {
   async #change(fop: FopName, inner: AnyFop, ctx: Ctx, args: never): Promise<Reply<FopName>> {
     const brick = this.#brick
     let reply: Reply<FopName> | undefined
-    if (this.recorder !== undefined) recordEntries(brick, this.recorder.log, { fop, args } as Call)
+    if (this.recorder !== undefined)
+      recordEntries(brick, this.recorder.pending, { fop, args } as Call)
     this.changing += 1
     try {
       reply = await inner(ctx, args)
@@ -104,8 +105,8 @@ export class Gate {
       this.changing -= 1
       if (this.recorder !== undefined) {
         const call = { fop, args, reply } as Call
-        recordEntries(brick, this.recorder.log, call)
-        recordObject(this.recorder.log, call)
+        recordEntries(brick, this.recorder.pending, call)
+        recordObject(this.recorder.pending, call)
       }
     }
   }

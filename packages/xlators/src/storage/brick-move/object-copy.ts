@@ -5,7 +5,7 @@
 import { Errno, type Gfid, gfidText } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { type Brick, isRegular } from '../posix/brick.ts'
-import { type DataChange, rangesOf } from './change-log.ts'
+import { type DataChange, rangesOf } from './pending-changes.ts'
 import type { Send } from './connection.ts'
 import { checksumOf, locate, must, openFile, readAttributes } from './disk.ts'
 

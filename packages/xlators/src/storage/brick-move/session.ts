@@ -1,6 +1,6 @@
 /**
  * Session: makes the destination identical to the source, from one connection to its end. It crawls
- * the source once, whatever the destination holds, and replays the change log. The steps run one
+ * the source once, whatever the destination holds, and replays the pending changes. The steps run one
  * after the other and copy no object twice at a time, so older data never overwrites newer data.
  */
 
@@ -8,7 +8,7 @@ import { setImmediate } from 'node:timers/promises'
 import { decodeName, type Gfid, gfidText, NULL_GFID, ROOT_GFID } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { type Brick, isRegular } from '../posix/brick.ts'
-import { ChangeLog, type DataChange } from './change-log.ts'
+import { PendingChanges, type DataChange } from './pending-changes.ts'
 import type { Send } from './connection.ts'
 import {
   directoryFd,
@@ -26,7 +26,7 @@ import { type Entry, INDEX_KINDS } from './protocol.ts'
 
 const ENTRIES_PER_COMMAND = 128
 const PARALLEL_COPIES = 8
-/** The crawl stops to replay the log when it has so many records. */
+/** The crawl stops to replay the pending changes when there are so many. */
 const REPLAY_RECORDS = 50_000
 /** An object that is forgotten is only compared once more. */
 const VERIFIED_MAX = 1_000_000
@@ -41,7 +41,7 @@ interface Found extends Entry {
 }
 
 export class Session {
-  log = new ChangeLog()
+  pending = new PendingChanges()
   files = 0
   bytes = 0
   total: { files: number; bytes: number } | undefined
@@ -61,7 +61,7 @@ export class Session {
 
   /** True if the destination has every change that is complete on the source. */
   get drained(): boolean {
-    return this.log.size === 0 && this.#directories.length === 0
+    return this.pending.size === 0 && this.#directories.length === 0
   }
 
   async begin(): Promise<void> {
@@ -129,15 +129,15 @@ export class Session {
     for (const page of pagesOf(this.#brick, fdPath(fd))) {
       for (const name of page) extra.delete(name)
       await this.#copyEntries(gfid, page)
-      if (this.log.size > REPLAY_RECORDS) await this.#replay()
+      if (this.pending.size > REPLAY_RECORDS) await this.#replay()
     }
     await this.#copyEntries(gfid, [...extra])
     await copyObject(this.#brick, this.#send, { gfid, change: UNCHANGED })
   }
 
   async #replay(): Promise<void> {
-    const { entries, objects } = this.log
-    this.log = new ChangeLog()
+    const { entries, objects } = this.pending
+    this.pending = new PendingChanges()
     // An object that was created again has nothing in common with the one that was compared.
     for (const [gfid, { from }] of objects) if (from === 0) this.#verified.delete(gfid)
     for (const [directory, names] of entries)
@@ -161,7 +161,7 @@ export class Session {
       const path = this.#brick.handles.pathOf(parent)?.replace(/\/?$/, '/') ?? ''
       for (const [n, result] of results.entries()) {
         const { name, gfid, stat } = found[n] as Found
-        if (result.outcome === 'retry') this.log.entry(parent, name)
+        if (result.outcome === 'retry') this.pending.entry(parent, name)
         if (gfid === undefined || stat === undefined || result.outcome === 'retry') continue
         const directory = isDirectory(stat.mode)
         if (!directory && logged === undefined) this.files += 1

@@ -13,8 +13,8 @@ import { Session } from './session.ts'
 const POLL_MS = 20
 /** Between two rounds of mirroring, and between two sessions. */
 const ROUND_INTERVAL_MS = 200
-/** A larger change log is dropped, and a new session compares the bricks. */
-const LOG_RECORDS_MAX = 2_000_000
+/** More pending changes are dropped, and a new session compares the bricks. */
+const PENDING_RECORDS_MAX = 2_000_000
 /** Before fops are held, rounds repeat until one is this short, but no longer than CATCH_UP_MS_MAX. */
 const SHORT_ROUND_MS = 1_000
 const CATCH_UP_MS_MAX = 30_000
@@ -212,7 +212,8 @@ export class Source {
 
   #requireCurrent(session: Session): void {
     if (this.#session !== session) throw new SessionError(this.#error ?? 'the copy has restarted')
-    if (session.log.size > LOG_RECORDS_MAX) throw new SessionError('too many changes are pending')
+    if (session.pending.size > PENDING_RECORDS_MAX)
+      throw new SessionError('too many changes are pending')
   }
 
   #fail(session: Session, error: unknown): void {

@@ -13,7 +13,7 @@ import {
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick } from '../posix/brick.ts'
-import type { ChangeLog } from './change-log.ts'
+import type { PendingChanges } from './pending-changes.ts'
 
 /** A fop with its arguments and, once it has run, its reply. */
 export type Call = { [F in FopName]: { fop: F; args: FopArgs[F]; reply?: Reply<F> } }[FopName]
@@ -24,13 +24,13 @@ const SHIFTING = sys.FALLOC_FL_COLLAPSE_RANGE | sys.FALLOC_FL_INSERT_RANGE
  * Called before the fop, for the objects that lose an entry, and again after it. Failed fops are
  * recorded too: they may have run in part.
  */
-export function recordEntries(brick: Brick, log: ChangeLog, call: Call): void {
+export function recordEntries(brick: Brick, pending: PendingChanges, call: Call): void {
   const record = (loc: Loc): Gfid => {
     const entry = brick.entry(loc)
     if (typeof entry === 'number') return NULL_GFID
-    log.entry(entry.parent, entry.name)
+    pending.entry(entry.parent, entry.name)
     const gfid = brick.storedGfid(entry)
-    if (gfid !== NULL_GFID) log.object(gfid)
+    if (gfid !== NULL_GFID) pending.object(gfid)
     return gfid
   }
   switch (call.fop) {
@@ -39,7 +39,7 @@ export function recordEntries(brick: Brick, log: ChangeLog, call: Call): void {
     case 'mknod': {
       // Heal and rebalance delete a file or a whole tree, and create it again with the same gfid.
       const gfid = record(call.args.loc)
-      if (gfid !== NULL_GFID && call.reply?.ok === true) log.tail(gfid, 0)
+      if (gfid !== NULL_GFID && call.reply?.ok === true) pending.tail(gfid, 0)
       return
     }
     case 'symlink':
@@ -59,44 +59,45 @@ export function recordEntries(brick: Brick, log: ChangeLog, call: Call): void {
 }
 
 /** Called after the fop. */
-export function recordObject(log: ChangeLog, call: Call): void {
+export function recordObject(pending: PendingChanges, call: Call): void {
   switch (call.fop) {
     case 'writev': {
       const { fd, offset, data } = call.args
-      log.range(fd.inode.gfid, offset, data.length)
+      pending.range(fd.inode.gfid, offset, data.length)
       // An append ignores its offset.
       if (call.reply?.ok !== true) return
       const { prestat, poststat } = call.reply
-      if (poststat.size > prestat.size) log.tail(fd.inode.gfid, prestat.size)
+      if (poststat.size > prestat.size) pending.tail(fd.inode.gfid, prestat.size)
       return
     }
     case 'fallocate':
-      if ((call.args.flags & SHIFTING) !== 0) log.tail(call.args.fd.inode.gfid, call.args.offset)
-      else log.range(call.args.fd.inode.gfid, call.args.offset, call.args.length)
+      if ((call.args.flags & SHIFTING) !== 0)
+        pending.tail(call.args.fd.inode.gfid, call.args.offset)
+      else pending.range(call.args.fd.inode.gfid, call.args.offset, call.args.length)
       return
     case 'discard':
     case 'zerofill':
-      return log.range(call.args.fd.inode.gfid, call.args.offset, call.args.length)
+      return pending.range(call.args.fd.inode.gfid, call.args.offset, call.args.length)
     case 'copy_file_range':
-      return log.range(call.args.target.inode.gfid, call.args.targetOffset, call.args.length)
+      return pending.range(call.args.target.inode.gfid, call.args.targetOffset, call.args.length)
     case 'truncate':
-      return log.tail(call.args.loc.inode.gfid, call.args.offset)
+      return pending.tail(call.args.loc.inode.gfid, call.args.offset)
     case 'ftruncate':
-      return log.tail(call.args.fd.inode.gfid, call.args.offset)
+      return pending.tail(call.args.fd.inode.gfid, call.args.offset)
     case 'open':
-      if ((call.args.flags & OpenFlag.TRUNC) !== 0) log.tail(call.args.loc.inode.gfid, 0)
+      if ((call.args.flags & OpenFlag.TRUNC) !== 0) pending.tail(call.args.loc.inode.gfid, 0)
       return
     case 'setattr':
     case 'setxattr':
     case 'removexattr':
     case 'xattrop':
-      log.object(call.args.loc.inode.gfid)
+      pending.object(call.args.loc.inode.gfid)
       return
     case 'fsetattr':
     case 'fsetxattr':
     case 'fremovexattr':
     case 'fxattrop':
-      log.object(call.args.fd.inode.gfid)
+      pending.object(call.args.fd.inode.gfid)
       return
     default:
   }

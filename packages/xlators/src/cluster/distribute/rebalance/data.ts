@@ -9,7 +9,7 @@
  */
 
 import { delay, Errno, failure, type Fd, type Iatt, type Subvolume } from '@ashlar/core'
-import { Barrier, barrierXdata } from '../../shared/write-barrier.ts'
+import { ReadFence, fenceXdata } from '../../shared/read-fence.ts'
 import { MigrationError, type Move, must, stepError, throwIfStopped, together } from './steps.ts'
 
 const BLOCK_BYTES = 1024 * 1024
@@ -69,7 +69,7 @@ export async function verifyData(copy: Copy): Promise<Iatt> {
 
 /** Makes the marks durable, and later reads of the source current: they may go to any replica. */
 export async function syncSource({ ctx, source, sourceFd: fd }: Copy): Promise<void> {
-  const xdata = barrierXdata(Barrier.OWN_READS)
+  const xdata = fenceXdata(ReadFence.OWN_READS)
   await must('fsync', source.fsync(ctx, { fd, datasync: false, xdata }))
 }
 

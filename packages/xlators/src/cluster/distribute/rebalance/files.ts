@@ -25,7 +25,7 @@ import { migrate } from './migrate.ts'
 import type { Retrier } from './retry.ts'
 import { MigrationError, stepError, together, unlessGone } from './steps.ts'
 import { addProblem } from './tally.ts'
-import { Throttle } from './throttle.ts'
+import { MigrationSlots } from './migration-slots.ts'
 
 /** Names of hard-linked files that wait for their other names. Further files wait for the next pass. */
 const PENDING_LINKS_MAX = 200_000
@@ -53,14 +53,14 @@ export class FileMover {
   /** Copied so far by the migrations in flight. */
   bytesInFlight = 0
   readonly #deps: FileMoverDeps
-  readonly #throttle: Throttle
+  readonly #slots: MigrationSlots
   /** Each candidate holds a reference on its directory. */
   readonly #links = new Map<Gfid, Candidate[]>()
   #pendingLinks = 0
 
   constructor(deps: FileMoverDeps) {
     this.#deps = deps
-    this.#throttle = new Throttle(() => deps.volume.self.options['rebal-throttle'])
+    this.#slots = new MigrationSlots(() => deps.volume.self.options['rebal-throttle'])
   }
 
   /** Adds up the files that `move` would move. */
@@ -107,13 +107,13 @@ export class FileMover {
       await this.#scan(directory, share, tally, async candidate => {
         const links = this.#withLinks(candidate, tally)
         if (links === undefined) return
-        await this.#throttle.enter()
+        await this.#slots.enter()
         const task: Promise<void> = this.#moveFile(links, tally)
           .then(found => {
             reachable &&= found
             running.delete(task)
           })
-          .finally(() => this.#throttle.leave())
+          .finally(() => this.#slots.leave())
         task.catch(() => undefined)
         running.add(task)
       })

@@ -27,7 +27,7 @@ import {
   SetAttr,
   type Subvolume,
 } from '@ashlar/core'
-import { Barrier, barrierXdata } from '../../shared/write-barrier.ts'
+import { ReadFence, fenceXdata } from '../../shared/read-fence.ts'
 import { lookupXdata } from '../directory-view.ts'
 import { PROTECT_WRITES } from '../file-fops.ts'
 import { isLinkto, makeLinkto } from '../linkto.ts'
@@ -88,7 +88,7 @@ export async function migrateRegular(move: Move, names: Names, stat: Iatt): Prom
       await verifyData(copy)
       const xattrs = await copyXattrs(move, () => syncSource(copy))
       // A replica that has missed a write of the copy holds zeros there.
-      const everywhere = barrierXdata(Barrier.ALL_READS)
+      const everywhere = fenceXdata(ReadFence.ALL_READS)
       const { poststat: there } = await sync(move, destination, copy.destinationFd, everywhere)
       await excludeLocks(copy)
       const now = (await must('stat', source.fstat(move.ctx, { fd: copy.sourceFd }))).stat
@@ -213,7 +213,7 @@ async function mark(move: Move, stat: Iatt): Promise<Iatt> {
     move,
     source,
     late ? record : record.merge(linkto),
-    barrierXdata(Barrier.OWN_READS),
+    fenceXdata(ReadFence.OWN_READS),
   )
   const marked = withPermissions(stat, permissions | COPYING_BITS)
   const before = await setAttributes(move, source, marked, SetAttr.MODE)

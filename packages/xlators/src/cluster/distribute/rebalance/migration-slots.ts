@@ -1,8 +1,8 @@
-/** Throttle: limits the migrations in flight to what `cluster.rebal-throttle` allows. */
+/** MigrationSlots: limits the migrations in flight to what `cluster.rebal-throttle` allows. */
 
 const LIMITS: Readonly<Record<string, number>> = { lazy: 1, normal: 8, aggressive: 32 }
 
-export class Throttle {
+export class MigrationSlots {
   readonly #setting: () => string
   readonly #waiting: (() => void)[] = []
   #running = 0

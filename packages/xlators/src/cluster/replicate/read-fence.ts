@@ -1,8 +1,8 @@
-/** Replicate's part of rebalance's barrier (../shared/write-barrier.ts). */
+/** Replicate's part of rebalance's read fence (../shared/read-fence.ts). */
 
 import { type Ctx, delay, type Failure, type Inode } from '@ashlar/core'
 import { NO_CHILDREN } from '../shared/child-mask.ts'
-import { Barrier } from '../shared/write-barrier.ts'
+import { ReadFence } from '../shared/read-fence.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
 
@@ -10,16 +10,16 @@ import type { ReplicaSet } from './replica-set.ts'
 const NOTICE_MS = 1100
 
 /** Call after a transaction that has waited for the lock: reads the changelogs again. */
-export async function passBarrier(
+export async function passFence(
   { set, selector }: { readonly set: ReplicaSet; readonly selector: ReadSelector },
   ctx: Ctx,
   inode: Inode,
-  barrier: number,
+  fence: number,
 ): Promise<Failure | undefined> {
   const state = await selector.refresh(ctx, inode)
   if ('ok' in state) return state
   const stale = set.up & set.dataBricks & ~(state.data & state.metadata)
-  if (barrier === Barrier.ALL_READS && stale !== NO_CHILDREN) {
+  if (fence === ReadFence.ALL_READS && stale !== NO_CHILDREN) {
     await delay(set.self.env.clock, NOTICE_MS)
   }
   return undefined

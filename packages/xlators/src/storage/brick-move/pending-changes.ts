@@ -1,5 +1,5 @@
 /**
- * ChangeLog: the entries, attributes and byte ranges of the source that changed since they were
+ * PendingChanges: the entries, attributes and byte ranges of the source that changed since they were
  * copied. It records where to read again, not what was written, so replaying it is idempotent.
  */
 
@@ -16,7 +16,7 @@ export interface DataChange {
   readonly blocks: Set<number>
 }
 
-export class ChangeLog {
+export class PendingChanges {
   /** By directory. */
   readonly entries = new Map<Gfid, Set<string>>()
   /** Objects whose attributes, and perhaps data, have changed. */

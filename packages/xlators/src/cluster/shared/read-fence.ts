@@ -1,0 +1,20 @@
+/**
+ * The read fence that rebalance needs on a replica set. Replicate reads without a lock, and learns of
+ * another client's blame only after a second, so a read can come from a replica that lacks a write.
+ */
+
+import { Dict } from '@ashlar/core'
+
+/** In the xdata of an fsync or setxattr; the value is a `ReadFence`. */
+export const READ_FENCE_KEY = 'ashlar.read-fence'
+
+export const ReadFence = {
+  /** This client's later reads include every change that other clients have begun before. */
+  OWN_READS: 1,
+  /** Also, no other client reads any longer from a replica that is stale now. fsync only. */
+  ALL_READS: 2,
+} as const
+
+export function fenceXdata(fence: (typeof ReadFence)[keyof typeof ReadFence]): Dict {
+  return new Dict().setInt(READ_FENCE_KEY, fence)
+}
