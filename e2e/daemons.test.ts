@@ -1,7 +1,9 @@
 // What Linux expects of daemons and of a mount helper: signals, file modes, remounts, mount points.
 import {
+  closeSync,
   existsSync,
   mkdirSync,
+  openSync,
   readdirSync,
   readFileSync,
   readlinkSync,
@@ -10,7 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { mounts } from '@ashlar/sys'
+import { flock, LOCK_EX, mounts } from '@ashlar/sys'
 import { BIN, run, signal, succeed, until } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
@@ -106,5 +108,17 @@ describe.skipIf(obstacle !== undefined)('daemons and the mount helper', () => {
     const { status, err } = await helper(directory(name), 'rw')
     expect([status, err]).toEqual([1, expect.stringContaining('overlaps the brick')])
     expect(listed(directory(name))).toBeUndefined()
+  })
+
+  test('a brick waits for a directory that its predecessor still locks', async () => {
+    const brick = directory('locked')
+    const [log, volfile] = ['log', 'vol'].map(suffix => `${brick}.${suffix}`) as [string, string]
+    writeFileSync(volfile, 'not a volfile')
+    const fd = openSync(brick, 'r')
+    expect(flock(fd, LOCK_EX)).toBe(0)
+    const flags = ['-N', '-f', volfile, '-l', log, '--brick-name', brick]
+    const { status } = await run(join(BIN, 'glusterfsd'), flags).finally(() => closeSync(fd))
+    expect(readFileSync(log, 'utf8')).toContain('is served by another process')
+    expect(status).toBe(1)
   })
 })

@@ -6,7 +6,13 @@
 import { parseArgs } from 'node:util'
 import type { BrickHealView, ResolvedFileView } from '@ashlar/contract'
 import { type Env, errnoText, GLUSTERD_PORT, parseLogLevel } from '@ashlar/core'
-import { healIndexView, HealSession, processEnv, type SessionInfo } from '@ashlar/host'
+import {
+  healIndexView,
+  HealSession,
+  keepProcessAlive,
+  processEnv,
+  type SessionInfo,
+} from '@ashlar/host'
 import type { Resolved } from '@ashlar/xlators'
 import { healInfoText, resolvedText } from './commands/heal-text.ts'
 import { openProgramLog } from './program-log.ts'
@@ -33,8 +39,6 @@ const FLAGS = {
   'log-level': { type: 'string', short: 'L' },
   help: { type: 'boolean' },
 } as const
-
-const KEEP_ALIVE_MS = 1_000
 
 class UsageError extends Error {}
 
@@ -71,8 +75,7 @@ export async function runGlfsheal(argv: readonly string[]): Promise<number> {
     process.stderr.write(`glfsheal: ${(error as Error).message}\n\n${USAGE}`)
     return 1
   }
-  // Keeps the process alive until it has sockets; the timers of Env do not.
-  const alive = setInterval(() => undefined, KEEP_ALIVE_MS)
+  using _alive = keepProcessAlive()
   try {
     await session.start()
     return await answer(session, question)
@@ -81,7 +84,6 @@ export async function runGlfsheal(argv: readonly string[]): Promise<number> {
     return 1
   } finally {
     await session.stop()
-    clearInterval(alive)
   }
 }
 

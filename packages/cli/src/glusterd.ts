@@ -9,7 +9,7 @@ import { dirname, join, resolve as resolvePath } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type Env, type Log, parseLogLevel, systemClock, systemRandom } from '@ashlar/core'
 import { Glusterd, type Settings } from '@ashlar/glusterd'
-import { redirectErrors } from '@ashlar/host'
+import { keepProcessAlive, redirectErrors } from '@ashlar/host'
 import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
 import { configure, FLAGS, type Flags, HELP } from './glusterd-flags.ts'
@@ -100,6 +100,7 @@ async function serve(flags: Flags, terminal: Terminal): Promise<number> {
   const pidFile = resolvePath(flags['pid-file'] ?? join(settings.runDirectory, '../glusterd.pid'))
   // All paths are absolute by now. The caller's directory must remain free to be unmounted.
   process.chdir('/')
+  using _alive = keepProcessAlive()
   let daemon: Glusterd
   try {
     daemon = await Glusterd.start({ settings, env })

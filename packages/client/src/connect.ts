@@ -9,11 +9,13 @@ import {
   type Graph,
   type GraphEvent,
   type Log,
+  onBug,
   silentLog,
 } from '@ashlar/core'
 import {
   FileVolfileSource,
   GraphHost,
+  keepProcessAlive,
   processEnv,
   processInfo,
   ServerVolfileSource,
@@ -61,8 +63,7 @@ async function open(
   options: ConnectOptions,
   onUpcall: UpcallListener | undefined,
 ): Promise<Volume> {
-  const env = processEnv(options.log ?? silentLog)
-  const link = new Link(env, options, onUpcall)
+  const link = new Link(options, onUpcall)
   try {
     return await link.volume()
   } catch (error) {
@@ -79,17 +80,17 @@ class Link {
   readonly #host: GraphHost
   readonly #source: VolfileSource
   readonly #nextUp = new Map<Graph, () => void>()
-  /** Keeps the process alive while the volume is connected; the timers of Env do not. */
-  readonly #alive: NodeJS.Timeout
+  readonly #alive = keepProcessAlive()
   #session: Session | undefined
+  #halted = false
   #up: () => void = () => {}
   #down: (error: Error) => void = () => {}
 
-  constructor(env: Env, options: ConnectOptions, onUpcall: UpcallListener | undefined) {
+  constructor(options: ConnectOptions, onUpcall: UpcallListener | undefined) {
+    const env: Env = { ...processEnv(options.log ?? silentLog), halt: bug => this.#halt(bug) }
     this.#onUpcall = onUpcall
     this.#env = env
     this.#options = options
-    this.#alive = setInterval(() => undefined, 60_000)
     this.#host = new GraphHost({
       env,
       process: processInfo(env, { name: 'gfapi', volfileId: options.volume }),
@@ -167,7 +168,22 @@ class Link {
   async close(): Promise<void> {
     this.#source.stop()
     await this.#host.stop()
-    clearInterval(this.#alive)
+    this.#alive[Symbol.dispose]()
+  }
+
+  /**
+   * After a violated assertion the library ends the connection, not the program that has loaded it.
+   * The bricks then release the connection's locks, as after a crash.
+   */
+  #halt(bug: Error): void {
+    if (this.#halted) return
+    this.#halted = true
+    process.emitWarning(
+      `Ashlar has disconnected from a volume after an internal error: ${bug.stack}`,
+    )
+    this.#session?.halt()
+    this.#down(bug)
+    this.close().catch(onBug(this.#env, 'disconnecting'))
   }
 
   #event(event: GraphEvent, graph: Graph): void {

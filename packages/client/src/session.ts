@@ -4,7 +4,15 @@
  * one.
  */
 
-import { type Ctx, Dict, type Env, Errno, GfidSource, type Graph } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  type Env,
+  Errno,
+  GfidSource,
+  type Graph,
+  haltOnAssertion,
+} from '@ashlar/core'
 import { FsError } from './errors.ts'
 import type { OpenFile } from './open-file.ts'
 
@@ -34,6 +42,7 @@ export class Session {
   #current: GraphUse
   #switching: Promise<void> | undefined
   #closed = false
+  #halted = false
 
   constructor(options: SessionOptions) {
     this.env = options.env
@@ -55,10 +64,14 @@ export class Session {
   async run<T>(work: (graph: Graph) => Promise<T>): Promise<T> {
     while (this.#switching !== undefined) await this.#switching
     if (this.#closed) throw new FsError(Errno.EBADF, { syscall: 'volume' })
+    if (this.#halted) throw new FsError(Errno.ENOTCONN, { syscall: 'volume' })
     const use = this.#current
     use.running += 1
     try {
       return await work(use.graph)
+    } catch (error) {
+      haltOnAssertion(this.env, error)
+      throw error
     } finally {
       use.running -= 1
       if (use.running === 0) use.whenIdle?.()
@@ -86,6 +99,11 @@ export class Session {
     if (this.#closed) return
     await Promise.allSettled([...this.files].map(file => file.close()))
     this.#closed = true
+  }
+
+  /** Fails all later calls with ENOTCONN, including those that the graph's caches could serve. */
+  halt(): void {
+    this.#halted = true
   }
 
   async #move(next: Graph): Promise<void> {

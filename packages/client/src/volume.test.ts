@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import {
+  AssertionError,
   type Env,
   Errno,
   type FopName,
@@ -611,4 +612,15 @@ describe('a volume', () => {
     await expect(other.readFile('/f')).rejects.toMatchObject({ code: 'EBADF' })
     await expect(handle.write('x')).rejects.toMatchObject({ code: 'EBADF' })
   })
+})
+
+test('a violated assertion rejects the call and halts the connection', async () => {
+  const graph = memoryGraph(new MemoryStore(env), { env })
+  await graph.start()
+  const halting: Env = { ...env, halt: () => session.halt() }
+  const session = new Session({ graph, env: halting, ctx: ROOT_CTX, umask: 0o022 })
+  const volume = new Volume({ session, disconnect: () => graph.stop() })
+  graph.top.mkdir = () => Promise.reject(new AssertionError('violated'))
+  await expect(volume.mkdir('/d')).rejects.toThrow('violated')
+  await expect(volume.stat('/')).rejects.toMatchObject({ code: 'ENOTCONN' })
 })

@@ -18,3 +18,8 @@ export function onBug(env: Pick<Env, 'log' | 'halt'>, activity: string): (bug: u
     env.halt(bug)
   }
 }
+
+/** For a `catch` that expects errors: passes only a violated assertion to `onBug`. */
+export function haltOnAssertion(env: Pick<Env, 'log' | 'halt'>, error: unknown): void {
+  if (error instanceof AssertionError) onBug(env, 'an operation')(error)
+}

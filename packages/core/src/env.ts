@@ -16,7 +16,7 @@ export interface Timer {
 export interface Clock {
   /** Milliseconds from an arbitrary start, never going back. */
   monotonic(): number
-  /** Wall-clock time since 1970. */
+  /** Wall-clock time since 1970, for timestamps. It can be stepped, so no wait may depend on it. */
   wall(): { sec: number; nsec: number }
   /** Runs `action` once after `ms` milliseconds. A pending timer keeps no process alive. */
   after(ms: number, action: () => void): Timer
@@ -35,17 +35,35 @@ export interface Env {
   readonly log: Log
   /** `offlineNetwork` if no network is needed. */
   readonly network: Network
-  /** Stops the graph after a violated assertion, in a process that must outlive it. See `onBug`. */
+  /** Ends the process, or the library's connection, after a violated assertion. See `onBug`. */
   readonly halt?: (bug: Error) => void
 }
 
-const { timeOrigin } = performance
+/** A difference between the system's time and the extrapolated time that counts as a step. */
+const STEP_MS_MIN = 2
+/** The wall-clock time at which the monotonic clock was 0. */
+let wallOrigin = performance.timeOrigin
+
+/**
+ * The system's time in milliseconds. `Date.now()` has no fractions, and two changes of a file need
+ * different times. So the time is extrapolated with the monotonic clock until the system's is stepped.
+ */
+function wallMs(): number {
+  const before = performance.now()
+  const system = Date.now() + 0.5
+  const behindMs = system - (wallOrigin + before)
+  if (Math.abs(behindMs) < STEP_MS_MIN) return wallOrigin + before
+  // A pause of this process between the two readings looks like a step forward.
+  const after = performance.now()
+  if (behindMs < 0 || behindMs - (after - before) >= STEP_MS_MIN) wallOrigin = system - after
+  return wallOrigin + after
+}
 
 /** The real clock. */
 export const systemClock: Clock = {
   monotonic: () => performance.now(),
   wall() {
-    const ms = timeOrigin + performance.now()
+    const ms = wallMs()
     const sec = Math.floor(ms / 1000)
     return { sec, nsec: Math.floor((ms - sec * 1000) * 1e6) }
   },

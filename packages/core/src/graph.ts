@@ -6,6 +6,7 @@
  */
 
 import { assert, AssertionError } from './assert.ts'
+import { haltOnAssertion } from './bug.ts'
 import { type Capabilities, NO_CAPABILITIES } from './capabilities.ts'
 import { ContextKey } from './context.ts'
 import { runSteps } from './compound.ts'
@@ -15,7 +16,6 @@ import { Fd } from './fd.ts'
 import { type Ctx, failure, FOP_NAMES, type FopName, type PlainFop, type Reply } from './fops.ts'
 import { gfidText } from './gfid.ts'
 import { type Inode, InodeTable } from './inode.ts'
-import type { Log } from './log.ts'
 import { type OptionSchema, parseOptions } from './options.ts'
 import { healSubdirectory } from './subdirectory-heal.ts'
 import { sameTopology, type Volfile, VolfileError, type VolfileNode } from './volfile.ts'
@@ -76,7 +76,7 @@ export class Graph {
   readonly #nodes: readonly Node[]
   readonly #onEvent: ((event: GraphEvent) => void) | undefined
   readonly #releasers: readonly ((fd: Fd) => void)[]
-  readonly #log: Log
+  readonly #env: Env
   #volfile: Volfile
   #started = false
   /** The heal in progress, shared by all bricks that reject the mount. */
@@ -87,7 +87,7 @@ export class Graph {
     this.id = options.id ?? 0
     this.#volfile = options.volfile
     this.#onEvent = options.onEvent
-    this.#log = options.env.log
+    this.#env = options.env
     let forgetters: readonly Xlator[] = []
     this.inodes = new InodeTable({
       name: options.volfile.nodes.at(-1)?.name ?? '',
@@ -131,7 +131,8 @@ export class Graph {
       try {
         await node.xlator.stop?.()
       } catch (error) {
-        this.#log.error('a translator failed to stop', {
+        haltOnAssertion(this.#env, error)
+        this.#env.log.error('a translator failed to stop', {
           name: node.source.name,
           error: String(error),
         })

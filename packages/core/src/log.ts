@@ -47,7 +47,7 @@ const LETTER: Readonly<Record<number, string>> = {
 /** Parses a GlusterFS level name (TRACE … NONE), ignoring case; undefined for anything else. */
 export function parseLogLevel(word: string): LogLevel | undefined {
   const level = word.toLowerCase()
-  return level in PINO_LEVEL ? (level as LogLevel) : undefined
+  return Object.hasOwn(PINO_LEVEL, level) ? (level as LogLevel) : undefined
 }
 
 interface Line {

@@ -10,6 +10,7 @@ import {
   globRegExp,
   Graph,
   type GraphEvent,
+  haltOnAssertion,
   type Log,
   Mutex,
   parseVolfile,
@@ -78,6 +79,7 @@ export class GraphHost {
       if (onSwitch !== undefined && !inPlace) return await this.#switch(volfile, current, onSwitch)
       this.#reconfigure(current, volfile)
     } catch (error) {
+      haltOnAssertion(env, error)
       env.log.error('a changed volfile cannot be applied', { reason: (error as Error).message })
     }
   }

@@ -10,6 +10,7 @@ import {
   Dict,
   type Env,
   Errno,
+  haltOnAssertion,
   type Log,
   type TcpAddress,
   type Volfile,
@@ -126,6 +127,7 @@ export class HealProcess {
     this.#perform(call).then(
       output => call.reply({ ret: 0, errno: 0, output, errstr: '' }),
       (error: unknown) => {
+        haltOnAssertion(this.#options.env, error)
         const { message } = error as Error
         this.#options.env.log.warning('an operation failed', { row: call.row.name, error: message })
         call.reply({ ret: -1, errno: Errno.EINVAL, output: new Dict(), errstr: message })

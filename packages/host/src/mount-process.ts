@@ -13,7 +13,7 @@ import {
 import { allowsLongCaching, type BridgeOptions, FuseBridge, mountFuse } from '@ashlar/fuse'
 import { GraphHost } from './graph-host.ts'
 import { brickOverlapping } from './local-bricks.ts'
-import { processInfo } from './process-environment.ts'
+import { keepProcessAlive, processInfo } from './process-environment.ts'
 import { dumpText } from './statedump.ts'
 import { FileVolfileSource, ServerVolfileSource, type VolfileSource } from './volfile-source.ts'
 
@@ -109,8 +109,7 @@ export class MountProcess {
         new MountError(`no answer from the volume within ${connectMs / 1000} seconds${met}`),
       ),
     )
-    // Keeps the process alive until it has sockets; the timers of Env do not.
-    const alive = setInterval(() => undefined, 1000)
+    using _alive = keepProcessAlive()
     try {
       this.#source.start({
         volfile: text => {
@@ -129,7 +128,6 @@ export class MountProcess {
       throw error
     } finally {
       timer.cancel()
-      clearInterval(alive)
     }
   }
 

@@ -23,3 +23,15 @@ export function processInfo(
 ): ProcessInfo {
   return { uuid: gfidText(env.random.uuid()), hostname: hostname(), pid: process.pid, ...options }
 }
+
+/** Any interval works; the timer does nothing. */
+const KEEP_ALIVE_MS = 3_600_000
+
+/**
+ * Keeps the process alive until the result is disposed. The timers of Env do not, so Node would exit
+ * with status 13 during a wait or a reconnect in which no socket is open.
+ */
+export function keepProcessAlive(): Disposable {
+  const timer = setInterval(() => undefined, KEEP_ALIVE_MS)
+  return { [Symbol.dispose]: () => clearInterval(timer) }
+}

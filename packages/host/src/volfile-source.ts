@@ -12,6 +12,7 @@ import {
   Errno,
   errnoFromName,
   errnoText,
+  haltOnAssertion,
   type TcpAddress,
   type UnixAddress,
 } from '@ashlar/core'
@@ -179,6 +180,7 @@ export class ServerVolfileSource implements VolfileSource {
       },
       (error: unknown) => {
         this.#fetching = false
+        haltOnAssertion(this.#options.env, error)
         this.#listener?.failed(String(error), false)
       },
     )

@@ -11,6 +11,7 @@ import {
   BrickProcess,
   HealProcess,
   isBackgroundChild,
+  keepProcessAlive,
   MountProcess,
   processEnv,
   REBALANCE_PROCESS,
@@ -86,10 +87,13 @@ export async function runGlusterfs(script: string, words: readonly string[]): Pr
   }
   for (const name of args.unsupported) warn(log, `the option '${name}' has no effect in Ashlar`)
   adjustOomScore(log, args.oomScoreAdjustment)
-  const env = processEnv(log)
-  if (isHealDaemon(args)) return runHealDaemon(env, args)
-  if (args.processName === REBALANCE_PROCESS) return runRebalance(env, args)
-  return args.brickName === undefined ? runMount(env, args) : runBrick(env, args, args.brickName)
+  // An orderly exit would join the thread pool, where an invalidation can wait for this process.
+  const env: Env = { ...processEnv(log), halt: () => process.abort() }
+  using _alive = keepProcessAlive()
+  if (isHealDaemon(args)) return await runHealDaemon(env, args)
+  if (args.processName === REBALANCE_PROCESS) return await runRebalance(env, args)
+  if (args.brickName === undefined) return await runMount(env, args)
+  return await runBrick(env, args, args.brickName)
 }
 
 function say(stream: NodeJS.WriteStream, text: string, status: number): number {

@@ -29,6 +29,16 @@ describe('mount options', () => {
     expect(flagsOf(options)).toEqual(flags)
   })
 
+  test.each(['log-level=LOUD', 'loglevel=constructor', 'log-level=', 'log-level'])(
+    '%s is ignored with a warning',
+    option => {
+      expect(parseMountWords(['server1:/gv0', '/mnt', '-o', option])).toMatchObject({
+        flags: [],
+        warnings: [expect.stringContaining('INFO is used')],
+      })
+    },
+  )
+
   test('GlusterFS’s documented example', () => {
     const request = parseMountWords([
       'server1:/test-volume',

@@ -7,7 +7,7 @@ import { statSync } from 'node:fs'
 import { isIPv6 } from 'node:net'
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { parseBoolean } from '@ashlar/core'
+import { parseBoolean, parseLogLevel } from '@ashlar/core'
 import { UsageError } from './arguments.ts'
 import { isKernelOption, splitOptions } from './kernel-options.ts'
 
@@ -128,6 +128,8 @@ export function parseMountWords(words: readonly string[]): MountRequest {
     else if (key === 'fuse-mountopts') kernel.push(...fuseOptions(value ?? ''))
     else if (key === 'backup-volfile-servers') servers.push(...backupServers(value ?? ''))
     else if (key === 'root-squash') flags.push(`--no-root-squash=${isOff(value) ? 'on' : 'off'}`)
+    else if (key === 'log-level' && parseLogLevel(value ?? '') === undefined)
+      warnings.push(`the log level '${value ?? ''}' is not known: INFO is used`)
     else if (VALUED.has(key)) flags.push(`--${key}=${value ?? 'on'}`)
     else if (SWITCHES.has(key)) flags.push(value === undefined ? `--${key}` : `--${key}=${value}`)
     else if (option === 'transport=rdma') warnings.push('RDMA is not supported: TCP is used')

@@ -7,7 +7,7 @@
  * on the new graph.
  */
 
-import { delay, type Env, Errno, type Graph, type GraphEvent } from '@ashlar/core'
+import { delay, type Env, Errno, type Graph, type GraphEvent, onBug } from '@ashlar/core'
 import type { FuseDevice } from '../device.ts'
 import { Init2, Opcode, OUT_HEADER_BYTES } from '../protocol/constants.ts'
 import { INIT_OUT } from '../protocol/table.ts'
@@ -231,16 +231,11 @@ export class FuseBridge {
     if (options.linger && use === this.#current && use.running <= waiting.size) this.#linger.wait()
   }
 
-  /**
-   * Handles an exception in a handler: logs the stack and replies EIO, so the caller cannot hang.
-   */
-  #crashed(request: Request, error: unknown): void {
+  /** Replies EIO after an exception in a handler, so that the caller cannot hang. */
+  #crashed({ unique, opcode }: Request, error: unknown): void {
     const { env, device } = this.#state
-    env.log.critical('a request failed with an exception', {
-      opcode: request.opcode,
-      error: error instanceof Error ? (error.stack ?? error.message) : String(error),
-    })
-    device.replyError(request.unique, Errno.EIO)
+    device.replyError(unique, Errno.EIO)
+    onBug(env, `a request with opcode ${opcode}`)(error)
   }
 
   #initialise(request: Request): void {

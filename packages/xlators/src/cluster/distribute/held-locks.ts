@@ -17,12 +17,14 @@ import {
   failure,
   type Failure,
   MODIFYING_FOPS,
+  onBug,
   type PlainFop,
   type Reply,
   runEach,
   SpecialPid,
   type Step,
   type Subvolume,
+  type Env,
 } from '@ashlar/core'
 import { type LockRequest, lockStep } from './locks.ts'
 import { type Distribution, internalCtx } from './volume.ts'
@@ -36,15 +38,18 @@ export interface Work {
 /** The locks of one operation. The caller must call `release`. */
 export class HeldLocks {
   readonly ok = true
+  readonly #env: Env
   readonly #owner: Ctx
   readonly #replies: ReadonlyMap<Work, Reply<PlainFop>>
   #held: readonly LockRequest[]
 
   constructor(
+    env: Env,
     owner: Ctx,
     held: readonly LockRequest[],
     replies: ReadonlyMap<Work, Reply<PlainFop>> = new Map(),
   ) {
+    this.#env = env
     this.#owner = owner
     this.#held = held
     this.#replies = replies
@@ -85,7 +90,7 @@ export class HeldLocks {
     const held = this.#held
     this.#held = []
     for (const [on, requests] of bySubvolume(held)) {
-      this.#unlock(on, requests).catch(() => undefined)
+      this.#unlock(on, requests).catch(onBug(this.#env, 'an unlock'))
     }
   }
 
@@ -153,12 +158,12 @@ export async function acquire(
   const refused = tries.flatMap(each => each.refused)
   if (refused.length === 0) {
     await catchUp(ctx, work, replies)
-    return new HeldLocks(owner, held, replies)
+    return new HeldLocks(volume.self.env, owner, held, replies)
   }
-  new HeldLocks(owner, held).release()
+  new HeldLocks(volume.self.env, owner, held).release()
   const final = refused.find(reply => reply.errno !== Errno.EAGAIN)
   if (final !== undefined) return final
-  return wait ? acquireInOrder(ctx, owner, { requests, work }) : failure(Errno.EAGAIN)
+  return wait ? acquireInOrder(volume, ctx, owner, { requests, work }) : failure(Errno.EAGAIN)
 }
 
 interface Tried {
@@ -231,6 +236,7 @@ async function catchUp(
 }
 
 async function acquireInOrder(
+  volume: Distribution,
   ctx: Ctx,
   owner: Ctx,
   { requests, work }: { requests: readonly LockRequest[]; work: readonly Work[] },
@@ -240,13 +246,13 @@ async function acquireInOrder(
     const reply = await runStep(request.on, ctx, lockStep(owner, request, 'wait'))
     if (reply.ok) held.push(request)
     else if (!isOptionalMiss(request, reply)) {
-      new HeldLocks(owner, held).release()
+      new HeldLocks(volume.self.env, owner, held).release()
       return reply
     }
   }
   const replies = new Map<Work, Reply<PlainFop>>()
   await catchUp(ctx, work, replies)
-  return new HeldLocks(owner, held, replies)
+  return new HeldLocks(volume.self.env, owner, held, replies)
 }
 
 function bySubvolume(requests: readonly LockRequest[]): Map<Subvolume, LockRequest[]> {

@@ -25,6 +25,7 @@ import {
   IPC_UPCALL,
   type Loc,
   MODIFYING_FOPS,
+  onBug,
   OpenFlag,
   type Reply,
   ROOT_CTX,
@@ -52,6 +53,7 @@ class MdCache implements Xlator {
     this.#ahead = new LookAhead({
       clock: self.env.clock,
       child: this.#child,
+      onBug: onBug(self.env, 'a prefetch'),
       usages: self.contextKey(),
       openFd: inode => self.openFd(inode, { flags: OpenFlag.RDONLY, pid: 0 }),
       lookupXdata: () =>
@@ -148,11 +150,7 @@ class MdCache implements Xlator {
         if (!reply.ok)
           this.#self.env.log.debug('registering xattrs for upcalls failed', { errno: reply.errno })
       },
-      (bug: unknown) => {
-        this.#self.env.log.error('registering xattrs for upcalls failed with an exception', {
-          error: String(bug),
-        })
-      },
+      onBug(this.#self.env, 'registering xattrs for upcalls'),
     )
   }
 

@@ -134,6 +134,7 @@ export interface LookAheadDeps {
   readonly clock: Clock
   readonly child: Subvolume
   readonly usages: ContextKey<Usage>
+  readonly onBug: (bug: unknown) => void
   openFd(inode: Inode): Fd
   /** The xattrs that lookups request. */
   lookupXdata(): Dict | undefined
@@ -301,7 +302,10 @@ export class LookAhead {
     if (this.#listings.size > DIRECTORIES_MAX) this.#dropOldest()
     this.#list(ctx, listing, usage.found >= usage.run / 2).then(
       () => this.#ended(listing),
-      () => this.#drop(listing),
+      (bug: unknown) => {
+        this.#drop(listing)
+        this.#deps.onBug(bug)
+      },
     )
   }
 
@@ -401,9 +405,10 @@ export class LookAhead {
         if (!reply.ok) this.#drop(listing)
         fd.unref()
       },
-      () => {
+      (bug: unknown) => {
         this.#drop(listing)
         fd.unref()
+        this.#deps.onBug(bug)
       },
     )
   }

@@ -14,6 +14,7 @@ import {
   isAppend,
   LOCK_INFO,
   NULL_GFID,
+  onBug,
   OpenFlag,
   type Reply,
   type Subvolume,
@@ -278,7 +279,7 @@ class WriteBehind implements Xlator {
       () => fd.unref(),
       (bug: unknown) => {
         fd.unref()
-        this.#self.env.log.error('a flush failed with an exception', { error: String(bug) })
+        onBug(this.#self.env, 'a flush')(bug)
       },
     )
   }

@@ -13,6 +13,7 @@ import {
   type Fops,
   LockCommand,
   LockType,
+  onBug,
 } from '@ashlar/core'
 import { NOT_CONNECTED } from '@ashlar/transport'
 import { fopProgram } from '@ashlar/wire'
@@ -25,6 +26,7 @@ type LockFops = Pick<Fops, 'lk' | 'inodelk' | 'finodelk' | 'entrylk' | 'fentrylk
 
 /** Waits for `request`. If the caller cancels, returns EINTR and runs `undo` on a late grant. */
 async function interruptible<R extends object>(
+  link: Link,
   ctx: Ctx,
   waits: boolean,
   request: Promise<R | Failure>,
@@ -43,31 +45,36 @@ async function interruptible<R extends object>(
     request.then(
       reply => {
         signal.removeEventListener('abort', giveUp)
-        if (given && !('ok' in reply)) undo().catch(() => {})
+        if (given && !('ok' in reply)) undo().catch(onBug(link.self.env, 'an unlock'))
         else resolve(reply)
       },
-      () => resolve(failure(Errno.EIO)),
+      (bug: unknown) => {
+        resolve(failure(Errno.EIO))
+        onBug(link.self.env, 'a lock request')(bug)
+      },
     )
   })
 }
 
 function rangeLock<R extends object>(
+  link: Link,
   ctx: Ctx,
   command: number,
   flock: Flock,
   ask: (flock: Flock, command: number) => Promise<R | Failure>,
 ): Promise<R | Failure> {
-  return interruptible(ctx, command === LockCommand.SETLKW, ask(flock, command), () =>
+  return interruptible(link, ctx, command === LockCommand.SETLKW, ask(flock, command), () =>
     ask({ ...flock, type: LockType.UNLCK }, LockCommand.SETLK),
   )
 }
 
 function nameLock<R extends object>(
+  link: Link,
   ctx: Ctx,
   command: number,
   ask: (command: number) => Promise<R | Failure>,
 ): Promise<R | Failure> {
-  return interruptible(ctx, command === EntrylkCommand.LOCK, ask(command), () =>
+  return interruptible(link, ctx, command === EntrylkCommand.LOCK, ask(command), () =>
     ask(EntrylkCommand.UNLOCK),
   )
 }
@@ -110,7 +117,7 @@ export function lockFops(link: Link): LockFops {
         const reply = await ask(flock, command)
         return 'ok' in reply ? reply : { ok: true, xdata: reply.xdata, flock: reply.flock }
       }
-      const reply = await rangeLock(ctx, command, flock, ask)
+      const reply = await rangeLock(link, ctx, command, flock, ask)
       if ('ok' in reply) return reply
       if (changes) link.fds.locked(fd, { ...flock, lkOwner: ctx.lkOwner })
       return { ok: true, xdata: reply.xdata, flock: reply.flock }
@@ -127,7 +134,7 @@ export function lockFops(link: Link): LockFops {
           domain,
           xdata,
         })
-      const reply = await rangeLock(ctx, command, flock, ask)
+      const reply = await rangeLock(link, ctx, command, flock, ask)
       return 'ok' in reply ? reply : { ok: true, xdata: reply.xdata }
     },
 
@@ -145,7 +152,7 @@ export function lockFops(link: Link): LockFops {
           domain,
           xdata,
         })
-      const reply = await rangeLock(ctx, command, flock, ask)
+      const reply = await rangeLock(link, ctx, command, flock, ask)
       return 'ok' in reply ? reply : { ok: true, xdata: reply.xdata }
     },
 
@@ -162,7 +169,7 @@ export function lockFops(link: Link): LockFops {
           domain,
           xdata,
         })
-      const reply = await nameLock(ctx, command, ask)
+      const reply = await nameLock(link, ctx, command, ask)
       return 'ok' in reply ? reply : { ok: true, xdata: reply.xdata }
     },
 
@@ -182,7 +189,7 @@ export function lockFops(link: Link): LockFops {
           domain,
           xdata,
         })
-      const reply = await nameLock(ctx, command, ask)
+      const reply = await nameLock(link, ctx, command, ask)
       return 'ok' in reply ? reply : { ok: true, xdata: reply.xdata }
     },
   }

@@ -12,6 +12,7 @@ import {
   type Dict,
   Errno,
   GLUSTERD_PORT,
+  onBug,
   SpecialPid,
   type XlatorSelf,
 } from '@ashlar/core'
@@ -127,7 +128,7 @@ export class Peer {
   #connected(): void {
     const connection = ++this.#connections
     this.#handshake(connection).catch((bug: unknown) => {
-      this.#self.env.log.critical('the handshake failed with an exception', { error: String(bug) })
+      onBug(this.#self.env, 'the handshake')(bug)
       if (connection === this.#connections) this.#later('an exception')
     })
   }

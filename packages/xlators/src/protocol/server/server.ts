@@ -5,7 +5,6 @@
 
 import {
   type Address,
-  AssertionError,
   type Ctx,
   type Failure,
   failure,
@@ -167,7 +166,10 @@ export class Server implements ServingXlator {
         if (reason !== undefined && version === this.#rulesVersion)
           session.connection.close('the client is not allowed any more')
       },
-      (bug: unknown) => session.connection.close(`authentication failed: ${String(bug)}`),
+      (bug: unknown) => {
+        session.connection.close('authentication failed with an exception')
+        onBug(this.#self.env, 'authentication')(bug)
+      },
     )
   }
 
@@ -338,11 +340,7 @@ export class Server implements ServingXlator {
    * Handles a translator's exception. An assertion ends the process; others fail the call with EIO.
    */
   #bug(call: IncomingCall, bug: unknown): void {
-    if (bug instanceof AssertionError) throw bug
-    this.#self.env.log.critical('a fop failed with an exception', {
-      fop: call.row.name,
-      error: bug instanceof Error ? (bug.stack ?? bug.message) : String(bug),
-    })
+    onBug(this.#self.env, `the fop ${call.row.name}`)(bug)
     call.reply(structureOf(call.row, failure(Errno.EIO)))
   }
 

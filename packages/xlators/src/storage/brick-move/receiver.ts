@@ -5,7 +5,15 @@
  */
 
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { Dict, Errno, failure, type FopArgs, type Reply, ROOT_GFID } from '@ashlar/core'
+import {
+  Dict,
+  Errno,
+  failure,
+  type FopArgs,
+  haltOnAssertion,
+  type Reply,
+  ROOT_GFID,
+} from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { LinkDirectory } from '../../features/index/link-directory.ts'
 import { type Brick, isRegular } from '../posix/brick.ts'
@@ -73,6 +81,7 @@ export class Receiver {
       const handler = this.#handlers[command.name]
       result = { value: await handler(command.args as never, xdata?.getBytes(DATA_KEY)) }
     } catch (error) {
+      haltOnAssertion(this.#brick.self.env, error)
       result = { error: (error as Error).message, transient: error instanceof SessionError }
     }
     return { ok: true, xdata: new Dict().setBytes(RESULT_KEY, Buffer.from(JSON.stringify(result))) }

@@ -3,7 +3,7 @@
  * one whenever the destination has been down.
  */
 
-import { type Clock, delay, Mutex } from '@ashlar/core'
+import { type Clock, delay, haltOnAssertion, Mutex } from '@ashlar/core'
 import type { Brick } from '../posix/brick.ts'
 import { Connection, type Send } from './connection.ts'
 import type { Gate } from './gate.ts'
@@ -182,7 +182,9 @@ export class Source {
         this.#state = 'copying'
         this.#error = null
         // The totals only serve the report.
-        session.count(() => this.#session !== session).catch(() => undefined)
+        session
+          .count(() => this.#session !== session)
+          .catch((error: unknown) => haltOnAssertion(this.#brick.self.env, error))
       }
       await session.round()
       this.#requireCurrent(session)
@@ -217,6 +219,7 @@ export class Source {
   }
 
   #fail(session: Session, error: unknown): void {
+    haltOnAssertion(this.#brick.self.env, error)
     if (this.#session !== session) return
     const reason = (error as Error).message
     const { log } = this.#brick.self.env
