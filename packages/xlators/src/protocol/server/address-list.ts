@@ -8,25 +8,37 @@ import { BlockList, isIP } from 'node:net'
 import { globRegExp } from '@ashlar/core'
 import { plainHost } from '@ashlar/transport'
 
+/** A directory with its optional patterns in parentheses, or one pattern. */
+const ENTRY = /(\/[^(,]*)(?:\(([^)]*)\)?)?|[^,|\s]+/g
+
+/** How the directory of an entry must relate to the mounted directory for the entry to apply. */
+export type Scope = 'same' | 'containing' | 'overlapping'
+
 /**
- * The patterns that apply to a client that mounts `subdirectory`. An entry with a directory applies
- * only to clients that mount it; the other entries apply to every client.
+ * The patterns that apply to a client that mounts `subdirectory`. An entry without a directory applies
+ * to every client.
  */
-export function patternsFor(list: string, subdirectory: string): string[] {
-  const patterns = (text: string): string[] => text.split(/[|\s]+/).filter(each => each !== '')
-  return list.split(',').flatMap(entry => {
-    const item = entry.trim()
-    if (!item.startsWith('/')) return patterns(item)
-    const [, directory = '', inner = '*'] = /^([^(]*)(?:\((.*?)\)?)?$/s.exec(item) ?? []
-    return normalPath(directory) === normalPath(subdirectory) ? patterns(inner) : []
+export function patternsFor(list: string, subdirectory: string, scope: Scope = 'same'): string[] {
+  const mounted = normalPath(subdirectory)
+  return [...list.matchAll(ENTRY)].flatMap(([entry, directory, patterns = '*']) => {
+    if (directory === undefined) return [entry]
+    const applies = isInScope(normalPath(directory.trim()), mounted, scope)
+    return applies ? patterns.split(/[,|\s]+/).filter(each => each !== '') : []
   })
 }
 
+function isInScope(listed: string, mounted: string, scope: Scope): boolean {
+  if (scope === 'same') return listed === mounted
+  return mounted.startsWith(listed) || (scope === 'overlapping' && listed.startsWith(mounted))
+}
+
+/** Each name is followed by a slash, so a prefix of a path is one of its ancestors. */
 function normalPath(path: string): string {
   return path
     .split('/')
     .filter(name => name !== '' && name !== '.')
-    .join('/')
+    .map(name => `${name}/`)
+    .join('')
 }
 
 /** True for a host name, with or without wildcards: only the resolver can match it. */

@@ -10,7 +10,7 @@ const hosts = new HostMatcher(env, {
   addressesOf: name =>
     name.startsWith('client1')
       ? Promise.resolve(['fd00::7', '192.168.1.7'])
-      : failWith('ENOTFOUND'),
+      : failWith(name === 'unreachable' ? 'EAI_AGAIN' : 'ENOTFOUND'),
   // Every address claims this name.
   nameOf: () => Promise.resolve('client1.example.test'),
 })
@@ -142,5 +142,48 @@ describe('host names', () => {
 
   test('another spelling of a subdirectory does not escape its rule', () => {
     expect(patternsFor('/a/b(client1)', '//a/./b/')).toEqual(['client1'])
+  })
+})
+
+describe('rules fail closed', () => {
+  const rejecting = (list: string) => ({
+    'auth.addr./b.allow': '*',
+    'auth.addr./b.reject': list,
+    'auth.login./b.allow': 'u',
+    'auth.login.u.password': 'p',
+  })
+  const member = { username: 'u', password: 'p' }
+
+  test.each([
+    ['/(client1)', '/a', false],
+    ['/a(client1)', '/a/b', false],
+    ['/a/b(client1)', '/a', false],
+    ['/a(client1)', '', false],
+    ['/a', '/a/b', false],
+    ['/a(10.0.0.1,client1)', '/a', false],
+    ['/b(10.0.0.1) /a(client1)', '/a', false],
+    ['10.0.0.0/8 /a(client1)', '/a', false],
+    ['/b(10.0.0.1) client1', '/a', false],
+    ['/a(client1)', '/ab', true],
+    ['/a/b(client1)', '/a/c', true],
+    ['/(10.0.0.1)', '/a', true],
+  ])('rejecting %s, a mount of "%s" is admitted: %s', async (list, subdirectory, expected) => {
+    expect(await admitted(rejecting(list), { subdirectory })).toBe(expected)
+  })
+
+  test('a host that is allowed for one directory gets no other', async () => {
+    const allow = { 'auth.addr./b.allow': '/a(10.0.0.1,client1,10.0.0.2)' }
+    expect(await admitted(allow, { subdirectory: '/a' })).toBe(true)
+    expect(await admitted(allow)).toBe(false)
+  })
+
+  test('a name for which the resolver fails rejects every client, and admits none', async () => {
+    expect(await admitted(rejecting('unreachable'))).toBe(false)
+    expect(await admitted({ 'auth.addr./b.allow': 'unreachable' })).toBe(false)
+  })
+
+  test('the daemons of the pool are rejected only by a rule that names them for the volume', async () => {
+    expect(await admitted(rejecting('unreachable,/a(client1)'), member)).toBe(true)
+    expect(await admitted(rejecting('/(client1)'), member)).toBe(false)
   })
 })

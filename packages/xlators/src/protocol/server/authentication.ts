@@ -5,7 +5,7 @@
  */
 
 import { type Address, errnoText, Errno } from '@ashlar/core'
-import { patternsFor } from './address-list.ts'
+import { patternsFor, type Scope } from './address-list.ts'
 import type { HostMatcher } from './host-matcher.ts'
 
 type Verdict = 'accept' | 'reject' | 'no opinion'
@@ -63,10 +63,15 @@ async function address(
   const peer = applicant.address
   if ('path' in peer) return 'accept' // the mode of the socket file decides
   if (!settings.allowInsecure && peer.port >= PRIVILEGED_PORTS) return 'reject'
-  const listed = (list: string): Promise<boolean> => {
+  const listed = (list: string, scope: Scope): Promise<boolean | undefined> => {
     const text = settings.texts.get(`auth.addr.${brick}.${list}`) ?? ''
-    return settings.hosts.matches(patternsFor(text, applicant.subdirectory), peer.host)
+    return settings.hosts.matches(patternsFor(text, applicant.subdirectory, scope), peer.host)
   }
-  if (await listed('reject')) return 'reject'
-  return (await listed('allow')) ? 'accept' : 'no opinion'
+  // The reject list fails closed: it also applies to a mount above a listed directory, and while its
+  // names cannot be resolved. Neither may lock out the self-heal daemon, which has the password.
+  const rejected = hasPassword(brick, applicant, settings)
+    ? (await listed('reject', 'containing')) === true
+    : (await listed('reject', 'overlapping')) !== false
+  if (rejected) return 'reject'
+  return (await listed('allow', 'same')) === true ? 'accept' : 'no opinion'
 }

@@ -27,21 +27,25 @@ export class HostMatcher {
     })
   }
 
-  /** A name that does not resolve matches no client. */
-  async matches(patterns: readonly string[], host: string): Promise<boolean> {
+  /** A name that does not exist matches no client. Undefined if the resolver has failed for a name. */
+  async matches(patterns: readonly string[], host: string): Promise<boolean | undefined> {
     if (patterns.some(pattern => !isHostName(pattern) && addressMatches(pattern, host))) return true
     const named = patterns.filter(isHostName).map(pattern => this.#nameMatches(pattern, host))
-    return (await Promise.all(named)).includes(true)
+    const results = await Promise.all(named)
+    if (results.includes(true)) return true
+    return results.includes(undefined) ? undefined : false
   }
 
-  async #nameMatches(pattern: string, host: string): Promise<boolean> {
+  async #nameMatches(pattern: string, host: string): Promise<boolean | undefined> {
     let name: string | undefined = pattern
     if (hasWildcard(pattern)) {
       // The client's network controls the reverse mapping: the forward lookup must confirm it.
       name = await this.#names.get(host)
-      if (name === undefined || !globMatches(pattern, name)) return false
+      if (name === undefined) return this.#names.isDecided(host) ? false : undefined
+      if (!globMatches(pattern, name)) return false
     }
-    const addresses = (await this.#addresses.get(name)) ?? []
+    const addresses = await this.#addresses.get(name)
+    if (addresses === undefined) return this.#addresses.isDecided(name) ? false : undefined
     return addresses.some(address => addressMatches(address, host))
   }
 }

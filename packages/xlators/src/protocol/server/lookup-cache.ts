@@ -14,6 +14,8 @@ const ENTRIES_MAX = 4096
 
 interface Entry<V> {
   value: V | undefined
+  /** The service has replied at least once. */
+  replied: boolean
   expires: number
   pending: Promise<V | undefined> | undefined
 }
@@ -41,12 +43,22 @@ export class LookupCache<K extends string | number, V> {
     if (entry === undefined) {
       if (this.#entries.size >= ENTRIES_MAX)
         this.#entries.delete(this.#entries.keys().next().value as K)
-      entry = { value: undefined, expires: Number.NEGATIVE_INFINITY, pending: undefined }
+      entry = {
+        value: undefined,
+        replied: false,
+        expires: Number.NEGATIVE_INFINITY,
+        pending: undefined,
+      }
       this.#entries.set(key, entry)
     }
     if (this.#options.env.clock.monotonic() < entry.expires) return entry.value
     entry.pending ??= this.#refresh(key, entry)
     return entry.pending
+  }
+
+  /** False if every lookup of the key has failed, so that it may exist although `get` has no value. */
+  isDecided(key: K): boolean {
+    return this.#entries.get(key)?.replied === true
   }
 
   clear(): void {
@@ -63,6 +75,7 @@ export class LookupCache<K extends string | number, V> {
           .finally(() => timer.cancel())
           .then(resolve, reject)
       })
+      entry.replied = true
       if (entry.value === undefined) env.log.warning(failureMessage, { key, reason: 'not found' })
       else ttl = ttlMs()
     } catch (error) {
