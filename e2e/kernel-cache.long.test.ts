@@ -13,8 +13,6 @@ const SHORT_TIMEOUT_MS = 1200
 /** Far below the long timeout, with room for a busy machine. */
 const VISIBLE_MS = 5000
 const OLD_TIME = 1000
-/** Only a notification reveals it, so it is missed when the watches have been lost. */
-const HIDDEN_OVERWRITE = 'overwrite with the old mtime, after a chmod'
 
 type Step = (directory: string) => Promise<unknown>
 const read: Step = d => fs.readFile(`${d}/f`, 'utf8')
@@ -36,7 +34,7 @@ const CHANGES: Record<string, readonly [observe: Step, change: Step]> = {
   'chmod of a directory': [stat('s'), d => fs.chmod(`${d}/s`, 0o700)],
   utimes: [stat('f'), d => fs.utimes(`${d}/f`, 1, 1)],
   link: [stat('f'), d => fs.link(`${d}/f`, `${d}/s/n`)],
-  [HIDDEN_OVERWRITE]: [read, async d => { await fs.chmod(`${d}/f`, 0o600); await fs.writeFile(`${d}/f`, 'new', { flag: 'r+' }); await fs.utimes(`${d}/f`, OLD_TIME, OLD_TIME) }],
+  'overwrite with the old mtime, after a chmod': [read, async d => { await fs.chmod(`${d}/f`, 0o600); await fs.writeFile(`${d}/f`, 'new', { flag: 'r+' }); await fs.utimes(`${d}/f`, OLD_TIME, OLD_TIME) }],
   unlink: [stat('f'), d => fs.unlink(`${d}/f`)],
   create: [stat('n'), d => fs.writeFile(`${d}/n`, 'x')],
   mkdir: [d => fs.access(`${d}/n`), d => fs.mkdir(`${d}/n`)],
@@ -84,7 +82,7 @@ async function cache(reader: Mount, top: string) {
       await outcome(observe, `${reader.path}/${top}/${name}`)
     await setTimeout(SHORT_TIMEOUT_MS)
     const path = `${reader.path}/${top}`
-    return isServedByKernel(reader, `stat -c %s ${path}/chmod/f; [ ! -e ${path}/create/n ]`)
+    return isServedByKernel(reader, `stat -c %s ${path}/chmod/f`)
   })
 }
 
@@ -142,13 +140,13 @@ describe.skipIf(obstacle !== undefined)('long kernel caching', { timeout: 300_00
         await until('the reconnect', 30_000, () =>
           fs.writeFile(`${path}/probe`, '').then(() => true),
         )
-      await expectChangesSeen(writer, reader, 'top', HIDDEN_OVERWRITE)
+      await expectChangesSeen(writer, reader, 'top')
     }))
 
   test('changes are seen after a graph switch', () =>
     withMounts(replica3('switched'), async (writer, reader) => {
       await cluster.command('volume', 'set', 'switched', 'performance.io-cache', 'on')
-      await expectChangesSeen(writer, reader, 'top', HIDDEN_OVERWRITE)
+      await expectChangesSeen(writer, reader, 'top')
     }))
 
   test.each([0, 1, 2])('changes are seen that the writer could not send to replica %i', index => {
@@ -159,7 +157,7 @@ describe.skipIf(obstacle !== undefined)('long kernel caching', { timeout: 300_00
       await cluster.command('volume', 'set', name, 'cluster.self-heal-daemon', 'off')
       await cache(reader, 'top')
       // A link blames only the directory, so the stale replica reports the old link count until its heal.
-      await expectChangesSeen(writer, reader, 'top', 'link', HIDDEN_OVERWRITE)
+      await expectChangesSeen(writer, reader, 'top', 'link')
       await writer.unmount()
     })
   })

@@ -16,6 +16,16 @@ import { UpcallFlag } from './xlator.ts'
 export const IPC_WATCH = 0x4157
 /** xdata key of a notification. Its value is a slash and the name of the changed entry, if any. */
 export const WATCH_KEY = 'ashlar.watch'
+/** xdata key of the reply to `IPC_WATCH`: the brick's `BrickRules`. Earlier releases omit it. */
+export const WATCH_RULES_KEY = 'ashlar.watch-rules'
+
+/** Access rules that a brick applies, and that a client's kernel may not know. */
+export const BrickRules = {
+  /** The brick replaces the caller's uid or groups: squashing or manage-gids. */
+  IDENTITY: 1,
+  /** Since its start, the brick has served a directory with an access ACL. */
+  ACL: 2,
+} as const
 
 /** How long the kernel may cache a watched object. */
 export const WATCHED_CACHE_MS = 600_000

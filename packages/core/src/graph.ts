@@ -99,7 +99,7 @@ export class Graph {
     this.info = {
       id: this.id,
       leaves: leavesOf(options.volfile),
-      watchedLeaves: new Set(),
+      watchedLeaves: new Map(),
       volumeId: volumeIdOf(options.volfile),
       process: options.process,
       healSubdirectory: () => this.#healSubdirectory(options),

@@ -86,6 +86,13 @@ export class Iatt {
     return this.mode === 0 && this.ctime === 0
   }
 
+  /** True if size, mtime and ctime are equal. The ctime reveals an overwrite that restores the mtime. */
+  hasVersionOf(other: Iatt): boolean {
+    const sameMtime = this.mtime === other.mtime && this.mtimeNsec === other.mtimeNsec
+    const sameCtime = this.ctime === other.ctime && this.ctimeNsec === other.ctimeNsec
+    return sameMtime && sameCtime && this.size === other.size
+  }
+
   clone(): Iatt {
     const copy = new Iatt()
     copy.gfid = this.gfid

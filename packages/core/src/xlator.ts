@@ -88,6 +88,8 @@ export type GraphEvent =
     } & ForClient)
   /** Change notifications may have been missed, or `GraphInfo.watchedLeaves` has changed. */
   | ({ readonly kind: 'watches-lost' } & ForClient)
+  /** From access-control to upcall: the brick has read a directory's access ACL. */
+  | { readonly kind: 'directory-acl' }
   /** Another client has changed the file; the kernel must drop its cached data. */
   | { readonly kind: 'inode-invalidate'; readonly inode: Inode }
 
@@ -159,8 +161,8 @@ export interface GraphInfo {
   readonly id: number
   /** Names of the graph's leaves (`protocol/client`s), depth first: their positions encode d_off. */
   readonly leaves: readonly string[]
-  /** The leaves whose bricks currently send change notifications (change-watch.ts). */
-  readonly watchedLeaves: Set<string>
+  /** The leaves whose bricks currently send change notifications, with their `BrickRules`. */
+  readonly watchedLeaves: Map<string, number>
   /** The volume's UUID, from the volfile's `debug/io-stats`; undefined when it names none. */
   readonly volumeId: string | undefined
   /** Facts of the process that translators report: its uuid, name, host, volfile id, subdirectory mount. */

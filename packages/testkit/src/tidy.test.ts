@@ -106,9 +106,7 @@ const BANS: readonly Ban[] = [
     instead: 'env.clock.after',
     except: {
       'packages/core/src/env.ts': 'is the clock',
-      'packages/host/src/mount-process.ts': 'keeps the process alive, times nothing',
-      'packages/client/src/connect.ts': 'keeps the process alive, times nothing',
-      'packages/cli/src/glfsheal.ts': 'keeps the process alive, times nothing',
+      'packages/host/src/process-environment.ts': 'keeps the process alive, times nothing',
     },
   },
   {

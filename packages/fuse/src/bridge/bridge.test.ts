@@ -175,7 +175,7 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
       await rename(ctx, args)
       return failure(Errno.ENOTCONN)
     }
-    using notify = vi.spyOn(device, 'notify')
+    using notify = vi.spyOn(device, 'notifyEach')
     await expect(fs.rename(at('draft'), at('file'))).rejects.toMatchObject({ code: 'ENOTCONN' })
     graph.top.rename = rename
     // The kernel takes the invalidations only after the rename has released the directory's lock.
@@ -377,6 +377,15 @@ EOF`)
       })
       .toBe('after!')
     await handle.close()
+  })
+
+  test('a lock and the lru limit leave a working directory and a mount point in place', async context => {
+    context.skip(process.getuid?.() !== 0, 'mounting a tmpfs needs root')
+    const script = `mkdir -p app/src app/cache app/many; mount -t tmpfs none app/cache; cd app/src
+      flock ../lock true; (cd ../many; touch $(seq 1200)); /bin/pwd; stat -fc %T ../cache`
+    await fs.writeFile(at('script'), script)
+    expect(await shell('unshare --mount bash -e script')).toBe(`${at('app', 'src')}\ntmpfs`)
+    await shell('rm -r app script')
   })
 
   test('beyond the lru limit the kernel is asked to forget', async () => {

@@ -9,7 +9,7 @@
 
 import { delay, type Env, Errno, type Graph, type GraphEvent, onBug } from '@ashlar/core'
 import type { FuseDevice } from '../device.ts'
-import { Init2, Opcode, OUT_HEADER_BYTES } from '../protocol/constants.ts'
+import { Init, Init2, Opcode, OUT_HEADER_BYTES } from '../protocol/constants.ts'
 import { INIT_OUT } from '../protocol/table.ts'
 import { Linger } from '../linger.ts'
 import { ConnectionGuard } from './connection-guard.ts'
@@ -72,7 +72,6 @@ export class FuseBridge {
       options: completeOptions(options.options ?? {}),
     })
     this.#allowsLongCaching = allowsLongCaching(options.options ?? {})
-    this.#state.cache.grantsMissingNames = options.options?.negativeTimeout === undefined
     this.#virtual = new VirtualNodes(this.#state)
     this.#state.virtualLookup = (request, name) => this.#virtual.lookupInRoot(request, name)
     this.#current = { graph, running: 0, whenIdle: undefined }
@@ -181,7 +180,7 @@ export class FuseBridge {
 
   #adoptTable(graph: Graph): void {
     graph.inodes.lruLimit = this.#state.options.lruLimit
-    graph.inodes.setInvalidator(inode => this.#state.invalidations.names(inode))
+    graph.inodes.setInvalidator(inode => this.#state.invalidations.evict(inode))
   }
 
   #idle(use: GraphUse): Promise<void> {
@@ -255,6 +254,7 @@ export class FuseBridge {
     const { cache, graph } = this.#state
     cache.enabled =
       this.#allowsLongCaching && (negotiation.session.flags2 & Init2.HAS_EXPIRE_ONLY) !== 0
+    cache.checksAcls = (negotiation.session.flags & Init.POSIX_ACL) !== 0
     cache.reset(graph)
     negotiation.reply(device.scratch, OUT_HEADER_BYTES)
     device.reply(request.unique, INIT_OUT.size)

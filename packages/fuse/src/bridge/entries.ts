@@ -26,13 +26,11 @@ import {
 } from '../protocol/table.ts'
 import { graphOpenFlags, kernelOpenFlags } from './open-flags.ts'
 import type { Request } from './request.ts'
-import { type BridgeState, LONG_TIME } from './state.ts'
+import { type BridgeState, bypassingCaches } from './state.ts'
 
 /** Longest name of the protocol on bricks (limits.h NAME_MAX). */
 const NAME_MAX = 255
 const RENAME_NOREPLACE = 1
-/** No cache holds this key, so a lookup that requests it always reaches the bricks. */
-const BYPASS_CACHE_KEY = 'glusterfs.open-fd-count'
 
 /** The client that creates an object chooses its gfid. */
 function identity(state: BridgeState): Dict {
@@ -65,11 +63,7 @@ export async function lookup(state: BridgeState, request: Request): Promise<void
   let loc = state.entry(parent, name)
   const known = loc.inode.linked
   const created = known && state.isJustCreated(loc.inode.gfid)
-  const xdata = created
-    ? new Dict().setUint(BYPASS_CACHE_KEY, 0)
-    : known
-      ? undefined
-      : identity(state)
+  const xdata = created ? bypassingCaches() : known ? undefined : identity(state)
   let reply = await top.lookup(ctx, { loc, xdata })
   if (!reply.ok && known) {
     // Revalidation failed: retry as a fresh lookup.
@@ -82,19 +76,20 @@ export async function lookup(state: BridgeState, request: Request): Promise<void
   } else if (parent.isRoot && state.virtualLookup(request, name)) {
     return
   } else if (reply.errno === Errno.ENOENT) {
-    negativeReply(state, request, name)
+    negativeReply(state, request)
   } else {
     state.fail(request, reply)
   }
 }
 
-/** Nodeid 0 makes the kernel cache a negative entry. */
-function negativeReply(state: BridgeState, request: Request, name: string): void {
-  const parent = state.nodes.get(request.nodeid)
-  const long = parent !== undefined && state.cache.grantMissingName(request, parent, name)
-  if (!long && state.options.negativeTimeout === 0)
-    return state.fail(request, failure(Errno.ENOENT))
-  const valid = long ? LONG_TIME : state.negativeTimeout
+/**
+ * Nodeid 0 makes the kernel cache a negative entry, which only `negative-timeout` allows. Another
+ * client's create is acknowledged before a notification could revoke the entry, so by default md-cache
+ * serves missing names under its lease instead.
+ */
+function negativeReply(state: BridgeState, request: Request): void {
+  if (state.options.negativeTimeout === 0) return state.fail(request, failure(Errno.ENOENT))
+  const valid = state.negativeTimeout
   const { scratch } = state.device
   scratch.fill(0, OUT_HEADER_BYTES, OUT_HEADER_BYTES + ENTRY_OUT.size)
   scratch.writeUInt32LE(valid.sec, OUT_HEADER_BYTES + 16)

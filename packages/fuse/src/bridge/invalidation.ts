@@ -6,15 +6,15 @@
  * bounds them by the number of inodes that the kernel knows.
  */
 
-import { encodeName, Errno, type GraphEvent, type Inode, type Log, UpcallFlag } from '@ashlar/core'
+import { Errno, type GraphEvent, type Inode, type Log, UpcallFlag } from '@ashlar/core'
 import type { FuseDevice } from '../device.ts'
-import { EXPIRE_ONLY, Notify } from '../protocol/constants.ts'
-import { INVAL_ENTRY_OUT, INVAL_INODE_OUT } from '../protocol/table.ts'
-import { NameExpiry } from './name-expiry.ts'
+import { Notify } from '../protocol/constants.ts'
+import { INVAL_INODE_OUT } from '../protocol/table.ts'
+import { Dentries, type DentriesDeps } from './dentries.ts'
 import type { Node, NodeTable } from './nodes.ts'
 
 /** What of an inode the kernel is to drop. */
-const Drop = { ATTRIBUTES: 1, DATA: 2, NAMES: 4 } as const
+const Drop = { ATTRIBUTES: 1, DATA: 2, NAMES: 4, INODE: 8 } as const
 
 /** Changes after which cached pages are wrong. */
 const DATA_FLAGS = UpcallFlag.SIZE | UpcallFlag.TIMES | UpcallFlag.FORGET
@@ -32,25 +32,24 @@ const HARMLESS = new Set<number>([
   Errno.ENOSYS,
 ])
 
-/** Maximum number of dentries that `shareDirectories` invalidates per directory. */
+/** Maximum number of dentries that `shareDirectories` expires per directory. */
 const SHARED_NAMES_MAX = 1000
+/** Maximum number of nodes that are evicted at a time. */
+const EVICTED_NODES_MAX = 1024
 
 export class Invalidations {
   readonly #device: FuseDevice
   readonly #nodes: NodeTable
   readonly #log: Log
   readonly #pending = new Map<Inode, number>()
-  readonly #expiry = new NameExpiry(async (directory, names) => {
-    const bodies = names.map(name => entryInvalidation(directory.id, name, EXPIRE_ONLY))
-    for (const result of await this.#device.notifyEach(Notify.INVAL_ENTRY, bodies))
-      this.#checkResult(result)
-  })
+  readonly #dentries: Dentries
   #busy = false
 
-  constructor(options: { device: FuseDevice; nodes: NodeTable; log: Log }) {
+  constructor(options: DentriesDeps & { log: Log }) {
     this.#device = options.device
     this.#nodes = options.nodes
     this.#log = options.log
+    this.#dentries = new Dentries(options, result => this.#checkResult(result))
   }
 
   /** Invalidates pages and attributes after another client has changed the file. */
@@ -80,7 +79,7 @@ export class Invalidations {
 
   /**
    * Turns off dentry caching in the parents of a locked file, and resolves when their cached
-   * dentries are invalidated. Programs that lock a file create and remove others next to it, such
+   * dentries have expired. Programs that lock a file create and remove others next to it, such
    * as a database journal. Dentries beyond `SHARED_NAMES_MAX` expire by their timeout.
    */
   async shareDirectories(node: Node): Promise<void> {
@@ -89,24 +88,29 @@ export class Invalidations {
       if (directory === undefined || directory.shared) continue
       directory.shared = true
       const names = [...parent.children.keys()].slice(0, SHARED_NAMES_MAX)
-      await Promise.all(names.map(name => this.#dropName(directory, name)))
+      await this.expireNames(directory, names)
     }
   }
 
-  /** Invalidates a dentry that the current request uses. Takes effect after the reply. */
+  /** Expires a dentry. For one that the current request uses, this takes effect after the reply. */
   name(parent: Inode, name: string): void {
     const node = this.#nodes.find(parent.gfid)
-    if (node !== undefined) void this.#dropName(node, name)
+    if (node !== undefined) void this.expireNames(node, [name])
   }
 
   /** Makes the kernel look the names up again, and resolves when that is done. */
   expireNames(directory: Node, names: readonly string[]): Promise<void> {
-    return this.#expiry.expire(directory, names)
+    return this.#dentries.expire(directory, names)
   }
 
-  /** Invalidates every dentry of an inode, after which the kernel soon forgets the inode. */
-  names(inode: Inode): void {
-    this.#add(inode, Drop.NAMES)
+  /** Makes the kernel forget an inode, unless it is in use. */
+  evict(inode: Inode): void {
+    this.#add(inode, Drop.INODE)
+  }
+
+  /** Invalidates the pages, attributes and dentries of an inode, and evicts it. */
+  everything(inode: Inode): void {
+    this.#add(inode, Drop.DATA | Drop.NAMES | Drop.INODE)
   }
 
   /** Handles an event from the top of the graph. */
@@ -120,7 +124,7 @@ export class Invalidations {
     const node = this.#nodes.find(gfid)
     if (node === undefined) return
     this.#add(node.inode, (flags & DATA_FLAGS) === 0 ? Drop.ATTRIBUTES : Drop.DATA)
-    if ((flags & NAME_FLAGS) !== 0) this.names(node.inode)
+    if ((flags & NAME_FLAGS) !== 0) this.#add(node.inode, Drop.NAMES)
   }
 
   #add(inode: Inode, what: number): void {
@@ -133,14 +137,20 @@ export class Invalidations {
   async #work(): Promise<void> {
     // Defer: the caller may be in the middle of updating the inode table.
     await Promise.resolve()
-    for (const [inode, what] of this.#pending) {
-      this.#pending.delete(inode)
-      if (!this.#device.isOpen) continue
-      const node = this.#nodes.find(inode.gfid)
-      if (node === undefined) continue
-      if ((what & (Drop.DATA | Drop.ATTRIBUTES)) !== 0)
-        await this.#dropInode(node.id, (what & Drop.DATA) !== 0)
-      if ((what & Drop.NAMES) !== 0) await this.#dropNames(inode)
+    while (this.#pending.size > 0) {
+      const evicted: Node[] = []
+      for (const [inode, what] of this.#pending) {
+        this.#pending.delete(inode)
+        const node = this.#nodes.find(inode.gfid)
+        if (node === undefined || !this.#device.isOpen) continue
+        if ((what & (Drop.DATA | Drop.ATTRIBUTES)) !== 0)
+          await this.#dropInode(node.id, (what & Drop.DATA) !== 0)
+        if ((what & Drop.NAMES) !== 0)
+          for (const { parent, name } of inode.dentries) this.name(parent, name)
+        if ((what & Drop.INODE) !== 0) evicted.push(node)
+        if (evicted.length === EVICTED_NODES_MAX) break
+      }
+      if (evicted.length > 0) await this.#dentries.evict(evicted)
     }
     this.#busy = false
   }
@@ -149,20 +159,6 @@ export class Invalidations {
     this.#checkResult(
       await this.#device.notify(Notify.INVAL_INODE, inodeInvalidation(nodeid, pages)),
     )
-  }
-
-  async #dropNames(inode: Inode): Promise<void> {
-    for (const { parent, name } of inode.dentries) {
-      const parentNode = this.#nodes.find(parent.gfid)
-      if (parentNode === undefined) continue
-      await this.#dropName(parentNode, name)
-    }
-  }
-
-  async #dropName(parent: Node, name: string): Promise<void> {
-    if (!this.#device.isOpen) return
-    const body = entryInvalidation(parent.id, name, 0)
-    this.#checkResult(await this.#device.notify(Notify.INVAL_ENTRY, body))
   }
 
   #checkResult(result: number): void {
@@ -175,13 +171,5 @@ export class Invalidations {
 function inodeInvalidation(nodeid: number, pages: boolean): Buffer {
   const body = Buffer.allocUnsafe(INVAL_INODE_OUT.size)
   INVAL_INODE_OUT.encode(body, 0, { nodeid, offset: pages ? 0 : -1, length: 0 })
-  return body
-}
-
-function entryInvalidation(parent: number, name: string, flags: number): Buffer {
-  const bytes = encodeName(name)
-  const body = Buffer.allocUnsafe(INVAL_ENTRY_OUT.size + bytes.length + 1).fill(0)
-  INVAL_ENTRY_OUT.encode(body, 0, { parent, namelen: bytes.length, flags })
-  bytes.copy(body, INVAL_ENTRY_OUT.size)
   return body
 }

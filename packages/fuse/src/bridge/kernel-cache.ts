@@ -1,8 +1,9 @@
 /**
  * KernelCache: decides how long the kernel may cache, and revokes what it has granted.
  *
- * While every brick sends change notifications (core/change-watch.ts), attributes, entries, missing
- * names and listings get a long timeout. Everything else gets the mount's short timeouts.
+ * While every brick sends change notifications (core/change-watch.ts), attributes, entries and
+ * listings get a long timeout. Everything else gets the mount's short timeouts. So do entries while the
+ * bricks apply access rules that the kernel does not, because all users of a mount share its dentries.
  *
  * Invariant: a long timeout is granted only for a quiet object, one without a change during
  * `QUIET_MS`. A reply can be older than a notification that has overtaken it, or come from a cache in
@@ -10,6 +11,7 @@
  */
 
 import {
+  BrickRules,
   type CacheInvalidation,
   type Clock,
   type Gfid,
@@ -42,12 +44,16 @@ export class KernelCache {
   readonly #clock: Clock
   readonly #nodes: NodeTable
   readonly #invalidations: Invalidations
+  /** The kernel drops a file's pages when it sees another mtime or size. */
+  readonly #validatesPages: boolean
   /** Notified changes: of objects by gfid, of entries by `entryKey`. */
   readonly #recent = new RecentChanges(QUIET_MS)
   /** The kernel and the mount's options allow long timeouts. */
   enabled = false
-  /** False if the mount has its own `negative-timeout`. */
-  grantsMissingNames = true
+  /** The kernel evaluates POSIX ACLs. */
+  checksAcls = false
+  /** The kernel's permission checks are as strict as those of the bricks. */
+  #grantsNames = false
   /** The time from which long timeouts are granted; Infinity while a brick sends no notifications. */
   #activeFrom = Number.POSITIVE_INFINITY
   /** Something has been granted since the last `reset`. */
@@ -55,7 +61,13 @@ export class KernelCache {
   /** An upper bound of the number of granted names. */
   #nameCount = 0
 
-  constructor(deps: { clock: Clock; nodes: NodeTable; invalidations: Invalidations }) {
+  constructor(deps: {
+    clock: Clock
+    nodes: NodeTable
+    invalidations: Invalidations
+    validatesPages: boolean
+  }) {
+    this.#validatesPages = deps.validatesPages
     this.#clock = deps.clock
     this.#nodes = deps.nodes
     this.#invalidations = deps.invalidations
@@ -65,6 +77,8 @@ export class KernelCache {
   reset({ info }: Graph): void {
     const watched = this.enabled && info.watchedLeaves.size === info.leaves.length
     this.#activeFrom = watched ? this.#clock.monotonic() + QUIET_MS : Number.POSITIVE_INFINITY
+    const unchecked = BrickRules.IDENTITY | (this.checksAcls ? 0 : BrickRules.ACL)
+    this.#grantsNames = [...info.watchedLeaves.values()].every(rules => (rules & unchecked) === 0)
     this.#revokeAll()
   }
 
@@ -75,27 +89,19 @@ export class KernelCache {
     const { cache } = node
     const now = this.#clock.monotonic()
     const long = this.#isQuiet(request, node, now)
+    this.#comparePages(node, stat)
     cache.setAttributes(stat, long ? now + WATCHED_CACHE_MS : 0)
     if (long) this.#noteGrant(cache, now)
     return long
   }
 
-  /** Returns true if the entry, present or missing, gets the long timeout. */
+  /** Returns true if the entry gets the long timeout. */
   grantName(request: Request, parent: Node, name: string): boolean {
     const now = this.#clock.monotonic()
     if (now < this.#activeFrom || parent.shared || isSlow(request, now)) return false
     if (this.#recent.has(entryKey(parent.gfid, name), now)) return false
     if (this.#recent.has(entryKey(parent.gfid, ''), now)) return false
     return this.#addName(parent, name, now)
-  }
-
-  /**
-   * Like `grantName`, but not in a directory that any client is changing. Its missing names are likely
-   * to be created next, and a program that is told so could look one up before the notification arrives.
-   */
-  grantMissingName(request: Request, parent: Node, name: string): boolean {
-    if (!this.grantsMissingNames || this.#isChanging(parent)) return false
-    return this.grantName(request, parent, name)
   }
 
   /** Returns the `FOPEN_*` flags for a directory that has been opened. */
@@ -160,7 +166,7 @@ export class KernelCache {
     if (!this.#granted) return
     this.#granted = false
     this.#nameCount = 0
-    // File contents stay: the kernel drops them when it sees another mtime or size.
+    // File contents stay until `#comparePages` sees that the file has changed.
     for (const node of this.#nodes)
       if (node.cache.grantedAt > 0) this.#revoke(node, node.cache.takeNames(), false)
   }
@@ -189,6 +195,20 @@ export class KernelCache {
     }
   }
 
+  /**
+   * The kernel keeps a file's pages while mtime and size stay the same, and utimes can restore the mtime
+   * after an overwrite. Without a watch on the file, only the ctime reveals that change.
+   */
+  #comparePages({ cache, inode, opened }: Node, stat: Iatt): void {
+    const last = cache.stat
+    if (last === undefined || !stat.isRegular || !this.#validatesPages) return
+    // The pages of a deleted file may be all that a deferred open can still read.
+    if (stat.nlink === 0 || last.hasVersionOf(stat)) return
+    cache.pagesOutdated = true
+    const sameMtime = last.mtime === stat.mtime && last.mtimeNsec === stat.mtimeNsec
+    if (opened > 0 && sameMtime && last.size === stat.size) this.#invalidations.data(inode)
+  }
+
   #isQuiet(request: Request, { cache, gfid }: Node, now: number): boolean {
     if (now < this.#activeFrom) return false
     // The caches in the graph now hold a slow reply too.
@@ -196,16 +216,9 @@ export class KernelCache {
     return now - cache.changedAt >= QUIET_MS && !this.#recent.has(gfid, now)
   }
 
-  #isChanging({ cache, gfid }: Node): boolean {
-    const now = this.#clock.monotonic()
-    if (now - cache.changedAt < QUIET_MS || this.#recent.has(gfid, now)) return true
-    // Only the ctime shows a change from before the watch. A skewed clock loses just this precaution.
-    const ageMs = (this.#clock.wall().sec - (cache.stat?.ctime ?? 0)) * 1000
-    return Math.abs(ageMs) < QUIET_MS
-  }
-
   #addName(parent: Node, name: string, now: number): boolean {
     const { cache } = parent
+    if (!this.#grantsNames) return false
     if (this.#nameCount >= NAMES_MAX && !this.#recountNames(now)) return false
     if (cache.names === undefined) {
       cache.names = new Set()

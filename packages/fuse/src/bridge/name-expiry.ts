@@ -1,6 +1,5 @@
 /**
- * Expires dentries in the kernel, so that their next use sends a lookup. Unlike an invalidation, this
- * does not detach mounts below a directory or break `getcwd` in it.
+ * NameExpiry: queues the names that the kernel is to look up again (dentries.ts).
  *
  * The kernel takes the directory's lock for each name, and a slow request can hold that lock. So
  * each directory has its own queue, and the directories take turns, one batch at a time.

@@ -12,7 +12,7 @@ export class NodeCache {
   /** The end of the long timeouts; 0 if there is none. */
   attributesUntil = 0
   listingUntil = 0
-  /** A directory's entries with a long timeout, present or missing, and when the set was created. */
+  /** A directory's entries with a long timeout, and when the set was created. */
   names: Set<string> | undefined
   namesSince = 0
   /** The last grant of a long timeout; 0 if there was none. */
@@ -21,13 +21,15 @@ export class NodeCache {
   changedAt = Number.NEGATIVE_INFINITY
   /** Another client has removed or renamed one of the file's entries. */
   mayBeUnlinked = false
+  /** The file has changed since its last open, so the next open must drop the kernel's pages. */
+  pagesOutdated = false
   /** The kernel has read the file from its start up to this offset. */
   #readTo = 0
   /** The user whose open last succeeded. Only a brick can evaluate ACLs and squashing. */
   #opener = NO_USER
 
   setAttributes(stat: Iatt, until: number): void {
-    if (this.stat !== undefined && !isSameVersion(this.stat, stat)) this.#forgetContents()
+    if (this.stat !== undefined && !this.stat.hasVersionOf(stat)) this.#forgetContents()
     this.stat = stat
     this.attributesUntil = until
   }
@@ -45,7 +47,7 @@ export class NodeCache {
     const { stat } = this
     if (stat === undefined || this.#opener !== uid || this.attributesUntil <= now) return false
     if (stat.isDirectory) return this.listingUntil > now
-    return stat.size <= Math.min(this.#readTo, HELD_BYTES_MAX)
+    return !this.pagesOutdated && stat.size <= Math.min(this.#readTo, HELD_BYTES_MAX)
   }
 
   changed(now: number): void {
@@ -70,9 +72,4 @@ export class NodeCache {
     this.#readTo = 0
     this.#opener = NO_USER
   }
-}
-
-function isSameVersion(a: Iatt, b: Iatt): boolean {
-  const sameMtime = a.mtime === b.mtime && a.mtimeNsec === b.mtimeNsec
-  return sameMtime && a.size === b.size && a.ctime === b.ctime && a.ctimeNsec === b.ctimeNsec
 }

@@ -84,5 +84,7 @@ export function kernelOpenFlags(state: BridgeState, node: Node, fd: Fd): number 
   if (cachesWrites(state) && isAppender(state, fd.flags)) return Fopen.DIRECT_IO
   const kernelDrops = autoInvalidation && ((state.session?.flags ?? 0) & Init.AUTO_INVAL_DATA) !== 0
   const keep = fopenKeepCache === 'on' || (fopenKeepCache === 'auto' && kernelDrops)
-  return keep ? Fopen.KEEP_CACHE : 0
+  const { pagesOutdated } = node.cache
+  node.cache.pagesOutdated = false
+  return keep && !pagesOutdated ? Fopen.KEEP_CACHE : 0
 }

@@ -4,6 +4,7 @@
  */
 
 import {
+  Dict,
   type Env,
   encodeName,
   entryLoc,
@@ -49,7 +50,7 @@ function timeout(seconds: number): Timeout {
   return { sec, nsec: Math.floor((seconds - sec) * 1e9) }
 }
 
-export const LONG_TIME: Timeout = timeout(WATCHED_CACHE_MS / 1000)
+const LONG_TIME: Timeout = timeout(WATCHED_CACHE_MS / 1000)
 
 /** A blocked lock request, which can be cancelled. */
 export interface Waiting {
@@ -62,6 +63,11 @@ export interface Waiting {
 /** How long md-cache serves lookups of a newly created entry. */
 const CREATED_MS = 1000
 const LOW_32 = 0xffff_ffffn
+
+/** xdata with a key that no cache holds, so that a lookup reaches the bricks. */
+export function bypassingCaches(): Dict {
+  return new Dict().setUint('glusterfs.open-fd-count', 0)
+}
 
 export class BridgeState {
   readonly device: FuseDevice
@@ -108,12 +114,16 @@ export class BridgeState {
     this.invalidations = new Invalidations({
       device: options.device,
       nodes: this.nodes,
+      clock: options.env.clock,
       log: options.env.log,
+      session: () => this.session,
+      lookup: (directory, name) => this.#lookupOnBricks(directory, name),
     })
     this.cache = new KernelCache({
       clock: options.env.clock,
       nodes: this.nodes,
       invalidations: this.invalidations,
+      validatesPages: this.options.autoInvalidation && !this.options.kernelWritebackCache,
     })
     this.entryTimeout = timeout(this.options.entryTimeout)
     this.attributeTimeout = timeout(this.options.attributeTimeout)
@@ -164,6 +174,18 @@ export class BridgeState {
     const linked = this.linkInode(loc, reply.stat)
     if (node.inode !== linked) this.nodes.rebind(node, linked)
     inodes.unref(linked)
+    return reply
+  }
+
+  /** Looks an entry up without changing the inode table. */
+  async #lookupOnBricks(directory: Node, name: string): Promise<Reply<'lookup'>> {
+    const parent = this.ready(directory.id) ?? (await this.resolve(directory.id))
+    if ('ok' in parent) return failure(Errno.ESTALE)
+    const { inodes, top } = this.graph
+    if (parent.table !== inodes) return failure(Errno.ESTALE)
+    const loc = entryLoc(inodes.ref(parent), name, inodes.create())
+    const reply = await top.lookup(ROOT_CTX, { loc, xdata: bypassingCaches() })
+    inodes.unref(parent)
     return reply
   }
 

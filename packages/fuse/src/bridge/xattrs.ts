@@ -58,7 +58,7 @@ export async function setxattr(state: BridgeState, request: Request): Promise<vo
     return state.ok(request)
   if (name === 'inode-invalidate') {
     const node = state.nodes.get(request.nodeid)
-    if (node !== undefined) state.invalidations.names(node.inode)
+    if (node !== undefined) state.invalidations.everything(node.inode)
     return state.ok(request)
   }
   const inode = state.ready(request.nodeid) ?? (await state.resolve(request.nodeid))

@@ -144,7 +144,10 @@ export const Notify = {
   STORE: 4,
   RETRIEVE: 5,
   DELETE: 6,
+  PRUNE: 9,
 } as const
+/** The minor version that introduced `Notify.PRUNE` (Linux 6.18). */
+export const PRUNE_MINOR = 45
 
 export const IN_HEADER_BYTES = 40
 export const OUT_HEADER_BYTES = 16

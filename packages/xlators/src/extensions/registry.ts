@@ -25,6 +25,7 @@ import {
   UNLINK_LAST,
   UNLINK_NO_LINKTO,
   WATCH_KEY,
+  WATCH_RULES_KEY,
   WITHOUT_LOCKED,
 } from '@ashlar/core'
 
@@ -66,6 +67,7 @@ export const EXTENSIONS: ReadonlyMap<string, Extension> = new Map([
   [SYNC_WHOLE_BRICK, { crosses: true, reason: 'each brick flushes itself' }],
   [ONLY_GRANTED, { crosses: true, reason: 'each brick migrates its own locks' }],
   [WATCH_KEY, { crosses: true, reason: 'it is part of upcalls only, and names an entry' }],
+  [WATCH_RULES_KEY, { crosses: true, reason: 'protocol/client consumes it' }],
   [OBJECT_GONE, { crosses: true, reason: 'it never leaves a brick' }],
 ])
 

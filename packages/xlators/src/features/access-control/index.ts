@@ -85,11 +85,13 @@ function mustBeNew({ flags }: FopArgs['create']): boolean {
 }
 
 class AccessControl implements Xlator {
+  readonly #self: Self
   readonly #child: Subvolume
   readonly #inodes: InodeTable
   readonly #known: ContextKey<Known>
 
   constructor(self: Self) {
+    this.#self = self
     this.#child = self.child
     this.#inodes = self.inodes
     this.#known = self.contextKey<Known>()
@@ -102,8 +104,11 @@ class AccessControl implements Xlator {
 
   lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
     const { parent, name } = args.loc
-    if (name === '' || parent === undefined || this.#knownToAllow(ctx, parent, EXECUTE))
-      return this.#child.lookup(ctx, args)
+    if (name === '' || parent === undefined) return this.#child.lookup(ctx, args)
+    // Other users share the dentries that root's lookups create, so an ACL must be reported for those too.
+    if (isRoot(ctx) && this.#known.get(parent)?.guarded === undefined)
+      return this.#guarded(parent).then(() => this.#child.lookup(ctx, args))
+    if (this.#knownToAllow(ctx, parent, EXECUTE)) return this.#child.lookup(ctx, args)
     return this.#check(ctx, parent, EXECUTE).then(
       refused => refused ?? this.#child.lookup(ctx, args),
     )
@@ -226,6 +231,13 @@ class AccessControl implements Xlator {
   async opendir(ctx: Ctx, args: FopArgs['opendir']): Promise<Reply<'opendir'>> {
     if (isRoot(ctx)) return this.#child.opendir(ctx, args)
     return (await this.#check(ctx, args.loc.inode, READ)) ?? this.#child.opendir(ctx, args)
+  }
+
+  /** Reports the directory's ACL, as `lookup` does. */
+  readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
+    const { inode } = args.fd
+    if (this.#known.get(inode)?.guarded !== undefined) return this.#child.readdirp(ctx, args)
+    return this.#guarded(inode).then(() => this.#child.readdirp(ctx, args))
   }
 
   async truncate(ctx: Ctx, args: FopArgs['truncate']): Promise<Reply<'truncate'>> {
@@ -517,6 +529,7 @@ class AccessControl implements Xlator {
     })
     if (!reply.ok) return reply
     const value = reply.xdata?.getBytes(ACL_ACCESS_KEY)
+    if (value !== undefined && reply.stat.isDirectory) this.#self.notify({ kind: 'directory-acl' })
     const { uid, gid, mode } = reply.stat
     known.guarded = { uid, gid, mode, acl: value === undefined ? null : (parseAcl(value) ?? null) }
     return known.guarded

@@ -10,6 +10,7 @@
  */
 
 import {
+  BrickRules,
   type ContextKey,
   type Ctx,
   defineOptions,
@@ -31,6 +32,7 @@ import {
   ROOT_CTX,
   SetAttr,
   type Subvolume,
+  type GraphEvent,
   UpcallFlag,
   valueBytes,
   type Xlator,
@@ -478,6 +480,8 @@ function create(self: Self): Xlator {
   return Object.assign(fops as Xlator, leasingFops(leases, { ...fops } as unknown as Fops), {
     // An option can change what a user may read.
     reconfigure: () => watches.revokeAll(),
+    notify: (event: GraphEvent) =>
+      event.kind === 'directory-acl' ? watches.addRule(BrickRules.ACL) : self.notify(event),
     forget: (inode: Inode) => upcalls.forget?.(inode),
     clientGone: (client: string) => {
       leases.clientGone(client)

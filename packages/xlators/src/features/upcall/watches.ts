@@ -50,6 +50,8 @@ export class Watches {
   /** The last change of each object after the change `#recentFrom`. */
   readonly #recent = new Map<Gfid, { readonly sequence: number; readonly client: string }>()
   #recentFrom = 0
+  /** The `BrickRules` that the translators below have reported. */
+  #rules = 0
 
   constructor(clock: Clock, send: (event: GraphEvent) => void) {
     this.#clock = clock
@@ -68,6 +70,17 @@ export class Watches {
   /** To be read before a fop whose reply is passed to `watchSince`. */
   get sequence(): number {
     return this.#sequence
+  }
+
+  get rules(): number {
+    return this.#rules
+  }
+
+  /** Records that the brick applies a rule, which the mounts learn when they subscribe again. */
+  addRule(rule: number): void {
+    if ((this.#rules & rule) !== 0) return
+    this.#rules |= rule
+    this.revokeAll()
   }
 
   /** Subscribes a client, or handles its heartbeat. */

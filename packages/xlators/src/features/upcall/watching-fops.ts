@@ -2,7 +2,7 @@
 
 import {
   type Ctx,
-  type Dict,
+  Dict,
   type Fd,
   type FopArgs,
   type Fops,
@@ -17,6 +17,7 @@ import {
   type Reply,
   ROOT_CTX,
   valueBytes,
+  WATCH_RULES_KEY,
   WatchFlags,
 } from '@ashlar/core'
 import type { Watches } from './watches.ts'
@@ -67,7 +68,7 @@ class WatchingFops {
   readonly ipc: Call<'ipc'> = async (ctx, args) => {
     if (args.op !== IPC_WATCH) return this.#below.ipc(ctx, args)
     this.#watches.subscribe(ctx.client)
-    return { ok: true }
+    return { ok: true, xdata: new Dict().setUint(WATCH_RULES_KEY, this.#watches.rules) }
   }
 
   read<F extends FopsOn<OnInode>>(fop: F): Call<F> {

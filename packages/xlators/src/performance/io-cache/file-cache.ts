@@ -1,10 +1,10 @@
 /**
- * FileCache: io-cache's state for one file: its pages, the mtime and size that they belong to, and
+ * FileCache: io-cache's state for one file: its pages, the times and size that they belong to, and
  * when those were last validated. Invariant: data requested before a change is never stored after
  * it (`generation`).
  */
 
-import type { Failure, Iatt, ReadReply } from '@ashlar/core'
+import { EMPTY_IATT, type Failure, type Iatt, type ReadReply } from '@ashlar/core'
 import { type FilePages, PAGE_BYTES, type PageStore } from './page-store.ts'
 
 /** Maximum number of pages remembered as read once. A second read caches the page. */
@@ -19,9 +19,7 @@ export class FileCache {
   readonly #store: PageStore
   /** Grows with every change through this client. */
   generation = 0
-  #mtime = 0
-  #mtimeNsec = 0
-  #size = 0
+  #stat: Iatt = EMPTY_IATT
   /** Time of the last validation; undefined if nothing is cached. */
   #validAt: number | undefined
   /** This client's changes in flight. */
@@ -40,7 +38,7 @@ export class FileCache {
   }
 
   get size(): number {
-    return this.#size
+    return this.#stat.size
   }
 
   /** True if no change is in flight, so that data read now may be cached. */
@@ -58,15 +56,17 @@ export class FileCache {
    */
   validate(stat: Iatt, now: number): boolean {
     const known = this.#validAt !== undefined
+    const last = this.#stat
     const newer =
-      stat.mtime > this.#mtime || (stat.mtime === this.#mtime && stat.mtimeNsec > this.#mtimeNsec)
-    if (!known || !this.#isOf(stat)) {
+      (stat.mtime - last.mtime ||
+        stat.mtimeNsec - last.mtimeNsec ||
+        stat.ctime - last.ctime ||
+        stat.ctimeNsec - last.ctimeNsec) > 0
+    if (!known || !this.#stat.hasVersionOf(stat)) {
       // An older mtime is a reordered reply at first. Later it means that utimes set it back.
       if (known && !newer && now - (this.#validAt as number) < OVERTAKING_MS) return false
       this.#store.dropFile(this.pages)
-      this.#mtime = stat.mtime
-      this.#mtimeNsec = stat.mtimeNsec
-      this.#size = stat.size
+      this.#stat = stat.clone()
     }
     this.#validAt = now
     return true
@@ -74,11 +74,7 @@ export class FileCache {
 
   /** Drops the pages if they do not match attributes that were returned to the caller. */
   compare(stat: Iatt): void {
-    if (this.#validAt !== undefined && !this.#isOf(stat)) this.forget()
-  }
-
-  #isOf({ mtime, mtimeNsec, size }: Iatt): boolean {
-    return mtime === this.#mtime && mtimeNsec === this.#mtimeNsec && size === this.#size
+    if (this.#validAt !== undefined && !this.#stat.hasVersionOf(stat)) this.forget()
   }
 
   /** Drops all pages, and prevents replies in flight from being cached. */

@@ -293,7 +293,7 @@ class QuickRead implements Xlator {
     this.#listed.compare(stat)
     const file = this.#key.get(inode)
     if (file?.content === undefined) return
-    if (file.isOf(stat, this.#self.options['ctime-invalidation'])) file.validatedAt = this.#now()
+    if (file.isOf(stat)) file.validatedAt = this.#now()
     else this.#prune(inode)
   }
 

@@ -64,10 +64,7 @@ export class ListedContents {
   compare(now: Iatt): void {
     const known = this.#contents.get(now.gfid)
     if (known === undefined) return
-    const { stat } = known
-    const same =
-      stat.size === now.size && stat.mtime === now.mtime && stat.mtimeNsec === now.mtimeNsec
-    if (!same) this.#drop(now.gfid, known)
+    if (!known.stat.hasVersionOf(now)) this.#drop(now.gfid, known)
   }
 
   /** Drops content requested before `since`. Returns the number of files dropped. */

@@ -36,7 +36,7 @@ export const quickReadOptions = defineOptions({
     kind: 'bool',
     default: 'false',
     since: 50000,
-    doc: 'Invalidate cached content when the ctime changes, not only the mtime.',
+    doc: 'No effect: a new ctime always invalidates cached content.',
   },
   'pass-through': {
     kind: 'bool',

@@ -7,11 +7,8 @@ import type { Iatt } from '@ashlar/core'
 export class SmallFile {
   /** Undefined if not cached. */
   content: Buffer | undefined
-  /** The file's times when the content was read. */
-  #mtime = 0
-  #mtimeNsec = 0
-  #ctime = 0
-  #ctimeNsec = 0
+  /** The file's attributes when the content was read. */
+  #stat: Iatt | undefined
   /** Monotonic time of the last validation. */
   validatedAt = -Infinity
   /** Incremented by every change. A reply requested in an earlier generation is not cached. */
@@ -20,18 +17,13 @@ export class SmallFile {
   changing = 0
 
   /** True if `stat` matches the attributes that came with the content. */
-  isOf(stat: Iatt, byCtime: boolean): boolean {
-    if (this.content?.length !== stat.size) return false
-    if (byCtime && (this.#ctime !== stat.ctime || this.#ctimeNsec !== stat.ctimeNsec)) return false
-    return this.#mtime === stat.mtime && this.#mtimeNsec === stat.mtimeNsec
+  isOf(stat: Iatt): boolean {
+    return this.content?.length === stat.size && this.#stat?.hasVersionOf(stat) === true
   }
 
   /** Records the attributes that came with the content. */
   describe(stat: Iatt): void {
-    this.#mtime = stat.mtime
-    this.#mtimeNsec = stat.mtimeNsec
-    this.#ctime = stat.ctime
-    this.#ctimeNsec = stat.ctimeNsec
+    this.#stat = stat.clone()
   }
 }
 

@@ -172,7 +172,8 @@ class ReadAhead implements Xlator {
 /** True if data read with `stat` is consistent with the `latest` attributes passed up. */
 function isOf(stat: Iatt, latest: Iatt | undefined): boolean {
   if (latest === undefined || stat.isEmpty) return true
-  return stat.mtime === latest.mtime && stat.mtimeNsec === latest.mtimeNsec
+  const sameMtime = stat.mtime === latest.mtime && stat.mtimeNsec === latest.mtimeNsec
+  return sameMtime && stat.ctime === latest.ctime && stat.ctimeNsec === latest.ctimeNsec
 }
 
 export const readAhead = defineXlator({

@@ -80,6 +80,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     if (event.kind === 'child-up') peer.childUp()
     else if (event.kind === 'child-down') peer.childDown()
     else self.notify(event)
+    if (event.kind === 'watches-lost') subscription.renew()
     if (event.kind === 'names-recall') returnLease(event.lease)
   }
 

@@ -25,6 +25,12 @@ export class Callers {
     })
   }
 
+  /** True if a request may run under another identity than its caller has on the client. */
+  get replacesIdentities(): boolean {
+    const options = this.#options
+    return options['root-squash'] || options['all-squash'] || options['manage-gids']
+  }
+
   reconfigure(): void {
     this.#groups.clear()
   }

@@ -5,6 +5,7 @@
 
 import {
   type Address,
+  BrickRules,
   type Ctx,
   type Failure,
   failure,
@@ -13,6 +14,8 @@ import {
   onBug,
   ROOT_CTX,
   type Subvolume,
+  type Dict,
+  WATCH_RULES_KEY,
   type XlatorSelf,
 } from '@ashlar/core'
 import { openFilesMax } from '@ashlar/sys'
@@ -259,7 +262,17 @@ export class Server implements ServingXlator {
     if (call.row === P.READ && session.isRebalance) {
       const { size } = call.args as { size: number }
       this.#run(call, session, false, ctx => this.#pacer.turn(size).then(() => run(ctx)))
+    } else if (call.row === P.IPC) {
+      this.#run(call, session, false, ctx => run(ctx).then(reply => this.#withRules(reply)))
     } else this.#run(call, session, BLOCKING.has(call.row), run)
+  }
+
+  /** Adds this translator's rule to the reply to a subscription (core/change-watch.ts). */
+  #withRules(reply: { xdata?: Dict }): object {
+    const rules = reply.xdata?.getNumber(WATCH_RULES_KEY)
+    if (rules !== undefined && this.#callers.replacesIdentities)
+      reply.xdata?.setUint(WATCH_RULES_KEY, rules | BrickRules.IDENTITY)
+    return reply
   }
 
   #compound(call: IncomingCall<readonly CompoundStep[]>): void {
