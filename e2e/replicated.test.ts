@@ -248,6 +248,29 @@ describe.skipIf(obstacle !== undefined)('a volume of three copies', () => {
     await succeed('diff', ['-r', 'docs', at('docs')])
   })
 
+  test('a brick that returns with old files serves none of them, and they are preserved', async () => {
+    // The first has been out of the set since the previous test.
+    const [old, current] = [cluster.brickPath('gv0', 1), cluster.brickPath('gv0', 8)]
+    await fs.rm(at('without-it'))
+    const replace = ['volume', 'replace-brick', 'gv0', host(current), host(old), 'commit', 'force']
+    await cluster.command(...replace)
+    expect(await fs.readdir(old)).not.toContain('without-it')
+    await until('all is healed', HEALED_MS_MAX, healed)
+    await sameOn(cluster.brickPath('gv0', 3), old)
+    const [aside] = await fs.readdir(`${old}/.glusterfs/old-files`)
+    expect(await fs.readdir(`${old}/.glusterfs/old-files/${aside}`)).toContain('without-it')
+  })
+
+  test('a brick that is reset with its directory untouched keeps its files', async () => {
+    const path = cluster.brickPath('gv0', 3)
+    await cluster.command('volume', 'reset-brick', 'gv0', host(path), 'start')
+    await fs.writeFile(at('of-two'), 'changed')
+    await cluster.command('volume', 'reset-brick', 'gv0', host(path), host(path), 'commit', 'force')
+    expect(await fs.readdir(`${path}/.glusterfs`)).not.toContain('old-files')
+    await until('all is healed', HEALED_MS_MAX, healed)
+    expect(await fs.readFile(`${path}/of-two`, 'utf8')).toBe('changed')
+  })
+
   test('a directory of several sets has a range on every copy, the same on those of one set', async () => {
     await cluster.volume('gv22', 4, {}, ['replica', '2'])
     const several = await cluster.mount('gv22')

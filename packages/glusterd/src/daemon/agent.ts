@@ -88,7 +88,7 @@ async function prepare(
   if (claim === undefined) return { claimed: [] }
   // An interrupted operation may still hold these directories; the pass releases them.
   await deps.reconciler.run()
-  return { claimed: deps.claims.claim(claim.volume, claim.force, claim.move === true) }
+  return { claimed: await deps.claims.claim(claim.volume, claim.force, claim.move === true) }
 }
 
 async function apply(

@@ -111,7 +111,7 @@ export class Glusterd {
     mkdirSync(join(settings.logDirectory, 'bricks'), { recursive: true })
     const nameSocket = await loadSocketNamer()
     const state = new LocalState(settings.workDirectory, env)
-    const claims = new Claims(state, settings, env.log)
+    const claims = new Claims(state, settings, env)
     const pool = new Pool(env, settings, state)
     const portmap = new Portmap()
     const server = new ManagementServer({ env, state, links: pool.links, portmap })

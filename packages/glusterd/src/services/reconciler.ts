@@ -115,6 +115,7 @@ export class Reconciler {
     try {
       const { definition } = pool.state
       const wanted = this.#wanted()
+      claims.followOffline()
       const unwanted = [...this.#known.values()].filter(spec => !wanted.has(spec.pidFile))
       await Promise.all(unwanted.map(spec => this.#linger(spec).then(() => this.#stopBrick(spec))))
       const drained = [...wanted].filter(([, { brick }]) => brick.decommissioned)

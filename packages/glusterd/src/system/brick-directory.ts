@@ -28,6 +28,9 @@ const VOLUME_ID = 'trusted.glusterfs.volume-id'
 const GFID = 'trusted.gfid'
 const TEST = 'trusted.glusterfs.test'
 
+/** Below a brick: the files that the directory had before it joined its set. */
+export const OLD_FILES = '.glusterfs/old-files'
+
 const IS_ROOT = process.geteuid?.() === 0
 
 /** The name on disk: without root a brick keeps its attributes under `user.`, as posix does. */
@@ -80,7 +83,7 @@ export function restoreDirectory(path: string, before: DirectoryState): void {
     else lsetxattr(path, own(name), Buffer.from(value, 'hex'))
   }
   if (!before.hadHandles && existsSync(join(path, '.glusterfs'))) {
-    const unused = readdirSync(path).length === 1
+    const unused = readdirSync(path).length === 1 && !existsSync(join(path, OLD_FILES))
     if (unused) rmSync(join(path, '.glusterfs'), { recursive: true })
     else rmdirSync(join(path, '.glusterfs'))
   }

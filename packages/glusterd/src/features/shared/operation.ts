@@ -19,7 +19,7 @@ import {
   withoutOperation,
   withVolume,
 } from '../../model/definition/definition.ts'
-import type { Brick, Volume } from '../../model/volume/volume.ts'
+import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
 import { incomingBricks } from '../../model/definition/wanted-bricks.ts'
 
 export interface BrickOperation {
@@ -104,10 +104,12 @@ async function complete(
   const claim = { volume: name, force }
   const required = incomingBricks(current, request.pending)
   const claimed = await context.prepare({ claim, hook }, required)
-  const bricks = request.pending.bricks.map(brick => ({
-    ...brick,
-    ...claimed.find(({ id }) => id === brick.id),
-  }))
+  const notices: string[] = []
+  const bricks = request.pending.bricks.map(brick => {
+    const { oldFiles, ...place } = claimed.find(({ id }) => id === brick.id) ?? {}
+    if (oldFiles !== undefined) notices.push(oldFilesNotice(brick, oldFiles))
+    return { ...brick, ...place }
+  })
   const pending = { ...request.pending, bricks }
   const advance = (phase: Operation['phase'], pauseHeal: boolean): Promise<Applied> =>
     commitStep(context, operation, definition =>
@@ -143,7 +145,14 @@ async function complete(
     withVolume(withoutOperation(definition, name), pending),
   )
   const applied = await context.apply({ volume: name, heal: true, hook })
-  return { volume: pending, applied }
+  return { volume: pending, applied: { ...applied, warnings: [...notices, ...applied.warnings] } }
+}
+
+function oldFilesNotice(brick: Brick, directory: string): string {
+  return (
+    `${brickName(brick)} was not empty. Its files are now in ${directory}, and self-heal fills ` +
+    'the brick from the others. Delete that directory to free the space when you no longer need it.'
+  )
 }
 
 /** Fails if the keeper has undone the operation, having taken this server for dead. */

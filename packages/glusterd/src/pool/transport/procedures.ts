@@ -101,7 +101,13 @@ export const PROCEDURES = {
     }),
     reply: z.object({
       claimed: z.array(
-        z.object({ id: z.string(), realPath: z.string(), mountDirectory: z.string() }),
+        z.object({
+          id: z.string(),
+          realPath: z.string(),
+          mountDirectory: z.string(),
+          /** Where the directory's old files have been set aside. */
+          oldFiles: z.string().optional(),
+        }),
       ),
     }),
   },

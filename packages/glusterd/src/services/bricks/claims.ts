@@ -8,7 +8,7 @@
 import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
-import type { Log } from '@ashlar/core'
+import { type Clock, type Env, type Log, Mutex } from '@ashlar/core'
 import { z } from 'zod'
 import {
   discardCopy,
@@ -32,7 +32,9 @@ import {
 } from '../../system/brick-directory.ts'
 import { contains, locate, realPathOf } from '../../system/brick-location.ts'
 import { notAvailable } from '../../features/shared/placement.ts'
-import type { Brick, Volume } from '../../model/volume/volume.ts'
+import { hasOldFiles, oldFilesDirectory, putBack, setAside } from './old-files.ts'
+import { OfflineBricks } from './offline-bricks.ts'
+import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
 import { incomingBricks } from '../../model/definition/wanted-bricks.ts'
 
 const journalSchema = z.array(
@@ -42,26 +44,35 @@ const journalSchema = z.array(
     volumeId: z.string(),
     path: z.string(),
     before: directoryState,
+    /** Where the directory's old files are set aside. */
+    oldFiles: z.string().optional(),
     /** Set for the destination of a brick move, whose claim lasts as long as the job. */
     move: z
       .object({ sourcePeer: z.string(), sourcePath: z.string(), root: rootAttributes.nullable() })
       .optional(),
   }),
 )
+type Claimed = ReplyOf<'prepare'>['claimed']
 type Claim = z.infer<typeof journalSchema>[number]
 
 export class Claims {
   readonly #state: LocalState
   readonly #settings: Settings
   readonly #log: Log
+  readonly #clock: Clock
   readonly #file: string
+  readonly #offline: OfflineBricks
+  /** An operation can be undone while its claim still moves files. */
+  readonly #mutex = new Mutex()
   #claims: readonly Claim[]
 
   /** Throws StoreError when the journal is damaged. */
-  constructor(state: LocalState, settings: Settings, log: Log) {
+  constructor(state: LocalState, settings: Settings, { log, clock }: Env) {
     this.#state = state
     this.#settings = settings
     this.#log = log
+    this.#clock = clock
+    this.#offline = new OfflineBricks(join(state.copyFile.directory, 'offline.json'), log)
     this.#file = join(state.copyFile.directory, 'claims.json')
     try {
       this.#claims = journalSchema.parse(JSON.parse(readIfPresent(this.#file) ?? '[]'))
@@ -71,7 +82,11 @@ export class Claims {
   }
 
   /** Checks and claims the local bricks that the volume's operation adds. Throws ManagementError. */
-  claim(name: string, force: boolean, move = false): ReplyOf<'prepare'>['claimed'] {
+  claim(name: string, force: boolean, move = false): Promise<Claimed> {
+    return this.#mutex.run(() => this.#claim(name, force, move))
+  }
+
+  async #claim(name: string, force: boolean, move: boolean): Promise<Claimed> {
     const state = this.#state
     const operation = state.definition.operations.get(name)
     if (operation === undefined) {
@@ -82,7 +97,11 @@ export class Claims {
     const bricks = incomingBricks(current, pending).filter(({ peer }) => peer === state.serverId)
     if (bricks.length === 0) return []
     this.#refuseOverlap(operation.id, current, bricks)
-    const claims = bricks.map(({ id, hostname: host, path }): Claim => {
+    const unchanged = bricks.filter(({ path }) => this.#offline.isUnchanged(path))
+    const { sec, nsec } = this.#clock.wall()
+    const now = new Date(sec * 1000 + nsec / 1e6)
+    const claims = bricks.map((brick): Claim => {
+      const { id, hostname: host, path } = brick
       const claim = {
         operation: operation.id,
         volume: name,
@@ -90,6 +109,8 @@ export class Claims {
         path,
         before: inspectDirectory(path),
       }
+      const isHealed = !move && !unchanged.includes(brick) && joinsSet(current, pending)
+      if (isHealed && hasOldFiles(path)) return { ...claim, oldFiles: oldFilesDirectory(path, now) }
       const source = current?.bricks.find(old => old.id === id)
       if (!move || source === undefined) return claim
       const root = inspectDestination({ host, path })
@@ -97,19 +118,53 @@ export class Claims {
     })
     this.#save([...this.#claims, ...claims])
     const { workDirectory, rootPath } = this.#settings
-    return bricks.map(({ id, hostname: host, path }) => {
+    const claimed = bricks.map(({ id, hostname: host, path }, n) => {
       prepareBrick({ host, path }, { force, workDirectory, rootPath })
       claimBrick({ host, path }, pending.id)
       const replaced = current?.bricks.find(old => old.id === id && old.peer === state.serverId)
       if (move) markIncoming(path)
       else if (replaced !== undefined) state.setPort(path, state.port(replaced.path))
       const realPath = realPathOf(path)
-      return { id, realPath, mountDirectory: mountDirectory(realPath) }
+      return {
+        id,
+        realPath,
+        mountDirectory: mountDirectory(realPath),
+        oldFiles: claims[n]?.oldFiles,
+      }
     })
+    // The claim has changed the fingerprint, and the command may be repeated after a failure.
+    for (const { path } of unchanged) this.#offline.record(path)
+    for (const claim of claims) await this.#setAside(claim)
+    return claimed
+  }
+
+  async #setAside({ path, oldFiles }: Claim): Promise<void> {
+    if (oldFiles === undefined) return
+    try {
+      await setAside(path, oldFiles)
+    } catch (error) {
+      throw new ManagementError(
+        'BRICK_INVALID',
+        `The old files in ${path} cannot be set aside: ${(error as Error).message}. Use an empty directory.`,
+      )
+    }
+    this.#log.warning('the old files of a new brick are set aside', { path, oldFiles })
+  }
+
+  /** Call before bricks are stopped. */
+  followOffline(): void {
+    const state = this.#state
+    const bricks = state.volumes().flatMap(volume => state.localBricks(volume))
+    this.#offline.follow(bricks.filter(({ offline }) => offline === true).map(({ path }) => path))
   }
 
   /** Ends the claims of operations that are over. No process may be serving an unused directory. */
-  async settle(definition: Definition): Promise<void> {
+  settle(definition: Definition): Promise<void> {
+    return this.#mutex.run(() => this.#settle(definition))
+  }
+
+  async #settle(definition: Definition): Promise<void> {
+    this.followOffline()
     // The definition may be older than a claim that was made while the caller stopped bricks.
     const running = [definition, this.#state.definition].flatMap(each => [
       ...each.operations.values(),
@@ -118,8 +173,10 @@ export class Claims {
     const over = this.#claims.filter(claim => !running.some(({ id }) => id === claim.operation))
     if (over.length === 0) return
     for (const claim of over.toReversed()) {
-      if (this.#becameBrick(claim)) continue
+      const isBrick = this.#becameBrick(claim)
       try {
+        if (claim.oldFiles !== undefined) await putBack(claim.path, claim.oldFiles, isBrick)
+        if (isBrick) continue
         if (this.#holdsAbortedCopy(claim)) await discardCopy(claim.path, claim.move?.root ?? null)
         restoreDirectory(claim.path, claim.before)
       } catch (error) {
@@ -176,4 +233,10 @@ export class Claims {
     }
     this.#claims = claims
   }
+}
+
+/** True if the incoming bricks join sets that hold data, rather than forming new sets. */
+function joinsSet(current: Volume | undefined, pending: Volume): boolean {
+  if (current?.status !== 'started' || setWidth(pending) === 1) return false
+  return pending.bricks.length / setWidth(pending) === current.bricks.length / setWidth(current)
 }

@@ -1,0 +1,124 @@
+import * as fs from 'node:fs'
+import { join } from 'node:path'
+import { silentLog } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
+import { scratchParent, until } from '@ashlar/testkit'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { inspectDirectory, own, restoreDirectory } from '../../system/brick-directory.ts'
+import { OfflineBricks } from './offline-bricks.ts'
+import { hasOldFiles, oldFilesDirectory, putBack, setAside } from './old-files.ts'
+
+const BLAME = own('trusted.afr.gv0-client-0')
+
+let base: string
+let brick: string
+let aside: string
+
+beforeEach(() => {
+  base = fs.mkdtempSync(join(scratchParent(), 'old-files-'))
+  brick = join(base, 'brick')
+  aside = oldFilesDirectory(brick, new Date(0))
+  fs.mkdirSync(join(brick, '.glusterfs/indices'), { recursive: true })
+  fs.writeFileSync(join(brick, 'file'), 'old')
+  fs.writeFileSync(Buffer.concat([Buffer.from(`${brick}/`), Buffer.from([0xff])]), '')
+  sys.lsetxattr(brick, BLAME, Buffer.alloc(12, 1))
+})
+afterEach(() => fs.rmSync(base, { recursive: true }))
+
+function stateOf(path: string): unknown {
+  const names = ['', '.glusterfs'].map(each => fs.readdirSync(join(path, each), 'latin1').sort())
+  return [names, sys.lgetxattr(path, BLAME)]
+}
+
+describe('old files', () => {
+  it('are set aside with their handles, indices and the changelog of the root', async () => {
+    const before = stateOf(brick)
+    expect(hasOldFiles(brick)).toBe(true)
+    await setAside(brick, aside)
+    expect(hasOldFiles(brick)).toBe(false)
+    expect(stateOf(aside)).toEqual(before)
+  })
+
+  it('do not include an empty lost+found, but a changelog alone', () => {
+    const empty = join(base, 'empty')
+    fs.mkdirSync(join(empty, 'lost+found'), { recursive: true })
+    expect(hasOldFiles(empty)).toBe(false)
+    sys.lsetxattr(empty, BLAME, Buffer.alloc(12))
+    expect(hasOldFiles(empty)).toBe(true)
+  })
+
+  it('return after an undone command, also if the brick had started', async () => {
+    const before = stateOf(brick)
+    await setAside(brick, aside)
+    fs.mkdirSync(join(brick, '.glusterfs/indices/xattrop'), { recursive: true })
+    await putBack(brick, aside, false)
+    expect(stateOf(brick)).toEqual(before)
+  })
+
+  it('return after a crash in the middle of the move', async () => {
+    const before = stateOf(brick)
+    await setAside(brick, aside)
+    fs.renameSync(join(aside, 'file'), join(brick, 'file'))
+    fs.renameSync(aside, `${aside}.partial`)
+    await putBack(brick, aside, true)
+    expect(stateOf(brick)).toEqual(before)
+  })
+
+  it('stay aside once the brick has started for its volume', async () => {
+    await setAside(brick, aside)
+    fs.mkdirSync(join(brick, '.glusterfs/indices'))
+    await putBack(brick, aside, true)
+    expect(fs.readdirSync(brick)).toEqual(['.glusterfs'])
+  })
+
+  it('are not deleted with the handles of an unused directory', async () => {
+    const before = { ...inspectDirectory(brick), hadHandles: false }
+    await setAside(brick, aside)
+    expect(() => restoreDirectory(brick, before)).toThrow(/ENOTEMPTY/)
+    expect(fs.readFileSync(join(aside, 'file'), 'utf8')).toBe('old')
+  })
+})
+
+describe('the directory of an offline brick', () => {
+  const open = (): OfflineBricks => new OfflineBricks(join(base, 'offline.json'), silentLog)
+
+  function stopped(): OfflineBricks {
+    const offline = open()
+    const fd = fs.openSync(brick, 'r')
+    sys.flock(fd, sys.LOCK_EX)
+    offline.follow([brick])
+    fs.closeSync(fd)
+    offline.follow([brick])
+    return offline
+  }
+
+  it('is recognized, also after a restart, until the brick is online again', () => {
+    const offline = stopped()
+    expect(open().isUnchanged(brick)).toBe(true)
+    offline.follow([])
+    expect(open().isUnchanged(brick)).toBe(false)
+  })
+
+  it('is not recognized if no process was serving it', () => {
+    const offline = open()
+    offline.follow([brick])
+    offline.follow([brick])
+    expect(offline.isUnchanged(brick)).toBe(false)
+  })
+
+  it('is not recognized after a copy has taken its place', () => {
+    const offline = stopped()
+    fs.renameSync(brick, join(base, 'original'))
+    fs.mkdirSync(join(brick, '.glusterfs'), { recursive: true })
+    expect(offline.isUnchanged(brick)).toBe(false)
+  })
+
+  it('is not recognized after files were restored into it', async () => {
+    const offline = stopped()
+    await until('the ctime has advanced', 1000, () => {
+      fs.utimesSync(brick, 0, 0)
+      return !offline.isUnchanged(brick)
+    })
+    expect(open().isUnchanged(brick)).toBe(false)
+  })
+})
