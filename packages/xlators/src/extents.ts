@@ -21,6 +21,8 @@ import {
 } from '@ashlar/core'
 
 const SECTOR_BYTES = 512
+/** The smallest hole that a file system keeps. */
+const ZERO_PAGE = Buffer.alloc(4096)
 /** A file system allocates up to this for the last block and the xattrs of a file. */
 const OVERHEAD_BYTES = 16 * 1024
 /** A larger file is worth a request for its preallocated ranges in any case. */
@@ -48,7 +50,10 @@ export interface ExtentQuery {
   readonly end?: number
   /** The longest data extent. */
   readonly maxBytes: number
-  /** Data is rounded outward to multiples of this, which saves requests. It divides `maxBytes`. */
+  /**
+   * The data of a sparse file is rounded outward to multiples of this divisor of `maxBytes`, which
+   * saves requests. `extentsIn` finds the smaller holes.
+   */
   readonly alignBytes?: number
 }
 
@@ -60,15 +65,21 @@ export function isSparse({ blocks, size }: Usage): boolean {
   return blocks * SECTOR_BYTES < size
 }
 
+/** The file occupies more than its size explains. */
+export function isOverallocated({ blocks, size }: Usage): boolean {
+  return blocks * SECTOR_BYTES > size + OVERHEAD_BYTES
+}
+
 /**
  * Yields data and holes in order, and then the preallocated ranges, which punching a hole would
  * free again. A file that cannot seek is all data.
  */
 export async function* extentsOf(query: ExtentQuery): AsyncGenerator<Extent> {
-  const { files, stat, start = 0, end = Number.POSITIVE_INFINITY, maxBytes, alignBytes = 1 } = query
+  const { files, stat, start = 0, end = Number.POSITIVE_INFINITY, maxBytes } = query
+  // Preallocation can hide holes from the block count, and the caller would then fill them.
+  const alignBytes = Math.min(query.alignBytes ?? 1, isSparse(stat) ? maxBytes : ZERO_PAGE.length)
   const size = Math.min(end, stat.size)
-  const surplus = stat.blocks * SECTOR_BYTES - stat.size
-  const plain = stat.size <= SMALL_FILE_BYTES && surplus >= 0 && surplus <= OVERHEAD_BYTES
+  const plain = stat.size <= SMALL_FILE_BYTES && !isSparse(stat) && !isOverallocated(stat)
   const first = plain ? undefined : await reservedPage(files[0], start)
   const preallocated = first !== undefined && (first.ranges.length > 0 || first.next > 0)
 
@@ -89,6 +100,18 @@ export async function* extentsOf(query: ExtentQuery): AsyncGenerator<Extent> {
     if (next <= offset) break
     offset = next
   }
+}
+
+/** Divides data that was read in rounded extents into its holes, the pages of zeros, and the rest. */
+export function extentsIn(data: Buffer): Extent[] {
+  const extents: Extent[] = []
+  for (let at = 0; at < data.length; at += ZERO_PAGE.length) {
+    const end = Math.min(at + ZERO_PAGE.length, data.length)
+    const kind = data.compare(ZERO_PAGE, 0, end - at, at, end) === 0 ? 'hole' : 'data'
+    const offset = extents.at(-1)?.kind === kind ? (extents.pop() as Extent).offset : at
+    extents.push({ kind, offset, length: end - offset })
+  }
+  return extents
 }
 
 /** Preallocates an extent of a copy. A file system without fallocate is no failure. */

@@ -1,7 +1,8 @@
 // Two bricks on real directories and sockets. After a seal their trees must be identical.
 import { createHash } from 'node:crypto'
 import * as fs from 'node:fs'
-import { Dict, Errno, ROOT_CTX } from '@ashlar/core'
+import { tmpdir } from 'node:os'
+import { Dict, Errno, KEEP_SIZE, ROOT_CTX } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { Dice, errnoOf, good, scratchParent, sized, SocketBrick, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
@@ -74,8 +75,10 @@ describe('a brick move', () => {
     expect(fs.readdirSync(`${home}/target/.glusterfs`).join()).not.toContain('incoming')
   }
 
-  beforeEach(async () => {
-    home = fs.mkdtempSync(`${scratchParent()}/ashlar-move-`)
+  beforeEach(async ({ task }) => {
+    // tmpfs does not report preallocated ranges.
+    const parent = task.name.includes('preallocation') ? tmpdir() : scratchParent()
+    home = fs.mkdtempSync(`${parent}/ashlar-move-`)
     fs.mkdirSync(`${home}/source`)
     fs.mkdirSync(`${home}/target/.glusterfs`, { recursive: true })
     fs.writeFileSync(`${home}/target/${INCOMING_MARKER}`, '{}')
@@ -178,6 +181,26 @@ describe('a brick move', () => {
     await sealAndCompare()
     expect(fs.statSync(`${home}/target/b/sparse`).birthtimeMs).toBe(before.birthtimeMs)
     expect(fs.readdirSync(`${home}/target/${index}`)).toEqual(['a'])
+  })
+
+  test('copies preallocation, and mirrors its changes', async () => {
+    const { volume } = source
+    const MiB = 1024 * 1024
+    await volume.write('/f', 'start')
+    const fd = await volume.open('/f')
+    const reserve = async (flags: number, offset: number) =>
+      good(await volume.top.fallocate(ROOT_CTX, { fd, flags, offset, length: 2 * MiB }))
+    const used = () => Math.round((fs.statSync(`${home}/target/f`).blocks * 512) / MiB)
+    await reserve(0, 4 * MiB)
+    await reserve(KEEP_SIZE, 8 * MiB)
+    await start()
+    await reaches('complete')
+    expect(used()).toBe(4)
+    await reserve(KEEP_SIZE, 16 * MiB)
+    good(await volume.top.discard(ROOT_CTX, { fd, offset: 4 * MiB, length: MiB }))
+    fd.unref()
+    await sealAndCompare()
+    expect(used()).toBe(5)
   })
 
   test('empties a directory that was deleted as a tree and created again with its gfid', async () => {

@@ -1,9 +1,9 @@
-/**
- * Copies the attributes and the changed ranges of one object to the destination, keeping holes.
- */
+/** Copies the attributes and the changed ranges of one object, with holes and preallocation. */
 
-import { Errno, type Gfid, gfidText } from '@ashlar/core'
+import { type ByteRange, type Gfid, gfidText } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { extentsOf, type Seeker } from '../../extents.ts'
+import { seekIn } from '../posix/allocate.ts'
 import { type Brick, isRegular } from '../posix/brick.ts'
 import { type DataChange, rangesOf } from './pending-changes.ts'
 import type { Send } from './connection.ts'
@@ -11,7 +11,7 @@ import { checksumOf, locate, must, openFile, readAttributes } from './disk.ts'
 
 /** File data in one command. */
 export const CHUNK_BYTES = 512 * 1024
-const HOLES_PER_COMMAND = 1024
+const RANGES_PER_COMMAND = 1024
 
 export interface ObjectCopy {
   readonly gfid: Gfid
@@ -19,12 +19,6 @@ export interface ObjectCopy {
   /** The destination probably has the data: send only chunks whose checksums differ. */
   readonly compare?: boolean
   readonly progress?: (bytes: number) => void
-}
-
-interface Extent {
-  readonly offset: number
-  readonly length: number
-  readonly hole: boolean
 }
 
 /**
@@ -38,27 +32,32 @@ export async function copyObject(brick: Brick, send: Send, copy: ObjectCopy): Pr
   const object = locate(brick, copy.gfid)
   if (object === undefined) return void (await send('remove', { gfid }))
   const attributes = readAttributes(brick, object)
-  const size = isRegular(object.stat.mode) ? object.stat.size : undefined
-  const ranges = rangesOf(copy.change, size ?? 0)
+  const { stat } = object
+  const size = isRegular(stat.mode) ? stat.size : undefined
+  const ranges = size === undefined ? [] : rangesOf(copy.change)
   if (ranges.length === 0) return void (await send('update', { gfid, size, attributes }))
 
   const fd = openFile(brick, object.path, sys.O.RDONLY)
+  const file: Seeker = args => seekIn(fd, args)
+  async function* changedExtents(): ReturnType<typeof extentsOf> {
+    for (const [start, end] of ranges)
+      yield* extentsOf({ files: [file], stat, start, end, maxBytes: CHUNK_BYTES })
+  }
   try {
     // The last chunk travels with the attributes, so a small file takes one round trip.
-    let holes: [number, number][] = []
+    let holes: ByteRange[] = []
+    let reserved: ByteRange[] = []
     let chunk: { offset: number; data: Buffer } | undefined
-    for (const { offset, length, hole } of extentsOf(fd, ranges)) {
-      if (chunk !== undefined || holes.length === HOLES_PER_COMMAND) {
-        const update = { gfid, size, holes, offset: chunk?.offset }
+    for await (const { kind, offset, length } of changedExtents()) {
+      if (chunk !== undefined || holes.length + reserved.length === RANGES_PER_COMMAND) {
+        const update = { gfid, size, holes, reserved, offset: chunk?.offset }
         if ((await send('update', update, chunk?.data)) === null) return
-        holes = []
-        chunk = undefined
+        ;[holes, reserved, chunk] = [[], [], undefined]
       }
-      copy.progress?.(length)
-      if (hole) {
-        holes.push([offset, length])
-        continue
-      }
+      if (kind === 'reserved') reserved.push([offset, length])
+      else copy.progress?.(length)
+      if (kind === 'hole') holes.push([offset, length])
+      if (kind !== 'data') continue
       const buffer = Buffer.allocUnsafe(length)
       const count = must<number>(await sys.preadFully(fd, buffer, offset), `read ${object.path}`)
       const data = buffer.subarray(0, count)
@@ -67,26 +66,9 @@ export async function copyObject(brick: Brick, send: Send, copy: ObjectCopy): Pr
         (await send('checksum', { gfid, offset, length: count })) === checksumOf(data)
       if (!same) chunk = { offset, data }
     }
-    await send('update', { gfid, size, holes, offset: chunk?.offset, attributes }, chunk?.data)
+    const last = { gfid, size, holes, reserved, offset: chunk?.offset, attributes }
+    await send('update', last, chunk?.data)
   } finally {
     sys.close(fd)
-  }
-}
-
-function* extentsOf(fd: number, ranges: readonly [number, number][]): Generator<Extent> {
-  const seek = (offset: number, whence: number, end: number): number => {
-    const found = sys.lseek(fd, offset, whence)
-    return found === -Errno.ENXIO ? end : Math.min(end, must(found, 'seek'))
-  }
-  for (const [start, end] of ranges) {
-    for (let offset = start; offset < end; ) {
-      const data = seek(offset, sys.SEEK_DATA, end)
-      if (data > offset) yield { offset, length: data - offset, hole: true }
-      const dataEnd = data === end ? end : seek(data, sys.SEEK_HOLE, end)
-      for (offset = data; offset < dataEnd; offset += CHUNK_BYTES) {
-        yield { offset, length: Math.min(CHUNK_BYTES, dataEnd - offset), hole: false }
-      }
-      offset = dataEnd
-    }
   }
 }

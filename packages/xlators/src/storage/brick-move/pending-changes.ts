@@ -3,7 +3,7 @@
  * copied. It records where to read again, not what was written, so replaying it is idempotent.
  */
 
-import type { Gfid } from '@ashlar/core'
+import { assert, type Gfid } from '@ashlar/core'
 
 /** Granularity of changed ranges. */
 export const BLOCK_BYTES = 64 * 1024
@@ -61,18 +61,19 @@ export class PendingChanges {
   }
 }
 
-/** The changed ranges of a file of `size` bytes: start and end, ascending and disjoint. */
-export function rangesOf({ from, blocks }: DataChange, size: number): [number, number][] {
+/** The changed ranges: start and end, ascending and disjoint. The last end can be Infinity. */
+export function rangesOf({ from, blocks }: DataChange): [number, number][] {
   const ranges: [number, number][] = []
   const add = (start: number, end: number): void => {
     if (start >= end) return
     const last = ranges.at(-1)
+    assert(last === undefined || last[1] <= start, 'changed ranges overlap')
     if (last?.[1] === start) last[1] = end
     else ranges.push([start, end])
   }
   for (const block of [...blocks].sort((a, b) => a - b)) {
-    add(block * BLOCK_BYTES, Math.min((block + 1) * BLOCK_BYTES, from, size))
+    add(block * BLOCK_BYTES, Math.min((block + 1) * BLOCK_BYTES, from))
   }
-  add(from, size)
+  add(from, Number.POSITIVE_INFINITY)
   return ranges
 }

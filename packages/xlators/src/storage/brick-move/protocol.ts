@@ -82,6 +82,8 @@ export interface Update {
   readonly size?: number | undefined
   /** Offsets and lengths. */
   readonly holes?: readonly (readonly [number, number])[] | undefined
+  /** Likewise; they are preallocated after the holes have been punched. */
+  readonly reserved?: readonly (readonly [number, number])[] | undefined
   /** Where the command's data belongs. */
   readonly offset?: number | undefined
   readonly attributes?: Attributes | undefined

@@ -149,20 +149,26 @@ export class Receiver {
     return since
   }
 
-  #update({ gfid, size, holes = [], offset = 0, attributes }: Update, data?: Buffer): true | null {
+  #update(update: Update, data?: Buffer): true | null {
+    const { gfid, size, holes = [], reserved = [], offset = 0, attributes } = update
     const object = locate(this.#brick, gfidFrom(gfid))
     if (object === undefined) return null
     const resized = size !== undefined && size !== object.stat.size
-    if (data !== undefined && this.#brick.reserveReached) {
+    if ((data !== undefined || reserved.length > 0) && this.#brick.reserveReached) {
       throw new Error('its file system is full up to storage.reserve')
     }
-    if (resized || holes.length > 0 || data !== undefined) {
+    if (resized || holes.length + reserved.length > 0 || data !== undefined) {
       this.#withFile(object, fd => {
         if (resized) must(sys.ftruncate(fd, size), 'set the size of a file')
         for (const [start, length] of holes) {
           const next = sys.lseek(fd, start, sys.SEEK_DATA)
-          if (next === -Errno.ENXIO || next >= start + length) continue
-          must(sys.fallocate(fd, PUNCH, start, length), 'punch a hole')
+          // A range without data may still be preallocated. Freeing that is optional.
+          const punched = sys.fallocate(fd, PUNCH, start, length)
+          if (next !== -Errno.ENXIO && next < start + length) must(punched, 'punch a hole')
+        }
+        for (const [start, length] of reserved) {
+          const result = sys.fallocate(fd, sys.FALLOC_FL_KEEP_SIZE, start, length)
+          if (result !== -Errno.EOPNOTSUPP) must(result, 'preallocate')
         }
         for (let done = 0; data !== undefined && done < data.length; ) {
           done += must<number>(sys.pwrite(fd, data.subarray(done), offset + done), 'write')

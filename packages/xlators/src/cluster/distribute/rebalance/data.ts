@@ -9,17 +9,21 @@
  */
 
 import { delay, Errno, failure, type Fd, type Iatt, type Subvolume } from '@ashlar/core'
+import {
+  type Extent,
+  extentsIn,
+  extentsOf,
+  isSparse,
+  reserve,
+  type Seeker,
+  seekerOf,
+} from '../../../extents.ts'
 import { ReadFence, fenceXdata } from '../../shared/read-fence.ts'
 import { MigrationError, type Move, must, stepError, throwIfStopped, together } from './steps.ts'
 
 const BLOCK_BYTES = 1024 * 1024
 /** Blocks of one file in flight. */
 const WINDOW_BLOCKS = 4
-/** A run of zeros of this size stays a hole. */
-const PAGE_BYTES = 4096
-const ZERO_PAGE = Buffer.alloc(PAGE_BYTES)
-const SECTOR_BYTES = 512
-const SEEK_DATA = 0
 /** Comparisons of one block, or of the sizes, before the attempt is given up. */
 const ROUNDS_MAX = 60
 /** Gives a repeat that is in flight time to arrive. */
@@ -35,12 +39,17 @@ type End = readonly [subvolume: Subvolume, fd: Fd]
 
 /** `stat`: the source when it was marked. Later changes reach the destination through clients. */
 export async function copyData(copy: Copy, stat: Iatt): Promise<void> {
-  const sparse = isSparse(stat)
-  const source: End = [copy.source, copy.sourceFd]
-  await eachBlock(copy, stat.size, sparse ? [source] : [], async (offset, length) => {
-    const data = await read(copy, source, offset, length)
-    for (const [from, to] of sparse ? nonZeroRuns(data) : [[0, data.length] as const]) {
-      await write(copy, data.subarray(from, to), offset + from)
+  await eachExtent(copy, stat, [], async extent => {
+    const { kind, offset, length } = extent
+    if (kind === 'reserved') {
+      const failed = await reserve(copy.destination, copy.ctx, copy.destinationFd, extent)
+      if (failed !== undefined) throw stepError('fallocate', failed)
+    }
+    if (kind !== 'data') return
+    const data = await read(copy, [copy.source, copy.sourceFd], offset, length)
+    for (const part of isSparse(stat) ? extentsIn(data) : [{ kind, offset: 0, length }]) {
+      const bytes = data.subarray(part.offset, part.offset + part.length)
+      if (part.kind === 'data') await write(copy, bytes, offset + part.offset)
     }
     copy.copied(length)
   })
@@ -50,20 +59,18 @@ export async function copyData(copy: Copy, stat: Iatt): Promise<void> {
 export async function verifyData(copy: Copy): Promise<Iatt> {
   await syncSource(copy)
   const stat = await sourceOnceNotShorter(copy)
-  const ends: End[] = [
-    [copy.source, copy.sourceFd],
-    [copy.destination, copy.destinationFd],
-  ]
-  // A client may have punched a hole into the source before the migrator stored that range.
-  const sought = isSparse(stat) ? ends : []
   let repaired = false
-  await eachBlock(copy, stat.size, sought, async (offset, length) => {
-    if (await verifyBlock(copy, offset, length)) repaired = true
+  let holes = false
+  // A client may have punched a hole into the source before the migrator stored that range.
+  await eachExtent(copy, stat, [[copy.destination, copy.destinationFd]], async extent => {
+    holes ||= extent.kind === 'hole'
+    if (extent.kind === 'data' && (await verifyBlock(copy, extent.offset, extent.length)))
+      repaired = true
   })
   // A repair that races with a truncation extends the destination.
   if (repaired) await sourceOnceNotShorter(copy)
   // The files may end in a hole, where no block was compared.
-  if (sought.length > 0) await verifyBlock(copy, stat.size - 1, 1)
+  if (holes) await verifyBlock(copy, stat.size - 1, 1)
   return stat
 }
 
@@ -142,23 +149,22 @@ function wrongSpan(
   return [from, to]
 }
 
-/** Runs `work` on the blocks below `size`. With `sought`, only where one of these files has data. */
-async function eachBlock(
+/** Runs `work` on the extents of the source. A block is data also where one of `others` has data. */
+async function eachExtent(
   copy: Copy,
-  size: number,
-  sought: readonly End[],
-  work: (offset: number, length: number) => Promise<void>,
+  stat: Iatt,
+  others: readonly End[],
+  work: (extent: Extent) => Promise<void>,
 ): Promise<void> {
+  const seeker = ([subvolume, fd]: End): Seeker => seekerOf(subvolume, copy.ctx, fd)
+  const files = [seeker([copy.source, copy.sourceFd]), ...others.map(seeker)] as const
+  const extents = extentsOf({ files, stat, maxBytes: BLOCK_BYTES, alignBytes: BLOCK_BYTES })
   const running: Promise<void>[] = []
   try {
-    for (let offset = 0; offset < size; offset += BLOCK_BYTES) {
+    for await (const extent of extents) {
       throwIfStopped(copy)
-      if (sought.length > 0) {
-        const starts = await Promise.all(sought.map(end => nextData(copy, end, offset)))
-        offset = Math.floor(Math.min(size, ...starts) / BLOCK_BYTES) * BLOCK_BYTES
-      }
       if (running.length === WINDOW_BLOCKS) await running.shift()
-      const block = work(offset, Math.min(BLOCK_BYTES, size - offset))
+      const block = work(extent)
       block.catch(() => undefined)
       running.push(block)
     }
@@ -166,13 +172,6 @@ async function eachBlock(
     await Promise.allSettled(running)
   }
   await Promise.all(running)
-}
-
-/** A subvolume that cannot seek is read whole. */
-async function nextData({ ctx }: Copy, [subvolume, fd]: End, offset: number): Promise<number> {
-  const reply = await subvolume.seek(ctx, { fd, offset, what: SEEK_DATA })
-  if (reply.ok) return Math.max(offset, reply.offset)
-  return reply.errno === Errno.ENXIO ? Number.POSITIVE_INFINITY : offset
 }
 
 /** Returns fewer bytes only at the end of the file. */
@@ -190,20 +189,4 @@ async function write(copy: Copy, data: Buffer, offset: number): Promise<void> {
   const args = { fd: copy.destinationFd, data, offset, flags: 0 }
   const { written } = await must('write', copy.destination.writev(copy.ctx, args))
   if (written < data.length) throw stepError('write', failure(Errno.ENOSPC))
-}
-
-function isSparse({ blocks, size }: Iatt): boolean {
-  return blocks * SECTOR_BYTES < size
-}
-
-function nonZeroRuns(data: Buffer): [from: number, to: number][] {
-  const runs: [number, number][] = []
-  for (let from = 0; from < data.length; from += PAGE_BYTES) {
-    const to = Math.min(from + PAGE_BYTES, data.length)
-    if (data.compare(ZERO_PAGE, 0, to - from, from, to) === 0) continue
-    const last = runs.at(-1)
-    if (last?.[1] === from) last[1] = to
-    else runs.push([from, to])
-  }
-  return runs
 }

@@ -29,9 +29,9 @@ export interface Xattrs {
 
 /**
  * Makes the user's xattrs equal, except the access ACL: that sets permission bits, and so belongs
- * to the commit. Every write is checked against the source after `barrier`, as for data.
+ * to the commit. Every write is checked against the source after `fence`, as for data.
  */
-export async function copyXattrs(move: Move, barrier?: () => Promise<void>): Promise<Xattrs> {
+export async function copyXattrs(move: Move, fence?: () => Promise<void>): Promise<Xattrs> {
   const { ctx, source, destination } = move
   const loc = inodeLoc(move.inode)
   for (let round = 0; round < ROUNDS_MAX; round++) {
@@ -50,7 +50,7 @@ export async function copyXattrs(move: Move, barrier?: () => Promise<void>): Pro
     if (dict.size === 0 && surplus.length === 0) return { source: wanted, destination: stored }
     await removeXattrs(move, destination, surplus)
     if (dict.size > 0) await must('setxattr', destination.setxattr(ctx, { loc, dict, flags: 0 }))
-    await barrier?.()
+    await fence?.()
   }
   throw new MigrationError('retry', 'the extended attributes keep changing')
 }

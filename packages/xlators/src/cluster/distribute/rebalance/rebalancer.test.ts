@@ -1,7 +1,16 @@
 /** Whole jobs on bricks in this process. e2e/rebalance*.ts and the simulator add clients and faults. */
 
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
-import { Dict, Errno, LINKTO_KEY, LINKTO_MODE, NO_CAPABILITIES, S_IFREG } from '@ashlar/core'
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import {
+  Dict,
+  Errno,
+  KEEP_SIZE,
+  LINKTO_KEY,
+  LINKTO_MODE,
+  NO_CAPABILITIES,
+  S_IFREG,
+} from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import {
   breakableLink,
@@ -34,8 +43,10 @@ const ashlarPosix: typeof posix = {
 
 let home: string
 let volume: TestVolume | undefined
-beforeEach(async () => {
-  home = mkdtempSync(`${scratchParent()}/ashlar-rebalance-`)
+beforeEach(async ({ task }) => {
+  // tmpfs does not report preallocated ranges.
+  const parent = task.name.includes('preallocation') ? tmpdir() : scratchParent()
+  home = mkdtempSync(`${parent}/ashlar-rebalance-`)
   for (const n of [0, 1, 2, 3]) mkdirSync(`${home}/${n}`)
   const small = await start(3)
   for (const { dir } of threeBricks.directories.slice(1)) good(await small.mkdir(dir))
@@ -130,4 +141,20 @@ it('removes a stale linkto file that the destination has under an earlier name',
   expect(rebalancer.progress.problems).toEqual([])
   expect(readdirSync(`${home}/3/dir00`)).not.toContain('earlier')
   expect(readFileSync(`${home}/3/dir00/1000`, 'utf8')).toBe('1000')
+})
+
+it('migrates the holes and the preallocation of a file', async () => {
+  const MiB = 1024 * 1024
+  const { top, ctx } = volume!
+  const fd = await volume!.open('/dir00/1000')
+  good(await volume!.writeFd(fd, 'end', 8 * MiB))
+  for (const offset of [2 * MiB, 16 * MiB])
+    good(await top.fallocate(ctx, { fd, flags: KEEP_SIZE, offset, length: MiB }))
+  fd.unref()
+  const layouts = job('fix-layout')
+  await layouts.run()
+  await job('rebalance', { ...layouts.checkpoint, pass: 1, after: [] }).run()
+  const moved = `${home}/3/dir00/1000`
+  expect(Math.round((statSync(moved).blocks * 512) / MiB)).toBe(2)
+  expect(readFileSync(moved, 'latin1').replaceAll('\0', '')).toBe('1000end')
 })

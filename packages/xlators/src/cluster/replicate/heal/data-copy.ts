@@ -1,10 +1,18 @@
 /**
  * Copies a file's data from the heal source to the sinks, one window at a time. Identical ranges
- * are skipped and holes are preserved. The caller holds the window's lock.
+ * are skipped; holes and preallocation are preserved. The caller holds the window's lock.
  * Source: xlators/cluster/afr/src/afr-self-heal-data.c.
  */
 
-import { Dict, Errno, type Fd, OpenFlag, type Step, type Subvolume } from '@ashlar/core'
+import { Dict, Errno, type Fd, type Iatt, OpenFlag, type Step, type Subvolume } from '@ashlar/core'
+import {
+  type Extent,
+  extentsIn,
+  extentsOf,
+  reserve,
+  type Seeker,
+  seekerOf,
+} from '../../../extents.ts'
 import {
   type ChildMask,
   has,
@@ -16,8 +24,6 @@ import {
 import type { HealJob } from './job.ts'
 
 export const BLOCK_BYTES = 128 * 1024
-/** seek(2): the next byte of data. */
-const SEEK_DATA = 0
 
 /** The state of one data heal: its source, its sinks, and the sinks that have failed. */
 export class DataCopy {
@@ -98,24 +104,21 @@ export class DataCopy {
     return lost
   }
 
-  /**
-   * The offset of the next data at or after `offset`, or `end` if there is none. A range that is a
-   * hole on the source and all sinks needs no copy; beyond its end, a sink counts as a hole.
-   */
-  async nextData(offset: number, end: number): Promise<number> {
-    if (!this.#sparse) return offset
-    const sinks = indices(this.activeSinks).filter(sink => (this.#sizes[sink] ?? 0) > offset)
-    const members = sinks.reduce((all, sink) => all | only(sink), only(this.source))
+  /** The source's extents, in windows. A hole counts as data where a sink has old data. */
+  extents(stat: Iatt, window: number): AsyncGenerator<Extent> {
     const { set, ctx } = this.#job
-    const replies = await set.onAll(members, child =>
-      child.seek(ctx, { fd: this.#reader, offset, what: SEEK_DATA }),
-    )
-    const found = indices(members).map(index => {
-      const reply = replies[index]
-      if (reply?.ok === true) return Math.max(offset, reply.offset)
-      return reply?.errno === Errno.ENXIO ? end : offset
+    const seeker = (index: number): Seeker => seekerOf(set.child(index), ctx, this.#reader)
+    const sinks = indices(this.activeSinks).filter(sink => (this.#sizes[sink] ?? 0) > 0)
+    const files = [seeker(this.source), ...sinks.map(seeker)] as const
+    return extentsOf({ files, stat, maxBytes: window, alignBytes: window })
+  }
+
+  async reserve(extent: Extent): Promise<void> {
+    const { set, ctx } = this.#job
+    await set.onAll(this.activeSinks & set.dataBricks, async (child, sink) => {
+      const failed = await reserve(child, ctx, this.#writer, extent)
+      if (failed !== undefined) this.fail(sink, failed.errno)
     })
-    return Math.min(end, ...found)
   }
 
   /** Copies one window. An errno when the source cannot be read. */
@@ -177,19 +180,17 @@ export class DataCopy {
   }
 
   /**
-   * Splits a window into writes and holes. For a sparse source, blocks of zeros become holes, and
+   * Splits a window into writes and holes. For a sparse source, pages of zeros become holes, and
    * are skipped beyond the sink's old size. Otherwise each written block would allocate the zeros
    * around it.
    */
   #pieces(sink: number, offset: number, data: Buffer): Piece[] {
     if (!this.#sparse) return data.length === 0 ? [] : [{ offset, data, hole: false }]
-    const pieces: Piece[] = []
-    for (let at = 0; at < data.length; at += BLOCK_BYTES) {
-      const hole = isZero(data.subarray(at, at + BLOCK_BYTES))
-      const before = pieces.at(-1)?.hole === hole ? pieces.pop() : undefined
-      const start = before === undefined ? at : before.offset - offset
-      pieces.push({ offset: offset + start, data: data.subarray(start, at + BLOCK_BYTES), hole })
-    }
+    const pieces = extentsIn(data).map(part => ({
+      offset: offset + part.offset,
+      data: data.subarray(part.offset, part.offset + part.length),
+      hole: part.kind === 'hole',
+    }))
     const size = this.#sizes[sink] ?? 0
     return pieces.filter(piece => !piece.hole || piece.offset < size)
   }
@@ -200,10 +201,4 @@ interface Piece {
   readonly offset: number
   readonly data: Buffer
   readonly hole: boolean
-}
-
-const ZEROS = Buffer.alloc(BLOCK_BYTES)
-
-function isZero(data: Buffer): boolean {
-  return data.equals(ZEROS.subarray(0, data.length))
 }

@@ -1,6 +1,7 @@
 /** Heals of data and attributes over real bricks, set up as an outage leaves them. */
 
-import { Errno, failure, type Gfid, gfidText, SetAttr } from '@ashlar/core'
+import { readFileSync, statSync } from 'node:fs'
+import { Errno, failure, type Gfid, gfidText, KEEP_SIZE, SetAttr } from '@ashlar/core'
 import { BrickSet, good, type SetGraph } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
 import { arbiter } from '../../../features/arbiter/index.ts'
@@ -46,6 +47,27 @@ it('heals the data and attributes of one file', async () => {
   const times = stats.map(stat => [stat.mtime, stat.mtimeNsec, stat.ctime, stat.ctimeNsec])
   expect([times[0], times[1]]).toContainEqual(times[2])
   expect(await healInode(bareSet(), gfid)).toEqual({ kind: 'clean' })
+})
+
+it.each([
+  ['a small new file', 1000, ''],
+  ['a sparse file', 3_000_000, 'old data in what is a hole now'],
+])('gives %s the holes and the preallocation of the source', async (_, size, old) => {
+  bricks = await BrickSet.start({ count: 2, onDisk: true })
+  await bricks.join(bare)
+  const gfid = await bricks.write('/f', '')
+  if (old !== '') await bricks.overwrite(1, '/f', old, 50_000)
+  for (let at = 0; at < size; at += 100_000) await bricks.overwrite(0, '/f', 'data', at)
+  const source = bricks.brick(0)
+  const fd = await source.open('/f')
+  const range = { offset: Math.floor(size / 2), length: 4_000_000 }
+  good(await source.top.fallocate(source.ctx, { fd, flags: KEEP_SIZE, ...range }))
+  fd.unref()
+  await bricks.blame(0, '/f', 1, [1, 1, 0])
+  expect(await healInode(bareSet(), gfid)).toEqual({ kind: 'healed' })
+  const [from, to] = bricks.roots.map(root => `${root}/f`)
+  expect(Math.abs(statSync(to).blocks - statSync(from).blocks)).toBeLessThanOrEqual(32)
+  expect(readFileSync(to).equals(readFileSync(from))).toBe(true)
 })
 
 const MODES = [0o600, 0o640]

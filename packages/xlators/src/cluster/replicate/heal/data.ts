@@ -7,6 +7,7 @@
 
 import { Errno, errnoText, type Iatt, SetAttr, type Step } from '@ashlar/core'
 import { ChangeKind, pendingOf } from '../../../afr-changelog.ts'
+import { isSparse } from '../../../extents.ts'
 import { type ChildMask, indices, NO_CHILDREN, only, without } from '../../shared/child-mask.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import {
@@ -94,7 +95,7 @@ class DataHeal {
       source: plan.source,
       sinks: plan.sinks,
       sizes,
-      sparse: source.blocks * 512 < source.size,
+      sparse: isSparse(source),
       compare: this.#compares(sinks, sizes),
     })
     this.#copy = copy
@@ -103,13 +104,10 @@ class DataHeal {
     await copy.onSinks(plan.sinks, (fd, sink) =>
       sizes[sink] === source.size ? [] : [{ fop: 'ftruncate', args: { fd, offset: source.size } }],
     )
-    if (source.size <= window) {
-      const errno = source.size === 0 ? undefined : await copy.window(0, source.size)
-      return errno === undefined ? source : this.#unreadable(plan, errno)
-    }
-    await this.#locks.release([this.#whole])
-    const problem = await this.#windows(plan, source.size, window)
-    if (problem !== undefined) return problem
+    const keepsLock = source.size <= window
+    if (!keepsLock) await this.#locks.release([this.#whole])
+    const problem = await this.#windows(plan, source, window, keepsLock)
+    if (problem !== undefined || keepsLock) return problem ?? source
     const again = await this.#locks.take([{ lock: this.#whole }], [lookupStep(this.#job)])
     if ('ok' in again) return lockFailed(again.errno)
     const now = again.map(replies => parseReplica(set, replies[0]))
@@ -140,20 +138,25 @@ class DataHeal {
     return indices(sinks).some(sink => (sizes[sink] ?? 0) > 0)
   }
 
-  async #windows(plan: Plan, size: number, window: number): Promise<Unhealed | undefined> {
+  /** Locks each window, unless the whole file is `locked`. */
+  async #windows(
+    plan: Plan,
+    source: Iatt,
+    window: number,
+    locked: boolean,
+  ): Promise<Unhealed | undefined> {
     const copy = this.#copy as DataCopy
-    for (let offset = 0; offset < size && copy.activeSinks !== NO_CHILDREN; ) {
-      const at = await copy.nextData(offset, size)
-      offset = at - (at % window)
-      if (at >= size) break
-      const length = Math.min(window, size - offset)
+    for await (const extent of copy.extents(source, window)) {
+      const { kind, offset, length } = extent
+      if (copy.activeSinks === NO_CHILDREN) break
+      if (kind === 'reserved') await copy.reserve(extent)
+      if (kind !== 'data') continue
       const lock = rangeLock(this.#job, this.#job.domain, BigInt(offset), BigInt(length))
-      const taken = await this.#locks.take([{ lock }])
+      const taken = locked ? [] : await this.#locks.take([{ lock }])
       if ('ok' in taken) return lockFailed(taken.errno)
       const errno = await copy.window(offset, length)
-      await this.#locks.release([lock])
+      if (!locked) await this.#locks.release([lock])
       if (errno !== undefined) return this.#unreadable(plan, errno)
-      offset += length
     }
     return undefined
   }

@@ -18,6 +18,7 @@ import {
   only,
   without,
 } from '../../shared/child-mask.ts'
+import { isOverallocated } from '../../../extents.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   lookupStep,
@@ -45,8 +46,9 @@ export function maybeNewFile(set: ReplicaSet, replicas: Replicas): boolean {
     .filter(replica => replica !== undefined)
     .map(replica => (isReplica(replica) ? replica.stat : undefined))
   return (
-    stats.every(stat => stat?.isRegular === true && stat.size <= window) &&
-    stats.some(stat => stat?.size === 0)
+    stats.every(
+      stat => stat?.isRegular === true && stat.size <= window && !isOverallocated(stat),
+    ) && stats.some(stat => stat?.size === 0)
   )
 }
 
