@@ -1,6 +1,8 @@
 /** Access to the API over the network: its settings, tokens, sessions and the audit log. */
 
 import { z } from 'zod'
+import { emptyResult } from './diagnostics.ts'
+import { tagged } from './operation.ts'
 
 export const API_PORT = 24_080
 
@@ -127,3 +129,76 @@ export const auditPage = z.object({
   warnings: z.array(z.string()).optional(),
 })
 export type AuditPage = z.infer<typeof auditPage>
+
+export const ACCESS_OPERATIONS = tagged('access', {
+  listAuditEntries: {
+    method: 'GET',
+    path: '/v1/audit',
+    summary: 'The latest changes and logins on all servers.',
+    query: auditQuery,
+    reply: auditPage,
+  },
+  getApiStatus: {
+    method: 'GET',
+    path: '/v1/api',
+    summary: 'The TLS listeners.',
+    access: 'read-only',
+    reply: apiStatus,
+  },
+  enableApi: {
+    method: 'POST',
+    path: '/v1/api/enable',
+    summary: 'Serves the API over TLS on every server, or changes its port or certificate.',
+    body: enableApiRequest,
+    reply: apiStatus,
+  },
+  disableApi: {
+    method: 'POST',
+    path: '/v1/api/disable',
+    summary: 'Closes the TLS listeners.',
+    reply: apiStatus,
+  },
+  listTokens: {
+    method: 'GET',
+    path: '/v1/tokens',
+    summary: 'The names and roles of all tokens.',
+    reply: z.array(tokenView),
+  },
+  createToken: {
+    method: 'POST',
+    path: '/v1/tokens',
+    summary: 'Creates a token. Only this reply shows it.',
+    body: createTokenRequest,
+    status: 201,
+    reply: createdToken,
+  },
+  revokeToken: {
+    method: 'DELETE',
+    path: '/v1/tokens/:name',
+    summary: 'Revokes a token, and ends its sessions and streams.',
+    reply: revokedToken,
+  },
+  login: {
+    method: 'POST',
+    path: '/v1/login',
+    summary: 'Exchanges a token for a session cookie of this server.',
+    access: 'public',
+    body: loginRequest,
+    bodyBytesMax: API_LIMITS.publicBodyBytes,
+    reply: sessionView,
+  },
+  logout: {
+    method: 'POST',
+    path: '/v1/logout',
+    summary: 'Ends the session.',
+    access: 'read-only',
+    reply: emptyResult,
+  },
+  getSession: {
+    method: 'GET',
+    path: '/v1/session',
+    summary: 'The caller’s name and role.',
+    access: 'read-only',
+    reply: sessionView,
+  },
+})

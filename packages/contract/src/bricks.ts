@@ -4,6 +4,7 @@
 
 import { z } from 'zod'
 import { jobView } from './jobs.ts'
+import { tagged } from './operation.ts'
 import { volumeView } from './volume.ts'
 
 /** A directory of a server. */
@@ -56,3 +57,41 @@ export const moveBrickRequest = replaceBrickRequest.extend({
   force: z.boolean().default(false),
 })
 export type MoveBrickRequest = z.input<typeof moveBrickRequest>
+
+export const BRICK_OPERATIONS = tagged('volumes', {
+  addBricks: {
+    method: 'POST',
+    path: '/v1/volumes/:name/bricks',
+    summary: 'Adds bricks: whole sets, or more replicas.',
+    body: addBricksRequest,
+    reply: volumeView,
+  },
+  removeBricks: {
+    method: 'POST',
+    path: '/v1/volumes/:name/bricks/remove',
+    summary: 'Drains and removes whole sets of bricks, or removes replicas.',
+    body: removeBricksRequest,
+    reply: volumeWithJob,
+  },
+  replaceBrick: {
+    method: 'POST',
+    path: '/v1/volumes/:name/bricks/replace',
+    summary: 'Puts an empty brick in the place of another; it is healed.',
+    body: replaceBrickRequest,
+    reply: volumeView,
+  },
+  moveBrick: {
+    method: 'POST',
+    path: '/v1/volumes/:name/bricks/move',
+    summary: 'Moves a brick with its data while the volume is in use, as a job.',
+    body: moveBrickRequest,
+    reply: volumeWithJob,
+  },
+  resetBrick: {
+    method: 'POST',
+    path: '/v1/volumes/:name/bricks/reset',
+    summary: 'Takes a brick down, or takes its emptied directory into use again.',
+    body: resetBrickRequest,
+    reply: volumeView,
+  },
+})

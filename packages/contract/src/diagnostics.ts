@@ -1,6 +1,8 @@
 /** Requests and replies of the diagnostic commands: logs, profile, top, statedumps and locks. */
 
 import { z } from 'zod'
+import { tagged } from './operation.ts'
+import { volumeView } from './volume.ts'
 
 const PATH_BYTES_MAX = 4095
 /** Files in one list of `volume top`. */
@@ -142,3 +144,96 @@ export const brickProfiles = brickResults(profileResult)
 export const brickTopLists = brickResults(topResult)
 export const brickThroughputs = brickResults(throughputResult)
 export const brickClearedLocks = brickResults(clearedLocks)
+
+export const DIAGNOSTIC_OPERATIONS = tagged('diagnostics', {
+  writeStateFile: {
+    method: 'POST',
+    path: '/v1/server/state-files',
+    summary: 'Writes the state of the pool to a file on this server.',
+    body: stateFileRequest,
+    reply: stateFileResult,
+  },
+  getBrickLogs: {
+    method: 'GET',
+    path: '/v1/volumes/:name/logs',
+    summary: 'The log file of each brick.',
+    access: 'read-only',
+    query: brickChoice,
+    reply: brickFiles,
+  },
+  setBrickLogs: {
+    method: 'PATCH',
+    path: '/v1/volumes/:name/logs',
+    summary: 'Moves the logs of bricks to another file or directory, also after restarts.',
+    body: logFileRequest,
+    reply: brickFiles,
+  },
+  rotateBrickLogs: {
+    method: 'POST',
+    path: '/v1/volumes/:name/logs/rotate',
+    summary: 'Renames the logs of bricks and starts new ones. Returns the renamed files.',
+    body: brickChoice,
+    reply: brickFiles,
+  },
+  setProfiling: {
+    method: 'PATCH',
+    path: '/v1/volumes/:name/profile',
+    summary: 'Starts or stops profiling.',
+    body: profileSwitch,
+    reply: volumeView,
+  },
+  getProfile: {
+    method: 'GET',
+    path: '/v1/volumes/:name/profile',
+    summary: 'The fop statistics of each brick. The current interval continues.',
+    access: 'read-only',
+    reply: brickProfiles,
+  },
+  startProfileInterval: {
+    method: 'POST',
+    path: '/v1/volumes/:name/profile/intervals',
+    summary: 'Returns the fop statistics of each brick, and begins a new interval.',
+    reply: brickProfiles,
+  },
+  clearProfile: {
+    method: 'DELETE',
+    path: '/v1/volumes/:name/profile',
+    summary: 'Resets the fop statistics.',
+    reply: brickList,
+  },
+  getTop: {
+    method: 'GET',
+    path: '/v1/volumes/:name/top',
+    summary: 'The busiest files of each brick.',
+    access: 'read-only',
+    query: topQuery,
+    reply: brickTopLists,
+  },
+  clearTop: {
+    method: 'DELETE',
+    path: '/v1/volumes/:name/top',
+    summary: 'Resets the lists of the busiest files.',
+    query: brickChoice,
+    reply: brickList,
+  },
+  testBrickThroughput: {
+    method: 'POST',
+    path: '/v1/volumes/:name/top/throughput',
+    summary: 'Measures the throughput of each brick with a temporary file.',
+    body: throughputRequest,
+    reply: brickThroughputs,
+  },
+  writeStatedumps: {
+    method: 'POST',
+    path: '/v1/volumes/:name/statedumps',
+    summary: 'Writes a statedump of each brick, on its server.',
+    reply: brickFiles,
+  },
+  clearLocks: {
+    method: 'POST',
+    path: '/v1/volumes/:name/clear-locks',
+    summary: 'Removes locks of a file or directory on all bricks that have it.',
+    body: clearLocksRequest,
+    reply: brickClearedLocks,
+  },
+})

@@ -1,6 +1,7 @@
 /** Events of the pool, under GlusterFS's names, and the webhooks that receive them. */
 
 import { z } from 'zod'
+import { tagged } from './operation.ts'
 
 export const EVENTS_PAGE_MAX = 1000
 export const EVENTS_CURSOR_LENGTH_MAX = 8192
@@ -109,3 +110,47 @@ export const webhookTest = z.object({
 })
 
 export type WebhookTest = z.infer<typeof webhookTest>
+
+export const EVENT_OPERATIONS = tagged('events', {
+  listEvents: {
+    method: 'GET',
+    path: '/v1/events',
+    summary: 'The latest events of the pool, or the events after a cursor.',
+    access: 'read-only',
+    query: eventQuery,
+    reply: eventPage,
+  },
+  streamEvents: {
+    method: 'GET',
+    path: '/v1/events/stream',
+    summary: 'Events as they occur, as server-sent events.',
+    access: 'read-only',
+    query: eventStreamQuery,
+  },
+  listWebhooks: {
+    method: 'GET',
+    path: '/v1/webhooks',
+    summary: 'The webhooks, with the state of their deliveries.',
+    reply: z.array(webhookView),
+  },
+  addWebhook: {
+    method: 'POST',
+    path: '/v1/webhooks',
+    summary: 'Adds a webhook. Only this reply shows its secret.',
+    body: webhookRequest,
+    status: 201,
+    reply: createdWebhook,
+  },
+  deleteWebhook: {
+    method: 'DELETE',
+    path: '/v1/webhooks/:id',
+    summary: 'Deletes a webhook and drops its pending deliveries.',
+    reply: webhookView,
+  },
+  testWebhook: {
+    method: 'POST',
+    path: '/v1/webhooks/:id/test',
+    summary: 'Sends the event WEBHOOK_TEST to a webhook from every server.',
+    reply: webhookTest,
+  },
+})

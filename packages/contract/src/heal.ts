@@ -3,6 +3,8 @@
  */
 
 import { z } from 'zod'
+import { tagged } from './operation.ts'
+import { volumeView } from './volume.ts'
 
 /** The state of an entry in the heal index. */
 export const healState = z.enum(['pending', 'split-brain', 'healing'])
@@ -124,3 +126,51 @@ export type ResolvedFileView = z.infer<typeof resolvedFile>
 
 export const splitBrainAnswer = z.object({ files: z.array(resolvedFile) })
 export type SplitBrainAnswer = z.infer<typeof splitBrainAnswer>
+
+export const HEAL_OPERATIONS = tagged('healing', {
+  getHealInfo: {
+    method: 'GET',
+    path: '/v1/volumes/:name/heal',
+    summary: 'The pending heals of each brick, with their reasons and ages.',
+    access: 'read-only',
+    query: healInfoQuery,
+    reply: healInfo,
+  },
+  getHealCounts: {
+    method: 'GET',
+    path: '/v1/volumes/:name/heal/counts',
+    summary: 'The number of entries in the heal index of each brick.',
+    access: 'read-only',
+    query: healCountQuery,
+    reply: z.array(healCount),
+  },
+  getHealStatistics: {
+    method: 'GET',
+    path: '/v1/volumes/:name/heal/statistics',
+    summary: 'The crawls of the self-heal daemon.',
+    access: 'read-only',
+    reply: z.array(brickCrawls),
+  },
+  startHeal: {
+    method: 'POST',
+    path: '/v1/volumes/:name/heal',
+    summary: 'Starts an index heal or a full heal.',
+    body: healRequest,
+    status: 202,
+    reply: healRequest,
+  },
+  setHealSettings: {
+    method: 'PATCH',
+    path: '/v1/volumes/:name/heal',
+    summary: 'Enables or disables self-heal or granular entry heal.',
+    body: healSettings,
+    reply: volumeView,
+  },
+  resolveSplitBrain: {
+    method: 'POST',
+    path: '/v1/volumes/:name/heal/split-brain',
+    summary: 'Resolves split-brains by a policy.',
+    body: splitBrainRequest,
+    reply: splitBrainAnswer,
+  },
+})

@@ -19,6 +19,7 @@ export const problemCode = z.enum([
   'SET_UNAVAILABLE',
   'HEAL_PENDING',
   'SPLIT_BRAIN',
+  'PROCESS_HUNG',
 ])
 export type ProblemCode = z.infer<typeof problemCode>
 

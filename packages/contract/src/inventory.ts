@@ -6,6 +6,7 @@
 import { z } from 'zod'
 import { API_LIMITS } from './access.ts'
 import { health, healthState } from './health.ts'
+import { tagged } from './operation.ts'
 import { volumeStatus } from './volume.ts'
 
 /** The nine volume types. An arbiter volume is a replicate type with an `arbiterCount` of 1. */
@@ -172,3 +173,44 @@ export type BrickPage = z.infer<typeof brickPage>
 
 export const volumeSnapshot = inventoryVolume.extend(age)
 export type VolumeSnapshot = z.infer<typeof volumeSnapshot>
+
+export const INVENTORY_OPERATIONS = tagged('inventory', {
+  getInventoryPool: {
+    method: 'GET',
+    path: '/v1/inventory/pool',
+    summary: 'The id, capacity, counts and worst problems of the pool.',
+    access: 'read-only',
+    reply: inventoryPool,
+  },
+  listInventoryServers: {
+    method: 'GET',
+    path: '/v1/inventory/servers',
+    summary: 'Servers with their capacity and health.',
+    access: 'read-only',
+    query: pageQuery,
+    reply: serverPage,
+  },
+  listInventoryVolumes: {
+    method: 'GET',
+    path: '/v1/inventory/volumes',
+    summary: 'Volumes with their usable space, health, and bricks by set.',
+    access: 'read-only',
+    query: pageQuery,
+    reply: volumePage,
+  },
+  getInventoryVolume: {
+    method: 'GET',
+    path: '/v1/inventory/volumes/:id',
+    summary: 'One volume, by its id or name.',
+    access: 'read-only',
+    reply: volumeSnapshot,
+  },
+  listInventoryBricks: {
+    method: 'GET',
+    path: '/v1/inventory/bricks',
+    summary: 'Bricks with their state, capacity and health.',
+    access: 'read-only',
+    query: brickPageQuery,
+    reply: brickPage,
+  },
+})

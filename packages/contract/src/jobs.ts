@@ -1,9 +1,10 @@
 /** Jobs: the operations on a volume that move data and outlive the request that starts them. */
 
 import { z } from 'zod'
+import { tagged } from './operation.ts'
 
 export const jobKind = z.enum(['rebalance', 'fix-layout', 'remove-brick', 'replace-brick'])
-export type JobKind = z.infer<typeof jobKind>
+export type JobKindName = z.infer<typeof jobKind>
 
 export const jobState = z.enum(['running', 'stopped', 'completed', 'failed'])
 export type JobState = z.infer<typeof jobState>
@@ -78,3 +79,40 @@ export const rebalanceRequest = z.object({
   force: z.boolean().default(false),
 })
 export type RebalanceRequest = z.input<typeof rebalanceRequest>
+
+export const JOB_OPERATIONS = tagged('jobs', {
+  listJobs: {
+    method: 'GET',
+    path: '/v1/jobs',
+    summary: 'The latest data movement of each volume, and the last 100 provisioning jobs.',
+    access: 'read-only',
+    reply: z.array(poolJob),
+  },
+  getJob: {
+    method: 'GET',
+    path: '/v1/jobs/:id',
+    summary: 'The progress of a job.',
+    access: 'read-only',
+    reply: poolJob,
+  },
+  startRebalance: {
+    method: 'POST',
+    path: '/v1/volumes/:name/rebalance',
+    summary: 'Starts a rebalance, or resumes one that was stopped.',
+    body: rebalanceRequest,
+    reply: jobView,
+  },
+  getRebalance: {
+    method: 'GET',
+    path: '/v1/volumes/:name/rebalance',
+    summary: 'The progress of the latest rebalance.',
+    access: 'read-only',
+    reply: jobView,
+  },
+  stopRebalance: {
+    method: 'POST',
+    path: '/v1/volumes/:name/rebalance/stop',
+    summary: 'Stops a rebalance at a checkpoint.',
+    reply: jobView,
+  },
+})

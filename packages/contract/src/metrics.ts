@@ -1,6 +1,7 @@
 /** The recent history of throughput and capacity, for charts. */
 
 import { z } from 'zod'
+import { tagged } from './operation.ts'
 
 export const HISTORY_SECONDS_MAX = 1800
 
@@ -29,3 +30,20 @@ export const metricHistory = z.object({
 })
 
 export type MetricHistory = z.infer<typeof metricHistory>
+
+export const METRIC_OPERATIONS = tagged('metrics', {
+  scrapeMetrics: {
+    method: 'GET',
+    path: '/metrics',
+    summary: "Metrics in Prometheus's text format.",
+    access: 'read-only',
+  },
+  getMetricHistory: {
+    method: 'GET',
+    path: '/v1/metrics/history',
+    summary: 'Recent throughput and capacity of the pool or of a volume.',
+    access: 'read-only',
+    query: historyQuery,
+    reply: metricHistory,
+  },
+})

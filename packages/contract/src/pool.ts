@@ -3,6 +3,9 @@
  */
 
 import { z } from 'zod'
+import { tagged } from './operation.ts'
+import { peerView } from './status.ts'
+import { forceQuery, forceRequest } from './volume.ts'
 
 /** A host name or address of the server to add. */
 export const probeRequest = z.object({ host: z.string().min(1).max(255) })
@@ -43,3 +46,48 @@ export const poolView = z.object({
   problems: z.array(z.string()),
 })
 export type PoolView = z.infer<typeof poolView>
+
+export const POOL_OPERATIONS = tagged('pool', {
+  listPeers: {
+    method: 'GET',
+    path: '/v1/peers',
+    summary: 'The other servers of the pool.',
+    access: 'read-only',
+    reply: z.array(peerView),
+  },
+  probePeer: {
+    method: 'POST',
+    path: '/v1/peers',
+    summary: 'Adds a server to the pool, or a name to a server of the pool.',
+    body: probeRequest,
+    reply: probeResult,
+  },
+  detachPeer: {
+    method: 'DELETE',
+    path: '/v1/peers/:host',
+    summary: 'Removes a server that has no bricks from the pool.',
+    query: forceQuery,
+    reply: peerView,
+  },
+  getPoolStatus: {
+    method: 'GET',
+    path: '/v1/pool',
+    summary: 'Quorum, voters and problems of the pool.',
+    access: 'read-only',
+    reply: poolView,
+  },
+  recoverPool: {
+    method: 'POST',
+    path: '/v1/pool/recover',
+    summary: 'Restores quorum from the newest reachable copy of the definition.',
+    body: forceRequest,
+    reply: poolView,
+  },
+  syncPool: {
+    method: 'POST',
+    path: '/v1/pool/sync',
+    summary: 'Catches up with a server and rewrites the files of one or all volumes.',
+    body: syncRequest,
+    reply: syncRequest,
+  },
+})

@@ -7,6 +7,7 @@ import { z } from 'zod'
 import { brickPlace } from './bricks.ts'
 import { capacity, volumeType } from './inventory.ts'
 import { poolJob } from './jobs.ts'
+import { tagged } from './operation.ts'
 import { volumeView } from './volume.ts'
 
 export const registerStorageRequest = brickPlace.extend({
@@ -123,3 +124,51 @@ export const provisionResult = z.object({
   warnings: z.array(z.string()),
 })
 export type ProvisionResult = z.infer<typeof provisionResult>
+
+export const PROVISIONING_OPERATIONS = tagged('provisioning', {
+  planVolume: {
+    method: 'POST',
+    path: '/v1/volumes/plan',
+    summary: 'Previews the bricks, the usable space and the fault tolerance of a new volume.',
+    // It changes nothing, but it resolves hosts and inspects paths that the caller chooses.
+    audited: false,
+    body: planRequest,
+    reply: volumePlan,
+  },
+  provisionVolume: {
+    method: 'POST',
+    path: '/v1/volumes/provision',
+    summary: 'Creates and starts a volume on registered storage. The size is not a quota.',
+    body: provisionRequest,
+    status: 201,
+    reply: provisionResult,
+  },
+  growVolume: {
+    method: 'POST',
+    path: '/v1/volumes/:name/grow',
+    summary: 'Raises the size of a volume. If its bricks lack the room, adds sets and rebalances.',
+    body: growRequest,
+    reply: provisionResult,
+  },
+  listStorage: {
+    method: 'GET',
+    path: '/v1/storage',
+    summary: 'The directories in which the pool may create bricks.',
+    access: 'read-only',
+    reply: z.array(storageView),
+  },
+  registerStorage: {
+    method: 'POST',
+    path: '/v1/storage',
+    summary: 'Registers an existing directory of a server as storage.',
+    body: registerStorageRequest,
+    status: 201,
+    reply: storageView,
+  },
+  unregisterStorage: {
+    method: 'DELETE',
+    path: '/v1/storage/:id',
+    summary: 'Creates no further bricks in a directory. Its bricks stay in use.',
+    reply: storageView,
+  },
+})

@@ -3,7 +3,10 @@
  */
 
 import { z } from 'zod'
+import { liveness } from './access.ts'
+import type { ProblemCode } from './health.ts'
 import { jobView } from './jobs.ts'
+import { tagged } from './operation.ts'
 import { callsView, fdTableView, inodesView, memoryView } from './process-state.ts'
 
 /** The file system below a brick. */
@@ -49,9 +52,24 @@ export const brickStatus = z.object({
 })
 export type BrickStatusView = z.infer<typeof brickStatus>
 
-/** A daemon that serves all volumes of a server. */
+/** The daemons that serve all volumes of a server. `word` selects one in `volume status`. */
+export const DAEMONS = {
+  selfHeal: {
+    title: 'Self-heal Daemon',
+    word: 'shd',
+    process: 'glustershd',
+    down: 'SELF_HEAL_DOWN',
+  },
+} as const satisfies Record<
+  string,
+  { title: string; word: string; process: string; down: ProblemCode }
+>
+
+export type DaemonKind = keyof typeof DAEMONS
+const daemonKind = z.enum(Object.keys(DAEMONS) as DaemonKind[])
+
 export const daemonStatus = z.object({
-  kind: z.literal('selfHeal'),
+  kind: daemonKind,
   /** `localhost`, or the name of the other server. */
   host: z.string(),
   peer: z.string(),
@@ -86,7 +104,7 @@ export const statusQuery = z.object({
   /** `HOST:/PATH`: this brick only. */
   brick: z.string().optional(),
   /** This kind of daemon only. */
-  daemon: z.literal('selfHeal').optional(),
+  daemon: daemonKind.optional(),
 })
 
 /** This server. */
@@ -112,3 +130,37 @@ export const peerView = z.object({
 export type PeerView = z.infer<typeof peerView>
 
 export const volfileAnswer = z.object({ id: z.string(), text: z.string() })
+
+export const STATUS_OPERATIONS = tagged('volumes', {
+  getVolumeStatus: {
+    method: 'GET',
+    path: '/v1/volumes/:name/status',
+    summary: 'The processes of a started volume.',
+    access: 'read-only',
+    query: statusQuery,
+    reply: volumeProcesses,
+  },
+})
+
+export const SERVER_OPERATIONS = tagged('server', {
+  getServer: {
+    method: 'GET',
+    path: '/v1/server',
+    summary: 'This server.',
+    access: 'read-only',
+    reply: serverView,
+  },
+  getVolfile: {
+    method: 'GET',
+    path: '/v1/volfiles/*',
+    summary: 'The volfile that a process of this server would get. It holds passwords.',
+    reply: volfileAnswer,
+  },
+  checkLiveness: {
+    method: 'GET',
+    path: '/healthz',
+    summary: 'Succeeds while this glusterd serves requests.',
+    access: 'public',
+    reply: liveness,
+  },
+})

@@ -3,6 +3,7 @@
  */
 
 import { z } from 'zod'
+import { tagged } from './operation.ts'
 
 /** One server's directory in a volume. */
 export const brickView = z.object({
@@ -113,3 +114,137 @@ export const optionHelp = z.object({
 export type OptionHelp = z.infer<typeof optionHelp>
 
 export const renameVolumeRequest = z.object({ name: createVolumeRequest.shape.name })
+
+export const forceQuery = z.object({ force: z.stringbool().default(false) })
+
+export const VOLUME_OPERATIONS = tagged('volumes', {
+  listVolumes: {
+    method: 'GET',
+    path: '/v1/volumes',
+    summary: 'All volumes.',
+    access: 'read-only',
+    reply: z.array(volumeView),
+  },
+  createVolume: {
+    method: 'POST',
+    path: '/v1/volumes',
+    summary: 'Creates a volume.',
+    body: createVolumeRequest,
+    status: 201,
+    reply: volumeView,
+  },
+  getVolume: {
+    method: 'GET',
+    path: '/v1/volumes/:name',
+    summary: 'A volume’s definition.',
+    access: 'read-only',
+    reply: volumeView,
+  },
+  deleteVolume: {
+    method: 'DELETE',
+    path: '/v1/volumes/:name',
+    summary: 'Deletes a stopped volume. Its bricks keep their files.',
+    reply: volumeView,
+  },
+  startVolume: {
+    method: 'POST',
+    path: '/v1/volumes/:name/start',
+    summary: 'Starts a volume; with force also bricks that have died.',
+    body: forceRequest,
+    reply: volumeView,
+  },
+  stopVolume: {
+    method: 'POST',
+    path: '/v1/volumes/:name/stop',
+    summary: 'Stops a volume.',
+    body: forceRequest,
+    reply: volumeView,
+  },
+  renameVolume: {
+    method: 'POST',
+    path: '/v1/volumes/:name/rename',
+    summary: 'Renames a stopped volume.',
+    body: renameVolumeRequest,
+    reply: volumeView,
+  },
+})
+
+export const OPTION_OPERATIONS = tagged('options', {
+  listVolumeOptions: {
+    method: 'GET',
+    path: '/v1/volumes/:name/options',
+    summary: 'Every option of a volume with its value.',
+    access: 'read-only',
+    reply: z.array(optionValue),
+  },
+  getVolumeOption: {
+    method: 'GET',
+    path: '/v1/volumes/:name/options/:key',
+    summary: 'The value of one option.',
+    access: 'read-only',
+    reply: optionValue,
+  },
+  setVolumeOptions: {
+    method: 'PATCH',
+    path: '/v1/volumes/:name/options',
+    summary: 'Sets options, all of them or none.',
+    body: setOptionsRequest,
+    reply: volumeWithNotices,
+  },
+  resetVolumeOptions: {
+    method: 'DELETE',
+    path: '/v1/volumes/:name/options',
+    summary: 'Resets all options of a volume.',
+    query: forceQuery,
+    reply: resetAnswer,
+  },
+  resetVolumeOption: {
+    method: 'DELETE',
+    path: '/v1/volumes/:name/options/:key',
+    summary: 'Resets one option.',
+    query: forceQuery,
+    reply: resetAnswer,
+  },
+  listPoolOptions: {
+    method: 'GET',
+    path: '/v1/options',
+    summary: 'Options of the pool.',
+    access: 'read-only',
+    reply: z.array(optionValue),
+  },
+  getPoolOption: {
+    method: 'GET',
+    path: '/v1/options/:key',
+    summary: 'One option of the pool.',
+    access: 'read-only',
+    reply: optionValue,
+  },
+  setPoolOption: {
+    method: 'PATCH',
+    path: '/v1/options',
+    summary: 'Sets an option of the pool.',
+    body: setOptionsRequest,
+    reply: z.array(optionValue),
+  },
+  resetPoolOptions: {
+    method: 'DELETE',
+    path: '/v1/options',
+    summary: 'Resets one option of the pool, or all.',
+    query: z.object({ key: z.string().optional() }),
+    reply: resetAnswer,
+  },
+  listOptionHelp: {
+    method: 'GET',
+    path: '/v1/option-help',
+    summary: 'The options that can be set.',
+    access: 'read-only',
+    reply: z.array(optionHelp),
+  },
+  getOptionGroup: {
+    method: 'GET',
+    path: '/v1/groups/:name',
+    summary: 'The settings of an option profile.',
+    access: 'read-only',
+    reply: z.array(optionSetting),
+  },
+})

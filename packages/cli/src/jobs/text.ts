@@ -3,7 +3,7 @@
  * Ashlar reports in addition goes to standard error.
  */
 
-import type { JobKind, JobState, JobView, ServerJobProgress } from '@ashlar/contract'
+import type { JobKindName, JobState, JobView, ServerJobProgress } from '@ashlar/contract'
 import { humanSize } from '../commands/status-text.ts'
 
 const STATE_WORDS = ['not started', 'in progress', 'stopped', 'completed', 'failed'] as const
@@ -16,7 +16,7 @@ const STATE_CODES: Readonly<Record<JobState, number>> = {
 /** The states of a fix-layout follow those of a rebalance. */
 const FIX_LAYOUT_OFFSET = 4
 
-export const TASK_NAMES: Readonly<Record<JobKind, string>> = {
+export const TASK_NAMES: Readonly<Record<JobKindName, string>> = {
   rebalance: 'Rebalance',
   'fix-layout': 'Rebalance',
   'remove-brick': 'Remove brick',
@@ -24,7 +24,7 @@ export const TASK_NAMES: Readonly<Record<JobKind, string>> = {
 }
 
 /** GlusterFS's number and words for a state. */
-export function statusOf(kind: JobKind, state: JobState): { code: number; words: string } {
+export function statusOf(kind: JobKindName, state: JobState): { code: number; words: string } {
   const code = STATE_CODES[state]
   const words = STATE_WORDS[code] as string
   if (kind !== 'fix-layout') return { code, words }
@@ -33,7 +33,7 @@ export function statusOf(kind: JobKind, state: JobState): { code: number; words:
 
 /** For remove-brick a skipped file is a failure: it would be lost with the brick. */
 export function failuresAndSkips(
-  kind: JobKind,
+  kind: JobKindName,
   { failures, skipped }: Pick<JobView, 'failures' | 'skipped'>,
 ): [failures: number, skipped: number] {
   return kind === 'remove-brick' ? [failures + skipped, 0] : [failures, skipped]

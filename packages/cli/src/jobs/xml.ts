@@ -1,6 +1,6 @@
 /** Jobs in GlusterFS's XML. */
 
-import type { JobKind, JobProgress, JobView } from '@ashlar/contract'
+import type { JobKindName, JobProgress, JobView } from '@ashlar/contract'
 import { element, type XmlElement } from '../xml.ts'
 import { failuresAndSkips, statusOf, TASK_NAMES } from './text.ts'
 
@@ -35,7 +35,7 @@ export function tasksElement(job: JobView | undefined): XmlElement {
   ])
 }
 
-function counters(kind: JobKind, progress: JobProgress): XmlElement[] {
+function counters(kind: JobKindName, progress: JobProgress): XmlElement[] {
   const [failures, skipped] = failuresAndSkips(kind, progress)
   const { code, words } = statusOf(kind, progress.state)
   return [

@@ -1,6 +1,6 @@
 /** Builds the record of a job that runs the rebalance process. */
 
-import type { JobKind } from '@ashlar/contract'
+import type { JobKindName } from '@ashlar/contract'
 import { gfidText } from '@ashlar/core'
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
 import type { Job } from '../../model/definition/job.ts'
@@ -17,7 +17,7 @@ import {
 const RESERVED_COMMIT_HASH_MAX = 1
 
 export interface JobPlan {
-  readonly kind: JobKind
+  readonly kind: JobKindName
   readonly force: boolean
   /** The bricks to empty. Without any, all subvolumes are scanned. */
   readonly bricks: readonly Brick[]

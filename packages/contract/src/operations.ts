@@ -1,0 +1,65 @@
+/**
+ * All operations of the API by id. glusterd derives its routes and its OpenAPI document from them,
+ * and the CLI and the console their requests.
+ */
+
+import { z } from 'zod'
+import { ACCESS_OPERATIONS } from './access.ts'
+import { BRICK_OPERATIONS } from './bricks.ts'
+import { DIAGNOSTIC_OPERATIONS } from './diagnostics.ts'
+import { EVENT_OPERATIONS } from './events.ts'
+import { HEAL_OPERATIONS } from './heal.ts'
+import { INVENTORY_OPERATIONS } from './inventory.ts'
+import { JOB_OPERATIONS } from './jobs.ts'
+import { METRIC_OPERATIONS } from './metrics.ts'
+import type { PathParameter } from './paths.ts'
+import { POOL_OPERATIONS } from './pool.ts'
+import { PROVISIONING_OPERATIONS } from './provisioning.ts'
+import { SERVER_OPERATIONS, STATUS_OPERATIONS } from './status.ts'
+import { OPTION_OPERATIONS, VOLUME_OPERATIONS } from './volume.ts'
+
+export const OPERATIONS = {
+  ...SERVER_OPERATIONS,
+  ...POOL_OPERATIONS,
+  ...VOLUME_OPERATIONS,
+  ...STATUS_OPERATIONS,
+  ...BRICK_OPERATIONS,
+  ...HEAL_OPERATIONS,
+  ...OPTION_OPERATIONS,
+  ...JOB_OPERATIONS,
+  ...EVENT_OPERATIONS,
+  ...METRIC_OPERATIONS,
+  ...DIAGNOSTIC_OPERATIONS,
+  ...ACCESS_OPERATIONS,
+  ...INVENTORY_OPERATIONS,
+  ...PROVISIONING_OPERATIONS,
+}
+
+export type OperationId = keyof typeof OPERATIONS
+
+type Declared<Id extends OperationId> = (typeof OPERATIONS)[Id]
+type PathValues<Id extends OperationId> = Readonly<
+  Record<PathParameter<Declared<Id>['path']>, string>
+>
+type Optional<T> = { readonly [Key in keyof T]?: T[Key] | undefined }
+
+/** What a caller sends: the parameters of the path, and `query` and `body` if the operation has them. */
+export type OperationRequest<Id extends OperationId> = PathValues<Id> &
+  (Declared<Id> extends { query: infer Query }
+    ? { readonly query?: Optional<z.output<Query>> }
+    : unknown) &
+  (Declared<Id> extends { body: infer Body } ? { readonly body: z.input<Body> } : unknown)
+
+/** The arguments of a call after the id. A request without required members can be left out. */
+export type OperationArguments<Id extends OperationId> =
+  object extends OperationRequest<Id>
+    ? [request?: OperationRequest<Id>]
+    : [request: OperationRequest<Id>]
+
+/** What a handler receives: the request, validated and with its defaults. */
+export type OperationInput<Id extends OperationId> = PathValues<Id> &
+  (Declared<Id> extends { query: infer Query } ? { readonly query: z.output<Query> } : unknown) &
+  (Declared<Id> extends { body: infer Body } ? { readonly body: z.output<Body> } : unknown)
+
+export type OperationReply<Id extends OperationId> =
+  Declared<Id> extends { reply: infer Reply } ? z.output<Reply> : unknown
