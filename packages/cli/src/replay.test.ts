@@ -171,10 +171,10 @@ function pretendedHealer(name: string): Healer {
 
 /** What the short process would print. */
 class PretendedHealProgram implements HealProgram {
-  bricks: (volume: string) => { host: string; path: string }[] = () => []
+  bricks = async (_volume: string): Promise<{ host: string; path: string }[]> => []
   readonly marked: string[] = []
 
-  run(volume: string, question: HealRequest): Promise<unknown> {
+  async run(volume: string, question: HealRequest): Promise<unknown> {
     if (question.kind === 'mark-empty') {
       this.marked.push(...question.bricks)
       return Promise.resolve({})
@@ -185,7 +185,7 @@ class PretendedHealProgram implements HealProgram {
         files: [{ file, healed: false, reason: 'File not in split-brain' }],
       })
     }
-    const bricks = this.bricks(volume).map(({ host, path }, n) => {
+    const bricks = (await this.bricks(volume)).map(({ host, path }, n) => {
       const down = n === 1 && state.down
       // A brick that has just come knows of nothing.
       const entries = down || path.includes('new') ? [] : state.entries
@@ -310,8 +310,8 @@ describe('recorded sessions', () => {
       healProgram,
       servedKinds: new Set(['distribute', 'replicate', 'disperse']),
     })
-    const { portmap, manager } = daemon
-    healProgram.bricks = volume => manager.volume(volume).bricks
+    const { portmap } = daemon
+    healProgram.bricks = async name => (await daemon!.call('getVolume', { name })).bricks
     launcher.signIn = (spec, pid) => portmap.signIn(spec.path, portOf(spec), pid, undefined)
   })
 

@@ -126,7 +126,9 @@ export const EVENT_OPERATIONS = tagged('events', {
     summary: 'Events as they occur, as server-sent events.',
     access: 'read-only',
     query: eventStreamQuery,
+    endless: true,
   },
+  // For administrators only: a URL may contain a credential.
   listWebhooks: {
     method: 'GET',
     path: '/v1/webhooks',

@@ -1,11 +1,11 @@
-/** Operation: the declaration of one request of the HTTP API. */
+/** ApiOperation: the declaration of one request of the HTTP API. */
 
 import type { z } from 'zod'
 
 /** The least that a caller on the network needs. */
 export type Access = 'admin' | 'read-only' | 'public'
 
-export interface Operation {
+export interface ApiOperation {
   readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
   /** `:name` is a parameter of one segment. A final `*` takes the rest of the path. */
   readonly path: string
@@ -22,10 +22,12 @@ export interface Operation {
   readonly status?: 201 | 202
   /** Absent if the reply is not JSON. */
   readonly reply?: z.ZodType
+  /** The reply is a stream that does not end, so the operation has no HEAD route. */
+  readonly endless?: true
 }
 
 /** Puts operations, keyed by their ids, into one section of the OpenAPI document. */
-export function tagged<const T extends Record<string, Operation>>(
+export function tagged<const T extends Record<string, ApiOperation>>(
   tag: string,
   operations: T,
 ): { readonly [Id in keyof T]: T[Id] & { readonly tag: string } } {

@@ -10,3 +10,5 @@ export type { HealProgram, HealRequest } from './services/heal-program.ts'
 export * from './daemon/daemon.ts'
 export * from './system/settings-file.ts'
 export * from './system/settings.ts'
+
+export { VERSION } from './system/version.ts'

@@ -5,6 +5,7 @@
 
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { type Env, SpecialPid, type TcpAddress, type Timer } from '@ashlar/core'
+import { RpcServer } from '@ashlar/transport'
 import {
   type Checkpoint,
   type RebalanceJob,
@@ -12,6 +13,7 @@ import {
   type Rebalancer,
   rebalancerOf,
 } from '@ashlar/xlators'
+import { listenForControl } from './control-socket.ts'
 import { GraphHost } from './graph-host.ts'
 import { processInfo } from './process-environment.ts'
 import { ServerVolfileSource } from './volfile-source.ts'
@@ -44,6 +46,8 @@ export interface RebalanceProcessOptions {
   readonly volfileServers: readonly TcpAddress[]
   readonly volfileId: string
   readonly xlatorOptions: readonly string[]
+  /** It serves only glusterd's pings. */
+  readonly controlSocket?: string | undefined
 }
 
 export class RebalanceProcess {
@@ -51,11 +55,16 @@ export class RebalanceProcess {
   readonly #file: RebalanceJobFile
   readonly #host: GraphHost
   readonly #source: ServerVolfileSource
+  readonly #socket: string | undefined
+  readonly #control: RpcServer
   #rebalancer: Rebalancer | undefined
   #timer: Timer | undefined
 
   /** Throws if the job file cannot be read. */
-  constructor({ env, volfileServers, volfileId, xlatorOptions }: RebalanceProcessOptions) {
+  constructor(options: RebalanceProcessOptions) {
+    const { env, volfileServers, volfileId, xlatorOptions } = options
+    this.#socket = options.controlSocket
+    this.#control = new RpcServer({ env, programs: [] })
     const option = xlatorOptions.find(each => each.startsWith(`${JOB_FILE_OPTION}=`))
     if (option === undefined) throw new Error(`the option ${JOB_FILE_OPTION} is missing`)
     const text = readFileSync(option.slice(JOB_FILE_OPTION.length + 1), 'utf8')
@@ -91,6 +100,7 @@ export class RebalanceProcess {
     const { graph } = this.#host
     this.#rebalancer = graph && rebalancerOf(graph, this.#file.job, this.#savedCheckpoint())
     if (this.#rebalancer === undefined) throw new Error('the volume does not distribute')
+    if (this.#socket !== undefined) await listenForControl(this.#control, this.#socket)
   }
 
   /** Resolves when the job has ended or is stopped. */
@@ -109,6 +119,7 @@ export class RebalanceProcess {
     // Stopping the graph sends the pending unlocks and post-ops.
     await this.#host.stop()
     this.#save(rebalancer)
+    await this.#control.close()
     const { state, files, bytes, failures, skipped, reason = '' } = rebalancer.progress
     this.#env.log.info(`job ${state}`, { id, files, bytes, failures, skipped, reason })
   }

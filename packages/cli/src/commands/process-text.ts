@@ -2,19 +2,20 @@
  * The text output of `volume status … mem | inode | fd | callpool`.
  */
 
-import type {
-  AllocatorView,
-  BrickStatusView,
-  CallsView,
-  CallView,
-  DaemonStatusView,
-  FdTableView,
-  InodesView,
-  InodeTableView,
-  MemoryView,
-  VolumeProcesses,
+import {
+  type AllocatorView,
+  type BrickStatusView,
+  type CallsView,
+  type CallView,
+  DAEMONS,
+  type DaemonStatusView,
+  type FdTableView,
+  type InodesView,
+  type InodeTableView,
+  type MemoryView,
+  type VolumeProcesses,
 } from '@ashlar/contract'
-import { DAEMON_NAME, NARROW, noReportText } from './status-text.ts'
+import { NARROW, noReportText } from './status-text.ts'
 
 /** The status types that the processes report themselves, by GlusterFS's keywords. */
 export type ProcessType = 'mem' | 'inode' | 'fd' | 'callpool'
@@ -51,7 +52,7 @@ export function processStateLines(
 
 function processStateBlock(process: Process, type: ProcessType, ofDaemon: boolean): string[] {
   const [host, place] =
-    'path' in process ? [process.host, process.path] : [DAEMON_NAME, process.peer]
+    'path' in process ? [process.host, process.path] : [DAEMONS[process.kind].title, process.peer]
   const lines = stateLines(process, type)
   if (ofDaemon) return [`${host} : ${place}`, ...(lines ?? [noReportText(host, process.online)])]
   return [`Brick : ${host}:${place}`, ...(lines ?? [noReportText('Brick', process.online)])]

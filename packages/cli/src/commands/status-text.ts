@@ -2,7 +2,12 @@
  * The tables of `volume status` as text.
  */
 
-import type { BrickStatusView, DaemonStatusView, VolumeProcesses } from '@ashlar/contract'
+import {
+  type BrickStatusView,
+  DAEMONS,
+  type DaemonStatusView,
+  type VolumeProcesses,
+} from '@ashlar/contract'
 
 const WIDE = '-'.repeat(78)
 /** Between the blocks of processes. */
@@ -17,13 +22,14 @@ export function processLines({ volume, bricks, daemons }: VolumeProcesses): stri
     head,
     WIDE,
     ...bricks.flatMap(brick => processRow(`Brick ${brick.host}:${brick.path}`, brick)),
-    ...daemons.flatMap(daemon => processRow(`${DAEMON_NAME} on ${daemon.host}`, daemon)),
+    ...daemons.flatMap(daemon =>
+      processRow(`${DAEMONS[daemon.kind].title} on ${daemon.host}`, daemon),
+    ),
     ' ',
   ]
 }
 
 /** How the self-heal daemon is called in tables and documents. */
-export const DAEMON_NAME = 'Self-heal Daemon'
 
 type Process = BrickStatusView | DaemonStatusView
 

@@ -2,12 +2,16 @@
  * `volume status` in XML, with GlusterFS's quirks (`inodeSize` holds the file system's name).
  */
 
-import type { BrickStatusView, DaemonStatusView, VolumeProcesses } from '@ashlar/contract'
+import {
+  type BrickStatusView,
+  DAEMONS,
+  type DaemonStatusView,
+  type VolumeProcesses,
+} from '@ashlar/contract'
 import { tasksElement } from '../jobs/xml.ts'
 import { element, type XmlElement } from '../xml.ts'
 import { isProcessType } from './process-text.ts'
 import { processStateElement } from './process-xml.ts'
-import { DAEMON_NAME } from './status-text.ts'
 import type { StatusWords } from './status-words.ts'
 
 /** The element of one volume. */
@@ -46,7 +50,7 @@ function daemonElement(daemon: DaemonStatusView, { type }: StatusWords): XmlElem
   const { host, peer, online, pid } = daemon
   const tellsItself = isProcessType(type)
   return element('node', [
-    element('hostname', DAEMON_NAME),
+    element('hostname', DAEMONS[daemon.kind].title),
     element('path', tellsItself ? peer : host),
     element('peerid', peer),
     element('status', online ? 1 : 0),

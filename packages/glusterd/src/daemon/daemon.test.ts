@@ -149,7 +149,7 @@ async function houseWithVolume(): Promise<Glusterd> {
     daemon.portmap.signIn(spec.path, port, 4242, undefined)
   }
   const bricks = ['b1', 'b2'].map(name => ({ host: 'server1', path: join(house.scratch, name) }))
-  await daemon.manager.create({ name: 'gv0', bricks, force: true })
+  await daemon.call('createVolume', { body: { name: 'gv0', bricks, force: true } })
   return daemon
 }
 
@@ -170,9 +170,11 @@ describe('glusterd', () => {
     }
     const daemon = await house.start()
     await daemon.adopted
-    const names = daemon.manager.volumes().map(volume => volume.name)
+    const names = (await daemon.call('listVolumes')).map(volume => volume.name)
     expect(names).toEqual(['arb', 'dist3', 'dr', 'ec21', 'idle', 'rep3', 'v1', 'v2'])
-    expect(daemon.manager.volume('dist3').options.map(option => option.key)).toEqual([
+    expect(
+      (await daemon.call('getVolume', { name: 'dist3' })).options.map(option => option.key),
+    ).toEqual([
       'auth.allow',
       'cluster.quorum-type',
       'storage.fips-mode-rchecksum',
@@ -197,7 +199,7 @@ describe('glusterd', () => {
     const ask = (key: string) => askWith(key, VERSIONS)
     const early = await ask('gv0')
     expect(early).toMatchObject({ ret: -1, errno: Errno.ENOENT, spec: '' })
-    await daemon.manager.start('gv0', false)
+    await daemon.call('startVolume', { name: 'gv0', body: {} })
     const reply = await ask('/gv0')
     if (isFailure(reply)) throw new Error('no answer')
     expect(reply.ret).toBe(Buffer.byteLength(reply.spec))
@@ -234,17 +236,26 @@ describe('glusterd', () => {
     await house.client(procedure => {
       if (procedure === callbackProgram.procedures.FETCHSPEC.num) calls += 1
     })
-    await daemon.manager.set('gv0', [{ key: 'cluster.min-free-disk', value: '5%' }])
+    await daemon.call('setVolumeOptions', {
+      name: 'gv0',
+      body: { options: [{ key: 'cluster.min-free-disk', value: '5%' }] },
+    })
     await expect.poll(() => calls, { timeout: 5_000 }).toBe(1)
-    await daemon.manager.set('gv0', [{ key: 'user.note', value: 'nothing in a volfile' }])
-    await daemon.manager.set('gv0', [{ key: 'performance.io-cache', value: 'on' }])
+    await daemon.call('setVolumeOptions', {
+      name: 'gv0',
+      body: { options: [{ key: 'user.note', value: 'nothing in a volfile' }] },
+    })
+    await daemon.call('setVolumeOptions', {
+      name: 'gv0',
+      body: { options: [{ key: 'performance.io-cache', value: 'on' }] },
+    })
     await expect.poll(() => calls, { timeout: 5_000 }).toBe(2)
   })
 
   // Found with a brick and glusterd killed, and `volume start force` at once: locks were held twice.
   it('starts one process for a brick that it is just starting', async () => {
     const daemon = await houseWithVolume()
-    await daemon.manager.start('gv0', false)
+    await daemon.call('startVolume', { name: 'gv0', body: {} })
     await daemon.stop()
     const { launcher } = house
     launcher.alive.clear()
@@ -261,11 +272,11 @@ describe('glusterd', () => {
       await launch(spec)
     }
     const again = await house.start()
-    const started = again.manager.start('gv0', true)
+    const started = again.call('startVolume', { name: 'gv0', body: { force: true } })
     goOn()
     await started
     expect(launcher.launched.map(spec => spec.path)).toHaveLength(2)
-    await again.manager.stop('gv0')
+    await again.call('stopVolume', { name: 'gv0', body: {} })
     expect([...launcher.alive]).toEqual([])
   })
 
@@ -287,7 +298,7 @@ describe('glusterd', () => {
       await launch(spec)
     }
     try {
-      await daemon.manager.start('gv0', false)
+      await daemon.call('startVolume', { name: 'gv0', body: {} })
     } finally {
       thief.close()
     }
@@ -297,7 +308,7 @@ describe('glusterd', () => {
 
   it('finds running bricks again and starts those that are missing', async () => {
     const daemon = await houseWithVolume()
-    await daemon.manager.start('gv0', false)
+    await daemon.call('startVolume', { name: 'gv0', body: {} })
     const ports = new Map(
       house.launcher.launched.map(spec => [spec.path, daemon.portmap.port(spec.path)]),
     )
@@ -317,7 +328,7 @@ describe('glusterd', () => {
     const again = await house.start()
     await again.adopted
     expect(house.launcher.launched.map(spec => spec.path)).toEqual([join(house.scratch, 'b2')])
-    const processes = await again.manager.status('gv0', {})
+    const processes = await again.call('getVolumeStatus', { name: 'gv0' })
     expect(processes.bricks.map(brick => brick.online)).toEqual([true, true])
     expect(processes.bricks.map(brick => brick.port)).toEqual(
       processes.bricks.map(brick => ports.get(brick.path)),
@@ -326,7 +337,7 @@ describe('glusterd', () => {
 
   it('is not filled by those who ask for a volfile and say nothing more', async () => {
     const daemon = await houseWithVolume()
-    await daemon.manager.start('gv0', false)
+    await daemon.call('startVolume', { name: 'gv0', body: {} })
     const server = new ManagementServer({
       env,
       state: new LocalState(house.settings.workDirectory, env),
@@ -350,7 +361,7 @@ describe('glusterd', () => {
 
   it('leaves a brick its socket that an earlier glusterd has just started', async () => {
     const daemon = await houseWithVolume()
-    await daemon.manager.start('gv0', false)
+    await daemon.call('startVolume', { name: 'gv0', body: {} })
     const [spec] = house.launcher.launched
     await daemon.stop()
     // It has not written its pid yet.
@@ -371,9 +382,9 @@ describe('glusterd', () => {
       host: 'server1',
       path,
     }))
-    await expect(daemon.manager.create({ name: 'gv1', bricks, force: true })).rejects.toMatchObject(
-      { code: 'BRICK_INVALID' },
-    )
+    await expect(
+      daemon.call('createVolume', { body: { name: 'gv1', bricks, force: true } }),
+    ).rejects.toMatchObject({ code: 'BRICK_INVALID' })
     expect(readdirSync(house.scratch)).not.toContain('fresh')
   })
 
@@ -386,7 +397,9 @@ describe('glusterd', () => {
       { host: 'server1', path: join(house.scratch, 'fresh') },
       { host, path: join(house.scratch, second) },
     ]
-    await expect(daemon.manager.create({ name: 'gv1', bricks })).rejects.toMatchObject({
+    await expect(
+      daemon.call('createVolume', { body: { name: 'gv1', bricks } }),
+    ).rejects.toMatchObject({
       code: 'BRICK_IN_USE',
     })
     expect(readdirSync(house.scratch)).not.toContain('fresh')
@@ -433,7 +446,10 @@ describe('glusterd', () => {
     writeFileSync(join(directory, 'K10other.sh'), `#!/bin/sh\necho wrong >> ${seen}\n`, {
       mode: 0o755,
     })
-    await daemon.manager.set('gv0', [{ key: 'io-cache', value: 'on' }])
+    await daemon.call('setVolumeOptions', {
+      name: 'gv0',
+      body: { options: [{ key: 'io-cache', value: 'on' }] },
+    })
     expect(readFileSync(seen, 'utf8')).toBe(
       `--volname=gv0 -o performance.io-cache=on --gd-workdir=${house.settings.workDirectory}\n`,
     )

@@ -4,45 +4,38 @@
 
 import { lookup } from 'node:dns/promises'
 import { mkdirSync } from 'node:fs'
-import { hostname } from 'node:os'
 import { join } from 'node:path'
-import type { ServerView } from '@ashlar/contract'
+import {
+  errorBody,
+  ManagementError,
+  type OperationArguments,
+  type OperationId,
+  type OperationReply,
+  OPERATIONS,
+  requestUrl,
+} from '@ashlar/contract'
 import { type Address, addressText, type Env } from '@ashlar/core'
 import type { FastifyInstance } from 'fastify'
-import { AuditLog } from '../features/access/audit-log.ts'
 import { socketGate } from '../features/access/gate.ts'
-import { ApiListener } from '../features/access/listener.ts'
-import { agentHandlers } from './agent.ts'
-import type { ApiDeps } from '../features/shared/route.ts'
-import { buildApi, listenApi } from './api/server.ts'
-import { Claims } from '../services/bricks/claims.ts'
-import { type Launcher, ProcessLauncher } from '../system/launcher.ts'
-import { Portmap } from '../services/bricks/portmap.ts'
-import { loadSocketNamer } from '../system/socket-name.ts'
-import { BrickSupervisor } from '../services/bricks/supervisor.ts'
-import { EventService } from '../features/events/service.ts'
-import { type HealProgram, ProcessHealProgram } from '../services/heal-program.ts'
-import { HealSupervisor } from '../features/heal/supervisor.ts'
-import { Hooks } from '../services/hooks.ts'
-import { Inventory } from '../features/inventory/inventory.ts'
-import { Surveyor } from '../features/inventory/surveyor.ts'
-import { RebalanceSupervisor } from '../features/rebalance/supervisor.ts'
-import { Manager, SERVED_KINDS } from '../features/options/commands.ts'
-import { MetricService } from '../features/metrics/service.ts'
-import { MoveSupervisor } from '../features/move/supervisor.ts'
-import { MAX_OP_VERSION } from '../model/changes/options.ts'
-import { plainAddress } from '../pool/hosts.ts'
+import { CommandContext } from '../features/shared/command-context.ts'
+import type { Feature } from '../features/shared/feature.ts'
+import { SERVED_KINDS, type VolumeKind } from '../model/volume/volume.ts'
 import { Pool } from '../pool/pool.ts'
-import { Provisioner } from '../features/provisioning/provisioner.ts'
-import { Reconciler } from '../services/reconciler.ts'
-import { ManagementServer } from './rpc/management-server.ts'
+import { Claims } from '../services/bricks/claims.ts'
+import { Portmap } from '../services/bricks/portmap.ts'
+import { BrickService } from '../services/bricks/service.ts'
+import { type HealProgram, ProcessHealProgram } from '../services/heal-program.ts'
+import { Supervisor } from '../services/supervisor.ts'
+import { LocalState } from '../store/local-state.ts'
+import { plainAddress } from '../system/addresses.ts'
+import { Hooks } from '../system/hooks.ts'
+import { type Launcher, ProcessLauncher } from '../system/launcher.ts'
 import { refuseSecureAccess } from '../system/settings-file.ts'
 import type { Settings } from '../system/settings.ts'
-import { LocalState } from '../store/local-state.ts'
-import type { VolumeKind } from '../model/volume/volume.ts'
-
-/** Ashlar's version. */
-export const VERSION = '0.1.0'
+import { loadSocketNamer } from '../system/socket-name.ts'
+import { buildApi, listenApi } from './api/server.ts'
+import { createFeatures } from './features.ts'
+import { ManagementServer } from './rpc/management-server.ts'
 
 export interface GlusterdOptions {
   readonly settings: Settings
@@ -56,45 +49,28 @@ export interface GlusterdOptions {
 }
 
 interface Parts {
-  readonly manager: Manager
-  readonly portmap: Portmap
-  readonly address: Address
-  readonly adopted: Promise<void>
+  readonly context: CommandContext
+  readonly features: readonly Feature[]
   readonly api: FastifyInstance
-  readonly listener: ApiListener
-  readonly inventory: Inventory
   readonly server: ManagementServer
   readonly hooks: Hooks
-  readonly healer: HealSupervisor
-  readonly pool: Pool
-  readonly reconciler: Reconciler
-  readonly events: EventService
-  readonly metrics: MetricService
 }
 
 export class Glusterd {
+  /** Where the handshake and portmap programs are served. */
+  readonly address: Address
+  /** Resolves when the processes of started volumes have been found or started. */
+  readonly adopted: Promise<void>
   readonly #parts: Parts
 
-  private constructor(parts: Parts) {
+  private constructor(parts: Parts, address: Address, adopted: Promise<void>) {
     this.#parts = parts
-  }
-
-  get manager(): Manager {
-    return this.#parts.manager
+    this.address = address
+    this.adopted = adopted
   }
 
   get portmap(): Portmap {
-    return this.#parts.portmap
-  }
-
-  /** Where the handshake and portmap programs are served. */
-  get address(): Address {
-    return this.#parts.address
-  }
-
-  /** Resolves when the processes of started volumes have been found or started. */
-  get adopted(): Promise<void> {
-    return this.#parts.adopted
+    return this.#parts.context.portmap
   }
 
   /**
@@ -122,84 +98,51 @@ export class Glusterd {
     const launcher =
       options.launcher ??
       new ProcessLauncher({ brick: settings.brickProgram, client: settings.clientProgram }, env)
-    const bricks = new BrickSupervisor({ settings, env, state, portmap, launcher, nameSocket })
-    const healer = new HealSupervisor({ settings, env, state, launcher, nameSocket })
-    const hooks = new Hooks(settings, env)
-    const rebalancer = new RebalanceSupervisor({ settings, env, state, launcher })
-    const mover = new MoveSupervisor({ settings, env, state, bricks })
-    const reconciler = new Reconciler({ pool, bricks, healer, rebalancer, mover, claims })
-    const manager = new Manager({
-      pool,
-      healer,
+    const bricks = new BrickService({ pool, claims, portmap, launcher, nameSocket })
+    const supervisor = new Supervisor(pool, launcher, bricks)
+    const context = new CommandContext({
+      ...{ pool, supervisor, bricks, portmap, launcher, nameSocket },
       healProgram: options.healProgram ?? new ProcessHealProgram(settings, env),
       servedKinds: options.servedKinds ?? SERVED_KINDS,
     })
-    const audit = new AuditLog(settings.logDirectory, env.log)
-    const inventory = new Inventory(manager.context)
-    const surveyor = new Surveyor({ pool, bricks, healer, version: VERSION })
-    const events = new EventService({ pool, portmap, reconciler, healer, rebalancer })
-    const metrics = new MetricService({
-      pool,
-      portmap,
-      bricks,
-      inventory,
-      context: manager.context,
-    })
-    const apiDeps: ApiDeps = {
-      events,
-      metrics,
-      env,
-      manager,
-      inventory,
-      provisioner: new Provisioner(manager, inventory),
-      audit,
-      server: () => serverView(settings, state),
+    const hooks = new Hooks(settings, env)
+    const features = createFeatures(context, { claims, hooks })
+    for (const feature of features) {
+      for (const service of feature.services ?? []) supervisor.add(service)
+      for (const kind of feature.jobKinds ?? []) context.jobs.add(kind)
+      supervisor.followers.push(async () => feature.follow?.())
     }
-    const api = await buildApi(apiDeps, socketGate())
-    const listener = new ApiListener(pool, (gate, https) => buildApi(apiDeps, gate, https))
-    const supervisors = { bricks, healer, rebalancer, mover }
-    await pool.start({
-      ...agentHandlers({
-        ...supervisors,
-        pool,
-        reconciler,
-        claims,
-        hooks,
-        listener,
-        audit,
-        surveyor,
-      }),
-      ...events.handlers,
-      ...metrics.handlers,
-    })
-    listener.start()
-    const adopted = reconciler.start()
-    events.start()
-    metrics.start()
+    const api = await buildApi(env, features, socketGate())
+    await pool.start(features.flatMap(feature => feature.procedures ?? []))
+    const adopted = supervisor.start()
+    for (const feature of features) feature.start?.()
     await listenApi(api, settings.apiSocket)
-    const parts = {
-      manager,
-      portmap,
-      address,
-      adopted,
-      api,
-      server,
-      hooks,
-      healer,
-      events,
-      metrics,
-    }
-    return new Glusterd({ ...parts, pool, reconciler, listener, inventory })
+    return new Glusterd({ context, features, api, server, hooks }, address, adopted)
+  }
+
+  /** Runs an operation of the API in this process. Rejects with ManagementError if it is refused. */
+  async call<Id extends OperationId>(
+    id: Id,
+    ...[input]: OperationArguments<Id>
+  ): Promise<OperationReply<Id>> {
+    const { method, path } = OPERATIONS[id]
+    const { body } = (input ?? {}) as { body?: object }
+    const reply = await this.#parts.api.inject({
+      method,
+      url: requestUrl(path, input),
+      ...(body && { body }),
+    })
+    if (reply.statusCode < 400) return reply.json()
+    const { code, message } = errorBody.parse(reply.json())
+    throw new ManagementError(code, message)
   }
 
   /** Stops serving. Bricks, the self-heal daemon and etcd keep running. */
   async stop(): Promise<void> {
-    const { hooks, api, server, healer, pool, reconciler, listener, inventory } = this.#parts
-    await Promise.all([this.#parts.events.stop(), this.#parts.metrics.stop()])
-    await Promise.all([api.close(), listener.stop()])
-    await inventory.stop()
-    await Promise.all([reconciler.stop(), pool.stop()])
-    await healer.stop()
+    const { context, features, api, server, hooks } = this.#parts
+    await Promise.all(features.map(async feature => feature.stop?.()))
+    await api.close()
+    await Promise.all([context.supervisor.stop(), context.pool.stop()])
     await hooks.idle()
     await server.close()
   }
@@ -212,17 +155,4 @@ async function withResolvedBindAddress(settings: Settings): Promise<Settings> {
   const family = settings.addressFamily === 'inet6' ? 6 : 4
   const { address = '' } = found.find(each => each.family === family) ?? found[0] ?? {}
   return { ...settings, bindAddress: plainAddress(address) }
-}
-
-function serverView(settings: Settings, state: LocalState): ServerView {
-  return {
-    uuid: state.serverId,
-    hostname: hostname(),
-    version: VERSION,
-    opVersion: state.definition.opVersion,
-    maxOpVersion: MAX_OP_VERSION,
-    workDirectory: settings.workDirectory,
-    logDirectory: settings.logDirectory,
-    runDirectory: settings.runDirectory,
-  }
 }

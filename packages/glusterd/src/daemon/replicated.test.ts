@@ -78,12 +78,12 @@ class Processes implements Launcher {
 class Questions implements HealProgram {
   readonly asked: HealRequest[] = []
   failing = false
-  during: () => void = () => {}
+  during: () => unknown = () => {}
   answer: unknown = {}
 
-  run(_volume: string, question: HealRequest): Promise<unknown> {
+  async run(_volume: string, question: HealRequest): Promise<unknown> {
     this.asked.push(question)
-    this.during()
+    await this.during()
     return this.failing
       ? Promise.reject(new Error('no brick is there'))
       : Promise.resolve(this.answer)
@@ -133,22 +133,22 @@ class House {
   }
 
   async volume(name: string, bricks: readonly string[], replica?: number): Promise<void> {
-    const { manager } = this.daemon
+    const { daemon } = this
     const places = bricks.map(brick => this.place(brick))
     const shape = replica === undefined ? {} : { replica }
-    await manager.create({ name, bricks: places, force: true, ...shape })
-    await manager.start(name, false)
+    await daemon.call('createVolume', { body: { name, bricks: places, force: true, ...shape } })
+    await daemon.call('startVolume', { name, body: {} })
   }
 
   /** The daemon's rows in `volume status`. */
   async rows(name: string): Promise<boolean[]> {
-    const { daemons } = await this.daemon.manager.status(name, {})
+    const { daemons } = await this.daemon.call('getVolumeStatus', { name })
     return daemons.map(daemon => daemon.online)
   }
 
   /** Names of bricks and the identities that they have in volfiles. */
-  bricks(name: string): string[] {
-    const text = this.daemon.manager.volfile(name)
+  async bricks(name: string): Promise<string[]> {
+    const { text } = await this.daemon.call('getVolfile', { '*': name })
     const nodes = [...text.matchAll(/^volume (\S+-client-\d+)\n[^]*?remote-subvolume (\S+)/gm)]
     return nodes.map(
       ([, id, path]) => `${id?.replace(/.*-client-/, '')} ${path?.slice(this.scratch.length + 1)}`,
@@ -163,15 +163,15 @@ afterEach(async () => {
   rmSync(house.scratch, { recursive: true, force: true })
 })
 
-async function houseAt(): Promise<Glusterd['manager']> {
+async function houseAt(): Promise<Glusterd> {
   house = new House()
   await house.start()
-  return house.daemon.manager
+  return house.daemon
 }
 
 describe('the self-heal daemon', () => {
   it('runs as long as a started volume needs it, once for all of them', async () => {
-    const manager = await houseAt()
+    const daemon = await houseAt()
     const { processes } = house
     await house.volume('dist', ['d1', 'd2'])
     expect(processes.daemons).toBe(0)
@@ -194,32 +194,46 @@ describe('the self-heal daemon', () => {
     expect(processes.healer?.volumes).toEqual(['one', 'two'])
     expect(await house.rows('two')).toEqual([true])
 
-    await manager.set('one', [{ key: 'cluster.self-heal-daemon', value: 'off' }])
+    await daemon.call('setVolumeOptions', {
+      name: 'one',
+      body: { options: [{ key: 'cluster.self-heal-daemon', value: 'off' }] },
+    })
     expect(processes.healer?.volumes).toEqual(['two'])
     expect(await house.rows('one')).toEqual([])
-    await expect(manager.status('one', { daemon: 'selfHeal' })).rejects.toMatchObject({
+    await expect(
+      daemon.call('getVolumeStatus', { name: 'one', query: { daemon: 'selfHeal' } }),
+    ).rejects.toMatchObject({
       message: 'Self-heal Daemon is disabled for volume one',
     })
-    await manager.stop('two')
+    await daemon.call('stopVolume', { name: 'two', body: {} })
     expect(processes.healer).toBeUndefined()
-    await manager.reset('one', 'cluster.self-heal-daemon', false)
+    await daemon.call('resetVolumeOption', { name: 'one', key: 'cluster.self-heal-daemon' })
     expect(processes.healer?.volumes).toEqual(['one'])
   })
 
   it('tells how it is, and nothing when it does not run', async () => {
     await houseAt()
-    const { manager } = house.daemon
+    const { daemon } = house
     await house.volume('one', ['a1', 'a2', 'a3'], 3)
-    const { bricks, daemons } = await manager.status('one', {
-      daemon: 'selfHeal',
-      detail: 'memory',
+    const { bricks, daemons } = await daemon.call('getVolumeStatus', {
+      name: 'one',
+      query: {
+        daemon: 'selfHeal',
+        detail: 'memory',
+      },
     })
     expect(bricks).toEqual([])
     expect(daemons[0]?.memory?.node?.rss).toBeGreaterThan(0)
-    const calls = await manager.status('one', { daemon: 'selfHeal', detail: 'calls' })
+    const calls = await daemon.call('getVolumeStatus', {
+      name: 'one',
+      query: { daemon: 'selfHeal', detail: 'calls' },
+    })
     expect(calls.daemons[0]?.calls).toEqual({ count: 0, listed: [] })
     // These bricks are online, and have no socket to answer on.
-    const silent = await manager.status('one', { detail: 'inodes' })
+    const silent = await daemon.call('getVolumeStatus', {
+      name: 'one',
+      query: { detail: 'inodes' },
+    })
     expect(silent.bricks.map(({ online, inodes }) => [online, inodes])).toEqual(
       Array.from({ length: 3 }, () => [true, undefined]),
     )
@@ -227,7 +241,10 @@ describe('the self-heal daemon', () => {
 
     await house.processes.loseHealer()
     await expect(
-      manager.status('one', { daemon: 'selfHeal', detail: 'inodes' }),
+      daemon.call('getVolumeStatus', {
+        name: 'one',
+        query: { daemon: 'selfHeal', detail: 'inodes' },
+      }),
     ).rejects.toMatchObject({
       code: 'HEAL_UNAVAILABLE',
       message: 'Unable to obtain volume status information.',
@@ -254,21 +271,27 @@ describe('the self-heal daemon', () => {
   })
 
   it('is asked only for volumes that it looks after', async () => {
-    const manager = await houseAt()
+    const daemon = await houseAt()
     await house.volume('dist', ['d1'])
     await house.volume('one', ['a1', 'a2', 'a3'], 3)
-    await manager.heal.launch('one', 'index')
-    await expect(manager.heal.launch('dist', 'full')).rejects.toMatchObject({
+    await daemon.call('startHeal', { name: 'one', body: { scope: 'index' } })
+    await expect(
+      daemon.call('startHeal', { name: 'dist', body: { scope: 'full' } }),
+    ).rejects.toMatchObject({
       code: 'HEAL_UNAVAILABLE',
       message: 'Self-heal-daemon is disabled. Heal will not be triggered on volume dist',
     })
-    await manager.heal.change('one', { enabled: false })
-    await expect(manager.heal.launch('one', 'index')).rejects.toMatchObject({
+    await daemon.call('setHealSettings', { name: 'one', body: { enabled: false } })
+    await expect(
+      daemon.call('startHeal', { name: 'one', body: { scope: 'index' } }),
+    ).rejects.toMatchObject({
       message: 'Self-heal-daemon is disabled. Heal will not be triggered on volume one',
     })
-    await manager.heal.change('one', { enabled: true })
+    await daemon.call('setHealSettings', { name: 'one', body: { enabled: true } })
     await house.processes.loseHealer()
-    await expect(manager.heal.launch('one', 'index')).rejects.toMatchObject({
+    await expect(
+      daemon.call('startHeal', { name: 'one', body: { scope: 'index' } }),
+    ).rejects.toMatchObject({
       message: 'Self-heal daemon is not running. Check self-heal daemon log file.',
     })
   })
@@ -277,33 +300,41 @@ describe('the self-heal daemon', () => {
 describe('switches of healing', () => {
   // They were refused.
   it('can be changed while the volume is stopped', async () => {
-    const manager = await houseAt()
+    const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2'], 2)
-    await manager.stop('one')
-    await manager.heal.change('one', { enabled: false })
-    await manager.heal.change('one', { granular: false })
-    await expect(manager.heal.change('one', { granular: true })).rejects.toThrow(
-      'one: Not able to fetch volfile from glusterd',
-    )
-    expect(manager.volume('one').options.slice(0, 2)).toEqual([
+    await daemon.call('stopVolume', { name: 'one', body: {} })
+    await daemon.call('setHealSettings', { name: 'one', body: { enabled: false } })
+    await daemon.call('setHealSettings', { name: 'one', body: { granular: false } })
+    await expect(
+      daemon.call('setHealSettings', { name: 'one', body: { granular: true } }),
+    ).rejects.toThrow('one: Not able to fetch volfile from glusterd')
+    expect((await daemon.call('getVolume', { name: 'one' })).options.slice(0, 2)).toEqual([
       { key: 'cluster.self-heal-daemon', value: 'disable' },
       { key: 'cluster.granular-entry-heal', value: 'disable' },
     ])
   })
 
   it('are not those of volumes without copies', async () => {
-    const manager = await houseAt()
+    const daemon = await houseAt()
     await house.volume('dist', ['d1'])
     for (const settings of [{ enabled: true }, { enabled: false }, { granular: false }]) {
-      await expect(manager.heal.change('dist', settings)).rejects.toThrow('operation failed')
+      await expect(
+        daemon.call('setHealSettings', { name: 'dist', body: settings }),
+      ).rejects.toThrow('operation failed')
     }
     const noCopies =
       'This command is supported for only volumes of replicate type. ' +
       'Volume dist is not of type replicate'
-    await expect(manager.heal.change('dist', { granular: true })).rejects.toThrow(noCopies)
-    await expect(manager.heal.info('dist', true, 'split-brain')).rejects.toThrow(noCopies)
+    await expect(
+      daemon.call('setHealSettings', { name: 'dist', body: { granular: true } }),
+    ).rejects.toThrow(noCopies)
+    await expect(
+      daemon.call('getHealInfo', { name: 'dist', query: { only: 'split-brain' } }),
+    ).rejects.toThrow(noCopies)
     const request = { policy: 'latest-mtime', file: '/f' } as const
-    await expect(manager.heal.resolve('dist', request)).rejects.toThrow(noCopies)
+    await expect(daemon.call('resolveSplitBrain', { name: 'dist', body: request })).rejects.toThrow(
+      noCopies,
+    )
   })
 })
 
@@ -314,9 +345,9 @@ describe('a split-brain', () => {
     { policy: 'latest-mtime', file: './d4' },
     { policy: 'source-brick', brick: 'server1:/b', file: 'd4' },
   ] as const)('of a file without a slash is not touched: $policy', async request => {
-    const manager = await houseAt()
+    const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2'], 2)
-    await expect(manager.heal.resolve('one', request)).rejects.toThrow(
+    await expect(daemon.call('resolveSplitBrain', { name: 'one', body: request })).rejects.toThrow(
       "<FILE> must be absolute path w.r.t. the volume, starting with '/'",
     )
     expect(house.questions.asked).toEqual([])
@@ -348,20 +379,20 @@ describe('what is to be healed', () => {
     } as unknown as Healer
   }
 
-  async function asked(): Promise<Glusterd['manager']> {
-    const manager = await houseAt()
+  async function asked(): Promise<Glusterd> {
+    const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2'], 2)
     const [one, two] = ['a1', 'a2'].map(name => ({ ...house.place(name), connected: true }))
     house.questions.answer = {
       bricks: [one, two].map(brick => ({ ...brick, status: 'Connected', entries: [] })),
     }
-    return manager
+    return daemon
   }
 
   it('is told by the daemon, which knows what its heals met', async () => {
-    const manager = await asked()
+    const daemon = await asked()
     house.processes.healers = [healer([entry])]
-    const { bricks } = await manager.heal.info('one')
+    const { bricks } = await daemon.call('getHealInfo', { name: 'one' })
     expect(bricks).toMatchObject([
       { ...house.place('a1'), connected: true, entries: [] },
       {
@@ -371,18 +402,18 @@ describe('what is to be healed', () => {
       },
     ])
     expect(bricks[0]?.peer).not.toBe('')
-    const split = await manager.heal.info('one', true, 'split-brain')
+    const split = await daemon.call('getHealInfo', { name: 'one', query: { only: 'split-brain' } })
     expect(split.bricks.map(({ entries }) => entries)).toEqual([[], []])
-    const counted = await manager.heal.info('one', false)
+    const counted = await daemon.call('getHealInfo', { name: 'one', query: { paths: 'no' } })
     expect(counted.bricks[1]?.entries).toMatchObject([{ path: null }])
     expect(house.questions.asked).toEqual([])
   })
 
   it('names bricks as people know them', async () => {
-    const manager = await asked()
+    const daemon = await asked()
     const reason = 'one-client-1, one-client-9 missed changes that one-client-0 has'
     house.processes.healers = [healer([{ ...entry, reason }])]
-    const { bricks } = await manager.heal.info('one')
+    const { bricks } = await daemon.call('getHealInfo', { name: 'one' })
     const [first, second] = ['a1', 'a2'].map(name => `server1:${house.place(name).path}`)
     expect(bricks[1]?.entries[0]?.reason).toBe(
       `${second}, one-client-9 missed changes that ${first} has`,
@@ -390,10 +421,10 @@ describe('what is to be healed', () => {
   })
 
   it('is told by the daemon also while a brick is down', async () => {
-    const manager = await asked()
+    const daemon = await asked()
     house.processes.healers = [healer(failure(Errno.ENOTCONN))]
     house.processes.bricks.delete(house.place('a2').path)
-    const { bricks } = await manager.heal.info('one')
+    const { bricks } = await daemon.call('getHealInfo', { name: 'one' })
     expect(bricks[1]).toMatchObject({ connected: false, entries: [] })
     expect(bricks[1]?.status).not.toBe('')
     expect(house.questions.asked).toEqual([])
@@ -405,113 +436,157 @@ describe('what is to be healed', () => {
     ['misses a brick', () => (house.processes.healers = [healer(failure(Errno.ENOTCONN))])],
     ['has too much to tell', () => (house.processes.healers = [healer([entry], 20_001)])],
   ])('is looked at by a process of its own when the daemon %s', async (_why, change) => {
-    const manager = await asked()
+    const daemon = await asked()
     house.processes.healers = [healer([entry])]
     await change()
-    expect((await manager.heal.info('one')).bricks[1]?.entries).toEqual([])
+    expect((await daemon.call('getHealInfo', { name: 'one' })).bricks[1]?.entries).toEqual([])
     expect(house.questions.asked).toEqual([{ kind: 'info', paths: true }])
   })
 })
 
 describe('bricks of a replicated volume', () => {
   it('more copies stand behind those of their set, and are marked before anybody hears', async () => {
-    const manager = await houseAt()
+    const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2', 'b1', 'b2'], 2)
-    await manager.bricks.add('one', {
-      bricks: [house.place('a3'), house.place('b3')],
-      replica: 3,
-      force: true,
+    await daemon.call('addBricks', {
+      name: 'one',
+      body: {
+        bricks: [house.place('a3'), house.place('b3')],
+        replica: 3,
+        force: true,
+      },
     })
-    expect(house.bricks('one')).toEqual(['0 a1', '1 a2', '4 a3', '2 b1', '3 b2', '5 b3'])
+    expect(await house.bricks('one')).toEqual(['0 a1', '1 a2', '4 a3', '2 b1', '3 b2', '5 b3'])
     expect(house.questions.asked).toEqual([
       { kind: 'mark-empty', bricks: ['one-client-4', 'one-client-5'] },
     ])
-    expect(manager.volume('one')).toMatchObject({ replicaCount: 3, distributeCount: 2 })
-
-    await manager.bricks.remove('one', {
-      bricks: [house.place('b1'), house.place('a2')],
-      replica: 2,
-      step: 'force',
+    expect(await daemon.call('getVolume', { name: 'one' })).toMatchObject({
+      replicaCount: 3,
+      distributeCount: 2,
     })
-    expect(house.bricks('one')).toEqual(['0 a1', '4 a3', '3 b2', '5 b3'])
+
+    await daemon.call('removeBricks', {
+      name: 'one',
+      body: {
+        bricks: [house.place('b1'), house.place('a2')],
+        replica: 2,
+        step: 'force',
+      },
+    })
+    expect(await house.bricks('one')).toEqual(['0 a1', '4 a3', '3 b2', '5 b3'])
     expect([...house.processes.bricks.keys()].map(path => path.slice(-2)).sort()).toEqual([
       'a1',
       'a3',
       'b2',
       'b3',
     ])
-    await manager.bricks.add('one', { bricks: [house.place('c1'), house.place('c2')], force: true })
-    expect(house.bricks('one').slice(4)).toEqual(['6 c1', '7 c2'])
-    expect(house.questions.asked).toHaveLength(1)
-    await manager.bricks.remove('one', {
-      bricks: [house.place('c1'), house.place('c2')],
-      step: 'force',
+    await daemon.call('addBricks', {
+      name: 'one',
+      body: { bricks: [house.place('c1'), house.place('c2')], force: true },
     })
-    expect(manager.volume('one').distributeCount).toBe(2)
+    expect((await house.bricks('one')).slice(4)).toEqual(['6 c1', '7 c2'])
+    expect(house.questions.asked).toHaveLength(1)
+    await daemon.call('removeBricks', {
+      name: 'one',
+      body: {
+        bricks: [house.place('c1'), house.place('c2')],
+        step: 'force',
+      },
+    })
+    expect((await daemon.call('getVolume', { name: 'one' })).distributeCount).toBe(2)
   })
 
   it('a distributed volume becomes a replicated one and is looked after, and back', async () => {
-    const manager = await houseAt()
+    const daemon = await houseAt()
     await house.volume('one', ['a1'])
-    await manager.bricks.add('one', { bricks: [house.place('a2')], replica: 2, force: true })
-    const grown = manager.volume('one')
+    await daemon.call('addBricks', {
+      name: 'one',
+      body: { bricks: [house.place('a2')], replica: 2, force: true },
+    })
+    const grown = await daemon.call('getVolume', { name: 'one' })
     expect(grown).toMatchObject({ kind: 'replicate', replicaCount: 2 })
     expect(grown.options).toContainEqual({ key: 'performance.client-io-threads', value: 'off' })
     expect(house.processes.healer?.volumes).toEqual(['one'])
-    await manager.bricks.remove('one', { bricks: [house.place('a1')], replica: 1, step: 'force' })
-    expect(manager.volume('one')).toMatchObject({ kind: 'distribute', replicaCount: 1 })
+    await daemon.call('removeBricks', {
+      name: 'one',
+      body: { bricks: [house.place('a1')], replica: 1, step: 'force' },
+    })
+    expect(await daemon.call('getVolume', { name: 'one' })).toMatchObject({
+      kind: 'distribute',
+      replicaCount: 1,
+    })
     expect(house.processes.healer).toBeUndefined()
-    expect(house.bricks('one')).toEqual(['1 a2'])
+    expect(await house.bricks('one')).toEqual(['1 a2'])
   })
 
   it('a third brick may be an arbiter', async () => {
-    const manager = await houseAt()
+    const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2'], 2)
-    await manager.bricks.add('one', {
-      bricks: [house.place('a3')],
-      replica: 3,
-      arbiter: 1,
-      force: true,
+    await daemon.call('addBricks', {
+      name: 'one',
+      body: {
+        bricks: [house.place('a3')],
+        replica: 3,
+        arbiter: 1,
+        force: true,
+      },
     })
-    expect(manager.volume('one').bricks.map(brick => brick.arbiter)).toEqual([false, false, true])
-    const refused = manager.bricks.remove('one', {
-      bricks: [house.place('a1')],
-      replica: 2,
-      step: 'force',
+    expect(
+      (await daemon.call('getVolume', { name: 'one' })).bricks.map(brick => brick.arbiter),
+    ).toEqual([false, false, true])
+    const refused = daemon.call('removeBricks', {
+      name: 'one',
+      body: {
+        bricks: [house.place('a1')],
+        replica: 2,
+        step: 'force',
+      },
     })
     await expect(refused).rejects.toMatchObject({
       message: 'Remove arbiter brick(s) only when converting from arbiter to replica 2 subvolume.',
     })
-    await manager.bricks.remove('one', { bricks: [house.place('a3')], replica: 2, step: 'force' })
-    expect(manager.volume('one')).toMatchObject({ replicaCount: 2, arbiterCount: 0 })
+    await daemon.call('removeBricks', {
+      name: 'one',
+      body: { bricks: [house.place('a3')], replica: 2, step: 'force' },
+    })
+    expect(await daemon.call('getVolume', { name: 'one' })).toMatchObject({
+      replicaCount: 2,
+      arbiterCount: 0,
+    })
   })
 
   it('pauses self-heal while an added replica is marked but not published', async () => {
-    const manager = await houseAt()
+    const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2'], 2)
     const duringMarking: unknown[] = []
     house.questions.during = () => duringMarking.push(house.processes.healer?.volumes)
-    await manager.bricks.add('one', { bricks: [house.place('a3')], replica: 3, force: true })
+    await daemon.call('addBricks', {
+      name: 'one',
+      body: { bricks: [house.place('a3')], replica: 3, force: true },
+    })
     expect(duringMarking).toEqual([undefined])
     expect(house.processes.healer?.volumes).toEqual(['one'])
   })
 
   it('a brick that takes another’s place inherits its identity and port', async () => {
-    const manager = await houseAt()
+    const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2', 'a3'], 3)
     const port = house.daemon.portmap.port(house.place('a2').path)
     const duringMarking: unknown[] = []
-    house.questions.during = () =>
+    house.questions.during = async () =>
       duringMarking.push(
-        house.bricks('one'),
-        house.bricks('+pending/one'),
+        await house.bricks('one'),
+        await house.bricks('+pending/one'),
         house.processes.bricks.size,
       )
-    await manager.bricks.replace('one', {
-      brick: house.place('a2'),
-      replacement: house.place('new'),
+    await daemon.call('replaceBrick', {
+      name: 'one',
+      body: {
+        brick: house.place('a2'),
+        replacement: house.place('new'),
+      },
     })
-    expect(house.bricks('one')).toEqual(['0 a1', '1 new', '2 a3'])
+    expect(await house.bricks('one')).toEqual(['0 a1', '1 new', '2 a3'])
     // Clients still get the old volfile, and neither the old nor the new brick runs.
     expect(duringMarking).toEqual([['0 a1', '1 a2', '2 a3'], ['0 a1', '1 new', '2 a3'], 2])
     expect(house.daemon.portmap.port(house.place('new').path)).toBe(port)
@@ -520,68 +595,80 @@ describe('bricks of a replicated volume', () => {
   })
 
   it('all is as before when the new brick cannot be marked', async () => {
-    const manager = await houseAt()
+    const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2', 'a3'], 3)
     house.questions.failing = true
     const change = { brick: house.place('a2'), replacement: house.place('new') }
-    await expect(manager.bricks.replace('one', change)).rejects.toThrow('no brick is there')
-    expect(house.bricks('one')).toEqual(['0 a1', '1 a2', '2 a3'])
-    const { bricks } = await manager.status('one', {})
+    await expect(daemon.call('replaceBrick', { name: 'one', body: change })).rejects.toThrow(
+      'no brick is there',
+    )
+    expect(await house.bricks('one')).toEqual(['0 a1', '1 a2', '2 a3'])
+    const { bricks } = await daemon.call('getVolumeStatus', { name: 'one' })
     expect(bricks.map(brick => brick.online)).toEqual([true, true, true])
     expect(existsSync(change.replacement.path)).toBe(false)
     const more = { bricks: [house.place('a4')], replica: 4, force: true }
-    await expect(manager.bricks.add('one', more)).rejects.toThrow('no brick is there')
-    expect(manager.volume('one').replicaCount).toBe(3)
-    expect(house.bricks('one')).toEqual(['0 a1', '1 a2', '2 a3'])
+    await expect(daemon.call('addBricks', { name: 'one', body: more })).rejects.toThrow(
+      'no brick is there',
+    )
+    expect((await daemon.call('getVolume', { name: 'one' })).replicaCount).toBe(3)
+    expect(await house.bricks('one')).toEqual(['0 a1', '1 a2', '2 a3'])
     house.questions.failing = false
-    await manager.bricks.replace('one', change)
+    await daemon.call('replaceBrick', { name: 'one', body: change })
   })
 
   it('the definition is the same one still when the new brick cannot be made', async () => {
-    const manager = await houseAt()
+    const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2', 'a3'], 3)
     const file = join(house.settings.workDirectory, 'vols/one/info')
     const before = readFileSync(file, 'utf8')
     const [first, impossible] = [house.place('a4'), house.place('missing/new')]
     const change = { brick: house.place('a2'), replacement: impossible }
     const refusal = 'Failed to create brick directory'
-    await expect(manager.bricks.replace('one', change)).rejects.toThrow(refusal)
+    await expect(daemon.call('replaceBrick', { name: 'one', body: change })).rejects.toThrow(
+      refusal,
+    )
     const more = { bricks: [first, impossible], replica: 5, force: true }
-    await expect(manager.bricks.add('one', more)).rejects.toThrow(refusal)
+    await expect(daemon.call('addBricks', { name: 'one', body: more })).rejects.toThrow(refusal)
     expect(readFileSync(file, 'utf8')).toBe(before)
     expect(existsSync(first.path)).toBe(false)
   })
 
   it('a brick that is reset comes back as an empty one', async () => {
-    const manager = await houseAt()
+    const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2', 'a3'], 3)
     const brick = house.place('a2')
     const commit = { brick, replacement: brick, step: 'commit', force: true } as const
     for (const force of [true, false]) {
-      await expect(manager.bricks.reset('one', { ...commit, force })).rejects.toThrow(
-        /must be stopped/,
-      )
+      await expect(
+        daemon.call('resetBrick', { name: 'one', body: { ...commit, force } }),
+      ).rejects.toThrow(/must be stopped/)
     }
-    await manager.bricks.reset('one', { brick, step: 'start' })
+    await daemon.call('resetBrick', { name: 'one', body: { brick, step: 'start' } })
     expect(house.processes.bricks.has(brick.path)).toBe(false)
     await expect(
-      manager.bricks.reset('one', { ...commit, replacement: house.place('x') }),
+      daemon.call('resetBrick', {
+        name: 'one',
+        body: { ...commit, replacement: house.place('x') },
+      }),
     ).rejects.toThrow(/replace-brick/)
     rmSync(brick.path, { recursive: true })
-    await manager.bricks.reset('one', commit)
+    await daemon.call('resetBrick', { name: 'one', body: commit })
     expect(existsSync(join(brick.path, '.glusterfs'))).toBe(true)
     expect(house.questions.asked).toEqual([{ kind: 'mark-empty', bricks: ['one-client-1'] }])
-    const { bricks } = await manager.status('one', {})
+    const { bricks } = await daemon.call('getVolumeStatus', { name: 'one' })
     expect(bricks.map(each => each.online)).toEqual([true, true, true])
   })
 
   it('is reset where there are no other copies, too', async () => {
-    const manager = await houseAt()
+    const daemon = await houseAt()
     await house.volume('dist', ['d1', 'd2'])
     const brick = house.place('d2')
-    await manager.bricks.reset('dist', { brick, step: 'start' })
+    await daemon.call('resetBrick', { name: 'dist', body: { brick, step: 'start' } })
     expect(house.processes.bricks.has(brick.path)).toBe(false)
-    await manager.bricks.reset('dist', { brick, replacement: brick, step: 'commit', force: true })
+    await daemon.call('resetBrick', {
+      name: 'dist',
+      body: { brick, replacement: brick, step: 'commit', force: true },
+    })
     expect(house.processes.bricks.has(brick.path)).toBe(true)
     expect(house.questions.asked).toEqual([])
   })
@@ -589,21 +676,27 @@ describe('bricks of a replicated volume', () => {
 
 describe('changes that do not fit', () => {
   it('are refused with the words of GlusterFS', async () => {
-    const manager = await houseAt()
+    const daemon = await houseAt()
     await house.volume('dist', ['d1', 'd2'])
     await house.volume('one', ['a1', 'a2', 'b1', 'b2'], 2)
     await house.volume('single', ['c1', 'c2'], 2)
     const added = (name: string, bricks: string[], replica?: number) =>
-      manager.bricks.add(name, {
-        bricks: bricks.map(brick => house.place(brick)),
-        force: true,
-        ...(replica === undefined ? {} : { replica }),
+      daemon.call('addBricks', {
+        name,
+        body: {
+          bricks: bricks.map(brick => house.place(brick)),
+          force: true,
+          ...(replica === undefined ? {} : { replica }),
+        },
       })
     const removed = (name: string, bricks: string[], replica?: number, step = 'force') =>
-      manager.bricks.remove(name, {
-        bricks: bricks.map(brick => house.place(brick)),
-        step: step as 'force',
-        ...(replica === undefined ? {} : { replica }),
+      daemon.call('removeBricks', {
+        name,
+        body: {
+          bricks: bricks.map(brick => house.place(brick)),
+          step: step as 'force',
+          ...(replica === undefined ? {} : { replica }),
+        },
       })
     const cases: [() => Promise<unknown>, string][] = [
       [() => added('none', ['x']), 'Unable to get volinfo for volume name none'],
@@ -650,7 +743,7 @@ describe('changes that do not fit', () => {
 
     house.processes.signal(house.processes.bricks.get(house.place('a1').path) as number)
     await expect(added('one', ['x', 'y'], 3)).rejects.toThrow(/a1 is down, changing replica count/)
-    await manager.stop('one')
+    await daemon.call('stopVolume', { name: 'one', body: {} })
     await expect(added('one', ['x', 'y'], 3)).rejects.toThrow(/must not be in stopped state/)
   })
 })

@@ -12,7 +12,15 @@ import { PeerState, withPeer } from '../model/definition/definition.ts'
 import type { PoolContext } from './context.ts'
 import type { CopySync } from './copy-sync.ts'
 import { findEtcd } from './etcd/process.ts'
-import type { Caller, Handlers, ReplyOf, RequestOf } from './transport/procedures.ts'
+import { FORMAT_ANNOUNCEMENT } from './format.ts'
+import { HELLO, JOIN } from './procedures.ts'
+import {
+  type Caller,
+  handle,
+  type Handler,
+  type ReplyOf,
+  type RequestOf,
+} from './transport/procedure.ts'
 import { prove, readJoinToken, verify } from './transport/proof.ts'
 
 /** Other probes wait this long for the caller. Its own join is accepted until one takes over. */
@@ -30,10 +38,10 @@ export class Admission {
     this.#sync = sync
   }
 
-  readonly handlers: Handlers<'hello' | 'join'> = {
-    hello: (request, caller) => this.#hello(request, caller),
-    join: (_request, caller) => this.#join(caller),
-  }
+  readonly handlers: readonly Handler[] = [
+    handle(HELLO, (request, caller) => this.#hello(request, caller)),
+    handle(JOIN, (_request, caller) => this.#join(caller)),
+  ]
 
   /** True while another server's probe of this one is under way. */
   get reserved(): boolean {
@@ -63,7 +71,7 @@ export class Admission {
     return peers.size + volumes.size + operations.size === 0
   }
 
-  async #hello(request: RequestOf<'hello'>, caller: Caller): Promise<ReplyOf<'hello'>> {
+  async #hello(request: RequestOf<typeof HELLO>, caller: Caller): Promise<ReplyOf<typeof HELLO>> {
     const { state, settings, identity, hosts, env } = this.#pool
     const { fingerprint } = await identity.credentials()
     const exchange = { caller: caller.fingerprint, callee: fingerprint }
@@ -75,10 +83,16 @@ export class Admission {
     }
     const callerName = await hosts.nameOf(caller.address)
     const proof = token === undefined ? undefined : prove(token, 'callee', exchange)
-    return { uuid, verdict: this.#reserve(request, caller), callerName, proof, readsSections: true }
+    return {
+      uuid,
+      verdict: this.#reserve(request, caller),
+      callerName,
+      proof,
+      ...FORMAT_ANNOUNCEMENT,
+    }
   }
 
-  #reserve(request: RequestOf<'hello'>, caller: Caller): ReplyOf<'hello'>['verdict'] {
+  #reserve(request: RequestOf<typeof HELLO>, caller: Caller): ReplyOf<typeof HELLO>['verdict'] {
     const { state, settings, env } = this.#pool
     if (!this.#isFree(caller) || request.uuid === state.serverId) return 'occupied'
     if (request.needsEtcd && findEtcd(settings.etcdProgram) === undefined) return 'no-etcd'
@@ -93,7 +107,7 @@ export class Admission {
     return 'accepted'
   }
 
-  async #join(caller: Caller): Promise<ReplyOf<'join'>> {
+  async #join(caller: Caller): Promise<ReplyOf<typeof JOIN>> {
     const { state, identity, links } = this.#pool
     if (this.#reservation?.fingerprint !== caller.fingerprint) {
       throw new ManagementError('PEER_REFUSED', 'this server is not reserved for the caller')

@@ -3,9 +3,8 @@
  */
 
 import type { Env } from '@ashlar/core'
-import type { CarriedRevocations } from '../features/access/carried-revocations.ts'
-import type { Settings } from '../system/settings.ts'
 import type { LocalState } from '../store/local-state.ts'
+import type { Settings } from '../system/settings.ts'
 import type { EtcdSupervisor } from './etcd/supervisor.ts'
 import type { Hosts } from './hosts.ts'
 import type { PeerLinks } from './peer-links.ts'
@@ -18,7 +17,6 @@ export interface PoolContext {
   readonly settings: Settings
   readonly state: LocalState
   readonly store: PoolStore
-  readonly revocations: CarriedRevocations
   readonly hosts: Hosts
   readonly identity: ServerIdentity
   readonly client: PoolClient

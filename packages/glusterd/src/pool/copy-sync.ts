@@ -9,15 +9,17 @@ import { type Definition, emptyDefinition, PeerState } from '../model/definition
 import { type Epoch, hasDiverged, isAhead, type Position } from '../model/definition/epoch.ts'
 import { deserialize, serialize } from '../store/records.ts'
 import type { PoolContext } from './context.ts'
+import { FORMAT_ANNOUNCEMENT } from './format.ts'
 import type { PeerLink } from './peer-link.ts'
+import { FETCH, PING, RECHECK } from './procedures.ts'
 import type { Target } from './transport/client.ts'
-import type { Handlers } from './transport/procedures.ts'
+import { handle, type Handler, type ReplyOf } from './transport/procedure.ts'
 
 const FETCH_MS_MAX = 10_000
 
 export class CopySync {
   /** Called before a copy that lacks some of this server's changes replaces the local one. */
-  onDiverged: (next: Definition) => void = () => undefined
+  readonly onDiverged: ((next: Definition) => void)[] = []
   readonly #pool: PoolContext
   readonly #mutex = new Mutex()
 
@@ -25,27 +27,27 @@ export class CopySync {
     this.#pool = pool
   }
 
-  readonly handlers: Handlers<'ping' | 'fetch' | 'recheck'> = {
-    ping: (_request, { uuid, fingerprint, address }) => {
+  readonly handlers: readonly Handler[] = [
+    handle(PING, (_request, { uuid, fingerprint, address }): ReplyOf<typeof PING> => {
       const { state, links } = this.#pool
       if (uuid !== undefined) {
         links.get(uuid)?.heardFrom(address)
-        return { standing: 'member', position: state.position, readsSections: true }
+        return { standing: 'member', position: state.position, ...FORMAT_ANNOUNCEMENT }
       }
       return state.definition.detached.includes(fingerprint)
         ? { standing: 'detached', position: state.position }
         : { standing: 'unknown' }
-    },
-    fetch: () => {
+    }),
+    handle(FETCH, () => {
       const { epoch, definition } = this.#pool.state
       if (epoch === undefined) throw new Error('only the members of an epoch are authenticated')
       return { epoch, definition: serialize(definition) }
-    },
-    recheck: async () => {
+    }),
+    handle(RECHECK, async () => {
       await this.#pool.links.check()
       return {}
-    },
-  }
+    }),
+  ]
 
   /** Acts on the reply to a heartbeat. */
   async observe(link: PeerLink): Promise<void> {
@@ -71,20 +73,20 @@ export class CopySync {
     if (!behind()) return Promise.resolve()
     return this.#mutex.run(async () => {
       if (!behind()) return
-      const { epoch, definition } = await link.call('fetch', {}, FETCH_MS_MAX)
+      const { epoch, definition } = await link.call(FETCH, {}, FETCH_MS_MAX)
       if (state.epoch !== undefined) this.follow(epoch, deserialize(definition, state.definition))
     })
   }
 
   /** Fetches the copy of a server that is not linked yet. */
   async fetch(target: Target): Promise<{ epoch: Epoch; definition: Definition }> {
-    const reply = await this.#pool.client.call(target, 'fetch', {}, { timeoutMs: FETCH_MS_MAX })
+    const reply = await this.#pool.client.call(target, FETCH, {}, { timeoutMs: FETCH_MS_MAX })
     return { epoch: reply.epoch, definition: deserialize(reply.definition) }
   }
 
   /** Installs a copy if it is of a later generation or a later epoch. */
   follow(epoch: Epoch, definition: Definition): void {
-    const { state, revocations, env } = this.#pool
+    const { state, env } = this.#pool
     if (epoch.id === state.epoch?.id) return state.accept(definition)
     if (epoch.number <= state.position.epoch) return
     const diverged =
@@ -92,10 +94,9 @@ export class CopySync {
         ? state.volumes().some(v => v.version > (definition.volumes.get(v.name)?.version ?? 0))
         : hasDiverged(state.position, epoch)
     if (diverged) {
-      revocations.carryInto(definition)
       const file = state.copyFile.keepDiverged({ definition: state.definition, epoch: state.epoch })
       env.log.error('the pool was recovered without changes that this server had', { file })
-      this.onDiverged(definition)
+      for (const listener of this.onDiverged) listener(definition)
     }
     state.commit({ definition, epoch })
     env.log.info('following a new epoch', { number: epoch.number, id: epoch.id })

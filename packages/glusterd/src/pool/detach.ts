@@ -13,6 +13,7 @@ import {
   withPeer,
 } from '../model/definition/definition.ts'
 import type { PoolContext } from './context.ts'
+import { RECHECK } from './procedures.ts'
 import { requirePeerQuorum } from './server-quorum.ts'
 
 const DETACH_MS_MAX = 60_000
@@ -78,6 +79,6 @@ export async function awaitDetach(pool: PoolContext, peer: Peer, host: string): 
   if (fingerprint === undefined) return
   // A server that is down, or has left already, learns it from its own heartbeat.
   await client
-    .call({ host, fingerprint }, 'recheck', {}, { timeoutMs: NOTIFY_MS_MAX })
+    .call({ host, fingerprint }, RECHECK, {}, { timeoutMs: NOTIFY_MS_MAX })
     .catch(() => undefined)
 }

@@ -4,14 +4,14 @@
 
 import { lookup, lookupService } from 'node:dns/promises'
 import { isIP } from 'node:net'
-import { hostname, networkInterfaces } from 'node:os'
+import { hostname } from 'node:os'
 import type { Clock } from '@ashlar/core'
 import type { Peer } from '../model/definition/definition.ts'
 import type { LocalState } from '../store/local-state.ts'
+import { isHostName, isLocalAddress, plainAddress, sameHost } from '../system/addresses.ts'
 import { withTimeLimit } from '../system/time-limit.ts'
 
 const LOOKUP_MS_MAX = 3_000
-const HOST_NAME = /^\w[\w.-]{0,252}$/
 
 export interface HostsDeps {
   readonly clock: Clock
@@ -86,28 +86,4 @@ export class Hosts {
     const { bindAddress } = this.#deps
     return bindAddress === undefined ? isLocalAddress(address) : address === bindAddress
   }
-}
-
-/** True for a well-formed host name or address. Such a text is safe in file names and URLs. */
-export function isHostName(host: string): boolean {
-  return HOST_NAME.test(host) || (isIP(host) === 6 && !host.includes('%'))
-}
-
-export function sameHost(one: string, other: string): boolean {
-  return plainAddress(one) === plainAddress(other)
-}
-
-/** The canonical spelling: lower case, IPv6 compressed, and no IPv4-mapped prefix. */
-export function plainAddress(address: string): string {
-  const plain = address.toLowerCase().replace(/^::ffff:(?=\d+\.)|%.*$/g, '')
-  return isIP(plain) === 6 ? new URL(`http://[${plain}]`).hostname.slice(1, -1) : plain
-}
-
-/** True if the address is loopback or belongs to an interface of this machine. */
-export function isLocalAddress(address: string): boolean {
-  const plain = plainAddress(address)
-  if (plain.startsWith('127.') || plain === '::1') return true
-  return Object.values(networkInterfaces()).some(
-    list => list?.some(entry => entry.address === plain) === true,
-  )
 }

@@ -8,9 +8,11 @@ import { connect } from 'node:net'
 import { delay, type Env } from '@ashlar/core'
 import { type Peer, peerName } from '../model/definition/definition.ts'
 import type { Position } from '../model/definition/epoch.ts'
+import { announcedFormat } from './format.ts'
 import type { Hosts } from './hosts.ts'
+import { PING } from './procedures.ts'
 import { type PoolClient, UnreachableError } from './transport/client.ts'
-import type { ProcedureName, ReplyOf, RequestOf } from './transport/procedures.ts'
+import type { Procedure, ReplyOf, RequestOf } from './transport/procedure.ts'
 
 const PING_INTERVAL_MS = 2_000
 /** A connected server that is silent for this long is disconnected. */
@@ -32,10 +34,10 @@ export class PeerLink {
   peer: Peer
   connected = false
   /** This server's membership according to the peer's last reply. */
-  standing: ReplyOf<'ping'>['standing'] | undefined
+  standing: ReplyOf<typeof PING>['standing'] | undefined
   position: Position | undefined
-  /** According to its last reply. */
-  readsSections = false
+  /** The newest format of the pool's state that it reads, according to its last reply. */
+  format = 1
   /** The addresses of its names, and those from which it has called with its key. */
   addresses: ReadonlySet<string> = new Set()
   /** Settles with the first heartbeat, and with each one that `check` has requested. */
@@ -98,15 +100,15 @@ export class PeerLink {
   }
 
   /** Rejects with UnreachableError at the timeout, or as soon as the heartbeat fails. */
-  async call<N extends ProcedureName>(
-    name: N,
-    request: RequestOf<N>,
+  async call<P extends Procedure>(
+    procedure: P,
+    request: RequestOf<P>,
     timeoutMs: number,
-  ): Promise<ReplyOf<N>> {
+  ): Promise<ReplyOf<P>> {
     const { fingerprint } = this.peer
     if (fingerprint === undefined) throw new UnreachableError(`${this.host} does not run Ashlar`)
     const options = { timeoutMs, signal: this.#connection.signal }
-    return this.#deps.client.call({ host: this.host, fingerprint }, name, request, options)
+    return this.#deps.client.call({ host: this.host, fingerprint }, procedure, request, options)
   }
 
   stop(): void {
@@ -164,10 +166,10 @@ export class PeerLink {
   async #ping(): Promise<void> {
     if (this.peer.fingerprint === undefined) return this.#connectToManagementPort()
     try {
-      const reply = await this.call('ping', {}, this.connected ? PING_MS_MAX : PROMPT_MS_MAX)
+      const reply = await this.call(PING, {}, this.connected ? PING_MS_MAX : PROMPT_MS_MAX)
       this.standing = reply.standing
       this.position = reply.position
-      this.readsSections = reply.readsSections === true
+      this.format = announcedFormat(reply)
     } catch (error) {
       this.standing = undefined
       this.position = undefined

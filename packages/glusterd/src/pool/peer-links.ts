@@ -4,8 +4,8 @@
 
 import { PeerState } from '../model/definition/definition.ts'
 import type { LocalState } from '../store/local-state.ts'
+import { plainAddress } from '../system/addresses.ts'
 import { withTimeLimit } from '../system/time-limit.ts'
-import { plainAddress } from './hosts.ts'
 import { PeerLink, type PeerLinkDeps, PROMPT_MS_MAX } from './peer-link.ts'
 
 export class PeerLinks {

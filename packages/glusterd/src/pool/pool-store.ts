@@ -5,13 +5,14 @@
 
 import { ManagementError } from '@ashlar/contract'
 import { delay, type Env, Mutex } from '@ashlar/core'
-import type { Settings } from '../system/settings.ts'
 import { type Definition, peerName } from '../model/definition/definition.ts'
 import { type Epoch, isConflict } from '../model/definition/epoch.ts'
-import { StoreError } from '../system/files.ts'
 import type { LocalState } from '../store/local-state.ts'
+import { StoreError } from '../system/files.ts'
+import type { Settings } from '../system/settings.ts'
 import { EtcdError } from './etcd/client.ts'
 import { connectEtcd, type EtcdConnection } from './etcd/connection.ts'
+import { formatRefusal } from './format.ts'
 import type { PeerLinks } from './peer-links.ts'
 
 /** Covers an election, and one request to a member that is frozen. */
@@ -69,6 +70,7 @@ export class PoolStore {
         const { epoch, definition: base } = state
         const planned = plan(base)
         if (planned === undefined) return base
+        if (planned.format > base.format) await this.#requireFormat(planned.format)
         const next = { ...planned, generation: base.generation + 1 }
         if (epoch === undefined) this.#commitLocally(next)
         else if (!(await this.#commitToEtcd(epoch, base, next))) {
@@ -107,6 +109,15 @@ export class PoolStore {
       () => undefined,
     )
     this.#etcd = undefined
+  }
+
+  /** A server that cannot read the definition would stop following the pool. */
+  async #requireFormat(format: number): Promise<void> {
+    const { links } = this.#deps
+    await links.check()
+    const obstacle = links.all().find(link => link.format < format)
+    if (obstacle === undefined) return
+    throw formatRefusal(peerName(obstacle.peer), obstacle.connected, format)
   }
 
   #commitLocally(definition: Definition): void {

@@ -6,11 +6,9 @@
 import { hostname } from 'node:os'
 import { ManagementError, type ProbeResult } from '@ashlar/contract'
 import type { Env } from '@ashlar/core'
-import { CarriedRevocations } from '../features/access/carried-revocations.ts'
-import { Periodic } from '../system/periodic.ts'
-import { poolPorts, type Settings } from '../system/settings.ts'
 import { type Peer, peerName } from '../model/definition/definition.ts'
 import type { LocalState } from '../store/local-state.ts'
+import { poolPorts, type Settings } from '../system/settings.ts'
 import { Admission } from './admission.ts'
 import type { PoolContext } from './context.ts'
 import { CopySync } from './copy-sync.ts'
@@ -25,16 +23,8 @@ import { recover } from './recovery.ts'
 import { Takeover } from './takeover.ts'
 import { PoolClient, UnreachableError } from './transport/client.ts'
 import { ServerIdentity } from './transport/identity.ts'
-import type { Handlers, ProcedureName, ReplyOf, RequestOf } from './transport/procedures.ts'
+import type { Handler, Procedure, ReplyOf, RequestOf } from './transport/procedure.ts'
 import { PoolServer } from './transport/server.ts'
-
-const REVOCATION_RETRY_MS = 2_000
-
-/** The procedures that act on a server's own bricks and daemons. */
-export type AgentProcedure = Exclude<
-  ProcedureName,
-  'hello' | 'join' | 'census' | 'ping' | 'fetch' | 'recheck'
->
 
 export class Pool implements PoolContext {
   readonly env: Env
@@ -45,7 +35,6 @@ export class Pool implements PoolContext {
   readonly client: PoolClient
   readonly links: PeerLinks
   readonly store: PoolStore
-  readonly revocations: CarriedRevocations
   readonly etcd: EtcdSupervisor
   readonly sync: CopySync
   readonly takeover: Takeover
@@ -53,8 +42,7 @@ export class Pool implements PoolContext {
   /** Called when a peer connects or disconnects. */
   onConnectionChange: () => void = () => undefined
   readonly #admission: Admission
-  readonly #revoker: Periodic
-  #agent: Handlers<AgentProcedure> | undefined
+  readonly #handlers = new Map<string, Handler>()
   #server: PoolServer | undefined
   #listenFailure: string | undefined
 
@@ -80,10 +68,6 @@ export class Pool implements PoolContext {
       observed: (link, changed) => this.#observed(link, changed),
     })
     this.store = new PoolStore({ env, settings, state, links: this.links })
-    this.revocations = new CarriedRevocations(state)
-    this.#revoker = new Periodic(env, 'repeating token revocations', REVOCATION_RETRY_MS, () =>
-      this.revocations.commit(this.store),
-    )
     this.etcd = new EtcdSupervisor({ env, settings, state })
     this.sync = new CopySync(this)
     this.#admission = new Admission(this, this.sync)
@@ -93,20 +77,16 @@ export class Pool implements PoolContext {
   }
 
   /** Never waits for etcd or a peer. A single server starts even if the pool port is taken. */
-  async start(agent: Handlers<AgentProcedure>): Promise<void> {
+  async start(handlers: readonly Handler[]): Promise<void> {
     const { env, settings, state } = this
-    this.#agent = agent
+    const own = [this.sync, this.#admission, this.takeover].flatMap(each => each.handlers)
+    for (const handler of [...own, ...handlers]) this.#handlers.set(handler.procedure.name, handler)
     // A damaged key file must stop a member now, and not fail every heartbeat later.
     if (state.epoch !== undefined) await this.identity.credentials()
     this.#server = new PoolServer({
       log: env.log,
       identity: this.identity,
-      handlers: {
-        ...agent,
-        ...this.sync.handlers,
-        ...this.#admission.handlers,
-        ...this.takeover.handlers,
-      },
+      handlers: this.#handlers,
       authenticate: key => state.peers().find(peer => peer.fingerprint === key)?.uuid,
     })
     try {
@@ -118,12 +98,8 @@ export class Pool implements PoolContext {
       env.log.warning('this server cannot join a pool', { reason: this.#listenFailure })
     }
     this.links.start()
-    const wake = (): void => {
-      this.keeper.wake()
-      this.#revoker.wake()
-    }
-    state.on('change', wake)
-    wake()
+    state.on('change', () => this.keeper.wake())
+    this.keeper.wake()
   }
 
   /** etcd keeps running. */
@@ -131,7 +107,7 @@ export class Pool implements PoolContext {
     this.links.stop()
     this.#server?.close()
     this.client.close()
-    await Promise.all([this.keeper.stop(), this.#revoker.stop()])
+    await this.keeper.stop()
     this.store.close()
   }
 
@@ -166,20 +142,21 @@ export class Pool implements PoolContext {
     return this.settings.hostnames[0] ?? this.settings.bindAddress ?? hostname()
   }
 
-  /** Calls a server's agent, which may be the local one. Rejects with UnreachableError. */
-  async call<N extends AgentProcedure>(
+  /** Calls a server, which may be this one. Rejects with UnreachableError. */
+  async call<P extends Procedure>(
     uuid: string,
-    name: N,
-    request: RequestOf<N>,
+    procedure: P,
+    request: RequestOf<P>,
     timeoutMs: number,
-  ): Promise<ReplyOf<N>> {
-    if (uuid === this.state.serverId && this.#agent !== undefined) {
-      return this.#agent[name](request, { uuid, fingerprint: '', address: '' })
+  ): Promise<ReplyOf<P>> {
+    const local = uuid === this.state.serverId ? this.#handlers.get(procedure.name) : undefined
+    if (local !== undefined) {
+      return local.run(request, { uuid, fingerprint: '', address: '' }) as ReplyOf<P>
     }
     const link = this.links.get(uuid)
     if (link?.responsive !== true) throw new UnreachableError(`${this.nameOf(uuid)} is down`)
     try {
-      return await link.call(name, request, timeoutMs)
+      return await link.call(procedure, request, timeoutMs)
     } catch (error) {
       if (error instanceof UnreachableError) link.recheck()
       throw error

@@ -5,16 +5,18 @@
 
 import { ManagementError, type ProbeResult } from '@ashlar/contract'
 import { delay } from '@ashlar/core'
-import { poolPorts } from '../system/settings.ts'
 import { type Peer, PeerState, withoutPeer, withPeer } from '../model/definition/definition.ts'
+import { isHostName, sameHost } from '../system/addresses.ts'
+import { poolPorts } from '../system/settings.ts'
 import type { Admission } from './admission.ts'
 import type { PoolContext } from './context.ts'
 import { ETCD_MISSING } from './etcd/process.ts'
+import { announcedFormat } from './format.ts'
 import { externalEndpoints, foundEpoch, requireEtcd } from './founding.ts'
-import { isHostName, sameHost } from './hosts.ts'
+import { HELLO, JOIN } from './procedures.ts'
 import { requirePeerQuorum } from './server-quorum.ts'
 import { type Target, UnreachableError } from './transport/client.ts'
-import type { ReplyOf } from './transport/procedures.ts'
+import type { ReplyOf } from './transport/procedure.ts'
 import { prove, readJoinToken, verify } from './transport/proof.ts'
 
 const HELLO_MS_MAX = 10_000
@@ -30,7 +32,7 @@ export const BEING_DETACHED =
 
 interface Greeting {
   readonly target: Target
-  readonly reply: ReplyOf<'hello'>
+  readonly reply: ReplyOf<typeof HELLO>
 }
 
 /** Rejects with ManagementError; the pool then has no record of the target. */
@@ -119,7 +121,7 @@ async function greet(pool: PoolContext, host: string): Promise<Greeting> {
       needsEtcd: externalEndpoints(pool).length === 0,
       proof: token === undefined ? undefined : prove(token, 'caller', exchange),
     }
-    const reply = await client.call(target, 'hello', request, { timeoutMs: HELLO_MS_MAX })
+    const reply = await client.call(target, HELLO, request, { timeoutMs: HELLO_MS_MAX })
     const proved = verify(token, 'callee', exchange, reply.proof)
     return { target, reply: proved ? reply : { ...reply, verdict: 'wrong-token' } }
   } catch (error) {
@@ -152,7 +154,7 @@ function refuseUnless({ state, settings }: PoolContext, { target, reply }: Greet
   if (!/^[0-9a-f-]{36}$/.test(reply.uuid) || !isHostName(reply.callerName)) {
     refuse(`${host} sent a malformed reply`)
   }
-  if (state.definition.sections.size > 0 && reply.readsSections !== true) {
+  if (announcedFormat(reply) < state.definition.format) {
     refuse(`${host} runs an earlier release. Upgrade it first`)
   }
   if (state.definition.peers.size >= PEERS_MAX) refuse(`A pool has at most ${PEERS_MAX} servers`)
@@ -187,7 +189,7 @@ async function admit(pool: PoolContext, { target, reply }: Greeting): Promise<vo
     return { ...withPeer(definition, peer), detached }
   })
   let failure = 'it did not confirm its membership'
-  await client.call(target, 'join', {}, { timeoutMs: JOIN_MS_MAX }).catch((error: Error) => {
+  await client.call(target, JOIN, {}, { timeoutMs: JOIN_MS_MAX }).catch((error: Error) => {
     failure = error.message
   })
   // The target's commit and this one exclude each other, so the outcome is certain afterwards.

@@ -8,6 +8,7 @@ import { PeerState } from '../model/definition/definition.ts'
 import type { PoolContext } from './context.ts'
 import type { CopySync } from './copy-sync.ts'
 import { foundEpoch } from './founding.ts'
+import { RECHECK } from './procedures.ts'
 import type { Takeover } from './takeover.ts'
 
 const NOTIFY_MS_MAX = 10_000
@@ -35,7 +36,7 @@ export async function recover(
   const peers = [...definition.peers].filter(([, peer]) => peer.state !== PeerState.JOINING)
   await foundEpoch(pool, { ...definition, peers: new Map(peers), operations: new Map() })
   const reachable = links.all().filter(link => link.responsive)
-  await Promise.allSettled(reachable.map(link => link.call('recheck', {}, NOTIFY_MS_MAX)))
+  await Promise.allSettled(reachable.map(link => link.call(RECHECK, {}, NOTIFY_MS_MAX)))
   await links.check()
 }
 

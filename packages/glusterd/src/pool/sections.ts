@@ -1,12 +1,8 @@
-/**
- * Commits a change of a section of the definition. Earlier releases cannot read a definition that
- * has sections, so the first one is written only when every server has announced its support.
- */
+/** Commits a change of a section of the definition. */
 
-import { ManagementError } from '@ashlar/contract'
 import { gfidText } from '@ashlar/core'
 import { z } from 'zod'
-import { type Definition, peerName } from '../model/definition/definition.ts'
+import type { Definition } from '../model/definition/definition.ts'
 import { Section } from '../model/definition/section.ts'
 import type { PoolContext } from './context.ts'
 
@@ -19,22 +15,10 @@ export async function updateSection<T>(
   section: Section<T>,
   plan: (value: T, definition: Definition) => T,
 ): Promise<T> {
-  if (pool.state.definition.sections.size === 0) await pool.links.check()
   const after = await pool.store.update(definition => {
-    const base = definition.sections.size === 0 ? withFirstSection(pool, definition) : definition
+    const first = definition.sections.size === 0
+    const base = first ? POOL_ID.write(definition, gfidText(pool.env.random.uuid())) : definition
     return section.write(base, plan(section.read(base), base))
   })
   return section.read(after)
-}
-
-function withFirstSection({ links, env }: PoolContext, definition: Definition): Definition {
-  const obstacle = links.all().find(link => !link.readsSections)
-  if (obstacle === undefined) return POOL_ID.write(definition, gfidText(env.random.uuid()))
-  const name = peerName(obstacle.peer)
-  throw obstacle.connected
-    ? new ManagementError('PEER_REFUSED', `${name} runs an earlier release. Upgrade it first.`)
-    : new ManagementError(
-        'PEER_UNREACHABLE',
-        `${name} is down. All servers must be up for the first use of tokens, storage or the API.`,
-      )
 }

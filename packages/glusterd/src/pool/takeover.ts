@@ -15,9 +15,16 @@ import { deserialize, serialize } from '../store/records.ts'
 import type { PoolContext } from './context.ts'
 import type { CopySync } from './copy-sync.ts'
 import { foundEpoch } from './founding.ts'
+import { CENSUS } from './procedures.ts'
 import { type CensusEntry, mergeCensus } from './takeover-merge.ts'
 import { UnreachableError } from './transport/client.ts'
-import type { Caller, Handlers, ReplyOf, RequestOf } from './transport/procedures.ts'
+import {
+  type Caller,
+  handle,
+  type Handler,
+  type ReplyOf,
+  type RequestOf,
+} from './transport/procedure.ts'
 import { prove, readJoinToken, verify } from './transport/proof.ts'
 
 const CENSUS_MS_MAX = 10_000
@@ -34,9 +41,9 @@ export class Takeover {
     this.#sync = sync
   }
 
-  readonly handlers: Handlers<'census'> = {
-    census: (request, caller) => this.#answer(request, caller),
-  }
+  readonly handlers: readonly Handler[] = [
+    handle(CENSUS, (request, caller) => this.#answer(request, caller)),
+  ]
 
   /** One round of the census. */
   step(): Promise<void> {
@@ -99,7 +106,7 @@ export class Takeover {
     const secret = this.#secret(volume)
     const proof = secret === undefined ? undefined : prove(secret, 'caller', exchange)
     const request = { uuid: state.serverId, volume, proof }
-    const reply = await client.call(target, 'census', request, { timeoutMs: CENSUS_MS_MAX })
+    const reply = await client.call(target, CENSUS, request, { timeoutMs: CENSUS_MS_MAX })
     if (reply.uuid !== peer.uuid || !verify(secret, 'callee', exchange, reply.proof)) {
       throw new Error('another server answers at its address')
     }
@@ -112,7 +119,10 @@ export class Takeover {
     return undefined
   }
 
-  async #answer(request: RequestOf<'census'>, caller: Caller): Promise<ReplyOf<'census'>> {
+  async #answer(
+    request: RequestOf<typeof CENSUS>,
+    caller: Caller,
+  ): Promise<ReplyOf<typeof CENSUS>> {
     const { state, store, identity, hosts, settings } = this.#pool
     const refuse = (reason: string): never => {
       throw new ManagementError('PEER_REFUSED', `it refuses this server: ${reason}`)

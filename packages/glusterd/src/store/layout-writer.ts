@@ -6,7 +6,7 @@
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseGfid } from '@ashlar/core'
-import { HOOKED_OPERATIONS } from '../services/hooks.ts'
+import { HOOKED_OPERATIONS } from '../system/hooks.ts'
 import { MAX_OP_VERSION } from '../model/changes/options.ts'
 import { GROUP_PROFILES } from '../model/options/groups.ts'
 import { brickVolfileName, setWidth, type Volume } from '../model/volume/volume.ts'

@@ -6,11 +6,6 @@
 
 import { EventEmitter } from 'node:events'
 import { type Env, gfidText } from '@ashlar/core'
-import { pendingVolume } from '../model/definition/move.ts'
-import { volumeVolfiles } from '../model/volgen/files.ts'
-import { filesystemId } from '../system/brick-directory.ts'
-import type { Brick, Volume } from '../model/volume/volume.ts'
-import { type Copy, CopyFile } from './copy-file.ts'
 import {
   type Definition,
   emptyDefinition,
@@ -18,7 +13,13 @@ import {
   volumesOf,
 } from '../model/definition/definition.ts'
 import type { Epoch, Position } from '../model/definition/epoch.ts'
+import { Format } from '../model/definition/format.ts'
+import { pendingVolume } from '../model/definition/move.ts'
+import { volumeVolfiles } from '../model/volgen/files.ts'
+import type { Brick, Volume } from '../model/volume/volume.ts'
+import { filesystemId } from '../system/brick-directory.ts'
 import { StoreError } from '../system/files.ts'
+import { type Copy, CopyFile } from './copy-file.ts'
 import { IDENTITY_FILE, readIdentity, readLayout } from './layout-reader.ts'
 import { createLayout, LayoutWriter, type RenderedVolume, writeIdentity } from './layout-writer.ts'
 import { deserialize, serialize } from './records.ts'
@@ -216,7 +217,7 @@ export class LocalState extends EventEmitter<Events> {
       this.epoch !== undefined ||
       this.definition.operations.size > 0 ||
       this.definition.jobs.size > 0 ||
-      this.definition.sections.size > 0 ||
+      this.definition.format > Format.VOLUMES ||
       this.volumes().some(volume => volume.bricks.some(brick => brick.offline === true))
     )
   }

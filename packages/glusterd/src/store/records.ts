@@ -3,24 +3,28 @@
  * servers all use it. A volume's record holds the lines of its GlusterFS files, so one parser
  * validates both forms.
  *
+ *   format        from format 3 on; earlier ones follow from the other records
  *   settings      op-version, pool options, keys of detached servers
  *   peers/UUID    a server
  *   vols/NAME     a volume
  *   ops/NAME      the operation that is running on a volume
- *   jobs/NAME     the latest job of a volume
+ *   jobs/NAME     the latest job that moves a volume's data
+ *   work/ID       a job of another kind
  *   sections/NAME the state of a management feature (section.ts)
  */
 
 import { z } from 'zod'
-import type { Volume } from '../model/volume/volume.ts'
 import {
   type Definition,
   emptyDefinition,
   type Operation,
   type Peer,
 } from '../model/definition/definition.ts'
+import { Format, FORMAT_MAX } from '../model/definition/format.ts'
+import type { Job } from '../model/definition/job.ts'
+import type { Volume } from '../model/volume/volume.ts'
 import { StoreError } from '../system/files.ts'
-import { type Job, jobRecord } from '../model/definition/job.ts'
+import { jobRecord, movementJob, movementRecord, serializeJob } from './job-records.ts'
 import { brickFileName, brickLines, volumeFromLines, volumeLines } from './volume-file.ts'
 
 export const serializedDefinition = z.object({
@@ -30,7 +34,7 @@ export const serializedDefinition = z.object({
 export type SerializedDefinition = z.infer<typeof serializedDefinition>
 
 /** Volume names and UUIDs become file names. */
-const SAFE_KEY = /^(peers|vols|ops|jobs|sections)\/(?!\.\.?$)([^/\0]+)$/
+const SAFE_KEY = /^(peers|vols|ops|jobs|work|sections)\/(?!\.\.?$)([^/\0]+)$/
 
 const lines = z.array(z.tuple([z.string(), z.string()]))
 const settingsRecord = z.object({
@@ -62,6 +66,7 @@ export function serialize(definition: Definition): SerializedDefinition {
   const records: Record<string, string> = {
     settings: JSON.stringify({ opVersion, options: [...options], optionsVersion, detached }),
   }
+  if (definition.format > Format.SECTIONS) records['format'] = String(definition.format)
   for (const { uuid, hostnames, state, joined, fingerprint } of definition.peers.values()) {
     records[`peers/${uuid}`] = JSON.stringify({ hostnames, state, joined, fingerprint })
   }
@@ -70,10 +75,7 @@ export function serialize(definition: Definition): SerializedDefinition {
     const record = { id, owner, phase, pauseHeal, pending: volumeText(pending) }
     records[`ops/${name}`] = JSON.stringify(record)
   }
-  for (const [name, job] of definition.jobs) {
-    // Parsing puts the keys in one order, so that equal jobs have equal records.
-    records[`jobs/${name}`] = JSON.stringify(jobRecord.parse(job))
-  }
+  for (const [key, text] of [...definition.jobs.values()].map(serializeJob)) records[key] = text
   for (const [name, text] of definition.sections) records[`sections/${name}`] = text
   return { generation, records }
 }
@@ -84,13 +86,14 @@ export function serialize(definition: Definition): SerializedDefinition {
  */
 export function deserialize(serialized: SerializedDefinition, previous?: Definition): Definition {
   const { generation, records } = serialized
+  const format = formatOf(records)
   const peers = new Map<string, Peer>()
   const volumes = new Map<string, Volume>()
   const operations = new Map<string, Operation>()
   const jobs = new Map<string, Job>()
   const sections = new Map<string, string>()
   for (const [key, text] of Object.entries(records)) {
-    if (key === 'settings') continue
+    if (key === 'settings' || key === 'format') continue
     const [, kind, name = ''] = SAFE_KEY.exec(key) ?? []
     if (kind === 'peers') peers.set(name, { uuid: name, ...parse(peerRecord, key, text) })
     else if (kind === 'vols') {
@@ -100,7 +103,10 @@ export function deserialize(serialized: SerializedDefinition, previous?: Definit
     } else if (kind === 'ops') {
       const record = parse(operationRecord, key, text)
       operations.set(name, { ...record, pending: parseVolume(name, record.pending) })
-    } else if (kind === 'jobs') jobs.set(name, parse(jobRecord, key, text))
+    } else if (kind === 'jobs') {
+      const job = movementJob(name, parse(movementRecord, key, text))
+      jobs.set(job.id, job)
+    } else if (kind === 'work') jobs.set(name, { id: name, ...parse(jobRecord, key, text) } as Job)
     else if (kind === 'sections') sections.set(name, text)
     else throw new StoreError(`the pool's record '${key}' is unknown to this release`)
   }
@@ -110,12 +116,25 @@ export function deserialize(serialized: SerializedDefinition, previous?: Definit
     ...settings,
     options: new Map(settings.options),
     generation,
+    format,
     peers,
     volumes,
     operations,
     jobs,
     sections,
   }
+}
+
+function formatOf(records: SerializedDefinition['records']): number {
+  if (records['format'] === undefined) {
+    const hasSections = Object.keys(records).some(key => key.startsWith('sections/'))
+    return hasSections ? Format.SECTIONS : Format.VOLUMES
+  }
+  const format = parse(z.number().int(), 'format', records['format'])
+  if (format <= FORMAT_MAX) return format
+  throw new StoreError(
+    `the pool's state has format ${format}, and this release reads up to ${FORMAT_MAX}. Upgrade it`,
+  )
 }
 
 function volumeText(volume: Volume): string {

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs'
 import { Dict, type Env } from '@ashlar/core'
 import { isFailure, RpcClient } from '@ashlar/transport'
-import { brickProgram } from '@ashlar/wire'
+import { brickProgram, dumpProgram } from '@ashlar/wire'
 
 /** The default reply timeout. */
 const ANSWER_MS_MAX = 5_000
@@ -34,35 +34,53 @@ export interface ProcessRequest {
   readonly answerMs?: number
 }
 
-/** Undefined when the process cannot be reached or does not answer in time. */
+/** Undefined when the process cannot be reached or does not reply in time. */
 export function callProcess(
   env: Env,
   socket: string,
   operation: ProcessOperation,
-  question: ProcessRequest,
+  request: ProcessRequest,
 ): Promise<ProcessReply | undefined> {
+  const { name = '', input = new Dict(), dict = new Dict(), answerMs = ANSWER_MS_MAX } = request
+  const row = brickProgram.procedures[operation as 'STATUS']
+  return exchange(env, socket, answerMs, async client => {
+    const reply = await client.call(brickProgram, row, {
+      name,
+      op: row.num,
+      input: input as Dict,
+      dict,
+    })
+    if (isFailure(reply)) return undefined
+    return { ret: reply.ret, output: reply.output ?? new Dict(), message: reply.errstr }
+  })
+}
+
+/** True if the process reacts to a ping in any way. Those of GlusterFS and of earlier releases do. */
+export async function pingProcess(env: Env, socket: string, timeoutMs: number): Promise<boolean> {
+  const ping = (client: RpcClient): Promise<unknown> =>
+    client.call(dumpProgram, dumpProgram.procedures.PING, undefined)
+  return (await exchange(env, socket, timeoutMs, ping)) !== undefined
+}
+
+function exchange<T>(
+  env: Env,
+  socket: string,
+  timeoutMs: number,
+  call: (client: RpcClient) => Promise<T>,
+): Promise<T | undefined> {
   if (!existsSync(socket)) return Promise.resolve(undefined)
   return new Promise(resolve => {
-    const row = brickProgram.procedures[operation as 'STATUS']
-    const finish = (answer: ProcessReply | undefined): void => {
+    const finish = (reply: T | undefined): void => {
+      resolve(reply)
       timer.cancel()
       client.stop()
-      resolve(answer)
     }
-    const { name = '', input = new Dict(), dict = new Dict(), answerMs } = question
-    const timer = env.clock.after(answerMs ?? ANSWER_MS_MAX, () => finish(undefined))
-    const client = new RpcClient({
+    const timer = env.clock.after(timeoutMs, () => finish(undefined))
+    const client: RpcClient = new RpcClient({
       env,
       name: socket,
       address: () => ({ path: socket }),
-      connected: () => {
-        const args = { name, op: row.num, input: input as Dict, dict }
-        void client.call(brickProgram, row, args).then(reply => {
-          if (isFailure(reply)) return finish(undefined)
-          const { ret, output, errstr } = reply
-          finish({ ret, output: output ?? new Dict(), message: errstr })
-        })
-      },
+      connected: () => void call(client).then(finish),
     })
     client.start()
   })

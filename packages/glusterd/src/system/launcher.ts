@@ -5,8 +5,9 @@
 
 import { mkdirSync, readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
-import type { Env } from '@ashlar/core'
+import { type Env, GLUSTERD_PORT } from '@ashlar/core'
 import { startInBackground } from '@ashlar/host'
+import type { Settings } from './settings.ts'
 
 /** A process as glusterd runs it. */
 export interface ProcessSpec {
@@ -102,4 +103,20 @@ export function pidIn(file: string): number | undefined {
   } catch {
     return undefined
   }
+}
+
+/** The value that follows `flag` in a command line. */
+export function flagValue(
+  commandLine: readonly string[] | undefined,
+  flag: string,
+): string | undefined {
+  const at = commandLine?.indexOf(flag) ?? -1
+  return at < 0 ? undefined : commandLine?.[at + 1]
+}
+
+/** The arguments with which a process fetches its volfile from this glusterd. */
+export function volfileArguments(settings: Settings, host: string, volfileId: string): string[] {
+  const port =
+    settings.port === GLUSTERD_PORT ? [] : ['--volfile-server-port', String(settings.port)]
+  return ['-s', host, ...port, '--volfile-id', volfileId]
 }

@@ -3,11 +3,10 @@
 import { ManagementError } from '@ashlar/contract'
 import type { Env } from '@ashlar/core'
 import type { FastifyInstance } from 'fastify'
-import { unauthenticated } from '../../features/shared/route.ts'
 import { CONSOLE_DIRECTORY } from '../../console-directory.ts'
 import { type ConsoleFiles, readConsoleFiles } from './console-files.ts'
 
-const ROUTE = { config: unauthenticated, schema: { hide: true } }
+const ROUTE = { config: { access: 'public' }, schema: { hide: true } } as const
 /** The name of an asset contains a hash of its content. */
 const CACHE_FOREVER = 'public, max-age=31536000, immutable'
 

@@ -2,12 +2,9 @@
  * The error responses of every route.
  */
 
-import { errorBody, ManagementError } from '@ashlar/contract'
+import { ManagementError } from '@ashlar/contract'
 import type { Log } from '@ashlar/core'
 import type { FastifyError, FastifyInstance } from 'fastify'
-
-/** Responses by HTTP status class. */
-export const failures = { '4xx': errorBody, '5xx': errorBody } as const
 
 export function replyWithErrors(app: FastifyInstance, log: Log): void {
   app.setErrorHandler<FastifyError | ManagementError>((error, request, reply) => {

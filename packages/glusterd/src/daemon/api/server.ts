@@ -6,34 +6,17 @@
 import { chmodSync, mkdirSync, rmSync } from 'node:fs'
 import type { ServerOptions } from 'node:https'
 import { dirname } from 'node:path'
-import { API_LIMITS, liveness } from '@ashlar/contract'
-import fastify, { type FastifyInstance, type FastifyServerOptions } from 'fastify'
+import { API_LIMITS } from '@ashlar/contract'
+import type { Env } from '@ashlar/core'
 import { serializerCompiler, validatorCompiler } from 'fastify-type-provider-zod'
-import { auditRequests } from '../../features/access/audit.ts'
-import type { Gate } from '../../features/access/gate.ts'
-import { accessRoutes } from '../../features/access/routes.ts'
+import type { Feature } from '../../features/shared/feature.ts'
+import type { Gate } from '../../features/shared/http.ts'
 import { consoleRoutes } from './console-routes.ts'
-import { diagnosticRoutes } from '../../features/diagnostics/routes.ts'
-import { eventRoutes } from '../../features/events/routes.ts'
-import { inventoryRoutes } from '../../features/inventory/routes.ts'
-import { jobRoutes } from '../../features/jobs/routes.ts'
-import { historyRoute, scrapeRoute } from '../../features/metrics/routes.ts'
-import { provisioningRoutes } from '../../features/provisioning/routes.ts'
 import { replyWithErrors } from './failures.ts'
-import { healRoutes } from '../../features/heal/routes.ts'
 import { acceptJsonBodies } from './json-body.ts'
 import { describeRoutes } from './openapi.ts'
-import { optionRoutes } from '../../features/options/routes.ts'
-import { peerRoutes } from '../../features/peers/routes.ts'
-import {
-  type Api,
-  type ApiDeps,
-  isSafeMethod,
-  readOnly,
-  unauthenticated,
-} from '../../features/shared/route.ts'
-import { serverRoutes } from './server-routes.ts'
-import { brickRoutes, volumeRoutes } from '../../features/volumes/routes.ts'
+import { addRoutes } from './routes.ts'
+import fastify, { type FastifyInstance, type FastifyServerOptions } from 'fastify'
 
 const OPTIONS: FastifyServerOptions = {
   bodyLimit: API_LIMITS.bodyBytes,
@@ -44,7 +27,8 @@ const OPTIONS: FastifyServerOptions = {
 
 /** All routes, not listening yet. */
 export async function buildApi(
-  deps: ApiDeps,
+  env: Env,
+  features: readonly Feature[],
   gate: Gate,
   https?: ServerOptions,
 ): Promise<FastifyInstance> {
@@ -53,50 +37,15 @@ export async function buildApi(
   app.setSerializerCompiler(serializerCompiler)
   app.decorateRequest('caller', null)
   // Hooks cover only the routes that are added after them.
-  auditRequests(app, deps)
+  for (const feature of features) feature.hooks?.(app)
   gate.install(app)
   acceptJsonBodies(app)
-  replyWithErrors(app, deps.env.log)
-  app.addHook('onSend', async request => {
-    const mayHaveChanged = request.caller?.role === 'admin' && !isSafeMethod(request)
-    if (mayHaveChanged && request.routeOptions.config.audited !== false) deps.inventory.invalidate()
-  })
+  replyWithErrors(app, env.log)
   await describeRoutes(app)
-  if (https !== undefined) consoleRoutes(app, deps.env)
-  app.get(
-    '/healthz',
-    {
-      config: unauthenticated,
-      schema: {
-        operationId: 'checkLiveness',
-        tags: ['server'],
-        summary: 'Succeeds while this glusterd serves requests.',
-        response: { 200: liveness },
-      },
-    },
-    () => ({ status: 'ok' }),
-  )
-  scrapeRoute(app as unknown as Api, deps.metrics)
-  await app.register(
-    async routes => {
-      const api = routes as unknown as Api
-      serverRoutes(api, deps)
-      peerRoutes(api, deps.manager.peers)
-      volumeRoutes(api, deps.manager)
-      brickRoutes(api, deps.manager)
-      healRoutes(api, deps.manager)
-      optionRoutes(api, deps.manager)
-      jobRoutes(api, deps.manager.context)
-      eventRoutes(api, deps.manager.context, deps.events)
-      historyRoute(api, deps.metrics)
-      diagnosticRoutes(api, deps.manager.context)
-      accessRoutes(api, deps.manager.context, gate)
-      inventoryRoutes(api, deps.inventory)
-      provisioningRoutes(api, deps)
-      api.get('/openapi.json', { config: readOnly, schema: { hide: true } }, () => app.swagger())
-    },
-    { prefix: '/v1' },
-  )
+  if (https !== undefined) consoleRoutes(app, env)
+  addRoutes(app, features, gate)
+  const description = { config: { access: 'read-only' }, schema: { hide: true } } as const
+  app.get('/v1/openapi.json', description, () => app.swagger())
   await app.ready()
   return app
 }

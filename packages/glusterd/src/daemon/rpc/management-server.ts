@@ -14,13 +14,13 @@ import {
   handshakeProgram,
   portmapProgram,
 } from '@ashlar/wire'
-import type { Portmap } from '../../services/bricks/portmap.ts'
-import { isLocalAddress } from '../../pool/hosts.ts'
-import type { PeerLinks } from '../../pool/peer-links.ts'
-import type { LocalState } from '../../store/local-state.ts'
 import type { Brick } from '../../model/volume/volume.ts'
-import { withRemotePorts } from './relocated.ts'
+import type { PeerLinks } from '../../pool/peer-links.ts'
+import type { Portmap } from '../../services/bricks/portmap.ts'
+import type { LocalState } from '../../store/local-state.ts'
 import { findVolfile, VOLFILE_ID_BYTES_MAX } from '../../store/volfile-id.ts'
+import { isLocalAddress } from '../../system/addresses.ts'
+import { withRemotePorts } from './relocated.ts'
 import { handleVolumeQuery } from './volume-queries.ts'
 
 const { GETSPEC, EVENT_NOTIFY, GET_VOLUME_INFO, GET_SNAPSHOT_INFO, PING, SET_LK_VER } =

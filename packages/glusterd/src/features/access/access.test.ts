@@ -7,7 +7,7 @@ import { deserialize, serialize } from '../../store/records.ts'
 import { OmittedEntries } from './audit.ts'
 import { Credentials } from './credentials.ts'
 import { RateLimit } from './rate-limit.ts'
-import { maskSecrets } from './secrets.ts'
+import { maskSecrets } from '../shared/secrets.ts'
 import { hashOf, TOKENS } from './tokens.ts'
 
 function setUp() {

@@ -3,13 +3,16 @@
 import type { AuditPage } from '@ashlar/contract'
 import type { Env, Timer } from '@ashlar/core'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { type ApiDeps, isSafeMethod } from '../shared/route.ts'
-import type { CommandContext } from '../shared/command-context.ts'
-import { plainAddress } from '../../pool/hosts.ts'
 import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
+import { Pool } from '../../pool/pool.ts'
+import { plainAddress } from '../../system/addresses.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import { isSafeMethod } from '../shared/http.ts'
+import { maskSecrets } from '../shared/secrets.ts'
+import { AuditLog } from './audit-log.ts'
 import { isoTime } from './iso-time.ts'
+import { AUDIT } from './procedures.ts'
 import { RateLimit } from './rate-limit.ts'
-import { maskSecrets } from './secrets.ts'
 
 const URL_CHARACTERS_MAX = 512
 const BODY_CHARACTERS_MAX = 2048
@@ -42,7 +45,7 @@ export class OmittedEntries {
 }
 
 /** Uses `onSend`, which also runs when the client has disconnected before the reply. */
-export function auditRequests(app: FastifyInstance, { env, audit, manager }: ApiDeps): void {
+export function auditRequests(app: FastifyInstance, { env, state }: Pool, audit: AuditLog): void {
   const unprivileged = new RateLimit(env.clock, UNPRIVILEGED_ENTRIES_PER_MINUTE)
   const omitted = new OmittedEntries(env)
   app.addHook('onClose', async () => omitted.flush())
@@ -57,7 +60,7 @@ export function auditRequests(app: FastifyInstance, { env, audit, manager }: Api
     const text = caller === null ? undefined : JSON.stringify(maskSecrets(body))
     audit.append({
       time: isoTime(env.clock),
-      server: manager.context.pool.state.serverId,
+      server: state.serverId,
       caller: caller?.name ?? null,
       address: socket.remoteAddress === undefined ? null : plainAddress(socket.remoteAddress),
       operation: request.routeOptions.schema?.operationId ?? '',
@@ -79,12 +82,7 @@ function isAudited(request: FastifyRequest, status: number): boolean {
 
 export async function poolAudit(context: CommandContext, limit: number): Promise<AuditPage> {
   const { pool } = context
-  const outcomes = await context.callAll(
-    context.servers(),
-    'audit',
-    () => ({ limit }),
-    PROMPT_MS_MAX,
-  )
+  const outcomes = await context.callAll(context.servers(), AUDIT, () => ({ limit }), PROMPT_MS_MAX)
   const entries = outcomes
     .flatMap(({ reply }) => reply?.entries ?? [])
     .sort((a, b) => b.time.localeCompare(a.time))

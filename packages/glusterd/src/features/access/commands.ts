@@ -2,10 +2,11 @@
 
 import { isIPv6 } from 'node:net'
 import { API_PORT, type ApiStatus, type EnableApiRequest, ManagementError } from '@ashlar/contract'
-import type { CommandContext } from '../shared/command-context.ts'
 import { updateSection } from '../../pool/sections.ts'
 import { createApiAuthority } from '../../pool/transport/certificates.ts'
+import type { CommandContext } from '../shared/command-context.ts'
 import { API_SETTINGS, type ApiSettings, authorityFile } from './api-settings.ts'
+import { API_LISTENER } from './procedures.ts'
 
 /** Covers issuing a certificate on a busy server. */
 const LISTENER_MS_MAX = 30_000
@@ -65,7 +66,7 @@ async function commit(
 async function queryListeners(context: CommandContext): Promise<Listeners> {
   const { pool } = context
   const { enabled, port, certificate, authority } = API_SETTINGS.read(pool.state.definition)
-  const all = await context.callAll(context.servers(), 'apiListener', () => ({}), LISTENER_MS_MAX)
+  const all = await context.callAll(context.servers(), API_LISTENER, () => ({}), LISTENER_MS_MAX)
   const servers = all.map(({ server: id, reply, error }) => {
     const hostname = pool.publicNameOf(id)
     const host = reply?.address ?? hostname

@@ -7,7 +7,7 @@
 import { setMaxListeners } from 'node:events'
 import { API_LIMITS } from '@ashlar/contract'
 import type { Env, Timer } from '@ashlar/core'
-import type { ApiCaller } from '../shared/route.ts'
+import type { ApiCaller } from '../shared/http.ts'
 import type { Definition } from '../../model/definition/definition.ts'
 import { hashOf, TOKENS } from './tokens.ts'
 

@@ -7,10 +7,10 @@ import { setMaxListeners } from 'node:events'
 import { API_LIMITS, CSRF_HEADER, ManagementError } from '@ashlar/contract'
 import type { Clock } from '@ashlar/core'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { type ApiCaller, isSafeMethod } from '../shared/route.ts'
+import { type ApiCaller, type Gate, isSafeMethod } from '../shared/http.ts'
+import { maskSecrets } from '../shared/secrets.ts'
 import type { Credentials } from './credentials.ts'
 import { RateLimit } from './rate-limit.ts'
-import { maskSecrets } from './secrets.ts'
 
 /** With this prefix, browsers accept the cookie only over TLS and only for this host. */
 const COOKIE_NAME = '__Host-ashlar-session'
@@ -27,13 +27,6 @@ const RESPONSE_HEADERS = {
 
 /** The replies of routes with these tags hold option values. */
 const TAGS_WITH_OPTIONS: ReadonlySet<string> = new Set(['volumes', 'options'])
-
-export interface Gate {
-  install(app: FastifyInstance): void
-  /** Authenticates the request with `token`, and sets the session cookie. */
-  login(request: FastifyRequest, reply: FastifyReply, token: string): void
-  logout(request: FastifyRequest, reply: FastifyReply): void
-}
 
 export function socketGate(): Gate {
   const caller: ApiCaller = { name: '(socket)', role: 'admin', ended: new AbortController().signal }

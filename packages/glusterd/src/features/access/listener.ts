@@ -8,13 +8,16 @@ import type { Socket } from 'node:net'
 import { API_LIMITS } from '@ashlar/contract'
 import { Mutex } from '@ashlar/core'
 import type { FastifyInstance } from 'fastify'
-import { Periodic } from '../../system/periodic.ts'
 import type { PoolContext } from '../../pool/context.ts'
 import type { KeyPair } from '../../pool/transport/certificates.ts'
-import type { ReplyOf } from '../../pool/transport/procedures.ts'
+import type { ReplyOf } from '../../pool/transport/procedure.ts'
+import { Periodic } from '../../system/periodic.ts'
+import type { Gate } from '../shared/http.ts'
 import { API_SETTINGS } from './api-settings.ts'
+import { CarriedRevocations } from './carried-revocations.ts'
 import { Credentials } from './credentials.ts'
-import { type Gate, NetworkGate } from './gate.ts'
+import { NetworkGate } from './gate.ts'
+import { API_LISTENER } from './procedures.ts'
 import { discardIssuedCertificate, serverCertificate } from './server-certificate.ts'
 
 const CHECK_INTERVAL_MS = 10_000
@@ -40,6 +43,7 @@ interface Listening {
 
 export class ApiListener {
   readonly #pool: PoolContext
+  readonly #revocations: CarriedRevocations
   readonly #build: AppBuilder
   readonly #credentials: Credentials
   readonly #gate: Gate
@@ -48,7 +52,8 @@ export class ApiListener {
   #listening: Listening | undefined
   #stopped = false
 
-  constructor(pool: PoolContext, build: AppBuilder) {
+  constructor(pool: PoolContext, revocations: CarriedRevocations, build: AppBuilder) {
+    this.#revocations = revocations
     this.#pool = pool
     this.#build = build
     this.#credentials = new Credentials(pool.env)
@@ -60,9 +65,9 @@ export class ApiListener {
   }
 
   start(): void {
-    const { state, revocations } = this.#pool
+    const { state } = this.#pool
     const follow = (): void => {
-      this.#credentials.follow(state.definition, revocations.hashes)
+      this.#credentials.follow(state.definition, this.#revocations.hashes)
       this.#periodic.wake()
     }
     state.on('change', follow)
@@ -76,7 +81,7 @@ export class ApiListener {
   }
 
   /** After a failure, the previous port and certificate stay in use. */
-  reconcile(): Promise<ReplyOf<'apiListener'>> {
+  reconcile(): Promise<ReplyOf<typeof API_LISTENER>> {
     return this.#mutex.run(async () => {
       const failure = await this.#match().then(
         () => undefined,

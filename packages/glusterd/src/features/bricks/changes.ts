@@ -1,5 +1,5 @@
 /**
- * BrickChanges: `add-brick`, `remove-brick`, `replace-brick` and `reset-brick`. They validate the
+ * BrickChanges: `add-brick`, `replace-brick` and `reset-brick`. They validate the
  * request and compute the volume's next version; operation.ts brings new bricks into use.
  */
 
@@ -7,20 +7,13 @@ import {
   type AddBricksRequest,
   type BrickPlaceView,
   ManagementError,
-  type RemoveBricksRequest,
   type ReplaceBrickRequest,
   type ResetBrickRequest,
   type VolumeView,
-  type VolumeWithJob,
 } from '@ashlar/contract'
-import { type CommandContext, notConnected } from '../shared/command-context.ts'
-import { canHeal } from '../heal/spec.ts'
-import { requireNoRunningJob } from '../shared/job-view.ts'
-import { requireNoMove } from '../../model/definition/move.ts'
 import { updateOpVersions } from '../../model/changes/op-version.ts'
-import type { HookCall } from '../../pool/transport/procedures.ts'
-import { findBrick, inSets, placeBricks, refuseOneServer } from '../shared/placement.ts'
-import { volumeProcesses } from '../shared/status.ts'
+import { canHeal } from '../../model/volume/healing.ts'
+import { inSets } from '../../model/volume/topology.ts'
 import {
   type Brick,
   brickName,
@@ -30,8 +23,12 @@ import {
   translatorPrefix,
   type Volume,
 } from '../../model/volume/volume.ts'
+import { type CommandContext, notConnected } from '../shared/command-context.ts'
+import { requireNoConflict } from '../shared/jobs.ts'
 import { runOperation } from '../shared/operation.ts'
-import { removeBricks } from './remove.ts'
+import { findBrick, placeBricks, refuseOneServer } from '../shared/placement.ts'
+import type { HookCall } from '../shared/procedures.ts'
+import { volumeProcesses } from '../shared/status.ts'
 import { grownShape } from './shape-change.ts'
 
 export class BrickChanges {
@@ -44,10 +41,6 @@ export class BrickChanges {
   /** Adds whole sets, or more replicas to each set. */
   add(name: string, request: AddBricksRequest): Promise<VolumeView> {
     return this.#context.change(() => this.#add(name, request))
-  }
-
-  remove(name: string, request: RemoveBricksRequest): Promise<VolumeWithJob> {
-    return removeBricks(this.#context, name, request)
   }
 
   /** An empty directory takes a brick's place and is healed from the others. */
@@ -69,7 +62,7 @@ export class BrickChanges {
         )
       }
       const old = await this.#brick(volume, brick)
-      await requireNoRunningJob(this.#context, volume, jobInProgress(name))
+      await requireNoConflict(this.#context, volume, 'new-bricks', jobInProgress(name))
       const request = { volume: name, firstId: 0, bricks: [replacement] }
       const [placed] = await placeBricks(request, this.#context.pool)
       // It inherits the id, under which the other bricks record what it lacks.
@@ -143,9 +136,9 @@ export class BrickChanges {
     const context = this.#context
     const { force = false } = request
     const current = context.find(name, `Unable to get volinfo for volume name ${name}`)
-    requireNoMove(context.pool.state.definition, name)
+    context.jobs.requireNonePending(context.pool.state.definition, name, 'new-bricks')
     const shape = grownShape(current, request)
-    await requireNoRunningJob(context, current, jobInProgress(name))
+    await requireNoConflict(context, current, 'new-bricks', jobInProgress(name))
     const replicas = shape.replicaCount > current.replicaCount
     if (replicas) await this.#checkAllUp(current)
     const added = await placeBricks(
@@ -201,7 +194,7 @@ export class BrickChanges {
 
   #startedVolume(name: string): Volume {
     const volume = this.#context.find(name)
-    requireNoMove(this.#context.pool.state.definition, name)
+    this.#context.jobs.requireNonePending(this.#context.pool.state.definition, name, 'new-bricks')
     if (volume.status === 'started') return volume
     throw new ManagementError('VOLUME_NOT_STARTED', `volume: ${name} is not started`)
   }

@@ -1,7 +1,9 @@
-/** `volume remove-brick` in all its steps. jobs/drain.ts has those that concern migration. */
+/** `volume remove-brick` in all its steps. rebalance/drain.ts has those that concern migration. */
 
 import type { RemoveBricksRequest, VolumeWithJob } from '@ashlar/contract'
-import type { CommandContext } from '../shared/command-context.ts'
+import { updateOpVersions } from '../../model/changes/op-version.ts'
+import { movementOf } from '../../model/definition/definition.ts'
+import type { Volume } from '../../model/volume/volume.ts'
 import {
   drainStatus,
   REBALANCE_IN_PROGRESS,
@@ -9,12 +11,10 @@ import {
   startDrain,
   stopDrain,
 } from '../rebalance/drain.ts'
-import { replaceJob, requireNoPendingJob } from '../rebalance/rebalance.ts'
-import { requireNoRunningJob } from '../shared/job-view.ts'
-import { updateOpVersions } from '../../model/changes/op-version.ts'
-import type { HookCall } from '../../pool/transport/procedures.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import { commitJob, requireNoConflict } from '../shared/jobs.ts'
 import { findBrick } from '../shared/placement.ts'
-import type { Volume } from '../../model/volume/volume.ts'
+import type { HookCall } from '../shared/procedures.ts'
 import { namedBricks, shrunkVolume } from './shape-change.ts'
 
 export async function removeBricks(
@@ -48,18 +48,18 @@ async function dropBricks(
     next.options = new Map(volume.options).set('performance.client-io-threads', 'on')
   }
   updateOpVersions(next)
-  const job = context.pool.state.definition.jobs.get(name)
+  const job = movementOf(context.pool.state.definition, name)
   if (request.step === 'commit') await requireDrained(context, volume, namedBricks(volume, request))
   // `force` ends a drain only if it removes all of that drain's bricks.
   const endsDrain =
-    job?.kind === 'remove-brick' && !next.bricks.some(({ id }) => job.bricks.includes(id))
-  if (!endsDrain) {
-    requireNoPendingJob(name, job)
-    await requireNoRunningJob(context, volume, REBALANCE_IN_PROGRESS)
-  }
+    job?.kind === 'remove-brick' &&
+    !next.bricks.some(({ id }) => job.parameters.bricks.includes(id))
+  const replaced = endsDrain
+    ? [job]
+    : await requireNoConflict(context, volume, 'drop-bricks', REBALANCE_IN_PROGRESS)
   const hook: HookCall = { operation: 'remove-brick', volume: name, words: [] }
   await context.prepare({ hook })
-  await replaceJob(context, volume, job, undefined, next)
+  await commitJob(context, { volume, next, replaced, activity: 'drop-bricks' })
   const applied = await context.apply({ volume: name, hook })
   context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')
   return context.view(next, applied)

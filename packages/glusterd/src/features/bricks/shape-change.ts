@@ -4,7 +4,7 @@
  */
 
 import { type AddBricksRequest, ManagementError, type RemoveBricksRequest } from '@ashlar/contract'
-import { inSets } from '../shared/placement.ts'
+import { inSets } from '../../model/volume/topology.ts'
 import {
   type Brick,
   changed,

@@ -1,7 +1,7 @@
 /** Runs the diagnostic procedures on this server's bricks. */
 
 import { closeSync, statSync } from 'node:fs'
-import { type FileResult, ManagementError } from '@ashlar/contract'
+import type { FileResult } from '@ashlar/contract'
 import { delay, Dict } from '@ashlar/core'
 import {
   type BrickDiagnostic,
@@ -9,14 +9,13 @@ import {
   DIAGNOSTIC_RESULT_KEY,
   openRegularLog,
 } from '@ashlar/host'
-import { callProcess } from '../../system/control-call.ts'
-import type { BrickSupervisor } from '../../services/bricks/supervisor.ts'
-import type { Pool } from '../../pool/pool.ts'
-import type { Handlers } from '../../pool/transport/procedures.ts'
-import { realPathOf } from '../../system/brick-location.ts'
-import type { Brick, Volume } from '../../model/volume/volume.ts'
 import { chosenLogFile, logFileIn, logFileOfVolume } from '../../model/options/log-options.ts'
-import type { BrickOutcome, BrickTask, DiagnosticProcedure } from './procedures.ts'
+import type { Brick, Volume } from '../../model/volume/volume.ts'
+import { handle, type Handler } from '../../pool/transport/procedure.ts'
+import { realPathOf } from '../../system/brick-location.ts'
+import { callProcess } from '../../system/control-call.ts'
+import { CommandContext } from '../shared/command-context.ts'
+import { type BrickOutcome, type BrickTask, DIAGNOSE } from './procedures.ts'
 import { measureThroughput } from './throughput.ts'
 
 /** A statedump of a busy brick takes the longest. */
@@ -25,23 +24,15 @@ const BRICK_REPLY_MS_MAX = 20_000
 const LOG_SWITCH_MS_MAX = 5_000
 const POLL_MS = 20
 
-interface DiagnosticDeps {
-  readonly pool: Pool
-  readonly bricks: BrickSupervisor
-}
-
-export function diagnosticHandlers(deps: DiagnosticDeps): Handlers<DiagnosticProcedure> {
-  const { state } = deps.pool
-  return {
-    diagnose: async ({ volume: name, paths, task }) => {
-      const volume = state.volume(name)
-      if (volume === undefined) {
-        throw new ManagementError('VOLUME_NOT_FOUND', `Volume ${name} does not exist`)
-      }
+export function diagnosticHandlers(context: CommandContext): Handler[] {
+  const { state } = context.pool
+  return [
+    handle(DIAGNOSE, async ({ volume: name, paths, task }) => {
+      const volume = context.find(name)
       const run = (path: string): Promise<BrickOutcome> => {
         const brick = state.localBricks(volume).find(each => each.path === path)
         if (brick === undefined) return Promise.resolve({ status: 'offline' })
-        return new LocalBrick(deps, volume, brick)
+        return new LocalBrick(context, volume, brick)
           .run(task)
           .catch((error: Error) => ({ status: 'failed', message: error.message }))
       }
@@ -50,23 +41,23 @@ export function diagnosticHandlers(deps: DiagnosticDeps): Handlers<DiagnosticPro
       const outcomes: BrickOutcome[] = []
       for (const path of paths) outcomes.push(await run(path))
       return { outcomes }
-    },
-  }
+    }),
+  ]
 }
 
 class LocalBrick {
-  readonly #deps: DiagnosticDeps
+  readonly #context: CommandContext
   readonly #volume: Volume
   readonly #brick: Brick
 
-  constructor(deps: DiagnosticDeps, volume: Volume, brick: Brick) {
-    this.#deps = deps
+  constructor(context: CommandContext, volume: Volume, brick: Brick) {
+    this.#context = context
     this.#volume = volume
     this.#brick = brick
   }
 
   async run(task: BrickTask): Promise<BrickOutcome> {
-    const { pool, bricks } = this.#deps
+    const { pool, bricks } = this.#context
     const done = (result: unknown): BrickOutcome => ({ status: 'done', result })
     if (task.kind === 'prepare-log') return done(this.#prepareLog(task.path, task.wholeVolume))
     const { online } = await bricks.state(this.#volume, this.#brick)
@@ -87,7 +78,7 @@ class LocalBrick {
   }
 
   get #configuredLog(): string {
-    const { logFile } = this.#deps.bricks.spec(this.#volume, this.#brick)
+    const { logFile } = this.#context.bricks.spec(this.#volume, this.#brick)
     return chosenLogFile(this.#volume.options, this.#brick) ?? logFile
   }
 
@@ -97,7 +88,7 @@ class LocalBrick {
     else if (path.endsWith('/') || statSync(path, { throwIfNoEntry: false })?.isDirectory()) {
       file = logFileIn(path, this.#brick)
     }
-    const { state } = this.#deps.pool
+    const { state } = this.#context.pool
     const real = realPathOf(file)
     const covering = state
       .volumes()
@@ -109,7 +100,7 @@ class LocalBrick {
   }
 
   async #awaitLog(): Promise<FileResult> {
-    const { clock } = this.#deps.pool.env
+    const { clock } = this.#context.pool.env
     const deadline = clock.monotonic() + LOG_SWITCH_MS_MAX
     for (;;) {
       const { file } = (await this.#send({ kind: 'locate-log' })) as FileResult
@@ -120,7 +111,7 @@ class LocalBrick {
   }
 
   async #send(request: BrickDiagnostic): Promise<unknown> {
-    const { pool, bricks } = this.#deps
+    const { pool, bricks } = this.#context
     const { socket } = bricks.spec(this.#volume, this.#brick)
     const reply = await callProcess(pool.env, socket, 'XLATOR_INFO', {
       name: this.#brick.path,

@@ -2,10 +2,10 @@
 
 import { type BrickResults, ManagementError } from '@ashlar/contract'
 import type { z } from 'zod'
+import { type Brick, brickName, serversOf, type Volume } from '../../model/volume/volume.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { findBrickNamed } from '../shared/placement.ts'
-import { type Brick, brickName, serversOf, type Volume } from '../../model/volume/volume.ts'
-import type { BrickTask } from './procedures.ts'
+import { type BrickTask, DIAGNOSE } from './procedures.ts'
 
 /** Ends before the CLI's two minutes. */
 const SERVER_REPLY_MS_MAX = 100_000
@@ -40,7 +40,7 @@ export async function runOnBricks<T>(
   await context.pool.links.settled()
   const replies = await context.callAll(
     serversOf(bricks),
-    'diagnose',
+    DIAGNOSE,
     server => ({ volume: volume.name, paths: on(server).map(({ path }) => path), task }),
     SERVER_REPLY_MS_MAX,
   )

@@ -2,6 +2,7 @@
 
 import { throughputTest, topList } from '@ashlar/contract'
 import { z } from 'zod'
+import { procedure } from '../../pool/transport/procedure.ts'
 
 const brickTask = z.discriminatedUnion('kind', [
   /** Creates the log file that `path` means for the brick, and returns its name. */
@@ -28,13 +29,8 @@ const brickOutcome = z.discriminatedUnion('status', [
 ])
 export type BrickOutcome = z.infer<typeof brickOutcome>
 
-export const DIAGNOSTIC_PROCEDURES = {
-  /** Runs a task for some of the callee's bricks. The outcomes are in the order of `paths`. */
-  diagnose: {
-    open: false,
-    request: z.object({ volume: z.string(), paths: z.array(z.string()), task: brickTask }),
-    reply: z.object({ outcomes: z.array(brickOutcome) }),
-  },
-} as const
-
-export type DiagnosticProcedure = keyof typeof DIAGNOSTIC_PROCEDURES
+/** Runs a task for some of the callee's bricks. The outcomes are in the order of `paths`. */
+export const DIAGNOSE = procedure('diagnose', {
+  request: z.object({ volume: z.string(), paths: z.array(z.string()), task: brickTask }),
+  reply: z.object({ outcomes: z.array(brickOutcome) }),
+})

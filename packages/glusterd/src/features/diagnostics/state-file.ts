@@ -10,16 +10,9 @@ import {
   type StateFileRequest,
   type VolumeProcesses,
 } from '@ashlar/contract'
-import type { CommandContext } from '../shared/command-context.ts'
-import { canHeal } from '../heal/spec.ts'
-import { volumeJob } from '../shared/job-view.ts'
-import { moveOf } from '../../model/definition/move.ts'
-import { hasServerQuorum, usesServerQuorum } from '../../pool/server-quorum.ts'
-import { peerViews } from '../../pool/status.ts'
 import { PeerState } from '../../model/definition/definition.ts'
-import { NO_SNAPSHOT } from '../../store/volume-file.ts'
-import { volumeProcesses } from '../shared/status.ts'
-import { allOptionViews } from '../shared/view.ts'
+import { moveOf } from '../../model/definition/move.ts'
+import { canHeal } from '../../model/volume/healing.ts'
 import {
   brickName,
   distributeCount,
@@ -27,6 +20,13 @@ import {
   stripeWidth,
   type Volume,
 } from '../../model/volume/volume.ts'
+import { hasServerQuorum, usesServerQuorum } from '../../pool/server-quorum.ts'
+import { peerViews } from '../../pool/status.ts'
+import { NO_SNAPSHOT } from '../../store/volume-file.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import { volumeJob } from '../shared/jobs.ts'
+import { volumeProcesses } from '../shared/status.ts'
+import { allOptionViews } from '../shared/view.ts'
 import { isProfiled } from './commands.ts'
 
 const { O_CREAT, O_NOFOLLOW, O_NONBLOCK, O_TRUNC, O_WRONLY } = constants
@@ -185,7 +185,9 @@ function volumeLines(
   { processes, clients, job }: VolumeFacts,
 ): string[] {
   const move = moveOf(pool.state.definition, volume.name)
-  const daemon = processes.daemons.find(({ peer }) => peer === pool.state.serverId)
+  const daemon = processes.daemons.find(
+    ({ kind, peer }) => kind === 'selfHeal' && peer === pool.state.serverId,
+  )
   const quorum = hasServerQuorum(pool) ? 'meets' : 'does_not_meet'
   const healing = volume.status === 'started' && daemon?.online === true ? 'Online' : 'Offline'
   return [

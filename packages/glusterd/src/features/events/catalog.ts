@@ -3,7 +3,7 @@
  * except VOLUME_RENAME.
  */
 
-import type { EventSeverity } from '@ashlar/contract'
+import type { EventSeverity, JobKindName } from '@ashlar/contract'
 
 /** Severity, and the summary in which `{key}` stands for a value of the message. */
 const CATALOG = {
@@ -74,4 +74,23 @@ export function occurrence(
 
 function truncated(text: string, length: number): string {
   return text.length <= length ? text : `${text.slice(0, length - 1)}…`
+}
+
+type JobEvents = Partial<Record<'started' | 'stopped' | 'completed' | 'failed', EventName>>
+
+const MIGRATION_ENDS = {
+  completed: 'VOLUME_REBALANCE_COMPLETE',
+  failed: 'VOLUME_REBALANCE_FAILED',
+} as const
+const REBALANCE = {
+  started: 'VOLUME_REBALANCE_START',
+  stopped: 'VOLUME_REBALANCE_STOP',
+  ...MIGRATION_ENDS,
+} as const
+
+/** A commit starts and stops a job. Each server reports the end of its own share. */
+export const JOB_EVENTS: Partial<Record<JobKindName, JobEvents>> = {
+  rebalance: REBALANCE,
+  'fix-layout': REBALANCE,
+  'remove-brick': MIGRATION_ENDS,
 }

@@ -3,10 +3,10 @@
  * yields its events once, whichever command or route has made it.
  */
 
-import { isSecretName } from '../access/secrets.ts'
 import { type Definition, peerName, PeerState } from '../../model/definition/definition.ts'
 import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
-import { type EventName, type Occurrence, occurrence } from './catalog.ts'
+import { isSecretName } from '../shared/secrets.ts'
+import { type EventName, JOB_EVENTS, type Occurrence, occurrence } from './catalog.ts'
 
 export function commitEvents(before: Definition, after: Definition): Occurrence[] {
   const previous = new Map([...before.volumes.values()].map(volume => [volume.id, volume]))
@@ -16,8 +16,8 @@ export function commitEvents(before: Definition, after: Definition): Occurrence[
     previous.delete(volume.id)
     if (old !== volume) events.push(...volumeEvents(old, volume))
     if (old !== undefined && old !== volume) events.push(...brickEvents(old, volume, before))
-    events.push(...rebalanceEvents(volume.name, before, after))
   }
+  events.push(...jobEvents(before, after))
   for (const { name } of previous.values()) events.push(occurrence('VOLUME_DELETE', name, { name }))
   return events
 }
@@ -100,16 +100,12 @@ function replacementEvent(old: Brick, brick: Brick, byOperation: boolean): Event
   return old.offline === true && byOperation ? 'BRICK_RESET_COMMIT' : undefined
 }
 
-function* rebalanceEvents(
-  volume: string,
-  before: Definition,
-  after: Definition,
-): Generator<Occurrence> {
-  const [old, job] = [before.jobs.get(volume), after.jobs.get(volume)]
-  if (job?.kind !== 'rebalance' && job?.kind !== 'fix-layout') return
-  if (old?.id === job.id && old.stopped === job.stopped) return
-  const event = job.stopped ? 'VOLUME_REBALANCE_STOP' : 'VOLUME_REBALANCE_START'
-  yield occurrence(event, volume, { volume, job: job.id })
+function* jobEvents(before: Definition, after: Definition): Generator<Occurrence> {
+  for (const { id, kind, volume, stopped } of after.jobs.values()) {
+    const event = JOB_EVENTS[kind]?.[stopped ? 'stopped' : 'started']
+    if (event === undefined || before.jobs.get(id)?.stopped === stopped) continue
+    yield occurrence(event, volume, { volume, job: id })
+  }
 }
 
 function namesOf(bricks: readonly Brick[]): string {

@@ -3,30 +3,16 @@
  * bricks, daemons, jobs and peer connections with their state at its previous pass.
  */
 
-import type { JobState } from '@ashlar/contract'
-import type { Portmap } from '../../services/bricks/portmap.ts'
-import { canHeal, healIsEnabled } from '../heal/spec.ts'
-import type { HealSupervisor } from '../heal/supervisor.ts'
-import type { RebalanceSupervisor } from '../rebalance/supervisor.ts'
-import { Periodic } from '../../system/periodic.ts'
-import type { Pool } from '../../pool/pool.ts'
-import { hasServerQuorum, usesServerQuorum } from '../../pool/server-quorum.ts'
-import type { Reconciler } from '../../services/reconciler.ts'
 import { peerName } from '../../model/definition/definition.ts'
-import { workersOf } from '../../model/definition/job.ts'
+import type { Job } from '../../model/definition/job.ts'
 import type { Volume } from '../../model/volume/volume.ts'
-import { type EventName, type Occurrence, occurrence } from './catalog.ts'
+import { hasServerQuorum, usesServerQuorum } from '../../pool/server-quorum.ts'
+import { Periodic } from '../../system/periodic.ts'
+import { CommandContext } from '../shared/command-context.ts'
+import { type EventName, JOB_EVENTS, type Occurrence, occurrence } from './catalog.ts'
 import type { Journal } from './journal.ts'
 
 const OBSERVE_MS = 1_000
-
-export interface ObserverDeps {
-  readonly pool: Pool
-  readonly portmap: Portmap
-  readonly reconciler: Reconciler
-  readonly healer: HealSupervisor
-  readonly rebalancer: RebalanceSupervisor
-}
 
 /** The state of one object, named by the event that a change to this state causes. */
 interface Observation {
@@ -39,29 +25,27 @@ interface Observation {
   readonly values: Readonly<Record<string, string>>
 }
 
-const JOB_EVENTS: Partial<Record<JobState, EventName>> = {
-  completed: 'VOLUME_REBALANCE_COMPLETE',
-  failed: 'VOLUME_REBALANCE_FAILED',
-}
-
 export class Observer {
-  readonly #deps: ObserverDeps
+  readonly #context: CommandContext
   readonly #journal: Journal
   readonly #task: Periodic
   #states = new Map<string, EventName | undefined>()
   /** Until the first heartbeats are back, every peer looks unreachable. */
   #peersKnown = false
+  #baseline: Promise<unknown> | undefined
 
-  constructor(deps: ObserverDeps, journal: Journal) {
-    this.#deps = deps
+  constructor(context: CommandContext, journal: Journal) {
+    this.#context = context
     this.#journal = journal
-    this.#task = new Periodic(deps.pool.env, 'observing events', OBSERVE_MS, () => this.#record())
+    this.#task = new Periodic(context.pool.env, 'observing events', OBSERVE_MS, () =>
+      this.#record(),
+    )
   }
 
   /** Call this once running bricks are adopted. The state at the start causes no event. */
   start(): void {
-    const { pool, portmap } = this.#deps
-    this.#changes()
+    const { pool, portmap } = this.#context
+    this.#baseline = this.#changes()
     portmap.onChange = () => this.#task.wake()
     void pool.links.settled().then(() => (this.#peersKnown = true))
     this.#task.wake(OBSERVE_MS)
@@ -71,18 +55,19 @@ export class Observer {
     return this.#task.stop()
   }
 
-  #record(): void {
-    this.#journal.record(this.#changes())
+  async #record(): Promise<void> {
+    await this.#baseline
+    this.#journal.record(await this.#changes())
   }
 
   /** An object that should no longer run is not observed, so stopping it causes no event. */
-  #changes(): Occurrence[] {
-    const started = this.#deps.pool.state.volumes().filter(({ status }) => status === 'started')
+  async #changes(): Promise<Occurrence[]> {
+    const started = this.#context.pool.state.volumes().filter(({ status }) => status === 'started')
     const observations = [
       ...this.#peers(started),
       ...this.#bricks(started),
-      ...this.#selfHeal(started),
-      ...this.#jobs(),
+      ...this.#daemons(),
+      ...(await this.#jobs()),
     ]
     const previous = this.#states
     this.#states = new Map(observations.map(({ key, state }) => [key, state]))
@@ -94,7 +79,7 @@ export class Observer {
   }
 
   *#peers(started: readonly Volume[]): Generator<Observation> {
-    const { pool } = this.#deps
+    const { pool } = this.#context
     if (!this.#peersKnown) return
     for (const { peer, connected } of pool.links.members()) {
       const [host, uuid] = [peerName(peer), peer.uuid]
@@ -113,9 +98,9 @@ export class Observer {
   }
 
   *#bricks(started: readonly Volume[]): Generator<Observation> {
-    const { pool, portmap, reconciler } = this.#deps
+    const { pool, portmap, supervisor } = this.#context
     for (const volume of started) {
-      const failures = reconciler.failures(volume.name)
+      const failures = supervisor.brickFailures(volume.name)
       for (const { hostname, path, offline } of pool.state.localBricks(volume)) {
         if (offline === true) continue
         const brick = { peer: hostname, volume: volume.name, brick: path }
@@ -134,32 +119,37 @@ export class Observer {
     }
   }
 
-  *#selfHeal(started: readonly Volume[]): Generator<Observation> {
-    const { pool, healer } = this.#deps
-    const needsDaemon = (volume: Volume): boolean =>
-      canHeal(volume) &&
-      healIsEnabled(volume) &&
-      pool.state.localBricks(volume).length > 0 &&
-      pool.state.definition.operations.get(volume.name)?.pauseHeal !== true
-    if (!started.some(needsDaemon)) return
-    yield {
-      key: 'self-heal',
-      state: healer.pid === undefined ? 'SVC_DISCONNECTED' : 'SVC_CONNECTED',
-      initial: 'SVC_DISCONNECTED',
-      values: { svc_name: 'glustershd' },
+  *#daemons(): Generator<Observation> {
+    const { supervisor } = this.#context
+    for (const { service, instance, pid } of supervisor.processes(
+      each => each.daemon !== undefined,
+    )) {
+      yield {
+        key: `${service.title} ${instance.id}`,
+        state: pid === undefined ? 'SVC_DISCONNECTED' : 'SVC_CONNECTED',
+        initial: 'SVC_DISCONNECTED',
+        values: { svc_name: instance.id },
+      }
     }
   }
 
-  *#jobs(): Generator<Observation> {
-    const { pool, rebalancer } = this.#deps
-    for (const [volume, job] of pool.state.definition.jobs) {
-      if (job.kind === 'replace-brick' || !workersOf(job).includes(pool.state.serverId)) continue
-      const key = `job ${job.id}`
-      // A final state is not read from the job's file again.
-      const state =
-        this.#states.get(key) ??
-        (job.stopped ? undefined : JOB_EVENTS[rebalancer.progress(volume, job.id).state])
-      yield { key, state, volume, values: { volume, job: job.id, kind: job.kind } }
+  #jobs(): Promise<Observation[]> {
+    const { pool, jobs } = this.#context
+    const observe = async (job: Job): Promise<Observation> => {
+      const { id, kind, volume } = job
+      const key = `job ${id}`
+      // A final state is not read again.
+      let state = this.#states.get(key)
+      if (state === undefined && !job.stopped) {
+        const progress = await jobs.kind(kind).progress(job)
+        if (progress.state === 'completed' || progress.state === 'failed')
+          state = JOB_EVENTS[kind]?.[progress.state]
+      }
+      return { key, state, volume, values: { volume, job: id, kind } }
     }
+    const own = [...pool.state.definition.jobs.values()].filter(
+      ({ kind, workers }) => kind in JOB_EVENTS && workers.includes(pool.state.serverId),
+    )
+    return Promise.all(own.map(observe))
   }
 }

@@ -3,10 +3,11 @@
  * is down. It needs no quorum, and sends nothing while the peer is current.
  */
 
-import { Periodic } from '../../system/periodic.ts'
 import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
 import type { Pool } from '../../pool/pool.ts'
+import { Periodic } from '../../system/periodic.ts'
 import type { Journal } from './journal.ts'
+import { PUSH_EVENTS } from './procedures.ts'
 
 const BATCH_EVENTS_MAX = 500
 const RETRY_MS = 2_000
@@ -47,7 +48,7 @@ export class Replicator {
     const entries = this.#journal.ownAfter(after).slice(0, BATCH_EVENTS_MAX)
     const evicted = this.#journal.ownEvictedAfter(after)
     const request = { after, evicted, events: entries.map(({ event }) => event) }
-    const { head } = await this.#pool.call(this.#peer, 'pushEvents', request, PROMPT_MS_MAX)
+    const { head } = await this.#pool.call(this.#peer, PUSH_EVENTS, request, PROMPT_MS_MAX)
     if (head !== this.#head) this.wake()
     this.#head = head
   }

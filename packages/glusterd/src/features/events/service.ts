@@ -6,11 +6,13 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { ManagementError, type PoolEvent } from '@ashlar/contract'
-import type { Handlers } from '../../pool/transport/procedures.ts'
+import { Pool } from '../../pool/pool.ts'
+import { handle, type Handler } from '../../pool/transport/procedure.ts'
+import { CommandContext } from '../shared/command-context.ts'
 import { commitEvents } from './commit-events.ts'
 import { Journal } from './journal.ts'
-import { Observer, type ObserverDeps } from './observer.ts'
-import type { EventProcedure } from './procedures.ts'
+import { Observer } from './observer.ts'
+import { PUSH_EVENTS, TEST_WEBHOOK, WEBHOOK_DELIVERIES } from './procedures.ts'
 import { Replicator } from './replicator.ts'
 import { findWebhook } from './webhooks/commands.ts'
 import { postEvent } from './webhooks/post.ts'
@@ -21,7 +23,7 @@ const STREAMS_MAX = 100
 
 export class EventService {
   readonly journal: Journal
-  readonly #pool: ObserverDeps['pool']
+  readonly #pool: Pool
   readonly #directory: string
   readonly #observer: Observer
   /** By peer UUID. */
@@ -34,35 +36,36 @@ export class EventService {
     this.#followWebhooks()
   }
 
-  constructor(deps: ObserverDeps) {
-    const { env, settings, state, store } = deps.pool
-    this.#pool = deps.pool
+  constructor(context: CommandContext) {
+    const { env, settings, state, store } = context.pool
+    this.#pool = context.pool
     this.#directory = join(settings.workDirectory, 'events')
     this.journal = new Journal(env, state.serverId, join(this.#directory, 'journal.jsonl'))
-    this.#observer = new Observer(deps, this.journal)
+    this.#observer = new Observer(context, this.journal)
     store.onCommit = (before, after) => this.journal.record(commitEvents(before, after))
     this.journal.on('added', () => {
       for (const each of [...this.#replicators.values(), ...this.#senders.values()]) each.wake()
     })
   }
 
-  get handlers(): Handlers<EventProcedure> {
-    return {
-      pushEvents: ({ after, evicted, events }, { uuid = '' }) => {
+  get handlers(): Handler[] {
+    return [
+      handle(PUSH_EVENTS, ({ after, evicted, events }, { uuid = '' }) => {
         if (after <= this.journal.headOf(uuid)) {
           this.journal.add(evicted === undefined ? events : [{ evicted }, ...events])
         }
         return { head: this.journal.headOf(uuid) }
-      },
-      webhookDeliveries: () =>
+      }),
+      handle(WEBHOOK_DELIVERIES, () =>
         Object.fromEntries([...this.#senders].map(([id, sender]) => [id, sender.status])),
-      testWebhook: async ({ id }) => {
+      ),
+      handle(TEST_WEBHOOK, async ({ id }) => {
         const { env, state } = this.#pool
         const webhook = findWebhook(state.definition, id)
         const failure = await postEvent(env.clock, webhook, this.#testEvent())
         return { failure: failure?.reason ?? null }
-      },
-    }
+      }),
+    ]
   }
 
   /** Call this once running bricks are adopted. */

@@ -18,22 +18,23 @@ import {
 import { delay } from '@ashlar/core'
 import { HealOperation } from '@ashlar/host'
 import { z } from 'zod'
-import { HEAL_REPLY_MS_MAX } from '../../daemon/agent.ts'
-import type { CommandContext } from '../shared/command-context.ts'
-import type { ReplyOf, RequestOf } from '../../pool/transport/procedures.ts'
-import { findBrickNamed } from '../shared/placement.ts'
-import { volumeProcesses } from '../shared/status.ts'
+import { withOptions } from '../../model/changes/with-options.ts'
+import { canHeal, healIsEnabled, healSwitch } from '../../model/volume/healing.ts'
 import {
   type Brick,
   brickName,
   isReplicated,
-  setWidth,
   serversOf,
+  setWidth,
   type Volume,
 } from '../../model/volume/volume.ts'
-import { withOptions } from '../../model/changes/with-options.ts'
+import type { ReplyOf, RequestOf } from '../../pool/transport/procedure.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import { findBrickNamed } from '../shared/placement.ts'
+import { volumeProcesses } from '../shared/status.ts'
+import { HEAL, HEAL_REPLY_MS_MAX } from './procedures.ts'
 import { healRequest } from './request.ts'
-import { canHeal, healIsEnabled, healSwitch } from './spec.ts'
+import { HealService } from './service.ts'
 
 /** With more entries on one brick, glfsheal lists them so that the daemon can keep healing. */
 const DAEMON_ENTRIES_MAX = 20_000
@@ -45,8 +46,10 @@ const infoAnswer = z.object({ bricks: z.array(brickHeal.omit({ peer: true })) })
 
 export class HealCommands {
   readonly #context: CommandContext
+  readonly #healer: HealService
 
-  constructor(context: CommandContext) {
+  constructor(context: CommandContext, healer: HealService) {
+    this.#healer = healer
     this.#context = context
   }
 
@@ -73,7 +76,7 @@ export class HealCommands {
     const told = await this.#infoOfDaemon(volume, paths)
     if (told !== undefined) return told
     const question = { kind: 'info', paths } as const
-    const answer = infoAnswer.parse(await this.#context.deps.healProgram.run(name, question))
+    const answer = infoAnswer.parse(await this.#context.healProgram.run(name, question))
     return answer.bricks.map(brick => {
       const known = volume.bricks.find(
         each => each.hostname === brick.host && each.path === brick.path,
@@ -91,7 +94,7 @@ export class HealCommands {
     const down = await this.#downBricks(volume)
     if (!(await this.#daemonCanList(volume, down))) return undefined
     const request = healRequest(volume, HealOperation.INFO, paths)
-    const answer = await this.#context.deps.healer.ask(request, HEAL_REPLY_MS_MAX)
+    const answer = await this.#healer.ask(request, HEAL_REPLY_MS_MAX)
     if (answer === undefined || answer.ret < 0) return undefined
     const width = setWidth(volume)
     const views: BrickHealView[] = []
@@ -117,12 +120,14 @@ export class HealCommands {
    * for bricks that have just started.
    */
   async #daemonCanList(volume: Volume, down: readonly Brick[]): Promise<boolean> {
-    const { healer, pool } = this.#context.deps
-    const { env } = pool
+    const { env } = this.#context.pool
     const width = setWidth(volume)
     const began = env.clock.monotonic()
     for (;;) {
-      const answer = await healer.ask(healRequest(volume, HealOperation.COUNTS), HEAL_REPLY_MS_MAX)
+      const answer = await this.#healer.ask(
+        healRequest(volume, HealOperation.COUNTS),
+        HEAL_REPLY_MS_MAX,
+      )
       if (answer === undefined || answer.ret < 0) return false
       const counts = volume.bricks.map((_, n) =>
         answer.output.getNumber(`${Math.floor(n / width)}-${n % width}-hardlinks`),
@@ -151,7 +156,7 @@ export class HealCommands {
       request.policy === 'source-brick'
         ? { kind: request.policy, brick: await this.#spelled(volume, request.brick), file }
         : { kind: request.policy, file: request.file }
-    const answer = splitBrainAnswer.parse(await this.#context.deps.healProgram.run(name, question))
+    const answer = splitBrainAnswer.parse(await this.#context.healProgram.run(name, question))
     const files = answer.files.map(each => ({ ...each, reason: bricksNamed(volume, each.reason) }))
     return { files }
   }
@@ -264,13 +269,13 @@ export class HealCommands {
    */
   async #askDaemons(
     volume: Volume,
-    operation: RequestOf<'heal'>['operation'],
-  ): Promise<ReplyOf<'heal'>['bricks']> {
+    operation: RequestOf<typeof HEAL>['operation'],
+  ): Promise<ReplyOf<typeof HEAL>['bricks']> {
     if (!healIsEnabled(volume)) throw isDisabled(volume)
     const context = this.#context
     const request = { volume: volume.name, operation }
     const servers = serversOf(volume.bricks)
-    const outcomes = await context.callAll(servers, 'heal', () => request, HEAL_REPLY_MS_MAX)
+    const outcomes = await context.callAll(servers, HEAL, () => request, HEAL_REPLY_MS_MAX)
     for (const { server, error } of outcomes) {
       if (!(error instanceof ManagementError)) continue
       if (server === context.pool.state.serverId) throw error

@@ -4,14 +4,13 @@
  */
 
 import { join } from 'node:path'
-import { GLUSTERD_PORT, parseBoolean } from '@ashlar/core'
-import type { ProcessSpec } from '../../system/launcher.ts'
-import type { SocketNamer } from '../../system/socket-name.ts'
-import { isReplicated, type Volume } from '../../model/volume/volume.ts'
+import { DAEMONS } from '@ashlar/contract'
+import { type ProcessSpec, volfileArguments } from '../../system/launcher.ts'
 import { ownHost, type Settings } from '../../system/settings.ts'
+import type { SocketNamer } from '../../system/socket-name.ts'
 
 /** The process name, which identifies the daemon in its command line. */
-export const HEAL_DAEMON = 'glustershd'
+const HEAL_DAEMON = DAEMONS.selfHeal.process
 
 /** Volfile id of the volume in the daemon. */
 export function healVolfileId(volume: string): string {
@@ -35,9 +34,7 @@ export function healSpec(
     settings.runDirectory,
     nameSocket(join(settings.runDirectory, 'shd', volume, `run-${serverId}`)),
   )
-  const words = ['-s', ownHost(settings)]
-  if (settings.port !== GLUSTERD_PORT) words.push('--volfile-server-port', String(settings.port))
-  words.push('--volfile-id', healVolfileId(volume))
+  const words = volfileArguments(settings, ownHost(settings), healVolfileId(volume))
   words.push('-p', pidFile)
   words.push('-l', logFile)
   words.push('-S', socket)
@@ -46,21 +43,4 @@ export function healSpec(
   words.push('--process-name', HEAL_DAEMON)
   words.push('--client-pid=-6')
   return { program: 'client', sign: HEAL_DAEMON, pidFile, socket, logFile, words }
-}
-
-/** True for replicated and dispersed volumes. */
-export function canHeal(volume: Volume): boolean {
-  return isReplicated(volume) || volume.kind === 'disperse'
-}
-
-/** The option that enables the daemon for the volume. */
-export function healSwitch(volume: Volume): string {
-  return volume.kind === 'disperse' ? 'cluster.disperse-self-heal-daemon' : SWITCH
-}
-
-const SWITCH = 'cluster.self-heal-daemon'
-
-/** The value of that option. Default: on. */
-export function healIsEnabled(volume: Volume): boolean {
-  return parseBoolean(volume.options.get(healSwitch(volume)) ?? 'on') === true
 }

@@ -1,8 +1,7 @@
 /** The usable space of a volume and its sets, from the file systems of its bricks. */
 
 import type { Capacity } from '@ashlar/contract'
-import { inSets } from '../shared/placement.ts'
-import { dataBricksOfSet, limitedBy, scaled, sumOf } from '../../model/volume/topology.ts'
+import { dataBricksOfSet, inSets, limitedBy, scaled, sumOf } from '../../model/volume/topology.ts'
 import { isArbiter, setWidth, stripeWidth, type Volume } from '../../model/volume/volume.ts'
 
 /** `key` is unique in the pool. */

@@ -4,11 +4,11 @@
  */
 
 import type { PoolView } from '@ashlar/contract'
-import type { CommandContext } from '../shared/command-context.ts'
-import { Periodic } from '../../system/periodic.ts'
 import { poolView } from '../../pool/status.ts'
 import { Latest } from '../../system/latest.ts'
-import type { ServerReport } from './procedures.ts'
+import { Periodic } from '../../system/periodic.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import { type ServerReport, SURVEY } from './procedures.ts'
 import { buildSnapshot, type Snapshot } from './snapshot.ts'
 import type { Survey, SurveyedServer } from './survey.ts'
 
@@ -113,12 +113,7 @@ export class Inventory {
     const { pool } = context
     const at = this.#now
     const ids = context.servers()
-    for (const { server, reply } of await context.callAll(
-      ids,
-      'survey',
-      () => ({}),
-      SURVEY_MS_MAX,
-    )) {
+    for (const { server, reply } of await context.callAll(ids, SURVEY, () => ({}), SURVEY_MS_MAX)) {
       if (reply !== undefined) this.#reports.set(server, { report: reply, at })
     }
     for (const id of this.#reports.keys()) if (!ids.includes(id)) this.#reports.delete(id)

@@ -1,9 +1,17 @@
 /** The problems that the inventory reports, each with its reason and the command that fixes it. */
 
-import type { Capacity, Health, HealthProblem, RemedyAction } from '@ashlar/contract'
-import { canHeal, healIsEnabled } from '../heal/spec.ts'
+import {
+  type Capacity,
+  type DaemonKind,
+  DAEMONS,
+  type Health,
+  type HealthProblem,
+  type RemedyAction,
+} from '@ashlar/contract'
+import { canHeal, healIsEnabled } from '../../model/volume/healing.ts'
 import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
 import { brickId } from './brick-id.ts'
+import type { Fault } from './procedures.ts'
 
 /** By default, distribute avoids a brick for new files from here on (`cluster.min-free-disk`). */
 const FILLING_PERCENT = 90
@@ -35,14 +43,21 @@ export function serverDown(serverId: string, host: string): HealthProblem {
   }
 }
 
-export function selfHealDown(serverId: string, host: string): HealthProblem {
-  return {
-    code: 'SELF_HEAL_DOWN',
-    severity: 'warning',
-    reason: `The self-heal daemon of ${host} is not running. Its log, glustershd.log, has the cause.`,
-    remedy: `ssh ${quoted(host)} systemctl restart glusterd`,
-    serverId,
+/** None for a daemon of a later release. */
+export function faultProblems(
+  serverId: string,
+  host: string,
+  { title, pid, daemon }: Fault,
+): HealthProblem[] {
+  const common = { severity: 'warning', serverId } as const
+  if (pid !== undefined) {
+    const reason = `The ${title} of ${host} runs, but does not reply. It restarts when it is killed.`
+    return [{ code: 'PROCESS_HUNG', reason, remedy: killCommand(host, pid), ...common }]
   }
+  if (daemon === undefined || !Object.hasOwn(DAEMONS, daemon)) return []
+  const { down: code, process } = DAEMONS[daemon as DaemonKind]
+  const reason = `The ${title} of ${host} is not running. Its log, ${process}.log, has the cause.`
+  return [{ code, reason, remedy: `ssh ${quoted(host)} systemctl restart glusterd`, ...common }]
 }
 
 /** `text` is a problem of `pool status`. */
@@ -67,6 +82,19 @@ export function brickDown(volume: Volume, brick: Brick): HealthProblem {
     reason: `Brick ${brickName(brick)} of volume ${volume.name} ${cause}.`,
     remedy: `gluster volume start ${quoted(volume.name)} force`,
     action: action('Restart brick', volume, 'start', { force: true }),
+    ...subject(volume, brick),
+  }
+}
+
+/** It has no action: `volume start force` leaves a running process alone. */
+export function brickHung(volume: Volume, brick: Brick, pid: number): HealthProblem {
+  return {
+    code: 'PROCESS_HUNG',
+    severity: 'critical',
+    reason:
+      `Brick ${brickName(brick)} of volume ${volume.name} runs, but does not reply. ` +
+      'Clients wait for it until their ping timeout.',
+    remedy: `${killCommand(brick.hostname, pid)} && gluster volume start ${quoted(volume.name)} force`,
     ...subject(volume, brick),
   }
 }
@@ -168,6 +196,10 @@ export function splitBrain(volume: Volume, entries: number): HealthProblem {
 /** As one word for a POSIX shell. */
 export function quoted(word: string): string {
   return /^[\w.:/@-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
+}
+
+function killCommand(host: string, pid: number): string {
+  return `ssh ${quoted(host)} kill -KILL ${pid}`
 }
 
 function counted(entries: number): string {

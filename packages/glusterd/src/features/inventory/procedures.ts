@@ -2,6 +2,7 @@
 
 import { capacity } from '@ashlar/contract'
 import { z } from 'zod'
+import { procedure } from '../../pool/transport/procedure.ts'
 
 /** `id` is unique on its server. */
 export const filesystemReport = capacity.extend({ id: z.string(), isRoot: z.boolean() })
@@ -20,13 +21,27 @@ const brickReport = z.object({
   port: z.number().int().nullable(),
   pendingHeals: z.number().int().nullable(),
   splitBrains: z.number().int(),
+  /** It runs, but does not reply. Absent in the report of an earlier release. */
+  hung: z.boolean().optional(),
 })
 export type BrickReport = z.infer<typeof brickReport>
 
+/** A process other than a brick that is hung, or a daemon that is down. */
+const fault = z.object({
+  title: z.string(),
+  /** Of a hung process. */
+  pid: z.number().int().optional(),
+  /** The DaemonKind of a daemon that is down. It may be one of a later release. */
+  daemon: z.string().optional(),
+})
+
+export type Fault = z.infer<typeof fault>
+
 const serverReport = z.object({
   version: z.string(),
-  /** A volume needs the self-heal daemon, and it does not run. */
+  /** Releases before format 3 send and read this instead of `faults`. */
   selfHealDown: z.boolean(),
+  faults: z.array(fault).optional(),
   /** Absent in the report of an earlier release. */
   serverQuorumLost: z.boolean().optional(),
   filesystems: z.array(filesystemReport),
@@ -37,7 +52,5 @@ const serverReport = z.object({
 })
 export type ServerReport = z.infer<typeof serverReport>
 
-export const INVENTORY_PROCEDURES = {
-  /** The callee's processes and file systems. It crawls no brick. */
-  survey: { open: false, request: z.object({}), reply: serverReport },
-} as const
+/** The callee's processes and file systems. It crawls no brick. */
+export const SURVEY = procedure('survey', { request: z.object({}), reply: serverReport })

@@ -9,11 +9,11 @@ import {
   POOL_PROBLEMS_MAX,
   type PoolView,
 } from '@ashlar/contract'
-import { POOL_ID } from '../../pool/sections.ts'
-import { PROVISIONED } from './storage-records.ts'
 import { type Definition, volumesOf } from '../../model/definition/definition.ts'
 import { sumOf } from '../../model/volume/topology.ts'
-import { asWarning, healthOf, poolProblem, selfHealDown, serverDown } from './problems.ts'
+import { POOL_ID } from '../../pool/sections.ts'
+import { asWarning, faultProblems, healthOf, poolProblem, serverDown } from './problems.ts'
+import { PROVISIONED } from './storage-records.ts'
 import type { Survey, SurveyedServer } from './survey.ts'
 import { volumeEntry } from './volume-entry.ts'
 
@@ -90,7 +90,9 @@ function ownProblems({
   report,
 }: SurveyedServer): HealthProblem[] {
   if (!connected) return [serverDown(id, hostname)]
-  return current && report?.selfHealDown === true ? [selfHealDown(id, hostname)] : []
+  if (!current || report === undefined) return []
+  const earlier = report.selfHealDown ? [{ title: 'self-heal daemon', daemon: 'selfHeal' }] : []
+  return (report.faults ?? earlier).flatMap(fault => faultProblems(id, hostname, fault))
 }
 
 /** One server that is down must not fill the pool's list with its bricks. */

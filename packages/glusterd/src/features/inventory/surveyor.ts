@@ -4,29 +4,22 @@
  */
 
 import { HealOperation } from '@ashlar/host'
-import type { BrickSupervisor } from '../../services/bricks/supervisor.ts'
+import { canHeal } from '../../model/volume/healing.ts'
+import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
+import { hasServerQuorum } from '../../pool/server-quorum.ts'
+import { Latest } from '../../system/latest.ts'
+import { VERSION } from '../../system/version.ts'
 import { crawlsOf } from '../heal/crawls.ts'
 import { healRequest } from '../heal/request.ts'
-import { canHeal, healIsEnabled } from '../heal/spec.ts'
-import type { HealSupervisor } from '../heal/supervisor.ts'
-import type { PoolContext } from '../../pool/context.ts'
-import { hasServerQuorum } from '../../pool/server-quorum.ts'
-import { storageOf } from './storage-records.ts'
-import { MarkCheck } from './storage-mark.ts'
-import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
+import { HealService } from '../heal/service.ts'
+import { CommandContext } from '../shared/command-context.ts'
 import { countPendingHeals, filesystemOf, holdsBrick, measureFilesystem } from './disks.ts'
-import { Latest } from '../../system/latest.ts'
-import type { BrickReport, FilesystemReport, ServerReport } from './procedures.ts'
+import type { BrickReport, Fault, FilesystemReport, ServerReport } from './procedures.ts'
+import { MarkCheck } from './storage-mark.ts'
+import { storageOf } from './storage-records.ts'
 
 const DISKS_WAIT_MS_MAX = 1_000
 const HEAL_DAEMON_MS_MAX = 500
-
-export interface SurveyorDeps {
-  readonly pool: PoolContext
-  readonly bricks: BrickSupervisor
-  readonly healer: HealSupervisor
-  readonly version: string
-}
 
 type Disks = Pick<ServerReport, 'filesystems' | 'directories'>
 type Heals = Pick<BrickReport, 'pendingHeals' | 'splitBrains'>
@@ -35,56 +28,74 @@ const NO_DISKS: Disks = { filesystems: [], directories: {} }
 const NO_HEALS: Heals = { pendingHeals: null, splitBrains: 0 }
 
 export class Surveyor {
-  readonly #deps: SurveyorDeps
+  readonly #context: CommandContext
+  readonly #healer: HealService
   readonly #measured: Latest<Disks & { heals: Map<string, Heals> }>
   readonly #marks = new MarkCheck()
   #lastDisks = NO_DISKS
 
-  constructor(deps: SurveyorDeps) {
-    this.#deps = deps
-    this.#measured = new Latest(deps.pool.env.clock, async () => {
+  constructor(context: CommandContext, healer: HealService) {
+    this.#context = context
+    this.#healer = healer
+    this.#measured = new Latest(context.pool.env.clock, async () => {
       this.#lastDisks = await this.#measureDisks(this.#lastDisks)
       return { ...this.#lastDisks, heals: await this.#countHeals() }
     })
   }
 
   async report(): Promise<ServerReport> {
-    const { pool, bricks, healer, version } = this.#deps
+    const { pool, bricks, supervisor } = this.#context
     const measured = await this.#measured.get(0, DISKS_WAIT_MS_MAX)
     const started = this.#startedVolumes()
     const reportOf = async (volume: Volume, brick: Brick): Promise<[string, BrickReport]> => {
-      const { online, pid = null, port = null } = await bricks.state(volume, brick)
-      const process = online ? { online, pid, port } : { online, pid: null, port: null }
+      const { online, pid, port = null } = await bricks.state(volume, brick)
+      const hung = supervisor.isHung(pid)
+      const process = {
+        online,
+        hung,
+        pid: online || hung ? (pid ?? null) : null,
+        port: online ? port : null,
+      }
       return [brick.path, { ...process, ...(measured?.heals.get(brick.path) ?? NO_HEALS) }]
     }
     const reports = started.flatMap(volume =>
       pool.state.localBricks(volume).map(brick => reportOf(volume, brick)),
     )
-    const needsHealer = started.some(
-      volume =>
-        canHeal(volume) &&
-        healIsEnabled(volume) &&
-        !pool.state.definition.operations.has(volume.name),
-    )
+    const faults = this.#faults()
     return {
-      version,
-      selfHealDown: needsHealer && healer.pid === undefined,
+      version: VERSION,
+      faults,
+      selfHealDown: faults.some(({ daemon }) => daemon === 'selfHeal'),
       serverQuorumLost: !pool.state.frozen && !hasServerQuorum(pool),
       ...this.#lastDisks,
       bricks: Object.fromEntries(await Promise.all(reports)),
     }
   }
 
+  #faults(): Fault[] {
+    const { supervisor, bricks, pool } = this.#context
+    const { operations } = pool.state.definition
+    const processes = supervisor.processes(service => service !== bricks)
+    return processes.flatMap(({ service: { title, daemon }, instance, pid, hung }): Fault[] => {
+      if (hung) return [{ title, pid }]
+      // An operation pauses and restarts daemons.
+      const needed = instance.volumes.some(name => !operations.has(name))
+      return daemon !== undefined && needed && pid === undefined
+        ? [{ title, daemon: daemon.kind }]
+        : []
+    })
+  }
+
   /** Those with a brick on this server. */
   #startedVolumes(): Volume[] {
-    const { state } = this.#deps.pool
+    const { state } = this.#context.pool
     return [...state.definition.volumes.values()].filter(
       volume => volume.status === 'started' && state.localBricks(volume).length > 0,
     )
   }
 
   async #measureDisks(previous: Disks): Promise<Disks> {
-    const { state, settings } = this.#deps.pool
+    const { state, settings } = this.#context.pool
     const places = [
       ...[...state.definition.volumes.values()].flatMap(volume => state.localBricks(volume)),
       ...storageOf(state).filter(({ serverId }) => serverId === state.serverId),
@@ -112,7 +123,7 @@ export class Surveyor {
   async #countHeals(): Promise<Map<string, Heals>> {
     const heals = new Map<string, Heals>()
     for (const volume of this.#startedVolumes().filter(canHeal)) {
-      for (const brick of this.#deps.pool.state.localBricks(volume)) {
+      for (const brick of this.#context.pool.state.localBricks(volume)) {
         const pendingHeals = await this.#pendingHeals(volume, brick)
         const found = pendingHeals ? await this.#splitBrains(volume, brick) : 0
         // An entry that was resolved after the sweep has left the index.
@@ -130,7 +141,7 @@ export class Surveyor {
     const listed = await countPendingHeals(brick.path)
     if (!listed || volume.kind !== 'disperse') return listed
     const request = healRequest(volume, HealOperation.COUNTS)
-    const reply = await this.#deps.healer.ask(request, HEAL_DAEMON_MS_MAX)
+    const reply = await this.#healer.ask(request, HEAL_DAEMON_MS_MAX)
     const [index, width] = [volume.bricks.indexOf(brick), setWidth(volume)]
     const key = `${Math.floor(index / width)}-${index % width}-hardlinks`
     return Math.min(listed, reply?.output.getNumber(key) ?? listed)
@@ -139,7 +150,7 @@ export class Surveyor {
   /** From the self-heal daemon's statistics of its last complete sweep. */
   async #splitBrains(volume: Volume, brick: Brick): Promise<number> {
     const request = healRequest(volume, HealOperation.STATISTICS)
-    const reply = await this.#deps.healer.ask(request, HEAL_DAEMON_MS_MAX)
+    const reply = await this.#healer.ask(request, HEAL_DAEMON_MS_MAX)
     if (reply === undefined || reply.ret < 0) return 0
     const [index, width] = [volume.bricks.indexOf(brick), setWidth(volume)]
     const crawls = crawlsOf(reply.output, Math.floor(index / width), index % width)

@@ -1,9 +1,7 @@
 /** Builds a volume's entry of the inventory, with its sets and bricks, from a survey. */
 
 import type { HealthProblem, InventoryBrick, InventorySet, InventoryVolume } from '@ashlar/contract'
-import { usesServerQuorum } from '../../pool/server-quorum.ts'
-import { inSets } from '../shared/placement.ts'
-import { isAvailable, scaled, typeOf } from '../../model/volume/topology.ts'
+import { inSets, isAvailable, scaled, typeOf } from '../../model/volume/topology.ts'
 import {
   type Brick,
   brickName,
@@ -14,11 +12,12 @@ import {
   translatorPrefix,
   type Volume,
 } from '../../model/volume/volume.ts'
+import { usesServerQuorum } from '../../pool/server-quorum.ts'
 import { brickId } from './brick-id.ts'
 import { usableSpace } from './capacity.ts'
-import * as problem from './problems.ts'
 import type { ServerReport } from './procedures.ts'
 import { filesystemAt, type Survey } from './survey.ts'
+import * as problem from './problems.ts'
 
 export function volumeEntry(
   volume: Volume,
@@ -82,6 +81,9 @@ function brickEntry(volume: Volume, brick: Brick, index: number, survey: Survey)
     // A connected server may not have applied the latest change yet.
     state = 'unknown'
     if (server?.connected !== true) problems.unshift(problem.brickUnreachable(volume, brick))
+  } else if (process.hung === true && process.pid !== null) {
+    state = 'offline'
+    problems.unshift(problem.brickHung(volume, brick, process.pid))
   } else if (!process.online) {
     state = 'offline'
     problems.unshift(offlineProblem(volume, brick, report))
@@ -115,7 +117,7 @@ function offlineProblem(volume: Volume, brick: Brick, report?: ServerReport): He
 function setProblems(volume: Volume, { name, available, bricks }: InventorySet): HealthProblem[] {
   const all = bricks.flatMap(brick => brick.health.problems)
   const isOutage = ({ code }: HealthProblem): boolean =>
-    code === 'BRICK_DOWN' || code === 'BRICK_UNREACHABLE'
+    code === 'BRICK_DOWN' || code === 'BRICK_UNREACHABLE' || code === 'PROCESS_HUNG'
   if (available) return all.map(each => (isOutage(each) ? problem.asWarning(each) : each))
   const cause = all.find(isOutage)
   if (cause === undefined || bricks.length === 1) return all

@@ -3,20 +3,12 @@
 import { Dict } from '@ashlar/core'
 import { type BrickDiagnostic, DIAGNOSTIC_REQUEST_KEY, DIAGNOSTIC_RESULT_KEY } from '@ashlar/host'
 import type { MeterReading } from '@ashlar/xlators'
-import { callProcess } from '../../system/control-call.ts'
-import type { Portmap } from '../../services/bricks/portmap.ts'
-import type { BrickSupervisor } from '../../services/bricks/supervisor.ts'
-import type { Pool } from '../../pool/pool.ts'
-import { withTimeLimit } from '../../system/time-limit.ts'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
+import { callProcess } from '../../system/control-call.ts'
+import { withTimeLimit } from '../../system/time-limit.ts'
+import { CommandContext } from '../shared/command-context.ts'
 
 const REQUEST: BrickDiagnostic = { kind: 'meter' }
-
-export interface BrickMetersDeps {
-  readonly pool: Pool
-  readonly portmap: Portmap
-  readonly bricks: BrickSupervisor
-}
 
 export interface MeteredBrick {
   readonly volume: Volume
@@ -27,13 +19,13 @@ export interface MeteredBrick {
 }
 
 export class BrickMeters {
-  readonly #deps: BrickMetersDeps
+  readonly #context: CommandContext
   /** Both by brick path. */
   readonly #latest = new Map<string, MeteredBrick>()
   readonly #inFlight = new Map<string, Promise<void>>()
 
-  constructor(deps: BrickMetersDeps) {
-    this.#deps = deps
+  constructor(context: CommandContext) {
+    this.#context = context
   }
 
   /**
@@ -41,7 +33,7 @@ export class BrickMeters {
    * reading, and a brick of an earlier release has none.
    */
   async read(waitMs: number): Promise<MeteredBrick[]> {
-    const { pool, portmap } = this.#deps
+    const { pool, portmap } = this.#context
     const running = pool.state
       .volumes()
       .flatMap(volume => pool.state.localBricks(volume).map(brick => ({ volume, brick })))
@@ -63,7 +55,7 @@ export class BrickMeters {
   }
 
   async #query(volume: Volume, brick: Brick): Promise<void> {
-    const { pool, bricks } = this.#deps
+    const { pool, bricks } = this.#context
     const reply = await callProcess(pool.env, bricks.spec(volume, brick).socket, 'XLATOR_INFO', {
       name: brick.path,
       input: new Dict().setString(DIAGNOSTIC_REQUEST_KEY, JSON.stringify(REQUEST)),

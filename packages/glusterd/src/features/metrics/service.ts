@@ -4,15 +4,15 @@
  */
 
 import { HISTORY_SECONDS_MAX, type HistoryQuery, type MetricHistory } from '@ashlar/contract'
-import { API_SETTINGS } from '../access/api-settings.ts'
-import type { CommandContext } from '../shared/command-context.ts'
-import type { Inventory } from '../inventory/inventory.ts'
-import { Periodic } from '../../system/periodic.ts'
 import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
-import type { Handlers } from '../../pool/transport/procedures.ts'
-import { BrickMeters, type BrickMetersDeps } from './brick-meters.ts'
+import { handle, type Handler } from '../../pool/transport/procedure.ts'
+import { Periodic } from '../../system/periodic.ts'
+import { API_SETTINGS } from '../access/api-settings.ts'
+import type { Inventory } from '../inventory/inventory.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import { BrickMeters } from './brick-meters.ts'
 import { History, type Series, STEP_SECONDS, sumOf } from './history.ts'
-import type { MetricProcedure } from './procedures.ts'
+import { RATE_HISTORY } from './procedures.ts'
 import { RATE_COUNT, Rates } from './rates.ts'
 
 /** The key of the whole pool in a history; the other keys are volume ids. */
@@ -23,13 +23,9 @@ const SAMPLE_WAIT_MS = 2_000
 /** Capacity is sampled once in this many slots, because that queries every server. */
 const CAPACITY_SLOTS = 12
 
-export interface MetricDeps extends BrickMetersDeps {
-  readonly context: CommandContext
-  readonly inventory: Inventory
-}
-
 export class MetricService {
-  readonly #deps: MetricDeps
+  readonly #context: CommandContext
+  readonly #inventory: Inventory
   readonly #meters: BrickMeters
   readonly #task: Periodic
   readonly #rates = new Rates()
@@ -41,21 +37,22 @@ export class MetricService {
   #capacitySlot = -Infinity
   #requestedSlot = -Infinity
 
-  constructor(deps: MetricDeps) {
-    this.#deps = deps
-    this.#meters = new BrickMeters(deps)
-    this.#task = new Periodic(deps.pool.env, 'sampling metrics', STEP_SECONDS * 1000, () =>
+  constructor(context: CommandContext, inventory: Inventory) {
+    this.#context = context
+    this.#inventory = inventory
+    this.#meters = new BrickMeters(context)
+    this.#task = new Periodic(context.pool.env, 'sampling metrics', STEP_SECONDS * 1000, () =>
       this.#sample().finally(() => this.#schedule()),
     )
   }
 
-  get handlers(): Handlers<MetricProcedure> {
-    return {
-      rateHistory: ({ key, firstSlot, count }) => {
+  get handlers(): Handler[] {
+    return [
+      handle(RATE_HISTORY, ({ key, firstSlot, count }) => {
         this.#requestedSlot = this.#slot()
         return { rates: this.#rateHistory.read(key, firstSlot, count) }
-      },
-    }
+      }),
+    ]
   }
 
   start(): void {
@@ -69,7 +66,7 @@ export class MetricService {
   /** The state of the whole pool, and the meters of this server's bricks. */
   async scrape(): Promise<string> {
     const [snapshot, metered, { renderScrape }] = await Promise.all([
-      this.#deps.inventory.snapshot(),
+      this.#inventory.snapshot(),
       this.#meters.read(SCRAPE_WAIT_MS),
       import('./exposition.ts'),
     ])
@@ -78,14 +75,15 @@ export class MetricService {
 
   /** Throws VOLUME_NOT_FOUND. */
   async history({ volume, seconds }: HistoryQuery): Promise<MetricHistory> {
-    const { context, pool } = this.#deps
+    const context = this.#context
+    const { pool } = context
     const key = volume === undefined ? POOL : context.find(volume).id
     const count = Math.floor(seconds / STEP_SECONDS)
     // The current slot is left out: not every server has sampled it yet.
     const firstSlot = this.#slot() - count
     const servers = context.servers()
     const request = { key, firstSlot, count }
-    const outcomes = await context.callAll(servers, 'rateHistory', () => request, PROMPT_MS_MAX)
+    const outcomes = await context.callAll(servers, RATE_HISTORY, () => request, PROMPT_MS_MAX)
     const rate = (column: number): Series =>
       sumOf(
         outcomes.map(({ reply }) => reply?.rates[column] ?? []),
@@ -110,7 +108,7 @@ export class MetricService {
   async #sample(): Promise<void> {
     const slot = this.#slot()
     const secondsSinceRequest = (slot - this.#requestedSlot) * STEP_SECONDS
-    const { definition } = this.#deps.pool.state
+    const { definition } = this.#context.pool.state
     if (!API_SETTINGS.read(definition).enabled && secondsSinceRequest > HISTORY_SECONDS_MAX) return
     const rates = this.#rates.advance(await this.#meters.read(SAMPLE_WAIT_MS))
     const total = Array.from({ length: RATE_COUNT }, (_, n) =>
@@ -126,7 +124,7 @@ export class MetricService {
   }
 
   async #readCapacities(slot: number): Promise<void> {
-    const { pool, volumes } = await this.#deps.inventory.snapshot({ keepFresh: false })
+    const { pool, volumes } = await this.#inventory.snapshot({ keepFresh: false })
     this.#capacitySlot = slot
     this.#capacities = new Map(
       [{ id: POOL, capacity: pool.capacity }, ...volumes].flatMap(({ id, capacity }) =>
@@ -137,11 +135,11 @@ export class MetricService {
 
   /** Samples are taken early in each slot. The offset absorbs a timer that fires too soon. */
   #schedule(): void {
-    const { sec, nsec } = this.#deps.pool.env.clock.wall()
+    const { sec, nsec } = this.#context.pool.env.clock.wall()
     this.#task.wake((STEP_SECONDS - (sec % STEP_SECONDS)) * 1000 - nsec / 1e6 + 50)
   }
 
   #slot(): number {
-    return Math.floor(this.#deps.pool.env.clock.wall().sec / STEP_SECONDS)
+    return Math.floor(this.#context.pool.env.clock.wall().sec / STEP_SECONDS)
   }
 }

@@ -5,17 +5,24 @@
 
 import { ManagementError, type MoveBrickRequest, type VolumeWithJob } from '@ashlar/contract'
 import { gfidText } from '@ashlar/core'
-import { commitStep, withLockedVolume } from '../shared/operation.ts'
-import { type CommandContext, notConnected } from '../shared/command-context.ts'
-import { replaceJob, requireNoPendingJob } from '../rebalance/rebalance.ts'
-import { jobView, requireNoRunningJob } from '../shared/job-view.ts'
-import { type Operation, withJob, withoutOperation } from '../../model/definition/definition.ts'
-import type { Job } from '../../model/definition/job.ts'
-import { findBrick, inSets, placeBricks } from '../shared/placement.ts'
-import { volumeProcesses } from '../shared/status.ts'
-import { type Brick, brickName, changed, setWidth, type Volume } from '../../model/volume/volume.ts'
+import {
+  movementOf,
+  type Operation,
+  withoutJobs,
+  withoutOperation,
+  withVolume,
+} from '../../model/definition/definition.ts'
+import type { Job, MoveJob } from '../../model/definition/job.ts'
 import { type Move, moveOf } from '../../model/definition/move.ts'
-import { SEAL_MS_MAX } from './supervisor.ts'
+import { inSets } from '../../model/volume/topology.ts'
+import { type Brick, brickName, changed, setWidth, type Volume } from '../../model/volume/volume.ts'
+import { type CommandContext, notConnected } from '../shared/command-context.ts'
+import { collectProgress, commitJob, requireNoConflict, withJobChange } from '../shared/jobs.ts'
+import { commitStep, withLockedVolume } from '../shared/operation.ts'
+import { findBrick, placeBricks } from '../shared/placement.ts'
+import { volumeProcesses } from '../shared/status.ts'
+import { SEAL_MS_MAX } from './director.ts'
+import { MOVE_STEP } from './procedures.ts'
 
 const STEP_MS_MAX = SEAL_MS_MAX + 5_000
 
@@ -53,10 +60,8 @@ async function start(
     const message = `brick: ${brick.host}:${brick.path} does not exist in volume: ${name}`
     throw new ManagementError('BRICK_NOT_FOUND', message)
   }
-  const previous = pool.state.definition.jobs.get(name)
-  requireNoPendingJob(name, previous)
   const busy = `Volume name ${name} rebalance is in progress. Please retry after completion`
-  await requireNoRunningJob(context, volume, busy)
+  const replaced = await requireNoConflict(context, volume, 'replace-brick', busy)
   await requireOnline(context, volume, [source], "Start it, or use 'commit force' if it is lost.")
   const [placed] = await placeBricks({ volume: name, firstId: 0, bricks: [replacement] }, pool)
   const { hostname, path, peer } = placed as Brick
@@ -69,22 +74,21 @@ async function start(
     const claim = { volume: name, force, move: true }
     const [claimed] = await context.prepare({ claim }, [destination])
     const { realPath = path, mountDirectory = '' } = claimed ?? {}
-    const job: Job = {
+    const job: MoveJob = {
       id,
       kind: 'replace-brick',
+      volume: name,
       stopped: false,
-      force,
-      commitHash: 0,
-      bricks: [source.id],
-      workers: [[source.peer]],
-      destination: { hostname, path, peer, realPath, mountDirectory },
+      workers: [source.peer],
+      parameters: {
+        force,
+        brick: source.id,
+        destination: { hostname, path, peer, realPath, mountDirectory },
+      },
     }
-    await commitStep(context, operation, definition => {
-      if (definition.jobs.get(name)?.id === previous?.id) {
-        return withJob(withoutOperation(definition, name), volume, job)
-      }
-      throw new ManagementError('BUSY', `Volume ${name} has just changed. Please try again.`)
-    })
+    await commitStep(context, operation, definition =>
+      withJobChange(context, withoutOperation(definition, name), { volume, replaced, job }),
+    )
   })
   const { failures } = await context.apply({ volume: name })
   const own = failures.filter(failure => failure.server === peer && failure.path === path)
@@ -101,7 +105,7 @@ async function setPaused(
   paused: boolean,
 ): Promise<VolumeWithJob> {
   if (!paused) requireStarted(volume)
-  await replaceJob(context, volume, job, { ...job, stopped: paused })
+  await commitJob(context, { volume, replaced: [job], job: { ...job, stopped: paused } })
   const { failures } = await context.apply({ volume: volume.name, restart: !paused })
   const own = failures.filter(({ server, path }) =>
     [source, destination].some(brick => brick.peer === server && brick.path === path),
@@ -112,7 +116,7 @@ async function setPaused(
 
 /** The destination's server deletes the partial copy, now or when it returns. */
 async function abort(context: CommandContext, { volume, job }: Move): Promise<VolumeWithJob> {
-  await replaceJob(context, volume, job, undefined)
+  await commitJob(context, { volume, replaced: [job] })
   return context.view(volume, await context.apply({ volume: volume.name }))
 }
 
@@ -124,7 +128,7 @@ async function commit(context: CommandContext, move: Move): Promise<VolumeWithJo
   const { volume, job, source, destination, pending } = move
   const { name } = volume
   requireStarted(volume)
-  const { state, reason, warnings } = await jobView(context, volume, job)
+  const { state, reason, warnings } = await collectProgress(context, volume, job)
   if (state !== 'completed') {
     const paused = state === 'stopped' ? "it is paused, and 'start' resumes it" : undefined
     const why = warnings?.[0] ?? paused ?? reason ?? 'files are still being copied'
@@ -143,7 +147,7 @@ async function commit(context: CommandContext, move: Move): Promise<VolumeWithJo
     await runStep(context, operation, job, source, 'seal')
     await runStep(context, operation, job, destination, 'restart')
     await commitStep(context, operation, definition =>
-      withJob(withoutOperation(definition, name), pending, undefined),
+      withoutJobs(withVolume(withoutOperation(definition, name), pending), [job]),
     )
   })
   return context.view(pending, await context.apply({ volume: name, heal: true }))
@@ -159,16 +163,16 @@ async function runStep(
   const { position } = context.pool.state
   const volume = operation.pending.name
   const request = { position, volume, job: job.id, operation: operation.id, step }
-  const [outcome] = await context.callAll([brick.peer], 'moveStep', () => request, STEP_MS_MAX)
+  const [outcome] = await context.callAll([brick.peer], MOVE_STEP, () => request, STEP_MS_MAX)
   if (outcome?.reply !== undefined) return
   throw outcome?.error instanceof ManagementError ? outcome.error : notConnected(brick)
 }
 
 async function withProgress(context: CommandContext, name: string): Promise<VolumeWithJob> {
   const volume = context.find(name)
-  const record = context.pool.state.definition.jobs.get(name)
+  const record = movementOf(context.pool.state.definition, name)
   if (record === undefined) return context.view(volume)
-  const job = await jobView(context, volume, record)
+  const job = await collectProgress(context, volume, record)
   return { ...context.view(volume, { warnings: job.warnings ?? [] }), job }
 }
 

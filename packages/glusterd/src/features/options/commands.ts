@@ -1,98 +1,38 @@
-/**
- * Manager: the management commands behind the HTTP API. Options are handled here; the other groups
- * of commands have their own files.
- */
+/** OptionCommands: `volume set`, `reset` and `get`, for a volume and for the pool. */
 
 import {
-  type CreateVolumeRequest,
   ManagementError,
-  type OptionHelp,
   type OptionSetting,
   type OptionValueView,
-  type VolumeProcesses,
   type VolumeView,
 } from '@ashlar/contract'
-import { BrickChanges } from '../bricks/changes.ts'
-import { CommandContext, type CommandDeps } from '../shared/command-context.ts'
-import { readGroup } from './groups.ts'
-import { HealCommands } from '../heal/commands.ts'
-import { volumeJob } from '../shared/job-view.ts'
 import {
   changedOptions,
   checkPoolOption,
   MAX_OP_VERSION,
   resetOptions,
 } from '../../model/changes/options.ts'
-import { optionHelp } from '../../model/options/help.ts'
-import { completeKey, isUserKey, rowsOf, suggestion } from '../../model/options/lookup.ts'
-import { PeerCommands } from '../peers/commands.ts'
-import { QUORUM_RATIO, QUORUM_TYPE } from '../../pool/server-quorum.ts'
-import type { HookCall } from '../../pool/transport/procedures.ts'
-import { findVolfile } from '../../store/volfile-id.ts'
-import type { Definition } from '../../model/definition/definition.ts'
-import type { LocalState } from '../../store/local-state.ts'
-import {
-  ADDRESS_FAMILY,
-  createVolume,
-  deleteVolume,
-  startVolume,
-  stopVolume,
-} from '../volumes/lifecycle.ts'
-import { type StatusQuery, volumeProcesses } from '../shared/status.ts'
-import { allOptionViews, optionView, poolOptionViews } from '../shared/view.ts'
-import type { Volume } from '../../model/volume/volume.ts'
 import { withOptions } from '../../model/changes/with-options.ts'
+import type { Definition } from '../../model/definition/definition.ts'
+import { completeKey, isUserKey, rowsOf, suggestion } from '../../model/options/lookup.ts'
+import { ADDRESS_FAMILY, type Volume } from '../../model/volume/volume.ts'
+import { QUORUM_RATIO, QUORUM_TYPE } from '../../pool/server-quorum.ts'
+import type { LocalState } from '../../store/local-state.ts'
+import { CommandContext } from '../shared/command-context.ts'
+import type { HookCall } from '../shared/procedures.ts'
+import { allOptionViews, optionView, poolOptionViews } from '../shared/view.ts'
 
-/** Types whose client translators this release has; others can be defined but not started. */
-export const SERVED_KINDS: ReadonlySet<Volume['kind']> = new Set([
-  'distribute',
-  'disperse',
-  'replicate',
-  'stripe',
-  'stripe-replicate',
-])
-
-export class Manager {
-  readonly heal: HealCommands
-  readonly bricks: BrickChanges
-  readonly peers: PeerCommands
-  readonly context: CommandContext
+export class OptionCommands {
+  readonly #context: CommandContext
   readonly #state: LocalState
 
-  constructor(deps: CommandDeps) {
-    this.context = new CommandContext(deps)
-    this.#state = deps.pool.state
-    this.heal = new HealCommands(this.context)
-    this.bricks = new BrickChanges(this.context)
-    this.peers = new PeerCommands(this.context)
-  }
-
-  volumes(): VolumeView[] {
-    return this.#state.volumes().map(volume => this.context.view(volume))
-  }
-
-  volume(name: string): VolumeView {
-    return this.context.view(this.context.find(name))
-  }
-
-  create(request: CreateVolumeRequest): Promise<VolumeView> {
-    return createVolume(this.context, request)
-  }
-
-  delete(name: string): Promise<VolumeView> {
-    return deleteVolume(this.context, name)
-  }
-
-  start(name: string, force: boolean): Promise<VolumeView> {
-    return startVolume(this.context, name, force)
-  }
-
-  stop(name: string): Promise<VolumeView> {
-    return stopVolume(this.context, name)
+  constructor(context: CommandContext) {
+    this.#context = context
+    this.#state = context.pool.state
   }
 
   set(name: string, settings: readonly OptionSetting[]): Promise<VolumeView> {
-    const context = this.context
+    const context = this.#context
     const keys = settings.map(({ key }) => key)
     return context.change(async () => {
       const plan = (volume: Volume): Volume => withOptions(volume, changedOptions(volume, settings))
@@ -106,7 +46,7 @@ export class Manager {
   }
 
   reset(name: string, key: string | undefined, force: boolean): Promise<string> {
-    const context = this.context
+    const context = this.#context
     return context.change(
       async () => {
         const { message } = resetOptions(context.find(name), key, force)
@@ -155,7 +95,7 @@ export class Manager {
   }
 
   option(name: string, word: string): OptionValueView {
-    const volume = this.context.find(name)
+    const volume = this.#context.find(name)
     const set = volume.options.get(word)
     if (isUserKey(word) && set !== undefined) return { key: word, value: set, isDefault: false }
     const key = completeKey(word)
@@ -173,7 +113,7 @@ export class Manager {
   }
 
   options(name: string): OptionValueView[] {
-    const volume = this.context.find(name)
+    const volume = this.#context.find(name)
     const options = new Map([...this.#state.definition.options, ...volume.options])
     return allOptionViews(options, volume)
   }
@@ -196,41 +136,11 @@ export class Manager {
     throw new ManagementError('OPTION_UNKNOWN', suggestion(word))
   }
 
-  help(): OptionHelp[] {
-    return optionHelp()
-  }
-
-  group(name: string): OptionSetting[] {
-    return readGroup(this.context.pool.settings.workDirectory, name)
-  }
-
-  async status(name: string, query: StatusQuery): Promise<VolumeProcesses> {
-    const volume = this.context.find(name)
-    if (volume.status !== 'started') {
-      throw new ManagementError('VOLUME_NOT_STARTED', `Volume ${name} is not started`)
-    }
-    const plain = [query.brick, query.daemon, query.detail].every(each => each === undefined)
-    const [processes, job] = await Promise.all([
-      volumeProcesses(this.context, volume, query),
-      plain ? volumeJob(this.context, volume) : undefined,
-    ])
-    return job === undefined ? processes : { ...processes, job }
-  }
-
-  /** The volfile that a process on this server would get. */
-  volfile(id: string): string {
-    const spec = findVolfile(this.#state, id, true)
-    if (spec === undefined) {
-      throw new ManagementError('VOLFILE_NOT_FOUND', `No volfile has the id ${id}`)
-    }
-    return spec.text
-  }
-
   #changePool(
     key: string | undefined,
     plan: (definition: Definition) => Definition,
   ): Promise<void> {
-    const context = this.context
+    const context = this.#context
     return context.change(
       async () => {
         await context.pool.store.update(plan)

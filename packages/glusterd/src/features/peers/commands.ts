@@ -1,26 +1,17 @@
 /**
- * PeerCommands: `peer probe`, `peer detach`, `peer status`, `pool status`, `pool recover` and
- * `volume sync`.
+ * PeerCommands: `peer probe`, `peer detach`, `pool recover` and `volume sync`.
  */
 
 import { ManagementError, type PeerView, type PoolView, type ProbeResult } from '@ashlar/contract'
-import type { CommandContext } from '../shared/command-context.ts'
 import { awaitDetach, beginDetach } from '../../pool/detach.ts'
-import { peerViews, poolView } from '../../pool/status.ts'
+import { poolView } from '../../pool/status.ts'
+import type { CommandContext } from '../shared/command-context.ts'
 
 export class PeerCommands {
   readonly #context: CommandContext
 
   constructor(context: CommandContext) {
     this.#context = context
-  }
-
-  list(): Promise<PeerView[]> {
-    return peerViews(this.#context.pool)
-  }
-
-  status(): Promise<PoolView> {
-    return poolView(this.#context.pool)
   }
 
   probe(host: string): Promise<ProbeResult> {

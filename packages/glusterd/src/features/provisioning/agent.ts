@@ -4,24 +4,21 @@ import { stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import { gfidText } from '@ashlar/core'
-import { measureFilesystem } from '../inventory/disks.ts'
-import type { FilesystemReport } from '../inventory/procedures.ts'
 import type { PoolContext } from '../../pool/context.ts'
-import type { Handlers } from '../../pool/transport/procedures.ts'
+import { handle, type Handler } from '../../pool/transport/procedure.ts'
 import { refuseUsed, testAttributes } from '../../system/brick-directory.ts'
 import { contains, locate, realPathOf } from '../../system/brick-location.ts'
-import type { PROVISIONING_PROCEDURES } from './procedures.ts'
+import { measureFilesystem } from '../inventory/disks.ts'
+import type { FilesystemReport } from '../inventory/procedures.ts'
 import { markStorage } from '../inventory/storage-mark.ts'
+import { CHECK_STORAGE, LOCATE_PATHS } from './procedures.ts'
 
-export function provisioningHandlers({
-  env,
-  settings,
-}: PoolContext): Handlers<keyof typeof PROVISIONING_PROCEDURES> {
+export function provisioningHandlers({ env, settings }: PoolContext): Handler[] {
   const nearestFilesystem = async (path: string): Promise<FilesystemReport | null> =>
     (await measureFilesystem(path, settings.rootPath)) ??
     (path === dirname(path) ? null : nearestFilesystem(dirname(path)))
-  return {
-    checkStorage: async ({ path, force }) => {
+  return [
+    handle(CHECK_STORAGE, async ({ path, force }) => {
       const refuse = (reason: string): never => {
         throw new ManagementError('STORAGE_INVALID', `${path} ${reason}`)
       }
@@ -36,11 +33,11 @@ export function provisioningHandlers({
       refuseUsed(realPath)
       testAttributes({ host: 'localhost', path: realPath })
       return { realPath, onRoot, mark: markStorage(realPath, gfidText(env.random.uuid())) }
-    },
-    locatePaths: async ({ paths }) => {
+    }),
+    handle(LOCATE_PATHS, async ({ paths }) => {
       const filesystems = []
       for (const path of paths) filesystems.push(await nearestFilesystem(path))
       return { filesystems }
-    },
-  }
+    }),
+  ]
 }

@@ -6,13 +6,6 @@ import {
   type PlanRequest,
   type VolumePlan,
 } from '@ashlar/contract'
-import type { CommandContext } from '../shared/command-context.ts'
-import { type Filesystem, usableSpace } from '../inventory/capacity.ts'
-import type { Inventory } from '../inventory/inventory.ts'
-import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
-import { requireUnusedName } from '../volumes/lifecycle.ts'
-import { placeBricks } from '../shared/placement.ts'
-import { newVolume } from '../volumes/shape.ts'
 import { typeOf } from '../../model/volume/topology.ts'
 import {
   type Brick,
@@ -21,7 +14,15 @@ import {
   serversOf,
   setWidth,
 } from '../../model/volume/volume.ts'
+import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
+import { type Filesystem, usableSpace } from '../inventory/capacity.ts'
+import type { Inventory } from '../inventory/inventory.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import { placeBricks } from '../shared/placement.ts'
+import { requireUnusedName } from '../volumes/lifecycle.ts'
+import { newVolume } from '../volumes/shape.ts'
 import { setWidthOf } from './chooser.ts'
+import { LOCATE_PATHS } from './procedures.ts'
 import { invalid, type Shape, shapeOf, subvolumesOf } from './shape.ts'
 import { Space } from './space.ts'
 import { toleranceOf } from './tolerance.ts'
@@ -96,7 +97,7 @@ async function locate(
   const on = (server: string): Brick[] => bricks.filter(({ peer }) => peer === server)
   const outcomes = await context.callAll(
     serversOf(bricks),
-    'locatePaths',
+    LOCATE_PATHS,
     server => ({ paths: on(server).map(({ path }) => path) }),
     PROMPT_MS_MAX,
   )

@@ -10,17 +10,22 @@ import {
   type ProvisionResult,
 } from '@ashlar/contract'
 import { gfidText, Mutex } from '@ashlar/core'
-import type { CommandContext } from '../shared/command-context.ts'
+import { isReplicated, isStriped, stripeWidth, type Volume } from '../../model/volume/volume.ts'
+import { updateSection } from '../../pool/sections.ts'
+import { BrickChanges } from '../bricks/changes.ts'
 import { brickId } from '../inventory/brick-id.ts'
 import type { Inventory } from '../inventory/inventory.ts'
+import { PROVISIONED, type ProvisioningJob } from '../inventory/storage-records.ts'
+import { jobWithId } from '../jobs/listing.ts'
 import { startRebalance } from '../rebalance/rebalance.ts'
-import type { Manager } from '../options/commands.ts'
-import { isReplicated, isStriped, stripeWidth, type Volume } from '../../model/volume/volume.ts'
-import { jobWithId, recordJob } from '../jobs/listing.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import { createVolume, startVolume } from '../volumes/lifecycle.ts'
 import { planVolume } from './plan.ts'
-import type { ProvisioningJob } from '../inventory/storage-records.ts'
 import type { Shape } from './shape.ts'
 import { Space } from './space.ts'
+
+/** Older provisioning jobs are dropped. */
+const JOBS_MAX = 100
 
 /** What a command has done by the time that its bricks exist. */
 interface Outcome {
@@ -34,15 +39,13 @@ interface Outcome {
 }
 
 export class Provisioner {
-  readonly #manager: Manager
   readonly #context: CommandContext
   readonly #inventory: Inventory
   /** A placement must see the allocations of the one before it. */
   readonly #mutex = new Mutex()
 
-  constructor(manager: Manager, inventory: Inventory) {
-    this.#manager = manager
-    this.#context = manager.context
+  constructor(context: CommandContext, inventory: Inventory) {
+    this.#context = context
     this.#inventory = inventory
   }
 
@@ -52,12 +55,12 @@ export class Provisioner {
       const plan = await planVolume(this.#context, this.#inventory, request)
       // Only storage that was registered with `force` is online on a root file system.
       const { shape, bricks, onRoot: force } = plan
-      const created = await this.#manager.create({ name, ...shape, bricks, force })
+      const created = await createVolume(this.#context, { name, ...shape, bricks, force })
       const warnings = [...plan.warnings, ...(created.warnings ?? [])]
       const previous = new Set<string>()
       return this.#finish(
         { kind: 'provision', name, startedAt, sizeBytes, previous, warnings },
-        async () => void (start && (await this.#manager.start(name, false))),
+        async () => void (start && (await startVolume(this.#context, name, false))),
       )
     })
   }
@@ -88,7 +91,7 @@ export class Provisioner {
         sizeBytes: bySizeBytes,
       })
       const force = bricks.some(({ onRoot }) => onRoot)
-      const grown = await this.#manager.bricks.add(name, { bricks, force })
+      const grown = await new BrickChanges(this.#context).add(name, { bricks, force })
       const rebalances = rebalance && grown.status === 'started'
       const hint = `Existing directories use the new bricks after 'gluster volume rebalance ${name} start'.`
       const warnings = [...(grown.warnings ?? []), ...(rebalances ? [] : [hint])]
@@ -144,7 +147,7 @@ export class Provisioner {
     })
     if (failure !== undefined) throw failure
     return {
-      volume: this.#manager.volume(name),
+      volume: context.view(context.find(name)),
       sizeBytes,
       job: await jobWithId(context, job.id),
       warnings: [...warnings],
@@ -160,4 +163,20 @@ function shapeOf(volume: Volume): Shape {
     ...(arbiterCount > 0 ? { arbiter: arbiterCount } : {}),
     ...(disperseCount > 0 ? { disperse: disperseCount, redundancy: redundancyCount } : {}),
   }
+}
+
+/** Stores the job together with the volume's new size. */
+async function recordJob(
+  { pool }: CommandContext,
+  job: ProvisioningJob,
+  sizeBytes: number,
+): Promise<void> {
+  await updateSection(pool, PROVISIONED, ({ sizes, jobs }, { volumes }) => {
+    const ids = new Set([...volumes.values()].map(({ id }) => id))
+    const ofExisting = Object.entries(sizes).filter(([id]) => ids.has(id))
+    return {
+      sizes: { ...Object.fromEntries(ofExisting), [job.volumeId]: sizeBytes },
+      jobs: [...jobs, job].slice(-JOBS_MAX),
+    }
+  })
 }

@@ -3,15 +3,16 @@
 import { posix } from 'node:path'
 import { ManagementError, type RegisterStorageRequest, type StorageView } from '@ashlar/contract'
 import { gfidText } from '@ashlar/core'
-import type { CommandContext } from '../shared/command-context.ts'
-import type { Inventory } from '../inventory/inventory.ts'
-import type { Snapshot } from '../inventory/snapshot.ts'
-import { filesystemAt } from '../inventory/survey.ts'
+import { scaled } from '../../model/volume/topology.ts'
 import { updateSection } from '../../pool/sections.ts'
 import { checkBrickPath } from '../../system/brick-directory.ts'
-import { memberNamed } from '../shared/placement.ts'
-import { scaled } from '../../model/volume/topology.ts'
+import type { Inventory } from '../inventory/inventory.ts'
+import type { Snapshot } from '../inventory/snapshot.ts'
 import { STORAGE, type Storage, storageOf } from '../inventory/storage-records.ts'
+import { filesystemAt } from '../inventory/survey.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import { memberNamed } from '../shared/placement.ts'
+import { CHECK_STORAGE } from './procedures.ts'
 import { Space } from './space.ts'
 
 const STORAGE_MAX = 1024
@@ -80,7 +81,7 @@ export class StorageCommands {
     // Clients connect to the host of a brick, and `localhost` would be their own.
     const host = given === 'localhost' ? pool.publicNameOf(serverId) : given
     const request = () => ({ path, force })
-    const [outcome] = await this.#context.callAll([serverId], 'checkStorage', request, CHECK_MS_MAX)
+    const [outcome] = await this.#context.callAll([serverId], CHECK_STORAGE, request, CHECK_MS_MAX)
     if (outcome?.error instanceof ManagementError)
       throw invalid(`On ${host}: ${outcome.error.message}`)
     if (outcome?.reply === undefined) {

@@ -1,8 +1,7 @@
 /** What may fail in a planned volume, and what its operator should know before creating it. */
 
 import type { VolumePlan } from '@ashlar/contract'
-import { inSets } from '../shared/placement.ts'
-import { isAvailable } from '../../model/volume/topology.ts'
+import { inSets, isAvailable } from '../../model/volume/topology.ts'
 import {
   type Brick,
   isStriped,

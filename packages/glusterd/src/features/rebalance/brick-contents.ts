@@ -6,7 +6,8 @@ import { basename, dirname } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import { type Clock, hasLinktoMode } from '@ashlar/core'
 import { lgetxattr } from '@ashlar/sys'
-import type { ReplyOf } from '../../pool/transport/procedures.ts'
+import type { ReplyOf } from '../../pool/transport/procedure.ts'
+import { BRICK_SPACE, LEFTOVERS } from './procedures.ts'
 
 const LISTED_FILES_MAX = 20
 /** Beyond this, the used space of the whole file system stands for that of the brick. */
@@ -21,7 +22,7 @@ interface BrickFile {
 }
 
 /** Rejects if a brick cannot be read: an unreadable brick is not known to be empty. */
-export async function leftoverFiles(bricks: readonly string[]): Promise<ReplyOf<'leftovers'>> {
+export async function leftoverFiles(bricks: readonly string[]): Promise<ReplyOf<typeof LEFTOVERS>> {
   const files = new Set<string>()
   for (const brick of bricks) {
     try {
@@ -42,7 +43,7 @@ export async function brickSpace(
   clock: Clock,
   brick: string,
   measure: boolean,
-): Promise<ReplyOf<'brickSpace'>['bricks'][number]> {
+): Promise<ReplyOf<typeof BRICK_SPACE>['bricks'][number]> {
   const [{ dev }, { bsize, blocks, bfree, bavail }] = await Promise.all([
     stat(brick),
     statfs(brick),

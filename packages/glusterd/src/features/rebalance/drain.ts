@@ -1,9 +1,8 @@
 /** `volume remove-brick` with migration: `start`, `status`, `stop`, and the checks of `commit`. */
 
 import { type JobView, ManagementError } from '@ashlar/contract'
-import { type CommandContext, notConnected } from '../shared/command-context.ts'
-import type { Job } from '../../model/definition/job.ts'
-import { volumeProcesses } from '../shared/status.ts'
+import { movementOf } from '../../model/definition/definition.ts'
+import type { Job, MigrationJob } from '../../model/definition/job.ts'
 import {
   type Brick,
   brickName,
@@ -13,10 +12,18 @@ import {
   setWidth,
   type Volume,
 } from '../../model/volume/volume.ts'
+import { type CommandContext, notConnected } from '../shared/command-context.ts'
+import {
+  collectProgress,
+  commitJob,
+  isActive,
+  requireNoConflict,
+  volumeJob,
+} from '../shared/jobs.ts'
+import { volumeProcesses } from '../shared/status.ts'
 import { newJob } from './plan.ts'
-import { replaceJob, requireNoPendingJob } from './rebalance.ts'
+import { LEFTOVERS } from './procedures.ts'
 import { requireRoom } from './room.ts'
-import { isActive, jobView, volumeJob } from '../shared/job-view.ts'
 
 /** A server walks all directories of its drained bricks. */
 const SCAN_MS_MAX = 30 * 60_000
@@ -39,24 +46,25 @@ export async function startDrain(
         'to override this behavior)',
     )
   }
-  const previous = context.pool.state.definition.jobs.get(name)
-  const running = isActive(await volumeJob(context, volume))
-  if (previous?.kind !== 'remove-brick') requireNoPendingJob(name, previous)
-  else if (running || !drains(previous, bricks)) {
-    throw new ManagementError(
-      'JOB_CONFLICT',
-      `An earlier remove-brick task exists for volume ${name}. Either commit it or stop it ` +
-        'before starting a new task.',
-    )
-  }
-  if (running) throw new ManagementError('JOB_CONFLICT', REBALANCE_IN_PROGRESS)
+  const previous = movementOf(context.pool.state.definition, name)
+  let replaced: readonly Job[]
+  if (previous?.kind === 'remove-brick') {
+    if (!drains(previous, bricks) || isActive(await volumeJob(context, volume))) {
+      throw new ManagementError(
+        'JOB_CONFLICT',
+        `An earlier remove-brick task exists for volume ${name}. Either commit it or stop it ` +
+          'before starting a new task.',
+      )
+    }
+    replaced = [previous]
+  } else replaced = await requireNoConflict(context, volume, 'remove-brick', REBALANCE_IN_PROGRESS)
   await requireOnline(context, volume, bricks)
   await requireRoom(context, volume, bricks)
   const job = newJob(context, volume, { kind: 'remove-brick', force: true, bricks })
-  const next = withDecommissioned(volume, job.bricks)
-  await replaceJob(context, volume, previous, job, next)
+  const next = withDecommissioned(volume, job.parameters.bricks)
+  await commitJob(context, { volume, next, replaced, job })
   await context.apply({ volume: name })
-  return jobView(context, next, job)
+  return collectProgress(context, next, job)
 }
 
 export const REBALANCE_IN_PROGRESS = 'Rebalance is in progress. Please retry after completion'
@@ -67,10 +75,10 @@ export function drainStatus(
   volume: Volume,
   bricks: readonly Brick[],
 ): Promise<JobView> {
-  const job = context.pool.state.definition.jobs.get(volume.name)
-  if (job?.kind === 'remove-brick' && bricks.every(({ id }) => job.bricks.includes(id)))
-    return jobView(context, volume, job)
-  return jobView(context, volume, drainOf(context, volume, bricks))
+  const job = movementOf(context.pool.state.definition, volume.name)
+  if (job?.kind === 'remove-brick' && bricks.every(({ id }) => job.parameters.bricks.includes(id)))
+    return collectProgress(context, volume, job)
+  return collectProgress(context, volume, drainOf(context, volume, bricks))
 }
 
 /** The bricks stay in the volume. Files that have moved stay where they are. */
@@ -80,9 +88,9 @@ export async function stopDrain(
   bricks: readonly Brick[],
 ): Promise<JobView> {
   const job = drainOf(context, volume, bricks)
-  await replaceJob(context, volume, job, undefined, withDecommissioned(volume, []))
+  await commitJob(context, { volume, next: withDecommissioned(volume, []), replaced: [job] })
   await context.apply({ volume: volume.name })
-  return jobView(context, volume, { ...job, stopped: true })
+  return collectProgress(context, volume, { ...job, stopped: true })
 }
 
 /** Throws unless the drain of exactly these bricks has ended and no file is left on them. */
@@ -98,9 +106,9 @@ export async function requireDrained(
       `Brick ${brickName(active)} is not decommissioned. Use start or force option`,
     )
   }
-  const job = context.pool.state.definition.jobs.get(volume.name)
+  const job = movementOf(context.pool.state.definition, volume.name)
   // A drain that GlusterFS began has no job; the bricks' contents decide.
-  const view = job && (await jobView(context, volume, drainOf(context, volume, bricks)))
+  const view = job && (await collectProgress(context, volume, drainOf(context, volume, bricks)))
   if (view !== undefined) {
     const { state } = view
     const down = bricks.find(({ peer }) => !context.pool.links.isConnected(peer))
@@ -129,7 +137,7 @@ async function requireEmpty(
   const on = (server: string): Brick[] => authoritative.filter(({ peer }) => peer === server)
   const outcomes = await context.callAll(
     serversOf(authoritative),
-    'leftovers',
+    LEFTOVERS,
     server => ({ paths: on(server).map(({ path }) => path) }),
     SCAN_MS_MAX,
   )
@@ -160,12 +168,14 @@ async function requireOnline(
   }
 }
 
-function drainOf(context: CommandContext, volume: Volume, bricks: readonly Brick[]): Job {
+function drainOf(context: CommandContext, volume: Volume, bricks: readonly Brick[]): MigrationJob {
   const { name } = volume
-  const job = context.pool.state.definition.jobs.get(name)
+  const job = movementOf(context.pool.state.definition, name)
   if (job?.kind === 'remove-brick') {
     if (drains(job, bricks)) return job
-    const names = volume.bricks.filter(({ id }) => job.bricks.includes(id)).map(brickName)
+    const names = volume.bricks
+      .filter(({ id }) => job.parameters.bricks.includes(id))
+      .map(brickName)
     throw new ManagementError(
       'BRICK_NOT_FOUND',
       `Incorrect brick for volume ${name}. The remove-brick task has ${names.join(' ')}`,
@@ -179,9 +189,9 @@ function drainOf(context: CommandContext, volume: Volume, bricks: readonly Brick
   )
 }
 
-function drains(job: Job, bricks: readonly Brick[]): boolean {
+function drains(job: MigrationJob, bricks: readonly Brick[]): boolean {
   const ids = new Set(bricks.map(({ id }) => id))
-  return ids.size === job.bricks.length && job.bricks.every(id => ids.has(id))
+  return ids.size === job.parameters.bricks.length && job.parameters.bricks.every(id => ids.has(id))
 }
 
 function withDecommissioned(volume: Volume, ids: readonly string[]): Volume {

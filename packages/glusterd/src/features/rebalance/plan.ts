@@ -1,10 +1,8 @@
 /** Builds the record of a job that runs the rebalance process. */
 
-import type { JobKindName } from '@ashlar/contract'
 import { gfidText } from '@ashlar/core'
-import { type CommandContext, notConnected } from '../shared/command-context.ts'
-import type { Job } from '../../model/definition/job.ts'
-import { inSets } from '../shared/placement.ts'
+import type { MigrationJob } from '../../model/definition/job.ts'
+import { inSets } from '../../model/volume/topology.ts'
 import {
   type Brick,
   isArbiter,
@@ -12,12 +10,13 @@ import {
   serversOf,
   type Volume,
 } from '../../model/volume/volume.ts'
+import { type CommandContext, notConnected } from '../shared/command-context.ts'
 
 /** The values that layouts have on a new volume and after a directory heal. */
 const RESERVED_COMMIT_HASH_MAX = 1
 
 export interface JobPlan {
-  readonly kind: JobKindName
+  readonly kind: MigrationJob['kind']
   readonly force: boolean
   /** The bricks to empty. Without any, all subvolumes are scanned. */
   readonly bricks: readonly Brick[]
@@ -27,9 +26,9 @@ export interface JobPlan {
  * The connected servers of a subvolume's data bricks share its files. Throws PEER_UNREACHABLE if
  * a subvolume has none.
  */
-export function newJob({ pool }: CommandContext, volume: Volume, plan: JobPlan): Job {
+export function newJob({ pool }: CommandContext, volume: Volume, plan: JobPlan): MigrationJob {
   const ids = plan.bricks.map(({ id }) => id)
-  const workers = inSets(volume.bricks, leafCount(volume)).map(set => {
+  const shares = inSets(volume.bricks, leafCount(volume)).map(set => {
     const [first] = set as [Brick]
     const usable = set.filter(
       (brick, index) => !isArbiter(volume, index) && pool.links.isConnected(brick.peer),
@@ -41,10 +40,14 @@ export function newJob({ pool }: CommandContext, volume: Volume, plan: JobPlan):
   return {
     id: gfidText(random.uuid()),
     kind: plan.kind,
+    volume: volume.name,
     stopped: false,
-    force: plan.force,
-    commitHash: Math.max(RESERVED_COMMIT_HASH_MAX + 1, random.bytes(4).readUInt32BE()),
-    bricks: ids,
-    workers,
+    workers: [...new Set(shares.flat())],
+    parameters: {
+      force: plan.force,
+      commitHash: Math.max(RESERVED_COMMIT_HASH_MAX + 1, random.bytes(4).readUInt32BE()),
+      bricks: ids,
+      shares,
+    },
   }
 }

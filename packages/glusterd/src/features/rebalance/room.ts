@@ -1,9 +1,7 @@
 /** The check of `remove-brick start` that the remaining bricks can take the data. */
 
 import { ManagementError } from '@ashlar/contract'
-import type { CommandContext } from '../shared/command-context.ts'
-import type { ReplyOf } from '../../pool/transport/procedures.ts'
-import { inSets } from '../shared/placement.ts'
+import { inSets } from '../../model/volume/topology.ts'
 import {
   type Brick,
   isArbiter,
@@ -11,12 +9,15 @@ import {
   serversOf,
   type Volume,
 } from '../../model/volume/volume.ts'
+import type { ReplyOf } from '../../pool/transport/procedure.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import { BRICK_SPACE } from './procedures.ts'
 
 const MEASURE_MS_MAX = 30_000
 const MIB = 1024 * 1024
 const UNITS: Readonly<Record<string, number>> = { K: 1, M: 2, G: 3, T: 4, P: 5 }
 
-type Space = ReplyOf<'brickSpace'>['bricks'][number] & { readonly brick: Brick }
+type Space = ReplyOf<typeof BRICK_SPACE>['bricks'][number] & { readonly brick: Brick }
 
 /**
  * Throws SPACE_INSUFFICIENT. All subvolumes have the same shape, so bytes for each brick can be
@@ -64,7 +65,7 @@ async function measure(
   const paths = (some: readonly Brick[]): string[] => some.map(({ path }) => path)
   const outcomes = await context.callAll(
     serversOf(bricks),
-    'brickSpace',
+    BRICK_SPACE,
     server => ({ paths: paths(on(server, bricks)), measure: paths(on(server, leaving)) }),
     MEASURE_MS_MAX,
   )

@@ -6,29 +6,43 @@
 
 import { ManagementError, type VolumeView } from '@ashlar/contract'
 import { Mutex } from '@ashlar/core'
-import type { HealProgram } from '../../services/heal-program.ts'
-import type { HealSupervisor } from '../heal/supervisor.ts'
-import type { AgentProcedure, Pool } from '../../pool/pool.ts'
+import { type Definition, PeerState, withVolume } from '../../model/definition/definition.ts'
+import type { Position } from '../../model/definition/epoch.ts'
+import type { Brick, Volume, VolumeKind } from '../../model/volume/volume.ts'
+import type { Pool } from '../../pool/pool.ts'
 import { requireServerQuorum } from '../../pool/server-quorum.ts'
 import { UnreachableError } from '../../pool/transport/client.ts'
-import type { BrickFailure, ReplyOf, RequestOf } from '../../pool/transport/procedures.ts'
-import { type Definition, PeerState, withVolume } from '../../model/definition/definition.ts'
+import type { Caller, Procedure, ReplyOf, RequestOf } from '../../pool/transport/procedure.ts'
+import type { BrickFailure } from '../../services/bricks/failure.ts'
+import { Portmap } from '../../services/bricks/portmap.ts'
+import { BrickService } from '../../services/bricks/service.ts'
+import type { HealProgram } from '../../services/heal-program.ts'
+import { Supervisor } from '../../services/supervisor.ts'
+import type { Launcher } from '../../system/launcher.ts'
+import type { SocketNamer } from '../../system/socket-name.ts'
+import { JobTable } from './job-kind.ts'
+import { APPLY, PREPARE } from './procedures.ts'
 import { volumeView } from './view.ts'
-import type { Brick, Volume } from '../../model/volume/volume.ts'
 
 /** Covers a hook script or a brick start, and ends before the CLI's two minutes. */
 const STEP_MS_MAX = 100_000
 
+/** The lower layers, as features use them. */
 export interface CommandDeps {
   readonly pool: Pool
-  readonly healer: HealSupervisor
+  readonly supervisor: Supervisor
+  readonly bricks: BrickService
+  readonly portmap: Portmap
+  readonly launcher: Launcher
+  readonly nameSocket: SocketNamer
   readonly healProgram: HealProgram
-  readonly servedKinds: ReadonlySet<Volume['kind']>
+  /** The volume types that may be started. */
+  readonly servedKinds: ReadonlySet<VolumeKind>
 }
 
 /** The reply of one server, or why there is none. */
-export type Outcome<N extends AgentProcedure> = { readonly server: string } & (
-  | { readonly reply: ReplyOf<N>; readonly error?: undefined }
+export type Outcome<P extends Procedure> = { readonly server: string } & (
+  | { readonly reply: ReplyOf<P>; readonly error?: undefined }
   | { readonly reply?: undefined; readonly error: ManagementError | UnreachableError }
 )
 
@@ -40,14 +54,27 @@ export interface Applied {
   readonly warnings: readonly string[]
 }
 
-export class CommandContext {
-  readonly deps: CommandDeps
+export class CommandContext implements CommandDeps {
   readonly pool: Pool
+  readonly supervisor: Supervisor
+  readonly bricks: BrickService
+  readonly portmap: Portmap
+  readonly launcher: Launcher
+  readonly nameSocket: SocketNamer
+  readonly healProgram: HealProgram
+  readonly servedKinds: ReadonlySet<VolumeKind>
+  readonly jobs = new JobTable()
   readonly #mutex = new Mutex()
 
   constructor(deps: CommandDeps) {
-    this.deps = deps
     this.pool = deps.pool
+    this.supervisor = deps.supervisor
+    this.bricks = deps.bricks
+    this.portmap = deps.portmap
+    this.launcher = deps.launcher
+    this.nameSocket = deps.nameSocket
+    this.healProgram = deps.healProgram
+    this.servedKinds = deps.servedKinds
   }
 
   /** Looks in the local copy. Throws VOLUME_NOT_FOUND. */
@@ -109,17 +136,26 @@ export class CommandContext {
     return after.volumes.get(name) as Volume
   }
 
+  /** For the handler of a procedure: fetches the caller's copy if the local one is behind it. */
+  async catchUp(position: Position, caller: Caller): Promise<void> {
+    const link = this.pool.links.get(caller.uuid ?? '')
+    if (link !== undefined) await this.pool.sync.reach(position, link)
+  }
+
   /** Calls the servers in parallel. */
-  callAll<N extends AgentProcedure>(
+  callAll<P extends Procedure>(
     servers: readonly string[],
-    name: N,
-    request: (server: string) => RequestOf<N>,
+    procedure: P,
+    request: (server: string) => RequestOf<P>,
     timeoutMs: number,
-  ): Promise<Outcome<N>[]> {
+  ): Promise<Outcome<P>[]> {
     return Promise.all(
-      servers.map(async (server): Promise<Outcome<N>> => {
+      servers.map(async (server): Promise<Outcome<P>> => {
         try {
-          return { server, reply: await this.pool.call(server, name, request(server), timeoutMs) }
+          return {
+            server,
+            reply: await this.pool.call(server, procedure, request(server), timeoutMs),
+          }
         } catch (error) {
           const expected = error instanceof ManagementError || error instanceof UnreachableError
           if (expected) return { server, error }
@@ -134,12 +170,12 @@ export class CommandContext {
    * if the server of one of the `required` bricks does not reply.
    */
   async prepare(
-    request: Omit<RequestOf<'prepare'>, 'position'>,
+    request: Omit<RequestOf<typeof PREPARE>, 'position'>,
     required: readonly Brick[] = [],
-  ): Promise<ReplyOf<'prepare'>['claimed']> {
+  ): Promise<ReplyOf<typeof PREPARE>['claimed']> {
     const { position, serverId } = this.pool.state
     const full = { ...request, position }
-    const outcomes = await this.callAll(this.servers(), 'prepare', () => full, STEP_MS_MAX)
+    const outcomes = await this.callAll(this.servers(), PREPARE, () => full, STEP_MS_MAX)
     for (const { server, error } of outcomes) {
       if (!(error instanceof ManagementError)) continue
       if (server === serverId) throw error
@@ -153,9 +189,9 @@ export class CommandContext {
   }
 
   /** Waits until every connected server has reconciled with the local copy. */
-  async apply(request: Omit<RequestOf<'apply'>, 'position'> = {}): Promise<Applied> {
+  async apply(request: Omit<RequestOf<typeof APPLY>, 'position'> = {}): Promise<Applied> {
     const full = { ...request, position: this.pool.state.position }
-    const outcomes = await this.callAll(this.servers(), 'apply', () => full, STEP_MS_MAX)
+    const outcomes = await this.callAll(this.servers(), APPLY, () => full, STEP_MS_MAX)
     const unconfirmed = outcomes.filter(({ error }) => error !== undefined)
     return {
       failures: outcomes.flatMap(({ server, reply }) =>

@@ -7,10 +7,6 @@
  */
 
 import { ManagementError } from '@ashlar/contract'
-import { type Applied, type CommandContext, notConnected } from './command-context.ts'
-import { requireNoMove } from '../../model/definition/move.ts'
-import { pendingVolfileId } from '../../store/volfile-id.ts'
-import type { HookCall } from '../../pool/transport/procedures.ts'
 import {
   type Definition,
   type Operation,
@@ -19,8 +15,11 @@ import {
   withoutOperation,
   withVolume,
 } from '../../model/definition/definition.ts'
-import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
 import { incomingBricks } from '../../model/definition/wanted-bricks.ts'
+import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
+import { pendingVolfileId } from '../../store/volfile-id.ts'
+import { type Applied, type CommandContext, notConnected } from './command-context.ts'
+import type { HookCall } from './procedures.ts'
 
 export interface BrickOperation {
   /** The version that `pending` was derived from; undefined for a new volume. */
@@ -79,7 +78,8 @@ function begin(
   const { pending } = operation
   const { name } = pending
   context.requireIdle(definition, name)
-  if (operation.phase !== 'switching') requireNoMove(definition, name)
+  if (operation.phase !== 'switching')
+    context.jobs.requireNonePending(definition, name, 'new-bricks')
   const latest = definition.volumes.get(name)
   if (current === undefined && latest !== undefined) {
     throw new ManagementError('VOLUME_EXISTS', `Volume ${name} already exists`)
@@ -131,7 +131,7 @@ async function complete(
       pauseHeal = outlives || adds
       if (pauseHeal) await advance('marking', true)
       const question = { kind: 'mark-empty', bricks: required.map(({ id }) => id) } as const
-      await context.deps.healProgram.run(pendingVolfileId(name), question)
+      await context.healProgram.run(pendingVolfileId(name), question)
     }
     const { failures, unconfirmed } = await advance('starting', pauseHeal)
     const ofIncoming = failures.filter(({ server, path }) =>

@@ -5,12 +5,15 @@
 
 import { posix } from 'node:path'
 import { type BrickPlaceView, type CreateVolumeRequest, ManagementError } from '@ashlar/contract'
-import { isHostName } from '../../pool/hosts.ts'
+import { PeerState } from '../../model/definition/definition.ts'
+import { inSets } from '../../model/volume/topology.ts'
+import { type Brick, brickName, dashed, type Volume } from '../../model/volume/volume.ts'
 import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
 import type { Pool } from '../../pool/pool.ts'
-import { PeerState } from '../../model/definition/definition.ts'
+import { notAvailable } from '../../services/bricks/claims.ts'
+import { isHostName } from '../../system/addresses.ts'
 import { checkBrickPath } from '../../system/brick-directory.ts'
-import { type Brick, brickName, dashed, type Volume } from '../../model/volume/volume.ts'
+import { REAL_PATH } from './procedures.ts'
 
 /** NAME_MAX, less the `.tmp` of a file that is being replaced. */
 const FILE_NAME_BYTES_MAX = 251
@@ -68,7 +71,7 @@ export async function findBrick(
   const onServer = volume.bricks.filter(brick => brick.peer === server)
   const spelled = onServer.find(brick => brick.path === path)
   if (spelled !== undefined || server === undefined || onServer.length === 0) return spelled
-  const real = await pool.call(server, 'realPath', { path }, PROMPT_MS_MAX).catch(() => ({ path }))
+  const real = await pool.call(server, REAL_PATH, { path }, PROMPT_MS_MAX).catch(() => ({ path }))
   return onServer.find(brick => brick.path === real.path || brick.realPath === real.path)
 }
 
@@ -81,14 +84,6 @@ export function findBrickNamed(
   const at = name.indexOf(':/')
   if (at <= 0) return Promise.resolve(undefined)
   return findBrick(volume, { host: name.slice(0, at), path: name.slice(at + 1) }, pool)
-}
-
-export function notAvailable(brick: Brick): ManagementError {
-  return new ManagementError(
-    'BRICK_IN_USE',
-    `Brick: ${brickName(brick)} not available. ` +
-      'Brick may be containing or be contained by an existing brick.',
-  )
 }
 
 /** Without `.`, `..`, repeated slashes and a trailing slash. */
@@ -144,15 +139,6 @@ export function setsOf(request: CreateVolumeRequest, bricks: readonly Brick[]): 
   const width =
     request.replica === undefined ? (request.disperse ?? 0) : request.arbiter ? 3 : request.replica
   return width === 0 ? [] : inSets(bricks, width)
-}
-
-/** Groups of `width`, in order. */
-export function inSets<T>(items: readonly T[], width: number): T[][] {
-  const sets: T[][] = []
-  for (let start = 0; start < items.length; start += width) {
-    sets.push(items.slice(start, start + width))
-  }
-  return sets
 }
 
 /** Rejects a set with several bricks on one server, which would fail together. */

@@ -5,16 +5,17 @@
 
 import {
   type BrickStatusView,
+  type DaemonKind,
   type DaemonStatusView,
   ManagementError,
   type StatusDetail,
   type VolumeProcesses,
 } from '@ashlar/contract'
-import type { CommandContext } from './command-context.ts'
-import { canHeal, healIsEnabled } from '../heal/spec.ts'
-import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
-import { findBrickNamed } from './placement.ts'
 import { type Brick, serversOf, type Volume } from '../../model/volume/volume.ts'
+import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
+import type { CommandContext } from './command-context.ts'
+import { findBrickNamed } from './placement.ts'
+import { STATUS } from './procedures.ts'
 
 /** A brick has 5 s to report its details to its own glusterd. */
 const DETAIL_MS_MAX = 8_000
@@ -24,7 +25,7 @@ export interface StatusQuery {
   /** `HOST:/PATH`. */
   readonly brick?: string | undefined
   /** Only this kind of daemon. */
-  readonly daemon?: 'selfHeal' | undefined
+  readonly daemon?: DaemonKind | undefined
 }
 
 /** Throws ManagementError when the query names something that the volume does not have. */
@@ -36,17 +37,23 @@ export async function volumeProcesses(
   const { pool } = context
   const { detail } = query
   const ofDaemon = query.daemon !== undefined
-  if (ofDaemon) requireDaemon(volume)
+  const listed = context.supervisor.daemons().filter(daemon => {
+    const refusal = daemon.refusal(volume)
+    if (daemon.kind === query.daemon && refusal !== undefined) throw refusal
+    return ofDaemon
+      ? daemon.kind === query.daemon
+      : refusal === undefined && query.brick === undefined
+  })
   const bricks = ofDaemon ? [] : await selectBricks(context, volume, query.brick)
   const local = pool.state.serverId
   const servers = serversOf(ofDaemon ? volume.bricks : bricks)
   await pool.links.settled()
   const outcomes = await context.callAll(
     [...servers.filter(uuid => uuid === local), ...servers.filter(uuid => uuid !== local)],
-    'status',
+    STATUS,
     server => {
       const paths = bricks.filter(({ peer }) => peer === server).map(({ path }) => path)
-      return { volume: volume.name, paths, detail, ofDaemon }
+      return { volume: volume.name, paths, detail, ofDaemon, kind: query.daemon }
     },
     detail === undefined ? PROMPT_MS_MAX : DETAIL_MS_MAX,
   )
@@ -63,11 +70,12 @@ export async function volumeProcesses(
       port: null,
       pid: null,
     }
-  const daemons = outcomes.map(({ server, reply }): DaemonStatusView => {
-    const offline = { kind: 'selfHeal', peer: server, online: false, pid: null } as const
-    return { ...(reply?.daemon ?? offline), host: pool.nameOf(server) }
-  })
-  const withDaemons = canHeal(volume) && healIsEnabled(volume) && query.brick === undefined
+  const daemons = listed.flatMap(({ kind }) =>
+    outcomes.map(({ server, reply }): DaemonStatusView => {
+      const found = (reply?.daemons ?? [reply?.daemon]).find(each => each?.kind === kind)
+      return { peer: server, online: false, pid: null, ...found, kind, host: pool.nameOf(server) }
+    }),
+  )
   const warnings = outcomes
     .filter(({ reply }) => reply === undefined)
     .map(
@@ -76,7 +84,7 @@ export async function volumeProcesses(
   return {
     volume: volume.name,
     bricks: bricks.map(brickView),
-    daemons: withDaemons || ofDaemon ? daemons : [],
+    daemons,
     ...(warnings.length === 0 ? {} : { warnings }),
   }
 }
@@ -90,18 +98,4 @@ async function selectBricks(
   const brick = await findBrickNamed(volume, name, pool)
   if (brick !== undefined) return [brick]
   throw new ManagementError('BRICK_NOT_FOUND', `No brick ${name} in volume ${volume.name}`)
-}
-
-function requireDaemon(volume: Volume): void {
-  if (!canHeal(volume)) {
-    throw new ManagementError(
-      'HEAL_UNAVAILABLE',
-      `Volume ${volume.name} is not Self-heal compatible`,
-    )
-  }
-  if (healIsEnabled(volume)) return
-  throw new ManagementError(
-    'HEAL_UNAVAILABLE',
-    `Self-heal Daemon is disabled for volume ${volume.name}`,
-  )
 }

@@ -3,18 +3,22 @@
  */
 
 import { type CreateVolumeRequest, ManagementError, type VolumeView } from '@ashlar/contract'
-import { runOperation } from '../shared/operation.ts'
-import { type CommandContext, notConnected } from '../shared/command-context.ts'
-import { requireNoRunningJob } from '../shared/job-view.ts'
-import { moveOf } from '../../model/definition/move.ts'
-import type { HookCall } from '../../pool/transport/procedures.ts'
-import { requireServerQuorum } from '../../pool/server-quorum.ts'
 import { withoutVolume } from '../../model/definition/definition.ts'
-import { inSets, placeBricks, refuseOneServer, setsOf } from '../shared/placement.ts'
+import { inSets } from '../../model/volume/topology.ts'
+import {
+  ADDRESS_FAMILY,
+  type Brick,
+  brickName,
+  changed,
+  type Volume,
+} from '../../model/volume/volume.ts'
+import { requireServerQuorum } from '../../pool/server-quorum.ts'
+import { type CommandContext, notConnected } from '../shared/command-context.ts'
+import { requireNoConflict } from '../shared/jobs.ts'
+import { runOperation } from '../shared/operation.ts'
+import { placeBricks, refuseOneServer, setsOf } from '../shared/placement.ts'
+import type { HookCall } from '../shared/procedures.ts'
 import { newVolume } from './shape.ts'
-import { type Brick, brickName, changed, type Volume } from '../../model/volume/volume.ts'
-
-export const ADDRESS_FAMILY = 'transport.address-family'
 
 /** The name becomes part of file names and volfile ids. */
 const VOLUME_NAME = /^\w[\w-]*$/
@@ -115,10 +119,7 @@ export function stopVolume(context: CommandContext, name: string): Promise<Volum
     }
     stopped(context.find(name))
     const busy = `rebalance session is in progress for the volume '${name}'`
-    // A brick move resumes when the volume starts again.
-    if (moveOf(context.pool.state.definition, name) === undefined) {
-      await requireNoRunningJob(context, context.find(name), busy)
-    }
+    await requireNoConflict(context, context.find(name), 'stop', busy)
     await context.prepare({ hook: hook(1) })
     const volume = await context.updateVolume(name, stopped)
     const applied = await context.apply({ volume: name, hook: hook(0) })
@@ -148,7 +149,7 @@ async function start(context: CommandContext, name: string, force: boolean): Pro
   const before = context.find(name)
   started(before)
   context.requireIdle(context.pool.state.definition, name)
-  if (!context.deps.servedKinds.has(before.kind)) {
+  if (!context.servedKinds.has(before.kind)) {
     throw new ManagementError(
       'NOT_AVAILABLE',
       `Volume ${name} is of type ${before.kind}, which this release can define but not serve yet.`,

@@ -4,12 +4,11 @@
  */
 
 import { ManagementError, type VolumeView } from '@ashlar/contract'
-import type { CommandContext } from '../shared/command-context.ts'
-import { requireNoPendingJob } from '../rebalance/rebalance.ts'
 import { withoutVolume, withVolume } from '../../model/definition/definition.ts'
-import { requireUnusedName } from './lifecycle.ts'
-import { refuseSharedFileNames } from '../shared/placement.ts'
 import { changed } from '../../model/volume/volume.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import { refuseSharedFileNames } from '../shared/placement.ts'
+import { requireUnusedName } from './lifecycle.ts'
 
 export function renameVolume(
   context: CommandContext,
@@ -32,7 +31,7 @@ export function renameVolume(
       refuseSharedFileNames(newName, [], volume.bricks)
       context.requireIdle(definition, name)
       context.requireIdle(definition, newName)
-      requireNoPendingJob(name, definition.jobs.get(name))
+      context.jobs.requireNonePending(definition, name, 'rename')
       return withVolume(withoutVolume(definition, name), changed(volume, { name: newName }))
     })
     const applied = await context.apply()

@@ -4,7 +4,8 @@
  */
 
 import type { Volume } from '../volume/volume.ts'
-import type { Job } from './job.ts'
+import { Format } from './format.ts'
+import { isMove, isMovement, type Job, type MigrationJob, type MoveJob } from './job.ts'
 
 /** The peer states that Ashlar assigns, with GlusterFS's numbers (glusterd-sm.h). */
 export const PeerState = {
@@ -51,6 +52,8 @@ export interface Operation {
 export interface Definition {
   /** Raised by one with every change. */
   readonly generation: number
+  /** A `Format`. A change that raises it is refused while a server does not read the new one. */
+  readonly format: number
   readonly opVersion: number
   /** Options of the pool as a whole. */
   readonly options: ReadonlyMap<string, string>
@@ -64,7 +67,7 @@ export interface Definition {
   readonly volumes: ReadonlyMap<string, Volume>
   /** By volume name. */
   readonly operations: ReadonlyMap<string, Operation>
-  /** By volume name. */
+  /** By id. */
   readonly jobs: ReadonlyMap<string, Job>
   /** The JSON text of each Section, by its name. */
   readonly sections: ReadonlyMap<string, string>
@@ -76,6 +79,7 @@ const DETACHED_MAX = 256
 export function emptyDefinition(opVersion: number): Definition {
   return {
     generation: 0,
+    format: Format.VOLUMES,
     opVersion,
     options: new Map(),
     optionsVersion: 0,
@@ -93,20 +97,39 @@ export function volumesOf(definition: Definition): Volume[] {
   return [...definition.volumes.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
+export function withFormat(definition: Definition, format: number): Definition {
+  return format > definition.format ? { ...definition, format } : definition
+}
+
 export function withVolume(definition: Definition, volume: Volume): Definition {
   return { ...definition, volumes: new Map(definition.volumes).set(volume.name, volume) }
 }
 
 export function withoutVolume(definition: Definition, name: string): Definition {
-  const { volumes, jobs } = definition
-  return { ...definition, volumes: without(volumes, name), jobs: without(jobs, name) }
+  const rest = withoutJobs(definition, jobsOf(definition, name))
+  return { ...rest, volumes: without(definition.volumes, name) }
 }
 
-/** Stores a volume together with its job, or without one. */
-export function withJob(definition: Definition, volume: Volume, job: Job | undefined): Definition {
-  const jobs = without(definition.jobs, volume.name)
-  if (job !== undefined) jobs.set(volume.name, job)
-  return { ...withVolume(definition, volume), jobs }
+export function jobsOf(definition: Definition, volume: string): Job[] {
+  return [...definition.jobs.values()].filter(job => job.volume === volume)
+}
+
+/** The latest job that moves the volume's data. */
+export function movementOf(
+  definition: Definition,
+  volume: string,
+): MigrationJob | MoveJob | undefined {
+  return jobsOf(definition, volume).find(isMovement)
+}
+
+export function withJob(definition: Definition, job: Job): Definition {
+  const next = { ...definition, jobs: new Map(definition.jobs).set(job.id, job) }
+  return isMovement(job) ? next : withFormat(next, Format.JOBS)
+}
+
+export function withoutJobs(definition: Definition, jobs: readonly Job[]): Definition {
+  const remaining = [...definition.jobs].filter(([id]) => !jobs.some(job => job.id === id))
+  return { ...definition, jobs: new Map(remaining) }
 }
 
 export function withOperation(definition: Definition, operation: Operation): Definition {
@@ -142,7 +165,9 @@ export function peerName(peer: Peer): string {
 export function hostsBricks(definition: Definition, uuid: string): boolean {
   const pending = [...definition.operations.values()].map(operation => operation.pending)
   const bricks = [...definition.volumes.values(), ...pending].flatMap(volume => volume.bricks)
-  const destinations = [...definition.jobs.values()].map(job => job.destination)
+  const destinations = [...definition.jobs.values()]
+    .filter(isMove)
+    .map(job => job.parameters.destination)
   return [...bricks, ...destinations].some(brick => brick?.peer === uuid)
 }
 

@@ -4,16 +4,20 @@
  */
 
 import type { z } from 'zod'
-import type { Definition } from './definition.ts'
 import { StoreError } from '../../system/files.ts'
+import { type Definition, withFormat } from './definition.ts'
+import { Format } from './format.ts'
 
 export class Section<T> {
   readonly #name: string
   readonly #schema: z.ZodType<T>
   readonly #empty: T
+  readonly #format: number
   #parsed: { readonly text: string; readonly value: T } | undefined
 
-  constructor(name: string, schema: z.ZodType<T>, empty: T) {
+  /** `format` keeps the section out of a pool in which a server would ignore it. */
+  constructor(name: string, schema: z.ZodType<T>, empty: T, format: number = Format.SECTIONS) {
+    this.#format = format
     this.#name = name
     this.#schema = schema
     this.#empty = empty
@@ -37,6 +41,6 @@ export class Section<T> {
 
   write(definition: Definition, value: T): Definition {
     const sections = new Map(definition.sections).set(this.#name, JSON.stringify(value))
-    return { ...definition, sections }
+    return withFormat({ ...definition, sections }, this.#format)
   }
 }

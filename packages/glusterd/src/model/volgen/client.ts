@@ -3,7 +3,7 @@
  * translators, then performance translators as the volume's options say.
  */
 
-import { inSets } from '../../features/shared/placement.ts'
+import { inSets } from '../volume/topology.ts'
 import {
   isStriped,
   leafCount,
@@ -12,9 +12,9 @@ import {
   translatorPrefix,
   type Volume,
 } from '../volume/volume.ts'
+import { setLogin } from './brick.ts'
 import { GraphDraft, type NodeDraft } from './draft.ts'
 import { setIoStats } from './io-stats.ts'
-import { setLogin } from './brick.ts'
 import { isOn } from './switches.ts'
 import { setTls } from './tls.ts'
 

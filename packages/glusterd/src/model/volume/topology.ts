@@ -62,3 +62,12 @@ export function sumOf(parts: readonly Capacity[]): Capacity {
   const sum = (key: keyof Capacity): number => parts.reduce((total, part) => total + part[key], 0)
   return { totalBytes: sum('totalBytes'), usedBytes: sum('usedBytes'), freeBytes: sum('freeBytes') }
 }
+
+/** Groups of `width`, in order. */
+export function inSets<T>(items: readonly T[], width: number): T[][] {
+  const sets: T[][] = []
+  for (let start = 0; start < items.length; start += width) {
+    sets.push(items.slice(start, start + width))
+  }
+  return sets
+}

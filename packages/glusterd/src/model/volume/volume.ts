@@ -138,3 +138,14 @@ export function serversOf(bricks: readonly Brick[]): string[] {
 export function translatorPrefix(volume: Volume): string {
   return /^(.+)-client-\d+$/.exec(volume.bricks[0]?.id ?? '')?.[1] ?? volume.name
 }
+
+/** Types whose client translators this release has; others can be defined but not started. */
+export const SERVED_KINDS: ReadonlySet<VolumeKind> = new Set([
+  'distribute',
+  'disperse',
+  'replicate',
+  'stripe',
+  'stripe-replicate',
+])
+
+export const ADDRESS_FAMILY = 'transport.address-family'

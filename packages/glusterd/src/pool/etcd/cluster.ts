@@ -4,7 +4,7 @@
 
 import { z } from 'zod'
 import type { Peer } from '../../model/definition/definition.ts'
-import { sameHost } from '../hosts.ts'
+import { sameHost } from '../../system/addresses.ts'
 import type { EtcdClient } from './client.ts'
 
 const listReply = z.object({

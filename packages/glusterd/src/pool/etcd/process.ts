@@ -4,22 +4,21 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import * as fs from 'node:fs'
 import { delimiter, join, resolve } from 'node:path'
-import { delay, type Env } from '@ashlar/core'
+import type { Env } from '@ashlar/core'
+import { endProcess } from '../../system/end-process.ts'
+import { replaceFile } from '../../system/files.ts'
 import { commandLineOf } from '../../system/launcher.ts'
 import { type PoolPorts, poolPorts, type Settings } from '../../system/settings.ts'
-import { replaceFile } from '../../system/files.ts'
 import type { KeyPair } from '../transport/certificates.ts'
 import { httpsUrl } from '../transport/https-json.ts'
+import * as fs from 'node:fs'
 
 export const ETCD_MISSING =
   "A pool of several servers needs the program 'etcd'. Install it on every server " +
   '(Debian and Ubuntu: apt install etcd-server; Fedora and RHEL: dnf install etcd), ' +
   'or start glusterd with --etcd-endpoints'
 
-const END_MS_MAX = 5_000
-const POLL_MS = 20
 const DATA_DIRECTORY_FLAG = '--data-dir='
 
 export interface EtcdLaunch {
@@ -106,12 +105,12 @@ export class EtcdProcess {
     const { clock, log } = this.#env
     const pid = this.#pid
     if (pid !== undefined && this.directory !== undefined) {
-      process.kill(pid, 'SIGKILL')
-      const deadline = clock.monotonic() + END_MS_MAX
-      while (this.directory !== undefined) {
-        if (clock.monotonic() > deadline) throw new Error(`etcd (pid ${pid}) does not exit`)
-        await delay(clock, POLL_MS)
-      }
+      const ended = await endProcess(clock, {
+        alive: () => this.directory !== undefined,
+        signal: signal => process.kill(pid, signal),
+        signals: ['SIGKILL'],
+      })
+      if (!ended) throw new Error(`etcd (pid ${pid}) does not exit`)
       log.info('etcd stopped', { pid })
     }
     fs.rmSync(this.#pidFile, { force: true })

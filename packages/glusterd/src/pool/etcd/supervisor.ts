@@ -6,20 +6,18 @@
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Env, Mutex } from '@ashlar/core'
-import { poolPorts, type Settings } from '../../system/settings.ts'
 import { type Peer, peerName } from '../../model/definition/definition.ts'
 import type { Epoch } from '../../model/definition/epoch.ts'
-import { commitFile, readIfPresent } from '../../system/files.ts'
 import type { LocalState } from '../../store/local-state.ts'
+import { Backoff, type BackoffPolicy } from '../../system/backoff.ts'
+import { commitFile, readIfPresent } from '../../system/files.ts'
+import { poolPorts, type Settings } from '../../system/settings.ts'
 import { issueCertificate } from '../transport/certificates.ts'
 import { httpsUrl } from '../transport/https-json.ts'
 import type { EtcdCluster, Member } from './cluster.ts'
 import { type EtcdLaunch, EtcdProcess } from './process.ts'
 
-/** A member that needs a restart sooner than this after the last one has failed. */
-const HEALTHY_RUN_MS = 60_000
-const BACKOFF_MS_MIN = 1_000
-const BACKOFF_MS_MAX = 30_000
+const RESTARTS: BackoffPolicy = { healthyMs: 60_000, pauseMsMin: 1_000, pauseMsMax: 30_000 }
 /** After this many failures in a row its data counts as damaged, and it rejoins without it. */
 const FAILURES_MAX = 5
 
@@ -33,11 +31,11 @@ export class EtcdSupervisor {
   readonly #deps: EtcdSupervisorDeps
   readonly #process: EtcdProcess
   readonly #mutex = new Mutex()
-  #startedAt = -Infinity
-  #failures = 0
+  readonly #backoff: Backoff
 
   constructor(deps: EtcdSupervisorDeps) {
     this.#deps = deps
+    this.#backoff = new Backoff(deps.env.clock, RESTARTS)
     this.#process = new EtcdProcess(deps.settings, deps.env, deps.state.serverId)
     if (this.#directories().length > 0) this.#process.adopt()
   }
@@ -88,7 +86,10 @@ export class EtcdSupervisor {
       if (own === undefined) return
       const running = this.#process.directory !== undefined
       const started = own.clientUrl !== undefined
-      if (!running && (this.#failures >= FAILURES_MAX || (started && !hasData(directory)))) {
+      if (
+        !running &&
+        (this.#backoff.failures >= FAILURES_MAX || (started && !hasData(directory)))
+      ) {
         // A voter that has forgotten its votes must not come back under the same id.
         this.#deps.env.log.warning('the data of the etcd member is lost; it joins again')
         await cluster.remove(own)
@@ -112,19 +113,14 @@ export class EtcdSupervisor {
   }
 
   #mayStart(): boolean {
-    if (this.#process.directory !== undefined) return false
-    const backoff = Math.min(BACKOFF_MS_MIN * 2 ** this.#failures, BACKOFF_MS_MAX)
-    return this.#deps.env.clock.monotonic() - this.#startedAt >= backoff
+    return this.#process.directory === undefined && this.#backoff.due
   }
 
   async #start(epoch: Epoch, self: Peer, initial: EtcdLaunch['initial']): Promise<void> {
     const { clock } = this.#deps.env
     if (epoch.etcd.kind !== 'managed') return
     const { authority } = epoch.etcd
-    const now = clock.monotonic()
-    const healthy = now - this.#startedAt > HEALTHY_RUN_MS
-    this.#failures = healthy ? 0 : this.#failures + 1
-    this.#startedAt = now
+    this.#backoff.recordStart()
     const subject = { serverId: self.uuid, hostnames: self.hostnames }
     await this.#process.start({
       directory: this.#directoryOf(epoch),
@@ -140,8 +136,7 @@ export class EtcdSupervisor {
     if (!existsSync(directory)) return
     if (this.#process.directory === directory) await this.#process.stop()
     rmSync(directory, { recursive: true, force: true })
-    this.#startedAt = -Infinity
-    this.#failures = 0
+    this.#backoff.reset()
   }
 
   #directoryOf(epoch: Epoch): string {

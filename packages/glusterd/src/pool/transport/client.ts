@@ -11,7 +11,7 @@ import type { Clock } from '@ashlar/core'
 import { fingerprintOf } from './certificates.ts'
 import { httpsUrl, type JsonReply, postJson } from './https-json.ts'
 import type { Credentials, ServerIdentity } from './identity.ts'
-import { type ProcedureName, PROCEDURES, type ReplyOf, type RequestOf } from './procedures.ts'
+import type { Procedure, ReplyOf, RequestOf } from './procedure.ts'
 
 const CONNECT_MS_MAX = 5_000
 const IDLE_CONNECTIONS_MAX = 2
@@ -57,22 +57,22 @@ export class PoolClient {
   }
 
   /** Rejects with the callee's ManagementError, or with UnreachableError. */
-  async call<N extends ProcedureName>(
+  async call<P extends Procedure>(
     target: Target,
-    name: N,
-    request: RequestOf<N>,
+    procedure: P,
+    request: RequestOf<P>,
     options: CallOptions,
-  ): Promise<ReplyOf<N>> {
+  ): Promise<ReplyOf<P>> {
     const { clock, port } = this.#deps
     const agent = this.#agent(target, await this.#currentCredentials())
-    const url = `${httpsUrl(target.host, port)}/v1/${name}`
+    const url = `${httpsUrl(target.host, port)}/v1/${procedure.name}`
     let reply: JsonReply
     try {
       reply = await postJson({ clock, url, agent, body: request, ...options })
     } catch (error) {
       throw new UnreachableError(`${target.host}: ${(error as Error).message}`, { cause: error })
     }
-    if (reply.status === 200) return PROCEDURES[name].reply.parse(reply.body) as ReplyOf<N>
+    if (reply.status === 200) return procedure.reply.parse(reply.body) as ReplyOf<P>
     const { code, message } = errorBody.parse(reply.body)
     throw new ManagementError(code, message)
   }

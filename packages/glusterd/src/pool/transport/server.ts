@@ -3,18 +3,18 @@
  * its key belongs to a member is decided for each request, so a detach takes effect immediately.
  */
 
+import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer as createHttpsServer, type Server as HttpsServer } from 'node:https'
 import { createServer, type Server, type Socket } from 'node:net'
-import { once } from 'node:events'
 import type { TLSSocket } from 'node:tls'
 import { ManagementError } from '@ashlar/contract'
 import type { Log } from '@ashlar/core'
-import { plainAddress } from '../hosts.ts'
+import { plainAddress } from '../../system/addresses.ts'
 import { fingerprintOf } from './certificates.ts'
 import { BODY_BYTES_MAX, readJson } from './https-json.ts'
 import type { Credentials, ServerIdentity } from './identity.ts'
-import { type Caller, type Handlers, type ProcedureName, PROCEDURES } from './procedures.ts'
+import type { Caller, Handler } from './procedure.ts'
 
 const OPEN_BODY_BYTES_MAX = 4096
 const CONNECTIONS_MAX = 4096
@@ -27,7 +27,7 @@ const IDLE_MS_MAX = 150_000
 export interface PoolServerDeps {
   readonly log: Log
   readonly identity: ServerIdentity
-  readonly handlers: Handlers
+  readonly handlers: ReadonlyMap<string, Handler>
   /** Returns the UUID of the server that has this key. */
   readonly authenticate: (fingerprint: string) => string | undefined
 }
@@ -107,10 +107,11 @@ export class PoolServer {
 
   async #dispatch(request: IncomingMessage): Promise<unknown> {
     const name = request.url?.replace(/^\/v1\//, '') ?? ''
-    if (request.method !== 'POST' || !Object.hasOwn(PROCEDURES, name)) {
+    const handler = this.#deps.handlers.get(name)
+    if (request.method !== 'POST' || handler === undefined) {
       throw new ManagementError('REQUEST_INVALID', 'There is no such procedure')
     }
-    const procedure = PROCEDURES[name as ProcedureName]
+    const { procedure } = handler
     const caller = this.#caller(request.socket as TLSSocket)
     if (caller === undefined || (!procedure.open && caller.uuid === undefined)) {
       throw new ManagementError('PEER_REFUSED', 'The caller is not a member of this pool')
@@ -122,7 +123,7 @@ export class PoolServer {
     } catch (error) {
       throw new ManagementError('REQUEST_INVALID', (error as Error).message)
     }
-    return this.#deps.handlers[name as ProcedureName](body as never, caller)
+    return handler.run(body, caller)
   }
 
   #caller(socket: TLSSocket): Caller | undefined {

@@ -10,17 +10,9 @@ import { join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import { type Clock, type Env, type Log, Mutex } from '@ashlar/core'
 import { z } from 'zod'
-import {
-  discardCopy,
-  inspectDestination,
-  isIncoming,
-  markIncoming,
-  rootAttributes,
-} from './move-directory.ts'
-import type { ReplyOf } from '../../pool/transport/procedures.ts'
-import type { Settings } from '../../system/settings.ts'
 import type { Definition } from '../../model/definition/definition.ts'
-import { commitFile, readIfPresent, StoreError } from '../../system/files.ts'
+import { incomingBricks } from '../../model/definition/wanted-bricks.ts'
+import { type Brick, brickName, setWidth, type Volume } from '../../model/volume/volume.ts'
 import type { LocalState } from '../../store/local-state.ts'
 import {
   claimBrick,
@@ -31,11 +23,28 @@ import {
   restoreDirectory,
 } from '../../system/brick-directory.ts'
 import { contains, locate, realPathOf } from '../../system/brick-location.ts'
-import { notAvailable } from '../../features/shared/placement.ts'
-import { hasOldFiles, oldFilesDirectory, putBack, setAside } from './old-files.ts'
+import { commitFile, readIfPresent, StoreError } from '../../system/files.ts'
+import type { Settings } from '../../system/settings.ts'
+import {
+  discardCopy,
+  inspectDestination,
+  isIncoming,
+  markIncoming,
+  rootAttributes,
+} from './move-directory.ts'
 import { OfflineBricks } from './offline-bricks.ts'
-import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
-import { incomingBricks } from '../../model/definition/wanted-bricks.ts'
+import { hasOldFiles, oldFilesDirectory, putBack, setAside } from './old-files.ts'
+
+/** Where a claimed brick really is. */
+export const claimedBrick = z.object({
+  id: z.string(),
+  realPath: z.string(),
+  mountDirectory: z.string(),
+  /** Where the directory's old files have been set aside. */
+  oldFiles: z.string().optional(),
+})
+
+type Claimed = z.infer<typeof claimedBrick>[]
 
 const journalSchema = z.array(
   z.object({
@@ -52,7 +61,6 @@ const journalSchema = z.array(
       .optional(),
   }),
 )
-type Claimed = ReplyOf<'prepare'>['claimed']
 type Claim = z.infer<typeof journalSchema>[number]
 
 export class Claims {
@@ -239,4 +247,12 @@ export class Claims {
 function joinsSet(current: Volume | undefined, pending: Volume): boolean {
   if (current?.status !== 'started' || setWidth(pending) === 1) return false
   return pending.bricks.length / setWidth(pending) === current.bricks.length / setWidth(current)
+}
+
+export function notAvailable(brick: Brick): ManagementError {
+  return new ManagementError(
+    'BRICK_IN_USE',
+    `Brick: ${brickName(brick)} not available. ` +
+      'Brick may be containing or be contained by an existing brick.',
+  )
 }

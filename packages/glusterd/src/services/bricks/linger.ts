@@ -6,7 +6,7 @@
 import { delay, type Env } from '@ashlar/core'
 import { callProcess } from '../../system/control-call.ts'
 import type { BrickSpec } from './spec.ts'
-import { processState, statusRequest } from './process-state.ts'
+import { processState, statusRequest } from '../../system/process-state.ts'
 
 /** An idle GlusterFS client keeps its old graph, and switches at its next request. */
 const LINGER_MS_MAX = 10_000

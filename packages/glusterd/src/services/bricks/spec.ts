@@ -4,10 +4,9 @@
  */
 
 import { join } from 'node:path'
-import { GLUSTERD_PORT } from '@ashlar/core'
-import type { Settings } from '../../system/settings.ts'
 import { type Brick, brickVolfileName, dashed, type Volume } from '../../model/volume/volume.ts'
-import type { ProcessSpec } from '../../system/launcher.ts'
+import { type ProcessSpec, volfileArguments } from '../../system/launcher.ts'
+import type { Settings } from '../../system/settings.ts'
 import type { SocketNamer } from '../../system/socket-name.ts'
 
 export interface BrickSpec extends ProcessSpec {
@@ -33,10 +32,8 @@ export function brickSpec(
     nameSocket(join(directory, 'run', `${brick.hostname}-${name}`)),
   )
   const logFile = join(settings.logDirectory, 'bricks', `${name}.log`)
-  const words = ['-s', settings.bindAddress ?? brick.hostname]
-  // Only needed for a non-standard management port.
-  if (settings.port !== GLUSTERD_PORT) words.push('--volfile-server-port', String(settings.port))
-  words.push('--volfile-id', brickVolfileName(volume, brick))
+  const host = settings.bindAddress ?? brick.hostname
+  const words = volfileArguments(settings, host, brickVolfileName(volume, brick))
   words.push('-p', pidFile)
   words.push('-S', socket)
   words.push('--brick-name', brick.path)

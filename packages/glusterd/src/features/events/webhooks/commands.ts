@@ -7,11 +7,12 @@ import {
   type WebhookTest,
   type WebhookView,
 } from '@ashlar/contract'
-import type { CommandContext } from '../../shared/command-context.ts'
+import type { Definition } from '../../../model/definition/definition.ts'
 import { PROMPT_MS_MAX } from '../../../pool/peer-link.ts'
 import { updateSection } from '../../../pool/sections.ts'
-import type { Definition } from '../../../model/definition/definition.ts'
+import type { CommandContext } from '../../shared/command-context.ts'
 import { EVENT_NAMES } from '../catalog.ts'
+import { TEST_WEBHOOK, WEBHOOK_DELIVERIES } from '../procedures.ts'
 import { POST_MS_MAX } from './post.ts'
 import { type Webhook, WEBHOOKS } from './webhook.ts'
 
@@ -59,7 +60,7 @@ export function deleteWebhook(context: CommandContext, id: string): Promise<Webh
 export async function listWebhooks(context: CommandContext): Promise<WebhookView[]> {
   const { pool } = context
   const servers = context.servers()
-  const outcomes = await context.callAll(servers, 'webhookDeliveries', () => ({}), PROMPT_MS_MAX)
+  const outcomes = await context.callAll(servers, WEBHOOK_DELIVERIES, () => ({}), PROMPT_MS_MAX)
   return WEBHOOKS.read(pool.state.definition).map(webhook =>
     view(
       webhook,
@@ -75,12 +76,7 @@ export async function listWebhooks(context: CommandContext): Promise<WebhookView
 export async function testWebhook(context: CommandContext, id: string): Promise<WebhookTest> {
   findWebhook(context.pool.state.definition, id)
   const timeoutMs = POST_MS_MAX + PROMPT_MS_MAX
-  const outcomes = await context.callAll(
-    context.servers(),
-    'testWebhook',
-    () => ({ id }),
-    timeoutMs,
-  )
+  const outcomes = await context.callAll(context.servers(), TEST_WEBHOOK, () => ({ id }), timeoutMs)
   return {
     servers: outcomes.map(({ server, reply, error }) => ({
       server: context.pool.nameOf(server),

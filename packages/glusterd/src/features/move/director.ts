@@ -1,24 +1,22 @@
 /**
- * MoveSupervisor: tells this server's bricks their part in brick moves. The bricks store nothing about
+ * MoveDirector: tells this server's bricks their part in brick moves. The bricks store nothing about
  * a move, so it repeats its requests every second, which also reaches a brick that has restarted.
  */
 
 import { type JobProgress, ManagementError } from '@ashlar/contract'
-import { Dict, type Env } from '@ashlar/core'
+import { Dict } from '@ashlar/core'
 import {
   MOVE_REPORT_KEY,
   MOVE_REQUEST_KEY,
   type MoveReport,
   type MoveRequest,
 } from '@ashlar/xlators'
-import { callProcess } from '../../system/control-call.ts'
-import type { BrickSpec } from '../../services/bricks/spec.ts'
-import type { BrickSupervisor } from '../../services/bricks/supervisor.ts'
-import { Periodic } from '../../system/periodic.ts'
-import type { Settings } from '../../system/settings.ts'
-import type { LocalState } from '../../store/local-state.ts'
-import { brickName, setWidth } from '../../model/volume/volume.ts'
 import { type Move, moveOf, movesOf } from '../../model/definition/move.ts'
+import { brickName, setWidth } from '../../model/volume/volume.ts'
+import type { BrickSpec } from '../../services/bricks/spec.ts'
+import { callProcess } from '../../system/control-call.ts'
+import { Periodic } from '../../system/periodic.ts'
+import { CommandContext } from '../shared/command-context.ts'
 
 const REPEAT_MS = 1_000
 const REPLY_MS_MAX = 3_000
@@ -26,22 +24,15 @@ const REPLY_MS_MAX = 3_000
 export const SEAL_MS_MAX = 85_000
 const FORWARD_MS_MAX = 35_000
 
-export interface MoveSupervisorDeps {
-  readonly settings: Settings
-  readonly env: Env
-  readonly state: LocalState
-  readonly bricks: BrickSupervisor
-}
-
-export class MoveSupervisor {
-  readonly #deps: MoveSupervisorDeps
+export class MoveDirector {
+  readonly #context: CommandContext
   readonly #repeat: Periodic
   /** The moves whose source is a brick of this server, by job id. */
   readonly #sources = new Map<string, Move>()
 
-  constructor(deps: MoveSupervisorDeps) {
-    this.#deps = deps
-    this.#repeat = new Periodic(deps.env, 'supervising brick moves', REPEAT_MS, () =>
+  constructor(context: CommandContext) {
+    this.#context = context
+    this.#repeat = new Periodic(context.pool.env, 'supervising brick moves', REPEAT_MS, () =>
       this.#direct(),
     )
   }
@@ -58,7 +49,7 @@ export class MoveSupervisor {
 
   /** Resolves when the destination is complete and the source holds all fops. */
   async seal(move: Move): Promise<void> {
-    const { saveFailure } = this.#deps.state
+    const { saveFailure } = this.#context.pool.state
     // After a restart from an older definition, glusterd would let the source serve again.
     if (saveFailure !== undefined) throw new ManagementError('STATE_NOT_SAVED', saveFailure)
     this.#sources.set(move.job.id, move)
@@ -76,7 +67,7 @@ export class MoveSupervisor {
       if (this.#sourceSpec(move).pidFile !== spec.pidFile) continue
       this.#sources.delete(id)
       const { destination, volume } = move
-      const current = this.#deps.state.volume(volume.name)
+      const current = this.#context.pool.state.volume(volume.name)
       const committed = current?.bricks.some(
         ({ peer, path }) => peer === destination.peer && path === destination.path,
       )
@@ -87,7 +78,7 @@ export class MoveSupervisor {
   }
 
   async progress(name: string): Promise<JobProgress> {
-    const move = moveOf(this.#deps.state.definition, name)
+    const move = moveOf(this.#context.pool.state.definition, name)
     const report = move === undefined ? DOWN : await this.#request(move, 'report')
     const { files, bytes, filesTotal, bytesTotal, seconds, currentFile } = report
     const complete = report.state === 'complete' || report.state === 'sealed'
@@ -119,7 +110,7 @@ export class MoveSupervisor {
   }
 
   async #direct(): Promise<void> {
-    const { definition, serverId } = this.#deps.state
+    const { definition, serverId } = this.#context.pool.state
     const moves = movesOf(definition)
     const requests: Promise<unknown>[] = []
     for (const [id, { volume, source }] of this.#sources) {
@@ -147,7 +138,8 @@ export class MoveSupervisor {
     action: MoveRequest['action'],
     answerMs = REPLY_MS_MAX,
   ): Promise<MoveReport> {
-    const { env, state, bricks, settings } = this.#deps
+    const { bricks } = this.#context
+    const { env, state, settings } = this.#context.pool
     const { volume, destination } = move
     const request: MoveRequest = {
       action,
@@ -171,7 +163,7 @@ export class MoveSupervisor {
   }
 
   #sourceSpec({ volume, source }: Move): BrickSpec {
-    return this.#deps.bricks.spec(volume, source)
+    return this.#context.bricks.spec(volume, source)
   }
 }
 

@@ -1,0 +1,46 @@
+/** The features of this release, and the parts that several of them share. */
+
+import { accessFeature } from '../features/access/index.ts'
+import { bricksFeature } from '../features/bricks/index.ts'
+import { diagnosticsFeature } from '../features/diagnostics/index.ts'
+import { eventsFeature } from '../features/events/index.ts'
+import { healFeature } from '../features/heal/index.ts'
+import { HealService } from '../features/heal/service.ts'
+import { inventoryFeature } from '../features/inventory/index.ts'
+import { Inventory } from '../features/inventory/inventory.ts'
+import { Surveyor } from '../features/inventory/surveyor.ts'
+import { jobsFeature } from '../features/jobs/index.ts'
+import { metricsFeature } from '../features/metrics/index.ts'
+import { moveFeature } from '../features/move/index.ts'
+import { optionsFeature } from '../features/options/index.ts'
+import { peersFeature } from '../features/peers/index.ts'
+import { provisioningFeature } from '../features/provisioning/index.ts'
+import { rebalanceFeature } from '../features/rebalance/index.ts'
+import { CommandContext } from '../features/shared/command-context.ts'
+import type { Feature } from '../features/shared/feature.ts'
+import { volumesFeature } from '../features/volumes/index.ts'
+import { buildApi } from './api/server.ts'
+import { type LocalParts, serverFeature } from './server-feature.ts'
+
+export function createFeatures(context: CommandContext, local: LocalParts): readonly Feature[] {
+  const healer = new HealService(context)
+  const inventory = new Inventory(context)
+  const features: readonly Feature[] = [
+    serverFeature(context, local, () => features),
+    accessFeature(context, (gate, https) => buildApi(context.pool.env, features, gate, https)),
+    peersFeature(context),
+    volumesFeature(context),
+    bricksFeature(context),
+    optionsFeature(context),
+    healFeature(context, healer),
+    jobsFeature(context),
+    rebalanceFeature(context),
+    moveFeature(context),
+    diagnosticsFeature(context),
+    eventsFeature(context),
+    inventoryFeature(inventory, new Surveyor(context, healer)),
+    metricsFeature(context, inventory),
+    provisioningFeature(context, inventory),
+  ]
+  return features
+}

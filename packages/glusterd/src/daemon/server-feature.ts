@@ -1,0 +1,74 @@
+/** This server: what it reports about itself, and the steps that every command has it run. */
+
+import { hostname } from 'node:os'
+import { ManagementError } from '@ashlar/contract'
+import { CommandContext } from '../features/shared/command-context.ts'
+import type { Feature } from '../features/shared/feature.ts'
+import { APPLY, PREPARE, REAL_PATH } from '../features/shared/procedures.ts'
+import { MAX_OP_VERSION } from '../model/changes/options.ts'
+import { handle } from '../pool/transport/procedure.ts'
+import { Claims } from '../services/bricks/claims.ts'
+import { findVolfile } from '../store/volfile-id.ts'
+import { verifyBrick } from '../system/brick-directory.ts'
+import { realPathOf } from '../system/brick-location.ts'
+import { Hooks } from '../system/hooks.ts'
+import { VERSION } from '../system/version.ts'
+
+export interface LocalParts {
+  readonly claims: Claims
+  readonly hooks: Hooks
+}
+
+export function serverFeature(
+  context: CommandContext,
+  { claims, hooks }: LocalParts,
+  features: () => readonly Feature[],
+): Feature {
+  const { pool, supervisor } = context
+  const { settings, state } = pool
+  return {
+    routes: {
+      checkLiveness: () => ({ status: 'ok' }),
+      getServer: () => ({
+        uuid: state.serverId,
+        hostname: hostname(),
+        version: VERSION,
+        opVersion: state.definition.opVersion,
+        maxOpVersion: MAX_OP_VERSION,
+        workDirectory: settings.workDirectory,
+        logDirectory: settings.logDirectory,
+        runDirectory: settings.runDirectory,
+      }),
+      getVolfile: ({ '*': id }) => {
+        const spec = findVolfile(state, id, true)
+        if (spec !== undefined) return { id, text: spec.text }
+        throw new ManagementError('VOLFILE_NOT_FOUND', `No volfile has the id ${id}`)
+      },
+    },
+    procedures: [
+      handle(PREPARE, async ({ position, claim, verify, hook }, caller) => {
+        await context.catchUp(position, caller)
+        if (verify !== undefined) {
+          const volume = context.find(verify.volume)
+          for (const { hostname: host, path } of state.localBricks(volume)) {
+            verifyBrick({ host, path }, volume, verify.force)
+          }
+        }
+        if (hook !== undefined) await hooks.pre(hook.operation, hook.volume, hook.words)
+        if (claim === undefined) return { claimed: [] }
+        // An interrupted operation may still hold these directories; the pass releases them.
+        await supervisor.run()
+        return { claimed: await claims.claim(claim.volume, claim.force, claim.move === true) }
+      }),
+      handle(APPLY, async (request, caller) => {
+        const { volume, hook } = request
+        await context.catchUp(request.position, caller)
+        await supervisor.run(request.restart === true ? volume : undefined)
+        for (const feature of features()) await feature.applied?.(request)
+        if (hook !== undefined) hooks.post(hook.operation, hook.volume, hook.words)
+        return { failures: volume === undefined ? [] : supervisor.brickFailures(volume) }
+      }),
+      handle(REAL_PATH, ({ path }) => ({ path: realPathOf(path) })),
+    ],
+  }
+}

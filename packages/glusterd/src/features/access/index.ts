@@ -1,0 +1,61 @@
+/** Access over the network: the TLS listener, tokens, sessions and the audit log. */
+
+import { handle } from '../../pool/transport/procedure.ts'
+import { Periodic } from '../../system/periodic.ts'
+import { CommandContext } from '../shared/command-context.ts'
+import type { Feature } from '../shared/feature.ts'
+import { callerOf } from '../shared/http.ts'
+import { AuditLog } from './audit-log.ts'
+import { auditRequests, poolAudit } from './audit.ts'
+import { CarriedRevocations } from './carried-revocations.ts'
+import { apiStatus, disableApi, enableApi } from './commands.ts'
+import { ApiListener, type AppBuilder } from './listener.ts'
+import { API_LISTENER, AUDIT } from './procedures.ts'
+import { createToken, listTokens, revokeToken } from './tokens.ts'
+
+const REVOCATION_RETRY_MS = 2_000
+
+export function accessFeature(context: CommandContext, build: AppBuilder): Feature {
+  const { pool } = context
+  const { env, settings, state } = pool
+  const audit = new AuditLog(settings.logDirectory, env.log)
+  const revocations = new CarriedRevocations(state)
+  const listener = new ApiListener(pool, revocations, build)
+  const revoker = new Periodic(env, 'repeating token revocations', REVOCATION_RETRY_MS, () =>
+    revocations.commit(pool.store),
+  )
+  pool.sync.onDiverged.push(next => revocations.carryInto(next))
+  return {
+    routes: {
+      getApiStatus: () => apiStatus(context),
+      enableApi: ({ body }) => enableApi(context, body),
+      disableApi: () => disableApi(context),
+      listTokens: () => listTokens(context),
+      createToken: ({ body }) => createToken(context, body),
+      revokeToken: ({ name }) => revokeToken(context, name),
+      login: ({ body }, { request, reply, gate }) => {
+        gate.login(request, reply, body.token)
+        return callerOf(request)
+      },
+      logout: (_input, { request, reply, gate }) => {
+        gate.logout(request, reply)
+        return {}
+      },
+      getSession: (_input, { request }) => callerOf(request),
+      listAuditEntries: ({ query }) => poolAudit(context, query.limit),
+    },
+    procedures: [
+      handle(API_LISTENER, () => listener.reconcile()),
+      handle(AUDIT, async ({ limit }) => ({ entries: await audit.latest(limit) })),
+    ],
+    hooks: app => auditRequests(app, pool, audit),
+    start: () => {
+      listener.start()
+      state.on('change', () => revoker.wake())
+      revoker.wake()
+    },
+    stop: async () => {
+      await Promise.all([listener.stop(), revoker.stop()])
+    },
+  }
+}

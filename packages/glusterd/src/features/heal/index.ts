@@ -1,0 +1,64 @@
+/** Self-heal: the daemon, and `volume heal`. */
+
+import { ManagementError } from '@ashlar/contract'
+import { HealOperation } from '@ashlar/host'
+import { setWidth } from '../../model/volume/volume.ts'
+import { handle, type ReplyOf, type RequestOf } from '../../pool/transport/procedure.ts'
+import { CommandContext } from '../shared/command-context.ts'
+import type { Feature } from '../shared/feature.ts'
+import { HealCommands } from './commands.ts'
+import { crawlsOf } from './crawls.ts'
+import { HEAL, HEAL_REPLY_MS_MAX } from './procedures.ts'
+import { healRequest } from './request.ts'
+import { HealService } from './service.ts'
+
+/** The daemon replies as soon as a sweep has begun. */
+const SWEEP_START_MS_MAX = 5_000
+
+export function healFeature(context: CommandContext, healer: HealService): Feature {
+  const commands = new HealCommands(context, healer)
+  return {
+    routes: {
+      getHealInfo: ({ name, query }) => commands.info(name, query.paths === 'yes', query.only),
+      getHealCounts: ({ name, query }) => commands.counts(name, query.brick),
+      getHealStatistics: ({ name }) => commands.statistics(name),
+      startHeal: async ({ name, body }) => {
+        await commands.launch(name, body.scope)
+        return body
+      },
+      setHealSettings: ({ name, body }) => commands.change(name, body),
+      resolveSplitBrain: ({ name, body }) => commands.resolve(name, body),
+    },
+    procedures: [handle(HEAL, request => askDaemon(context, healer, request))],
+    services: [healer],
+    applied: async request => {
+      const volume =
+        request.heal === true ? context.pool.state.volume(request.volume ?? '') : undefined
+      if (volume?.status !== 'started' || healer.refusal(volume) !== undefined) return
+      await healer.ask(healRequest(volume, HealOperation.INDEX), SWEEP_START_MS_MAX)
+    },
+  }
+}
+
+async function askDaemon(
+  context: CommandContext,
+  healer: HealService,
+  request: RequestOf<typeof HEAL>,
+): Promise<ReplyOf<typeof HEAL>> {
+  const volume = context.find(request.volume)
+  const input = healRequest(volume, HealOperation[request.operation])
+  const reply = await healer.ask(input, HEAL_REPLY_MS_MAX)
+  if (reply === undefined || reply.ret < 0) {
+    throw new ManagementError(
+      'HEAL_UNAVAILABLE',
+      'Self-heal daemon is not running. Check self-heal daemon log file.',
+    )
+  }
+  const width = setWidth(volume)
+  const bricks = volume.bricks.map(({ hostname: host, path }, n) => {
+    const [set, child] = [Math.floor(n / width), n % width]
+    const count = reply.output.getNumber(`${set}-${child}-hardlinks`) ?? null
+    return { host, path, count, crawls: crawlsOf(reply.output, set, child) }
+  })
+  return { bricks }
+}

@@ -1,0 +1,43 @@
+/** Options of volumes and of the pool, their help, and option groups. */
+
+import { optionHelp } from '../../model/options/help.ts'
+import { completeKey } from '../../model/options/lookup.ts'
+import { noticesFor } from '../../model/options/support.ts'
+import { CommandContext } from '../shared/command-context.ts'
+import type { Feature } from '../shared/feature.ts'
+import { OptionCommands } from './commands.ts'
+import { readGroup } from './groups.ts'
+
+export function optionsFeature(context: CommandContext): Feature {
+  const commands = new OptionCommands(context)
+  return {
+    routes: {
+      listVolumeOptions: ({ name }) => commands.options(name),
+      getVolumeOption: ({ name, key }) => commands.option(name, key),
+      setVolumeOptions: async ({ name, body }) => ({
+        ...(await commands.set(name, body.options)),
+        notices: noticesFor(body.options),
+      }),
+      resetVolumeOptions: async ({ name, query }) => ({
+        message: await commands.reset(name, undefined, query.force),
+      }),
+      resetVolumeOption: async ({ name, key, query }) => ({
+        message: await commands.reset(name, key, query.force),
+      }),
+      listPoolOptions: () => commands.poolOptions(),
+      getPoolOption: ({ key }) => commands.poolOption(key),
+      setPoolOption: async ({ body }) => {
+        await commands.setPool(body.options)
+        return commands.poolOptions().map(option => {
+          const [notice] = noticesFor(
+            body.options.filter(({ key }) => completeKey(key) === option.key),
+          )
+          return notice === undefined ? option : { ...option, notice }
+        })
+      },
+      resetPoolOptions: async ({ query }) => ({ message: await commands.resetPool(query.key) }),
+      listOptionHelp: () => optionHelp(),
+      getOptionGroup: ({ name }) => readGroup(context.pool.settings.workDirectory, name),
+    },
+  }
+}

@@ -1,0 +1,27 @@
+/** Feature: what one folder of `features/` adds to glusterd. `daemon/features.ts` lists them all. */
+
+import type { FastifyInstance } from 'fastify'
+import type { Handler, RequestOf } from '../../pool/transport/procedure.ts'
+import type { Service } from '../../services/service.ts'
+import type { Routes } from './http.ts'
+import type { JobKind } from './job-kind.ts'
+import { APPLY } from './procedures.ts'
+
+export interface Feature {
+  /** The handlers of the contract's operations, by id. */
+  readonly routes: Routes
+  /** What other servers can call. */
+  readonly procedures?: readonly Handler[]
+  readonly services?: readonly Service[]
+  readonly jobKinds?: readonly JobKind[]
+  /** Adds hooks to each HTTP server, before the gate and the routes. */
+  hooks?(app: FastifyInstance): void
+  /** Runs in every pass of the supervisor, after the bricks. Must not reject. */
+  follow?(): Promise<void>
+  /** Runs on each server when it has applied a command's change. */
+  applied?(request: RequestOf<typeof APPLY>): Promise<void>
+  /** Runs when the running bricks have been adopted. */
+  start?(): void
+  /** Runs before the HTTP server closes. */
+  stop?(): Promise<void>
+}

@@ -1,0 +1,16 @@
+/**
+ * The formats of the pool's state. A definition has the lowest format that expresses it, so that
+ * servers of an earlier release stay members until a feature needs more. It never goes down.
+ */
+
+export const Format = {
+  /** Peers, volumes and operations. */
+  VOLUMES: 1,
+  /** Adds sections. */
+  SECTIONS: 2,
+  /** Adds jobs that move no data, and the record of the format itself. */
+  JOBS: 3,
+} as const
+
+/** The newest format that this release reads. */
+export const FORMAT_MAX: number = Math.max(...Object.values(Format))

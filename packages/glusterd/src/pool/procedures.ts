@@ -1,0 +1,66 @@
+/** The pool procedures of membership: probe, heartbeat, catching up and takeover. */
+
+import { z } from 'zod'
+import { epochSchema, positionSchema } from '../model/definition/epoch.ts'
+import { serializedDefinition } from '../store/records.ts'
+import { formatAnnouncement } from './format.ts'
+import { procedure } from './transport/procedure.ts'
+
+const nothing = z.object({})
+
+/** First step of a probe. A free server reserves itself for the caller. */
+export const HELLO = procedure('hello', {
+  open: true,
+  request: z.object({
+    uuid: z.string(),
+    needsEtcd: z.boolean(),
+    proof: z.string().optional(),
+  }),
+  reply: z.object({
+    uuid: z.string(),
+    verdict: z.enum(['accepted', 'busy', 'occupied', 'wrong-token', 'no-etcd']),
+    /** The name or address under which the callee sees the caller. */
+    callerName: z.string(),
+    ...formatAnnouncement.shape,
+    proof: z.string().optional(),
+  }),
+})
+
+/** The reserved server fetches the caller's copy and confirms its membership. */
+export const JOIN = procedure('join', { open: true, request: nothing, reply: nothing })
+
+/** Between the servers of a GlusterFS pool that is being taken over. */
+export const CENSUS = procedure('census', {
+  open: true,
+  request: z.object({
+    uuid: z.string(),
+    /** The volume whose password is the secret, when there is no join token. */
+    volume: z.string().optional(),
+    proof: z.string().optional(),
+  }),
+  reply: z.object({
+    uuid: z.string(),
+    proof: z.string().optional(),
+    /** Absent once the callee has an epoch: the caller then fetches its copy. */
+    definition: serializedDefinition.optional(),
+  }),
+})
+
+/** The heartbeat. Only a member receives a position. */
+export const PING = procedure('ping', {
+  open: true,
+  request: nothing,
+  reply: z.object({
+    standing: z.enum(['member', 'detached', 'unknown']),
+    position: positionSchema.optional(),
+    ...formatAnnouncement.shape,
+  }),
+})
+
+export const FETCH = procedure('fetch', {
+  request: nothing,
+  reply: z.object({ epoch: epochSchema, definition: serializedDefinition }),
+})
+
+/** Makes the callee exchange heartbeats now. A detached server learns of its removal this way. */
+export const RECHECK = procedure('recheck', { request: nothing, reply: nothing })

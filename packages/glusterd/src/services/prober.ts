@@ -1,0 +1,56 @@
+/** Prober: finds processes that run but no longer reply, by pinging their control sockets. */
+
+import type { Env } from '@ashlar/core'
+import { pingProcess } from '../system/control-call.ts'
+import { flagValue, type Launcher } from '../system/launcher.ts'
+import { Periodic } from '../system/periodic.ts'
+
+const INTERVAL_MS = 5_000
+/** The interval while a process is silent. */
+const RETRY_MS = 1_000
+const REPLY_MS_MAX = 5_000
+/** One missed reply can be due to a stall of glusterd itself. */
+const MISSES_MAX = 2
+
+export class Prober {
+  readonly #env: Env
+  readonly #launcher: Launcher
+  readonly #task: Periodic
+  /** The pings in a row that each process has missed, by pid. */
+  readonly #misses = new Map<number, number>()
+
+  /** `pids` returns the processes to probe. */
+  constructor(env: Env, launcher: Launcher, pids: () => readonly number[]) {
+    this.#env = env
+    this.#launcher = launcher
+    this.#task = new Periodic(env, 'probing processes', INTERVAL_MS, () => this.#probeAll(pids()))
+  }
+
+  start(): void {
+    this.#task.wake(INTERVAL_MS)
+  }
+
+  /** Does not wait for the pings in flight, which change nothing. */
+  stop(): void {
+    void this.#task.stop()
+  }
+
+  isHung(pid: number | undefined): boolean {
+    return (this.#misses.get(pid ?? 0) ?? 0) >= MISSES_MAX
+  }
+
+  async #probeAll(pids: readonly number[]): Promise<void> {
+    for (const pid of this.#misses.keys()) if (!pids.includes(pid)) this.#misses.delete(pid)
+    await Promise.all(pids.map(pid => this.#probe(pid)))
+    if (this.#misses.size > 0) this.#task.wake(RETRY_MS)
+  }
+
+  async #probe(pid: number): Promise<void> {
+    const socket = flagValue(this.#launcher.commandLine(pid), '-S')
+    if (socket === undefined) return
+    if (await pingProcess(this.#env, socket, REPLY_MS_MAX)) return void this.#misses.delete(pid)
+    const misses = (this.#misses.get(pid) ?? 0) + 1
+    this.#misses.set(pid, misses)
+    if (misses === MISSES_MAX) this.#env.log.error('a process does not reply', { pid, socket })
+  }
+}

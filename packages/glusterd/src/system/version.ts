@@ -1,0 +1,3 @@
+/** Ashlar's version. */
+
+export const VERSION = '0.1.0'
