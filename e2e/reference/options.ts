@@ -21,7 +21,7 @@ function descriptionOf(row: OptionRow): string | undefined {
   const definition = xlators.get(row.xlator)
   if (definition === undefined || supportOf(row.key) !== 'works') return undefined
   const spec: OptionSpec | undefined = definition.options[row.option]
-  if (spec !== undefined) return spec.doc
+  if (spec !== undefined) return [spec.doc, spec.details ?? []].flat().join(' ')
   return APPLIED_BY_GLUSTERD.test(row.key) || isSwitch(row) ? OPTION_DOCS[row.key] : undefined
 }
 

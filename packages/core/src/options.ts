@@ -44,7 +44,10 @@ export interface OptionSpec<K extends OptionKind = OptionKind> {
   readonly values?: readonly string[]
   /** Op-version that introduced it. */
   readonly since?: number
+  /** One line, for `volume set help`. */
   readonly doc: string
+  /** What the option reference adds to `doc`. */
+  readonly details?: string
 }
 
 export type OptionSchema = Readonly<Record<string, OptionSpec>>
@@ -216,6 +219,17 @@ function percentOrSize(key: string, text: string, spec: OptionSpec): PercentOrSi
   if (bytes === undefined || bytes > SIZE_BYTES_MAX)
     throw new OptionError(`invalid number format "${text}" in "option ${key}"`)
   return { bytes: number(key, text, bytes, spec) }
+}
+
+/** The message with which `parseOption` rejects `text`; undefined if it is a value of the option. */
+export function optionProblem(key: string, text: string, spec: OptionSpec): string | undefined {
+  try {
+    parseOption(key, text, spec)
+    return undefined
+  } catch (error) {
+    if (error instanceof OptionError) return error.message
+    throw error
+  }
 }
 
 /**

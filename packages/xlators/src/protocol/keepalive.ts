@@ -8,28 +8,29 @@ export const keepaliveOptions = defineOptions({
     default: '42',
     min: 0,
     max: 1013,
-    doc: 'Seconds after which unacknowledged data ends the connection; 0: as the system has it.',
+    doc: 'Seconds after which unacknowledged data closes the connection.',
+    details: "0: the system's default.",
   },
   'transport.socket.keepalive-time': {
     kind: 'int',
     default: '20',
     min: 1,
     max: 32_767,
-    doc: 'Seconds of silence before a connection is probed.',
+    doc: 'Seconds of idleness before the first keep-alive probe.',
   },
   'transport.socket.keepalive-interval': {
     kind: 'int',
     default: '2',
     min: 1,
     max: 32_767,
-    doc: 'Seconds between probes.',
+    doc: 'Seconds between keep-alive probes.',
   },
   'transport.socket.keepalive-count': {
     kind: 'int',
     default: '9',
     min: 1,
     max: 127,
-    doc: 'Number of unanswered probes that close the connection.',
+    doc: 'Unanswered keep-alive probes that end a connection.',
   },
 })
 

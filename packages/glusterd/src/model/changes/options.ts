@@ -4,11 +4,11 @@
  */
 
 import { ManagementError, type OptionSetting } from '@ashlar/contract'
-import { parseBoolean } from '@ashlar/core'
+import { optionProblem, parseBoolean } from '@ashlar/core'
 import { volumeVolfiles } from '../volgen/files.ts'
 import { isReplicated, type Volume } from '../volume/volume.ts'
 import { completeKey, isUserKey, rowsOf, suggestion } from '../options/lookup.ts'
-import type { OptionRow } from '../options/row.ts'
+import { type OptionRow, schemaOf } from '../options/row.ts'
 import { RULES } from '../options/rules.ts'
 import { missingFeature, supportOf } from '../options/support.ts'
 import { valueProblem } from '../options/values.ts'
@@ -146,8 +146,8 @@ function checkRules(
 }
 
 /**
- * Validates values only for translators in the volume's graphs. As in GlusterFS, a value for an
- * absent translator is not checked.
+ * Validates values for the translators in the volume's graphs, as GlusterFS does. A key that reaches
+ * none of them is checked against the schemas, because its translator can be switched on later.
  */
 function checkValues(
   volume: Volume,
@@ -156,8 +156,12 @@ function checkValues(
 ): void {
   const present = translatorsOf({ ...volume, options })
   for (const [row, value] of rows) {
-    if (!present.has(row.xlator) && row.xlator !== OWN) continue
-    const problem = valueProblem(row, value, nameInVolfile(row, volume))
+    const applies = present.has(row.xlator) || row.xlator === OWN
+    const latent = rowsOf(row.key).every(({ xlator }) => !present.has(xlator))
+    const spec = latent ? schemaOf(row) : undefined
+    const problem = applies
+      ? valueProblem(row, value, nameInVolfile(row, volume))
+      : spec && optionProblem(row.option, value, spec)
     if (problem !== undefined) throw new ManagementError('OPTION_INVALID', problem)
   }
 }

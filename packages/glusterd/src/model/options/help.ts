@@ -3,8 +3,8 @@
  */
 
 import type { OptionHelp } from '@ashlar/contract'
-import { xlators } from '@ashlar/xlators'
 import { OPTION_DOCS } from './docs.ts'
+import { schemaOf } from './row.ts'
 import { type Support, supportOf } from './support.ts'
 import { OPTION_TABLE } from './table.ts'
 
@@ -21,7 +21,7 @@ export function optionHelp(): OptionHelp[] {
   for (const row of OPTION_TABLE) {
     if (row.documented !== true || seen.has(row.key)) continue
     seen.add(row.key)
-    const doc = OPTION_DOCS[row.key] ?? xlators.get(row.xlator)?.options[row.option]?.doc
+    const doc = OPTION_DOCS[row.key] ?? schemaOf(row)?.doc
     entries.push({
       key: row.key,
       default: row.mapDefault ?? row.default ?? null,

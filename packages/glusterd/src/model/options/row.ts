@@ -2,10 +2,14 @@
  * The shape of one row of the option table, and what a row means for volumes and volfiles.
  */
 
+import type { OptionSchema, OptionSpec } from '@ashlar/core'
+import { xlators } from '@ashlar/xlators'
+
 /** Types of values, as libglusterfs/src/options.c checks them. */
 export type ValueKind =
   | 'any'
   | 'string'
+  | 'list'
   | 'int'
   | 'size'
   | 'percent'
@@ -55,4 +59,28 @@ export interface OptionRow {
   readonly unlisted?: boolean
   /** Name of a further check. */
   readonly rule?: string
+}
+
+/**
+ * A row as it is written. It omits the kind, range, values and default that the translator's schema
+ * declares, and states them only where GlusterFS's `volume set` is stricter or prints another default.
+ */
+export type DeclaredRow = Omit<OptionRow, 'default'> & {
+  /** Null: `volume get` prints no default, although the translator has one. */
+  readonly default?: string | null
+}
+
+/** The translator's declaration of the option; undefined if Ashlar lacks either. */
+export function schemaOf(row: Pick<OptionRow, 'xlator' | 'option'>): OptionSpec | undefined {
+  const schema: OptionSchema | undefined = xlators.get(row.xlator)?.options
+  return schema !== undefined && Object.hasOwn(schema, row.option) ? schema[row.option] : undefined
+}
+
+/** Completes a row from the translator's schema. */
+export function completeRow(row: DeclaredRow): OptionRow {
+  const { kind, min, max, values, default: fallback } = schemaOf(row) ?? {}
+  const fields = Object.entries({ kind, min, max, values, default: fallback, ...row })
+  return Object.fromEntries(
+    fields.filter(([, value]) => value !== undefined && value !== null),
+  ) as unknown as OptionRow
 }

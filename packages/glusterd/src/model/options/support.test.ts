@@ -1,5 +1,5 @@
 // Keeps the classification of options true against the translators that exist.
-import { parseVolfile, silentLog } from '@ashlar/core'
+import { optionProblem, parseOptions, parseVolfile, silentLog, type OptionSpec } from '@ashlar/core'
 import { definitionsFor } from '@ashlar/host'
 import { xlators } from '@ashlar/xlators'
 import { describe, expect, it } from 'vitest'
@@ -9,6 +9,7 @@ import { changedOptions, resetOptions } from '../changes/options.ts'
 import { GROUP_PROFILES } from './groups.ts'
 import { optionHelp } from './help.ts'
 import { rowsOf } from './lookup.ts'
+import { schemaOf } from './row.ts'
 import { noticesFor, supportOf } from './support.ts'
 import { OPTION_TABLE } from './table.ts'
 
@@ -75,7 +76,37 @@ describe('the classification', () => {
   })
 })
 
+/** Throws if a translator rejects an option in one of the volume's volfiles. */
+function parseVolfiles(options: Map<string, string>) {
+  const files = volumeVolfiles({ ...volume(), options }, { workDirectory: '/w', peer: '' })
+  for (const { type, options } of [...files.values()].flatMap(text => parseVolfile(text).nodes))
+    parseOptions(xlators.get(type)?.options ?? {}, options)
+}
+
 describe('volume set', () => {
+  it.each(['abc', '-1', '0', '99999999999'])('accepts %s only where the translators do', value => {
+    const keys = KEYS.filter(key => inSchema(key) && accepted(key, value) !== undefined)
+    expect(keys.length).toBeGreaterThan(0)
+    const rejects = (spec: OptionSpec) => optionProblem('option', value, spec) !== undefined
+    const specsOf = (key: string) => rowsOf(key).flatMap(row => schemaOf(row) ?? [])
+    expect(keys.filter(key => specsOf(key).every(rejects))).toEqual([])
+  })
+
+  it.each([
+    ['performance.qr-cache-timeout', '600'],
+    ['server.keepalive-time', 'abc'],
+    ['client.tcp-user-timeout', '-1'],
+    ['performance.io-cache-size', 'abc'],
+  ])('refuses %s %s, and serves a volume that has stored it', (key, value) => {
+    expect(accepted(key, value)).toBeUndefined()
+    const stored = volume({ [key]: value, 'performance.io-cache': 'on' })
+    parseVolfiles(changedOptions(stored, [{ key: 'auth.allow', value: '10.0.0.1' }]))
+  })
+
+  it('does not replace an invalid access switch by its default', () => {
+    expect(() => parseVolfiles(new Map([['server.root-squash', 'abc']]))).toThrow(/not a valid/)
+  })
+
   it.each(['features.worm', 'features.shard', 'trash', 'network.compression'])(
     'refuses %s on',
     key => {

@@ -4,8 +4,8 @@
  */
 
 import { isIP } from 'node:net'
-import { OptionError, type OptionKind, type OptionSpec, parseOption } from '@ashlar/core'
-import type { OptionRow, ValueKind } from './row.ts'
+import { type OptionKind, optionProblem, type OptionSpec } from '@ashlar/core'
+import { type OptionRow, schemaOf, type ValueKind } from './row.ts'
 
 /** Kinds that core's schemas know; the others have checks of their own below. */
 const CORE_KINDS: Partial<Record<ValueKind, OptionKind>> = {
@@ -19,14 +19,19 @@ const CORE_KINDS: Partial<Record<ValueKind, OptionKind>> = {
   double: 'double',
 }
 
-/** Undefined when `value` fits. The message names the translator's option, not the key. */
+/** Undefined when `value` fits the row and the translator's schema. The message names the translator's option, not the key. */
 export function valueProblem(
   row: OptionRow,
   value: string,
   name = row.option.replace(/^(brick|client)-(?=log-)/, ''),
 ): string | undefined {
+  const spec = schemaOf(row)
+  return rowProblem(row, name, value) ?? (spec && optionProblem(name, value, spec))
+}
+
+function rowProblem(row: OptionRow, name: string, value: string): string | undefined {
   const kind = row.kind === undefined ? undefined : CORE_KINDS[row.kind]
-  if (kind !== undefined) return coreProblem(name, value, specOf(row, kind))
+  if (kind !== undefined) return optionProblem(name, value, specOf(row, kind))
   const own = row.kind === undefined ? undefined : OWN_CHECKS[row.kind]
   return own?.(name, value)
 }
@@ -38,16 +43,6 @@ function specOf(row: OptionRow, kind: OptionKind): OptionSpec {
     ...(row.min === undefined ? {} : { min: row.min }),
     ...(row.max === undefined ? {} : { max: row.max }),
     ...(row.values === undefined ? {} : { values: row.values }),
-  }
-}
-
-function coreProblem(name: string, value: string, spec: OptionSpec): string | undefined {
-  try {
-    parseOption(name, value, spec)
-    return undefined
-  } catch (error) {
-    if (error instanceof OptionError) return error.message
-    throw error
   }
 }
 

@@ -3,7 +3,8 @@
  * writes the newest first, and setting a key again keeps its place (glusterd-volgen.c).
  */
 
-import { printVolfile } from '@ashlar/core'
+import { optionProblem, printVolfile } from '@ashlar/core'
+import { schemaOf } from '../options/row.ts'
 import { OPTION_TABLE } from '../options/table.ts'
 
 export class NodeDraft {
@@ -57,9 +58,24 @@ export class GraphDraft {
       nodes: this.nodes.map(node => ({
         name: node.name,
         type: node.type,
-        options: new Map([...node.options].reverse()),
+        options: new Map(
+          [...node.options]
+            .filter(([option, value]) => isServed(node.type, option, value))
+            .reverse(),
+        ),
         subvolumes: node.subvolumes,
       })),
     })
   }
+}
+
+/**
+ * False for a stored value that the translator would reject, and the whole volfile with it. Earlier
+ * releases and GlusterFS accept such values. The translator then uses its default, except for a switch
+ * of the protocol: the default of TLS or squashing would fail open.
+ */
+function isServed(xlator: string, option: string, value: string): boolean {
+  const spec = schemaOf({ xlator, option })
+  if (spec === undefined || (xlator.startsWith('protocol/') && spec.kind === 'bool')) return true
+  return optionProblem(option, value, spec) === undefined
 }

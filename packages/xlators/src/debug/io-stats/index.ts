@@ -39,7 +39,7 @@ const options = defineOptions({
     kind: 'bool',
     default: 'off',
     since: 1,
-    doc: 'Measure how long each operation takes.',
+    doc: 'Measure how long each kind of operation takes.',
   },
   'count-fop-hits': { kind: 'bool', default: 'off', since: 1, doc: 'Count operations.' },
   'log-level': {

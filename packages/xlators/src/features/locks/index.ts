@@ -50,7 +50,7 @@ const options = defineOptions({
     kind: 'bool',
     default: 'yes',
     since: 40000,
-    doc: 'Notify the holder of a lock when another client requests it.',
+    doc: 'Notify the holder of a lock when another client waits for it.',
   },
   'notify-contention-delay': {
     kind: 'int',
@@ -58,7 +58,7 @@ const options = defineOptions({
     min: 0,
     max: 60,
     since: 40000,
-    doc: 'Seconds between two such notices for one lock.',
+    doc: 'Seconds between contention notifications for one inode.',
   },
   trace: { kind: 'bool', default: 'off', doc: 'Log every lock.' },
 })

@@ -47,7 +47,7 @@ const options = defineOptions({
     kind: 'bool',
     default: 'off',
     since: 30700,
-    doc: 'Notify clients of changes to inodes that they cache.',
+    doc: 'Send upcalls to clients when another client changes a file.',
   },
   'cache-invalidation-timeout': {
     kind: 'int',
@@ -55,7 +55,7 @@ const options = defineOptions({
     min: 0,
     max: 600,
     since: 30700,
-    doc: 'Seconds for which a client counts as caching what it used.',
+    doc: 'Seconds after its last access to a file during which a client gets upcalls for it.',
   },
 })
 

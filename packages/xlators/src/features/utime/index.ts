@@ -55,7 +55,7 @@ const TOUCHES = {
 const READS: ReadonlySet<FopName> = new Set<FopName>(['readv', 'readlink', 'readdir', 'readdirp'])
 
 const options = defineOptions({
-  noatime: { kind: 'bool', default: 'on', since: 50000, doc: 'Do not store times of access.' },
+  noatime: { kind: 'bool', default: 'on', since: 50000, doc: 'Do not update the atime on reads.' },
 })
 
 type Self = XlatorSelf<typeof options>

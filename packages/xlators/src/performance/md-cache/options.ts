@@ -9,19 +9,19 @@ export const mdCacheOptions = defineOptions({
     min: 0,
     max: 600,
     since: 2,
-    doc: 'Seconds for which cached metadata is valid.',
+    doc: 'Seconds for which attributes and xattrs are cached.',
   },
   'cache-invalidation': {
     kind: 'bool',
     default: 'false',
     since: 30900,
-    doc: 'Invalidate cached metadata on upcalls from the bricks.',
+    doc: 'Invalidate cached metadata when a brick reports a change by another client.',
   },
   'global-cache-invalidation': {
     kind: 'bool',
     default: 'true',
     since: 60000,
-    doc: 'Invalidate all client caches of a file when another client changes it.',
+    doc: 'Propagate invalidations to the other caches, including the kernel’s.',
   },
   'force-readdirp': {
     kind: 'bool',
@@ -63,25 +63,26 @@ export const mdCacheOptions = defineOptions({
     kind: 'bool',
     default: 'false',
     since: 30710,
-    doc: 'Cache user.swift.metadata.',
+    doc: 'Cache the metadata xattr of Swift objects.',
   },
   'cache-samba-metadata': {
     kind: 'bool',
     default: 'false',
     since: 30900,
-    doc: 'Cache the xattrs in which Samba keeps its metadata.',
+    doc: 'Cache Samba’s xattrs.',
   },
   'xattr-cache-list': {
     kind: 'list',
     default: '',
     since: 40000,
-    doc: 'Names of further xattrs to cache, with wildcards, separated by commas.',
+    doc: 'Further xattrs to cache, separated by commas.',
+    details: 'Wildcards are allowed.',
   },
   'pass-through': {
     kind: 'bool',
     default: 'false',
     since: 40100,
-    doc: 'Cache nothing.',
+    doc: 'Bypass md-cache.',
   },
 })
 

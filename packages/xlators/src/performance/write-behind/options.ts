@@ -21,7 +21,8 @@ export const writeBehindOptions = defineOptions({
     kind: 'size',
     default: '128KB',
     since: 40100,
-    doc: 'Adjacent writes are merged up to this size, and at least up to 1 MiB.',
+    doc: 'Adjacent writes are merged up to this size.',
+    details: 'The size is at least 1 MiB.',
   },
   'trickling-writes': {
     kind: 'bool',
@@ -51,6 +52,6 @@ export const writeBehindOptions = defineOptions({
     kind: 'bool',
     default: 'false',
     since: 90000,
-    doc: 'Acknowledge no write early.',
+    doc: 'Bypass write-behind.',
   },
 })

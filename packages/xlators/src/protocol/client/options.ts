@@ -26,14 +26,15 @@ export const clientOptions = defineOptions({
     default: '42',
     min: 0,
     max: 1013,
-    doc: 'Seconds of silence, with calls outstanding, before a brick is disconnected; 0: never.',
+    doc: 'Seconds of silence after which a client disconnects from a brick.',
+    details: 'It counts while calls are outstanding; 0: never.',
   },
   'frame-timeout': {
     kind: 'time',
     default: '1800',
     min: 0,
     max: 86_400,
-    doc: 'Seconds after which a call without a reply fails.',
+    doc: 'Seconds after which a request without a reply fails.',
   },
   'client-bind-insecure': {
     kind: 'bool',
@@ -44,7 +45,7 @@ export const clientOptions = defineOptions({
   'strict-locks': {
     kind: 'bool',
     default: 'off',
-    doc: 'Fail operations on a file whose locks were lost with the connection.',
+    doc: 'Fail operations on an fd whose locks were lost in a reconnect.',
   },
 })
 

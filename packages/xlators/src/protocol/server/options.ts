@@ -19,7 +19,7 @@ export const serverOptions = defineOptions({
   'rpc-auth-allow-insecure': {
     kind: 'bool',
     default: 'on',
-    doc: 'Admit clients whose source port is 1024 or above.',
+    doc: 'Accept clients from ports above 1023.',
   },
   'strict-auth-accept': {
     kind: 'bool',
@@ -29,50 +29,58 @@ export const serverOptions = defineOptions({
   'dynamic-auth': {
     kind: 'bool',
     default: 'on',
-    doc: 'Disconnect clients that changed auth rules no longer admit.',
+    doc: 'Apply changed auth rules to connected clients.',
+    details: 'Clients that the rules no longer admit are disconnected.',
   },
   'root-squash': {
     kind: 'bool',
     default: 'off',
     doc: 'Treat root of clients as the anonymous user.',
   },
-  'all-squash': { kind: 'bool', default: 'off', doc: 'Treat every user as the anonymous user.' },
+  'all-squash': {
+    kind: 'bool',
+    default: 'off',
+    doc: 'Treat every user of clients as the anonymous user.',
+  },
   anonuid: {
     kind: 'int',
     default: '65534',
     min: 0,
     max: 4_294_967_295,
-    doc: 'The anonymous user.',
+    doc: 'User id of the anonymous user.',
   },
   anongid: {
     kind: 'int',
     default: '65534',
     min: 0,
     max: 4_294_967_295,
-    doc: 'The anonymous group.',
+    doc: 'Group id of the anonymous user.',
   },
   'manage-gids': {
     kind: 'bool',
     default: 'off',
-    doc: "Take a caller's supplementary groups from this server's user database.",
+    doc: 'Resolve the groups of users on the server.',
   },
   'gid-timeout': {
     kind: 'int',
     default: '300',
-    doc: 'Seconds for which manage-gids caches the groups of a user.',
+    doc: 'Seconds for which the groups of a user are cached.',
+    details: 'It applies with manage-gids.',
   },
   'inode-lru-limit': {
     kind: 'int',
     min: 0,
-    doc: 'Unreferenced inodes that the brick caches; 0: no limit.',
+    doc: 'Number of unreferenced inodes that a brick caches.',
+    details: '0: no limit.',
   },
-  'statedump-path': { kind: 'path', doc: "Directory for the brick's statedumps." },
+  'statedump-path': { kind: 'path', doc: 'Directory for statedumps.' },
   'rpc.outstanding-rpc-limit': {
     kind: 'int',
     default: '256',
     min: 0,
     max: 65_536,
-    doc: 'Unanswered requests at which a client is no longer read; 0 means the default.',
+    doc: 'Maximum number of requests in flight per client.',
+    details: '0 means the default.',
   },
 })
 
