@@ -19,6 +19,7 @@ import { claimBrickDirectory } from './brick-claim.ts'
 import { BrickDiagnostics } from './brick-diagnostics.ts'
 import { GraphHost } from './graph-host.ts'
 import { processInfo } from './process-environment.ts'
+import { addRejection } from './rejections.ts'
 import { dumpText } from './statedump.ts'
 import { statusOperation } from './status-operations.ts'
 import { FileVolfileSource, ServerVolfileSource, type VolfileSource } from './volfile-source.ts'
@@ -198,6 +199,11 @@ export class BrickProcess {
       } else {
         call.reply({ ret: 0, errno: 0, output, errstr: '' })
       }
+      return
+    }
+    if (call.row === procedures.NODE_STATUS) {
+      const output = addRejection(new Dict(), '', this.#host.rejection)
+      call.reply({ ret: 0, errno: 0, output, errstr: '' })
       return
     }
     if (call.row === procedures.NULL) {

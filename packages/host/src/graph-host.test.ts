@@ -94,3 +94,15 @@ it('applies new options in a process that cannot switch to a new topology', asyn
   expect(seen).toEqual(['on'])
   await host.stop()
 })
+
+it('reports a rejected volfile until a usable one arrives', async () => {
+  const { host } = makeHost(async () => {})
+  const unusable = 'volume one\n  type testing/unknown\nend-volume\n'
+  await expect(host.apply(unusable)).rejects.toThrow('testing/unknown')
+  expect(host.rejection).toContain('testing/unknown')
+  for (const text of [volfile('one'), unusable, volfile('one')]) {
+    await host.apply(text)
+    expect(host.rejection !== undefined).toBe(text === unusable)
+  }
+  await host.stop()
+})

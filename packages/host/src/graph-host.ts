@@ -41,6 +41,7 @@ export class GraphHost {
   #next: Graph | undefined
   #stopped = false
   #ids = 0
+  #rejection: string | undefined
   readonly #applying = new Mutex()
 
   constructor(options: GraphHostOptions) {
@@ -49,6 +50,11 @@ export class GraphHost {
 
   get graph(): Graph | undefined {
     return this.#graph
+  }
+
+  /** Why the latest volfile is not in effect; undefined if it is. */
+  get rejection(): string | undefined {
+    return this.#rejection
   }
 
   /** Applies a volfile, after all earlier ones. Rejects if the first volfile is unusable. */
@@ -66,8 +72,14 @@ export class GraphHost {
   async #apply(text: string): Promise<void> {
     const { env } = this.#options
     const current = this.#graph
+    this.#rejection = undefined
     if (current === undefined) {
-      this.#graph = this.#build(this.#parse(text))
+      try {
+        this.#graph = this.#build(this.#parse(text))
+      } catch (error) {
+        this.#rejection = (error as Error).message
+        throw error
+      }
       await this.#graph.start()
       return
     }
@@ -80,7 +92,8 @@ export class GraphHost {
       this.#reconfigure(current, volfile)
     } catch (error) {
       haltOnAssertion(env, error)
-      env.log.error('a changed volfile cannot be applied', { reason: (error as Error).message })
+      this.#rejection = (error as Error).message
+      env.log.error('a changed volfile cannot be applied', { reason: this.#rejection })
     }
   }
 
@@ -101,7 +114,8 @@ export class GraphHost {
     try {
       this.#definitions(volfile)
     } catch (error) {
-      log.error('the volfile enables a missing feature', { reason: (error as Error).message })
+      this.#rejection = (error as Error).message
+      log.error('the volfile enables a missing feature', { reason: this.#rejection })
     }
   }
 

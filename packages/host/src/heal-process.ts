@@ -22,6 +22,7 @@ import { listenForControl } from './control-socket.ts'
 import { healOperation } from './heal-operations.ts'
 import { HealVolume } from './heal-volume.ts'
 import { dumpText } from './statedump.ts'
+import { addRejection } from './rejections.ts'
 import { statusOperation } from './status-operations.ts'
 
 export interface HealProcessOptions {
@@ -46,6 +47,8 @@ const { NULL, TERMINATE, XLATOR_OP, NODE_STATUS, SVC_ATTACH, SVC_DETACH } = bric
 export class HealProcess {
   readonly #options: HealProcessOptions
   readonly #volumes = new Map<string, HealVolume>()
+  /** The reasons of the volumes that could not be attached because of their volfiles, by name. */
+  readonly #rejected = new Map<string, string>()
   readonly #control: RpcServer
   #stopped: Promise<void> | undefined
   #onStopped: () => void = () => {}
@@ -104,10 +107,12 @@ export class HealProcess {
       ...(definitions === undefined ? {} : { definitions }),
     })
     this.#volumes.set(volfileId, volume)
+    this.#rejected.delete(volume.name)
     try {
       await volume.start()
     } catch (error) {
       this.#volumes.delete(volfileId)
+      if (volume.rejection !== undefined) this.#rejected.set(volume.name, volume.rejection)
       await volume.stop()
       throw error
     }
@@ -194,6 +199,8 @@ export class HealProcess {
   #served(): Dict {
     const output = new Dict().setInt('count', this.#volumes.size)
     for (const [n, volume] of this.volumes.entries()) output.setString(`volume-${n}`, volume.name)
+    for (const { name, rejection } of this.volumes) addRejection(output, name, rejection)
+    for (const [name, reason] of this.#rejected) addRejection(output, name, reason)
     return output
   }
 }

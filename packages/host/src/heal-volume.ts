@@ -74,6 +74,10 @@ export class HealVolume {
     return this.#host.graph
   }
 
+  get rejection(): string | undefined {
+    return this.#host.rejection
+  }
+
   get healers(): Healer[] {
     const xlators = [...(this.#host.graph?.xlators() ?? [])]
     return xlators.flatMap(({ xlator }) => healerOf(xlator) ?? [])
