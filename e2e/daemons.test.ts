@@ -13,7 +13,7 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { flock, LOCK_EX, mounts } from '@ashlar/sys'
-import { BIN, run, signal, succeed, until } from '@ashlar/testkit'
+import { BIN, longOnly, run, signal, succeed, until } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
 
@@ -121,4 +121,27 @@ describe.skipIf(obstacle !== undefined)('daemons and the mount helper', () => {
     expect(readFileSync(log, 'utf8')).toContain('is served by another process')
     expect(status).toBe(1)
   })
+
+  longOnly(test)(
+    'a stored bad value is served, and a rejected volfile shows in health',
+    async () => {
+      const { cluster } = volume
+      const settings = ['server.root-squash', 'DISABLE', 'server.keepalive-time', '31337']
+      await cluster.command('volume', 'set', 'gv0', ...settings)
+      await cluster.stopGlusterd()
+      const state = join(cluster.path, 'glusterd/vols/gv0/info')
+      const text = readFileSync(state, 'utf8')
+      writeFileSync(state, text.replace('DISABLE', 'abc').replace('=31337', '=abc'))
+      await cluster.startGlusterd()
+      const health = async () => (await cluster.gluster('pool', 'health')).out
+      await until('health reports it', 30_000, async () =>
+        (await health()).includes('root-squash abc'),
+      )
+      expect(await health()).toContain('gluster volume reset gv0 OPTION')
+      await cluster.command('volume', 'reset', 'gv0', 'server.root-squash', 'force')
+      expect(await cluster.command('volume', 'info')).toContain('server.keepalive-time: abc')
+      await until('the brick accepts', 30_000, async () => !(await health()).includes('rejected'))
+    },
+    90_000,
+  )
 })

@@ -20,6 +20,7 @@ export const problemCode = z.enum([
   'HEAL_PENDING',
   'SPLIT_BRAIN',
   'PROCESS_HUNG',
+  'VOLFILE_REJECTED',
 ])
 export type ProblemCode = z.infer<typeof problemCode>
 

@@ -1,7 +1,8 @@
-/** Prober: finds processes that run but no longer reply, by pinging their control sockets. */
+/** Prober: finds processes that no longer reply or have rejected a volfile, over their control sockets. */
 
 import type { Env } from '@ashlar/core'
-import { pingProcess } from '../system/control-call.ts'
+import { type Rejections, rejectionsOf } from '@ashlar/host'
+import { callProcess, pingProcess } from '../system/control-call.ts'
 import { flagValue, type Launcher } from '../system/launcher.ts'
 import { Periodic } from '../system/periodic.ts'
 
@@ -18,6 +19,7 @@ export class Prober {
   readonly #task: Periodic
   /** The pings in a row that each process has missed, by pid. */
   readonly #misses = new Map<number, number>()
+  readonly #rejections = new Map<number, Rejections>()
 
   /** `pids` returns the processes to probe. */
   constructor(env: Env, launcher: Launcher, pids: () => readonly number[]) {
@@ -39,8 +41,13 @@ export class Prober {
     return (this.#misses.get(pid ?? 0) ?? 0) >= MISSES_MAX
   }
 
+  rejections(pid: number | undefined): Rejections {
+    return this.#rejections.get(pid ?? 0) ?? new Map()
+  }
+
   async #probeAll(pids: readonly number[]): Promise<void> {
-    for (const pid of this.#misses.keys()) if (!pids.includes(pid)) this.#misses.delete(pid)
+    for (const table of [this.#misses, this.#rejections])
+      for (const pid of table.keys()) if (!pids.includes(pid)) table.delete(pid)
     await Promise.all(pids.map(pid => this.#probe(pid)))
     if (this.#misses.size > 0) this.#task.wake(RETRY_MS)
   }
@@ -48,7 +55,13 @@ export class Prober {
   async #probe(pid: number): Promise<void> {
     const socket = flagValue(this.#launcher.commandLine(pid), '-S')
     if (socket === undefined) return
-    if (await pingProcess(this.#env, socket, REPLY_MS_MAX)) return void this.#misses.delete(pid)
+    if (await pingProcess(this.#env, socket, REPLY_MS_MAX)) {
+      this.#misses.delete(pid)
+      // A brick of an earlier release fails the request, and reports nothing.
+      const reply = await callProcess(this.#env, socket, 'NODE_STATUS', {})
+      if (reply !== undefined) this.#rejections.set(pid, rejectionsOf(reply.output))
+      return
+    }
     const misses = (this.#misses.get(pid) ?? 0) + 1
     this.#misses.set(pid, misses)
     if (misses === MISSES_MAX) this.#env.log.error('a process does not reply', { pid, socket })

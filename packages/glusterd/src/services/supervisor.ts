@@ -115,6 +115,17 @@ export class Supervisor {
     return this.#prober.isHung(pid)
   }
 
+  /** The volumes whose latest volfile a process of this server has rejected. */
+  rejectedVolfiles(): { title: string; volume: string; reason: string }[] {
+    return this.processes().flatMap(({ service: { title }, instance, pid }) => {
+      const rejections = this.#prober.rejections(pid)
+      return instance.volumes.flatMap(volume => {
+        const reason = rejections.get(volume) ?? rejections.get('')
+        return reason === undefined ? [] : [{ title, volume, reason }]
+      })
+    })
+  }
+
   /** The processes keep running. */
   async stop(): Promise<void> {
     this.#stopped = true

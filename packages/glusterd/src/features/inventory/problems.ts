@@ -11,7 +11,7 @@ import {
 import { canHeal, healIsEnabled } from '../../model/volume/healing.ts'
 import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
 import { brickId } from './brick-id.ts'
-import type { Fault } from './procedures.ts'
+import type { Fault, RejectedVolfile } from './procedures.ts'
 
 /** By default, distribute avoids a brick for new files from here on (`cluster.min-free-disk`). */
 const FILLING_PERCENT = 90
@@ -166,6 +166,23 @@ export function setUnavailable(
     remedy: cause.remedy,
     ...(cause.action === undefined ? {} : { action: cause.action }),
     volume: volume.name,
+  }
+}
+
+/** Critical, because the process also ignores changes of the access rules. */
+export function volfileRejected(
+  server: { readonly id: string; readonly hostname: string },
+  { title, volume, reason }: RejectedVolfile,
+): HealthProblem {
+  return {
+    code: 'VOLFILE_REJECTED',
+    severity: 'critical',
+    reason:
+      `A ${title} of ${server.hostname} has rejected the volfile of volume ${volume}: ${reason}. ` +
+      'Reset the option that causes this. Until then, later changes may not take effect there.',
+    remedy: `gluster volume reset ${quoted(volume)} OPTION force`,
+    volume,
+    serverId: server.id,
   }
 }
 

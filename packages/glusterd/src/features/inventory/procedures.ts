@@ -37,11 +37,17 @@ const fault = z.object({
 
 export type Fault = z.infer<typeof fault>
 
+/** `title` names the kind of process. */
+const rejectedVolfile = z.object({ title: z.string(), volume: z.string(), reason: z.string() })
+export type RejectedVolfile = z.infer<typeof rejectedVolfile>
+
 const serverReport = z.object({
   version: z.string(),
   /** Releases before format 3 send and read this instead of `faults`. */
   selfHealDown: z.boolean(),
   faults: z.array(fault).optional(),
+  /** Absent in the report of an earlier release. */
+  rejectedVolfiles: z.array(rejectedVolfile).optional(),
   /** Absent in the report of an earlier release. */
   serverQuorumLost: z.boolean().optional(),
   filesystems: z.array(filesystemReport),

@@ -7,6 +7,7 @@ import { emptyDefinition, withVolume } from '../../model/definition/definition.t
 import { newVolume } from '../volumes/shape.ts'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
 import { poolProblem, quoted } from './problems.ts'
+import type { RejectedVolfile } from './procedures.ts'
 import { buildSnapshot } from './snapshot.ts'
 
 /** One letter for each brick's server. A server has one file system of 100 bytes, 10 of them used. */
@@ -20,7 +21,12 @@ function volumeOn(servers: string, shape = {}): Volume {
 
 function inventory(
   volume: Volume,
-  { down = [] as number[], splitBrains = 0, serverQuorumLost = false } = {},
+  {
+    down = [] as number[],
+    splitBrains = 0,
+    serverQuorumLost = false,
+    rejectedVolfiles = [] as RejectedVolfile[],
+  } = {},
 ) {
   const perBrick = <T>(value: (n: number) => T) =>
     Object.fromEntries(volume.bricks.map(({ path }, n) => [path, value(n)]))
@@ -29,6 +35,7 @@ function inventory(
     version: '0',
     selfHealDown: false,
     serverQuorumLost,
+    rejectedVolfiles,
     filesystems: [{ id: '1', isRoot: false, totalBytes: 100, usedBytes: 10, freeBytes: 90 }],
     directories: perBrick(() => ({ filesystem: '1', missing: false })),
     bricks: perBrick(n => ({ online: !down.includes(n), pid: 1, port: 1, ...heals })),
@@ -111,4 +118,16 @@ test('a brick keeps its id in a renamed volume, and its replacement gets another
 test('a path in a remedy is one word for the shell', () => {
   const path = `host:/a b/$(echo x)'"\`;*`
   expect(execFileSync('sh', ['-c', `printf %s ${quoted(path)}`]).toString()).toBe(path)
+})
+
+test('a rejected volfile is one problem of its volume for each server', () => {
+  const rejectedVolfiles = ['v', 'v', 'w'].map(volume => ({
+    title: 'brick',
+    volume,
+    reason: 'bad',
+  }))
+  expect(inventory(volumeOn('aa'), { rejectedVolfiles }).health).toMatchObject({
+    state: 'critical',
+    problems: [{ code: 'VOLFILE_REJECTED', remedy: 'gluster volume reset v OPTION force' }],
+  })
 })

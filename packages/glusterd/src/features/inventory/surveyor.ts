@@ -65,6 +65,7 @@ export class Surveyor {
     return {
       version: VERSION,
       faults,
+      rejectedVolfiles: supervisor.rejectedVolfiles(),
       selfHealDown: faults.some(({ daemon }) => daemon === 'selfHeal'),
       serverQuorumLost: !pool.state.frozen && !hasServerQuorum(pool),
       ...this.#lastDisks,

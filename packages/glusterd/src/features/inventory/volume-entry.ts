@@ -62,6 +62,7 @@ export function volumeEntry(
     sets,
     health: problem.healthOf([
       ...sets.flatMap(set => setProblems(volume, set)),
+      ...volfileProblems(volume, survey),
       ...(splitBrains > 0 ? [problem.splitBrain(volume, splitBrains)] : []),
       ...(pendingHeals > 0 ? [problem.healPending(volume, pendingHeals)] : []),
     ]),
@@ -105,6 +106,16 @@ function brickEntry(volume: Volume, brick: Brick, index: number, survey: Survey)
     pendingHeals: process?.pendingHeals ?? null,
     health: problem.healthOf(problems),
   }
+}
+
+/** The bricks of one server reject a volfile for the same reason, which is reported once. */
+function volfileProblems(volume: Volume, survey: Survey): HealthProblem[] {
+  const problems = [...survey.values()].flatMap(server =>
+    ((server.current ? server.report?.rejectedVolfiles : undefined) ?? [])
+      .filter(rejected => rejected.volume === volume.name)
+      .map(rejected => problem.volfileRejected(server, rejected)),
+  )
+  return [...new Map(problems.map(each => [each.reason, each])).values()]
 }
 
 function offlineProblem(volume: Volume, brick: Brick, report?: ServerReport): HealthProblem {

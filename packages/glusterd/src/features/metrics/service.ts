@@ -117,7 +117,9 @@ export class MetricService {
     for (const [key, values] of rates.set(POOL, total)) this.#rateHistory.set(key, slot, values)
     // While a chart is open, it gets fresh figures in every slot.
     const watched = slot - this.#requestedSlot < CAPACITY_SLOTS
-    if (watched || slot - this.#capacitySlot >= CAPACITY_SLOTS) await this.#readCapacities(slot)
+    // Slots follow the wall clock, which can be stepped back.
+    if (watched || Math.abs(slot - this.#capacitySlot) >= CAPACITY_SLOTS)
+      await this.#readCapacities(slot)
     for (const [key, values] of this.#capacities) this.#capacityHistory.set(key, slot, values)
     const keys = new Set([POOL, ...[...definition.volumes.values()].map(({ id }) => id)])
     for (const history of [this.#rateHistory, this.#capacityHistory]) history.retain(keys)
