@@ -1,6 +1,6 @@
 /** Combines the attributes of a file's pieces into those of the file. */
 
-import { type ChangeReply, type Iatt, isPostdated } from '@ashlar/core'
+import { assert, type ChangeReply, type Iatt, isPostdated } from '@ashlar/core'
 import { impliedSize } from './geometry.ts'
 import type { Pieces } from './stripe-set.ts'
 
@@ -8,6 +8,7 @@ const S_ISVTX = 0o1000
 
 /** `stats` is by piece index. Owner, mode and link count are those of the first child. */
 export function mergeStats(pieces: Pieces, stats: readonly Iatt[]): Iatt {
+  assert(stats.length === pieces.count, 'the size of a striped file needs that of every piece')
   const merged = (stats[pieces.primary] as Iatt).clone()
   merged.size = Math.max(...stats.map((stat, index) => impliedSize(pieces, index, stat.size)))
   merged.blocks = stats.reduce((sum, stat) => sum + stat.blocks, 0)

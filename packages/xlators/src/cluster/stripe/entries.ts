@@ -5,6 +5,7 @@
  */
 
 import {
+  assert,
   type Ctx,
   Dict,
   type EntryReply,
@@ -82,6 +83,7 @@ async function removeLink(
   child: Subvolume,
   entry: { readonly loc: Loc; readonly gfid: Gfid; readonly directory: boolean },
 ): Promise<void> {
+  assert(child !== set.first, 'only the fop itself removes an entry from the first child')
   const { gfid, directory } = entry
   const loc = { ...entry.loc, gfid, inode: set.gfidLoc(gfid).inode }
   const xdata = new Dict().setGfid(directory ? RMDIR_GFID : UNLINK_GFID, gfid)
@@ -110,6 +112,8 @@ async function addEntry(
   addition: Addition,
 ): Promise<EntryReply[] | Failure> {
   const { name, gfid, directory, others } = addition
+  assert(name.object === undefined, 'an entry is added under a name that is in use')
+  assert(!others.includes(set.first), 'the first child commits an entry, after the others')
   const blocked = await clearLeftovers(set, ctx, name)
   if (blocked !== undefined) return blocked
   const replies = await Promise.all(others.map(child => addition.add(child)))

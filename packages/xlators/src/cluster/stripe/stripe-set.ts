@@ -1,6 +1,7 @@
 /** StripeSet: the children of one stripe translator, and the state that its fops share. */
 
 import {
+  assert,
   BufferPool,
   type ContextKey,
   type Ctx,
@@ -80,6 +81,10 @@ export class StripeSet extends ChildSet<Self> {
    * another.
    */
   remember(inode: Inode, gfid: Gfid, pieces: Pieces | Failure): void {
+    if (pieces.ok) {
+      assert(new Set(pieces.children).size === pieces.count, 'each piece has a child of its own')
+      assert(pieces.children[pieces.primary] === this.first, 'the first child has a piece')
+    }
     if (!inode.linked) this.pieces.set(inode, pieces)
     const linked = this.self.inodes.find(gfid)
     if (linked !== undefined) this.pieces.set(linked, pieces)

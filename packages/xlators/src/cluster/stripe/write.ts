@@ -1,6 +1,7 @@
 /** writev and the fallocate family. */
 
 import {
+  assert,
   type ChangeReply,
   type Ctx,
   EMPTY_IATT,
@@ -114,6 +115,10 @@ function gather(
   { data, offset, loan }: FopArgs['writev'],
 ): { data: Buffer; loan: Loan | undefined } {
   const blocks = [...blocksOf(pieces, index, extent)]
+  const covered = blocks.every(
+    at => at.offset >= offset && at.offset + at.length <= offset + data.length,
+  )
+  assert(covered, 'a piece would get bytes from outside of the write')
   const slice = (block: Extent): Buffer =>
     data.subarray(block.offset - offset, block.offset - offset + block.length)
   if (blocks.length === 1) {
@@ -127,6 +132,7 @@ function gather(
     users += 1
   }
   const release = (): void => {
+    assert(users > 0, 'the buffer of a piece is released twice')
     if (--users === 0) set.buffers.give(memory)
   }
   return { data: memory.subarray(0, extent.length), loan: { keep, release } }

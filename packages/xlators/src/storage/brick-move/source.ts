@@ -3,7 +3,7 @@
  * one whenever the destination has been down.
  */
 
-import { type Clock, delay, haltOnAssertion, Mutex } from '@ashlar/core'
+import { assert, type Clock, delay, haltOnAssertion, Mutex } from '@ashlar/core'
 import type { Brick } from '../posix/brick.ts'
 import { Connection, type Send } from './connection.ts'
 import type { Gate } from './gate.ts'
@@ -103,7 +103,10 @@ export class Source {
         this.#gate.hold()
         while (this.#gate.changing > 0) await delay(this.#clock, 1)
         await session.seal()
-        if (this.#session === session) this.#state = 'sealed'
+        if (this.#session !== session) return
+        assert(this.#gate.changing === 0, 'a fop changes the source of a sealed move')
+        assert(session.drained, 'a move is sealed with changes that are not copied')
+        this.#state = 'sealed'
       })
     } catch (error) {
       this.#fail(session, error)
