@@ -57,6 +57,7 @@ export interface Ctx {
   readonly lazy: boolean
 }
 
+/** A brick that serves clients throttles the reads of the other priorities. */
 export type Priority = 'client' | 'heal' | 'rebalance'
 
 /** Times that an operation sets, from the credential of protocol version 3 (MDATA flags). */

@@ -27,6 +27,7 @@ import { utime } from './features/utime/index.ts'
 import { movablePosix } from './storage/brick-move/index.ts'
 
 export * from './cluster/shared/heal/healer.ts'
+export { Crawler, type Subdirectory, type Visit } from './crawl/crawler.ts'
 export { rebalancerOf } from './cluster/rebalancer.ts'
 export type * from './cluster/distribute/rebalance/job.ts'
 export type { Rebalancer } from './cluster/distribute/rebalance/rebalancer.ts'

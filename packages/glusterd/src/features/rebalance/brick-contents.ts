@@ -1,11 +1,12 @@
 /** Reads what a local brick holds, directly from its directory, for the checks of remove-brick. */
 
-import type { Stats } from 'node:fs'
-import { lstat, opendir, stat, statfs } from 'node:fs/promises'
+import { constants, type Stats } from 'node:fs'
+import { lstat, open, opendir, stat, statfs } from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import { type Clock, hasLinktoMode } from '@ashlar/core'
 import { lgetxattr } from '@ashlar/sys'
+import { Crawler, type Subdirectory, type Visit } from '@ashlar/xlators'
 import type { ReplyOf } from '../../pool/transport/procedure.ts'
 import { BRICK_SPACE, LEFTOVERS } from './procedures.ts'
 
@@ -17,7 +18,10 @@ const HANDLES = '.glusterfs'
 const SECTOR_BYTES = 512
 
 interface BrickFile {
+  /** From the top of the walk. */
   readonly path: string
+  /** A short path to the file, valid during the call. */
+  readonly place: string
   readonly stats: Stats
 }
 
@@ -27,16 +31,14 @@ export async function leftoverFiles(bricks: readonly string[]): Promise<ReplyOf<
   for (const brick of bricks) {
     try {
       await stat(`${brick}/${HANDLES}`)
-      for await (const name of leftoversOf(brick)) {
-        if (files.size === LISTED_FILES_MAX) return { files: [...files], more: true }
-        files.add(name)
-      }
+      await findLeftovers(brick, name => files.add(name).size <= LISTED_FILES_MAX)
     } catch (error) {
       const { message } = error as Error
       throw new ManagementError('BRICK_MISMATCH', `Brick ${brick} cannot be read: ${message}`)
     }
+    if (files.size > LISTED_FILES_MAX) break
   }
-  return { files: [...files], more: false }
+  return { files: [...files].slice(0, LISTED_FILES_MAX), more: files.size > LISTED_FILES_MAX }
 }
 
 export async function brickSpace(
@@ -49,52 +51,83 @@ export async function brickSpace(
     statfs(brick),
   ])
   const space = { filesystem: String(dev), bytesTotal: blocks * bsize, bytesFree: bavail * bsize }
+  if (!measure) return { ...space, bytesUsed: 0 }
   let bytesUsed = 0
   const deadline = clock.monotonic() + MEASURE_MS_MAX
-  for await (const { stats } of measure ? walk(brick, isUserEntry) : []) {
-    if (clock.monotonic() > deadline) return { ...space, bytesUsed: (blocks - bfree) * bsize }
+  const complete = await walk(brick, isUserEntry, ({ stats }) => {
     // One of the links is the gfid handle.
     bytesUsed += (stats.blocks * SECTOR_BYTES) / Math.max(1, stats.nlink - 1)
-  }
-  return { ...space, bytesUsed }
+    return clock.monotonic() <= deadline
+  })
+  return { ...space, bytesUsed: complete ? bytesUsed : (blocks - bfree) * bsize }
 }
 
-/** A walk by name can miss a file that is renamed meanwhile. Its gfid handle does not move. */
-async function* leftoversOf(brick: string): AsyncGenerator<string> {
+/**
+ * Calls `found` until it returns false. A walk by name can miss a file that is renamed meanwhile.
+ * Its gfid handle does not move.
+ */
+async function findLeftovers(brick: string, found: (name: string) => boolean): Promise<void> {
   let named = false
-  for await (const file of walk(brick, isUserEntry)) {
-    if (isLinkto(file)) continue
+  await walk(brick, isUserEntry, file => {
+    if (isLinkto(file)) return true
     named = true
-    yield file.path.slice(brick.length)
-  }
+    return found(file.path)
+  })
   if (named) return
-  for await (const file of walk(`${brick}/${HANDLES}`, name => /^[0-9a-f]{2}$/.test(name))) {
+  const isFanOut = (name: string): boolean => /^[0-9a-f]{2}$/.test(name)
+  await walk(`${brick}/${HANDLES}`, isFanOut, file => {
     // The handle of a directory is a symbolic link with one link.
-    const isHandle = /^[0-9a-f]{2}$/.test(basename(dirname(file.path))) && file.stats.nlink > 1
-    if (isHandle && !isLinkto(file)) yield `<gfid:${basename(file.path)}>`
-  }
+    const isHandle = isFanOut(basename(dirname(file.path))) && file.stats.nlink > 1
+    return !isHandle || isLinkto(file) || found(`<gfid:${basename(file.path)}>`)
+  })
 }
 
 function isUserEntry(name: string): boolean {
   return name !== HANDLES && !name.startsWith(`${HANDLES}-`)
 }
 
-function isLinkto({ path, stats }: BrickFile): boolean {
-  return hasLinktoMode(stats) && typeof lgetxattr(path, LINKTO_KEY) !== 'number'
+function isLinkto({ place, stats }: BrickFile): boolean {
+  return hasLinktoMode(stats) && typeof lgetxattr(place, LINKTO_KEY) !== 'number'
 }
 
-/** Everything but directories. `admits` filters the entries of the top directory. */
-async function* walk(
-  directory: string,
-  admits: (name: string) => boolean = () => true,
-): AsyncGenerator<BrickFile> {
-  for await (const entry of (await opendir(directory).catch(unlessDeleted)) ?? []) {
-    if (!admits(entry.name)) continue
-    const path = `${directory}/${entry.name}`
-    const stats = entry.isDirectory() ? undefined : await lstat(path).catch(unlessDeleted)
-    if (entry.isDirectory() || stats?.isDirectory() === true) yield* walk(path)
-    else if (stats !== undefined) yield { path, stats }
+/**
+ * Calls `onFile` for everything but directories. Returns false as soon as that does. `admits`
+ * filters the entries of the top directory.
+ */
+async function walk(
+  top: string,
+  admits: (name: string) => boolean,
+  onFile: (file: BrickFile) => boolean,
+): Promise<boolean> {
+  let stopped = false
+  const visit = async (
+    at: string,
+    names: readonly string[],
+  ): Promise<Visit<string> | undefined> => {
+    // Entries are reached through the open directory, because their paths can exceed PATH_MAX.
+    const directory = await open(at, constants.O_DIRECTORY).catch(unlessDeleted)
+    if (directory === undefined) return undefined
+    const here = `/proc/self/fd/${directory.fd}`
+    const subdirectories: Subdirectory<string>[] = []
+    try {
+      for await (const entry of (await opendir(here).catch(unlessDeleted)) ?? []) {
+        const { name } = entry
+        if (names.length === 0 && !admits(name)) continue
+        const place = `${here}/${name}`
+        const stats = entry.isDirectory() ? undefined : await lstat(place).catch(unlessDeleted)
+        if (entry.isDirectory() || stats?.isDirectory() === true) subdirectories.push([name, place])
+        else if (stats !== undefined)
+          stopped = !onFile({ path: `/${[...names, name].join('/')}`, place, stats })
+        if (stopped) break
+      }
+    } catch (error) {
+      await directory.close()
+      throw error
+    }
+    return { subdirectories, leave: () => directory.close() }
   }
+  await new Crawler({ visit, stopped: () => stopped }).run(top)
+  return !stopped
 }
 
 function unlessDeleted(error: NodeJS.ErrnoException): undefined {

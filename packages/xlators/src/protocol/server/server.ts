@@ -29,8 +29,8 @@ import {
   handshakeProgram,
   type RequestOf,
 } from '@ashlar/wire'
+import { type Throttle, throttleOf } from '../../crawl/throttle.ts'
 import { keepaliveOf } from '../keepalive.ts'
-import { RebalancePacer } from './rebalance-pacer.ts'
 import { admit, type AdmissionSettings, setvolumeReply } from './admission.ts'
 import { refusal } from './authentication.ts'
 import { Brick } from './brick.ts'
@@ -73,6 +73,8 @@ const UNSUPPORTED: Failure = Object.freeze(failure(Errno.EOPNOTSUPP))
 const IN_FLIGHT_DEFAULT = 256
 /** Maximum record size before SETVOLUME, whose dict takes a few KiB and stays in memory. */
 const UNTRUSTED_RECORD_BYTES_MAX = 32 * 1024
+/** The reads by which background work is throttled. */
+const THROTTLED: ReadonlySet<unknown> = new Set([P.READ, P.RCHECKSUM, P.READDIR, P.READDIRP])
 
 const CONNECTIONS_MAX = 16_384
 /** Shares of the open file limit. The rest is for the brick's temporary descriptors. */
@@ -95,7 +97,7 @@ export class Server implements ServingXlator {
   /** Incremented by each reconfiguration: the rules can change while a name is being resolved. */
   #rulesVersion = 0
   readonly #callers: Callers
-  readonly #pacer: RebalancePacer
+  readonly #throttle: Throttle
   readonly #defaultLruLimit: number
   #address: Address | undefined
 
@@ -104,7 +106,7 @@ export class Server implements ServingXlator {
     this.#bricks = new Map(self.children.map(child => [child.name, new Brick(self, child)]))
     this.#hosts = new HostMatcher(self.env)
     this.#callers = new Callers(self.env, self.options)
-    this.#pacer = new RebalancePacer(self.env.clock)
+    this.#throttle = throttleOf(self)
     this.#defaultLruLimit = self.inodes.lruLimit
     this.#applyLruLimit()
     const limit = self.options['rpc.outstanding-rpc-limit']
@@ -259,9 +261,9 @@ export class Server implements ServingXlator {
     const { session, brick } = client
     const run = (ctx: Ctx): Promise<object> =>
       handler({ brick, session, ctx, args: call.args as never })
-    if (call.row === P.READ && session.isRebalance) {
-      const { size } = call.args as { size: number }
-      this.#run(call, session, false, ctx => this.#pacer.turn(size).then(() => run(ctx)))
+    if (session.priorityOf(call.credential) !== 'client' && THROTTLED.has(call.row)) {
+      const { size, length = size } = call.args as { size: number; length?: number }
+      this.#run(call, session, false, ctx => this.#throttle.turn(length).then(() => run(ctx)))
     } else if (call.row === P.IPC) {
       this.#run(call, session, false, ctx => run(ctx).then(reply => this.#withRules(reply)))
     } else this.#run(call, session, BLOCKING.has(call.row), run)
@@ -303,7 +305,7 @@ export class Server implements ServingXlator {
     waits: boolean,
     run: (ctx: Ctx) => Promise<object>,
   ): void {
-    if (!session.isRebalance) this.#pacer.clientSeen = true
+    if (session.priorityOf(call.credential) === 'client') this.#throttle.clientSeen = true
     if (waits) {
       if (
         session.waiting >= WAITING_LOCKS_MAX ||

@@ -20,6 +20,11 @@ import type { Applicant } from './authentication.ts'
 import { FdTable, type FilesShare } from './fd-table.ts'
 import { ReadBudget } from './read-budget.ts'
 
+const BACKGROUND_PROCESSES: ReadonlyMap<string, Priority> = new Map([
+  ['rebalance', 'rebalance'],
+  ['glustershd', 'heal'],
+])
+
 export class Session {
   readonly connection: ServerConnection
   /** The client's `process-uuid`: `Ctx.client` of everything it does. */
@@ -32,7 +37,8 @@ export class Session {
   readonly rootGfid: Gfid | undefined
   /** From SETVOLUME, for `volume status clients`. */
   readonly processName: string
-  readonly isRebalance: boolean
+  /** Of all requests of a background process, some of which have no special pid. */
+  readonly #priority: Priority | undefined
   readonly version: string
   readonly opVersion: number
   /** The client presented the volume's user name and password. */
@@ -68,7 +74,7 @@ export class Session {
     this.applicant = options.applicant
     this.rootGfid = options.rootGfid
     this.processName = options.processName
-    this.isRebalance = options.processName === 'rebalance'
+    this.#priority = BACKGROUND_PROCESSES.get(options.processName)
     this.version = options.version
     this.opVersion = options.opVersion
     this.trusted = options.trusted
@@ -108,6 +114,10 @@ export class Session {
     else this.#idleActions.push(action)
   }
 
+  priorityOf({ pid }: Credential): Priority {
+    return this.#priority ?? priorityOf(pid)
+  }
+
   /** The context of a request, which runs as `identity`. */
   ctx(credential: Credential, { uid, gid, groups }: Identity): Ctx {
     const { pid, sec, nsec, flags } = credential
@@ -123,7 +133,7 @@ export class Session {
       client: this.client,
       time,
       signal: this.#signal,
-      priority: priorityOf(pid),
+      priority: this.priorityOf(credential),
       lazy: false,
     }
   }

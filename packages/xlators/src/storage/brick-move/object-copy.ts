@@ -2,6 +2,7 @@
 
 import { type ByteRange, type Gfid, gfidText } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import type { Throttle } from '../../crawl/throttle.ts'
 import { extentsOf, type Seeker } from '../../extents.ts'
 import { seekIn } from '../posix/allocate.ts'
 import { type Brick, isRegular } from '../posix/brick.ts'
@@ -18,6 +19,7 @@ export interface ObjectCopy {
   readonly change: DataChange
   /** The destination probably has the data: send only chunks whose checksums differ. */
   readonly compare?: boolean
+  readonly throttle?: Throttle | undefined
   readonly progress?: (bytes: number) => void
 }
 
@@ -58,6 +60,7 @@ export async function copyObject(brick: Brick, send: Send, copy: ObjectCopy): Pr
       else copy.progress?.(length)
       if (kind === 'hole') holes.push([offset, length])
       if (kind !== 'data') continue
+      await copy.throttle?.turn(length)
       const buffer = Buffer.allocUnsafe(length)
       const count = must<number>(await sys.preadFully(fd, buffer, offset), `read ${object.path}`)
       const data = buffer.subarray(0, count)

@@ -5,8 +5,10 @@
  */
 
 import { setImmediate } from 'node:timers/promises'
-import { decodeName, type Gfid, gfidText, NULL_GFID, ROOT_GFID } from '@ashlar/core'
+import { assert, decodeName, type Gfid, gfidText, NULL_GFID, ROOT_GFID } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { Crawler, type Subdirectory, type Visit } from '../../crawl/crawler.ts'
+import { throttleOf } from '../../crawl/throttle.ts'
 import { type Brick, isRegular } from '../posix/brick.ts'
 import { PendingChanges, type DataChange } from './pending-changes.ts'
 import type { Send } from './connection.ts'
@@ -40,6 +42,15 @@ interface Found extends Entry {
   readonly stat?: sys.Stat
 }
 
+/** A crawl or a replay. */
+interface Pass {
+  /** Receives the directories that have to be crawled. */
+  readonly subdirectories: Subdirectory<Gfid>[]
+  /** The changes that are about to be replayed. Files that are copied whole are removed. */
+  readonly logged?: Map<Gfid, DataChange>
+  readonly throttled?: boolean
+}
+
 export class Session {
   pending = new PendingChanges()
   files = 0
@@ -48,11 +59,12 @@ export class Session {
   currentFile = ''
   readonly #brick: Brick
   readonly #send: Send
-  /** Directories that are still to be crawled. */
+  /** The trees that are still to be crawled: the root, and those that a replay has found. */
   readonly #directories: Gfid[] = [ROOT_GFID]
   /** Directories and large files that this session has compared, or queued. */
   readonly #verified = new Set<Gfid>()
   #trustedBefore = 0
+  #inRound = false
 
   constructor(brick: Brick, send: Send) {
     this.#brick = brick
@@ -70,11 +82,17 @@ export class Session {
 
   /** Copies everything that has changed so far, or was never copied. */
   async round(): Promise<void> {
-    await this.#crawlQueued()
-    await this.#replay()
-    await this.#crawlQueued()
-    // With changes outstanding, a staged object may be about to get a new entry.
-    while (this.drained && !(await this.#send('purge', {})));
+    assert(!this.#inRound, 'two rounds of a brick move overlap')
+    this.#inRound = true
+    try {
+      await this.#crawlQueued()
+      await this.#replay()
+      await this.#crawlQueued()
+      // With changes outstanding, a staged object may be about to get a new entry.
+      while (this.drained && !(await this.#send('purge', {})));
+    } finally {
+      this.#inRound = false
+    }
   }
 
   /** Shortens the sync that `seal` needs while clients are held. */
@@ -111,28 +129,34 @@ export class Session {
     this.total = total
   }
 
+  /** Only the first crawl is throttled. The copy of changes must be faster than the clients. */
   async #crawlQueued(): Promise<void> {
-    for (let gfid; (gfid = this.#directories.pop()) !== undefined; ) await this.#crawl(gfid)
+    for (let root; (root = this.#directories.pop()) !== undefined; ) {
+      const throttled = root === ROOT_GFID
+      await new Crawler<Gfid>({ visit: gfid => this.#visit(gfid, throttled) }).run(root)
+    }
   }
 
-  async #crawl(gfid: Gfid): Promise<void> {
+  async #visit(gfid: Gfid, throttled: boolean): Promise<Visit<Gfid> | undefined> {
     const directory = gfidText(gfid)
     const extra = new Set<string>()
     for (let first = 0; ; first = extra.size) {
       const page = await this.#send('names', { directory, first })
-      if (page === null) return
+      if (page === null) return undefined
       if (page.length === 0) break
       for (const name of page) extra.add(name)
     }
     const fd = directoryFd(this.#brick, gfid)
     if (fd === undefined) return void this.#verified.delete(gfid)
+    const subdirectories: Subdirectory<Gfid>[] = []
     for (const page of pagesOf(this.#brick, fdPath(fd))) {
       for (const name of page) extra.delete(name)
-      await this.#copyEntries(gfid, page)
+      await this.#copyEntries(gfid, page, { subdirectories, throttled })
       if (this.pending.size > REPLAY_RECORDS) await this.#replay()
     }
-    await this.#copyEntries(gfid, [...extra])
+    await this.#copyEntries(gfid, [...extra], { subdirectories, throttled })
     await copyObject(this.#brick, this.#send, { gfid, change: UNCHANGED })
+    return { subdirectories }
   }
 
   async #replay(): Promise<void> {
@@ -140,17 +164,16 @@ export class Session {
     this.pending = new PendingChanges()
     // An object that was created again has nothing in common with the one that was compared.
     for (const [gfid, { from }] of objects) if (from === 0) this.#verified.delete(gfid)
+    const subdirectories: Subdirectory<Gfid>[] = []
     for (const [directory, names] of entries)
-      await this.#copyEntries(directory, [...names], objects)
+      await this.#copyEntries(directory, [...names], { subdirectories, logged: objects })
+    for (const [, gfid] of subdirectories) this.#directories.push(gfid)
     await this.#copyAll([...objects].map(([gfid, change]) => ({ gfid, change })))
   }
 
-  /** Files that are copied whole are removed from `logged`, the changes that are about to be replayed. */
-  async #copyEntries(
-    parent: Gfid,
-    names: readonly string[],
-    logged?: Map<Gfid, DataChange>,
-  ): Promise<void> {
+  async #copyEntries(parent: Gfid, names: readonly string[], pass: Pass): Promise<void> {
+    const { subdirectories, logged } = pass
+    const throttle = pass.throttled === true ? throttleOf(this.#brick.self) : undefined
     for (let at = 0; at < names.length; at += ENTRIES_PER_COMMAND) {
       const found = this.#inspect(parent, names.slice(at, at + ENTRIES_PER_COMMAND))
       const entries = found.map(({ name, object }) => ({ name, object }))
@@ -169,7 +192,7 @@ export class Session {
         const large = stat.size > CHUNK_BYTES
         if (this.#verified.size === VERIFIED_MAX) this.#verified.clear()
         if (directory || large) this.#verified.add(gfid)
-        if (directory) this.#directories.push(gfid)
+        if (directory) subdirectories.push([name, gfid])
         if (directory || copies.has(gfid)) continue
         const existed = result.outcome === 'existed'
         const same = existed && stat.ctime < this.#trustedBefore && result.stamp === stampOf(stat)
@@ -180,7 +203,7 @@ export class Session {
           this.currentFile = path + name
         }
         const change = same ? UNCHANGED : WHOLE
-        copies.set(gfid, { gfid, change, compare: existed && large, progress })
+        copies.set(gfid, { gfid, change, compare: existed && large, progress, throttle })
       }
       await this.#copyAll([...copies.values()])
     }
@@ -188,6 +211,8 @@ export class Session {
 
   /** Rejects only when no copy is running any more. */
   async #copyAll(copies: readonly ObjectCopy[]): Promise<void> {
+    const distinct = new Set(copies.map(({ gfid }) => gfid)).size === copies.length
+    assert(distinct, 'an object is copied twice at a time, so old data could overwrite new data')
     const queue = copies.values()
     const worker = async (): Promise<void> => {
       for (const copy of queue) await copyObject(this.#brick, this.#send, copy)

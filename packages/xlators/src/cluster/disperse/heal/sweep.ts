@@ -10,6 +10,7 @@ import {
   ROOT_GFID,
   S_IFDIR,
 } from '@ashlar/core'
+import { Crawler, type Subdirectory, type Visit } from '../../../crawl/crawler.ts'
 import { only } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { Tally } from '../../shared/heal/daemon.ts'
@@ -76,24 +77,26 @@ function isTransient({ set, brick }: Sweep, gfid: Gfid): Promise<boolean> {
 }
 
 /** Finds damage that no index records, such as a file deleted from a brick. */
-export async function crawl(sweep: Sweep): Promise<void> {
+export function crawl(sweep: Sweep): Promise<void> {
   const { set, brick, tally, stopped } = sweep
-  const waiting: Gfid[] = [ROOT_GFID]
-  for (let gfid = waiting.pop(); gfid !== undefined && !stopped(); gfid = waiting.pop()) {
+  const visit = async (gfid: Gfid): Promise<Visit<Gfid>> => {
     await heal(sweep, gfid, true)
+    const subdirectories: Subdirectory<Gfid>[] = []
     const failed = await set.withInode(gfid, S_IFDIR, directory => {
       const reading = { set, child: set.child(brick), ctx: HEAL_CTX, directory, plus: true }
       return readDirectory(reading, async page => {
-        const stats = page.flatMap(({ stat }) => (stat && stat.gfid !== NULL_GFID ? [stat] : []))
-        await forEachConcurrently(stats, set.options['shd-max-threads'], async stat => {
-          if (stat.isDirectory) waiting.push(stat.gfid)
-          else if (!stopped()) await heal(sweep, stat.gfid, true)
+        await forEachConcurrently(page, set.options['shd-max-threads'], async ({ name, stat }) => {
+          if (stat === undefined || stat.gfid === NULL_GFID || stopped()) return
+          if (stat.isDirectory) subdirectories.push([name, stat.gfid])
+          else await heal(sweep, stat.gfid, true)
         })
         return !stopped()
       })
     })
     if (failed !== undefined) tally.failed += 1
+    return { subdirectories }
   }
+  return new Crawler({ visit, stopped }).run(ROOT_GFID)
 }
 
 async function heal(sweep: Sweep, gfid: Gfid, thorough: boolean): Promise<Outcome> {

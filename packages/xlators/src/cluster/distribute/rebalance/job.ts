@@ -55,7 +55,7 @@ export interface Checkpoint {
   readonly commitHash: number
   /** 0 fixes layouts and counts; each later pass migrates. */
   readonly pass: number
-  /** Path components of the last finished directory, in the order of walk.ts. */
+  /** The crawler's checkpoint. */
   readonly after: readonly string[] | null
   readonly tally: Tally
   readonly files: number

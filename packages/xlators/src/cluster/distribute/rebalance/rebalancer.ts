@@ -7,24 +7,18 @@
  */
 
 import { type Ctx, type Inode, inodeLoc, ROOT_CTX, SpecialPid } from '@ashlar/core'
+import { Crawler, type CrawlPath, type Visit } from '../../../crawl/crawler.ts'
 import { lookup } from '../lookup.ts'
 import { type Distribution, NO_TIMES } from '../volume.ts'
+import { healSubdirectories, listSubdirectories, openDirectory } from './directories.ts'
 import { FileMover } from './files.ts'
 import type { Checkpoint, RebalanceJob, RebalanceProgress, Tally } from './job.ts'
 import { awaitClients, fixedLayout, fixLayout, setCommitHash } from './layouts.ts'
 import { JobEnded, Retrier } from './retry.ts'
 import { MigrationError, must } from './steps.ts'
 import { addProblem, emptyTally, sumTallies } from './tally.ts'
-import {
-  compareToCheckpoint,
-  healSubdirectories,
-  listSubdirectories,
-  openDirectory,
-} from './walk.ts'
 
 const CTX: Ctx = { ...ROOT_CTX, pid: SpecialPid.DEFRAG, priority: 'rebalance', time: NO_TIMES }
-/** Directories whose files are being processed, or that are finished but follow one that is not. */
-const DIRECTORIES_MAX = 16
 const PASSES_MAX = 100
 /** For the estimate: a file costs about as much time as this many bytes of data. */
 const FILE_COST_BYTES = 1024 * 1024
@@ -36,11 +30,8 @@ export interface RebalancerDeps {
   readonly uncertainSets: () => string[]
 }
 
-interface Visit {
-  readonly path: readonly string[]
-  readonly tally: Tally
-  readonly done: Promise<void>
-}
+/** Returns a directory with a reference, or undefined if it was deleted. */
+type Open = () => Promise<Inode | undefined>
 
 export class Rebalancer {
   readonly #volume: Distribution
@@ -48,10 +39,11 @@ export class Rebalancer {
   readonly #stop = new AbortController()
   readonly #retrier: Retrier
   readonly #mover: FileMover
-  readonly #visits: Visit[] = []
+  /** Of the directories after the checkpoint. */
+  readonly #unfinished = new Set<Tally>()
   readonly #startedAt: number
   #pass: number
-  #after: readonly string[] | null
+  #crawler: Crawler<Open>
   /** Of the directories up to the checkpoint. */
   #tally: Tally
   #ending: Pick<RebalanceProgress, 'state' | 'reason' | 'seconds'> | undefined
@@ -69,7 +61,7 @@ export class Rebalancer {
     this.#mover.files = saved?.files ?? 0
     this.#mover.bytes = saved?.bytes ?? 0
     this.#pass = saved?.pass ?? 0
-    this.#after = saved?.after ?? null
+    this.#crawler = this.#crawlAfter(saved?.after ?? null)
     this.#tally = saved?.tally ?? emptyTally()
     this.#startedAt = volume.self.env.clock.monotonic() - (saved?.seconds ?? 0) * 1000
   }
@@ -83,7 +75,7 @@ export class Rebalancer {
     } catch (error) {
       const stopped = this.#stop.signal.aborted
       this.#stop.abort()
-      await Promise.allSettled(this.#visits.map(({ done }) => done))
+      await this.#crawler.settled()
       if (!(error instanceof JobEnded)) throw error
       const seconds = this.#seconds
       this.#ending = stopped
@@ -100,12 +92,12 @@ export class Rebalancer {
   get checkpoint(): Checkpoint {
     const { files, bytes } = this.#mover
     const { commitHash } = this.#job
-    const position = { pass: this.#pass, after: this.#after, tally: this.#tally }
+    const position = { pass: this.#pass, after: this.#crawler.checkpoint, tally: this.#tally }
     return { commitHash, ...position, files, bytes, seconds: this.#seconds }
   }
 
   get progress(): RebalanceProgress {
-    const tally = this.#visits.reduce((sum, visit) => sumTallies(sum, visit.tally), this.#tally)
+    const tally = [...this.#unfinished].reduce(sumTallies, this.#tally)
     const { scanned, failures, skipped, problems } = tally
     const { files } = this.#mover
     const bytes = this.#mover.bytes + this.#mover.bytesInFlight
@@ -160,13 +152,12 @@ export class Rebalancer {
     const { root } = this.#volume.self.inodes
     for (;;) {
       if (this.#pass > 0) this.#baseline ??= { at: this.#seconds, work: this.#work }
-      const resumed = this.#after !== null
+      const resumed = this.#crawler.checkpoint !== null
       const moved = this.#mover.files
-      await this.#walk([], async () => {
+      await this.#crawler.run(async () => {
         await must('lookup', lookup(this.#volume, CTX, { loc: inodeLoc(root) }))
         return root
       })
-      while (this.#visits.length > 0) await this.#finishOldest()
       this.#mover.flushLinks(this.#tally)
       const drained = !resumed && this.#mover.files === moved
       const last = { 'fix-layout': 0, rebalance: 1, 'remove-brick': drained ? 1 : PASSES_MAX }[kind]
@@ -176,38 +167,37 @@ export class Rebalancer {
       const scanned = this.#pass === 0 ? 0 : this.#mover.files
       this.#tally = { ...emptyTally(), filesFound, bytesFound, scanned }
       this.#pass += 1
-      this.#after = null
+      this.#crawler = this.#crawlAfter(null)
     }
   }
 
-  /** `open` returns the directory at `path` with a reference, or undefined if it was deleted. */
-  async #walk(path: readonly string[], open: () => Promise<Inode | undefined>): Promise<void> {
+  #crawlAfter(after: CrawlPath | null): Crawler<Open> {
+    return new Crawler({ after, visit: (open, path, done) => this.#visit(open, path, done) })
+  }
+
+  async #visit(open: Open, path: CrawlPath, done: boolean): Promise<Visit<Open> | undefined> {
     const volume = this.#volume
-    const position = compareToCheckpoint(path, this.#after)
-    if (position < 0) return
     const opened = await this.#retrier.run(async requireStable => {
       const directory = await open()
       if (directory === undefined) return undefined
       try {
         const names = await listSubdirectories(volume, CTX, directory)
         requireStable()
-        if (position > 0) await this.#fixLayout(directory, names)
+        if (!done) await this.#fixLayout(directory, names)
         return { directory, names }
       } catch (error) {
         volume.self.inodes.unref(directory)
         throw error
       }
     })
-    if (opened === undefined) return
-    if (opened instanceof MigrationError) return this.#visit(path, () => Promise.resolve(opened))
+    if (opened === undefined) return undefined
+    if (opened instanceof MigrationError)
+      return { subdirectories: [], ...this.#start(path, () => Promise.resolve(opened)) }
     const { directory, names } = opened
-    try {
-      if (position > 0) await this.#visit(path, tally => this.#processFiles(directory, tally))
-      for (const name of names) {
-        await this.#walk([...path, name], () => openDirectory(volume, CTX, directory, name))
-      }
-    } finally {
-      volume.self.inodes.unref(directory)
+    return {
+      subdirectories: names.map(name => [name, () => openDirectory(volume, CTX, directory, name)]),
+      leave: () => volume.self.inodes.unref(directory),
+      ...(done ? {} : this.#start(path, tally => this.#processFiles(directory, tally))),
     }
   }
 
@@ -236,28 +226,23 @@ export class Rebalancer {
     }
   }
 
-  /** Starts the work on a directory. Waits only while too many others are unfinished. */
-  async #visit(
-    path: readonly string[],
-    work: (tally: Tally) => Promise<MigrationError | void>,
-  ): Promise<void> {
+  /** Starts the work on a directory, with a tally of its own until the checkpoint passes it. */
+  #start(
+    path: CrawlPath,
+    action: (tally: Tally) => Promise<MigrationError | void>,
+  ): Pick<Visit<Open>, 'work' | 'finished'> {
     const tally = emptyTally()
-    const done = work(tally).then(error => {
+    this.#unfinished.add(tally)
+    const work = action(tally).then(error => {
       if (error === undefined) return
       const problem = { path: `/${path.join('/')}`, reason: error.message }
       this.#volume.self.env.log.warning('directory failed', problem)
       addProblem(tally, { ...problem, outcome: 'failed' })
     })
-    done.catch(() => undefined)
-    this.#visits.push({ path, tally, done })
-    if (this.#visits.length >= DIRECTORIES_MAX) await this.#finishOldest()
-  }
-
-  async #finishOldest(): Promise<void> {
-    const [oldest] = this.#visits as [Visit]
-    await oldest.done
-    this.#visits.shift()
-    this.#tally = sumTallies(this.#tally, oldest.tally)
-    this.#after = oldest.path
+    const finished = (): void => {
+      this.#unfinished.delete(tally)
+      this.#tally = sumTallies(this.#tally, tally)
+    }
+    return { work, finished }
   }
 }

@@ -6,6 +6,7 @@
  */
 
 import { forEachConcurrently, type Gfid, gfidText, ROOT_GFID, S_IFDIR } from '@ashlar/core'
+import { Crawler, type Subdirectory, type Visit } from '../../../crawl/crawler.ts'
 import type { Tally } from '../../shared/heal/daemon.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { ANONYMOUS_INODE_PREFIX } from './anonymous-inode.ts'
@@ -19,24 +20,20 @@ import type { Sweeper } from './sweep.ts'
 /** Crawls by the listing of brick `index`. */
 export async function crawl(sweeper: Sweeper, index: number, tally: Tally): Promise<void> {
   await healOne(sweeper, ROOT_GFID, tally)
-  // Depth first, so that only the siblings along one path are queued.
-  const waiting: Gfid[] = [ROOT_GFID]
-  for (let gfid = waiting.pop(); gfid !== undefined; gfid = waiting.pop()) {
-    if (sweeper.stopped()) return
-    waiting.push(...(await crawlDirectory(sweeper, index, gfid, tally)))
-  }
+  const visit = (gfid: Gfid): Promise<Visit<Gfid>> => crawlDirectory(sweeper, index, gfid, tally)
+  await new Crawler({ visit, stopped: sweeper.stopped }).run(ROOT_GFID)
 }
 
-/** Heals one directory's entries; returns its subdirectories. */
+/** Heals one directory's entries. */
 async function crawlDirectory(
   sweeper: Sweeper,
   index: number,
   gfid: Gfid,
   tally: Tally,
-): Promise<Gfid[]> {
+): Promise<Visit<Gfid>> {
   const { set } = sweeper
   const job = new HealJob(set, gfid, S_IFDIR, set.up)
-  const directories: Gfid[] = []
+  const subdirectories: Subdirectory<Gfid>[] = []
   try {
     const { ctx, inode: directory } = job
     const failed = await readDirectory(
@@ -50,7 +47,7 @@ async function crawlDirectory(
           const found = await crawlName(sweeper, job, name, tally)
           if (found === undefined) return
           await healOne(sweeper, found.gfid, tally)
-          if (found.directory) directories.push(found.gfid)
+          if (found.directory) subdirectories.push([name, found.gfid])
         })
         return !sweeper.stopped()
       },
@@ -65,7 +62,7 @@ async function crawlDirectory(
   } finally {
     job.end()
   }
-  return directories
+  return { subdirectories }
 }
 
 /** Heals the name if the bricks disagree on it; returns the inode that it refers to. */

@@ -1,9 +1,10 @@
 /**
- * RebalancePacer: makes rebalance yield to clients. Every migration reads its file, so spacing the
- * reads bounds all its load. A brick that serves no client does not delay them.
+ * Throttle: makes a brick's background work yield to its clients. Heals, rebalance and the brick
+ * move read all that they crawl or copy, so spacing their reads bounds their load. A brick that
+ * serves no client does not delay them.
  */
 
-import { type Clock, delay } from '@ashlar/core'
+import { type Clock, delay, type InodeTable, type XlatorSelf } from '@ashlar/core'
 
 /** Clients count as active for this long after a request of theirs was noticed. */
 const ACTIVE_MS = 200
@@ -11,7 +12,7 @@ const ACTIVE_MS = 200
 const BYTES_PER_MS = (128 * 1024 * 1024) / 1000
 const READ_MS_MIN = 2
 
-export class RebalancePacer {
+export class Throttle {
   /** Set by every request of a client, which is cheaper than reading the clock. */
   clientSeen = false
   readonly #clock: Clock
@@ -22,7 +23,7 @@ export class RebalancePacer {
     this.#clock = clock
   }
 
-  /** Resolves when a rebalance process may read `bytes`. */
+  /** Resolves when background work may read `bytes`. */
   turn(bytes: number): Promise<void> {
     const now = this.#clock.monotonic()
     if (this.clientSeen) this.#activeUntil = now + ACTIVE_MS
@@ -32,4 +33,13 @@ export class RebalancePacer {
     this.#nextReadAt = at + Math.max(READ_MS_MIN, bytes / BYTES_PER_MS)
     return at === now ? Promise.resolve() : delay(this.#clock, at - now)
   }
+}
+
+const throttles = new WeakMap<InodeTable, Throttle>()
+
+/** The throttle that all translators of a brick share. */
+export function throttleOf({ inodes, env }: Pick<XlatorSelf, 'inodes' | 'env'>): Throttle {
+  const throttle = throttles.get(inodes) ?? new Throttle(env.clock)
+  throttles.set(inodes, throttle)
+  return throttle
 }
