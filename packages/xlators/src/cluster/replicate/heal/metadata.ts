@@ -121,7 +121,8 @@ export function planMetadata(
   let sources = witness === undefined ? direction.sources : only(witness)
   // A source that does not blame the sinks may have been filled from one by a partial heal.
   const accusers = sources & accusersOf(ChangeKind.METADATA, logsOf(replicas), direction.sinks)
-  const source = first(accusers === NO_CHILDREN ? sources : accusers)
+  const differ = accusers !== NO_CHILDREN && attributesDiffer(replicas, sources)
+  const source = first(differ ? accusers : sources)
   const own = replicas[source] as Replica
   for (const index of indices(without(sources, only(source)))) {
     const other = replicas[index] as Replica
