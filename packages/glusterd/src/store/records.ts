@@ -49,7 +49,12 @@ const peerRecord = z.object({
   joined: z.number().int(),
   fingerprint: z.string().optional(),
 })
-const volumeRecord = z.object({ info: lines, bricks: z.array(lines), offline: z.array(z.string()) })
+const volumeRecord = z.object({
+  info: lines,
+  bricks: z.array(lines),
+  offline: z.array(z.string()),
+  healGeneration: z.number().int().optional(),
+})
 const operationRecord = z.object({
   id: z.string(),
   owner: z.string(),
@@ -144,6 +149,7 @@ function volumeText(volume: Volume): string {
       info: volumeLines(volume),
       bricks: volume.bricks.map(brick => brickLines({ ...brick, port: 0, fsid: '0' })),
       offline: volume.bricks.filter(brick => brick.offline === true).map(brick => brick.id),
+      healGeneration: volume.healGeneration,
     })
     volumeTexts.set(volume, text)
   }
@@ -153,6 +159,7 @@ function volumeText(volume: Volume): string {
 function parseVolume(name: string, text: string): Volume {
   const record = parse(volumeRecord, `vols/${name}`, text)
   const volume = volumeFromLines(name, record.info, (_file, index) => record.bricks[index] ?? [])
+  if (record.healGeneration !== undefined) volume.healGeneration = record.healGeneration
   for (const brick of volume.bricks) {
     if (brickFileName(brick).includes('/')) throw new StoreError(`volume ${name}: bad host name`)
     if (record.offline.includes(brick.id)) brick.offline = true

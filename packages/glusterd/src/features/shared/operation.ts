@@ -110,7 +110,7 @@ async function complete(
     if (oldFiles !== undefined) notices.push(oldFilesNotice(brick, oldFiles))
     return { ...brick, ...place }
   })
-  const pending = { ...request.pending, bricks }
+  let pending: Volume = { ...request.pending, bricks }
   const advance = (phase: Operation['phase'], pauseHeal: boolean): Promise<Applied> =>
     commitStep(context, operation, definition =>
       withOperation(definition, { ...operation, pending, phase, pauseHeal }),
@@ -129,6 +129,14 @@ async function complete(
       // removed brick, and clears it. The new replica would then stay empty.
       const adds = pending.bricks.length > (current?.bricks.length ?? 0)
       pauseHeal = outlives || adds
+      if (pauseHeal && unconfirmed.length > 0) {
+        // The daemons of unreachable servers cannot be paused, so the bricks must reject them.
+        const healGeneration = (pending.healGeneration ?? 0) + 1
+        pending = { ...pending, healGeneration }
+        await commitStep(context, operation, definition =>
+          withVolume(definition, { ...context.find(name), healGeneration }),
+        )
+      }
       if (pauseHeal) await advance('marking', true)
       const question = { kind: 'mark-empty', bricks: required.map(({ id }) => id) } as const
       await context.healProgram.run(pendingVolfileId(name), question)

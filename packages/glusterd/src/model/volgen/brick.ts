@@ -105,11 +105,16 @@ function setServer(server: NodeDraft, volume: Volume, path: string): void {
   const family = options.get('transport.address-family')
   if (family !== undefined) server.set('transport.address-family', family)
   setLogin(server, volume, path)
+  setHealGeneration(server, volume)
   const sslAllow = options.get('auth.ssl-allow')
   if (sslAllow !== undefined) server.set(`auth.login.${path}.ssl-allow`, sslAllow)
   server.set(`auth.addr.${path}.allow`, options.get('auth.allow') ?? '*')
   const reject = options.get('auth.reject')
   if (reject !== undefined) server.set(`auth.addr.${path}.reject`, reject)
+}
+
+export function setHealGeneration(node: NodeDraft, { healGeneration }: Volume): void {
+  if (healGeneration !== undefined) node.set('heal-generation', healGeneration)
 }
 
 /** The volume's own credentials, by which trusted clients are known. */

@@ -12,7 +12,7 @@ import {
   translatorPrefix,
   type Volume,
 } from '../volume/volume.ts'
-import { setLogin } from './brick.ts'
+import { setHealGeneration, setLogin } from './brick.ts'
 import { GraphDraft, type NodeDraft } from './draft.ts'
 import { setIoStats } from './io-stats.ts'
 import { isOn } from './switches.ts'
@@ -96,6 +96,7 @@ export function healVolfile(volume: Volume): string | undefined {
   if (setWidth(volume) === 1) return undefined
   const graph = new GraphDraft()
   addClients(graph, volume, 'trusted')
+  for (const client of graph.nodes) setHealGeneration(client, volume)
   const sets = addSets(graph, volume)
   const { options } = volume
   for (const set of sets) {

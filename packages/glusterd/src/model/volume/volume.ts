@@ -70,6 +70,8 @@ export interface Volume {
   /** Lines of `info` that are preserved but not interpreted (geo-replication, snapshots). */
   extra: [string, string][]
   bricks: Brick[]
+  /** Raised when bricks come in while a server is unreachable. Bricks reject older self-heal daemons. */
+  healGeneration?: number
 }
 
 export function isReplicated({ kind }: Pick<Volume, 'kind'>): boolean {

@@ -1,6 +1,7 @@
 /** Options of protocol/client. All volfile options are also sent to the brick in SETVOLUME. */
 
 import { defineOptions } from '@ashlar/core'
+import { healGenerationOptions } from '../heal-generation.ts'
 import { keepaliveOptions } from '../keepalive.ts'
 import { tlsOptions } from '../tls.ts'
 
@@ -19,6 +20,7 @@ export const clientOptions = defineOptions({
   },
   ...keepaliveOptions,
   ...tlsOptions,
+  ...healGenerationOptions,
   // Off by default: the ping timeout detects a dead brick sooner.
   'transport.tcp-user-timeout': { ...keepaliveOptions['transport.tcp-user-timeout'], default: '0' },
   'ping-timeout': {

@@ -5,6 +5,7 @@
 
 import { Dict, type XlatorSelf } from '@ashlar/core'
 import { fopProgram } from '@ashlar/wire'
+import { HEAL_GENERATION } from '../heal-generation.ts'
 import type { ClientOptions } from './options.ts'
 
 /** The GlusterFS release and op-version that the client announces. */
@@ -25,6 +26,7 @@ export function setvolumeRequest(self: XlatorSelf<ClientOptions>, reconnects: nu
     .setInt('fops-version', fopProgram.number)
   if (volumeId !== undefined) dict.setString('volume-id', volumeId)
   if (process.subdirectory !== undefined) dict.setString('subdir-mount', process.subdirectory)
+  if (process.name === 'glustershd') dict.setString(HEAL_GENERATION, '0')
   for (const [key, value] of self.texts) dict.setString(key, value)
   return dict
 }

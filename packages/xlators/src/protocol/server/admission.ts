@@ -16,6 +16,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { fopProgram } from '@ashlar/wire'
+import { healGenerationOf, isOutdatedHealer, OUTDATED_HEALER } from '../heal-generation.ts'
 import { type AuthSettings, hasPassword, refusal } from './authentication.ts'
 import type { Brick } from './brick.ts'
 import { EntryLoc, InodeLoc } from './brick-loc.ts'
@@ -29,6 +30,7 @@ const SUBDIRECTORY_DEPTH_MAX = 256
 export interface AdmissionSettings extends AuthSettings {
   readonly bricks: ReadonlyMap<string, Brick>
   readonly volumeId: string | undefined
+  readonly healGeneration: number
   /** False while the brick's own stack is down. */
   readonly childUp: (brick: Subvolume) => boolean
   /** The limit on open files, shared by all clients. */
@@ -75,9 +77,12 @@ export async function admit(
   const subdirectory = asked.getString('subdir-mount') ?? ''
   const username = asked.getString('username')
   const password = asked.getString('password')
-  const applicant = { address: connection.remote, username, password, subdirectory }
+  const healGeneration = healGenerationOf(asked)
+  const applicant = { address: connection.remote, username, password, subdirectory, healGeneration }
   const why = await refusal(name, applicant, settings)
   if (why !== undefined) return refuse(Errno.EACCES, why)
+  if (isOutdatedHealer(healGeneration, settings.healGeneration))
+    return refuse(Errno.EAGAIN, OUTDATED_HEALER)
   const root = await rootOf(brick, subdirectory)
   if (typeof root !== 'string') {
     return refuse(root.errno, rootErrorMessage(subdirectory, root.errno))

@@ -16,6 +16,8 @@ export interface Applicant {
   readonly password: string | undefined
   /** The subdirectory to mount; '' for the whole volume. */
   readonly subdirectory: string
+  /** Sent only by self-heal daemons. */
+  readonly healGeneration?: number | undefined
 }
 
 export interface AuthSettings {

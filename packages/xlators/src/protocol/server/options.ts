@@ -1,6 +1,7 @@
 /** Options of protocol/server. Per-brick keys (`auth.addr.<brick>.allow` …) are read as texts. */
 
 import { defineOptions } from '@ashlar/core'
+import { healGenerationOptions } from '../heal-generation.ts'
 import { keepaliveOptions } from '../keepalive.ts'
 import { tlsOptions } from '../tls.ts'
 
@@ -16,6 +17,7 @@ export const serverOptions = defineOptions({
   'transport.socket.listen-path': { kind: 'path', doc: 'Unix socket to listen on instead.' },
   ...keepaliveOptions,
   ...tlsOptions,
+  ...healGenerationOptions,
   'rpc-auth-allow-insecure': {
     kind: 'bool',
     default: 'on',

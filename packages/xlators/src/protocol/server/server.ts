@@ -32,6 +32,7 @@ import {
 import { type Throttle, throttleOf } from '../../crawl/throttle.ts'
 import { keepaliveOf } from '../keepalive.ts'
 import { admit, type AdmissionSettings, setvolumeReply } from './admission.ts'
+import { HEAL_GENERATION, isOutdatedHealer, OUTDATED_HEALER } from '../heal-generation.ts'
 import { refusal } from './authentication.ts'
 import { Brick } from './brick.ts'
 import { Callers } from './callers.ts'
@@ -153,6 +154,7 @@ export class Server implements ServingXlator {
     this.#applyLruLimit()
     this.#rpc.keepaliveChanged()
     this.#rulesVersion += 1
+    for (const client of this.#clients.values()) this.#dropOutdatedHealer(client)
     if (!this.#self.options['dynamic-auth']) return
     for (const client of this.#clients.values()) this.#authenticateAgain(client)
   }
@@ -161,6 +163,11 @@ export class Server implements ServingXlator {
     const { inodes, options } = this.#self
     inodes.lruLimit = options['inode-lru-limit'] ?? this.#defaultLruLimit
     inodes.prune()
+  }
+
+  #dropOutdatedHealer({ session }: Client): void {
+    if (isOutdatedHealer(session.applicant.healGeneration, this.#self.options[HEAL_GENERATION]))
+      session.connection.close(OUTDATED_HEALER)
   }
 
   /** Disconnects a client that the current rules do not admit. */
@@ -417,7 +424,9 @@ export class Server implements ServingXlator {
     this.#clients.set(client, result)
     env.log.info('a client is admitted', { client, brick: result.brick.child.name })
     call.reply({ ret: 0, errno: 0, dict: setvolumeReply(graph.process.uuid, graph.volumeId) })
-    if (version !== this.#rulesVersion) this.#authenticateAgain(result)
+    if (version === this.#rulesVersion) return
+    this.#dropOutdatedHealer(result)
+    this.#authenticateAgain(result)
   }
 
   #settings(): AdmissionSettings {
@@ -429,6 +438,7 @@ export class Server implements ServingXlator {
       hosts: this.#hosts,
       bricks: this.#bricks,
       volumeId: graph.volumeId,
+      healGeneration: options[HEAL_GENERATION],
       childUp: brick => !this.#down.has(brick.name),
       files: this.#files,
     }
