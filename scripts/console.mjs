@@ -9,7 +9,8 @@ const CONSOLE = join(ROOT, 'packages/console')
 // Written last, so an interrupted build is repeated.
 const STAMP = join(CONSOLE, 'dist/.inputs')
 
-const sources = readdirSync(join(CONSOLE, 'src'), { recursive: true, withFileTypes: true })
+const sources = [CONSOLE, join(ROOT, 'packages/contract')]
+  .flatMap(home => readdirSync(join(home, 'src'), { recursive: true, withFileTypes: true }))
   .filter(entry => entry.isFile() && !entry.name.endsWith('.test.ts'))
   .map(entry => join(entry.parentPath, entry.name))
   .toSorted()

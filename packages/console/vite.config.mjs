@@ -1,8 +1,13 @@
+import { OPERATIONS } from '@ashlar/contract'
 import { defineConfig } from 'vite'
+
+const routes = Object.entries(OPERATIONS).map(([id, { method, path }]) => [id, { method, path }])
 
 export default defineConfig({
   // Relative URLs keep the console working behind a proxy that adds a path prefix.
   base: './',
+  // Importing the operations would bundle their schemas, and zod.
+  define: { OPERATION_ROUTES: JSON.stringify(Object.fromEntries(routes)) },
   // glusterd replaces it in each response.
   html: { cspNonce: 'CSP_NONCE' },
   build: {

@@ -4,7 +4,14 @@
 
 import { request } from 'node:http'
 import { join } from 'node:path'
-import type { ErrorBody } from '@ashlar/contract'
+import {
+  type ErrorBody,
+  type OperationArguments,
+  type OperationId,
+  type OperationReply,
+  OPERATIONS,
+  requestUrl,
+} from '@ashlar/contract'
 
 /** glusterd cannot be reached. */
 export class ConnectionError extends Error {
@@ -28,10 +35,10 @@ export class RefusedError extends Error {
 }
 
 export interface ApiClient {
-  get<T>(path: string): Promise<T>
-  post<T>(path: string, body: unknown): Promise<T>
-  patch<T>(path: string, body: unknown): Promise<T>
-  delete<T>(path: string): Promise<T>
+  call<Id extends OperationId>(
+    id: Id,
+    ...request: OperationArguments<Id>
+  ): Promise<OperationReply<Id>>
 }
 
 /** GlusterFS's CLI waits two minutes. */
@@ -56,8 +63,10 @@ export function apiClient(
   timeoutMs = TIMEOUT_MS,
   warn: (warning: string) => void = () => undefined,
 ): ApiClient {
-  const call = <T>(method: string, path: string, body?: unknown): Promise<T> =>
+  const call: ApiClient['call'] = (id, input?: object) =>
     new Promise((resolve, reject) => {
+      const { method, path } = OPERATIONS[id]
+      const { body } = (input ?? {}) as { body?: unknown }
       const text = body === undefined ? undefined : JSON.stringify(body)
       const headers =
         text === undefined
@@ -65,7 +74,7 @@ export function apiClient(
           : { 'content-type': 'application/json', 'content-length': Buffer.byteLength(text) }
       const outgoing = request({
         socketPath,
-        path: `/v1${path}`,
+        path: requestUrl(path, input),
         method,
         headers,
         signal: AbortSignal.timeout(timeoutMs),
@@ -86,20 +95,10 @@ export function apiClient(
           for (const warning of (answer as { warnings?: string[] } | null)?.warnings ?? []) {
             warn(warning)
           }
-          resolve(answer as T)
+          resolve(answer as never)
         })
       })
       outgoing.end(text)
     })
-  return {
-    get: path => call('GET', path),
-    post: (path, body) => call('POST', path, body),
-    patch: (path, body) => call('PATCH', path, body),
-    delete: path => call('DELETE', path),
-  }
-}
-
-/** A segment of a path. */
-export function segment(name: string): string {
-  return encodeURIComponent(name)
+  return { call }
 }

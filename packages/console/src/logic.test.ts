@@ -1,16 +1,8 @@
 import { describe, expect, test } from 'vitest'
-import { url, withQuery } from './api/client.ts'
 import { formatBytes, formatDuration } from './format.ts'
 import { pendingFiles, resolveTarget } from './pages/healing/pending-files.ts'
 import { percentDone } from './pages/jobs/job-progress.ts'
 import { parsePlace, parsePlaces } from './places.ts'
-
-test('a name stays one segment or one parameter of a URL', () => {
-  expect(url`/v1/tokens/${'a/b?c#d'}`).toBe('/v1/tokens/a%2Fb%3Fc%23d')
-  expect(withQuery('/v1/events', { volume: 'a&b', search: '', limit: 0, cursor: undefined })).toBe(
-    '/v1/events?volume=a%26b&limit=0',
-  )
-})
 
 test('sizes have at most three digits, and durations their largest units', () => {
   expect([0, 999, 1023, 1536, 2 ** 40].map(formatBytes)).toEqual([

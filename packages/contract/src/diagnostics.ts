@@ -23,7 +23,7 @@ export const brickChoice = z.object({ brick: z.string().optional() })
 export interface BrickResults<T> {
   volume: string
   bricks: ({ host: string; path: string } & T)[]
-  warnings?: string[]
+  warnings?: string[] | undefined
 }
 
 /** The schema of `BrickResults`. */

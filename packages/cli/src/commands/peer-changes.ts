@@ -3,8 +3,8 @@
  */
 
 import { isIP } from 'node:net'
-import type { ManagementErrorCode, PeerView, ProbeResult } from '@ashlar/contract'
-import { RefusedError, segment } from '../api-client.ts'
+import type { ManagementErrorCode } from '@ashlar/contract'
+import { RefusedError } from '../api-client.ts'
 import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
 import { type FailureForm, reporting, show, SUCCESS } from '../failure.ts'
 import { cliOutput, element } from '../xml.ts'
@@ -41,7 +41,7 @@ export const peerProbe: Command = async input => {
     throw new UsageError(`${host} is an invalid address`)
   }
   return reporting(input, peerFailure('probe', PROBE_ERRORS), async () => {
-    const result = await input.api.post<ProbeResult>('/peers', { host })
+    const result = await input.api.call('probePeer', { body: { host } })
     return showPeerResult(input, 'probe', {
       json: { probe: result },
       errno: PROBE_OUTCOMES[result.outcome],
@@ -56,9 +56,7 @@ export const peerDetach: Command = async input => {
   if (word !== undefined && word !== 'force') throw new UsageError('')
   if (!sure(input, DETACH_QUESTION)) return 0
   return reporting(input, peerFailure('detach', DETACH_ERRORS), async () => {
-    const peer = await input.api.delete<PeerView>(
-      `/peers/${segment(host)}?force=${word === 'force'}`,
-    )
+    const peer = await input.api.call('detachPeer', { host, query: { force: word === 'force' } })
     return showPeerResult(input, 'detach', { json: { peer }, errno: 0, message: 'success' })
   })
 }
@@ -70,7 +68,7 @@ export const volumeSync: Command = async input => {
   const text = (message: string): string => `volume sync: failed: ${message}`
   return reporting(input, { text, operation: { name: 'volSync', output: text } }, async () => {
     const request = name === 'all' ? { host } : { host, volume: name }
-    await input.api.post('/pool/sync', request).catch((error: unknown) => {
+    await input.api.call('syncPool', { body: request }).catch((error: unknown) => {
       if (!(error instanceof RefusedError)) throw error
       throw new RefusedError({ ...error.body, exitStatus: SYNC_FAILED })
     })

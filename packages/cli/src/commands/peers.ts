@@ -2,7 +2,7 @@
  * `peer status` and `pool list`.
  */
 
-import type { PeerView, ServerView } from '@ashlar/contract'
+import type { PeerView } from '@ashlar/contract'
 import { type Command, UsageError } from '../command.ts'
 import { show, SUCCESS } from '../failure.ts'
 import { cliOutput, element, type XmlElement } from '../xml.ts'
@@ -41,7 +41,7 @@ function peerElement(peer: PeerView): XmlElement {
 
 export const peerStatus: Command = async input => {
   if (input.words.length > 0) throw new UsageError('')
-  const peers = await input.api.get<PeerView[]>('/peers')
+  const peers = await input.api.call('listPeers')
   return show(input, {
     json: { peers },
     xml: () => cliOutput(SUCCESS, [element('peerStatus', peers.map(peerElement))]),
@@ -60,8 +60,8 @@ export const peerStatus: Command = async input => {
 
 export const poolList: Command = async input => {
   if (input.words.length > 0) throw new UsageError('')
-  const peers = await input.api.get<PeerView[]>('/peers')
-  const server = await input.api.get<ServerView>('/server')
+  const peers = await input.api.call('listPeers')
+  const server = await input.api.call('getServer')
   const rows = peers.map(peer => ({
     uuid: peer.uuid,
     hostname: peer.hostnames[0] ?? '',

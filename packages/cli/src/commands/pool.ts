@@ -20,7 +20,7 @@ const RECOVER_QUESTION =
 
 export const poolStatus: Command = async input => {
   if (input.words.length > 0) throw new UsageError('')
-  const pool = await input.api.get<PoolView>('/pool')
+  const pool = await input.api.call('getPoolStatus')
   return show(input, {
     json: { pool },
     xml: () => document(pool),
@@ -33,7 +33,7 @@ export const poolRecover: Command = async input => {
   if (input.words.length > 1 || (word !== undefined && word !== 'force')) throw new UsageError('')
   if (!sure(input, RECOVER_QUESTION)) return 0
   return reporting(input, { text: message => `pool recover: failed: ${message}` }, async () => {
-    const pool = await input.api.post<PoolView>('/pool/recover', { force: word === 'force' })
+    const pool = await input.api.call('recoverPool', { body: { force: word === 'force' } })
     return show(input, {
       json: { pool },
       xml: () => document(pool),

@@ -8,6 +8,7 @@ import {
   type DaemonStatusView,
   type VolumeProcesses,
 } from '@ashlar/contract'
+import { humanSize } from '../management/sizes.ts'
 
 const WIDE = '-'.repeat(78)
 /** Between the blocks of processes. */
@@ -84,18 +85,6 @@ export function detailLines({ volume, bricks }: VolumeProcesses): string[] {
     }),
     ' ',
   ]
-}
-
-/** `9.8GB`, in units of 1024. */
-export function humanSize(bytes: number): string {
-  const units = ['Bytes', 'KB', 'MB', 'GB', 'TB', 'PB']
-  let value = bytes
-  let unit = 0
-  while (value >= 1024 && unit < units.length - 1) {
-    value /= 1024
-    unit += 1
-  }
-  return unit === 0 ? `${bytes}Bytes` : `${value.toFixed(1)}${units[unit]}`
 }
 
 /** The message for a process that reported nothing. */

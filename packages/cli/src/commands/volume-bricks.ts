@@ -8,7 +8,6 @@ import type {
   ResetBrickRequest,
   VolumeView,
 } from '@ashlar/contract'
-import { segment } from '../api-client.ts'
 import { type BrickWord, parseBricks } from '../brick-words.ts'
 import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
 import { type FailureForm, reporting, show, SUCCESS } from '../failure.ts'
@@ -41,9 +40,12 @@ export const addBrick: Command = async input => {
   return change(input, {
     form: { text: message => `volume add-brick: failed: ${message}`, operation },
     call: () =>
-      input.api.post(`/volumes/${segment(name)}/bricks`, {
-        ...request,
-        force: request.force === true || input.options.ignoreWarnings,
+      input.api.call('addBricks', {
+        name,
+        body: {
+          ...request,
+          force: request.force === true || input.options.ignoreWarnings,
+        },
       }),
     text: 'volume add-brick: success',
     xml: () =>
@@ -120,7 +122,7 @@ export const replaceBrick: Command = async input => {
   const message = 'replace-brick commit force operation successful'
   return change(input, {
     form: { text: problem => `volume replace-brick: failed: ${problem}`, errno: 0 },
-    call: () => input.api.post(`/volumes/${segment(name)}/bricks/replace`, request),
+    call: () => input.api.call('replaceBrick', { name, body: request }),
     text: `volume replace-brick: success: ${message}`,
     xml: () => cliOutput({ ...SUCCESS, message }),
   })
@@ -142,7 +144,7 @@ export const resetBrick: Command = async input => {
   const message = `reset-brick ${verb} operation successful`
   return change(input, {
     form: { text: problem => `volume reset-brick: failed: ${problem}`, errno: 0 },
-    call: () => input.api.post(`/volumes/${segment(name)}/bricks/reset`, request),
+    call: () => input.api.call('resetBrick', { name, body: request }),
     text: `volume reset-brick: success: ${message}`,
     xml: () => cliOutput({ ...SUCCESS, message }),
   })

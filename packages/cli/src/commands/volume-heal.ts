@@ -3,21 +3,14 @@
  * heal/src/glfs-heal.c).
  */
 
-import type {
-  BrickCrawlsView,
-  HealCountView,
-  HealInfoView,
-  SplitBrainAnswer,
-  SplitBrainRequest,
-  VolumeView,
-} from '@ashlar/contract'
-import { RefusedError, segment } from '../api-client.ts'
+import type { SplitBrainRequest, VolumeView } from '@ashlar/contract'
+import { RefusedError } from '../api-client.ts'
 import { type Command, type CommandInput, UsageError } from '../command.ts'
 import { healInfoJson } from './heal-json.ts'
 import {
   countLines,
-  ENOTCONN,
   crawlLines,
+  ENOTCONN,
   type HealInfoForm,
   healInfoText,
   isBrickDown,
@@ -51,30 +44,35 @@ export const volumeHeal: Command = async input => {
   const [volume, ...rest] = input.words
   if (volume === undefined) throw new UsageError('')
   const words = parseHealWords(rest)
-  const base = `/volumes/${segment(volume)}/heal`
   switch (words.kind) {
     case 'info':
-      return info(input, base, words.form)
+      return info(input, volume, words.form)
     case 'resolve':
-      return resolve(input, base, words.request)
+      return resolve(input, volume, words.request)
     case 'launch': {
       const phrase = `Launching heal operation to perform ${words.scope} self heal`
-      return operation(input, volume, phrase, () => input.api.post(base, words), {
-        lines: () => [HINT],
-      })
+      return operation(
+        input,
+        volume,
+        phrase,
+        () => input.api.call('startHeal', { name: volume, body: { scope: words.scope } }),
+        {
+          lines: () => [HINT],
+        },
+      )
     }
     case 'enable':
       return operation(input, volume, `${words.on ? 'Enable' : 'Disable'} heal`, () =>
-        input.api.patch(base, { enabled: words.on }),
+        input.api.call('setHealSettings', { name: volume, body: { enabled: words.on } }),
       )
     case 'granular':
-      return granular(input, { volume, base, on: words.on })
+      return granular(input, volume, words.on)
     case 'statistics':
       return operation(
         input,
         volume,
         'Gathering crawl statistics',
-        () => input.api.get<BrickCrawlsView[]>(`${base}/statistics`),
+        () => input.api.call('getHealStatistics', { name: volume }),
         { lines: crawlLines },
       )
     case 'counts': {
@@ -84,7 +82,7 @@ export const volumeHeal: Command = async input => {
         input,
         volume,
         'Gathering count of entries to be healed',
-        () => input.api.get<HealCountView[]>(`${base}/counts`),
+        () => input.api.call('getHealCounts', { name: volume }),
         { lines: countLines },
       )
     }
@@ -94,15 +92,14 @@ export const volumeHeal: Command = async input => {
 /** Counts of the set with `brick` only; all bricks are listed, even when there is no such set. */
 function countsOfSet(input: CommandInput, name: string, brick: string): Promise<number> {
   const { api } = input
-  const base = `/volumes/${segment(name)}`
   const ask = async (): Promise<UngatheredCount[]> => {
     const counts = await api
-      .get<HealCountView[]>(`${base}/heal/counts?brick=${encodeURIComponent(brick)}`)
+      .call('getHealCounts', { name, query: { brick } })
       .catch((error: unknown) => {
         if (error instanceof RefusedError && error.body.code === 'BRICK_NOT_FOUND') return []
         throw error
       })
-    const { bricks } = await api.get<VolumeView>(base)
+    const { bricks } = await api.call('getVolume', { name })
     return bricks.map(({ host, path }) => {
       const found = counts.find(count => count.host === host && count.path === path)
       return found ?? { host, path, count: undefined }
@@ -114,12 +111,10 @@ function countsOfSet(input: CommandInput, name: string, brick: string): Promise<
 }
 
 /** GlusterFS enables this through glfsheal, whose errors have their own format. */
-async function granular(
-  input: CommandInput,
-  { volume, base, on }: { readonly volume: string; readonly base: string; readonly on: boolean },
-): Promise<number> {
+async function granular(input: CommandInput, volume: string, on: boolean): Promise<number> {
   const phrase = `${on ? 'Enable' : 'Disable'} granular entry heal`
-  const call = (): Promise<VolumeView> => input.api.patch(base, { granular: on })
+  const call = (): Promise<VolumeView> =>
+    input.api.call('setHealSettings', { name: volume, body: { granular: on } })
   if (!on) return operation(input, volume, phrase, call)
   try {
     const answer = await call()
@@ -157,11 +152,13 @@ async function operation<T>(
   }
 }
 
-async function info(input: CommandInput, base: string, form: HealInfoForm): Promise<number> {
+async function info(input: CommandInput, name: string, form: HealInfoForm): Promise<number> {
   const { terminal, options } = input
   try {
-    const query = { all: '', summary: '?paths=no', 'split-brain': '?only=split-brain' }[form]
-    const answer = await input.api.get<HealInfoView>(`${base}${query}`)
+    const query = (
+      { all: {}, summary: { paths: 'no' }, 'split-brain': { only: 'split-brain' } } as const
+    )[form]
+    const answer = await input.api.call('getHealInfo', { name, query })
     if (options.format === 'json') terminal.out(JSON.stringify(healInfoJson(answer, form)))
     else if (options.format === 'xml') terminal.out(healInfoXml(answer.bricks, form))
     else terminal.print(healInfoText(answer.bricks, form))
@@ -173,12 +170,12 @@ async function info(input: CommandInput, base: string, form: HealInfoForm): Prom
 
 async function resolve(
   input: CommandInput,
-  base: string,
+  name: string,
   request: SplitBrainRequest,
 ): Promise<number> {
   const { terminal, options } = input
   try {
-    const answer = await input.api.post<SplitBrainAnswer>(`${base}/split-brain`, request)
+    const answer = await input.api.call('resolveSplitBrain', { name, body: request })
     const all = request.policy === 'source-brick' && request.file === undefined
     const unhealed = all ? undefined : answer.files.find(file => !file.healed)
     if (options.format === 'json') terminal.out(JSON.stringify(answer))

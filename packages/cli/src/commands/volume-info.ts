@@ -3,7 +3,7 @@
  */
 
 import type { VolumeView } from '@ashlar/contract'
-import { RefusedError, segment } from '../api-client.ts'
+import { RefusedError } from '../api-client.ts'
 import { type Command, type CommandInput, UsageError } from '../command.ts'
 import { NO_SUCH_VOLUME, reporting, show, SUCCESS } from '../failure.ts'
 import { cliOutput, element, type XmlElement } from '../xml.ts'
@@ -119,7 +119,7 @@ export const volumeInfo: Command = async input => {
   const [name] = input.words
   if (input.words.length > 1) throw new UsageError('')
   if (name !== undefined && name !== 'all') return infoOfOne(input, name)
-  const volumes = await input.api.get<VolumeView[]>('/volumes')
+  const volumes = await input.api.call('listVolumes')
   return show(input, {
     json: { volumes },
     xml: () => cliOutput(SUCCESS, [volumesElement(volumes)]),
@@ -133,7 +133,7 @@ export const volumeInfo: Command = async input => {
 function infoOfOne(input: CommandInput, name: string): Promise<number> {
   return reporting(input, { text: message => message }, async () => {
     try {
-      const volume = await input.api.get<VolumeView>(`/volumes/${segment(name)}`)
+      const volume = await input.api.call('getVolume', { name })
       return show(input, {
         json: { volumes: [volume] },
         xml: () => cliOutput(SUCCESS, [volumesElement([volume])]),
@@ -151,7 +151,7 @@ function infoOfOne(input: CommandInput, name: string): Promise<number> {
 
 /** Extra arguments are ignored, as in GlusterFS. */
 export const volumeList: Command = async input => {
-  const names = (await input.api.get<VolumeView[]>('/volumes')).map(volume => volume.name)
+  const names = (await input.api.call('listVolumes')).map(volume => volume.name)
   return show(input, {
     json: { volumes: names },
     xml: () =>

@@ -3,7 +3,6 @@
  */
 
 import type { VolumeView } from '@ashlar/contract'
-import { segment } from '../api-client.ts'
 import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { cliOutput, element } from '../xml.ts'
@@ -47,7 +46,7 @@ export const createVolume: Command = async input => {
   return step(input, {
     verb: 'create',
     name: request.name,
-    call: () => input.api.post('/volumes', body),
+    call: () => input.api.call('createVolume', { body }),
     tail: ': please start the volume to access data',
     errno: 0,
   })
@@ -66,7 +65,7 @@ export const startVolume: Command = async input => {
   return step(input, {
     verb: 'start',
     name,
-    call: () => input.api.post(`/volumes/${segment(name)}/start`, { force }),
+    call: () => input.api.call('startVolume', { name, body: { force } }),
   })
 }
 
@@ -77,7 +76,7 @@ export const stopVolume: Command = async input => {
   return step(input, {
     verb: 'stop',
     name,
-    call: () => input.api.post(`/volumes/${segment(name)}/stop`, { force }),
+    call: () => input.api.call('stopVolume', { name, body: { force } }),
   })
 }
 
@@ -89,7 +88,7 @@ export const renameVolume: Command = async input => {
   return step(input, {
     verb: 'rename',
     name,
-    call: () => input.api.post(`/volumes/${segment(name)}/rename`, { name: newName }),
+    call: () => input.api.call('renameVolume', { name, body: { name: newName } }),
   })
 }
 
@@ -102,6 +101,6 @@ export const deleteVolume: Command = async input => {
   return step(input, {
     verb: 'delete',
     name,
-    call: () => input.api.delete(`/volumes/${segment(name)}`),
+    call: () => input.api.call('deleteVolume', { name }),
   })
 }

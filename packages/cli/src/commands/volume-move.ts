@@ -1,7 +1,6 @@
 /** The stages of `volume replace-brick`, and `volume rebalance-brick`, which starts the same move. */
 
-import type { JobView, MoveBrickRequest, VolumeWithJob } from '@ashlar/contract'
-import { segment } from '../api-client.ts'
+import type { JobView, MoveBrickRequest } from '@ashlar/contract'
 import type { CommandInput } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { detailLines } from '../jobs/text.ts'
@@ -40,8 +39,7 @@ export function moveBrick(
   const form = { text: (problem: string) => `volume ${verb}: failed: ${problem}`, errno: 0 }
   return reporting(input, form, async () => {
     const body = { ...request, force: request.force === true || options.ignoreWarnings }
-    const path = `/volumes/${segment(name)}/bricks/move`
-    const { job: first, ...volume } = await api.post<VolumeWithJob>(path, body)
+    const { job: first, ...volume } = await api.call('moveBrick', { name, body })
     if (step !== 'status' && options.format === 'text') {
       terminal.out(`volume ${verb}: success: ${MESSAGES[step]}`)
       if (step === 'start') terminal.out(`ID: ${first?.id}`)

@@ -2,8 +2,7 @@
  * `volume set`, `get`, `reset`, and the help of `set`.
  */
 
-import type { OptionHelp, OptionNotices, OptionSetting, OptionValueView } from '@ashlar/contract'
-import { segment } from '../api-client.ts'
+import type { OptionSetting, OptionValueView } from '@ashlar/contract'
 import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
 import { type FailureForm, reporting, show, SUCCESS } from '../failure.ts'
 import { cliOutput, element } from '../xml.ts'
@@ -85,7 +84,7 @@ function dangerOf(settings: readonly OptionSetting[]): string | undefined {
 
 function setGroup(input: CommandInput, name: string, group: string): Promise<number> {
   return reporting(input, { text: message => message }, async () => {
-    const settings = await input.api.get<OptionSetting[]>(`/groups/${segment(group)}`)
+    const settings = await input.api.call('getOptionGroup', { name: group })
     return applySettings(input, name, settings)
   })
 }
@@ -95,11 +94,11 @@ function applySettings(
   name: string,
   settings: readonly OptionSetting[],
 ): Promise<number> {
-  const path = name === 'all' ? '/options' : `/volumes/${segment(name)}/options`
+  const body = { options: [...settings] }
   return reporting(input, SET_FORM, async () => {
-    const reply = await input.api.patch<Partial<OptionNotices> | OptionValueView[]>(path, {
-      options: settings,
-    })
+    const reply = await (name === 'all'
+      ? input.api.call('setPoolOption', { body })
+      : input.api.call('setVolumeOptions', { name, body }))
     const notices = Array.isArray(reply)
       ? reply.flatMap(row => row.notice ?? [])
       : (reply.notices ?? [])
@@ -117,7 +116,7 @@ function applySettings(
 }
 
 async function setHelp(input: CommandInput): Promise<number> {
-  const options = await input.api.get<OptionHelp[]>('/option-help')
+  const options = await input.api.call('listOptionHelp')
   return show(input, {
     json: { options },
     xml: () => {
@@ -151,14 +150,13 @@ export const resetVolume: Command = async input => {
   const force = words.at(-1) === 'force'
   const [key] = force ? words.slice(0, -1) : words
   if (words.length === 2 && !force) throw new UsageError('')
-  const base = `/volumes/${segment(name)}/options`
-  const suffix = key === undefined ? '' : `/${segment(key)}`
-  const path =
-    name === 'all'
-      ? `/options${key === undefined ? '' : `?key=${segment(key)}`}`
-      : `${base}${suffix}?force=${force}`
+  const reset = (): Promise<{ message: string }> => {
+    if (name === 'all') return input.api.call('resetPoolOptions', { query: { key } })
+    if (key === undefined) return input.api.call('resetVolumeOptions', { name, query: { force } })
+    return input.api.call('resetVolumeOption', { name, key, query: { force } })
+  }
   return reporting(input, RESET_FORM, async () => {
-    const { message } = await input.api.delete<{ message: string }>(path)
+    const { message } = await reset()
     return show(input, {
       json: { message },
       xml: () => cliOutput(SUCCESS, [element('cliOp', 'volReset'), element('output', message)]),
@@ -170,12 +168,17 @@ export const resetVolume: Command = async input => {
 export const getOptions: Command = async input => {
   const [name, key] = input.words
   if (name === undefined || key === undefined || input.words.length > 2) throw new UsageError('')
-  const base = name === 'all' ? '/options' : `/volumes/${segment(name)}/options`
+  const { api } = input
+  const ofPool = name === 'all'
   return reporting(input, GET_FORM, async () => {
     const rows =
       key === 'all'
-        ? await input.api.get<OptionValueView[]>(base)
-        : [await input.api.get<OptionValueView>(`${base}/${segment(key)}`)]
+        ? await (ofPool ? api.call('listPoolOptions') : api.call('listVolumeOptions', { name }))
+        : [
+            await (ofPool
+              ? api.call('getPoolOption', { key })
+              : api.call('getVolumeOption', { name, key })),
+          ]
     return show(input, {
       json: { options: rows },
       xml: () =>

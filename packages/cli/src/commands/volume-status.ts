@@ -3,8 +3,8 @@
  * (cli/src/cli-rpc-ops.c).
  */
 
-import type { StatusDetail, VolumeProcesses, VolumeView } from '@ashlar/contract'
-import { RefusedError, segment } from '../api-client.ts'
+import { type DaemonKind, DAEMONS, type StatusDetail, type VolumeProcesses } from '@ashlar/contract'
+import { RefusedError } from '../api-client.ts'
 import type { Command, CommandInput } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { taskBlock } from '../jobs/text.ts'
@@ -74,16 +74,14 @@ function fetchStatus(
   volume: string,
   words: StatusWords,
 ): Promise<VolumeProcesses> {
-  const query = new URLSearchParams()
-  const detail = DETAILS[words.type]
-  if (detail !== undefined) query.set('detail', detail)
-  if (words.brick !== undefined) query.set('brick', words.brick)
-  if (words.daemon === 'shd') query.set('daemon', 'selfHeal')
-  return input.api.get(`/volumes/${segment(volume)}/status?${query.toString()}`)
+  const kinds = Object.keys(DAEMONS) as DaemonKind[]
+  const daemon = kinds.find(kind => DAEMONS[kind].word === words.daemon)
+  const query = { detail: DETAILS[words.type], brick: words.brick, daemon }
+  return input.api.call('getVolumeStatus', { name: volume, query })
 }
 
 async function statusOfAll(input: CommandInput, words: StatusWords): Promise<number> {
-  const volumes = await input.api.get<VolumeView[]>('/volumes')
+  const volumes = await input.api.call('listVolumes')
   const names = volumes.filter(({ status }) => status === 'started').map(({ name }) => name)
   const started: VolumeProcesses[] = []
   // In parallel, so that a server that does not reply costs one timeout and not one per volume.

@@ -1,26 +1,25 @@
 /** `volume clear-locks`. */
 
-import type { BrickResults, ClearedLocks } from '@ashlar/contract'
+import { clearLocksRequest } from '@ashlar/contract'
 import { type Command, UsageError } from '../command.ts'
 import { reporting } from '../failure.ts'
 import { element } from '../xml.ts'
-import { brickText, showLines, volumePath } from './common.ts'
+import { brickText, showLines } from './common.ts'
 
 export const clearLocks: Command = async input => {
-  const [volume = '', path, keyword, kind = '', type = '', only] = input.words
+  const [volume = '', path = '', keyword, kindWord, typeWord, only] = input.words
   if (input.words.length < 5 || input.words.length > 6) throw new UsageError('')
-  if (
-    keyword !== 'kind' ||
-    !/^(blocked|granted|all) (inode|entry|posix)$/.test(`${kind} ${type}`)
-  ) {
+  const kind = clearLocksRequest.shape.kind.safeParse(kindWord).data
+  const type = clearLocksRequest.shape.type.safeParse(typeWord).data
+  if (keyword !== 'kind' || kind === undefined || type === undefined) {
     throw new UsageError('Error parsing options')
   }
   const failure = { text: (message: string) => `Volume clear-locks unsuccessful\n${message}` }
   return reporting(input, failure, async () => {
-    const reply = await input.api.post<BrickResults<ClearedLocks>>(
-      volumePath(volume, 'clear-locks'),
-      { path, kind, type, only },
-    )
+    const reply = await input.api.call('clearLocks', {
+      name: volume,
+      body: { path, kind, type, only },
+    })
     const bricks = reply.bricks.map(brick =>
       element('brick', [
         element('name', brickText(brick)),

@@ -1,20 +1,9 @@
 /** Paths, names and output forms that the diagnostic commands share. */
 
-import { RefusedError, segment } from '../api-client.ts'
+import { RefusedError } from '../api-client.ts'
 import type { CommandInput } from '../command.ts'
 import { type FailureForm, show, SUCCESS } from '../failure.ts'
 import { cliOutput, element, type XmlElement } from '../xml.ts'
-
-/** `/volumes/VOLUME/RESOURCE`, with the query parameters that are defined. */
-export function volumePath(
-  volume: string,
-  resource: string,
-  query: Readonly<Record<string, string | number | undefined>> = {},
-): string {
-  const given = Object.entries(query).filter(([, value]) => value !== undefined)
-  const text = given.map(([key, value]) => `${key}=${encodeURIComponent(String(value))}`).join('&')
-  return `/volumes/${segment(volume)}/${resource}${text === '' ? '' : `?${text}`}`
-}
 
 export function brickText({ host, path }: { host: string; path: string }): string {
   return `${host}:${path}`

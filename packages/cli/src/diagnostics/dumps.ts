@@ -1,12 +1,11 @@
 /** `volume statedump` and `get-state`. */
 
 import { resolve } from 'node:path'
-import type { BrickResults, FileResult } from '@ashlar/contract'
 import { type Command, UsageError } from '../command.ts'
 import { reporting } from '../failure.ts'
 import { chooseWord } from '../grammar.ts'
 import { element } from '../xml.ts'
-import { NO_NFS, notAvailable, showLines, showSimple, simpleFailure, volumePath } from './common.ts'
+import { NO_NFS, notAvailable, showLines, showSimple, simpleFailure } from './common.ts'
 
 /** A statedump is always complete, so it includes whichever of these sections Ashlar has. */
 const SECTIONS = 'all mem iobuf callpool priv fd inode history inodectx fdctx'.split(' ')
@@ -24,9 +23,8 @@ export const volumeStatedump: Command = async input => {
   }
   return reporting(input, simpleFailure('volume statedump', 'volStatedump'), async () => {
     if (unavailable !== undefined) throw notAvailable(unavailable)
-    const path = volumePath(volume, 'statedumps')
     return showSimple(input, {
-      json: await input.api.post<BrickResults<FileResult>>(path, undefined),
+      json: await input.api.call('writeStatedumps', { name: volume }),
       text: 'volume statedump: success',
       operation: 'volStatedump',
       output: 'Volume statedump successful',
@@ -60,7 +58,7 @@ export const getState: Command = async input => {
   const request = parseStateWords(input.words)
   const failure = { text: (message: string) => `Failed to get daemon state: ${message}` }
   return reporting(input, failure, async () => {
-    const reply = await input.api.post<FileResult>('/server/state-files', request)
+    const reply = await input.api.call('writeStateFile', { body: request })
     const body = element('getState', [element('daemon', 'glusterd'), element('path', reply.file)])
     return showLines(input, reply, [body], [`glusterd state dumped to ${reply.file}`])
   })

@@ -1,15 +1,12 @@
 /** `volume log filename`, `locate` and `rotate`. The first two have the output of GlusterFS 3.2. */
 
 import { dirname } from 'node:path'
-import type { BrickResults, FileResult } from '@ashlar/contract'
 import { parseBricks } from '../brick-words.ts'
 import { type Command, UsageError } from '../command.ts'
 import { reporting } from '../failure.ts'
 import { chooseWord } from '../grammar.ts'
 import { element } from '../xml.ts'
-import { brickText, showLines, showSimple, simpleFailure, volumePath } from './common.ts'
-
-type Logs = BrickResults<FileResult>
+import { brickText, showLines, showSimple, simpleFailure } from './common.ts'
 
 /** Parses `VOLUME [BRICK]`. */
 function targetOf(words: readonly string[]): { volume: string; brick: string | undefined } {
@@ -23,7 +20,7 @@ export const logFilename: Command = async input => {
   const path = input.words.at(-1) as string
   if (!path.startsWith('/')) throw new UsageError(`The log path must be absolute: ${path}`)
   return reporting(input, simpleFailure('log filename ', 'volLogFilename'), async () => {
-    const json = await input.api.patch<Logs>(volumePath(volume, 'logs'), { brick, path })
+    const json = await input.api.call('setBrickLogs', { name: volume, body: { brick, path } })
     const text = 'log filename : successful'
     return showSimple(input, { json, text, operation: 'volLogFilename', output: text })
   })
@@ -32,7 +29,7 @@ export const logFilename: Command = async input => {
 export const logLocate: Command = async input => {
   const { volume, brick } = targetOf(input.words)
   return reporting(input, simpleFailure('log locate ', 'volLogLocate'), async () => {
-    const logs = await input.api.get<Logs>(volumePath(volume, 'logs', { brick }))
+    const logs = await input.api.call('getBrickLogs', { name: volume, query: { brick } })
     const directories = new Set(logs.bricks.map(({ file }) => dirname(file)))
     const bricks = logs.bricks.map(each =>
       element('brick', [element('name', brickText(each)), element('logFile', each.file)]),
@@ -53,7 +50,7 @@ export const logRotate: Command = async input => {
   const { volume, brick } = targetOf(input.words)
   return reporting(input, simpleFailure('volume log-rotate', 'volLogRotate'), async () =>
     showSimple(input, {
-      json: await input.api.post<Logs>(volumePath(volume, 'logs/rotate'), { brick }),
+      json: await input.api.call('rotateBrickLogs', { name: volume, body: { brick } }),
       text: 'volume log-rotate: success',
       operation: 'volLogRotate',
       output: 'log rotate successful',

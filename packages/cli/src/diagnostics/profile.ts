@@ -1,11 +1,11 @@
 /** `volume profile`, with the text and XML of GlusterFS 10.3. */
 
-import type { BrickResults, ProfilePeriod, ProfileResult, VolumeView } from '@ashlar/contract'
+import type { BrickResults, ProfilePeriod } from '@ashlar/contract'
 import { type Command, type CommandInput, UsageError } from '../command.ts'
 import { reporting } from '../failure.ts'
 import { chooseWord } from '../grammar.ts'
 import { element, type XmlElement } from '../xml.ts'
-import { brickText, NO_NFS, notAvailable, showLines, volumePath } from './common.ts'
+import { brickText, NO_NFS, notAvailable, showLines } from './common.ts'
 
 const OPERATION_CODES = { start: 1, stop: 2, info: 3 } as const
 const INFO_FORMS = ['', 'peek', 'incremental', 'incremental peek', 'cumulative', 'clear']
@@ -29,7 +29,7 @@ export const volumeProfile: Command = async input => {
     if (nfs) throw notAvailable(NO_NFS)
     if (operation === 'info') return info(input, volume, form, head)
     const enabled = operation === 'start'
-    const view = await input.api.patch<VolumeView>(volumePath(volume, 'profile'), { enabled })
+    const view = await input.api.call('setProfiling', { name: volume, body: { enabled } })
     const text = `${enabled ? 'Starting' : 'Stopping'} volume profile on ${volume} has been successful `
     return showLines(input, view, failure.body, [text])
   })
@@ -41,7 +41,6 @@ async function info(
   form: string,
   head: readonly XmlElement[],
 ): Promise<number> {
-  const path = volumePath(volume, 'profile')
   const output = <T>(
     reply: BrickResults<T>,
     xml: (brick: T) => (XmlElement | undefined)[],
@@ -59,7 +58,7 @@ async function info(
   }
   if (form === 'clear') {
     const cleared = 'Cleared stats.'
-    const reply = await input.api.delete<BrickResults<object>>(path)
+    const reply = await input.api.call('clearProfile', { name: volume })
     return output(
       reply,
       () => [element('clearStats', cleared)],
@@ -68,10 +67,10 @@ async function info(
   }
   const cumulative = !form.startsWith('incremental')
   const interval = form !== 'cumulative'
-  const reply: BrickResults<ProfileResult> =
+  const reply =
     interval && !form.endsWith('peek')
-      ? await input.api.post(`${path}/intervals`, undefined)
-      : await input.api.get(path)
+      ? await input.api.call('startProfileInterval', { name: volume })
+      : await input.api.call('getProfile', { name: volume })
   return output(
     reply,
     brick => [

@@ -17,24 +17,23 @@ const STATUSES = ['created', 'started', 'stopped'] as const
 const TRANSPORTS = ['tcp', 'rdma', 'tcp,rdma'] as const
 const OPTION_PREFIX = 'volume0.option.'
 
-/** Serves `GET /volumes` and `GET /volumes/NAME`. */
+/** Serves `listVolumes` and `getVolume`. */
 export function remoteApi(
   host: string,
   portText: string | undefined,
   timeoutMs: number,
 ): ApiClient {
   const port = Number(portText ?? GLUSTERD_PORT)
-  const unsupported = (): Promise<never> =>
-    Promise.reject(new Error('a remote host serves only the definitions of volumes'))
-  const get = <T>(path: string): Promise<T> => {
-    const match = /^\/volumes(?:\/([^/?]*))?$/.exec(path)
-    if (match === null) return unsupported()
-    const [, name] = match
+  const call: ApiClient['call'] = async (id, input?: object) => {
+    if (id !== 'listVolumes' && id !== 'getVolume') {
+      throw new Error('a remote host serves only the definitions of volumes')
+    }
+    const { name } = (input ?? {}) as { name?: string }
     return withRpcClient({ host: plainHost(host), port }, timeoutMs, async client =>
-      name === undefined ? allVolumes(client) : oneVolume(client, decodeURIComponent(name)),
-    ) as Promise<T>
+      name === undefined ? allVolumes(client) : oneVolume(client, name),
+    ) as never
   }
-  return { get, post: unsupported, patch: unsupported, delete: unsupported }
+  return { call }
 }
 
 async function allVolumes(client: RpcClient): Promise<VolumeView[]> {

@@ -6,7 +6,7 @@ import { type Command, type CommandInput, UsageError } from '../command.ts'
 import { reporting } from '../failure.ts'
 import { chooseWord } from '../grammar.ts'
 import { element, type XmlElement } from '../xml.ts'
-import { brickText, NO_NFS, notAvailable, showLines, volumePath } from './common.ts'
+import { brickText, NO_NFS, notAvailable, showLines } from './common.ts'
 
 /** The position of a list, from 1, is its `topOp` in the XML. */
 const LISTS: readonly TopList[] = [
@@ -69,11 +69,15 @@ export const volumeTop: Command = async input => {
   return reporting(input, failure, async () => {
     if (words.nfs === true) throw notAvailable(NO_NFS)
     if (list === 'clear') return clear(input, words)
-    const test = { direction: list.split('-')[0], blockSize, count, brick }
-    const tested: BrickResults<ThroughputResult> | undefined =
-      count === undefined ? count : await input.api.post(volumePath(volume, 'top/throughput'), test)
-    const path = volumePath(volume, 'top', { list, limit, brick })
-    const reply = await input.api.get<BrickResults<TopResult>>(path)
+    const direction = list === 'read-perf' ? 'read' : 'write'
+    const tested =
+      count === undefined || blockSize === undefined
+        ? undefined
+        : await input.api.call('testBrickThroughput', {
+            name: volume,
+            body: { direction, blockSize, count, brick },
+          })
+    const reply = await input.api.call('getTop', { name: volume, query: { list, limit, brick } })
     const bricks = reply.bricks.map((each): TopBrick => {
       const result = tested?.bricks.find(other => brickText(other) === brickText(each))
       if (result === undefined) return each
@@ -91,7 +95,7 @@ export const volumeTop: Command = async input => {
 }
 
 async function clear(input: CommandInput, { volume, brick }: TopWords): Promise<number> {
-  const reply = await input.api.delete<BrickResults<object>>(volumePath(volume, 'top', { brick }))
+  const reply = await input.api.call('clearTop', { name: volume, query: { brick } })
   const names = reply.bricks.map(brickText)
   const body = element('volTop', [
     element('brickCount', names.length),

@@ -1,6 +1,6 @@
 /** `event list`. */
 
-import type { EventPage, PoolEvent } from '@ashlar/contract'
+import type { PoolEvent } from '@ashlar/contract'
 import { type Command, UsageError } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { cliOutput, element, type XmlElement } from '../xml.ts'
@@ -14,14 +14,14 @@ const PARAMETERS = new Map([
 
 export const eventList: Command = input => {
   const { words, terminal } = input
-  const query = new URLSearchParams()
+  const query: Record<string, string> = {}
   for (let n = 0; n < words.length; n += 2) {
     const [parameter, value] = [PARAMETERS.get(words[n] ?? ''), words[n + 1]]
     if (parameter === undefined || value === undefined) throw new UsageError('')
-    query.set(parameter, value)
+    query[parameter] = value
   }
   return reporting(input, { text: message => `event list: failed: ${message}` }, async () => {
-    const page = await input.api.get<EventPage>(`/events?${query.toString()}`)
+    const page = await input.api.call('listEvents', { query })
     if (page.missed) terminal.err('Some events after this cursor are no longer stored.')
     const body = [...page.events.map(eventElement), element('cursor', page.cursor)]
     return show(input, {

@@ -1,7 +1,6 @@
 /** `webhook add`, `list`, `test` and `delete`. */
 
-import type { CreatedWebhook, WebhookTest, WebhookView } from '@ashlar/contract'
-import { segment } from '../api-client.ts'
+import type { WebhookView } from '@ashlar/contract'
 import { type Command, type CommandInput, UsageError } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { cliOutput, element, type XmlElement } from '../xml.ts'
@@ -10,7 +9,7 @@ export const webhookAdd: Command = input => {
   const [url, ...events] = input.words
   if (url === undefined) throw new UsageError('')
   return reporting(input, failed('add'), async () => {
-    const webhook = await input.api.post<CreatedWebhook>('/webhooks', { url, events })
+    const webhook = await input.api.call('addWebhook', { body: { url, events } })
     const { id, secret } = webhook
     const lines = [`webhook add: success: ${id}`, 'Its secret is not shown again:', secret]
     return show(input, {
@@ -23,7 +22,7 @@ export const webhookAdd: Command = input => {
 
 export const webhookList: Command = async input => {
   if (input.words.length > 0) throw new UsageError('')
-  const webhooks = await input.api.get<WebhookView[]>('/webhooks')
+  const webhooks = await input.api.call('listWebhooks')
   return show(input, {
     json: { webhooks },
     xml: () => cliOutput(SUCCESS, [element('webhooks', webhooks.map(webhookElement))]),
@@ -32,9 +31,9 @@ export const webhookList: Command = async input => {
 }
 
 export const webhookTest: Command = input => {
-  const path = `${pathOf(input)}/test`
+  const id = idOf(input)
   return reporting(input, failed('test'), async () => {
-    const { servers } = await input.api.post<WebhookTest>(path, {})
+    const { servers } = await input.api.call('testWebhook', { id })
     const passed = servers.every(({ failure }) => failure === null)
     const result = passed ? SUCCESS : { ret: -1, errno: 0, message: 'A delivery has failed.' }
     const lines = servers.map(({ server, failure }) => `${server}: ${failure ?? 'delivered'}`)
@@ -51,9 +50,9 @@ export const webhookTest: Command = input => {
 }
 
 export const webhookDelete: Command = input => {
-  const path = pathOf(input)
+  const id = idOf(input)
   return reporting(input, failed('delete'), async () => {
-    const webhook = await input.api.delete<WebhookView>(path)
+    const webhook = await input.api.call('deleteWebhook', { id })
     return show(input, {
       json: { webhook },
       xml: () => cliOutput(SUCCESS, [webhookElement(webhook)]),
@@ -62,9 +61,9 @@ export const webhookDelete: Command = input => {
   })
 }
 
-function pathOf({ words: [id, ...rest] }: CommandInput): string {
+function idOf({ words: [id, ...rest] }: CommandInput): string {
   if (id === undefined || rest.length > 0) throw new UsageError('')
-  return `/webhooks/${segment(id)}`
+  return id
 }
 
 function failed(verb: string): { text: (message: string) => string } {

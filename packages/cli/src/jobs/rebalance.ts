@@ -1,7 +1,6 @@
 /** `volume rebalance`. */
 
 import type { JobView, RebalanceRequest } from '@ashlar/contract'
-import { segment } from '../api-client.ts'
 import { type Command, type CommandInput, UsageError } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { cliOutput, element } from '../xml.ts'
@@ -22,14 +21,13 @@ export const volumeRebalance: Command = input => {
   const [name, ...words] = input.words
   if (name === undefined) throw new UsageError('')
   const action = words.join(' ')
-  const path = `/volumes/${segment(name)}/rebalance`
   const prefix = `volume rebalance: ${name}:`
   const text = (message: string): string => `${prefix} failed: ${message}`
   const start = STARTS.get(action)
   if (start !== undefined) {
     const op = element('op', start.op)
     return reporting(input, { text, body: [element('volRebalance', [op])] }, async () => {
-      const started = await input.api.post<JobView>(path, start.request)
+      const started = await input.api.call('startRebalance', { name, body: start.request })
       const message =
         `Rebalance on ${name} has been started successfully. Use rebalance status command to ` +
         `check status of the rebalance process.\nID: ${started.id}`
@@ -45,10 +43,10 @@ export const volumeRebalance: Command = input => {
   const operation = { name: 'volRebalance', output: (message: string) => message }
   return reporting(input, { text, operation, documentFails: true }, async () => {
     if (action === 'status') {
-      const job = await waitIfAsked(input, await input.api.get<JobView>(path))
+      const job = await waitIfAsked(input, await input.api.call('getRebalance', { name }))
       return showJob(input, job, OP_STATUS, `${prefix} success`)
     }
-    const job = await input.api.post<JobView>(`${path}/stop`, {})
+    const job = await input.api.call('stopRebalance', { name })
     showJob(input, job, OP_STOP, `${prefix} success: ${stopNotice('rebalance', 'rebalance')}\n`)
     return 0
   })

@@ -2,9 +2,9 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { JobView } from '@ashlar/contract'
-import { ConnectionError, segment } from '../api-client.ts'
+import { ConnectionError } from '../api-client.ts'
 import type { CommandInput } from '../command.ts'
-import { humanSize } from '../commands/status-text.ts'
+import { humanSize } from '../management/sizes.ts'
 import { clock } from './text.ts'
 
 const POLL_MS = 250
@@ -23,7 +23,7 @@ export async function waitIfAsked(input: CommandInput, started: JobView): Promis
     if (draws) terminal.print(`${CLEAR_LINE}${progressLine(job)}`)
     await delay(POLL_MS)
     try {
-      job = await api.get<JobView>(`/jobs/${segment(job.id)}`)
+      job = { ...(await api.call('getJob', { id: job.id })), kind: job.kind }
       failedPolls = 0
     } catch (error) {
       if (!(error instanceof ConnectionError) || ++failedPolls > FAILED_POLLS_MAX) throw error

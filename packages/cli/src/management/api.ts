@@ -1,8 +1,7 @@
 /** `gluster api`: the TLS listener, its tokens and the audit log. */
 
 import { resolve } from 'node:path'
-import type { ApiStatus, AuditPage, CreatedToken, TokenView } from '@ashlar/contract'
-import { segment } from '../api-client.ts'
+import type { ApiStatus } from '@ashlar/contract'
 import { type Command, UsageError } from '../command.ts'
 import type { GrammarRow } from '../grammar.ts'
 import { report, table } from './output.ts'
@@ -12,10 +11,15 @@ const enable: Command = input => {
   const given = keywords(input.words, { valued: ['port', 'cert', 'key'], flags: ['new-authority'] })
   const [cert, key] = [given.get('cert'), given.get('key')]
   if ((cert === undefined) !== (key === undefined)) throw new UsageError('Give both cert and key')
-  const request = input.api.post<ApiStatus>('/api/enable', {
-    port: countOf(given, 'port'),
-    certificate: cert && key && { certFile: resolve(cert), keyFile: resolve(key) },
-    newAuthority: given.has('new-authority'),
+  const request = input.api.call('enableApi', {
+    body: {
+      port: countOf(given, 'port'),
+      certificate:
+        cert === undefined || key === undefined
+          ? undefined
+          : { certFile: resolve(cert), keyFile: resolve(key) },
+      newAuthority: given.has('new-authority'),
+    },
   })
   return report(input, { title: 'api enable', key: 'api' }, request, reply => [
     'api enable: success',
@@ -25,7 +29,7 @@ const enable: Command = input => {
 
 const disable: Command = input => {
   keywords(input.words, {})
-  const request = input.api.post('/api/disable', {})
+  const request = input.api.call('disableApi')
   return report(input, { title: 'api disable', key: 'api' }, request, () => [
     'api disable: success',
   ])
@@ -36,15 +40,15 @@ const status: Command = input => {
   return report(
     input,
     { title: 'api status', key: 'api' },
-    input.api.get<ApiStatus>('/api'),
+    input.api.call('getApiStatus'),
     statusLines,
   )
 }
 
 const createToken: Command = input => {
-  const [name, role, ...rest] = input.words
+  const [name = '', role, ...rest] = input.words
   if ((role !== 'admin' && role !== 'read-only') || rest.length > 0) throw new UsageError('')
-  const request = input.api.post<CreatedToken>('/tokens', { name, role })
+  const request = input.api.call('createToken', { body: { name, role } })
   return report(input, { title: 'api token create', key: 'token' }, request, ({ token }) => [
     'api token create: success. Store the token now: it is not shown again.',
     token,
@@ -53,7 +57,7 @@ const createToken: Command = input => {
 
 const listTokens: Command = input => {
   keywords(input.words, {})
-  const request = input.api.get<TokenView[]>('/tokens')
+  const request = input.api.call('listTokens')
   return report(input, { title: 'api token list', key: 'tokens' }, request, tokens =>
     table([
       ['Name', 'Role', 'Created'],
@@ -65,7 +69,7 @@ const listTokens: Command = input => {
 const revokeToken: Command = input => {
   const [name, ...rest] = input.words
   if (name === undefined || rest.length > 0) throw new UsageError('')
-  const request = input.api.delete(`/tokens/${segment(name)}`)
+  const request = input.api.call('revokeToken', { name })
   return report(input, { title: 'api token revoke', key: 'token' }, request, () => [
     'api token revoke: success',
   ])
@@ -73,7 +77,7 @@ const revokeToken: Command = input => {
 
 const audit: Command = input => {
   const limit = countOf(keywords(input.words, { valued: ['limit'] }), 'limit')
-  const request = input.api.get<AuditPage>(limit === undefined ? '/audit' : `/audit?limit=${limit}`)
+  const request = input.api.call('listAuditEntries', { query: { limit } })
   return report(input, { title: 'api audit', key: 'audit' }, request, ({ entries }) =>
     table([
       ['Time', 'Caller', 'Address', 'Status', 'Request'],

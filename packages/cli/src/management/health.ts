@@ -9,7 +9,7 @@ import { keywords } from './words.ts'
 
 const poolHealth: Command = input => {
   keywords(input.words, {})
-  const request = input.api.get<InventoryPool>('/inventory/pool')
+  const request = input.api.call('getInventoryPool')
   return report(input, { title: 'pool health', key: 'pool' }, request, healthLines)
 }
 

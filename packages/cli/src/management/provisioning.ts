@@ -1,7 +1,7 @@
 /** `gluster storage`, `volume provision` and `volume grow`: volumes by size. */
 
-import type { ProvisionResult, StorageView, VolumePlan } from '@ashlar/contract'
-import { RefusedError, segment } from '../api-client.ts'
+import type { PlanRequest, StorageView, VolumePlan } from '@ashlar/contract'
+import { RefusedError } from '../api-client.ts'
 import { parseBricks } from '../brick-words.ts'
 import { type Command, type CommandInput, UsageError } from '../command.ts'
 import type { GrammarRow } from '../grammar.ts'
@@ -14,8 +14,9 @@ const NOT_A_QUOTA = 'The size guides placement and is not a quota.'
 
 const addStorage: Command = input => {
   const [place] = parseBricks(input.words.slice(0, 1))
+  if (place === undefined) throw new UsageError('')
   const force = keywords(input.words.slice(1), { flags: ['force'] }).has('force')
-  const request = input.api.post<StorageView>('/storage', { ...place, force })
+  const request = input.api.call('registerStorage', { body: { ...place, force } })
   return report(input, { title: 'storage add', key: 'storage' }, request, storage => [
     `storage add: success: ${sizeText(storage.availableBytes)} available`,
   ])
@@ -23,7 +24,7 @@ const addStorage: Command = input => {
 
 const listStorage: Command = input => {
   keywords(input.words, {})
-  const request = input.api.get<StorageView[]>('/storage')
+  const request = input.api.call('listStorage')
   return report(input, { title: 'storage list', key: 'storage' }, request, all =>
     table([
       ['Storage', 'Online', 'Size', 'Allocated', 'Available', 'Bricks'],
@@ -46,25 +47,26 @@ const removeStorage: Command = input => {
 }
 
 async function unregister({ api }: CommandInput, name: string): Promise<StorageView> {
-  const all = await api.get<StorageView[]>('/storage')
+  const all = await api.call('listStorage')
   const found = all.find(({ host, path }) => `${host}:${path}` === name.replace(/(?<!:)\/+$/, ''))
-  if (found !== undefined) return api.delete(`/storage/${found.id}`)
+  if (found !== undefined) return api.call('unregisterStorage', { id: found.id })
   const message = `${name} is not registered; see 'gluster storage list'`
   throw new RefusedError({ code: 'STORAGE_NOT_FOUND', message, exitStatus: 1 })
 }
 
 const provision: Command = input => {
-  const [name, type, size, ...rest] = input.words
+  const [name = '', type, size, ...rest] = input.words
   if (size === undefined) throw new UsageError('')
   const given = keywords(rest, { valued: COUNTS, flags: ['dry-run'] })
   const counts = Object.fromEntries(COUNTS.map(count => [count, countOf(given, count)]))
-  const body = { name, type, sizeBytes: parseSize(size), ...counts }
+  // glusterd validates the type, and lists the valid ones.
+  const body = { name, type: type as PlanRequest['type'], sizeBytes: parseSize(size), ...counts }
   const title = `volume provision: ${name}`
   if (given.has('dry-run')) {
-    const plan = input.api.post<VolumePlan>('/volumes/plan', body)
+    const plan = input.api.call('planVolume', { body })
     return report(input, { title, key: 'plan' }, plan, planLines)
   }
-  const request = input.api.post<ProvisionResult>('/volumes/provision', body)
+  const request = input.api.call('provisionVolume', { body })
   return report(input, { title, key: 'result' }, request, ({ volume }) => [
     `${title}: success. ${NOT_A_QUOTA}`,
     ...volume.bricks.map(({ host, path }, index) => `Brick${index + 1}: ${host}:${path}`),
@@ -75,10 +77,13 @@ const grow: Command = input => {
   const [name = '', size, ...rest] = input.words
   if (size === undefined) throw new UsageError('')
   const given = keywords(rest, { valued: ['distribute'], flags: ['no-rebalance'] })
-  const request = input.api.post<ProvisionResult>(`/volumes/${segment(name)}/grow`, {
-    bySizeBytes: parseSize(size),
-    distribute: countOf(given, 'distribute'),
-    rebalance: !given.has('no-rebalance'),
+  const request = input.api.call('growVolume', {
+    name,
+    body: {
+      bySizeBytes: parseSize(size),
+      distribute: countOf(given, 'distribute'),
+      rebalance: !given.has('no-rebalance'),
+    },
   })
   const title = `volume grow: ${name}`
   return report(input, { title, key: 'result' }, request, ({ sizeBytes, job }) => [

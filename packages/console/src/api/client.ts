@@ -1,8 +1,16 @@
 /** Requests to glusterd, authenticated by the session cookie. */
 
-import type { CSRF_HEADER, ErrorBody } from '@ashlar/contract'
+import type {
+  ApiOperation,
+  CSRF_HEADER,
+  ErrorBody,
+  OperationArguments,
+  OperationId,
+  OperationReply,
+} from '@ashlar/contract'
+import { requestUrl } from '@ashlar/contract/paths'
 
-/** Only types are imported from the contract, which keeps zod out of the bundle. */
+/** Only types are imported from the contract's index, which keeps zod out of the bundle. */
 const CSRF: typeof CSRF_HEADER = 'x-ashlar-request'
 const READ_MS_MAX = 30_000
 const CHANGE_MS_MAX = 600_000
@@ -17,10 +25,24 @@ export class ApiError extends Error {
   }
 }
 
-type Method = 'GET' | 'POST' | 'PATCH' | 'DELETE'
+/** The method and path of each operation. The build takes them from the contract. */
+declare const OPERATION_ROUTES: Record<OperationId, Pick<ApiOperation, 'method' | 'path'>>
 
-/** `path` starts with `/v1/`. Rejects with ApiError. */
-export async function send<T>(method: Method, path: string, body?: unknown): Promise<T> {
+/** Rejects with ApiError. */
+export function call<Id extends OperationId>(
+  id: Id,
+  ...[input]: OperationArguments<Id>
+): Promise<OperationReply<Id>> {
+  const { method, path } = OPERATION_ROUTES[id]
+  return send(method, requestUrl(path, input), (input as { body?: unknown } | undefined)?.body)
+}
+
+/** For a request that glusterd has spelled out, such as a remedy. `path` starts with `/v1/`. */
+export async function send<T>(
+  method: ApiOperation['method'],
+  path: string,
+  body?: unknown,
+): Promise<T> {
   const response = await fetch(`.${path}`, {
     method,
     headers: { [CSRF]: '1', ...(body !== undefined && { 'content-type': 'application/json' }) },
@@ -33,20 +55,4 @@ export async function send<T>(method: Method, path: string, body?: unknown): Pro
   if (response.ok) return (response.status === 204 ? undefined : await response.json()) as T
   const refusal = (await response.json().catch(() => undefined)) as ErrorBody | undefined
   throw new ApiError(response.status, refusal?.message ?? `HTTP status ${response.status}`)
-}
-
-/** A template tag that URL-encodes each value, so that a name stays one path segment. */
-export function url(parts: TemplateStringsArray, ...values: readonly (string | boolean)[]): string {
-  return String.raw(parts, ...values.map(encodeURIComponent))
-}
-
-/** Appends the parameters that are neither undefined nor empty. */
-export function withQuery(
-  path: string,
-  query: Readonly<Record<string, string | number | undefined>>,
-): string {
-  const pairs = Object.entries(query).flatMap(([key, value]) =>
-    value === undefined || value === '' ? [] : [[key, String(value)]],
-  )
-  return `${path}?${new URLSearchParams(pairs)}`
 }

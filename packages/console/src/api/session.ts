@@ -3,7 +3,7 @@
 import type { SessionView } from '@ashlar/contract'
 import { useQuery, type UseQueryResult } from '@tanstack/react-query'
 import { createContext, use } from 'react'
-import { send } from './client.ts'
+import { call } from './client.ts'
 import { SESSION_KEY, setSession } from './query-client.ts'
 
 export const SessionContext = createContext<SessionView | null>(null)
@@ -17,16 +17,16 @@ export function useIsAdmin(): boolean {
 export function useSession(): UseQueryResult<SessionView | null> {
   return useQuery({
     queryKey: SESSION_KEY,
-    queryFn: () => send<SessionView | null>('GET', '/v1/session'),
+    queryFn: (): Promise<SessionView | null> => call('getSession'),
     staleTime: Infinity,
   })
 }
 
 export async function logIn(token: string): Promise<void> {
-  setSession(await send<SessionView>('POST', '/v1/login', { token: token.trim() }))
+  setSession(await call('login', { body: { token: token.trim() } }))
 }
 
 export async function logOut(): Promise<void> {
-  await send('POST', '/v1/logout')
+  await call('logout')
   setSession(null)
 }

@@ -2,10 +2,9 @@
 
 import { Anchor } from '@mantine/core'
 import { Link } from 'wouter'
-import { url } from '../api/client.ts'
 
 export function volumePath(name: string, tab?: string): string {
-  return tab === undefined ? url`/volumes/${name}` : url`/volumes/${name}/${tab}`
+  return `/volumes/${encodeURIComponent(name)}${tab === undefined ? '' : `/${tab}`}`
 }
 
 export function VolumeLink({ name, tab }: { name: string; tab?: string }) {

@@ -2,7 +2,7 @@
 
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { API_PORT, type ApiStatus, type CreatedToken, type StorageView } from '@ashlar/contract'
+import { API_PORT, type ApiStatus } from '@ashlar/contract'
 import { type ApiClient, apiClient, RefusedError } from '../../api-client.ts'
 import type { ServerPaths } from './home.ts'
 import { listeningPort } from './network.ts'
@@ -32,11 +32,11 @@ Token:   ${await renewToken(api)}`
 
 /** Keeps the port of an earlier start, unless another process has taken it. */
 async function enableApi(api: ApiClient): Promise<ApiStatus> {
-  const status = await api.get<ApiStatus>('/api')
+  const status = await api.call('getApiStatus')
   if (status.enabled && status.servers.every(server => server.listening)) return status
   for (let attempt = 1; ; attempt++) {
     try {
-      return await api.post<ApiStatus>('/api/enable', { port: await listeningPort(API_PORT) })
+      return await api.call('enableApi', { body: { port: await listeningPort(API_PORT) } })
     } catch (error) {
       if (!isRefusal(error, 'LISTENER_FAILED') || attempt === PORT_ATTEMPTS_MAX) throw error
     }
@@ -44,20 +44,20 @@ async function enableApi(api: ApiClient): Promise<ApiStatus> {
 }
 
 async function registerStorage(api: ApiClient, servers: readonly ConsoleServer[]): Promise<void> {
-  if ((await api.get<StorageView[]>('/storage')).length > 0) return
+  if ((await api.call('listStorage')).length > 0) return
   for (const { address, path: directory } of servers) {
     const path = join(directory, 'storage')
     mkdirSync(path, { recursive: true })
-    await api.post('/storage', { host: address, path, force: true })
+    await api.call('registerStorage', { body: { host: address, path, force: true } })
   }
 }
 
 /** The pool stores only hashes, so the token of an earlier start cannot be printed again. */
 async function renewToken(api: ApiClient): Promise<string> {
-  await api.delete(`/tokens/${TOKEN_NAME}`).catch((error: unknown) => {
+  await api.call('revokeToken', { name: TOKEN_NAME }).catch((error: unknown) => {
     if (!isRefusal(error, 'TOKEN_NOT_FOUND')) throw error
   })
-  return (await api.post<CreatedToken>('/tokens', { name: TOKEN_NAME, role: 'admin' })).token
+  return (await api.call('createToken', { body: { name: TOKEN_NAME, role: 'admin' } })).token
 }
 
 function isRefusal(error: unknown, code: RefusedError['body']['code']): boolean {

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { release } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import type { PoolView, ServerView, VolumeView } from '@ashlar/contract'
+import type { ServerView } from '@ashlar/contract'
 import type { Settings } from '@ashlar/glusterd'
 import { type ApiClient, apiClient } from '../../api-client.ts'
 import { configure } from '../../glusterd-flags.ts'
@@ -49,7 +49,7 @@ async function checkServer(settings: Settings): Promise<Finding[]> {
   const api = apiClient(settings.apiSocket, API_MS_MAX)
   let server: ServerView
   try {
-    server = await api.get<ServerView>('/server')
+    server = await api.call('getServer')
   } catch (error) {
     const { message } = error as Error
     const unchecked = `Bricks, peers and clocks were not checked: ${message}`
@@ -72,7 +72,7 @@ async function checkServer(settings: Settings): Promise<Finding[]> {
 }
 
 async function checkBricks(api: ApiClient, server: ServerView): Promise<Finding[]> {
-  return (await api.get<VolumeView[]>('/volumes')).flatMap(volume =>
+  return (await api.call('listVolumes')).flatMap(volume =>
     volume.bricks
       .filter(({ peer }) => peer === server.uuid)
       .map(({ path }) => checkBrick(volume, path)),
@@ -80,7 +80,7 @@ async function checkBricks(api: ApiClient, server: ServerView): Promise<Finding[
 }
 
 async function checkPool(api: ApiClient, self: ServerView, settings: Settings): Promise<Finding[]> {
-  const pool = await api.get<PoolView>('/pool')
+  const pool = await api.call('getPoolStatus')
   // The running glusterd has bound its own ports. Whether they are reachable shows on the peers.
   const peers = pool.servers.filter(({ uuid }) => uuid !== self.uuid)
   const quorum = pool.quorum

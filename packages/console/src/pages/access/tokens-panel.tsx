@@ -1,9 +1,9 @@
 /** Lists, creates and revokes tokens. */
 
-import type { CreatedToken, TokenView } from '@ashlar/contract'
+import type { Role, TokenView } from '@ashlar/contract'
 import { Radio, Stack, Text, TextInput } from '@mantine/core'
 import { use, useState } from 'react'
-import { send, url } from '../../api/client.ts'
+import { call } from '../../api/client.ts'
 import { useTokens } from '../../api/queries.ts'
 import { SessionContext } from '../../api/session.ts'
 import { formatTime } from '../../format.ts'
@@ -61,12 +61,12 @@ export function TokensPanel() {
 function CreateDialog() {
   const show = useShowDialog()
   const name = useText()
-  const [role, setRole] = useState('read-only')
+  const [role, setRole] = useState<Role>('read-only')
   return (
     <ChangeDialog
       title="Create a token"
       submit="Create"
-      run={() => send<CreatedToken>('POST', '/v1/tokens', { name: name.value, role })}
+      run={() => call('createToken', { body: { name: name.value, role } })}
       onDone={created =>
         show(<SecretDialog title={`Token ${created.name}`} secret={created.token} />)
       }
@@ -99,7 +99,7 @@ function RevokeDialog({ name }: { name: string }) {
       destructive
       title={`Revoke ${name}?`}
       submit="Revoke"
-      run={() => send('DELETE', url`/v1/tokens/${name}`)}
+      run={() => call('revokeToken', { name })}
       done={`${name} is revoked.`}
     >
       <Text>Programs that use the token lose access, and its sessions end.</Text>

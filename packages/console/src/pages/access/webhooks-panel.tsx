@@ -1,8 +1,8 @@
 /** Lists, adds, tests and deletes webhooks. */
 
-import type { CreatedWebhook, WebhookTest, WebhookView } from '@ashlar/contract'
+import type { WebhookView } from '@ashlar/contract'
 import { Group, Text, TextInput } from '@mantine/core'
-import { send, url } from '../../api/client.ts'
+import { call } from '../../api/client.ts'
 import { useWebhooks } from '../../api/queries.ts'
 import { ChangeButton } from '../../ui/change-button.tsx'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
@@ -74,7 +74,7 @@ function Deliveries({ hook: { deliveries } }: { hook: WebhookView }) {
 
 /** The route replies 200 also if deliveries have failed. */
 async function test({ id }: WebhookView): Promise<void> {
-  const { servers } = await send<WebhookTest>('POST', url`/v1/webhooks/${id}/test`)
+  const { servers } = await call('testWebhook', { id })
   const failed = servers.filter(({ failure }) => failure !== null)
   if (failed.length > 0)
     throw new Error(failed.map(({ server, failure }) => `${server}: ${failure}`).join('; '))
@@ -89,9 +89,11 @@ function AddDialog() {
       title="Add a webhook"
       submit="Add"
       run={() =>
-        send<CreatedWebhook>('POST', '/v1/webhooks', {
-          url: target.value,
-          events: events.value.match(/[^\s,]+/g) ?? [],
+        call('addWebhook', {
+          body: {
+            url: target.value,
+            events: events.value.match(/[^\s,]+/g) ?? [],
+          },
         })
       }
       onDone={({ secret }) => show(<SecretDialog title="Key of the signatures" secret={secret} />)}
@@ -112,7 +114,7 @@ function DeleteDialog({ hook }: { hook: WebhookView }) {
       destructive
       title="Delete the webhook?"
       submit="Delete"
-      run={() => send('DELETE', url`/v1/webhooks/${hook.id}`)}
+      run={() => call('deleteWebhook', { id: hook.id })}
       done="The webhook is deleted."
     >
       <Text>{hook.url} will receive no more events.</Text>

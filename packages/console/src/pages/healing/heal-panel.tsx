@@ -4,7 +4,7 @@ import type { HealInfoView, InventoryVolume } from '@ashlar/contract'
 import { Group } from '@mantine/core'
 import { CirclePause, HeartPulse } from 'lucide-react'
 import { useMemo } from 'react'
-import { send, url } from '../../api/client.ts'
+import { call } from '../../api/client.ts'
 import { useHealInfo } from '../../api/queries.ts'
 import { formatDuration } from '../../format.ts'
 import { placeName } from '../../places.ts'
@@ -39,7 +39,7 @@ function StartedHealPanel({ volume }: { volume: InventoryVolume }) {
   const heal = (scope: 'index' | 'full') => ({
     variant: 'default',
     size: 'xs',
-    run: () => send('POST', url`/v1/volumes/${volume.name}/heal`, { scope }),
+    run: () => call('startHeal', { name: volume.name, body: { scope } }),
     done: `The ${scope} heal has started.`,
   })
   return (

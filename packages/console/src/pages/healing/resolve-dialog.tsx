@@ -1,9 +1,9 @@
 /** Resolves one split-brain by choosing the replica that overwrites the others. */
 
-import type { InventoryVolume, SplitBrainAnswer, SplitBrainRequest } from '@ashlar/contract'
+import type { InventoryVolume, SplitBrainRequest } from '@ashlar/contract'
 import { Radio, Stack, TextInput } from '@mantine/core'
 import { useState } from 'react'
-import { send, url } from '../../api/client.ts'
+import { call } from '../../api/client.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { useText } from '../../ui/fields.tsx'
 import { Notice } from '../../ui/notice.tsx'
@@ -54,8 +54,7 @@ export function ResolveDialog({ volume, file }: { volume: InventoryVolume; file:
 
 /** The route replies 200 also for a file that it could not heal. */
 async function resolve(volume: string, request: SplitBrainRequest, name: string): Promise<void> {
-  const path = url`/v1/volumes/${volume}/heal/split-brain`
-  const { files } = await send<SplitBrainAnswer>('POST', path, request)
+  const { files } = await call('resolveSplitBrain', { name: volume, body: request })
   const failed = files.find(each => !each.healed)
   if (failed !== undefined) throw new Error(`${name} was not healed: ${failed.reason}`)
 }

@@ -1,8 +1,8 @@
 /** The steps that a job allows in its state: pause, resume, commit and abort. */
 
-import type { PoolJob } from '@ashlar/contract'
+import type { MoveBrickRequest, PoolJob, RemoveBricksRequest } from '@ashlar/contract'
 import { Text } from '@mantine/core'
-import { send, url } from '../../api/client.ts'
+import { call } from '../../api/client.ts'
 import { parsePlace } from '../../places.ts'
 import { ChangeButton } from '../../ui/change-button.tsx'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
@@ -17,27 +17,21 @@ interface Steps {
   readonly abort?: Step
 }
 
-function stepsOf({ kind, volume, bricks, replacement }: PoolJob): Steps {
-  const post = (route: string, body?: object) => () =>
-    send('POST', url`/v1/volumes/${volume}` + route, body)
-  const places = bricks.map(parsePlace)
+function stepsOf({ kind, volume: name, bricks, replacement }: PoolJob): Steps {
   if (kind === 'remove-brick') {
-    const step = (name: string) => post('/bricks/remove', { step: name, bricks: places })
-    return { pause: step('stop'), resume: step('start'), commit: step('commit') }
+    const run = (step: RemoveBricksRequest['step']) => () =>
+      call('removeBricks', { name, body: { step, bricks: bricks.map(parsePlace) } })
+    return { pause: run('stop'), resume: run('start'), commit: run('commit') }
   }
   if (replacement !== undefined) {
-    const move = { brick: places[0], replacement: parsePlace(replacement) }
-    const step = (name: string) => post('/bricks/move', { step: name, ...move })
-    return {
-      pause: step('pause'),
-      resume: step('start'),
-      commit: step('commit'),
-      abort: step('abort'),
-    }
+    const move = { brick: parsePlace(bricks[0] ?? ''), replacement: parsePlace(replacement) }
+    const run = (step: MoveBrickRequest['step']) => () =>
+      call('moveBrick', { name, body: { step, ...move } })
+    return { pause: run('pause'), resume: run('start'), commit: run('commit'), abort: run('abort') }
   }
   return {
-    pause: post('/rebalance/stop'),
-    resume: post('/rebalance', { fixLayout: kind === 'fix-layout' }),
+    pause: () => call('stopRebalance', { name }),
+    resume: () => call('startRebalance', { name, body: { fixLayout: kind === 'fix-layout' } }),
   }
 }
 

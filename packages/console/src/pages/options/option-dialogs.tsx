@@ -1,8 +1,7 @@
 /** Setting and resetting one option. */
 
-import type { OptionValueView } from '@ashlar/contract'
+import type { OptionSetting, OptionValueView } from '@ashlar/contract'
 import { Text, TextInput } from '@mantine/core'
-import { send } from '../../api/client.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { useText } from '../../ui/fields.tsx'
 
@@ -11,18 +10,22 @@ export interface Option extends OptionValueView {
   readonly description: string | undefined
 }
 
-interface OptionDialogProps {
-  readonly path: string
+export interface OptionChanges {
+  readonly set: (option: OptionSetting) => Promise<unknown>
+  readonly reset: (key: string) => Promise<unknown>
+}
+
+type DialogProps<Change extends keyof OptionChanges> = Pick<OptionChanges, Change> & {
   readonly option: Option
 }
 
-export function SetOptionDialog({ path, option: { key, value, description } }: OptionDialogProps) {
+export function SetOptionDialog({ set, option: { key, value, description } }: DialogProps<'set'>) {
   const field = useText(value ?? '')
   return (
     <ChangeDialog
       title={key}
       submit="Save"
-      run={() => send('PATCH', path, { options: [{ key, value: field.value }] })}
+      run={() => set({ key, value: field.value })}
       done={`${key} is set.`}
     >
       {description && <Text>{description}</Text>}
@@ -31,12 +34,12 @@ export function SetOptionDialog({ path, option: { key, value, description } }: O
   )
 }
 
-export function ResetOptionDialog({ path, option: { key, value } }: OptionDialogProps) {
+export function ResetOptionDialog({ reset, option: { key, value } }: DialogProps<'reset'>) {
   return (
     <ChangeDialog
       title={`Reset ${key}?`}
       submit="Reset"
-      run={() => send('DELETE', path)}
+      run={() => reset(key)}
       done={`${key} is reset.`}
     >
       <Text>Its default replaces the value “{value}”.</Text>

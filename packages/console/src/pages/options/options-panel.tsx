@@ -2,9 +2,10 @@
 
 import type { OptionHelp, OptionValueView } from '@ashlar/contract'
 import { Group, Text } from '@mantine/core'
+import type { UseQueryResult } from '@tanstack/react-query'
 import { SearchX } from 'lucide-react'
 import { type ReactNode, useState } from 'react'
-import { useOptionHelp, useOptions } from '../../api/queries.ts'
+import { useOptionHelp } from '../../api/queries.ts'
 import { type Column, DataTable, Stacked } from '../../ui/data-table.tsx'
 import { DialogButton } from '../../ui/dialogs.tsx'
 import { Empty } from '../../ui/empty.tsx'
@@ -12,17 +13,20 @@ import { Loaded } from '../../ui/loaded.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { matches, SearchInput } from '../../ui/search-input.tsx'
 import { Status } from '../../ui/status.tsx'
-import { type Option, ResetOptionDialog, SetOptionDialog } from './option-dialogs.tsx'
+import {
+  type Option,
+  type OptionChanges,
+  ResetOptionDialog,
+  SetOptionDialog,
+} from './option-dialogs.tsx'
 
-interface OptionsPanelProps {
+interface OptionsPanelProps extends OptionChanges {
   /** The route that lists and sets the options. */
-  readonly path: string
-  readonly resetPath: (key: string) => string
+  readonly values: UseQueryResult<OptionValueView[]>
   readonly isSet: (option: OptionValueView) => boolean
 }
 
-export function OptionsPanel({ path, resetPath, isSet }: OptionsPanelProps) {
-  const values = useOptions(path)
+export function OptionsPanel({ values, set, reset, isSet }: OptionsPanelProps) {
   const { data: help } = useOptionHelp()
   const [search, setSearch] = useState('')
   const options = described(values.data ?? [], help ?? [], isSet)
@@ -36,13 +40,13 @@ export function OptionsPanel({ path, resetPath, isSet }: OptionsPanelProps) {
             <RowButton
               label="Reset"
               option={option}
-              dialog={<ResetOptionDialog path={resetPath(option.key)} option={option} />}
+              dialog={<ResetOptionDialog reset={reset} option={option} />}
             />
           )}
           <RowButton
             label="Edit"
             option={option}
-            dialog={<SetOptionDialog path={path} option={option} />}
+            dialog={<SetOptionDialog set={set} option={option} />}
           />
         </Group>
       ),

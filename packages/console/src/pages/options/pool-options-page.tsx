@@ -1,6 +1,7 @@
 /** The options that apply to the whole pool. */
 
-import { url } from '../../api/client.ts'
+import { call } from '../../api/client.ts'
+import { usePoolOptions } from '../../api/queries.ts'
 import { Page } from '../../ui/page.tsx'
 import { OptionsPanel } from './options-panel.tsx'
 
@@ -8,8 +9,9 @@ export function PoolOptionsPage() {
   return (
     <Page title="Pool options" subtitle="They apply to all servers. Each volume has its own, too.">
       <OptionsPanel
-        path="/v1/options"
-        resetPath={key => url`/v1/options?key=${key}`}
+        values={usePoolOptions()}
+        set={option => call('setPoolOption', { body: { options: [option] } })}
+        reset={key => call('resetPoolOptions', { query: { key } })}
         isSet={({ key, isDefault }) => !isDefault && !key.endsWith('op-version')}
       />
     </Page>

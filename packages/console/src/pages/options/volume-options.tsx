@@ -1,7 +1,7 @@
 /** The options of one volume. */
 
-import { url } from '../../api/client.ts'
-import { useVolumeDefinition } from '../../api/queries.ts'
+import { call } from '../../api/client.ts'
+import { useVolumeDefinition, useVolumeOptions } from '../../api/queries.ts'
 import { OptionsPanel } from './options-panel.tsx'
 
 export function VolumeOptions({ name }: { name: string }) {
@@ -9,8 +9,9 @@ export function VolumeOptions({ name }: { name: string }) {
   const settings = useVolumeDefinition(name).data?.options ?? []
   return (
     <OptionsPanel
-      path={url`/v1/volumes/${name}/options`}
-      resetPath={key => url`/v1/volumes/${name}/options/${key}`}
+      values={useVolumeOptions(name)}
+      set={option => call('setVolumeOptions', { name, body: { options: [option] } })}
+      reset={key => call('resetVolumeOption', { name, key })}
       isSet={({ key }) => settings.some(setting => setting.key === key)}
     />
   )

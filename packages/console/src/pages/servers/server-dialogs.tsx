@@ -1,8 +1,8 @@
 /** Peer probe and peer detach. */
 
-import type { InventoryServer, ProbeResult } from '@ashlar/contract'
+import type { InventoryServer } from '@ashlar/contract'
 import { Checkbox, Text, TextInput } from '@mantine/core'
-import { send, url } from '../../api/client.ts'
+import { call } from '../../api/client.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { useCheck, useText } from '../../ui/fields.tsx'
 
@@ -13,7 +13,7 @@ export function ProbeDialog() {
     <ChangeDialog
       title="Add a server"
       submit="Probe"
-      run={() => send<ProbeResult>('POST', '/v1/peers', { host })}
+      run={() => call('probePeer', { body: { host } })}
       done={({ outcome }) =>
         outcome === 'joined' ? `${host} has joined the pool.` : `${host} is in the pool already.`
       }
@@ -36,7 +36,7 @@ export function DetachDialog({ server: { hostname } }: { server: InventoryServer
       destructive
       title={`Detach ${hostname}?`}
       submit="Detach"
-      run={() => send('DELETE', url`/v1/peers/${hostname}?force=${force.checked}`)}
+      run={() => call('detachPeer', { host: hostname, query: { force: force.checked } })}
       done={`${hostname} has left the pool.`}
     >
       <Text>

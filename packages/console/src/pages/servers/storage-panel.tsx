@@ -3,7 +3,7 @@
 import type { RegisterStorageRequest, StorageView } from '@ashlar/contract'
 import { Checkbox, NativeSelect, Text, TextInput } from '@mantine/core'
 import { HardDrive } from 'lucide-react'
-import { send, url } from '../../api/client.ts'
+import { call } from '../../api/client.ts'
 import { useServers, useStorage } from '../../api/queries.ts'
 import { formatBytes } from '../../format.ts'
 import { placeName } from '../../places.ts'
@@ -78,7 +78,7 @@ function RegisterDialog() {
     <ChangeDialog
       title="Register storage"
       submit="Register"
-      run={() => send('POST', '/v1/storage', request)}
+      run={() => call('registerStorage', { body: request })}
       done={`${placeName(request)} is registered.`}
     >
       <NativeSelect label="Server" data={hosts} {...server} value={request.host} />
@@ -105,7 +105,7 @@ function UnregisterDialog({ storage }: { storage: StorageView }) {
       destructive
       title={`Unregister ${placeName(storage)}?`}
       submit="Unregister"
-      run={() => send('DELETE', url`/v1/storage/${storage.id}`)}
+      run={() => call('unregisterStorage', { id: storage.id })}
       done={`${placeName(storage)} is unregistered.`}
     >
       <Text>The pool will create no more bricks there. No file is deleted.</Text>

@@ -2,7 +2,7 @@
 
 import type { InventoryBrick, InventoryVolume } from '@ashlar/contract'
 import { List, Text, TextInput } from '@mantine/core'
-import { send, url } from '../../api/client.ts'
+import { call } from '../../api/client.ts'
 import { parsePlace } from '../../places.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { useText } from '../../ui/fields.tsx'
@@ -14,10 +14,13 @@ export function MoveBrickDialog({ brick }: { brick: InventoryBrick }) {
       title="Move a brick"
       submit="Start copying"
       run={() =>
-        send('POST', url`/v1/volumes/${brick.volume}/bricks/move`, {
-          step: 'start',
-          brick: parsePlace(brick.name),
-          replacement: parsePlace(replacement.value),
+        call('moveBrick', {
+          name: brick.volume,
+          body: {
+            step: 'start',
+            brick: parsePlace(brick.name),
+            replacement: parsePlace(replacement.value),
+          },
         })
       }
       done="The job has started. Commit it when it has completed."
@@ -36,9 +39,12 @@ export function ReplaceBrickDialog({ brick }: { brick: InventoryBrick }) {
       title="Replace a brick?"
       submit="Replace"
       run={() =>
-        send('POST', url`/v1/volumes/${brick.volume}/bricks/replace`, {
-          brick: parsePlace(brick.name),
-          replacement: parsePlace(replacement.value),
+        call('replaceBrick', {
+          name: brick.volume,
+          body: {
+            brick: parsePlace(brick.name),
+            replacement: parsePlace(replacement.value),
+          },
         })
       }
       done="The brick is replaced, and is being healed."
@@ -64,9 +70,12 @@ export function DrainDialog({ volume, brick }: { volume: InventoryVolume; brick:
       title="Drain bricks for removal?"
       submit="Start draining"
       run={() =>
-        send('POST', url`/v1/volumes/${volume.name}/bricks/remove`, {
-          step: 'start',
-          bricks: names.map(parsePlace),
+        call('removeBricks', {
+          name: volume.name,
+          body: {
+            step: 'start',
+            bricks: names.map(parsePlace),
+          },
         })
       }
       done="The job has started. Commit it when it has completed."

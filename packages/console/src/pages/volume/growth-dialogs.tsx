@@ -3,7 +3,7 @@
 import type { InventoryVolume } from '@ashlar/contract'
 import { Checkbox, Text, Textarea } from '@mantine/core'
 import { useState } from 'react'
-import { send, url } from '../../api/client.ts'
+import { call } from '../../api/client.ts'
 import { count } from '../../format.ts'
 import { parsePlaces } from '../../places.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
@@ -24,9 +24,12 @@ export function GrowDialog({ name }: { name: string }) {
       title={`Grow ${name}`}
       submit="Grow"
       run={() =>
-        send('POST', url`/v1/volumes/${name}/grow`, {
-          bySizeBytes: sizeBytes(size),
-          rebalance: rebalance.checked,
+        call('growVolume', {
+          name,
+          body: {
+            bySizeBytes: sizeBytes(size),
+            rebalance: rebalance.checked,
+          },
         })
       }
       done={`${name} has grown.`}
@@ -47,9 +50,12 @@ export function AddBricksDialog({ volume }: { volume: InventoryVolume }) {
       title={`Add bricks to ${volume.name}`}
       submit="Add bricks"
       run={() =>
-        send('POST', url`/v1/volumes/${volume.name}/bricks`, {
-          bricks: parsePlaces(bricks.value),
-          force: force.checked,
+        call('addBricks', {
+          name: volume.name,
+          body: {
+            bricks: parsePlaces(bricks.value),
+            force: force.checked,
+          },
         })
       }
       done="The bricks are added. Rebalance to move files onto them."
@@ -74,7 +80,7 @@ export function RebalanceDialog({ name }: { name: string }) {
     <ChangeDialog
       title={`Rebalance ${name}`}
       submit="Start rebalance"
-      run={() => send('POST', url`/v1/volumes/${name}/rebalance`, { fixLayout: fixLayout.checked })}
+      run={() => call('startRebalance', { name, body: { fixLayout: fixLayout.checked } })}
       done="The rebalance has started."
     >
       <Text>Spreads the files over all bricks while the volume is in use.</Text>

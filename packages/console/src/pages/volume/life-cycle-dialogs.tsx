@@ -1,9 +1,8 @@
 /** Stopping, renaming and deleting a volume. */
 
-import type { VolumeView } from '@ashlar/contract'
 import { Text, TextInput } from '@mantine/core'
 import { useLocation } from 'wouter'
-import { send, url } from '../../api/client.ts'
+import { call } from '../../api/client.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { useText } from '../../ui/fields.tsx'
 import { volumePath } from '../../ui/volume-link.tsx'
@@ -14,7 +13,7 @@ export function StopDialog({ name }: { name: string }) {
       destructive
       title={`Stop ${name}?`}
       submit="Stop volume"
-      run={() => send('POST', url`/v1/volumes/${name}/stop`, {})}
+      run={() => call('stopVolume', { name, body: {} })}
       done={`${name} is stopped.`}
     >
       <Text>Every mount of the volume fails with errors until it is started again.</Text>
@@ -29,7 +28,7 @@ export function RenameDialog({ name }: { name: string }) {
     <ChangeDialog
       title={`Rename ${name}`}
       submit="Rename"
-      run={() => send<VolumeView>('POST', url`/v1/volumes/${name}/rename`, { name: field.value })}
+      run={() => call('renameVolume', { name, body: { name: field.value } })}
       done={renamed => `${name} is now ${renamed.name}.`}
       onDone={renamed => navigate(volumePath(renamed.name), { replace: true })}
     >
@@ -52,7 +51,7 @@ export function DeleteDialog({ name }: { name: string }) {
       title={`Delete ${name}?`}
       submit="Delete volume"
       confirmName={name}
-      run={() => send('DELETE', url`/v1/volumes/${name}`)}
+      run={() => call('deleteVolume', { name })}
       done={`${name} is deleted.`}
       onDone={() => navigate('/volumes')}
     >

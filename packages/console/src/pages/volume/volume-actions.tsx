@@ -1,7 +1,7 @@
 /** The actions in a volume's heading. */
 
 import type { InventoryVolume } from '@ashlar/contract'
-import { send, url } from '../../api/client.ts'
+import { call } from '../../api/client.ts'
 import { ActionMenu } from '../../ui/action-menu.tsx'
 import { ChangeButton } from '../../ui/change-button.tsx'
 import { DialogButton } from '../../ui/dialogs.tsx'
@@ -32,7 +32,7 @@ export function VolumeActions({ volume }: { volume: InventoryVolume }) {
         </DialogButton>
       ) : (
         <ChangeButton
-          run={() => send('POST', url`/v1/volumes/${name}/start`, {})}
+          run={() => call('startVolume', { name, body: {} })}
           done={`${name} is started.`}
         >
           Start

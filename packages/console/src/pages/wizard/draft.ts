@@ -1,7 +1,7 @@
 /** The wizard's input, and the requests that it stands for. */
 
 import type { PlanRequest, Topology, VolumePlan, VolumeType } from '@ashlar/contract'
-import { send, url } from '../../api/client.ts'
+import { call } from '../../api/client.ts'
 import { parsePlaces } from '../../places.ts'
 import { type Size, sizeBytes } from '../../ui/fields.tsx'
 import { VOLUME_TYPES } from '../../volume-types.ts'
@@ -76,12 +76,14 @@ export function planRequest(draft: Draft): PlanRequest {
 export async function createVolume(draft: Draft, plan: VolumePlan): Promise<unknown> {
   const { name, start, force } = draft
   if (draft.placement === 'size')
-    return send('POST', '/v1/volumes/provision', { ...planRequest(draft), start })
+    return call('provisionVolume', {
+      body: { name, ...topologyOf(draft), sizeBytes: sizeBytes(draft.size), start },
+    })
   const bricks = parsePlaces(draft.bricks)
-  const created = await send('POST', '/v1/volumes', { name, ...plan.shape, bricks, force })
+  const created = await call('createVolume', { body: { name, ...plan.shape, bricks, force } })
   if (!start) return created
   // The volume exists now, so a failed start must not leave the wizard open for a second attempt.
-  return send('POST', url`/v1/volumes/${name}/start`, {}).catch((error: Error) => ({
+  return call('startVolume', { name, body: {} }).catch((error: Error) => ({
     warnings: [`${name} did not start: ${error.message}`],
   }))
 }

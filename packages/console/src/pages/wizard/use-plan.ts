@@ -3,7 +3,7 @@
 import type { VolumePlan } from '@ashlar/contract'
 import { useDebouncedValue } from '@mantine/hooks'
 import { keepPreviousData, useQuery } from '@tanstack/react-query'
-import { send } from '../../api/client.ts'
+import { call } from '../../api/client.ts'
 import { type Draft, isComplete, planRequest } from './draft.ts'
 
 const TYPING_PAUSE_MS = 250
@@ -20,7 +20,7 @@ export function usePlan(draft: Draft): Preview {
   const enabled = isComplete(settled)
   const { data, error, isPlaceholderData } = useQuery({
     queryKey: ['api', 'plan', settled],
-    queryFn: async () => send<VolumePlan>('POST', '/v1/volumes/plan', planRequest(settled)),
+    queryFn: async () => call('planVolume', { body: planRequest(settled) }),
     enabled,
     placeholderData: keepPreviousData,
   })

@@ -1,15 +1,14 @@
 /** `volume remove-brick`. The questions and notices are GlusterFS's, which scripts answer and parse. */
 
-import type { RemoveBricksRequest, VolumeWithJob } from '@ashlar/contract'
-import { segment } from '../api-client.ts'
+import type { RemoveBricksRequest } from '@ashlar/contract'
 import { type Command, sure, UsageError } from '../command.ts'
-import { brickOf, countOf } from '../commands/volume-bricks.ts'
+import { brickOf, countOf } from './volume-bricks.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { chooseWord } from '../grammar.ts'
 import { cliOutput, element, type XmlElement } from '../xml.ts'
-import { printJob, stopNotice } from './rebalance.ts'
-import { exitStatusOf, waitIfAsked } from './wait.ts'
-import { progressElements } from './xml.ts'
+import { printJob, stopNotice } from '../jobs/rebalance.ts'
+import { exitStatusOf, waitIfAsked } from '../jobs/wait.ts'
+import { progressElements } from '../jobs/xml.ts'
 
 const STEPS = ['start', 'commit', 'stop', 'status', 'force'] as const
 
@@ -40,8 +39,7 @@ export const removeBrick: Command = async input => {
     body: [element('volRemoveBrick')],
   }
   return reporting(input, form, async () => {
-    const path = `/volumes/${segment(name)}/bricks/remove`
-    const { job, ...volume } = await input.api.post<VolumeWithJob>(path, request)
+    const { job, ...volume } = await input.api.call('removeBricks', { name, body: request })
     const message = `Remove Brick ${step === 'force' ? 'commit force' : step} successful`
     const document = (text: string, body?: XmlElement[]): string =>
       cliOutput({ ...SUCCESS, message: text }, [element('volRemoveBrick', body)])
