@@ -34,6 +34,9 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ],
 }
 
+/** The folders of glusterd, from the bottom up. Each imports only those before it. */
+const GLUSTERD_LAYERS = ['system', 'model', 'store', 'pool', 'services', 'features', 'daemon']
+
 interface Source {
   /** From the root of the repository. */
   readonly path: string
@@ -75,11 +78,39 @@ function importsOf(source: Source): string[] {
   )
 }
 
+/** The one further entry of a package: the index of the contract would bring zod into the console. */
+const CONTRACT_PATHS = '@ashlar/contract/paths'
+
 /** The package behind a specifier of ours, and whether it goes past the package's index. */
 function ours(specifier: string): { name: string; deep: boolean } | undefined {
   const match = /^(?:@ashlar\/([a-z]+)|(ashlar))(\/.*)?$/.exec(specifier)
   if (match === null) return undefined
-  return { name: match[1] ?? 'client', deep: match[3] !== undefined }
+  return {
+    name: match[1] ?? 'client',
+    deep: match[3] !== undefined && specifier !== CONTRACT_PATHS,
+  }
+}
+
+/** The files that a source imports by relative paths, including those of which it needs only types. */
+function importedFiles(source: Source): string[] {
+  return importsOf(source)
+    .filter(specifier => specifier.startsWith('.'))
+    .map(specifier => relative(ROOT, resolve(ROOT, dirname(source.path), specifier)))
+}
+
+/** At least one cycle of each group of nodes that reach each other. */
+function cyclesOf(edges: ReadonlyMap<string, Iterable<string>>): string[] {
+  const done = new Set<string>()
+  const cycles: string[] = []
+  const visit = (node: string, trail: readonly string[]): void => {
+    const start = trail.indexOf(node)
+    if (start >= 0) cycles.push([...trail.slice(start), node].join(' → '))
+    if (start >= 0 || done.has(node)) return
+    for (const next of edges.get(node) ?? []) visit(next, [...trail, node])
+    done.add(node)
+  }
+  for (const node of edges.keys()) visit(node, [])
+  return cycles
 }
 
 interface Ban {
@@ -222,13 +253,7 @@ describe('tidy', () => {
   })
 
   it('has no file that nobody imports', () => {
-    const used = new Set(
-      sources.flatMap(source =>
-        importsOf(source)
-          .filter(specifier => specifier.startsWith('.'))
-          .map(specifier => relative(ROOT, resolve(ROOT, dirname(source.path), specifier))),
-      ),
-    )
+    const used = new Set(sources.flatMap(importedFiles))
     // Programs that bin/ loads by name, and a thread's.
     const programs =
       /^packages\/(cli\/src\/(.*\/)?(main|gluster|glusterd|glfsheal|mount-helper)|sys\/src\/warm-worker|console\/src\/main)\.tsx?$/
@@ -253,17 +278,37 @@ describe('tidy', () => {
         ),
       ]),
     )
-    const done = new Set<string>()
-    const findings: string[] = []
-    const visit = (path: string, trail: readonly string[]): void => {
-      const start = trail.indexOf(path)
-      if (start >= 0) findings.push([...trail.slice(start), path].join(' → '))
-      if (start >= 0 || done.has(path)) return
-      for (const next of edges.get(path) ?? []) visit(next, [...trail, path])
-      done.add(path)
-    }
-    for (const path of edges.keys()) visit(path, [])
+    expect(cyclesOf(edges)).toEqual([])
+  })
+
+  it('imports only from lower layers in glusterd', () => {
+    const layerOf = (path: string): string => path.split('/')[3] ?? ''
+    const findings = shipped
+      .filter(({ package: name, path }) => name === 'glusterd' && !layerOf(path).endsWith('.ts'))
+      .flatMap(source => {
+        const own = GLUSTERD_LAYERS.indexOf(layerOf(source.path))
+        if (own < 0) return [`${source.path} is in no layer`]
+        return importedFiles(source)
+          .filter(target => GLUSTERD_LAYERS.indexOf(layerOf(target)) > own)
+          .map(target => `${source.path} imports ${target}`)
+      })
     expect(findings).toEqual([])
+  })
+
+  it('has no folders that import each other', () => {
+    // An import counts for the two sibling folders that hold its ends, however deep those are.
+    const edges = new Map<string, Set<string>>()
+    for (const source of shipped) {
+      for (const target of importedFiles(source)) {
+        const [from, to] = [dirname(source.path).split('/'), dirname(target).split('/')]
+        const depth = from.findIndex((name, n) => name !== to[n]) + 1
+        if (depth === 0 || depth > to.length) continue
+        const [one, other] = [from.slice(0, depth).join('/'), to.slice(0, depth).join('/')]
+        edges.set(one, (edges.get(one) ?? new Set<string>()).add(other))
+      }
+    }
+    expect(edges.size).toBeGreaterThan(40)
+    expect(cyclesOf(edges)).toEqual([])
   })
 
   it('waits for conditions, never for time', () => {
