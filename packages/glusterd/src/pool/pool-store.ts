@@ -29,6 +29,8 @@ export interface PoolStoreDeps {
   readonly settings: Settings
   readonly state: LocalState
   readonly links: PeerLinks
+  /** Default: `connectEtcd`. */
+  readonly connect?: typeof connectEtcd
 }
 
 export class PoolStore {
@@ -88,10 +90,10 @@ export class PoolStore {
   }
 
   connection(epoch: Epoch): Promise<EtcdConnection> {
-    const { env, settings, state } = this.#deps
+    const { env, settings, state, connect = connectEtcd } = this.#deps
     if (this.#etcd?.epochId === epoch.id) return this.#etcd.connection
     this.close()
-    const connection = connectEtcd(epoch, {
+    const connection = connect(epoch, {
       clock: env.clock,
       settings,
       serverId: state.serverId,
