@@ -50,6 +50,42 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', () => {
     expect(await server.sh('cat /data/3/missed')).toBe('pending heal\n')
   })
 
+  // As commit e88d98c0 wrote them, killed during a rebalance. Never regenerate it.
+  test('opens the state and bricks of format 2, and finishes its job', async () => {
+    const archive = fileURLToPath(new URL('fixtures/format-2.tar.gz', import.meta.url))
+    await server.sh(`tar -xzf ${archive} --xattrs --xattrs-include='*' --numeric-owner -C /`)
+    await server.startGlusterd()
+    expect(await server.gluster('--wait volume rebalance gv0 status')).toMatch(/ 0 +0 +completed /)
+    const expected = readFileSync(new URL('fixtures/format-2.txt', import.meta.url), 'utf8')
+    const listing = `gluster volume info; gluster api token list; ${MOUNT}; cd /mnt; grep -r . | LC_ALL=C sort`
+    expect(await server.sh(listing)).toBe(expected)
+  })
+
+  longOnly(test)('health names a hung brick and a hung daemon until they reply again', async () => {
+    await server.startGlusterd()
+    await startVolume('replica 3 server1:/data/1 server1:/data/2 server1:/data/3')
+    type Pool = { health: { problems: { code: string; reason: string; remedy: string }[] } }
+    const problems = (count: number) =>
+      until(`${count} processes are hung`, 60_000, async () => {
+        const { health } = await server.get<Pool>('/inventory/pool')
+        const hung = health.problems.filter(({ code }) => code === 'PROCESS_HUNG')
+        return hung.length === count && hung
+      })
+    const pids = '$(cat /run/gluster/shd/gv0/*.pid /run/gluster/vols/gv0/*-2.pid)'
+    await server.sh(`kill -STOP ${pids}`)
+    expect(await problems(2)).toMatchObject([
+      { reason: expect.stringContaining('The self-heal daemon of') },
+      {
+        reason: expect.stringContaining('Brick server1:/data/2 '),
+        remedy: expect.stringMatching(
+          /^ssh server1 kill -KILL \d+ && gluster volume start gv0 force$/,
+        ),
+      },
+    ])
+    await server.sh(`kill -CONT ${pids}`)
+    await problems(0)
+  })
+
   test('obeys glusterd.vol, and does not start with secure-access', async () => {
     await configure('transport.socket.bind-address 10.99.0.1', 'base-port 50000', 'max-port 50000')
     await server.sh('touch /var/lib/glusterd/secure-access')

@@ -10,3 +10,5 @@ export * from './processes.ts'
 export * from './requirements.ts'
 export * from './test-pool.ts'
 export * from './until.ts'
+
+export * from './release.ts'

@@ -12,12 +12,18 @@ import { text } from 'node:stream/consumers'
 import { BIN } from './cluster.ts'
 import { Machine, machineObstacle } from './machine.ts'
 import { type Outcome, succeed } from './processes.ts'
+import { RELEASE_BIN } from './release.ts'
 import { programObstacle, skipReason } from './requirements.ts'
 import { until } from './until.ts'
 
-export type Software = 'ashlar' | 'glusterfs'
+/** `release` needs `buildRelease`. */
+export type Software = 'ashlar' | 'release' | 'glusterfs'
 
-const PROGRAMS: Readonly<Record<Software, string>> = { ashlar: BIN, glusterfs: '/usr/sbin' }
+const PROGRAMS: Readonly<Record<Software, string>> = {
+  ashlar: BIN,
+  release: RELEASE_BIN,
+  glusterfs: '/usr/sbin',
+}
 const SERVERS_MAX = 32
 const START_MS_MAX = 30_000
 /** Voters change one step at a time, with up to 5 s between steps. */
