@@ -10,6 +10,11 @@ const GLOBAL_FLAGS = [
   ['--mode=script', 'Answer every confirmation with yes.'],
   ['--xml', 'Print GlusterFS’s XML.'],
   ['--json', 'Print the objects of the [HTTP API](api.md).'],
+  ['--wait', 'Follow the job that the command starts or shows, and exit with its result.'],
+  [
+    '--remote-host=HOST',
+    'For `volume info` and `volume list`: query that server’s management port.',
+  ],
   ['--timeout=SECONDS', 'How long to wait for glusterd’s reply.'],
   ['--api-socket=PATH', 'The Unix socket of glusterd’s API. `--glusterd-sock` is an alias.'],
 ] as const

@@ -11,6 +11,13 @@ import { code, page, table } from './markdown.ts'
 /** Keys from which glusterd computes the name of the translator's option. */
 const APPLIED_BY_GLUSTERD = /^(auth\.(allow|reject)|diagnostics\.(brick|client)-log-level)$/
 
+/** Where the translator's behaviour without the key is not what `volume get` prints for it. */
+const EFFECTIVE_DEFAULTS: Readonly<Record<string, string>> = {
+  'cluster.quorum-type': '`auto`; on replica 2 `none`',
+  'cluster.shd-max-threads': '`16`',
+  'disperse.shd-max-threads': '`8`',
+}
+
 /** True if the key adds the translator to the graph or removes it. */
 function isSwitch({ toggle, handler, xlator }: OptionRow): boolean {
   return toggle === true || (handler !== undefined && xlator.startsWith('performance/'))
@@ -47,7 +54,11 @@ export function optionReference(): string {
     // The `nfs` keys configure GlusterFS's NFS server, which Ashlar does not have.
     if (description === undefined || row.key.startsWith('performance.nfs.')) continue
     described.add(row.key)
-    const cells = [code(row.key), code(row.mapDefault ?? row.default ?? ''), valuesOf(row)]
+    const cells = [
+      code(row.key),
+      EFFECTIVE_DEFAULTS[row.key] ?? code(row.mapDefault ?? row.default ?? ''),
+      valuesOf(row),
+    ]
     sections.set(row.xlator, [...(sections.get(row.xlator) ?? []), [...cells, description]])
   }
   const others = new Set(OPTION_TABLE.map(({ key }) => key).filter(key => !described.has(key)))

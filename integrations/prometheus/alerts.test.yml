@@ -17,9 +17,9 @@ tests:
   - name: a brick has at most one of the two capacity alerts
     interval: 1m
     input_series:
-      - { series: 'gluster_brick_capacity_used_bytes{brick_path="/1"}', values: 79x10 }
-      - { series: 'gluster_brick_capacity_used_bytes{brick_path="/2"}', values: 85x10 }
-      - { series: 'gluster_brick_capacity_used_bytes{brick_path="/3"}', values: 95x10 }
+      - { series: 'gluster_brick_capacity_used_bytes{brick_path="/1"}', values: 89x10 }
+      - { series: 'gluster_brick_capacity_used_bytes{brick_path="/2"}', values: 95x10 }
+      - { series: 'gluster_brick_capacity_used_bytes{brick_path="/3"}', values: 99.5x10 }
       - { series: 'gluster_brick_capacity_bytes_total{brick_path="/1"}', values: 100x10 }
       - { series: 'gluster_brick_capacity_bytes_total{brick_path="/2"}', values: 100x10 }
       - { series: 'gluster_brick_capacity_bytes_total{brick_path="/3"}', values: 100x10 }

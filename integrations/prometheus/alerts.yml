@@ -65,7 +65,7 @@ groups:
       - alert: GlusterBrickFilling
         expr: >-
           max without (instance)
-          (gluster_brick_capacity_used_bytes / gluster_brick_capacity_bytes_total) > 0.8 <= 0.9
+          (gluster_brick_capacity_used_bytes / gluster_brick_capacity_bytes_total) >= 0.9 < 0.99
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -75,7 +75,7 @@ groups:
       - alert: GlusterBrickFull
         expr: >-
           max without (instance)
-          (gluster_brick_capacity_used_bytes / gluster_brick_capacity_bytes_total) > 0.9
+          (gluster_brick_capacity_used_bytes / gluster_brick_capacity_bytes_total) >= 0.99
         for: 5m
         labels: { severity: critical }
         annotations:
