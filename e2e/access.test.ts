@@ -74,21 +74,26 @@ describe.skipIf(obstacle !== undefined)('access rules', () => {
       expect(await sh(USER, admin.path, 'cat secret')).toEqual(DENIED)
     })
 
-    test.each(['--no-root-squash=yes', '--client-pid=-6'])('%s is void outside', async flag => {
-      const { path } = await cluster.mount('squash', { words: [flag, '--capability', ...OUTSIDE] })
-      expect(await sh(0, path, `touch tmp/f${flag}`)).toEqual(OK)
-      expect(statSync(`${admin.path}/tmp/f${flag}`).uid).toBe(NOBODY)
-      for (const script of [
-        `chown 1234 tmp/f${flag}`,
-        'cat secret',
-        'echo x >>secret',
-        'rm secret',
-        'touch home/f',
-        'mknod tmp/null c 1 3',
-        `setfattr -n security.capability -v 0sAQAAAoAAAAAAAAAAAAAAAAAAAAA= tmp/f${flag}`,
-      ])
-        expect([script, await sh(0, path, script)]).toEqual([script, DENIED])
-    })
+    test.each(['--no-root-squash=yes', '--client-pid=-6'])(
+      '%s has no effect outside the pool',
+      async flag => {
+        const { path } = await cluster.mount('squash', {
+          words: [flag, '--capability', ...OUTSIDE],
+        })
+        expect(await sh(0, path, `touch tmp/f${flag}`)).toEqual(OK)
+        expect(statSync(`${admin.path}/tmp/f${flag}`).uid).toBe(NOBODY)
+        for (const script of [
+          `chown 1234 tmp/f${flag}`,
+          'cat secret',
+          'echo x >>secret',
+          'rm secret',
+          'touch home/f',
+          'mknod tmp/null c 1 3',
+          `setfattr -n security.capability -v 0sAQAAAoAAAAAAAAAAAAAAAAAAAAA= tmp/f${flag}`,
+        ])
+          expect([script, await sh(0, path, script)]).toEqual([script, DENIED])
+      },
+    )
 
     test('an open private file and its lock survive a graph switch', async () => {
       const user = `setpriv --reuid=${USER} --regid=${USER} --clear-groups`

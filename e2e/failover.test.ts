@@ -65,7 +65,7 @@ describe.skipIf(obstacle !== undefined)('the loss of one brick of three', () => 
   }
 
   test.each([...longCases<[string, number]>(['buffered', 0]), ['synchronous', constants.O_SYNC]])(
-    '%s writes go on when a brick is killed, and none is lost',
+    '%s writes continue when a brick is killed, and none is lost',
     async (name, flags) => {
       const stream = await streamTo(at(name), flags)
       await goesOn(stream)
@@ -116,7 +116,7 @@ describe.skipIf(obstacle !== undefined)('the loss of one brick of three', () => 
     await stream.expectIn(`${cluster.brickPath('gv0', VICTIM)}/hang`)
   })
 
-  test(`${FILES} files that were made without a brick are there soon after it is back`, async () => {
+  test(`${FILES} files created while a brick was down are healed soon after it returns`, async () => {
     const pid = cluster.brickPid('gv0', VICTIM) as number
     signal(pid, 'SIGKILL')
     await until('the brick is dead', 5_000, () => !isAlive(pid))

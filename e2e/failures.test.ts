@@ -24,7 +24,7 @@ const CALM_MS_MAX = 3_000
 /** A mount comes back to a brick within its reconnection interval, and some. */
 const BACK_MS_MAX = 30_000
 
-describe.skipIf(obstacle !== undefined)('a volume in trouble', () => {
+describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
   const volume = mountedVolume(2, { 'network.ping-timeout': String(PING_TIMEOUT_SECONDS) })
 
   /** Names of files in the root that lie on the given brick. */
@@ -52,7 +52,7 @@ describe.skipIf(obstacle !== undefined)('a volume in trouble', () => {
     return slowest
   }
 
-  test('a statedump that cannot be written does not end a mount', async () => {
+  test('a statedump that cannot be written does not terminate a mount', async () => {
     const run = `${volume.cluster.path}/run`
     await fs.rename(run, `${run}-aside`)
     await fs.writeFile(run, '')
@@ -68,32 +68,29 @@ describe.skipIf(obstacle !== undefined)('a volume in trouble', () => {
     expect(await fs.readdir(volume.at())).toEqual([])
   })
 
-  test.each([1, 2])(
-    'a lost copy of a user’s directory, on brick %i, is made again',
-    async brick => {
-      const { cluster } = volume
-      const name = `home-${brick}`
-      await fs.mkdir(volume.at(name), { mode: 0o750 })
-      await fs.chown(volume.at(name), 7, 8)
-      const copy = (on: number): string => `${cluster.brickPath('gv0', on)}/${name}`
-      const gfid = gfidText(gfidFromBytes(lgetxattr(copy(brick), 'trusted.gfid') as Buffer))
-      rmdirSync(copy(brick))
-      const handle = `${gfid.slice(0, 2)}/${gfid.slice(2, 4)}/${gfid}`
-      unlinkSync(`${cluster.brickPath('gv0', brick)}/.glusterfs/${handle}`)
-      await until('it is there again', BACK_MS_MAX, async () => {
-        await fs.stat(volume.at(name))
-        return existsSync(copy(brick))
-      })
-      for (const on of [1, 2]) {
-        const { mode, uid, gid } = statSync(copy(on))
-        expect([mode & 0o7777, uid, gid]).toEqual([0o750, 7, 8])
-      }
-      for (let i = 0; i < 10; i++) await fs.writeFile(volume.at(`${name}/f${i}`), `${i}`)
-      expect(await fs.readdir(volume.at(name))).toHaveLength(10)
-    },
-  )
+  test.each([1, 2])('a user’s directory that is missing on brick %i is recreated', async brick => {
+    const { cluster } = volume
+    const name = `home-${brick}`
+    await fs.mkdir(volume.at(name), { mode: 0o750 })
+    await fs.chown(volume.at(name), 7, 8)
+    const copy = (on: number): string => `${cluster.brickPath('gv0', on)}/${name}`
+    const gfid = gfidText(gfidFromBytes(lgetxattr(copy(brick), 'trusted.gfid') as Buffer))
+    rmdirSync(copy(brick))
+    const handle = `${gfid.slice(0, 2)}/${gfid.slice(2, 4)}/${gfid}`
+    unlinkSync(`${cluster.brickPath('gv0', brick)}/.glusterfs/${handle}`)
+    await until('it is there again', BACK_MS_MAX, async () => {
+      await fs.stat(volume.at(name))
+      return existsSync(copy(brick))
+    })
+    for (const on of [1, 2]) {
+      const { mode, uid, gid } = statSync(copy(on))
+      expect([mode & 0o7777, uid, gid]).toEqual([0o750, 7, 8])
+    }
+    for (let i = 0; i < 10; i++) await fs.writeFile(volume.at(`${name}/f${i}`), `${i}`)
+    expect(await fs.readdir(volume.at(name))).toHaveLength(10)
+  })
 
-  test('a killed brick: its files fail at once and come back, the others never notice', async () => {
+  test('a killed brick: its files fail immediately and return, and other files are unaffected', async () => {
     const { cluster } = volume
     const doomed = await filesOn(1, 4, 'doomed')
     const others = await filesOn(2, 5, 'other')
@@ -141,7 +138,7 @@ describe.skipIf(obstacle !== undefined)('a volume in trouble', () => {
     expect(await undisturbed).toBeLessThan(CALM_MS_MAX)
   })
 
-  test('translators come and go while files are made and written', async () => {
+  test('translators are added and removed while files are created and written', async () => {
     const { cluster } = volume
     const kept = await fs.open(volume.at('kept-open'), 'w+')
     let over = false
@@ -197,7 +194,7 @@ describe.skipIf(obstacle !== undefined)('a volume in trouble', () => {
     })
   })
 
-  test('a shorter ping-timeout holds at once, in mounts that are there', async () => {
+  test('a shorter ping-timeout applies immediately to existing mounts', async () => {
     const { cluster } = volume
     const seconds = 2
     const [stuck] = (await filesOn(1, 1, 'short')) as [string]
@@ -308,7 +305,7 @@ describe.skipIf(obstacle !== undefined)('a volume in trouble', () => {
   })
 
   // The kernel waits for the directory's lock in the process that is killed: it does not end, nor does the connection.
-  test('programs do not hang in a mount that is killed while it tells the kernel of names', async () => {
+  test('programs do not hang in a mount that is killed while it invalidates kernel entries', async () => {
     const { cluster } = volume
     await fs.mkdir(volume.at('told'))
     const asked = (await filesOn(1, 1, 'told/asked'))[0] as string
@@ -335,7 +332,7 @@ describe.skipIf(obstacle !== undefined)('a volume in trouble', () => {
     expect(isMounted(mount.path)).toBe(false)
   })
 
-  test('nothing is left when the volume is stopped and the daemon told to end', async () => {
+  test('nothing is left after the volume and glusterd are stopped', async () => {
     const { cluster } = volume
     await volume.mount.unmount()
     await cluster.command('volume', 'stop', 'gv0')

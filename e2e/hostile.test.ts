@@ -190,7 +190,7 @@ describe.skipIf(obstacle !== undefined)(`hostile peers, seed ${SEED}`, () => {
     },
   )
 
-  test('records that are announced and never come take no memory', async () => {
+  test('announced records that never arrive take no memory', async () => {
     const brick = pids[1] as number
     const before = memoryOf(brick)
     const sockets: Socket[] = []

@@ -162,7 +162,7 @@ describe.skipIf(obstacle !== undefined)('long kernel caching', { timeout: 300_00
     })
   })
 
-  test('a mount whose brick stops answering drops its cache', () =>
+  test('a mount whose brick stops replying drops its cache', () =>
     withMounts({ name: 'frozen', shape: [], bricks: 1 }, async (_, reader) => {
       const brick = cluster.brickPid('frozen', 1) as number
       process.kill(brick, 'SIGSTOP')

@@ -42,7 +42,7 @@ describe.skipIf(obstacle !== undefined)('a cluster that is taken down', () => {
 describe.skipIf(obstacle !== undefined || machineObstacle() !== undefined)('a mount', () => {
   // The mount was part of the machine, too: the kernel kept it for that, and its process lived on
   // as long as the machine did.
-  test('ends when it is unmounted, though a machine was made meanwhile', async () => {
+  test('exits when it is unmounted, though a Machine was created meanwhile', async () => {
     await using cluster = await Cluster.start()
     await cluster.volume('gv0', 1)
     const mount = await cluster.mount('gv0')

@@ -76,7 +76,7 @@ describe.skipIf(missing !== undefined)('files shared under locks', () => {
 
   const places = (name: string): [string, string] => [volume.at(name), join(other.path, name)]
 
-  test.each(['fcntl', 'flock'])('a number that is counted up under %s', async kind => {
+  test.each(['fcntl', 'flock'])('a counter that is incremented under %s', async kind => {
     const paths = places(`counter-${kind}`)
     await fs.writeFile(paths[0], '0')
     await Promise.all(
@@ -90,7 +90,7 @@ describe.skipIf(missing !== undefined)('files shared under locks', () => {
     ['O_RDONLY', 'after'],
     ['O_RDONLY', 'before'],
     ['O_RDWR', 'after'],
-  ])('locks of a file end with any of its descriptors: %s, opened %s', async (flags, order) => {
+  ])('closing any descriptor of a file releases its locks: %s, opened %s', async (flags, order) => {
     const [path, there] = places(`closed-${flags}-${order}`)
     await fs.writeFile(path, 'x')
     const said = await succeed('python3', ['-c', CLOSE_ANOTHER, path, there, flags, order])
@@ -243,7 +243,7 @@ describe
   .each([
     ...longCases({ volume: 'distributed', bricks: 2, shape: [] }),
     { volume: 'replicated', bricks: 3, shape: ['replica', '3'] },
-  ])('locks over a change of the graph of a $volume volume', ({ bricks, shape }) => {
+  ])('locks across a graph switch of a $volume volume', ({ bricks, shape }) => {
   let cluster: Cluster
   let mounts: [Mount, Mount]
   const programs: Program[] = []
@@ -294,7 +294,7 @@ describe
       )
   }
 
-  test('are held on the new one, and after its connections broke', async () => {
+  test('are held on the new graph, and after a reconnect', async () => {
     const paths = KINDS.map(kind => join(mounts[0].path, `held-${kind}`))
     const holder = start(HOLD, ...paths)
     expect(await holder.says()).toBe('held')
@@ -323,7 +323,7 @@ describe
     })
   })
 
-  test('are waited for on the new one, and not left to who has given up', async () => {
+  test('are awaited on the new graph, and not granted to a cancelled waiter', async () => {
     const path = join(mounts[0].path, 'waited-fcntl')
     const holder = start(HOLD, path)
     expect(await holder.says()).toBe('held')

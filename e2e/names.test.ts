@@ -43,7 +43,7 @@ const CHANGES: readonly [
   ['rename of a directory', at => fs.rename(`${at}/n`, `${at}/p`), { p: 'directory' }],
 ]
 
-describe.skipIf(obstacle !== undefined)('names on two mounts', () => {
+describe.skipIf(obstacle !== undefined)('entries on two mounts', () => {
   let cluster: Cluster
 
   beforeAll(async () => {
@@ -88,7 +88,7 @@ describe.skipIf(obstacle !== undefined)('names on two mounts', () => {
       }
     })
 
-    test('made in turn', async () => {
+    test('created alternately', async () => {
       for (const mount of mounts) await fs.mkdir(`${mount.path}/turns`, { recursive: true })
       for (let round = 0; round < ROUNDS; round++) {
         const [maker, reader] = round % 2 === 0 ? mounts : [mounts[1], mounts[0]]
@@ -98,7 +98,7 @@ describe.skipIf(obstacle !== undefined)('names on two mounts', () => {
       }
     })
 
-    test('made by both at the same time: one of them wins, and the other is told so', async () => {
+    test('created by both concurrently: one succeeds, and the other gets an error', async () => {
       for (const mount of mounts) await fs.mkdir(`${mount.path}/race`, { recursive: true })
       for (let round = 0; round < ROUNDS; round++) {
         for (const mount of mounts) await miss(`${mount.path}/race`, round)
@@ -118,7 +118,7 @@ describe.skipIf(obstacle !== undefined)('names on two mounts', () => {
       }
     })
 
-    test('given to another file, open that file', async () => {
+    test('reused for another file, open that file', async () => {
       const [maker, reader] = mounts
       await fs.mkdir(`${maker.path}/replaced`)
       for (let round = 0; round < ROUNDS; round++) {
@@ -135,7 +135,7 @@ describe.skipIf(obstacle !== undefined)('names on two mounts', () => {
     test.each([
       ['one directory', 0],
       ['the last of some that are looked up, which has all of them listed', SCANNED],
-    ])('given to another directory, lead into that directory: %s', async (_what, beside) => {
+    ])('reused for another directory, resolve to that directory: %s', async (_what, beside) => {
       const [maker, reader] = mounts
       for (let round = 0; round < 10; round++) {
         const base = `anew-${beside}-${round}`
@@ -156,7 +156,7 @@ describe.skipIf(obstacle !== undefined)('names on two mounts', () => {
       }
     })
 
-    test('that the other mount has taken away can be given again at once', async () => {
+    test('that the other mount has removed can be reused immediately', async () => {
       const [maker, remover] = mounts
       await fs.mkdir(`${maker.path}/free`)
       const [at, there] = [`${maker.path}/free`, `${remover.path}/free`]
@@ -172,7 +172,7 @@ describe.skipIf(obstacle !== undefined)('names on two mounts', () => {
       await fs.mkdir(`${at}/moved`)
     })
 
-    test('that are looked up while their file is written tell its size', async () => {
+    test('that are looked up while their file is written report its size', async () => {
       const [{ path }] = mounts
       await fs.writeFile(`${path}/other`, '')
       const sizes: number[] = []
@@ -188,7 +188,7 @@ describe.skipIf(obstacle !== undefined)('names on two mounts', () => {
       expect(new Set(sizes)).toEqual(new Set([18_000]))
     })
 
-    test('of a directory that the other mount has removed: nothing is there', async () => {
+    test('of a directory that the other mount has removed do not exist', async () => {
       const [maker, reader] = mounts
       for (let round = 0; round < 10; round++) {
         const directory = `removed-${round}`
@@ -216,7 +216,7 @@ describe.skipIf(obstacle !== undefined)('names on two mounts', () => {
       await handle.close()
     })
 
-    test('made while the other mount is stopped', async () => {
+    test('created while the other mount is stopped', async () => {
       const [maker, reader] = mounts
       await fs.mkdir(`${maker.path}/stopped`)
       await miss(`${reader.path}/stopped`, 0)
@@ -235,7 +235,7 @@ describe.skipIf(obstacle !== undefined)('names on two mounts', () => {
       expect(await kindOf(`${reader.path}/stopped/new`)).toBe('file')
     })
 
-    test('is what a mount sees of its own work, too', async () => {
+    test('also applies to a mount’s own changes', async () => {
       const at = `${mounts[0].path}/own`
       await fs.mkdir(at)
       for (let round = 0; round < ROUNDS; round++) {

@@ -49,12 +49,12 @@ function oneOfEachSet(dice: Dice): number[] {
 const uncuttable = branchObstacle()
 if (uncuttable !== undefined) process.stderr.write(`no outages in this test: ${uncuttable}\n`)
 
-describe.skipIf((obstacle ?? uncuttable) !== undefined)('outages one after the other', () => {
+describe.skipIf((obstacle ?? uncuttable) !== undefined)('consecutive outages', () => {
   test.each([
     { title: 'three copies', shape: ['replica', '3'], full: 3 },
     { title: 'two copies and an arbiter', shape: ['replica', '3', 'arbiter', '1'], full: 2 },
   ])(
-    'lose nothing that was acknowledged, and bring nothing back: $title',
+    'lose no acknowledged change, and restore no deleted file: $title',
     async ({ shape, full }) => {
       const seed = Number(process.env['ASHLAR_SEED'] ?? 34)
       const dice = new Dice(seed, 'outages')

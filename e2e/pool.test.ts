@@ -166,7 +166,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool of two servers', () => {
     },
   )
 
-  test('detaches the voter: both servers go back to their files', async () => {
+  test('detaches the voter: both servers return to their local state files', async () => {
     await two.gluster(`volume remove-brick gv0 replica 1 SERVER1:${BRICK}/ force`)
     expect(await two.gluster('peer detach server1')).toBe('peer detach: success\n')
     for (const server of [one, two]) {

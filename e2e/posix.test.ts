@@ -56,7 +56,7 @@ describe.skipIf(obstacle !== undefined).each(TYPES)('a mount of a $name volume',
     expect(await shell('mkdir d; mv d d/e 2>&1 | grep -c "subdirectory of itself"')).toBe('1')
   })
 
-  test('who may write both directories moves other people’s files, wherever their names hash', async () => {
+  test('a user who may write both directories moves other users’ files, wherever their names hash', async () => {
     const moved = await shell(
       'chmod 755 .; mkdir from to; chown 1234 from to; touch from/f{1..20}; chown 4321 from/*; ' +
         'setpriv --reuid=1234 --regid=1234 --clear-groups ' +
@@ -112,11 +112,11 @@ describe.skipIf(obstacle !== undefined).each(TYPES)('a mount of a $name volume',
     ).toBe('200\n200')
   })
 
-  test('opening to truncate is seen at once', async () => {
+  test('an open with O_TRUNC is visible immediately', async () => {
     expect(await shell('echo hello > t; stat -c %s t; : > t; stat -c %s t')).toBe('6\n0')
   })
 
-  test('locks exclude, and end with their holder', async () => {
+  test('locks exclude, and are released when their holder exits', async () => {
     expect(
       await shell(
         'exec 9> lock; flock -x 9; flock -n -x lock true || echo held; exec 9>&-; flock -w 5 -x lock echo free',

@@ -38,7 +38,7 @@ const missing = await loopObstacle()
 if (missing !== undefined) process.stderr.write(`no power failure in this test: ${missing}\n`)
 
 test.skipIf(missing !== undefined)(
-  'copies are equal again after a power failure of everything',
+  'replicas are identical again after a power failure of all servers',
   async () => {
     await using cluster = await Cluster.start()
     const disk = (index: number): string => join(cluster.path, `disk-${index}`)

@@ -128,7 +128,7 @@ afterEach(async () => {
 })
 
 describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 }, () => {
-  test('starts, ends without a trace, and finds the data again', async () => {
+  test('starts, exits cleanly, and finds the data again', async () => {
     // With a blank, as many a folder has it.
     const home = makeHome('ashlar home-')
     const first = start(home)
@@ -179,7 +179,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     })
   })
 
-  longOnly(test)('ends without a trace however often Ctrl-C is pressed', async () => {
+  longOnly(test)('exits cleanly however often Ctrl-C is pressed', async () => {
     const home = makeHome()
     const quick = start(home)
     await started(quick)
@@ -191,7 +191,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(isMounted(join(home, 'mnt'))).toBe(false)
   })
 
-  test('tells next commands that work as typed', async () => {
+  test('prints next commands that work as typed', async () => {
     const home = makeHome("ashlar's home-")
     const quick = start(home, QUICK)
     await started(quick)
@@ -208,7 +208,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(processesOf(home)).toEqual([])
   })
 
-  longOnly(test)('clears away after one that was killed', async () => {
+  longOnly(test)('cleans up after a killed run', async () => {
     const home = makeHome()
     const killed = start(home, QUICK)
     await started(killed)
@@ -222,7 +222,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(processesOf(home)).toEqual([])
   })
 
-  longOnly(test)('ends without a trace when its glusterd dies', async () => {
+  longOnly(test)('exits cleanly when its glusterd dies', async () => {
     const home = makeHome()
     const quick = start(home, QUICK)
     await started(quick)
@@ -234,43 +234,46 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(processesOf(home)).toEqual([])
   })
 
-  longOnly(test)('stops volumes that were made beside its own, and starts them again', async () => {
-    const home = makeHome()
-    const first = start(home, QUICK)
-    await started(first)
-    const exported = /^ {2}export (.*)$/m.exec(first.output())?.[1] as string
-    const gluster = (words: string): Promise<string> =>
-      succeed('bash', ['-ec', `export ${exported}\ngluster --mode=script volume ${words}`])
-    const host = /^Brick1: (.*):/m.exec(await gluster('info gv0'))?.[1] as string
-    for (const name of ['a-first', 'halted', 'lost']) {
-      await gluster(`create ${name} ${host}:${home}/${name} force`)
-      await gluster(`start ${name}`)
-    }
-    await gluster('stop halted')
-    expect(await first.end('SIGINT')).toBe(0)
-    expect(processesOf(home)).toEqual([])
-    rmSync(join(home, 'lost'), { recursive: true })
+  longOnly(test)(
+    'stops other volumes that the user has created, and starts them again',
+    async () => {
+      const home = makeHome()
+      const first = start(home, QUICK)
+      await started(first)
+      const exported = /^ {2}export (.*)$/m.exec(first.output())?.[1] as string
+      const gluster = (words: string): Promise<string> =>
+        succeed('bash', ['-ec', `export ${exported}\ngluster --mode=script volume ${words}`])
+      const host = /^Brick1: (.*):/m.exec(await gluster('info gv0'))?.[1] as string
+      for (const name of ['a-first', 'halted', 'lost']) {
+        await gluster(`create ${name} ${host}:${home}/${name} force`)
+        await gluster(`start ${name}`)
+      }
+      await gluster('stop halted')
+      expect(await first.end('SIGINT')).toBe(0)
+      expect(processesOf(home)).toEqual([])
+      rmSync(join(home, 'lost'), { recursive: true })
 
-    const second = start(home, QUICK)
-    await started(second)
-    expect(await gluster('info a-first')).toContain('Status: Started')
-    expect(await gluster('info halted')).toContain('Status: Stopped')
-    expect(second.output()).toContain('Volume lost does not start again.')
-    await gluster('stop a-first')
-    await gluster('stop gv0')
-    await gluster('delete gv0')
-    await gluster('start halted')
-    expect(await second.end('SIGINT')).toBe(0)
-    expect(processesOf(home)).toEqual([])
+      const second = start(home, QUICK)
+      await started(second)
+      expect(await gluster('info a-first')).toContain('Status: Started')
+      expect(await gluster('info halted')).toContain('Status: Stopped')
+      expect(second.output()).toContain('Volume lost does not start again.')
+      await gluster('stop a-first')
+      await gluster('stop gv0')
+      await gluster('delete gv0')
+      await gluster('start halted')
+      expect(await second.end('SIGINT')).toBe(0)
+      expect(processesOf(home)).toEqual([])
 
-    const third = start(home, QUICK)
-    await started(third)
-    expect(await gluster('info a-first')).toContain('Status: Stopped')
-    expect(await gluster('info halted')).toContain('Status: Started')
-    expect(await third.end('SIGINT')).toBe(0)
-  })
+      const third = start(home, QUICK)
+      await started(third)
+      expect(await gluster('info a-first')).toContain('Status: Stopped')
+      expect(await gluster('info halted')).toContain('Status: Started')
+      expect(await third.end('SIGINT')).toBe(0)
+    },
+  )
 
-  longOnly(test)('ends without a trace also when nobody reads any more what it says', async () => {
+  longOnly(test)('exits cleanly when its output pipe is closed', async () => {
     const home = makeHome()
     const quick = start(home, QUICK)
     await started(quick)
@@ -289,7 +292,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(processesOf(home)).toEqual([])
   })
 
-  longOnly(test)('ends also while somebody uses the mount', async () => {
+  longOnly(test)('exits while the mount is in use', async () => {
     const home = makeHome()
     const quick = start(home, QUICK)
     await started(quick)
@@ -300,7 +303,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(processesOf(home)).toEqual([])
   })
 
-  longOnly(test)('ends also while another mount namespace has a copy of the mount', async () => {
+  longOnly(test)('exits while another mount namespace has a copy of the mount', async () => {
     const home = makeHome()
     const quick = start(home, QUICK)
     await started(quick)
@@ -312,7 +315,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     container.stdin.end()
   })
 
-  test('says what is wrong with a folder that cannot be used', async () => {
+  test('reports why a directory cannot be used', async () => {
     const file = join(makeHome(), 'file')
     await fs.writeFile(file, '')
     const { status, err } = await run(QUICK[0] as string, QUICK.slice(1), {

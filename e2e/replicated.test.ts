@@ -18,7 +18,7 @@ interface HealInfo {
   }[]
 }
 
-describe.skipIf(obstacle !== undefined)('a volume of three copies', () => {
+describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
   let cluster: Cluster
   let mount: Mount
   const at = (name: string): string => `${mount.path}/${name}`
@@ -49,7 +49,7 @@ describe.skipIf(obstacle !== undefined)('a volume of three copies', () => {
     await cluster?.[Symbol.asyncDispose]()
   })
 
-  test('one daemon looks after it, is started again when it dies, and outlives glusterd', async () => {
+  test('has one self-heal daemon, which is restarted when it dies and outlives glusterd', async () => {
     const status = await cluster.command('volume', 'status', 'gv0')
     const pid = cluster.healerPid('gv0') as number
     expect(status).toMatch(
@@ -84,7 +84,7 @@ describe.skipIf(obstacle !== undefined)('a volume of three copies', () => {
     expect(cluster.healerPid('gv0')).toBeDefined()
   })
 
-  test('a brick dies while files are copied: nothing stops, and it is healed when it is back', async () => {
+  test('a brick dies while files are copied: the copy continues, and the brick is healed on its return', async () => {
     await fs.mkdir(at('before'))
     await fs.writeFile(at('before/kept'), 'kept')
     const pid = cluster.brickPid('gv0', 2) as number
@@ -118,7 +118,7 @@ describe.skipIf(obstacle !== undefined)('a volume of three copies', () => {
     expect(statistics).toMatch(/Type of crawl: INDEX\nNo. of entries healed: \d/)
   })
 
-  test('one copy of three is no quorum: nothing is read or written, nor made up', async () => {
+  test('one replica of three is no quorum: reads and writes fail', async () => {
     await fs.writeFile(at('quorum'), '')
     const pids = [1, 2].map(number => cluster.brickPid('gv0', number) as number)
     for (const pid of pids) signal(pid, 'SIGKILL')
@@ -147,7 +147,7 @@ describe.skipIf(obstacle !== undefined)('a volume of three copies', () => {
     await until('all is healed', HEALED_MS_MAX, healed)
   })
 
-  test('what two clients append by turns to a file opened without a brick is there on it, too', async () => {
+  test('alternating appends of two clients reach a brick that was down when the file was opened', async () => {
     const pid = cluster.brickPid('gv0', 1) as number
     signal(pid, 'SIGKILL')
     await until('the brick is dead', 5_000, () => !isAlive(pid))
@@ -199,7 +199,7 @@ describe.skipIf(obstacle !== undefined)('a volume of three copies', () => {
     await until('all is healed', HEALED_MS_MAX, healed)
   })
 
-  test('an empty brick in the place of another is filled', async () => {
+  test('an empty replacement brick is filled', async () => {
     const [old, fresh] = [cluster.brickPath('gv0', 2), cluster.brickPath('gv0', 9)]
     let over = false
     const written: string[] = []
@@ -223,7 +223,7 @@ describe.skipIf(obstacle !== undefined)('a volume of three copies', () => {
     }
   })
 
-  test('a brick that was emptied is taken into use again', async () => {
+  test('an emptied brick is used again', async () => {
     const path = cluster.brickPath('gv0', 3)
     await cluster.command('volume', 'reset-brick', 'gv0', host(path), 'start')
     await fs.writeFile(at('without-it'), 'x')
@@ -233,7 +233,7 @@ describe.skipIf(obstacle !== undefined)('a volume of three copies', () => {
     await sameOn(cluster.brickPath('gv0', 1), path)
   })
 
-  test('fewer copies, and more again', async () => {
+  test('the replica count is reduced and raised again', async () => {
     const [gone, fresh] = [cluster.brickPath('gv0', 1), cluster.brickPath('gv0', 8)]
     const remove = ['volume', 'remove-brick', 'gv0', 'replica', '2', host(gone), 'force']
     expect(await cluster.command(...remove)).toContain('success')
@@ -271,7 +271,7 @@ describe.skipIf(obstacle !== undefined)('a volume of three copies', () => {
     expect(await fs.readFile(`${path}/of-two`, 'utf8')).toBe('changed')
   })
 
-  test('a directory of several sets has a range on every copy, the same on those of one set', async () => {
+  test('a directory has a layout range on every brick, identical within a replica set', async () => {
     await cluster.volume('gv22', 4, {}, ['replica', '2'])
     const several = await cluster.mount('gv22')
     const layoutKey = 'trusted.glusterfs.dht'
@@ -289,7 +289,7 @@ describe.skipIf(obstacle !== undefined)('a volume of three copies', () => {
     await cluster.command('volume', 'stop', 'gv22')
   })
 
-  test('nothing is left when the volume is stopped and the daemon told to end', async () => {
+  test('nothing is left after the volume and glusterd are stopped', async () => {
     await mount.unmount()
     await cluster.command('volume', 'stop', 'gv0')
     await cluster.stopGlusterd()

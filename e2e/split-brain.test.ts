@@ -8,7 +8,7 @@ import { obstacle } from './mounted.ts'
 
 const NOTICED_MS_MAX = 20_000
 
-describe.skipIf(obstacle !== undefined)('two copies apart', () => {
+describe.skipIf(obstacle !== undefined)('two partitioned replicas', () => {
   let cluster: Cluster
   let mount: Mount
   const at = (name: string): string => `${mount.path}/${name}`
@@ -59,7 +59,7 @@ describe.skipIf(obstacle !== undefined)('two copies apart', () => {
     await cluster?.[Symbol.asyncDispose]()
   })
 
-  test('a file made on both sides is read from neither', async () => {
+  test('a file created on both sides is read from neither', async () => {
     await becomesUnreadable('the file', () => fs.readFile(at('p/file')))
     await becomesUnreadable('the other type', () => fs.stat(at('p/type')))
     const fresh = await cluster.mount('gv0')
@@ -105,7 +105,7 @@ describe.skipIf(obstacle !== undefined)('two copies apart', () => {
     expect((await fs.stat(at('owned'))).mode & 0o777).toBe(0o640)
   })
 
-  test('a copy is chosen to be read, and then to stay', async () => {
+  test('one replica is chosen for reading, and then as the heal source', async () => {
     const set = (path: string, name: string, value: string): string =>
       spawnSync('setfattr', ['-n', `replica.split-brain-${name}`, '-v', value, path], {
         encoding: 'utf8',

@@ -35,7 +35,7 @@ sys.stdin.read()
 
 type State = VolumeProcesses['bricks'][number]
 
-describe.skipIf(missing !== undefined)('a volume of two copies that is in use', () => {
+describe.skipIf(missing !== undefined)('a replica 2 volume in use', () => {
   let cluster: Cluster
   let mount: Mount
   let file: string
@@ -104,7 +104,7 @@ describe.skipIf(missing !== undefined)('a volume of two copies that is in use', 
     })
   })
 
-  test('who is connected, and what was sent', async () => {
+  test('connected clients and their traffic', async () => {
     const before = (await brick(1, 'clients')).clients ?? []
     expect(before.map(({ name }) => name).sort()).toEqual(['fuse', 'glustershd'])
     await fs.writeFile(`${mount.path}/large`, Buffer.alloc(1 << 20))
@@ -115,7 +115,7 @@ describe.skipIf(missing !== undefined)('a volume of two copies that is in use', 
     expect(await status('client-list')).toContain('total clients for volume gv0 : 2 ')
   })
 
-  test('a lock that is waited for is a pending call until it is granted', async () => {
+  test('a blocked lock is a pending call until it is granted', async () => {
     const first = start(LOCK)
     await first.said
     const locks = async (): Promise<number> =>
@@ -142,7 +142,7 @@ describe.skipIf(missing !== undefined)('a volume of two copies that is in use', 
     second.stdin?.end()
   })
 
-  test('memory is what the system says', async () => {
+  test('memory figures match those of the system', async () => {
     const { pid, memory } = await brick(1, 'mem')
     const pages = Number((await fs.readFile(`/proc/${pid}/statm`, 'utf8')).split(' ')[1])
     const rss = memory?.node?.rss ?? 0
@@ -157,7 +157,7 @@ describe.skipIf(missing !== undefined)('a volume of two copies that is in use', 
     expect((await cluster.gluster('volume', 'status', 'gv0', 'shd', 'fd')).status).toBe(1)
   })
 
-  test('a brick that is down, and all at once', async () => {
+  test('a brick that is down, and all bricks together', async () => {
     signal(cluster.brickPid('gv0', 2), 'SIGKILL')
     await until(
       'the brick is known to be down',

@@ -43,7 +43,7 @@ test.each([
 })
 
 test.each([[['glusterd']], [['glusterd', '--no-daemon']]])(
-  'a socket that cannot be made ends %s',
+  '%s exits when it cannot create its socket',
   async words => {
     const { status, err } = await start(words, { ASHLAR_API_SOCKET: `${NOWHERE}/socket` })
     expect(status).toBe(1)

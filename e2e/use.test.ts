@@ -55,7 +55,7 @@ describe.skipIf(obstacle !== undefined)('a mounted volume', () => {
     expect(await fs.readdir(mount.path)).toHaveLength(100)
   })
 
-  test('a change of the graph leaves open files open', async () => {
+  test('a graph switch leaves open files open', async () => {
     const { cluster, mount } = volume
     const handle = await fs.open(volume.at('across'), 'w+')
     await handle.write('before ')
@@ -70,7 +70,7 @@ describe.skipIf(obstacle !== undefined)('a mounted volume', () => {
     await cluster.command('volume', 'reset', 'gv0')
   })
 
-  test('two mounts see what the other does', async () => {
+  test('two mounts see each other’s changes', async () => {
     const other = await volume.cluster.mount('gv0')
     await fs.mkdir(volume.at('shared'))
     await until('the directory is seen', 5_000, async () =>
@@ -95,7 +95,7 @@ describe.skipIf(obstacle !== undefined)('a mounted volume', () => {
     await other.unmount()
   })
 
-  test('of two mounts that move files to one name without replacing, one has it', async () => {
+  test('of two mounts that rename files to one name without replacing, one succeeds', async () => {
     const other = await volume.cluster.mount('gv0')
     const count = sized(20, 60)
     await fs.mkdir(volume.at('race'))
@@ -134,7 +134,7 @@ print(won)
     expect(await fs.readFile(volume.at('some_dir/copy'))).toEqual(await fs.readFile(EXAMPLE))
   })
 
-  test('a mount and the library use the volume at once', async () => {
+  test('a mount and the library use the volume concurrently', async () => {
     const { cluster } = volume
     await using library = await connect({ server: cluster.host, port: cluster.port, volume: 'gv0' })
     await library.mkdir('/both/a/b', { recursive: true })
@@ -156,7 +156,7 @@ print(won)
     await expect(fs.readdir(volume.at('both'))).rejects.toMatchObject({ code: 'ENOENT' })
   })
 
-  test('the library says why it cannot connect', async () => {
+  test('the library reports why it cannot connect', async () => {
     const { cluster } = volume
     const { host: server, port } = cluster
     const unknown = connect({ server, port, volume: 'nosuch' })

@@ -44,7 +44,7 @@ const PROCESSES = `
 cat /run/gluster/vols/${VOLUME}/*.pid
 tr '\\0' ' ' < /proc/$(cat /run/gluster/shd/${VOLUME}/${VOLUME}-shd.pid)/cmdline`
 
-describe.skipIf(obstacle !== undefined)('a replicated volume goes on', () => {
+describe.skipIf(obstacle !== undefined)('a replicated volume keeps working', () => {
   test.each([['glusterfs', 'ours'], ...longCases(['ours', 'glusterfs'] as const)] as const)(
     'when glusterd of %s is replaced by that of %s, and back',
     async (first, second) => {

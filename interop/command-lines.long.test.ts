@@ -50,7 +50,7 @@ function plain(text: string): string {
 
 describe.skipIf(obstacle !== undefined)('wrong command lines', () => {
   test(
-    'are answered in the same words',
+    'get the same error messages',
     async () => {
       const [ours, theirs] = await Promise.all([answers('ours'), answers('glusterfs')])
       for (const line of LINES) expect.soft(ours.get(line)).toBe(theirs.get(line))

@@ -20,7 +20,7 @@ for brick in /data/brick*; do
     sed 's/^\\(trusted.glusterfs.dht=0x\\)00000001/\\100000000/'
 done`
 
-describe.skipIf(obstacle !== undefined)('a server changes hands', () => {
+describe.skipIf(obstacle !== undefined)('a server is handed over', () => {
   test.each(['glusterfs', ...longCases('ours' as const)] as const)(
     'from %s and back',
     async first => {

@@ -82,7 +82,7 @@ describe.skipIf(obstacle !== undefined).each(SITES)(
       await site?.[Symbol.asyncDispose]()
     })
 
-    describe.each(PAIRS)('a mount of %s works, one of %s looks on', (worker, onlooker) => {
+    describe.each(PAIRS)('a mount of %s writes, and a mount of %s observes', (worker, onlooker) => {
       test.each(OPERATIONS.map((operation, i) => [operation.name, i] as const))(
         '%s',
         async (_name, i) => {
@@ -97,7 +97,7 @@ describe.skipIf(obstacle !== undefined).each(SITES)(
       )
     })
 
-    test('what is renamed over a file has its linkto file', async () => {
+    test('a file that is renamed over another has its linkto file', async () => {
       expect(await site.in(MOUNTS.ours, LINKTOS)).toBe('')
     })
 
@@ -119,7 +119,7 @@ describe.skipIf(obstacle !== undefined).each(SITES)(
     })
 
     test.each(['ours', 'glusterfs'] as const)(
-      'a mount of ours and one of %s replace one file at the same time, and both go on',
+      'an Ashlar mount and a mount of %s replace one file concurrently, and both continue',
       async kind => {
         const mounts = [MOUNTS.ours, `/mnt/second-${kind}`]
         await site.mount(kind, mounts[1] as string)
@@ -131,43 +131,39 @@ describe.skipIf(obstacle !== undefined).each(SITES)(
       },
     )
 
-    test.each(PAIRS)(
-      'a lock of %s is held over a change of the graph',
-      async (holder, onlooker) => {
-        const log = `/var/log/mount-${holder}.log`
-        // A client of GlusterFS goes over with the first request.
-        const switches = async (): Promise<number> =>
-          Number(
-            await site.in(MOUNTS[holder], `ls >&2; grep -c '${SWITCHED[holder]}' ${log} || true`),
-          )
-        const folder = `/run/lock-of-${holder}`
-        const name = `held-by-${holder}`
-        const ask = (line: string): Promise<string> =>
-          site.in(folder, `echo ${line} > ask; cat said`)
-        const found = async (): Promise<string[]> => [
-          await site.in(MOUNTS[holder], `python3 -c "${ASK}" ${name}`),
-          await site.in(MOUNTS[onlooker], `python3 -c "${ASK}" ${name}`),
-        ]
-        await site.in('/run', `mkdir ${folder}; mkfifo ${folder}/ask ${folder}/said`)
-        await site.in(
-          folder,
-          `nohup python3 -c "${HOLD}" ${MOUNTS[holder]}/${name} > /dev/null 2>&1 < /dev/null &`,
+    test.each(PAIRS)('a lock of %s is held across a graph switch', async (holder, onlooker) => {
+      const log = `/var/log/mount-${holder}.log`
+      // A client of GlusterFS goes over with the first request.
+      const switches = async (): Promise<number> =>
+        Number(
+          await site.in(MOUNTS[holder], `ls >&2; grep -c '${SWITCHED[holder]}' ${log} || true`),
         )
-        expect(await ask('use')).toBe('used')
-        expect(await found()).toEqual(['held', 'held'])
-        const before = await switches()
-        const value = holder === 'ours' ? 'on' : 'off'
-        await site.gluster(`volume set ${VOLUME} performance.quick-read ${value}`)
-        await until('the client goes over', 30_000, async () => (await switches()) > before)
-        expect(await ask('use')).toBe('used')
-        expect(await found()).toEqual(['held', 'held'])
-        expect(await ask('end')).toBe('used')
-        await until('the lock is gone', 5_000, async () => {
-          expect(await found()).toEqual(['free', 'free'])
-          return true
-        })
-      },
-    )
+      const folder = `/run/lock-of-${holder}`
+      const name = `held-by-${holder}`
+      const ask = (line: string): Promise<string> => site.in(folder, `echo ${line} > ask; cat said`)
+      const found = async (): Promise<string[]> => [
+        await site.in(MOUNTS[holder], `python3 -c "${ASK}" ${name}`),
+        await site.in(MOUNTS[onlooker], `python3 -c "${ASK}" ${name}`),
+      ]
+      await site.in('/run', `mkdir ${folder}; mkfifo ${folder}/ask ${folder}/said`)
+      await site.in(
+        folder,
+        `nohup python3 -c "${HOLD}" ${MOUNTS[holder]}/${name} > /dev/null 2>&1 < /dev/null &`,
+      )
+      expect(await ask('use')).toBe('used')
+      expect(await found()).toEqual(['held', 'held'])
+      const before = await switches()
+      const value = holder === 'ours' ? 'on' : 'off'
+      await site.gluster(`volume set ${VOLUME} performance.quick-read ${value}`)
+      await until('the client goes over', 30_000, async () => (await switches()) > before)
+      expect(await ask('use')).toBe('used')
+      expect(await found()).toEqual(['held', 'held'])
+      expect(await ask('end')).toBe('used')
+      await until('the lock is gone', 5_000, async () => {
+        expect(await found()).toEqual(['free', 'free'])
+        return true
+      })
+    })
 
     test('the whole tree is the same in both', async () => {
       // What one client has changed last, the other knows after its caches' second.
@@ -184,7 +180,7 @@ describe.skipIf(obstacle !== undefined).each(SITES)(
 // GlusterFS's brick goes on listing a name with the gfid of the file before when a listing was under
 // way while another file was renamed to the name. One renamed behind its back has it do so each time.
 describe.skipIf(obstacle !== undefined)('a brick of GlusterFS lists a name as another file', () => {
-  test('a mount of ours reads and writes the file that has the name', async () => {
+  test('an Ashlar mount reads and writes the file that has the name', async () => {
     await using site = await Site.start('glusterfs', 1)
     await site.mount('ours', MOUNTS.ours)
     await site.in(MOUNTS.ours, 'echo before > name; echo after > other; ls -l')

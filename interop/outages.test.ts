@@ -42,7 +42,7 @@ function killing(site: Site, dice: Dice): Trouble {
 
 describe.skipIf(obstacle !== undefined)('outages of bricks of GlusterFS', () => {
   longOnly(it)(
-    'lose nothing that was acknowledged to our clients, and bring nothing back',
+    'lose no change that was acknowledged to Ashlar clients, and restore no deleted file',
     async () => {
       const seed = Number(process.env['ASHLAR_SEED'] ?? 34)
       const dice = new Dice(seed, 'outages')
@@ -76,7 +76,7 @@ describe.skipIf(obstacle !== undefined)('outages of bricks of GlusterFS', () => 
   )
 
   it(
-    'break off a rename of a directory, and all files are found under one name',
+    'interrupt a directory rename, and all files are found under one name',
     async () => {
       await using site = await Site.start('glusterfs', 2, '')
       for (const name of ['old', 'new']) {

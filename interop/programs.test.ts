@@ -18,7 +18,7 @@ const DISK = 'gluster://server1/gv0/disk.qcow2'
 /** glfs_fini of GlusterFS 10 waits for ten seconds, whoever serves. */
 const PATIENCE_MS = 240_000
 
-describe.skipIf(obstacle !== undefined)('programs over libgfapi on our volume', () => {
+describe.skipIf(obstacle !== undefined)('libgfapi programs on an Ashlar volume', () => {
   let site: Site
   beforeAll(async () => {
     site = await Site.start('ours', 2)
@@ -64,9 +64,9 @@ describe
       { server: 'ours', bricks: 3 },
     ),
   ] as readonly { server: Kind; bricks: number }[])(
-  'our library on a volume of $server, bricks: $bricks',
+  'the Ashlar library on a volume of $server, bricks: $bricks',
   ({ server, bricks }) => {
-    test('does a bit of everything, and a mount of GlusterFS sees it', async () => {
+    test('runs each kind of operation, and a GlusterFS mount sees the results', async () => {
       await using site = await Site.start(server, bricks)
       const out = await site.machine.script('node interop/library-work.mjs server1 gv0')
       expect(JSON.parse(out)).toEqual({

@@ -48,14 +48,14 @@ async function healed(site: Site): Promise<void> {
 const storm = (rounds: number, ...places: string[]): string =>
   `node interop/storm.mjs ${rounds} ${places.join(' ')}`
 
-longOnly(describe.skipIf(obstacle !== undefined))('both clients on one volume of ours', () => {
+longOnly(describe.skipIf(obstacle !== undefined))('both clients on one Ashlar volume', () => {
   it.each([
     ['replica 2', 2, -1],
     ['replica 3', 3, -1],
     ['replica 3 arbiter 1', 3, 3],
     ['replica 2', 4, -1],
   ])(
-    '%s on %i bricks, which die and come back',
+    '%s on %i bricks, which die and restart',
     async (shape, bricks, arbiter) => {
       await using site = await Site.start('ours', bricks, shape)
       // Two of two must be enough to go on when one of them is away.
@@ -165,7 +165,7 @@ longOnly(describe.skipIf(obstacle !== undefined))('an outage on bricks of Gluste
   )
 })
 
-describe.skipIf(obstacle !== undefined)('an outage on bricks of ours', () => {
+describe.skipIf(obstacle !== undefined)('an outage on Ashlar bricks', () => {
   type Outage = [recording: string, shape: string, bricks: number, away: number]
   it.each<Outage>([
     ['rep3', 'replica 3', 3, 3],
@@ -175,7 +175,7 @@ describe.skipIf(obstacle !== undefined)('an outage on bricks of ours', () => {
       ['arb-data-brick-down', 'replica 3 arbiter 1', 3, 1],
     ),
   ])(
-    'leaves what was recorded of GlusterFS, and is healed: %s',
+    'leaves the state recorded from GlusterFS, and is healed: %s',
     async (name, shape, bricks, away) => {
       await using site = await Site.start('ours', bricks, shape)
       await site.gluster(`volume set ${VOLUME} cluster.self-heal-daemon off`)
@@ -203,9 +203,9 @@ for (let line; (line = fs.readFileSync("/run/lines")).length > 0; ) {
   fs.writeFileSync("/run/done", "\\n")
 }'`
 
-describe.skipIf(obstacle !== undefined)('a client of GlusterFS on bricks of ours', () => {
+describe.skipIf(obstacle !== undefined)('a GlusterFS client on Ashlar bricks', () => {
   longOnly(it)(
-    'leaves the same times on all copies when it sets an extended attribute',
+    'leaves the same times on all replicas when it sets an extended attribute',
     async () => {
       await using site = await Site.start('ours', 3, 'replica 3')
       await site.mount('glusterfs', '/mnt/theirs')
@@ -222,7 +222,7 @@ describe.skipIf(obstacle !== undefined)('a client of GlusterFS on bricks of ours
   )
 
   it(
-    'appends on a brick that was away when it opened the file',
+    'appends on a brick that was down when it opened the file',
     async () => {
       await using site = await Site.start('ours', 3, 'replica 3')
       await site.mount('ours', '/mnt/ours')
@@ -258,7 +258,7 @@ longOnly(describe.skipIf(obstacle !== undefined))(
   'a directory that a client of GlusterFS removes',
   () => {
     it(
-      'goes from a brick, too, that has missed what was removed in it',
+      'is also removed from a brick that missed removals in it',
       async () => {
         await using site = await Site.start('ours', 3, 'replica 3')
         await site.mount('glusterfs', '/mnt/theirs')
@@ -291,10 +291,10 @@ find . -path ./.glusterfs -prune -o -type d -print0 | xargs -0 getfattr -d -m tr
 `
 
 longOnly(describe.skipIf(obstacle !== undefined))(
-  'bricks of GlusterFS with our self-heal daemon',
+  'GlusterFS bricks with the Ashlar self-heal daemon',
   () => {
     it(
-      'are healed of directories that were moved into what they held',
+      'are healed after directories were moved into their former descendants',
       async () => {
         await using site = await Site.start('glusterfs', 3, 'replica 3')
         await site.replaceDaemon('ours')
@@ -314,7 +314,7 @@ longOnly(describe.skipIf(obstacle !== undefined))(
     )
 
     it(
-      'outlive questions for the path of a file that was linked in a directory which is gone',
+      'survive path queries for a file that was linked in a deleted directory',
       async () => {
         await using site = await Site.start('glusterfs', 3, 'replica 3')
         await site.replaceDaemon('ours')

@@ -23,7 +23,7 @@ import { parseStatusWords } from './commands/status-words.ts'
 import { runLine } from './run.ts'
 import type { Terminal } from './terminal.ts'
 
-describe('the words of volume heal', () => {
+describe('the arguments of volume heal', () => {
   it.each([
     ['', { kind: 'launch', scope: 'index' }],
     ['statistics heal-count replica h:/b', { kind: 'counts', brick: 'h:/b' }],
@@ -64,7 +64,7 @@ describe('the words of volume heal', () => {
   })
 })
 
-describe('what is to be healed', () => {
+describe('heal info', () => {
   const entry = { gfid: 'd8a2', path: '/f', reason: 'because', age: 3 }
   const bricks: BrickHealView[] = [
     {
@@ -96,7 +96,7 @@ describe('what is to be healed', () => {
   })
 
   // `info split-brain` and `info summary` gave all entries in JSON.
-  it('is in JSON what was asked for', () => {
+  it('has the requested fields in JSON', () => {
     const away = { ...bricks[0], path: '/c', connected: false, entries: [] } as BrickHealView
     const answer = { volume: 'v', bricks: [...bricks, away] }
     expect(healInfoJson(answer, 'all')).toBe(answer)
@@ -113,7 +113,7 @@ describe('what is to be healed', () => {
   })
 
   // As GlusterFS 10.3 says it, with `--xml` too.
-  it('says which file or brick there is not', () => {
+  it('names the file or brick that does not exist', () => {
     const none = { file: '/none', healed: false, reason: 'No such file or directory', errno: 2 }
     const files = [{ ...none, stage: 'lookup' } as const]
     expect(resolvedText(files)).toBe('Lookup failed on /none:No such file or directory.\n')
@@ -126,7 +126,7 @@ describe('what is to be healed', () => {
     expect(unresolvedText({ policy: 'bigger-file', file: '/f' }, 'why')).toBe('why\n')
   })
 
-  it('tells of all files of a brick with their number', () => {
+  it('lists all files of a brick with their count', () => {
     const files = [
       { file: 'gfid:a', healed: true, reason: '', merged: true },
       { file: 'gfid:b', healed: false, reason: 'Operation not permitted', errno: 1 },
@@ -157,7 +157,7 @@ describe('what is to be healed', () => {
     [{ stage: 'lookup', errno: 2, reason: 'ENOENT' }, 'Lookup failed on /f:ENOENT.\n', 22],
     [{ stage: 'lookup', errno: 22, reason: 'EINVAL' }, 'Lookup failed on /f:EINVAL.\n', 22],
     [{ errno: 107, reason: 'ENOTCONN' }, 'Healing /f failed:ENOTCONN.\n', 107],
-  ] as const)('tells how far a file came: %j', (found, text, status) => {
+  ] as const)('reports the heal result of a file: %j', (found, text, status) => {
     const resolved = { file: '/f', healed: false, reason: '', ...found }
     expect(resolvedText([resolved])).toBe(text)
     expect(unhealedStatus(resolved)).toBe(status)
@@ -167,11 +167,14 @@ describe('what is to be healed', () => {
     ['One or more entries need heal. Please', 11],
     ['One or more bricks could be down. Please', 107],
     ['Volume v does not exist', undefined],
-  ])('has the exit status of GlusterFS when indices keep their form: %s', (message, status) => {
-    expect(sameFormStatus(message)).toBe(status)
-  })
+  ])(
+    'has the exit status of GlusterFS when the index format is unchanged: %s',
+    (message, status) => {
+      expect(sameFormStatus(message)).toBe(status)
+    },
+  )
 
-  it('says in JSON how it ends', async () => {
+  it('reports the outcome in JSON', async () => {
     const message = 'One or more bricks could be down.'
     const said: string[] = []
     const input = {
@@ -187,7 +190,7 @@ describe('what is to be healed', () => {
     expect(JSON.parse(said.join(''))).toMatchObject({ error: { message, exitStatus: 107 } })
   })
 
-  it('is counted, or was not asked for', () => {
+  it('is counted, or was not requested', () => {
     const brick = { host: 'h', path: '/b' }
     expect(countLines([{ ...brick, count: 3 }])).toEqual(['', 'Brick h:/b', 'Number of entries: 3'])
     expect(countLines([{ ...brick, count: undefined }])).toEqual([
@@ -208,7 +211,7 @@ const CREATE_ARBITER =
   'For arbiter configuration, replica count must be 2 and arbiter count must be 1. ' +
   'The 3rd brick of the replica will be the arbiter'
 
-describe('words of bricks', () => {
+describe('brick arguments', () => {
   async function said(line: string, answer = 'n'): Promise<[number, string, string]> {
     let out = ''
     let err = ''
@@ -261,7 +264,7 @@ describe('words of bricks', () => {
     expect(err.split('\n')[0]).toBe(message)
   })
 
-  it('asks before files are lost, and takes a no', async () => {
+  it('prompts before files are lost, and accepts a no', async () => {
     const [status, out] = await said('volume remove-brick v h:/b force')
     expect(status).toBe(0)
     expect(out).toMatch(/^Remove-brick force will not migrate files/)
@@ -272,7 +275,7 @@ describe('words of bricks', () => {
     ])
   })
 
-  it('knows what there is not to tell of a daemon', () => {
+  it('omits the details that a daemon does not have', () => {
     expect(() => parseStatusWords(['v', 'shd', 'detail'])).toThrow(
       'Detail/FD/Clients/Tasks status not available for Self-heal Daemons',
     )

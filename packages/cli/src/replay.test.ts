@@ -356,7 +356,7 @@ describe('recorded sessions', () => {
     })
   }
 
-  it('marks bricks that came as empty', () => {
+  it('marks new bricks as empty', () => {
     // A third copy, what replaced it, and the same after it was reset.
     expect(healProgram.marked).toEqual(['rep3-client-3', 'rep3-client-3', 'rep3-client-3'])
   })

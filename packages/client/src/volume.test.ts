@@ -390,7 +390,7 @@ async function outcome(work: Promise<unknown>, at: string): Promise<unknown> {
   }
 }
 
-describe('answers as node:fs/promises does', () => {
+describe('behaves as node:fs/promises does', () => {
   const local = mkdtempSync(join(tmpdir(), 'ashlar-client-'))
   afterAll(() => rmSync(local, { recursive: true, force: true }))
   test.each(Object.keys(CASES).map((name, i) => [name, i] as const))('%s', async (name, i) => {
@@ -426,7 +426,7 @@ describe('a volume', () => {
     expect((await volume.readFile('/big.copy')).equals(content)).toBe(true)
   })
 
-  test('streams tell when their file is open, and how much has gone through them', async () => {
+  test('streams report when their file is open, and how many bytes they have transferred', async () => {
     const to = volume.createWriteStream('/counted')
     const opened = once(to, 'ready')
     expect(await once(to, 'open')).toEqual([expect.any(Number)])
@@ -439,7 +439,7 @@ describe('a volume', () => {
     expect(from.bytesRead).toBe(300_000)
   })
 
-  test('a stream of a file that is not there fails with the error of open', async () => {
+  test('a stream of a missing file fails with the error of open', async () => {
     const reading = (async () => {
       for await (const _ of volume.createReadStream('/none')) expect.unreachable()
     })()
@@ -474,7 +474,7 @@ describe('a volume', () => {
     expect(await volume.realpath('/')).toBe('/')
   })
 
-  test('mkdtemp makes directories of different names', async () => {
+  test('mkdtemp creates directories with different names', async () => {
     const one = await volume.mkdtemp('/tmp-')
     const two = await volume.mkdtemp('/tmp-')
     expect(one).toMatch(/^\/tmp-[A-Za-z0-9]{6}$/)
@@ -521,7 +521,7 @@ describe('a volume', () => {
     rmSync(dirname(local), { recursive: true })
   })
 
-  test('an open file goes on through a change of graph', async () => {
+  test('an open file survives a graph switch', async () => {
     const handle = await volume.open('/switched', 'w+')
     await handle.write('before ')
     const next = memoryGraph(store, { env, id: 1 })
@@ -536,7 +536,7 @@ describe('a volume', () => {
     await handle.close()
   })
 
-  test('a file whose brick is away when the graph changes is used again when that returns', async () => {
+  test('a file whose brick is down during a graph switch is usable when the brick returns', async () => {
     const handle = await volume.open('/afar', 'w+')
     await handle.write('before')
     const failing = new Map<FopName, Errno>([['lookup', Errno.ENOTCONN]])
@@ -550,7 +550,7 @@ describe('a volume', () => {
     expect(await volume.readFile('/afar', 'utf8')).toBe('before12')
   })
 
-  test('a write that failed on the graph before is told by the next sync, or the close', async () => {
+  test('a write that failed on the previous graph is reported by the next sync or close', async () => {
     const failing = new Map<FopName, Errno>()
     const full = memoryGraph(store, { env, id: 3, failing })
     await full.start()
@@ -569,7 +569,7 @@ describe('a volume', () => {
     await expect(closed.close()).rejects.toMatchObject({ code: 'ENOSPC' })
   })
 
-  test('a file that other clients go on replacing is looked up again', async () => {
+  test('a file that other clients keep replacing is looked up again', async () => {
     const failing = new Map<FopName, Errno>()
     const graph = memoryGraph(store, { env, id: 6, failing })
     await graph.start()
@@ -590,7 +590,7 @@ describe('a volume', () => {
     await expect(volume.readFile('/replaced')).rejects.toMatchObject({ code: 'ENOENT' })
   })
 
-  test('what bricks should not be asked for is not: a rename to the same name, or into itself', async () => {
+  test('a rename to the same name, or into itself, is not sent to the bricks', async () => {
     const failing = new Map<FopName, Errno>([['rename', Errno.EIO]])
     const graph = memoryGraph(store, { env, id: 7, failing })
     await graph.start()

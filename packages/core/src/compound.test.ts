@@ -30,20 +30,20 @@ function subvolume(missing: readonly number[], cut?: number): Fops {
   } as unknown as Fops
 }
 
-describe('steps that run whatever came of the others', () => {
-  it('are one compound where all go well', async () => {
+describe('steps that run regardless of earlier failures', () => {
+  it('are one compound when all succeed', async () => {
     const replies = await runEach(subvolume([]), true, ROOT_CTX, steps(1, 2, 3))
     expect(replies).toEqual([1, 2, 3].map(n => ({ ok: true, n })))
     expect(calls).toEqual(['compound 1 2 3'])
   })
 
-  it('go on behind each that fails', async () => {
+  it('continue after each failure', async () => {
     const replies = await runEach(subvolume([1, 3]), true, ROOT_CTX, steps(1, 2, 3, 4))
     expect(replies.map(reply => reply.ok)).toEqual([false, true, false, true])
     expect(calls).toEqual(['compound 1 2 3 4', 'compound 2 3 4', 'compound 4'])
   })
 
-  it('fail from where nothing is answered any more', async () => {
+  it('fail from the first step without a reply', async () => {
     const replies = await runEach(subvolume([1], 2), true, ROOT_CTX, steps(1, 2, 3))
     expect(replies).toEqual([
       failure(Errno.ENOENT),
@@ -52,7 +52,7 @@ describe('steps that run whatever came of the others', () => {
     ])
   })
 
-  it('are asked for side by side where compounds are not one round trip', async () => {
+  it('are sent in parallel where a compound is not one round trip', async () => {
     const replies = await runEach(subvolume([2]), false, ROOT_CTX, steps(1, 2, 3))
     expect(replies.map(reply => reply.ok)).toEqual([true, false, true])
     expect(calls).toEqual(['lookup 1', 'lookup 2', 'lookup 3'])

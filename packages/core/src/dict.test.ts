@@ -18,7 +18,7 @@ describe('Dict', () => {
     ])
   })
 
-  it('gives numbers of numbers and of texts that are some', () => {
+  it('returns numbers for numeric values and numeric strings', () => {
     const dict = Dict.from({ int: 5, text: '42', word: 'on', empty: '', bytes: Buffer.from('7\0') })
     expect(
       ['int', 'text', 'word', 'empty', 'bytes', 'none'].map(key => dict.getNumber(key)),
@@ -26,14 +26,14 @@ describe('Dict', () => {
     expect(dict.setInt('big', 2n ** 40n).getNumber('big')).toBe(2 ** 40)
   })
 
-  it('gives texts without their NUL', () => {
+  it('returns strings without their NUL', () => {
     const dict = Dict.from({ bytes: Buffer.from('name\0rest'), int: -3 })
     dict.set('old', { kind: 'oldstr', value: Buffer.from('old\0') })
     expect(['bytes', 'int', 'old'].map(key => dict.getString(key))).toEqual(['name', '-3', 'old'])
     expect(dict.setIatt('iatt', new Iatt()).getString('iatt')).toBeUndefined()
   })
 
-  it('gives bytes and gfids of what has them', () => {
+  it('returns bytes and gfids of values that have them', () => {
     const dict = new Dict().setGfid('gfid', ROOT_GFID).setString('text', 'ü')
     expect(dict.getBytes('gfid')).toEqual(Buffer.from(ROOT_GFID, 'latin1'))
     expect(dict.getBytes('text')).toEqual(Buffer.from('ü'))

@@ -18,7 +18,7 @@ describe('directory offsets', () => {
     )
   })
 
-  it('that are small come back whole, with their leaf', () => {
+  it('that are small round-trip exactly, with their leaf', () => {
     fc.assert(
       fc.property(leaves, fc.bigInt({ min: 1n, max: 2n ** 53n }), ({ count, leaf }, cookie) => {
         const offset = encodeDirectoryOffset(cookie, leaf, count)
@@ -43,7 +43,7 @@ describe('directory offsets', () => {
     )
   })
 
-  it('at the start and the end stay what they are', () => {
+  it('at the start and the end are unchanged', () => {
     for (const end of [0n, 2n ** 64n - 1n]) expect(encodeDirectoryOffset(end, 3, 5)).toBe(end)
   })
 

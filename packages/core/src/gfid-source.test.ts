@@ -4,7 +4,7 @@ import { gfidText, parseGfid } from './gfid.ts'
 import { GfidSource } from './gfid-source.ts'
 
 describe('GfidSource', () => {
-  test('many identities, few beginnings, all of them version 4', () => {
+  test('generates distinct version 4 gfids with few distinct prefixes', () => {
     const source = new GfidSource(systemRandom())
     const made = Array.from({ length: 8192 }, () => source.next())
     expect(new Set(made).size).toBe(made.length)

@@ -15,7 +15,7 @@ import {
 const bytes16 = fc.uint8Array({ minLength: 16, maxLength: 16 }).map(bytes => Buffer.from(bytes))
 
 describe('gfids', () => {
-  it('come back from bytes and from text', () => {
+  it('round-trip through bytes and text', () => {
     fc.assert(
       fc.property(bytes16, bytes => {
         const gfid = gfidFromBytes(bytes)
@@ -44,7 +44,7 @@ describe('gfids', () => {
     },
   )
 
-  it('made at random are UUIDs of version 4', () => {
+  it('generated at random are version 4 UUIDs', () => {
     fc.assert(
       fc.property(bytes16, bytes => {
         expect(gfidText(gfidFromRandom(bytes))).toMatch(

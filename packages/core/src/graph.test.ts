@@ -70,7 +70,7 @@ describe('fops', () => {
     },
   }))
 
-  it('go to the nearest translator below that has them', async () => {
+  it('go to the nearest translator below that implements them', async () => {
     const { graph } = graphOf(
       node('a', 'leaf') +
         node('b', 'silent', 'a') +
@@ -82,7 +82,7 @@ describe('fops', () => {
     expect(await fop(graph, 'stat')).toMatchObject({ errno: Errno.EIO })
   })
 
-  it('of several children that nobody joins go to the first', async () => {
+  it('go to the first child when a translator with several does not implement them', async () => {
     const { graph } = graphOf(node('a', 'leaf') + node('b', 'leaf') + node('c', 'silent', 'b a'), [
       silent,
       leaf,
@@ -90,7 +90,7 @@ describe('fops', () => {
     expect(await fop(graph, 'access')).toMatchObject({ by: 'b' })
   })
 
-  it('that nobody has are not supported', async () => {
+  it('that no translator implements are not supported', async () => {
     const { graph } = graphOf(node('a', 'leaf'), [leaf])
     expect(await fop(graph, 'mkdir')).toEqual(failure(Errno.EOPNOTSUPP))
   })
@@ -113,7 +113,7 @@ describe('fops', () => {
 describe('a graph', () => {
   const leaf = type('leaf', () => ({}))
 
-  it('tells its translators where they stand', () => {
+  it('gives its translators their position', () => {
     const { graph } = graphOf(
       node('a', 'leaf') + node('b', 'leaf') + node('c', 'leaf', 'b a') + node('d', 'leaf', 'c b'),
       [leaf],
@@ -158,7 +158,7 @@ describe('a graph', () => {
     expect(order).toEqual(['+a', '+b', '+c', '-c', '-b', '-a'])
   })
 
-  it('passes news up, past those who say nothing, to who asked for it', () => {
+  it('passes events up to subscribers, past translators without a handler', () => {
     const heard: string[] = []
     const deaf = type('deaf', () => ({}))
     const ear = type('ear', self => ({
@@ -176,7 +176,7 @@ describe('a graph', () => {
     expect(events).toEqual([{ kind: 'child-up' }])
   })
 
-  it('tells all of fds that are released, clients that are gone and inodes that are forgotten', () => {
+  it('notifies all translators of released fds, disconnected clients and forgotten inodes', () => {
     const heard: string[] = []
     const listener = type('listener', self => ({
       release: () => heard.push(`${self.name} release`),
@@ -201,7 +201,7 @@ describe('a graph', () => {
     ])
   })
 
-  it('is not built of types that nobody knows or values that are bad', () => {
+  it('rejects unknown types and invalid values', () => {
     expect(() => graphOf(node('a', 'unknown'), [leaf])).toThrow(VolfileError)
     const strict = type('strict', () => ({}), defineOptions({ n: { kind: 'int', doc: '' } }))
     expect(() => graphOf(node('a', 'strict', '', 'option n x'), [strict])).toThrow(OptionError)
@@ -225,7 +225,7 @@ describe('reconfiguring', () => {
   )
   const text = (options: string, name = 'a') => node(name, 'configured', '', options)
 
-  it('gives translators new values, and defaults for what is gone', () => {
+  it('gives translators new values, and defaults for removed options', () => {
     seen.length = 0
     const { graph } = graphOf(text('option n 2\n option text old\n option other x'), [configured])
     const { options } = made.get('a') as XlatorSelf
@@ -293,7 +293,7 @@ describe('compounds', () => {
     return graph.top.compound({ ...ROOT_CTX, lkOwner: 'own' }, { steps })
   }
 
-  it('run step by step, up to the first that fails, where nobody knows them', async () => {
+  it('run step by step, up to the first failure, where no translator implements them', async () => {
     const reply = await run(node('a', 'plain') + node('b', 'silent', 'a'))
     expect(calls).toEqual(['access by other', 'stat by own'])
     expect(reply).toEqual({
@@ -302,18 +302,18 @@ describe('compounds', () => {
     })
   })
 
-  it('go whole to a translator that knows them', async () => {
+  it('go whole to a translator that implements them', async () => {
     await run(node('a', 'whole') + node('b', 'silent', 'a') + node('c', 'silent', 'b'))
     expect(calls).toEqual(['whole of access stat access'])
   })
 
-  it('do not go past a translator that has something to say', async () => {
+  it('do not bypass a translator that implements one of their fops', async () => {
     const reply = await run(node('a', 'whole') + node('b', 'statter', 'a'))
     expect(calls).toEqual([])
     expect(reply.ok && reply.replies[0]).toMatchObject({ errno: Errno.EOPNOTSUPP })
   })
 
-  it('do not go past a translator with several children', async () => {
+  it('do not bypass a translator with several children', async () => {
     await run(node('a', 'whole') + node('b', 'whole') + node('c', 'silent', 'a b'))
     expect(calls).toEqual([])
   })

@@ -60,7 +60,7 @@ describe('an inode', () => {
     ])
   })
 
-  it('that nobody has been told of goes with its last reference', () => {
+  it('that was never looked up is freed with its last reference', () => {
     const { table, forgotten } = tableOf()
     const inode = table.link(table.create(), { gfid: gfid(1), type: S_IFREG }, table.root, 'f')
     table.ref(inode)
@@ -111,7 +111,7 @@ describe('an inode', () => {
     expect([one.get(inode), other.get(inode)]).toEqual([undefined, undefined])
   })
 
-  it('is evicted whatever refers to it', () => {
+  it('is evicted regardless of its references', () => {
     const { table, forgotten } = tableOf()
     const directory = add(table, 1, table.root, 'd', S_IFDIR)
     const file = add(table, 2, directory, 'f')
@@ -127,7 +127,7 @@ describe('an inode', () => {
 })
 
 describe('linking', () => {
-  it('gives the inode that the table has for a gfid', () => {
+  it('returns the inode that the table has for a gfid', () => {
     const { table } = tableOf()
     const first = add(table, 1, table.root, 'f')
     const fresh = table.create()
@@ -144,7 +144,7 @@ describe('linking', () => {
     expect(old.dentries.size).toBe(0)
   })
 
-  it('gives a directory one name: news of another means that it has moved', () => {
+  it('gives a directory one dentry: linking another moves it', () => {
     const { table } = tableOf()
     const directory = add(table, 1, table.root, 'd', S_IFDIR)
     add(table, 1, table.root, 'e', S_IFDIR)
@@ -152,7 +152,7 @@ describe('linking', () => {
     expect(table.child(table.root, 'd')).toBeUndefined()
   })
 
-  it('takes back an inode that was forgotten while somebody was looking it up', () => {
+  it('restores an inode that was forgotten during its lookup', () => {
     const { table } = tableOf()
     const inode = add(table, 1, table.root, 'log')
     table.unlink(table.root, 'log')
@@ -166,7 +166,7 @@ describe('linking', () => {
     table.unref(inode)
   })
 
-  it('makes no circles and no dots', () => {
+  it('creates no cycles and no dot entries', () => {
     const { table } = tableOf()
     const directory = add(table, 1, table.root, 'd', S_IFDIR)
     const below = add(table, 2, directory, 'e', S_IFDIR)
@@ -179,7 +179,7 @@ describe('linking', () => {
     expect([...directory.children.keys()]).toEqual(['e'])
   })
 
-  it('never takes the null gfid, a slash, or an inode of another table', () => {
+  it('rejects the null gfid, a slash, and an inode of another table', () => {
     const { table } = tableOf()
     const link = (inode: Inode, name: string, id = gfid(1)) =>
       table.link(inode, { gfid: id, type: S_IFREG }, table.root, name)
@@ -191,8 +191,8 @@ describe('linking', () => {
   })
 })
 
-describe('names', () => {
-  it('move by rename, over what was there', () => {
+describe('dentries', () => {
+  it('are moved by rename, replacing the target', () => {
     const { table } = tableOf()
     const directory = add(table, 1, table.root, 'd', S_IFDIR)
     const file = add(table, 2, table.root, 'f')
@@ -208,7 +208,7 @@ describe('names', () => {
     expect(table.child(directory, 'g')).toBeUndefined()
   })
 
-  it('that go leave the others', () => {
+  it('are removed without affecting the others', () => {
     const { table } = tableOf()
     const file = add(table, 1, table.root, 'f')
     add(table, 1, table.root, 'g')
@@ -217,7 +217,7 @@ describe('names', () => {
     expect([table.child(table.root, 'f'), file.path()]).toEqual([undefined, '/g'])
   })
 
-  it('make paths, as far as they are known', () => {
+  it('form paths, as far as they are known', () => {
     const { table } = tableOf()
     expect(table.root.path()).toBe('/')
     const lonely = table.obtain(gfid(7))
@@ -238,7 +238,7 @@ describe('names', () => {
 })
 
 describe('the limit', () => {
-  it('makes the oldest unused inodes go', () => {
+  it('evicts the oldest unused inodes', () => {
     const { table, forgotten } = tableOf(3)
     const inodes = [1, 2, 3, 4, 5].map(number => {
       const inode = table.obtain(gfid(number))
@@ -269,7 +269,7 @@ describe('the limit', () => {
     expect(directory.list?.name).toBe('lru')
   })
 
-  it('asks the kernel, where it is one that knows of the inodes', () => {
+  it('requests that the kernel forget inodes that it holds', () => {
     const { table, forgotten } = tableOf(1)
     const asked: Inode[] = []
     table.setInvalidator(inode => asked.push(inode))
@@ -288,7 +288,7 @@ describe('the limit', () => {
   })
 })
 
-describe('whatever happens', () => {
+describe('under random operations', () => {
   it('lists, names and references agree', () => {
     const step = fc.record({
       action: fc.constantFrom(

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { systemClock } from './env.ts'
 import { openLog } from './log.ts'
 
-test('a line is in the file when the call returns: the last one of a process tells why it ended', () => {
+test('a line is in the file when the call returns, so the last one explains an exit', () => {
   const directory = mkdtempSync(join(tmpdir(), 'ashlar-log-'))
   const file = join(directory, 'deep/in/it.log')
   const log = openLog({ area: 'brick', level: 'info', file })
@@ -19,7 +19,7 @@ test('a line is in the file when the call returns: the last one of a process tel
   rmSync(directory, { recursive: true })
 })
 
-test('what is said without end does not fill the disk', () => {
+test('endless logging does not fill the disk', () => {
   const directory = mkdtempSync(join(tmpdir(), 'ashlar-log-'))
   const file = join(directory, 'it.log')
   let now = 0

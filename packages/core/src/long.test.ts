@@ -5,7 +5,7 @@ import { highWord, longOf } from './long.ts'
 const EDGES = [0, 2 ** 31, 2 ** 32, -(2 ** 31), -(2 ** 32)].flatMap(at => [at - 1, at, at + 1])
 
 describe('integers of 64 bits', () => {
-  it('have the words of their bigint, and are made of them again', () => {
+  it('split into the words of their bigint, and are rebuilt from them', () => {
     fc.assert(
       fc.property(fc.maxSafeInteger(), value => {
         const high = Number(BigInt(value) >> 32n)

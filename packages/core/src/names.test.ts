@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { decodeName, encodeName, nameByteLength, writeName } from './names.ts'
 
 describe('names', () => {
-  it('of any bytes come back as they were', () => {
+  it('of any bytes round-trip', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), bytes => {
         const name = decodeName(Buffer.from(bytes))
@@ -13,7 +13,7 @@ describe('names', () => {
     )
   })
 
-  it('of mixed text and stray bytes come back, too', () => {
+  it('of mixed text and stray bytes round-trip', () => {
     const part = fc.oneof(
       fc.string({ unit: 'grapheme' }).map(text => Buffer.from(text)),
       fc.uint8Array({ maxLength: 3 }).map(bytes => Buffer.from(bytes)),

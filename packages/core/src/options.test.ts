@@ -46,7 +46,7 @@ describe('values', () => {
   })
 })
 
-describe("refusals say it in GlusterFS's words", () => {
+describe("errors have GlusterFS's wording", () => {
   const refusal = (key: string, text: string, option: OptionSpec): string => {
     try {
       parseOption(key, text, option)
@@ -101,7 +101,7 @@ describe('a schema', () => {
     size: { kind: 'size', doc: '' },
   })
 
-  it('gives defaults, leaves out what has none, and passes over what it does not know', () => {
+  it('fills in defaults, omits options without one, and ignores unknown keys', () => {
     expect(parseOptions(schema, new Map([['unknown', 'x']]))).toEqual({ on: true, size: undefined })
     expect(parseOptions(schema, new Map([['size', '1KB']]))).toEqual({ on: true, size: 1024 })
   })

@@ -87,7 +87,7 @@ describe('volfiles', () => {
     expect(found.message).toContain(message)
   })
 
-  it('are never understood in part, whatever they hold', () => {
+  it('are never parsed partially, whatever they contain', () => {
     const word = fc.constantFrom(
       'volume',
       'type',

@@ -26,7 +26,7 @@ test('a wait ends with the first request', () => {
   expect(polls).toBe(5)
 })
 
-test('a wait that brings nothing is short, and soon is not tried every time', async () => {
+test('a wait without a request is short, and soon is not tried every time', async () => {
   let polls = 0
   const linger = new Linger(tickingClock(), () => {
     polls += 1
@@ -42,7 +42,7 @@ test('a wait that brings nothing is short, and soon is not tried every time', as
   expect(polls).toBeGreaterThan(0)
 })
 
-test('when requests come again it pays again', async () => {
+test('waiting resumes when requests arrive again', async () => {
   let answer = false
   let polls = 0
   const linger = new Linger(tickingClock(), () => {
@@ -57,7 +57,7 @@ test('when requests come again it pays again', async () => {
   expect(polls).toBe(10)
 })
 
-test('the event loop gets its turn', async () => {
+test('the event loop is not starved', async () => {
   let polls = 0
   const linger = new Linger(tickingClock(), () => {
     polls += 1

@@ -5,7 +5,7 @@ import { FakeClock, until } from '@ashlar/testkit'
 import { expect, it, onTestFinished } from 'vitest'
 import { claimBrickDirectory } from './brick-claim.ts'
 
-it('a brick is one process at a time', async () => {
+it('only one process at a time serves a brick', async () => {
   const brick = await mkdtemp(`${tmpdir()}/ashlar-claim-`)
   onTestFinished(() => rm(brick, { recursive: true }))
   const clock = new FakeClock()

@@ -50,7 +50,7 @@ function makeHost(onSwitch: (next: Graph) => Promise<void>): {
 
 const volfile = (name: string): string => `volume ${name}\n  type testing/plain\nend-volume\n`
 
-it('lets the next graph take over, and ends with it', async () => {
+it('lets the next graph take over, and stops with it', async () => {
   const { host, stopped } = makeHost(async () => {})
   await host.apply(volfile('one'))
   await host.apply(volfile('two'))
@@ -60,7 +60,7 @@ it('lets the next graph take over, and ends with it', async () => {
 })
 
 // A mount's process outlived its umount for as long as a changed volume's bricks let it wait.
-it('ends while a graph waits to take over', async () => {
+it('stops while a graph waits to take over', async () => {
   let began: () => void = () => {}
   const waiting = new Promise<void>(resolve => {
     began = resolve

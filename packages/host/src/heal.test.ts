@@ -260,7 +260,7 @@ describe('the self-heal daemon', () => {
     })
   }
 
-  it('serves the volumes that are attached, and ends with the last one', async () => {
+  it('serves the attached volumes, and exits with the last one', async () => {
     const seen: Seen = { calls: [], processes: [], nodeUuids: [] }
     const server = await volfiles({
       'shd/one': volfileOf('one', 1),
@@ -334,7 +334,7 @@ describe('the self-heal daemon', () => {
   })
 
   // It told that nothing was to be healed, by the bricks that the volume had had.
-  it('answers for the volume as it is now, though nobody has told of the change', async () => {
+  it('replies for the current volume, even without a notification of the change', async () => {
     const seen: Seen = { calls: [], processes: [], nodeUuids: [] }
     const server = await volfiles({ 'shd/one': volfileOf('one', 1) })
     await daemonOf(server, scriptedDefinitions(seen, new Set()))
@@ -350,7 +350,7 @@ describe('the self-heal daemon', () => {
     await expect(daemonOf(server)).rejects.toThrow(/shd\/one/)
   })
 
-  it('takes a changed ping-timeout at once, and a changed shape', async () => {
+  it('applies a changed ping-timeout immediately, and a changed topology', async () => {
     const seen: Seen = { calls: [], processes: [], nodeUuids: [] }
     const scripted = scriptedDefinitions(seen, new Set())
     const server = await volfiles({ 'shd/one': volfileOf('one', 1) })
@@ -394,7 +394,7 @@ describe('a heal session', () => {
     return session
   }
 
-  it('tells what is to be healed on every brick, in the order of the volume', async () => {
+  it('reports pending heals of every brick, in volume order', async () => {
     const seen: Seen = { calls: [], processes: [], nodeUuids: [] }
     const session = await sessionOf(seen, ['two-client-2'])
     expect(seen.processes[0]).toMatchObject({ name: 'glfsheal', clientPid: -7 })
@@ -406,7 +406,7 @@ describe('a heal session', () => {
     expect(info[3]?.entries).toMatchObject([{ path: '/two-replicate-1', reason: 'because' }])
   })
 
-  it('lets the set decide that has the file, or the brick', async () => {
+  it('delegates to the replica set that has the file or the brick', async () => {
     const seen: Seen = { calls: [], processes: [], nodeUuids: [] }
     const session = await sessionOf(seen)
     expect(await session.resolve({ policy: 'bigger-file' }, '/f')).toMatchObject([
@@ -422,7 +422,7 @@ describe('a heal session', () => {
     ).rejects.toThrow('No such brick available in the volume.')
   })
 
-  it('does not know what a brick has noted that is down', async () => {
+  it('reports the index of a brick that is down as unknown', async () => {
     const seen: Seen = { calls: [], processes: [], nodeUuids: [] }
     const session = await sessionOf(seen, ['two-client-2'])
     const policy = { policy: 'source-brick', brick: 'server1:/bricks/2' } as const

@@ -43,7 +43,7 @@ const obstacle =
       : 'there is no `ip` (iproute2)'
 skipReason('vanished peers', obstacle)
 
-test.skipIf(obstacle !== undefined)('a peer that has vanished is given up, busy or idle', () => {
+test.skipIf(obstacle !== undefined)('a vanished peer is disconnected, busy or idle', () => {
   const { stdout, stderr } = spawnSync(
     'unshare',
     ['--net', process.execPath, '--input-type=module', '-e', SCRIPT],

@@ -50,7 +50,7 @@ async function deserted(env: Env): Promise<{ host: string; port: number }> {
   return address
 }
 
-test('gives up once each server was tried as often as told, with the reason', async () => {
+test('fails with the reason after the configured attempts on each server', async () => {
   const { env, asked } = watched()
   const servers = [await deserted(env), await deserted(env)]
   const source = new ServerVolfileSource({ env, servers, attempts: 2, volfileId: 'gv0' })
@@ -68,7 +68,7 @@ test('gives up once each server was tried as often as told, with the reason', as
   expect(asked).toEqual([first, second, first, second])
 })
 
-test('a server that comes in the second round is stayed with', async () => {
+test('keeps using a server that replies in the second round', async () => {
   const { env, asked } = watched()
   const away = await deserted(env)
   const late = await deserted(env)
@@ -97,7 +97,7 @@ test('a server that comes in the second round is stayed with', async () => {
   expect(asked[before]).toBe(addressText(late))
 })
 
-test('a volume that is stopped or missing is told as that', async () => {
+test('reports a stopped or missing volume as such', async () => {
   const { env } = watched()
   const server = new RpcServer({
     env,

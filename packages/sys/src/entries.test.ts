@@ -11,7 +11,7 @@ afterAll(() => {
   rmSync(directory, { recursive: true })
 })
 
-test('a file lives through make, link, rename, chmod, times and unlink', () => {
+test('a file survives create, link, rename, chmod, times and unlink', () => {
   const fd = sys.openat(dirfd, 'a', sys.O.CREAT | sys.O.EXCL | sys.O.RDWR | sys.O.CLOEXEC, 0o640)
   expect(fd).toBeGreaterThan(2)
   expect(sys.openat(dirfd, 'a', sys.O.CREAT | sys.O.EXCL | sys.O.RDWR, 0o640)).toBe(-17)

@@ -16,6 +16,6 @@ test.runIf(glibc)('a buffer of the C library is seen in its statistics', () => {
   expect(buffer.length).toBe(bytes)
 })
 
-test.skipIf(glibc)('another C library does not tell', () => {
+test.skipIf(glibc)('another C library returns no statistics', () => {
   expect(allocatorStatistics()).toBeUndefined()
 })

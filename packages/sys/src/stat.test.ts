@@ -44,7 +44,7 @@ test('statat and fstat agree with Node on every member', () => {
   }
 })
 
-test('a link itself is judged unless it is followed; device numbers are read', () => {
+test('a link itself is examined unless it is followed; device numbers are read', () => {
   symlinkSync('/dev/null', join(directory, 'null'))
   const stat = new Stat()
   expect(statat(AT_FDCWD, join(directory, 'null'), stat)).toBe(0)
@@ -59,7 +59,7 @@ test.each([
   [8, 1],
   [259, 70_000],
   [0xfffff, 0xffffffff],
-])('makedev %i %i is undone by its halves', (major, minor) => {
+])('makedev %i %i round-trips through major and minor', (major, minor) => {
   const dev = makedev(major, minor)
   expect([majorOf(dev), minorOf(dev)]).toEqual([major, minor])
 })

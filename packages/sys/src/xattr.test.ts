@@ -44,7 +44,7 @@ describe.each([
     rmSync(root, { recursive: true })
   })
 
-  it('come back at any length, in memory of their own', () => {
+  it('are returned at any length, in their own buffers', () => {
     const values = [0, 1, 64, 65, 512, 513, 3000].map(length => randomBytes(length))
     const read = values.map(value => {
       expect(xattr.setxattrat(fd, 'f', 'user.a', value)).toBe(0)
@@ -64,7 +64,7 @@ describe.each([
     expect(listed('f')).toEqual(names)
   })
 
-  it('are made or replaced as the flags say, which hold for one call', () => {
+  it('are created or replaced according to the flags, which apply to one call', () => {
     expect(xattr.setxattrat(fd, 'f', 'user.a', VALUE, XATTR_REPLACE)).toBe(-Errno.ENODATA)
     expect(xattr.setxattrat(fd, 'f', 'user.a', VALUE, XATTR_CREATE)).toBe(0)
     expect(xattr.setxattrat(fd, 'f', 'user.a', VALUE, XATTR_CREATE)).toBe(-Errno.EEXIST)

@@ -17,7 +17,7 @@ function filesUnder(folder: string, end: string): string[] {
     .sort()
 }
 
-test('documents lead somewhere and name options that there are', () => {
+test('documents have valid links and name existing options', () => {
   const findings: string[] = []
   const table = readFileSync(join(ROOT, 'packages/glusterd/src/model/options/table.ts'), 'utf8')
   const documents = [

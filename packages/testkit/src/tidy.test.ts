@@ -197,7 +197,7 @@ describe('tidy', () => {
     expect(shipped.length).toBeGreaterThan(150)
   })
 
-  it('imports only from lower floors, by the front door', () => {
+  it('imports only from lower layers, through their index', () => {
     const findings = shipped.flatMap(source =>
       importsOf(source).flatMap(specifier => {
         const target = ours(specifier)
@@ -228,7 +228,7 @@ describe('tidy', () => {
     expect(findings).toEqual([])
   })
 
-  it('says what to use instead of what is banned', () => {
+  it('names the replacement for everything that is banned', () => {
     const findings = BANS.flatMap(({ pattern, instead, except = {} }) =>
       shipped
         .filter(source => except[source.path] === undefined)
@@ -245,14 +245,14 @@ describe('tidy', () => {
     expect(findings).toEqual([])
   })
 
-  it('opens every file with what it owns', () => {
+  it('starts every file with a comment on its purpose', () => {
     const findings = shipped
       .filter(source => !source.text.startsWith('/**'))
       .map(source => source.path)
     expect(findings).toEqual([])
   })
 
-  it('has no file that nobody imports', () => {
+  it('has no file that is never imported', () => {
     const used = new Set(sources.flatMap(importedFiles))
     // Programs that bin/ loads by name, and a thread's.
     const programs =
@@ -268,7 +268,7 @@ describe('tidy', () => {
     expect(findings).toEqual([])
   })
 
-  it('has no file that imports itself by way of others', () => {
+  it('has no import cycle between files', () => {
     const values = /(?:^|\n)(?:import|export)\s+(?!type\s)(?:[^'";]*?\sfrom\s+)?'(\.[^']+)'/g
     const edges = new Map(
       shipped.map(source => [
@@ -324,7 +324,7 @@ describe('tidy', () => {
     expect(findings).toEqual([])
   })
 
-  it('cites what a reader can find: no document that is not in the repository', () => {
+  it('cites no document that is not in the repository', () => {
     // A fact of GlusterFS has its source file (`xlators/…/dht-layout.c`) or an RFC as its source.
     const documents = new Set(documentsOf(ROOT))
     const cited = /(?:[\w.-]+\/)*[\w-]+\.md\b/g

@@ -63,21 +63,24 @@ describe('records', () => {
     ['all', 20, [true, true]],
     ['a part', 7, []],
     ['nothing', 0, []],
-  ])('of which the system takes %s are sent when it has the rest', async (_what, room, told) => {
-    const line = new Line()
-    line.room = room
-    line.send(10)
-    line.send(10)
-    await turn()
-    expect([line.taken.length, line.rpc.queued, line.told]).toEqual([room, 20 - room, told])
-    line.drain()
-    expect([line.taken, line.told]).toEqual([line.given, [true, true]])
-    line.send(20)
-    await turn()
-    expect(line.taken).toHaveLength(20 + room)
-  })
+  ])(
+    'of which the socket accepts %s are reported sent when it has the rest',
+    async (_what, room, told) => {
+      const line = new Line()
+      line.room = room
+      line.send(10)
+      line.send(10)
+      await turn()
+      expect([line.taken.length, line.rpc.queued, line.told]).toEqual([room, 20 - room, told])
+      line.drain()
+      expect([line.taken, line.told]).toEqual([line.given, [true, true]])
+      line.send(20)
+      await turn()
+      expect(line.taken).toHaveLength(20 + room)
+    },
+  )
 
-  it('leave whole and in order, whatever is taken when', async () => {
+  it('are sent whole and in order, however the socket splits them', async () => {
     const step = fc.record({
       bytes: fc.constantFrom(8, 100, 5000, 40_000),
       as: fc.constantFrom('raw', 'payload'),
@@ -102,7 +105,7 @@ describe('records', () => {
     )
   })
 
-  it('are never said to be sent when the connection ends in their midst', async () => {
+  it('are never reported sent when the connection closes midway', async () => {
     const line = new Line()
     line.room = 7
     line.send(10)
@@ -117,7 +120,7 @@ describe('lazy records', () => {
   beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] }))
   afterEach(() => void vi.useRealTimers())
 
-  it('wait as long as the least patient one, by one timer', async () => {
+  it('share one timer, set to the shortest delay', async () => {
     const line = new Line()
     for (const delays of [[20, 1], [20], [1, 20], [20, 20]]) {
       for (const lazyMs of delays) line.send(10, lazyMs)
@@ -129,7 +132,7 @@ describe('lazy records', () => {
     }
   })
 
-  it('leave with one that is not lazy, and the next does not wait for their timer', async () => {
+  it('are sent with an urgent record, and the next does not wait for their timer', async () => {
     const line = new Line()
     line.send(10, 20)
     line.send(10)

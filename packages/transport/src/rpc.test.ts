@@ -211,7 +211,7 @@ describe.each(['tcp', 'unix'])('over %s', kind => {
     return { path: join(directory, 'socket') }
   }
 
-  test('payloads of all sizes, many at a time, come through', async () => {
+  test('many concurrent payloads of all sizes arrive', async () => {
     const bound = await serve(echo, { address: address() })
     const client = await connected(() => bound.address)
     const sizes = [0, 1, 4096, 4097, 65_536, 1 << 20, 3_000_001, 17, 131_072]
@@ -228,7 +228,7 @@ describe.each(['tcp', 'unix'])('over %s', kind => {
 })
 
 describe('a call', () => {
-  test('fails at once without a connection', async () => {
+  test('fails immediately without a connection', async () => {
     const client = new RpcClient({ env, name: 't', address: () => LOOPBACK, connected: () => {} })
     const reply = await client.call(fopProgram, P.NULL, undefined)
     expect(isFailure(reply) && reply.errno).toBe(Errno.ENOTCONN)
@@ -247,7 +247,7 @@ describe('a call', () => {
     expect(client.connected).toBe(true)
   })
 
-  test('fails alone when its answer cannot be encoded', async () => {
+  test('fails alone when its reply cannot be encoded', async () => {
     const { address } = await serve(call => {
       // As a system call may give it, unnoticed.
       if (call.row === P.SEEK) call.reply({ ret: 0, errno: 0, xdata: undefined, offset: 1n })
@@ -264,7 +264,7 @@ describe('a call', () => {
     expect(client.connected).toBe(true)
   })
 
-  test('is on its connection until it is answered, whatever the order', async () => {
+  test('stays pending on its connection until its reply, in any order', async () => {
     const held: IncomingCall[] = []
     const { server, address } = await serve(call => held.push(call))
     const client = await connected(() => address)
@@ -297,7 +297,7 @@ describe('a call', () => {
     await put
   })
 
-  test('that cannot be said fails alone', async () => {
+  test('that cannot be encoded fails alone', async () => {
     const { address } = await serve(echo)
     const client = await connected(() => address)
     const bad = client.call(fopProgram, P.NULL, undefined, {
@@ -316,7 +316,7 @@ describe('a call', () => {
     expect(isFailure(await good)).toBe(false)
   })
 
-  test('that is never answered fails after the frame-timeout', async () => {
+  test('that gets no reply fails after the frame-timeout', async () => {
     const { address } = await serve(() => {})
     const client = await connected(() => address, { frameTimeoutMs: 50, pingTimeoutMs: 80 })
     const reply = await client.call(fopProgram, P.NULL, undefined)
@@ -326,7 +326,7 @@ describe('a call', () => {
 })
 
 describe('a connection', () => {
-  test('that breaks fails its calls and is made again', async () => {
+  test('that breaks fails its calls and reconnects', async () => {
     const first = await serve(call => {
       if (call.row !== P.STAT) echo(call)
     })
@@ -345,7 +345,7 @@ describe('a connection', () => {
     expect(isFailure(await client.call(fopProgram, P.NULL, undefined))).toBe(false)
   })
 
-  test('to a silent server ends after the ping-timeout', async () => {
+  test('to a silent server closes after the ping-timeout', async () => {
     const silent = await env.network.listen(LOOPBACK, () => ({
       opened: () => {},
       target: () => undefined,
@@ -363,7 +363,7 @@ describe('a connection', () => {
     expect(elapsed).toBeLessThan(1500)
   })
 
-  test('nobody waits longer than the ping-timeout from the last sign of life', async () => {
+  test('no call waits longer than the ping-timeout after the last received data', async () => {
     let say: (text: Buffer) => void = () => {}
     const silent = await env.network.listen(LOOPBACK, stream => {
       say = text => stream.write([text])
@@ -413,7 +413,7 @@ describe('a connection', () => {
     expect(isFailure(await reply)).toBe(true)
   })
 
-  test('stays while the server answers pings, however long a call takes', async () => {
+  test('stays open while the server replies to pings, however long a call takes', async () => {
     let release: (() => void) | undefined
     const { address } = await serve(call => {
       release = () => echo(call)
@@ -432,7 +432,7 @@ describe('a connection', () => {
     expect(isFailure(await reply)).toBe(false)
   })
 
-  test('a ping-timeout that is set later counts for calls under way', async () => {
+  test('a ping-timeout that is set later applies to calls in progress', async () => {
     const silent = await env.network.listen(LOOPBACK, () => ({
       opened: () => {},
       target: () => undefined,
@@ -447,7 +447,7 @@ describe('a connection', () => {
     expect(isFailure(await reply)).toBe(true)
   })
 
-  test('that is neither taken nor refused is tried again', async () => {
+  test('that is neither accepted nor refused is retried', async () => {
     let attempts = 0
     const nowhere: Env['network'] = {
       ...env.network,
@@ -477,7 +477,7 @@ describe('a connection', () => {
     await until('three attempts', () => attempts >= 3)
   })
 
-  test('to a server that has just gone is tried every second, later every three', async () => {
+  test('to a server that has just disconnected is retried every second, later every three', async () => {
     const { clock, timers, time } = ownTime()
     const attempts: number[] = []
     const network: Env['network'] = {
@@ -540,7 +540,7 @@ describe('a server', () => {
     ])
   })
 
-  test('reads no further when a client asks more than may be unanswered', async () => {
+  test('stops reading when a client exceeds the limit of outstanding calls', async () => {
     let begun = 0
     const held: IncomingCall[] = []
     const { server, address } = await serve(
@@ -570,7 +570,7 @@ describe('a server', () => {
     expect(done.every(reply => !isFailure(reply))).toBe(true)
   })
 
-  test('refuses what takes long to read: endless names and lists, but no file data', async () => {
+  test('rejects oversized names and lists, but not file data', async () => {
     let handled = 0
     const { address } = await serve(call => {
       handled += 1
@@ -598,7 +598,7 @@ describe('a server', () => {
     expect(handled).toBe(2)
   })
 
-  test('keeps little for a stranger who asks and does not listen', async () => {
+  test('buffers little for an unauthenticated peer that does not read its replies', async () => {
     let answered = 0
     const { server, address } = await serve(call => {
       answered += 1
@@ -629,7 +629,7 @@ describe('a server', () => {
     expect(connection?.rpc.queued).toBeLessThan(2 * 1024 * 1024)
   })
 
-  describe('is told when a payload has been sent', () => {
+  describe('is notified when a payload has been sent', () => {
     /** Answers with memory that is used for something else as soon as it is given back. */
     const lending = () => {
       const lent = { given: 0, back: 0 }
@@ -661,7 +661,7 @@ describe('a server', () => {
       await until('all memory to be back', () => lent.back === lent.given)
     })
 
-    test('never, when the connection ends before', async () => {
+    test('never, when the connection closes first', async () => {
       const { lent, answer } = lending()
       const held: IncomingCall[] = []
       const { server, address } = await serve(call => held.push(call))
@@ -691,7 +691,7 @@ describe('a server', () => {
     expect(server.connections.size).toBe(1)
   })
 
-  test('is not filled by those who connect and say nothing', async () => {
+  test('is not exhausted by peers that connect and stay silent', async () => {
     const { server, address } = await serve(echo, { connectionsMax: 3 })
     await connected(() => address)
     for (const connection of server.connections) connection.known()
@@ -705,7 +705,7 @@ describe('a server', () => {
     expect([...server.connections].map(each => each.id)).toEqual([1, 4, 5])
   })
 
-  test('is not filled by one host that has more clients than it can need', async () => {
+  test('is not exhausted by one host with too many clients', async () => {
     const { network, joinServer } = peersByHand()
     const { server } = await serve(echo, { env: { ...env, network }, connectionsMax: 400 })
     const join = (host: string): void => {
@@ -722,7 +722,7 @@ describe('a server', () => {
     expect(hosts().filter(host => host.startsWith('10.0.2.'))).toHaveLength(44)
   })
 
-  test('keeps little for all strangers together who do not finish what they say', async () => {
+  test('limits the total buffer for incomplete records of unauthenticated peers', async () => {
     const RECORD = 100_000
     const { server, address } = await serve(echo, { untrustedBytesMax: 4 * RECORD })
     const half = unfinishedRecord(RECORD)
@@ -765,7 +765,7 @@ describe('a server', () => {
     expect(isFailure(await client.call(fopProgram, P.WRITE, write(pattern(RECORD))))).toBe(false)
   })
 
-  test('reads no further when a client does not take its refusals', async () => {
+  test('stops reading when a client does not read its error replies', async () => {
     const { network, joinServer } = peersByHand()
     await serve(
       call => {
@@ -785,42 +785,45 @@ describe('a server', () => {
     expect(peer.paused).toBe(true)
   })
 
-  test.each(['a stranger', 'a client'])('takes few calls of %s in one turn', async who => {
-    const scratch = Buffer.alloc(1024 * 1024)
-    const { network, joinServer } = peersByHand()
-    let calls = 0
-    await serve(
-      call => {
-        calls += 1
-        if (who === 'a client') call.connection.trusted()
-        call.reply(call.row.reply.zero)
-      },
-      { env: { ...env, network } },
-    )
-    const record = nullCall()
-    const peer = joinServer()
-    const flood = (): number => {
-      const before = calls
-      for (let i = 0; i < READS && !peer.paused; i++) {
-        const memory = peer.handler.target() ?? scratch
-        const length = memory.length - (memory.length % record.length)
-        for (let at = 0; at < length; at += record.length) record.copy(memory, at)
-        peer.handler.received(memory, length)
+  test.each(['a stranger', 'a client'])(
+    'handles few calls of %s in one event-loop tick',
+    async who => {
+      const scratch = Buffer.alloc(1024 * 1024)
+      const { network, joinServer } = peersByHand()
+      let calls = 0
+      await serve(
+        call => {
+          calls += 1
+          if (who === 'a client') call.connection.trusted()
+          call.reply(call.row.reply.zero)
+        },
+        { env: { ...env, network } },
+      )
+      const record = nullCall()
+      const peer = joinServer()
+      const flood = (): number => {
+        const before = calls
+        for (let i = 0; i < READS && !peer.paused; i++) {
+          const memory = peer.handler.target() ?? scratch
+          const length = memory.length - (memory.length % record.length)
+          for (let at = 0; at < length; at += record.length) record.copy(memory, at)
+          peer.handler.received(memory, length)
+        }
+        return calls - before
       }
-      return calls - before
-    }
-    // A client that has said little so far is read as far as there is something.
-    for (let turn = 0; turn < 2; turn++) {
-      await until('its turn', () => !peer.paused)
-      flood()
-    }
-    for (let turn = 0; turn < 5; turn++) {
-      await until('its next turn', () => !peer.paused)
-      expect(flood()).toBeLessThan(who === 'a stranger' ? 20 : 1000)
-    }
-  })
+      // A client that has said little so far is read as far as there is something.
+      for (let turn = 0; turn < 2; turn++) {
+        await until('its turn', () => !peer.paused)
+        flood()
+      }
+      for (let turn = 0; turn < 5; turn++) {
+        await until('its next turn', () => !peer.paused)
+        expect(flood()).toBeLessThan(who === 'a stranger' ? 20 : 1000)
+      }
+    },
+  )
 
-  test('reads a little of a very long record in one turn', async () => {
+  test('reads a small part of a very long record in one event-loop tick', async () => {
     const { network, joinServer } = peersByHand()
     await serve(call => call.connection.trusted(), { env: { ...env, network } })
     const peer = joinServer()
@@ -840,7 +843,7 @@ describe('a server', () => {
     }
   })
 
-  test('reads few strangers in one turn, also those who never end a record', async () => {
+  test('reads from few unauthenticated peers in one tick, even if they never complete a record', async () => {
     const { clock, timers } = ownTime()
     const { network, joinServer } = peersByHand()
     await serve(echo, { env: { ...env, network, clock } })
@@ -868,7 +871,7 @@ describe('a server', () => {
     }
   })
 
-  test('takes few calls of a stranger who sends many at once', async () => {
+  test('handles few calls of an unauthenticated peer that sends a burst', async () => {
     let calls = 0
     let most = 0
     const { address } = await serve(call => {
@@ -884,7 +887,7 @@ describe('a server', () => {
     expect(most).toBeLessThan(20)
   })
 
-  test('takes long records of clients that it trusts only', async () => {
+  test('accepts long records from trusted clients only', async () => {
     const { server, address } = await serve(
       call => {
         call.connection.trusted()

@@ -69,7 +69,7 @@ test('a small message does not wait for the acknowledgement of the one before', 
 })
 
 // The system does it now and then to who tries for long to reach a brick of its own host that is down.
-test('a socket that comes to be connected to itself is given up, and its port free', async () => {
+test('a socket that connects to itself is closed, and its port is freed', async () => {
   const network = tcpNetwork()
   const none = (): StreamHandler => handler(() => {})
   const listener = await network.listen({ host: '127.0.0.1', port: 0 }, none)
@@ -86,7 +86,7 @@ test('a socket that comes to be connected to itself is given up, and its port fr
   await again.close()
 })
 
-test('who has reset the connection before it is taken is not heard', async () => {
+test('a connection that is reset before it is accepted is ignored', async () => {
   const network = tcpNetwork()
   const peers: Address[] = []
   let heard = ''

@@ -137,7 +137,7 @@ describe('numbers and texts', () => {
     expect(point.zero).toEqual({ x: 0, name: '', raw: Buffer.alloc(0) })
   })
 
-  test('a hostile count is refused before anything is made', () => {
+  test('a hostile count is rejected before anything is allocated', () => {
     const writer = new Writer()
     writer.u32(0xffff_fff0)
     const bytes = writer.toBuffer()
@@ -269,7 +269,7 @@ describe('credentials', () => {
     expect(back({ ...credential, groups, flavor: AuthFlavor.GLUSTERFS_V2 }).groups.length).toBe(87)
   })
 
-  test('an unknown flavour is nobody', () => {
+  test('an unknown flavour maps to the user nobody', () => {
     const writer = new Writer()
     writer.u32(4711)
     writer.opaque(Buffer.from('whatever'))
@@ -294,7 +294,7 @@ describe('credentials', () => {
     })
   })
 
-  test('a body that lies about its length is refused', () => {
+  test('a body with a wrong length is rejected', () => {
     const writer = new Writer()
     encodeCredential(writer, credential)
     const bytes = writer.toBuffer()

@@ -98,7 +98,7 @@ const opening: CompoundStep = {
 }
 
 describe('requests', () => {
-  test('of any recorded calls come through', () => {
+  test('of any recorded calls round-trip', () => {
     fc.assert(
       fc.property(compounds, value => {
         const bytes = encoded(value)
@@ -164,7 +164,7 @@ describe('replies', () => {
     return back
   }
 
-  test('of any recorded replies come through', () => {
+  test('of any recorded replies round-trip', () => {
     fc.assert(
       fc.property(values, value => {
         expect(through(value)).toEqual(value)
@@ -172,7 +172,7 @@ describe('replies', () => {
     )
   })
 
-  test('a refusal has no steps', () => {
+  test('a rejection has no steps', () => {
     const refused = { ret: -1, errno: 22, steps: [] }
     expect(through(refused)).toEqual(refused)
     expect(through(COMPOUND.reply.zero)).toEqual(COMPOUND.reply.zero)

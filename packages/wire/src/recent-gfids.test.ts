@@ -12,7 +12,7 @@ function read(recent: RecentGfids, bytes: Buffer): string {
 }
 
 describe('recent gfids', () => {
-  it.each([0, 0x10, 0xff])('of one slot are told apart by any byte among those of %i', fill => {
+  it.each([0, 0x10, 0xff])('of one slot are distinguished by any byte among those of %i', fill => {
     const recent = new RecentGfids()
     const one = Buffer.alloc(GFID_BYTES, fill)
     for (let at = 0; at < GFID_BYTES; at++) {
@@ -23,7 +23,7 @@ describe('recent gfids', () => {
     expect(read(recent, Buffer.alloc(GFID_BYTES))).toBe(NULL_GFID)
   })
 
-  it('come back when there are more of them than slots', () => {
+  it('are decoded correctly when they outnumber the slots', () => {
     const recent = new RecentGfids()
     const all = Array.from({ length: 40 }, (_, i) => Buffer.alloc(GFID_BYTES, i))
     for (const bytes of [...all, ...all.toReversed()])

@@ -166,7 +166,7 @@ describe('as recorded', () => {
 })
 
 // The forms of inodes and open files are those that its command line gives to what our bricks tell.
-describe('what GlusterFS 10.3 has no recording of', () => {
+describe('output without a GlusterFS 10.3 recording', () => {
   const brick = { host: 'h', path: '/b', peer: 'UUID', online: true, port: 1, pid: 1 }
   const offline = { ...brick, online: false, port: null, pid: null }
   const table = {
@@ -179,7 +179,7 @@ describe('what GlusterFS 10.3 has no recording of', () => {
     listed: [{ number: 0, pid: 77, references: 2, flags: 32770 }],
   }
 
-  it.each(['mem', 'inode', 'fd', 'callpool'] as const)('%s of bricks that tell nothing', type => {
+  it.each(['mem', 'inode', 'fd', 'callpool'] as const)('%s of bricks that report nothing', type => {
     const lines = processStateLines(volumeOf([offline, brick]), type, false)
     const rule = '-'.repeat(46)
     expect(lines.slice(1)).toEqual([
@@ -260,7 +260,7 @@ describe('what GlusterFS 10.3 has no recording of', () => {
     )
   })
 
-  it('memory where the C library does not tell', () => {
+  it('memory when the C library has no statistics', () => {
     const answer = volumeOf([{ ...brick, memory: { mallinfo: null, node } }])
     const lines = processStateLines(answer, 'mem', false)
     expect(lines.slice(3, 3 + 2 + ALLOCATOR_MEMBERS.length)).toEqual([
@@ -298,7 +298,7 @@ describe('what GlusterFS 10.3 has no recording of', () => {
     expect(document).toContain('<connections>0</connections><connection><activeSize>1</activeSize>')
   })
 
-  it('bricks, when it is NFS servers that are asked for', () => {
+  it('bricks, when NFS servers are requested', () => {
     const lines = processStateLines(volumeOf([offline]), 'callpool', true)
     expect(lines.slice(2, 4)).toEqual(['h : /b', 'h is offline'])
   })

@@ -76,7 +76,7 @@ describe('their values', () => {
     ])
   })
 
-  test('attempts: as many as told, or none', () => {
+  test('attempts: the given number, or none', () => {
     expect(argumentsOf('fetch-attempts=3').fetchAttempts).toBe(3)
     expect(argumentsOf('fetch-attempts=0').fetchAttempts).toBeUndefined()
     expect(argumentsOf('').fetchAttempts).toBeUndefined()

@@ -70,7 +70,7 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
     return stdout.trim()
   }
 
-  test('a directory that is removed while it is open keeps its times, however slowly they are told', async () => {
+  test('a directory that is removed while open keeps its times, however late they are reported', async () => {
     await fs.mkdir(at('open'))
     await fs.utimes(at('open'), 1000, 1000)
     await using handle = await fs.open(at('open'))
@@ -89,7 +89,7 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
     expect(bridge.status().minor).toBeGreaterThanOrEqual(23)
   })
 
-  test('files are made, written, read, listed, renamed, linked and removed', async () => {
+  test('files are created, written, read, listed, renamed, linked and removed', async () => {
     await fs.mkdir(at('d'))
     await fs.writeFile(at('d', 'a'), 'hello')
     await fs.appendFile(at('d', 'a'), ' world')
@@ -111,7 +111,7 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
     expect(store.count).toBe(1)
   })
 
-  test('inode numbers are the tails of gfids, and the gfid itself can be asked for', async () => {
+  test('inode numbers are the tails of gfids, and the gfid itself can be queried', async () => {
     await fs.writeFile(at('numbered'), '')
     const { ino, blksize } = await fs.stat(at('numbered'), { bigint: true })
     const file = store.root.entries.get('numbered')?.file
@@ -147,7 +147,7 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
     await fs.rm(at('many'), { recursive: true })
   })
 
-  test('what is changed during a listing stays changed when that goes on', async () => {
+  test('a change during a listing is not undone when the listing continues', async () => {
     await fs.mkdir(at('listed'))
     const name = (i: number): string => at('listed', `${'n'.repeat(200)}-${i}`)
     for (let i = 0; i < 400; i++) await fs.writeFile(name(i), `old ${i}`)
@@ -167,7 +167,7 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
     await fs.rm(at('listed'), { recursive: true })
   })
 
-  test('after a rename of which nobody knows whether it was done the old name is looked up again', async () => {
+  test('after a rename with an unknown outcome the old name is looked up again', async () => {
     await fs.writeFile(at('draft'), 'new')
     await fs.writeFile(at('file'), 'old')
     const { rename } = graph.top
@@ -295,7 +295,7 @@ cmp -n 200000 <(tail -c +101 from) <(tail -c +8 to); cmp -n 199993 <(tail -c +10
     ).toBe('200000 200007\n-1 17\n-1 22')
   })
 
-  test('the set-user-id bit goes when somebody without privilege writes', async () => {
+  test('a write by an unprivileged user clears the set-user-id bit', async () => {
     if (sys.geteuid() !== 0) return
     expect(
       await shell(`
@@ -308,7 +308,7 @@ cmp -n 200000 <(tail -c +101 from) <(tail -c +8 to); cmp -n 199993 <(tail -c +10
     ).toBe(['777', '777', '777', '6777', '2767', '2767 5'].join('\n'))
   })
 
-  test('locks exclude, wait, and are called off by a signal', async () => {
+  test('locks exclude, wait, and are cancelled by a signal', async () => {
     await fs.writeFile(at('locked'), '')
     const output = await shell(`python3 - <<'EOF'
 import fcntl, os, signal, struct, subprocess, sys, time
@@ -359,7 +359,7 @@ EOF`)
     ])
   })
 
-  test('the kernel drops what it is told to drop', async () => {
+  test('the kernel drops invalidated entries and pages', async () => {
     await fs.writeFile(at('watched'), 'before')
     const handle = await fs.open(at('watched'), 'r')
     expect(await handle.readFile('utf8')).toBe('before')
@@ -388,7 +388,7 @@ EOF`)
     await shell('rm -r app script')
   })
 
-  test('beyond the lru limit the kernel is asked to forget', async () => {
+  test('beyond the lru limit the kernel is requested to forget inodes', async () => {
     await fs.mkdir(at('crowd'))
     for (let i = 0; i < 1500; i++) await fs.writeFile(at('crowd', `${i}`), '')
     await expect
@@ -398,7 +398,7 @@ EOF`)
     await expect.poll(() => bridge.status().nodes).toBeLessThan(200)
   })
 
-  test('open files, locks and names survive a change of graph', async () => {
+  test('open files, locks and entries survive a graph switch', async () => {
     await fs.mkdir(at('deep'))
     const handle = await fs.open(at('deep', 'file'), 'w+')
     await handle.write('one ')
@@ -419,7 +419,7 @@ EOF`)
     expect(bridge.graph).toBe(next)
   })
 
-  test('a file whose brick is away when the graph changes is used again when that returns', async () => {
+  test('a file whose brick is down during a graph switch is usable when the brick returns', async () => {
     const handle = await fs.open(at('afar'), 'w+')
     await handle.write('before')
     await handle.sync()
@@ -439,7 +439,7 @@ EOF`)
     expect(await fs.readFile(at('afar'), 'utf8')).toBe('before and after')
   })
 
-  test('a write that failed on the graph before is told by the next sync', async () => {
+  test('a write that failed on the previous graph is reported by the next sync', async () => {
     const failing = new Map<FopName, Errno>()
     const full = memoryGraph(store, { env, id: 3, failing })
     await full.start()
@@ -455,7 +455,7 @@ EOF`)
     await handle.close()
   })
 
-  test('a busy mount refuses to go, an idle one goes', async () => {
+  test('unmounting fails for a busy mount, and succeeds for an idle one', async () => {
     const handle = await fs.open(at('large'), 'r')
     if (sys.geteuid() === 0) expect(await bridge.unmount()).toBe(-16)
     await handle.close()

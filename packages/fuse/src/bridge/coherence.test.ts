@@ -422,7 +422,7 @@ const outcome = (work: Promise<unknown>): Promise<unknown> =>
 const MISSING = `errno ${Errno.ENOENT}`
 
 describe('a change by another client', () => {
-  test('is all that makes the kernel ask again for entries, attributes and pages', async () => {
+  test('is the only reason for the kernel to request entries, attributes and pages again', async () => {
     const { kernel, pass, run } = await start()
     await run(kernel.read('/d/f'))
     await pass(300_000)

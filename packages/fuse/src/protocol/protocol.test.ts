@@ -43,7 +43,7 @@ test.each([
   expect(layout.size).toBe(size)
 })
 
-test('64-bit numbers are undone by reading them', () => {
+test('64-bit numbers round-trip', () => {
   const buffer = Buffer.alloc(8)
   fc.assert(
     fc.property(fc.maxSafeNat(), value => {
@@ -144,7 +144,7 @@ function initRequest(minor: number, flags: number): Request {
   return new Request(bytes, bytes.length, 0)
 }
 
-test('INIT asks for nothing that the kernel does not offer', () => {
+test('INIT requests nothing that the kernel does not offer', () => {
   const options = completeOptions({ acl: true })
   const old = negotiate(initRequest(26, Init.BIG_WRITES | Init.ASYNC_READ), options)
   expect(old?.session).toEqual({ minor: 26, flags: Init.BIG_WRITES | Init.ASYNC_READ, flags2: 0 })

@@ -230,7 +230,7 @@ describe('glusterd', () => {
     await expect.poll(port, { timeout: 5_000 }).toMatchObject({ ret: -1 })
   })
 
-  it('tells every connection when a volfile has changed', async () => {
+  it('notifies every connection when a volfile has changed', async () => {
     const daemon = await houseWithVolume()
     let calls = 0
     await house.client(procedure => {
@@ -335,7 +335,7 @@ describe('glusterd', () => {
     )
   })
 
-  it('is not filled by those who ask for a volfile and say nothing more', async () => {
+  it('is not exhausted by clients that request a volfile and then stay silent', async () => {
     const daemon = await houseWithVolume()
     await daemon.call('startVolume', { name: 'gv0', body: {} })
     const server = new ManagementServer({
@@ -359,7 +359,7 @@ describe('glusterd', () => {
     }
   })
 
-  it('leaves a brick its socket that an earlier glusterd has just started', async () => {
+  it('keeps the socket of a brick that an earlier glusterd has just started', async () => {
     const daemon = await houseWithVolume()
     await daemon.call('startVolume', { name: 'gv0', body: {} })
     const [spec] = house.launcher.launched
@@ -375,7 +375,7 @@ describe('glusterd', () => {
     await new Promise(resolve => brick.close(resolve))
   })
 
-  it('takes back what a failed create has done', async () => {
+  it('rolls back a failed create', async () => {
     const daemon = await houseWithVolume()
     const fresh = join(house.scratch, 'fresh')
     const bricks = [fresh, join(house.scratch, 'no/parent')].map(path => ({
@@ -405,7 +405,7 @@ describe('glusterd', () => {
     expect(readdirSync(house.scratch)).not.toContain('fresh')
   })
 
-  it('describes its API and answers errors by code', async () => {
+  it('describes its API and returns errors by code', async () => {
     await houseWithVolume()
     const description = await house.get('/v1/openapi.json')
     expect(description.status).toBe(200)

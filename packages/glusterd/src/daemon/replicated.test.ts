@@ -211,7 +211,7 @@ describe('the self-heal daemon', () => {
     expect(processes.healer?.volumes).toEqual(['one'])
   })
 
-  it('tells how it is, and nothing when it does not run', async () => {
+  it('reports its status, and none when it is not running', async () => {
     await houseAt()
     const { daemon } = house
     await house.volume('one', ['a1', 'a2', 'a3'], 3)
@@ -270,7 +270,7 @@ describe('the self-heal daemon', () => {
     expect(processes.daemons).toBe(3)
   })
 
-  it('is asked only for volumes that it looks after', async () => {
+  it('is queried only for volumes that it serves', async () => {
     const daemon = await houseAt()
     await house.volume('dist', ['d1'])
     await house.volume('one', ['a1', 'a2', 'a3'], 3)
@@ -297,7 +297,7 @@ describe('the self-heal daemon', () => {
   })
 })
 
-describe('switches of healing', () => {
+describe('self-heal options', () => {
   // They were refused.
   it('can be changed while the volume is stopped', async () => {
     const daemon = await houseAt()
@@ -314,7 +314,7 @@ describe('switches of healing', () => {
     ])
   })
 
-  it('are not those of volumes without copies', async () => {
+  it('do not apply to volumes without replicas', async () => {
     const daemon = await houseAt()
     await house.volume('dist', ['d1'])
     for (const settings of [{ enabled: true }, { enabled: false }, { granular: false }]) {
@@ -354,7 +354,7 @@ describe('a split-brain', () => {
   })
 })
 
-describe('what is to be healed', () => {
+describe('heal info', () => {
   const entry: HealEntry = {
     gfid: ROOT_GFID,
     path: '/',
@@ -389,7 +389,7 @@ describe('what is to be healed', () => {
     return daemon
   }
 
-  it('is told by the daemon, which knows what its heals met', async () => {
+  it('comes from the daemon, which knows the results of its heals', async () => {
     const daemon = await asked()
     house.processes.healers = [healer([entry])]
     const { bricks } = await daemon.call('getHealInfo', { name: 'one' })
@@ -409,7 +409,7 @@ describe('what is to be healed', () => {
     expect(house.questions.asked).toEqual([])
   })
 
-  it('names bricks as people know them', async () => {
+  it('names bricks by host and path', async () => {
     const daemon = await asked()
     const reason = 'one-client-1, one-client-9 missed changes that one-client-0 has'
     house.processes.healers = [healer([{ ...entry, reason }])]
@@ -420,7 +420,7 @@ describe('what is to be healed', () => {
     )
   })
 
-  it('is told by the daemon also while a brick is down', async () => {
+  it('comes from the daemon also while a brick is down', async () => {
     const daemon = await asked()
     house.processes.healers = [healer(failure(Errno.ENOTCONN))]
     house.processes.bricks.delete(house.place('a2').path)
@@ -435,7 +435,7 @@ describe('what is to be healed', () => {
     ['does not look after it', () => (house.processes.healers = [])],
     ['misses a brick', () => (house.processes.healers = [healer(failure(Errno.ENOTCONN))])],
     ['has too much to tell', () => (house.processes.healers = [healer([entry], 20_001)])],
-  ])('is looked at by a process of its own when the daemon %s', async (_why, change) => {
+  ])('is collected by a separate process when the daemon %s', async (_why, change) => {
     const daemon = await asked()
     house.processes.healers = [healer([entry])]
     await change()
@@ -445,7 +445,7 @@ describe('what is to be healed', () => {
 })
 
 describe('bricks of a replicated volume', () => {
-  it('more copies stand behind those of their set, and are marked before anybody hears', async () => {
+  it('added replicas follow those of their set, and are marked before clients are notified', async () => {
     const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2', 'b1', 'b2'], 2)
     await daemon.call('addBricks', {
@@ -496,7 +496,7 @@ describe('bricks of a replicated volume', () => {
     expect((await daemon.call('getVolume', { name: 'one' })).distributeCount).toBe(2)
   })
 
-  it('a distributed volume becomes a replicated one and is looked after, and back', async () => {
+  it('a distributed volume becomes a replicated one with self-heal, and back', async () => {
     const daemon = await houseAt()
     await house.volume('one', ['a1'])
     await daemon.call('addBricks', {
@@ -568,7 +568,7 @@ describe('bricks of a replicated volume', () => {
     expect(house.processes.healer?.volumes).toEqual(['one'])
   })
 
-  it('a brick that takes another’s place inherits its identity and port', async () => {
+  it('a replacement brick inherits the identity and port of the old one', async () => {
     const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2', 'a3'], 3)
     const port = house.daemon.portmap.port(house.place('a2').path)
@@ -594,7 +594,7 @@ describe('bricks of a replicated volume', () => {
     expect(house.questions.asked).toEqual([{ kind: 'mark-empty', bricks: ['one-client-1'] }])
   })
 
-  it('all is as before when the new brick cannot be marked', async () => {
+  it('nothing changes when the new brick cannot be marked', async () => {
     const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2', 'a3'], 3)
     house.questions.failing = true
@@ -616,7 +616,7 @@ describe('bricks of a replicated volume', () => {
     await daemon.call('replaceBrick', { name: 'one', body: change })
   })
 
-  it('the definition is the same one still when the new brick cannot be made', async () => {
+  it('the definition is unchanged when the new brick cannot be created', async () => {
     const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2', 'a3'], 3)
     const file = join(house.settings.workDirectory, 'vols/one/info')
@@ -633,7 +633,7 @@ describe('bricks of a replicated volume', () => {
     expect(existsSync(first.path)).toBe(false)
   })
 
-  it('a brick that is reset comes back as an empty one', async () => {
+  it('a brick that is reset returns empty', async () => {
     const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2', 'a3'], 3)
     const brick = house.place('a2')
@@ -659,7 +659,7 @@ describe('bricks of a replicated volume', () => {
     expect(bricks.map(each => each.online)).toEqual([true, true, true])
   })
 
-  it('is reset where there are no other copies, too', async () => {
+  it('a brick without other replicas can be reset, too', async () => {
     const daemon = await houseAt()
     await house.volume('dist', ['d1', 'd2'])
     const brick = house.place('d2')
@@ -674,8 +674,8 @@ describe('bricks of a replicated volume', () => {
   })
 })
 
-describe('changes that do not fit', () => {
-  it('are refused with the words of GlusterFS', async () => {
+describe('invalid changes', () => {
+  it("are rejected with GlusterFS's messages", async () => {
     const daemon = await houseAt()
     await house.volume('dist', ['d1', 'd2'])
     await house.volume('one', ['a1', 'a2', 'b1', 'b2'], 2)

@@ -57,7 +57,7 @@ function callOf(unique: number): PendingCall {
   return { client: 'h:1', uid: 4_294_967_294, gid: 2, pid: -6, unique, translator: 's', call: 'lk' }
 }
 
-describe('what a process tells', () => {
+describe('the state that a process reports', () => {
   it('memory, as it is', () => {
     const { memory } = ask('memory')
     const rss = process.memoryUsage.rss()
@@ -146,7 +146,7 @@ describe('what a process tells', () => {
     expect(ask('calls')).toEqual({ calls: { count: 0, listed: [] } })
   })
 
-  it('what bricks of GlusterFS tell, and no more', () => {
+  it('only the fields that GlusterFS bricks report', () => {
     const answer = new Dict()
       .setInt('conncount', 128)
       .setInt('conn1.itable.lru_limit', 16_384)
@@ -170,7 +170,7 @@ describe('what a process tells', () => {
     ])
   })
 
-  it('nothing that is not one of these', () => {
+  it('no other kind of state', () => {
     expect(statusOperation(0x20, NOTHING)).toBeUndefined()
     // A bit that says that a brick was named.
     expect(statusOperation(0x410, NOTHING)?.getNumber('callpool.count')).toBe(0)

@@ -42,7 +42,7 @@ test('pages hold what a plain buffer would', () => {
   )
 })
 
-test('two owners never hold conflicting locks, and a waiter gets its turn', async () => {
+test('two owners never hold conflicting locks, and a waiter is granted its lock', async () => {
   const lock = fc.record({
     type: fc.constantFrom(0, 1, 2),
     start: fc.bigInt(0n, 20n),

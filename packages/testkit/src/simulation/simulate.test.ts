@@ -29,7 +29,7 @@ describe('a simulated cluster', () => {
     expect(other.digest).not.toBe((await simulate(8)).digest)
   })
 
-  it('keeps every promise', { timeout: ALL_MS }, async () => {
+  it('keeps every invariant', { timeout: ALL_MS }, async () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       const { problems } = await simulate(seed)
       expect(problems, `seed ${seed}`).toEqual([])
@@ -40,11 +40,11 @@ describe('a simulated cluster', () => {
     for (const seed of seeds) expect((await simulate(seed)).problems, `seed ${seed}`).toEqual([])
   })
 
-  it('gives all copies of a linkto file that a lookup has made the same times', async () => {
+  it('gives all replicas of a linkto file that a lookup has created the same times', async () => {
     expect((await simulate(41090, { shape: 'two-sets' })).problems).toEqual([])
   })
 
-  it('leaves no half of a rename or a removal when everything has died at once', async () => {
+  it('leaves no partial rename or removal after all processes have died together', async () => {
     for (const seed of [772, 1271, 3233])
       expect((await simulate(seed, { shape: 'blackout' })).problems, `seed ${seed}`).toEqual([])
   })
@@ -69,7 +69,7 @@ describe('a simulated cluster', () => {
     expect((await simulate(seed, { shape: 'migration' })).problems).toEqual([])
   })
 
-  it.each<Shape>(ASKED_SHAPES)('keeps every promise of %s', { timeout: ALL_MS }, async shape => {
+  it.each<Shape>(ASKED_SHAPES)('keeps every invariant of %s', { timeout: ALL_MS }, async shape => {
     const seeds = ['crowd', 'dispersed-crash', 'degraded', 'returned'].includes(shape)
       ? CROWD_SEEDS
       : ASKED_SEEDS

@@ -25,7 +25,7 @@ class LoadedDice extends Dice {
 }
 
 // Found by simulation: a file that had been renamed was told as lost.
-it('holds a rename against the directory in which it was done', async () => {
+it('attributes a rename to the directory in which it ran', async () => {
   const volume = await TestVolume.start({
     volfile: 'volume m\n  type testing/memory\nend-volume\n',
     definitions: [memoryStorage],

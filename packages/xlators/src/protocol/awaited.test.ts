@@ -9,7 +9,7 @@ import { locks } from '../features/locks/index.ts'
 
 const WAIT_MS = 5000
 
-test('while somebody waits for its lock a client has less time to acknowledge', async () => {
+test('a client has less time to acknowledge while another waits for its lock', async () => {
   const given: KeepaliveOptions[] = []
   const network = tcpNetwork({ write, setKeepalive: (_, keepalive) => void given.push(keepalive) })
   const last = (): number | undefined => given.at(-1)?.unacknowledged

@@ -113,7 +113,7 @@ describe.each([
     await until('the release', WAIT_MS, () => openFiles()[0] === 0)
   })
 
-  test('stops at the first failure, and tells what ran', async () => {
+  test('stops at the first failure, and reports the steps that ran', async () => {
     const { graph } = await start()
     const { root } = graph.inodes
     const absent = entryLoc(root, 'absent', graph.inodes.create())
@@ -187,7 +187,7 @@ describe.each([
     fd.unref()
   })
 
-  test('without a connection nothing is known', async () => {
+  test('without a connection the outcome is unknown', async () => {
     const { graph, events } = await start()
     await brick.volume.stop()
     await until('the bad news', WAIT_MS, () => events.some(each => each.kind === 'child-down'))
@@ -227,7 +227,7 @@ describe('a lock that waits', () => {
     fd.unref()
   })
 
-  test('of a client that goes: nothing behind it runs, and nothing stays locked', async () => {
+  test('of a client that disconnects: no later step runs, and nothing stays locked', async () => {
     const [one, two] = [await mount(), await mount()]
     const held = nameLock(inodeLoc(two.graph.inodes.root), 'made', EntrylkCommand.LOCK_NB, other)
     const first = await two.top.compound(ctx, { steps: [held] })

@@ -40,7 +40,7 @@ const ATTEMPTS: Readonly<Record<string, (client: TestVolume, name: string) => Pr
 }
 
 test.each(['..', '..\0x', '.\0', '.glusterfs', '.glusterfs\0x'])(
-  'the name %j leads nowhere',
+  'the name %j does not resolve',
   async name => {
     const owner = await brick.mount()
     await owner.write('/file', 'kept')

@@ -119,7 +119,7 @@ async function objects() {
 }
 
 // Clients of GlusterFS do so on a brick that was away, until they have opened the file there.
-test('who appends to a file that he has not open writes at its end', async () => {
+test('an append through an anonymous fd writes at the end of the file', async () => {
   const { volume, file } = await objects()
   const [data, flags] = [Buffer.from('end'), OpenFlag.WRONLY | OpenFlag.APPEND]
   const args = { gfid: file, fd: -2, offset: 50, size: 3, flags, xdata: undefined, data }
@@ -133,7 +133,7 @@ describe('offsets beyond what files can have', () => {
   test.each([
     ['data', 0],
     ['hole', 1],
-  ])('a seek for %s in a directory is answered', async (_, what) => {
+  ])('a seek for %s in a directory gets a reply', async (_, what) => {
     const { volume, directory, directoryFd } = await objects()
     const args = { gfid: directory, fd: directoryFd, offset: 0, what, xdata: undefined }
     // ext4 says 2^63 − 1 of its end.
@@ -190,7 +190,7 @@ test('requests that wait for a lock are kept up to a limit', async () => {
   expect(refused).toBe(37)
 })
 
-test('calls of every kind with numbers at the ends of their ranges are answered', {
+test('calls of every kind with extreme numbers get replies', {
   timeout: 120_000,
 }, async () => {
   const { volume, file, directory, fd, directoryFd } = await objects()

@@ -63,7 +63,7 @@ async function isUnlocked(): Promise<boolean> {
 }
 
 describe('closing a file', () => {
-  test('that nobody has locked is not told', async () => {
+  test('without locks sends no flush', async () => {
     const [first, second] = [await volume.open('/f'), await volume.open('/f')]
     good(await volume.writeFd(first, 'more'))
     expect(await flushes(first, one)).toBe(false)
@@ -74,7 +74,7 @@ describe('closing a file', () => {
     for (const fd of [first, second, locked]) fd.unref()
   })
 
-  test('through another fd than the lock was had by ends the lock', async () => {
+  test('through another fd than the one that took the lock releases the lock', async () => {
     const [first, second] = [await volume.open('/f'), await volume.open('/f', OpenFlag.RDONLY)]
     good(await lock(first, one))
     expect(await isUnlocked()).toBe(false)
@@ -86,7 +86,7 @@ describe('closing a file', () => {
     second.unref()
   })
 
-  test('that two processes have open ends the locks of each when that one closes it', async () => {
+  test('that two processes have open releases the locks of each when it closes the file', async () => {
     const fd = await volume.open('/f')
     good(await lock(fd, one, LockType.RDLCK))
     good(await lock(fd, two, LockType.RDLCK))
@@ -97,7 +97,7 @@ describe('closing a file', () => {
     fd.unref()
   })
 
-  test('that is locked by a file descriptor made along with it', async () => {
+  test('that is locked through the fd of its create', async () => {
     const { reply, fd } = await volume.create('/new')
     good(reply)
     good(await lock(fd, one))
@@ -107,7 +107,7 @@ describe('closing a file', () => {
     second.unref()
   })
 
-  test('the fd by which it was locked ends its locks when it goes', async () => {
+  test('releasing the fd that took the locks releases them', async () => {
     const [first, second] = [await volume.open('/f'), await volume.open('/f')]
     good(await lock(first, one))
     first.unref()
@@ -116,7 +116,7 @@ describe('closing a file', () => {
     second.unref()
   })
 
-  test('of which the lock was refused, or is waited for, is told', async () => {
+  test('whose lock was denied, or is awaited, sends a flush', async () => {
     const holder = await other.open('/f')
     const flock = { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid: 2, lkOwner: 'third' }
     const third = { ...other.ctx, lkOwner: 'third' }
@@ -135,7 +135,7 @@ describe('closing a file', () => {
     for (const fd of [holder, first, second]) fd.unref()
   })
 
-  test('whose lock was had again after the connection broke ends that', async () => {
+  test('whose lock was reacquired after a reconnect releases that lock', async () => {
     const [first, second] = [await volume.open('/f'), await volume.open('/f')]
     good(await lock(first, one))
     volume.events.length = 0
@@ -146,7 +146,7 @@ describe('closing a file', () => {
     second.unref()
   })
 
-  test('to which locks were moved from another connection is told', async () => {
+  test('to which locks were moved from another connection sends a flush', async () => {
     const [first, second] = [await volume.open('/f'), await volume.open('/f')]
     const dict = new Dict().setBytes(LOCK_INFO, Buffer.from('locks'))
     await volume.top.fsetxattr(one, { fd: first, dict, flags: 0 })
@@ -155,7 +155,7 @@ describe('closing a file', () => {
     second.unref()
   })
 
-  test('that was opened and locked in one request is told', async () => {
+  test('that was opened and locked in one request sends a flush', async () => {
     const loc = await volume.loc('/f')
     const fd = volume.graph.openFd(loc.inode, { flags: OpenFlag.RDWR, pid: 1 })
     const flock = {
@@ -184,13 +184,13 @@ describe('closing a file', () => {
     fd.unref()
   })
 
-  test('that is not open here is told', async () => {
+  test('that is not open on this brick sends a flush', async () => {
     const fd = volume.graph.anonymousFd((await volume.loc('/f')).inode, OpenFlag.RDWR)
     expect(await flushes(fd, one)).toBe(true)
     fd.unref()
   })
 
-  test('is always told to a brick of GlusterFS', async () => {
+  test('always sends a flush to a GlusterFS brick', async () => {
     vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
     const fd = await volume.open('/f')
     expect(await flushes(fd, one)).toBe(true)

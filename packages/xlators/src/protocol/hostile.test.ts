@@ -81,7 +81,9 @@ function setvolume(name = 'hostile'): Buffer {
   return marked(writer.toBuffer())
 }
 
-test('damaged calls of an admitted client disturb nobody', { timeout: 60_000 }, async () => {
+test('damaged calls of an admitted client disturb no other client', {
+  timeout: 60_000,
+}, async () => {
   await using brick = await SocketBrick.start({ layers: [memoryStorage, locks] })
   const { top, graph, events } = await brick.mount()
 
@@ -132,7 +134,7 @@ test('damaged calls of an admitted client disturb nobody', { timeout: 60_000 }, 
   expect(answeredBytes).toBeGreaterThan(CALLS * 20)
 })
 
-test('who says too much of himself is no client', async () => {
+test('a peer with an oversized identity is not admitted', async () => {
   await using brick = await SocketBrick.start({ layers: [memoryStorage, locks] })
   let closed = false
   const socket = connect(brick.address)

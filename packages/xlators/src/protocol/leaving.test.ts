@@ -76,7 +76,7 @@ async function lock(volume: TestVolume, kind: Kind, fd: Fd): Promise<number> {
 }
 
 test.each<Kind>(['inodelk', 'lk'])(
-  'a write that the disk has not finished when its client goes is done under its lock (%s)',
+  'a write that is unfinished when its client disconnects completes under its lock (%s)',
   async kind => {
     const [gone, other] = [await brick.mount(), await brick.mount()]
     const { fd } = good(await gone.create('/f'))
@@ -98,7 +98,7 @@ test.each<Kind>(['inodelk', 'lk'])(
   },
 )
 
-test('so is what follows in a compound on a lock that was waited for', async () => {
+test('the steps of a compound after a blocked lock complete under that lock, too', async () => {
   const [gone, other] = [await brick.mount(), await brick.mount()]
   const { fd } = good(await gone.create('/f'))
   const seen = await other.open('/f')
@@ -123,7 +123,7 @@ test('so is what follows in a compound on a lock that was waited for', async () 
   seen.unref()
 })
 
-test('clients that wait to remove what others have locked do not keep their locks when they go', async () => {
+test('clients that wait to remove locked inodes release their own locks when they disconnect', async () => {
   const pair = [await brick.mount(), await brick.mount()]
   const witness = await brick.mount()
   const seen: Fd[] = []
@@ -148,7 +148,7 @@ test('clients that wait to remove what others have locked do not keep their lock
   await witness.stat('/f0')
 })
 
-test('a client leaves no locks in the names of others', async () => {
+test('a client leaves no locks under the identity of other clients', async () => {
   const [gone, other] = [await brick.mount(), await brick.mount()]
   const { fd } = good(await other.create('/f'))
   const loc = await gone.loc('/f')

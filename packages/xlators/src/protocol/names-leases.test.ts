@@ -86,7 +86,7 @@ async function begin(act: () => Promise<{ ok: boolean }>): Promise<{ over: boole
   return state
 }
 
-test('a name that is made is known to others before its maker is answered', async () => {
+test('other clients learn of a new entry before its create is acknowledged', async () => {
   const [a, b] = [await mount(), await mount()]
   await b.volume.write('/source', 'text')
   const makings: Record<string, (path: string) => Promise<{ ok: boolean }>> = {
@@ -106,7 +106,7 @@ test('a name that is made is known to others before its maker is answered', asyn
   }
 })
 
-test('it is not made before the lease was returned', async () => {
+test('an entry is not created before the lease is returned', async () => {
   const [a, b] = [await mount(), await mount()]
   await learn(a, '')
   a.stop()
@@ -142,7 +142,7 @@ test('a client that is silent holds others up for two seconds, and no longer', a
   await until('the news', UP_MS, async () => (await a.volume.lookup('/new')).ok)
 })
 
-test('a client that goes holds nobody up', async () => {
+test('a disconnected client delays no other client', async () => {
   const [a, b] = [await mount(), await mount()]
   await learn(a, '')
   a.stop()
@@ -152,7 +152,7 @@ test('a client that goes holds nobody up', async () => {
   await until('the making', UP_MS, () => making.over)
 })
 
-test('what was known under a lease counts no more when the connection has broken', async () => {
+test('state cached under a lease is invalid after the connection has broken', async () => {
   const a = await mount()
   await learn(a, '')
   a.volume.events.length = 0
@@ -165,7 +165,7 @@ test('what was known under a lease counts no more when the connection has broken
   expect(await knowsFree(a, '/x')).toBe(false)
 })
 
-test('who has a part of the volume as its root hears of names there', async () => {
+test('a subdirectory mount is notified of entries in its root', async () => {
   const b = await mount()
   good(await b.volume.mkdir('/part'))
   const a = await mount('/part')
@@ -176,7 +176,7 @@ test('who has a part of the volume as its root hears of names there', async () =
   expect(errnoOf(await a.volume.lookup('/new'))).toBe(0)
 })
 
-test('two clients that make names in turn see each other, and end', async () => {
+test('two clients that create entries alternately see each other’s, and finish', async () => {
   const mounts = [await mount(), await mount()]
   for (let i = 0; i < 60; i++) {
     const [maker, reader] = i % 2 === 0 ? [0, 1] : [1, 0]

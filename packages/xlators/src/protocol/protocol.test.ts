@@ -79,7 +79,7 @@ const flock = (type: number, start: number, len: number, lkOwner: string) => ({
 })
 
 describe('files through both ends', () => {
-  test('made, written, read, listed, renamed, removed', async () => {
+  test('created, written, read, listed, renamed, removed', async () => {
     const { graph } = await brick.mount()
     const { top, inodes } = graph
     const directory = await makeDirectory(graph, 'dir')
@@ -135,7 +135,7 @@ describe('files through both ends', () => {
   })
 
   // As after an outage: the file was opened while this brick was away.
-  test('an fd that was never opened here is, before it appends', async () => {
+  test('an fd that is not open on this brick is opened before an append', async () => {
     const { graph } = await brick.mount()
     const { top } = graph
     const fd = await makeFile(graph, graph.inodes.root, 'f')
@@ -167,7 +167,7 @@ describe('files through both ends', () => {
     late.unref()
   })
 
-  test('an fd that was never opened here is, before it locks', async () => {
+  test('an fd that is not open on this brick is opened before a lock', async () => {
     const [{ graph }, { graph: second }] = [await brick.mount(), await brick.mount()]
     const fd = await makeFile(graph, graph.inodes.root, 'f')
     const command = LockCommand.SETLK
@@ -225,7 +225,7 @@ describe('files through both ends', () => {
 })
 
 describe('locks through both ends', () => {
-  test('conflict, wait, are granted, and can be given up', async () => {
+  test('conflict, wait, are granted, and can be cancelled', async () => {
     const { graph } = await brick.mount()
     const { top } = graph
     const fd = await makeFile(graph, graph.inodes.root, 'f')
@@ -245,7 +245,7 @@ describe('locks through both ends', () => {
     fd.unref()
   })
 
-  test('of a client that goes are free for others', async () => {
+  test('of a disconnected client are released', async () => {
     const one = await brick.mount()
     const two = await brick.mount()
     const fd = await makeFile(one.graph, one.graph.inodes.root, 'f')
@@ -273,7 +273,7 @@ describe('locks through both ends', () => {
 })
 
 describe('a broken connection', () => {
-  test('fails calls at once; files are open and locks held again after it', async () => {
+  test('fails calls immediately; files are reopened and locks reacquired afterwards', async () => {
     const { graph, events } = await brick.mount()
     const fd = await makeFile(graph, graph.inodes.root, 'f')
     good(await graph.top.writev(ctx, { fd, data: Buffer.from('abc'), offset: 0, flags: 0 }))
@@ -308,7 +308,7 @@ describe('a broken connection', () => {
     await until('the release', WAIT_MS, () => brick.clients()[0]?.fds === 0)
   })
 
-  test('a client waits for a brick that is not there yet', async () => {
+  test('a client waits for a brick that has not started yet', async () => {
     await brick.volume.stop()
     const waiting = await brick.connect()
     await until('the bad news', WAIT_MS, () =>
@@ -332,7 +332,7 @@ describe('admission', () => {
     await until('the refusal', WAIT_MS, () => events.some(each => each.kind === 'auth-failed'))
   })
 
-  test('taken back and given again: a client that lives comes again', async () => {
+  test('revoked and granted again: a running client reconnects', async () => {
     const { events, graph } = await brick.mount()
     const file = await makeFile(graph, graph.inodes.root, 'open')
     const server = brick.volume.graph
@@ -393,8 +393,8 @@ describe('admission', () => {
   })
 })
 
-describe('news for clients', () => {
-  test('reach the one they are for', async () => {
+describe('upcalls', () => {
+  test('reach the addressed client', async () => {
     const { events } = await brick.mount()
     const bystander = await brick.mount()
     const [first] = brick.clients()

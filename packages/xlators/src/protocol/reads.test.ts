@@ -86,7 +86,7 @@ test.each(Object.keys(WAYS))('%s', async way => {
   }
 })
 
-test('of contents that lookups of one compound ask for, so much comes and no more', async () => {
+test('the content returned by the lookups of one compound is limited', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'ashlar-reads-'))
   onTestFinished(() => rmSync(directory, { recursive: true }))
   await using brick = await SocketBrick.start({ layers: [[posix, { directory }], locks] })

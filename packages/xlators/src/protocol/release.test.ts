@@ -20,7 +20,7 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-test('a brick of GlusterFS is told of a close after it has answered what was asked by the fd', async () => {
+test('a GlusterFS brick is sent a release only after it has replied to all calls on the fd', async () => {
   vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
   const network = countedNetwork(tcpNetwork())
   await using brick = await SocketBrick.start({ layers: [memoryStorage, meddler, locks] })

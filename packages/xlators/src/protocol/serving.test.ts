@@ -64,7 +64,7 @@ test('clients and their open files', async () => {
   fds[2]?.unref()
 })
 
-test('a lock that is waited for, and a compound with one, until they are answered', async () => {
+test('a blocked lock, and a compound with one, until their replies', async () => {
   const { graph } = await brick.mount()
   const loc = inodeLoc(graph.inodes.root)
   const lock = (type: number) => ({

@@ -191,7 +191,7 @@ describe.each([
   })
 
   describe('files', () => {
-    it('lie after renames where GlusterFS puts them, with the same linkto files', async () => {
+    it('are stored after renames where GlusterFS puts them, with the same linkto files', async () => {
       await makeWithLayout(recorded.layout[0] as Recorded['layout'][0])
       for (const [i, { from, before }] of recorded.renames.entries()) {
         await volume.write(from, `data ${i}\n`, 0o640)
@@ -213,7 +213,7 @@ describe.each([
         expect(await volume.read(to)).toBe(`data ${i}\n`)
     })
 
-    it('get further names as GlusterFS gives them', async () => {
+    it('get hard links as in GlusterFS', async () => {
       const { layout, orig, links } = recorded.hardlinks
       await makeWithLayout(layout[0] as Recorded['layout'][0])
       await volume.write('/hl/orig', 'data\n')
@@ -229,7 +229,7 @@ describe.each([
       expect(await volume.read('/hl/orig')).toBe('data\n')
     })
 
-    it('replace each other by rename, wherever both lie, and leave nothing behind', async () => {
+    it('replace each other by rename, wherever both are stored, and leave nothing behind', async () => {
       good(await volume.mkdir('/d'))
       for (let i = 0; i < 30; i++) {
         await volume.write(`/d/from${i}`, `new ${i}`)
@@ -254,7 +254,7 @@ describe.each([
       good(await volume.rmdir('/d'))
     })
 
-    it('are found away from where they hash, and get a linkto file there', async () => {
+    it('are found off their hashed subvolume, and get a linkto file there', async () => {
       good(await volume.mkdir('/d'))
       await volume.write('/d/f', 'data')
       const at = Number(holders('/d/f')[0])
@@ -278,7 +278,7 @@ describe.each([
       expect(holders('/d/f')).toEqual([])
     })
 
-    it('that are gone leave no linkto file in the way', async () => {
+    it('that are deleted leave no stale linkto file', async () => {
       await makeWithLayout(recorded.layout[0] as Recorded['layout'][0])
       const moved = recorded.renames.find(({ after }) => after.length === 2)
       if (moved === undefined) throw new Error('no rename with a linkto file is recorded')
@@ -328,7 +328,7 @@ describe.each([
       expect(await volume.read(moved.to)).toBe('MINE')
     })
 
-    it('are unlinked where they have gone since they were last seen', async () => {
+    it('are unlinked on their new subvolume when they have moved since the last lookup', async () => {
       await makeWithLayout(recorded.layout[0] as Recorded['layout'][0])
       const moved = recorded.renames.find(({ after }) => after.length === 2)
       if (moved === undefined) throw new Error('no rename with a linkto file is recorded')
@@ -441,7 +441,7 @@ describe.each([
       }
     })
 
-    it('are made again where they are missing, with owner, mode and a range', async () => {
+    it('are recreated where they are missing, with owner, mode and a range', async () => {
       good(await volume.mkdir('/d', 0o2751))
       await volume.setattr('/d', SetAttr.UID | SetAttr.GID, { uid: 12, gid: 34 })
       const gfid = xattr(brick(1, '/d'), 'trusted.gfid')
@@ -460,7 +460,7 @@ describe.each([
       for (let i = 0; i < 20; i++) expect(await volume.read(`/d/f${i}`)).toBe(`${i}`)
     })
 
-    it('keep their xattrs when the brick is lost where these count', async () => {
+    it('keep their xattrs when their authoritative brick is lost', async () => {
       good(await volume.mkdir('/d'))
       good(await volume.setxattr('/d', { 'user.a': Buffer.from('1') }))
       const marks = () => [0, 1, 2].map(i => xattr(brick(i, '/d'), `${LAYOUT_KEY}.mds`))
@@ -499,7 +499,7 @@ describe.each([
     it.each([
       { what: 'an empty brick takes the place of another', before: BRICKS, empty: 1 },
       { what: 'there is a second brick', before: 1, empty: 1 },
-    ])('are all listed at once, at every depth, when $what', async ({ before, empty }) => {
+    ])('are all listed immediately, at every depth, when $what', async ({ before, empty }) => {
       await volume.stop()
       for (let i = 0; i < BRICKS; i++) await rm(brick(i), { recursive: true })
       for (let i = 0; i < BRICKS; i++) mkdirSync(brick(i))
@@ -522,7 +522,7 @@ describe.each([
       }
     })
 
-    it('get one mode again when their copies differ: the one that counts', async () => {
+    it('get the authoritative mode when their subvolumes differ', async () => {
       good(await volume.mkdir('/d', 0o755))
       const marked = [0, 1, 2].find(i => xattr(brick(i, '/d'), `${LAYOUT_KEY}.mds`) !== undefined)
       sys.fchmodat(sys.AT_FDCWD, brick(marked as number, '/d'), 0o711)
@@ -539,7 +539,7 @@ describe.each([
     })
 
     // tar said of each second directory that it had changed while it was read.
-    it('show the same size to who looks for their names, on one brick, too', async () => {
+    it('show the same size in a lookup by name, on one brick, too', async () => {
       await volume.stop()
       await start('', 1)
       good(await volume.mkdir('/d'))
@@ -565,7 +565,7 @@ describe.each([
       expect(await volume.names('/')).toEqual(['e', 'g'])
     })
 
-    it('keep no descriptor open on a brick when one takes the place of another', async () => {
+    it('keep no descriptor open on a brick when one replaces another', async () => {
       good(await volume.mkdir('/d'))
       good(await volume.mkdir('/e'))
       const descriptors = () => readdirSync('/proc/self/fd').length
@@ -605,13 +605,16 @@ describe.each([
       ...Array.from({ length: 12 }, (_, i) => `sub${i}`),
     ].toSorted()
 
-    it.each([1, 300, 1000, 65_536])('name everything once, in pieces of %i bytes', async size => {
-      expect(await volume.names('/d', size)).toEqual(expected)
-      const dots = (await volume.list('/d', size)).filter(entry => entry.name.startsWith('.'))
-      expect(dots.map(entry => entry.name).toSorted()).toEqual(['.', '..'])
-    })
+    it.each([1, 300, 1000, 65_536])(
+      'return every entry once, in pieces of %i bytes',
+      async size => {
+        expect(await volume.names('/d', size)).toEqual(expected)
+        const dots = (await volume.list('/d', size)).filter(entry => entry.name.startsWith('.'))
+        expect(dots.map(entry => entry.name).toSorted()).toEqual(['.', '..'])
+      },
+    )
 
-    it('go on at any offset that they gave', async () => {
+    it('resume at any offset that they returned', async () => {
       const entries = await volume.list('/d')
       const loc = await volume.loc('/d')
       const fd = volume.graph.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: 1 })
@@ -626,7 +629,7 @@ describe.each([
     })
 
     // Seen under load in the first seconds of a volume: a directory was listed twice.
-    it('name a directory once whose place changes meanwhile', async () => {
+    it('return a directory once whose hashed subvolume changes meanwhile', async () => {
       const loc = await volume.loc('/d')
       const fd = volume.graph.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: 1 })
       good(await volume.top.opendir(volume.ctx, { loc, fd }))
@@ -657,7 +660,7 @@ describe.each([
       expect(names.filter(name => !name.startsWith('.')).toSorted()).toEqual(expected)
     })
 
-    it('tell where their files lie: nobody is asked for that again', async () => {
+    it('record the cached subvolume of their files, which saves the lookups', async () => {
       await restart()
       const calls = (): number[] =>
         Array.from({ length: BRICKS }, (_, i) => link(i).calls.get('lookup') ?? 0)
@@ -690,7 +693,7 @@ describe.each([
       return entries.filter(({ name }) => !name.startsWith('.'))
     }
 
-    it('name to who has a lease on the names also what they do not show', async () => {
+    it('report hidden entries to the holder of a names lease', async () => {
       for (let i = 0; i < 60; i++) good(await volume.rename(`/d/f${i}`, `/d/g${i}`))
       const names = Array.from({ length: 60 }, (_, i) => `g${i}`)
       const linktos = names.filter(name => holders(`/d/${name}`).length > 1)
@@ -714,7 +717,7 @@ describe.each([
       for (const name of subs) expect(times(entries, name), name).toBe(1)
     })
 
-    it('tell who has a lease on the names of directories what a lookup would', async () => {
+    it('give the holder of a names lease the directory attributes that a lookup would', async () => {
       const [bare = '', ...rest] = Array.from({ length: 12 }, (_, i) => `sub${i}`)
       rmdirSync(brick(0, `/d/${bare}`))
       const entries = await underLease()
@@ -730,7 +733,7 @@ describe.each([
       }
     })
 
-    it('show of a directory that nobody has looked up what is in it', async () => {
+    it('show the entries of a directory that was never looked up', async () => {
       const inner = (await volume.loc('/d/sub3')).inode.gfid
       for (let i = 0; i < 6; i++) good(await volume.mkdir(`/d/sub3/x${i}`))
       await restart()
@@ -775,14 +778,14 @@ describe.each([
       link(1).cut()
     })
 
-    it('the files of the others are served, its own fail as not connected', async () => {
+    it('files on other bricks are served, and its own fail with ENOTCONN', async () => {
       for (const [i, name] of names.entries()) {
         if (onBrick[i]?.[0] === '1') expect(errnoOf(await volume.lookup(name))).toBe(Errno.ENOTCONN)
         else expect(await volume.read(name)).toBe(name)
       }
     })
 
-    it('a file of it that is asked for by gfid is not gone, but not connected', async () => {
+    it('a lookup of one of its files by gfid fails with ENOTCONN, not as deleted', async () => {
       const { inodes } = volume.graph
       const lookupByGfid = async (gfid: Gfid) =>
         errnoOf(
@@ -804,7 +807,7 @@ describe.each([
       expect(listed).toEqual([...there, ...directories].toSorted())
     })
 
-    it('files of the others are removed, also those whose names belong to it', async () => {
+    it('files on other bricks are removed, even if their names hash to it', async () => {
       link(1).mend()
       for (const name of names) good(await volume.rename(name, `${name}.new`))
       const renamed = names.map(name => ({ name: `${name}.new`, on: holders(`${name}.new`) }))
@@ -820,7 +823,7 @@ describe.each([
       }
     })
 
-    it('no directory is removed or renamed: copies would be left', async () => {
+    it('no directory is removed or renamed: it would remain on that brick', async () => {
       expect(errnoOf(await volume.rmdir('/d/sub0'))).toBe(Errno.ENOTCONN)
       expect(errnoOf(await volume.rename('/d/sub0', '/d/other'))).toBe(Errno.ENOTCONN)
       link(1).mend()
@@ -828,7 +831,7 @@ describe.each([
       expect(existsSync(brick(1, '/d/sub0'))).toBe(false)
     })
 
-    it('no directory is changed whose attributes count there: its return would undo that', async () => {
+    it('no directory is changed for which that brick is authoritative: its return would undo the change', async () => {
       const names = Array.from({ length: 6 }, (_, i) => `/d/sub${i}`)
       const errnos = new Set<number>()
       const changed: string[] = []
@@ -853,7 +856,7 @@ describe.each([
       }
     })
 
-    it('what xattrs a directory gets or loses meanwhile, that brick gets or loses, too', async () => {
+    it('xattr changes of a directory reach that brick when it returns', async () => {
       const names = Array.from({ length: 6 }, (_, i) => `/d/sub${i}`)
       link(1).mend()
       for (const name of names) good(await volume.setxattr(name, { 'user.old': Buffer.from('1') }))
@@ -895,7 +898,7 @@ describe.each([
     })
 
     it.each(['before', 'after'])(
-      "the root's mode stays so, too, when GlusterFS has marked that copy, %s we looked",
+      "the root's mode also persists when GlusterFS has marked that subvolume, %s the lookup",
       async when => {
         link(1).mend()
         await until(
@@ -914,7 +917,7 @@ describe.each([
       },
     )
 
-    it('a directory of which the first brick has no copy yet can be used while another one is away', async () => {
+    it('a directory that the first brick still lacks is usable while another brick is down', async () => {
       link(1).mend()
       link(0).cut()
       const made: string[] = []
@@ -938,7 +941,7 @@ describe.each([
       }
     })
 
-    it('a directory made meanwhile is there on all once it is back', async () => {
+    it('a directory created meanwhile exists on all bricks once it returns', async () => {
       const results = []
       for (let i = 0; i < 6; i++) results.push(errnoOf(await volume.mkdir(`/d/new${i}`)))
       // Those whose name hashes to the brick that is down cannot be made.
@@ -952,7 +955,7 @@ describe.each([
       }
     })
 
-    it('who works in a directory made meanwhile can go on there once it is back', async () => {
+    it('a client in a directory created meanwhile can continue there once the brick returns', async () => {
       link(1).mend()
       link(0).cut()
       for (let i = 0; i < 6; i++) {
@@ -976,7 +979,7 @@ describe.each([
       }
     })
 
-    it('no layout is changed to do without it', async () => {
+    it('no layout is changed to exclude it', async () => {
       const before = [0, 2].map(i => xattr(brick(i, '/d'), LAYOUT_KEY))
       await volume.lookup('/d')
       await volume.list('/d')
@@ -996,13 +999,13 @@ describe.each([
       return results
     }
 
-    it('new names of the root are made where their place is up, as in any directory', async () => {
+    it('new entries of the root are created if their hashed subvolume is up, as in any directory', async () => {
       expect(await makeInRoot()).toEqual(new Set([0, Errno.ENOTCONN]))
       link(1).mend()
       for (let i = 0; i < 12; i++) expect(holders(`/new${i}`).length).toBeLessThan(2)
     })
 
-    it('none is made that may lie on that brick, out of its place', async () => {
+    it('no entry is created that may exist on that brick, off its hashed subvolume', async () => {
       link(1).mend()
       for (const i of [0, 1, 2]) {
         const range = xattr(brick(i), LAYOUT_KEY) as Buffer
@@ -1017,7 +1020,7 @@ describe.each([
       expect(await makeInRoot()).toEqual(new Set([Errno.ENOTCONN]))
     })
 
-    it('the root of a GlusterFS volume is confirmed once all its names are in place', async () => {
+    it('the root of a GlusterFS volume is confirmed once all its entries are on their hashed subvolumes', async () => {
       link(1).mend()
       for (const i of [0, 1, 2]) {
         const range = xattr(brick(i), LAYOUT_KEY) as Buffer
@@ -1028,7 +1031,7 @@ describe.each([
       for (const i of [0, 1, 2]) expect(xattr(brick(i), LAYOUT_KEY)?.readUInt32BE(0)).toBe(0)
     })
 
-    it('tells its users when the last brick goes and when the first comes', () => {
+    it('notifies its parents when the last brick disconnects and when the first connects', () => {
       volume.events.length = 0
       link(0).cut()
       link(2).cut()
@@ -1051,14 +1054,14 @@ describe.each([
       return count().map((calls, i) => calls - (before[i] as number) - (walk[i] as number))
     }
 
-    it('is asked of one brick when the layout is current', async () => {
+    it('is looked up on one brick when the layout is current', async () => {
       await restart('option lookup-optimize on')
       good(await volume.mkdir('/e'))
       const counts = await asked('/e/nothing')
       expect(counts.filter(count => count > 0)).toEqual([1])
     })
 
-    it('is asked of all when files may lie elsewhere', async () => {
+    it('is looked up on all bricks when files may be stored elsewhere', async () => {
       await restart('option lookup-optimize off\n  option lookup-unhashed on')
       good(await volume.mkdir('/d'))
       expect(await asked('/d/nothing')).toEqual([1, 1, 1])
@@ -1121,7 +1124,7 @@ describe.each([
       }
     })
 
-    it('that must not replace anything goes for directories and further names, too', async () => {
+    it('that must not replace anything also works for directories and hard links', async () => {
       for (const name of ['/x', '/y', '/z']) good(await volume.mkdir(name))
       await volume.write('/f', 'f')
       good(await volume.link('/f', '/g'))
@@ -1142,7 +1145,7 @@ describe.each([
       ])
     })
 
-    it('over a name never takes the name away, wherever the files lie', async () => {
+    it('over an entry never leaves the name missing, wherever the files are stored', async () => {
       good(await volume.mkdir('/d'))
       await volume.write('/d/n', 'first')
       // Each message takes its time, so that lookups of two steps see what lies between them.
@@ -1171,7 +1174,7 @@ describe.each([
       expect(await volume.read('/d/n')).toBe('59')
     })
 
-    it('that goes both ways at once ends', async () => {
+    it('in both directions concurrently does not deadlock', async () => {
       good(await volume.mkdir('/d'))
       for (let i = 0; i < 12; i++) {
         await volume.write(`/d/a${i}`, 'a')

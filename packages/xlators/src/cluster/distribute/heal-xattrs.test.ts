@@ -15,7 +15,7 @@ import type { Distribution } from './volume.ts'
 
 const KEY = 'trusted.glusterfs.dht.mds'
 
-test('who changes them meanwhile, and does not reach every copy, stays counted', async () => {
+test('a concurrent xattr change that misses a subvolume stays counted', async () => {
   let counter = -1
   let reads = 0
   const copy = {

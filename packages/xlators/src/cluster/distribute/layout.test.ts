@@ -85,7 +85,7 @@ describe('layout', () => {
     expect(checkPlacement(fixture<Recorded>('dist3-placement.json'))).toBeGreaterThan(2000)
   })
 
-  it('places every recorded name of two sets of two copies', () => {
+  it('places every recorded name of two replica sets of two bricks', () => {
     const COPIES = 2
     const recorded = fixture<Recorded>('dr22-placement.json')
     const setOf = (holder: string): string =>

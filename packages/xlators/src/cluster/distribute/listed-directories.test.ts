@@ -44,7 +44,7 @@ function add(
   return directories.add(fd, { index, entry, askedAt: at })
 }
 
-test('all copies make the whole, whose xattrs are those of the one that counts', () => {
+test('merges all subvolumes, with the xattrs of the authoritative one', () => {
   expect(add(0, { stat: directory({ mtime: 30, ctime: 30, nlink: 2 }), at: 7 })).toBe(undefined)
   expect(add(2, { stat: directory({ mtime: 20, ctime: 20, nlink: 5 }), mds: CLEAN, at: 9 })).toBe(
     undefined,
@@ -58,7 +58,7 @@ test('all copies make the whole, whose xattrs are those of the one that counts',
   )
 })
 
-test('a copy that is listed twice is one copy', () => {
+test('a subvolume that is listed twice counts once', () => {
   add(0, { mds: CLEAN })
   add(0, { mds: CLEAN })
   expect(add(1)).toBe(undefined)
@@ -81,7 +81,7 @@ const differing: readonly [string, Copy][] = [
   ['attributes that are not known', { stat: EMPTY_IATT }],
   ['second one that counts', { mds: CLEAN }],
 ]
-test.each(differing)('a copy of another %s: the reader looks it up', (_, copy) => {
+test.each(differing)('a subvolume with another %s: the reader looks it up', (_, copy) => {
   add(0, { mds: CLEAN })
   add(1)
   expect(add(2, copy)).toBe(undefined)

@@ -44,7 +44,7 @@ const take = (child: Subvolume, offset: bigint, size = SIZE) =>
   ahead.take(fd, child, { offset, size })
 
 describe('pieces of a subvolume', () => {
-  test('are asked for one after the other, as many as may wait', async () => {
+  test('are requested sequentially, up to the prefetch limit', async () => {
     ahead.ask(fd, second, { offset: 0n, size: SIZE }, ask)
     expect(asked).toEqual(['1@0'])
     await settled()
@@ -55,7 +55,7 @@ describe('pieces of a subvolume', () => {
     expect(asked.slice(4)).toEqual(['1@4'])
   })
 
-  test('end where the directory ends, each asked for once', async () => {
+  test('stop at the end of the directory, each requested once', async () => {
     for (let offset = 0n; offset < PIECES; offset++) {
       ahead.ask(fd, second, { offset, size: SIZE }, ask)
       await settled()
@@ -64,7 +64,7 @@ describe('pieces of a subvolume', () => {
     expect(asked).toEqual(Array.from({ length: PIECES }, (_, i) => `1@${i}`))
   })
 
-  test('do not push out those of others', async () => {
+  test('do not evict those of other subvolumes', async () => {
     ahead.ask(fd, first, { offset: 0n, size: SIZE }, ask)
     ahead.ask(fd, second, { offset: 0n, size: SIZE }, ask)
     await settled()
@@ -72,7 +72,7 @@ describe('pieces of a subvolume', () => {
     expect(take(second, 0n)).toBeDefined()
   })
 
-  test('are of no use to who reads elsewhere, or in other sizes', async () => {
+  test('are not used for a read at another offset or of another size', async () => {
     ahead.ask(fd, second, { offset: 0n, size: SIZE }, ask)
     await settled()
     expect(take(second, 7n)).toBeUndefined()
@@ -81,7 +81,7 @@ describe('pieces of a subvolume', () => {
     expect(take(second, 0n, SIZE / 2)).toBeUndefined()
   })
 
-  test('are not believed when they are old, and not added to', async () => {
+  test('are discarded when they are old, and not extended', async () => {
     ahead.ask(fd, second, { offset: 0n, size: SIZE }, ask)
     now = 501
     await settled()
@@ -89,7 +89,7 @@ describe('pieces of a subvolume', () => {
     expect(take(second, 0n)).toBeUndefined()
   })
 
-  test('are not believed after a change, nor is anything asked for ahead any more', async () => {
+  test('are discarded after a change, and prefetching stops', async () => {
     ahead.ask(fd, second, { offset: 0n, size: SIZE }, ask)
     await settled()
     ahead.changes += 1
@@ -100,7 +100,7 @@ describe('pieces of a subvolume', () => {
     expect(asked).toEqual([])
   })
 
-  test('hold the directory open until they are there, and no longer', async () => {
+  test('hold the directory open until they arrive, and no longer', async () => {
     ahead.ask(fd, second, { offset: 0n, size: SIZE }, ask)
     fd.unref()
     expect(released).toBe(0)

@@ -26,7 +26,7 @@ const byDescriptor = defineXlator({
   }),
 })
 
-it('an open file that is gone by its gfid is still reached by its descriptor', async () => {
+it('an open file whose gfid no longer resolves is still reached by its descriptor', async () => {
   const home = await mkdtemp(`${scratchParent()}/ashlar-locate-`)
   onTestFinished(() => rm(home, { recursive: true }))
   const bricks = [0, 1].map(i => {

@@ -17,7 +17,7 @@ import type { Distribution } from './volume.ts'
 it.each([
   ['a brick of GlusterFS', 1, 1],
   ['a brick of ours, whatever another one is', 0, 0],
-])('locks on %s are let go of early: %i', (_, index, early) => {
+])('locks on %s are released early: %i', (_, index, early) => {
   const clock = new FakeClock()
   let released = 0
   const unlock = async () => {

@@ -50,7 +50,7 @@ end-volume`,
 }
 
 // Seen with a real client beside ours, once: each file that had been renamed was listed twice.
-it('lists a renamed file once while something is to be healed', async () => {
+it('lists a renamed file once while a heal is pending', async () => {
   const home = await mkdtemp(`${scratchParent()}/ashlar-over-copies-`)
   onTestFinished(() => rm(home, { recursive: true }))
   const first = await start(home)

@@ -13,7 +13,7 @@ describe('placements', () => {
     placements = new Placements(clock)
   })
 
-  test('a file is where it was seen last', () => {
+  test('a file is expected on the subvolume where it was last seen', () => {
     placements.note(gfidOf('a'), one)
     placements.note(gfidOf('b'), two)
     expect(placements.find(gfidOf('a'))).toBe(one)
@@ -38,7 +38,7 @@ describe('placements', () => {
     expect(placements.find(gfidOf('b'))).toBeUndefined()
   })
 
-  test('so many at most: the older half makes room', () => {
+  test('are bounded: the older half is evicted', () => {
     const SPAN = 50_000
     for (let i = 0; i < SPAN; i++) placements.note(gfidOf(`f${i}`), one)
     expect(placements.find(gfidOf('f0'))).toBe(one)

@@ -159,7 +159,7 @@ it('change nothing: a file whose old name stays', async () => {
   }
 })
 
-it('fail with both names on the file, where not even the new one can be taken back', async () => {
+it('fail with both names on the file when the new link cannot be rolled back', async () => {
   for (const target of (await movedFiles()).slice(0, 4)) {
     const third = BRICKS - target.data - target.hashed
     const source = await fileOn(third)
@@ -171,7 +171,7 @@ it('fail with both names on the file, where not even the new one can be taken ba
 })
 
 // Found with partitions that let requests pass and no answers: two files had the name then, or none.
-it('leave one file of the new name, also when they were done and not answered', async () => {
+it('leave one file with the new name when they ran but the reply was lost', async () => {
   for (const target of (await movedFiles()).slice(0, 4)) {
     const third = BRICKS - target.data - target.hashed
     for (const from of [target.hashed, third]) {
@@ -194,7 +194,7 @@ async function giveToTwo(target: { name: string; data: number; hashed: number })
   expect(errnoOf(await volume.rename(`/${source}`, `/${target.name}`))).toBe(Errno.ENOTCONN)
 }
 
-it('leave one file of the new name, also when they could not be taken back', async () => {
+it('leave one file with the new name when they could not be rolled back', async () => {
   for (const target of (await movedFiles()).slice(0, 4)) {
     await giveToTwo(target)
     expect(places(target.name).data).toHaveLength(2)
@@ -207,7 +207,7 @@ it('leave one file of the new name, also when they could not be taken back', asy
 })
 
 // Found by killing bricks: the file that the name had at first was listed beside the last one, for good.
-it('leave one file of the new name, also when a third gets it before that is settled', async () => {
+it('leave one file with the new name when a third file gets it before the repair', async () => {
   for (const target of (await movedFiles()).slice(0, 4)) {
     const later = await fileOn(BRICKS - target.data - target.hashed)
     await giveToTwo(target)
@@ -222,7 +222,7 @@ it('leave one file of the new name, also when a third gets it before that is set
 })
 
 // Found by killing bricks: the name was listed when the brick was back, and could be neither opened nor removed.
-it('leave a way to what the new name had, also when that is removed before it is settled', async () => {
+it('keep the target reachable when it is removed before the repair', async () => {
   for (const target of (await movedFiles()).slice(0, 4)) {
     await giveToTwo(target)
     // Mounts forget both names then.
@@ -237,7 +237,7 @@ it('leave a way to what the new name had, also when that is removed before it is
   }
 })
 
-it('lose nothing, where what the new name had was replaced and that was not answered', async () => {
+it('lose nothing when the target was replaced but the reply was lost', async () => {
   const [target, source] = [await fileOn(0), await fileOn(1)]
   mute.add('brick-0')
   expect(errnoOf(await volume.rename(`/${source}`, `/${target}`))).toBe(Errno.ENOTCONN)
@@ -248,7 +248,7 @@ it('lose nothing, where what the new name had was replaced and that was not answ
 
 // Found by killing bricks: both names led to the one file meanwhile, so the kernel took a second try for done.
 // The new name had its old file again when the brick was back.
-it('leave it open what the new name leads to, until the brick of that name is back', async () => {
+it('leave the new name unresolved until its hashed subvolume returns', async () => {
   const [target, source] = [await fileOn(0), await fileOn(1)]
   const { gfid } = await volume.stat(`/${target}`)
   refusing.add(`brick-0/${target}`)
@@ -266,7 +266,7 @@ it('leave it open what the new name leads to, until the brick of that name is ba
 
 // Found with partitions: too few copies had done it, and the file was under neither name afterwards.
 it.each([Errno.ENOTCONN, Errno.EIO])(
-  'leave a way to the file under its new name: %s',
+  'keep the file reachable under its new name: %s',
   async errno => {
     lost = errno
     for (let i = 0; i < 8; i++) {
@@ -279,7 +279,7 @@ it.each([Errno.ENOTCONN, Errno.EIO])(
   },
 )
 
-it('succeed, when a name has gone and only that was not answered', async () => {
+it('succeed when an entry was removed and only the reply was lost', async () => {
   for (const [i, target] of (await movedFiles()).slice(0, 4).entries()) {
     const third = BRICKS - target.data - target.hashed
     const source = await fileOn(third)
@@ -293,7 +293,7 @@ it('succeed, when a name has gone and only that was not answered', async () => {
 })
 
 // Found by stopping a brick for longer than the ping-timeout: listings showed the name, and nobody could open it.
-it('find a further name that was made and not answered', async () => {
+it('find a hard link that was created although its reply was lost', async () => {
   await volume.write('/file', 'data')
   const [at] = places('file').data
   muteLinks = true
@@ -311,7 +311,7 @@ it('find a further name that was made and not answered', async () => {
 // Found by stopping a brick for longer than the ping-timeout: a directory was under both names, some of its
 // files under neither; the name of one that it was to replace was an error for ever.
 it.each([false, true])(
-  'leave a directory with all that is in it, also when they were done and not answered; over another: %s',
+  'keep a directory and its entries when they ran but the reply was lost; over another: %s',
   async over => {
     const files = ['a', 'b', 'c', 'd', 'e', 'f']
     for (let by = 0; by < BRICKS; by++) {

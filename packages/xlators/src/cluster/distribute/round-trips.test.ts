@@ -253,7 +253,7 @@ describe('round trips', () => {
           ' > RENAME > RENAME | COMPOUND(INODELK ENTRYLK), COMPOUND(INODELK ENTRYLK)',
       ],
     }),
-  )('%s, to bricks that know compounds', async (name, ways) => {
+  )('%s, to bricks that support compounds', async (name, ways) => {
     await start()
     expect(await OPERATIONS[name]?.()).toEqual(ways)
   })

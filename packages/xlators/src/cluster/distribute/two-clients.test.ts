@@ -103,7 +103,7 @@ describe.each([
 ])('on %s', (_, foreign) => {
   beforeEach(() => start(foreign))
 
-  test('a file that has got the name of one that is removed goes as a whole', async () => {
+  test('a file that has replaced the one being removed is removed completely', async () => {
     for (const i of ROUNDS) {
       const known = await replaced(i)
       good(await mine.unlink(known))
@@ -112,7 +112,7 @@ describe.each([
     }
   })
 
-  test('a file known from a listing and removed since is not there, or another has its name', async () => {
+  test('a listed file that was removed since is missing, or another file has its name', async () => {
     const { inode: parent } = await mine.present('/d')
     for (const i of ROUNDS) {
       const path = `/d/l${i}`
@@ -126,7 +126,7 @@ describe.each([
     }
   })
 
-  test('a directory that is used while it is made has the layout that its maker gives it', async () => {
+  test('a directory that is used during its mkdir gets the layout of the creating client', async () => {
     /** As after a listing, which tells of it without a lookup of its name. */
     const use = async (path: string): Promise<void> => {
       const first = set.roots.findIndex(root => existsSync(root + path))
@@ -150,7 +150,7 @@ describe.each([
     }
   })
 
-  test('a directory whose client ended while it replaced another is whole, with all that is in it', async () => {
+  test('a directory whose client died while it replaced another keeps all its entries', async () => {
     for (const i of ROUNDS) {
       await mine.write(`/d/b${i}`, '')
       const hashed = set.roots.findIndex(root => existsSync(`${root}/d/b${i}`))
@@ -168,7 +168,7 @@ describe.each([
   })
 
   // Who had broken it off was gone, and the name still had its old directory on one more brick: EIO for ever.
-  test('nor does it matter how many bricks had replaced it', async () => {
+  test('an interrupted directory replacement is repaired however many bricks had completed it', async () => {
     for (const i of ROUNDS) {
       await mine.write(`/d/b${i}`, '')
       const hashed = set.roots.findIndex(root => existsSync(`${root}/d/b${i}`))
@@ -184,7 +184,7 @@ describe.each([
   })
 })
 
-test('a file that nothing leads to where its name hashes keeps the name from a directory', async () => {
+test('a file without a linkto file on its hashed subvolume blocks a directory of that name', async () => {
   await start(true)
   for (const i of ROUNDS) {
     await theirs.write(`/d/a${i}`, 'data')
@@ -217,7 +217,7 @@ test('a directory is listed whichever brick lacks it, unless all do', async () =
 })
 
 test.each([0, BRICKS - 1])(
-  'a directory that brick %i of GlusterFS takes for something else is listed and removed',
+  'a directory that GlusterFS brick %i mistakes for another inode is listed and removed',
   async index => {
     await start(true)
     for (const i of ROUNDS) await mine.write(`/d/${i}`, '')
@@ -231,7 +231,7 @@ test.each([0, BRICKS - 1])(
   },
 )
 
-test('a brick of GlusterFS is asked to remove the file that is locked for it, and no other', async () => {
+test('a GlusterFS brick is sent the removal of the locked file, and of no other', async () => {
   await start(true)
   const asked: boolean[] = []
   let locked: Loc | undefined
@@ -256,7 +256,7 @@ test('a brick of GlusterFS is asked to remove the file that is locked for it, an
 })
 
 test.each(['unlink', 'rename'] as const)(
-  'who has locked what a brick of GlusterFS takes the name for gets the name, and the %s goes on',
+  'the client that locked the inode which a GlusterFS brick has for the name gets the name, and the %s continues',
   async how => {
     await start(true)
     const after: Clock['after'] = (ms, action) =>
@@ -299,10 +299,10 @@ async function writeOn(index: number, path: string): Promise<void> {
   }
 }
 
-describe('on bricks that know what is meant', () => {
+describe('on bricks that verify the intended gfid', () => {
   beforeEach(() => start())
 
-  test('a file that has got the name of a directory is not renamed in its place', async () => {
+  test('a file that has taken the name of a directory is not renamed in its place', async () => {
     for (const i of ROUNDS) {
       good(await mine.mkdir(`/d/a${i}`))
       const known = await mine.present(`/d/a${i}`)
@@ -314,7 +314,7 @@ describe('on bricks that know what is meant', () => {
     }
   })
 
-  test('a directory made meanwhile is replaced when it is empty, else nothing changes', async () => {
+  test('a directory created meanwhile is replaced when it is empty, else nothing changes', async () => {
     for (const i of ROUNDS) {
       good(await mine.mkdir(`/d/a${i}`))
       const known = await mine.present(`/d/a${i}`)
@@ -329,7 +329,7 @@ describe('on bricks that know what is meant', () => {
     }
   })
 
-  test('a directory that lacks a copy has all of them when it has replaced another', async () => {
+  test('a directory that is missing on a subvolume exists on all after it has replaced another', async () => {
     for (const i of ROUNDS) {
       good(await mine.mkdir(`/d/a${i}`))
       good(await mine.mkdir(`/d/b${i}`))
@@ -345,7 +345,7 @@ describe('on bricks that know what is meant', () => {
     }
   })
 
-  test('linkto files that lead nowhere do not keep a directory from being removed', async () => {
+  test('stale linkto files do not prevent the removal of a directory', async () => {
     await mine.write('/d/f', 'data')
     for (const i of ROUNDS) good(await mine.link('/d/f', `/d/l${i}`))
     good(await mine.unlink('/d/f'))
@@ -361,7 +361,7 @@ describe('on bricks that know what is meant', () => {
     expect(copies('/d')).toBe(0)
   })
 
-  test('a name gets into a directory whose layout could not be made when it was looked up', async () => {
+  test('an entry is created in a directory whose layout could not be written at lookup', async () => {
     await set.mkdir('/d/new')
     const refuse = (refusing: boolean): void => {
       for (const index of set.roots.keys())
@@ -381,7 +381,7 @@ describe('on bricks that know what is meant', () => {
 
   // The other bricks gave it back its old name, and where that hashes it had the new one: no listing showed it.
   test.each([...Array(BRICKS).keys()])(
-    'a directory is found that brick %i has renamed without an answer, and whose client ended',
+    'a directory is found that brick %i renamed without a reply, and whose client died',
     async index => {
       for (const i of ROUNDS) {
         good(await mine.mkdir(`/d/a${i}`))
@@ -409,7 +409,7 @@ describe('on bricks that know what is meant', () => {
   )
 
   // The data had its further name already, and the new name still its old file: "File exists" for ever.
-  test('a file can be replaced whose client ended while it replaced another', async () => {
+  test('a file can be replaced whose client died while it replaced another', async () => {
     for (const i of ROUNDS) {
       await mine.write(`/d/b${i}`, 'old')
       const other = (set.roots.findIndex(root => existsSync(`${root}/d/b${i}`)) + 1) % BRICKS
@@ -426,7 +426,7 @@ describe('on bricks that know what is meant', () => {
   })
 
   // A brick was killed within mkdir(2): its copy got a gfid of its own, and the name was EIO for ever.
-  test('a copy that a brick had only just made when it was killed gets the directory’s gfid', async () => {
+  test('a directory that a brick had just created when it was killed gets the right gfid', async () => {
     for (const i of ROUNDS) {
       await mine.write(`/d/b${i}`, '')
       const hashed = set.roots.findIndex(root => existsSync(`${root}/d/b${i}`))
@@ -450,7 +450,7 @@ describe('on bricks that know what is meant', () => {
   })
 
   test.each([true, false])(
-    'a directory that no listing shows can be seen once it was in the way (has a gfid: %s)',
+    'an unlisted directory becomes visible after it has blocked an operation (has a gfid: %s)',
     async whole => {
       for (const i of ROUNDS) {
         // A mkdir that is broken off leaves one without a gfid.

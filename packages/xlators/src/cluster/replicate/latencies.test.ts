@@ -6,7 +6,7 @@ import { replicate } from './index.ts'
 import { Latencies } from './latencies.ts'
 
 describe('latencies', () => {
-  it('choose the first as long as nobody has answered', () => {
+  it('choose the first brick until one has replied', () => {
     const latencies = new Latencies(5)
     expect(latencies.quickest(allChildren(5))).toBe(0)
     expect(latencies.quickest(only(2) | only(4))).toBe(2)
@@ -15,7 +15,7 @@ describe('latencies', () => {
     expect(latencies.quickest(allChildren(4))).toBe(0)
   })
 
-  it('follow what is measured, and not one slow answer', () => {
+  it('follow the measurements, and not one slow reply', () => {
     const latencies = new Latencies(2)
     for (let i = 0; i < 20; i++) {
       latencies.note(0, 1)

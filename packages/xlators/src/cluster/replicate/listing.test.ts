@@ -39,7 +39,7 @@ async function sizes(): Promise<Record<string, number | undefined>> {
 }
 
 // Found under load: a file that a heal had made on a brick and not filled yet was read as empty.
-it('tells nothing of a copy that only others accuse', async () => {
+it('returns no attributes from a replica that only others blame', async () => {
   const gfid = await bricks.write('/healing', 'content', [0, 1])
   await bricks.write('/healing', '', [2], gfid)
   for (const index of [0, 1]) await bricks.blame(index, '/healing', 2, [1, 1, 0])
@@ -53,7 +53,7 @@ it('tells nothing of a copy that only others accuse', async () => {
 })
 
 // Found by simulation (seed 200964): files that had been made for good were missing in a listing.
-it('does not tell the names of an outdated copy while the brick that has them all is away', async () => {
+it('does not list a stale replica while the brick with all entries is down', async () => {
   await bricks.write('/file', 'content', [0, 1])
   await bricks.blame(0, '/', 2, [0, 0, 1])
   await bricks.blame(1, '/', 2, [0, 0, 1])
@@ -70,7 +70,7 @@ it('does not tell the names of an outdated copy while the brick that has them al
   expect((await list()).ok).toBe(true)
 })
 
-it('tells the names that an arbiter has while the data brick that has them all is away', async () => {
+it('lists the entries of an arbiter while the data brick with all entries is down', async () => {
   await bricks.stop()
   bricks = await BrickSet.start({ count: 3, layers: index => (index === 2 ? [arbiter] : []) })
   client = await bricks.join(replicate, { 'quorum-type': 'auto', 'arbiter-count': '1' })
@@ -81,7 +81,7 @@ it('tells the names that an arbiter has while the data brick that has them all i
 })
 
 // Found by a copy of a large directory: it ended with an error, and on four bricks without one.
-it('goes on from another brick when the one that lists is lost', async () => {
+it('continues on another brick when the listing brick disconnects', async () => {
   const names = Array.from({ length: 60 }, (_, i) => `file-${i}`)
   for (const name of names) await bricks.write(`/${name}`, '')
   const { volume } = client

@@ -66,7 +66,7 @@ it.each([
   after.unref()
 })
 
-it('nobody is blamed, and nothing is left behind', async () => {
+it('no brick is blamed, and nothing is left behind', async () => {
   const { volume } = old
   const before = await volume.open('/file')
   const command = LockCommand.SETLK

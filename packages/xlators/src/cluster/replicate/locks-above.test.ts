@@ -23,7 +23,7 @@ function lock({ volume }: SetGraph, fd: Fd, command: number, type: number = Lock
 
 describe('a file lock', () => {
   // Found with programs that count up a number under a lock while brick after brick is killed.
-  it('is had by who waited for it while one brick came back and another went', async () => {
+  it('is granted to a waiter while one brick returned and another went down', async () => {
     const held = await holder.volume.open('/file')
     const wanted = await other.volume.open('/file')
     await other.cut(2)
@@ -44,7 +44,7 @@ describe('a file lock', () => {
   })
 
   // Found the same way: who wanted the lock next waited until the file was closed.
-  it('is not had again with a brick that was away when it was returned', async () => {
+  it('is not reacquired on a brick that was down when it was released', async () => {
     const [held, wanted] = [await holder.volume.open('/file'), await other.volume.open('/file')]
     good(await lock(holder, held, LockCommand.SETLK))
     await holder.cut(1)
@@ -54,7 +54,7 @@ describe('a file lock', () => {
     for (const fd of [held, wanted]) fd.unref()
   })
 
-  it('is not had again when its file was closed meanwhile', async () => {
+  it('is not reacquired when its file was closed meanwhile', async () => {
     const [held, wanted] = [await holder.volume.open('/file'), await other.volume.open('/file')]
     const closed = await holder.volume.open('/file')
     good(await lock(holder, held, LockCommand.SETLK))
@@ -66,7 +66,7 @@ describe('a file lock', () => {
   })
 
   // Found with two copies: both mounts had it when the brick that had granted it was lost.
-  it('is had on a brick, too, that was away when it was taken', async () => {
+  it('is also acquired on a brick that was down when it was taken', async () => {
     await holder.cut(2)
     const held = await holder.volume.open('/file')
     good(await lock(holder, held, LockCommand.SETLK))
@@ -82,7 +82,7 @@ describe('a file lock', () => {
     for (const fd of [held, wanted]) fd.unref()
   })
 
-  it('is told of though the first brick was away when it was taken', async () => {
+  it('is reported although the first brick was down when it was taken', async () => {
     const held = await holder.volume.open('/file')
     const wanted = await other.volume.open('/file')
     await holder.cut(0)
@@ -97,7 +97,7 @@ describe('a file lock', () => {
   it.each([
     ['all copies were good', false],
     ['a copy was outdated', true],
-  ])('shows its new owner what the one before has written, where %s', async (_when, outdated) => {
+  ])('shows its new owner the writes of the previous one, where %s', async (_when, outdated) => {
     const reader = await bricks.join(replicate, { 'read-subvolume-index': '0' })
     const { volume } = reader
     if (outdated) for (const index of [0, 1]) await bricks.blame(index, '/file', 2, [1, 0, 0])

@@ -17,7 +17,7 @@ function logInto(lines: string[], area = ''): Log {
   return { ...silentLog, info: say, warning: say, child: name => logInto(lines, name) }
 }
 
-it('bricks that are lost and back, and what that does to the quorum', async () => {
+it('logs disconnected and reconnected bricks, and the effect on quorum', async () => {
   bricks = await BrickSet.start({ count: 3 })
   const lines: string[] = []
   const client = await bricks.join(replicate, { 'quorum-type': 'auto' }, { log: logInto(lines) })

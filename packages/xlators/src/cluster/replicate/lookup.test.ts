@@ -26,7 +26,7 @@ beforeEach(async () => {
 afterEach(() => bricks.stop())
 
 // Found by simulation: the brick that had missed the removal alone answered, and was believed.
-it('does not take the last copy of a removed file for a good one', async () => {
+it('does not take the last replica of a removed file for a good one', async () => {
   await bricks.write('/file', 'content')
   const { volume } = client
   const fd = await volume.open('/file')
@@ -41,7 +41,7 @@ it('does not take the last copy of a removed file for a good one', async () => {
 })
 
 // Found by simulation: as something was to be healed already, more blame was no news.
-it('leaves a copy of an open file that another client has blamed', async () => {
+it('stops reading an open file from a replica that another client has blamed', async () => {
   await bricks.write('/unhealed', 'text')
   await bricks.blame(1, '/unhealed', 2, [1, 0, 0])
   await bricks.write('/file', 'content')
@@ -61,7 +61,7 @@ it('leaves a copy of an open file that another client has blamed', async () => {
 })
 
 // Found by simulation: they were those of the data brick in reach, which had missed a chmod.
-it('tells the attributes that an arbiter alone has', async () => {
+it('returns the attributes that only an arbiter has', async () => {
   await bricks.write('/file', 'content')
   for (const index of [0, 2])
     good(await bricks.brick(index).setattr('/file', SetAttr.MODE, { mode: 0o600 }))
@@ -75,7 +75,7 @@ it('tells the attributes that an arbiter alone has', async () => {
 
 // Renames look with the directory locked whether their new name is taken: it was not, and there were two
 // files of that name then, on two sets.
-it('finds a name that one brick has missed and another took along, while its directory is locked', async () => {
+it('finds an entry that one brick missed and another has moved, while its directory is locked', async () => {
   await bricks.write('/file', 'content', [1, 2])
   for (const index of [1, 2]) await bricks.blame(index, '/', 0, [0, 0, 1], ['file'])
   const { volume } = client
@@ -87,7 +87,7 @@ it('finds a name that one brick has missed and another took along, while its dir
 })
 
 // Met with an arbiter, bricks killed in turn: such a file was read as empty, without an error.
-it('shows no file as empty whose data is on a brick that is away', async () => {
+it('shows no file as empty whose data is on a brick that is down', async () => {
   await bricks.write('/file', 'content')
   const outdated = bricks.brick(1)
   const loc = await outdated.loc('/file')
@@ -101,7 +101,7 @@ it('shows no file as empty whose data is on a brick that is away', async () => {
 })
 
 // Found by simulation: two bricks said that the name is another file's by now, and the third was believed.
-it('does not take a name for that of a file which most bricks have under it no more', async () => {
+it('does not resolve a name to a file that most bricks no longer have under it', async () => {
   await bricks.write('/file', 'content')
   for (const index of [0, 1]) await bricks.blame(index, '/', 2, [0, 0, 1], ['file'])
   await client.volume.inode('/file')
@@ -114,7 +114,7 @@ it('does not take a name for that of a file which most bricks have under it no m
 it.each([
   ['a moment ago', 1, 0],
   ['and stays so', 99, Errno.ENOTCONN],
-])('looks again when a name was on the arbiter alone %s', async (_when, misses, errno) => {
+])('repeats the lookup when an entry was only on the arbiter %s', async (_when, misses, errno) => {
   await bricks.write('/file', 'content')
   const other = await bricks.join(replicate, { 'quorum-type': 'auto', 'arbiter-count': '1' })
   await other.cut(0)
@@ -127,7 +127,7 @@ it.each([
   expect(errnoOf(await other.volume.lookup('/file'))).toBe(errno)
 })
 
-it('tells the size by those whose data is good, though other ones have the attributes', async () => {
+it('returns the size from the data sources, though other bricks are the metadata sources', async () => {
   await bricks.write('/file', 'short')
   for (const index of [1, 2]) {
     await bricks.overwrite(index, '/file', 'longer by now')
@@ -139,7 +139,7 @@ it('tells the size by those whose data is good, though other ones have the attri
   expect([stat.mode & 0o777, stat.size]).toEqual([0o600, 13])
 })
 
-it('tells the size of the longest copy when no one can be read', async () => {
+it('returns the size of the longest replica when none is readable', async () => {
   const other = await bricks.join(replicate, {
     'data-self-heal': 'off',
     'read-subvolume-index': '0',
@@ -151,7 +151,7 @@ it('tells the size of the longest copy when no one can be read', async () => {
 })
 
 // Found under load: programs were told ENOENT of files that only a brick that was away had.
-it('does not say that a name is not there when only outdated copies say so', async () => {
+it('does not report an entry as missing when only stale replicas lack it', async () => {
   await bricks.blame(2, '/', 1, [0, 0, 1])
   await client.cut(0)
   expect(errnoOf(await client.volume.lookup('/file'))).toBe(Errno.ENOENT)
@@ -165,7 +165,7 @@ it('does not say that a name is not there when only outdated copies say so', asy
 })
 
 // Found with outages one after the other: a removed file was read, from one of two outdated copies.
-it('does not say that a name is there when only an outdated copy says so', async () => {
+it('does not report an entry that only a stale replica has', async () => {
   await bricks.write('/removed', 'text', [0])
   await bricks.blame(0, '/', 2, [0, 0, 1])
   await bricks.blame(2, '/', 0, [0, 0, 1])
@@ -174,7 +174,7 @@ it('does not say that a name is there when only an outdated copy says so', async
 })
 
 // Found by simulation: they were read where the data was.
-it('reads extended attributes from a copy that has them, though another one has the data', async () => {
+it('reads extended attributes from a metadata source, though another brick is the data source', async () => {
   await bricks.write('/file', 'old')
   await bricks.overwrite(1, '/file', 'longer')
   for (const index of [0, 2]) {

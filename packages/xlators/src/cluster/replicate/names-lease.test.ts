@@ -40,7 +40,7 @@ async function lease(): Promise<string | undefined> {
 const granted = (): Promise<string> => until('a lease', MS_MAX, lease)
 const recalled = (): boolean => reader.volume.events.some(each => each.kind === 'names-recall')
 
-test('it is granted by all bricks together, and is the same until one of them breaks it', async () => {
+test('the lease is granted by all bricks together, and is unchanged until one of them breaks it', async () => {
   const first = await granted()
   expect(first.split(' ')).toHaveLength(3)
   expect(await lease()).toBe(first)
@@ -49,7 +49,7 @@ test('it is granted by all bricks together, and is the same until one of them br
   expect(await granted()).not.toBe(first)
 })
 
-test('it is none without one of the bricks, nor to who does not ask', async () => {
+test('no lease is granted while a brick is down, or without a request', async () => {
   await granted()
   const { volume } = reader
   const loc = await volume.loc('/d')
@@ -60,7 +60,7 @@ test('it is none without one of the bricks, nor to who does not ask', async () =
   expect(await lease()).toBeUndefined()
 })
 
-test('it is none once a name was made without one of the bricks', async () => {
+test('no lease is granted after a brick has missed a create', async () => {
   await granted()
   await maker.cut(0)
   await maker.volume.write('/d/new', 'text')
@@ -68,14 +68,14 @@ test('it is none once a name was made without one of the bricks', async () => {
   expect(await lease()).toBeUndefined()
 })
 
-test('it is broken by a name that is made without one of the bricks', async () => {
+test('the lease is broken by a create that a brick misses', async () => {
   await granted()
   await maker.cut(0)
   await maker.volume.write('/d/new', 'text')
   expect(recalled()).toBe(true)
 })
 
-test('it is broken before the maker of a name that a brick has missed is answered', async () => {
+test('the lease is broken before a create that a brick has missed is acknowledged', async () => {
   await granted()
   good(await maker.volume.lookup('/d'))
   let blames = 0

@@ -42,25 +42,28 @@ async function read(): Promise<string | number> {
 it.each([
   ['data', [1, 0, 0]],
   ['attributes', [0, 1, 0]],
-] as const)('shows the chosen copy of %s, and none any more', async (_kind, counters) => {
-  await split(counters)
-  expect(await read()).toBe(Errno.EIO)
-  for (const index of [1, 0, 1]) {
-    expect(await command('choice', bricks.childName(index))).toMatchObject({ ok: true })
-    expect(await read()).toBe(`copy of ${index}`)
-  }
-  expect(await command('choice', 'none')).toMatchObject({ ok: true })
-  expect(await read()).toBe(Errno.EIO)
-})
+] as const)(
+  'shows the chosen replica of %s, and none after the choice is cleared',
+  async (_kind, counters) => {
+    await split(counters)
+    expect(await read()).toBe(Errno.EIO)
+    for (const index of [1, 0, 1]) {
+      expect(await command('choice', bricks.childName(index))).toMatchObject({ ok: true })
+      expect(await read()).toBe(`copy of ${index}`)
+    }
+    expect(await command('choice', 'none')).toMatchObject({ ok: true })
+    expect(await read()).toBe(Errno.EIO)
+  },
+)
 
-it('shows it no longer than was said', async () => {
+it('drops the choice after its timeout', async () => {
   await split([1, 0, 0])
   expect(await command('choice-timeout', '0')).toMatchObject({ ok: true })
   expect(await command('choice', bricks.childName(0))).toMatchObject({ ok: true })
   await expect.poll(read).toBe(Errno.EIO)
 })
 
-it('makes the named copy that of all bricks', async () => {
+it('heals all bricks from the named replica', async () => {
   await split([1, 1, 0])
   expect(await command('choice', bricks.childName(0))).toMatchObject({ ok: true })
   expect(await command('heal-finalize', bricks.childName(1))).toMatchObject({ ok: true })
@@ -68,7 +71,7 @@ it('makes the named copy that of all bricks', async () => {
   expect(await bricks.contents('/file')).toEqual(['copy of 1', 'copy of 1'])
 })
 
-it('says what is wrong, and changes nothing', async () => {
+it('reports an invalid request, and changes nothing', async () => {
   expect(errnoOf(await command('choice', bricks.childName(0)))).toBe(Errno.EINVAL)
   expect(errnoOf(await command('heal-finalize', bricks.childName(0)))).toBe(Errno.EINVAL)
   await split([1, 0, 0])
@@ -85,7 +88,7 @@ it.each([
   ['data', 'mtime', [1, 0, 0], 1],
   ['attributes', 'mtime', [0, 1, 0], 1],
   ['both', 'size', [1, 1, 0], 0],
-] as const)('shows the copy that will win %s by %s', async (_kind, policy, counters, winner) => {
+] as const)('shows the replica that will win %s by %s', async (_kind, policy, counters, winner) => {
   await split(counters)
   await bricks.overwrite(0, '/file', 'a longer copy of 0')
   const mtimes = [5, 6]

@@ -30,14 +30,17 @@ async function statusOf(path: string): Promise<string | undefined> {
 it.each([
   ['data', [1, 0, 0], 'data-split-brain:yes    metadata-split-brain:no    Choices:'],
   ['metadata', [0, 1, 0], 'data-split-brain:no    metadata-split-brain:yes    Choices:'],
-] as const)('tells of a split-brain of %s, and between whom', async (_kind, counters, text) => {
-  await bricks.write('/file', 'content')
-  for (const index of [0, 1]) await bricks.blame(index, '/file', 1 - index, [...counters])
-  const names = [0, 1].map(index => bricks.childName(index))
-  expect(await statusOf('/file')).toBe(`${text}${names.join(',')}`)
-})
+] as const)(
+  'reports a split-brain of %s, and the bricks involved',
+  async (_kind, counters, text) => {
+    await bricks.write('/file', 'content')
+    for (const index of [0, 1]) await bricks.blame(index, '/file', 1 - index, [...counters])
+    const names = [0, 1].map(index => bricks.childName(index))
+    expect(await statusOf('/file')).toBe(`${text}${names.join(',')}`)
+  },
+)
 
-it('tells that there is none', async () => {
+it('reports that there is no split-brain', async () => {
   await bricks.write('/file', 'content')
   const text = 'The file is not under data or metadata split-brain'
   expect(await statusOf('/file')).toBe(text)
@@ -45,7 +48,7 @@ it('tells that there is none', async () => {
   expect(await statusOf('/file')).toBe(text)
 })
 
-it('does not know without bricks', async () => {
+it('cannot report a status while bricks are down', async () => {
   await bricks.write('/file', 'content')
   const inode = await client.volume.inode('/file')
   for (const index of [0, 1]) await client.cut(index)

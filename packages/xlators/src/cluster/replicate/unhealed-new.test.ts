@@ -35,7 +35,7 @@ async function read(path: string): Promise<string | Errno> {
 }
 
 // Found with bricks killed in turn: two of three were there, one with all of the file, and it could not be read.
-it.each(['/new', '/made/new'])('can be read from the one good copy: %s', async path => {
+it.each(['/new', '/made/new'])('can be read from the only good replica: %s', async path => {
   const { volume } = client
   await client.cut(1)
   good(await volume.mkdir('/made'))
@@ -48,7 +48,7 @@ it.each(['/new', '/made/new'])('can be read from the one good copy: %s', async p
   expect(fd).toBeUndefined()
 })
 
-it('what a brick has removed is not read from one that has missed that', async () => {
+it('a removed file is not read from a brick that missed the removal', async () => {
   const { volume } = client
   await client.cut(1)
   await volume.write('/file', 'content')

@@ -96,7 +96,7 @@ describe('a quorum', { timeout: 60_000 }, () => {
     ['3', 2, true],
     ['3', 3, false],
     ['1', 4, true],
-  ])('that is fixed at %s, of 5 bricks with %i away: %s', async (needed, away, enough) => {
+  ])('that is fixed at %s, of 5 bricks with %i down: %s', async (needed, away, enough) => {
     await start(5, { 'quorum-type': 'fixed', 'quorum-count': needed })
     await cut(...Array.from({ length: away }, (_, i) => i))
     expect(errnoOf(await client.volume.mkdir('/new'))).toBe(enough ? 0 : Errno.ENOTCONN)
@@ -110,7 +110,7 @@ describe('a quorum', { timeout: 60_000 }, () => {
     [4, 3, false],
     [5, 2, true],
     [5, 3, false],
-  ])('that nobody has spoken of, of %i bricks with %i away: %s', async (count, away, enough) => {
+  ])('that is not configured, of %i bricks with %i down: %s', async (count, away, enough) => {
     const { 'quorum-type': _, ...silent } = COMMON
     bricks = await BrickSet.start({ count })
     client = await bricks.join(replicate, silent)
@@ -118,7 +118,7 @@ describe('a quorum', { timeout: 60_000 }, () => {
     expect(errnoOf(await client.volume.mkdir('/new'))).toBe(enough ? 0 : Errno.ENOTCONN)
   })
 
-  it('that is lost in the midst of a write refuses it, and the next one heals', async () => {
+  it('that is lost during a write fails the write, and the next one heals', async () => {
     await start(5)
     await client.volume.write('/f', 'old')
     const fd = await client.volume.open('/f')
@@ -187,7 +187,7 @@ describe('an outage', { timeout: 120_000 }, () => {
 
   // Found by simulation: each of two bricks that had put the same directory aside kept it, because the
   // other one still had it.
-  it('in which two bricks miss a removal leaves nothing put aside', async () => {
+  it('in which two bricks miss a removal leaves nothing in the anonymous directory', async () => {
     await start(4)
     good(await client.volume.mkdir('/gone'))
     good(await client.volume.mkdir('/gone/too'))
@@ -212,7 +212,7 @@ function putAside(root: string): string[] {
 }
 
 describe('a file that has been removed while it is open', () => {
-  it('is not read from a brick that missed a write, though no index tells of it any more', async () => {
+  it('is not read from a brick that missed a write, though no index lists it any more', async () => {
     await start(3, { 'read-subvolume-index': '2', 'eager-lock': 'off' })
     const { volume } = client
     await volume.write('/other', 'other')

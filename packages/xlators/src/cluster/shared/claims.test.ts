@@ -20,7 +20,7 @@ function waiting<T>(claims: Claims<T>): {
 const turn = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
 
 describe('claims', () => {
-  it('of different names go side by side, of one name in turn', async () => {
+  it('of different names run in parallel, of one name sequentially', async () => {
     const claims = new Claims(namesConflict)
     const { had, ask } = waiting(claims)
     const first = await ask('a')

@@ -79,7 +79,7 @@ describe('debug/io-stats', () => {
     expect(stats().profile(false).interval.fops).toEqual([])
   })
 
-  it('counts nothing, and looks at no clock, unless it is told to', async () => {
+  it('counts nothing, and reads no clock, unless it is enabled', async () => {
     await volume.stop()
     await start('')
     const before = time

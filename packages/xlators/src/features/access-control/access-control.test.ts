@@ -109,7 +109,7 @@ end-volume`,
     }
   })
 
-  it('lets nobody through a directory that may not be searched', async () => {
+  it('denies every path through a directory without search permission', async () => {
     await volume.write('/mine/f', 'x')
     await volume.setattr('/mine', SetAttr.MODE, { mode: 0o700 })
     expect(await asked(1001, () => volume.lookup('/mine/f'))).toBe(Errno.EACCES)
@@ -148,7 +148,7 @@ end-volume`,
     expect(errnoOf(await open('/f', OpenFlag.RDONLY | OpenFlag.TRUNC))).toBe(Errno.EACCES)
   })
 
-  it('opens what exists only to who may, when it is asked to create it', async () => {
+  it('checks permissions when a create opens an existing file', async () => {
     good(await volume.mkdir('/tmp', 0o1777))
     good(await volume.setattr('/tmp', SetAttr.MODE, { mode: 0o1777 }))
     await volume.write('/tmp/f', 'secret', 0o600)
@@ -171,7 +171,7 @@ end-volume`,
     expect(await asked(1000, create('/missing', OpenFlag.RDWR))).toBe(Errno.EACCES)
   })
 
-  it('keeps what others have in sticky directories', async () => {
+  it('protects other users’ entries in sticky directories', async () => {
     good(await volume.mkdir('/tmp', 0o1777))
     good(await volume.setattr('/tmp', SetAttr.MODE, { mode: 0o1777 }))
     asUser(1000)
@@ -185,7 +185,7 @@ end-volume`,
     good(await volume.unlink('/tmp/h'))
   })
 
-  it('changes attributes for owners only, and owners for nobody', async () => {
+  it('lets only the owner change attributes, and no user change the owner', async () => {
     await volume.write('/f', 'x', 0o666)
     await volume.setattr('/f', SetAttr.UID | SetAttr.GID, { uid: 1000, gid: 1000 })
     const set = (valid: number, change: object) => () => volume.setattr('/f', valid, change)
@@ -235,7 +235,7 @@ end-volume`,
   })
 
   describe('access lists', () => {
-    it('give what mode bits do not, within the mask, from the moment they are set', async () => {
+    it('grant more than the mode bits, within the mask, as soon as they are set', async () => {
       await volume.write('/f', 'x', 0o600)
       expect(await asked(1001, () => open('/f', OpenFlag.RDONLY))).toBe(Errno.EACCES)
       good(await volume.setxattr('/f', { [ACL_ACCESS_KEY]: acl(1001, 6) }))
@@ -274,7 +274,7 @@ end-volume`,
       expect(await asked(1001, () => open('/f', OpenFlag.RDONLY))).toBe(0)
     })
 
-    it('are handed down by directories, and the umask is not asked then', async () => {
+    it('are inherited from directories, and the umask is then ignored', async () => {
       good(await volume.mkdir('/d'))
       good(await volume.setxattr('/d', { [ACL_DEFAULT_KEY]: acl(1001, 6) }))
       const { reply, fd } = await volume.create('/d/f', { mode: 0o666, umask: 0o077 })
@@ -294,7 +294,7 @@ end-volume`,
     })
   })
 
-  it('takes the umask off what is new', async () => {
+  it('applies the umask to new inodes', async () => {
     const made = async (umask: number, path: string) => {
       const { reply, fd } = await volume.create(path, { mode: 0o666, umask })
       good(reply)
@@ -310,7 +310,7 @@ end-volume`,
     expect(mode('/d')).toBe('750')
   })
 
-  it('asks the brick once for a directory, not for every file that is made', async () => {
+  it('queries the brick once for a directory, not for every created file', async () => {
     const link = linkOf(volume.graph.xlator('l'))
     const calls = () =>
       ['stat', 'lookup', 'getxattr'].reduce(
@@ -332,8 +332,8 @@ end-volume`,
     for (const name of ['d', 'e', 'f']) expect(await make(name)).toBe(0)
   })
 
-  describe('a directory that is known already', () => {
-    it('refuses again and again what a change of mode has forbidden', async () => {
+  describe('a cached directory', () => {
+    it('keeps denying access that a chmod has removed', async () => {
       const flags = OpenFlag.RDWR | OpenFlag.CREAT | OpenFlag.EXCL
       asUser(1000)
       for (const path of ['/mine/d', '/mine/d/e']) good(await volume.mkdir(path))
@@ -353,7 +353,7 @@ end-volume`,
       for (let i = 0; i < 2; i++) expect(errnoOf(await volume.lookup('/mine/f'))).toBe(Errno.EACCES)
     })
 
-    it('keeps what others have from the moment it is sticky', async () => {
+    it('protects other users’ entries as soon as it is sticky', async () => {
       for (const path of ['/mine/d', '/mine/e']) good(await volume.mkdir(path))
       good(await volume.setattr('/mine', SetAttr.MODE, { mode: 0o777 }))
       expect(await asked(1001, () => volume.rmdir('/mine/d'))).toBe(0)
@@ -363,7 +363,7 @@ end-volume`,
       expect(await asked(1000, remove)).toBe(0)
     })
 
-    it('has the umask taken off only while it hands no list down', async () => {
+    it('applies the umask only while it has no default ACL', async () => {
       const made = async (name: string) => {
         const loc = await volume.entry(`/mine/${name}`)
         const args = { loc, mode: 0o777, umask: 0o077, xdata: volume.fresh() }
@@ -379,7 +379,7 @@ end-volume`,
     })
   })
 
-  it('answers access(2)', async () => {
+  it('implements access(2)', async () => {
     await volume.write('/f', 'x', 0o640)
     await volume.setattr('/f', SetAttr.UID, { uid: 1000 })
     const loc = inodeLoc((await volume.loc('/f')).inode)

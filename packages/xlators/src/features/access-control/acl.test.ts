@@ -59,7 +59,7 @@ describe('acl', () => {
     Buffer.from([1, 0, 0, 0]),
     Buffer.from([2, 0, 0, 0, 1]),
     Buffer.from([2, 0, 0, 0, 3, 0, 7, 0, 0, 0, 0, 0]),
-  ])('takes no garbage: %j', value => {
+  ])('rejects garbage: %j', value => {
     expect(parseAcl(value)).toBeUndefined()
   })
 })
@@ -70,7 +70,7 @@ describe('acl as text', () => {
     expect(printAclText(aclOfMode(0o100754))).toBe('u::rwx,g::r-x,o::r--')
   })
 
-  it('is read back, long words and any order, too', () => {
+  it('is parsed with long tags and in any order, too', () => {
     expect(parseAclText(printAclText(acl))).toEqual(acl)
     expect(
       parseAclText('other::---\nmask::r-x\ngroup:2001:rwx,user:1001:rw-,g::r--,user::rwx\n'),

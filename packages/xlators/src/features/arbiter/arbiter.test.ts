@@ -33,7 +33,7 @@ afterEach(async () => {
   await rm(root, { recursive: true })
 })
 
-it('takes data and keeps none of it', async () => {
+it('acknowledges writes and stores no data', async () => {
   const { reply, fd } = await volume.create('/f')
   good(reply)
   const { top, ctx } = volume

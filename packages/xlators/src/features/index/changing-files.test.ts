@@ -112,14 +112,14 @@ it('lists a file while it is changed, and writes no counter', async () => {
   expect(await dirty()).toEqual([0, 0])
 })
 
-it('raises the counter when the lock is given back without a word', async () => {
+it('raises the counter when the lock is released without a post-op', async () => {
   good(await lock(LockType.WRLCK, LOCK_CHANGES))
   good(await lock(LockType.UNLCK))
   expect(await dirty()).toEqual([1, 1])
   expect(listed()).toHaveLength(1)
 })
 
-it('raises the counter when the client is lost', async () => {
+it('raises the counter when the client disconnects', async () => {
   good(await lock(LockType.WRLCK, LOCK_CHANGES))
   volume.graph.clientGone('another')
   expect(await dirty()).toEqual([1, 0])
@@ -128,7 +128,7 @@ it('raises the counter when the client is lost', async () => {
 })
 
 // The next sweep found no counter and crossed the file off, whose copies may differ.
-it('keeps a file on the list whose counter the disk has not taken, and raises it later', async () => {
+it('keeps a file in the index whose counter could not be written, and raises it later', async () => {
   good(await lock(LockType.WRLCK, LOCK_CHANGES))
   vi.spyOn(trustedSpace, 'set').mockReturnValue(-Errno.EIO)
   vi.spyOn(UserSpace.prototype, 'set').mockReturnValue(-Errno.EIO)
@@ -142,7 +142,7 @@ it('keeps a file on the list whose counter the disk has not taken, and raises it
   expect(listed()).toEqual([])
 })
 
-it('raises the counter when a brick that was killed is back', async () => {
+it('raises the counter when a killed brick restarts', async () => {
   good(await lock(LockType.WRLCK, LOCK_CHANGES))
   await volume.stop()
   await start()
@@ -152,7 +152,7 @@ it('raises the counter when a brick that was killed is back', async () => {
   expect(await dirty()).toEqual([1, 1])
 })
 
-it('raises the counter of data when a brick is back that has one of attributes', async () => {
+it('raises the data counter when a brick restarts with a metadata counter set', async () => {
   const attributes = Dict.from({ [DIRTY]: encodeCounters([0, 1, 0]) })
   const args = { loc: await volume.loc('/f'), op: Xattrop.ADD_ARRAY, dict: attributes }
   good(await volume.top.xattrop(volume.ctx, args))
@@ -162,7 +162,7 @@ it('raises the counter of data when a brick is back that has one of attributes',
   expect(await dirty()).toEqual([1, 1])
 })
 
-it('tells who has the lock next of one change, not of two', async () => {
+it('reports one change to the next lock holder, not two', async () => {
   good(await lock(LockType.WRLCK, LOCK_CHANGES))
   const loc = await volume.loc('/f')
   const flock = { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid: 1, lkOwner: 'healer' }
@@ -181,7 +181,7 @@ it('tells who has the lock next of one change, not of two', async () => {
   expect(await dirty()).toEqual([1, 1])
 })
 
-it('raises the counter with the lock when the list takes no more names', async () => {
+it('raises the counter with the lock when the index accepts no more entries', async () => {
   const list = `${root}/.glusterfs/indices/dirty`
   await rm(list, { recursive: true })
   writeFileSync(list, '')
@@ -194,7 +194,7 @@ it('raises the counter with the lock when the list takes no more names', async (
   expect(await dirty()).toEqual([1, 1])
 })
 
-it('gives no lock when neither the list nor the counter takes the change', async () => {
+it('grants no lock when neither the index nor the counter can record the change', async () => {
   const changing = new ChangingFiles(
     {
       inodes: volume.graph.inodes,
@@ -229,7 +229,7 @@ it('is not misled by a lock that was refused, or by the release of another one',
   expect(await dirty()).toEqual([1, 0])
 })
 
-it('keeps a file on the list that is dirty by its counter, or is changed, or both', async () => {
+it('keeps a file in the index that has a dirty counter, is being changed, or both', async () => {
   good(await lock(LockType.WRLCK, LOCK_CHANGES))
   await count(1)
   await count(-1)
@@ -273,7 +273,7 @@ it('shows healers no file that is dirty for its lock alone', async () => {
   expect(await shown()).toEqual([1, 1])
 })
 
-it('lets no healer take a file off the list that is being changed', async () => {
+it('lets no healer remove a file from the index while it is being changed', async () => {
   good(await lock(LockType.WRLCK, LOCK_CHANGES))
   const { inodes } = volume.graph
   const loc = entryLoc(await healersList(), listed()[0] as string, inodes.create())
@@ -305,7 +305,7 @@ async function differingNames(): Promise<number> {
   return decodeCounters(reply.xdata?.getBytes(DIRTY))[2]
 }
 
-it('raises the counter of a directory when a client is lost that was changing its names', async () => {
+it('raises the counter of a directory when a client disconnects while changing its entries', async () => {
   await changeName(EntrylkCommand.LOCK, 'one')
   await changeName(EntrylkCommand.UNLOCK, 'one')
   volume.graph.clientGone('writer')
@@ -316,7 +316,7 @@ it('raises the counter of a directory when a client is lost that was changing it
   expect(await differingNames()).toBe(1)
 })
 
-it('takes locks of clients of GlusterFS for changes, and those of healers and distribute not', async () => {
+it('treats locks of GlusterFS clients as changes, but not those of healers and distribute', async () => {
   await lockName(EntrylkCommand.LOCK, 'one', { pid: -6 })
   await lockName(EntrylkCommand.LOCK, 'two', { domain: 'dht.entry.sync' })
   volume.graph.clientGone('writer')
@@ -326,7 +326,7 @@ it('takes locks of clients of GlusterFS for changes, and those of healers and di
   expect(await differingNames()).toBe(1)
 })
 
-it('raises it when the brick is killed while names are changed, and not when it is stopped', async () => {
+it('raises the counter when the brick is killed during entry changes, but not when it is stopped', async () => {
   await changeName(EntrylkCommand.LOCK, 'one')
   await changeName(EntrylkCommand.UNLOCK, 'one')
   await volume.stop()
@@ -366,7 +366,7 @@ async function reboot(): Promise<void> {
   await start()
 }
 
-it('raises it when the machine was started anew since names were changed', async () => {
+it('raises the counter when the machine has rebooted since entries were changed', async () => {
   await changeName(EntrylkCommand.LOCK, 'one')
   await changeName(EntrylkCommand.UNLOCK, 'one')
   await reboot()
@@ -383,7 +383,7 @@ async function restart(): Promise<void> {
   await start()
 }
 
-it('says that the machine went down while a file was written, until that is healed', async () => {
+it('reports a power loss during a write until the file is healed', async () => {
   good(await lock(LockType.WRLCK, LOCK_CHANGES))
   await restart()
   expect(await isTorn()).toBe(false)
@@ -400,7 +400,7 @@ it('says that the machine went down while a file was written, until that is heal
   expect(await isTorn()).toBe(false)
 })
 
-it('forgets that of a file that a healer has found to be gone', async () => {
+it('drops the power loss record of a file that a healer has found deleted', async () => {
   const name = randomUUID()
   writeFileSync(`${root}/.glusterfs/indices/dirty/${name}`, '')
   await reboot()

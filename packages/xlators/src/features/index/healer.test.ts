@@ -82,7 +82,7 @@ async function namesIn(directory: Inode): Promise<string[]> {
   return names.toSorted()
 }
 
-it('finds what waits to be healed, and crosses it off', async () => {
+it('finds pending heals, and removes them from the index', async () => {
   const files = [await volume.write('/a', '1'), await volume.write('/b', '2')]
   for (const path of ['/a', '/b']) await count(path, 1)
   const pending = await view('glusterfs.xattrop_index_gfid')
@@ -101,7 +101,7 @@ it('finds what waits to be healed, and crosses it off', async () => {
   expect(errnoOf(again)).toBe(Errno.ENOENT)
 })
 
-it('finds the names of a directory that differ', async () => {
+it('finds the entries of a directory that differ', async () => {
   good(await volume.mkdir('/d'))
   const { gfid } = await volume.stat('/d')
   for (const name of ['x', 'ünï'])

@@ -115,14 +115,14 @@ async function namesIn(gfid: Gfid, size = 4096, xdata?: Dict) {
 }
 
 describe('features/index', () => {
-  it('makes its directories as GlusterFS does', () => {
+  it('creates its directories as GlusterFS does', () => {
     for (const kind of ['.', 'xattrop', 'dirty', 'entry-changes']) {
       const stat = statSync(indices(kind))
       if (process.getuid?.() === 0) expect(stat.mode).toBe(0o040600)
     }
   })
 
-  it('notes a file while its counters are not zero, as a link to an empty base file', async () => {
+  it('indexes a file while its counters are not zero, as a link to an empty base file', async () => {
     const { gfid } = await volume.write('/f', 'data')
     const name = gfidText(gfid)
     await count('/f', { [PENDING]: counters(1) })
@@ -138,7 +138,7 @@ describe('features/index', () => {
     expect(entries('dirty')).toEqual([])
   })
 
-  it('names its base files alike in all directories, as recorded bricks do', async () => {
+  it('names its base files identically in all directories, as recorded bricks do', async () => {
     await volume.write('/f', 'data')
     const xdata = new Dict().setString('glusterfs.xattrop-entry-create', 'x')
     await count('/', { [PENDING]: counters(1), [DIRTY]: counters(1) }, xdata)
@@ -186,7 +186,7 @@ describe('features/index', () => {
     expect(entries('xattrop')).toEqual([gfidText(ROOT_GFID)])
   })
 
-  it('follows only the counters that it is told of', async () => {
+  it('tracks only the configured counters', async () => {
     await volume.write('/f', 'data')
     await count('/f', { 'trusted.afr.other-client-0': counters(1) })
     expect(entries('xattrop')).toEqual([])
@@ -214,7 +214,7 @@ describe('features/index', () => {
     expect(entries('xattrop')).toEqual([])
   })
 
-  it('says in a lookup and an fstat whether any heal is pending', async () => {
+  it('reports in a lookup and an fstat whether any heal is pending', async () => {
     const asked = new Dict().setString('link-count', 'glusterfs.xattrop_index_count')
     const answer = async () => good(await volume.lookup('/', asked)).xdata?.getNumber('link-count')
     await volume.write('/f', 'data')
@@ -262,7 +262,7 @@ describe('features/index', () => {
   })
 
   describe('as a healer reads it', () => {
-    it('lists what is noted, with types when they are asked for, in pieces', async () => {
+    it('lists the index in pieces, with types on request', async () => {
       const gfids = new Map<string, number>()
       good(await volume.mkdir('/d'))
       gfids.set(gfidText((await volume.stat('/d')).gfid), 4)
@@ -278,7 +278,7 @@ describe('features/index', () => {
       expect(new Map(typed.map(entry => [entry.name, entry.type]))).toEqual(gfids)
     })
 
-    it('removes an entry by name, and notes the file again when it must', async () => {
+    it('removes an entry by name, and indexes the file again when needed', async () => {
       const { gfid } = await volume.write('/f', 'data')
       await count('/f', { [PENDING]: counters(1) })
       const view = await viewOf('glusterfs.xattrop_index_gfid')
@@ -316,7 +316,7 @@ describe('features/index', () => {
       expect(entries('xattrop')).toEqual([gfidText(gfid)])
     })
 
-    it('lets nobody out of its directories', async () => {
+    it('allows no escape from its directories', async () => {
       const view = await viewOf('glusterfs.xattrop_index_gfid')
       for (const name of ['..', '../dirty', '.', '', 'a/b', '../../../f']) {
         const loc = { ...below(view, 'x'), name }
@@ -328,11 +328,11 @@ describe('features/index', () => {
   const create = (name: string) => new Dict().setString('glusterfs.xattrop-entry-create', name)
   const remove = (name: string) => new Dict().setString('glusterfs.xattrop-entry-delete', name)
 
-  describe('of what is gone', () => {
+  describe('for deleted inodes', () => {
     const both = { [PENDING]: counters(1), [DIRTY]: counters(1) }
     const noted = () => [...entries('xattrop'), ...entries('dirty')]
 
-    it('nothing is noted once the last name of a file is unlinked', async () => {
+    it('nothing is indexed once the last hard link of a file is removed', async () => {
       const name = gfidText((await volume.write('/f', 'data')).gfid)
       good(await volume.link('/f', '/g'))
       await count('/f', both)
@@ -344,7 +344,7 @@ describe('features/index', () => {
       expect(good(counted).dict.getNumber('glusterfs.xattrop_dirty_count')).toBe(0)
     })
 
-    it('nothing is noted once another file has its name', async () => {
+    it('nothing is indexed once another file has its name', async () => {
       await volume.write('/f', 'data')
       const other = gfidText((await volume.write('/other', 'data')).gfid)
       await count('/f', both)
@@ -353,7 +353,7 @@ describe('features/index', () => {
       expect(noted()).toEqual([other])
     })
 
-    it('nothing is told of that to who did not ask', async () => {
+    it('the deletion is reported only on request', async () => {
       await volume.write('/f', 'data')
       const asked = new Dict().setInt('get-link-count', 1)
       const reply = good(await volume.unlink('/f', asked))
@@ -361,7 +361,7 @@ describe('features/index', () => {
       expect(asked.size).toBe(1)
     })
 
-    it('an open file is noted until it is closed', async () => {
+    it('an open file is indexed until it is closed', async () => {
       const { fd } = await volume.create('/f')
       const dict = Dict.from(both)
       good(await volume.unlink('/f'))
@@ -372,7 +372,7 @@ describe('features/index', () => {
       await until('nothing is noted', NOTED_MS, () => noted().length === 0)
     })
 
-    it('a file that a heal has made again meanwhile stays noted', async () => {
+    it('a file that a heal has recreated meanwhile stays indexed', async () => {
       const { fd } = await volume.create('/f')
       const { gfid } = fd.inode
       good(await volume.unlink('/f'))
@@ -386,7 +386,7 @@ describe('features/index', () => {
       expect(entries('xattrop')).toEqual([gfidText(gfid)])
     })
 
-    it('names of a directory go with it, those of others stay', async () => {
+    it('the granular entries of a directory are removed with it, and others stay', async () => {
       for (const path of ['/d', '/e']) {
         good(await volume.mkdir(path))
         await count(path, { [PENDING]: counters(0, 0, 1) }, create('a'))
@@ -403,7 +403,7 @@ describe('features/index', () => {
       expect(entries('xattrop')).toEqual([])
     })
 
-    it('who is blamed for a directory is for its name, once that is removed', async () => {
+    it('the blame for a removed directory passes to its entry in the parent', async () => {
       for (const path of ['/d', '/d/in', '/d/in/e']) good(await volume.mkdir(path))
       await count('/d/in/e', { [PENDING]: counters(0, 0, 3) }, create('a'))
       good(await volume.rmdir('/d/in/e'))
@@ -418,7 +418,7 @@ describe('features/index', () => {
       expect(noted()).toEqual([])
     })
 
-    it('names stay while the directory does', async () => {
+    it('granular entries stay while the directory exists', async () => {
       good(await volume.mkdir('/d'))
       await volume.write('/d/f', 'data')
       await count('/d', { [PENDING]: counters(0, 0, 1) }, create('a'))
@@ -439,8 +439,8 @@ describe('features/index', () => {
     })
   })
 
-  describe('names that differ in a directory', () => {
-    it('come before the counter and go after it', async () => {
+  describe('granular entries', () => {
+    it('are added before the counter and removed after it', async () => {
       good(await volume.mkdir('/d'))
       const directory = `${indices('entry-changes')}/${gfidText((await volume.stat('/d')).gfid)}`
       await count('/d', { [PENDING]: counters(0, 0, 1) }, create('new file'))
@@ -462,7 +462,7 @@ describe('features/index', () => {
       expect(existsSync(directory)).toBe(false)
     })
 
-    it('go all at once when the directory is healed', async () => {
+    it('are all removed when the directory is healed', async () => {
       good(await volume.mkdir('/d'))
       const directory = `${indices('entry-changes')}/${gfidText((await volume.stat('/d')).gfid)}`
       await count('/d', { [PENDING]: counters(0, 0, 1) }, create('a'))
@@ -477,7 +477,7 @@ describe('features/index', () => {
     })
 
     it.each(['..', '.', '', '../../../../escaped', 'a/b'])(
-      'are names and nothing else: %j',
+      'must be plain names: %j',
       async name => {
         good(await volume.mkdir('/d'))
         await count('/d', { [PENDING]: counters(0, 0, 1) }, create(name))
@@ -488,7 +488,7 @@ describe('features/index', () => {
     )
   })
 
-  it('does nothing on a volume that keeps one copy', async () => {
+  it('does nothing on a volume without replicas', async () => {
     await volume.stop()
     await start('')
     await volume.write('/f', 'data')
@@ -497,7 +497,7 @@ describe('features/index', () => {
     expect(entries('dirty')).toEqual([])
   })
 
-  it('starts to follow when the volume is told to keep copies', async () => {
+  it('starts tracking when the volume gets replicas', async () => {
     await volume.stop()
     await start('')
     const { gfid } = await volume.write('/f', 'data')

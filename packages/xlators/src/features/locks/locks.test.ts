@@ -121,7 +121,7 @@ describe('removals', () => {
 })
 
 describe('inodelks', () => {
-  it('of readers go together, a writer waits for all of them', async () => {
+  it('of readers are shared, and a writer waits for all of them', async () => {
     good(await inodelk(by('a'), LockType.RDLCK))
     good(await inodelk(by('b'), LockType.RDLCK))
     expect(errnoOf(await inodelk(by('c'), LockType.WRLCK))).toBe(Errno.EAGAIN)
@@ -132,7 +132,7 @@ describe('inodelks', () => {
     good(await waiting)
   })
 
-  it('are granted in the order in which they were asked for', async () => {
+  it('are granted in request order', async () => {
     good(await inodelk(by('a'), LockType.RDLCK))
     const writer = inodelk(by('b'), LockType.WRLCK, { wait: true })
     // A reader would fit beside the first, but the writer was here before it.
@@ -152,7 +152,7 @@ describe('inodelks', () => {
     good(await inodelk(by('a'), LockType.UNLCK, { len: 10n }))
   })
 
-  it('go with their client, and what it waits for is refused', async () => {
+  it('are released when their client disconnects, and its waiting requests fail', async () => {
     good(await inodelk(by('a', 'c1'), LockType.WRLCK))
     const gone = inodelk(by('b', 'c2'), LockType.WRLCK, { wait: true })
     const next = inodelk(by('c', 'c3'), LockType.WRLCK, { wait: true })
@@ -177,7 +177,7 @@ describe('entrylks', () => {
   })
 
   // A rename has one name and waits for another one; a heal waits for the directory meanwhile.
-  it('are granted to who has one already before who waits for that', async () => {
+  it('are granted to an existing holder before a client that waits for it', async () => {
     good(await entrylk(by('rename'), EntrylkCommand.LOCK, 'a'))
     good(await entrylk(by('other'), EntrylkCommand.LOCK, 'b'))
     const heal = entrylk(by('heal'), EntrylkCommand.LOCK, undefined)
@@ -196,7 +196,7 @@ describe('holders', () => {
       event.kind === 'inodelk-contention' ? [event.client ?? ''] : [],
     )
 
-  it('are told that somebody waits, once for each lock that they have', async () => {
+  it('are notified of contention, once for each lock that they hold', async () => {
     good(await inodelk(by('a', 'c1'), LockType.WRLCK))
     const second = inodelk(by('b', 'c2'), LockType.WRLCK, { wait: true })
     const third = inodelk(by('c', 'c3'), LockType.WRLCK, { wait: true })
@@ -216,7 +216,7 @@ describe('holders', () => {
     good(await last)
   })
 
-  it('are told that a removal waits, whenever they have got the lock', async () => {
+  it('are notified of a waiting removal, whenever they got the lock', async () => {
     good(await inodelk(by('a', 'c1'), LockType.WRLCK))
     const second = inodelk(by('b', 'c2'), LockType.WRLCK, { wait: true })
     const loc = entryLoc(volume.graph.inodes.root, 'f', volume.graph.inodes.create())
@@ -230,7 +230,7 @@ describe('holders', () => {
 })
 
 describe('a statedump', () => {
-  it('tells every lock: kind, domain, state, range or name, and who has it', async () => {
+  it('lists every lock: kind, domain, state, range or name, and holder', async () => {
     good(await inodelk(by('\x01\xff'), LockType.RDLCK, { start: 3n, len: 4n }))
     const waiting = inodelk(by('b', 'c2'), LockType.WRLCK, { wait: true })
     good(await posixlk(by('a'), LockType.WRLCK))
@@ -261,7 +261,7 @@ describe('a statedump', () => {
 })
 
 // What GlusterFS's FUSE bridge asks when a process that waits for a lock gets a signal.
-it('a waiting fcntl lock is called off by the process that asked for it, and no other', async () => {
+it('a waiting fcntl lock is cancelled by the process that requested it, and no other', async () => {
   good(await posixlk(by('a'), LockType.WRLCK))
   const waiting = { ...by('b', 'c2'), pid: 100 }
   const flock = { type: LockType.WRLCK, whence: 0, start: 10n, len: 5n, pid: 99, lkOwner: 'b' }
@@ -290,7 +290,7 @@ it('only root can clear locks', async () => {
 })
 
 // Clients of GlusterFS tell of a close when the process may have opened the file again, and wait for a lock.
-it('a waiting fcntl lock is not called off when its process closes the file elsewhere', async () => {
+it('a waiting fcntl lock is not cancelled when its process closes the file elsewhere', async () => {
   good(await posixlk(by('a'), LockType.WRLCK))
   const waiting = posixlk(by('b'), LockType.WRLCK, true)
   const other = await volume.open('/f', OpenFlag.RDWR)
@@ -302,7 +302,7 @@ it('a waiting fcntl lock is not called off when its process closes the file else
 })
 
 // Without it GlusterFS's clients never open a file again on a brick that was away when they opened it.
-it('who asks for locks gets back what else he sent', async () => {
+it('a lock query also returns the other xdata of the request', async () => {
   const xdata = new Dict().setInt('fd-reopen-status', -1)
   const flock = { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid: 7, lkOwner: 'a' }
   const question = { fd, command: LockCommand.GETLK, flock, xdata }
@@ -369,7 +369,7 @@ describe('locks that move to the next connection of their client', () => {
     expect(dump()).toEqual({ 'locked-inodes': 0 })
   })
 
-  it('go without what waits, for clients of ours', async () => {
+  it('move without their waiters, for Ashlar clients', async () => {
     const flock = { type: LockType.WRLCK, whence: 0, start: 50n, len: 5n, pid: 7, lkOwner: 'a' }
     good(await volume.top.lk(by('a'), { fd, command: LockCommand.SETLK, flock }))
     const other = by('b', 'c2')
@@ -392,7 +392,7 @@ describe('locks that move to the next connection of their client', () => {
     expect(dump()).toEqual({ 'locked-inodes': 0 })
   })
 
-  it('are not claimed by what cannot be read', async () => {
+  it('are not claimed by a malformed request', async () => {
     good(await posixlk(by('a'), LockType.WRLCK))
     expect(errnoOf(await claim(Buffer.from('garbage')))).toBe(Errno.EINVAL)
     expect(errnoOf(await claim(new Dict().setInt(LOCK_INFO, 5)))).toBe(Errno.EINVAL)
@@ -402,7 +402,7 @@ describe('locks that move to the next connection of their client', () => {
   })
 })
 
-it('are refused when there are too many on one inode, and granted again when some have gone', async () => {
+it('are rejected when there are too many on one inode, and granted again after some are released', async () => {
   const far = (start: number) => ({ start: BigInt(start * 2), len: 1n })
   const taken = await Promise.all(
     Array.from({ length: LOCKS_MAX }, (_, i) => inodelk(by('a'), LockType.WRLCK, far(i))),
@@ -431,7 +431,7 @@ it('are refused with names that are too long, and in too many domains of one ino
   good(await inodelk(by('a'), LockType.WRLCK, { domain: 'another' }))
 })
 
-describe('a client that has as many as one may have', () => {
+describe('a client at its lock limit', () => {
   const gfidAt = (i: number): Gfid =>
     `made up here${String.fromCharCode(i >> 8, i & 255)}  ` as Gfid
   const lockAll = async (kind: 'inodelk' | 'entrylk', count: number): Promise<number> => {
@@ -455,7 +455,7 @@ describe('a client that has as many as one may have', () => {
     return granted
   }
 
-  it('is refused more, on whatever, until it gives some back; others are not', async () => {
+  it('gets no more locks on any inode until it releases some; other clients do', async () => {
     expect(await lockAll('inodelk', CLIENT_LOCKS_MAX - 2)).toBe(CLIENT_LOCKS_MAX - 2)
     good(await posixlk(by('a'), LockType.WRLCK))
     const waiting = posixlk(by('b'), LockType.WRLCK, true)
@@ -472,7 +472,7 @@ describe('a client that has as many as one may have', () => {
     expect(await lockAll('entrylk', 2)).toBe(2)
   })
 
-  it('is not taken for one that has, whatever has become of its locks', async () => {
+  it('is no longer at the limit, however its locks were released', async () => {
     // Granted, waited for, merged, split, handed on, dropped with the file: none is left over.
     const clients = new ClientLocks()
     const changed = vi.spyOn(clients, 'change')

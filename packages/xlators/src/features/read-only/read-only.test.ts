@@ -35,7 +35,7 @@ beforeEach(async () => {
 afterEach(() => volume.stop())
 
 describe('features/read-only', () => {
-  it('refuses what changes something', async () => {
+  it('rejects modifying fops', async () => {
     const loc = await volume.loc('/f')
     const { ctx, top } = volume
     const fd = await volume.open('/f', OpenFlag.RDONLY)

@@ -48,7 +48,7 @@ describe('leases on names', () => {
     return state
   }
 
-  test('nobody has one: names are made at once, and nothing is kept', () => {
+  test('without a lease, entries are created immediately and no state is kept', () => {
     expect(begin('b').goesOn).toBe(true)
     leases.end('b', DIRECTORY)
     expect(leases.size).toBe(0)
@@ -67,7 +67,7 @@ describe('leases on names', () => {
     expect(leases.size).toBe(0)
   })
 
-  test('or has run out, when the client is silent', async () => {
+  test('or has expired, when the client is silent', async () => {
     grant('a')
     clock.advance(500)
     const change = begin('b')
@@ -82,7 +82,7 @@ describe('leases on names', () => {
     expect(told).toHaveLength(1)
   })
 
-  test('or the client has gone', async () => {
+  test('or the client has disconnected', async () => {
     grant('a')
     grant('a', gfidOf('other'))
     const change = begin('b')
@@ -93,7 +93,7 @@ describe('leases on names', () => {
     expect(told).toHaveLength(1)
   })
 
-  test('one that has run out is not asked for', () => {
+  test('an expired lease is not recalled', () => {
     grant('a')
     clock.advance(2000)
     expect(begin('b').goesOn).toBe(true)
@@ -113,7 +113,7 @@ describe('leases on names', () => {
     expect(change.goesOn).toBe(true)
   })
 
-  test("all others' are waited for, the maker's own is not", async () => {
+  test('a create waits for the leases of all other clients, but not for its own', async () => {
     const [a, b, c] = ['a', 'b', 'c'].map(client => grant(client) as string)
     const change = begin('b')
     expect(told.map(each => each.client)).toEqual(['a', 'c'])
@@ -127,7 +127,7 @@ describe('leases on names', () => {
     expect(grant('b')).toBe(b)
   })
 
-  test('who makes a name while others wait for the same lease waits with them', async () => {
+  test('a create joins the others that wait for the same lease', async () => {
     const lease = grant('a') as string
     const [first, second] = [begin('b'), begin('c')]
     expect(told).toHaveLength(1)
@@ -159,7 +159,7 @@ describe('leases on names', () => {
     expect(grant('a')).toBeDefined()
   })
 
-  test('the number is the same as long as nobody else has made a name', () => {
+  test('the number is unchanged until another client creates an entry', () => {
     const lease = grant('a')
     expect(grant('a')).toBe(lease)
     clock.advance(60_000)
@@ -177,13 +177,13 @@ describe('leases on names', () => {
     expect(other.grant('a', DIRECTORY)).not.toBe(lease)
   })
 
-  test('nobody in particular has none', () => {
+  test('a caller without a client gets no lease', () => {
     expect(grant('')).toBeUndefined()
     grant('a')
     expect(begin('').goesOn).toBe(false)
   })
 
-  test('directories with leases are limited; what has run out makes room', () => {
+  test('directories with leases are limited, and expired leases are evicted', () => {
     const directory = (i: number): Gfid => gfidOf(`d${i}`)
     for (let i = 0; i < 4096; i++) expect(grant('a', directory(i))).toBeDefined()
     expect(grant('a', gfidOf('one more'))).toBeUndefined()
@@ -230,7 +230,7 @@ describe('on a brick', () => {
   const giveBack = (ctx: Ctx, xdata?: Dict): Promise<Reply<'ipc'>> =>
     world.graph.top.ipc(ctx, { op: IPC_NAMES_RETURNED, xdata })
 
-  test('who does not ask is granted none, nor who may not open the directory', async () => {
+  test('none is granted without a request, or without permission to open the directory', async () => {
     expect(await opendir(a)).toBeUndefined()
     const fd = world.graph.openFd(directory, { flags: 0, pid: 1 })
     const loc = inodeLoc(directory)
@@ -296,7 +296,7 @@ describe('on a brick', () => {
     expect(await leased(a)).toBeDefined()
   })
 
-  test("a change waits for no lease on another directory, nor its maker's own", async () => {
+  test('a change waits for no lease on another directory, nor for its own client’s', async () => {
     expect(await leased(b)).toBeDefined()
     void (CHANGES['mkdir'] as () => unknown)()
     await world.waiting('mkdir').answer(failure(Errno.EEXIST))
@@ -333,7 +333,7 @@ describe('on a brick', () => {
     expect(world.graph.xlator('top')?.dump?.()).toMatchObject({ namesLeases: 0 })
   })
 
-  test('a client that goes leaves nothing behind', async () => {
+  test('a client that disconnects leaves nothing behind', async () => {
     await leased(a)
     world.graph.clientGone('a')
     expect(world.graph.xlator('top')?.dump?.()).toMatchObject({ namesLeases: 0 })

@@ -95,7 +95,7 @@ const { NLINK, TIMES, SIZE, MODE, PERM, OWN, RENAME, PARENT_TIMES, XATTR, XATTR_
   UpcallFlag
 
 describe('features/upcall', () => {
-  it('tells who used a file of a write by another, not the writer', async () => {
+  it('notifies the users of a file of a write, but not the writer', async () => {
     const { gfid } = await volume.write('/f', 'x')
     await as('two', () => volume.lookup('/f'))
     await as('three', () => volume.lookup('/f'))
@@ -130,7 +130,7 @@ describe('features/upcall', () => {
     ['unlink', NLINK | TIMES, () => volume.unlink('/f')],
     ['link', NLINK | TIMES, () => volume.link('/f', '/g')],
     ['rename', RENAME, () => volume.rename('/f', '/g')],
-  ])('tells of %s', async (_what, flags, change) => {
+  ])('notifies of %s', async (_what, flags, change) => {
     const { gfid } = await volume.write('/f', 'x')
     news()
     good(await as('two', change))
@@ -139,7 +139,7 @@ describe('features/upcall', () => {
     ])
   })
 
-  it('tells who used a directory of its entries', async () => {
+  it('notifies the users of a directory of changes to its entries', async () => {
     good(await volume.mkdir('/d'))
     const { gfid } = await volume.stat('/d')
     const parent = TIMES | PARENT_TIMES
@@ -163,7 +163,7 @@ describe('features/upcall', () => {
     expect(news().filter(([client, of]) => client === 'one' && of === ROOT_GFID)).toHaveLength(1)
   })
 
-  it('tells of a file that a rename replaces', async () => {
+  it('notifies of a file that a rename replaces', async () => {
     const { gfid } = await volume.write('/to', 'old')
     await as('two', () => volume.write('/from', 'new'))
     news()
@@ -171,7 +171,7 @@ describe('features/upcall', () => {
     expect(news()).toContainEqual(['one', gfid, NLINK | TIMES])
   })
 
-  it('tells nobody who has not used a file for too long', async () => {
+  it('does not notify a client that has not used a file recently', async () => {
     await volume.write('/f', 'x')
     const set = () => as('two', () => volume.setattr('/f', SetAttr.MODE, { mode: 0o600 }))
     news()
@@ -187,7 +187,7 @@ describe('features/upcall', () => {
     expect(news()).toHaveLength(1)
   })
 
-  it('is not asked by internal operations, and tells no client that is gone', async () => {
+  it('ignores internal operations, and notifies no disconnected client', async () => {
     await volume.write('/f', 'x')
     await as('', () => volume.stat('/f'))
     news()
@@ -198,7 +198,7 @@ describe('features/upcall', () => {
     expect(news()).toEqual([])
   })
 
-  it('tells of xattrs that clients have named, by pattern, and of no others', async () => {
+  it('notifies of xattrs that clients have registered, by pattern, and of no others', async () => {
     const { gfid } = await volume.write('/f', 'x')
     const xdata = new Dict().setInt('security.capability', 1).setInt('user.mine.*', 1)
     good(await volume.top.ipc(volume.ctx, { op: 2, xdata }))
@@ -220,7 +220,7 @@ describe('features/upcall', () => {
     expect(news()).toEqual([['one', gfid, XATTR_RM]])
   })
 
-  it('tells of counters of replication that change, not of those that are read', async () => {
+  it('notifies of replication counters that change, not of those that are read', async () => {
     const { gfid } = await volume.write('/f', 'x')
     good(await volume.top.ipc(volume.ctx, { op: 2, xdata: new Dict().setInt('trusted.afr.*', 1) }))
     const loc = await volume.loc('/f')
@@ -236,7 +236,7 @@ describe('features/upcall', () => {
     expect(news()).toEqual([['one', gfid, XATTR]])
   })
 
-  it('takes names of xattrs up to a limit', async () => {
+  it('registers xattr names up to a limit', async () => {
     const many = new Dict()
     for (let i = 0; i < 300; i++) many.setInt(`user.${i}`, 1)
     expect(errnoOf(await volume.top.ipc(volume.ctx, { op: 2, xdata: many }))).toBe(Errno.EINVAL)
@@ -244,7 +244,7 @@ describe('features/upcall', () => {
     expect(errnoOf(await volume.top.ipc(volume.ctx, { op: 2, xdata: long }))).toBe(Errno.EINVAL)
   })
 
-  it('tells users of an inode that the brick forgets it', async () => {
+  it('notifies the users of an inode that the brick forgets it', async () => {
     const { gfid } = await volume.write('/f', 'x')
     const inode = volume.graph.inodes.find(gfid)
     if (inode === undefined) throw new Error('the inode is not known')
@@ -253,7 +253,7 @@ describe('features/upcall', () => {
     expect(news()).toEqual([['one', gfid, FORGET]])
   })
 
-  it('says nothing while it is off, and can be switched on', async () => {
+  it('sends nothing while it is off, and can be switched on', async () => {
     await volume.stop()
     await start('off')
     await volume.write('/f', 'x')

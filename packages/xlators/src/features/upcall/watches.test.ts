@@ -66,7 +66,7 @@ it('keeps a watch for at least WATCH_MS, and then frees it', () => {
   expect(watches.objectCount).toBe(0)
 })
 
-it('is bounded, and tells the mounts whose watches it discards early', () => {
+it('is bounded, and notifies the mounts whose watches it discards early', () => {
   watches.watch(subscribe('a'), FILE)
   const scanner = subscribe('b')
   subscribe('c')

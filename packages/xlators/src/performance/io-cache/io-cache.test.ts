@@ -64,7 +64,7 @@ describe('io-cache', () => {
     expect(fops()).toEqual(['readv', 'fstat'])
   })
 
-  test('a changed mtime drops what is held', async () => {
+  test('a changed mtime drops the cached pages', async () => {
     await text(read(0, 3))
     write(Buffer.alloc(1000, 'b'), 20)
     world.clock.advance(1500)
@@ -72,7 +72,7 @@ describe('io-cache', () => {
     expect(fops()).toEqual(['readv', 'fstat', 'readv'])
   })
 
-  test('newer attributes that others are told drop what is held, and what is on its way', async () => {
+  test('newer attributes in a reply drop cached pages and reads in flight', async () => {
     const told = async (): Promise<void> => {
       const reply = world.graph.top.stat(ROOT_CTX, { loc: inodeLoc(fd.inode) })
       await settled()
@@ -119,7 +119,7 @@ describe('io-cache', () => {
   })
 
   test.each(['writev', 'ftruncate', 'discard', 'zerofill', 'fallocate', 'fsetattr'] as const)(
-    '%s drops what is held, and what is read meanwhile is not kept',
+    '%s drops the cached pages, and concurrent reads are not cached',
     async fop => {
       await text(read(0, 3))
       const args = { fd, data: Buffer.from('x'), offset: 0, flags: 0, length: 1, stat, valid: 0 }
@@ -142,7 +142,7 @@ describe('io-cache', () => {
     },
   )
 
-  test('data that was asked for before a change is not kept after it', async () => {
+  test('data that was requested before a change is not cached after it', async () => {
     const before = read(0, 3)
     await settled()
     const call = world.waiting('readv')
@@ -157,7 +157,7 @@ describe('io-cache', () => {
     expect(await text(read(0, 3))).toBe('xaa')
   })
 
-  test('O_DIRECT goes past it', async () => {
+  test('O_DIRECT bypasses the cache', async () => {
     const direct = world.graph.openFd(fd.inode, { flags: OpenFlag.DIRECT, pid: 1 })
     await text(read(0, 3, direct))
     await text(read(0, 3, direct))
@@ -185,7 +185,7 @@ describe('io-cache', () => {
     expect(dump().bytes).toBeLessThanOrEqual(4 * MIB)
   })
 
-  test('failures are told and nothing is kept', async () => {
+  test('failures are reported and nothing is cached', async () => {
     const reply = read(0, 3)
     await settled()
     await world.waiting('readv').answer(failure(Errno.EIO))
@@ -193,7 +193,7 @@ describe('io-cache', () => {
     expect(await text(read(0, 3))).toBe('aaa')
   })
 
-  test('files outside of the sizes are not kept', async () => {
+  test('files outside the size limits are not cached', async () => {
     start({ 'max-file-size': '1KB' })
     await text(read(0, 3))
     await text(read(0, 3))

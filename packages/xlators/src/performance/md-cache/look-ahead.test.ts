@@ -138,7 +138,7 @@ describe('look-ahead', () => {
   const CHANGED = { prestat: EMPTY_IATT, poststat: EMPTY_IATT }
 
   describe('listing', () => {
-    test('begins at the eighth lookup in a row, of names that are there or not', async () => {
+    test('begins at the eighth consecutive lookup, of existing or missing names', async () => {
       for (let i = 0; i < RUN - 1; i++)
         await asked(`n${i}`, i % 2 === 0 ? Errno.ENOENT : fileStat(`n${i}`, 10))
       expect(world.outstanding).toEqual([])
@@ -155,7 +155,7 @@ describe('look-ahead', () => {
       expect(world.outstanding).toEqual([])
     })
 
-    test('begins anew when what was listed has been told, and is asked for once more', async () => {
+    test('begins again when a listed entry has been served and is looked up again', async () => {
       const found = async (): Promise<void> => {
         for (let i = 0; i < RUN; i++) await asked(`found-${looked++}`, fileStat('found', 10))
       }
@@ -187,13 +187,13 @@ describe('look-ahead', () => {
       expect(await lookup('b')).toMatchObject({ ok: true, stat: { mtime: 12 } })
     })
 
-    test('does not begin when nothing is to be kept', async () => {
+    test('does not begin when caching is off', async () => {
       start({ 'md-cache-timeout': '0' })
       await scan(2 * RUN)
       expect(world.outstanding).toEqual([])
     })
 
-    test('leaves no descriptor open, whatever becomes of it', async () => {
+    test('leaves no descriptor open, whatever its outcome', async () => {
       await list([listed('a')])
       expect(directory.fds.size).toBe(0)
       world.clock.advance(1500)
@@ -216,7 +216,7 @@ describe('look-ahead', () => {
       expect(await asks('free')).toBe(true)
     })
 
-    test('without a lease is of no use to who makes files only', async () => {
+    test('is not used without a lease for a client that only creates files', async () => {
       await scan()
       await opened(undefined)
       expect(world.outstanding).toEqual([])
@@ -224,7 +224,7 @@ describe('look-ahead', () => {
   })
 
   describe('a name that was listed', () => {
-    test('is told once', async () => {
+    test('is served once', async () => {
       await list([listed('a'), listed('b')])
       expect(await lookup('a')).toMatchObject({ ok: true, stat: { gfid: gfidOf('a'), mtime: 10 } })
       expect(await asks('a')).toBe(true)
@@ -245,7 +245,7 @@ describe('look-ahead', () => {
       expect(world.outstanding).toContain('stat')
     })
 
-    test('is as old as the request that brought it, which a layer below may have made before', async () => {
+    test('is as old as its request, which a lower layer may have sent earlier', async () => {
       await scan()
       await opened('first')
       const began = world.clock.monotonic()
@@ -261,7 +261,7 @@ describe('look-ahead', () => {
       expect(await asks('c')).toBe(false)
     })
 
-    test('is asked for after a file beside it has been locked', async () => {
+    test('is looked up after a sibling file has been locked', async () => {
       const locked = world.file('locked')
       world.graph.inodes.link(locked, locked, directory, 'locked')
       const fd = world.graph.openFd(locked, { flags: 2, pid: 1 }).bind()
@@ -276,7 +276,7 @@ describe('look-ahead', () => {
       expect(await asks('f', elsewhere)).toBe(true)
     })
 
-    test('is asked for when it is another file than the one known', async () => {
+    test('is looked up when its gfid differs from the known one', async () => {
       await list([listed('f')])
       const { inodes } = world.graph
       const type = fileStat('x', 1).type
@@ -284,7 +284,7 @@ describe('look-ahead', () => {
       expect(await asks('f')).toBe(true)
     })
 
-    test('is told of a directory when one of its copies came with attributes', async () => {
+    test('is served for a directory when one of its subvolumes returned attributes', async () => {
       const nameOnly = { ...listed('d', subdirectory('d')), stat: EMPTY_IATT }
       await list([
         nameOnly,
@@ -297,7 +297,7 @@ describe('look-ahead', () => {
       expect(await asks('d')).toBe(true)
     })
 
-    test('is asked for when a copy of the directory was listed too long ago', async () => {
+    test('is looked up when a subvolume of the directory was listed too long ago', async () => {
       const old = world.clock.monotonic() - 900
       await list([
         { ...listed('d', subdirectory('d')), askedAt: old },
@@ -308,7 +308,7 @@ describe('look-ahead', () => {
       expect(await asks('e')).toBe(false)
     })
 
-    test('is asked for of a directory after a change in it', async () => {
+    test('is looked up for a directory after a change in it', async () => {
       const names = ['made', 'left', 'told']
       const { inodes } = world.graph
       const [made, left] = names.map(name =>
@@ -335,7 +335,7 @@ describe('look-ahead', () => {
       expect(world.outstanding).toEqual(['opendir'])
     })
 
-    test('is asked for after a brick has said something else of it', async () => {
+    test('is looked up after a brick has returned something else for it', async () => {
       await list([listed('a')])
       const inode = world.file('a')
       world.graph.inodes.link(inode, inode, directory, 'a')
@@ -348,7 +348,7 @@ describe('look-ahead', () => {
       expect(await asks('a')).toBe(true)
     })
 
-    test('is asked for when a brick answers while the listing is under way', async () => {
+    test('is looked up when a brick replies during the listing', async () => {
       await scan()
       await opened('first')
       await asked('a', Errno.ENOENT)
@@ -356,7 +356,7 @@ describe('look-ahead', () => {
       expect(await asks('a')).toBe(true)
     })
 
-    test('is asked for when a brick has gone since', async () => {
+    test('is looked up when a brick has disconnected since', async () => {
       await list([listed('a')])
       world.notify({ kind: 'some-descendent-down' })
       expect(await asks('a')).toBe(true)
@@ -364,7 +364,7 @@ describe('look-ahead', () => {
     })
   })
 
-  test('a file that cannot be opened is not what the listing tells: its name is asked for', async () => {
+  test('is looked up when its file cannot be opened', async () => {
     const file = world.file('f')
     await list([listed('f'), listed('g')])
     const fd = world.graph.openFd(file, { flags: 0, pid: 1 })
@@ -375,7 +375,7 @@ describe('look-ahead', () => {
     expect(await asks('g')).toBe(false)
   })
 
-  test('nor is what the listing tells of its name, though it be another file', async () => {
+  test('is looked up after a failed open, even if the listing has another file for it', async () => {
     const { inodes, top } = world.graph
     const file = inodes.link(inodes.create(), fileStat('first', 10), directory, 'f')
     await list([listed('f', fileStat('second', 10)), listed('g')])
@@ -387,7 +387,7 @@ describe('look-ahead', () => {
     expect(await asks('g')).toBe(false)
   })
 
-  test('a directory that leads to one that is not there any more is asked for as well', async () => {
+  test('the parent of a directory that no longer exists is looked up as well', async () => {
     const { inodes, top } = world.graph
     const above = subdirectory('above')
     const middle = inodes.link(inodes.create(), above, directory, 'above')
@@ -399,7 +399,7 @@ describe('look-ahead', () => {
     expect(await asks('beside')).toBe(false)
   })
 
-  describe('what this client has changed', () => {
+  describe('changes by this client', () => {
     test('of a file, by whatever name', async () => {
       const elsewhere = makeDirectory('elsewhere')
       const file = world.file('f')
@@ -443,7 +443,7 @@ describe('look-ahead', () => {
       expect(await asks('h')).toBe(false)
     })
 
-    test('and what it is just changing', async () => {
+    test('that are still in progress', async () => {
       await list([listed('a'), listed('b')])
       const loc = entryLoc(directory, 'a', world.file('a'))
       void world.graph.top.unlink(ROOT_CTX, { loc, xflags: 0 })
@@ -452,7 +452,7 @@ describe('look-ahead', () => {
       expect(world.outstanding).toEqual(['unlink'])
     })
 
-    test('of a file that a making found there, unknown to the caller', async () => {
+    test('of an existing file that a create has opened, unknown to the caller', async () => {
       await list([listed('a', fileStat('f', 10))])
       const loc = fresh('new')
       const fd = world.graph.openFd(loc.inode, { flags: 0o1102, pid: 1 })
@@ -464,7 +464,7 @@ describe('look-ahead', () => {
       expect(await asks('a')).toBe(true)
     })
 
-    test('of names: one that is taken away, one that is given, and the file that had it', async () => {
+    test('of entries: a removed one, a new one, and the file that it replaced', async () => {
       await list([
         ...[listed('a'), listed('b', fileStat('linked', 10)), listed('c', fileStat('linked', 10))],
         listed('d'),
@@ -496,7 +496,7 @@ describe('look-ahead', () => {
       expect(await asks('c')).toBe(false)
     })
 
-    test('is forgotten with the attributes, and all else when nothing counts any more', async () => {
+    test('are forgotten with the attributes, and entirely when the cache is invalidated', async () => {
       const held = (): unknown => world.graph.xlator('top')?.dump?.()['ahead']
       await list([listed('a'), listed('b')])
       const file = world.file('a')
@@ -517,7 +517,7 @@ describe('look-ahead', () => {
   })
 
   describe('a name that was not listed', () => {
-    test('is not there, while the lease lasts', async () => {
+    test('is reported missing while the lease lasts', async () => {
       await list([listed('a')])
       expect(await isKnownAbsent('b')).toBe(true)
       expect(await isKnownAbsent('b')).toBe(true)
@@ -528,7 +528,7 @@ describe('look-ahead', () => {
       expect(await isKnownAbsent('c')).toBe(false)
     })
 
-    test('counts from when the lease was asked for', async () => {
+    test('is valid from when the lease was requested', async () => {
       await scan()
       world.clock.advance(1000)
       await opened('first')
@@ -539,7 +539,7 @@ describe('look-ahead', () => {
       expect(await isKnownAbsent('b')).toBe(false)
     })
 
-    test('is asked for once the lease is wanted back; what is there is still answered for', async () => {
+    test('is looked up once the lease is recalled; listed entries are still served', async () => {
       await list([listed('a')])
       expect(await isKnownAbsent('b')).toBe(true)
       world.notify({ kind: 'names-recall', gfid: directory.gfid, lease: 'first' })
@@ -547,7 +547,7 @@ describe('look-ahead', () => {
       expect(await asks('a')).toBe(false)
     })
 
-    test('is told by a listing that goes on while lookups do', async () => {
+    test('is served by a listing that continues while lookups do', async () => {
       await scan()
       await opened('first')
       await read(
@@ -560,7 +560,7 @@ describe('look-ahead', () => {
       expect(await isKnownAbsent('other')).toBe(true)
     })
 
-    test('is asked for when there is no lease, or not all was listed', async () => {
+    test('is looked up when there is no lease, or the listing is incomplete', async () => {
       for (let i = 0; i < RUN; i++) await asked(`n${i}`, fileStat(`n${i}`, 10))
       await opened(undefined)
       await read([listed('a')])
@@ -580,7 +580,7 @@ describe('look-ahead', () => {
       expect(world.graph.xlator('top')?.dump?.()['ahead']).toMatchObject({ listings: 0, names: 0 })
     })
 
-    test('is asked for while the listing is under way', async () => {
+    test('is looked up during the listing', async () => {
       await scan()
       await opened('first')
       await read([listed('a')], false)
@@ -591,7 +591,7 @@ describe('look-ahead', () => {
       expect(await isKnownAbsent('b')).toBe(true)
     })
 
-    test('is asked for when it is hidden at the root, or too long', async () => {
+    test('is looked up when it is hidden at the root, or too long', async () => {
       const { root } = world.graph.inodes
       await list([], 'first', root)
       expect(await isKnownAbsent('.hidden', root)).toBe(false)
@@ -601,7 +601,7 @@ describe('look-ahead', () => {
       expect(await isKnownAbsent('é'.repeat(128), root)).toBe(false)
     })
 
-    test('may be there once a brick has said that it is', async () => {
+    test('may exist once a brick has reported it', async () => {
       await list([])
       const inode = world.file('a')
       void world.graph.top.lookup(ROOT_CTX, { loc: entryLoc(directory, 'a', inode) })
@@ -612,12 +612,12 @@ describe('look-ahead', () => {
       expect(await isKnownAbsent('b')).toBe(true)
     })
 
-    test('may be there when its attributes were not listed', async () => {
+    test('may exist when its attributes were not listed', async () => {
       await list([listed('linkto', EMPTY_IATT)])
       expect(await isKnownAbsent('linkto')).toBe(false)
     })
 
-    test('is asked for after the lease was recalled, however far the listing is', async () => {
+    test('is looked up after the lease was recalled, however far the listing is', async () => {
       const recall = (): void =>
         world.notify({ kind: 'names-recall', gfid: directory.gfid, lease: 'first' })
       await list([listed('a')])
@@ -648,7 +648,7 @@ describe('look-ahead', () => {
       expect(await isKnownAbsent('b')).toBe(false)
     })
 
-    test('the lease is renewed while it is used, and counts on when it is unbroken', async () => {
+    test('the lease is renewed while it is used, and stays valid when it is unbroken', async () => {
       await list([])
       expect(world.outstanding).toEqual([])
       for (let i = 0; i < 5; i++) {
@@ -669,7 +669,7 @@ describe('look-ahead', () => {
       ['another lease', { ok: true, xdata: new Dict().setString(NAMES_LEASE, 'second') } as const],
       ['no lease', { ok: true } as const],
       ['a failure', failure(Errno.ESTALE)],
-    ])('is asked for when a renewal brings %s', async (_what, reply) => {
+    ])('is looked up when a renewal returns %s', async (_what, reply) => {
       await list([])
       world.clock.advance(1500)
       expect(await isKnownAbsent('b')).toBe(true)
@@ -677,7 +677,7 @@ describe('look-ahead', () => {
       expect(await isKnownAbsent('b')).toBe(false)
     })
 
-    describe('is there once this client has given it', () => {
+    describe('exists once this client has created it', () => {
       const MAKERS: Record<string, (name: string) => unknown> = {
         create: name => {
           const loc = fresh(name)

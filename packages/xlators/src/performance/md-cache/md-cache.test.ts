@@ -66,7 +66,7 @@ describe('md-cache', () => {
     expect(world.outstanding).toEqual(['stat'])
   })
 
-  test('a making tells the attributes of the directory', async () => {
+  test('a create returns the attributes of the directory', async () => {
     const { root, ...inodes } = world.graph.inodes
     void inodes
     const loc = entryLoc(root, 'new', world.graph.inodes.create())
@@ -79,7 +79,7 @@ describe('md-cache', () => {
     expect(await stat(root)).toMatchObject({ ok: true, stat: { mtime: 20 } })
   })
 
-  test('replies that overtake each other: the later ctime counts', async () => {
+  test('replies that overtake each other: the later ctime wins', async () => {
     await learn(fileStat('f', 10))
     const changed = chmod()
     await world.waiting('setattr').answer({
@@ -118,7 +118,7 @@ describe('md-cache', () => {
     expect(world.outstanding).toEqual(['stat'])
   })
 
-  test("somebody else's change is news for the kernel, ours is not", async () => {
+  test('another client’s change invalidates the kernel cache, and this client’s does not', async () => {
     await learn(fileStat('f', 10))
     world.clock.advance(2000)
     await learn(fileStat('f', 20))
@@ -135,7 +135,7 @@ describe('md-cache', () => {
     expect(world.events).toHaveLength(2)
   })
 
-  test('a name is answered for a second, and not after it went', async () => {
+  test('an entry is served for a second, and not after its removal', async () => {
     const found = lookup()
     await world.waiting('lookup').answer({
       ...{ ok: true, stat: fileStat('f', 10), postparent: rootStat(10) },
@@ -155,7 +155,7 @@ describe('md-cache', () => {
     expect(world.outstanding).toEqual(['lookup'])
   })
 
-  test('an unlink takes attributes and name', async () => {
+  test('an unlink drops the attributes and the entry', async () => {
     const found = lookup()
     await world.waiting('lookup').answer({
       ...{ ok: true, stat: fileStat('f', 10), postparent: rootStat(10) },
@@ -172,7 +172,7 @@ describe('md-cache', () => {
     expect(world.outstanding).toEqual(['lookup', 'stat'])
   })
 
-  test('a lookup that asks for an xattr is answered only when it is known', async () => {
+  test('a lookup that requests an xattr is served only when the xattr is cached', async () => {
     const key = 'security.ima'
     const asked = world.graph.top.getxattr(ROOT_CTX, { loc: inodeLoc(file), name: key })
     await world.waiting('getxattr').answer(failure(Errno.ENODATA))
@@ -199,7 +199,7 @@ describe('md-cache', () => {
     expect(world.outstanding).toEqual(['lookup'])
   })
 
-  test('setting an xattr drops what is known of all', async () => {
+  test('setting an xattr drops all cached xattrs', async () => {
     const name = 'security.capability'
     const asked = world.graph.top.getxattr(ROOT_CTX, { loc: inodeLoc(file), name })
     await world.waiting('getxattr').answer(failure(Errno.ENODATA))
@@ -211,7 +211,7 @@ describe('md-cache', () => {
     expect(world.outstanding).toEqual(['getxattr'])
   })
 
-  test('what was learnt before a brick went down counts no more', async () => {
+  test('the cache is invalid after a brick went down', async () => {
     await learn(fileStat('f', 10))
     world.clock.advance(1)
     world.notify({ kind: 'some-descendent-down' })
@@ -219,7 +219,7 @@ describe('md-cache', () => {
     expect(world.outstanding).toEqual(['stat'])
   })
 
-  test('news from a brick brings attributes, or takes them', async () => {
+  test('an upcall updates the attributes, or drops them', async () => {
     start({ 'cache-invalidation': 'on', 'md-cache-timeout': '600' })
     const change = (flags: number, news: Iatt): void =>
       world.notify({
@@ -256,7 +256,7 @@ describe('md-cache', () => {
     ])
   })
 
-  test('pass-through keeps nothing', async () => {
+  test('pass-through caches nothing', async () => {
     start({ 'pass-through': 'on' })
     await learn(fileStat('f', 10))
     void stat()

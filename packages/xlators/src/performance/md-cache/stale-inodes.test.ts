@@ -18,7 +18,7 @@ import { mdCache } from './index.ts'
 
 const RDONLY = { flags: 0, pid: 1 }
 
-describe('inodes that bricks do not know any more', () => {
+describe('stale inodes', () => {
   let world: Scripted
   let above: Inode
   let directory: Inode
@@ -104,7 +104,7 @@ describe('inodes that bricks do not know any more', () => {
   })
 
   test.each(Object.keys(HEARERS))(
-    '%s: their names, and all above, are asked for again',
+    '%s: their entries, and all ancestors, are looked up again',
     async fop => {
       const fresh = entryLoc(directory, 'new', world.graph.inodes.create())
       void HEARERS[fop]?.(fresh, entryLoc(directory, 'file', file))
@@ -115,20 +115,20 @@ describe('inodes that bricks do not know any more', () => {
 
   test.each(
     Object.keys(NAMELESS).flatMap(fop => [[fop, 'ESTALE'] as const, [fop, 'ENOENT'] as const]),
-  )('%s by gfid: %s says the same', async (fop, errno) => {
+  )('%s by gfid: %s has the same effect', async (fop, errno) => {
     void NAMELESS[fop]?.()
     await world.waiting(fop as FopName).answer(failure(Errno[errno]))
     for (const inode of [above, directory]) expect(await asks(inode)).toBe(true)
   })
 
-  test('that nothing has a name is no news of its directory', async () => {
+  test('a missing entry does not invalidate its directory', async () => {
     const { top, inodes } = world.graph
     void top.lookup(ROOT_CTX, { loc: entryLoc(directory, 'none', inodes.create()) })
     await world.waiting('lookup').answer(failure(Errno.ENOENT))
     for (const inode of [above, directory, file]) expect(await asks(inode)).toBe(false)
   })
 
-  test('another failure says nothing of names', async () => {
+  test('another failure invalidates no entry', async () => {
     const loc = entryLoc(directory, 'new', world.graph.inodes.create())
     void HEARERS['mkdir']?.(loc, loc)
     await world.waiting('mkdir').answer(failure(Errno.EACCES))
@@ -137,7 +137,7 @@ describe('inodes that bricks do not know any more', () => {
     expect(await asks(file)).toBe(false)
   })
 
-  describe('a name that a fop of ours is taking away', () => {
+  describe('an entry that this client is removing', () => {
     const GONE = { preparent: EMPTY_IATT, postparent: EMPTY_IATT }
     const MOVED = {
       ...{ stat: EMPTY_IATT, preoldparent: EMPTY_IATT, postoldparent: EMPTY_IATT },
@@ -152,7 +152,7 @@ describe('inodes that bricks do not know any more', () => {
       await reply
     }
 
-    test('is asked for meanwhile', async () => {
+    test('is looked up meanwhile', async () => {
       const loc = entryLoc(directory, 'file', file)
       void world.graph.top.unlink(ROOT_CTX, { loc, xflags: 0 })
       await foundOnceMore()
@@ -162,7 +162,7 @@ describe('inodes that bricks do not know any more', () => {
       expect(await asks(file)).toBe(true)
     })
 
-    test('and so is one that is given to another file', async () => {
+    test('is also looked up while it is being replaced', async () => {
       const oldloc = entryLoc(directory, 'next', world.file('next'))
       const newloc = entryLoc(directory, 'file', file)
       void world.graph.top.rename(ROOT_CTX, { oldloc, newloc })
@@ -173,7 +173,7 @@ describe('inodes that bricks do not know any more', () => {
       expect(await asks(file)).toBe(true)
     })
 
-    test('is known again when it has stayed, and a brick has said so', async () => {
+    test('is cached again when a brick confirms that it still exists', async () => {
       const loc = entryLoc(directory, 'file', file)
       void world.graph.top.unlink(ROOT_CTX, { loc, xflags: 0 })
       await world.waiting('unlink').answer(failure(Errno.EACCES))

@@ -97,7 +97,7 @@ describe('open-behind', () => {
     second.unref()
   })
 
-  test('closing it ends locks that were taken through another descriptor of the file', async () => {
+  test('closing it releases locks that were taken through another descriptor of the file', async () => {
     await lookup()
     const { fd: locking } = await open(OpenFlag.RDWR)
     const { fd, early } = await open()
@@ -112,7 +112,7 @@ describe('open-behind', () => {
     expect(world.calls.filter(({ fop }) => fop === 'open')).toHaveLength(1)
   })
 
-  test('a read goes with the open, and gives nothing out before that is granted', async () => {
+  test('a read is sent with the open, and returns nothing before the open succeeds', async () => {
     await lookup()
     const { fd } = await open()
     const reading = read(fd)
@@ -147,7 +147,7 @@ describe('open-behind', () => {
     },
   )
 
-  test('is opened once, whoever needs it', async () => {
+  test('is opened once, however many fops need it', async () => {
     await lookup()
     const { fd } = await open()
     const [one, two] = [read(fd), read(fd)]
@@ -193,7 +193,7 @@ describe('open-behind', () => {
     fd.unref()
   })
 
-  test('who might not be allowed to read asks the brick', async () => {
+  test('a caller that may lack read permission opens on the brick', async () => {
     const as = (uid: number): Ctx => ({ ...ROOT_CTX, uid, gid: uid })
     const isEarly = async (ctx?: Ctx): Promise<boolean> => {
       const { fd, early } = await open(OpenFlag.RDONLY, ctx)
@@ -241,7 +241,7 @@ describe('open-behind', () => {
     }
     const as = (uid: number): Ctx => ({ ...ROOT_CTX, uid, gid: uid })
 
-    test('is open at once for a second, for who may read it and does so here', async () => {
+    test('opens immediately for a second, for a permitted reader of cached content', async () => {
       await list()
       world.clock.advance(999)
       expect((await open()).early).toBe(true)
@@ -252,7 +252,7 @@ describe('open-behind', () => {
       expect((await open()).early).toBe(false)
     })
 
-    test('as it was when the brick was asked', async () => {
+    test('with the attributes from the time of the request', async () => {
       await list(async () => {}, 600)
       world.clock.advance(400)
       expect((await open()).early).toBe(false)
@@ -266,7 +266,7 @@ describe('open-behind', () => {
       await reply
     }
 
-    test('is not when this client changes rights meanwhile, or its own later', async () => {
+    test('does not when this client changes permissions meanwhile, or its credentials later', async () => {
       world.clock.advance(1)
       await list(() => chmod(inode))
       expect((await open()).early).toBe(false)
@@ -276,7 +276,7 @@ describe('open-behind', () => {
       expect((await open()).early).toBe(false)
     })
 
-    test('is not when somebody else has changed it', async () => {
+    test('does not when another client has changed it', async () => {
       await list()
       world.notify({
         kind: 'cache-invalidation',
@@ -285,7 +285,7 @@ describe('open-behind', () => {
       expect((await open()).early).toBe(false)
     })
 
-    test('is not when a brick has gone since', async () => {
+    test('does not when a brick has disconnected since', async () => {
       await list()
       world.notify({ kind: 'child-down' })
       expect((await open()).early).toBe(false)
@@ -310,7 +310,7 @@ describe('open-behind', () => {
     expect(fd.references).toBe(0)
   })
 
-  test('reads without opening where that is asked for', async () => {
+  test('reads without opening where that is configured', async () => {
     start({ 'use-anonymous-fd': 'on', 'read-after-open': 'off' })
     await lookup()
     const { fd } = await open()

@@ -65,7 +65,7 @@ describe('quick-read', () => {
     expect(await read()).toBe('brick')
   })
 
-  test('an open tells those below whether they will be asked for the content', async () => {
+  test('an open indicates to lower layers whether they will be sent reads', async () => {
     const held = async (): Promise<unknown> => {
       const args = { loc: inodeLoc(inode), fd, flags: OpenFlag.RDONLY }
       const reply = world.graph.top.open(ROOT_CTX, args)
@@ -85,12 +85,12 @@ describe('quick-read', () => {
     expect(await read()).toBe('text')
   })
 
-  test('what is past the end is asked of the brick', async () => {
+  test('a read past the end is sent to the brick', async () => {
     await lookup('text')
     expect(await read(4)).toBe('brick')
   })
 
-  test('is good again when the attributes have not changed, and goes when they have', async () => {
+  test('is valid again when the attributes are unchanged, and dropped when they changed', async () => {
     await lookup('text')
     world.clock.advance(5000)
     // It is there, so it is not sent again.
@@ -104,7 +104,7 @@ describe('quick-read', () => {
   })
 
   // A kernel that has seen a new mtime keeps what it reads from then on.
-  test('goes with newer attributes that others are told, within its second, too', async () => {
+  test('is dropped by newer attributes in a reply, even within its second', async () => {
     await lookup('text')
     const told = world.graph.top.fstat(ROOT_CTX, { fd })
     await settled()
@@ -113,7 +113,7 @@ describe('quick-read', () => {
     expect(await read()).toBe('brick')
   })
 
-  test('attributes of a listing count, too', async () => {
+  test('attributes from a listing apply, too', async () => {
     await lookup('text')
     const entries = (stat: Iatt) => [{ name: 'f', ino: 1n, offset: 1n, type: 8, stat }]
     const list = async (stat: Iatt): Promise<void> => {
@@ -141,29 +141,26 @@ describe('quick-read', () => {
     ['setattr', () => ({ loc: inodeLoc(inode), stat: fileStat('f', 1), valid: 0 })],
     ['fsetattr', () => ({ fd, stat: fileStat('f', 1), valid: 0 })],
     ['open', () => ({ loc: inodeLoc(inode), fd, flags: OpenFlag.RDWR | OpenFlag.TRUNC })],
-  ] as const)(
-    '%s drops it, and what was asked before does not bring it back',
-    async (fop, args) => {
-      await lookup('text')
-      const loc = entryLoc(world.graph.inodes.root, 'f', inode)
-      const call = world.graph.top[fop] as (ctx: unknown, args: unknown) => Promise<unknown>
-      const change = call(ROOT_CTX, args())
-      await settled()
-      expect(await read()).toBe('brick')
-      const early = world.graph.top.lookup(ROOT_CTX, { loc })
-      await settled()
-      const stat = fileStat('f', 12)
-      await world.waiting(fop).answer({ ok: true, prestat: stat, poststat: stat } as never)
-      await change
-      const xdata = new Dict().setBytes(CONTENT, Buffer.from('text'))
-      const old = fileStat('f', 10, 4)
-      await world.waiting('lookup').answer({ ok: true, stat: old, postparent, xdata })
-      await early
-      expect(await read()).toBe('brick')
-    },
-  )
+  ] as const)('%s drops it, and an earlier request does not restore it', async (fop, args) => {
+    await lookup('text')
+    const loc = entryLoc(world.graph.inodes.root, 'f', inode)
+    const call = world.graph.top[fop] as (ctx: unknown, args: unknown) => Promise<unknown>
+    const change = call(ROOT_CTX, args())
+    await settled()
+    expect(await read()).toBe('brick')
+    const early = world.graph.top.lookup(ROOT_CTX, { loc })
+    await settled()
+    const stat = fileStat('f', 12)
+    await world.waiting(fop).answer({ ok: true, prestat: stat, poststat: stat } as never)
+    await change
+    const xdata = new Dict().setBytes(CONTENT, Buffer.from('text'))
+    const old = fileStat('f', 10, 4)
+    await world.waiting('lookup').answer({ ok: true, stat: old, postparent, xdata })
+    await early
+    expect(await read()).toBe('brick')
+  })
 
-  test('news of a change, a lost brick and copies that differ drop it', async () => {
+  test('an upcall, a disconnected brick and differing replicas drop it', async () => {
     await lookup('text')
     const change = { gfid: inode.gfid, flags: UpcallFlag.SIZE, expireTime: 60 }
     const stat = fileStat('f', 1)
@@ -186,7 +183,7 @@ describe('quick-read', () => {
     expect(await read()).toBe('brick')
   })
 
-  test('content that nobody reads is soon not asked for, until files are read again', async () => {
+  test('unread content soon stops being requested, until files are read again', async () => {
     const names = (i: number): string => `file${i}`
     const visit = async (i: number): Promise<boolean> => {
       const loc = entryLoc(world.graph.inodes.root, names(i), world.file(names(i)))
@@ -205,7 +202,7 @@ describe('quick-read', () => {
     expect(await visit(201)).toBe(true)
   })
 
-  test('the least used go when there are too many bytes', async () => {
+  test('the least used files are evicted when the cache is full', async () => {
     start({ 'cache-size': '500' })
     await lookup('x'.repeat(100))
     expect(await read(0, 3)).toBe('xxx')
@@ -251,7 +248,7 @@ describe('quick-read', () => {
     const readOther = (): Promise<string> =>
       read(0, 100, world.graph.openFd(other(), { flags: OpenFlag.RDONLY, pid: 1 }).bind())
 
-    test('are asked for while small files are read, and read from', async () => {
+    test('are requested while small files are read, and serve the reads', async () => {
       expect(await list('listed')).toBe(false)
       await readMany()
       expect(await list('listed')).toBe(true)
@@ -259,7 +256,7 @@ describe('quick-read', () => {
       expect(await readOther()).toBe('listed')
     })
 
-    test('are asked for again as soon as files are read, whatever went unread before', async () => {
+    test('are requested again as soon as files are read, however many went unread before', async () => {
       await readMany()
       for (let i = 0; i < 20; i++) {
         await list('listed')
@@ -274,13 +271,13 @@ describe('quick-read', () => {
       expect(await list('listed')).toBe(true)
     })
 
-    test('are not asked for while attributes alone are looked at, whatever was read before', async () => {
+    test('are not requested while only attributes are used, whatever was read before', async () => {
       await readMany()
       for (let i = 0; i < 7; i++) await lookup('text')
       expect(await list('listed')).toBe(false)
     })
 
-    test('are not asked for when those that came were hardly read', async () => {
+    test('are not requested when earlier ones were hardly read', async () => {
       await readMany()
       expect(await list('listed')).toBe(true)
       world.clock.advance(1000)
@@ -315,7 +312,7 @@ describe('quick-read', () => {
       expect(await readOther()).toBe('brick')
     })
 
-    test('go when attributes tell of another time', async () => {
+    test('are dropped when the attributes have another time', async () => {
       await readMany()
       await list('listed')
       const loc = entryLoc(world.graph.inodes.root, 'g', other())

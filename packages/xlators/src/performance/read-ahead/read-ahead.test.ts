@@ -45,7 +45,7 @@ describe('read-ahead', () => {
       return [offset, size]
     })
 
-  test('asks for more and more of what follows, in blocks', async () => {
+  test('requests a growing window of following blocks', async () => {
     await read(0, 1000)
     expect(asked()).toEqual([
       [0, 1000],
@@ -57,7 +57,7 @@ describe('read-ahead', () => {
     expect(asked()).toEqual([])
   })
 
-  test('what was read ahead of newer attributes, which others were told, is not given out', async () => {
+  test('data that was read ahead is not served after a reply with newer attributes', async () => {
     await read(0, 1000)
     const told = world.graph.top.fstat(ROOT_CTX, { fd })
     await settled()
@@ -79,7 +79,7 @@ describe('read-ahead', () => {
     expect(most).toBeLessThan(content.length + 4 * BLOCK)
   })
 
-  test('elsewhere it begins anew', async () => {
+  test('starts again after a seek', async () => {
     await read(0, 1000)
     await read(50_000, 1000)
     asked()
@@ -106,7 +106,7 @@ describe('read-ahead', () => {
     await read(1000, 1000)
   })
 
-  test('a block that failed is read again by whoever wants it', async () => {
+  test('a block that failed is read again by the caller that needs it', async () => {
     const first = ask(0, 1000)
     await settled()
     const [own] = world.calls

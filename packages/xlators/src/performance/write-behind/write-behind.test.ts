@@ -54,7 +54,7 @@ describe('write-behind', () => {
         return `${offset}:${data.length > 20 ? data.length : data.toString()}`
       })
 
-  test('answers at once with attributes unknown', async () => {
+  test('acknowledges immediately, with unknown attributes', async () => {
     expect(await write(0, 'abc')).toEqual({
       ok: true,
       written: 3,
@@ -64,7 +64,7 @@ describe('write-behind', () => {
     expect(world.outstanding).toEqual(['writev'])
   })
 
-  test('puts together what adjoins while a write is in transit', async () => {
+  test('merges adjacent writes while a write is in transit', async () => {
     await write(0, 'a')
     await write(1, 'b')
     await write(2, 'c')
@@ -153,7 +153,7 @@ describe('write-behind', () => {
     },
   )
 
-  test('flush is answered when the data is down, whenever the brick hears of it', async () => {
+  test('flush is acknowledged when the data is written, without waiting for the brick’s flush', async () => {
     await write(0, 'abc')
     const flushed = flush()
     expect(await now(flushed)).toBeUndefined()
@@ -183,7 +183,7 @@ describe('write-behind', () => {
     expect(await now(flushed)).toEqual({ ok: true })
   })
 
-  test('an error comes out once at flush', async () => {
+  test('an error is reported once at flush', async () => {
     await write(0, 'abc')
     const flushed = flush()
     await settled()
@@ -192,7 +192,7 @@ describe('write-behind', () => {
     expect(await flush()).toEqual({ ok: true })
   })
 
-  test('an error comes out at fsync of every fd that was open, and of none opened later', async () => {
+  test('an error is reported at fsync of every fd that was open, and of none opened later', async () => {
     const other = world.graph.openFd(fd.inode, { flags: OpenFlag.RDWR, pid: 1 }).bind()
     await write(0, 'abc')
     await world.waiting('writev').answer(failure(Errno.EDQUOT))
@@ -215,14 +215,14 @@ describe('write-behind', () => {
     }
   })
 
-  test('an error comes out at the next write, and then writing goes on', async () => {
+  test('an error is reported at the next write, and then writing continues', async () => {
     await write(0, 'abc')
     await world.waiting('writev').answer(failure(Errno.ENOSPC))
     expect(await write(3, 'def')).toMatchObject({ ok: false, errno: Errno.ENOSPC })
     expect(await write(3, 'def')).toMatchObject({ ok: true })
   })
 
-  test('what a brick leaves of a promise is sent again', async () => {
+  test('the remainder of a short write is sent again', async () => {
     await write(10, 'abcdef')
     const flushed = flush()
     await settled()
@@ -233,7 +233,7 @@ describe('write-behind', () => {
     expect(await now(flushed)).toEqual({ ok: true })
   })
 
-  test('an O_SYNC write is answered by the brick, short if the brick is', async () => {
+  test('an O_SYNC write returns the brick’s reply, even a short one', async () => {
     const reply = write(0, 'abcdef', OpenFlag.DSYNC)
     expect(await now(reply)).toBeUndefined()
     await world.waiting('writev').answer(wrote(2))
@@ -247,7 +247,7 @@ describe('write-behind', () => {
     expect(await write(10, 'abc')).toMatchObject({ ok: true })
   })
 
-  test('memory that is lent is kept until the data is down, and not released after a failure', async () => {
+  test('a borrowed buffer is kept until the data is written, and not released after a failure', async () => {
     const users = [1, 1]
     const loan = (i: number): Loan => ({
       keep: () => (users[i] = (users[i] as number) + 1),
@@ -279,7 +279,7 @@ describe('write-behind', () => {
     expect(reply.ok && reply.entries.map(each => each.stat.isEmpty)).toEqual([true, false])
   })
 
-  test('the graph stops when its promises are kept', async () => {
+  test('the graph stops after all acknowledged writes are sent', async () => {
     await world.graph.start()
     await write(0, 'a')
     await write(1, 'b')

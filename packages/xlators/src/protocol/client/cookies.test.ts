@@ -30,7 +30,7 @@ describe('directory cookies', () => {
     )
   })
 
-  test('a huge offset comes back but for its low bits', () => {
+  test('a huge offset round-trips except for its low bits', () => {
     const cookies = new Cookies(4, 3)
     const x = 0x7abc_def0_1234_5678n
     expect(cookies.decode(cookies.encode(x)) >> 3n).toBe(x >> 3n)

@@ -64,7 +64,7 @@ describe('addresses', () => {
 describe('modules', () => {
   const login = { 'auth.login./b.allow': 'u,v', 'auth.login.u.password': 'p' }
 
-  test('nobody accepts: refused', async () => {
+  test('a client that no module accepts is rejected', async () => {
     expect(await admitted({})).toBe(false)
     expect(await admitted({ 'auth.addr./b.allow': '10.0.0.1' })).toBe(false)
     expect(await admitted({ 'auth.addr./other.allow': '*' })).toBe(false)
@@ -77,7 +77,7 @@ describe('modules', () => {
     ).toBe(false)
   })
 
-  test('the right password is enough, a wrong one too much', async () => {
+  test('the right password admits, and a wrong one rejects', async () => {
     expect(await admitted(login, { username: 'u', password: 'p' })).toBe(true)
     const all = { ...login, 'auth.addr./b.allow': '*' }
     expect(await admitted(all, { username: 'u', password: 'x' })).toBe(false)

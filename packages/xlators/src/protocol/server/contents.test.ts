@@ -6,7 +6,7 @@ const MIB = 1024 * 1024
 const asking = (bytes: number): Dict =>
   new Dict().setUint('glusterfs.content', bytes).setInt('x', 1)
 
-test('as much content is asked for as may come', () => {
+test('requests no more content than the budget allows', () => {
   const xdata = asking(65_536)
   expect(withContentUpTo(xdata, Number.POSITIVE_INFINITY)).toBe(xdata)
   expect(withContentUpTo(xdata, 65_536)).toBe(xdata)
@@ -18,12 +18,12 @@ test('as much content is asked for as may come', () => {
   expect(withContentUpTo(undefined, 0)).toBeUndefined()
 })
 
-test('none comes while much has not been taken yet', () => {
+test('requests no content while much is still unsent', () => {
   expect(contentLeft(MIB)).toBeGreaterThan(MIB)
   expect(contentLeft(5 * MIB)).toBe(0)
 })
 
-test('what came is counted', () => {
+test('counts the returned content', () => {
   expect(contentIn(new Dict().setBytes('glusterfs.content', Buffer.alloc(7)))).toBe(7)
   expect([contentIn(new Dict()), contentIn(undefined)]).toEqual([0, 0])
 })

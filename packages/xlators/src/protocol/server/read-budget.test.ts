@@ -16,7 +16,7 @@ function waiters(budget: ReadBudget) {
   return { told, wait }
 }
 
-test('reads go on as long as there is room, and one alone however long', () => {
+test('reads proceed while the budget lasts, and a single read of any size', () => {
   const budget = new ReadBudget()
   for (let i = 0; i < 64; i++) expect(budget.tryTake(MIB)).toBe(true)
   expect(budget.tryTake(MIB)).toBe(false)
@@ -25,7 +25,7 @@ test('reads go on as long as there is room, and one alone however long', () => {
   expect(budget.tryTake(1)).toBe(false)
 })
 
-test('those who wait go on in their order, and nobody before them', async () => {
+test('waiting reads proceed in order, and no later read overtakes them', async () => {
   const budget = new ReadBudget()
   const { told, wait } = waiters(budget)
   expect(budget.tryTake(60 * MIB)).toBe(true)
@@ -39,7 +39,7 @@ test('those who wait go on in their order, and nobody before them', async () => 
   expect(told).toEqual(['large', 'small'])
 })
 
-test('nobody waits for a client that has gone', async () => {
+test('no read waits for a disconnected client', async () => {
   const budget = new ReadBudget()
   const { told, wait } = waiters(budget)
   budget.tryTake(64 * MIB)

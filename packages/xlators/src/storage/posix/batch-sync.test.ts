@@ -28,7 +28,7 @@ const calls = (): [whole: number, single: number] => [
   fsync.mock.calls.length,
 ]
 
-it('keeps nobody waiting who comes alone', async () => {
+it('does not delay a single caller', async () => {
   for (let i = 0; i < 3; i++) expect(await flush(1, 0)).toEqual([0])
   expect(calls()).toEqual([0, 3])
 })
@@ -38,7 +38,7 @@ it('serves many by one flush', async () => {
   expect(calls()).toEqual([1, 0])
 })
 
-it('asks each file after an error, of which the file system tells only once', async () => {
+it('syncs each file after an error, which the file system reports only once', async () => {
   syncfs.mockResolvedValueOnce(-Errno.EIO)
   expect(await batch.whole()).toBe(-Errno.EIO)
   expect(await batch.whole()).toBe(-Errno.EIO)
@@ -48,7 +48,7 @@ it('asks each file after an error, of which the file system tells only once', as
   expect(await batch.whole()).toBe(0)
 })
 
-it('does not wait again and again for all that others have written', async () => {
+it('does not repeatedly wait for the writes of other processes', async () => {
   syncfs.mockImplementationOnce(async () => {
     await Promise.resolve()
     clock.advance(1000)

@@ -37,7 +37,7 @@ async function contentFor(path: string, uid: number, limit = 100): Promise<strin
   return reply.xdata?.getBytes('glusterfs.content')?.toString()
 }
 
-test('comes for those who may read the file', async () => {
+test('is returned to callers that may read the file', async () => {
   await volume.write('/secret', 'secret', 0o600)
   await volume.write('/open', 'open', 0o644)
   const { uid } = await volume.stat('/secret')
@@ -46,7 +46,7 @@ test('comes for those who may read the file', async () => {
   expect(await contentFor('/open', uid + 1)).toBe('open')
 })
 
-test('comes for files up to the size that was asked', async () => {
+test('is returned for files up to the requested size', async () => {
   await volume.write('/f', 'content')
   expect(await contentFor('/f', 0, 7)).toBe('content')
   expect(await contentFor('/f', 0, 6)).toBeUndefined()
@@ -84,7 +84,7 @@ describe('with a listing', () => {
   }
   let pieces = 0
 
-  test('comes for those who may read the files', async () => {
+  test('is returned to callers that may read the files', async () => {
     await volume.write('/secret', 'secret', 0o600)
     await volume.write('/open', 'open', 0o644)
     const { uid } = await volume.stat('/secret')
@@ -94,7 +94,7 @@ describe('with a listing', () => {
     expect(others.get('open')).toBe('open')
   })
 
-  test('a reply holds a megabyte of it, and the listing goes on behind that', async () => {
+  test('a reply holds a megabyte of it, and the listing continues after that', async () => {
     const size = 300_000
     for (let i = 0; i < 10; i++) await volume.write(`/f${i}`, String(i).repeat(size))
     pieces = 0

@@ -50,7 +50,7 @@ function redirect(target: string): void {
   renameSync(`${root}/redirected`, checked)
 }
 
-it('fails with its disk, and comes back with it', async () => {
+it('fails with its disk, and recovers with it', async () => {
   redirect('/nowhere/at/all')
   await untilTold(['child-up', 'child-down'])
   unlinkSync(checked)

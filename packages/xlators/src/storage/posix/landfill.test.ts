@@ -37,7 +37,7 @@ function handle(gfid: Gfid): boolean {
   return existsSync(`${root}/.glusterfs/${text.slice(0, 2)}/${text.slice(2, 4)}/${text}`)
 }
 
-it('takes the handles of what was in it along', async () => {
+it('removes the handles of a deleted tree', async () => {
   for (const path of ['/tree', '/tree/sub']) good(await volume.mkdir(path))
   const inside = await volume.write('/tree/sub/file', 'gone')
   const kept = await volume.write('/tree/kept', 'has another name')
@@ -61,7 +61,7 @@ it('takes the handles of what was in it along', async () => {
 })
 
 // Found by outages one after the other: heals of such directories never ended.
-it('leaves directories alone that were made anew elsewhere meanwhile', async () => {
+it('leaves directories alone that were recreated elsewhere meanwhile', async () => {
   for (const path of ['/tree', '/tree/sub', '/tree/sub/below']) good(await volume.mkdir(path))
   const [sub, below] = [await volume.stat('/tree/sub'), await volume.stat('/tree/sub/below')]
   good(await volume.rmdir('/tree', 1))

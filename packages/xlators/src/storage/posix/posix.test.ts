@@ -125,7 +125,7 @@ describe('opening a brick', () => {
     volume = make()
   })
 
-  it('throws away what was unlinked and open when it last stopped', async () => {
+  it('deletes files that were unlinked and open when it last stopped', async () => {
     writeFileSync(disk('/.glusterfs/unlink/11111111-1111-4111-8111-111111111111'), 'x')
     await restart()
     expect(readdirSync(disk('/.glusterfs/unlink'))).toEqual([])
@@ -169,7 +169,7 @@ describe('names', () => {
     expect(good(await volume.top.lookup(volume.ctx, { loc: at(e) })).stat.gfid).toBe(e)
   })
 
-  it('that replace others take their handles away', async () => {
+  it('that replace others remove their handles', async () => {
     const { gfid: lost } = await volume.write('/to', 'old')
     await volume.write('/from', 'new')
     good(await volume.rename('/from', '/to'))
@@ -191,7 +191,7 @@ describe('names', () => {
     expect(recordedNames(handle(gfid))).toHaveLength(2)
   })
 
-  it('as GlusterFS never makes them are refused', async () => {
+  it('that GlusterFS never creates are rejected', async () => {
     for (const name of ['a/b', ''])
       expect(
         errnoOf(
@@ -209,7 +209,7 @@ describe('names', () => {
     expect(await volume.names('/')).toEqual([])
   })
 
-  it('that are no UTF-8 come back as they were', async () => {
+  it('that are not UTF-8 round-trip', async () => {
     const raw = Buffer.concat([Buffer.from(disk('/')), Buffer.from([0xff, 0x66, 0xe9])])
     writeFileSync(raw, 'x')
     const listed = await volume.names('/')
@@ -222,7 +222,7 @@ function lstatExists(path: string): boolean {
 }
 
 describe('files that are unlinked while they are open', () => {
-  it('rest in unlink/ and go with the last fd', async () => {
+  it('stay in unlink/ and are deleted with the last fd', async () => {
     const { gfid } = await volume.write('/f', 'data')
     const fd = await volume.open('/f')
     const second = await volume.open('/f')
@@ -239,7 +239,7 @@ describe('files that are unlinked while they are open', () => {
     expect(existsSync(resting(gfid))).toBe(false)
   })
 
-  it('are gone for lookups by gfid, unless these ask for such files', async () => {
+  it('are missing for lookups by gfid, unless these request such files', async () => {
     const { gfid } = await volume.write('/f', 'data')
     const fd = await volume.open('/f')
     good(await volume.unlink('/f'))
@@ -250,7 +250,7 @@ describe('files that are unlinked while they are open', () => {
     fd.unref()
   })
 
-  it('rest too when a rename takes their name', async () => {
+  it('also stay when a rename replaces them', async () => {
     const { gfid } = await volume.write('/to', 'old')
     const fd = await volume.open('/to')
     await volume.write('/from', 'new')
@@ -262,7 +262,7 @@ describe('files that are unlinked while they are open', () => {
     expect(existsSync(resting(gfid))).toBe(false)
   })
 
-  it('stay when the request says so', async () => {
+  it('stay on request', async () => {
     await volume.write('/f', 'data')
     const fd = await volume.open('/f')
     const xdata = new Dict().setInt('dont-unlink-for-open-fd', 1)
@@ -273,7 +273,7 @@ describe('files that are unlinked while they are open', () => {
 })
 
 describe('rename', () => {
-  it('that must not replace anything is refused where something stands', async () => {
+  it('that must not replace anything fails when the target exists', async () => {
     await volume.write('/a', 'a')
     await volume.write('/b', 'b')
     const move = async (from: string, to: string): Promise<number> =>
@@ -293,7 +293,7 @@ describe('rename', () => {
 })
 
 describe('unlink', () => {
-  it('that is cut off leaves no name without its handle', async () => {
+  it('that is interrupted leaves no entry without its handle', async () => {
     const { gfid } = await volume.write('/f', 'data')
     const stopped = vi.spyOn(Handles.prototype, 'unlink').mockImplementation(() => {
       throw new Error('the brick ends here')
@@ -308,7 +308,7 @@ describe('unlink', () => {
     good(await volume.unlink('/f'))
   })
 
-  it('tells how many links there were when it is asked', async () => {
+  it('returns the previous link count on request', async () => {
     await volume.write('/f', 'x')
     good(await volume.link('/f', '/g'))
     const count = async (path: string) =>
@@ -319,7 +319,7 @@ describe('unlink', () => {
     expect(await count('/g')).toBe(1)
   })
 
-  it('removes linkto files alone when the request says so', async () => {
+  it('removes only linkto files on request', async () => {
     const only = () => new Dict().setInt('unlink-only-if-dht-linkto-file', 1)
     await volume.write('/f', 'x')
     expect(errnoOf(await volume.unlink('/f', only()))).toBe(Errno.EBUSY)
@@ -333,7 +333,7 @@ describe('unlink', () => {
 })
 
 describe('rmdir', () => {
-  it('refuses what holds entries, and moves whole trees to the landfill when told', async () => {
+  it('rejects a non-empty directory, and moves whole trees to the landfill on request', async () => {
     good(await volume.mkdir('/d'))
     await volume.write('/d/f', 'x')
     const { gfid } = await volume.stat('/d')
@@ -346,8 +346,8 @@ describe('rmdir', () => {
   })
 })
 
-describe('making', () => {
-  it('stores what the request brings, with the gfid it brings, or makes nothing', async () => {
+describe('creating', () => {
+  it('stores the xattrs and gfid of the request, or creates nothing', async () => {
     expect(errnoOf(await volume.mkdir('/d', 0o755, new Dict()))).toBe(Errno.EPERM)
     expect(errnoOf(await volume.mknod('/f', 0o100644, new Dict()))).toBe(Errno.EINVAL)
     expect(readdirSync(root)).toEqual(['.glusterfs'])
@@ -385,7 +385,7 @@ describe('making', () => {
   })
 
   // Found by kills of bricks: a heal made an empty second one, which hid the first with all that was in it.
-  it('a copy of a directory that was moved when the process was killed finds it', async () => {
+  it('a directory that was being moved when the process was killed is found again', async () => {
     good(await volume.mkdir('/old'))
     const { gfid } = await volume.stat('/old')
     await volume.write('/old/f', 'x')
@@ -406,7 +406,7 @@ describe('making', () => {
 
   // A lookup completed it, as root's: who had tried to make it could not write to it.
   it.each(['mkdir', 'mknod', 'symlink'] as const)(
-    'what a %s was making when the process was killed is not there afterwards',
+    'an inode that a %s was creating when the process was killed does not exist afterwards',
     async fop => {
       const killed = volume
       const broken = vi.spyOn(Brick.prototype, 'storeGfid').mockReturnValueOnce(0)
@@ -425,7 +425,7 @@ describe('making', () => {
 
   // Found by kills of all bricks: a heal compares names and gfids, and did not see that one copy had no handle.
   it.each(['mknod', 'symlink'] as const)(
-    'what a %s was making when the process was killed is found by its gfid',
+    'an inode that a %s was creating when the process was killed is found by its gfid',
     async fop => {
       const killed = volume
       const left = vi.spyOn(Handles.prototype, 'linkFile').mockReturnValueOnce(0)
@@ -440,7 +440,7 @@ describe('making', () => {
   )
 
   // As a brick that was copied without its xattrs.
-  it('what was made last stays when it has no gfid after an end in good order', async () => {
+  it('the last created entry stays without a gfid after a clean shutdown', async () => {
     good(await volume.symlink('/made', 'to'))
     await volume.stop()
     unlinkSync(disk('/made'))
@@ -450,14 +450,14 @@ describe('making', () => {
     expect(readlinkSync(disk('/made'))).toBe('to')
   })
 
-  it('starts again after somebody has asked for a name that is too long', async () => {
+  it('restarts after a request with a name that is too long', async () => {
     const reply = await volume.mkdir(`/${'n'.repeat(300)}`)
     expect(!reply.ok && reply.errno).toBe(Errno.ENAMETOOLONG)
     await restart()
     good(await volume.mkdir('/made'))
   })
 
-  it('sets all of a directory that a client of GlusterFS heals, though that names a size, too', async () => {
+  it('sets all attributes of a directory that a GlusterFS client heals, though the request has a size', async () => {
     if (sys.geteuid() !== 0) return
     good(await volume.mkdir('/healed'))
     const all = 0xff_ffff
@@ -508,7 +508,7 @@ describe('making', () => {
     expect(xattr('/d/e', 'trusted.glusterfs.dht')).toBe(-Errno.ENODATA)
   })
 
-  it('gives what its owner may neither read nor write all that other files have', async () => {
+  it('gives a file that its owner can neither read nor write the same metadata as other files', async () => {
     for (const [path, mode] of [
       ['/none', 0],
       ['/readable', 0o444],
@@ -528,7 +528,7 @@ describe('making', () => {
     }
   })
 
-  it('opens what is there unless it must be new', async () => {
+  it('opens an existing file unless O_EXCL is set', async () => {
     await volume.write('/f', 'data')
     const found = await volume.create('/f', { flags: OpenFlag.RDWR | OpenFlag.CREAT })
     expect(good(found.reply).stat.size).toBe(4)
@@ -538,7 +538,7 @@ describe('making', () => {
   })
 })
 
-describe('what was put on the brick behind its back', () => {
+describe('entries created directly on the brick', () => {
   const FRESH_MS = 2100
   const age = (path: string): void => {
     // The change time of a file cannot be set: wait until it is not fresh any more.
@@ -563,7 +563,7 @@ describe('what was put on the brick behind its back', () => {
     expect(readlinkSync(handle(directory.gfid))).toMatch(/\/d$/)
   })
 
-  it('is answered without a gfid to who asks for that', async () => {
+  it('is returned without a gfid on request', async () => {
     writeFileSync(disk('/f'), 'x')
     const xdata = new Dict().setInt('gfidless-lookup', 1)
     const reply = await volume.top.lookup(volume.ctx, { loc: await volume.entry('/f'), xdata })
@@ -587,7 +587,7 @@ describe('what was put on the brick behind its back', () => {
     expect(errnoOf(reply)).toBe(Errno.ESTALE)
   })
 
-  it('links that lead out of the brick lead nowhere', async () => {
+  it('links that point out of the brick are not followed', async () => {
     const outside = `${root}-outside`
     writeFileSync(outside, 'secret')
     try {
@@ -640,7 +640,7 @@ describe('what was put on the brick behind its back', () => {
   })
 
   // Replicate leaves a file's dirty mark where a flush fails, unless the file itself is gone.
-  it('a file that is gone is told from a descriptor that is', async () => {
+  it('a deleted file is distinguished from a closed descriptor', async () => {
     const { gfid } = await volume.write('/f', 'data')
     const inode = volume.graph.inodes.obtain(gfid)
     good(await volume.unlink('/f'))
@@ -701,7 +701,7 @@ describe('times', () => {
     fd.unref()
   })
 
-  it('are set as told, whatever they were', async () => {
+  it('are set as requested, whatever they were', async () => {
     await volume.write('/f', 'x')
     const times = { mtime: 1_000_000_001, mtimeNsec: 3, atime: 1_000_000_000, atimeNsec: 4 }
     const reply = good(await volume.setattr('/f', SetAttr.MTIME | SetAttr.ATIME, times))
@@ -785,7 +785,7 @@ describe('times', () => {
     await killed.stop()
   })
 
-  it('that were set since are not undone by what the process had left', async () => {
+  it('that were set since are not overwritten by the previous process’s unsaved times', async () => {
     good(await volume.mkdir('/d'))
     good(await volume.mkdir('/d/e'))
     const killed = volume
@@ -798,7 +798,7 @@ describe('times', () => {
     await killed.stop()
   })
 
-  it('of a directory that nobody has looked up follow its entries, too', async () => {
+  it('of a directory that was never looked up follow its entries, too', async () => {
     good(await volume.mkdir('/d'))
     const { gfid } = await volume.stat('/d')
     await restart()
@@ -837,7 +837,7 @@ describe('xattrop', () => {
     await volume.write('/f', 'x')
   })
 
-  it('adds, and answers the sums', async () => {
+  it('adds, and returns the sums', async () => {
     expect(await changed(Xattrop.ADD_ARRAY, int32(1, 0, -1))).toEqual(int32(1, 0, -1))
     expect(await changed(Xattrop.ADD_ARRAY, int32(2, 1, 1))).toEqual(int32(3, 1, 0))
     expect(xattr('/f', KEY)).toEqual(int32(3, 1, 0))
@@ -872,7 +872,7 @@ describe('xattrop', () => {
     expect(xattr('/f', KEY)).toEqual(int32(0))
   })
 
-  it.each([Xattrop.OR_ARRAY, Xattrop.AND_ARRAY, 99])('knows no kind %i', async op => {
+  it.each([Xattrop.OR_ARRAY, Xattrop.AND_ARRAY, 99])('rejects the unknown kind %i', async op => {
     expect(errnoOf(await change(op, int32(1)))).toBe(Errno.EINVAL)
   })
 })
@@ -891,7 +891,7 @@ describe('xattrs', () => {
     expect(errnoOf(await volume.getxattr('/f', MDATA_KEY))).toBe(Errno.ENODATA)
   })
 
-  it('come with a lookup that asks for them, by name or pattern', async () => {
+  it('are returned by a lookup that requests them, by name or pattern', async () => {
     await volume.write('/f', 'content')
     await volume.setxattr('/f', { 'user.a': Buffer.from('1'), 'user.b': Buffer.from('2') })
     const asked = new Dict().setInt('user.a', 0).setInt('user.missing', 0).setInt('user.*', 0)
@@ -930,7 +930,7 @@ describe('xattrs', () => {
     }
   })
 
-  it('tell where a file or directory lies', async () => {
+  it('report where a file or directory is stored', async () => {
     good(await volume.mkdir('/d'))
     await volume.write('/d/f', 'x')
     const name = 'trusted.glusterfs.pathinfo'
@@ -974,7 +974,7 @@ describe('data', () => {
 
   // tmpfs cannot zero a range by itself.
   it.skipIf(rootSkipReason('bricks on tmpfs') ?? !existsSync('/dev/shm'))(
-    'is zeroed no further when the client has gone',
+    'is zeroed no further when the client has disconnected',
     async () => {
       await volume.stop()
       await rm(root, { recursive: true })
@@ -991,7 +991,7 @@ describe('data', () => {
     },
   )
 
-  it('is read as far as there is any, however much is asked', async () => {
+  it('is read up to the end of the file, however much is requested', async () => {
     await volume.write('/f', 'data')
     const fd = await volume.open('/f')
     const read = (size: number, offset = 0) =>
@@ -1007,7 +1007,7 @@ describe('data', () => {
     fd.unref()
   })
 
-  it('is appended when the write says so, though the file was not opened for that', async () => {
+  it('is appended when the write has O_APPEND, though the fd does not', async () => {
     await volume.write('/f', '')
     const loc = await volume.loc('/f')
     const fd = volume.graph.openFd(loc.inode, { flags: OpenFlag.WRONLY, pid: 1 })
@@ -1021,7 +1021,7 @@ describe('data', () => {
     expect(readFileSync(disk('/f'), 'utf8')).toBe('Firstlast')
   })
 
-  it('is told to be appended or not', async () => {
+  it('is reported as appended or not', async () => {
     const { reply, fd } = await volume.create('/f')
     good(reply)
     const xdata = () => new Dict().setInt('glusterfs.write-is-append', 1)
@@ -1060,7 +1060,7 @@ describe('listings', () => {
     }
   })
 
-  it('go on at an offset in another fd, and after entries have gone', async () => {
+  it('resume at an offset in another fd, and after entries were removed', async () => {
     const entries = await volume.list('/d')
     const loc = await volume.loc('/d')
     const fd = volume.graph.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: 1 })
@@ -1076,7 +1076,7 @@ describe('listings', () => {
     fd.unref()
   })
 
-  it('without directories go on until there is something else, or the end', async () => {
+  it('without directories continue until another entry, or the end', async () => {
     for (let i = 0; i < 200; i++) good(await volume.mkdir(`/d/sub-${i}`))
     const loc = await volume.loc('/d')
     const fd = volume.graph.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: 1 })
@@ -1095,7 +1095,7 @@ describe('listings', () => {
     fd.unref()
   })
 
-  it('end with the end told', async () => {
+  it('report the end of the directory', async () => {
     const loc = await volume.loc('/d')
     const fd = volume.graph.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: 1 })
     good(await volume.top.opendir(volume.ctx, { loc, fd }))
@@ -1118,14 +1118,14 @@ describe('limits', () => {
     expect(errnoOf(await volume.link('/f', '/i'))).toBe(Errno.EMLINK)
   })
 
-  it('on space stop users and nobody else', async () => {
+  it('on space stop users, but not internal clients', async () => {
     await restart('option reserve 100%')
     expect(errnoOf(await volume.mkdir('/d'))).toBe(Errno.ENOSPC)
     volume.ctx = { ...volume.ctx, pid: -6 }
     good(await volume.mkdir('/d'))
   })
 
-  it('on depth are not there', async () => {
+  it('on depth do not exist', async () => {
     let path = ''
     for (let depth = 0; depth < 60; depth++) {
       path += '/d'

@@ -53,19 +53,19 @@ const listed = (): (readonly string[])[] => [0, 1, 2].map(index => bricks.indice
 it.each([
   ['that is new in the volume', () => Promise.resolve(volfileWith([0, 1, 2, 3]))],
   ['of which nobody can tell', () => Promise.resolve(undefined)],
-])('what is to be healed to a brick %s stays listed', async (_, newest) => {
+])('pending heals for a brick %s stay in the index', async (_, newest) => {
   expect(await sweep(newest)).toBeGreaterThan(0)
   expect(listed()).toEqual([[name], [name], [name]])
   expect(counted()).toEqual([1, 1, 1])
 })
 
-it('what a removed brick lacks is forgotten', async () => {
+it('pending heals for a removed brick are dropped', async () => {
   expect(await sweep(() => Promise.resolve(volfileWith([0, 1, 2])))).toBe(0)
   expect(listed()).toEqual([[], [], []])
   expect(counted()).toEqual([0, 0, 0])
 })
 
-it('a brick that gets the number of a removed one meanwhile is not forgotten', async () => {
+it('pending heals are kept for a brick that reuses the number of a removed one', async () => {
   let asked = false
   await sweep(async () => {
     if (asked) return volfileWith([0, 1, 2, 3])

@@ -31,7 +31,7 @@ const DAEMON = {
 let bricks: BrickSet
 afterEach(() => bricks.stop())
 
-it('heals what a client has missed on a brick that the daemon never lost', async () => {
+it('heals changes that a client missed on a brick which stayed connected to the daemon', async () => {
   bricks = await BrickSet.start({ count: 3 })
   const daemon = await bricks.join(replicate, DAEMON)
   const healer = healerOf(daemon.top as HealingXlator)
@@ -46,7 +46,7 @@ it('heals what a client has missed on a brick that the daemon never lost', async
   expect(await bricks.brick(1).read('/f')).toBe('written without brick 1')
 }, 40_000)
 
-it('heals what a full brick has missed soon after it has room again', async () => {
+it('heals a full brick soon after it has free space again', async () => {
   let full = true
   const tank = defineXlator({
     type: 'testing/tank',
@@ -79,7 +79,7 @@ it('heals what a full brick has missed soon after it has room again', async () =
 }, 60_000)
 
 // Found with two of three bricks full: refused writes had left copies that differ, and nobody looked.
-it('heals what nobody is blamed for', async () => {
+it('heals files for which no brick is blamed', async () => {
   bricks = await BrickSet.start({ count: 3 })
   await bricks.write('/f', 'short')
   const daemon = await bricks.join(replicate, DAEMON)
@@ -98,7 +98,7 @@ it('heals what nobody is blamed for', async () => {
 }, 60_000)
 
 // It stayed in `heal info` until the heal-timeout.
-it('heals a file that was being written when it looked, and has stayed dirty', async () => {
+it('heals a file that was being written during a sweep, and has stayed dirty', async () => {
   bricks = await BrickSet.start({ count: 3 })
   await bricks.write('/f', 'data')
   const { top, ctx } = bricks.brick(0)
@@ -127,7 +127,7 @@ it('heals a file that was being written when it looked, and has stayed dirty', a
   await until('it is clean', HEAL_MS, () => bricks.indices(0).dirty.length === 0)
 }, 60_000)
 
-it('does not sweep over and over for what cannot be healed', async () => {
+it('does not sweep repeatedly for files that cannot be healed', async () => {
   bricks = await BrickSet.start({ count: 3 })
   await bricks.write('/torn', 'whole', [0, 1, 2])
   for (const [index, root] of bricks.roots.entries()) {

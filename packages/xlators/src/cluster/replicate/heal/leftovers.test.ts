@@ -68,7 +68,7 @@ describe.each([
 ])('with %s', (_, down) => {
   const left = down ? ROOT_ONLY('f') : {}
 
-  it('a file that was written and removed is not noted', async () => {
+  it('a file that was written and removed is not in the index', async () => {
     const volume = await start()
     if (down) await client.cut(2)
     await volume.write('/f', 'content')
@@ -76,7 +76,7 @@ describe.each([
     for (const index of [0, 1]) await holds(index, left)
   })
 
-  it('a file that was removed, written and closed is not noted', async () => {
+  it('a file that was removed, written and closed is not in the index', async () => {
     const volume = await start()
     if (down) await client.cut(2)
     const { fd } = await volume.create('/f')
@@ -86,7 +86,7 @@ describe.each([
     for (const index of [0, 1]) await holds(index, left)
   })
 
-  it('a file that another has replaced is not noted', async () => {
+  it('a file that another has replaced is not in the index', async () => {
     const volume = await start()
     await volume.mknod('/other')
     if (down) await client.cut(2)
@@ -98,7 +98,7 @@ describe.each([
   })
 })
 
-it('a directory that was removed with what was in it is not noted, and its removal is healed', async () => {
+it('a directory that was removed with its entries is not in the index, and its removal is healed', async () => {
   const volume = await start()
   good(await volume.mkdir('/d'))
   for (const name of ['a', 'b']) await volume.write(`/d/${name}`, name)
@@ -114,7 +114,7 @@ it('a directory that was removed with what was in it is not noted, and its remov
   expect(await bricks.brick(2).names('/')).not.toContain('d')
 })
 
-it('a sweep forgets what is noted of things that are gone, and nothing else', async () => {
+it('a sweep drops the index entries of deleted inodes, and no others', async () => {
   await start()
   const gfid = await bricks.write('/f', 'content')
   const directory = await bricks.mkdir('/d')
@@ -132,7 +132,7 @@ it('a sweep forgets what is noted of things that are gone, and nothing else', as
 })
 
 // Found on a full brick: the name was removed there never, and nothing told of it.
-it('a name that is noted again while its directory is healed in part stays noted', async () => {
+it('an entry that is indexed again during a partial heal of its directory stays indexed', async () => {
   const volume = await start()
   const daemon = await bricks.join(replicate, DAEMON)
   for (const graph of [daemon, client]) await graph.cut(2)
@@ -165,7 +165,7 @@ function removeBehind(index: number, file: string, directory: string): void {
 }
 
 // Found by outages one after the other: removed names came back, as all bricks accused each other.
-it('a name that a quorum has removed does not come back from one whose blame is out of date', async () => {
+it('an entry that a quorum has removed is not restored from a brick with outdated blame', async () => {
   const volume = await start()
   await volume.write('/kept', 'content')
   await bricks.write('/removed', 'content', [1])
@@ -183,7 +183,7 @@ it('a name that a quorum has removed does not come back from one whose blame is 
 })
 
 // Found by simulation: a brick that had been healed knew less than the others of one that had been full meanwhile.
-it('a removal that not all good bricks have noted is healed', async () => {
+it('a removal that only some good bricks have recorded is healed', async () => {
   const volume = await start()
   await volume.write('/gone', 'content')
   for (const index of [0, 1]) {

@@ -36,7 +36,7 @@ async function heal(options: Readonly<Record<string, string>> = {}): Promise<voi
   })
 }
 
-it('makes no empty file of one that only the arbiter has left', async () => {
+it('creates no empty file from an entry that only the arbiter still has', async () => {
   bricks = await BrickSet.start({ count: 3, layers: index => (index === 2 ? [arbiter] : []) })
   await bricks.write('/removed', '', [2])
   await bricks.write('/made', 'content', [0, 2])

@@ -48,7 +48,7 @@ async function healed(fop: 'lookup' | 'unlink', moving: readonly number[]): Prom
   )
 }
 
-it.each(['lookup', 'unlink'] as const)('a removed name goes after a wrong %s', async fop => {
+it.each(['lookup', 'unlink'] as const)('a removed entry is deleted after a wrong %s', async fop => {
   await bricks.mkdir('/directory')
   await bricks.write('/directory/file', 'content')
   for (const index of [0, 1]) good(await bricks.brick(index).unlink('/directory/file'))
@@ -56,7 +56,7 @@ it.each(['lookup', 'unlink'] as const)('a removed name goes after a wrong %s', a
   expect(existsSync(`${bricks.roots[2]}/directory/file`)).toBe(false)
 })
 
-it('a name stays that the good bricks did not find at first', async () => {
+it('an entry stays that the good bricks did not find at first', async () => {
   await bricks.mkdir('/directory')
   await bricks.write('/directory/file', 'content')
   await healed('lookup', [0, 1])

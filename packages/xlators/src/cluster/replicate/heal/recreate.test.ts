@@ -41,7 +41,7 @@ beforeEach(async () => {
 afterEach(() => bricks.stop())
 
 // Found by outages one after the other: removed names came back as empty files of mode 01000.
-it('a linkto file leads to its data from the beginning', async () => {
+it('a healed linkto file points to its data from its creation', async () => {
   const gfid = gfidFromBytes(Buffer.from('0123456789abcdef'))
   for (const index of [0, 1]) {
     const xdata = new Dict().setGfid('gfid-req', gfid).setString(LINKTO_KEY, 'gv0-replicate-1')
@@ -61,7 +61,7 @@ it('a linkto file leads to its data from the beginning', async () => {
 
 // Found by outages one after the other: the copy that was made anew was empty, and then the only one in reach
 // that nobody accused.
-it('what was moved out of a removed directory keeps its copy', async () => {
+it('a file that was moved out of a removed directory keeps its replica', async () => {
   await bricks.mkdir('/old')
   await bricks.write('/old/file', 'content')
   const inode = statSync(`${bricks.roots[2]}/old/file`).ino
@@ -82,7 +82,7 @@ it('what was moved out of a removed directory keeps its copy', async () => {
 })
 
 // Found by the simulated cluster: each of the two took the other's for the place where the directory lives now.
-it('a removed directory goes from two bricks that have missed it', async () => {
+it('a removed directory is deleted from two bricks that missed the removal', async () => {
   await bricks.stop()
   bricks = await BrickSet.start({ count: 5 })
   await bricks.mkdir('/d')
@@ -97,7 +97,7 @@ it('a removed directory goes from two bricks that have missed it', async () => {
 })
 
 // Found by outages one after the other: a directory rested for ever, and was missing where the others had it.
-it('what rests aside is taken to where the other bricks have it', async () => {
+it('an inode in the anonymous directory is moved to where the other bricks have it', async () => {
   await bricks.mkdir('/parent')
   const gfid = await bricks.mkdir('/parent/directory')
   await bricks.write('/parent/directory/file', 'content')
@@ -112,7 +112,7 @@ it('what rests aside is taken to where the other bricks have it', async () => {
 
 // Found by outages of GlusterFS's bricks, which lose the gfid handle of a directory that they cannot move: it was
 // made anew, without what was in it.
-it('a brick is not asked to move a directory into itself', async () => {
+it('a brick is not sent a rename of a directory into itself', async () => {
   await bricks.mkdir('/outer')
   const inner = await bricks.mkdir('/outer/inner')
   await bricks.mkdir('/new', [0, 1])
@@ -148,7 +148,7 @@ it('a brick is not asked to move a directory into itself', async () => {
 })
 
 // GlusterFS's bricks do that where a file has a stale record of the name: the heal took it for made.
-it('a further name is made, though the brick says wrongly that it is there', async () => {
+it('a hard link is created although the brick wrongly reports that it exists', async () => {
   await bricks.write('/file', 'content')
   const daemon = await bricks.join(replicate, DAEMON)
   daemon
@@ -168,7 +168,7 @@ it('a further name is made, though the brick says wrongly that it is there', asy
 })
 
 // Found by comparing the copies of linked files after outages: ctime alone differed, and nothing was left to heal.
-it('a name that is healed changes the ctime of what it leads to, as it did on the other bricks', async () => {
+it('a healed entry changes the ctime of its inode, as on the other bricks', async () => {
   await bricks.write('/removed', 'of one name')
   await bricks.write('/linked', 'of one more')
   await bricks.write('/moved', 'of another')

@@ -38,7 +38,7 @@ async function overtaken(fd: Fd, meanwhile: () => Promise<unknown>): Promise<voi
 
 // All were asked whether something is to be healed just after one was back, and just before a write was
 // noted that it had no part in.
-it('a brick that comes back during a write without it is not taken for good', async () => {
+it('a brick that returns during a write that excludes it is not considered good', async () => {
   await bricks.write('/file', 'short')
   await bricks.write('/other', 'asked about')
   const { volume } = client
@@ -57,7 +57,7 @@ it('a brick that comes back during a write without it is not taken for good', as
 })
 
 // Found by a program that asks for the size after each change while bricks are killed and started.
-it('nor is it by an open file that was looked at meanwhile', async () => {
+it('a returning brick is not considered good by an open file that was looked up meanwhile', async () => {
   await bricks.write('/file', 'short')
   const { volume } = client
   const fd = await volume.open('/file')

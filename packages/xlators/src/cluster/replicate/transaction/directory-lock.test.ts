@@ -17,7 +17,7 @@ afterEach(() => vi.restoreAllMocks())
 
 // Found by simulation: the client kept the lock of the directory on the others, did not use it, and
 // waited for the lock of the name.
-it('does not keep a lock that a brick was lost over', async () => {
+it('does not keep a lock during which a brick disconnected', async () => {
   let asked = false
   let answer: (value: ReturnType<typeof failure>) => void = () => {}
   client.meddler(0).interfere(fop => {
@@ -36,7 +36,7 @@ it('does not keep a lock that a brick was lost over', async () => {
 })
 
 // A client of GlusterFS waited for two to five seconds whenever ours had worked in the directory.
-it('is not taken on bricks of GlusterFS, which do not tell that others wait', async () => {
+it('is not taken on GlusterFS bricks, which do not report contention', async () => {
   vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
   const plain = await bricks.join(replicate)
   const locked: unknown[] = []

@@ -35,7 +35,7 @@ function breakSecond(): void {
 
 // Found by simulation: the second mkdir made another directory on the brick that had failed, and
 // the two of different gfids were never healed.
-it('takes a name away again that too few bricks have made', async () => {
+it('rolls back an entry that too few bricks have created', async () => {
   await bricks.write('/old', 'content')
   await client.cut(0)
   breakSecond()
@@ -56,7 +56,7 @@ it('takes a name away again that too few bricks have made', async () => {
 })
 
 // Found by outages one after the other: two of five copies were empty, and nobody knew.
-it('cuts a file that a create has found on all bricks, or on none', async () => {
+it('truncates an existing file that a create opens on all bricks, or on none', async () => {
   const flags = OpenFlag.WRONLY | OpenFlag.CREAT | OpenFlag.TRUNC
   await bricks.write('/partly', 'content', [1, 2])
   await client.cut(2)
@@ -84,7 +84,7 @@ it('leaves a file alone that a create has found', async () => {
 })
 
 // Found by two mounts that opened a new file at the same moment, one brick being just back.
-it('opens what others have made since, though one brick has missed it', async () => {
+it('opens a file that another client has created since, though one brick has missed it', async () => {
   for (const [path, behind] of [
     ['/one', 0],
     ['/other', 2],
@@ -101,7 +101,7 @@ it('opens what others have made since, though one brick has missed it', async ()
 })
 
 // Found by simulation: the brick that had missed what is in it let it go, and a heal went by that brick.
-it('removes no directory that is empty only where names were missed', async () => {
+it('removes no directory that is empty only on bricks that missed its entries', async () => {
   for (const path of ['/directory', '/other']) await bricks.mkdir(path)
   await bricks.write('/directory/file', 'content', [0, 1])
   for (const index of [0, 1]) await bricks.blame(index, '/directory', 2, [0, 0, 1], ['file'])
@@ -112,7 +112,7 @@ it('removes no directory that is empty only where names were missed', async () =
 })
 
 // Found by simulation: one brick had the one file under that name and the others the other one.
-it('moves nothing over a file that too few bricks have', async () => {
+it('renames nothing over a file that too few bricks have', async () => {
   await bricks.write('/file', 'content')
   await bricks.write('/new', 'changed', [0, 1])
   for (const index of [0, 1]) await bricks.blame(index, '/', 2, [0, 0, 1], ['new'])
@@ -124,7 +124,7 @@ it('moves nothing over a file that too few bricks have', async () => {
 
 // Found by simulation: a heal took the new name for one that the others had missed, and the file was back.
 it.each(['auto', 'none'])(
-  'has no brick move a file of which it has missed the removal (quorum %s)',
+  'sends no rename to a brick that missed the removal of the file (quorum %s)',
   async quorum => {
     await bricks.write('/file', 'content')
     for (const index of [0, 1]) await bricks.blame(index, '/', 2, [0, 0, 1], ['file'])
@@ -139,7 +139,7 @@ it.each(['auto', 'none'])(
 )
 
 // Found by simulation: it had another file under the name, moved that, and counted as good.
-it('blames a brick that has moved another file', async () => {
+it('blames a brick that has renamed another file', async () => {
   await bricks.write('/file', 'content', [0, 1])
   await bricks.write('/file', 'outdated', [2])
   for (const index of [0, 1]) await bricks.blame(index, '/', 2, [0, 0, 1], ['file'])
@@ -152,7 +152,7 @@ it('blames a brick that has moved another file', async () => {
 })
 
 // Found with partitions: distribute took away what led to the new name, as nothing seemed to have happened.
-it('does not say of a name that it is not there when a brick has moved it', async () => {
+it('does not report an entry as missing when a brick has renamed it', async () => {
   await bricks.write('/file', 'content')
   for (const [index, errno] of [Errno.ENOENT, Errno.ENOTCONN].entries())
     client.meddler(index + 1).interfere(fop => (fop === 'rename' ? failure(errno) : undefined))
@@ -187,7 +187,7 @@ async function waitsOn(index: number): Promise<void> {
 }
 
 // A healer had all names on the brick that was back, and waited for the first name on the next one.
-it('asks a brick for no further name that has lost the first one', async () => {
+it('sends no link to a brick that has lost the source entry', async () => {
   await bricks.write('/a', 'content')
   good(await othersLock(1, 'writer', EntrylkCommand.LOCK, 'a'))
   const waits = waitsOn(1)
@@ -206,7 +206,7 @@ it('asks a brick for no further name that has lost the first one', async () => {
 // The first name's lock was had by all bricks, and what stood for "no failure" was told.
 // With one brick that still had the directory it was ENOTCONN, though all had answered.
 it.each([{ refusing: [0, 1, 2] }, { refusing: [0, 1] }])(
-  'tells why one of two names could not be locked: $refusing',
+  'reports why one of two entries could not be locked: $refusing',
   async ({ refusing }) => {
     client = await bricks.join(replicate, { 'quorum-type': 'auto', 'eager-lock': 'off' })
     await bricks.write('/file', 'content')
@@ -223,7 +223,7 @@ it.each([{ refusing: [0, 1, 2] }, { refusing: [0, 1] }])(
 )
 
 // The counter of the brick that was away came to zero again, and that of the other one was not looked at.
-it('leaves a directory to be healed that was listed before it refused something', async () => {
+it('leaves a directory in the index that was there before a rejected operation', async () => {
   const gfid = await bricks.mkdir('/d')
   await bricks.mkdir('/d/there')
   await bricks.blame(0, '/d', 1, [0, 0, 1], ['missed'])
@@ -256,7 +256,7 @@ it('leaves a directory to be healed that was listed before it refused something'
 
 // Found with a full brick: it could not note what another one missed, the last one did the rename alone,
 // and a gfid mismatch stayed where the rename had been answered with an error.
-it('does what cannot be taken back nowhere when too few can note it', async () => {
+it('runs an irreversible operation on no brick when too few can record the pre-op', async () => {
   for (const path of ['/file', '/other']) await bricks.write(path, path)
   await bricks.mkdir('/d')
   await client.cut(0)
@@ -271,7 +271,7 @@ it('does what cannot be taken back nowhere when too few can note it', async () =
 
 // Found with two bricks stopped: they went on with what was sent to them when it was undone elsewhere,
 // and nothing told of the name that they had and the third had not.
-it('remembers to look at a name that was undone, when a brick may yet make it', async () => {
+it('keeps a rolled-back entry pending when a brick may still create it', async () => {
   for (const index of [0, 1])
     client
       .meddler(index)

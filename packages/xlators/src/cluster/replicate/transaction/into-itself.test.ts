@@ -9,7 +9,7 @@ afterEach(() => vi.restoreAllMocks())
 
 // Found by outages of GlusterFS's bricks: one lost the gfid handle of a directory by it, and whoever healed it
 // made it anew.
-it('a brick is not asked to move a directory into what it still has in it', async () => {
+it('a brick is not sent a rename of a directory into what is still its descendant there', async () => {
   vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
   const bricks = await BrickSet.start({ count: 3 })
   try {

@@ -49,7 +49,7 @@ function heldAgainstThird(path: string, kind: ChangeKind): number[] {
 
 // Found by appends of two clients, each of which had lost another brick, while a third was full: all
 // three accused each other, in a volume with quorum.
-it('what outdated copies alone have written is not held against the good one', async () => {
+it('a write that only stale replicas took does not blame the good replica', async () => {
   await outdate('/file', [1, 0, 0], 'inodelk')
   const { volume } = client
   const fd = await volume.open('/file')
@@ -59,7 +59,7 @@ it('what outdated copies alone have written is not held against the good one', a
 })
 
 // Taken back where it was never noted, it came below zero, which no heal clears.
-it('nor is anything taken back by who could not note it', async () => {
+it('a brick whose pre-op failed is not rolled back', async () => {
   await bricks.stop()
   bricks = await BrickSet.start({ count: 4 })
   client = await bricks.join(replicate, { 'data-self-heal': 'off' })
@@ -90,7 +90,7 @@ it('nor is anything taken back by who could not note it', async () => {
   expect(held).toEqual([0, 0, 0])
 })
 
-describe('a change that all refuse, of which one brick could not note even the marks', () => {
+describe('a change that all bricks reject, and whose pre-op failed on one', () => {
   /** The third brick is away; the first notes what the second cannot, and neither does the change. */
   async function refuse(change: string): Promise<void> {
     await client.cut(2)
@@ -112,7 +112,7 @@ describe('a change that all refuse, of which one brick could not note even the m
     expect(dirt(path)).toEqual(['0'.repeat(24), '0'.repeat(24)])
   }
 
-  it('a name', async () => {
+  it('an entry', async () => {
     await refuse('mkdir')
     expect(errnoOf(await client.volume.mkdir('/new'))).toBe(Errno.ENOSPC)
     await vi.waitFor(nothing('/', ChangeKind.ENTRY), DONE_MS)
@@ -129,7 +129,7 @@ describe('a change that all refuse, of which one brick could not note even the m
   })
 })
 
-it('nor are attributes', async () => {
+it('a metadata change that only stale replicas took does not blame the good replica', async () => {
   await outdate('/file', [0, 1, 0], 'inodelk')
   const { volume } = client
   const loc = inodeLoc(await volume.inode('/file'))
@@ -139,7 +139,7 @@ it('nor are attributes', async () => {
   expect(heldAgainstThird('/file', ChangeKind.METADATA)).toEqual([0, 0])
 })
 
-it('no name is taken away where the only good copy of its directory is not there', async () => {
+it('no entry is removed while the only good replica of its directory is down', async () => {
   await outdate('/', [0, 0, 1], 'entrylk')
   expect(errnoOf(await client.volume.unlink('/file'))).toBe(Errno.EIO)
   expect(await bricks.brick(0).names('/')).toEqual(['file'])
@@ -152,16 +152,19 @@ it.each([
   ['a directory', (path: string) => client.volume.mkdir(path).then(errnoOf)],
   ['a symlink', (path: string) => client.volume.symlink(path, 'target').then(errnoOf)],
   ['another name', (path: string) => client.volume.link('/file', path).then(errnoOf)],
-])('no name is made there either: %s', async (_what, make) => {
-  await outdate('/', [0, 0, 1], 'entrylk')
-  expect(await make('/new')).toBe(Errno.EIO)
-  for (const index of [0, 1]) expect(await bricks.brick(index).names('/')).toEqual(['file'])
-  await expect.poll(() => heldAgainstThird('/', ChangeKind.ENTRY)).toEqual([0, 0])
-})
+])(
+  'no entry is created while the only good replica of its directory is down: %s',
+  async (_what, make) => {
+    await outdate('/', [0, 0, 1], 'entrylk')
+    expect(await make('/new')).toBe(Errno.EIO)
+    for (const index of [0, 1]) expect(await bricks.brick(index).names('/')).toEqual(['file'])
+    await expect.poll(() => heldAgainstThird('/', ChangeKind.ENTRY)).toEqual([0, 0])
+  },
+)
 
 // Renames over files replace a linkto file: the old one went with what was taken away again, and nothing led to
 // the file any more.
-it('what is to be replaced there stays', async () => {
+it('a rename target stays while the only good replica of its directory is down', async () => {
   const gfids = [await bricks.write('/old', ''), await bricks.write('/new', '')]
   await client.volume.inode('/old')
   await outdate('/', [0, 0, 1], 'entrylk')
@@ -172,7 +175,7 @@ it('what is to be replaced there stays', async () => {
   }
 })
 
-it('that outdated ones are full is told', async () => {
+it('reports that the stale replicas are full', async () => {
   for (const full of [0, 2]) {
     await bricks.blame(1, '/', full, [0, 0, 1])
     client
@@ -182,7 +185,7 @@ it('that outdated ones are full is told', async () => {
   expect(errnoOf(await client.volume.mkdir('/new'))).toBe(Errno.ENOSPC)
 })
 
-describe('with a good and an outdated copy of a directory in reach', () => {
+describe('with one good and one stale replica of a directory reachable', () => {
   /** The third brick has missed two names and the removal of one; then the first is lost. */
   beforeEach(async () => {
     await bricks.mkdir('/d')
@@ -195,17 +198,17 @@ describe('with a good and an outdated copy of a directory in reach', () => {
   })
 
   // Found with two sets: distribute took ENOENT for a copy that had gone, and removed the other set's.
-  it('a directory that is not empty is not said to be gone, nor removed', async () => {
+  it('a non-empty directory is neither reported as missing nor removed', async () => {
     expect(errnoOf(await client.volume.rmdir('/d/made'))).toBe(Errno.ENOTCONN)
     expect(await bricks.brick(1).names('/d/made')).toEqual(['file'])
   })
 
-  it('a file stays that too few could remove', async () => {
+  it('a file stays that too few bricks could remove', async () => {
     expect(errnoOf(await client.volume.unlink('/d/file'))).toBe(Errno.ENOTCONN)
     expect(await bricks.brick(1).names('/d')).toEqual(['file', 'made'])
   })
 
-  it('a file that too few can open is not said to be gone', async () => {
+  it('a file that too few bricks can open is not reported as missing', async () => {
     const { volume } = client
     const { inode } = await volume.loc('/d/file')
     const fd = volume.graph.openFd(inode, { flags: OpenFlag.RDWR, pid: 1 })
@@ -214,7 +217,7 @@ describe('with a good and an outdated copy of a directory in reach', () => {
     fd.unref()
   })
 
-  it('nor is an attribute that only the outdated one has said to be there', async () => {
+  it('an xattr that only the stale replica has is not reported as existing', async () => {
     await bricks.write('/d/attributed', 'text')
     const dict = new Dict().setString('user.old', 'value')
     const old = bricks.brick(2)
@@ -226,7 +229,7 @@ describe('with a good and an outdated copy of a directory in reach', () => {
     expect(errnoOf(reply)).toBe(Errno.ENOTCONN)
   })
 
-  it('a name that only the outdated one has is not said to be there', async () => {
+  it('an entry that only the stale replica has is not reported as existing', async () => {
     const { reply } = await client.volume.create('/d/removed')
     expect(errnoOf(reply)).toBe(Errno.ENOTCONN)
     expect(await bricks.brick(1).names('/d')).toEqual(['file', 'made'])

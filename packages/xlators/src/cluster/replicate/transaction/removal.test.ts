@@ -70,8 +70,8 @@ const names = (): Promise<string[][]> =>
 
 const dirty = (index: number): boolean => bricks.indices(index).dirty.includes(gfidText(ROOT_GFID))
 
-describe.each([2, 3])('with %i copies', count => {
-  test('it goes from all, and nothing is noted', async () => {
+describe.each([2, 3])('with %i replicas', count => {
+  test('the directory is removed from all bricks, and nothing is pending', async () => {
     await start(count)
     good(await client.volume.rmdir('/d'))
     expect(await names()).toEqual(bricks.roots.map(() => []))
@@ -79,7 +79,7 @@ describe.each([2, 3])('with %i copies', count => {
   })
 
   // Once it went from each brick by itself, in one round trip: files that were made on the others meanwhile were lost.
-  test('it goes from none while somebody is at work in it on one', async () => {
+  test('the directory is removed from no brick while another client holds a lock in it on one', async () => {
     await start(count)
     await other(1, EntrylkCommand.LOCK)
     const removing = client.volume.rmdir('/d')
@@ -91,7 +91,7 @@ describe.each([2, 3])('with %i copies', count => {
   })
 })
 
-test('what is in it stays, and is not locked any more', async () => {
+test('its entries stay, and are unlocked', async () => {
   await start(3)
   await bricks.write('/d/file', 'content')
   expect(errnoOf(await client.volume.rmdir('/d'))).toBe(Errno.ENOTEMPTY)
@@ -108,7 +108,7 @@ test('what is in it stays, and is not locked any more', async () => {
 })
 
 // Seed 1314702.
-test('it stays on the one good copy while a brick is away and another has missed a removal in it', async () => {
+test('it stays on the only good replica while one brick is down and another has missed a removal in it', async () => {
   await start(3)
   await bricks.write('/d/removed', 'content', [1])
   await bricks.blame(2, '/d', 1, [0, 0, 1], ['removed'])
@@ -118,35 +118,32 @@ test('it stays on the one good copy while a brick is away and another has missed
 })
 
 // Two mounts that remove and make a directory again and again, and a third that writes into it, lost its files.
-test.each([2, 3])(
-  'with %i copies it is the one that has the name by now that is locked',
-  async count => {
-    await start(count)
-    const loc = await client.volume.entry('/d')
-    for (const brick of bricks.bricks) good(await brick.rmdir('/d'))
-    directory = await bricks.mkdir('/d')
-    for (const index of bricks.bricks.keys()) await other(index, EntrylkCommand.LOCK)
-    const { top, ctx } = client.volume
-    const removing = top.rmdir(ctx, { loc, xflags: 0 })
-    await until('it waits for the lock', DONE_MS, isWaitedFor)
-    expect(await names()).toEqual(bricks.roots.map(() => ['d']))
-    for (const index of bricks.bricks.keys()) await other(index, EntrylkCommand.UNLOCK)
-    good(await within('it is removed', DONE_MS, removing))
-    expect(await names()).toEqual(bricks.roots.map(() => []))
-  },
-)
+test.each([2, 3])('with %i replicas the directory that has the name now is locked', async count => {
+  await start(count)
+  const loc = await client.volume.entry('/d')
+  for (const brick of bricks.bricks) good(await brick.rmdir('/d'))
+  directory = await bricks.mkdir('/d')
+  for (const index of bricks.bricks.keys()) await other(index, EntrylkCommand.LOCK)
+  const { top, ctx } = client.volume
+  const removing = top.rmdir(ctx, { loc, xflags: 0 })
+  await until('it waits for the lock', DONE_MS, isWaitedFor)
+  expect(await names()).toEqual(bricks.roots.map(() => ['d']))
+  for (const index of bricks.bricks.keys()) await other(index, EntrylkCommand.UNLOCK)
+  good(await within('it is removed', DONE_MS, removing))
+  expect(await names()).toEqual(bricks.roots.map(() => []))
+})
 
-describe('of two copies without a quorum, where one brick is enough for a file', () => {
+describe('with two replicas and no quorum, where one brick is enough for a file', () => {
   const blames = (index: number): boolean => bricks.indices(index).xattrop.length > 0
 
-  test('it is not empty when one has a file in it, and a healer looks at who lacks it', async () => {
+  test('it is not empty when one brick has a file in it, and the other brick is left for self-heal', async () => {
     await start(2)
     await bricks.write('/d/file', 'content', [1])
     expect(errnoOf(await client.volume.rmdir('/d'))).toBe(Errno.ENOTEMPTY)
     expect([dirty(0), blames(0)]).toEqual([true, false])
   })
 
-  test('it stays when one has another directory under its name', async () => {
+  test('it stays when one brick has another directory under its name', async () => {
     await start(2)
     const loc = await client.volume.entry('/d')
     good(await bricks.brick(1).rmdir('/d'))
@@ -157,7 +154,7 @@ describe('of two copies without a quorum, where one brick is enough for a file',
     expect(bricks.xattr(0, '', `trusted.afr.${bricks.childName(1)}`)?.readInt32BE(8) ?? 0).toBe(0)
   })
 
-  test('nothing is made in it on the brick that has missed its removal', async () => {
+  test('nothing is created in it on the brick that missed its removal', async () => {
     await start(2)
     const loc = await client.volume.free('/d/file')
     good(await bricks.brick(0).rmdir('/d'))
@@ -166,7 +163,7 @@ describe('of two copies without a quorum, where one brick is enough for a file',
     expect(await bricks.brick(1).names('/d')).toEqual([])
   })
 
-  test('files are made in it while the other brick has only missed that it was made', async () => {
+  test('files are created in it while the other brick has only missed its mkdir', async () => {
     await start(2)
     const loc = await client.volume.free('/d/file')
     good(await bricks.brick(0).rmdir('/d'))
@@ -174,7 +171,7 @@ describe('of two copies without a quorum, where one brick is enough for a file',
     good((await client.volume.create(loc)).reply)
   })
 
-  test('no other one is made while one brick has it still', async () => {
+  test('it is not recreated while one brick still has it', async () => {
     await start(2)
     await bricks.write('/d/file', 'content', [1])
     good(await bricks.brick(0).rmdir('/d'))

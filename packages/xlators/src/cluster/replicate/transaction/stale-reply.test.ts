@@ -23,7 +23,7 @@ afterEach(() => bricks.stop())
 
 // Found by asking for the size after each change while bricks came and went: what was known of the
 // copies counts no more when one goes, and attributes of the stale one were shown.
-it('attributes are told by a copy that has missed nothing, though a brick goes meanwhile', async () => {
+it('attributes come from a good replica, though a brick disconnects meanwhile', async () => {
   const { volume } = client
   await volume.inode('/file')
   client.meddler(2).interfere(async fop => {
