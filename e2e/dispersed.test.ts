@@ -1,7 +1,15 @@
 // A 4+2 volume with real processes, under a mount: outages, the self-heal daemon, brick replacement.
 import { rmSync } from 'node:fs'
 import * as fs from 'node:fs/promises'
-import { Cluster, Dice, isAlive, longOnly, type Mount, signal, until } from '@ashlar/testkit'
+import {
+  Cluster,
+  SeededRandom,
+  isAlive,
+  longOnly,
+  type Mount,
+  signal,
+  until,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
@@ -9,7 +17,7 @@ const HEALED_MS_MAX = 60_000
 const TEST_MS = 150_000
 
 describe.skipIf(obstacle !== undefined)('a 4+2 volume', () => {
-  const content = new Dice(1, 'content').bytes(5_000_003)
+  const content = new SeededRandom(1, 'content').bytes(5_000_003)
   let cluster: Cluster
   let mount: Mount
   const at = (name: string) => `${mount.path}/${name}`

@@ -2,7 +2,7 @@
 // Nobody crashes or hangs, and other clients do not notice. Failures replay from the seed.
 import * as fs from 'node:fs/promises'
 import { connect as connectSocket, type NetConnectOpts, type Socket } from 'node:net'
-import { Dice, isAlive, memoryOf, within } from '@ashlar/testkit'
+import { SeededRandom, isAlive, memoryOf, within } from '@ashlar/testkit'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
 
@@ -30,13 +30,13 @@ const PROGRAMS = [
 ] as const
 
 /** A call's header with whatever credentials. */
-function call(dice: Dice, body: Buffer): Buffer {
-  const [program, version] = dice.pick(PROGRAMS)
-  const flavor = dice.pick([0, 1, 390039, 390040, 5])
-  const credentials = dice.bytes(dice.integer(8) * 4)
-  const claimed = dice.chance(1 / 3) ? dice.integer(2 ** 32) : credentials.length
+function call(rng: SeededRandom, body: Buffer): Buffer {
+  const [program, version] = rng.pick(PROGRAMS)
+  const flavor = rng.pick([0, 1, 390039, 390040, 5])
+  const credentials = rng.bytes(rng.integer(8) * 4)
+  const claimed = rng.chance(1 / 3) ? rng.integer(2 ** 32) : credentials.length
   return Buffer.concat([
-    words(dice.integer(2 ** 32), 0, 2, program, version, dice.integer(64), flavor, claimed),
+    words(rng.integer(2 ** 32), 0, 2, program, version, rng.integer(64), flavor, claimed),
     credentials,
     words(0, 0),
     body,
@@ -48,30 +48,30 @@ function record(payload: Buffer, claimed = payload.length): Buffer {
 }
 
 /** One hostile thing to say on a port that takes RPC records. */
-function hostileRecord(dice: Dice): Buffer {
-  const body = (): Buffer => dice.bytes(dice.integer(50) * 4)
-  switch (dice.integer(8)) {
+function hostileRecord(rng: SeededRandom): Buffer {
+  const body = (): Buffer => rng.bytes(rng.integer(50) * 4)
+  switch (rng.integer(8)) {
     case 0:
-      return dice.bytes(1 + dice.integer(2000))
+      return rng.bytes(1 + rng.integer(2000))
     case 1: // cut short
-      return record(call(dice, body())).subarray(0, 4 + dice.integer(60))
+      return record(call(rng, body())).subarray(0, 4 + rng.integer(60))
     case 2: // the longest fragment there can be, and hardly a byte of it
-      return Buffer.concat([words(0xffff_ffff), call(dice, body())])
+      return Buffer.concat([words(0xffff_ffff), call(rng, body())])
     case 3: // fragments without end, none the last
       return Buffer.concat(Array.from({ length: 200 }, () => record(body()).fill(0, 0, 1)))
     case 4: // empty fragments
       return words(...Array.from({ length: 500 }, () => 0))
     case 5: // a length inside the body that lies
-      return record(call(dice, Buffer.concat([dice.bytes(16), words(0xffff_fff0), body()])))
+      return record(call(rng, Buffer.concat([rng.bytes(16), words(0xffff_fff0), body()])))
     case 6: // a reply that nobody asked for
-      return record(Buffer.concat([words(dice.integer(2 ** 32), 1, 0), body()]))
+      return record(Buffer.concat([words(rng.integer(2 ** 32), 1, 0), body()]))
     default:
-      return record(call(dice, body()))
+      return record(call(rng, body()))
   }
 }
 
-const HTTP: readonly ((dice: Dice) => Buffer)[] = [
-  dice => dice.bytes(1 + dice.integer(3000)),
+const HTTP: readonly ((rng: SeededRandom) => Buffer)[] = [
+  rng => rng.bytes(1 + rng.integer(3000)),
   () => Buffer.from(`GET /${'a'.repeat(200_000)} HTTP/1.1\r\n\r\n`),
   () => Buffer.from(`GET /v1/volumes HTTP/1.1\r\nhost: x\r\nx: ${'y'.repeat(200_000)}\r\n\r\n`),
   () => Buffer.from('POST /v1/volumes HTTP/1.1\r\nhost: x\r\ncontent-length: 99999999999\r\n\r\n{'),
@@ -146,7 +146,7 @@ describe.skipIf(obstacle !== undefined)(`hostile peers, seed ${SEED}`, () => {
   }
 
   test.each(['glusterd', 'brick'] as const)('%s', async port => {
-    const dice = new Dice(SEED, 'hostile')
+    const rng = new SeededRandom(SEED, 'hostile')
     let over = false
     let calls = 0
     const witness = (async () => {
@@ -156,7 +156,7 @@ describe.skipIf(obstacle !== undefined)(`hostile peers, seed ${SEED}`, () => {
       }
     })()
     for (let i = 0; i < CASES; i += 10) {
-      const batch = Array.from({ length: 10 }, () => hostileRecord(dice))
+      const batch = Array.from({ length: 10 }, () => hostileRecord(rng))
       await Promise.all(batch.map(bytes => insult(ports[port], bytes)))
     }
     over = true
@@ -166,8 +166,8 @@ describe.skipIf(obstacle !== undefined)(`hostile peers, seed ${SEED}`, () => {
   })
 
   test('the API', async () => {
-    const dice = new Dice(SEED, 'hostile')
-    for (const make of HTTP) await insult(ports.api, make(dice))
+    const rng = new SeededRandom(SEED, 'hostile')
+    for (const make of HTTP) await insult(ports.api, make(rng))
     await allIsWell()
   })
 

@@ -1,6 +1,14 @@
 // Outages one after the other, on volumes of two sets of three copies, without waiting for heals: bricks
 // die, or clients lose the way to them; each set has a quorum at any time.
-import { Branch, branchObstacle, Cluster, Dice, isAlive, signal, until } from '@ashlar/testkit'
+import {
+  Branch,
+  branchObstacle,
+  Cluster,
+  SeededRandom,
+  isAlive,
+  signal,
+  until,
+} from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 import { audit, compareCopies, isHealed, SECONDS, type Trouble, Users } from './users.ts'
@@ -12,10 +20,10 @@ const HEALED_MS_MAX = 120_000
 const TEST_MS = 300_000 + SECONDS * 1000
 
 /** A brick of each set dies, and comes back. */
-function killing(cluster: Cluster, dice: Dice): Trouble {
+function killing(cluster: Cluster, rng: SeededRandom): Trouble {
   return {
     async begin() {
-      for (const index of oneOfEachSet(dice)) {
+      for (const index of oneOfEachSet(rng)) {
         const pid = cluster.brickPid('gv0', index) as number
         signal(pid, 'SIGKILL')
         await until('the brick is dead', 5000, () => !isAlive(pid))
@@ -28,11 +36,11 @@ function killing(cluster: Cluster, dice: Dice): Trouble {
 }
 
 /** Each client loses its way to a brick of each set, which need not be the one that others lose. */
-function cutting(cluster: Cluster, dice: Dice, branches: readonly Branch[]): Trouble {
+function cutting(cluster: Cluster, rng: SeededRandom, branches: readonly Branch[]): Trouble {
   return {
     async begin() {
       for (const branch of branches) {
-        const ports = oneOfEachSet(dice).map(index => cluster.brickPort('gv0', index))
+        const ports = oneOfEachSet(rng).map(index => cluster.brickPort('gv0', index))
         await branch.cut(await Promise.all(ports))
       }
     },
@@ -42,8 +50,8 @@ function cutting(cluster: Cluster, dice: Dice, branches: readonly Branch[]): Tro
   }
 }
 
-function oneOfEachSet(dice: Dice): number[] {
-  return [1, 1 + COPIES].map(first => first + dice.integer(COPIES))
+function oneOfEachSet(rng: SeededRandom): number[] {
+  return [1, 1 + COPIES].map(first => first + rng.integer(COPIES))
 }
 
 const uncuttable = branchObstacle()
@@ -57,7 +65,7 @@ describe.skipIf((obstacle ?? uncuttable) !== undefined)('consecutive outages', (
     'lose no acknowledged change, and restore no deleted file: $title',
     async ({ shape, full }) => {
       const seed = Number(process.env['ASHLAR_SEED'] ?? 34)
-      const dice = new Dice(seed, 'outages')
+      const rng = new SeededRandom(seed, 'outages')
       await using first = await Branch.start()
       await using second = await Branch.start()
       const branches = [first, second]
@@ -66,8 +74,8 @@ describe.skipIf((obstacle ?? uncuttable) !== undefined)('consecutive outages', (
       const mounts = await Promise.all(branches.map(branch => cluster.mount('gv0', { branch })))
       const [one, other] = mounts.map(({ path }) => path) as [string, string]
       const users = new Users([one, other, one], seed)
-      const troubles = [killing(cluster, dice), cutting(cluster, dice, branches)]
-      const told = await users.endure(troubles, dice)
+      const troubles = [killing(cluster, rng), cutting(cluster, rng, branches)]
+      const told = await users.endure(troubles, rng)
       await until('all is healed', HEALED_MS_MAX, async () => {
         const summary = await cluster.command('volume', 'heal', 'gv0', 'info', 'summary')
         return isHealed(summary, BRICKS)

@@ -14,7 +14,7 @@ const SLOW_MS = 8000
 const SETTLES_MS = 10_000
 
 /** Numbers below `limit`, the same for the same seed. */
-function dice(seed) {
+function rng(seed) {
   let state = seed >>> 0
   return limit => {
     state = (state + 0x6d2b79f5) >>> 0
@@ -25,7 +25,7 @@ function dice(seed) {
 }
 
 function work({ directory, tag, seed, until }) {
-  const roll = dice(seed)
+  const roll = rng(seed)
   const pick = () => `${directory}/${ROOMS[roll(ROOMS.length)]}/${NAMES[roll(NAMES.length)]}`
   const actions = [
     () => fs.writeFileSync(pick(), tag),

@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { type Dice, succeed, until } from '@ashlar/testkit'
+import { type SeededRandom, succeed, until } from '@ashlar/testkit'
 
 const LEDGER = fileURLToPath(new URL('./ledger.mjs', import.meta.url))
 const PASS_MS_MAX = 60_000
@@ -59,12 +59,12 @@ export class Users {
   }
 
   /** One trouble after the other, until the users are done. Gives their ledgers. */
-  async endure(troubles: readonly Trouble[], dice: Dice): Promise<readonly Ledger[]> {
+  async endure(troubles: readonly Trouble[], rng: SeededRandom): Promise<readonly Ledger[]> {
     while (this.#working) {
-      await this.#pass(dice.pick([100, 200, 400]))
-      const trouble = dice.pick(troubles)
+      await this.#pass(rng.pick([100, 200, 400]))
+      const trouble = rng.pick(troubles)
       await trouble.begin()
-      await this.#pass(dice.pick([100, 200, 300]))
+      await this.#pass(rng.pick([100, 200, 300]))
       await trouble.end()
     }
     return this.#ledgers

@@ -1,6 +1,6 @@
 /** Bricks of GlusterFS die one after the other under our clients and our self-heal daemon. */
 
-import { Dice, longOnly, until } from '@ashlar/testkit'
+import { SeededRandom, longOnly, until } from '@ashlar/testkit'
 import { describe, expect, it } from 'vitest'
 import { audit, compareCopies, isHealed, SECONDS, type Trouble, Users } from '../e2e/users.ts'
 import { obstacle, Site } from './servers.ts'
@@ -27,11 +27,11 @@ mv old new
 ln -sfn ../../00/00/00000000-0000-0000-0000-000000000001/new .glusterfs/\${gfid:0:2}/\${gfid:2:2}/$gfid`
 
 /** A brick of each set dies, and is started again by the command that started it first. */
-function killing(site: Site, dice: Dice): Trouble {
+function killing(site: Site, rng: SeededRandom): Trouble {
   let commands: string[] = []
   return {
     async begin() {
-      const victims = [1, 1 + COPIES].map(first => first + dice.integer(COPIES))
+      const victims = [1, 1 + COPIES].map(first => first + rng.integer(COPIES))
       commands = await Promise.all(victims.map(victim => site.killBrick(victim)))
     },
     async end() {
@@ -45,9 +45,9 @@ describe.skipIf(obstacle !== undefined)('outages of bricks of GlusterFS', () => 
     'lose no change that was acknowledged to Ashlar clients, and restore no deleted file',
     async () => {
       const seed = Number(process.env['ASHLAR_SEED'] ?? 34)
-      const dice = new Dice(seed, 'outages')
+      const rng = new SeededRandom(seed, 'outages')
       await using site = await Site.start('glusterfs', BRICKS, `replica ${COPIES}`)
-      const trouble = killing(site, dice)
+      const trouble = killing(site, rng)
       await site.replaceDaemon('ours')
       await until('our healer takes orders', TAKEN_MS_MAX, async () =>
         (await site.run(`volume heal ${VOLUME}`)) === 0 ? true : undefined,
@@ -55,7 +55,7 @@ describe.skipIf(obstacle !== undefined)('outages of bricks of GlusterFS', () => 
       const mounts = ['/mnt/one', '/mnt/other']
       for (const mount of mounts) await site.mount('ours', mount)
       const [one, other] = mounts.map(mount => site.machine.path(mount)) as [string, string]
-      const told = await new Users([one, other, one], seed).endure([trouble], dice)
+      const told = await new Users([one, other, one], seed).endure([trouble], rng)
       await until('all is healed', HEALED_MS_MAX, async () =>
         isHealed(await site.gluster(`volume heal ${VOLUME} info summary`), BRICKS),
       )

@@ -5,15 +5,15 @@ import { obstacle, Site, VOLUME } from './servers.ts'
 /** Overwrites blocks of eight files, and of local twins in /run/expected, until /run/stop exists. */
 const WRITER = `
 import os, random
-dice, size = random.Random(1), 16 << 20
+rng, size = random.Random(1), 16 << 20
 pairs = [[os.open(f'{folder}/f{i}', os.O_CREAT | os.O_RDWR | flags)
           for folder, flags in (('/mnt/ours', os.O_SYNC), ('/run/expected', 0))] for i in range(8)]
 def write(pair, data, offset):
     for fd in pair: assert os.pwrite(fd, data, offset) == len(data)
-for pair in pairs: write(pair, dice.randbytes(size), 0)
+for pair in pairs: write(pair, rng.randbytes(size), 0)
 open('/run/ready', 'w')
 while not os.path.exists('/run/stop'):
-    write(dice.choice(pairs), dice.randbytes(4096), dice.randrange(size // 4096) * 4096)
+    write(rng.choice(pairs), rng.randbytes(4096), rng.randrange(size // 4096) * 4096)
 for pair in pairs: write(pair, b'last', 0)
 `
 

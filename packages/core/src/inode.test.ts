@@ -252,7 +252,7 @@ describe('the limit', () => {
     expect(table.size).toBe(4)
   })
 
-  it('spares what is referenced, and takes what was made of it', () => {
+  it('spares referenced inodes, and follows a changed limit', () => {
     const { table, forgotten } = tableOf(1)
     const directory = table.obtain(gfid(1))
     directory.type = S_IFDIR

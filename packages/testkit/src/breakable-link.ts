@@ -29,7 +29,7 @@ type AnyFop = (ctx: Ctx, args: FopArgs[FopName]) => Promise<Reply<FopName>>
 export interface BreakableLink {
   readonly up: boolean
   cut(): void
-  mend(): void
+  reconnect(): void
   /** Set by a test: each call awaits this before it reaches the brick. */
   before: (fop: FopName) => Promise<void> | undefined
   /** The number of calls of each fop. */
@@ -90,7 +90,7 @@ function create(self: XlatorSelf): Xlator {
       up = false
       self.notify({ kind: 'child-down' })
     },
-    mend() {
+    reconnect() {
       up = true
       self.notify({ kind: 'child-up' })
     },

@@ -24,7 +24,7 @@ import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
 import { xlators } from '@ashlar/xlators'
 import { cutNetwork } from './cut-network.ts'
-import { type Meddler, meddler, meddlerOf } from './meddler.ts'
+import { type FaultInjector, faultInjector, faultInjectorOf } from './fault-injector.ts'
 import { until } from './cluster/until.ts'
 import { scratchParent } from './scratch.ts'
 import { good, TestVolume } from './test-volume.ts'
@@ -50,9 +50,9 @@ export interface SetGraph {
   /** Breaks its connection to a brick, whose locks and descriptors of it go; resolves when it knows. */
   cut(index: number): Promise<void>
   /** Resolves when it has the brick again. */
-  mend(index: number): Promise<void>
+  reconnect(index: number): Promise<void>
   /** The translator between this graph and a brick. */
-  meddler(index: number): Meddler
+  faultInjector(index: number): FaultInjector
 }
 
 /** An entry of the heal index, and the names noted below `entry-changes`. */
@@ -129,7 +129,7 @@ export class BrickSet {
   option remote-subvolume index
 end-volume
 volume ${this.childName(i)}
-  type testing/meddler
+  type testing/fault-injector
   subvolumes wire-${i}
 end-volume
 `
@@ -142,7 +142,7 @@ end-volume
 ${texts.join('')}  subvolumes ${names}
 end-volume`,
       uuid: gfidText(this.#random.uuid()),
-      definitions: [...xlators.values(), meddler, top],
+      definitions: [...xlators.values(), faultInjector, top],
       newestVolfile,
       env: { clock: systemClock, ...this.#options.env, ...env, network },
     })
@@ -154,13 +154,14 @@ end-volume`,
     return {
       volume,
       top: volume.graph.xlator(`${this.name}-replicate-0`) as Xlator,
-      meddler: index => meddlerOf(volume.graph.xlator(this.childName(index))) as Meddler,
+      faultInjector: index =>
+        faultInjectorOf(volume.graph.xlator(this.childName(index))) as FaultInjector,
       cut: async index => {
         network.cut(this.#address(index))
         await until('the brick is gone', UP_MS, () => !ready(index))
       },
-      mend: async index => {
-        network.mend(this.#address(index))
+      reconnect: async index => {
+        network.reconnect(this.#address(index))
         await until('the brick is back', UP_MS, () => ready(index))
       },
     }

@@ -7,7 +7,7 @@ import { type Address, addressText, type Network, type Stream } from '@ashlar/co
 
 export interface CutNetwork extends Network {
   cut(address: Address): void
-  mend(address: Address): void
+  reconnect(address: Address): void
 }
 
 export function cutNetwork(network: Network): CutNetwork {
@@ -45,7 +45,7 @@ export function cutNetwork(network: Network): CutNetwork {
       cut.add(key)
       for (const stream of open.get(key) ?? []) stream.close()
     },
-    mend(address) {
+    reconnect(address) {
       cut.delete(addressText(address))
     },
   }

@@ -186,7 +186,7 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
     await fs.rm(at('file'))
   })
 
-  test('bricks alone are asked for what was made here, while the kernel knows it from that', async () => {
+  test('a lookup bypasses the caches while the kernel still has the entry from its create', async () => {
     for (const name of ['now', 'later']) await fs.mkdir(at(name))
     const { lookup } = graph.top
     const asked = new Map<string, boolean>()

@@ -16,7 +16,7 @@ import {
   UpcallFlag,
 } from '@ashlar/core'
 import {
-  Dice,
+  SeededRandom,
   good,
   memoryFops,
   MemoryStore,
@@ -315,13 +315,13 @@ async function start(options: BridgeOptions = {}, version: Version = '6.18') {
   const timeline = new Timeline()
   const network = new SimulatedNetwork({
     timeline,
-    dice: new Dice(1, 'network'),
+    rng: new SeededRandom(1, 'network'),
     alive: () => true,
   })
   const halt = vi.fn()
   const envOf = (host: string): Env => ({
     clock: timeline.clock(() => true),
-    random: new Dice(1, host),
+    random: new SeededRandom(1, host),
     network: network.of(host),
     log: silentLog,
     halt,

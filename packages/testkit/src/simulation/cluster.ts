@@ -6,7 +6,7 @@
 import { type Env, gfidText, type Log, type LogFields } from '@ashlar/core'
 import { healerOf, type Healer, xlators } from '@ashlar/xlators'
 import { TestVolume } from '../test-volume.ts'
-import { Dice } from '../dice.ts'
+import { SeededRandom } from '../seeded-random.ts'
 import { Disk } from './disk.ts'
 import { healIndex } from './heal-index.ts'
 import { modelOf } from './models/index.ts'
@@ -60,10 +60,10 @@ export class SimulatedCluster {
     this.#trace = trace
     this.network = new SimulatedNetwork({
       timeline: this.timeline,
-      dice: new Dice(plan.seed, 'network'),
+      rng: new SeededRandom(plan.seed, 'network'),
       alive: host => this.#hosts.get(host)?.up === true,
     })
-    this.#volumeId = gfidText(new Dice(plan.seed, 'volume').uuid())
+    this.#volumeId = gfidText(new SeededRandom(plan.seed, 'volume').uuid())
   }
 
   async start(): Promise<void> {
@@ -102,7 +102,7 @@ export class SimulatedCluster {
     brick.volume = await TestVolume.start({
       brick: true,
       env: this.#env(brick),
-      uuid: gfidText(new Dice(this.plan.seed, `${brick.name} ${brick.life}`).uuid()),
+      uuid: gfidText(new SeededRandom(this.plan.seed, `${brick.name} ${brick.life}`).uuid()),
       definitions: [...xlators.values(), simulatedStorage(brick.disk), healIndex(brick.disk)],
       volfile: `volume storage
   type testing/simulated-storage
@@ -193,8 +193,8 @@ end-volume`,
   }
 
   #disk(host: Host, seedName: string): Disk {
-    const dice = new Dice(this.plan.seed, seedName)
-    return new Disk({ name: host.name, env: this.#env(host), dice })
+    const rng = new SeededRandom(this.plan.seed, seedName)
+    return new Disk({ name: host.name, env: this.#env(host), rng })
   }
 
   #host(name: string): Host {
@@ -209,7 +209,7 @@ end-volume`,
     const { life } = host
     return {
       clock: this.timeline.clock(() => host.up && host.life === life),
-      random: new Dice(seed, `${host.name} ${life}`),
+      random: new SeededRandom(seed, `${host.name} ${life}`),
       log: this.#log(host.name),
       network: this.network.of(host.name),
     }
@@ -241,7 +241,7 @@ end-volume`,
     host.life = 1
     const volume = new TestVolume({
       env: this.#env(host),
-      uuid: gfidText(new Dice(this.plan.seed, `uuid ${name}`).uuid()),
+      uuid: gfidText(new SeededRandom(this.plan.seed, `uuid ${name}`).uuid()),
       definitions: xlators.values(),
       volfile: this.#clientVolfile(daemon, distribute),
     })

@@ -3,7 +3,7 @@
  * brick goes down. After its heal it forms the quorum with that brick, which is stale by then.
  */
 
-import { Dice } from '../dice.ts'
+import { SeededRandom } from '../seeded-random.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { compare } from './copies.ts'
 
@@ -16,7 +16,7 @@ const RECONNECT_MS = 4000
 export class DegradedSet {
   readonly #cluster: SimulatedCluster
   readonly #note: (text: string) => void
-  readonly #dice: Dice
+  readonly #rng: SeededRandom
   readonly #source: number
   readonly #sink: number
   readonly #absent: number
@@ -24,10 +24,10 @@ export class DegradedSet {
   constructor(cluster: SimulatedCluster, note: (text: string) => void) {
     this.#cluster = cluster
     this.#note = note
-    this.#dice = new Dice(cluster.plan.seed, 'degraded')
+    this.#rng = new SeededRandom(cluster.plan.seed, 'degraded')
     // The source is never an arbiter.
-    this.#source = this.#dice.integer(cluster.plan.arbiter ? 2 : 3)
-    this.#sink = (this.#source + 1 + this.#dice.integer(2)) % 3
+    this.#source = this.#rng.integer(cluster.plan.arbiter ? 2 : 3)
+    this.#sink = (this.#source + 1 + this.#rng.integer(2)) % 3
     this.#absent = 3 - this.#source - this.#sink
   }
 
@@ -36,15 +36,15 @@ export class DegradedSet {
     const cluster = this.#cluster
     const { timeline, network, healer } = cluster
     const { name } = cluster.brick(this.#sink)
-    await timeline.run(timeline.now + this.#dice.between(0, span / 4))
+    await timeline.run(timeline.now + this.#rng.between(0, span / 4))
     this.#stop(this.#sink)
-    await timeline.run(timeline.now + this.#dice.between(0, span / 2))
+    await timeline.run(timeline.now + this.#rng.between(0, span / 2))
     network.set(healer.name, name, 'cut')
-    const empty = this.#dice.chance(0.4)
+    const empty = this.#rng.chance(0.4)
     this.#note(`--- ${name} starts${empty ? ' empty' : ''}`)
     const started = empty ? cluster.replaceBrick(this.#sink) : cluster.startBrick(this.#sink)
     started.catch((bug: unknown) => this.#note(`C ${String(bug)}`))
-    await timeline.run(timeline.now + this.#dice.between(100, RECONNECT_MS))
+    await timeline.run(timeline.now + this.#rng.between(100, RECONNECT_MS))
     this.#stop(this.#absent)
     network.set(healer.name, name, 'good')
   }

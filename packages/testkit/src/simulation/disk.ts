@@ -9,7 +9,7 @@
 import { type Env, type Gfid } from '@ashlar/core'
 import type { MemoryFile } from '../memory/memory-file.ts'
 import { MemoryStore } from '../memory/memory-store.ts'
-import type { Dice } from '../dice.ts'
+import type { SeededRandom } from '../seeded-random.ts'
 
 /** The unit of a torn write. */
 export const SECTOR_BYTES = 128
@@ -36,7 +36,7 @@ export interface DiskTroubles {
 export class Disk {
   readonly store: MemoryStore
   readonly troubles: DiskTroubles = { full: false, eio: 0, slowMs: 0.3 }
-  readonly dice: Dice
+  readonly rng: SeededRandom
   /** Of its brick. */
   readonly name: string
   /** Heal index: gfids with something pending, with something dirty; noted names by directory. */
@@ -52,10 +52,10 @@ export class Disk {
   readonly #volatile = new Map<MemoryFile, Volatile>()
   #time: { sec: number; nsec: number } | undefined
 
-  constructor(options: { name: string; env: Env; dice: Dice }) {
-    const { name, env, dice } = options
+  constructor(options: { name: string; env: Env; rng: SeededRandom }) {
+    const { name, env, rng } = options
     this.name = name
-    this.dice = dice
+    this.rng = rng
     this.store = new MemoryStore({
       ...env,
       clock: { ...env.clock, wall: () => this.#time ?? env.clock.wall() },
@@ -108,7 +108,7 @@ export class Disk {
     lost: string[],
   ): void {
     const sectors = Math.ceil(data.length / SECTOR_BYTES)
-    const kept = this.dice.chance(0.5) ? 0 : this.dice.integer(sectors + 1)
+    const kept = this.rng.chance(0.5) ? 0 : this.rng.integer(sectors + 1)
     file.pages.write(offset, data.subarray(0, kept * SECTOR_BYTES))
     if (kept < sectors) lost.push(`${kept} of ${sectors} sectors at ${offset}`)
   }

@@ -1,7 +1,7 @@
 /** Incidents: injects the faults of a simulation, and repairs them. */
 
 import type { SimulatedCluster } from './cluster.ts'
-import type { Dice } from '../dice.ts'
+import type { SeededRandom } from '../seeded-random.ts'
 import type { Trouble } from './plan.ts'
 
 /** Longest time that something stays wrong, in ms; and in a crowd, which is done sooner. */
@@ -14,7 +14,7 @@ const BLACKOUT_MS = 3000
 
 export class Incidents {
   readonly #cluster: SimulatedCluster
-  readonly #dice: Dice
+  readonly #rng: SeededRandom
   readonly #note: (text: string) => void
   /** Called when a client has died; the one that takes its place. */
   readonly #clientDied: (index: number, told: boolean) => void
@@ -23,12 +23,12 @@ export class Incidents {
 
   constructor(options: {
     cluster: SimulatedCluster
-    dice: Dice
+    rng: SeededRandom
     note: (text: string) => void
     clientDied: (index: number, told: boolean) => void
   }) {
     this.#cluster = options.cluster
-    this.#dice = options.dice
+    this.#rng = options.rng
     this.#note = options.note
     this.#clientDied = options.clientDied
     this.#weak = this.#fallible()
@@ -40,10 +40,10 @@ export class Incidents {
     const first = plan.replaced || plan.shape === 'returned' ? span * REPLACED_AT : 0
     if (plan.shape === 'returned') this.#reset(first)
     if (plan.replaced) timeline.after(first, () => this.#replace())
-    if (plan.blackout) timeline.after(this.#dice.between(0, span), () => this.#blackOut())
+    if (plan.blackout) timeline.after(this.#rng.between(0, span), () => this.#blackOut())
     for (let i = 0; i < plan.incidents; i++) {
-      const trouble = this.#dice.pick(plan.troubles)
-      timeline.after(this.#dice.between(first, span), () => this.#happen(trouble))
+      const trouble = this.#rng.pick(plan.troubles)
+      timeline.after(this.#rng.between(first, span), () => this.#happen(trouble))
     }
   }
 
@@ -63,8 +63,8 @@ export class Incidents {
   #fallible(): number {
     const { plan, bricks } = this.#cluster
     return plan.disperse === undefined
-      ? this.#dice.integer(bricks.length)
-      : this.#dice.pick(plan.disperse.fallible)
+      ? this.#rng.integer(bricks.length)
+      : this.#rng.pick(plan.disperse.fallible)
   }
 
   #hosts(): string[] {
@@ -74,14 +74,14 @@ export class Incidents {
 
   #happen(trouble: Trouble): void {
     const { bricks, timeline, network, clients, plan } = this.#cluster
-    const any = trouble === 'slow' ? this.#dice.integer(bricks.length) : this.#fallible()
+    const any = trouble === 'slow' ? this.#rng.integer(bricks.length) : this.#fallible()
     // A brick that was just killed is not healed yet, so killing another would exceed the
     // redundancy.
     const index = plan.crowded ? this.#weak : any
     const brick = this.#cluster.brick(index)
-    const lasts = this.#dice.chance(0.3)
-      ? this.#dice.between(1, 400)
-      : this.#dice.between(400, plan.crowded ? CROWDED_LASTS_MS : LASTS_MS)
+    const lasts = this.#rng.chance(0.3)
+      ? this.#rng.between(1, 400)
+      : this.#rng.between(400, plan.crowded ? CROWDED_LASTS_MS : LASTS_MS)
     const later = (text: string, action: () => void): void => {
       timeline.after(lasts, () => {
         this.#note(`--- ${text}`)
@@ -100,24 +100,24 @@ export class Incidents {
         return later(`${brick.name} has room`, () => (brick.disk.troubles.full = false))
       case 'eio':
         this.#note(`--- ${brick.name} has I/O errors`)
-        brick.disk.troubles.eio = this.#dice.between(0.1, 0.9)
+        brick.disk.troubles.eio = this.#rng.between(0.1, 0.9)
         return later(`${brick.name} has none any more`, () => (brick.disk.troubles.eio = 0))
       case 'slow':
         this.#note(`--- ${brick.name} is slow`)
-        brick.disk.troubles.slowMs = this.#dice.between(5, 1500)
+        brick.disk.troubles.slowMs = this.#rng.between(5, 1500)
         return later(`${brick.name} is quick`, () => (brick.disk.troubles.slowMs = 0.3))
       case 'client': {
         const alive = [...clients.keys()].filter(each => clients[each]?.up === true)
-        if (alive.length > 0) this.#clientDied(this.#dice.pick(alive), this.#dice.chance(0.7))
+        if (alive.length > 0) this.#clientDied(this.#rng.pick(alive), this.#rng.chance(0.7))
         return
       }
       default: {
         // One client, or everybody: some bricks are out of reach.
-        const hosts = this.#dice.chance(0.3) ? this.#hosts() : [this.#dice.pick(this.#hosts())]
+        const hosts = this.#rng.chance(0.3) ? this.#hosts() : [this.#rng.pick(this.#hosts())]
         const out = bricks.filter(
           (each, i) =>
             each === brick ||
-            (plan.disperse?.fallible.includes(i) !== false && this.#dice.chance(0.25)),
+            (plan.disperse?.fallible.includes(i) !== false && this.#rng.chance(0.25)),
         )
         const state = trouble === 'silence' ? 'silent' : 'cut'
         const names = out.map(each => each.name).join(', ')
@@ -144,7 +144,7 @@ export class Incidents {
   #blackOut(): void {
     this.#endClients(true)
     for (const index of this.#cluster.bricks.keys())
-      this.#stop(index, false, this.#dice.between(100, BLACKOUT_MS))
+      this.#stop(index, false, this.#rng.between(100, BLACKOUT_MS))
   }
 
   /** Its heal may take as long as if there were much to be healed. */
@@ -152,7 +152,7 @@ export class Incidents {
     const { network, healer, timeline } = this.#cluster
     const index = this.#fallible()
     const { name } = this.#cluster.brick(index)
-    const waits = this.#dice.chance(0.7) ? this.#dice.between(0, LASTS_MS) : 0
+    const waits = this.#rng.chance(0.7) ? this.#rng.between(0, LASTS_MS) : 0
     this.#note(
       `--- an empty brick takes the place of ${name}, healed after ${Math.round(waits)} ms`,
     )
@@ -171,7 +171,7 @@ export class Incidents {
     const cluster = this.#cluster
     const index = this.#fallible()
     const { name } = cluster.brick(index)
-    cluster.timeline.after(this.#dice.between(0, ms), () => {
+    cluster.timeline.after(this.#rng.between(0, ms), () => {
       this.#note(`--- ${name} is taken offline`)
       cluster.stopBrick(index, false)
     })

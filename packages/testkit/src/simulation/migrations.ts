@@ -6,7 +6,7 @@
 
 import { COPYING_BITS, delay, hasLinktoMode, LINKTO_KEY } from '@ashlar/core'
 import { type Checkpoint, type RebalanceJob, type Rebalancer, rebalancerOf } from '@ashlar/xlators'
-import { Dice } from '../dice.ts'
+import { SeededRandom } from '../seeded-random.ts'
 import type { MemoryFile } from '../memory/memory-file.ts'
 import type { SimulatedClient, SimulatedCluster } from './cluster.ts'
 import { filesOfSet } from './models/replicated.ts'
@@ -20,7 +20,7 @@ export class Migrations {
   moved = 0
   readonly #cluster: SimulatedCluster
   readonly #note: (text: string) => void
-  readonly #dice: Dice
+  readonly #rng: SeededRandom
   #jobs = 0
   #calm = false
   #loop: Promise<void> = Promise.resolve()
@@ -28,12 +28,12 @@ export class Migrations {
   constructor(cluster: SimulatedCluster, note: (text: string) => void) {
     this.#cluster = cluster
     this.#note = note
-    this.#dice = new Dice(cluster.plan.seed, 'migrations')
+    this.#rng = new SeededRandom(cluster.plan.seed, 'migrations')
   }
 
   start(): void {
     const loop = async (): Promise<void> => {
-      while (!this.#calm) await this.#runJob(this.#dice.chance(0.75))
+      while (!this.#calm) await this.#runJob(this.#rng.chance(0.75))
     }
     this.#loop = loop()
   }
@@ -111,10 +111,10 @@ export class Migrations {
   /** Never resolves for a process that is to survive. */
   async #killTime({ volume }: SimulatedClient, rebalancer: Rebalancer): Promise<true> {
     const never = new Promise<never>(() => undefined)
-    if (this.#dice.chance(0.5)) return never
+    if (this.#rng.chance(0.5)) return never
     const { clock } = volume.env
     while (rebalancer.checkpoint.pass === 0) await delay(clock, 20)
-    await delay(clock, this.#dice.between(0, KILL_MS_MAX))
+    await delay(clock, this.#rng.between(0, KILL_MS_MAX))
     return this.#calm ? never : true
   }
 }

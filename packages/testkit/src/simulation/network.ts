@@ -16,7 +16,7 @@ import {
   type Stream,
   type StreamHandler,
 } from '@ashlar/core'
-import type { Dice } from '../dice.ts'
+import type { SeededRandom } from '../seeded-random.ts'
 import type { Timeline } from './timeline.ts'
 
 export type LinkState = 'good' | 'cut' | 'silent'
@@ -75,7 +75,7 @@ class End implements Stream {
 
 export class SimulatedNetwork {
   readonly #timeline: Timeline
-  readonly #dice: Dice
+  readonly #rng: SeededRandom
   readonly #listeners = new Map<string, (stream: Stream) => StreamHandler>()
   readonly #ends = new Set<End>()
   readonly #states = new Map<string, LinkState>()
@@ -83,9 +83,13 @@ export class SimulatedNetwork {
   readonly delays: Delays = { low: 0.05, high: 0.6 }
   #ports = 1
 
-  constructor(options: { timeline: Timeline; dice: Dice; alive: (host: string) => boolean }) {
+  constructor(options: {
+    timeline: Timeline
+    rng: SeededRandom
+    alive: (host: string) => boolean
+  }) {
     this.#timeline = options.timeline
-    this.#dice = options.dice
+    this.#rng = options.rng
     this.#alive = options.alive
   }
 
@@ -134,7 +138,7 @@ export class SimulatedNetwork {
     const { peer } = from
     if (bytes.length > 0) {
       // A record may come in pieces.
-      const cut = this.#dice.chance(0.03) ? this.#dice.integer(bytes.length) : 0
+      const cut = this.#rng.chance(0.03) ? this.#rng.integer(bytes.length) : 0
       if (cut > 0) this.#queue(peer, bytes.subarray(0, cut), '')
       this.#queue(peer, bytes.subarray(cut), '')
     }
@@ -181,8 +185,8 @@ export class SimulatedNetwork {
   #queue(to: End, bytes: Buffer | undefined, reason: string): void {
     const { low, high } = this.delays
     // Most are quick, some are not.
-    const span = this.#dice.chance(0.05) ? (high - low) * 10 : high - low
-    const at = this.#timeline.now + low + this.#dice.between(0, 1) * span
+    const span = this.#rng.chance(0.05) ? (high - low) * 10 : high - low
+    const at = this.#timeline.now + low + this.#rng.between(0, 1) * span
     const last = to.arriving.at(-1)
     to.arriving.push({ at: Math.max(at, last?.at ?? 0), bytes, reason })
     if (to.arriving.length === 1)
@@ -195,7 +199,7 @@ export class SimulatedNetwork {
     end.ended = true
     end.arriving.length = 0
     this.#ends.delete(end)
-    this.#timeline.after(this.#dice.between(0, 1), () => {
+    this.#timeline.after(this.#rng.between(0, 1), () => {
       if (this.#alive(end.host)) end.handler.closed(reason)
     })
   }
@@ -214,7 +218,7 @@ export class SimulatedNetwork {
     const end = new End(this, host, local, address)
     end.handler = handler
     end.peer = end
-    const delay = this.#dice.between(this.delays.low, this.delays.high) * 2
+    const delay = this.#rng.between(this.delays.low, this.delays.high) * 2
     this.#timeline.after(delay, () => {
       if (end.closed || !this.#alive(host)) return
       const accept = this.#listeners.get(addressText(address))

@@ -1,6 +1,6 @@
 /** Plan: the volume type, options, clients and faults that a seed selects. */
 
-import { Dice } from '../dice.ts'
+import { SeededRandom } from '../seeded-random.ts'
 
 /** Kinds of volumes that are simulated. */
 export const SHAPES = ['replica-2', 'replica-2-quorum', 'replica-3', 'arbiter', 'two-sets'] as const
@@ -127,53 +127,53 @@ const OWN_TROUBLES: Partial<Record<Shape, readonly Trouble[]>> = {
 }
 
 export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
-  const dice = new Dice(seed, 'plan')
-  const shape = wishes.shape ?? dice.pick(SHAPES)
-  const dispersedReturn = shape === 'returned' && dice.chance(0.3)
+  const rng = new SeededRandom(seed, 'plan')
+  const shape = wishes.shape ?? rng.pick(SHAPES)
+  const dispersedReturn = shape === 'returned' && rng.chance(0.3)
   if (shape === 'dispersed' || shape === 'dispersed-crash' || dispersedReturn)
-    return dispersedPlan(seed, shape, dice, wishes)
+    return dispersedPlan(seed, shape, rng, wishes)
   const setSize = SET_SIZES[shape]
   const quorum = shape !== 'replica-2'
   const crowded = shape === 'crowd'
   const replaced = shape === 'replaced'
   const blackout = shape === 'blackout'
   const staged = replaced || blackout || shape === 'returned' || shape === 'degraded'
-  const granular = dice.chance(0.7)
+  const granular = rng.chance(0.7)
   const options: Record<string, string> = {
     // With more than two replicas, quorum is the default.
     ...(setSize > 2 ? {} : { 'quorum-type': quorum ? 'auto' : 'none' }),
     'granular-entry-heal': granular ? 'yes' : 'no',
-    'use-anonymous-inode': dice.chance(0.8) ? 'yes' : 'no',
+    'use-anonymous-inode': rng.chance(0.8) ? 'yes' : 'no',
     'heal-timeout': '60',
-    'read-hash-mode': String(dice.integer(4)),
+    'read-hash-mode': String(rng.integer(4)),
   }
-  if (dice.chance(crowded ? 0.7 : 0.2)) options['eager-lock'] = 'off'
-  if (dice.chance(0.2)) {
+  if (rng.chance(crowded ? 0.7 : 0.2)) options['eager-lock'] = 'off'
+  if (rng.chance(0.2)) {
     options['data-self-heal'] = 'on'
     options['metadata-self-heal'] = 'on'
     options['entry-self-heal'] = 'on'
   }
   const stripe = shape.startsWith('striped')
-    ? { count: dice.chance(0.8) ? 2 : 3, coalesce: dice.chance(0.7) }
+    ? { count: rng.chance(0.8) ? 2 : 3, coalesce: rng.chance(0.7) }
     : undefined
-  const arbiter = shape === 'arbiter' || ((staged || stripe !== undefined) && dice.chance(0.4))
+  const arbiter = shape === 'arbiter' || ((staged || stripe !== undefined) && rng.chance(0.4))
   if (arbiter) options['arbiter-count'] = '1'
   // A write that half of four bricks have is acknowledged: one of those may not lose it.
   const sturdy = shape === 'replica-3' || shape === 'replica-5' || (shape === 'striped' && !arbiter)
   const possible = TROUBLES.filter(each => each !== 'power' || sturdy)
-  const usual = OWN_TROUBLES[shape] ?? possible.filter(() => dice.chance(0.45))
+  const usual = OWN_TROUBLES[shape] ?? possible.filter(() => rng.chance(0.45))
   const chosen = wishes.troubles ?? usual
   // Both together are for `server`.
   const troubles = chosen.filter(each => each !== 'client' || !chosen.includes('power'))
   return {
     seed,
     shape,
-    clients: (crowded || blackout ? 4 : 1) + dice.integer(3),
+    clients: (crowded || blackout ? 4 : 1) + rng.integer(3),
     operations:
       (crowded ? 200 : staged || shape === 'server' ? 60 : shape === 'migration' ? 35 : 10) +
-      dice.integer(40),
+      rng.integer(40),
     troubles,
-    incidents: troubles.length === 0 ? 0 : (crowded ? 5 : 1) + dice.integer(6),
+    incidents: troubles.length === 0 ? 0 : (crowded ? 5 : 1) + rng.integer(6),
     setSize,
     sets:
       (['two-sets', 'striped-distributed', 'migration'].includes(shape) ? 2 : 1) *
@@ -191,43 +191,43 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
   }
 }
 
-function dispersedPlan(seed: number, shape: Shape, dice: Dice, wishes: PlanWishes): Plan {
-  const [setSize, redundancy] = dice.pick([
+function dispersedPlan(seed: number, shape: Shape, rng: SeededRandom, wishes: PlanWishes): Plan {
+  const [setSize, redundancy] = rng.pick([
     [3, 1],
     [5, 2],
     [6, 2],
     [6, 2],
   ] as const)
   const crashes = shape === 'dispersed-crash'
-  const sets = !crashes && dice.chance(0.2) ? 2 : 1
-  const start = dice.integer(setSize)
+  const sets = !crashes && rng.chance(0.2) ? 2 : 1
+  const start = rng.integer(setSize)
   const fallible = Array.from({ length: sets * setSize }, (_, brick) => brick).filter(
     brick => (start + brick) % setSize < redundancy,
   )
-  const usual = TROUBLES.filter(each => each !== 'client' && dice.chance(0.45))
+  const usual = TROUBLES.filter(each => each !== 'client' && rng.chance(0.45))
   const troubles = wishes.troubles ?? (crashes ? (['client'] as const) : usual)
   const options: Record<string, string> = { redundancy: String(redundancy), 'heal-timeout': '60' }
-  if (dice.chance(0.2)) options['eager-lock'] = 'off'
-  if (dice.chance(0.2)) options['other-eager-lock'] = 'off'
-  if (dice.chance(0.5)) options['read-policy'] = 'round-robin'
+  if (rng.chance(0.2)) options['eager-lock'] = 'off'
+  if (rng.chance(0.2)) options['other-eager-lock'] = 'off'
+  if (rng.chance(0.5)) options['read-policy'] = 'round-robin'
   return {
     seed,
     shape,
-    clients: 1 + dice.integer(3),
-    operations: 20 + dice.integer(50),
+    clients: 1 + rng.integer(3),
+    operations: 20 + rng.integer(50),
     troubles,
-    incidents: troubles.length === 0 ? 0 : 1 + dice.integer(6),
+    incidents: troubles.length === 0 ? 0 : 1 + rng.integer(6),
     setSize,
     sets,
     stripe: undefined,
     disperse: { redundancy, fallible },
     // Files span several stripes, and most writes cover part of one.
-    repeat: dice.pick([1, 7, 16]),
+    repeat: rng.pick([1, 7, 16]),
     arbiter: false,
     quorum: true,
     crowded: false,
-    manner: crashes || dice.chance(0.4) ? 'hasty' : 'calm',
-    replaced: shape === 'dispersed' && dice.chance(0.2),
+    manner: crashes || rng.chance(0.4) ? 'hasty' : 'calm',
+    replaced: shape === 'dispersed' && rng.chance(0.2),
     blackout: false,
     options,
   }

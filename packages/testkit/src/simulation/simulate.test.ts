@@ -8,7 +8,7 @@ const SEEDS = sized(40, 150)
 /** Of each kind that no seed has by itself. */
 const ASKED_SEEDS = sized(5, 20)
 /** What once failed, and may do so where no smaller test would. */
-const MENDED: readonly (readonly [what: string, seeds: readonly number[]])[] = [
+const PINNED: readonly (readonly [what: string, seeds: readonly number[]])[] = [
   ['reads nothing that a brick back too soon has left', [79016, 923193]],
   ['does not take the last copy for outdated when that loses its power, too', [910, 1377, 5186]],
   ['looks a name up afresh whose inode is stale', [9598]],
@@ -36,7 +36,7 @@ describe('a simulated cluster', () => {
     }
   })
 
-  it.each(MENDED)('%s', async (_, seeds) => {
+  it.each(PINNED)('%s', async (_, seeds) => {
     for (const seed of seeds) expect((await simulate(seed)).problems, `seed ${seed}`).toEqual([])
   })
 

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto'
 import { type SimulatedClient, SimulatedCluster } from './cluster.ts'
 import { heldLocks, treeOf } from './copies.ts'
 import { DegradedSet } from './degraded-set.ts'
-import { Dice } from '../dice.ts'
+import { SeededRandom } from '../seeded-random.ts'
 import { blockRegister, condensed, History, nameRegister, valuesOf } from './history.ts'
 import { Incidents } from './incidents.ts'
 import { Migrations } from './migrations.ts'
@@ -78,7 +78,7 @@ class Run {
     for (const client of this.#cluster.clients) this.#work(client)
     const incidents = new Incidents({
       cluster: this.#cluster,
-      dice: new Dice(this.#plan.seed, 'incidents'),
+      rng: new SeededRandom(this.#plan.seed, 'incidents'),
       note: text => this.#history.note(text),
       clientDied: (index, told) => this.#clientDied(index, told),
     })
@@ -138,12 +138,12 @@ class Run {
   }
 
   #work(client: SimulatedClient): void {
-    const dice = new Dice(this.#plan.seed, `work ${client.name}`)
+    const rng = new SeededRandom(this.#plan.seed, `work ${client.name}`)
     const workload = new Workload({
       client,
       history: this.#history,
-      dice,
-      operations: Math.ceil(this.#plan.operations * dice.between(0.6, 1.2)),
+      rng,
+      operations: Math.ceil(this.#plan.operations * rng.between(0.6, 1.2)),
       complete: this.#cluster.model.subvolumes === 1 && !this.#plan.arbiter,
       manner: this.#plan.manner,
       repeat: this.#plan.repeat,

@@ -208,7 +208,7 @@ class Storage {
 
   /** Puts the disk's troubles before every fop. */
   #troubled(fops: Xlator): Xlator {
-    const { troubles, dice } = this.#disk
+    const { troubles, rng } = this.#disk
     const { clock } = this.#self.env
     const all: Record<string, AnyFop> = {}
     for (const [name, fop] of Object.entries(fops) as [FopName, AnyFop][]) {
@@ -222,15 +222,15 @@ class Storage {
       }
       all[name] = data
         ? async (ctx, args) => {
-            await delay(clock, dice.between(0, troubles.slowMs))
+            await delay(clock, rng.between(0, troubles.slowMs))
             if (troubles.full && grows) return failure(Errno.ENOSPC)
-            if (troubles.eio > 0 && dice.chance(troubles.eio)) return failure(Errno.EIO)
+            if (troubles.eio > 0 && rng.chance(troubles.eio)) return failure(Errno.EIO)
             return run(ctx, args)
           }
         : grows
           ? async (ctx, args) => {
               if (troubles.full) return failure(Errno.ENOSPC)
-              if (troubles.eio > 0 && dice.chance(troubles.eio / 4)) return failure(Errno.EIO)
+              if (troubles.eio > 0 && rng.chance(troubles.eio / 4)) return failure(Errno.EIO)
               return run(ctx, args)
             }
           : run
@@ -370,15 +370,15 @@ class Storage {
   }
 
   async #writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
-    const { store, troubles, dice } = this.#disk
+    const { store, troubles, rng } = this.#disk
     const file = store.ofFd(args.fd)
     if ('ok' in file) return file
     const { data } = args
     const appends = (args.fd.flags & OpenFlag.APPEND) !== 0
     // A failed write may have been applied in part.
-    const partly = troubles.eio > 0 && dice.chance(troubles.eio / 2)
+    const partly = troubles.eio > 0 && rng.chance(troubles.eio / 2)
     const some = partly
-      ? data.subarray(0, dice.integer(data.length / SECTOR_BYTES + 1) * SECTOR_BYTES)
+      ? data.subarray(0, rng.integer(data.length / SECTOR_BYTES + 1) * SECTOR_BYTES)
       : data
     this.#disk.writing(file, appends ? file.pages.size : args.offset, some)
     const reply = await this.#base.writev(ctx, { ...args, data: some })

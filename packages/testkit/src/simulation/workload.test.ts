@@ -1,13 +1,13 @@
 import { gfidText } from '@ashlar/core'
 import { expect, it, vi } from 'vitest'
-import { Dice } from '../dice.ts'
+import { SeededRandom } from '../seeded-random.ts'
 import { memoryStorage } from '../memory/index.ts'
 import { good, TestVolume } from '../test-volume.ts'
 import { EMPTY, History, nameRegister } from './history.ts'
 import { Workload } from './workload.ts'
 
-/** Dice that pick what a test wants. */
-class LoadedDice extends Dice {
+/** Picks the values that a test has given it. */
+class ScriptedRandom extends SeededRandom {
   readonly #picks: string[]
 
   constructor(...picks: string[]) {
@@ -36,7 +36,7 @@ it('attributes a rename to the directory in which it ran', async () => {
   const workload = new Workload({
     client: { name: 'client-0', life: 1, up: true, volume },
     history: new History(() => 0),
-    dice: new LoadedDice('/q', 'a', '/q', 'b'),
+    rng: new ScriptedRandom('/q', 'a', '/q', 'b'),
     operations: 0,
     complete: true,
     manner: 'calm',

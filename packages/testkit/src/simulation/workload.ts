@@ -14,7 +14,7 @@ import {
 } from '@ashlar/core'
 import { errnoOf, type TestVolume } from '../test-volume.ts'
 import type { SimulatedClient } from './cluster.ts'
-import type { Dice } from '../dice.ts'
+import type { SeededRandom } from '../seeded-random.ts'
 import {
   attributeRegister,
   BLOCK_BYTES,
@@ -88,7 +88,7 @@ export class Workload {
   readonly #client: SimulatedClient
   readonly #volume: TestVolume
   readonly #history: History
-  readonly #dice: Dice
+  readonly #rng: SeededRandom
   readonly #fds: Fd[] = []
   readonly #complete: boolean
   readonly #manner: Manner
@@ -101,7 +101,7 @@ export class Workload {
   constructor(options: {
     client: SimulatedClient
     history: History
-    dice: Dice
+    rng: SeededRandom
     operations: number
     /** Listings are complete: an entry that they omit does not exist. */
     complete: boolean
@@ -109,25 +109,25 @@ export class Workload {
     /** See `Plan.repeat`. */
     repeat?: number
   }) {
-    const { client, history, dice, operations, complete, manner } = options
+    const { client, history, rng, operations, complete, manner } = options
     this.#repeat = options.repeat ?? 1
     this.#complete = complete
     this.#manner = MANNERS[manner]
     this.#client = client
     this.#volume = client.volume
     this.#history = history
-    this.#dice = dice
+    this.#rng = rng
     this.done = this.#run(operations)
   }
 
   async #run(operations: number): Promise<void> {
     const { clock } = this.#volume.env
     // Some wait for all bricks, some begin with those that have come.
-    await delay(clock, this.#dice.between(5, 300))
+    await delay(clock, this.#rng.between(5, 300))
     for (let i = 0; i < operations; i++) {
       const { pauseMs, weights } = this.#manner
-      if (this.#dice.chance(0.6)) await delay(clock, this.#dice.between(0, pauseMs))
-      const kind = this.#dice.weighted(weights)
+      if (this.#rng.chance(0.6)) await delay(clock, this.#rng.between(0, pauseMs))
+      const kind = this.#rng.weighted(weights)
       await this.#one(kind)
     }
     while (this.#fds.length > 0) this.#close(0)
@@ -135,7 +135,7 @@ export class Workload {
   }
 
   #path(): string {
-    return `${this.#dice.pick(this.#manner.directories)}/${this.#dice.pick(NAMES)}`
+    return `${this.#rng.pick(this.#manner.directories)}/${this.#rng.pick(NAMES)}`
   }
 
   async #one(kind: Kind): Promise<void> {
@@ -168,8 +168,8 @@ export class Workload {
 
   /** An open file: one that is open already, or one opened now. */
   async #file(operation: Operation, doing: string): Promise<Fd> {
-    if (this.#fds.length > 0 && this.#dice.chance(0.7)) {
-      const fd = this.#dice.pick(this.#fds)
+    if (this.#fds.length > 0 && this.#rng.chance(0.7)) {
+      const fd = this.#rng.pick(this.#fds)
       this.#say(operation, `${doing} ${short(fd)}`)
       return fd
     }
@@ -211,8 +211,8 @@ export class Workload {
   }
 
   async write(operation: Operation): Promise<void> {
-    const first = this.#dice.integer(BLOCKS)
-    const count = 1 + this.#dice.integer(BLOCKS - first)
+    const first = this.#rng.integer(BLOCKS)
+    const count = 1 + this.#rng.integer(BLOCKS - first)
     const value = this.#fresh()
     const fd = await this.#file(operation, `write ${value} to ${first}+${count} of`)
     for (let block = first; block < first + count; block++)
@@ -238,7 +238,7 @@ export class Workload {
   }
 
   async truncate(operation: Operation): Promise<void> {
-    const blocks = this.#dice.integer(BLOCKS + 1)
+    const blocks = this.#rng.integer(BLOCKS + 1)
     const fd = await this.#file(operation, `truncate to ${blocks}`)
     for (let block = blocks; block < BLOCKS; block++)
       operation.writes.set(blockRegister(gfidText(fd.inode.gfid), block), EMPTY)
@@ -259,14 +259,14 @@ export class Workload {
 
   async close(operation: Operation): Promise<void> {
     this.#say(operation, 'close')
-    if (this.#fds.length > 0) this.#close(this.#dice.integer(this.#fds.length))
+    if (this.#fds.length > 0) this.#close(this.#rng.integer(this.#fds.length))
     this.#end(operation, 0)
   }
 
   async rename(operation: Operation): Promise<void> {
-    const whole = this.#dice.chance(this.#manner.wholes)
+    const whole = this.#rng.chance(this.#manner.wholes)
     const [from, to] = whole
-      ? this.#dice.pick([
+      ? this.#rng.pick([
           ['/p', '/q'],
           ['/q', '/p'],
         ] as const)
@@ -314,7 +314,7 @@ export class Workload {
   }
 
   async mkdir(operation: Operation): Promise<void> {
-    const path = this.#dice.pick(DIRECTORIES.slice(1))
+    const path = this.#rng.pick(DIRECTORIES.slice(1))
     this.#say(operation, `mkdir ${path}`)
     const xdata = this.#volume.fresh()
     const gfid = gfidText(xdata.getGfid('gfid-req') as never)
@@ -324,7 +324,7 @@ export class Workload {
   }
 
   async rmdir(operation: Operation): Promise<void> {
-    const path = this.#dice.pick(DIRECTORIES.slice(1))
+    const path = this.#rng.pick(DIRECTORIES.slice(1))
     this.#say(operation, `rmdir ${path}`)
     operation.writes.set(nameRegister(gfidText(ROOT_GFID), path.slice(1)), EMPTY)
     this.#end(operation, errnoOf(await this.#volume.rmdir(path)))
@@ -332,7 +332,7 @@ export class Workload {
 
   async chmod(operation: Operation): Promise<void> {
     const path = this.#path()
-    const mode = this.#dice.pick([0o600, 0o640, 0o604, 0o660])
+    const mode = this.#rng.pick([0o600, 0o640, 0o604, 0o660])
     this.#say(operation, `chmod ${mode.toString(8)} ${path}`)
     const loc = await this.#volume.loc(path)
     operation.writes.set(attributeRegister(gfidText(loc.inode.gfid), 'mode'), mode.toString(8))
@@ -389,7 +389,7 @@ export class Workload {
   }
 
   async list(operation: Operation): Promise<void> {
-    const path = this.#dice.pick(DIRECTORIES)
+    const path = this.#rng.pick(DIRECTORIES)
     this.#say(operation, `list ${path}/`)
     await this.#volume.inode(path)
     const loc = await this.#volume.loc(path)

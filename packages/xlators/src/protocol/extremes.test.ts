@@ -19,7 +19,7 @@ import {
   systemClock,
   systemRandom,
 } from '@ashlar/core'
-import { Dice, good, SocketBrick, until, within } from '@ashlar/testkit'
+import { SeededRandom, good, SocketBrick, until, within } from '@ashlar/testkit'
 import { isFailure, RpcClient, tcpNetwork } from '@ashlar/transport'
 import {
   type AnyProcedure,
@@ -197,19 +197,19 @@ test('calls of every kind with extreme numbers get replies', {
   await volume.write('/witness', 'untouched')
   // Sparse, so that there is data far out.
   truncateSync(join(home, 'brick/file'), 2 ** 40)
-  const dice = new Dice(SEED, 'extremes')
+  const rng = new SeededRandom(SEED, 'extremes')
   const root = volume.graph.inodes.root.gfid
   const distort = (name: string, value: unknown): unknown => {
     if (name === 'xdata') return undefined
     if (name === 'fd' || name.endsWith('Fd'))
-      return dice.pick([fd, directoryFd, fd, 77, 2 ** 53 - 1])
-    if (/gfid$/i.test(name)) return dice.pick([file, directory, root])
+      return rng.pick([fd, directoryFd, fd, 77, 2 ** 53 - 1])
+    if (/gfid$/i.test(name)) return rng.pick([file, directory, root])
     // A lock that waits is answered when somebody unlocks.
     if (name === 'command') return 6
-    if (typeof value === 'number') return dice.pick(LONG.has(name) ? LONG_EXTREMES : EXTREMES)
+    if (typeof value === 'number') return rng.pick(LONG.has(name) ? LONG_EXTREMES : EXTREMES)
     if (typeof value === 'bigint')
-      return dice.pick([0n, 1n, 2n ** 31n, 2n ** 63n - 1n, 2n ** 64n - 1n])
-    if (typeof value === 'string') return dice.pick(['', 'x', 'name', '..', 'x'.repeat(300)])
+      return rng.pick([0n, 1n, 2n ** 31n, 2n ** 63n - 1n, 2n ** 64n - 1n])
+    if (typeof value === 'string') return rng.pick(['', 'x', 'name', '..', 'x'.repeat(300)])
     if (Buffer.isBuffer(value) || value instanceof Dict || value === null) return value
     if (Array.isArray(value) || typeof value !== 'object') return value
     return Object.assign(Object.create(Object.getPrototypeOf(value) as object) as object, value, {

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { gunzipSync } from 'node:zlib'
 import { Dict, inodeLoc, ROOT_CTX, systemRandom } from '@ashlar/core'
-import { Dice, memoryStorage, SocketBrick, until } from '@ashlar/testkit'
+import { SeededRandom, memoryStorage, SocketBrick, until } from '@ashlar/testkit'
 import {
   COMPOUND_STEPS_MAX,
   compoundProgram,
@@ -87,7 +87,7 @@ test('damaged calls of an admitted client disturb no other client', {
   await using brick = await SocketBrick.start({ layers: [memoryStorage, locks] })
   const { top, graph, events } = await brick.mount()
 
-  const dice = new Dice(SEED, 'hostile')
+  const rng = new SeededRandom(SEED, 'hostile')
   const plain = recordedCalls()
   const compounds = compoundCalls(plain)
   let answeredBytes = 0
@@ -109,17 +109,17 @@ test('damaged calls of an admitted client disturb no other client', {
   for (let i = 0; i < CALLS; i++) {
     if (closed) socket = stranger()
     if (i === 0) await until('admission', WAIT_MS, () => answeredBytes > 0)
-    const calls = dice.chance(1 / 3) ? compounds : plain
-    const body = Buffer.from(dice.pick(calls))
-    for (let hits = dice.integer(4); hits > 0; hits--) {
+    const calls = rng.chance(1 / 3) ? compounds : plain
+    const body = Buffer.from(rng.pick(calls))
+    for (let hits = rng.integer(4); hits > 0; hits--) {
       // Behind header and credential, mostly: damage there reaches the decoders and leaves the
       // connection open.
-      const at = dice.chance(1 / 100)
-        ? dice.integer(body.length)
-        : 88 + dice.integer(Math.max(1, body.length - 88))
-      if (at < body.length) body[at] = dice.chance(1 / 3) ? 0xff : dice.integer(256)
+      const at = rng.chance(1 / 100)
+        ? rng.integer(body.length)
+        : 88 + rng.integer(Math.max(1, body.length - 88))
+      if (at < body.length) body[at] = rng.chance(1 / 3) ? 0xff : rng.integer(256)
     }
-    const cut = dice.chance(1 / 6) ? body.subarray(0, 88 + dice.integer(body.length - 87)) : body
+    const cut = rng.chance(1 / 6) ? body.subarray(0, 88 + rng.integer(body.length - 87)) : body
     socket.write(marked(cut))
     if (i % 10 === 0) {
       const root = inodeLoc(graph.inodes.root)

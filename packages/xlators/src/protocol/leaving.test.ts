@@ -15,8 +15,8 @@ import {
 import {
   errnoOf,
   good,
-  meddler,
-  meddlerOf,
+  faultInjector,
+  faultInjectorOf,
   memoryStorage,
   SocketBrick,
   type TestVolume,
@@ -48,8 +48,8 @@ beforeEach(async () => {
   queued = 0
   noticed = 0
   disk = new Promise(resolve => (release = resolve))
-  brick = await SocketBrick.start({ layers: [memoryStorage, meddler, locks], env: { log } })
-  meddlerOf(brick.volume.graph.xlator('meddler'))?.interfere(async fop => {
+  brick = await SocketBrick.start({ layers: [memoryStorage, faultInjector, locks], env: { log } })
+  faultInjectorOf(brick.volume.graph.xlator('faultInjector'))?.interfere(async fop => {
     if (fop !== 'writev' && fop !== 'setattr') return undefined
     queued += 1
     await disk

@@ -3,8 +3,8 @@
 import {
   countedNetwork,
   good,
-  meddler,
-  meddlerOf,
+  faultInjector,
+  faultInjectorOf,
   memoryStorage,
   SocketBrick,
   until,
@@ -23,14 +23,14 @@ afterEach(() => {
 test('a GlusterFS brick is sent a release only after it has replied to all calls on the fd', async () => {
   vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
   const network = countedNetwork(tcpNetwork())
-  await using brick = await SocketBrick.start({ layers: [memoryStorage, meddler, locks] })
+  await using brick = await SocketBrick.start({ layers: [memoryStorage, faultInjector, locks] })
   const volume = await brick.mount({ env: { network } })
   await volume.write('/f', 'text')
   const fd = await volume.open('/f')
   let asked = false
   let answer = (): void => {}
   const mayAnswer = new Promise<void>(resolve => (answer = resolve))
-  meddlerOf(brick.volume.graph.xlator('meddler'))?.interfere(async fop => {
+  faultInjectorOf(brick.volume.graph.xlator('faultInjector'))?.interfere(async fop => {
     if (fop !== 'fstat') return undefined
     asked = true
     await mayAnswer

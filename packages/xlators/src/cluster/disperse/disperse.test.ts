@@ -13,7 +13,7 @@ import {
 } from '@ashlar/core'
 import {
   BrickSet,
-  Dice,
+  SeededRandom,
   errnoOf,
   good,
   type SetGraph,
@@ -26,7 +26,7 @@ import { afterEach, expect, test } from 'vitest'
 import { healerOf } from '../shared/heal/healer.ts'
 import { disperse } from './index.ts'
 
-const dice = new Dice(1, 'content')
+const rng = new SeededRandom(1, 'content')
 let bricks: BrickSet
 let options: Record<string, string>
 let client: SetGraph
@@ -99,7 +99,7 @@ function tree(index: number): string[] {
 
 function failFops(indices: number[], errno: number, ...fops: string[]): void {
   for (const index of indices)
-    client.meddler(index).interfere(fop => (fops.includes(fop) ? failure(errno) : undefined))
+    client.faultInjector(index).interfere(fop => (fops.includes(fop) ? failure(errno) : undefined))
 }
 
 test.each([
@@ -107,7 +107,7 @@ test.each([
   [3, 2],
 ])('%i+%i behaves like a buffer while bricks fail and heal', async (k, m) => {
   await start(k, m)
-  const random = new Dice(k, 'operations')
+  const random = new SeededRandom(k, 'operations')
   let model = Buffer.alloc(0)
   const resize = (size: number) => (model = Buffer.concat([model], size))
   await put('/f', model)
@@ -152,7 +152,7 @@ test.each([
 test('4+2 is filled without two bricks, healed, and read without two others', async () => {
   await start()
   await cut(0, 1)
-  const data = dice.bytes(700_001)
+  const data = rng.bytes(700_001)
   good(await volume.mkdir('/d'))
   await put('/d/f', data)
   await put('/d/empty', Buffer.alloc(0))
@@ -178,9 +178,9 @@ test('4+2 is filled without two bricks, healed, and read without two others', as
 
 test('too few current fragments give EIO, not old data', async () => {
   await start(2, 1)
-  const fd = await put('/f', dice.bytes(5000))
+  const fd = await put('/f', rng.bytes(5000))
   await cut(0)
-  good(await write(fd, dice.bytes(5000)))
+  good(await write(fd, rng.bytes(5000)))
   await rejoin()
   await volume.inode('/f')
   await cut(1)
@@ -189,19 +189,19 @@ test('too few current fragments give EIO, not old data', async () => {
 
 test('a brick that fails a write is outdated before the write is acknowledged', async () => {
   await start()
-  const fd = await put('/f', dice.bytes(5000))
+  const fd = await put('/f', rng.bytes(5000))
   failFops([2], Errno.EIO, 'writev')
-  good(await write(fd, dice.bytes(100)))
+  good(await write(fd, rng.bytes(100)))
   const version = (i: number) => bricks.xattr(i, '/f', 'trusted.ec.version')
   expect(version(2)).not.toEqual(version(3))
 })
 
 test('a torn stripe is reported, and an overwrite repairs it', async () => {
   await start()
-  const data = dice.bytes(8192)
+  const data = rng.bytes(8192)
   const fd = await put('/f', data)
   failFops([0, 1, 2], Errno.ENOTCONN, 'writev')
-  expect(errnoOf(await write(fd, dice.bytes(2048), 2048))).not.toBe(0)
+  expect(errnoOf(await write(fd, rng.bytes(2048), 2048))).not.toBe(0)
   await rejoin()
   expect(await read('/f')).toBe(Errno.EIO)
   const again = await volume.open('/f')
@@ -215,10 +215,10 @@ test('a torn stripe is reported, and an overwrite repairs it', async () => {
 
 test('an interrupted append leaves nothing behind the end of the file', async () => {
   await start()
-  const data = dice.bytes(1000)
+  const data = rng.bytes(1000)
   const fd = await put('/f', data)
   failFops([0, 1, 2], Errno.ENOTCONN, 'fxattrop')
-  expect(errnoOf(await write(fd, dice.bytes(9000), 1000))).not.toBe(0)
+  expect(errnoOf(await write(fd, rng.bytes(9000), 1000))).not.toBe(0)
   await rejoin()
   await expectContent('/f', data)
   good(await volume.top.truncate(volume.ctx, { loc: await volume.loc('/f'), offset: 20_000 }))
@@ -227,21 +227,21 @@ test('an interrupted append leaves nothing behind the end of the file', async ()
 
 test('bricks that fill up at different times lose no acknowledged data', async () => {
   await start()
-  const data = dice.bytes(1000)
+  const data = rng.bytes(1000)
   const fd = await put('/f', data)
   for (const index of [0, 1, 2])
     client
-      .meddler(index)
+      .faultInjector(index)
       .interfere((fop, { xdata }) =>
         fop === 'writev' && !xdata?.has(INTERNAL_FOP) ? failure(Errno.ENOSPC) : undefined,
       )
-  expect(errnoOf(await write(fd, dice.bytes(9000), 1000))).toBe(Errno.ENOSPC)
+  expect(errnoOf(await write(fd, rng.bytes(9000), 1000))).toBe(Errno.ENOSPC)
   await expectContent('/f', data)
 })
 
 test('self-heal repairs a fragment that lost unsynced data', async () => {
   await start()
-  const data = dice.bytes(8192)
+  const data = rng.bytes(8192)
   await put('/f', data)
   failFops([0, 1, 2, 3, 4, 5], Errno.EIO, 'fsync')
   await rejoin()
@@ -274,7 +274,7 @@ test('two clients append without overwriting each other', async () => {
 
 test('concurrent writes that share stripes keep each other’s bytes', async () => {
   await start()
-  const data = dice.bytes(30_000)
+  const data = rng.bytes(30_000)
   const fd = await put('/f', Buffer.alloc(0))
   const pieces = Array.from({ length: 20 }, (_, i) => ((i * 7) % 20) * 1500)
   for (const reply of await Promise.all(
@@ -287,15 +287,15 @@ test('concurrent writes that share stripes keep each other’s bytes', async () 
 test('a file is healed while it is written', async () => {
   await start()
   await cut(5)
-  const data = dice.bytes(2_000_000)
+  const data = rng.bytes(2_000_000)
   await put('/f', data)
   await rejoin()
   const fd = await volume.open('/f')
   let healed = false
   const healing = heal().finally(() => (healed = true))
   for (let i = 0; i < 100 && !healed; i++) {
-    const offset = dice.integer(data.length - 3000)
-    dice.bytes(3000).copy(data, offset)
+    const offset = rng.integer(data.length - 3000)
+    rng.bytes(3000).copy(data, offset)
     good(await write(fd, data.subarray(offset, offset + 3000), offset))
   }
   await healing
@@ -394,7 +394,7 @@ test('rmdir with a stale inode locks the directory that has the name now', async
   good(await other.rmdir('/p'))
   const { gfid } = good(await other.mkdir('/p')).stat
   const locked = new Set<string>()
-  client.meddler(0).interfere((fop, args) => {
+  client.faultInjector(0).interfere((fop, args) => {
     if (fop === 'inodelk') locked.add((args as { loc: { gfid: string } }).loc.gfid)
     return undefined
   })
@@ -424,7 +424,7 @@ test('a change of metadata is flushed before the unlock', async () => {
   await volume.write('/f', 'abc')
   await rejoin()
   let flushed = false
-  client.meddler(0).interfere(fop => void (flushed ||= fop === 'fsync'))
+  client.faultInjector(0).interfere(fop => void (flushed ||= fop === 'fsync'))
   good(await volume.setxattr('/f', { 'user.k': Buffer.from('v') }))
   await until('the brick is flushed', 10_000, () => flushed)
   expect(await volume.read('/f')).toBe('abc')
@@ -432,7 +432,7 @@ test('a change of metadata is flushed before the unlock', async () => {
 
 test('a brick that lost a write together with its dirty mark is left out', async () => {
   await start(2, 1)
-  const content = dice.bytes(4096)
+  const content = rng.bytes(4096)
   await put('/f', content).then(fd => fd.unref())
   await rejoin()
   writeFileSync(`${bricks.roots[0]}/f`, Buffer.alloc(2048))
@@ -449,7 +449,7 @@ const listed = async (graph: SetGraph) =>
 /** Makes the bricks reply to `graph` like GlusterFS's, which ignore the key. */
 function withoutMarkHeld(graph: SetGraph): void {
   for (const index of bricks.roots.keys())
-    graph.meddler(index).interfere((_, { xdata }) => void xdata?.delete(MARK_HELD))
+    graph.faultInjector(index).interfere((_, { xdata }) => void xdata?.delete(MARK_HELD))
 }
 
 test.each(['Ashlar', 'GlusterFS'])(
@@ -458,7 +458,7 @@ test.each(['Ashlar', 'GlusterFS'])(
     await start(2, 1)
     options['eager-lock-timeout'] = '60'
     await rejoin()
-    const data = dice.bytes(5000)
+    const data = rng.bytes(5000)
     await put('/f', data)
     await cut(0, 1, 2)
     await join()
@@ -484,7 +484,7 @@ test('a file that is being written is no pending heal, until a brick misses a wr
   const other = await bricks.join(disperse, options)
   const healer = healerOf(other.top)!
   const fd = await volume.open('/f')
-  good(await write(fd, dice.bytes(5000)))
+  good(await write(fd, rng.bytes(5000)))
   expect(await listed(other)).toEqual([0, 0, 0])
   expect(await healer.counts()).toEqual([0, 0, 0])
   expect(bricks.indices(0).xattrop).toHaveLength(1)
@@ -493,7 +493,7 @@ test('a file that is being written is no pending heal, until a brick misses a wr
   expect(await listed(other)).toEqual([0, 0, 0])
 
   failFops([2], Errno.EIO, 'writev')
-  good(await write(fd, dice.bytes(5000)))
+  good(await write(fd, rng.bytes(5000)))
   expect((await healer.counts()).slice(0, 2)).toEqual([1, 1])
   expect(await listed(other)).toEqual([1, 1, 1])
 })
@@ -532,13 +532,13 @@ test.each([
   // The rmdir locks the directory, whose gfid is the greater, and then requests the parent.
   let removing: Promise<unknown> | undefined
   const waits = new Promise<void>(resolve => {
-    remover.meddler(0).interfere((each, args) => {
+    remover.faultInjector(0).interfere((each, args) => {
       if (each === 'inodelk' && args.loc.inode.isRoot) resolve()
       return undefined
     })
   })
   for (const index of [0, 1, 2])
-    client.meddler(index).interfere(async each => {
+    client.faultInjector(index).interfere(async each => {
       if (!['unlink', 'rename', 'lookup'].includes(each)) return undefined
       removing ??= remover.volume.top.rmdir(ctx, { loc: directory, xflags: 0 })
       await waits
@@ -567,7 +567,7 @@ test.each([
   good(await top.ftruncate(ctx, { fd, offset: model.length }))
   if (length > 0) good(await top.fallocate(ctx, { fd, flags: KEEP_SIZE, offset, length }))
   for (let at = 70_001; at < 3.5 * MiB; at += 100_000) {
-    const data = dice.bytes(3000)
+    const data = rng.bytes(3000)
     data.copy(model, at)
     good(await write(fd, data, at))
   }
@@ -581,7 +581,7 @@ test.each([
 
 test('a heal reads no hole, and clears old data from it', async () => {
   await start(2, 1)
-  const fd = await put('/f', dice.bytes(200_000))
+  const fd = await put('/f', rng.bytes(200_000))
   await cut(0)
   good(await volume.top.discard(volume.ctx, { fd, offset: 0, length: 200_000 }))
   good(await write(fd, Buffer.from('end'), 2 ** 40))

@@ -4,7 +4,15 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { Errno, failure, gfidText, IPC_UPCALL, systemRandom } from '@ashlar/core'
 import { socketCalls } from '@ashlar/sys'
-import { errnoOf, good, meddler, meddlerOf, SocketBrick, TestVolume, until } from '@ashlar/testkit'
+import {
+  errnoOf,
+  good,
+  faultInjector,
+  faultInjectorOf,
+  SocketBrick,
+  TestVolume,
+  until,
+} from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { expect, it, onTestFinished } from 'vitest'
 import { locks } from '../../features/locks/index.ts'
@@ -21,7 +29,7 @@ async function setUp() {
   })
   for (const i of [0, 1]) {
     mkdirSync(`${home}/${i}`)
-    const layers = [[posix, { directory: `${home}/${i}` }], locks, meddler] as const
+    const layers = [[posix, { directory: `${home}/${i}` }], locks, faultInjector] as const
     bricks.push(await SocketBrick.start({ layers }))
   }
   async function mount(type: string, count: number, subdirectory?: string) {
@@ -45,8 +53,8 @@ async function setUp() {
     await until('the bricks', 8000, () => client.events.length > 0)
     return client
   }
-  const meddlers = bricks.map(brick => meddlerOf(brick.volume.graph.xlator('/b'))!)
-  return { home, bricks, meddlers, mount }
+  const faultInjectors = bricks.map(brick => faultInjectorOf(brick.volume.graph.xlator('/b'))!)
+  return { home, bricks, faultInjectors, mount }
 }
 
 it('replicate over Ashlar bricks needs no lock timeout, and takes no compounds', async () => {
@@ -55,10 +63,10 @@ it('replicate over Ashlar bricks needs no lock timeout, and takes no compounds',
 })
 
 it('an upcall registration reaches every replica, and again after a reconnect', async () => {
-  const { mount, meddlers, bricks } = await setUp()
+  const { mount, faultInjectors, bricks } = await setUp()
   const client = await mount('replicate', 2)
   const seen: number[] = []
-  for (const [i, each] of meddlers.entries())
+  for (const [i, each] of faultInjectors.entries())
     each.interfere(fop => void (fop === 'ipc' && seen.push(i)))
   await client.top.ipc(client.ctx, { op: IPC_UPCALL })
   expect(new Set(seen)).toEqual(new Set([0, 1]))
@@ -68,7 +76,7 @@ it('an upcall registration reaches every replica, and again after a reconnect', 
 })
 
 it('rmdir fails instead of looping when a stale linkto file cannot be removed', async () => {
-  const { mount, meddlers, bricks } = await setUp()
+  const { mount, faultInjectors, bricks } = await setUp()
   const client = await mount('distribute', 2)
   good(await client.lookup('/'))
   good(await client.mkdir('/d'))
@@ -76,12 +84,12 @@ it('rmdir fails instead of looping when a stale linkto file cannot be removed', 
   const xdata = direct.fresh().setString('trusted.glusterfs.dht.linkto', 'c1')
   good(await direct.mknod('/d/stale', 0o101000, xdata))
   let attempts = 0
-  meddlers[0]!.interfere(fop =>
+  faultInjectors[0]!.interfere(fop =>
     fop === 'unlink' && ++attempts ? failure(Errno.EACCES) : undefined,
   )
   expect(errnoOf(await client.rmdir('/d'))).toBe(Errno.ENOTEMPTY)
   expect(attempts).toBe(1)
-  meddlers[0]!.interfere(undefined)
+  faultInjectors[0]!.interfere(undefined)
   good(await client.rmdir('/d'))
 })
 

@@ -35,7 +35,7 @@ import * as sys from '@ashlar/sys'
 import {
   type BreakableLink,
   breakableLink,
-  Dice,
+  SeededRandom,
   errnoOf,
   good,
   linkedBrick,
@@ -792,11 +792,11 @@ describe.each([
           await volume.top.lookup(volume.ctx, { loc: { ...inodeLoc(inodes.create()), gfid } }),
         )
       const name = names[onBrick.findIndex(([first]) => first === '1')] as string
-      link(1).mend()
+      link(1).reconnect()
       const { gfid } = (await volume.loc(name)).inode
       link(1).cut()
       expect(await lookupByGfid(gfid)).toBe(Errno.ENOTCONN)
-      link(1).mend()
+      link(1).reconnect()
       expect(await lookupByGfid(volume.env.random.uuid())).toBe(Errno.ESTALE)
     })
 
@@ -808,14 +808,14 @@ describe.each([
     })
 
     it('files on other bricks are removed, even if their names hash to it', async () => {
-      link(1).mend()
+      link(1).reconnect()
       for (const name of names) good(await volume.rename(name, `${name}.new`))
       const renamed = names.map(name => ({ name: `${name}.new`, on: holders(`${name}.new`) }))
       const led = renamed.filter(({ on }) => on.includes('L1'))
       expect(led.length).toBeGreaterThan(0)
       link(1).cut()
       for (const { name } of led) good(await volume.unlink(name))
-      link(1).mend()
+      link(1).reconnect()
       await restart()
       for (const { name } of led) {
         expect(errnoOf(await volume.lookup(name))).toBe(Errno.ENOENT)
@@ -826,7 +826,7 @@ describe.each([
     it('no directory is removed or renamed: it would remain on that brick', async () => {
       expect(errnoOf(await volume.rmdir('/d/sub0'))).toBe(Errno.ENOTCONN)
       expect(errnoOf(await volume.rename('/d/sub0', '/d/other'))).toBe(Errno.ENOTCONN)
-      link(1).mend()
+      link(1).reconnect()
       good(await volume.rmdir('/d/sub0'))
       expect(existsSync(brick(1, '/d/sub0'))).toBe(false)
     })
@@ -845,7 +845,7 @@ describe.each([
         if (mode === 0) changed.push(name)
       }
       expect(errnos).toEqual(new Set([0, Errno.ENOTCONN]))
-      link(1).mend()
+      link(1).reconnect()
       for (const name of names) {
         good(await volume.lookup(name))
         const { mode } = await volume.stat(name)
@@ -858,7 +858,7 @@ describe.each([
 
     it('xattr changes of a directory reach that brick when it returns', async () => {
       const names = Array.from({ length: 6 }, (_, i) => `/d/sub${i}`)
-      link(1).mend()
+      link(1).reconnect()
       for (const name of names) good(await volume.setxattr(name, { 'user.old': Buffer.from('1') }))
       link(1).cut()
       for (let i = 0; i < 6; i++) {
@@ -875,7 +875,7 @@ describe.each([
         changed.push(name)
       }
       expect(changed.length).toBeGreaterThan(names.length - 6)
-      link(1).mend()
+      link(1).reconnect()
       for (const name of changed) {
         good(await volume.lookup(name))
         expect(xattr(brick(1, name), 'user.new')?.toString(), name).toBe('2')
@@ -891,7 +891,7 @@ describe.each([
       expect(errnoOf(refused)).toBe(Errno.ENOTCONN)
       const mode = (index: number): string => (statSync(brick(index)).mode & 0o7777).toString(8)
       expect([0, 1, 2].map(mode)).not.toEqual(['750', '750', '750'])
-      link(1).mend()
+      link(1).reconnect()
       // Nobody looks the root up.
       await until('it is alike', 5000, () => [0, 1, 2].every(i => mode(i) === '750'))
       good(await volume.setxattr('/', { 'user.a': Buffer.from('1') }))
@@ -900,7 +900,7 @@ describe.each([
     it.each(['before', 'after'])(
       "the root's mode also persists when GlusterFS has marked that subvolume, %s the lookup",
       async when => {
-        link(1).mend()
+        link(1).reconnect()
         await until(
           'it is up',
           5000,
@@ -910,7 +910,7 @@ describe.each([
         if (when === 'before') good(await volume.lookup('/'))
         link(1).cut()
         good(await volume.setattr('/', SetAttr.MODE, { mode: 0o750 }))
-        link(1).mend()
+        link(1).reconnect()
         const mode = (index: number): number => statSync(brick(index)).mode & 0o7777
         await until('it is alike', 5000, () => mode(0) === mode(1))
         expect([0, 1, 2].map(mode)).toEqual([0o750, 0o750, 0o750])
@@ -918,20 +918,20 @@ describe.each([
     )
 
     it('a directory that the first brick still lacks is usable while another brick is down', async () => {
-      link(1).mend()
+      link(1).reconnect()
       link(0).cut()
       const made: string[] = []
       for (let i = 0; i < 6; i++) if ((await volume.mkdir(`/d/new${i}`)).ok) made.push(`/d/new${i}`)
       const inodes = [...volume.graph.inodes].filter(inode => made.includes(inode.path()))
       expect(inodes.length).toBeGreaterThan(1)
       link(1).cut()
-      link(0).mend()
+      link(0).reconnect()
       const name = 'user.a'
       for (const inode of inodes) {
         const read = await volume.top.getxattr(volume.ctx, { loc: inodeLoc(inode), name })
         expect(errnoOf(read), inode.path()).toBe(Errno.ENODATA)
       }
-      link(1).mend()
+      link(1).reconnect()
       for (const inode of inodes) {
         const dict = new Dict().setBytes(name, Buffer.from('1'))
         good(await volume.top.setxattr(volume.ctx, { loc: inodeLoc(inode), dict, flags: 0 }))
@@ -946,7 +946,7 @@ describe.each([
       for (let i = 0; i < 6; i++) results.push(errnoOf(await volume.mkdir(`/d/new${i}`)))
       // Those whose name hashes to the brick that is down cannot be made.
       expect(new Set(results)).toEqual(new Set([0, Errno.ENOTCONN]))
-      link(1).mend()
+      link(1).reconnect()
       for (const [i, errno] of results.entries()) {
         const path = `/d/new${i}`
         expect(errnoOf(await volume.lookup(path))).toBe(errno === 0 ? 0 : Errno.ENOENT)
@@ -956,7 +956,7 @@ describe.each([
     })
 
     it('a client in a directory created meanwhile can continue there once the brick returns', async () => {
-      link(1).mend()
+      link(1).reconnect()
       link(0).cut()
       for (let i = 0; i < 6; i++) {
         if (!(await volume.mkdir(`/d/new${i}`)).ok) continue
@@ -965,7 +965,7 @@ describe.each([
       const { inodes } = volume.graph
       const made = [...inodes].filter(inode => /^\/d\/new\d/.test(inode.path()))
       expect(made.length).toBeGreaterThan(1)
-      link(0).mend()
+      link(0).reconnect()
       // As from a working directory: nobody looks it up by its name any more.
       for (const parent of made.toReversed()) {
         for (let i = 0; i < 6; i++) {
@@ -984,7 +984,7 @@ describe.each([
       await volume.lookup('/d')
       await volume.list('/d')
       expect([0, 2].map(i => xattr(brick(i, '/d'), LAYOUT_KEY))).toEqual(before)
-      link(1).mend()
+      link(1).reconnect()
       for (const name of names) expect(await volume.read(name)).toBe(name)
     })
 
@@ -1001,12 +1001,12 @@ describe.each([
 
     it('new entries of the root are created if their hashed subvolume is up, as in any directory', async () => {
       expect(await makeInRoot()).toEqual(new Set([0, Errno.ENOTCONN]))
-      link(1).mend()
+      link(1).reconnect()
       for (let i = 0; i < 12; i++) expect(holders(`/new${i}`).length).toBeLessThan(2)
     })
 
     it('no entry is created that may exist on that brick, off its hashed subvolume', async () => {
-      link(1).mend()
+      link(1).reconnect()
       for (const i of [0, 1, 2]) {
         const range = xattr(brick(i), LAYOUT_KEY) as Buffer
         range.writeUInt32BE(1, 0)
@@ -1021,7 +1021,7 @@ describe.each([
     })
 
     it('the root of a GlusterFS volume is confirmed once all its entries are on their hashed subvolumes', async () => {
-      link(1).mend()
+      link(1).reconnect()
       for (const i of [0, 1, 2]) {
         const range = xattr(brick(i), LAYOUT_KEY) as Buffer
         range.writeUInt32BE(1, 0)
@@ -1036,7 +1036,7 @@ describe.each([
       link(0).cut()
       link(2).cut()
       expect(volume.events.at(-1)?.kind).toBe('child-down')
-      link(2).mend()
+      link(2).reconnect()
       expect(volume.events.at(-1)?.kind).toBe('child-up')
     })
   })
@@ -1149,10 +1149,10 @@ describe.each([
       good(await volume.mkdir('/d'))
       await volume.write('/d/n', 'first')
       // Each message takes its time, so that lookups of two steps see what lies between them.
-      const dice = new Dice(1, 'way')
+      const rng = new SeededRandom(1, 'way')
       for (let i = 0; i < BRICKS; i++)
         link(i).before = async () => {
-          for (let turns = dice.integer(8); turns > 0; turns--) await new Promise(setImmediate)
+          for (let turns = rng.integer(8); turns > 0; turns--) await new Promise(setImmediate)
         }
       let done = false
       const replacing = (async () => {

@@ -138,7 +138,7 @@ describe.each([
       let made = 0
       let used: Promise<void> | undefined
       for (const index of set.roots.keys())
-        graph.meddler(index).interfere(async fop => {
+        graph.faultInjector(index).interfere(async fop => {
           if (fop === 'mkdir' && ++made > 1) await (used ??= use(path))
           return undefined
         })
@@ -223,7 +223,9 @@ test.each([0, BRICKS - 1])(
     for (const i of ROUNDS) await mine.write(`/d/${i}`, '')
     const lost = readdirSync(`${set.roots[index]}/d`)
     for (const name of lost) good(await mine.unlink(`/d/${name}`))
-    graph.meddler(index).interfere(fop => (fop === 'readdirp' ? failure(Errno.ENOTDIR) : undefined))
+    graph
+      .faultInjector(index)
+      .interfere(fop => (fop === 'readdirp' ? failure(Errno.ENOTDIR) : undefined))
     const names = await mine.names('/d')
     expect(names).toHaveLength(ROUNDS.length - lost.length)
     for (const name of names) good(await mine.unlink(`/d/${name}`))
@@ -236,7 +238,7 @@ test('a GlusterFS brick is sent the removal of the locked file, and of no other'
   const asked: boolean[] = []
   let locked: Loc | undefined
   for (const index of set.roots.keys())
-    graph.meddler(index).interfere(async (fop, args) => {
+    graph.faultInjector(index).interfere(async (fop, args) => {
       if (fop === 'inodelk') {
         const { domain, loc, flock } = args as FopArgs['inodelk']
         if (domain === 'dht.file.migrate') locked = flock.type === LockType.UNLCK ? undefined : loc
@@ -271,14 +273,14 @@ test.each(['unlink', 'rename'] as const)(
       const source = await patient.volume.present(`/d/g${i}`)
       let other: Promise<unknown> | undefined
       for (const index of set.roots.keys())
-        patient.meddler(index).interfere(async fop => {
+        patient.faultInjector(index).interfere(async fop => {
           if (fop === how) await (other ??= theirs.rename(`/d/h${i}`, path))
           return undefined
         })
       good(
         await (how === 'unlink' ? patient.volume.unlink(loc) : patient.volume.rename(source, path)),
       )
-      for (const index of set.roots.keys()) patient.meddler(index).interfere(undefined)
+      for (const index of set.roots.keys()) patient.faultInjector(index).interfere(undefined)
       const left = await theirs.lookup(path)
       // Both were under way at once: either may have been the first.
       const expected = how === 'unlink' ? [undefined] : [`/d/g${i}`, `/d/h${i}`]
@@ -366,7 +368,7 @@ describe('on bricks that verify the intended gfid', () => {
     const refuse = (refusing: boolean): void => {
       for (const index of set.roots.keys())
         graph
-          .meddler(index)
+          .faultInjector(index)
           .interfere(
             refusing ? fop => (fop === 'setxattr' ? failure(Errno.EIO) : undefined) : undefined,
           )
@@ -392,7 +394,7 @@ describe('on bricks that verify the intended gfid', () => {
         const rename = async (): Promise<void> => {
           good(await set.brick(index).rename(`/d/a${i}`, `/d/b${i}`))
         }
-        graph.meddler(index).interfere(async fop => {
+        graph.faultInjector(index).interfere(async fop => {
           if (fop !== 'rename') return undefined
           await (done ??= rename())
           return failure(Errno.ENOTCONN)

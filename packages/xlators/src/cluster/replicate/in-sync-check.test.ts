@@ -23,7 +23,8 @@ test.each([0, 1])(
     const { volume } = client
     const agreed = (): Promise<boolean> =>
       until('one brick answers for both', 8000, async () => {
-        const requests = (): number => client.meddler(0).requests + client.meddler(1).requests
+        const requests = (): number =>
+          client.faultInjector(0).requests + client.faultInjector(1).requests
         const before = requests()
         good(await volume.lookup('/other'))
         return requests() === before + 1

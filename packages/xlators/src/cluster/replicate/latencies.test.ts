@@ -54,7 +54,7 @@ function slowness(): Promise<void> {
 async function readFrom(client: SetGraph, slow: number): Promise<number> {
   let from = -1
   for (const index of [0, 1, 2]) {
-    client.meddler(index).interfere(async fop => {
+    client.faultInjector(index).interfere(async fop => {
       if (fop === 'readv') from = index
       if (index === slow && fop === 'lookup') await slowness()
       return undefined

@@ -48,7 +48,7 @@ it('returns no attributes from a replica that only others blame', async () => {
   // What is known of the file from before the brick came back does not count.
   expect((await client.volume.stat('/healing')).size).toBe(7)
   await client.cut(2)
-  await client.mend(2)
+  await client.reconnect(2)
   expect(await sizes()).toEqual({ healing: undefined })
 })
 
@@ -61,12 +61,12 @@ it('does not list a stale replica while the brick with all entries is down', asy
   // Each of these two accuses the other one.
   await client.cut(0)
   expect(errnoOf(await list())).toBe(Errno.EIO)
-  await client.mend(0)
+  await client.reconnect(0)
   expect(await sizes()).toEqual({ file: undefined })
   // Nobody is away who may have more.
   await bricks.blame(1, '/', 0, [0, 0, 1])
   await client.cut(2)
-  await client.mend(2)
+  await client.reconnect(2)
   expect((await list()).ok).toBe(true)
 })
 

@@ -29,13 +29,13 @@ describe('a file lock', () => {
     await other.cut(2)
     good(await lock(holder, held, LockCommand.SETLK))
     let asked = 0
-    other.meddler(0).interfere(fop => {
+    other.faultInjector(0).interfere(fop => {
       if (fop === 'lk') asked++
       return undefined
     })
     const waiting = lock(other, wanted, LockCommand.SETLKW)
     await until('it waits', ASKED_MS, () => asked === 2)
-    await other.mend(2)
+    await other.reconnect(2)
     await other.cut(1)
     good(await lock(holder, held, LockCommand.SETLK, LockType.UNLCK))
     good(await waiting)
@@ -49,7 +49,7 @@ describe('a file lock', () => {
     good(await lock(holder, held, LockCommand.SETLK))
     await holder.cut(1)
     good(await lock(holder, held, LockCommand.SETLK, LockType.UNLCK))
-    await holder.mend(1)
+    await holder.reconnect(1)
     good(await lock(other, wanted, LockCommand.SETLK))
     for (const fd of [held, wanted]) fd.unref()
   })
@@ -60,7 +60,7 @@ describe('a file lock', () => {
     good(await lock(holder, held, LockCommand.SETLK))
     await holder.cut(1)
     good(await holder.volume.top.flush({ ...holder.volume.ctx, lkOwner: '01' }, { fd: closed }))
-    await holder.mend(1)
+    await holder.reconnect(1)
     good(await lock(other, wanted, LockCommand.SETLK))
     for (const fd of [held, wanted, closed]) fd.unref()
   })
@@ -70,7 +70,7 @@ describe('a file lock', () => {
     await holder.cut(2)
     const held = await holder.volume.open('/file')
     good(await lock(holder, held, LockCommand.SETLK))
-    await holder.mend(2)
+    await holder.reconnect(2)
     const { top, ctx } = bricks.brick(2)
     const wanted = await bricks.brick(2).open('/file')
     const flock = { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid: 2, lkOwner: '02' }
@@ -87,7 +87,7 @@ describe('a file lock', () => {
     const wanted = await other.volume.open('/file')
     await holder.cut(0)
     good(await lock(holder, held, LockCommand.SETLK))
-    await holder.mend(0)
+    await holder.reconnect(0)
     const told = good(await lock(other, wanted, LockCommand.GETLK))
     expect(told.flock.type).toBe(LockType.WRLCK)
     for (const fd of [held, wanted]) fd.unref()

@@ -35,7 +35,7 @@ it('logs disconnected and reconnected bricks, and the effect on quorum', async (
     'wire-0: disconnected from the brick',
     'wire-2: disconnected from the brick',
   ])
-  await client.mend(2)
+  await client.reconnect(2)
   await until('it is told', TOLD_MS, () => lines.length >= 2)
   expect(told()).toEqual([
     `${bricks.name}-replicate-0: quorum is met`,

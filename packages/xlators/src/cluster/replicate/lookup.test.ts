@@ -33,7 +33,7 @@ it('does not take the last replica of a removed file for a good one', async () =
   await client.cut(0)
   good(await volume.writeFd(fd, 'changed'))
   good(await volume.unlink('/file'))
-  await client.mend(0)
+  await client.reconnect(0)
   good(await volume.top.lookup(volume.ctx, { loc: inodeLoc(fd.inode) }))
   const read = good(await volume.top.readv(volume.ctx, { fd, size: 99, offset: 0, flags: 0 }))
   expect(read.data.toString()).toBe('changed')
@@ -119,7 +119,7 @@ it.each([
   const other = await bricks.join(replicate, { 'quorum-type': 'auto', 'arbiter-count': '1' })
   await other.cut(0)
   let left = misses
-  other.meddler(1).interfere((fop, args) => {
+  other.faultInjector(1).interfere((fop, args) => {
     if (fop !== 'lookup' || !('loc' in args) || args.loc.name !== 'file' || left === 0) return
     left -= 1
     return failure(Errno.ENOENT)
@@ -155,12 +155,12 @@ it('does not report an entry as missing when only stale replicas lack it', async
   await bricks.blame(2, '/', 1, [0, 0, 1])
   await client.cut(0)
   expect(errnoOf(await client.volume.lookup('/file'))).toBe(Errno.ENOENT)
-  await client.mend(0)
+  await client.reconnect(0)
   await bricks.blame(1, '/', 2, [0, 0, 1])
   await client.cut(0)
   expect(errnoOf(await client.volume.lookup('/file'))).toBe(Errno.EIO)
   // Bricks that are all there can say all that there is to say.
-  await client.mend(0)
+  await client.reconnect(0)
   expect(errnoOf(await client.volume.lookup('/file'))).toBe(Errno.ENOENT)
 })
 

@@ -84,7 +84,7 @@ test('the lease is broken before a create that a brick has missed is acknowledge
     goOn = resolve
   })
   for (const index of [0, 1, 2])
-    maker.meddler(index).interfere(async fop => {
+    maker.faultInjector(index).interfere(async fop => {
       if (fop === 'create' && index === 0) return failure(Errno.EIO)
       if (fop !== 'xattrop') return undefined
       blames += 1

@@ -40,7 +40,7 @@ it.each(['/new', '/made/new'])('can be read from the only good replica: %s', asy
   await client.cut(1)
   good(await volume.mkdir('/made'))
   await volume.write(path, 'content')
-  await client.mend(1)
+  await client.reconnect(1)
   await client.cut(2)
   expect(await read(path)).toBe('content')
   expect(good(await volume.lookup(path)).stat.size).toBe(7)
@@ -53,7 +53,7 @@ it('a removed file is not read from a brick that missed the removal', async () =
   await client.cut(1)
   await volume.write('/file', 'content')
   const { inode } = await volume.loc('/file')
-  await client.mend(1)
+  await client.reconnect(1)
   // The second brick, which has missed the file, and the third have removed it without the first.
   for (const index of [1, 2]) await bricks.blame(index, '/', 0, [0, 0, 1], ['file'])
   good(await bricks.brick(2).unlink('/file'))

@@ -43,8 +43,8 @@ async function cut(...away: readonly number[]): Promise<void> {
   for (const index of away) await client.cut(index)
 }
 
-async function mend(...back: readonly number[]): Promise<void> {
-  for (const index of back) await client.mend(index)
+async function reconnect(...back: readonly number[]): Promise<void> {
+  for (const index of back) await client.reconnect(index)
 }
 
 /** What users see of a brick's root. */
@@ -123,13 +123,13 @@ describe('a quorum', { timeout: 60_000 }, () => {
     await client.volume.write('/f', 'old')
     const fd = await client.volume.open('/f')
     for (const index of [1, 2, 3]) {
-      client.meddler(index).interfere(fop => {
+      client.faultInjector(index).interfere(fop => {
         return fop === 'writev' ? { ok: false, errno: Errno.ENOSPC } : undefined
       })
     }
     const refused = await client.volume.writeFd(fd, 'too few have this')
     expect(errnoOf(refused)).toBe(Errno.ENOSPC)
-    for (const index of [1, 2, 3]) client.meddler(index).interfere(undefined)
+    for (const index of [1, 2, 3]) client.faultInjector(index).interfere(undefined)
     good(await client.volume.writeFd(fd, 'everybody has this'))
     fd.unref()
     await heal()
@@ -148,7 +148,7 @@ describe('an outage', { timeout: 120_000 }, () => {
     fd.unref()
     good(await client.volume.unlink('/gone'))
     good(await client.volume.rename('/moves', '/moved'))
-    await mend(count - 1, count - 2)
+    await reconnect(count - 1, count - 2)
     expect(await client.volume.read('/data')).toBe('changed')
     await heal()
     await expectAlike({ data: 'changed', made: 'made', moved: 'moves' })
@@ -165,7 +165,7 @@ describe('an outage', { timeout: 120_000 }, () => {
       const fd = await client.volume.open('/f')
       good(await client.volume.writeFd(fd, `${away}`, away))
       fd.unref()
-      await mend(away)
+      await reconnect(away)
       // The copy that was away must be good before the next one goes, or no copy has everything.
       await heal()
     }
@@ -180,7 +180,7 @@ describe('an outage', { timeout: 120_000 }, () => {
     const fd = await client.volume.open('/f')
     good(await client.volume.writeFd(fd, 'from the third'))
     fd.unref()
-    await mend(0, 1, 3, 4)
+    await reconnect(0, 1, 3, 4)
     await heal({ 'quorum-type': 'none' })
     await expectAlike({ f: 'from the third', g: 'new' })
   })
@@ -196,7 +196,7 @@ describe('an outage', { timeout: 120_000 }, () => {
     good(await client.volume.unlink('/gone/file'))
     good(await client.volume.rmdir('/gone/too'))
     good(await client.volume.rmdir('/gone'))
-    await mend(2, 3)
+    await reconnect(2, 3)
     await heal()
     await until('nothing is put aside any more', HEAL_MS, () =>
       bricks.roots.every(root => putAside(root).length === 0),
@@ -221,13 +221,13 @@ describe('a file that has been removed while it is open', () => {
     good(await volume.writeFd(fd, 'old'))
     await cut(2)
     good(await volume.writeFd(fd, 'new'))
-    await mend(2)
+    await reconnect(2)
     good(await volume.unlink('/f'))
     await heal({ 'eager-lock': 'off' })
     for (const index of [0, 1, 2]) expect(bricks.indices(index).xattrop).toEqual([])
     // What was known of copies is void then, and soon all bricks say that nothing is to be healed.
     await cut(1)
-    await mend(1)
+    await reconnect(1)
     const end = performance.now() + 1500
     while (performance.now() < end) expect(await volume.read('/other')).toBe('other')
     const read = good(await volume.top.readv(volume.ctx, { fd, size: 16, offset: 0, flags: 0 }))

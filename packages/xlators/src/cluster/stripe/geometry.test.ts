@@ -1,20 +1,20 @@
 import { Dict } from '@ashlar/core'
-import { Dice } from '@ashlar/testkit'
+import { SeededRandom } from '@ashlar/testkit'
 import { expect, test } from 'vitest'
 import { blocksOf, extents, impliedSize, nextOwned, spans, toFile, toPiece } from './geometry.ts'
 import { blockSizeFor, parseStripeBlockSizes } from './options.ts'
 import { readLabel, writeLabel } from './piece-xattrs.ts'
 
 function* cases(name) {
-  const dice = new Dice(1, name)
+  const rng = new SeededRandom(1, name)
   for (let i = 0; i < 500; i++) {
     const geometry = {
-      blockSize: 1 + dice.integer(9),
-      count: 2 + dice.integer(4),
-      coalesce: dice.chance(0.5),
+      blockSize: 1 + rng.integer(9),
+      count: 2 + rng.integer(4),
+      coalesce: rng.chance(0.5),
     }
-    const base = dice.chance(0.2) ? 2 ** 52 : 0
-    yield { geometry, offset: base + dice.integer(200), length: dice.integer(120) }
+    const base = rng.chance(0.2) ? 2 ** 52 : 0
+    yield { geometry, offset: base + rng.integer(200), length: rng.integer(120) }
   }
 }
 

@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { Dict, Errno, failure, OpenFlag, SetAttr, UpcallFlag } from '@ashlar/core'
-import { BrickSet, Dice, errnoOf, good, until } from '@ashlar/testkit'
+import { BrickSet, SeededRandom, errnoOf, good, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { stripe } from './index.ts'
 
@@ -31,7 +31,7 @@ async function contentOf(volume, path) {
 
 /** Makes `fop` fail on one child, as if the client had died before that step. */
 function interrupt(graph, index, fop) {
-  graph.meddler(index).interfere(seen => (seen === fop ? failure(Errno.ENOTCONN) : undefined))
+  graph.faultInjector(index).interfere(seen => (seen === fop ? failure(Errno.ENOTCONN) : undefined))
 }
 
 describe.each(['on', 'off'])('with coalesce %s', coalesce => {
@@ -51,13 +51,13 @@ describe.each(['on', 'off'])('with coalesce %s', coalesce => {
     const { volume } = await join({ coalesce })
     const { top, ctx } = volume
     const { fd } = await volume.create('/f')
-    const dice = new Dice(1, coalesce)
+    const rng = new SeededRandom(1, coalesce)
     const memory = Buffer.alloc(16 * BLOCK)
-    const spot = () => dice.integer(8) * BLOCK + (dice.chance(0.4) ? 0 : dice.integer(BLOCK))
+    const spot = () => rng.integer(8) * BLOCK + (rng.chance(0.4) ? 0 : rng.integer(BLOCK))
     let size = 0
     for (let step = 0; step < 250; step++) {
-      const [offset, length] = [spot(), Math.max(1, dice.chance(0.5) ? spot() : dice.integer(99))]
-      const fop = dice.pick(['writev', 'writev', 'ftruncate', 'fallocate', 'discard', 'zerofill'])
+      const [offset, length] = [spot(), Math.max(1, rng.chance(0.5) ? spot() : rng.integer(99))]
+      const fop = rng.pick(['writev', 'writev', 'ftruncate', 'fallocate', 'discard', 'zerofill'])
       const data = Buffer.alloc(length, `${step};`)
       const reply = good(await top[fop](ctx, { fd, offset, length, data, flags: 0 }))
       if (fop === 'writev') data.copy(memory, offset)
@@ -146,7 +146,7 @@ describe('data', () => {
     expect(replies.map(errnoOf)).toEqual(replies.map(() => Errno.ENOTCONN))
     expect(await volume.names('/')).toEqual(['f'])
     fd.unref()
-    await graph.mend(1)
+    await graph.reconnect(1)
     expect(await contentOf(volume, '/f')).toBe(TEXT)
   })
 
@@ -201,7 +201,7 @@ describe('an interrupted operation', () => {
 
   it('create: is rolled back if a brick rejects it', async () => {
     const graph = await join()
-    graph.meddler(0).interfere(fop => (fop === 'create' ? failure(Errno.ENOSPC) : undefined))
+    graph.faultInjector(0).interfere(fop => (fop === 'create' ? failure(Errno.ENOSPC) : undefined))
     expect(errnoOf((await graph.volume.create('/f')).reply)).toBe(Errno.ENOSPC)
     expect([0, 1, 2].flatMap(namesOn)).toEqual([])
   })

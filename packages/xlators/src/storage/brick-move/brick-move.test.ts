@@ -4,7 +4,15 @@ import * as fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { Dict, Errno, KEEP_SIZE, ROOT_CTX } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { Dice, errnoOf, good, scratchParent, sized, SocketBrick, until } from '@ashlar/testkit'
+import {
+  SeededRandom,
+  errnoOf,
+  good,
+  scratchParent,
+  sized,
+  SocketBrick,
+  until,
+} from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { movablePosix, moveControlOf } from './index.ts'
 import { COMMAND_KEY, INCOMING_MARKER, IPC_BRICK_MOVE } from './protocol.ts'
@@ -92,16 +100,14 @@ describe('a brick move', () => {
   })
 
   /** One random fop on a small set of paths. Most of them fail, which must do no harm either. */
-  async function change(dice: Dice) {
+  async function change(rng: SeededRandom) {
     const { volume } = source
     const path = () =>
-      Array.from({ length: dice.between(1, 3) }, () => `/${dice.pick(['a', 'b', 'c', 'd'])}`).join(
-        '',
-      )
+      Array.from({ length: rng.between(1, 3) }, () => `/${rng.pick(['a', 'b', 'c', 'd'])}`).join('')
     const onFile = async action => {
       if (((await volume.stat(at)).mode & 0o170000) !== 0o100000) return
       const fd = await volume.open(at)
-      await action(fd, dice.integer(1_500_000))
+      await action(fd, rng.integer(1_500_000))
       fd.unref()
     }
     const at = path()
@@ -109,7 +115,7 @@ describe('a brick move', () => {
     const actions = [
       () => volume.mkdir(at),
       () => volume.mkdir(at),
-      () => volume.write(at, 'x'.repeat(dice.integer(5000))),
+      () => volume.write(at, 'x'.repeat(rng.integer(5000))),
       () => volume.symlink(at, path()),
       () => volume.mknod(at, 0o010644),
       () => volume.link(at, path()),
@@ -117,27 +123,27 @@ describe('a brick move', () => {
       () => volume.rename(at, path()),
       () => volume.unlink(at),
       () => volume.rmdir(at),
-      () => volume.setxattr(at, { [`user.${dice.integer(3)}`]: dice.bytes(9) }),
-      () => onFile((fd, offset) => volume.writeFd(fd, dice.bytes(40_000).toString('hex'), offset)),
+      () => volume.setxattr(at, { [`user.${rng.integer(3)}`]: rng.bytes(9) }),
+      () => onFile((fd, offset) => volume.writeFd(fd, rng.bytes(40_000).toString('hex'), offset)),
       () => onFile((fd, offset) => top.ftruncate(ROOT_CTX, { fd, offset })),
       () => onFile((fd, offset) => top.discard(ROOT_CTX, { fd, offset, length: 300_000 })),
     ]
-    await Promise.resolve(dice.pick(actions)()).catch(() => undefined)
+    await Promise.resolve(rng.pick(actions)()).catch(() => undefined)
   }
 
   test.each(Array.from({ length: sized(1, 25) }, (_, n) => n + 5))(
     'mirrors random changes across restarts of either brick (seed %i)',
     async seed => {
-      const dice = new Dice(seed, 'changes')
+      const rng = new SeededRandom(seed, 'changes')
       const work = async (count: number) => {
         for (let n = 0; n < count; n++) {
-          await change(dice)
+          await change(rng)
           await new Promise(resolve => setImmediate(resolve))
         }
       }
       await work(300)
       await start()
-      for (const restarted of ['none', dice.pick(['source', 'target']), 'none']) {
+      for (const restarted of ['none', rng.pick(['source', 'target']), 'none']) {
         if (restarted === 'source') {
           await source.stop()
           source = await serve('source')

@@ -1,4 +1,4 @@
-import { Dice } from '@ashlar/testkit'
+import { SeededRandom } from '@ashlar/testkit'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Codec } from './codec.ts'
@@ -40,7 +40,7 @@ test('any geometry encodes as defined, and decodes from any bricks', () => {
   fc.assert(
     fc.property(cases, ([n, bricks, stripes]) => {
       const codec = new Codec(bricks.length, n)
-      const data = new Dice(stripes, 'data').bytes(stripes * codec.stripeBytes)
+      const data = new SeededRandom(stripes, 'data').bytes(stripes * codec.stripeBytes)
       const fragments = encoded(codec, n, data)
       expect(fragments[n - 1]!.subarray(0, 512)).toEqual(firstChunk(data, n - 1, bricks.length))
       const decoded = Buffer.alloc(data.length)
@@ -60,7 +60,7 @@ test.each([
   [8, 11, 165],
 ])('every %i of %i fragments decode', (k, n, sets) => {
   const codec = new Codec(k, n)
-  const data = new Dice(n, 'data').bytes(3 * codec.stripeBytes)
+  const data = new SeededRandom(n, 'data').bytes(3 * codec.stripeBytes)
   const fragments = encoded(codec, n, data)
   let decodable = 0
   for (let mask = 0; mask < 1 << n; mask++) {
@@ -75,15 +75,15 @@ test.each([
 
 test('verification corrects one wrong fragment in each stripe of 4+2, and rejects two', () => {
   const codec = new Codec(4, 6)
-  const dice = new Dice(1, 'data')
-  const data = dice.bytes(3 * codec.stripeBytes)
+  const rng = new SeededRandom(1, 'data')
+  const data = rng.bytes(3 * codec.stripeBytes)
   const fragments = encoded(codec, 6, data)
   const decoded = Buffer.alloc(data.length)
   expect(decodeVerified(codec, fragments, decoded)).toEqual([])
-  dice.bytes(512).copy(fragments[0]!, 0)
-  dice.bytes(512).copy(fragments[5]!, 1024)
+  rng.bytes(512).copy(fragments[0]!, 0)
+  rng.bytes(512).copy(fragments[5]!, 1024)
   expect(decodeVerified(codec, fragments, decoded)).toEqual([0, 5])
   expect(decoded.equals(data)).toBe(true)
-  dice.bytes(512).copy(fragments[1]!, 0)
+  rng.bytes(512).copy(fragments[1]!, 0)
   expect(decodeVerified(codec, fragments, decoded)).toBeUndefined()
 })

@@ -30,7 +30,7 @@ it('unlinks nothing on a GlusterFS brick while a directory is locked', async () 
   }
   let locked = 0
   const deletions: number[] = []
-  client.meddler(2).interfere((fop, args) => {
+  client.faultInjector(2).interfere((fop, args) => {
     if (fop === 'entrylk')
       locked += (args as FopArgs['entrylk']).command === EntrylkCommand.UNLOCK ? -1 : 1
     if (fop === 'unlink') deletions.push(locked)

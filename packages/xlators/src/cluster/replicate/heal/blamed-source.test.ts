@@ -24,7 +24,7 @@ it('does not overwrite a write that the heal source missed during the heal', asy
   // A client that has lost the source, which the heal has not, writes to the last window.
   let written = false
   for (const source of [0, 1]) {
-    client.meddler(source).interfere(async fop => {
+    client.faultInjector(source).interfere(async fop => {
       if (fop !== 'readv' || written) return undefined
       written = true
       for (const index of [1 - source, 2]) {

@@ -38,7 +38,7 @@ it('heals changes that a client missed on a brick which stayed connected to the 
   const client = await bricks.join(replicate, OPTIONS)
   await client.cut(1)
   await client.volume.write('/f', 'written without brick 1')
-  await client.mend(1)
+  await client.reconnect(1)
   await until('all is healed', HEAL_MS, async () => {
     const counts = (await healer?.counts()) ?? []
     return (await bricks.brick(1).read('/f')) !== undefined && counts.every(count => count === 0)
@@ -143,7 +143,7 @@ it('does not sweep repeatedly for files that cannot be healed', async () => {
     healer?.statistics().every(each => each.ended !== undefined) === true && crawls() >= 3
   await until('the first sweep has ended', HEAL_MS, ended)
   const before = crawls()
-  const requests = (): number => daemon.meddler(0).requests
+  const requests = (): number => daemon.faultInjector(0).requests
   const quiet = requests()
   await until('the indices were looked at', HEAL_MS, () => requests() >= quiet + 2)
   expect(ended()).toBe(true)
@@ -161,7 +161,7 @@ longOnly(it)(
     const crawls = (): number => healer.statistics().length
     await until('the first sweep has ended', HEAL_MS, () => crawls() >= 3 && ended())
     const before = crawls()
-    const requests = (): number => daemon.meddler(0).requests
+    const requests = (): number => daemon.faultInjector(0).requests
     const quiet = requests()
     let written = 0
     // Each look at the indices asks two questions; the second look at dirty files would have brought a sweep.

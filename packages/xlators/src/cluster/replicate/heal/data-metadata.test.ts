@@ -167,7 +167,7 @@ it('preserves the mtime of a write that the metadata source has missed', async (
     good(await bricks.brick(index).setattr('/f', SetAttr.MODE, { mode: 0o600 }))
     await bricks.blame(index, '/f', 0, [0, 1, 0])
   }
-  client.meddler(1).interfere(fop => (fop === 'writev' ? failure(Errno.ENOSPC) : undefined))
+  client.faultInjector(1).interfere(fop => (fop === 'writev' ? failure(Errno.ENOSPC) : undefined))
   expect(await healInode(bareSet(), gfid)).toMatchObject({ kind: 'failed' })
   expect(await bricks.brick(0).stat('/f')).toMatchObject({ ...written, mode: 0o100600 })
 })
@@ -183,7 +183,7 @@ it('preserves the mtime of a write during a metadata heal', async () => {
     await bricks.blame(index, '/f', 2, [0, 1, 0])
   }
   let written = false
-  client.meddler(2).interfere(async fop => {
+  client.faultInjector(2).interfere(async fop => {
     if (fop !== 'setattr' || written) return undefined
     written = true
     for (const index of [0, 1, 2]) await bricks.overwrite(index, '/f', 'NEW')

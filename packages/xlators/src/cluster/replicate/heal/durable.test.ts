@@ -38,7 +38,7 @@ it.each([
   const synced = new Set<number>()
   const before: number[] = []
   for (const index of [0, 1, 2]) {
-    healer.meddler(index).interfere(fop => {
+    healer.faultInjector(index).interfere(fop => {
       if (fop === 'fsync') synced.add(index)
       if (fop === 'xattrop') before.push(synced.size)
       return undefined
@@ -52,9 +52,9 @@ it.each([
 it('clears no blame when the source cannot be synced', async () => {
   const gfid = await blamedFile()
   for (const index of [0, 1])
-    healer.meddler(index).interfere(fop => (fop === 'fsync' ? failure(Errno.EIO) : undefined))
+    healer.faultInjector(index).interfere(fop => (fop === 'fsync' ? failure(Errno.EIO) : undefined))
   expect((await healInode(bareSet(), gfid)).kind).toBe('failed')
-  for (const index of [0, 1]) healer.meddler(index).interfere(undefined)
+  for (const index of [0, 1]) healer.faultInjector(index).interfere(undefined)
   expect(await healInode(bareSet(), gfid)).toEqual({ kind: 'healed' })
 })
 
@@ -67,14 +67,14 @@ it('blames a good replica that cannot be synced', async () => {
     })
   let source = -1
   for (const index of [0, 1])
-    healer.meddler(index).interfere(fop => {
+    healer.faultInjector(index).interfere(fop => {
       if (fop === 'readv') source = index
       return fop === 'fsync' && index !== source ? failure(Errno.EIO) : undefined
     })
   expect(await healInode(bareSet(), gfid)).toMatchObject({ kind: 'failed', errno: Errno.EIO })
   expect(against(1 - source)).toEqual([true, true, true])
   expect(against(2)).toEqual([false, false, false])
-  for (const index of [0, 1]) healer.meddler(index).interfere(undefined)
+  for (const index of [0, 1]) healer.faultInjector(index).interfere(undefined)
   expect(await healInode(bareSet(), gfid)).toEqual({ kind: 'healed' })
   expect(against(1 - source)).toEqual([false, false, false])
 })

@@ -108,7 +108,7 @@ it('a directory that was removed with its entries is not in the index, and its r
   for (const name of ['a', 'b']) good(await volume.unlink(`/d/${name}`))
   good(await volume.rmdir('/d'))
   for (const index of [0, 1]) await holds(index, ROOT_ONLY('d'))
-  await client.mend(2)
+  await client.reconnect(2)
   await heal()
   for (const index of [0, 1, 2]) await holds(index, {})
   expect(await bricks.brick(2).names('/')).not.toContain('d')
@@ -138,7 +138,7 @@ it('an entry that is indexed again during a partial heal of its directory stays 
   for (const graph of [daemon, client]) await graph.cut(2)
   for (const name of ['a', 'b']) await volume.write(`/${name}`, name)
   let full = true
-  daemon.meddler(2).interfere(async (fop, args) => {
+  daemon.faultInjector(2).interfere(async (fop, args) => {
     if (fop !== 'mknod' || (args as FopArgs['mknod']).loc.name !== 'b' || !full) return undefined
     full = false
     // What the third brick cannot do, either, once the heal has made it there.
@@ -148,7 +148,7 @@ it('an entry that is indexed again during a partial heal of its directory stays 
     }
     return failure(Errno.ENOSPC)
   })
-  for (const graph of [daemon, client]) await graph.mend(2)
+  for (const graph of [daemon, client]) await graph.reconnect(2)
   await until('all is healed', HEAL_MS, () => !full && bricks.indices(0).xattrop.length === 0)
   for (const index of [0, 1, 2]) expect(await bricks.brick(index).names('/')).toEqual(['b'])
 })

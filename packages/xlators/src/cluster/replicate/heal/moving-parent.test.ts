@@ -33,7 +33,7 @@ async function healed(fop: 'lookup' | 'unlink', moving: readonly number[]): Prom
   const daemon = await bricks.join(replicate, DAEMON)
   for (const index of moving) {
     let found = true
-    daemon.meddler(index).interfere((called, args) => {
+    daemon.faultInjector(index).interfere((called, args) => {
       if (!found || called !== fop || (args as FopArgs['unlink']).loc.name !== 'file')
         return undefined
       found = false

@@ -31,9 +31,9 @@ import {
   BrickSet,
   errnoOf,
   good,
-  type Meddler,
-  meddler,
-  meddlerOf,
+  type FaultInjector,
+  faultInjector,
+  faultInjectorOf,
   type SetGraph,
   sized,
   type TestVolume,
@@ -141,7 +141,7 @@ it('heals an entry that a brick was creating when it crashed', async () => {
   await client.cut(2)
   await volume.write('/directory/file', 'content')
   writeFileSync(`${bricks.roots[2]}/directory/file`, '')
-  await client.mend(2)
+  await client.reconnect(2)
   await heal()
   expectAlike()
 })
@@ -153,7 +153,7 @@ it('heals a hard link that a brick was creating when it crashed', async () => {
   await client.cut(2)
   good(await volume.link('/file', '/other'))
   writeFileSync(`${bricks.roots[2]}/other`, '')
-  await client.mend(2)
+  await client.reconnect(2)
   await heal()
   expect(expectAlike()).toHaveLength(2)
 })
@@ -171,7 +171,7 @@ it('heals entries that were renamed during an outage', async () => {
   good(await volume.rename('/swap1', '/tmp'))
   good(await volume.rename('/swap2', '/swap1'))
   good(await volume.rename('/tmp', '/swap2'))
-  await client.mend(2)
+  await client.reconnect(2)
   await heal()
   expectAlike()
   expect(await bricks.brick(2).read('/b/moved')).toBe('/a/file')
@@ -190,7 +190,7 @@ it('moves a renamed directory without an anonymous directory, too', async () => 
   const inode = statSync(`${bricks.roots[1]}/x/deep/f`).ino
   await client.cut(1)
   good(await volume.rename('/x/deep', '/up'))
-  await client.mend(1)
+  await client.reconnect(1)
   await heal({ 'use-anonymous-inode': 'off' })
   expectAlike()
   expect(statSync(`${bricks.roots[1]}/up/f`).ino).toBe(inode)
@@ -212,7 +212,7 @@ it('does not wait for a second directory while it holds the first', async () => 
   for (const path of ['/a', '/b', '/a/moving']) good(await volume.mkdir(path))
   await client.cut(2)
   good(await volume.rename('/a/moving', '/b/moved'))
-  await client.mend(2)
+  await client.reconnect(2)
   const brick = bricks.brick(0)
   const lock = async (path: string, name: string, command: number): Promise<void> => {
     const ctx = { ...brick.ctx, client: 'another', lkOwner: 'another' }
@@ -227,7 +227,7 @@ it('does not wait for a second directory while it holds the first', async () => 
     'use-anonymous-inode': 'off',
   })
   let met = false
-  graph.meddler(0).interfere((fop, args) => {
+  graph.faultInjector(0).interfere((fop, args) => {
     met ||= fop === 'entrylk' && 'domain' in args && 'name' in args && args.name === 'moving'
     return undefined
   })
@@ -251,12 +251,12 @@ async function part(
   const volume = await start(2)
   await client.cut(1)
   await first(volume)
-  await client.mend(1)
+  await client.reconnect(1)
   await client.cut(0)
   const other = await bricks.join(replicate, { ...COMMON, 'quorum-type': 'none' })
   await other.cut(0)
   await second(other.volume)
-  await client.mend(0)
+  await client.reconnect(0)
 }
 
 it('reports a gfid mismatch, and changes neither file', async () => {
@@ -319,7 +319,7 @@ it.each(['mtime', 'ctime'])(
     await client.cut(0)
     await volume.write('/f', 'first')
     good(await volume.setattr('/f', SetAttr.MODE, { mode: 0o640 }))
-    await client.mend(0)
+    await client.reconnect(0)
     const other = await bricks.join(replicate, { ...COMMON, 'quorum-type': 'none' })
     await other.cut(1)
     await other.volume.write('/f', 'later')
@@ -361,7 +361,7 @@ it('heals a file that is written meanwhile', async () => {
   for (let at = 0; at < size; at += 131_072) await write(at, 1, 131_072)
   await client.cut(1)
   for (let at = 0; at < size; at += 131_072) await write(at, 2, 131_072)
-  await client.mend(1)
+  await client.reconnect(1)
   let healed = false
   const healing = heal().then(() => {
     healed = true
@@ -419,7 +419,7 @@ it('heals hard links, symbolic links and devices', async () => {
       xdata: volume.fresh(),
     }),
   )
-  await client.mend(0)
+  await client.reconnect(0)
   await heal()
   expect(expectAlike().length).toBe(7)
   const inodes = ['new', 'new2'].map(name => statSync(`${bricks.roots[0]}/${name}`).ino)
@@ -427,15 +427,17 @@ it('heals hard links, symbolic links and devices', async () => {
 })
 
 it('waits while the sink is full, and reports that', async () => {
-  const volume = await start(2, {}, () => [meddler])
-  const disk = meddlerOf(bricks.brick(1).graph.xlator('testing-meddler')) as Meddler
+  const volume = await start(2, {}, () => [faultInjector])
+  const disk = faultInjectorOf(
+    bricks.brick(1).graph.xlator('testing-fault-injector'),
+  ) as FaultInjector
   await volume.write('/f', 'before')
   await client.cut(1)
   const fd = await volume.open('/f')
   good(await volume.writeFd(fd, 'x'.repeat(300_000)))
   fd.unref()
   const { gfid } = await volume.stat('/f')
-  await client.mend(1)
+  await client.reconnect(1)
   disk.interfere(fop => (fop === 'writev' ? failure(Errno.ENOSPC) : undefined))
   const healer = await daemon()
   await until('a heal has failed', HEAL_MS, () => {
@@ -464,7 +466,7 @@ it('keeps holes', async () => {
   good(await volume.writeFd(fd, 'end', size - 100))
   good(await volume.writeFd(fd, 'middle', 33 * 1024 * 1024))
   fd.unref()
-  await client.mend(1)
+  await client.reconnect(1)
   await heal()
   const stats = bricks.roots.map(root => statSync(`${root}/sparse`))
   expect(stats.map(stat => stat.size)).toEqual([size, size])
@@ -480,7 +482,7 @@ it('preserves holes that both replicas already had', async () => {
   await client.cut(1)
   for (let at = 0; at < size; at += 1024 * 1024) good(await volume.writeFd(fd, 'block', at))
   fd.unref()
-  await client.mend(1)
+  await client.reconnect(1)
   await heal()
   const [source, sink] = bricks.roots.map(root => statSync(`${root}/image`).blocks * 512)
   // A block of the heal for each that was written, not the mebibyte around it.
@@ -490,8 +492,10 @@ it('preserves holes that both replicas already had', async () => {
 })
 
 it('does not read a range that is a hole in all replicas', async () => {
-  const volume = await start(2, {}, () => [meddler])
-  const disk = meddlerOf(bricks.brick(1).graph.xlator('testing-meddler')) as Meddler
+  const volume = await start(2, {}, () => [faultInjector])
+  const disk = faultInjectorOf(
+    bricks.brick(1).graph.xlator('testing-fault-injector'),
+  ) as FaultInjector
   const size = 64 * 1024 * 1024
   const { fd } = await volume.create('/image')
   good(await volume.writeFd(fd, 'first'))
@@ -502,7 +506,7 @@ it('does not read a range that is a hole in all replicas', async () => {
   const hole = { fd, offset: 9 * 1024 * 1024, length: 1024 * 1024 }
   good(await volume.top.discard(volume.ctx, hole))
   fd.unref()
-  await client.mend(1)
+  await client.reconnect(1)
   let compared = 0
   disk.interfere(fop => {
     if (fop === 'rchecksum') compared += 1
@@ -518,7 +522,7 @@ it('heals an entry immediately when a lookup finds it missing', async () => {
   const volume = await start(3, { 'data-self-heal': 'on' })
   await client.cut(2)
   await volume.write('/f', 'text')
-  await client.mend(2)
+  await client.reconnect(2)
   const healer = (client.top as HealingXlator & { healer: { healName: Function } }).healer
   expect(await healer.healName(volume.graph.inodes.root.gfid, 'f')).toBeUndefined()
   expect((await bricks.brick(2).lookup('/f')).ok).toBe(true)
@@ -538,7 +542,7 @@ it('heals directories that were removed and recreated', async () => {
   good(await volume.mkdir('/d/sub'))
   await volume.write('/d/sub/g', 'new')
   good(await volume.setattr('/d', SetAttr.MODE, { mode: 0o711 }))
-  await client.mend(1)
+  await client.reconnect(1)
   await heal()
   expect(expectAlike().length).toBe(3)
 })
@@ -616,7 +620,7 @@ it('creates a missing replica on a brick that cannot lock a missing inode', asyn
   await start(3)
   const graph = await bricks.join(replicate, { ...DAEMON, 'quorum-type': 'auto' })
   const gfid = await bricks.write('/f', 'text', [0, 1])
-  graph.meddler(2).interfere((fop, args) => {
+  graph.faultInjector(2).interfere((fop, args) => {
     if (fop !== 'inodelk' || existsSync(`${bricks.roots[2]}/f`)) return undefined
     return (args as FopArgs['inodelk']).loc.inode.gfid === gfid ? failure(Errno.ESTALE) : undefined
   })
@@ -646,7 +650,7 @@ it('serves reads of a file while it is healed', async () => {
   const fd = await volume.open('/f', OpenFlag.RDWR)
   good(await volume.writeFd(fd, 'new'))
   fd.unref()
-  await client.mend(1)
+  await client.reconnect(1)
   expect(await volume.read('/f')).toBe('new')
   await heal()
   expect(await volume.read('/f')).toBe('new')

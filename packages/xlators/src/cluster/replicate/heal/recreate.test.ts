@@ -122,7 +122,7 @@ it('a brick is not sent a rename of a directory into itself', async () => {
   }
   const daemon = await bricks.join(replicate, DAEMON)
   const wrong: string[] = []
-  daemon.meddler(2).interfere((fop, args) => {
+  daemon.faultInjector(2).interfere((fop, args) => {
     if (fop !== 'rename' || !existsSync(`${bricks.roots[2]}/outer/inner`)) return undefined
     const { newloc } = args as FopArgs['rename']
     if (newloc.pargfid === inner) wrong.push(newloc.name)
@@ -152,7 +152,7 @@ it('a hard link is created although the brick wrongly reports that it exists', a
   await bricks.write('/file', 'content')
   const daemon = await bricks.join(replicate, DAEMON)
   daemon
-    .meddler(2)
+    .faultInjector(2)
     .interfere((fop, args) =>
       fop === 'link' && (args as FopArgs['link']).newloc.name === 'further'
         ? failure(Errno.EEXIST)

@@ -50,7 +50,7 @@ it.each([
     await until('nothing is pending', HEAL_MS, async () =>
       (await healer?.counts())?.every(count => count === 0),
     )
-    const requests = [0, 1, 2].map(index => graph.meddler(index).requests / FILES)
+    const requests = [0, 1, 2].map(index => graph.faultInjector(index).requests / FILES)
     // The brick that gets the files: 8, each of the others: 5.
     expect(Math.max(...requests)).toBeLessThan(9)
     expect(Math.min(...requests)).toBeLessThan(6)

@@ -21,7 +21,7 @@ async function overtaken(fd: Fd, meanwhile: () => Promise<unknown>): Promise<voi
   })
   let waiting = 0
   for (const index of [0, 1]) {
-    client.meddler(index).interfere(async fop => {
+    client.faultInjector(index).interfere(async fop => {
       if (fop !== 'inodelk') return undefined
       waiting += 1
       await begun
@@ -30,7 +30,7 @@ async function overtaken(fd: Fd, meanwhile: () => Promise<unknown>): Promise<voi
   }
   const written = client.volume.writeFd(fd, 'longer by now')
   await until('both are about to write', 5000, () => waiting >= 2)
-  await client.mend(2)
+  await client.reconnect(2)
   await meanwhile()
   begin()
   good(await written)
@@ -43,7 +43,8 @@ it('a brick that returns during a write that excludes it is not considered good'
   await bricks.write('/other', 'asked about')
   const { volume } = client
   const fd = await volume.open('/file')
-  const asked = (): number => [0, 1, 2].reduce((sum, i) => sum + client.meddler(i).requests, 0)
+  const asked = (): number =>
+    [0, 1, 2].reduce((sum, i) => sum + client.faultInjector(i).requests, 0)
   await overtaken(fd, () =>
     // A lookup that one brick answers for all: they have said that nothing is to be healed.
     until('all agree', 5000, async () => {

@@ -20,7 +20,7 @@ afterEach(() => vi.restoreAllMocks())
 it('does not keep a lock during which a brick disconnected', async () => {
   let asked = false
   let answer: (value: ReturnType<typeof failure>) => void = () => {}
-  client.meddler(0).interfere(fop => {
+  client.faultInjector(0).interfere(fop => {
     if (fop !== 'entrylk' || asked) return undefined
     asked = true
     return new Promise(resolve => {
@@ -40,7 +40,7 @@ it('is not taken on GlusterFS bricks, which do not report contention', async () 
   vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
   const plain = await bricks.join(replicate)
   const locked: unknown[] = []
-  plain.meddler(0).interfere((fop, args) => {
+  plain.faultInjector(0).interfere((fop, args) => {
     if (fop === 'entrylk') locked.push((args as FopArgs['entrylk']).name)
     return undefined
   })

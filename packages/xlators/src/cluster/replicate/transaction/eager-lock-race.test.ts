@@ -21,7 +21,7 @@ it('sends no write after the eager lock is released', async () => {
     resume = () => resolve(undefined)
   })
   let first = true
-  client.meddler(0).interfere(fop => {
+  client.faultInjector(0).interfere(fop => {
     seen.push(fop)
     if (fop !== 'fxattrop' || !first) return undefined
     first = false

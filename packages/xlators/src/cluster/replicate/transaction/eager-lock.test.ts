@@ -58,7 +58,7 @@ it('leaves bricks dirty that ran a contended write whose retry failed', async ()
 it('blames a brick that disconnected under the eager lock, though it is back', async () => {
   await write('changed')
   await client.cut(2)
-  await client.mend(2)
+  await client.reconnect(2)
   await until('the lock is left', LEFT_MS, () => dataCounter(0, 'dirty') === 0)
   expect([dataCounter(0, 2), dataCounter(1, 2)]).toEqual([1, 1])
   // Without its lock nobody but a healer may say that it is clean.
@@ -84,7 +84,7 @@ it('acknowledges no change that reached no good replica', async () => {
     await bricks.blame(2, '/', accused, [0, 0, 1])
   }
   const changing = new Set(['writev', 'setattr', 'mkdir'])
-  client.meddler(2).interfere(fop => (changing.has(fop) ? failure(Errno.ENOSPC) : undefined))
+  client.faultInjector(2).interfere(fop => (changing.has(fop) ? failure(Errno.ENOSPC) : undefined))
   const fd = await client.volume.open('/file')
   expect(errnoOf(await client.volume.writeFd(fd, 'changed'))).toBe(Errno.ENOSPC)
   fd.unref()
@@ -113,7 +113,9 @@ it('leaves a brick dirty that ran a contended metadata change whose retry failed
 // Found by simulation: one brick had the change and the others not, and nothing said so.
 it('leaves bricks dirty after a metadata change that missed quorum', async () => {
   for (const index of [0, 1])
-    client.meddler(index).interfere(fop => (fop === 'setattr' ? failure(Errno.EIO) : undefined))
+    client
+      .faultInjector(index)
+      .interfere(fop => (fop === 'setattr' ? failure(Errno.EIO) : undefined))
   expect(errnoOf(await client.volume.setattr('/file', SetAttr.MODE, { mode: 0o600 }))).toBe(
     Errno.EIO,
   )
@@ -123,7 +125,7 @@ it('leaves bricks dirty after a metadata change that missed quorum', async () =>
 // Found by simulation: in a volume with an arbiter nobody had the data any more.
 it('does not blame the only good replica for a failed fsync', async () => {
   for (const accused of [0, 1]) await bricks.blame(2, '/file', accused, [1, 0, 0])
-  client.meddler(2).interfere(fop => (fop === 'fsync' ? failure(Errno.EIO) : undefined))
+  client.faultInjector(2).interfere(fop => (fop === 'fsync' ? failure(Errno.EIO) : undefined))
   await write('changed')
   const flock = { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid: 1, lkOwner: 'other' }
   const { top, ctx } = bricks.brick(0)
@@ -140,12 +142,14 @@ it('continues without a disconnected brick, and waits for no fsync', async () =>
   const fd = await client.volume.open('/file')
   good(await client.volume.writeFd(fd, 'before'))
   for (const index of [0, 2]) {
-    client.meddler(index).interfere(fop => (fop === 'fsync' ? new Promise(() => {}) : undefined))
+    client
+      .faultInjector(index)
+      .interfere(fop => (fop === 'fsync' ? new Promise(() => {}) : undefined))
   }
   await client.cut(1)
   good(await client.volume.writeFd(fd, 'behind'))
   expect([dataCounter(0, 1), dataCounter(2, 1)]).toEqual([1, 1])
-  for (const index of [0, 2]) client.meddler(index).interfere(undefined)
+  for (const index of [0, 2]) client.faultInjector(index).interfere(undefined)
   fd.unref()
 })
 
@@ -163,7 +167,7 @@ it('blames a brick that may have lost unsynced writes, though its disconnect fai
   const fd = await client.volume.open('/file')
   good(await client.volume.writeFd(fd, 'changed'))
   client
-    .meddler(2)
+    .faultInjector(2)
     .interfere(fop => (fop === 'writev' ? client.cut(2).then(() => NOT_CONNECTED) : undefined))
   expect(errnoOf(await client.volume.writeFd(fd, 'further'))).toBe(Errno.ENOTCONN)
   expect([dataCounter(1, 0), dataCounter(1, 2)]).toEqual([1, 1])
@@ -177,7 +181,7 @@ it('includes a brick that came up during the wait for the lock', async () => {
   await othersLock(LockType.WRLCK)
   const writing = client.volume.writeFd(fd, 'changed')
   await until('dirty is raised', LEFT_MS, () => dataCounter(2, 'dirty') === 1)
-  await client.mend(0)
+  await client.reconnect(0)
   await othersLock(LockType.UNLCK)
   good(await writing)
   let lost = false
@@ -224,7 +228,7 @@ it('does not report a file as deleted that a reconnected brick has only missed',
   await client.cut(2)
   await volume.write('/new', 'content')
   const loc = await volume.loc('/new')
-  await client.mend(2)
+  await client.reconnect(2)
   await client.cut(0)
   expect(errnoOf(await volume.top.truncate(volume.ctx, { loc, offset: 1 }))).toBe(Errno.ENOTCONN)
 })

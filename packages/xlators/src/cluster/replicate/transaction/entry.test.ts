@@ -30,7 +30,7 @@ const brokenFops = new Set(['mkdir', 'create', 'link'])
 
 /** The second brick makes nothing any more. */
 function breakSecond(): void {
-  client.meddler(1).interfere(fop => (brokenFops.has(fop) ? failure(Errno.EIO) : undefined))
+  client.faultInjector(1).interfere(fop => (brokenFops.has(fop) ? failure(Errno.EIO) : undefined))
 }
 
 // Found by simulation: the second mkdir made another directory on the brick that had failed, and
@@ -46,7 +46,7 @@ it('rolls back an entry that too few bricks have created', async () => {
   expect(errnoOf(await client.volume.link('/old', '/other'))).toBe(Errno.EIO)
   expect(await bricks.brick(2).names('/')).toEqual(['old'])
 
-  client.meddler(1).interfere(undefined)
+  client.faultInjector(1).interfere(undefined)
   good(await client.volume.mkdir('/directory'))
   const [one, other] = [
     await bricks.brick(1).stat('/directory'),
@@ -65,7 +65,7 @@ it('truncates an existing file that a create opens on all bricks, or on none', a
   expect(refused.reply.ok).toBe(false)
   expect(await bricks.brick(1).read('/partly')).toBe('content')
 
-  await client.mend(2)
+  await client.reconnect(2)
   await bricks.write('/file', 'content')
   const { reply, fd } = await client.volume.create('/file', { flags })
   expect(good(reply).stat.size).toBe(0)
@@ -143,7 +143,7 @@ it('blames a brick that has renamed another file', async () => {
   await bricks.write('/file', 'content', [0, 1])
   await bricks.write('/file', 'outdated', [2])
   for (const index of [0, 1]) await bricks.blame(index, '/', 2, [0, 0, 1], ['file'])
-  client.meddler(2).interfere(fop => (fop === 'lookup' ? failure(Errno.EIO) : undefined))
+  client.faultInjector(2).interfere(fop => (fop === 'lookup' ? failure(Errno.EIO) : undefined))
   await client.volume.inode('/file')
   good(await client.volume.rename('/file', '/new'))
   const key = `trusted.afr.${bricks.childName(2)}`
@@ -155,7 +155,9 @@ it('blames a brick that has renamed another file', async () => {
 it('does not report an entry as missing when a brick has renamed it', async () => {
   await bricks.write('/file', 'content')
   for (const [index, errno] of [Errno.ENOENT, Errno.ENOTCONN].entries())
-    client.meddler(index + 1).interfere(fop => (fop === 'rename' ? failure(errno) : undefined))
+    client
+      .faultInjector(index + 1)
+      .interfere(fop => (fop === 'rename' ? failure(errno) : undefined))
   expect(errnoOf(await client.volume.rename('/file', '/new'))).toBe(Errno.ENOTCONN)
   expect(await bricks.brick(0).names('/')).toEqual(['new'])
 })
@@ -179,7 +181,7 @@ async function othersLock(
 /** Resolves when the client waits for a lock of a name on a brick. */
 async function waitsOn(index: number): Promise<void> {
   let waits = false
-  client.meddler(index).interfere((fop, args) => {
+  client.faultInjector(index).interfere((fop, args) => {
     waits ||= fop === 'entrylk' && (args as FopArgs['entrylk']).command === EntrylkCommand.LOCK
     return undefined
   })
@@ -194,7 +196,7 @@ it('sends no link to a brick that has lost the source entry', async () => {
   const renaming = client.volume.rename('/a', '/b')
   await waits
   await client.cut(0)
-  await client.mend(0)
+  await client.reconnect(0)
   good(await othersLock(0, 'healer', EntrylkCommand.LOCK, undefined))
   const healing = othersLock(1, 'healer', EntrylkCommand.LOCK, undefined)
   good(await othersLock(1, 'writer', EntrylkCommand.UNLOCK, 'a'))
@@ -212,7 +214,7 @@ it.each([{ refusing: [0, 1, 2] }, { refusing: [0, 1] }])(
     await bricks.write('/file', 'content')
     const room = await bricks.mkdir('/room')
     for (const index of refusing) {
-      client.meddler(index).interfere((fop, args) => {
+      client.faultInjector(index).interfere((fop, args) => {
         if (fop !== 'entrylk') return undefined
         const { loc } = args as FopArgs['entrylk']
         return loc.gfid === room ? failure(Errno.ESTALE) : undefined
@@ -260,7 +262,9 @@ it('runs an irreversible operation on no brick when too few can record the pre-o
   for (const path of ['/file', '/other']) await bricks.write(path, path)
   await bricks.mkdir('/d')
   await client.cut(0)
-  client.meddler(1).interfere(async fop => (fop === 'xattrop' ? failure(Errno.ENOSPC) : undefined))
+  client
+    .faultInjector(1)
+    .interfere(async fop => (fop === 'xattrop' ? failure(Errno.ENOSPC) : undefined))
   const { volume } = client
   expect(errnoOf(await volume.rename('/file', '/other'))).toBe(Errno.ENOSPC)
   expect(errnoOf(await volume.unlink('/file'))).toBe(Errno.ENOSPC)
@@ -274,7 +278,7 @@ it('runs an irreversible operation on no brick when too few can record the pre-o
 it('keeps a rolled-back entry pending when a brick may still create it', async () => {
   for (const index of [0, 1])
     client
-      .meddler(index)
+      .faultInjector(index)
       .interfere(async fop => (fop === 'mkdir' ? failure(Errno.ENOTCONN) : undefined))
   expect(errnoOf(await client.volume.mkdir('/new'))).toBe(Errno.ENOTCONN)
   expect(await bricks.brick(2).names('/')).toEqual([])

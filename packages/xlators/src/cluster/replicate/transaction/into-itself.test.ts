@@ -24,10 +24,10 @@ it('a brick is not sent a rename of a directory into what is still its descendan
       await bricks.blame(index, '/', 2, [0, 0, 1], ['inner'])
       await bricks.blame(index, '/outer', 2, [0, 0, 1], ['inner'])
     }
-    await client.mend(2)
+    await client.reconnect(2)
     const asked: number[] = []
     for (const index of [0, 1, 2])
-      client.meddler(index).interfere(fop => {
+      client.faultInjector(index).interfere(fop => {
         if (fop === 'rename') asked.push(index)
         return undefined
       })

@@ -31,7 +31,7 @@ async function outdate(path: string, counters: Counters, lock: string): Promise<
   for (const index of [0, 2]) await bricks.blame(index, path, 1, counters)
   await client.cut(2)
   let blamed = false
-  client.meddler(0).interfere(async fop => {
+  client.faultInjector(0).interfere(async fop => {
     if (fop !== lock || blamed) return undefined
     blamed = true
     for (const index of [1, 2]) await bricks.blame(index, path, 0, counters)
@@ -68,14 +68,14 @@ it('a brick whose pre-op failed is not rolled back', async () => {
   const fd = await volume.open('/file')
   await client.cut(3)
   let blamed = false
-  client.meddler(0).interfere(async fop => {
+  client.faultInjector(0).interfere(async fop => {
     if (fop !== 'inodelk' || blamed) return undefined
     blamed = true
     for (const index of [0, 1]) await bricks.blame(index, '/file', 1 - index, [1, 0, 0])
     return undefined
   })
   let refused = false
-  client.meddler(2).interfere(async fop => {
+  client.faultInjector(2).interfere(async fop => {
     if (fop !== 'fxattrop' || refused) return undefined
     refused = true
     return failure(Errno.ENOSPC)
@@ -95,8 +95,10 @@ describe('a change that all bricks reject, and whose pre-op failed on one', () =
   async function refuse(change: string): Promise<void> {
     await client.cut(2)
     let full = true
-    client.meddler(0).interfere(async fop => (fop === change ? failure(Errno.ENOSPC) : undefined))
-    client.meddler(1).interfere(async fop => {
+    client
+      .faultInjector(0)
+      .interfere(async fop => (fop === change ? failure(Errno.ENOSPC) : undefined))
+    client.faultInjector(1).interfere(async fop => {
       if (fop !== 'xattrop' || !full) return undefined
       // It has room again when the marks are taken back.
       full = false
@@ -179,7 +181,7 @@ it('reports that the stale replicas are full', async () => {
   for (const full of [0, 2]) {
     await bricks.blame(1, '/', full, [0, 0, 1])
     client
-      .meddler(full)
+      .faultInjector(full)
       .interfere(async fop => (fop === 'mkdir' ? failure(Errno.ENOSPC) : undefined))
   }
   expect(errnoOf(await client.volume.mkdir('/new'))).toBe(Errno.ENOSPC)

@@ -34,7 +34,7 @@ async function agreed(): Promise<void> {
   await until('all copies are taken to be good', DONE_MS, async () => {
     let asked = 0
     each(index =>
-      client.meddler(index).interfere(fop => {
+      client.faultInjector(index).interfere(fop => {
         if (fop === 'lookup') asked += 1
         return undefined
       }),
@@ -42,7 +42,7 @@ async function agreed(): Promise<void> {
     good(await client.volume.lookup('/d'))
     return asked === 1
   })
-  each(index => client.meddler(index).interfere(undefined))
+  each(index => client.faultInjector(index).interfere(undefined))
 }
 
 function each(call: (index: number) => void): void {

@@ -26,7 +26,7 @@ afterEach(() => bricks.stop())
 it('attributes come from a good replica, though a brick disconnects meanwhile', async () => {
   const { volume } = client
   await volume.inode('/file')
-  client.meddler(2).interfere(async fop => {
+  client.faultInjector(2).interfere(async fop => {
     if (fop === 'rename') await client.cut(3)
     return undefined
   })

@@ -1,9 +1,9 @@
-/** Dice: all chance of a simulation, from one seed. The same seed throws the same numbers. */
+/** The random numbers of simulations and randomized tests. A seed determines the whole sequence. */
 
 import { type Gfid, gfidFromRandom, type Random } from '@ashlar/core'
 
 /** A seeded random source, for translators and for the simulator's own decisions. */
-export class Dice implements Random {
+export class SeededRandom implements Random {
   #a: number
   #b: number
   #c: number

@@ -1,5 +1,5 @@
 /**
- * testing/meddler: passes everything on as it is, until a test has fops fail or wait.
+ * testing/fault-injector: passes every fop on unchanged, until a test fails or delays some.
  */
 
 import {
@@ -24,18 +24,18 @@ export type Interference = (
   args: FopArgs[PlainFop],
 ) => Failure | undefined | Promise<Failure | undefined>
 
-export interface Meddler {
+export interface FaultInjector {
   /** Looks at every fop from now on; compounds then go step by step. undefined: no more. */
   interfere(interference: Interference | undefined): void
   /** Requests since the start: a compound is one. */
   readonly requests: number
 }
 
-const meddlers = new WeakMap<Xlator, Meddler>()
+const faultInjectors = new WeakMap<Xlator, FaultInjector>()
 
-/** The hand on a translator of this type; undefined for others. */
-export function meddlerOf(xlator: Xlator | undefined): Meddler | undefined {
-  return xlator === undefined ? undefined : meddlers.get(xlator)
+/** The controls of a translator of this type; undefined for other types. */
+export function faultInjectorOf(xlator: Xlator | undefined): FaultInjector | undefined {
+  return xlator === undefined ? undefined : faultInjectors.get(xlator)
 }
 
 function create(self: XlatorSelf): Xlator {
@@ -59,7 +59,7 @@ function create(self: XlatorSelf): Xlator {
       return self.child.compound(ctx, args)
     },
   }
-  meddlers.set(xlator, {
+  faultInjectors.set(xlator, {
     interfere(next) {
       interference = next
     },
@@ -70,4 +70,4 @@ function create(self: XlatorSelf): Xlator {
   return xlator
 }
 
-export const meddler = defineXlator({ type: 'testing/meddler', options: {}, create })
+export const faultInjector = defineXlator({ type: 'testing/fault-injector', options: {}, create })
