@@ -6,7 +6,7 @@
 import { writeFileSync } from 'node:fs'
 import { constants } from 'node:os'
 import { resolve } from 'node:path'
-import type { Env, Log } from '@ashlar/core'
+import type { Env, Log, TcpAddress } from '@ashlar/core'
 import {
   BrickProcess,
   HealProcess,
@@ -90,10 +90,11 @@ export async function runGlusterfs(script: string, words: readonly string[]): Pr
   // An orderly exit would join the thread pool, where an invalidation can wait for this process.
   const env: Env = { ...processEnv(log), halt: () => process.abort() }
   using _alive = keepProcessAlive()
-  if (isHealDaemon(args)) return await runHealDaemon(env, args)
-  if (args.processName === REBALANCE_PROCESS) return await runRebalance(env, args)
-  if (args.brickName === undefined) return await runMount(env, args)
-  return await runBrick(env, args, args.brickName)
+  const { brickName } = args
+  if (isHealDaemon(args)) return await runDaemon(env, args, healDaemon)
+  if (args.processName === REBALANCE_PROCESS) return await runDaemon(env, args, rebalanceDaemon)
+  if (brickName === undefined) return await runMount(env, args)
+  return await runDaemon(env, args, brickDaemon(brickName))
 }
 
 function say(stream: NodeJS.WriteStream, text: string, status: number): number {
@@ -193,88 +194,80 @@ async function runMount(env: Env, args: GlusterfsArguments): Promise<number> {
   return 0
 }
 
-async function runBrick(env: Env, args: GlusterfsArguments, brickName: string): Promise<number> {
-  raiseOpenFilesMax(BRICK_DESCRIPTORS)
-  const brick = new BrickProcess({
-    env,
-    volfileServers: args.servers.filter(server => 'host' in server),
-    volfileId: args.volfileId ?? '',
-    volfile: args.volfile,
-    brickName,
-    port: args.brickPort,
-    controlSocket: args.controlSocket,
-    xlatorOptions: args.xlatorOptions,
-  })
+/** The arguments, in the form that the processes of a server take. */
+type DaemonOptions = Omit<GlusterfsArguments, 'volfileId'> & {
+  readonly env: Env
+  readonly volfileServers: readonly TcpAddress[]
+  readonly volfileId: string
+}
+
+interface Daemon {
+  /** The message if `start` rejects. */
+  readonly failure: string
+  /** The process writes and removes its pid file itself. */
+  readonly ownsPidFile?: boolean
+  start(options: DaemonOptions): Promise<{
+    /** Resolves when the process has finished or stopped. */
+    run: () => Promise<unknown>
+    stop: () => Promise<void>
+    /** Writes a statedump and returns its path. */
+    dump: () => string
+  }>
+}
+
+async function runDaemon(env: Env, args: GlusterfsArguments, daemon: Daemon): Promise<number> {
+  const volfileServers = args.servers.filter(server => 'host' in server)
+  const pidFile = daemon.ownsPidFile === true ? undefined : args.pidFile
+  let started: Awaited<ReturnType<Daemon['start']>>
   try {
+    started = await daemon.start({ ...args, env, volfileServers, volfileId: args.volfileId ?? '' })
+  } catch (error) {
+    return failed(env.log, daemon.failure, error)
+  }
+  writePidFile(pidFile)
+  onSignals(env, started.stop, started.dump)
+  detach(args)
+  await started.run()
+  removePidFile(pidFile)
+  env.log.info('stopped')
+  return 0
+}
+
+const brickDaemon = (name: string): Daemon => ({
+  failure: 'the brick cannot be served',
+  async start(options) {
+    raiseOpenFilesMax(BRICK_DESCRIPTORS)
+    const brick = new BrickProcess({ ...options, brickName: name, port: options.brickPort })
     await brick.start()
-  } catch (error) {
-    return failed(env.log, 'the brick cannot be served', error)
-  }
-  writePidFile(args.pidFile)
-  onSignals(
-    env,
-    () => brick.stop(),
-    () =>
-      writeStatedump(env, brick.graph, {
-        directory: brick.statedumpDirectory ?? STATEDUMP_DIRECTORY,
-        name: brickName,
-      }),
-  )
-  detach(args)
-  await brick.stopped
-  removePidFile(args.pidFile)
-  env.log.info('stopped')
-  return 0
+    const dump = (): string => {
+      const directory = brick.statedumpDirectory ?? STATEDUMP_DIRECTORY
+      return writeStatedump(options.env, brick.graph, { directory, name })
+    }
+    return { run: () => brick.stopped, stop: () => brick.stop(), dump }
+  },
+})
+
+const healDaemon: Daemon = {
+  failure: 'the self-heal daemon cannot start',
+  ownsPidFile: true,
+  async start(options) {
+    const healer = new HealProcess(options)
+    await healer.start()
+    const file = { directory: STATEDUMP_DIRECTORY, name: HEAL_DAEMON }
+    const dump = (): string => writeStatedumpText(options.env, healer.statedump(), file)
+    return { run: () => healer.stopped, stop: () => healer.stop(), dump }
+  },
 }
 
-async function runHealDaemon(env: Env, args: GlusterfsArguments): Promise<number> {
-  const daemon = new HealProcess({
-    env,
-    volfileServers: args.servers.filter(server => 'host' in server),
-    volfileId: args.volfileId ?? '',
-    pidFile: args.pidFile,
-    controlSocket: args.controlSocket,
-    xlatorOptions: args.xlatorOptions,
-  })
-  try {
-    await daemon.start()
-  } catch (error) {
-    return failed(env.log, 'the self-heal daemon cannot start', error)
-  }
-  onSignals(
-    env,
-    () => daemon.stop(),
-    () =>
-      writeStatedumpText(env, daemon.statedump(), {
-        directory: STATEDUMP_DIRECTORY,
-        name: HEAL_DAEMON,
-      }),
-  )
-  detach(args)
-  await daemon.stopped
-  env.log.info('stopped')
-  return 0
-}
-
-async function runRebalance(env: Env, args: GlusterfsArguments): Promise<number> {
-  let job: RebalanceProcess
-  try {
-    const volfileServers = args.servers.filter(server => 'host' in server)
-    job = new RebalanceProcess({ ...args, env, volfileServers, volfileId: args.volfileId ?? '' })
+const rebalanceDaemon: Daemon = {
+  failure: 'the rebalance cannot start',
+  async start(options) {
+    const job = new RebalanceProcess(options)
     await job.start()
-  } catch (error) {
-    return failed(env.log, 'the rebalance cannot start', error)
-  }
-  writePidFile(args.pidFile)
-  onSignals(
-    env,
-    () => Promise.resolve(job.stop()),
-    () => writeStatedump(env, job.graph, { directory: STATEDUMP_DIRECTORY, name: 'glusterdump' }),
-  )
-  detach(args)
-  await job.run()
-  removePidFile(args.pidFile)
-  return 0
+    const file = { directory: STATEDUMP_DIRECTORY, name: 'glusterdump' }
+    const dump = (): string => writeStatedump(options.env, job.graph, file)
+    return { run: () => job.run(), stop: () => Promise.resolve(job.stop()), dump }
+  },
 }
 
 function failed(log: Log, what: string, error: unknown): number {
