@@ -3,7 +3,7 @@
  * brick. Each lock pins its inode in memory, whether or not the file exists.
  */
 
-import { Errno } from '@ashlar/core'
+import { assert, Errno } from '@ashlar/core'
 import type { Holder } from './waiting.ts'
 
 /** Most locks of one client, granted and blocked: about 150 MB of the brick's memory. */
@@ -20,6 +20,7 @@ export class ClientLocks {
   /** Adjusts the count of the lock's client. */
   change({ client }: Holder, by: number): void {
     const count = (this.#counts.get(client) ?? 0) + by
+    assert(count >= 0, 'a client releases a lock that was not counted')
     if (count === 0) this.#counts.delete(client)
     else this.#counts.set(client, count)
   }

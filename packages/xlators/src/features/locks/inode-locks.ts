@@ -1,6 +1,6 @@
 /** InodeLocks: all locks on one inode, by kind and domain. */
 
-import type { Ctx, Inode } from '@ashlar/core'
+import { assert, type Ctx, type Inode } from '@ashlar/core'
 import type { ClientLocks } from './client-locks.ts'
 import { ENTRY_RULES, type EntryLock } from './entry-locks.ts'
 import { LockDomain } from './lock-domain.ts'
@@ -56,6 +56,7 @@ export class InodeLocks {
     if (this.#removals.length === 0) return
     const ready = this.#removals.filter(removal => !this.#lockedByOthers(removal.client))
     this.#removals = this.#removals.filter(removal => !ready.includes(removal))
+    assert(held || this.#removals.length === 0, 'a removal waits for an inode without locks')
     for (const removal of ready) removal.go(true)
     // Notify holders that were granted their lock after the removal began to wait.
     for (const removal of this.#removals) this.#notifyHolders(removal)

@@ -7,7 +7,7 @@
  * exactly.
  */
 
-import { Errno } from '@ashlar/core'
+import { assert, Errno } from '@ashlar/core'
 import type { ClientLocks } from './client-locks.ts'
 import { type Contention, type Holder, LOCKS_MAX, type Outcome, type Waiter } from './waiting.ts'
 
@@ -83,8 +83,7 @@ export class LockDomain<L extends Holder> {
       held => held.owner === lock.owner && this.#rules.means(lock, held),
     )
     if (at === -1) return Errno.EINVAL
-    this.#granted.splice(at, 1)
-    this.#clients.change(lock, -1)
+    this.#clients.change(this.#granted.splice(at, 1)[0] as L, -1)
     this.#grantWaiting()
     return 0
   }
@@ -138,6 +137,7 @@ export class LockDomain<L extends Holder> {
       const own = before.findIndex(waiting => waiting.lock.owner === lock.owner)
       if (own !== -1) i = own
     }
+    assert(this.#granted.length > 0, 'a lock is blocked in a domain without a holder')
     if (granted.size > 0) this.#notifyNewHolders(granted)
   }
 

@@ -3,7 +3,7 @@
  * unlock removes exactly its range.
  */
 
-import { Errno } from '@ashlar/core'
+import { assert, Errno } from '@ashlar/core'
 import type { ClientLocks } from './client-locks.ts'
 import { type Holder, LOCKS_MAX, type Outcome, ownerOf, type Waiter } from './waiting.ts'
 
@@ -104,6 +104,7 @@ export class PosixLocks {
   /** Call after any change: updates the clients' lock counts. */
   settle(): void {
     if (this.#granted === this.#countedGranted && this.#waiting === this.#countedWaiting) return
+    assert(this.#granted.length > 0 || this.empty, 'a POSIX lock is blocked without a holder')
     this.#count(this.#countedGranted, this.#countedWaiting, -1)
     this.#count(this.#granted, this.#waiting, 1)
     this.#countedGranted = this.#granted

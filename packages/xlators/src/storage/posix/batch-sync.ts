@@ -5,7 +5,7 @@
  * being written.
  */
 
-import { type Clock, Errno } from '@ashlar/core'
+import { assert, type Clock, Errno } from '@ashlar/core'
 
 /** How long the first request waits for others, if the previous batch had more than one. */
 const GATHER_MS = 10
@@ -66,6 +66,7 @@ export class BatchSync {
   }
 
   async #run(): Promise<void> {
+    assert(!this.#running, 'two batches of fsyncs overlap')
     const batch = this.#waiting
     this.#waiting = []
     this.#running = true

@@ -5,6 +5,7 @@
  */
 
 import {
+  assert,
   BufferPool,
   type Ctx,
   Dict,
@@ -183,6 +184,7 @@ export class DataPath {
       const writing = this.#write(inode, borrowed.fd, args.data, args.offset)
       const written = typeof writing === 'number' ? writing : await writing
       if (written < 0) return failure(-written)
+      assert(written <= args.data.length, 'a write reports more bytes than it was given')
       if ((args.flags & (OpenFlag.DSYNC | OpenFlag.SYNC)) !== 0) {
         const synced = await sys.fdatasyncAsync(borrowed.fd)
         if (synced < 0) return failure(-synced)

@@ -3,7 +3,7 @@
  * a worker thread in batches, because waking a thread takes as long as deleting a file.
  */
 
-import type { Clock } from '@ashlar/core'
+import { assert, type Clock } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 
 /** Descriptors closed together. */
@@ -22,6 +22,7 @@ export class RemovedFiles {
 
   /** Takes ownership of a descriptor of an object that is about to be deleted. */
   free(fd: number): void {
+    assert(!this.#held.includes(fd), 'a descriptor would be closed twice')
     this.#held.push(fd)
     if (this.#held.length >= TOGETHER) this.freeNow()
     else this.#timer ??= this.#clock.after(WAIT_MS, () => this.freeNow())
