@@ -1,10 +1,6 @@
-/**
- * A brick's part of the diagnostic commands. glusterd sends a request as JSON under the key
- * `ashlar.request` of the brick operation XLATOR_INFO, and the result returns under `ashlar.result`.
- */
+/** The control handlers of the brick process itself (brick-control.ts), and its choice of log file. */
 
 import {
-  Dict,
   entryLoc,
   type Env,
   Errno,
@@ -16,34 +12,17 @@ import {
   parseGfid,
   ROOT_CTX,
 } from '@ashlar/core'
-import { type IoStats, ioStatsOf, type TopListName } from '@ashlar/xlators'
 import { type LogFile, logFiles } from './log-file.ts'
 import { writeStatedump } from './statedump.ts'
 
-export const DIAGNOSTIC_REQUEST_KEY = 'ashlar.request'
-export const DIAGNOSTIC_RESULT_KEY = 'ashlar.result'
 /** The option of a brick's io-stats that overrides `--log-file`. Its value is percent-encoded. */
 export const LOG_FILE_OPTION = 'brick-log-file'
 
-export type BrickDiagnostic =
-  | { readonly kind: 'locate-log' | 'rotate-log' | 'clear-profile' | 'clear-top' | 'meter' }
-  | { readonly kind: 'profile'; readonly advance: boolean }
-  | { readonly kind: 'top'; readonly list: TopListName; readonly limit: number }
-  /** `directory` applies unless server.statedump-path is set. */
-  | { readonly kind: 'statedump'; readonly directory: string }
-  /** The result is null if the brick does not have the file. */
-  | { readonly kind: 'clear-locks'; readonly names: readonly string[]; readonly xattr: string }
+export type ProcessControl = Omit<BrickDiagnostics, 'followLogFile'>
 
 interface DiagnosedBrick {
   readonly graph: Graph | undefined
   readonly statedumpDirectory: string | undefined
-}
-
-interface OperationReply {
-  readonly ret: number
-  readonly errno: number
-  readonly output: Dict
-  readonly errstr: string
 }
 
 export class BrickDiagnostics {
@@ -76,52 +55,31 @@ export class BrickDiagnostics {
     }
   }
 
-  /** Never rejects: a failure is in the reply. */
-  async handle(input: Dict | undefined): Promise<OperationReply> {
-    const output = new Dict()
-    try {
-      const request = JSON.parse(input?.getString(DIAGNOSTIC_REQUEST_KEY) ?? '{}')
-      output.setString(DIAGNOSTIC_RESULT_KEY, JSON.stringify(await this.#run(request)))
-      return { ret: 0, errno: 0, output, errstr: '' }
-    } catch (error) {
-      return { ret: -1, errno: Errno.EINVAL, output, errstr: (error as Error).message }
-    }
+  'locate-log'(): { file: string } {
+    return { file: this.#logFile.path }
   }
 
-  async #run(request: BrickDiagnostic): Promise<object | null> {
-    switch (request.kind) {
-      case 'locate-log':
-        return { file: this.#logFile.path }
-      case 'rotate-log': {
-        const file = this.#logFile.rotate(this.#env.clock.wall().sec)
-        this.#env.log.info('the log is rotated', { previous: file })
-        return { file }
-      }
-      case 'profile':
-        return this.#stats.profile(request.advance)
-      case 'meter':
-        return this.#stats.meter.read()
-      case 'clear-profile':
-        this.#stats.clearProfile()
-        return {}
-      case 'top':
-        return await this.#stats.top(request.list, request.limit)
-      case 'clear-top':
-        this.#stats.clearTop()
-        return {}
-      case 'statedump': {
-        const directory = this.#brick.statedumpDirectory ?? request.directory
-        return { file: writeStatedump(this.#env, this.#graph, { directory, name: this.#name }) }
-      }
-      case 'clear-locks':
-        return await this.#clearLocks(request.names, request.xattr)
-      default:
-        throw new Error('the brick does not know this request')
-    }
+  'rotate-log'(): { file: string } {
+    const file = this.#logFile.rotate(this.#env.clock.wall().sec)
+    this.#env.log.info('the log is rotated', { previous: file })
+    return { file }
   }
 
-  /** Resolves the path on the brick itself, so that the locks cannot block the request. */
-  async #clearLocks(names: readonly string[], xattr: string): Promise<object | null> {
+  /** `directory` applies unless server.statedump-path is set. */
+  statedump(request: { directory: string }): { file: string } {
+    const directory = this.#brick.statedumpDirectory ?? request.directory
+    return { file: writeStatedump(this.#env, this.#graph, { directory, name: this.#name }) }
+  }
+
+  /**
+   * Resolves the path on the brick itself, so that the locks cannot block the request. Returns null
+   * if the brick does not have the file.
+   */
+  async 'clear-locks'(request: {
+    names: readonly string[]
+    xattr: string
+  }): Promise<object | null> {
+    const { names, xattr } = request
     const { inodes, top } = this.#graph
     let inode = inodes.root
     // A statedump names a locked file only by its gfid.
@@ -144,10 +102,6 @@ export class BrickDiagnostics {
 
   get #graph(): Graph {
     return required(this.#brick.graph, 'the brick has no volfile yet')
-  }
-
-  get #stats(): IoStats {
-    return required(ioStatsOf(this.#graph), 'the brick has no io-stats translator')
   }
 
   get #logFile(): LogFile {

@@ -4,18 +4,19 @@
  */
 
 import { rmSync } from 'node:fs'
-import { Dict, type Env, Errno, type TcpAddress, type Timer } from '@ashlar/core'
+import { Dict, type Env, Errno, haltOnAssertion, type TcpAddress, type Timer } from '@ashlar/core'
 import { RpcServer } from '@ashlar/transport'
 import { brickProgram } from '@ashlar/wire'
-import {
-  MOVE_REPORT_KEY,
-  MOVE_REQUEST_KEY,
-  moveControlOf,
-  type MoveRequest,
-  servingOf,
-} from '@ashlar/xlators'
+import { controlOf } from '@ashlar/xlators'
 import { listenForControl } from './control-socket.ts'
 import { claimBrickDirectory } from './brick-claim.ts'
+import {
+  CONTROL_ENVELOPE,
+  CONTROL_TARGETS,
+  type ControlEnvelope,
+  type ControlRequest,
+  MOVE_ENVELOPE,
+} from './brick-control.ts'
 import { BrickDiagnostics } from './brick-diagnostics.ts'
 import { GraphHost } from './graph-host.ts'
 import { processInfo } from './process-environment.ts'
@@ -168,10 +169,12 @@ export class BrickProcess {
 
   #operate(call: BrickCall): void {
     const { procedures } = brickProgram
-    if (call.row === procedures.XLATOR_INFO) {
-      void this.#diagnostics.handle(call.args.input).then(reply => call.reply(reply))
-      return
-    }
+    if (call.row === procedures.XLATOR_INFO) return void this.#serve(call, CONTROL_ENVELOPE)
+    if (
+      call.row === procedures.XLATOR_OP &&
+      call.args.input?.has(MOVE_ENVELOPE.requestKey) === true
+    )
+      return void this.#serve(call, MOVE_ENVELOPE, { kind: 'move' })
     if (call.row === procedures.TERMINATE) {
       const { name } = call.args
       if (name !== '' && name !== this.#options.brickName) {
@@ -181,15 +184,6 @@ export class BrickProcess {
       }
       call.reply({ ret: 0, errno: 0, output: new Dict(), errstr: '' })
       this.#exit()
-      return
-    }
-    const move = call.row === procedures.XLATOR_OP && call.args.input?.getString(MOVE_REQUEST_KEY)
-    if (typeof move === 'string') {
-      this.#move(move).then(
-        output => call.reply({ ret: 0, errno: 0, output, errstr: '' }),
-        (error: Error) =>
-          call.reply({ ret: -1, errno: Errno.EIO, output: new Dict(), errstr: error.message }),
-      )
       return
     }
     if (call.row === procedures.STATUS) {
@@ -224,28 +218,49 @@ export class BrickProcess {
     )
   }
 
-  async #move(text: string): Promise<Dict> {
-    const { env } = this.#options
-    const xlators = [...(this.#host.graph?.xlators() ?? [])]
-    const [control] = xlators.flatMap(({ xlator }) => moveControlOf(xlator) ?? [])
-    if (control === undefined || this.#stopped) throw new Error('the brick is not running')
-    const request = JSON.parse(text) as MoveRequest
-    const report = await control.request(request)
-    if (request.action === 'seal') {
-      this.#sealTimer?.cancel()
-      this.#sealTimer = env.clock.after(SEALED_MS_MAX, () => {
-        if (!control.sealed) return
-        env.log.error('exiting, because the outcome of replace-brick commit is unknown')
-        this.#exit()
-      })
+  /** Replies to a control call. `implied` has the fields that an earlier glusterd does not send. */
+  async #serve(call: BrickCall, envelope: ControlEnvelope, implied = {}): Promise<void> {
+    const output = new Dict()
+    try {
+      const text = call.args.input?.getString(envelope.requestKey) ?? '{}'
+      const result = await this.#handle({ ...JSON.parse(text), ...implied })
+      output.setString(envelope.resultKey, JSON.stringify(result === undefined ? {} : result))
+      call.reply({ ret: 0, errno: 0, output, errstr: '' })
+    } catch (error) {
+      haltOnAssertion(this.#options.env, error)
+      call.reply({ ret: -1, errno: Errno.EINVAL, output, errstr: (error as Error).message })
     }
-    return new Dict().setString(MOVE_REPORT_KEY, JSON.stringify(report))
+  }
+
+  async #handle(request: ControlRequest): Promise<unknown> {
+    const { kind } = request
+    if (!Object.hasOwn(CONTROL_TARGETS, kind))
+      throw new Error('the brick does not know this request')
+    const target = CONTROL_TARGETS[kind]
+    if (target !== 'process' && (this.graph === undefined || this.#stopped))
+      throw new Error('the brick is not running')
+    const handlers = target === 'process' ? this.#diagnostics : controlOf(this.graph, target)
+    if (handlers === undefined) throw new Error(`the brick has no ${target} translator`)
+    type Handlers = Record<typeof kind, (request: ControlRequest) => unknown>
+    const result = await (handlers as unknown as Handlers)[kind](request)
+    if (request.kind === 'move' && request.action === 'seal') this.#limitSeal()
+    return result
+  }
+
+  #limitSeal(): void {
+    const { env } = this.#options
+    this.#sealTimer?.cancel()
+    this.#sealTimer = env.clock.after(SEALED_MS_MAX, () => {
+      if (controlOf(this.graph, 'storage/posix')?.sealed !== true) return
+      env.log.error('exiting, because the outcome of replace-brick commit is unknown')
+      this.#exit()
+    })
   }
 
   /** Undefined for an unknown status command. */
   #status(input: Dict | undefined): Dict | undefined {
     const { graph } = this.#host
-    const [server] = [...(graph?.xlators() ?? [])].flatMap(({ xlator }) => servingOf(xlator) ?? [])
+    const server = controlOf(graph, 'protocol/server')
     return statusOperation(input?.getNumber('cmd') ?? 0, {
       inodes: graph?.inodes,
       clients: server?.servedClients() ?? [],

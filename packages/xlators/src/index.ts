@@ -33,11 +33,9 @@ export type * from './cluster/distribute/rebalance/job.ts'
 export type { Rebalancer } from './cluster/distribute/rebalance/rebalancer.ts'
 export { Codec } from './cluster/disperse/code/codec.ts'
 export * from './protocol/server/serving.ts'
-export { moveControlOf } from './storage/brick-move/index.ts'
+export { controlOf, type XlatorControls } from './controls.ts'
 export {
   INCOMING_MARKER,
-  MOVE_REPORT_KEY,
-  MOVE_REQUEST_KEY,
   type MoveReport,
   type MoveRequest,
 } from './storage/brick-move/protocol.ts'
@@ -79,4 +77,3 @@ export { changesAttributes, ChangingNames } from './features/index/changing-name
 export { TornFiles } from './features/index/torn-files.ts'
 export type { DirtyList } from './features/index/dirty-list.ts'
 export type { MeterReading } from './debug/io-stats/meter.ts'
-export { type IoStats, ioStatsOf, type TopListName } from './debug/io-stats/index.ts'

@@ -8,7 +8,7 @@ import { isFailure, RpcClient } from '@ashlar/transport'
 import { brickProgram, dumpProgram } from '@ashlar/wire'
 
 /** The default reply timeout. */
-const ANSWER_MS_MAX = 5_000
+export const ANSWER_MS_MAX = 5_000
 
 export interface ProcessReply {
   readonly ret: number

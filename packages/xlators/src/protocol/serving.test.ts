@@ -12,22 +12,17 @@ import {
 } from '@ashlar/core'
 import { good, memoryStorage, SocketBrick, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { controlOf } from '../controls.ts'
 import { locks } from '../features/locks/index.ts'
-import {
-  type PendingCall,
-  type ServedClient,
-  servingOf,
-  type ServingXlator,
-} from './server/serving.ts'
+import type { PendingCall, ServedClient, ServerControl } from './server/serving.ts'
 
 const WAIT_MS = 8000
 let brick: SocketBrick
-let server: ServingXlator
+let server: ServerControl
 
 beforeEach(async () => {
   brick = await SocketBrick.start({ layers: [memoryStorage, locks] })
-  const [found] = [...brick.volume.graph.xlators()].flatMap(({ xlator }) => servingOf(xlator) ?? [])
-  server = found as ServingXlator
+  server = controlOf(brick.volume.graph, 'protocol/server')!
 })
 afterEach(() => brick.stop())
 

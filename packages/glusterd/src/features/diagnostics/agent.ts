@@ -2,18 +2,13 @@
 
 import { closeSync, statSync } from 'node:fs'
 import type { FileResult } from '@ashlar/contract'
-import { delay, Dict } from '@ashlar/core'
-import {
-  type BrickDiagnostic,
-  DIAGNOSTIC_REQUEST_KEY,
-  DIAGNOSTIC_RESULT_KEY,
-  openRegularLog,
-} from '@ashlar/host'
+import { delay } from '@ashlar/core'
+import { type ControlRequest, type ControlResult, openRegularLog } from '@ashlar/host'
 import { chosenLogFile, logFileIn, logFileOfVolume } from '../../model/options/log-options.ts'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
 import { handle, type Handler } from '../../pool/transport/procedure.ts'
+import { callBrick } from '../../system/brick-call.ts'
 import { realPathOf } from '../../system/brick-location.ts'
-import { callProcess } from '../../system/control-call.ts'
 import { CommandContext } from '../shared/command-context.ts'
 import { type BrickOutcome, type BrickTask, DIAGNOSE } from './procedures.ts'
 import { measureThroughput } from './throughput.ts'
@@ -103,24 +98,19 @@ class LocalBrick {
     const { clock } = this.#context.pool.env
     const deadline = clock.monotonic() + LOG_SWITCH_MS_MAX
     for (;;) {
-      const { file } = (await this.#send({ kind: 'locate-log' })) as FileResult
+      const { file } = await this.#send({ kind: 'locate-log' })
       if (file === this.#configuredLog) return { file }
       if (clock.monotonic() > deadline) throw new Error(`the brick still logs to ${file}`)
       await delay(clock, POLL_MS)
     }
   }
 
-  async #send(request: BrickDiagnostic): Promise<unknown> {
+  async #send<R extends ControlRequest>(request: R): Promise<ControlResult<R['kind']>> {
     const { pool, bricks } = this.#context
-    const { socket } = bricks.spec(this.#volume, this.#brick)
-    const reply = await callProcess(pool.env, socket, 'XLATOR_INFO', {
-      name: this.#brick.path,
-      input: new Dict().setString(DIAGNOSTIC_REQUEST_KEY, JSON.stringify(request)),
-      answerMs: BRICK_REPLY_MS_MAX,
-    })
-    if (reply === undefined) throw new Error('the brick does not reply')
-    const result = reply.output.getString(DIAGNOSTIC_RESULT_KEY)
-    if (result !== undefined) return JSON.parse(result)
+    const spec = bricks.spec(this.#volume, this.#brick)
+    const reply = await callBrick(pool.env, spec, request, BRICK_REPLY_MS_MAX)
+    if (reply.ok) return reply.result
+    if (reply.message === undefined) throw new Error('the brick does not reply')
     const outdated = reply.message === '' || reply.message.startsWith('XLATOR_INFO')
     throw new Error(outdated ? 'the brick runs an earlier release; restart it' : reply.message)
   }

@@ -1,14 +1,10 @@
 /** BrickMeters: reads the meters of this server's bricks over their control sockets. */
 
-import { Dict } from '@ashlar/core'
-import { type BrickDiagnostic, DIAGNOSTIC_REQUEST_KEY, DIAGNOSTIC_RESULT_KEY } from '@ashlar/host'
 import type { MeterReading } from '@ashlar/xlators'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
-import { callProcess } from '../../system/control-call.ts'
+import { callBrick } from '../../system/brick-call.ts'
 import { withTimeLimit } from '../../system/time-limit.ts'
 import { CommandContext } from '../shared/command-context.ts'
-
-const REQUEST: BrickDiagnostic = { kind: 'meter' }
 
 export interface MeteredBrick {
   readonly volume: Volume
@@ -56,13 +52,9 @@ export class BrickMeters {
 
   async #query(volume: Volume, brick: Brick): Promise<void> {
     const { pool, bricks } = this.#context
-    const reply = await callProcess(pool.env, bricks.spec(volume, brick).socket, 'XLATOR_INFO', {
-      name: brick.path,
-      input: new Dict().setString(DIAGNOSTIC_REQUEST_KEY, JSON.stringify(REQUEST)),
-    })
-    const result = reply?.output.getString(DIAGNOSTIC_RESULT_KEY)
-    if (result === undefined) return
-    const reading = JSON.parse(result) as MeterReading
+    const reply = await callBrick(pool.env, bricks.spec(volume, brick), { kind: 'meter' })
+    if (!reply.ok) return
+    const reading = reply.result
     this.#latest.set(brick.path, { volume, brick, reading, at: pool.env.clock.monotonic() })
   }
 }

@@ -4,17 +4,11 @@
  */
 
 import { type JobProgress, ManagementError } from '@ashlar/contract'
-import { Dict } from '@ashlar/core'
-import {
-  MOVE_REPORT_KEY,
-  MOVE_REQUEST_KEY,
-  type MoveReport,
-  type MoveRequest,
-} from '@ashlar/xlators'
+import type { MoveReport, MoveRequest } from '@ashlar/xlators'
 import { type Move, moveOf, movesOf } from '../../model/definition/move.ts'
 import { brickName, setWidth } from '../../model/volume/volume.ts'
 import type { BrickSpec } from '../../services/bricks/spec.ts'
-import { callProcess } from '../../system/control-call.ts'
+import { callBrick } from '../../system/brick-call.ts'
 import { Periodic } from '../../system/periodic.ts'
 import { CommandContext } from '../shared/command-context.ts'
 
@@ -154,12 +148,10 @@ export class MoveDirector {
       },
     }
     const spec = action === 'receive' ? bricks.spec(volume, destination) : this.#sourceSpec(move)
-    const input = new Dict().setString(MOVE_REQUEST_KEY, JSON.stringify(request))
-    const reply = await callProcess(env, spec.socket, 'XLATOR_OP', { input, answerMs })
-    const report = reply?.output.getString(MOVE_REPORT_KEY)
-    if (report !== undefined) return JSON.parse(report) as MoveReport
+    const reply = await callBrick(env, spec, { kind: 'move', ...request }, answerMs)
+    if (reply.ok) return reply.result
     const silent = `the source brick ${brickName(move.source)} is down or does not reply`
-    return { ...DOWN, error: reply?.message ?? silent }
+    return { ...DOWN, error: reply.message ?? silent }
   }
 
   #sourceSpec({ volume, source }: Move): BrickSpec {

@@ -15,7 +15,6 @@ import {
   type FopName,
   type Gfid,
   gfidText,
-  type Graph,
   inodeLoc,
   parseLogLevel,
   type Reply,
@@ -31,7 +30,7 @@ import {
   type Score,
   type ThroughputList,
 } from './file-rankings.ts'
-import { Meter } from './meter.ts'
+import { Meter, type MeterReading } from './meter.ts'
 import { Interval, type PeriodReport } from './statistics.ts'
 
 const options = defineOptions({
@@ -50,7 +49,6 @@ const options = defineOptions({
   },
 })
 
-const TYPE = 'debug/io-stats'
 const COUNTED_IN: Partial<Record<FopName, CountedList>> = {
   open: 'open',
   opendir: 'opendir',
@@ -76,6 +74,15 @@ export interface TopReport {
   readonly openFds: number
   readonly openFdsMax: number
   readonly openFdsMaxTime: string | null
+}
+
+export interface IoStatsControl {
+  /** `advance` starts a new interval. */
+  profile(request: { readonly advance: boolean }): ProfileReport
+  'clear-profile'(): void
+  top(request: { readonly list: TopListName; readonly limit: number }): Promise<TopReport>
+  'clear-top'(): void
+  meter(): MeterReading
 }
 
 export class IoStats {
@@ -276,8 +283,15 @@ function create(self: Self): Xlator {
     fops[fop] = (ctx: Ctx, args: FopArgs[FopName]) =>
       stats.measuring ? stats.measured(fop, call, ctx, args) : call(ctx, args)
   }
+  const control: IoStatsControl = {
+    profile: ({ advance }) => stats.profile(advance),
+    'clear-profile': () => stats.clearProfile(),
+    top: ({ list, limit }) => stats.top(list, limit),
+    'clear-top': () => stats.clearTop(),
+    meter: () => stats.meter.read(),
+  }
   return Object.assign(fops as Xlator, {
-    stats,
+    control,
     start: () => stats.configure(),
     reconfigure: () => stats.configure(),
     release: (fd: Fd) => stats.closed(fd),
@@ -285,10 +299,4 @@ function create(self: Self): Xlator {
   })
 }
 
-/** The statistics of the graph's io-stats translator, if it has one. */
-export function ioStatsOf(graph: Graph): IoStats | undefined {
-  const node = [...graph.xlators()].findLast(({ type }) => type === TYPE)
-  return (node?.xlator as { stats?: IoStats } | undefined)?.stats
-}
-
-export const ioStats = defineXlator({ type: TYPE, options, create })
+export const ioStats = defineXlator({ type: 'debug/io-stats', options, create })

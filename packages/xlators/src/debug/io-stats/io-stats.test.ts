@@ -1,10 +1,12 @@
 import { Errno, parseVolfile, ROOT_CTX, silentLog, type LogLevel } from '@ashlar/core'
 import { errnoOf, good, memoryStorage, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { ioStats, ioStatsOf } from './index.ts'
+import { controlOf } from '../../controls.ts'
+import { IoStats, ioStats } from './index.ts'
 import type { PeriodReport } from './statistics.ts'
 
 let volume: TestVolume
+let self: Parameters<typeof ioStats.create>[0]
 let time = 0
 const levels: LogLevel[] = []
 const log = { ...silentLog, child: () => log, setLevel: (level: LogLevel) => levels.push(level) }
@@ -19,7 +21,7 @@ volume s
 end-volume`
 const MEASURE = 'option latency-measurement on\n option count-fop-hits on'
 
-const stats = () => ioStatsOf(volume.graph)!
+const stats = () => controlOf(volume.graph, 'debug/io-stats')!
 const callsOf = (period: PeriodReport, name: string) =>
   period.fops.find(fop => fop.name === name)?.calls
 
@@ -33,7 +35,7 @@ async function start(options: string): Promise<void> {
     after: () => ({ cancel: () => {} }),
   }
   volume = await TestVolume.start({
-    definitions: [memoryStorage, ioStats],
+    definitions: [memoryStorage, { ...ioStats, create: given => ioStats.create((self = given)) }],
     volfile: volfile(options),
     env: { clock, log },
   })
@@ -48,7 +50,7 @@ describe('debug/io-stats', () => {
     good(await volume.mkdir('/b'))
     expect(errnoOf(await volume.mkdir('/a'))).toBe(Errno.EEXIST)
     const mkdir = stats()
-      .profile(false)
+      .profile({ advance: false })
       .cumulative.fops.find(fop => fop.name === 'MKDIR')
     expect(mkdir).toMatchObject({ calls: 3, failures: 1, minNs: 1e6, maxNs: 1e6, averageNs: 1e6 })
   })
@@ -58,7 +60,7 @@ describe('debug/io-stats', () => {
     await volume.write('/g', 'x'.repeat(4096))
     await volume.write('/h', 'x')
     await volume.read('/f')
-    const { cumulative } = stats().profile(false)
+    const { cumulative } = stats().profile({ advance: false })
     expect([cumulative.bytesWritten, cumulative.bytesRead]).toEqual([9097, 5000])
     expect(cumulative.blocks).toEqual([
       { size: 1, reads: 0, writes: 1 },
@@ -69,14 +71,14 @@ describe('debug/io-stats', () => {
   it('begins a new interval only on request, and not for a statedump', async () => {
     good(await volume.mkdir('/a'))
     volume.graph.xlator('s')?.dump?.()
-    expect(callsOf(stats().profile(true).interval, 'MKDIR')).toBe(1)
+    expect(callsOf(stats().profile({ advance: true }).interval, 'MKDIR')).toBe(1)
     good(await volume.mkdir('/b'))
     good(await volume.mkdir('/c'))
-    const { interval, cumulative, intervalNumber } = stats().profile(true)
+    const { interval, cumulative, intervalNumber } = stats().profile({ advance: true })
     expect([callsOf(interval, 'MKDIR'), callsOf(cumulative, 'MKDIR'), intervalNumber]).toEqual([
       2, 3, 1,
     ])
-    expect(stats().profile(false).interval.fops).toEqual([])
+    expect(stats().profile({ advance: false }).interval.fops).toEqual([])
   })
 
   it('counts nothing, and reads no clock, unless it is enabled', async () => {
@@ -85,24 +87,25 @@ describe('debug/io-stats', () => {
     const before = time
     good(await volume.lookup('/'))
     expect(time).toBe(before)
-    expect(stats().profile(false).cumulative.fops).toEqual([])
+    expect(stats().profile({ advance: false }).cumulative.fops).toEqual([])
     volume.graph.reconfigure(parseVolfile(volfile(MEASURE)))
     good(await volume.lookup('/'))
-    expect(callsOf(stats().profile(false).cumulative, 'LOOKUP')).toBe(1)
+    expect(callsOf(stats().profile({ advance: false }).cumulative, 'LOOKUP')).toBe(1)
     volume.graph.reconfigure(parseVolfile(volfile('')))
     good(await volume.lookup('/'))
-    expect(callsOf(stats().profile(false).cumulative, 'LOOKUP')).toBe(1)
+    expect(callsOf(stats().profile({ advance: false }).cumulative, 'LOOKUP')).toBe(1)
   })
 
   it('meters fops from the first reading on, whatever the profile does', async () => {
+    const onBrick = new IoStats(self)
     const write = (reply: object) =>
-      stats().metered('writev', async () => reply as never)(ROOT_CTX, {} as never)
+      onBrick.metered('writev', async () => reply as never)(ROOT_CTX, {} as never)
     await write({ ok: true, written: 1 })
-    expect(stats().meter.read().fops).toEqual([])
+    expect(onBrick.meter.read().fops).toEqual([])
     await write({ ok: true, written: 5000 })
     await write({ ok: false, errno: Errno.ENOSPC })
-    stats().clearProfile()
-    const { fops, boundsSeconds, bytesWritten } = stats().meter.read()
+    onBrick.clearProfile()
+    const { fops, boundsSeconds, bytesWritten } = onBrick.meter.read()
     expect(fops).toMatchObject([{ name: 'WRITE', failures: 1, seconds: 0.002 }])
     expect(fops[0]?.buckets.indexOf(2)).toBe(boundsSeconds.indexOf(0.001))
     expect(bytesWritten).toBe(5000)

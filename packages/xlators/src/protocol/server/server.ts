@@ -16,6 +16,7 @@ import {
   type Subvolume,
   type Dict,
   WATCH_RULES_KEY,
+  type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
 import { openFilesMax } from '@ashlar/sys'
@@ -47,7 +48,7 @@ import {
   pendingCall,
   type ServedClient,
   servedClient,
-  type ServingXlator,
+  type ServerControl,
 } from './serving.ts'
 import type { Session } from './session.ts'
 import { sendUpcall } from './upcalls.ts'
@@ -87,7 +88,8 @@ interface Client {
   readonly brick: Brick
 }
 
-export class Server implements ServingXlator {
+export class Server implements Xlator {
+  readonly control: ServerControl = this
   readonly #self: XlatorSelf<ServerOptions>
   readonly #bricks: ReadonlyMap<string, Brick>
   readonly #down = new Set<string>()

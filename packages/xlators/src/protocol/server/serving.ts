@@ -2,7 +2,7 @@
  * What protocol/server reports to `volume status`: its clients, their open files and their calls.
  */
 
-import { addressText, type Fd, type Xlator } from '@ashlar/core'
+import { addressText, type Fd } from '@ashlar/core'
 import type { IncomingCall } from '@ashlar/transport'
 import { type CompoundStep, compoundProgram } from '@ashlar/wire'
 import type { Brick } from './brick.ts'
@@ -46,16 +46,10 @@ export interface PendingCall {
   readonly call: string
 }
 
-/** A translator that serves: its clients and calls as they are now. */
-export interface ServingXlator extends Xlator {
+/** The server's clients and calls as they are now. */
+export interface ServerControl {
   servedClients(): Iterable<ServedClient>
   pendingCalls(): Iterable<PendingCall>
-}
-
-/** The translator, if it is one that serves. */
-export function servingOf(xlator: Xlator): ServingXlator | undefined {
-  const serving = xlator as ServingXlator
-  return (serving as Partial<ServingXlator>).pendingCalls === undefined ? undefined : serving
 }
 
 export function servedClient({ connection, processName, opVersion, fds }: Session): ServedClient {

@@ -14,7 +14,8 @@ import {
   until,
 } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { movablePosix, moveControlOf } from './index.ts'
+import { controlOf } from '../../controls.ts'
+import { movablePosix } from './index.ts'
 import { COMMAND_KEY, INCOMING_MARKER, IPC_BRICK_MOVE } from './protocol.ts'
 
 const WAIT_MS = 20_000
@@ -56,7 +57,7 @@ describe('a brick move', () => {
       options: { 'transport.socket.listen-port': `${port}` },
     })
   const request = (brick: SocketBrick, action, position = ++generation) =>
-    moveControlOf(brick.volume.graph.xlator('/b')!)!.request({
+    controlOf(brick.volume.graph, 'storage/posix')!.move({
       action,
       secret: 'secret',
       position: [0, position],

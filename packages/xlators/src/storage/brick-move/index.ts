@@ -42,7 +42,7 @@ export class MoveControl {
   }
 
   /** Rejects if the request cannot be met. */
-  async request(request: MoveRequest): Promise<MoveReport> {
+  async move(request: MoveRequest): Promise<MoveReport> {
     const { action, secret, position } = request
     if (action !== 'report') {
       // Generations are ordered only within one epoch, and a single server restarts its count.
@@ -91,22 +91,16 @@ export class MoveControl {
   }
 }
 
-const controls = new WeakMap<Xlator, MoveControl>()
-
-/** Undefined for every translator but storage/posix. */
-export function moveControlOf(xlator: Xlator): MoveControl | undefined {
-  return controls.get(xlator)
-}
-
 export const movablePosix = defineXlator({
   ...posix,
-  create(self) {
+  create(self): Xlator {
     const brick = openPosixBrick(self)
     const inner = createPosix(self, brick)
     const gate = new Gate(brick)
     const control = new MoveControl(brick, gate)
-    const xlator: Xlator = {
+    return {
       ...inner,
+      control,
       ...gate.wrap(inner),
       ipc: async (ctx, args) =>
         args.op === IPC_BRICK_MOVE || inner.ipc === undefined
@@ -121,7 +115,5 @@ export const movablePosix = defineXlator({
         return inner.stop?.()
       },
     }
-    controls.set(xlator, control)
-    return xlator
   },
 })

@@ -3,10 +3,6 @@
  * sends to the destination in `ipc` fops. Both are JSON. Gfids are in text form.
  */
 
-/** Keys of an XLATOR_OP call on a brick's control socket. */
-export const MOVE_REQUEST_KEY = 'brick-move.request'
-export const MOVE_REPORT_KEY = 'brick-move.report'
-
 /** Below the destination's root. It exists while the directory holds nothing but a partial copy. */
 export const INCOMING_MARKER = '.glusterfs/incoming.json'
 

@@ -1,0 +1,52 @@
+/**
+ * The control call: a typed request from glusterd to a handler in a brick, sent as JSON over the
+ * brick's control socket. A request's `kind` is the handler's name, and selects the translator.
+ */
+
+import type { XlatorControls } from '@ashlar/xlators'
+import type { ProcessControl } from './brick-diagnostics.ts'
+
+type Handlers = ProcessControl &
+  XlatorControls['debug/io-stats'] &
+  Pick<XlatorControls['storage/posix'], 'move'>
+type ArgumentsOf<H> = H extends (request: infer A) => unknown ? A : never
+
+export type ControlKind = keyof Handlers
+export type ControlRequest = {
+  [K in ControlKind]: { readonly kind: K } & ArgumentsOf<Handlers[K]>
+}[ControlKind]
+export type ControlResult<K extends ControlKind> = Awaited<ReturnType<Handlers[K]>>
+
+/** The translator that handles each kind of request; `process` is the brick process itself. */
+export const CONTROL_TARGETS: Readonly<Record<ControlKind, keyof XlatorControls | 'process'>> = {
+  'locate-log': 'process',
+  'rotate-log': 'process',
+  statedump: 'process',
+  'clear-locks': 'process',
+  profile: 'debug/io-stats',
+  'clear-profile': 'debug/io-stats',
+  top: 'debug/io-stats',
+  'clear-top': 'debug/io-stats',
+  meter: 'debug/io-stats',
+  move: 'storage/posix',
+}
+
+/** The brick operation that carries a request, and the dict keys of the request and its result. */
+export interface ControlEnvelope {
+  readonly operation: 'XLATOR_INFO' | 'XLATOR_OP'
+  readonly requestKey: string
+  readonly resultKey: string
+}
+
+export const CONTROL_ENVELOPE: ControlEnvelope = {
+  operation: 'XLATOR_INFO',
+  requestKey: 'ashlar.request',
+  resultKey: 'ashlar.result',
+}
+
+/** Bricks keep running across an upgrade, and those of release 0.1 accept a move only in this form. */
+export const MOVE_ENVELOPE: ControlEnvelope = {
+  operation: 'XLATOR_OP',
+  requestKey: 'brick-move.request',
+  resultKey: 'brick-move.report',
+}
