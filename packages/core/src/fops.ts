@@ -646,33 +646,6 @@ export const FOP_NAMES = [
   'setactivelk',
 ] as const satisfies readonly PlainFop[]
 
-/** Fops that change data, attributes or entries. A read-only volume rejects them. */
-export const MODIFYING_FOPS: ReadonlySet<FopName> = new Set<FopName>([
-  'mknod',
-  'mkdir',
-  'symlink',
-  'create',
-  'link',
-  'unlink',
-  'rmdir',
-  'rename',
-  'writev',
-  'truncate',
-  'ftruncate',
-  'setattr',
-  'fsetattr',
-  'setxattr',
-  'fsetxattr',
-  'removexattr',
-  'fremovexattr',
-  'xattrop',
-  'fxattrop',
-  'fallocate',
-  'discard',
-  'zerofill',
-  'copy_file_range',
-])
-
 /** Open flags on the wire: Linux x86 values (glusterfs-fops.h `GF_O_*`). */
 export const OpenFlag = {
   RDONLY: 0,

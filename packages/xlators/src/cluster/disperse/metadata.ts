@@ -11,9 +11,9 @@ import {
   type Inode,
   LOCK_INFO,
   type Reply,
+  xattrRules,
 } from '@ashlar/core'
 import { NO_CHILDREN } from '../shared/child-mask.ts'
-import { isShared } from '../shared/heal/attributes.ts'
 import { mergeLockInfo } from '../shared/lock-info.ts'
 import { failuresIn, worstOf } from '../shared/replies.ts'
 import { type Success, vote } from './combine.ts'
@@ -29,7 +29,9 @@ const CLEAR_LOCKS_PREFIX = 'glusterfs.clrlk'
 
 /** Equal for bricks that agree on the xattrs that belong to the volume. */
 export function xattrsKey(dict: Dict | undefined): string {
-  const names = [...(dict?.keys() ?? [])].filter(name => isShared(name) && !isReserved(name))
+  const names = [...(dict?.keys() ?? [])].filter(
+    name => xattrRules(name).healed && !isReserved(name),
+  )
   return JSON.stringify(names.sort().map(name => [name, dict?.getBytes(name)?.toString('latin1')]))
 }
 

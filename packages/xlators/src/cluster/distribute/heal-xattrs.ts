@@ -13,6 +13,7 @@ import {
   type Subvolume,
   valueBytes,
   Xattrop,
+  xattrRules,
 } from '@ashlar/core'
 import type { Distribution } from './volume.ts'
 
@@ -21,19 +22,6 @@ import type { Distribution } from './volume.ts'
  */
 const ROUNDS_MAX = 5
 const MDATA = 'trusted.glusterfs.mdata'
-const HEALABLE_PREFIXES = ['user.']
-const HEALABLE = new Set([
-  'system.posix_acl_access',
-  'system.posix_acl_default',
-  'trusted.glusterfs.quota.limit-set',
-  'trusted.glusterfs.quota.limit-objects',
-  'security.selinux',
-  MDATA,
-])
-
-export function isHealable(key: string): boolean {
-  return HEALABLE.has(key) || HEALABLE_PREFIXES.some(prefix => key.startsWith(prefix))
-}
 
 /** Adjusts the MDS counter of xattr changes that have not reached all subvolumes. */
 export function count(
@@ -89,7 +77,8 @@ async function read(ctx: Ctx, loc: Loc, child: Subvolume): Promise<Values | unde
   const values = new Map<string, Buffer>()
   for (const [key, value] of reply.dict) {
     // Each subvolume has its own times.
-    if (isHealable(key) && key !== MDATA) values.set(key, valueBytes(value) ?? Buffer.alloc(0))
+    if (xattrRules(key).healedFromMds && key !== MDATA)
+      values.set(key, valueBytes(value) ?? Buffer.alloc(0))
   }
   return values
 }

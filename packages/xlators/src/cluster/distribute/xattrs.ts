@@ -16,8 +16,9 @@ import {
   LOCK_INFO,
   type Reply,
   type Subvolume,
+  xattrRules,
 } from '@ashlar/core'
-import { count, isHealable } from './heal-xattrs.ts'
+import { count } from './heal-xattrs.ts'
 import { isFailure, leaderOf, locate } from './locate.ts'
 import { onFile } from './migration.ts'
 import { type Distribution, internalCtx, isGone, worstFailure } from './volume.ts'
@@ -56,7 +57,7 @@ async function change(
     const probe = keys.includes(LOCK_INFO) ? undefined : 'after'
     return onFile<'setxattr'>(volume, ctx, { inode: loc.inode, fd, probe, exclusive, call, repeat })
   }
-  if (!keys.some(isHealable)) return onAllSubvolumes(volume, call)
+  if (!keys.some(key => xattrRules(key).healedFromMds)) return onAllSubvolumes(volume, call)
   // The root has no MDS counter that could record a missed change.
   if (loc.inode.isRoot && volume.childUp.includes(false)) return failure(Errno.ENOTCONN)
   if (leaderOf(volume, loc.inode, state) === undefined) return failure(Errno.ENOTCONN)

@@ -17,6 +17,7 @@ import {
   type FopArgs,
   type Gfid,
   Iatt,
+  isInternalEntry,
   type LookupReply,
   NULL_GFID,
   type Reply,
@@ -43,17 +44,13 @@ const PARENT_ENTRYLK = 'glusterfs.parent-entrylk'
 /** Retries of a lookup on which the bricks disagree, and the first delay, which doubles. */
 const ATTEMPTS_MAX = 4
 const ATTEMPT_MS = 10
-/** Internal entries of the volume's root. */
-const HIDDEN_PREFIX = '.glusterfs-anonymous-inode'
-const HIDDEN_NAME = '.landfill'
 
 /** Heals one entry of a directory; returns the failure, if any. */
 export type HealName = (parent: Gfid, name: string) => Promise<Failure | undefined>
 
 /** True for entries of the volume's root that are hidden from users. */
 export function isHidden(name: string, ctx: Ctx): boolean {
-  if (ctx.pid < 0) return false
-  return name === HIDDEN_NAME || name.startsWith(HIDDEN_PREFIX)
+  return ctx.pid >= 0 && isInternalEntry(name)
 }
 
 export interface LookupDeps {

@@ -14,6 +14,7 @@ import {
   type Gfid,
   type Inode,
   inodeLoc,
+  isBrickEntry,
   parseGfid,
   ROOT_GFID,
   S_IFDIR,
@@ -122,7 +123,7 @@ function pathOnBrick(pathinfo: string): string[] | undefined {
     .slice(root.length)
     .split('/')
     .filter(name => name !== '')
-  return names[0] === '.glusterfs' ? undefined : names
+  return isBrickEntry(ROOT_GFID, names[0] ?? '') ? undefined : names
 }
 
 /**

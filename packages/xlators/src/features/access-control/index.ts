@@ -29,6 +29,7 @@ import {
   S_IFMT,
   SetAttr,
   type Subvolume,
+  xattrRules,
   type Xlator,
   type XlatorSelf,
   SpecialPid,
@@ -50,14 +51,7 @@ import {
   parseAclText,
   printAclText,
 } from './acl-text.ts'
-import {
-  createsLinkto,
-  isLinkto,
-  isMaintainedXattr,
-  LAYOUT_KEY,
-  LINKTO_KEY,
-  onlyClearsSetId,
-} from './squashed.ts'
+import { createsLinkto, isLinkto, LAYOUT_KEY, LINKTO_KEY, onlyClearsSetId } from './squashed.ts'
 
 const READ = 4
 const WRITE = 2
@@ -485,7 +479,8 @@ class AccessControl implements Xlator {
   }
 
   async #mayWriteXattr(ctx: Ctx, inode: Inode, key: string): Promise<Failure | undefined> {
-    if (isRoot(ctx) || (isSquashed(ctx) && isMaintainedXattr(key))) return undefined
+    if (isRoot(ctx) || (isSquashed(ctx) && xattrRules(key).writer === 'any-client'))
+      return undefined
     if (key === CAPABILITY_KEY) return failure(Errno.EPERM)
     if (key.startsWith('trusted.')) return failure(Errno.EPERM)
     if (key.startsWith('user.')) return this.#check(ctx, inode, WRITE)

@@ -9,21 +9,10 @@ import type { Guarded } from './acl.ts'
 
 export const LAYOUT_KEY = 'trusted.glusterfs.dht'
 export const LINKTO_KEY = `${LAYOUT_KEY}.linkto`
-const MAINTAINED_XATTRS: ReadonlySet<string> = new Set([
-  LAYOUT_KEY,
-  `${LAYOUT_KEY}.mds`,
-  `${LAYOUT_KEY}.commithash`,
-  'trusted.glusterfs.mdata',
-])
 const PERMISSION_BITS = 0o7777
 const SET_ID_BITS = 0o6000
 /** The sticky bit alone. */
 const LINKTO_MODE = 0o1000
-
-/** An xattr that every client of a volume must be able to write. */
-export function isMaintainedXattr(key: string): boolean {
-  return MAINTAINED_XATTRS.has(key)
-}
 
 export function createsLinkto({ mode, xdata }: FopArgs['mknod']): boolean {
   return mode === (S_IFREG | LINKTO_MODE) && xdata?.has(LINKTO_KEY) === true

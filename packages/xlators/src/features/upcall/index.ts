@@ -11,6 +11,10 @@
 
 import {
   BrickRules,
+  type Change,
+  type ChangeListener,
+  type ChangeOutcome,
+  type ChangeSubscriber,
   type ContextKey,
   type Ctx,
   defineOptions,
@@ -19,28 +23,31 @@ import {
   EMPTY_IATT,
   Errno,
   failure,
-  FOP_NAMES,
   type FopArgs,
-  type FopName,
   type Fops,
   gfidText,
   globRegExp,
   type Iatt,
   type Inode,
+  IPC_UPCALL,
   type Loc,
+  type OnFd,
+  type OnLoc,
   type Reply,
   ROOT_CTX,
   SetAttr,
+  subscribedFops,
   type Subvolume,
   type GraphEvent,
+  targetOf,
   UpcallFlag,
   valueBytes,
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { leasingFops, NamesLeases } from './names-leases.ts'
+import { leaseSubscriber, leasingFops, NamesLeases } from './names-leases.ts'
 import { Watches } from './watches.ts'
-import { watchingFops } from './watching-fops.ts'
+import { WatchingFops } from './watching-fops.ts'
 
 const options = defineOptions({
   'cache-invalidation': {
@@ -63,22 +70,23 @@ type Self = XlatorSelf<typeof options>
 /** When each client last used an inode, in milliseconds of the clock. */
 type Users = Map<string, number>
 
-/** The ipc operation by which clients register the xattrs that they cache. */
-const IPC_UPCALL = 2
 /** Limits on the number of registered xattr patterns, and on the length of each. */
 const PATTERNS_MAX = 256
 const PATTERN_LENGTH_MAX = 256
 const CHANGED_DATA = UpcallFlag.SIZE | UpcallFlag.TIMES
+const CHANGED_LINKS = UpcallFlag.NLINK | UpcallFlag.TIMES
+/** Fops that make their client a user of the inode. */
+const USES = ['stat', 'fstat', 'open', 'opendir', 'readv', 'getxattr', 'readlink'] as const
 
-interface Change {
+interface Invalidation {
   readonly flags: number
-  readonly stat?: Iatt
-  readonly parentStat?: Iatt
-  readonly oldParentStat?: Iatt
+  readonly stat?: Iatt | undefined
+  readonly parentStat?: Iatt | undefined
+  readonly oldParentStat?: Iatt | undefined
   readonly xdata?: Dict
 }
 
-class Upcall implements Xlator {
+class Invalidations {
   readonly #self: Self
   readonly #child: Subvolume
   readonly #users: ContextKey<Users>
@@ -91,219 +99,101 @@ class Upcall implements Xlator {
     this.#users = self.contextKey<Users>()
   }
 
-  async lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
+  /** The fops that record users. While the option is off, they add no promise. */
+  fops(): Partial<Fops> {
+    const child = this.#child
+    const fops: Partial<Fops> = {
+      lookup: (ctx, args) => (this.#on ? this.#lookup(ctx, args) : child.lookup(ctx, args)),
+      readdirp: (ctx, args) => (this.#on ? this.#readdirp(ctx, args) : child.readdirp(ctx, args)),
+      ipc: (ctx, args) => this.#ipc(ctx, args),
+    }
+    for (const fop of USES) {
+      const call = child[fop] as (ctx: Ctx, args: OnLoc | OnFd) => Promise<never>
+      fops[fop] = (ctx: Ctx, args: OnLoc | OnFd) => {
+        if (this.#on) this.#used(ctx, targetOf(args))
+        return call(ctx, args)
+      }
+    }
+    return fops
+  }
+
+  async #lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
     const reply = await this.#child.lookup(ctx, args)
     if (reply.ok && this.#on) this.#used(ctx, this.#self.inodes.find(reply.stat.gfid))
     return reply
   }
 
-  stat(ctx: Ctx, args: FopArgs['stat']): Promise<Reply<'stat'>> {
-    this.#used(ctx, args.loc.inode)
-    return this.#child.stat(ctx, args)
-  }
-
-  fstat(ctx: Ctx, args: FopArgs['fstat']): Promise<Reply<'fstat'>> {
-    this.#used(ctx, args.fd.inode)
-    return this.#child.fstat(ctx, args)
-  }
-
-  open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
-    this.#used(ctx, args.loc.inode)
-    return this.#child.open(ctx, args)
-  }
-
-  opendir(ctx: Ctx, args: FopArgs['opendir']): Promise<Reply<'opendir'>> {
-    this.#used(ctx, args.loc.inode)
-    return this.#child.opendir(ctx, args)
-  }
-
-  readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
-    this.#used(ctx, args.fd.inode)
-    return this.#child.readv(ctx, args)
-  }
-
-  getxattr(ctx: Ctx, args: FopArgs['getxattr']): Promise<Reply<'getxattr'>> {
-    this.#used(ctx, args.loc.inode)
-    return this.#child.getxattr(ctx, args)
-  }
-
-  readlink(ctx: Ctx, args: FopArgs['readlink']): Promise<Reply<'readlink'>> {
-    this.#used(ctx, args.loc.inode)
-    return this.#child.readlink(ctx, args)
-  }
-
-  async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
+  async #readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
     const reply = await this.#child.readdirp(ctx, args)
     if (reply.ok && this.#on)
       for (const entry of reply.entries) this.#used(ctx, this.#self.inodes.find(entry.stat.gfid))
     return reply
   }
 
-  async writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
-    const reply = await this.#child.writev(ctx, args)
-    if (reply.ok) this.#changed(ctx, args.fd.inode, { flags: CHANGED_DATA, stat: reply.poststat })
-    return reply
-  }
-
-  async truncate(ctx: Ctx, args: FopArgs['truncate']): Promise<Reply<'truncate'>> {
-    const reply = await this.#child.truncate(ctx, args)
-    if (reply.ok) this.#changed(ctx, args.loc.inode, { flags: CHANGED_DATA, stat: reply.poststat })
-    return reply
-  }
-
-  ftruncate(ctx: Ctx, args: FopArgs['ftruncate']): Promise<Reply<'ftruncate'>> {
-    return this.#dataChange(ctx, args.fd.inode, this.#child.ftruncate(ctx, args))
-  }
-
-  fallocate(ctx: Ctx, args: FopArgs['fallocate']): Promise<Reply<'fallocate'>> {
-    return this.#dataChange(ctx, args.fd.inode, this.#child.fallocate(ctx, args))
-  }
-
-  discard(ctx: Ctx, args: FopArgs['discard']): Promise<Reply<'discard'>> {
-    return this.#dataChange(ctx, args.fd.inode, this.#child.discard(ctx, args))
-  }
-
-  zerofill(ctx: Ctx, args: FopArgs['zerofill']): Promise<Reply<'zerofill'>> {
-    return this.#dataChange(ctx, args.fd.inode, this.#child.zerofill(ctx, args))
-  }
-
-  async copy_file_range(
-    ctx: Ctx,
-    args: FopArgs['copy_file_range'],
-  ): Promise<Reply<'copy_file_range'>> {
-    const reply = await this.#child.copy_file_range(ctx, args)
-    if (reply.ok)
-      this.#changed(ctx, args.target.inode, { flags: CHANGED_DATA, stat: reply.poststat })
-    return reply
-  }
-
-  async setattr(ctx: Ctx, args: FopArgs['setattr']): Promise<Reply<'setattr'>> {
-    const reply = await this.#child.setattr(ctx, args)
-    if (reply.ok)
-      this.#changed(ctx, args.loc.inode, {
-        flags: attributeFlags(args.valid),
-        stat: reply.poststat,
-      })
-    return reply
-  }
-
-  async fsetattr(ctx: Ctx, args: FopArgs['fsetattr']): Promise<Reply<'fsetattr'>> {
-    const reply = await this.#child.fsetattr(ctx, args)
-    if (reply.ok)
-      this.#changed(ctx, args.fd.inode, { flags: attributeFlags(args.valid), stat: reply.poststat })
-    return reply
-  }
-
-  async create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
-    const reply = await this.#child.create(ctx, args)
-    if (reply.ok) this.#entryCreated(ctx, args.loc.parent, reply)
-    return reply
-  }
-
-  async mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
-    const reply = await this.#child.mknod(ctx, args)
-    if (reply.ok) this.#entryCreated(ctx, args.loc.parent, reply)
-    return reply
-  }
-
-  async mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
-    const reply = await this.#child.mkdir(ctx, args)
-    if (reply.ok) this.#entryCreated(ctx, args.loc.parent, reply)
-    return reply
-  }
-
-  async symlink(ctx: Ctx, args: FopArgs['symlink']): Promise<Reply<'symlink'>> {
-    const reply = await this.#child.symlink(ctx, args)
-    if (reply.ok) this.#entryCreated(ctx, args.loc.parent, reply)
-    return reply
-  }
-
-  async link(ctx: Ctx, args: FopArgs['link']): Promise<Reply<'link'>> {
-    const reply = await this.#child.link(ctx, args)
-    if (reply.ok) {
-      this.#changed(ctx, args.oldloc.inode, {
-        flags: UpcallFlag.NLINK | UpcallFlag.TIMES,
-        stat: reply.stat,
-      })
-      this.#directoryChanged(ctx, args.newloc.parent, reply.postparent)
+  readonly subscriber: ChangeSubscriber = (ctx, change, fop) => {
+    // The reply to an open has no attributes for an upcall to carry.
+    if (!this.#on || fop === 'open') return undefined
+    if (change.kind === 'remove') return this.#removing(ctx, change.loc)
+    if (change.kind === 'rename') return this.#renaming(ctx, change.oldloc, change.loc)
+    return reply => {
+      if (reply.ok) this.#report(ctx, change, reply)
     }
-    return reply
   }
 
-  async unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
-    const inode = await this.#inodeOf(args.loc)
-    const reply = await this.#child.unlink(ctx, args)
-    if (reply.ok) this.#entryRemoved(ctx, inode, args.loc.parent, reply.postparent)
-    return reply
-  }
-
-  async rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
-    const inode = await this.#inodeOf(args.loc)
-    const reply = await this.#child.rmdir(ctx, args)
-    if (reply.ok) this.#entryRemoved(ctx, inode, args.loc.parent, reply.postparent)
-    return reply
-  }
-
-  async rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
-    const renamed = await this.#inodeOf(args.oldloc)
-    const replaced = await this.#inodeOf(args.newloc)
-    const reply = await this.#child.rename(ctx, args)
-    if (reply.ok) {
-      if (renamed !== undefined)
-        this.#changed(ctx, renamed, {
-          flags: UpcallFlag.RENAME,
-          stat: reply.stat,
-          parentStat: reply.postnewparent,
-          oldParentStat: reply.postoldparent,
+  #report(ctx: Ctx, change: Change, reply: ChangeOutcome & { ok: true }): void {
+    const { stat = EMPTY_IATT, poststat, postparent } = reply
+    switch (change.kind) {
+      case 'data':
+        return this.#changed(ctx, change.inode, { flags: CHANGED_DATA, stat: poststat })
+      case 'attributes':
+        return this.#changed(ctx, change.inode, {
+          flags: attributeFlags(change.valid),
+          stat: poststat,
         })
-      if (replaced !== undefined)
-        this.#changed(ctx, replaced, { flags: UpcallFlag.NLINK | UpcallFlag.TIMES })
-      this.#directoryChanged(ctx, args.oldloc.parent, reply.postoldparent)
-      if (args.newloc.parent !== args.oldloc.parent)
-        this.#directoryChanged(ctx, args.newloc.parent, reply.postnewparent)
+      case 'xattrs':
+        return this.#xattrsChanged(ctx, change.inode, UpcallFlag.XATTR, change.dict)
+      case 'counters':
+        return this.#xattrsChanged(
+          ctx,
+          change.inode,
+          UpcallFlag.XATTR,
+          changedCounters(change.dict),
+        )
+      case 'removed-xattrs':
+        return this.#xattrsChanged(ctx, change.inode, UpcallFlag.XATTR_RM, asKeys(change.names))
+      case 'link':
+        this.#changed(ctx, change.inode, { flags: CHANGED_LINKS, stat })
+        return this.#directoryChanged(ctx, change.loc.parent, postparent)
+      default:
+        this.#used(ctx, this.#self.inodes.find(stat.gfid))
+        return this.#directoryChanged(ctx, change.loc.parent, postparent)
     }
-    return reply
   }
 
-  async setxattr(ctx: Ctx, args: FopArgs['setxattr']): Promise<Reply<'setxattr'>> {
-    const reply = await this.#child.setxattr(ctx, args)
-    if (reply.ok) this.#xattrsChanged(ctx, args.loc.inode, UpcallFlag.XATTR, args.dict)
-    return reply
+  async #removing(ctx: Ctx, loc: Loc): Promise<ChangeListener> {
+    const inode = await this.#inodeOf(loc)
+    return reply => {
+      if (!reply.ok) return
+      this.#changed(ctx, inode, { flags: CHANGED_LINKS, parentStat: reply.postparent })
+      this.#directoryChanged(ctx, loc.parent, reply.postparent)
+    }
   }
 
-  async fsetxattr(ctx: Ctx, args: FopArgs['fsetxattr']): Promise<Reply<'fsetxattr'>> {
-    const reply = await this.#child.fsetxattr(ctx, args)
-    if (reply.ok) this.#xattrsChanged(ctx, args.fd.inode, UpcallFlag.XATTR, args.dict)
-    return reply
+  async #renaming(ctx: Ctx, oldloc: Loc, newloc: Loc): Promise<ChangeListener> {
+    const renamed = await this.#inodeOf(oldloc)
+    const replaced = await this.#inodeOf(newloc)
+    return reply => {
+      if (!reply.ok) return
+      const { stat, postnewparent: parentStat, postoldparent: oldParentStat } = reply
+      this.#changed(ctx, renamed, { flags: UpcallFlag.RENAME, stat, parentStat, oldParentStat })
+      this.#changed(ctx, replaced, { flags: CHANGED_LINKS })
+      this.#directoryChanged(ctx, oldloc.parent, oldParentStat)
+      if (newloc.parent !== oldloc.parent) this.#directoryChanged(ctx, newloc.parent, parentStat)
+    }
   }
 
-  async removexattr(ctx: Ctx, args: FopArgs['removexattr']): Promise<Reply<'removexattr'>> {
-    const reply = await this.#child.removexattr(ctx, args)
-    if (reply.ok) this.#xattrsChanged(ctx, args.loc.inode, UpcallFlag.XATTR_RM, removedNames(args))
-    return reply
-  }
-
-  async fremovexattr(ctx: Ctx, args: FopArgs['fremovexattr']): Promise<Reply<'fremovexattr'>> {
-    const reply = await this.#child.fremovexattr(ctx, args)
-    if (reply.ok) this.#xattrsChanged(ctx, args.fd.inode, UpcallFlag.XATTR_RM, removedNames(args))
-    return reply
-  }
-
-  async xattrop(ctx: Ctx, args: FopArgs['xattrop']): Promise<Reply<'xattrop'>> {
-    const reply = await this.#child.xattrop(ctx, args)
-    if (reply.ok)
-      this.#xattrsChanged(ctx, args.loc.inode, UpcallFlag.XATTR, changedCounters(args.dict))
-    return reply
-  }
-
-  async fxattrop(ctx: Ctx, args: FopArgs['fxattrop']): Promise<Reply<'fxattrop'>> {
-    const reply = await this.#child.fxattrop(ctx, args)
-    if (reply.ok)
-      this.#xattrsChanged(ctx, args.fd.inode, UpcallFlag.XATTR, changedCounters(args.dict))
-    return reply
-  }
-
-  async ipc(ctx: Ctx, args: FopArgs['ipc']): Promise<Reply<'ipc'>> {
+  /** Clients register xattrs only when they connect, so this works while the option is off too. */
+  async #ipc(ctx: Ctx, args: FopArgs['ipc']): Promise<Reply<'ipc'>> {
     if (args.op !== IPC_UPCALL) return this.#child.ipc(ctx, args)
     for (const name of args.xdata?.keys() ?? []) {
       if (name.length > PATTERN_LENGTH_MAX || this.#xattrs.size >= PATTERNS_MAX)
@@ -338,40 +228,6 @@ class Upcall implements Xlator {
     this.#users.obtain(inode, () => new Map()).set(ctx.client, this.#self.env.clock.monotonic())
   }
 
-  async #dataChange(
-    ctx: Ctx,
-    inode: Inode,
-    change: Promise<Reply<'ftruncate'>>,
-  ): Promise<Reply<'ftruncate'>> {
-    const reply = await change
-    if (reply.ok) this.#changed(ctx, inode, { flags: CHANGED_DATA, stat: reply.poststat })
-    return reply
-  }
-
-  #entryCreated(
-    ctx: Ctx,
-    parent: Inode | undefined,
-    reply: { stat: Iatt; postparent: Iatt },
-  ): void {
-    if (!this.#on) return
-    this.#used(ctx, this.#self.inodes.find(reply.stat.gfid))
-    this.#directoryChanged(ctx, parent, reply.postparent)
-  }
-
-  #entryRemoved(
-    ctx: Ctx,
-    inode: Inode | undefined,
-    parent: Inode | undefined,
-    postparent: Iatt,
-  ): void {
-    if (inode !== undefined)
-      this.#changed(ctx, inode, {
-        flags: UpcallFlag.NLINK | UpcallFlag.TIMES,
-        parentStat: postparent,
-      })
-    this.#directoryChanged(ctx, parent, postparent)
-  }
-
   /** The inode of an entry. The brick's inode table may not know it by name. */
   async #inodeOf(loc: Loc): Promise<Inode | undefined> {
     if (!this.#on || loc.inode.linked) return loc.inode
@@ -379,9 +235,8 @@ class Upcall implements Xlator {
     return found.ok ? this.#self.inodes.find(found.stat.gfid) : undefined
   }
 
-  #directoryChanged(ctx: Ctx, directory: Inode | undefined, stat: Iatt): void {
-    if (directory !== undefined)
-      this.#changed(ctx, directory, { flags: UpcallFlag.TIMES | UpcallFlag.PARENT_TIMES, stat })
+  #directoryChanged(ctx: Ctx, directory: Inode | undefined, stat: Iatt | undefined): void {
+    this.#changed(ctx, directory, { flags: UpcallFlag.TIMES | UpcallFlag.PARENT_TIMES, stat })
   }
 
   #xattrsChanged(ctx: Ctx, inode: Inode, flags: number, dict: Dict): void {
@@ -393,8 +248,8 @@ class Upcall implements Xlator {
     if (cached.size > 0) this.#changed(ctx, inode, { flags, xdata: cached })
   }
 
-  #changed(ctx: Ctx, inode: Inode, change: Change): void {
-    if (!this.#on || !inode.linked) return
+  #changed(ctx: Ctx, inode: Inode | undefined, change: Invalidation): void {
+    if (!this.#on || inode?.linked !== true) return
     const users = this.#users.get(inode)
     if (users !== undefined && ctx.client !== '') {
       const now = this.#self.env.clock.monotonic()
@@ -408,7 +263,7 @@ class Upcall implements Xlator {
     this.#used(ctx, inode)
   }
 
-  #notify(client: string, inode: Inode, change: Change): void {
+  #notify(client: string, inode: Inode, change: Invalidation): void {
     this.#self.notify({
       kind: 'cache-invalidation',
       client,
@@ -425,12 +280,8 @@ class Upcall implements Xlator {
   }
 }
 
-/** The names that a removexattr removed; in a bulk removal they are the keys of xdata. */
-function removedNames(args: { name: string; xdata?: Dict | undefined }): Dict {
-  const names = new Dict()
-  for (const name of args.name === '' ? (args.xdata?.keys() ?? []) : [args.name])
-    names.setString(name, '')
-  return names
+function asKeys(names: readonly string[]): Dict {
+  return names.reduce((keys, name) => keys.setString(name, ''), new Dict())
 }
 
 /** Drops the changelog counters to which an xattrop adds zero, since they do not change. */
@@ -451,42 +302,29 @@ function attributeFlags(valid: number): number {
   return flags
 }
 
-type AnyFop = (ctx: Ctx, args: FopArgs[FopName]) => Promise<Reply<FopName>>
-
-/**
- * While cache-invalidation is off, each fop goes directly to the child, without an extra promise.
- */
 function create(self: Self): Xlator {
-  const upcalls: Xlator = new Upcall(self)
-  const fops: Record<string, unknown> = {}
-  for (const fop of FOP_NAMES) {
-    const watched = (upcalls[fop] as AnyFop | undefined)?.bind(upcalls)
-    if (watched === undefined) continue
-    const child = self.child[fop] as AnyFop
-    // Clients register xattrs only when they connect, so ipc is handled even while the option is
-    // off.
-    fops[fop] =
-      fop === 'ipc'
-        ? watched
-        : (ctx: Ctx, args: FopArgs[FopName]) =>
-            self.options['cache-invalidation'] ? watched(ctx, args) : child(ctx, args)
-  }
   const { clock, random } = self.env
   const leases = new NamesLeases(clock, gfidText(random.uuid()), (client, gfid, lease) =>
     self.notify({ kind: 'names-recall', client, gfid, lease }),
   )
   const watches = new Watches(clock, event => self.notify(event))
-  Object.assign(fops, watchingFops(watches, { ...self.child, ...fops }))
-  return Object.assign(fops as Xlator, leasingFops(leases, { ...fops } as unknown as Fops), {
+  const invalidations = new Invalidations(self)
+  const fops = invalidations.fops()
+  const below = (): Fops => ({ ...self.child, ...fops })
+  const watching = new WatchingFops(watches, below())
+  Object.assign(fops, watching.fops())
+  Object.assign(fops, leasingFops(leases, below()))
+  const subscribers = [leaseSubscriber(leases), watching.subscriber, invalidations.subscriber]
+  return Object.assign(fops, subscribedFops(below(), subscribers), {
     // An option can change what a user may read.
     reconfigure: () => watches.revokeAll(),
     notify: (event: GraphEvent) =>
       event.kind === 'directory-acl' ? watches.addRule(BrickRules.ACL) : self.notify(event),
-    forget: (inode: Inode) => upcalls.forget?.(inode),
+    forget: (inode: Inode) => invalidations.forget(inode),
     clientGone: (client: string) => {
       leases.clientGone(client)
       watches.unsubscribe(client)
-      upcalls.clientGone?.(client)
+      invalidations.clientGone(client)
     },
     dump: () => ({
       namesLeases: leases.size,

@@ -14,15 +14,14 @@
 
 import {
   assert,
+  type ChangeSubscriber,
   type Clock,
-  type Ctx,
   Dict,
   Errno,
   failure,
   type Fops,
   type Gfid,
   IPC_NAMES_RETURNED,
-  type Loc,
   NAMES_LEASE,
   NAMES_LEASE_MS,
   S_IFREG,
@@ -194,34 +193,23 @@ export class NamesLeases {
   }
 }
 
-type LeasingFop =
-  | 'opendir'
-  | 'create'
-  | 'mknod'
-  | 'mkdir'
-  | 'symlink'
-  | 'link'
-  | 'rename'
-  | 'xattrop'
-  | 'ipc'
-
-/** Wraps the fops of `below` that grant, recall or return leases. */
-export function leasingFops(
-  leases: NamesLeases,
-  below: Pick<Fops, LeasingFop>,
-): Pick<Fops, LeasingFop> {
-  /** Creates an entry once no other client caches its absence. */
-  const naming = <R>(ctx: Ctx, loc: Loc, make: () => Promise<R>): Promise<R> =>
-    changing(ctx, loc.parent?.gfid ?? loc.pargfid, make)
-  const changing = async <R>(ctx: Ctx, directory: Gfid, make: () => Promise<R>): Promise<R> => {
-    const others = leases.begin(ctx.client, directory)
-    try {
-      if (others !== undefined) await others
-      return await make()
-    } finally {
-      leases.end(ctx.client, directory)
-    }
+/** Delays a new entry, or a blame on its directory, until no other client caches the entry's absence. */
+export function leaseSubscriber(leases: NamesLeases): ChangeSubscriber {
+  return ({ client }, change, fop) => {
+    let directory: Gfid
+    if (change.kind === 'create' || change.kind === 'link' || change.kind === 'rename') {
+      directory = change.loc.parent?.gfid ?? change.loc.pargfid
+    } else if (change.kind === 'counters' && fop === 'xattrop') {
+      if (change.inode.type === S_IFREG || !raises(change.dict)) return undefined
+      directory = change.inode.gfid
+    } else return undefined
+    const end = (): void => leases.end(client, directory)
+    return leases.begin(client, directory)?.then(() => end) ?? end
   }
+}
+
+/** Wraps the fops of `below` that grant and return leases. */
+export function leasingFops(leases: NamesLeases, below: Fops): Partial<Fops> {
   return {
     async opendir(ctx, args) {
       const reply = await below.opendir(ctx, args)
@@ -229,18 +217,6 @@ export function leasingFops(
       const lease = leases.grant(ctx.client, args.loc.inode.gfid)
       if (lease === undefined) return reply
       return { ...reply, xdata: (reply.xdata?.clone() ?? new Dict()).setString(NAMES_LEASE, lease) }
-    },
-    create: (ctx, args) => naming(ctx, args.loc, () => below.create(ctx, args)),
-    mknod: (ctx, args) => naming(ctx, args.loc, () => below.mknod(ctx, args)),
-    mkdir: (ctx, args) => naming(ctx, args.loc, () => below.mkdir(ctx, args)),
-    symlink: (ctx, args) => naming(ctx, args.loc, () => below.symlink(ctx, args)),
-    link: (ctx, args) => naming(ctx, args.newloc, () => below.link(ctx, args)),
-    rename: (ctx, args) => naming(ctx, args.newloc, () => below.rename(ctx, args)),
-    xattrop(ctx, args) {
-      const blame = () => below.xattrop(ctx, args)
-      const { gfid, type } = args.loc.inode
-      if (type === S_IFREG || !raises(args.dict)) return blame()
-      return changing(ctx, gfid, blame)
     },
     async ipc(ctx, args) {
       if (args.op !== IPC_NAMES_RETURNED) return below.ipc(ctx, args)

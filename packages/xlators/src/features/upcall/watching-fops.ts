@@ -1,9 +1,12 @@
 /** Wraps a brick's fops to start watches and to report changes (watches.ts). */
 
 import {
+  type Change,
+  type ChangeListener,
+  type ChangeSubscriber,
   type Ctx,
   Dict,
-  type Fd,
+  EMPTY_IATT,
   type FopArgs,
   type Fops,
   type Gfid,
@@ -12,10 +15,10 @@ import {
   IPC_WATCH,
   type Loc,
   NULL_GFID,
-  OpenFlag,
   type PlainFop,
   type Reply,
   ROOT_CTX,
+  targetOf,
   valueBytes,
   WATCH_RULES_KEY,
   WatchFlags,
@@ -23,40 +26,11 @@ import {
 import type { Watches } from './watches.ts'
 
 type Call<F extends PlainFop> = (ctx: Ctx, args: FopArgs[F]) => Promise<Reply<F>>
-type OnInode = { readonly loc: Loc } | { readonly fd: Fd }
-type FopsOn<A> = { [F in PlainFop]: FopArgs[F] extends A ? F : never }[PlainFop]
 
 /** Fops whose reply a mount may cache. */
 const READS = ['stat', 'fstat', 'opendir', 'readv', 'readdir', 'fsync'] as const
-const CHANGES = [
-  [WatchFlags.DATA, ['writev', 'truncate', 'ftruncate', 'fallocate', 'discard', 'zerofill']],
-  [WatchFlags.ATTRIBUTES, ['setattr', 'fsetattr']],
-  // An xattr can be a layout, which moves the entries of a directory to other bricks.
-  [WatchFlags.LOOKUP, ['setxattr', 'fsetxattr', 'removexattr', 'fremovexattr']],
-] as const
 
-export function watchingFops(watches: Watches, below: Fops): Partial<Fops> {
-  const wrapper = new WatchingFops(watches, below)
-  const fops: Record<string, unknown> = {
-    lookup: wrapper.lookup,
-    readdirp: wrapper.readdirp,
-    open: wrapper.open,
-    copy_file_range: wrapper.copyFileRange,
-    link: wrapper.link,
-    rename: wrapper.rename,
-    ipc: wrapper.ipc,
-  }
-  for (const fop of READS) fops[fop] = wrapper.read(fop)
-  for (const [flags, names] of CHANGES)
-    for (const fop of names) fops[fop] = wrapper.change(fop, flags)
-  for (const fop of ['create', 'mknod', 'mkdir', 'symlink'] as const)
-    fops[fop] = wrapper.create(fop)
-  for (const fop of ['unlink', 'rmdir'] as const) fops[fop] = wrapper.remove(fop)
-  for (const fop of ['xattrop', 'fxattrop'] as const) fops[fop] = wrapper.xattrop(fop)
-  return fops
-}
-
-class WatchingFops {
+export class WatchingFops {
   readonly #watches: Watches
   readonly #below: Fops
 
@@ -65,21 +39,27 @@ class WatchingFops {
     this.#below = below
   }
 
-  readonly ipc: Call<'ipc'> = async (ctx, args) => {
+  /** The fops that start watches without changing anything. */
+  fops(): Partial<Fops> {
+    const fops = { lookup: this.#lookup, readdirp: this.#readdirp, ipc: this.#ipc }
+    return { ...fops, ...Object.fromEntries(READS.map(fop => [fop, this.#read(fop)])) }
+  }
+
+  readonly #ipc: Call<'ipc'> = async (ctx, args) => {
     if (args.op !== IPC_WATCH) return this.#below.ipc(ctx, args)
     this.#watches.subscribe(ctx.client)
     return { ok: true, xdata: new Dict().setUint(WATCH_RULES_KEY, this.#watches.rules) }
   }
 
-  read<F extends FopsOn<OnInode>>(fop: F): Call<F> {
-    const call = this.#call(fop)
+  #read<F extends (typeof READS)[number]>(fop: F): Call<F> {
+    const call = this.#below[fop] as Call<F>
     return (ctx, args) => {
-      this.#watch(ctx, inodeOf(args).gfid)
+      this.#watch(ctx, targetOf(args).gfid)
       return call(ctx, args)
     }
   }
 
-  readonly lookup: Call<'lookup'> = async (ctx, args) => {
+  readonly #lookup: Call<'lookup'> = async (ctx, args) => {
     const { sequence } = this.#watches
     if (args.loc.name !== '') this.#watch(ctx, parentOf(args.loc))
     const reply = await this.#below.lookup(ctx, args)
@@ -87,7 +67,7 @@ class WatchingFops {
     return reply
   }
 
-  readonly readdirp: Call<'readdirp'> = async (ctx, args) => {
+  readonly #readdirp: Call<'readdirp'> = async (ctx, args) => {
     const { sequence } = this.#watches
     this.#watch(ctx, args.fd.inode.gfid)
     const reply = await this.#below.readdirp(ctx, args)
@@ -97,95 +77,69 @@ class WatchingFops {
     return reply
   }
 
-  /** A failed change is reported too, since it may have been applied in part. */
-  change<F extends FopsOn<OnInode>>(fop: F, flags: number): Call<F> {
-    const call = this.#call(fop)
-    return (ctx, args) => this.#changing(ctx, inodeOf(args), flags, call(ctx, args))
+  readonly subscriber: ChangeSubscriber = (ctx, change) => {
+    switch (change.kind) {
+      case 'data':
+        return this.#changing(ctx, change.inode, WatchFlags.DATA)
+      case 'attributes':
+        return this.#changing(ctx, change.inode, WatchFlags.ATTRIBUTES)
+      case 'xattrs':
+      case 'removed-xattrs':
+        // An xattr can be a layout, which moves the entries of a directory to other bricks.
+        return this.#changing(ctx, change.inode, WatchFlags.LOOKUP)
+      case 'counters':
+        return this.#counting(ctx, change.inode, change.dict)
+      case 'link':
+        this.#watch(ctx, change.inode.gfid)
+        return reply => {
+          this.#changed(ctx, change.inode, WatchFlags.ATTRIBUTES)
+          if (reply.ok) this.#entryChanged(ctx, change.loc)
+        }
+      default:
+        return this.#changingEntry(ctx, change)
+    }
   }
 
-  readonly open: Call<'open'> = (ctx, args) => {
-    const reply = this.#below.open(ctx, args)
-    if ((args.flags & OpenFlag.TRUNC) === 0) return reply
-    return this.#changing(ctx, args.loc.inode, WatchFlags.DATA, reply)
+  /**
+   * Watches the inode too, since the mount caches the attributes in the reply. A failed change is
+   * reported too, since it may have been applied in part.
+   */
+  #changing(ctx: Ctx, inode: Inode, flags: number): ChangeListener {
+    this.#watch(ctx, inode.gfid)
+    return () => this.#changed(ctx, inode, flags)
   }
-
-  readonly copyFileRange: Call<'copy_file_range'> = (ctx, args) =>
-    this.#changing(ctx, args.target.inode, WatchFlags.DATA, this.#below.copy_file_range(ctx, args))
 
   /**
    * A blame means that another replica has missed a change. Mounts that watch only that replica are
    * not notified of it, so all mounts drop their caches.
    */
-  xattrop<F extends 'xattrop' | 'fxattrop'>(fop: F): Call<F> {
-    const call = this.#call(fop)
-    return async (ctx, args) => {
-      const inode = inodeOf(args)
-      this.#watch(ctx, inode.gfid)
-      const reply = await call(ctx, args)
-      if (!this.#watches.hasOthers(ctx.client)) return reply
-      if (addsBlame(args.dict)) this.#watches.revokeAll()
-      else if (changesDispersedFile(args.dict)) this.#changed(ctx, inode, WatchFlags.ATTRIBUTES)
-      return reply
-    }
-  }
-
-  create<F extends 'create' | 'mknod' | 'mkdir' | 'symlink'>(fop: F): Call<F> {
-    const call = this.#call(fop)
-    return async (ctx, args) => {
-      const { sequence } = this.#watches
-      const reply = await call(ctx, args)
-      if (!reply.ok) return reply
-      const { stat } = reply as Reply<'mknod'> & { ok: true }
-      this.#entryChanged(ctx, args.loc)
-      this.#watchSince(ctx, stat.gfid, sequence)
-      // A create may have opened and truncated an existing file.
-      this.#changed(ctx, stat, WatchFlags.DATA)
-      return reply
-    }
-  }
-
-  readonly link: Call<'link'> = async (ctx, args) => {
-    const linking = this.#below.link(ctx, args)
-    const reply = await this.#changing(ctx, args.oldloc.inode, WatchFlags.ATTRIBUTES, linking)
-    if (reply.ok) this.#entryChanged(ctx, args.newloc)
-    return reply
-  }
-
-  remove<F extends 'unlink' | 'rmdir'>(fop: F): Call<F> {
-    const call = this.#call(fop)
-    return async (ctx, args) => {
-      const removed = this.#watches.hasOthers(ctx.client) ? await this.#find(args.loc) : undefined
-      const reply = await call(ctx, args)
-      if (!reply.ok) return reply
-      this.#entryChanged(ctx, args.loc)
-      if (removed !== undefined) this.#changed(ctx, removed, WatchFlags.LINKS)
-      return reply
-    }
-  }
-
-  readonly rename: Call<'rename'> = async (ctx, args) => {
-    const { sequence } = this.#watches
-    const replaced = this.#watches.hasOthers(ctx.client) ? await this.#find(args.newloc) : undefined
-    const reply = await this.#below.rename(ctx, args)
-    if (!reply.ok) return reply
-    this.#entryChanged(ctx, args.oldloc)
-    this.#entryChanged(ctx, args.newloc)
-    this.#watchSince(ctx, reply.stat.gfid, sequence)
-    this.#changed(ctx, reply.stat, WatchFlags.LINKS)
-    if (replaced !== undefined) this.#changed(ctx, replaced, WatchFlags.LINKS)
-    return reply
-  }
-
-  #call<F extends PlainFop>(fop: F): Call<F> {
-    return this.#below[fop] as Call<F>
-  }
-
-  /** Watches the inode too, since the mount caches the attributes in the reply. */
-  async #changing<R>(ctx: Ctx, inode: Inode, flags: number, change: Promise<R>): Promise<R> {
+  #counting(ctx: Ctx, inode: Inode, counters: Dict): ChangeListener {
     this.#watch(ctx, inode.gfid)
-    const reply = await change
-    this.#changed(ctx, inode, flags)
-    return reply
+    return () => {
+      if (!this.#watches.hasOthers(ctx.client)) return
+      if (addsBlame(counters)) this.#watches.revokeAll()
+      else if (changesDispersedFile(counters)) this.#changed(ctx, inode, WatchFlags.ATTRIBUTES)
+    }
+  }
+
+  #changingEntry(ctx: Ctx, change: Change & { loc: Loc }): ReturnType<ChangeSubscriber> {
+    const { sequence } = this.#watches
+    const listener =
+      (removed?: Inode | Iatt): ChangeListener =>
+      reply => {
+        if (!reply.ok) return
+        if (change.kind === 'rename') this.#entryChanged(ctx, change.oldloc)
+        this.#entryChanged(ctx, change.loc)
+        if (change.kind !== 'remove') {
+          const { stat = EMPTY_IATT } = reply
+          this.#watchSince(ctx, stat.gfid, sequence)
+          // A create may have opened and truncated an existing file.
+          this.#changed(ctx, stat, change.kind === 'create' ? WatchFlags.DATA : WatchFlags.LINKS)
+        }
+        if (removed !== undefined) this.#changed(ctx, removed, WatchFlags.LINKS)
+      }
+    if (change.kind === 'create' || !this.#watches.hasOthers(ctx.client)) return listener()
+    return this.#find(change.loc).then(listener)
   }
 
   #watch(ctx: Ctx, gfid: Gfid): void {
@@ -214,10 +168,6 @@ class WatchingFops {
     const found = await this.#below.lookup(ROOT_CTX, { loc })
     return found.ok ? found.stat : undefined
   }
-}
-
-function inodeOf(args: OnInode): Inode {
-  return 'fd' in args ? args.fd.inode : args.loc.inode
 }
 
 function parentOf(loc: Loc): Gfid {

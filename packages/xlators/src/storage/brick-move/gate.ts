@@ -4,18 +4,20 @@
  */
 
 import {
+  changesOf,
   type Ctx,
   delay,
   type Fd,
   FOP_NAMES,
   type FopName,
   MODIFYING_FOPS,
+  type PlainFop,
   type Reply,
   type Xlator,
 } from '@ashlar/core'
 import type { Brick } from '../posix/brick.ts'
 import type { PendingChanges } from './pending-changes.ts'
-import { type Call, recordEntries, recordObject } from './tracking.ts'
+import { recordChange } from './tracking.ts'
 
 type AnyFop = (ctx: Ctx, args: never) => Promise<Reply<FopName>>
 
@@ -65,7 +67,7 @@ export class Gate {
     this.#destination?.release?.(fd)
   }
 
-  #wrapFop(fop: FopName, inner: AnyFop): AnyFop {
+  #wrapFop(fop: PlainFop, inner: AnyFop): AnyFop {
     const modifies = MODIFYING_FOPS.has(fop) || fop === 'open'
     const run: AnyFop = (ctx, args) => {
       const held = this.#held
@@ -92,22 +94,20 @@ export class Gate {
   }
 
   /** A change is recorded when it is complete, so one that began before the move is not missed. */
-  async #change(fop: FopName, inner: AnyFop, ctx: Ctx, args: never): Promise<Reply<FopName>> {
-    const brick = this.#brick
+  async #change(fop: PlainFop, inner: AnyFop, ctx: Ctx, args: never): Promise<Reply<FopName>> {
     let reply: Reply<FopName> | undefined
-    if (this.recorder !== undefined)
-      recordEntries(brick, this.recorder.pending, { fop, args } as Call)
+    const early = this.recorder && changesOf(fop, args)
+    if (this.recorder !== undefined && early !== undefined && 'loc' in early)
+      recordChange(this.#brick, this.recorder.pending, fop, early)
     this.changing += 1
     try {
       reply = await inner(ctx, args)
       return reply
     } finally {
       this.changing -= 1
-      if (this.recorder !== undefined) {
-        const call = { fop, args, reply } as Call
-        recordEntries(brick, this.recorder.pending, call)
-        recordObject(this.recorder.pending, call)
-      }
+      const change = this.recorder && changesOf(fop, args)
+      if (this.recorder !== undefined && change !== undefined)
+        recordChange(this.#brick, this.recorder.pending, fop, change, reply)
     }
   }
 

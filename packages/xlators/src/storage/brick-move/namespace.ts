@@ -4,7 +4,16 @@
  * rename may arrive later; so a rename never copies data again.
  */
 
-import { Errno, type Gfid, gfidText, parseGfid, NULL_GFID, ROOT_GFID, S_IFMT } from '@ashlar/core'
+import {
+  Errno,
+  type Gfid,
+  gfidText,
+  isBrickEntry,
+  parseGfid,
+  NULL_GFID,
+  ROOT_GFID,
+  S_IFMT,
+} from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick, Entry as Place } from '../posix/brick.ts'
 import {
@@ -56,7 +65,7 @@ export class Namespace {
   apply(parent: Gfid, entries: readonly Entry[]): EntryResult[] | null {
     return this.#inDirectory(directoryFd(this.#brick, parent), fd =>
       entries.map(({ name, object }): EntryResult => {
-        if (parent === ROOT_GFID && name === '.glusterfs') throw new Error('.glusterfs is reserved')
+        if (isBrickEntry(parent, name)) throw new Error('.glusterfs is reserved')
         const place = { parent, directoryFd: fd, name: checkName(name) }
         if (object === undefined) {
           this.#evict(place)

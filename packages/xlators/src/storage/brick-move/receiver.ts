@@ -11,8 +11,8 @@ import {
   failure,
   type FopArgs,
   haltOnAssertion,
+  isBrickEntry,
   type Reply,
-  ROOT_GFID,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { LinkDirectory } from '../../features/index/link-directory.ts'
@@ -96,7 +96,7 @@ export class Receiver {
       if (fd === undefined) return null
       if (first === 0) {
         const names = [...pagesOf(this.#brick, fdPath(fd))].flat()
-        this.#listing = names.filter(name => gfid !== ROOT_GFID || name !== '.glusterfs')
+        this.#listing = names.filter(name => !isBrickEntry(gfid, name))
       }
       return this.#listing.slice(first, first + NAMES_PER_PAGE)
     },

@@ -5,7 +5,15 @@
  */
 
 import { setImmediate } from 'node:timers/promises'
-import { assert, decodeName, type Gfid, gfidText, NULL_GFID, ROOT_GFID } from '@ashlar/core'
+import {
+  assert,
+  decodeName,
+  type Gfid,
+  gfidText,
+  isBrickEntry,
+  NULL_GFID,
+  ROOT_GFID,
+} from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { Crawler, type Subdirectory, type Visit } from '../../crawl/crawler.ts'
 import { throttleOf } from '../../crawl/throttle.ts'
@@ -223,7 +231,7 @@ export class Session {
 
   #inspect(parent: Gfid, names: readonly string[]): Found[] {
     const brick = this.#brick
-    const visible = names.filter(name => parent !== ROOT_GFID || name !== '.glusterfs')
+    const visible = names.filter(name => !isBrickEntry(parent, name))
     return visible.map(name => {
       // Repairing a handle can evict the descriptor from the cache, so it is fetched for each entry.
       const fd = directoryFd(brick, parent)

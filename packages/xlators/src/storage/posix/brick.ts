@@ -14,6 +14,7 @@ import {
   Iatt,
   IATT_FLAGS_STAT,
   type Inode,
+  isBrickEntry,
   type Loc,
   type Mdata,
   NULL_GFID,
@@ -146,7 +147,7 @@ export class Brick {
   /** Resolves a name in its directory; −ESTALE when the directory is unknown here. */
   entry(loc: Loc): Entry | number {
     if (loc.name.includes('/') || loc.name === '') return -Errno.EINVAL
-    if (loc.pargfid === ROOT_GFID && loc.name === '.glusterfs') return -Errno.EPERM
+    if (isBrickEntry(loc.pargfid, loc.name)) return -Errno.EPERM
     const directoryFd = this.handles.directory(loc.pargfid)
     if (directoryFd < 0) return directoryFd
     return { parent: loc.pargfid, directoryFd, name: loc.name }

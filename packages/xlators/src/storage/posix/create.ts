@@ -17,6 +17,7 @@ import {
   Iatt,
   type Inode,
   INTERNAL_FOP,
+  isBrickEntry,
   isInternal,
   MdataFlag,
   NULL_GFID,
@@ -335,8 +336,7 @@ function linkToHandle(brick: Brick, ctx: Ctx, args: FopArgs['mknod']): Reply<'mk
 }
 
 export function mkdir(brick: Brick, ctx: Ctx, args: FopArgs['mkdir']): Reply<'mkdir'> {
-  if (args.loc.pargfid === brick.self.inodes.root.gfid && args.loc.name === '.glusterfs')
-    return failure(Errno.EPERM)
+  if (isBrickEntry(args.loc.pargfid, args.loc.name)) return failure(Errno.EPERM)
   const created = createObject(brick, ctx, {
     loc: args.loc,
     xdata: args.xdata,

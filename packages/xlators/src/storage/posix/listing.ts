@@ -13,10 +13,10 @@ import {
   type FopArgs,
   gfidInode,
   type Iatt,
+  isBrickEntry,
   NULL_GFID,
   type ReaddirpReply,
   type Reply,
-  ROOT_GFID,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { type Brick, buildIatt, type FdState } from './brick.ts'
@@ -161,7 +161,6 @@ export class Listing {
         const result = sys.seekDirectory(borrowed.fd, args.offset)
         if (result < 0) return failure(-result)
       }
-      const atRoot = args.fd.inode.gfid === ROOT_GFID
       const entries: Dirent[] = []
       let budget = args.size
       for (;;) {
@@ -169,7 +168,7 @@ export class Listing {
         if (typeof read === 'number') return failure(-read)
         if (read.length === 0) return this.#listed(open, entries, args.offset, true)
         for (const entry of read) {
-          if (atRoot && entry.name === '.glusterfs') continue
+          if (isBrickEntry(args.fd.inode.gfid, entry.name)) continue
           budget -= overhead + entry.name.length
           if (budget < 0 && entries.length > 0) {
             // The descriptor is already further on, so the next call must seek.

@@ -13,6 +13,7 @@ import {
   gfidText,
   hasLinktoMode,
   type Inode,
+  isBrickEntry,
   LINKTO_KEY,
   MdataFlag,
   NULL_GFID,
@@ -154,8 +155,7 @@ function freeingLater(brick: Brick, last: Place, remove: () => number): number {
 }
 
 export function rmdir(brick: Brick, ctx: Ctx, args: FopArgs['rmdir']): Reply<'rmdir'> {
-  if (args.loc.name === '.glusterfs' && args.loc.pargfid === brick.self.inodes.root.gfid)
-    return failure(Errno.EPERM)
+  if (isBrickEntry(args.loc.pargfid, args.loc.name)) return failure(Errno.EPERM)
   const entry = brick.entry(args.loc)
   if (typeof entry === 'number') return failure(-entry)
   const preparent = brick.directoryIatt(entry.parent)

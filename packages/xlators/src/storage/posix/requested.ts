@@ -11,11 +11,10 @@ import {
   type Inode,
   INTERNAL_FOP,
   LISTED_CONTENT,
+  xattrRules,
 } from '@ashlar/core'
 import { LOOKUP_CONTENT } from '../../extensions/registry.ts'
 import type { Brick } from './brick.ts'
-import { GFID_KEY } from './handles.ts'
-import { MDATA_KEY } from './mdata.ts'
 import type { Place } from './xattr-space.ts'
 
 /** Keys that are meant for other translators, or for the fop itself. */
@@ -44,14 +43,6 @@ const OF_DIRECTORIES = new Set(['trusted.glusterfs.dht', 'trusted.glusterfs.dht.
 
 function isAbsent(key: string, { isDirectory }: Iatt): boolean {
   return !isDirectory && OF_DIRECTORIES.has(key)
-}
-
-/** Never sent in a listing. */
-const HIDDEN_PREFIXES = ['trusted.gfid2path.', 'trusted.pgfid.']
-const HIDDEN = new Set([GFID_KEY, MDATA_KEY, 'trusted.glusterfs.volume-id'])
-
-export function isHiddenXattr(name: string): boolean {
-  return HIDDEN.has(name) || HIDDEN_PREFIXES.some(prefix => name.startsWith(prefix))
 }
 
 export interface Asked {
@@ -83,7 +74,8 @@ export function answer(brick: Brick, xdata: Dict | undefined, asked: Asked): Dic
   }
   if (xdata.has('list-xattr')) {
     names ??= xattrNames(brick, asked.subject)
-    for (const name of names) if (!isHiddenXattr(name)) addXattr(brick, reply, asked.subject, name)
+    for (const name of names)
+      if (!xattrRules(name).hidden) addXattr(brick, reply, asked.subject, name)
   }
   return reply.size === 0 ? undefined : reply
 }
@@ -108,7 +100,7 @@ function matching(names: ReadonlySet<string>, key: string): readonly string[] {
   if (!GLOB.test(key)) return names.has(key) ? [key] : []
   if (last.key !== key) last = { key, pattern: globRegExp(key) }
   const { pattern } = last
-  return [...names].filter(name => pattern.test(name) && !isHiddenXattr(name))
+  return [...names].filter(name => pattern.test(name) && !xattrRules(name).hidden)
 }
 
 /** Takes `name` literally, even if it looks like a pattern. */

@@ -14,14 +14,13 @@ import {
   parseGfid,
   type Reply,
   XattrFlag,
+  xattrRules,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick, ObjectPath } from './brick.ts'
 import { xattrBytes } from './create.ts'
-import { GFID_KEY } from './handles.ts'
 import { MDATA_KEY } from './mdata.ts'
 import { recordedNames } from './names-record.ts'
-import { isHiddenXattr } from './requested.ts'
 
 const REAL_FILENAME = 'glusterfs.get_real_filename:'
 const MDATA_REQUEST = 'set-ctime-mdata'
@@ -73,7 +72,7 @@ function listAll(brick: Brick, object: ObjectPath): Reply<'getxattr'> {
   if (typeof names === 'number') return failure(-names)
   const dict = new Dict()
   for (const name of names) {
-    if (isHiddenXattr(name)) continue
+    if (xattrRules(name).hidden) continue
     const value = brick.xattrs.get(object.path, name)
     if (typeof value !== 'number') dict.setBytes(name, value)
   }
@@ -162,7 +161,7 @@ function write(brick: Brick, ctx: Ctx, inode: Inode, dict: Dict, flags: number):
         brick.setTimes(inode, object.path, { ...value.value })
       continue
     }
-    if (key === GFID_KEY || key === 'trusted.glusterfs.volume-id') return failure(Errno.EPERM)
+    if (xattrRules(key).writer === 'brick') return failure(Errno.EPERM)
     const bytes = xattrBytes(value)
     if (bytes === undefined) return failure(Errno.EINVAL)
     if (key === MDATA_KEY) brick.state(inode).mdata = undefined
@@ -202,7 +201,7 @@ function remove(
 ): Reply<'removexattr'> {
   const object = brick.object(inode)
   if (typeof object === 'number') return failure(-object)
-  if (name === GFID_KEY || name === 'trusted.glusterfs.volume-id') return failure(Errno.EPERM)
+  if (xattrRules(name).writer === 'brick') return failure(Errno.EPERM)
   // A bulk removal: the names are the keys of xdata.
   const names = name === '' ? [...(xdata?.keys() ?? [])] : [name]
   for (const each of names) {

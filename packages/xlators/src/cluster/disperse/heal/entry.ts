@@ -3,7 +3,7 @@
  * differ.
  */
 
-import { type Inode, NULL_GFID } from '@ashlar/core'
+import { type Inode, isBrickEntry, NULL_GFID } from '@ashlar/core'
 import { type ChildMask, size } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
@@ -57,7 +57,7 @@ async function differingNames(
     const listed = new Set<string>()
     return readDirectory({ set, child, ctx: HEAL_CTX, directory, plus: true }, async page => {
       for (const { name, stat } of page) {
-        if (listed.has(name) || (directory.isRoot && name === '.glusterfs')) continue
+        if (listed.has(name) || isBrickEntry(directory.gfid, name)) continue
         listed.add(name)
         const gfid = stat?.gfid ?? NULL_GFID
         const entry = seen.get(name) ?? { gfid, matches: 0 }

@@ -1,6 +1,7 @@
 /** Lists, heals and opens the directories that a rebalance crawls. */
 
 import {
+  ANONYMOUS_INODE_PREFIX,
   type Ctx,
   direntType,
   forEachConcurrently,
@@ -15,8 +16,6 @@ import { type Distribution, isGone } from '../volume.ts'
 import { MigrationError, stepError, together, unlessGone } from './steps.ts'
 
 const CONCURRENT_LOOKUPS = 8
-/** Replicate shows this directory of self-heal to internal processes only. */
-const HEAL_DIRECTORY = '.glusterfs-anonymous-inode'
 const TYPE_UNKNOWN = 0
 const TYPE_DIRECTORY = direntType(S_IFDIR)
 
@@ -38,7 +37,7 @@ export async function listSubdirectories(
       }
     }),
   )
-  return [...names].filter(name => !directory.isRoot || !name.startsWith(HEAL_DIRECTORY))
+  return [...names].filter(name => !directory.isRoot || !name.startsWith(ANONYMOUS_INODE_PREFIX))
 }
 
 /**

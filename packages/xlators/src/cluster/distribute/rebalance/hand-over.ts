@@ -10,8 +10,8 @@ import {
   SetAttr,
   type Subvolume,
   XattrFlag,
+  xattrRules,
 } from '@ashlar/core'
-import { isHealable } from '../heal-xattrs.ts'
 import { type Distribution, isGone } from '../volume.ts'
 import { userKeys } from './metadata.ts'
 import { stepError, unlessGone } from './steps.ts'
@@ -38,7 +38,9 @@ async function handOverXattrs(
   const loc = inodeLoc(directory)
   const listed = await unlessGone('getxattr', leaving.getxattr(ctx, { loc, name: '' }))
   const heirs = volume.children.filter(child => !volume.decommissioned.has(child.name))
-  for (const key of userKeys(listed?.dict ?? new Dict()).filter(each => !isHealable(each))) {
+  for (const key of userKeys(listed?.dict ?? new Dict()).filter(
+    each => !xattrRules(each).healedFromMds,
+  )) {
     const dict = new Dict().setBytes(key, listed?.dict.getBytes(key) ?? Buffer.alloc(0))
     for (const heir of heirs) {
       const reply = await heir.setxattr(ctx, { loc, dict, flags: XattrFlag.CREATE })

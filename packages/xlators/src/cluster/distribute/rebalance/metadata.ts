@@ -8,13 +8,11 @@ import {
   internalFop,
   SetAttr,
   type Subvolume,
+  xattrRules,
 } from '@ashlar/core'
 import { MigrationError, type Move, must, stepError, together } from './steps.ts'
 
 const ACCESS_ACL = 'system.posix_acl_access'
-/** The xattrs of bricks and translators, which describe the file's place and not the file. */
-const INTERNAL_XATTR =
-  /^(trusted\.(glusterfs|afr|ec|gfid2path|pgfid|bit-rot|ashlar)\.|trusted\.gfid$|trusted\..*\.stripe-)/
 /** A client may change the xattrs so often while they are copied. */
 const ROUNDS_MAX = 10
 
@@ -97,5 +95,5 @@ export function withPermissions(stat: Iatt, permissions: number): Iatt {
 }
 
 export function userKeys(xattrs: Dict): string[] {
-  return [...xattrs.keys()].filter(key => !INTERNAL_XATTR.test(key))
+  return [...xattrs.keys()].filter(key => xattrRules(key).migrated)
 }

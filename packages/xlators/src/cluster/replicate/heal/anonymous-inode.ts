@@ -6,6 +6,7 @@
  */
 
 import {
+  ANONYMOUS_INODE_PREFIX,
   type Ctx,
   Dict,
   entryLoc,
@@ -23,7 +24,6 @@ import {
 } from '@ashlar/core'
 import type { ReplicaSet } from '../replica-set.ts'
 
-export const ANONYMOUS_INODE_PREFIX = '.glusterfs-anonymous-inode'
 const MODE = 0o755
 
 /** The directory's name and gfid; undefined if the volume does not use it. */

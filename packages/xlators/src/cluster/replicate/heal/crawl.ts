@@ -5,11 +5,17 @@
  * Source: xlators/cluster/afr/src/afr-self-heald.c (full sweep).
  */
 
-import { forEachConcurrently, type Gfid, gfidText, ROOT_GFID, S_IFDIR } from '@ashlar/core'
+import {
+  ANONYMOUS_INODE_PREFIX,
+  forEachConcurrently,
+  type Gfid,
+  gfidText,
+  ROOT_GFID,
+  S_IFDIR,
+} from '@ashlar/core'
 import { Crawler, type Subdirectory, type Visit } from '../../../crawl/crawler.ts'
 import type { Tally } from '../../shared/heal/daemon.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
-import { ANONYMOUS_INODE_PREFIX } from './anonymous-inode.ts'
 import { isReplica } from './replicas.ts'
 import { healInode } from './inode.ts'
 import { HealJob } from './job.ts'

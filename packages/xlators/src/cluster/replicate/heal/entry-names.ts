@@ -3,19 +3,17 @@
  * the bricks' listings differ. Source: xlators/cluster/afr/src/afr-self-heal-entry.c.
  */
 
-import { Errno, errnoText, type Failure, type Gfid, NULL_GFID } from '@ashlar/core'
+import { Errno, errnoText, type Failure, type Gfid, isInternalEntry, NULL_GFID } from '@ashlar/core'
 import { ChangeKind } from '../../../afr-changelog.ts'
 import { indices, without } from '../../shared/child-mask.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { IndexView } from '../../shared/heal/index-view.ts'
-import { ANONYMOUS_INODE_PREFIX } from './anonymous-inode.ts'
 import { type Replicas, isReplica } from './replicas.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import type { EntrySource } from './name-plan.ts'
 
 /** Names of one directory that are held in memory; a larger directory is healed as it is read. */
 const NAMES_MAX = 65_536
-const LANDFILL = '.landfill'
 
 export interface EntryNames {
   /** A full entry heal: all names are inspected, not only the indexed ones. */
@@ -51,7 +49,7 @@ function readers(at: EntrySource): number[] {
 
 /** True for the internal entries of the root. */
 function isOwn(job: HealJob, name: string): boolean {
-  return job.inode.isRoot && (name.startsWith(ANONYMOUS_INODE_PREFIX) || name === LANDFILL)
+  return job.inode.isRoot && isInternalEntry(name)
 }
 
 function unread(job: HealJob, index: number, failure: Failure): Unhealed {

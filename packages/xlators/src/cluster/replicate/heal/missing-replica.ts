@@ -5,10 +5,16 @@
  * do.
  */
 
-import { Errno, errnoText, type Gfid, ROOT_GFID, S_IFDIR } from '@ashlar/core'
+import {
+  ANONYMOUS_INODE_PREFIX,
+  Errno,
+  errnoText,
+  type Gfid,
+  ROOT_GFID,
+  S_IFDIR,
+} from '@ashlar/core'
 import { indices, only } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { ANONYMOUS_INODE_PREFIX } from './anonymous-inode.ts'
 import { type Replicas, isAbsent, isReplica, lookupReplicas, present } from './replicas.ts'
 import { CLEAN, HEALED, HealJob, type Outcome, unhealed } from './job.ts'
 import { lookupName } from './name-lookup.ts'

@@ -4,7 +4,7 @@
  * Source: xlators/cluster/afr/src/afr-self-heal-metadata.c, afr-self-heal-common.c.
  */
 
-import type { Dict, Iatt } from '@ashlar/core'
+import { type Dict, type Iatt, xattrRules } from '@ashlar/core'
 
 /** The reply to a lookup with LIST_XATTRS. */
 interface Listed {
@@ -14,38 +14,11 @@ interface Listed {
 /** The xdata key that makes a lookup return all xattrs. */
 export const LIST_XATTRS = 'list-xattr'
 
-const NAMESPACES = ['user.', 'trusted.', 'security.', 'system.']
-/** Per-brick xattrs, which are never healed. */
-const OWN = new Set([
-  'trusted.gfid',
-  'trusted.glusterfs.volume-id',
-  'trusted.glusterfs.mdata',
-  'security.selinux',
-  'trusted.bit-rot.version',
-  'trusted.bit-rot.signature',
-  'trusted.bit-rot.bad-file',
-])
-const OWN_PREFIXES = [
-  'trusted.afr.',
-  'trusted.gfid2path.',
-  'trusted.pgfid.',
-  'trusted.glusterfs.quota.size',
-  'trusted.glusterfs.quota.limit-',
-]
-/** Times that geo-replication keeps on each brick. */
-const OWN_PATTERN = /^trusted\.glusterfs\..*\.(xtime|stime|entry_stime)$/
-
-export function isShared(name: string): boolean {
-  if (!NAMESPACES.some(space => name.startsWith(space))) return false
-  if (OWN.has(name) || OWN_PREFIXES.some(prefix => name.startsWith(prefix))) return false
-  return !OWN_PATTERN.test(name)
-}
-
 /** The healable xattrs in the reply to a lookup with LIST_XATTRS. */
 export function sharedXattrs(copy: Listed): Map<string, Buffer> {
   const found = new Map<string, Buffer>()
   for (const [name] of copy.xdata ?? []) {
-    const value = isShared(name) ? copy.xdata?.getBytes(name) : undefined
+    const value = xattrRules(name).healed ? copy.xdata?.getBytes(name) : undefined
     if (value !== undefined) found.set(name, value)
   }
   return found

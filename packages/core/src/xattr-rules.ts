@@ -1,0 +1,83 @@
+/**
+ * The registry of stored xattrs: which are healed, migrated and hidden, and who may write them.
+ * Facts: afr-self-heal-common.c, dht-selfheal.c and posix-helpers.c.
+ */
+
+export interface XattrRules {
+  /** Self-heal makes it equal on the bricks of a replica or disperse set. */
+  readonly healed: boolean
+  /** Distribute heals it on a directory, from the MDS subvolume to the others. */
+  readonly healedFromMds: boolean
+  /** Rebalance copies it with a file: it describes the file, and not the file's place. */
+  readonly migrated: boolean
+  /** A brick omits it from listings and from the matches of a pattern. */
+  readonly hidden: boolean
+  /**
+   * `permitted`: the callers that its namespace and the file's permissions allow. `any-client`: also
+   * a squashed root, since every client maintains it. `brick`: setxattr and removexattr fail with EPERM.
+   */
+  readonly writer: 'permitted' | 'any-client' | 'brick'
+}
+
+const ORDINARY: XattrRules = {
+  healed: true,
+  healedFromMds: false,
+  migrated: true,
+  hidden: false,
+  writer: 'permitted',
+}
+const FROM_MDS: XattrRules = { ...ORDINARY, healedFromMds: true }
+const PER_SUBVOLUME: XattrRules = { ...ORDINARY, migrated: false }
+const PER_BRICK: XattrRules = { ...PER_SUBVOLUME, healed: false }
+const LAYOUT: XattrRules = { ...PER_SUBVOLUME, writer: 'any-client' }
+const IDENTITY: XattrRules = { ...PER_BRICK, hidden: true, writer: 'brick' }
+/** A key outside the kernel's namespaces, such as one of xdata. */
+const UNKNOWN: XattrRules = { ...ORDINARY, healed: false }
+
+const BY_NAME: ReadonlyMap<string, XattrRules> = new Map([
+  ['trusted.gfid', IDENTITY],
+  ['trusted.glusterfs.volume-id', IDENTITY],
+  [
+    'trusted.glusterfs.mdata',
+    { ...PER_BRICK, healedFromMds: true, hidden: true, writer: 'any-client' },
+  ],
+  ['trusted.glusterfs.dht', LAYOUT],
+  ['trusted.glusterfs.dht.mds', LAYOUT],
+  ['trusted.glusterfs.dht.commithash', LAYOUT],
+  ['trusted.glusterfs.quota.limit-set', { ...PER_BRICK, healedFromMds: true }],
+  ['trusted.glusterfs.quota.limit-objects', { ...PER_BRICK, healedFromMds: true }],
+  ['trusted.bit-rot.version', PER_BRICK],
+  ['trusted.bit-rot.signature', PER_BRICK],
+  ['trusted.bit-rot.bad-file', PER_BRICK],
+  ['security.selinux', { ...FROM_MDS, healed: false }],
+  ['system.posix_acl_access', FROM_MDS],
+  ['system.posix_acl_default', FROM_MDS],
+])
+
+/** For all other names, the first matching prefix or pattern applies. */
+const BY_PREFIX: readonly (readonly [string | RegExp, XattrRules])[] = [
+  ['user.', FROM_MDS],
+  ['security.', ORDINARY],
+  ['system.', ORDINARY],
+  ['trusted.afr.', PER_BRICK],
+  ['trusted.gfid2path.', { ...PER_BRICK, hidden: true }],
+  ['trusted.pgfid.', { ...PER_BRICK, hidden: true }],
+  ['trusted.ec.', PER_SUBVOLUME],
+  ['trusted.ashlar.', PER_SUBVOLUME],
+  ['trusted.bit-rot.', PER_SUBVOLUME],
+  ['trusted.glusterfs.quota.size', PER_BRICK],
+  ['trusted.glusterfs.quota.limit-', PER_BRICK],
+  // The times that geo-replication stores on each brick.
+  [/^trusted\.glusterfs\..*\.(xtime|stime|entry_stime)$/, PER_BRICK],
+  ['trusted.glusterfs.', PER_SUBVOLUME],
+  [/^trusted\..*\.stripe-/, PER_SUBVOLUME],
+  ['trusted.', ORDINARY],
+]
+
+export function xattrRules(name: string): XattrRules {
+  const exact = BY_NAME.get(name)
+  if (exact !== undefined) return exact
+  for (const [start, rules] of BY_PREFIX)
+    if (typeof start === 'string' ? name.startsWith(start) : start.test(name)) return rules
+  return UNKNOWN
+}
