@@ -7,7 +7,7 @@ import { simulate } from './simulate.ts'
 const SEEDS = sized(40, 150)
 /** Of each kind that no seed has by itself. */
 const ASKED_SEEDS = sized(5, 20)
-/** What once failed, and may do so where no smaller test would. */
+/** Seeds that once failed. They replay only while the code is unchanged; directed tests guard the fixes. */
 const PINNED: readonly (readonly [what: string, seeds: readonly number[]])[] = [
   ['reads nothing that a brick back too soon has left', [79016, 923193]],
   ['does not take the last copy for outdated when that loses its power, too', [910, 1377, 5186]],

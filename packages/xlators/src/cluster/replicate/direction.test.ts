@@ -218,6 +218,18 @@ describe('findDirection', () => {
   })
 })
 
+// Without a witness the heal selects no sink, and the file stays in the dirty index.
+it('counts a negative dirty counter as a witness', () => {
+  const given = logs(
+    [
+      [0, 0],
+      [0, 0],
+    ],
+    [-1, 0],
+  )
+  expect(findDirection(DATA, given, 0b11, () => true).witness).toEqual([1, 0])
+})
+
 it('finds the replicas that any brick blames', () => {
   const given = logs([[0, 1, 0], [0, 0, 0], undefined])
   expect(indices(accusedBy(DATA, given))).toEqual([1])

@@ -50,3 +50,26 @@ test.each([0, 1])(
     fd.unref()
   },
 )
+
+// The file's writer may not have noticed the outage yet, and so has not blamed the brick.
+test('after a brick has returned, lookups query all bricks while a file is dirty', async () => {
+  let now = 0
+  bricks = await BrickSet.start({ count: 2 })
+  for (const path of ['/f', '/other']) await bricks.write(path, 'text')
+  await bricks.blame(0, '/f', 'dirty', [1, 0, 0])
+  const client = await bricks.join(
+    replicate,
+    {},
+    { clock: { ...systemClock, monotonic: () => now } },
+  )
+  await client.cut(1)
+  await client.reconnect(1)
+  const lookups = [0, 0]
+  for (const index of [0, 1]) {
+    client.faultInjector(index).interfere((fop, args) => {
+      if (fop === 'lookup' && args.loc.name === 'other') lookups[index] += 1
+    })
+  }
+  for (; now < 2000; now += 100) good(await client.volume.lookup('/other'))
+  expect(lookups).toEqual([20, 20])
+})

@@ -106,3 +106,9 @@ describe('metadata split-brain', () => {
     expect(interpret(answers, arbiter).disputed).toBe(disputed)
   })
 })
+
+it('a replica that lost power during a write is not read while another is dirty and intact', () => {
+  const replies = [copy({}, { dirty: DATA }), copy({}, { dirty: DATA })]
+  Object.assign(replies[0]!.changelog, { torn: true })
+  expect(interpret(replies, -1).data).toBe(0b10)
+})

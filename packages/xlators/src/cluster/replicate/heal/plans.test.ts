@@ -26,7 +26,7 @@ import {
 import { indices } from '../../shared/child-mask.ts'
 import { replicateOptions } from '../options.ts'
 import { ReplicaSet } from '../replica-set.ts'
-import type { Replicas, Replica } from './replicas.ts'
+import { logsOf, type Replica, type Replicas } from './replicas.ts'
 import { planData, settleSources } from './data-plan.ts'
 import { entrySource, planName } from './name-plan.ts'
 import { HealQueue } from './heal-queue.ts'
@@ -264,6 +264,12 @@ describe('planData', () => {
     const given = replicas({ data: [0, 0, 1] }, { data: [0, 0, 1] }, {})
     const plan = planData(setOf(3), given, undefined)
     expect(plan).toMatchObject({ sinks: 0b100 })
+  })
+
+  it('copies nothing from a replica that lost power during a write, though it is the largest', () => {
+    const given = replicas({ size: 9, dirty: 1 }, { size: 4, dirty: 1 }, { size: 4, dirty: 1 })
+    Object.assign(logsOf(given)[0]!, { torn: true })
+    expect(planData(setOf(3), given, undefined)).toMatchObject({ source: 1 })
   })
 
   it('takes the largest of good replicas that differ in size, and the others as sinks', () => {

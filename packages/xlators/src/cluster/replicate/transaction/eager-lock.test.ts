@@ -161,6 +161,21 @@ it('blames a brick that may have lost unsynced writes, though only one replica i
   await until('it is blamed', LEFT_MS, () => dataCounter(1, 2) === 1)
 })
 
+// Otherwise its own power loss would leave a blame of the only brick that has the data.
+it('syncs the last replica before it blames a disconnected brick', async () => {
+  await client.cut(0)
+  const fd = await client.volume.open('/file')
+  good(await client.volume.writeFd(fd, 'changed'))
+  const blameAtSync: number[] = []
+  client.faultInjector(1).interfere(fop => {
+    if (fop === 'fsync') blameAtSync.push(dataCounter(1, 2))
+  })
+  await client.cut(2)
+  await until('it is blamed', LEFT_MS, () => dataCounter(1, 2) === 1)
+  expect(blameAtSync[0]).toBe(0)
+  fd.unref()
+})
+
 // Found by simulation: a write was under way, and failed; nobody said who had lost the one before it.
 it('blames a brick that may have lost unsynced writes, though its disconnect fails a write', async () => {
   await client.cut(0)

@@ -1,0 +1,154 @@
+/** A client whose cached layout, commit hash or inode is outdated, and disturbed migrations. */
+
+import { existsSync, statSync } from 'node:fs'
+import {
+  defineXlator,
+  Errno,
+  LINKTO_KEY,
+  MdataFlag,
+  type OpTime,
+  SetAttr,
+  systemClock,
+} from '@ashlar/core'
+import { BrickSet, errnoOf, good } from '@ashlar/testkit'
+import { expect, it, onTestFinished } from 'vitest'
+import { rebalancerOf } from '../rebalancer.ts'
+import { NameHash } from './hash.ts'
+import { distribute } from './index.ts'
+
+const LAYOUT = 'trusted.glusterfs.dht'
+
+/** Two bricks that were rebalanced once, and a client. `layers` are above each brick's storage. */
+async function setUp(layers = [], options = {}) {
+  const bricks = await BrickSet.start({ count: 2, layers: () => layers })
+  onTestFinished(() => bricks.stop())
+  let skew = 0
+  const clock = { ...systemClock, monotonic: () => systemClock.monotonic() + skew }
+  const join = async (more = {}) => {
+    const graph = await bricks.join(
+      distribute,
+      { 'min-free-disk': '0%', ...options, ...more },
+      { clock },
+    )
+    good(await graph.volume.lookup('/'))
+    return graph
+  }
+  const job = async (kind: string, commitHash: number) => {
+    const shares = [0, 1].map(subvolume => ({ subvolume, part: 0, parts: 1 }))
+    const { volume } = await join()
+    await rebalancerOf(volume.graph, { kind, force: true, commitHash, shares })!.run()
+  }
+  await job('rebalance', 1001)
+  const ranges = () => [0, 1].map(index => bricks.xattr(index, '', LAYOUT)!)
+  const hashedOf = (name: string) => {
+    const hash = new NameHash({}).hash(name)
+    return ranges().findIndex(each => hash >= each.readUInt32BE(8) && hash <= each.readUInt32BE(12))
+  }
+  const swapRanges = async () => {
+    for (const [index, range] of ranges().toReversed().entries())
+      good(await bricks.brick(index).setxattr('/', { [LAYOUT]: range }))
+  }
+  const advance = (ms: number) => void (skew += ms)
+  return { bricks, client: await join(), join, job, hashedOf, swapRanges, advance }
+}
+
+it('a lookup creates a linkto file with the client’s time, which all replicas then share', async () => {
+  const times: (OpTime | undefined)[] = []
+  const spy = defineXlator({
+    type: 'testing/spy',
+    options: {},
+    create: self => ({
+      mknod(ctx, args) {
+        times.push(ctx.time)
+        return self.child.mknod(ctx, args)
+      },
+    }),
+  })
+  const { bricks, client, hashedOf } = await setUp([spy], { 'lookup-optimize': 'off' })
+  await bricks.write('/f', 'text', [1 - hashedOf('f')])
+  good(await client.volume.lookup('/f'))
+  expect(times).toMatchObject([{ flags: MdataFlag.ATIME | MdataFlag.MTIME | MdataFlag.CTIME }])
+})
+
+it('a file that has replaced a cached one on another subvolume is found', async () => {
+  const { bricks, client, hashedOf } = await setUp([], { 'lookup-optimize': 'off' })
+  const { volume } = client
+  await volume.write('/f', 'old')
+  const loc = await volume.entry('/f')
+  good(await bricks.brick(hashedOf('f')).unlink('/f'))
+  const gfid = await bricks.write('/f', 'new', [1 - hashedOf('f')])
+  expect(errnoOf(await volume.top.lookup(volume.ctx, { loc }))).toBe(Errno.ESTALE)
+  expect(good(await volume.lookup('/f')).stat.gfid).toBe(gfid)
+})
+
+it('an outdated commit hash does not let a create hide a misplaced file', async () => {
+  const { bricks, client, job, hashedOf, advance } = await setUp()
+  await job('fix-layout', 1002)
+  await bricks.write('/f', 'text', [1 - hashedOf('f')])
+  advance(2000)
+  expect(errnoOf(await client.volume.mknod('/f'))).toBe(Errno.EEXIST)
+})
+
+// A directory heal holds this lock; without it the heal would recreate the directory.
+it.each(['rmdir', 'rename'])('%s locks the name where it hashes now', async fop => {
+  const { client, hashedOf, swapRanges } = await setUp()
+  const { volume } = client
+  good(await volume.mkdir('/d'))
+  const [loc, newloc] = [await volume.present('/d'), await volume.free('/e')]
+  await swapRanges()
+  const locked: unknown[] = []
+  client.faultInjector(hashedOf('d')).interfere((seen, args) => {
+    if (seen === 'entrylk') locked.push(args.name)
+  })
+  good(await volume.top[fop](volume.ctx, { loc, xflags: 0, oldloc: loc, newloc }))
+  expect(locked).toContain('d')
+})
+
+it('a directory is healed only under the lock where its name hashes now', async () => {
+  const { bricks, client, hashedOf, swapRanges } = await setUp()
+  const { volume } = client
+  good(await volume.mkdir('/d'))
+  const loc = await volume.present('/d')
+  await swapRanges()
+  const hashed = hashedOf('d')
+  good(await bricks.brick(hashed).rmdir('/d'))
+  await volume.top.lookup(volume.ctx, { loc })
+  expect(existsSync(`${bricks.roots[hashed]}/d`)).toBe(false)
+})
+
+it('a migration keeps the mode when each setattr runs twice, as replicate’s can', async () => {
+  const repeater = defineXlator({
+    type: 'testing/repeater',
+    options: {},
+    create: ({ child }) => ({
+      setattr: (ctx, args) => child.setattr(ctx, args).then(() => child.setattr(ctx, args)),
+      fsetattr: (ctx, args) => child.fsetattr(ctx, args).then(() => child.fsetattr(ctx, args)),
+    }),
+  })
+  const { bricks, job, hashedOf } = await setUp([repeater])
+  const hashed = hashedOf('f')
+  await bricks.write('/f', 'text', [1 - hashed])
+  await job('rebalance', 1002)
+  expect(statSync(`${bricks.roots[hashed]}/f`)).toMatchObject({ mode: 0o100644, size: 4 })
+})
+
+it('a drain completes an abandoned migration into the drained subvolume', async () => {
+  const { bricks, join } = await setUp()
+  await bricks.write('/f', 'text')
+  for (const index of [0, 1]) {
+    const linkto = { [LINKTO_KEY]: Buffer.from(`${bricks.childName(1 - index)}\0`) }
+    good(await bricks.brick(index).setxattr('/f', linkto))
+  }
+  // The source still has the marks of phase 1, and the destination already has the final mode.
+  good(await bricks.brick(0).setattr('/f', SetAttr.MODE, { mode: 0o3644 }))
+  const { volume } = await join({ 'decommissioned-bricks': bricks.childName(1) })
+  const shares = [{ subvolume: 1, part: 0, parts: 1 }]
+  await rebalancerOf(volume.graph, {
+    kind: 'remove-brick',
+    force: true,
+    commitHash: 1002,
+    shares,
+  })!.run()
+  expect(statSync(`${bricks.roots[0]}/f`).mode).toBe(0o100644)
+  expect(await bricks.brick(0).read('/f')).toBe('text')
+})
