@@ -82,7 +82,8 @@ export default defineConfig({
         test: {
           name: 'long',
           include: [`packages/*/src/${LONG}`, `e2e/${LONG}`, `interop/${LONG}`],
-          isolate: true,
+          // Loading the sources once for each file would triple the time of a mere listing.
+          isolate: process.env['ASHLAR_LISTING'] !== '1',
           testTimeout: 180_000,
           sequence: { groupOrder: 2 },
         },

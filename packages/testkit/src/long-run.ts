@@ -10,12 +10,15 @@ export function sized<T>(quick: T, full: T): T {
   return IS_LONG_RUN ? full : quick
 }
 
-/** Returns `cases` in `npm run test:long` and none otherwise: `test.each([fast, ...longCases(slow)])`. */
+/**
+ * Returns `cases` in `npm run test:long` and none otherwise: `test.each([fast, ...longCases(slow)])`.
+ * scripts/count-tests.mjs counts the omitted tests as skipped.
+ */
 export function longCases<T>(...cases: T[]): T[] {
   return sized([], cases)
 }
 
-/** Defines a test or suite in `npm run test:long` only: `longOnly(test)('title', …)`. */
-export function longOnly<Define extends (...args: never[]) => unknown>(define: Define): Define {
-  return sized((() => undefined) as Define, define)
+/** Skips a test or suite except in `npm run test:long`: `longOnly(test)('title', …)`. */
+export function longOnly<Define>(define: Define & { readonly skip: Define }): Define {
+  return sized<Define>(define.skip, define)
 }

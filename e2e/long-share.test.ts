@@ -1,0 +1,73 @@
+/** How CI chooses its share of the long tests, and counts the others. */
+
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { LONG_COSTS, PART_SECONDS_MAX } from '../scripts/long-costs.mjs'
+import { budgetAfter, namedParts, partsOf, shareOf } from '../scripts/long-share.mjs'
+import { Tally } from '../scripts/test-tally.mjs'
+
+const ROOT = join(import.meta.dirname, '..')
+
+/** The names in a commit's share, if each part takes `slowness` times its recorded cost. */
+function share(commit: string, budget: number, slowness = 1) {
+  const names: string[] = []
+  let left = budget
+  for (const { name, seconds } of shareOf(commit, () => left)) {
+    names.push(name)
+    left -= seconds * slowness
+  }
+  return { names, left }
+}
+
+test('scripts/long-costs.mjs has a row for every long file, and no other', () => {
+  const packages = readdirSync(join(ROOT, 'packages')).map(name => `packages/${name}/src`)
+  const files = ['e2e', 'interop', ...packages]
+    .flatMap(folder =>
+      readdirSync(join(ROOT, folder), { recursive: true }).map(file => join(folder, file)),
+    )
+    .filter(file => file.endsWith('.long.test.ts'))
+  expect(Object.keys(LONG_COSTS).toSorted()).toEqual(files.toSorted())
+})
+
+test('successive commits reach every part, each within its budget', () => {
+  const shares = Array.from({ length: 400 }, (_, n) => share(`commit ${n}`, PART_SECONDS_MAX))
+  expect(shares.filter(({ left }) => left < 0)).toEqual([])
+  const reached = new Set(shares.flatMap(({ names }) => names))
+  expect(reached).toEqual(new Set(namedParts('all').map(({ name }) => name)))
+})
+
+test('a commit always gets the same share, which shrinks after slow steps', () => {
+  const { names } = share('commit', budgetAfter(300))
+  expect(share('commit', budgetAfter(300)).names).toEqual(names)
+  expect(share('commit', budgetAfter(300), 3).names.length).toBeLessThan(names.length)
+  expect(share('commit', budgetAfter(850)).names).toEqual([])
+})
+
+test('the rest of a file is every test that no other part matches', () => {
+  const parts = partsOf({ file: { 'one|two': 1, three: 1, rest: 1 } })
+  const owners = title => parts.map(({ pattern }) => new RegExp(pattern).test(title))
+  expect(owners('suite two')).toEqual([true, false, false])
+  expect(owners('suite four')).toEqual([false, false, true])
+  expect(() => partsOf({ file: { one: 1 } })).toThrow('lack "rest"')
+})
+
+test('ASHLAR_LONG_SHARE names no file, or known files', () => {
+  const file = 'e2e/upgrade.long.test.ts'
+  expect(namedParts('none')).toEqual([])
+  expect(namedParts(file)).toMatchObject([{ file }])
+  expect(() => namedParts(`${file},e2e/typo.ts`)).toThrow('"e2e/typo.ts" is not a file')
+})
+
+test('a test counts once: as failed or passed if it ran, and otherwise as skipped', () => {
+  const tally = new Tally()
+  const add = (name: string, status: string, ...tests: string[]) => {
+    const assertionResults = tests.map(each => ({ fullName: each[0], status: each.slice(2) }))
+    tally.add({ testResults: [{ name, status, assertionResults, startTime: 0, endTime: 1000 }] })
+  }
+  add('a', 'failed', 'x passed', 'x passed', 'y failed')
+  add('a', 'passed', 'x skipped', 'x skipped', 'y passed', 'z skipped')
+  add('does not load', 'failed')
+  expect(tally.summary).toBe('2 passed, 2 failed, 1 skipped')
+  expect(tally.slowest(1)).toEqual([{ file: 'a', seconds: 2 }])
+})

@@ -1,0 +1,67 @@
+// The cost of each long test file, in seconds on two idle cores. `npm run test:share` prints measured costs.
+//
+// A row is a number, a reason why no share runs the file, or the parts of a file that is too slow for one
+// share. A part is a regular expression for test titles. `rest` is every test that no other part matches.
+
+/** No budget is likely to hold a larger part. */
+export const PART_SECONDS_MAX = 150
+
+const IN_EVERY_RUN = 'every CI run has it'
+
+// biome-ignore format: one line for each file or part
+export const LONG_COSTS = {
+  'e2e/api.long.test.ts': IN_EVERY_RUN,
+  'e2e/console.long.test.ts': IN_EVERY_RUN,
+  'e2e/diagnostics.long.test.ts': 45,
+  'e2e/events.long.test.ts': 70,
+  'e2e/kernel-cache.long.test.ts': { 'every change is seen': 130, rest: 90 },
+  'e2e/manageiq.long.test.ts': IN_EVERY_RUN,
+  'e2e/manual.long.test.ts': 120,
+  'e2e/npm-package.long.test.ts': { 'tarball': IN_EVERY_RUN, 'git URL a global': 100, rest: 100 },
+  'e2e/outages.long.test.ts': { 'arbiter': 90, rest: 90 },
+  'e2e/overview.long.test.ts': 50,
+  'e2e/pool-crashes.long.test.ts': {
+    'server1 during the first probe': 90,
+    'server2 during the first probe': 70,
+    'server1 during the detach': 140,
+    'server3 during the detach': 110,
+    'server1 during create': 90,
+    'server2 during create': 70,
+    'server1 of 1': 50,
+    'server1 of 2': 110,
+    rest: 90,
+  },
+  'e2e/pool-faults.long.test.ts': {
+    'of 3 servers': 80,
+    'of 5 servers': 110,
+    'server quorum|reports no success': 90,
+    'replaces (an etcd|server)': 130,
+    'a recovery': 100,
+    rest: 50,
+  },
+  'e2e/power.long.test.ts': 60,
+  'e2e/prometheus.long.test.ts': '.ci/run does not install Prometheus',
+  'e2e/provisioning.long.test.ts': IN_EVERY_RUN,
+  'e2e/rebalance.long.test.ts': {
+    'shrinks a (distributed|replicated)': 140,
+    'shrinks a (dispersed|striped)': 150,
+    'killed during migrations': 120,
+    'only current replica': 100,
+    rest: 80,
+  },
+  'e2e/replace-brick.long.test.ts': {
+    'distributed.*: moves a brick': 140,
+    "moves '?(replicated|dispersed|striped).*: moves a brick": 110,
+    'survives the death': 90,
+    rest: 50,
+  },
+  'e2e/shapes.long.test.ts': 25,
+  'e2e/striped.long.test.ts': 100,
+  'e2e/system-packages.long.test.ts': 'it bootstraps Debian, with tools that .ci/run does not install',
+  'e2e/upgrade.long.test.ts': 'its one test builds the previous release from git history, in about 300 s',
+  'interop/ansible.long.test.ts': '.ci/run does not install Ansible',
+  'interop/command-lines.long.test.ts': 60,
+  'interop/disperse.long.test.ts': { 'is shared': 60, rest: 100 },
+  'interop/pool.long.test.ts': { 'taken over': 130, rest: 70 },
+  'interop/rebalance.long.test.ts': 70,
+}
