@@ -11,6 +11,8 @@ export const problemCode = z.enum([
   'SERVER_DOWN',
   'POOL_QUORUM_LOST',
   'POOL_NEEDS_ATTENTION',
+  'POOL_FORKED',
+  'POOL_STORE_FULL',
   'SELF_HEAL_DOWN',
   'BRICK_DOWN',
   'BRICK_UNREACHABLE',

@@ -15,6 +15,7 @@ export const probeResult = z.object({
   outcome: z.enum(['joined', 'known', 'localhost']),
   uuid: z.string(),
   message: z.string(),
+  warnings: z.array(z.string()).optional(),
 })
 export type ProbeResult = z.infer<typeof probeResult>
 

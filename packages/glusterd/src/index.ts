@@ -12,3 +12,5 @@ export * from './system/settings-file.ts'
 export * from './system/settings.ts'
 
 export { VERSION } from './system/version.ts'
+
+export { findEtcd } from './pool/etcd/program.ts'

@@ -22,7 +22,13 @@ export class MemoryEtcd {
   /** This many of the next transactions are applied, and then fail as if their reply were lost. */
   repliesToLose = 0
   /** Values in base64, by decoded key. */
-  readonly #values = new Map<string, string>()
+  #values = new Map<string, string>()
+
+  /** Returns the function that restores the present contents. */
+  backup(): () => void {
+    const saved = new Map(this.#values)
+    return () => void (this.#values = saved)
+  }
 
   /** Throws an Error where etcd would not reply. */
   call(path: string, body: unknown): unknown {

@@ -11,7 +11,7 @@ import { ManagementError } from '@ashlar/contract'
 import { PeerState, withPeer } from '../model/definition/definition.ts'
 import type { PoolContext } from './context.ts'
 import type { CopySync } from './copy-sync.ts'
-import { findEtcd } from './etcd/process.ts'
+import { findEtcd } from './etcd/program.ts'
 import { FORMAT_ANNOUNCEMENT } from './format.ts'
 import { HELLO, JOIN } from './procedures.ts'
 import {
@@ -31,7 +31,9 @@ export class Admission {
   probing = false
   readonly #pool: PoolContext
   readonly #sync: CopySync
-  #reservation: { readonly fingerprint: string; readonly until: number } | undefined
+  #reservation:
+    | { readonly fingerprint: string; readonly uuid: string; readonly until: number }
+    | undefined
 
   constructor(pool: PoolContext, sync: CopySync) {
     this.#pool = pool
@@ -64,11 +66,17 @@ export class Admission {
     return definition.peers.get(serverId)?.state === PeerState.JOINING
   }
 
-  /** A joining server is still free for the pool whose probe was interrupted. */
-  #isFree(caller: Caller): boolean {
-    const { peers, volumes, operations } = this.#pool.state.definition
+  /**
+   * A joining server is still free for the pool whose probe was interrupted. A reinstalled one, which
+   * was given GlusterFS's peer files and nothing else, is free for those peers.
+   */
+  #isFree(caller: Caller, callerId: string): boolean {
+    const { definition, frozen } = this.#pool.state
+    const { peers, volumes, operations } = definition
     if (this.#joining) return caller.uuid !== undefined
-    return peers.size + volumes.size + operations.size === 0
+    return (
+      volumes.size + operations.size === 0 && (peers.size === 0 || (frozen && peers.has(callerId)))
+    )
   }
 
   async #hello(request: RequestOf<typeof HELLO>, caller: Caller): Promise<ReplyOf<typeof HELLO>> {
@@ -83,19 +91,41 @@ export class Admission {
     }
     const callerName = await hosts.nameOf(caller.address)
     const proof = token === undefined ? undefined : prove(token, 'callee', exchange)
+    const etcd = await findEtcd(settings.etcdProgram)
+    if (request.renew === true) this.#renew(caller)
+    const lacksEtcd = request.needsEtcd && etcd.obstacle !== undefined
+    const verdict = this.#reserve(request, caller, lacksEtcd)
     return {
-      uuid,
-      verdict: this.#reserve(request, caller),
+      uuid: state.serverId,
+      verdict,
       callerName,
       proof,
+      etcd: etcd.version,
       ...FORMAT_ANNOUNCEMENT,
     }
   }
 
-  #reserve(request: RequestOf<typeof HELLO>, caller: Caller): ReplyOf<typeof HELLO>['verdict'] {
-    const { state, settings, env } = this.#pool
-    if (!this.#isFree(caller) || request.uuid === state.serverId) return 'occupied'
-    if (request.needsEtcd && findEtcd(settings.etcdProgram) === undefined) return 'no-etcd'
+  /** A server that probes may be probing itself under another name. */
+  #renew(caller: Caller): void {
+    const { state, identity, env } = this.#pool
+    const { peers, volumes, operations } = state.definition
+    const isReserved = this.reserved && this.#reservation?.fingerprint !== caller.fingerprint
+    if (this.probing || isReserved || peers.size + volumes.size + operations.size > 0) return
+    const previous = state.serverId
+    // The key first: after a crash the clone is still recognized by its UUID.
+    identity.discard()
+    state.renewServerId()
+    env.log.warning('this clone has taken a UUID of its own', { previous, uuid: state.serverId })
+  }
+
+  #reserve(
+    request: RequestOf<typeof HELLO>,
+    caller: Caller,
+    lacksEtcd: boolean,
+  ): ReplyOf<typeof HELLO>['verdict'] {
+    const { state, env } = this.#pool
+    if (!this.#isFree(caller, request.uuid) || request.uuid === state.serverId) return 'occupied'
+    if (lacksEtcd) return 'no-etcd'
     const now = env.clock.monotonic()
     const held = this.#reservation
     if (held !== undefined && held.until > now && held.fingerprint !== caller.fingerprint) {
@@ -103,13 +133,18 @@ export class Admission {
     }
     // Of two servers that probe each other at the same time, the lower UUID goes on.
     if (this.probing && state.serverId < request.uuid) return 'busy'
-    this.#reservation = { fingerprint: caller.fingerprint, until: now + RESERVATION_MS }
+    this.#reservation = {
+      fingerprint: caller.fingerprint,
+      uuid: request.uuid,
+      until: now + RESERVATION_MS,
+    }
     return 'accepted'
   }
 
   async #join(caller: Caller): Promise<ReplyOf<typeof JOIN>> {
     const { state, identity, links } = this.#pool
-    if (this.#reservation?.fingerprint !== caller.fingerprint) {
+    const reservation = this.#reservation
+    if (reservation?.fingerprint !== caller.fingerprint) {
       throw new ManagementError('PEER_REFUSED', 'this server is not reserved for the caller')
     }
     try {
@@ -117,7 +152,7 @@ export class Admission {
       const { fingerprint } = await identity.credentials()
       const listed = copy.definition.peers.get(state.serverId)?.fingerprint === fingerprint
       if (copy.epoch.id === state.epoch?.id) state.accept(copy.definition)
-      else if (listed && this.#isFree(caller)) state.commit(copy)
+      else if (listed && this.#isFree(caller, reservation.uuid)) state.commit(copy)
       else throw new ManagementError('PEER_REFUSED', 'this server is no longer free to join')
       await this.confirm()
     } finally {

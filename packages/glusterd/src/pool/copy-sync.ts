@@ -7,6 +7,7 @@
 import { Mutex } from '@ashlar/core'
 import { type Definition, emptyDefinition, PeerState } from '../model/definition/definition.ts'
 import { type Epoch, hasDiverged, isAhead, type Position } from '../model/definition/epoch.ts'
+import { commitAt, isFork } from '../model/definition/lineage.ts'
 import { deserialize, serialize } from '../store/records.ts'
 import type { PoolContext } from './context.ts'
 import { FORMAT_ANNOUNCEMENT } from './format.ts'
@@ -29,10 +30,15 @@ export class CopySync {
 
   readonly handlers: readonly Handler[] = [
     handle(PING, (_request, { uuid, fingerprint, address }): ReplyOf<typeof PING> => {
-      const { state, links } = this.#pool
+      const { state, links, etcd } = this.#pool
       if (uuid !== undefined) {
         links.get(uuid)?.heardFrom(address)
-        return { standing: 'member', position: state.position, ...FORMAT_ANNOUNCEMENT }
+        return {
+          standing: 'member',
+          position: state.position,
+          etcd: etcd.version,
+          ...FORMAT_ANNOUNCEMENT,
+        }
       }
       return state.definition.detached.includes(fingerprint)
         ? { standing: 'detached', position: state.position }
@@ -63,7 +69,11 @@ export class CopySync {
     } else if (self.state === PeerState.JOINING) {
       if (links.all().every(each => each.standing === 'unknown')) this.leave('the probe was undone')
     }
-    if (standing === 'member' && position !== undefined) await this.reach(position, link)
+    if (standing !== 'member' || position === undefined) return
+    if (isAhead(position, state.position)) return this.reach(position, link)
+    const own = commitAt(state.definition.lineage, position.generation)
+    const comparable = position.epochId === state.position.epochId && own !== undefined
+    link.forked = comparable && (position.commit ?? own) !== own
   }
 
   /** Fetches the peer's copy unless the local one has reached `position`. */
@@ -74,7 +84,8 @@ export class CopySync {
     return this.#mutex.run(async () => {
       if (!behind()) return
       const { epoch, definition } = await link.call(FETCH, {}, FETCH_MS_MAX)
-      if (state.epoch !== undefined) this.follow(epoch, deserialize(definition, state.definition))
+      if (state.epoch === undefined) return
+      link.forked = !this.follow(epoch, deserialize(definition, state.definition))
     })
   }
 
@@ -84,15 +95,15 @@ export class CopySync {
     return { epoch: reply.epoch, definition: deserialize(reply.definition) }
   }
 
-  /** Installs a copy if it is of a later generation or a later epoch. */
-  follow(epoch: Epoch, definition: Definition): void {
+  /** Installs a copy if it is of a later generation or a later epoch. False for a fork within the epoch. */
+  follow(epoch: Epoch, definition: Definition): boolean {
     const { state, env } = this.#pool
     if (epoch.id === state.epoch?.id) return state.accept(definition)
-    if (epoch.number <= state.position.epoch) return
+    if (epoch.number <= state.position.epoch) return true
     const diverged =
       state.epoch === undefined
         ? state.volumes().some(v => v.version > (definition.volumes.get(v.name)?.version ?? 0))
-        : hasDiverged(state.position, epoch)
+        : hasDiverged(state.position, epoch) || isFork(state.definition.lineage, definition.lineage)
     if (diverged) {
       const file = state.copyFile.keepDiverged({ definition: state.definition, epoch: state.epoch })
       env.log.error('the pool was recovered without changes that this server had', { file })
@@ -100,6 +111,7 @@ export class CopySync {
     }
     state.commit({ definition, epoch })
     env.log.info('following a new epoch', { number: epoch.number, id: epoch.id })
+    return true
   }
 
   /** Becomes a single server without volumes. The files on its bricks stay. */

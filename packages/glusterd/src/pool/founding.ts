@@ -8,10 +8,11 @@ import { ManagementError } from '@ashlar/contract'
 import { assert, delay } from '@ashlar/core'
 import type { Definition } from '../model/definition/definition.ts'
 import type { Epoch } from '../model/definition/epoch.ts'
+import { lineageId, withCommit } from '../model/definition/lineage.ts'
 import type { PoolContext } from './context.ts'
 import { EtcdError } from './etcd/client.ts'
 import { connectEtcd } from './etcd/connection.ts'
-import { ETCD_MISSING, findEtcd } from './etcd/process.ts'
+import { findEtcd } from './etcd/program.ts'
 import { createAuthority } from './transport/certificates.ts'
 
 const MANAGED_START_MS_MAX = 30_000
@@ -28,11 +29,11 @@ export function externalEndpoints({ settings, state }: PoolContext): readonly st
   return state.epoch?.etcd.kind === 'external' ? state.epoch.etcd.endpoints : []
 }
 
-/** Throws ManagementError if the pool would need the etcd program and it is not installed. */
-export function requireEtcd(pool: PoolContext): void {
-  if (externalEndpoints(pool).length > 0 || findEtcd(pool.settings.etcdProgram) !== undefined)
-    return
-  throw new ManagementError('ETCD_UNAVAILABLE', ETCD_MISSING)
+/** Rejects with ManagementError if the pool would need the etcd program, and it is missing or too old. */
+export async function requireEtcd(pool: PoolContext): Promise<void> {
+  if (externalEndpoints(pool).length > 0) return
+  const { obstacle } = await findEtcd(pool.settings.etcdProgram)
+  if (obstacle !== undefined) throw new ManagementError('ETCD_UNAVAILABLE', obstacle)
 }
 
 /** Makes `seed`, which must list this server, the first definition of the next epoch. */
@@ -40,10 +41,12 @@ export async function foundEpoch(pool: PoolContext, seed: Definition): Promise<v
   const { env, settings, state } = pool
   const self = seed.peers.get(state.serverId)
   assert(self !== undefined, 'the founder is a peer of its own epoch')
-  requireEtcd(pool)
+  await requireEtcd(pool)
   const before = state.position
   const epoch = await nextEpoch(pool)
-  const definition = { ...seed, generation: before.generation + 1 }
+  const generation = before.generation + 1
+  const lineage = withCommit(seed.lineage, generation, lineageId(env.random))
+  const definition = { ...seed, generation, lineage }
   const { client, ledger } = await connectEtcd(epoch, {
     clock: env.clock,
     settings,
@@ -62,8 +65,8 @@ export async function foundEpoch(pool: PoolContext, seed: Definition): Promise<v
       checkAlive()
       await delay(env.clock, RETRY_MS)
     }
-    const { epochId, generation } = state.position
-    if (epochId !== before.epochId || generation !== before.generation) {
+    const now = state.position
+    if (now.epochId !== before.epochId || now.generation !== before.generation) {
       throw new Error('the definition has changed meanwhile; try again')
     }
     state.commit({ definition, epoch })

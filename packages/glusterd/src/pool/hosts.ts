@@ -6,7 +6,7 @@ import { lookup, lookupService } from 'node:dns/promises'
 import { isIP } from 'node:net'
 import { hostname } from 'node:os'
 import type { Clock } from '@ashlar/core'
-import type { Peer } from '../model/definition/definition.ts'
+import { type Peer, peerName } from '../model/definition/definition.ts'
 import type { LocalState } from '../store/local-state.ts'
 import { isHostName, isLocalAddress, plainAddress, sameHost } from '../system/addresses.ts'
 import { withTimeLimit } from '../system/time-limit.ts'
@@ -53,6 +53,13 @@ export class Hosts {
 
   async addressesOf(peer: Peer): Promise<string[]> {
     return (await Promise.all(peer.hostnames.map(name => this.resolve(name)))).flat()
+  }
+
+  /** The server's names that resolve; its first name if none does. */
+  async resolvingNames(peer: Peer): Promise<string[]> {
+    const addresses = await Promise.all(peer.hostnames.map(name => this.resolve(name)))
+    const names = peer.hostnames.filter((_, n) => addresses[n]?.length !== 0)
+    return names.length > 0 ? names : [peerName(peer)]
   }
 
   /** Empty for a name that does not resolve in time. */

@@ -5,11 +5,9 @@
  * derived from stored state and is fenced by etcd, so two keepers at a time do no harm.
  */
 
-import { poolPorts } from '../system/settings.ts'
 import {
   type Operation,
   type Peer,
-  peerName,
   PeerState,
   withoutOperation,
   withoutPeer,
@@ -23,7 +21,6 @@ import type { EtcdCluster, Member } from './etcd/cluster.ts'
 import { nextVoterStep, type VoterStep } from './etcd/voters.ts'
 import { JOIN_MS_MAX } from './probe.ts'
 import type { Takeover } from './takeover.ts'
-import { httpsUrl } from './transport/https-json.ts'
 
 const INTERVAL_MS = 2_000
 /** While voters change: etcd refuses a step for up to 5 s after the previous one. */
@@ -78,13 +75,24 @@ export class Keeper {
     }
   }
 
+  /** True if no vote is left to be moved. Rejects with EtcdError. */
+  async votersSettled(): Promise<boolean> {
+    const { state, store } = this.#pool
+    if (state.epoch === undefined) return true
+    const { cluster } = await store.connection(state.epoch)
+    const members = await cluster?.members(state.definition.peers.values())
+    return members === undefined || this.#nextStep(members) === undefined
+  }
+
   async #run(): Promise<void> {
-    const { state, store, etcd } = this.#pool
+    const { state, store, etcd, links } = this.#pool
     state.flush()
     if (this.#isRemoved()) this.#deps.sync.leave('the pool no longer lists it')
     await this.#dissolveIfAlone()
     await etcd.keepRunning()
     if (state.frozen) return this.#deps.takeover.step()
+    // A server that was restored from a backup must catch up before it commits anything.
+    await links.settled()
     await store.poll()
     await this.#deps.admission.confirm()
     await this.undoAbandoned(this.#isKeeper())
@@ -98,9 +106,24 @@ export class Keeper {
     const step = cluster === undefined ? undefined : this.#nextStep(members)
     // A detach is complete only when the remaining voters no longer need that server or each other.
     if (step === undefined || step.kind === 'add') await this.#completeDetaches(members)
-    if (cluster === undefined || step === undefined) return
+    if (cluster === undefined) return
+    if (step === undefined) return this.#followNames(members, cluster)
     this.#periodic.wake(STEP_RETRY_MS)
     await this.#take(step, cluster)
+  }
+
+  /** Registers each voter under all its names, so that the cluster survives the loss of one. */
+  async #followNames(members: readonly Member[], cluster: EtcdCluster): Promise<void> {
+    const { state, etcd, links, hosts } = this.#pool
+    for (const member of members) {
+      const peer = state.definition.peers.get(member.server ?? '')
+      if (peer === undefined || peer.hostnames.length === 1 || !links.isConnected(peer.uuid))
+        continue
+      // While the resolver fails, the present URLs are the best that is known.
+      if ((await hosts.addressesOf(peer)).length === 0) continue
+      const urls = await etcd.peerUrlsOf(peer)
+      if (urls.join() !== member.peerUrls.join()) await cluster.setPeerUrls(member, urls)
+    }
   }
 
   #isRemoved(): boolean {
@@ -125,7 +148,10 @@ export class Keeper {
     if (epoch === undefined || this.#deps.admission.probing) return
     if (others.some(peer => peer.state !== PeerState.LEAVING)) return
     const alone = withoutPeer(others.reduce(withPeerDetached, definition), state.serverId)
-    state.commit({ definition: { ...alone, generation: alone.generation + 1 }, epoch: undefined })
+    state.commit({
+      definition: { ...alone, generation: alone.generation + 1, lineage: undefined },
+      epoch: undefined,
+    })
     env.log.info('this is the last server of the pool; it no longer uses etcd')
     if (epoch.etcd.kind === 'external') await (await store.connection(epoch)).ledger.erase()
     store.close()
@@ -169,12 +195,12 @@ export class Keeper {
   }
 
   async #take(step: VoterStep, cluster: EtcdCluster): Promise<void> {
-    const { state, settings, env } = this.#pool
+    const { state, etcd, env } = this.#pool
     try {
       if (step.kind === 'add') {
         const peer = state.definition.peers.get(step.server)
         if (peer === undefined) return
-        await cluster.addLearner(httpsUrl(peerName(peer), poolPorts(settings).etcdPeer))
+        await cluster.addLearner(await etcd.peerUrlsOf(peer))
       } else if (step.kind === 'move-leadership') {
         await cluster.moveLeadership(step.leader, step.target)
       } else await cluster[step.kind](step.member)

@@ -38,6 +38,10 @@ export class PeerLink {
   position: Position | undefined
   /** The newest format of the pool's state that it reads, according to its last reply. */
   format = 1
+  /** Its copy and the local one are forks of each other. */
+  forked = false
+  /** The version of its etcd program. */
+  etcdVersion: string | undefined
   /** The addresses of its names, and those from which it has called with its key. */
   addresses: ReadonlySet<string> = new Set()
   /** Settles with the first heartbeat, and with each one that `check` has requested. */
@@ -169,10 +173,12 @@ export class PeerLink {
       const reply = await this.call(PING, {}, this.connected ? PING_MS_MAX : PROMPT_MS_MAX)
       this.standing = reply.standing
       this.position = reply.position
+      this.etcdVersion = reply.etcd
       this.format = announcedFormat(reply)
     } catch (error) {
       this.standing = undefined
       this.position = undefined
+      this.forked = false
       throw error
     }
     if (this.standing !== 'member') throw new Error('it does not know this server as a member')

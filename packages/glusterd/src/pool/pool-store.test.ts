@@ -14,6 +14,7 @@ import {
   PeerState,
   withFormat,
   withOperation,
+  withVolume,
   withPeer,
 } from '../model/definition/definition.ts'
 import type { Epoch } from '../model/definition/epoch.ts'
@@ -78,7 +79,13 @@ async function simulatedPool() {
     state.commit({ definition, epoch: EPOCH })
     const all = () => views.filter(view => view !== views[n])
     const get = (uuid: string) => all().find(({ peer }) => peer.uuid === uuid)
-    const links = { all, members: all, get, check: async () => undefined } as never
+    const links = {
+      all,
+      members: all,
+      get,
+      check: async () => undefined,
+      settled: async () => undefined,
+    } as never
     const connect = async () => ({ client, ledger, cluster: undefined })
     const store = new PoolStore({ env, settings: {} as never, state, links, connect })
     const pool = { env, state, store, links, etcd: { keepRunning: async () => undefined } }
@@ -107,6 +114,26 @@ const count = (definition: Definition) => ({
   ...definition,
   optionsVersion: definition.optionsVersion + 1,
 })
+
+function volumeOn(env: Env, peer: string) {
+  const place = {
+    hostname: 'server1',
+    path: '/b',
+    realPath: '/b',
+    peer,
+    mountDirectory: '',
+    fsid: '0',
+  }
+  const brick: Brick = {
+    ...place,
+    id: 'v-client-0',
+    port: 0,
+    rdmaPort: 0,
+    decommissioned: false,
+    extra: [],
+  }
+  return newVolume({ name: 'v', bricks: [] }, [brick], env)
+}
 
 describe('commits', () => {
   test('concurrent changes of all servers take effect once each', async () => {
@@ -137,6 +164,19 @@ describe('commits', () => {
     expect(await finish(one.store.refresh())).toMatchObject({ generation: 0 })
   })
 
+  test('a volume above the size limit cannot grow, but can shrink', async () => {
+    const { env, one, finish } = await simulatedPool()
+    const volume = volumeOn(env, one.id)
+    const noted = (bytes: number) => (definition: Definition) =>
+      withVolume(definition, { ...volume, options: new Map([['user.note', 'x'.repeat(bytes)]]) })
+    await expect(finish(one.store.update(noted(1_100_000)))).rejects.toThrow(
+      /volume v would have \d+ bytes; the limit is 1048576/,
+    )
+    one.state.commit({ definition: noted(1_200_000)(emptyDefinition(100_000)), epoch: undefined })
+    await expect(finish(one.store.update(noted(1_300_000)))).rejects.toThrow('the limit is')
+    await finish(one.store.update(noted(1_100_000)))
+  })
+
   test('a new format is refused, by name, until every server reads it', async () => {
     const { one, two, three, finish } = await simulatedPool()
     const raise = () => finish(one.store.update(each => withFormat(each, Format.JOBS)))
@@ -152,22 +192,36 @@ describe('commits', () => {
   })
 })
 
+describe('a restore from a backup', () => {
+  test('of etcd: the changes that it has lost are written back', async () => {
+    const { etcd, one, two, finish } = await simulatedPool()
+    await finish(one.store.update(count))
+    const restore = etcd.backup()
+    for (const { store } of [one, two]) await finish(store.update(count))
+    restore()
+    expect(await finish(two.store.update(count))).toMatchObject({ optionsVersion: 4 })
+    expect(await finish(one.store.refresh())).toMatchObject({ optionsVersion: 4 })
+  })
+
+  test.each([1, 2, 3])(
+    'that is followed by %i changes is a fork of the two lost ones',
+    async changes => {
+      const { etcd, one, two, finish } = await simulatedPool()
+      await finish(one.store.update(count))
+      const restore = etcd.backup()
+      for (const _ of [1, 2]) await finish(two.store.update(count))
+      const kept = two.state.definition
+      restore()
+      for (let n = 0; n < changes; n++) await finish(one.store.update(count))
+      await expect(finish(two.store.update(count))).rejects.toThrow('have different definitions')
+      expect(two.state.definition).toBe(kept)
+    },
+  )
+})
+
 describe('the keeper', () => {
   function operationOf(env: Env, owner: string) {
-    const brick = {
-      hostname: 'server1',
-      path: '/b',
-      realPath: '/b',
-      peer: owner,
-      id: 'v-client-0',
-      mountDirectory: '',
-      extra: [],
-    }
-    const pending = newVolume(
-      { name: 'v', bricks: [] },
-      [{ ...brick, port: 0, rdmaPort: 0, fsid: '0', decommissioned: false } as Brick],
-      env,
-    )
+    const pending = volumeOn(env, owner)
     return (definition: Definition) =>
       withOperation(definition, { id: 'op', owner, phase: 'claiming', pending, pauseHeal: false })
   }

@@ -7,10 +7,12 @@ import { ManagementError } from '@ashlar/contract'
 import { delay, type Env, Mutex } from '@ashlar/core'
 import { type Definition, peerName } from '../model/definition/definition.ts'
 import { type Epoch, isConflict } from '../model/definition/epoch.ts'
+import { isFork, lineageId, withCommit } from '../model/definition/lineage.ts'
 import type { LocalState } from '../store/local-state.ts'
+import { volumeBytes } from '../store/records.ts'
 import { StoreError } from '../system/files.ts'
 import type { Settings } from '../system/settings.ts'
-import { EtcdError } from './etcd/client.ts'
+import { EtcdError, EtcdRefusal } from './etcd/client.ts'
 import { connectEtcd, type EtcdConnection } from './etcd/connection.ts'
 import { formatRefusal } from './format.ts'
 import type { PeerLinks } from './peer-links.ts'
@@ -20,6 +22,10 @@ const QUORUM_WAIT_MS_MAX = 5_000
 const RETRY_MS = 100
 /** Attempts of one change while changes from other servers keep coming first. */
 const ATTEMPTS_MAX = 50
+/** etcd accepts 1.5 MiB in a request. A single server has the same limit, so that it can found a pool. */
+const VOLUME_BYTES_MAX = 1024 * 1024
+/** The counters in a record gain digits, also in a start or a stop. */
+const RECORD_SLACK_BYTES = 2
 
 /** Computes the next definition; undefined for no change. It may run several times. */
 export type Plan = (definition: Definition) => Definition | undefined
@@ -39,6 +45,8 @@ export class PoolStore {
   readonly #deps: PoolStoreDeps
   /** The ledger's commit marker is per server, so this server commits one change at a time. */
   readonly #commits = new Mutex()
+  /** The epoch in which etcd was found to hold a fork of the local copy. */
+  #forkedEpoch: string | undefined
   #etcd: { readonly epochId: string; readonly connection: Promise<EtcdConnection> } | undefined
 
   constructor(deps: PoolStoreDeps) {
@@ -50,17 +58,68 @@ export class PoolStore {
     this.#refuseUnordered()
     const { state } = this.#deps
     if (state.epoch === undefined) return state.definition
-    await this.#withQuorum('', () => this.poll())
+    const { epoch } = state
+    await this.#withQuorum('', async () => {
+      await this.poll()
+      // `poll` takes an equal generation for an equal definition.
+      const committed = await (await this.connection(epoch)).ledger.lineage()
+      if (state.epoch?.id === epoch.id && isFork(committed, state.definition.lineage))
+        this.#forkedEpoch = epoch.id
+    })
+    this.#refuseUnordered()
     return state.definition
   }
 
   /** One attempt to bring the local copy up to date. Rejects with EtcdError. */
   async poll(): Promise<void> {
-    const { state } = this.#deps
+    const { state, env } = this.#deps
     const { epoch, definition } = state
     if (epoch === undefined) return
-    const latest = await (await this.connection(epoch)).ledger.read(definition)
-    if (state.epoch?.id === epoch.id) state.accept(latest)
+    const { ledger } = await this.connection(epoch)
+    const latest = await ledger.read(definition)
+    if (state.epoch?.id !== epoch.id) return
+    if (!state.accept(latest)) this.#forkedEpoch = epoch.id
+    else if (latest.generation < definition.generation) {
+      // etcd was restored from a backup. The local copy holds only commits, so it can be written back.
+      const restored = await ledger
+        .commit(latest, definition, { id: commitId(env), serverId: 'restored' })
+        .catch((error: Error) => {
+          throw new EtcdError(
+            `etcd has lost changes, which cannot be written back: ${error.message}`,
+          )
+        })
+      if (!restored) throw new EtcdError('etcd has lost changes')
+      env.log.warning('wrote back changes that etcd had lost', {
+        from: latest.generation,
+        to: definition.generation,
+      })
+    }
+  }
+
+  /** Why this server's copy and another one cannot both be right, with the remedy. */
+  get divergence(): string | undefined {
+    const { state, links } = this.#deps
+    const keep = 'on the server whose volume definitions are to be kept'
+    const rival = links
+      .all()
+      .find(({ position }) => position && isConflict(position, state.position))
+    if (rival !== undefined) {
+      return `This server and ${peerName(rival.peer)} were recovered separately. Run 'gluster pool recover' once more, ${keep}`
+    }
+    const forked = links.all().find(link => link.forked)
+    if (forked === undefined && this.#forkedEpoch !== (state.epoch?.id ?? '')) return undefined
+    return (
+      `This server and ${forked === undefined ? 'etcd' : peerName(forked.peer)} have different definitions: ` +
+      `a server that was restored from a backup has taken a change. Compare 'gluster volume info', and run 'gluster pool recover' ${keep}`
+    )
+  }
+
+  /** The cause and the remedy if etcd is at its quota; else undefined. Rejects with EtcdError. */
+  async lackOfSpace(): Promise<string | undefined> {
+    const { epoch } = this.#deps.state
+    if (epoch === undefined || !(await (await this.connection(epoch)).client.isFull()))
+      return undefined
+    return noSpace(epoch)
   }
 
   /** Commits what `plan` makes of the latest definition, and returns the result. */
@@ -73,7 +132,10 @@ export class PoolStore {
         const planned = plan(base)
         if (planned === undefined) return base
         if (planned.format > base.format) await this.#requireFormat(planned.format)
-        const next = { ...planned, generation: base.generation + 1 }
+        refuseOversized(base, planned)
+        const generation = base.generation + 1
+        const lineage = epoch && withCommit(base.lineage, generation, lineageId(env.random))
+        const next = { ...planned, generation, lineage }
         if (epoch === undefined) this.#commitLocally(next)
         else if (!(await this.#commitToEtcd(epoch, base, next))) {
           await delay(env.clock, env.random.integer(RETRY_MS))
@@ -134,7 +196,7 @@ export class PoolStore {
   async #commitToEtcd(epoch: Epoch, base: Definition, next: Definition): Promise<boolean> {
     const { state, env } = this.#deps
     const { ledger } = await this.connection(epoch)
-    const commit = { id: env.random.bytes(16).toString('hex'), serverId: state.serverId }
+    const commit = { id: commitId(env), serverId: state.serverId }
     const caveat = ' Quorum was lost during the commit, so the change may still take effect.'
     if (!(await this.#withQuorum(caveat, () => ledger.commit(base, next, commit)))) return false
     if (state.epoch?.id !== epoch.id) return false
@@ -149,6 +211,15 @@ export class PoolStore {
       try {
         return await request()
       } catch (error) {
+        const { epoch } = this.#deps.state
+        if (error instanceof EtcdRefusal && epoch !== undefined) {
+          throw error.limit === 'space'
+            ? new ManagementError('STATE_NOT_SAVED', `${noSpace(epoch)}.`)
+            : new ManagementError(
+                'LIMIT_EXCEEDED',
+                `The change is too large for etcd (${error.message}).`,
+              )
+        }
         if (!(error instanceof EtcdError)) throw error
         if (clock.monotonic() >= deadline) {
           log.warning('etcd has no quorum', { reason: error.message })
@@ -174,8 +245,7 @@ export class PoolStore {
 
   /** Changes that no single etcd orders would make the servers' copies diverge. */
   #refuseUnordered(): void {
-    const { state, links } = this.#deps
-    if (state.frozen) {
+    if (this.#deps.state.frozen) {
       throw new ManagementError(
         'QUORUM_LOST',
         'This GlusterFS pool is being taken over. No change is possible until every server runs ' +
@@ -183,14 +253,34 @@ export class PoolStore {
           "'gluster pool recover'.",
       )
     }
-    const rival = links
-      .all()
-      .find(({ position }) => position && isConflict(position, state.position))
-    if (rival === undefined) return
+    const { divergence } = this
+    if (divergence !== undefined) throw new ManagementError('QUORUM_LOST', `${divergence}.`)
+  }
+}
+
+function commitId({ random }: Env): string {
+  return random.bytes(16).toString('hex')
+}
+
+function noSpace({ etcd }: Epoch): string {
+  const remedy =
+    etcd.kind === 'managed'
+      ? "Run 'gluster pool recover', which starts a new one"
+      : "Run etcdctl's 'compact', 'defrag' and 'alarm disarm', and enable its auto-compaction"
+  return `etcd is out of space, so nothing can be changed. ${remedy}`
+}
+
+/** A record that an earlier release has stored above the limit can still shrink. */
+function refuseOversized(base: Definition, next: Definition): void {
+  const pending = [...next.operations.values()].map(operation => operation.pending)
+  for (const volume of [...next.volumes.values(), ...pending]) {
+    const bytes = volumeBytes(volume)
+    if (bytes <= VOLUME_BYTES_MAX) continue
+    const old = [...base.volumes.values()].find(({ id }) => id === volume.id)
+    if (old !== undefined && bytes <= volumeBytes(old) + RECORD_SLACK_BYTES) continue
     throw new ManagementError(
-      'QUORUM_LOST',
-      `This server and ${peerName(rival.peer)} were recovered separately. Run 'gluster pool ` +
-        "recover' once more, on the server whose volume definitions are to be kept.",
+      'LIMIT_EXCEEDED',
+      `The definition of volume ${volume.name} would have ${bytes} bytes; the limit is ${VOLUME_BYTES_MAX}. Reset or shorten its options.`,
     )
   }
 }

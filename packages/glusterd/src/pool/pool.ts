@@ -5,7 +5,7 @@
 
 import { hostname } from 'node:os'
 import { ManagementError, type ProbeResult } from '@ashlar/contract'
-import type { Env } from '@ashlar/core'
+import { delay, type Env } from '@ashlar/core'
 import { type Peer, peerName } from '../model/definition/definition.ts'
 import type { LocalState } from '../store/local-state.ts'
 import { poolPorts, type Settings } from '../system/settings.ts'
@@ -25,6 +25,8 @@ import { PoolClient, UnreachableError } from './transport/client.ts'
 import { ServerIdentity } from './transport/identity.ts'
 import type { Handler, Procedure, ReplyOf, RequestOf } from './transport/procedure.ts'
 import { PoolServer } from './transport/server.ts'
+
+const VOTES_POLL_MS = 200
 
 export class Pool implements PoolContext {
   readonly env: Env
@@ -53,7 +55,7 @@ export class Pool implements PoolContext {
     this.settings = settings
     this.state = state
     this.hosts = new Hosts({ clock, state, ownNames: settings.hostnames, bindAddress })
-    this.identity = new ServerIdentity(state.copyFile.directory, state.serverId, clock)
+    this.identity = new ServerIdentity(state.copyFile.directory, state, clock)
     this.client = new PoolClient({
       clock,
       identity: this.identity,
@@ -68,7 +70,7 @@ export class Pool implements PoolContext {
       observed: (link, changed) => this.#observed(link, changed),
     })
     this.store = new PoolStore({ env, settings, state, links: this.links })
-    this.etcd = new EtcdSupervisor({ env, settings, state })
+    this.etcd = new EtcdSupervisor({ env, settings, state, hosts: this.hosts })
     this.sync = new CopySync(this)
     this.#admission = new Admission(this, this.sync)
     this.takeover = new Takeover(this, this.sync)
@@ -121,6 +123,17 @@ export class Pool implements PoolContext {
       // After a failed first probe the server goes back to its files.
       this.keeper.wake()
     }
+  }
+
+  /** Resolves when the voters are as they should be; after `waitMs` with false. */
+  async awaitVotes(waitMs: number): Promise<boolean> {
+    const { clock } = this.env
+    const deadline = clock.monotonic() + waitMs
+    while (!(await this.keeper.votersSettled().catch(() => false))) {
+      if (clock.monotonic() > deadline) return false
+      await delay(clock, VOTES_POLL_MS)
+    }
+    return true
   }
 
   recover(force: boolean): Promise<void> {

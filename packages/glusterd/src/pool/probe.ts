@@ -5,12 +5,20 @@
 
 import { ManagementError, type ProbeResult } from '@ashlar/contract'
 import { delay } from '@ashlar/core'
-import { type Peer, PeerState, withoutPeer, withPeer } from '../model/definition/definition.ts'
+import {
+  type Peer,
+  peerName,
+  PeerState,
+  withoutPeer,
+  withPeer,
+  withPeerDetached,
+} from '../model/definition/definition.ts'
 import { isHostName, sameHost } from '../system/addresses.ts'
 import { poolPorts } from '../system/settings.ts'
 import type { Admission } from './admission.ts'
 import type { PoolContext } from './context.ts'
-import { ETCD_MISSING } from './etcd/process.ts'
+import { requireCompatibleEtcd } from './etcd-versions.ts'
+import { ETCD_MISSING } from './etcd/program.ts'
 import { announcedFormat } from './format.ts'
 import { externalEndpoints, foundEpoch, requireEtcd } from './founding.ts'
 import { HELLO, JOIN } from './procedures.ts'
@@ -77,23 +85,102 @@ async function attempt(
   }
   const peer = uuid === undefined ? undefined : state.definition.peers.get(uuid)
   if (peer !== undefined && peer.state !== PeerState.JOINING) {
+    const readmitted = await readmit(pool, peer, host)
+    if (readmitted !== undefined) return readmitted
     await addName(pool, peer, host)
     return known(peer.uuid)
   }
 
-  requireEtcd(pool)
+  await requireEtcd(pool)
   requirePeerQuorum(pool)
   await pool.store.refresh()
-  const greeting = await greet(pool, host)
+  let greeting = await greet(pool, host)
+  if (isClone(pool, greeting)) {
+    await greet(pool, host, true)
+    greeting = await greet(pool, host)
+  }
   if (admission.reserved || greeting.reply.verdict === 'busy') return undefined
   const sameKey = state.peers().find(each => each.fingerprint === greeting.target.fingerprint)
   if (sameKey !== undefined && sameKey.state !== PeerState.JOINING) {
     await addName(pool, sameKey, host)
     return known(sameKey.uuid)
   }
-  refuseUnless(pool, greeting)
+  await refuseUnless(pool, greeting)
   await admit(pool, greeting)
   return { outcome: 'joined', uuid: greeting.reply.uuid, message: 'success' }
+}
+
+/**
+ * The target has the UUID of a member, but was probed under a name that is not that member's. A member
+ * itself, reached under a new name, is not free, and ignores the request to renew its identity.
+ */
+function isClone({ state }: PoolContext, { reply }: Greeting): boolean {
+  const namesake = state.definition.peers.get(reply.uuid)
+  const taken =
+    reply.uuid === state.serverId ||
+    (namesake !== undefined && namesake.state !== PeerState.JOINING)
+  return taken && reply.verdict !== 'wrong-token'
+}
+
+/**
+ * Admits the new key of a member that was reinstalled and given its old UUID. Undefined if the member
+ * is connected or unreachable, or still has its state.
+ */
+async function readmit(
+  pool: PoolContext,
+  peer: Peer,
+  host: string,
+): Promise<ProbeResult | undefined> {
+  const { links, store, client } = pool
+  const { uuid } = peer
+  const name = peerName(peer)
+  const refuse = (message: string): never => {
+    throw new ManagementError('PEER_REFUSED', message)
+  }
+  if (peer.state !== PeerState.MEMBER || peer.fingerprint === undefined) return undefined
+  await links.get(uuid)?.check()
+  if (links.isConnected(uuid)) return undefined
+  const greeting = await greet(pool, host).catch((error: unknown) => {
+    if (error instanceof ManagementError && error.code === 'PEER_UNREACHABLE') return undefined
+    throw error
+  })
+  if (greeting === undefined) return undefined
+  const { target, reply } = greeting
+  if (target.fingerprint === peer.fingerprint && reply.verdict !== 'accepted') return undefined
+  if (reply.verdict !== 'wrong-token' && reply.uuid !== uuid) {
+    refuse(
+      `${host} has a new UUID. To take the place of ${name}, it needs 'UUID=${uuid}' in its ` +
+        'glusterd.info; stop its glusterd for the edit. Otherwise detach the old server first',
+    )
+  }
+  if (reply.verdict === 'busy')
+    throw new ManagementError('BUSY', `Another probe of ${host} is in progress`)
+  if (reply.verdict === 'occupied') {
+    refuse(
+      `${host} has a new key, but also volumes or other peers. Keep only its glusterd.info, and probe again`,
+    )
+  }
+  await refuseUnless(pool, greeting)
+  await store.update(definition => {
+    const current = definition.peers.get(uuid)
+    if (
+      current?.state !== PeerState.MEMBER ||
+      current.fingerprint !== peer.fingerprint ||
+      links.isConnected(uuid)
+    ) {
+      throw new ManagementError('BUSY', `${name} has just changed. Please try again.`)
+    }
+    if (current.fingerprint === target.fingerprint) return undefined
+    return withPeer(withPeerDetached(definition, current), {
+      ...current,
+      fingerprint: target.fingerprint,
+    })
+  })
+  await client.call(target, JOIN, {}, { timeoutMs: JOIN_MS_MAX }).catch((error: Error) => {
+    refuse(`${host} has not fetched the pool's state: ${error.message}. Probe it again`)
+  })
+  const message = `success: ${name} has rejoined with a new key, and its old key is revoked`
+  return { outcome: 'joined', uuid, message }
 }
 
 async function addName(pool: PoolContext, peer: Peer, host: string): Promise<void> {
@@ -109,7 +196,7 @@ async function addName(pool: PoolContext, peer: Peer, host: string): Promise<voi
   })
 }
 
-async function greet(pool: PoolContext, host: string): Promise<Greeting> {
+async function greet(pool: PoolContext, host: string, renew = false): Promise<Greeting> {
   const { client, identity, settings, state, env } = pool
   const token = readJoinToken(settings.joinTokenFile)
   try {
@@ -119,6 +206,7 @@ async function greet(pool: PoolContext, host: string): Promise<Greeting> {
     const request = {
       uuid: state.serverId,
       needsEtcd: externalEndpoints(pool).length === 0,
+      renew,
       proof: token === undefined ? undefined : prove(token, 'caller', exchange),
     }
     const reply = await client.call(target, HELLO, request, { timeoutMs: HELLO_MS_MAX })
@@ -135,8 +223,9 @@ async function greet(pool: PoolContext, host: string): Promise<Greeting> {
   }
 }
 
-/** Throws ManagementError unless the target can become a new member. */
-function refuseUnless({ state, settings }: PoolContext, { target, reply }: Greeting): void {
+/** Rejects with ManagementError unless the target can become a member. */
+async function refuseUnless(pool: PoolContext, { target, reply }: Greeting): Promise<void> {
+  const { state, settings } = pool
   const { host } = target
   const refuse = (message: string): never => {
     throw new ManagementError('PEER_REFUSED', message)
@@ -146,7 +235,10 @@ function refuseUnless({ state, settings }: PoolContext, { target, reply }: Greet
   }
   if (reply.uuid === state.serverId) refuse(`Peer uuid (host ${host}) is same as local uuid`)
   if (reply.verdict === 'no-etcd') {
-    throw new ManagementError('ETCD_UNAVAILABLE', `On ${host}: ${ETCD_MISSING}`)
+    throw new ManagementError(
+      'ETCD_UNAVAILABLE',
+      `On ${host}: ${reply.etcd === undefined ? '' : `etcd has version ${reply.etcd}. `}${ETCD_MISSING}`,
+    )
   }
   if (reply.verdict === 'occupied') {
     refuse(`${host} is either already part of another cluster or having volumes configured`)
@@ -157,7 +249,12 @@ function refuseUnless({ state, settings }: PoolContext, { target, reply }: Greet
   if (announcedFormat(reply) < state.definition.format) {
     refuse(`${host} runs an earlier release. Upgrade it first`)
   }
-  if (state.definition.peers.size >= PEERS_MAX) refuse(`A pool has at most ${PEERS_MAX} servers`)
+  const { peers } = state.definition
+  if (peers.size >= PEERS_MAX && !peers.has(reply.uuid))
+    refuse(`A pool has at most ${PEERS_MAX} servers`)
+  if (reply.etcd !== undefined && externalEndpoints(pool).length === 0) {
+    await requireCompatibleEtcd(pool, host, reply.etcd)
+  }
 }
 
 async function admit(pool: PoolContext, { target, reply }: Greeting): Promise<void> {

@@ -14,6 +14,8 @@ export const HELLO = procedure('hello', {
   request: z.object({
     uuid: z.string(),
     needsEtcd: z.boolean(),
+    /** The callee is a clone of a member. If it is free, it takes a new UUID and key. */
+    renew: z.boolean().optional(),
     proof: z.string().optional(),
   }),
   reply: z.object({
@@ -21,6 +23,8 @@ export const HELLO = procedure('hello', {
     verdict: z.enum(['accepted', 'busy', 'occupied', 'wrong-token', 'no-etcd']),
     /** The name or address under which the callee sees the caller. */
     callerName: z.string(),
+    /** The version of its etcd program. */
+    etcd: z.string().optional(),
     ...formatAnnouncement.shape,
     proof: z.string().optional(),
   }),
@@ -53,6 +57,7 @@ export const PING = procedure('ping', {
   reply: z.object({
     standing: z.enum(['member', 'detached', 'unknown']),
     position: positionSchema.optional(),
+    etcd: z.string().optional(),
     ...formatAnnouncement.shape,
   }),
 })

@@ -43,7 +43,7 @@ export async function recover(
 async function hasQuorum({ store }: PoolContext): Promise<boolean> {
   try {
     await store.refresh()
-    return true
+    return (await store.lackOfSpace()) === undefined
   } catch (error) {
     if (error instanceof ManagementError && error.code === 'QUORUM_LOST') return false
     throw error

@@ -4,8 +4,9 @@
 
 import type { PeerView, PoolView } from '@ashlar/contract'
 import { peerName } from '../model/definition/definition.ts'
-import { isConflict } from '../model/definition/epoch.ts'
+import { etcdVersions, versionList } from './etcd-versions.ts'
 import type { Member } from './etcd/cluster.ts'
+import { minorOf } from './etcd/program.ts'
 import type { Pool } from './pool.ts'
 import { hasServerQuorum, usesServerQuorum } from './server-quorum.ts'
 
@@ -21,7 +22,9 @@ export async function peerViews({ links }: Pool): Promise<PeerView[]> {
 
 export async function poolView(pool: Pool): Promise<PoolView> {
   const { state, links } = pool
-  const [members] = await Promise.all([etcdMembers(pool), links.settled()])
+  const [etcd] = await Promise.all([inspectEtcd(pool), links.settled()])
+  const { members, lackOfSpace } = etcd ?? {}
+  const obstacles = [pool.store.divergence, lackOfSpace].filter(each => each !== undefined)
   const { epoch, frozen, position, serverId } = state
   const roleOf = (uuid: string): PoolView['servers'][number]['role'] => {
     const member = members?.find(({ server }) => server === uuid)
@@ -39,22 +42,26 @@ export async function poolView(pool: Pool): Promise<PoolView> {
     store: frozen ? 'takeover' : epoch === undefined ? 'files' : `${epoch.etcd.kind}-etcd`,
     epoch: position.epoch,
     generation: position.generation,
-    quorum: !frozen && (epoch === undefined || members !== undefined),
+    quorum: !frozen && obstacles.length === 0 && (epoch === undefined || members !== undefined),
     servers: [...others, { ...self, generation: position.generation }].map(server => ({
       ...server,
       role: roleOf(server.uuid),
     })),
-    problems: problemsOf(pool, members),
+    problems: [...obstacles, ...problemsOf(pool, members)],
   }
 }
 
-/** Undefined without an epoch or without quorum; empty for an external etcd. */
-async function etcdMembers({ state, store }: Pool): Promise<Member[] | undefined> {
+/** Undefined without an epoch or without quorum. An external etcd has no `members`. */
+async function inspectEtcd({
+  state,
+  store,
+}: Pool): Promise<{ members: Member[]; lackOfSpace: string | undefined } | undefined> {
   if (state.epoch === undefined) return undefined
   try {
     await store.poll()
     const { cluster } = await store.connection(state.epoch)
-    return (await cluster?.members(state.definition.peers.values())) ?? []
+    const members = (await cluster?.members(state.definition.peers.values())) ?? []
+    return { members, lackOfSpace: await store.lackOfSpace() }
   } catch {
     return undefined
   }
@@ -68,7 +75,12 @@ function problemsOf(pool: Pool, members: readonly Member[] | undefined): string[
   }
   for (const { server } of members?.filter(member => member.learner) ?? []) {
     const name = pool.nameOf(server ?? 'a removed server')
-    problems.push(`${name} has no vote yet. If this lasts, see its etcd.log and check its ports`)
+    const versions = etcdVersions(pool)
+    const mixed = new Set([...versions.values()].map(minorOf)).size > 1
+    const hint = mixed
+      ? `install the same etcd on all servers (${versionList(pool, versions)})`
+      : 'see its etcd.log and check its ports'
+    problems.push(`${name} has no vote yet. If this lasts, ${hint}`)
   }
   for (const [volume, { owner }] of state.definition.operations) {
     if (links.isConnected(owner)) continue
@@ -79,10 +91,6 @@ function problemsOf(pool: Pool, members: readonly Member[] | undefined): string[
   }
   if (!hasServerQuorum(pool) && state.volumes().some(usesServerQuorum)) {
     problems.push('server quorum is not met: the bricks of the volumes that use it are stopped')
-  }
-  for (const { peer, position } of links.all()) {
-    if (position === undefined || !isConflict(position, state.position)) continue
-    problems.push(`${peerName(peer)} was recovered separately: run 'gluster pool recover' again`)
   }
   if (state.saveFailure !== undefined) problems.push(state.saveFailure)
   for (const file of state.copyFile.diverged()) {

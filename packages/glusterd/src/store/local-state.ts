@@ -5,7 +5,7 @@
  */
 
 import { EventEmitter } from 'node:events'
-import { type Env, gfidText } from '@ashlar/core'
+import { assert, type Env, gfidText } from '@ashlar/core'
 import {
   type Definition,
   emptyDefinition,
@@ -14,6 +14,7 @@ import {
 } from '../model/definition/definition.ts'
 import type { Epoch, Position } from '../model/definition/epoch.ts'
 import { Format } from '../model/definition/format.ts'
+import { commitAt, isFork } from '../model/definition/lineage.ts'
 import { pendingVolume } from '../model/definition/move.ts'
 import { volumeVolfiles } from '../model/volgen/files.ts'
 import type { Brick, Volume } from '../model/volume/volume.ts'
@@ -32,11 +33,11 @@ interface Events {
 }
 
 export class LocalState extends EventEmitter<Events> {
-  readonly serverId: string
+  #serverId: string
   readonly copyFile: CopyFile
   readonly #directory: string
   readonly #env: Env
-  readonly #layout: LayoutWriter
+  #layout: LayoutWriter
   #copy: Copy
   /** False while the copy file is behind `#copy`. */
   #saved = true
@@ -61,7 +62,7 @@ export class LocalState extends EventEmitter<Events> {
         `${directory}/${IDENTITY_FILE} has no UUID, so this server cannot identify its own bricks`,
       )
     }
-    this.serverId = uuid ?? gfidText(env.random.uuid())
+    this.#serverId = uuid ?? gfidText(env.random.uuid())
     if (uuid === undefined) writeIdentity(directory, this.serverId, opVersion)
     for (const volume of found.volumes.values()) {
       for (const brick of this.localBricks(volume)) this.#ports.set(brick.path, brick.port)
@@ -71,6 +72,10 @@ export class LocalState extends EventEmitter<Events> {
     this.#render()
     this.flush()
     this.#tolerate(() => this.#layout.writeDefaults())
+  }
+
+  get serverId(): string {
+    return this.#serverId
   }
 
   get definition(): Definition {
@@ -88,6 +93,7 @@ export class LocalState extends EventEmitter<Events> {
       epoch: epoch?.number ?? 0,
       epochId: epoch?.id ?? '',
       generation: definition.generation,
+      commit: commitAt(definition.lineage, definition.generation),
     }
   }
 
@@ -126,10 +132,26 @@ export class LocalState extends EventEmitter<Events> {
     this.#install(copy, true)
   }
 
-  /** Installs a generation that the pool has committed already, even if it cannot be saved now. */
-  accept(definition: Definition): void {
-    if (definition.generation <= this.definition.generation) return
-    this.#install({ definition, epoch: this.epoch }, false)
+  /**
+   * Installs a generation that the pool has committed already, even if it cannot be saved now.
+   * Returns false, and changes nothing, if that is a fork of the local copy.
+   */
+  accept(definition: Definition): boolean {
+    if (isFork(definition.lineage, this.definition.lineage)) return false
+    if (definition.generation > this.definition.generation) {
+      this.#install({ definition, epoch: this.epoch }, false)
+    }
+    return true
+  }
+
+  /** Gives a clone a UUID of its own. Throws StoreError. */
+  renewServerId(): void {
+    const { volumes, peers, opVersion } = this.definition
+    assert(volumes.size + peers.size === 0, 'no brick or peer refers to the UUID')
+    const uuid = gfidText(this.#env.random.uuid())
+    writeIdentity(this.#directory, uuid, opVersion)
+    this.#serverId = uuid
+    this.#layout = new LayoutWriter(this.#directory, uuid, this.definition)
   }
 
   /** Saves what is not on disk yet. A failure is logged, and the next call retries. */

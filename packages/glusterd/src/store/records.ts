@@ -4,7 +4,7 @@
  * validates both forms.
  *
  *   format        from format 3 on; earlier ones follow from the other records
- *   settings      op-version, pool options, keys of detached servers
+ *   settings      op-version, pool options, keys of detached servers, lineage
  *   peers/UUID    a server
  *   vols/NAME     a volume
  *   ops/NAME      the operation that is running on a volume
@@ -22,6 +22,7 @@ import {
 } from '../model/definition/definition.ts'
 import { Format, FORMAT_MAX } from '../model/definition/format.ts'
 import type { Job } from '../model/definition/job.ts'
+import type { Lineage } from '../model/definition/lineage.ts'
 import type { Volume } from '../model/volume/volume.ts'
 import { StoreError } from '../system/files.ts'
 import { jobRecord, movementJob, movementRecord, serializeJob } from './job-records.ts'
@@ -42,6 +43,7 @@ const settingsRecord = z.object({
   options: lines,
   optionsVersion: z.number().int(),
   detached: z.array(z.string()),
+  lineage: z.object({ generation: z.number().int(), ids: z.string() }).optional(),
 })
 const peerRecord = z.object({
   hostnames: z.array(z.string()).min(1),
@@ -67,9 +69,15 @@ const operationRecord = z.object({
 const volumeTexts = new WeakMap<Volume, string>()
 
 export function serialize(definition: Definition): SerializedDefinition {
-  const { generation, opVersion, options, optionsVersion, detached } = definition
+  const { generation, opVersion, options, optionsVersion, detached, lineage } = definition
   const records: Record<string, string> = {
-    settings: JSON.stringify({ opVersion, options: [...options], optionsVersion, detached }),
+    settings: JSON.stringify({
+      opVersion,
+      options: [...options],
+      optionsVersion,
+      detached,
+      lineage,
+    }),
   }
   if (definition.format > Format.SECTIONS) records['format'] = String(definition.format)
   for (const { uuid, hostnames, state, joined, fingerprint } of definition.peers.values()) {
@@ -128,6 +136,15 @@ export function deserialize(serialized: SerializedDefinition, previous?: Definit
     jobs,
     sections,
   }
+}
+
+export function lineageIn(settings: string): Lineage | undefined {
+  return parse(settingsRecord, 'settings', settings).lineage
+}
+
+/** The size of the volume's record. */
+export function volumeBytes(volume: Volume): number {
+  return Buffer.byteLength(volumeText(volume))
 }
 
 function formatOf(records: SerializedDefinition['records']): number {

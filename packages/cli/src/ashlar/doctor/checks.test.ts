@@ -11,9 +11,9 @@ test.each([
   expect(checkKernel(release).level).toBe(level)
 })
 
-test('a missing etcd is a failure only for a pool that runs it', () => {
-  expect(checkEtcd('/nonexistent/etcd', true).level).toBe('failure')
-  expect(checkEtcd('/nonexistent/etcd', false).level).toBe('warning')
+test('a missing etcd is a failure only for a pool that runs it', async () => {
+  expect((await checkEtcd('/nonexistent/etcd', true)).level).toBe('failure')
+  expect((await checkEtcd('/nonexistent/etcd', false)).level).toBe('warning')
 })
 
 test('a clock offset excludes the time that the request took', () => {

@@ -53,7 +53,7 @@ async function checkServer(settings: Settings): Promise<Finding[]> {
   } catch (error) {
     const { message } = error as Error
     const unchecked = `Bricks, peers and clocks were not checked: ${message}`
-    const etcd = checkEtcd(settings.etcdProgram, false)
+    const etcd = await checkEtcd(settings.etcdProgram, false)
     if (!/\b(ENOENT|ECONNREFUSED)\b/.test(message)) {
       const fix = `Run as the user that runs glusterd, and read ${settings.logDirectory}/glusterd.log`
       return [etcd, failure('glusterd', unchecked, fix)]
@@ -93,7 +93,7 @@ async function checkPool(api: ApiClient, self: ServerView, settings: Settings): 
   return [
     ...(pool.store === 'external-etcd'
       ? []
-      : [checkEtcd(settings.etcdProgram, pool.store === 'managed-etcd')]),
+      : [await checkEtcd(settings.etcdProgram, pool.store === 'managed-etcd')]),
     quorum,
     ...pool.problems.map(problem => warning('pool', problem, "See 'gluster pool status'.")),
     ...(await Promise.all([

@@ -2,6 +2,7 @@
 
 import { constants, existsSync, readFileSync } from 'node:fs'
 import { canAccess, findProgram, isRoot } from '../executables.ts'
+import { findEtcd } from '@ashlar/glusterd'
 import { failure, type Finding, ok, warning } from './finding.ts'
 
 const KERNEL_MIN = [4, 18] as const
@@ -57,12 +58,10 @@ export function checkOpenFiles(glusterdPid: number | undefined): Finding {
 }
 
 /** `required`: the pool runs its own etcd. */
-export function checkEtcd(program: string, required: boolean): Finding {
-  const path = findProgram(program)
-  if (path !== undefined) return ok('etcd', path)
-  return (required ? failure : warning)(
-    'etcd',
-    `'${program}' was not found. A pool of several servers needs it; a single server does not.`,
-    "Run 'apt install etcd-server' or 'dnf install etcd'.",
-  )
+export async function checkEtcd(program: string, required: boolean): Promise<Finding> {
+  const { path, version, obstacle } = await findEtcd(program)
+  if (obstacle === undefined) return ok('etcd', `${path}, version ${version}`)
+  if (path !== undefined) return failure('etcd', `${path} cannot run a pool.`, `${obstacle}.`)
+  const missing = `'${program}' was not found. A pool of several servers needs it; a single server does not.`
+  return (required ? failure : warning)('etcd', missing, `${obstacle}.`)
 }

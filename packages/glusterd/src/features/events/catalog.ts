@@ -1,6 +1,6 @@
 /**
  * The events that glusterd records. Names and message keys are GlusterFS's (events/eventskeygen.py),
- * except VOLUME_RENAME.
+ * except PEER_READMIT and VOLUME_RENAME.
  */
 
 import type { EventSeverity, JobKindName } from '@ashlar/contract'
@@ -8,6 +8,7 @@ import type { EventSeverity, JobKindName } from '@ashlar/contract'
 /** Severity, and the summary in which `{key}` stands for a value of the message. */
 const CATALOG = {
   PEER_ATTACH: ['info', 'Server {host} joined the pool.'],
+  PEER_READMIT: ['warning', 'Server {host} rejoined with a new key. Its old key is revoked.'],
   PEER_DETACH: ['info', 'Server {host} left the pool.'],
   PEER_CONNECT: ['info', 'Server {host} is connected.'],
   PEER_DISCONNECT: ['critical', 'Server {peer} is unreachable.'],

@@ -24,6 +24,10 @@ export function commitEvents(before: Definition, after: Definition): Occurrence[
 
 function* peerEvents(before: Definition, after: Definition): Generator<Occurrence> {
   for (const peer of after.peers.values()) {
+    const key = before.peers.get(peer.uuid)?.fingerprint
+    if (key !== undefined && key !== peer.fingerprint && peer.state === PeerState.MEMBER) {
+      yield occurrence('PEER_READMIT', undefined, { host: peerName(peer), uuid: peer.uuid })
+    }
     const joined = before.peers.get(peer.uuid)?.state === PeerState.JOINING
     if (joined && peer.state === PeerState.MEMBER) {
       yield occurrence('PEER_ATTACH', undefined, { host: peerName(peer), uuid: peer.uuid })

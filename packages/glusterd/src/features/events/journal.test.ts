@@ -14,7 +14,7 @@ const clock = { ...systemClock, wall: () => ({ sec: seconds, nsec: 0 }) }
 const env = { clock, log: silentLog } as Env
 const fileOf = (server: string) => join(directory, server)
 const open = (server: string, capacity?: number) =>
-  new Journal(env, server, fileOf(server), capacity)
+  new Journal(env, { serverId: server }, fileOf(server), capacity)
 const start = (journal: Journal, ...names: string[]) =>
   journal.record(names.map(name => occurrence('VOLUME_START', name, { name })))
 const read = (journal: Journal, cursor?: string, limit = 100, volume?: string) => {

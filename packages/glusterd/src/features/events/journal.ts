@@ -36,8 +36,8 @@ interface Signals {
 
 export class Journal extends EventEmitter<Signals> {
   readonly #env: Env
-  readonly #serverId: string
-  readonly #origin: string
+  /** A clone changes its UUID when it is probed. */
+  readonly #server: { readonly serverId: string }
   readonly #capacity: number
   readonly #file: JournalFile
   /** Sorted by sequence number, then by origin. */
@@ -47,16 +47,24 @@ export class Journal extends EventEmitter<Signals> {
   /** Events up to these numbers are no longer stored. */
   readonly #evicted: Cursor = new Map()
 
-  constructor(env: Env, serverId: string, path: string, capacity: number = EVENTS_MAX) {
+  constructor(
+    env: Env,
+    server: { readonly serverId: string },
+    path: string,
+    capacity: number = EVENTS_MAX,
+  ) {
     super()
     // Each event stream listens.
     this.setMaxListeners(0)
     this.#env = env
-    this.#serverId = serverId
-    this.#origin = originOf(serverId)
+    this.#server = server
     this.#capacity = capacity
     this.#file = new JournalFile(path, 2 * capacity, env.log)
     this.#insert(this.#file.read())
+  }
+
+  get #origin(): string {
+    return originOf(this.#server.serverId)
   }
 
   /** The sequence number of this server's latest event; 0 if it has none. */
@@ -69,7 +77,7 @@ export class Journal extends EventEmitter<Signals> {
     const { sec, nsec } = this.#env.clock.wall()
     const ms = sec * 1000 + Math.floor(nsec / 1e6)
     const first = Math.max(ms, this.ownHead + 1)
-    const stamp = { nodeid: this.#serverId, ts: sec, time: new Date(ms).toISOString() }
+    const stamp = { nodeid: this.#server.serverId, ts: sec, time: new Date(ms).toISOString() }
     this.add(
       occurrences.map((each, n) => {
         return { id: idText({ origin: this.#origin, sequence: first + n }), ...stamp, ...each }

@@ -40,7 +40,7 @@ export class EventService {
     const { env, settings, state, store } = context.pool
     this.#pool = context.pool
     this.#directory = join(settings.workDirectory, 'events')
-    this.journal = new Journal(env, state.serverId, join(this.#directory, 'journal.jsonl'))
+    this.journal = new Journal(env, state, join(this.#directory, 'journal.jsonl'))
     this.#observer = new Observer(context, this.journal)
     store.onCommit = (before, after) => this.journal.record(commitEvents(before, after))
     this.journal.on('added', () => {

@@ -6,6 +6,7 @@ import {
   DAEMONS,
   type Health,
   type HealthProblem,
+  type ProblemCode,
   type RemedyAction,
 } from '@ashlar/contract'
 import { canHeal, healIsEnabled } from '../../model/volume/healing.ts'
@@ -20,6 +21,12 @@ const FULL_PERCENT = 99
 
 const START_GLUSTERD = 'systemctl start glusterd'
 const POOL_STATUS = 'gluster pool status'
+
+/** The problems of `pool status` that stop all changes although etcd has quorum. */
+const POOL_OBSTACLES: readonly [RegExp, ProblemCode][] = [
+  [/^etcd is out of space/, 'POOL_STORE_FULL'],
+  [/^This server and \S+ have different definitions/, 'POOL_FORKED'],
+]
 
 export function healthOf(problems: readonly HealthProblem[]): Health {
   const critical = problems.filter(({ severity }) => severity === 'critical')
@@ -62,6 +69,9 @@ export function faultProblems(
 
 /** `text` is a problem of `pool status`. */
 export function poolProblem(text: string): HealthProblem {
+  const [, code] = POOL_OBSTACLES.find(([pattern]) => pattern.test(text)) ?? []
+  if (code !== undefined)
+    return { code, severity: 'critical', reason: `${text}.`, remedy: POOL_STATUS }
   if (!text.startsWith('etcd has no quorum')) {
     const reason = `${text}.`
     return { code: 'POOL_NEEDS_ATTENTION', severity: 'warning', reason, remedy: POOL_STATUS }

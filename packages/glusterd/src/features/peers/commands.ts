@@ -7,6 +7,9 @@ import { awaitDetach, beginDetach } from '../../pool/detach.ts'
 import { poolView } from '../../pool/status.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 
+/** A new voter takes about 5 s, and a fifth server brings two. */
+const VOTES_MS_MAX = 45_000
+
 export class PeerCommands {
   readonly #context: CommandContext
 
@@ -14,9 +17,9 @@ export class PeerCommands {
     this.#context = context
   }
 
-  probe(host: string): Promise<ProbeResult> {
+  async probe(host: string): Promise<ProbeResult> {
     const context = this.#context
-    return context.exclusively(async () => {
+    const probed = await context.exclusively(async () => {
       const { pool } = context
       const result = await pool.probe(host)
       if (result.outcome === 'localhost' || pool.state.epoch === undefined) return result
@@ -24,6 +27,9 @@ export class PeerCommands {
       await context.apply()
       return result
     })
+    if (probed.outcome !== 'joined' || (await context.pool.awaitVotes(VOTES_MS_MAX))) return probed
+    const warning = `etcd's votes are not in place after ${VOTES_MS_MAX / 1000} s, so the loss of a server may stop all changes. See 'gluster pool status'.`
+    return { ...probed, warnings: [warning] }
   }
 
   detach(host: string, force: boolean): Promise<PeerView> {

@@ -6,6 +6,7 @@
 import type { Volume } from '../volume/volume.ts'
 import { Format } from './format.ts'
 import { isMove, isMovement, type Job, type MigrationJob, type MoveJob } from './job.ts'
+import type { Lineage } from './lineage.ts'
 
 /** The peer states that Ashlar assigns, with GlusterFS's numbers (glusterd-sm.h). */
 export const PeerState = {
@@ -52,6 +53,8 @@ export interface Operation {
 export interface Definition {
   /** Raised by one with every change. */
   readonly generation: number
+  /** Only in a pool. Earlier releases drop it, or leave it behind the generation. */
+  readonly lineage?: Lineage | undefined
   /** A `Format`. A change that raises it is refused while a server does not read the new one. */
   readonly format: number
   readonly opVersion: number

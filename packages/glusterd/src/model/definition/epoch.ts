@@ -29,6 +29,8 @@ export const positionSchema = z.object({
   epoch: z.number().int(),
   epochId: z.string(),
   generation: z.number().int(),
+  /** The id of that generation in the copy's lineage. */
+  commit: z.string().optional(),
 })
 export type Position = z.infer<typeof positionSchema>
 

@@ -15,11 +15,27 @@ const REQUIRE_LEADER = { 'grpc-metadata-hasleader': 'true' }
 /** A linearizable read. Only a voter that reaches a quorum serves it. */
 const QUORUM_READ = { key: Buffer.from('/ashlar').toString('base64') }
 
+const NO_SPACE = /database space exceeded/
+const TOO_LARGE = /request is too large|too many operations|message larger than max/
+const alarmReply = z.object({
+  alarms: z.array(z.object({ alarm: z.string().optional() })).default([]),
+})
 const errorReply = z.object({ message: z.string() })
 
 /** No member served the request. A write may still have been applied. */
 export class EtcdError extends Error {
   override name = 'EtcdError'
+}
+
+/** A member has refused the request for a cause that a retry does not remove. Nothing was written. */
+export class EtcdRefusal extends Error {
+  override name = 'EtcdRefusal'
+  readonly limit: 'space' | 'request'
+
+  constructor(limit: 'space' | 'request', message: string) {
+    super(message)
+    this.limit = limit
+  }
 }
 
 export interface EtcdClientDeps {
@@ -69,6 +85,12 @@ export class EtcdClient {
     }
   }
 
+  /** True while etcd is at its quota, and refuses all writes. */
+  async isFull(): Promise<boolean> {
+    const { alarms } = await this.call('maintenance/alarm', { action: 'GET' }, alarmReply)
+    return alarms.some(({ alarm }) => alarm === 'NOSPACE')
+  }
+
   async callAt<T>(endpoint: string, path: string, body: unknown, reply: z.ZodType<T>): Promise<T> {
     try {
       const received = await postJson({
@@ -83,6 +105,8 @@ export class EtcdClient {
       throw new Error(errorReply.parse(received.body).message)
     } catch (error) {
       const { message, code } = error as NodeJS.ErrnoException
+      if (NO_SPACE.test(message)) throw new EtcdRefusal('space', message)
+      if (TOO_LARGE.test(message)) throw new EtcdRefusal('request', message)
       throw new EtcdError(`${endpoint}: ${code ?? message}`, { cause: error })
     }
   }

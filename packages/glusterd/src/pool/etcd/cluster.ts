@@ -24,7 +24,7 @@ export interface Member {
   readonly id: string
   /** UUID of its server; undefined if no server of the pool has the name in its URL. */
   readonly server: string | undefined
-  readonly peerUrl: string
+  readonly peerUrls: readonly string[]
   /** Undefined until the member has run for the first time. */
   readonly clientUrl: string | undefined
   readonly learner: boolean
@@ -51,15 +51,14 @@ export class EtcdCluster {
     ])
     const servers = [...peers]
     return members.map(({ ID, name, peerURLs, clientURLs, isLearner }) => {
-      const peerUrl = peerURLs[0] ?? ''
-      const host = new URL(peerUrl).hostname.replace(/^\[|\]$/g, '')
+      const host = new URL(peerURLs[0] ?? '').hostname.replace(/^\[|\]$/g, '')
       const server = servers.find(({ uuid, hostnames }) =>
         name === '' ? hostnames.some(each => sameHost(each, host)) : uuid === name,
       )
       return {
         id: ID,
         server: server?.uuid,
-        peerUrl,
+        peerUrls: peerURLs.toSorted(),
         clientUrl: clientURLs[0],
         learner: isLearner,
         leader: ID === leader,
@@ -68,14 +67,18 @@ export class EtcdCluster {
   }
 
   /** A learner does not vote, so a server that fails to start it does not endanger the quorum. */
-  async addLearner(peerUrl: string): Promise<void> {
-    const request = { peerURLs: [peerUrl], isLearner: true }
+  async addLearner(peerUrls: readonly string[]): Promise<void> {
+    const request = { peerURLs: peerUrls, isLearner: true }
     await this.#client.call('cluster/member/add', request, z.unknown())
   }
 
   /** Rejects until the learner has caught up. */
   async promote(member: Member): Promise<void> {
     await this.#client.call('cluster/member/promote', { ID: member.id }, z.unknown())
+  }
+
+  async setPeerUrls(member: Member, peerURLs: readonly string[]): Promise<void> {
+    await this.#client.call('cluster/member/update', { ID: member.id, peerURLs }, z.unknown())
   }
 
   async remove(member: Member): Promise<void> {

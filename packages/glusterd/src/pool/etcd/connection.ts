@@ -5,9 +5,9 @@
 import { readFileSync } from 'node:fs'
 import type { AgentOptions } from 'node:https'
 import type { Clock } from '@ashlar/core'
-import { poolPorts, type Settings } from '../../system/settings.ts'
-import { type Peer, peerName } from '../../model/definition/definition.ts'
+import type { Peer } from '../../model/definition/definition.ts'
 import type { Epoch } from '../../model/definition/epoch.ts'
+import { poolPorts, type Settings } from '../../system/settings.ts'
 import { issueCertificate } from '../transport/certificates.ts'
 import { httpsUrl } from '../transport/https-json.ts'
 import { EtcdClient } from './client.ts'
@@ -38,11 +38,15 @@ export async function connectEtcd(epoch: Epoch, deps: ConnectionDeps): Promise<E
     return { client, ledger: new Ledger(client, epoch.id), cluster: undefined }
   }
   const port = poolPorts(settings).etcdClient
-  const hostOf = (peer: Peer): string =>
-    peer.uuid === serverId ? (settings.bindAddress ?? '127.0.0.1') : peerName(peer)
+  const hostsOf = (peer: Peer): readonly string[] =>
+    peer.uuid === serverId ? [settings.bindAddress ?? '127.0.0.1'] : peer.hostnames
   const client = new EtcdClient({
     clock,
-    endpoints: () => deps.servers().map(peer => httpsUrl(hostOf(peer), port)),
+    endpoints: () =>
+      deps
+        .servers()
+        .flatMap(hostsOf)
+        .map(host => httpsUrl(host, port)),
     tls: {
       ...(await issueCertificate(clock, etcd.authority, { serverId, hostnames: [] })),
       ca: etcd.authority.cert,

@@ -9,7 +9,8 @@
 
 import { z } from 'zod'
 import type { Definition } from '../../model/definition/definition.ts'
-import { deserialize, serialize } from '../../store/records.ts'
+import type { Lineage } from '../../model/definition/lineage.ts'
+import { deserialize, lineageIn, serialize } from '../../store/records.ts'
 import { type EtcdClient, EtcdError } from './client.ts'
 
 const GENERATION = 'def/generation'
@@ -33,20 +34,25 @@ export class Ledger {
     this.#prefix = `/ashlar/${epochId}/`
   }
 
-  /** Returns the committed definition; `known` itself if that is current. Rejects with EtcdError. */
+  /**
+   * Returns the committed definition, which is older than `known` if etcd was restored from a backup;
+   * `known` itself if that has the same generation. Rejects with EtcdError.
+   */
   async read(known: Definition): Promise<Definition> {
-    const { kvs } = await this.#client.call('kv/range', { key: this.#key(GENERATION) }, rangeReply)
-    const committed = Number(kvs[0]?.value ?? -1)
-    if (committed === known.generation) return known
-    if (committed < known.generation) {
-      throw new EtcdError(`etcd has lost changes: it does not have generation ${known.generation}`)
-    }
+    const committed = await this.#value(GENERATION)
+    if (committed === undefined) throw new EtcdError("etcd has lost the pool's data")
+    if (Number(committed) === known.generation) return known
     const all = await this.#client.call('kv/range', this.#range('def/'), rangeReply)
     const start = `${this.#prefix}def/`.length
     const { generation, ...records } = Object.fromEntries(
       all.kvs.map(({ key, value }) => [key.slice(start), value]),
     )
     return deserialize({ generation: Number(generation), records }, known)
+  }
+
+  async lineage(): Promise<Lineage | undefined> {
+    const settings = await this.#value('def/settings')
+    return settings === undefined ? undefined : lineageIn(settings)
   }
 
   /**
@@ -101,6 +107,10 @@ export class Ledger {
   /** Deletes all keys of the epoch. They hold the passwords of the volumes. */
   async erase(): Promise<void> {
     await this.#client.call('kv/deleterange', this.#range(''), z.unknown())
+  }
+
+  async #value(key: string): Promise<string | undefined> {
+    return (await this.#client.call('kv/range', { key: this.#key(key) }, rangeReply)).kvs[0]?.value
   }
 
   #put(key: string, value: string): unknown {

@@ -4,20 +4,17 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { delimiter, join, resolve } from 'node:path'
+import { join } from 'node:path'
 import type { Env } from '@ashlar/core'
+import { LocalState } from '../../store/local-state.ts'
 import { endProcess } from '../../system/end-process.ts'
 import { replaceFile } from '../../system/files.ts'
 import { commandLineOf } from '../../system/launcher.ts'
 import { type PoolPorts, poolPorts, type Settings } from '../../system/settings.ts'
 import type { KeyPair } from '../transport/certificates.ts'
 import { httpsUrl } from '../transport/https-json.ts'
+import { ARCHITECTURE_OVERRIDE, findEtcd, minorOf } from './program.ts'
 import * as fs from 'node:fs'
-
-export const ETCD_MISSING =
-  "A pool of several servers needs the program 'etcd'. Install it on every server " +
-  '(Debian and Ubuntu: apt install etcd-server; Fedora and RHEL: dnf install etcd), ' +
-  'or start glusterd with --etcd-endpoints'
 
 const DATA_DIRECTORY_FLAG = '--data-dir='
 
@@ -25,35 +22,27 @@ export interface EtcdLaunch {
   /** Holds the data and the certificates of one member. */
   readonly directory: string
   readonly epochId: string
-  /** The name of this server in the member's URLs. */
+  /** The name of this server in the member's client URL. */
   readonly host: string
+  readonly peerUrls: readonly string[]
   readonly authority: string
   readonly certificate: KeyPair
   /** For a member's first start: `NAME=URL` of all members, and whether it founds the cluster. */
   readonly initial?: { readonly cluster: readonly string[]; readonly founder: boolean } | undefined
 }
 
-/** Returns the path of the etcd program; undefined if it is not installed. */
-export function findEtcd(program: string): string | undefined {
-  const path = process.env['PATH'] ?? '/usr/local/bin:/usr/bin'
-  const places = program.includes('/') ? [''] : path.split(delimiter)
-  return places
-    .map(directory => resolve(directory, program))
-    .find(file => ((fs.statSync(file, { throwIfNoEntry: false })?.mode ?? 0) & 0o111) !== 0)
-}
-
 export class EtcdProcess {
   readonly logFile: string
   readonly #settings: Settings
   readonly #env: Env
-  readonly #serverId: string
+  readonly #state: Pick<LocalState, 'serverId'>
   readonly #pidFile: string
   #pid: number | undefined
 
-  constructor(settings: Settings, env: Env, serverId: string) {
+  constructor(settings: Settings, env: Env, state: Pick<LocalState, 'serverId'>) {
     this.#settings = settings
     this.#env = env
-    this.#serverId = serverId
+    this.#state = state
     this.#pidFile = join(settings.runDirectory, 'etcd.pid')
     this.logFile = join(settings.logDirectory, 'etcd.log')
   }
@@ -72,19 +61,18 @@ export class EtcdProcess {
   /** Resolves when the process exists, not when it serves requests. */
   async start(launch: EtcdLaunch): Promise<void> {
     const { runDirectory, etcdProgram } = this.#settings
-    const program = findEtcd(etcdProgram)
-    if (program === undefined) throw new Error(ETCD_MISSING)
+    const program = await findEtcd(etcdProgram)
+    if (program.obstacle !== undefined) throw new Error(program.obstacle)
     fs.mkdirSync(join(launch.directory, 'data'), { recursive: true, mode: 0o700 })
     replaceFile(join(launch.directory, 'ca.pem'), launch.authority)
-    replaceFile(join(launch.directory, 'cert.pem'), launch.certificate.cert)
-    replaceFile(join(launch.directory, 'key.pem'), launch.certificate.key)
+    writeCertificate(launch.directory, launch.certificate)
     // The link gives the process a name that tells it apart from an etcd of the distribution.
     const link = join(runDirectory, 'glusterd-etcd')
     fs.rmSync(link, { force: true })
-    fs.symlinkSync(program, link)
+    fs.symlinkSync(program.path, link)
     const log = fs.openSync(this.logFile, 'a', 0o600)
     try {
-      const child = spawn(link, this.#flags(launch), {
+      const child = spawn(link, this.#flags(launch, program.version), {
         cwd: '/',
         detached: true,
         env: environmentOf(launch, poolPorts(this.#settings)),
@@ -118,12 +106,14 @@ export class EtcdProcess {
 
   #directoryOf(pid: number): string | undefined {
     const words = commandLineOf(pid)
-    if (words?.includes(`--name=${this.#serverId}`) !== true) return undefined
+    if (words?.includes(`--name=${this.#state.serverId}`) !== true) return undefined
     const flag = words.find(word => word.startsWith(DATA_DIRECTORY_FLAG))
     return flag?.slice(DATA_DIRECTORY_FLAG.length, -'/data'.length)
   }
 
-  #flags({ directory, epochId }: EtcdLaunch): string[] {
+  #flags({ directory, epochId }: EtcdLaunch, version: string): string[] {
+    // 3.7 has dropped the prefix.
+    const experimental = minorOf(version) < 7 ? 'experimental-' : ''
     const ports = poolPorts(this.#settings)
     const listen = this.#settings.bindAddress ?? '0.0.0.0'
     const tls = (prefix: string): string[] => [
@@ -133,7 +123,7 @@ export class EtcdProcess {
       `--${prefix}client-cert-auth`,
     ]
     return [
-      `--name=${this.#serverId}`,
+      `--name=${this.#state.serverId}`,
       `${DATA_DIRECTORY_FLAG}${join(directory, 'data')}`,
       `--listen-client-urls=${httpsUrl(listen, ports.etcdClient)}`,
       `--listen-peer-urls=${httpsUrl(listen, ports.etcdPeer)}`,
@@ -141,7 +131,7 @@ export class EtcdProcess {
       ...tls(''),
       ...tls('peer-'),
       // A peer's source address need not be the one its name resolves to. The authority suffices.
-      '--experimental-peer-skip-client-san-verification',
+      `--${experimental}peer-skip-client-san-verification`,
       '--pre-vote',
       '--snapshot-count=1000',
       '--auto-compaction-mode=revision',
@@ -152,14 +142,22 @@ export class EtcdProcess {
   }
 }
 
+/** A running etcd reads the files again at each handshake. */
+export function writeCertificate(directory: string, { cert, key }: KeyPair): void {
+  replaceFile(join(directory, 'cert.pem'), cert)
+  replaceFile(join(directory, 'key.pem'), key)
+}
+
 /** Nothing is inherited: etcd exits if an ETCD_ variable conflicts with a flag. */
-function environmentOf({ initial, host }: EtcdLaunch, ports: PoolPorts): NodeJS.ProcessEnv {
+function environmentOf(
+  { initial, host, peerUrls }: EtcdLaunch,
+  ports: PoolPorts,
+): NodeJS.ProcessEnv {
   return {
     ETCD_ADVERTISE_CLIENT_URLS: httpsUrl(host, ports.etcdClient),
-    ETCD_INITIAL_ADVERTISE_PEER_URLS: httpsUrl(host, ports.etcdPeer),
+    ETCD_INITIAL_ADVERTISE_PEER_URLS: peerUrls.join(','),
     ETCD_INITIAL_CLUSTER_STATE: initial?.founder === true ? 'new' : 'existing',
     ...(initial === undefined ? {} : { ETCD_INITIAL_CLUSTER: initial.cluster.join(',') }),
-    // etcd 3.4 refuses to run on other architectures than amd64 and ppc64le without this.
-    ...(process.arch === 'arm64' ? { ETCD_UNSUPPORTED_ARCH: 'arm64' } : {}),
+    ...ARCHITECTURE_OVERRIDE,
   }
 }

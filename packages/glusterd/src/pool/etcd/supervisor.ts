@@ -5,17 +5,19 @@
 
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Env, Mutex } from '@ashlar/core'
-import { type Peer, peerName } from '../../model/definition/definition.ts'
+import { assert, type Env, Mutex } from '@ashlar/core'
+import type { Peer } from '../../model/definition/definition.ts'
 import type { Epoch } from '../../model/definition/epoch.ts'
 import type { LocalState } from '../../store/local-state.ts'
 import { Backoff, type BackoffPolicy } from '../../system/backoff.ts'
 import { commitFile, readIfPresent } from '../../system/files.ts'
 import { poolPorts, type Settings } from '../../system/settings.ts'
-import { issueCertificate } from '../transport/certificates.ts'
+import { Hosts } from '../hosts.ts'
+import { issueCertificate, type KeyPair } from '../transport/certificates.ts'
 import { httpsUrl } from '../transport/https-json.ts'
 import type { EtcdCluster, Member } from './cluster.ts'
-import { type EtcdLaunch, EtcdProcess } from './process.ts'
+import { type EtcdLaunch, EtcdProcess, writeCertificate } from './process.ts'
+import { findEtcd } from './program.ts'
 
 const RESTARTS: BackoffPolicy = { healthyMs: 60_000, pauseMsMin: 1_000, pauseMsMax: 30_000 }
 /** After this many failures in a row its data counts as damaged, and it rejoins without it. */
@@ -25,18 +27,23 @@ export interface EtcdSupervisorDeps {
   readonly env: Env
   readonly settings: Settings
   readonly state: LocalState
+  readonly hosts: Hosts
 }
 
 export class EtcdSupervisor {
+  /** Of the installed program, while the pool runs its own etcd. */
+  version: string | undefined
   readonly #deps: EtcdSupervisorDeps
   readonly #process: EtcdProcess
   readonly #mutex = new Mutex()
   readonly #backoff: Backoff
+  /** The names in the running member's certificate, if this glusterd has issued it. */
+  #certified: string | undefined
 
   constructor(deps: EtcdSupervisorDeps) {
     this.#deps = deps
     this.#backoff = new Backoff(deps.env.clock, RESTARTS)
-    this.#process = new EtcdProcess(deps.settings, deps.env, deps.state.serverId)
+    this.#process = new EtcdProcess(deps.settings, deps.env, deps.state)
     if (this.#directories().length > 0) this.#process.adopt()
   }
 
@@ -47,10 +54,10 @@ export class EtcdSupervisor {
    */
   found(epoch: Epoch, self: Peer, seed: (checkAlive: () => void) => Promise<void>): Promise<void> {
     return this.#mutex.run(async () => {
-      const { settings } = this.#deps
       await this.#process.stop()
-      const url = httpsUrl(peerName(self), poolPorts(settings).etcdPeer)
-      await this.#start(epoch, self, { cluster: [`${self.uuid}=${url}`], founder: true })
+      const urls = await this.peerUrlsOf(self)
+      const cluster = urls.map(url => `${self.uuid}=${url}`)
+      await this.#start(epoch, self, urls, { cluster, founder: true })
       await seed(() => {
         if (this.#process.directory !== undefined) return
         throw new Error(`etcd has exited; see ${this.#process.logFile}`)
@@ -65,9 +72,13 @@ export class EtcdSupervisor {
       for (const directory of this.#directories()) {
         if (directory !== current?.directory) await this.#discard(directory)
       }
-      if (current !== undefined && hasData(current.directory) && this.#mayStart()) {
-        await this.#start(current.epoch, current.self, undefined)
-      }
+      if (current === undefined) return
+      const { epoch, self, directory } = current
+      this.version = (await findEtcd(this.#deps.settings.etcdProgram)).version
+      if (!hasData(directory)) return
+      if (this.#mayStart()) await this.#start(epoch, self, await this.peerUrlsOf(self), undefined)
+      else if (this.#certified !== self.hostnames.join())
+        writeCertificate(directory, await this.#certify(epoch, self))
     })
   }
 
@@ -100,9 +111,28 @@ export class EtcdSupervisor {
         commitFile(idFile, own.id)
       }
       if (hasData(directory) || !this.#mayStart()) return
-      const names = members.map(({ server, id, peerUrl }) => `${server ?? id}=${peerUrl}`)
-      await this.#start(epoch, self, { cluster: names, founder: false })
+      const names = members.flatMap(({ server, id, peerUrls }) =>
+        peerUrls.map(url => `${server ?? id}=${url}`),
+      )
+      await this.#start(epoch, self, own.peerUrls, { cluster: names, founder: false })
     })
+  }
+
+  /** etcd tries a member's URLs in turn, but admits no new member while one of them does not resolve. */
+  async peerUrlsOf(peer: Peer): Promise<string[]> {
+    const { hosts, settings } = this.#deps
+    const names = await hosts.resolvingNames(peer)
+    return names.map(name => httpsUrl(name, poolPorts(settings).etcdPeer)).sort()
+  }
+
+  async #certify({ etcd }: Epoch, { uuid, hostnames }: Peer): Promise<KeyPair> {
+    assert(etcd.kind === 'managed', 'only a managed etcd has members')
+    const pair = await issueCertificate(this.#deps.env.clock, etcd.authority, {
+      serverId: uuid,
+      hostnames,
+    })
+    this.#certified = hostnames.join()
+    return pair
   }
 
   #current(): { epoch: Epoch; self: Peer; directory: string } | undefined {
@@ -116,18 +146,22 @@ export class EtcdSupervisor {
     return this.#process.directory === undefined && this.#backoff.due
   }
 
-  async #start(epoch: Epoch, self: Peer, initial: EtcdLaunch['initial']): Promise<void> {
-    const { clock } = this.#deps.env
+  async #start(
+    epoch: Epoch,
+    self: Peer,
+    peerUrls: readonly string[],
+    initial: EtcdLaunch['initial'],
+  ): Promise<void> {
     if (epoch.etcd.kind !== 'managed') return
     const { authority } = epoch.etcd
     this.#backoff.recordStart()
-    const subject = { serverId: self.uuid, hostnames: self.hostnames }
     await this.#process.start({
       directory: this.#directoryOf(epoch),
       epochId: epoch.id,
-      host: peerName(self),
+      host: (await this.#deps.hosts.resolvingNames(self))[0] as string,
+      peerUrls,
       authority: authority.cert,
-      certificate: await issueCertificate(clock, authority, subject),
+      certificate: await this.#certify(epoch, self),
       initial,
     })
   }

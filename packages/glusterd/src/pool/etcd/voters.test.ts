@@ -4,7 +4,7 @@ import type { Member } from './cluster.ts'
 import { type Candidate, nextVoterStep, VOTER_DOWN_MS_MAX, voterCount } from './voters.ts'
 
 function member(server: string, more: Partial<Member> = {}): Member {
-  return { id: server, server, peerUrl: '', clientUrl: '', learner: false, leader: false, ...more }
+  return { id: server, server, peerUrls: [], clientUrl: '', learner: false, leader: false, ...more }
 }
 
 const up = (...names: string[]) => names.map(uuid => ({ uuid, downMs: 0 }))

@@ -17,13 +17,13 @@ export interface Credentials extends KeyPair {
 
 export class ServerIdentity {
   readonly #file: string
-  readonly #serverId: string
+  readonly #server: { readonly serverId: string }
   readonly #clock: Clock
   #credentials: Promise<Credentials> | undefined
 
-  constructor(poolDirectory: string, serverId: string, clock: Clock) {
+  constructor(poolDirectory: string, server: { readonly serverId: string }, clock: Clock) {
     this.#file = join(poolDirectory, 'identity.pem')
-    this.#serverId = serverId
+    this.#server = server
     this.#clock = clock
   }
 
@@ -45,7 +45,7 @@ export class ServerIdentity {
   async #load(): Promise<Credentials> {
     let pem = readIfPresent(this.#file)
     if (pem === undefined) {
-      const { cert, key } = await createIdentity(this.#clock, this.#serverId)
+      const { cert, key } = await createIdentity(this.#clock, this.#server.serverId)
       pem = `${cert.trim()}\n${key.trim()}\n`
       commitFile(this.#file, pem)
     }

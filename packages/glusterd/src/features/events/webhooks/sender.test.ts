@@ -53,7 +53,7 @@ const hmac = (signed: string) => createHmac('sha256', SECRET).update(signed)
 beforeEach(async () => {
   ;[statuses, received, daysAhead] = [[], [], 0]
   directory = mkdtempSync(join(tmpdir(), 'ashlar-webhook-'))
-  journal = new Journal(env, 'server', join(directory, 'journal'))
+  journal = new Journal(env, { serverId: 'server' }, join(directory, 'journal'))
   receiver = createServer((request, response) => {
     void text(request).then(body => {
       received.push({ headers: request.headers, body })
