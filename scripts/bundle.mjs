@@ -1,6 +1,7 @@
 // Bundles the programs and the library into packages/cli/programs, which is what the npm package ships.
 // Unbundled, Node needs most of a second to load a program's hundreds of modules.
-import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { createHash } from 'node:crypto'
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
@@ -61,5 +62,9 @@ const { Buffer } = globalThis`,
   },
   logLevel: 'warning',
 })
+// By this id glusterd tells which processes run other code than is installed.
+const hash = createHash('sha256')
+for (const name of readdirSync(OUTPUT).toSorted()) hash.update(readFileSync(join(OUTPUT, name)))
+writeFileSync(join(OUTPUT, 'BUILD'), hash.digest('hex').slice(0, 16))
 collectDeclarations(PACKAGES, 'client', join(OUTPUT, 'types'))
 writeFileSync(NOTICES, licenseNotices(ROOT, Object.keys(metafile.inputs)))

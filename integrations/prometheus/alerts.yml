@@ -12,7 +12,7 @@ groups:
           remedy: "Check glusterd and 'gluster api status' on that server, and the token."
 
       - alert: GlusterServerDown
-        expr: min without (instance) (ashlar_server_up) == 0
+        expr: min without (instance) (ashlar_server_up unless ashlar_server_maintenance == 1) == 0
         for: 1m
         labels: { severity: critical }
         annotations:

@@ -3,10 +3,14 @@
  * implemented rather than as a typing error.
  */
 
-import { getVolfile, getWorkDirectory, uuidGet } from './commands/system.ts'
 import { peerDetach, peerProbe, volumeSync } from './commands/peer-changes.ts'
 import { peerStatus, poolList } from './commands/peers.ts'
 import { poolRecover, poolStatus } from './commands/pool.ts'
+import { removeBrick } from './commands/remove-brick.ts'
+import { getVolfile, getWorkDirectory, uuidGet } from './commands/system.ts'
+import { addBrick, rebalanceBrick, replaceBrick, resetBrick } from './commands/volume-bricks.ts'
+import { volumeHeal } from './commands/volume-heal.ts'
+import { volumeInfo, volumeList } from './commands/volume-info.ts'
 import {
   createVolume,
   deleteVolume,
@@ -15,19 +19,16 @@ import {
   stopVolume,
 } from './commands/volume-life.ts'
 import { getOptions, resetVolume, setOptions } from './commands/volume-options.ts'
-import { addBrick, rebalanceBrick, replaceBrick, resetBrick } from './commands/volume-bricks.ts'
-import { volumeHeal } from './commands/volume-heal.ts'
-import { volumeInfo, volumeList } from './commands/volume-info.ts'
 import { volumeStatus } from './commands/volume-status.ts'
 import { DIAGNOSTIC_ROWS } from './diagnostics/rows.ts'
 import { EVENT_ROWS } from './events/rows.ts'
-import { volumeRebalance } from './jobs/rebalance.ts'
-import { removeBrick } from './commands/remove-brick.ts'
 import type { GrammarRow, HelpClass } from './grammar.ts'
+import { classHelp, overview } from './help.ts'
+import { volumeRebalance } from './jobs/rebalance.ts'
 import { API_ROWS } from './management/api.ts'
 import { HEALTH_ROW } from './management/health.ts'
+import { MAINTENANCE_ROWS } from './management/maintenance.ts'
 import { PROVISIONING_ROWS } from './management/provisioning.ts'
-import { classHelp, overview } from './help.ts'
 
 const CREATE_PATTERN =
   'volume create <NEW-VOLNAME> [[replica <COUNT> [arbiter <COUNT>]]|[replica 2 thin-arbiter 1]] ' +
@@ -257,6 +258,7 @@ const AVAILABLE: readonly GrammarRow[] = [
   ...API_ROWS,
   ...PROVISIONING_ROWS,
   HEALTH_ROW,
+  ...MAINTENANCE_ROWS,
 ]
 
 /** Shown in help besides the rows above. */

@@ -102,6 +102,11 @@ export const MANAGEMENT_ERRORS = {
     exitStatus: 1,
     meaning: 'A log, profile, state dump or lock command could not be carried out.',
   },
+  OUTAGE_UNSAFE: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning: 'Stopping the bricks would make files unavailable.',
+  },
   JOB_NOT_FOUND: { httpStatus: 404, exitStatus: 1, meaning: 'There is no such job.' },
   JOB_CONFLICT: {
     httpStatus: 409,

@@ -9,6 +9,7 @@ export type HealthState = z.infer<typeof healthState>
 /** A code never changes its meaning. Later releases may add codes. */
 export const problemCode = z.enum([
   'SERVER_DOWN',
+  'SERVER_MAINTENANCE',
   'POOL_QUORUM_LOST',
   'POOL_NEEDS_ATTENTION',
   'POOL_FORKED',
@@ -22,6 +23,7 @@ export const problemCode = z.enum([
   'HEAL_PENDING',
   'SPLIT_BRAIN',
   'PROCESS_HUNG',
+  'PROCESS_OUTDATED',
   'VOLFILE_REJECTED',
 ])
 export type ProblemCode = z.infer<typeof problemCode>

@@ -101,6 +101,8 @@ export const inventoryServer = z.object({
   /** It has served this request. */
   local: z.boolean(),
   connected: z.boolean(),
+  /** Its bricks are stopped on purpose. */
+  maintenance: z.boolean(),
   /** Of Ashlar; null if unknown. */
   version: z.string().nullable(),
   /** Of the file systems below its bricks and its registered storage, each counted once. */

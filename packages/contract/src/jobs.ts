@@ -3,13 +3,19 @@
 import { z } from 'zod'
 import { tagged } from './operation.ts'
 
-export const jobKind = z.enum(['rebalance', 'fix-layout', 'remove-brick', 'replace-brick'])
+export const jobKind = z.enum([
+  'rebalance',
+  'fix-layout',
+  'remove-brick',
+  'replace-brick',
+  'pool-restart',
+])
 export type JobKindName = z.infer<typeof jobKind>
 
 export const jobState = z.enum(['running', 'stopped', 'completed', 'failed'])
 export type JobState = z.infer<typeof jobState>
 
-/** A file that a job has left where it was. */
+/** A file that a job has left where it was. For `pool-restart`, a volume that it has left out. */
 export const jobProblem = z.object({
   path: z.string(),
   outcome: z.enum(['failed', 'skipped']),
@@ -20,7 +26,7 @@ export type JobProblem = z.infer<typeof jobProblem>
 /** The progress of one server, or the sum over all servers. */
 export const jobProgress = z.object({
   state: jobState,
-  /** Moved so far. */
+  /** Moved so far. For `pool-restart`, `files` counts the restarted processes. */
   files: z.number(),
   bytes: z.number(),
   /** Still to be moved; null until the job has counted them. */
@@ -52,6 +58,7 @@ export type ServerJobProgress = z.infer<typeof serverJobProgress>
 export const jobView = jobProgress.extend({
   id: z.string(),
   kind: jobKind,
+  /** Empty for a job of the whole pool. */
   volume: z.string(),
   /** `HOST:/PATH` of the bricks that the job empties. */
   bricks: z.array(z.string()),

@@ -11,6 +11,7 @@ import { EVENT_OPERATIONS } from './events.ts'
 import { HEAL_OPERATIONS } from './heal.ts'
 import { INVENTORY_OPERATIONS } from './inventory.ts'
 import { JOB_OPERATIONS } from './jobs.ts'
+import { MAINTENANCE_OPERATIONS } from './maintenance.ts'
 import { METRIC_OPERATIONS } from './metrics.ts'
 import type { PathParameter } from './paths.ts'
 import { POOL_OPERATIONS } from './pool.ts'
@@ -21,6 +22,7 @@ import { OPTION_OPERATIONS, VOLUME_OPERATIONS } from './volume.ts'
 export const OPERATIONS = {
   ...SERVER_OPERATIONS,
   ...POOL_OPERATIONS,
+  ...MAINTENANCE_OPERATIONS,
   ...VOLUME_OPERATIONS,
   ...STATUS_OPERATIONS,
   ...BRICK_OPERATIONS,

@@ -21,6 +21,7 @@ export const TASK_NAMES: Readonly<Record<JobKindName, string>> = {
   'fix-layout': 'Rebalance',
   'remove-brick': 'Remove brick',
   'replace-brick': 'Replace brick',
+  'pool-restart': 'Pool restart',
 }
 
 /** GlusterFS's number and words for a state. */

@@ -42,6 +42,7 @@ export function exitStatusOf({ options }: CommandInput, job: JobView): number {
 
 export function progressLine(job: JobView): string {
   const { bytes, bytesLeft, files, filesLeft, secondsLeft } = job
+  if (job.kind === 'pool-restart') return `${files} restarted. ${job.reason ?? ''}`
   if (bytesLeft === null || filesLeft === null) return `scanning, ${clock(job.seconds)}`
   const done =
     bytes + bytesLeft > 0 ? bytes / (bytes + bytesLeft) : files / (files + filesLeft || 1)

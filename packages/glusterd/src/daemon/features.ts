@@ -10,6 +10,7 @@ import { inventoryFeature } from '../features/inventory/index.ts'
 import { Inventory } from '../features/inventory/inventory.ts'
 import { Surveyor } from '../features/inventory/surveyor.ts'
 import { jobsFeature } from '../features/jobs/index.ts'
+import { maintenanceFeature } from '../features/maintenance/index.ts'
 import { metricsFeature } from '../features/metrics/index.ts'
 import { moveFeature } from '../features/move/index.ts'
 import { optionsFeature } from '../features/options/index.ts'
@@ -33,6 +34,7 @@ export function createFeatures(context: CommandContext, local: LocalParts): read
     bricksFeature(context),
     optionsFeature(context),
     healFeature(context, healer),
+    maintenanceFeature(context, healer),
     jobsFeature(context),
     rebalanceFeature(context),
     moveFeature(context),

@@ -66,7 +66,9 @@ export function serverFeature(
         await supervisor.run(request.restart === true ? volume : undefined)
         for (const feature of features()) await feature.applied?.(request)
         if (hook !== undefined) hooks.post(hook.operation, hook.volume, hook.words)
-        return { failures: volume === undefined ? [] : supervisor.brickFailures(volume) }
+        const names =
+          request.allFailures === true ? [...state.definition.volumes.keys()] : [volume ?? '']
+        return { failures: names.flatMap(name => supervisor.brickFailures(name)) }
       }),
       handle(REAL_PATH, ({ path }) => ({ path: realPathOf(path) })),
     ],

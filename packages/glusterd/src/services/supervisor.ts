@@ -8,8 +8,9 @@ import { Mutex } from '@ashlar/core'
 import type { Definition } from '../model/definition/definition.ts'
 import { Pool } from '../pool/pool.ts'
 import type { Launcher } from '../system/launcher.ts'
+import { installedBuild, runsOtherBuild } from '../system/version.ts'
 import type { BrickFailure } from './bricks/failure.ts'
-import { BrickService, type WantedBrick } from './bricks/service.ts'
+import { BrickService } from './bricks/service.ts'
 import { Prober } from './prober.ts'
 import { type Failure, ServiceRunner } from './runner.ts'
 import type { Daemon, Instance, Service } from './service.ts'
@@ -77,12 +78,19 @@ export class Supervisor {
     return this.#queued
   }
 
-  /** Gives a brick a new process. Throws ManagementError if the old one stays or the new one fails. */
-  async restartBrick(instance: WantedBrick): Promise<void> {
-    const failure = await this.#mutex.run(() => this.#bricks.restart(instance))
+  /** Gives an instance a new process. Throws ManagementError if the old one stays or the new one fails. */
+  async restart(service: Service, instance: Instance): Promise<void> {
+    const runner = this.#others.find(each => each.service === service) ?? this.#bricks
+    const failure = await this.#mutex.run(() => runner.restart(instance))
     if (failure === undefined) return
     const { code, message } = brickFailureOf(failure)
     throw new ManagementError(code, message)
+  }
+
+  /** The processes that run other code than is installed. */
+  outdated(): ProcessState[] {
+    const build = installedBuild()
+    return this.processes().filter(({ pid }) => pid !== undefined && runsOtherBuild(pid, build))
   }
 
   /** The bricks of the volume whose last start or stop failed. */

@@ -8,6 +8,7 @@ import { dirname } from 'node:path'
 import { type Env, GLUSTERD_PORT } from '@ashlar/core'
 import { startInBackground } from '@ashlar/host'
 import type { Settings } from './settings.ts'
+import { BUILD_VARIABLE, installedBuild } from './version.ts'
 
 /** A process as glusterd runs it. */
 export interface ProcessSpec {
@@ -51,6 +52,7 @@ export class ProcessLauncher implements Launcher {
     for (const file of [spec.pidFile, spec.socket, spec.logFile]) {
       mkdirSync(dirname(file), { recursive: true })
     }
+    process.env[BUILD_VARIABLE] = installedBuild()
     const { child, settled } = startInBackground(program, spec.words, 'ignore')
     let late = false
     const timer = this.#env.clock.after(LAUNCH_MS_MAX, () => {

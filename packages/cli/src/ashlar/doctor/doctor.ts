@@ -83,6 +83,8 @@ async function checkPool(api: ApiClient, self: ServerView, settings: Settings): 
   const pool = await api.call('getPoolStatus')
   // The running glusterd has bound its own ports. Whether they are reachable shows on the peers.
   const peers = pool.servers.filter(({ uuid }) => uuid !== self.uuid)
+  const { health } = await api.call('getInventoryPool')
+  const outdated = health.problems.filter(({ code }) => code === 'PROCESS_OUTDATED')
   const quorum = pool.quorum
     ? ok('pool', `${pool.servers.length} server(s), with quorum`)
     : failure(
@@ -95,6 +97,7 @@ async function checkPool(api: ApiClient, self: ServerView, settings: Settings): 
       ? []
       : [await checkEtcd(settings.etcdProgram, pool.store === 'managed-etcd')]),
     quorum,
+    ...outdated.map(({ reason, remedy }) => warning('processes', reason, `Run '${remedy}'.`)),
     ...pool.problems.map(problem => warning('pool', problem, "See 'gluster pool status'.")),
     ...(await Promise.all([
       ...peers.map(server => checkServerPorts(settings, pool, server)),

@@ -18,6 +18,12 @@ interface Steps {
 }
 
 function stepsOf({ kind, volume: name, bricks, replacement }: PoolJob): Steps {
+  if (kind === 'pool-restart') {
+    return {
+      pause: () => call('stopPoolRestart'),
+      resume: () => call('startPoolRestart', { body: {} }),
+    }
+  }
   if (kind === 'remove-brick') {
     const run = (step: RemoveBricksRequest['step']) => () =>
       call('removeBricks', { name, body: { step, bricks: bricks.map(parsePlace) } })

@@ -15,6 +15,7 @@ const KINDS: Readonly<Record<PoolJob['kind'], string>> = {
   'fix-layout': 'Fix layout',
   'remove-brick': 'Drain bricks',
   'replace-brick': 'Move a brick',
+  'pool-restart': 'Restart of the pool',
   provision: 'Provision',
   grow: 'Grow',
 }
@@ -36,10 +37,14 @@ export function isOpen({ state, kind, servers }: PoolJob): boolean {
 export function JobRow({ job }: { job: PoolJob }) {
   const { tone, label } = STATES[job.state]
   const newBricks = job.created.brickIds.length
+  const restarts = job.kind === 'pool-restart'
   const details = [
     job.bricks.join(', '),
     newBricks > 0 && `${count(newBricks, 'brick')} created`,
-    job.servers.length > 0 && describeProgress(job),
+    restarts
+      ? `Processes restarted: ${job.files}`
+      : job.servers.length > 0 && describeProgress(job),
+    ...(restarts ? new Set(job.problems.map(({ reason }) => `Left out: ${reason}`)) : []),
     job.currentFile && `Copying ${job.currentFile}`,
     job.reason,
     ...(job.warnings ?? []),
@@ -47,20 +52,20 @@ export function JobRow({ job }: { job: PoolJob }) {
   return (
     <Stack className="panel-row" gap={6}>
       <Group gap="sm">
-        <VolumeLink name={job.volume} />
+        {job.volume !== '' && <VolumeLink name={job.volume} />}
         <Text fw={520}>{KINDS[job.kind]}</Text>
         <Status tone={tone}>{label}</Status>
         <Group gap="xs" ml="auto">
           {isOpen(job) && <JobActions job={job} />}
         </Group>
       </Group>
-      {isOpen(job) && <Bar job={job} />}
+      {isOpen(job) && !restarts && <Bar job={job} />}
       {details.map((line, index) => (
         <Text key={index} size="xs" c="dimmed">
           {line}
         </Text>
       ))}
-      {job.problems.length > 0 && <UnmovedFiles job={job} />}
+      {job.problems.length > 0 && !restarts && <UnmovedFiles job={job} />}
     </Stack>
   )
 }

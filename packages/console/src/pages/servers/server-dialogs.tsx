@@ -1,4 +1,4 @@
-/** Peer probe and peer detach. */
+/** Probe, detach, maintenance, and the restart of the pool. */
 
 import type { InventoryServer } from '@ashlar/contract'
 import { Checkbox, Text, TextInput } from '@mantine/core'
@@ -44,6 +44,67 @@ export function DetachDialog({ server: { hostname } }: { server: InventoryServer
         again from another server.
       </Text>
       <Checkbox label="Force" description="Detach it even if it is down." {...force} />
+    </ChangeDialog>
+  )
+}
+
+export function BeginMaintenanceDialog({
+  server: { hostname: host },
+}: {
+  server: InventoryServer
+}) {
+  const force = useCheck()
+  return (
+    <ChangeDialog
+      title={`Begin the maintenance of ${host}?`}
+      submit="Stop its bricks"
+      run={() => call('setMaintenance', { host, body: { enabled: true, force: force.checked } })}
+      done={`${host} is in maintenance.`}
+    >
+      <Text>
+        Its bricks stop until the maintenance ends. This is refused if a set would lose its quorum
+        or its only good copy.
+      </Text>
+      <Checkbox
+        label="Force"
+        description="Stop them even if files become unavailable."
+        {...force}
+      />
+    </ChangeDialog>
+  )
+}
+
+export function EndMaintenanceDialog({ server: { hostname: host } }: { server: InventoryServer }) {
+  return (
+    <ChangeDialog
+      title={`End the maintenance of ${host}?`}
+      submit="Start its bricks"
+      run={() => call('setMaintenance', { host, body: { enabled: false } })}
+      done={`${host} has left maintenance.`}
+    >
+      <Text>Its bricks start, and self-heal brings them up to date.</Text>
+    </ChangeDialog>
+  )
+}
+
+export function RestartPoolDialog() {
+  const all = useCheck()
+  return (
+    <ChangeDialog
+      title="Restart the processes of the pool?"
+      submit="Restart"
+      run={() => call('startPoolRestart', { body: { all: all.checked } })}
+      done="The restart is running. Follow it under Jobs."
+    >
+      <Text>
+        Processes that run outdated code restart server by server, with a heal in between. Volumes
+        that would become unavailable are left out.
+      </Text>
+      <Checkbox
+        label="All processes"
+        description="Also those that run the installed code."
+        {...all}
+      />
     </ChangeDialog>
   )
 }

@@ -12,7 +12,13 @@ import { Page } from '../../ui/page.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { ProblemsPanel } from '../../ui/problems-panel.tsx'
 import { HealthStatus, Status } from '../../ui/status.tsx'
-import { DetachDialog, ProbeDialog } from './server-dialogs.tsx'
+import {
+  BeginMaintenanceDialog,
+  DetachDialog,
+  EndMaintenanceDialog,
+  ProbeDialog,
+  RestartPoolDialog,
+} from './server-dialogs.tsx'
 import { StoragePanel } from './storage-panel.tsx'
 
 const COLUMNS: readonly Column<InventoryServer>[] = [
@@ -24,8 +30,14 @@ const COLUMNS: readonly Column<InventoryServer>[] = [
   },
   {
     title: 'State',
-    cell: ({ connected, health }) =>
-      connected ? <HealthStatus state={health.state} /> : <Status tone="critical">Down</Status>,
+    cell: ({ connected, maintenance, health }) => {
+      if (maintenance) return <Status tone="info">Maintenance</Status>
+      return connected ? (
+        <HealthStatus state={health.state} />
+      ) : (
+        <Status tone="critical">Down</Status>
+      )
+    },
   },
   { title: 'Bricks online', cell: server => `${server.bricksOnline} of ${server.bricks}` },
   { title: 'Version', cell: server => server.version ?? 'Unknown' },
@@ -35,6 +47,9 @@ const COLUMNS: readonly Column<InventoryServer>[] = [
       <ActionMenu
         label={`Actions for ${server.hostname}`}
         actions={[
+          server.maintenance
+            ? { label: 'End maintenance', dialog: <EndMaintenanceDialog server={server} /> }
+            : { label: 'Begin maintenance', dialog: <BeginMaintenanceDialog server={server} /> },
           { label: 'Detach', dialog: <DetachDialog server={server} />, disabled: server.local },
         ]}
       />
@@ -53,9 +68,14 @@ export function ServersPage() {
       title="Servers"
       subtitle="The members of the pool, and the directories that it may use for bricks"
       actions={
-        <DialogButton leftSection={<Plus size={16} />} dialog={<ProbeDialog />}>
-          Add server
-        </DialogButton>
+        <>
+          <DialogButton variant="default" dialog={<RestartPoolDialog />}>
+            Restart processes
+          </DialogButton>
+          <DialogButton leftSection={<Plus size={16} />} dialog={<ProbeDialog />}>
+            Add server
+          </DialogButton>
+        </>
       }
     >
       <ProblemsPanel problems={problems} />

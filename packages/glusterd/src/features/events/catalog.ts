@@ -1,6 +1,6 @@
 /**
  * The events that glusterd records. Names and message keys are GlusterFS's (events/eventskeygen.py),
- * except PEER_READMIT and VOLUME_RENAME.
+ * except for those of features that it lacks.
  */
 
 import type { EventSeverity, JobKindName } from '@ashlar/contract'
@@ -9,6 +9,12 @@ import type { EventSeverity, JobKindName } from '@ashlar/contract'
 const CATALOG = {
   PEER_ATTACH: ['info', 'Server {host} joined the pool.'],
   PEER_READMIT: ['warning', 'Server {host} rejoined with a new key. Its old key is revoked.'],
+  PEER_MAINTENANCE_ON: ['info', 'Server {host} is in maintenance.'],
+  PEER_MAINTENANCE_OFF: ['info', 'Server {host} has left maintenance.'],
+  POOL_RESTART_START: ['info', 'A restart of the processes of the pool was started.'],
+  POOL_RESTART_STOP: ['info', 'The restart of the pool was stopped.'],
+  POOL_RESTART_COMPLETE: ['info', 'A server has restarted its processes.'],
+  POOL_RESTART_FAILED: ['critical', 'A server could not restart a process.'],
   PEER_DETACH: ['info', 'Server {host} left the pool.'],
   PEER_CONNECT: ['info', 'Server {host} is connected.'],
   PEER_DISCONNECT: ['critical', 'Server {peer} is unreachable.'],
@@ -94,4 +100,10 @@ export const JOB_EVENTS: Partial<Record<JobKindName, JobEvents>> = {
   rebalance: REBALANCE,
   'fix-layout': REBALANCE,
   'remove-brick': MIGRATION_ENDS,
+  'pool-restart': {
+    started: 'POOL_RESTART_START',
+    stopped: 'POOL_RESTART_STOP',
+    completed: 'POOL_RESTART_COMPLETE',
+    failed: 'POOL_RESTART_FAILED',
+  },
 }

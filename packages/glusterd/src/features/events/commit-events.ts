@@ -4,6 +4,7 @@
  */
 
 import { type Definition, peerName, PeerState } from '../../model/definition/definition.ts'
+import { inMaintenance, MAINTENANCE } from '../../model/definition/maintenance.ts'
 import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
 import { isSecretName } from '../shared/secrets.ts'
 import { type EventName, JOB_EVENTS, type Occurrence, occurrence } from './catalog.ts'
@@ -32,6 +33,12 @@ function* peerEvents(before: Definition, after: Definition): Generator<Occurrenc
     if (joined && peer.state === PeerState.MEMBER) {
       yield occurrence('PEER_ATTACH', undefined, { host: peerName(peer), uuid: peer.uuid })
     }
+  }
+  for (const uuid of new Set([...MAINTENANCE.read(before), ...MAINTENANCE.read(after)])) {
+    const on = inMaintenance(after, uuid)
+    if (on === inMaintenance(before, uuid)) continue
+    const host = after.peers.get(uuid)?.hostnames[0] ?? 'localhost'
+    yield occurrence(on ? 'PEER_MAINTENANCE_ON' : 'PEER_MAINTENANCE_OFF', undefined, { host, uuid })
   }
   for (const peer of before.peers.values()) {
     // The removal of a joining server undoes a failed probe.
@@ -108,7 +115,7 @@ function* jobEvents(before: Definition, after: Definition): Generator<Occurrence
   for (const { id, kind, volume, stopped } of after.jobs.values()) {
     const event = JOB_EVENTS[kind]?.[stopped ? 'stopped' : 'started']
     if (event === undefined || before.jobs.get(id)?.stopped === stopped) continue
-    yield occurrence(event, volume, { volume, job: id })
+    yield occurrence(event, volume || undefined, { volume, job: id })
   }
 }
 

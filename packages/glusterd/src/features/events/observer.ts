@@ -5,6 +5,7 @@
 
 import { peerName } from '../../model/definition/definition.ts'
 import type { Job } from '../../model/definition/job.ts'
+import { inMaintenance } from '../../model/definition/maintenance.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import { hasServerQuorum, usesServerQuorum } from '../../pool/server-quorum.ts'
 import { Periodic } from '../../system/periodic.ts'
@@ -21,7 +22,7 @@ interface Observation {
   readonly state: EventName | undefined
   /** The state assumed for a new object. */
   readonly initial?: EventName
-  readonly volume?: string
+  readonly volume?: string | undefined
   readonly values: Readonly<Record<string, string>>
 }
 
@@ -99,6 +100,7 @@ export class Observer {
 
   *#bricks(started: readonly Volume[]): Generator<Observation> {
     const { pool, portmap, supervisor } = this.#context
+    if (inMaintenance(pool.state.definition, pool.state.serverId)) return
     for (const volume of started) {
       const failures = supervisor.brickFailures(volume.name)
       for (const { hostname, path, offline } of pool.state.localBricks(volume)) {
@@ -145,7 +147,7 @@ export class Observer {
         if (progress.state === 'completed' || progress.state === 'failed')
           state = JOB_EVENTS[kind]?.[progress.state]
       }
-      return { key, state, volume, values: { volume, job: id, kind } }
+      return { key, state, volume: volume || undefined, values: { volume, job: id, kind } }
     }
     const own = [...pool.state.definition.jobs.values()].filter(
       ({ kind, workers }) => kind in JOB_EVENTS && workers.includes(pool.state.serverId),

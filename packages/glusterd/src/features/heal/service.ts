@@ -4,6 +4,7 @@ import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { DAEMONS, ManagementError } from '@ashlar/contract'
 import { Dict } from '@ashlar/core'
+import { inMaintenance } from '../../model/definition/maintenance.ts'
 import { canHeal, healIsEnabled } from '../../model/volume/healing.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import type { Daemon, Instance, Service } from '../../services/service.ts'
@@ -33,6 +34,7 @@ export class HealService implements Service, Daemon {
 
   wanted(): Instance[] {
     const { state } = this.#context.pool
+    if (inMaintenance(state.definition, state.serverId)) return []
     const volumes = state
       .volumes()
       .filter(volume => volume.status === 'started' && canHeal(volume) && healIsEnabled(volume))

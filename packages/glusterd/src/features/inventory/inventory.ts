@@ -4,6 +4,7 @@
  */
 
 import type { PoolView } from '@ashlar/contract'
+import { inMaintenance } from '../../model/definition/maintenance.ts'
 import { poolView } from '../../pool/status.ts'
 import { Latest } from '../../system/latest.ts'
 import { Periodic } from '../../system/periodic.ts'
@@ -125,6 +126,7 @@ export class Inventory {
         hostname: pool.publicNameOf(id),
         local: id === pool.state.serverId,
         connected,
+        maintenance: inMaintenance(pool.state.definition, id),
         report: last?.report,
         current: connected && last !== undefined && at - last.at < REPORT_AGE_MS_MAX,
       }

@@ -6,19 +6,21 @@ import {
   DAEMONS,
   type Health,
   type HealthProblem,
+  OPERATIONS,
   type ProblemCode,
   type RemedyAction,
 } from '@ashlar/contract'
 import { canHeal, healIsEnabled } from '../../model/volume/healing.ts'
 import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
 import { brickId } from './brick-id.ts'
-import type { Fault, RejectedVolfile } from './procedures.ts'
+import type { Fault, RejectedVolfile, ServerReport } from './procedures.ts'
 
 /** By default, distribute avoids a brick for new files from here on (`cluster.min-free-disk`). */
 const FILLING_PERCENT = 90
 /** By default, a brick fails writes with ENOSPC from here on (`storage.reserve`). */
 const FULL_PERCENT = 99
 
+const NAMED_PROCESSES_MAX = 10
 const START_GLUSTERD = 'systemctl start glusterd'
 const POOL_STATUS = 'gluster pool status'
 
@@ -48,6 +50,45 @@ export function serverDown(serverId: string, host: string): HealthProblem {
     remedy: `ssh ${quoted(host)} ${START_GLUSTERD}`,
     serverId,
   }
+}
+
+export function serverInMaintenance(serverId: string, host: string): HealthProblem {
+  return {
+    code: 'SERVER_MAINTENANCE',
+    severity: 'warning',
+    reason: `Server ${host} is in maintenance: its bricks are stopped.`,
+    remedy: `gluster peer maintenance ${quoted(host)} off`,
+    serverId,
+  }
+}
+
+/** glusterd comes first, because it restarts the others. */
+export function outdatedProblems(
+  serverId: string,
+  host: string,
+  outdated: ServerReport['outdated'],
+): HealthProblem[] {
+  const common = { code: 'PROCESS_OUTDATED', severity: 'warning', serverId } as const
+  if (outdated === undefined) {
+    const reason = `glusterd of ${host} is of an earlier release. Upgrade its package.`
+    return [{ ...common, reason, remedy: `ssh ${quoted(host)} systemctl restart glusterd` }]
+  }
+  if (outdated.glusterd) {
+    const reason = `glusterd of ${host} runs other code than is installed.`
+    return [{ ...common, reason, remedy: `ssh ${quoted(host)} systemctl restart glusterd` }]
+  }
+  const { others } = outdated
+  if (others.length === 0) return []
+  const more =
+    others.length > NAMED_PROCESSES_MAX ? `, and ${others.length - NAMED_PROCESSES_MAX} more` : ''
+  const reason = `On ${host}, these run other code than is installed: ${others.slice(0, NAMED_PROCESSES_MAX).join(', ')}${more}.`
+  const restart = {
+    label: 'Restart them',
+    method: 'POST',
+    path: OPERATIONS.startPoolRestart.path,
+    body: {},
+  } as const
+  return [{ ...common, reason, remedy: 'gluster pool restart', action: restart }]
 }
 
 /** None for a daemon of a later release. */

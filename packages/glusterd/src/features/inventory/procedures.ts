@@ -46,6 +46,8 @@ const serverReport = z.object({
   /** Releases before format 3 send and read this instead of `faults`. */
   selfHealDown: z.boolean(),
   faults: z.array(fault).optional(),
+  /** The processes that run other code than is installed. Absent if glusterd is of an earlier release. */
+  outdated: z.object({ glusterd: z.boolean(), others: z.array(z.string()) }).optional(),
   /** Absent in the report of an earlier release. */
   rejectedVolfiles: z.array(rejectedVolfile).optional(),
   /** Absent in the report of an earlier release. */

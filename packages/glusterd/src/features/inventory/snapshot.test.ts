@@ -40,7 +40,7 @@ function inventory(
     directories: perBrick(() => ({ filesystem: '1', missing: false })),
     bricks: perBrick(n => ({ online: !down.includes(n), pid: 1, port: 1, ...heals })),
   }
-  const server = { local: false, connected: true, current: true, report }
+  const server = { local: false, connected: true, maintenance: false, current: true, report }
   const survey = new Map(volume.bricks.map(({ peer: id }) => [id, { id, hostname: id, ...server }]))
   const definition = withVolume(emptyDefinition(100_000), volume)
   return buildSnapshot(definition, survey, { quorum: true, problems: [] }).volumes[0]!

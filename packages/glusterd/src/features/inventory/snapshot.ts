@@ -12,7 +12,15 @@ import {
 import { type Definition, volumesOf } from '../../model/definition/definition.ts'
 import { sumOf } from '../../model/volume/topology.ts'
 import { POOL_ID } from '../../pool/sections.ts'
-import { asWarning, faultProblems, healthOf, poolProblem, serverDown } from './problems.ts'
+import {
+  asWarning,
+  faultProblems,
+  healthOf,
+  outdatedProblems,
+  poolProblem,
+  serverDown,
+  serverInMaintenance,
+} from './problems.ts'
 import { PROVISIONED } from './storage-records.ts'
 import type { Survey, SurveyedServer } from './survey.ts'
 import { volumeEntry } from './volume-entry.ts'
@@ -66,14 +74,16 @@ export function buildSnapshot(
 }
 
 function serverEntry(server: SurveyedServer, all: readonly InventoryBrick[]): InventoryServer {
-  const { id, hostname, local, connected, report } = server
+  const { id, hostname, local, connected, maintenance, report } = server
   const bricks = all.filter(brick => brick.serverId === id)
-  const ofBricks = connected ? bricks.flatMap(brick => brick.health.problems).map(asWarning) : []
+  const ofBricks =
+    connected && !maintenance ? bricks.flatMap(brick => brick.health.problems).map(asWarning) : []
   return {
     id,
     hostname,
     local,
     connected,
+    maintenance,
     version: report?.version ?? null,
     capacity: sumOf(report?.filesystems ?? []),
     bricks: bricks.length,
@@ -86,16 +96,21 @@ function ownProblems({
   id,
   hostname,
   connected,
+  maintenance,
   current,
   report,
 }: SurveyedServer): HealthProblem[] {
+  if (maintenance) return [serverInMaintenance(id, hostname)]
   if (!connected) return [serverDown(id, hostname)]
   if (!current || report === undefined) return []
   const earlier = report.selfHealDown ? [{ title: 'self-heal daemon', daemon: 'selfHeal' }] : []
-  return (report.faults ?? earlier).flatMap(fault => faultProblems(id, hostname, fault))
+  return [
+    ...(report.faults ?? earlier).flatMap(fault => faultProblems(id, hostname, fault)),
+    ...outdatedProblems(id, hostname, report.outdated),
+  ]
 }
 
 /** One server that is down must not fill the pool's list with its bricks. */
 function notCoveredByServerDown({ code, severity }: HealthProblem): boolean {
-  return code !== 'BRICK_UNREACHABLE' || severity === 'critical'
+  return (code !== 'BRICK_UNREACHABLE' && code !== 'SERVER_MAINTENANCE') || severity === 'critical'
 }

@@ -8,6 +8,7 @@ export interface SurveyedServer {
   readonly hostname: string
   readonly local: boolean
   readonly connected: boolean
+  readonly maintenance: boolean
   /** Its last report, however old. */
   readonly report: ServerReport | undefined
   /** The report describes the present. */

@@ -8,7 +8,7 @@ import { canHeal } from '../../model/volume/healing.ts'
 import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
 import { hasServerQuorum } from '../../pool/server-quorum.ts'
 import { Latest } from '../../system/latest.ts'
-import { VERSION } from '../../system/version.ts'
+import { installedBuild, RUNNING_BUILD, VERSION } from '../../system/version.ts'
 import { crawlsOf } from '../heal/crawls.ts'
 import { healRequest } from '../heal/request.ts'
 import { HealService } from '../heal/service.ts'
@@ -65,6 +65,14 @@ export class Surveyor {
     return {
       version: VERSION,
       faults,
+      outdated: {
+        glusterd: installedBuild() !== RUNNING_BUILD,
+        others: supervisor
+          .outdated()
+          .map(({ service, instance }) =>
+            service === bricks ? `brick ${instance.id}` : `the ${service.title}`,
+          ),
+      },
       rejectedVolfiles: supervisor.rejectedVolfiles(),
       selfHealDown: faults.some(({ daemon }) => daemon === 'selfHeal'),
       serverQuorumLost: !pool.state.frozen && !hasServerQuorum(pool),

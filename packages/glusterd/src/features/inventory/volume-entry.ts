@@ -1,6 +1,12 @@
 /** Builds a volume's entry of the inventory, with its sets and bricks, from a survey. */
 
-import type { HealthProblem, InventoryBrick, InventorySet, InventoryVolume } from '@ashlar/contract'
+import type {
+  HealthProblem,
+  InventoryBrick,
+  InventorySet,
+  InventoryVolume,
+  ProblemCode,
+} from '@ashlar/contract'
 import { inSets, isAvailable, scaled, typeOf } from '../../model/volume/topology.ts'
 import {
   type Brick,
@@ -18,6 +24,13 @@ import { usableSpace } from './capacity.ts'
 import type { ServerReport } from './procedures.ts'
 import { filesystemAt, type Survey } from './survey.ts'
 import * as problem from './problems.ts'
+
+const OUTAGES: ReadonlySet<ProblemCode> = new Set([
+  'BRICK_DOWN',
+  'BRICK_UNREACHABLE',
+  'PROCESS_HUNG',
+  'SERVER_MAINTENANCE',
+])
 
 export function volumeEntry(
   volume: Volume,
@@ -64,7 +77,11 @@ export function volumeEntry(
       ...sets.flatMap(set => setProblems(volume, set)),
       ...volfileProblems(volume, survey),
       ...(splitBrains > 0 ? [problem.splitBrain(volume, splitBrains)] : []),
-      ...(pendingHeals > 0 ? [problem.healPending(volume, pendingHeals)] : []),
+      // A brick in maintenance is expected to fall behind.
+      ...(pendingHeals > 0 &&
+      !bricks.some(({ state }) => state === 'stopped' && volume.status === 'started')
+        ? [problem.healPending(volume, pendingHeals)]
+        : []),
     ]),
   }
 }
@@ -78,7 +95,11 @@ function brickEntry(volume: Volume, brick: Brick, index: number, survey: Survey)
   const problems = capacity === null ? [] : problem.brickSpace(volume, brick, capacity)
   let state: InventoryBrick['state'] = 'online'
   if (volume.status !== 'started') state = 'stopped'
-  else if (process === undefined) {
+  else if (server?.maintenance === true && process?.online !== true) {
+    state = 'stopped'
+    const cause = problem.serverInMaintenance(server.id, server.hostname)
+    problems.unshift({ ...cause, volume: volume.name, brickId: brickId(volume, brick) })
+  } else if (process === undefined) {
     // A connected server may not have applied the latest change yet.
     state = 'unknown'
     if (server?.connected !== true) problems.unshift(problem.brickUnreachable(volume, brick))
@@ -127,11 +148,11 @@ function offlineProblem(volume: Volume, brick: Brick, report?: ServerReport): He
 
 function setProblems(volume: Volume, { name, available, bricks }: InventorySet): HealthProblem[] {
   const all = bricks.flatMap(brick => brick.health.problems)
-  const isOutage = ({ code }: HealthProblem): boolean =>
-    code === 'BRICK_DOWN' || code === 'BRICK_UNREACHABLE' || code === 'PROCESS_HUNG'
+  const isOutage = ({ code }: HealthProblem): boolean => OUTAGES.has(code)
   if (available) return all.map(each => (isOutage(each) ? problem.asWarning(each) : each))
   const cause = all.find(isOutage)
-  if (cause === undefined || bricks.length === 1) return all
+  // Maintenance alone is only a warning.
+  if (cause === undefined || (bricks.length === 1 && cause.severity === 'critical')) return all
   const online = bricks.filter(({ state }) => state === 'online').length
   return [problem.setUnavailable(volume, { name, online, width: bricks.length }, cause), ...all]
 }

@@ -30,14 +30,14 @@ export async function jobWithId(context: CommandContext, id: string): Promise<Po
 
 async function stored(context: CommandContext, job: Job): Promise<PoolJob> {
   const { definition } = context.pool.state
-  const volume = context.find(job.volume)
+  const volume = definition.volumes.get(job.volume)
   const growth = PROVISIONED.read(definition).jobs.find(({ id }) => id === job.id)
-  const destination = isMove(job) ? moveOf(definition, job.volume)?.destination : undefined
-  const moved = destination === undefined ? [] : [brickId(volume, destination)]
+  const move = isMove(job) ? moveOf(definition, job.volume) : undefined
+  const moved = move === undefined ? [] : [brickId(move.volume, move.destination)]
   return {
     ...(await collectProgress(context, volume, job)),
     kind: growth?.kind ?? job.kind,
-    volumeId: volume.id,
+    volumeId: volume?.id ?? '',
     created: { brickIds: growth?.brickIds ?? moved },
   }
 }

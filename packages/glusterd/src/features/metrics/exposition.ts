@@ -46,6 +46,7 @@ function addPool(registry: Registry, { pool, servers, ageMs }: Scrape): void {
   )
   add(registry, labelled, [
     ['ashlar_server_up', '1 if the scraped server reaches this one.', each => each.connected],
+    ['ashlar_server_maintenance', '1 while a server is in maintenance.', each => each.maintenance],
   ])
 }
 

@@ -29,7 +29,8 @@ export function moveFeature(context: CommandContext): Feature {
         }
         if (request.step === 'seal') await director.seal(move)
         else
-          await context.supervisor.restartBrick(
+          await context.supervisor.restart(
+            context.bricks,
             context.bricks.instance(move.pending, move.destination),
           )
         return {}

@@ -15,22 +15,9 @@ import { readIfPresent, updateFile } from '../../system/files.ts'
 import { pidIn, volfileArguments } from '../../system/launcher.ts'
 import { ownHost } from '../../system/settings.ts'
 import { CommandContext } from '../shared/command-context.ts'
+import { NO_PROGRESS } from '../shared/job-kind.ts'
 
 const JOB_ID_OPTION = 'rebalance.job-id='
-
-const NO_PROGRESS: JobProgress = {
-  state: 'running',
-  files: 0,
-  bytes: 0,
-  filesLeft: null,
-  bytesLeft: null,
-  scanned: 0,
-  failures: 0,
-  skipped: 0,
-  seconds: 0,
-  secondsLeft: null,
-  problems: [],
-}
 
 const stateFile = z.object({ id: z.string(), progress: jobProgress })
 

@@ -58,3 +58,17 @@ export class JobTable {
     }
   }
 }
+
+export const NO_PROGRESS: JobProgress = {
+  state: 'running',
+  files: 0,
+  bytes: 0,
+  filesLeft: null,
+  bytesLeft: null,
+  scanned: 0,
+  failures: 0,
+  skipped: 0,
+  seconds: 0,
+  secondsLeft: null,
+  problems: [],
+}

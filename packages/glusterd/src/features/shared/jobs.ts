@@ -24,7 +24,7 @@ import { JOB_PROGRESS } from './procedures.ts'
 /** Collects the progress of a job from its servers. */
 export async function collectProgress(
   context: CommandContext,
-  volume: Volume,
+  volume: Volume | undefined,
   job: Job,
 ): Promise<JobView> {
   const { pool } = context
@@ -33,7 +33,7 @@ export async function collectProgress(
   const workers = job.workers
     .filter(uuid => uuid === serverId || definition.peers.has(uuid))
     .sort((a, b) => Number(a === serverId) - Number(b === serverId))
-  const request = { volume: volume.name, id: job.id, kind: job.kind }
+  const request = { volume: job.volume, id: job.id, kind: job.kind }
   await pool.links.settled()
   const outcomes = await context.callAll(workers, JOB_PROGRESS, () => request, PROMPT_MS_MAX)
   const effective = (state: JobState): JobState =>
@@ -50,9 +50,9 @@ export async function collectProgress(
   return {
     id: job.id,
     kind: job.kind,
-    volume: volume.name,
+    volume: job.volume,
     bricks: [],
-    ...context.jobs.kind(job.kind).describe?.(job, volume),
+    ...(volume && context.jobs.kind(job.kind).describe?.(job, volume)),
     ...total,
     servers,
     ...(warnings.length === 0 ? {} : { state: effective('running'), secondsLeft: null, warnings }),

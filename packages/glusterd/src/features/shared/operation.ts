@@ -15,6 +15,7 @@ import {
   withoutOperation,
   withVolume,
 } from '../../model/definition/definition.ts'
+import { inMaintenance } from '../../model/definition/maintenance.ts'
 import { incomingBricks } from '../../model/definition/wanted-bricks.ts'
 import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
 import { pendingVolfileId } from '../../store/volfile-id.ts'
@@ -92,6 +93,12 @@ function begin(
       peer !== operation.owner && definition.peers.get(peer)?.state !== PeerState.MEMBER,
   )
   if (outside !== undefined) throw notConnected(outside)
+  const resting = incomingBricks(current, pending).find(({ peer }) =>
+    inMaintenance(definition, peer),
+  )
+  if (resting !== undefined && pending.status === 'started') {
+    throw new ManagementError('PEER_REFUSED', `Host ${resting.hostname} is in maintenance`)
+  }
   return withOperation(definition, operation)
 }
 

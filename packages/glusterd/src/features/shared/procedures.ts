@@ -37,6 +37,8 @@ export const APPLY = procedure('apply', {
   request: z.object({
     position: positionSchema,
     volume: z.string().optional(),
+    /** Report on the bricks of all volumes. */
+    allFailures: z.boolean().optional(),
     /** Also start the volume's bricks that have died. */
     restart: z.boolean().optional(),
     /** Have the self-heal daemon sweep the volume's indices. */

@@ -4,6 +4,7 @@
 
 import { type CreateVolumeRequest, ManagementError, type VolumeView } from '@ashlar/contract'
 import { withoutVolume } from '../../model/definition/definition.ts'
+import { inMaintenance } from '../../model/definition/maintenance.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import {
   ADDRESS_FAMILY,
@@ -155,7 +156,12 @@ async function start(context: CommandContext, name: string, force: boolean): Pro
       `Volume ${name} is of type ${before.kind}, which this release can define but not serve yet.`,
     )
   }
-  const { links } = context.pool
+  const { links, state } = context.pool
+  const resting = (server: string): boolean => inMaintenance(state.definition, server)
+  const needed = indispensable(before, resting)
+  if (needed !== undefined && !force) {
+    throw new ManagementError('PEER_REFUSED', `Host ${needed.hostname} is in maintenance`)
+  }
   const missing = indispensable(before, server => !links.isConnected(server))
   if (missing !== undefined && !force) throw notConnected(missing)
   await context.prepare({ verify: { volume: name, force }, hook: hook(0) })
@@ -178,7 +184,10 @@ async function start(context: CommandContext, name: string, force: boolean): Pro
         `${brickName(silent)} are unavailable until it returns.`,
     )
   }
-  return context.view(volume, applied)
+  const notices = volume.bricks
+    .filter(({ peer }) => resting(peer))
+    .map(brick => `${brickName(brick)} stays down: its server is in maintenance.`)
+  return context.view(volume, { warnings: [...applied.warnings, ...notices] })
 }
 
 /** A brick of a server that is down, in a set that has too few other bricks to serve its files. */

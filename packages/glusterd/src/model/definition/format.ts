@@ -8,7 +8,7 @@ export const Format = {
   VOLUMES: 1,
   /** Adds sections. */
   SECTIONS: 2,
-  /** Adds jobs that move no data, and the record of the format itself. */
+  /** Adds jobs that move no data, maintenance, and the record of the format itself. */
   JOBS: 3,
 } as const
 

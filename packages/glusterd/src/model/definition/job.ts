@@ -6,7 +6,7 @@ import type { Brick } from '../volume/volume.ts'
 export interface Job<Parameters = unknown> {
   readonly id: string
   readonly kind: JobKindName
-  /** The volume's name. */
+  /** The volume's name; empty for a job of the whole pool. */
   readonly volume: string
   /** Stopped by the operator. Progress is not in the definition: each server keeps its own. */
   readonly stopped: boolean

@@ -7,6 +7,7 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { access } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import { inMaintenance } from '../../model/definition/maintenance.ts'
 import { moveOf } from '../../model/definition/move.ts'
 import { wantedBricks } from '../../model/definition/wanted-bricks.ts'
 import { type Brick, brickName, dashed, type Volume } from '../../model/volume/volume.ts'
@@ -266,6 +267,7 @@ export class BrickService implements Service<WantedBrick> {
   #wantedOf(current: Volume): WantedBrick[] {
     const { pool } = this.#deps
     const { definition, serverId, frozen } = pool.state
+    if (inMaintenance(definition, serverId)) return []
     if (usesServerQuorum(current) && !frozen && !hasServerQuorum(pool)) return []
     const { volume, bricks } = wantedBricks(current, definition.operations.get(current.name))
     const wanted = bricks.map(brick => this.instance(volume, brick))

@@ -1,0 +1,47 @@
+/** Collects the condition of a volume's bricks from all servers. */
+
+import { DAEMONS } from '@ashlar/contract'
+import { REBALANCE_PROCESS } from '@ashlar/host'
+import { inMaintenance } from '../../model/definition/maintenance.ts'
+import { canHeal } from '../../model/volume/healing.ts'
+import type { Volume } from '../../model/volume/volume.ts'
+import { HealCommands } from '../heal/commands.ts'
+import { CommandContext } from '../shared/command-context.ts'
+import { volumeProcesses } from '../shared/status.ts'
+import type { BrickCondition } from './outage.ts'
+
+/** The pool's own clients come and go. */
+const INTERNAL_CLIENTS: ReadonlySet<string> = new Set([
+  DAEMONS.selfHeal.process,
+  'glfsheal',
+  REBALANCE_PROCESS,
+])
+
+/** In the order of the volume's bricks. A brick whose state cannot be read counts as down. */
+export async function brickConditions(
+  context: CommandContext,
+  heal: HealCommands,
+  volume: Volume,
+): Promise<BrickCondition[]> {
+  const { bricks } = await volumeProcesses(context, volume, { detail: 'clients' })
+  const anyUp = bricks.some(({ online }) => online)
+  const indices =
+    canHeal(volume) && anyUp ? (await heal.info(volume.name, false)).bricks : undefined
+  return volume.bricks.map((brick, n) => {
+    const { online = false, clients } = bricks[n] ?? {}
+    const index = indices?.find(({ host, path }) => host === brick.hostname && path === brick.path)
+    const entries = index?.entries ?? []
+    const resting = inMaintenance(context.pool.state.definition, brick.peer)
+    return {
+      brick,
+      up:
+        online &&
+        clients !== undefined &&
+        !resting &&
+        (indices === undefined || index?.connected === true),
+      pending: entries.length,
+      splitBrain: entries.some(({ state }) => state === 'split-brain'),
+      clients: clients?.filter(({ name }) => !INTERNAL_CLIENTS.has(name)).length ?? 0,
+    }
+  })
+}
