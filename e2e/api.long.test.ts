@@ -222,6 +222,15 @@ describe.skipIf(skipped !== undefined)('the API over TLS', () => {
     expect(await statusOf('GET', '/v1/session', { server: 2 })).toBe(200)
   }, 30_000)
 
+  test('a body with many wrong values gets a short refusal', async () => {
+    for (const length of [10_000, 500_000]) {
+      const reply = await pool.request('POST', '/v1/volumes', {
+        body: { name: 'a', bricks: Array(length).fill(0) },
+      })
+      expect([reply.status, JSON.stringify(reply).length < 10_000]).toEqual([400, true])
+    }
+  })
+
   test('the audit log has the changes of all servers, and no file holds a token', async () => {
     const { entries } = await pool.call<AuditPage>('GET', '/v1/audit?limit=1000')
     const has = (entry: object) => expect(entries).toContainEqual(expect.objectContaining(entry))

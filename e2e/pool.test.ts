@@ -121,8 +121,8 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool of two servers', () => {
         const pem = fs.readFileSync('/data/stranger.pem')
         https.request('${url}', { method: 'POST', cert: pem, key: pem, rejectUnauthorized: false },
           reply => reply.pipe(process.stdout)).on('error', () => console.log('no connection')).end('{}')"`)
-    await client.sh(`node -e "require('selfsigned').generate([], { keyType: 'ec', algorithm: 'sha256' })
-      .then(pems => fs.writeFileSync('/data/stranger.pem', pems.cert + '\\n' + pems.private))"`)
+    await client.sh(`openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=stranger \\
+      -keyout - 2>/dev/null > /data/stranger.pem`)
     expect(await call('https://server1:24008/v1/fetch')).toContain('not a member of this pool')
     expect(await call('https://server1:24009/v3/kv/range')).toBe('no connection\n')
   })

@@ -1,4 +1,4 @@
-/** Servers that are cloned, reinstalled, restored from a backup or renumbered. */
+/** Servers that are cloned, reinstalled, restored from a backup or renumbered, and whose etcd changes or fills up. */
 
 import { cpSync, readFileSync, rmSync, writeFileSync, mkdirSync } from 'node:fs'
 import { poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
@@ -108,6 +108,41 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', { timeout: 400_000 }
     expect([info.includes('user.after'), info.includes('user.forked')]).toEqual([true, false])
     expect(await one.gluster('volume info')).toBe(info)
     expect((await one.status()).problems).toEqual([expect.stringContaining('diverged-')])
+  })
+
+  test('takes changes after an upgrade to etcd 3.7, which has no experimental flags', async () => {
+    await using pool = await TestPool.create()
+    const [one] = (await pool.form(2)) as [TestServer]
+    await one.powerOff()
+    await one.powerOn()
+    await one.sh(`cat > /data/etcd <<'END'
+#!/bin/bash
+[[ $1 == --version ]] && exec echo 'etcd Version: 3.7.1'
+[[ " $*" == *' --experimental-'* ]] && exit 2
+exec etcd "\${@/#--peer-skip-client-san/--experimental-peer-skip-client-san}"
+END
+      chmod +x /data/etcd`)
+    await one.startGlusterd('--etcd-program /data/etcd')
+    await until('a change', 60_000, () =>
+      one.gluster('volume set all cluster.server-quorum-ratio 51%'),
+    )
+  })
+
+  test('reports a full etcd as such', async () => {
+    await using pool = await TestPool.create()
+    const [one, two] = [pool.server(1), pool.server(2)]
+    await Promise.all([one.powerOn(), two.boot()])
+    const url = 'http://10.99.0.1:2379'
+    await one.sh(`setsid -f etcd --data-dir /data/etcd --listen-client-urls ${url} --advertise-client-urls ${url} \\
+      --quota-backend-bytes 1048576 >/dev/null 2>&1`)
+    await one.startGlusterd(`--etcd-endpoints ${url}`)
+    await until('the probe', 60_000, () => one.gluster('peer probe server2'))
+    await one.gluster('volume create gv0 server1:/data/gv0 force')
+    const fill =
+      'for n in $(seq 60); do gluster volume set gv0 user.note $n$(printf %0120000d 0); done'
+    await expect(one.sh(fill)).rejects.toThrow('etcd is out of space')
+    expect(await two.status()).toMatchObject({ quorum: false })
+    expect(await problemCodes(two)).toEqual(['POOL_STORE_FULL'])
   })
 
   test('is found under a second name when its first one is gone, also by etcd', async () => {

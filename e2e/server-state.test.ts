@@ -86,6 +86,29 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', () => {
     await problems(0)
   })
 
+  longOnly(test)('its listeners are strict about certificates, strangers and secrets', async () => {
+    await server.startGlusterd()
+    await server.sh(`gluster api enable; cd /var/lib/glusterd
+      openssl verify -x509_strict -CAfile api-ca.pem pool/api-server.pem
+      openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=server1 -keyout /data/key -out /data/csr
+      for days in -1 5; do openssl x509 -req -in /data/csr -key /data/key -days $days -out /data/cert$days; done`)
+    expect((await server.attempt('api enable cert /data/cert-1 key /data/key')).err).toMatch(
+      /Nothing was changed.* expired on /,
+    )
+    await server.gluster('api enable cert /data/cert5 key /data/key')
+    expect(await server.gluster('pool health')).toMatch(/Warning: .*\/data\/cert5 expires on /)
+
+    await server.sh(
+      'gluster volume create gv0 server1:/data/1 force; gluster volume set gv0 user.password hunter2',
+    )
+    expect(await server.gluster('--remote-host=server1 volume info')).toContain(
+      'user.password: ********',
+    )
+    // It ends only when glusterd closes the connection.
+    await server.sh(`(printf 'POST / HTTP/1.1\\r\\nx: '; while sleep 1; do printf x; done) |
+      timeout 60 openssl s_client -quiet -connect server1:24008 || test $? != 124`)
+  })
+
   test('obeys glusterd.vol, and does not start with secure-access', async () => {
     await configure('transport.socket.bind-address 10.99.0.1', 'base-port 50000', 'max-port 50000')
     await server.sh('touch /var/lib/glusterd/secure-access')

@@ -1,17 +1,16 @@
 // The .deb in a fresh Debian root without Node, and the .rpm's file list. Needs root, debootstrap, rpmbuild and
 // a Debian mirror. ASHLAR_DEBIAN_ROOT names an existing debootstrap root to copy instead.
 import { spawnSync } from 'node:child_process'
-import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { succeed } from '@ashlar/testkit'
+import { createDebianRoot, succeed } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
 const CHECKOUT = fileURLToPath(new URL('..', import.meta.url))
 const STEP_MS_MAX = 900_000
-const DEBIAN_PACKAGES = 'procps,logrotate,systemd,man-db'
 
 const missing = ['debootstrap', 'rpmbuild', 'dpkg-deb'].filter(
   tool => spawnSync(tool, ['--version']).status !== 0,
@@ -30,7 +29,7 @@ stop() { kill "$(cat /run/glusterd.pid)"; gone glusterd; }
 test -z "$(command -v node nodejs)"
 dpkg -i /first.deb
 test -z "$(command -v node nodejs)"
-test -z "$(systemd-analyze verify /usr/lib/systemd/system/glusterd.service 2>&1)"
+test -z "$(systemd-analyze verify /usr/lib/systemd/system/gluster{d,fsd}.service 2>&1)"
 for page in ashlar gluster glusterd glusterfs glusterfsd glfsheal gf_attach mount.glusterfs; do
   man 8 $page | grep SEE > /dev/null
 done
@@ -111,13 +110,32 @@ describe.skipIf(skipped)('system packages', { timeout: STEP_MS_MAX }, () => {
     expect(inDeb).toContain('-rw-r--r-- /usr/lib/systemd/system/glusterd.service')
   })
 
+  test("the .rpm keeps the settings that the erasure of GlusterFS's package takes away", async () => {
+    const root = join(scratch, 'rpm-root')
+    const scriptlet = async (tag: string) =>
+      (await succeed('rpm', ['--dbpath', scratch, '-qp', '--qf', `%{${tag}}`, rpm]))
+        .replace(/ \/(var|usr|etc|run)\//g, ` ${root}/$1/`)
+        .replaceAll('"/var/', `"${root}/var/`)
+    const [settings, group] = [
+      `${root}/etc/glusterfs/glusterd.vol`,
+      `${root}/var/lib/glusterd/groups/virt`,
+    ]
+    const run = (script: string) => succeed('sh', ['-ec', script, 'sh', '1'])
+    await run(`mkdir -p ${root}/etc/glusterfs ${root}/var/lib/glusterd/groups ${root}/usr/lib/ashlar/groups
+      echo stock > ${root}/usr/lib/ashlar/groups/virt; echo edited | tee ${settings} ${group}`)
+    await run(await scriptlet('POSTIN'))
+    await run(`mv ${settings} ${settings}.rpmsave; rm ${group}`)
+    await run(await scriptlet('POSTTRANS'))
+    expect([settings, group].map(file => readFileSync(file, 'utf8'))).toEqual([
+      'edited\n',
+      'edited\n',
+    ])
+  })
+
   test('the .deb installs, serves, upgrades, and is removed without touching data', async () => {
     const root = join(scratch, 'root')
     const options = { timeoutMs: STEP_MS_MAX }
-    const prepared = process.env['ASHLAR_DEBIAN_ROOT']
-    const bootstrap = ['--variant=minbase', `--include=${DEBIAN_PACKAGES}`, 'bookworm', root]
-    if (prepared !== undefined) await succeed('cp', ['-a', prepared, root], options)
-    else await succeed('unshare', ['-pfm', '--mount-proc', 'debootstrap', ...bootstrap], options)
+    await createDebianRoot(root)
     copyFileSync(deb, join(root, 'first.deb'))
     copyFileSync((await build('--release', '2', 'deb'))[0] as string, join(root, 'second.deb'))
     writeFileSync(join(root, 'etc/hosts'), '127.0.0.1 localhost\n127.0.1.1 server1\n')

@@ -23,8 +23,12 @@ export function startWriter(client: TestServer, directory = '/mnt') {
     },
     async stop() {
       writeFileSync(stop, '')
-      await done
-      return { names: acknowledged(), errors: lines().filter(line => line.startsWith('error')) }
+      const slowestMs = Number(await done)
+      return {
+        slowestMs,
+        names: acknowledged(),
+        errors: lines().filter(line => line.startsWith('error')),
+      }
     },
   }
 }

@@ -96,6 +96,10 @@ cp -a '${root}/.' '%{buildroot}/'
 upgrade=
 [ "$1" = 1 ] || upgrade=yes
 ${scriptlet('after-install.sh')}
+[ -z "$upgrade" ] || exit 0
+${scriptlet('rpm-keep-groups.sh')}
+%posttrans
+${scriptlet('rpm-restore-settings.sh')}
 %preun
 [ "$1" = 0 ] || exit 0
 ${scriptlet('before-remove.sh')}

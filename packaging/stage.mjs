@@ -45,7 +45,8 @@ export function stage(root) {
     link(join(PREFIX, path), join(directory, name))
   }
 
-  write('/usr/lib/systemd/system/glusterd.service', packagingFile('glusterd.service'))
+  for (const unit of ['glusterd.service', 'glusterfsd.service'])
+    write(`/usr/lib/systemd/system/${unit}`, packagingFile(unit))
   write(LOGROTATE_RULE, packagingFile('logrotate'))
   write('/usr/share/bash-completion/completions/gluster', bashCompletion())
   link('gluster', '/usr/share/bash-completion/completions/ashlar')

@@ -22,6 +22,7 @@ export const FLAGS = {
   'log-file': { type: 'string', short: 'l' },
   volfile: { type: 'string', short: 'f' },
   'xlator-option': { type: 'string', multiple: true },
+  'stop-processes': { type: 'boolean' },
   debug: { type: 'boolean' },
   version: { type: 'boolean', short: 'V' },
   help: { type: 'boolean' },
@@ -53,6 +54,7 @@ export const HELP = `Usage: glusterd [option ...]
   -f, --volfile FILE          settings; default: ${DEFAULT_SETTINGS_FILE}
       --xlator-option management.KEY=VALUE  overrides an option of that file
       --debug                 foreground, log to standard error, level DEBUG
+      --stop-processes        end this server's bricks, daemons and etcd, and exit; for a shutdown
       --working-directory DIR volumes and peers (ASHLAR_WORKDIR; /var/lib/glusterd)
       --run-directory DIR     pid files and sockets (ASHLAR_RUNDIR; /var/run/gluster)
       --log-directory DIR     logs (ASHLAR_LOGDIR; /var/log/glusterfs)

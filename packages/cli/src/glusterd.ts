@@ -4,21 +4,24 @@
  */
 
 import { spawn } from 'node:child_process'
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { fstatSync, mkdirSync, rmSync, write, writeFileSync } from 'node:fs'
 import { dirname, join, resolve as resolvePath } from 'node:path'
 import { parseArgs } from 'node:util'
-import { type Env, type Log, parseLogLevel, systemClock, systemRandom } from '@ashlar/core'
-import { Glusterd, type Settings } from '@ashlar/glusterd'
+import type { PoolEvent } from '@ashlar/contract'
+import { delay, type Env, type Log, parseLogLevel, systemClock, systemRandom } from '@ashlar/core'
+import { Glusterd, type Settings, stopProcesses } from '@ashlar/glusterd'
 import { keepProcessAlive, redirectErrors } from '@ashlar/host'
 import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
 import { configure, FLAGS, type Flags, HELP } from './glusterd-flags.ts'
 import { LogFileError, openProgramLog } from './program-log.ts'
-import type { Terminal } from './terminal.ts'
-import { processTerminal } from './terminal.ts'
+import { processTerminal, type Terminal } from './terminal.ts'
 
 /** Set in the process that has been put into the background. */
 const DETACHED = 'ASHLAR_GLUSTERD_DETACHED'
+
+/** A stop can wait for peers or an etcd that are gone, as on the last server of a pool. */
+const STOP_MS_MAX = 5_000
 
 /** Resolves with the exit status; in the foreground, when the daemon is stopped. */
 export async function main(argv: readonly string[]): Promise<number> {
@@ -39,10 +42,36 @@ export async function main(argv: readonly string[]): Promise<number> {
     terminal.out('glusterfs 10.3\nAshlar 0.1.0, compatible with GlusterFS 10.3.')
     return 0
   }
+  if (flags['stop-processes'] === true) return stopAll(flags, terminal)
   const detached = process.env[DETACHED] === '1'
   const foreground = flags['no-daemon'] === true || flags.debug === true
   if (!foreground && !detached) return detach(argv, terminal)
   return serve(flags, terminal)
+}
+
+async function stopAll(flags: Flags, terminal: Terminal): Promise<number> {
+  using _alive = keepProcessAlive()
+  try {
+    const survivors = await stopProcesses(systemClock, configure(flags, process.env).settings)
+    if (survivors.length > 0) throw new Error(`these processes do not exit: ${survivors.join(' ')}`)
+    return 0
+  } catch (error) {
+    terminal.err(`glusterd: ${(error as Error).message}`)
+    return 1
+  }
+}
+
+/** True if standard error is systemd's journal, as systemd.exec(5) defines the test. */
+function logsToJournal(): boolean {
+  const { dev, ino } = fstatSync(2)
+  return process.env['JOURNAL_STREAM'] === `${dev}:${ino}`
+}
+
+/** Writes one line with the priority prefix of sd-daemon(3). */
+function writeToJournal({ severity, summary }: PoolEvent): void {
+  const line = `<${severity === 'critical' ? 3 : 4}>${summary.replace(/\p{Cc}/gu, ' ')}\n`
+  // A journal that is restarting must not end glusterd.
+  write(2, line, () => undefined)
 }
 
 /** Starts this program again in the background and waits until it serves. */
@@ -101,9 +130,10 @@ async function serve(flags: Flags, terminal: Terminal): Promise<number> {
   // All paths are absolute by now. The caller's directory must remain free to be unmounted.
   process.chdir('/')
   using _alive = keepProcessAlive()
+  const journal = logsToJournal()
   let daemon: Glusterd
   try {
-    daemon = await Glusterd.start({ settings, env })
+    daemon = await Glusterd.start({ settings, env, ...(journal && { onAlarm: writeToJournal }) })
     mkdirSync(dirname(pidFile), { recursive: true })
     writeFileSync(pidFile, `${process.pid}\n`)
   } catch (error) {
@@ -112,13 +142,17 @@ async function serve(flags: Flags, terminal: Terminal): Promise<number> {
     terminal.err(`glusterd: ${message}`)
     return 1
   }
-  if (process.env[DETACHED] === '1') redirectErrors(logFile === '-' ? '/dev/null' : logFile)
+  if (process.env[DETACHED] === '1' && !journal)
+    redirectErrors(logFile === '-' ? '/dev/null' : logFile)
   process.send?.('ready')
   await new Promise<void>(resolve => {
     process.once('SIGTERM', () => resolve())
     process.once('SIGINT', () => resolve())
   })
-  await daemon.stop()
+  const late = delay(systemClock, STOP_MS_MAX).then(() => 'late')
+  if ((await Promise.race([daemon.stop(), late])) === 'late') {
+    log.warning('exiting although work is still under way; the next start finishes or undoes it')
+  }
   rmSync(pidFile, { force: true })
   return 0
 }

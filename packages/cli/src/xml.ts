@@ -46,12 +46,16 @@ export function cliDocument(content: readonly (XmlElement | undefined)[]): strin
   return `<?xml version="1.0" encoding="UTF-8" standalone="yes"?>\n${printElement(root, '')}`
 }
 
-/** A file name may have these control characters, but XML 1.0 cannot hold them in any form. */
-const NOT_IN_XML = /(?![\t\n\r\x7f-\x9f])\p{Cc}/gu
+/** A file name may have these characters, but XML 1.0 cannot hold them in any form. */
+const NOT_IN_XML = /(?![\t\n\r\x7f-\x9f])[\p{Cc}\p{Cs}\ufffe\uffff]/gu
 
 function escapeText(text: string): string {
   const allowed = text.replace(NOT_IN_XML, '\ufffd')
-  return allowed.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')
+  return allowed
+    .replaceAll('&', '&amp;')
+    .replaceAll('<', '&lt;')
+    .replaceAll('>', '&gt;')
+    .replaceAll('\r', '&#13;')
 }
 
 function openingTag({ name, attributes }: XmlElement): string {

@@ -19,6 +19,8 @@ export const API_LIMITS = {
   publicBodyBytes: 1024,
   /** Levels of arrays and objects in a body. */
   nesting: 16,
+  /** In a body. Validation keeps an error for each wrong one. */
+  values: 20_000,
   pageSize: 1000,
   /** To receive a whole request. */
   requestSeconds: 30,

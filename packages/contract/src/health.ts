@@ -22,6 +22,7 @@ export const problemCode = z.enum([
   'SET_UNAVAILABLE',
   'HEAL_PENDING',
   'SPLIT_BRAIN',
+  'CERTIFICATE_EXPIRING',
   'PROCESS_HUNG',
   'PROCESS_OUTDATED',
   'VOLFILE_REJECTED',

@@ -123,6 +123,8 @@ export interface Xlator extends Partial<Fops> {
   forget?(inode: Inode): void
   /** The last reference to the fd is gone. */
   release?(fd: Fd): void
+  /** Of a replica or disperse set: enough of its bricks are connected to serve files. */
+  hasQuorum?(): boolean
   /** A brick's client (`Ctx.client`) has disconnected: drop its locks and registrations. */
   clientGone?(client: string): void
   /** Handlers for the process and glusterd, by name. xlators/src/controls.ts has their types. */

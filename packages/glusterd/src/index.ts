@@ -14,3 +14,5 @@ export * from './system/settings.ts'
 export { VERSION } from './system/version.ts'
 
 export { findEtcd } from './pool/etcd/program.ts'
+
+export { stopProcesses } from './system/stop-processes.ts'

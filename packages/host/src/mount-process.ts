@@ -3,14 +3,9 @@
  * until it is unmounted.
  */
 
-import {
-  type Env,
-  type Graph,
-  type GraphEvent,
-  type TcpAddress,
-  type UnixAddress,
-} from '@ashlar/core'
+import type { Env, Graph, GraphEvent, TcpAddress, UnixAddress } from '@ashlar/core'
 import { allowsLongCaching, type BridgeOptions, FuseBridge, mountFuse } from '@ashlar/fuse'
+import { awaitQuorum } from './await-quorum.ts'
 import { GraphHost } from './graph-host.ts'
 import { brickOverlapping } from './local-bricks.ts'
 import { keepProcessAlive, processInfo } from './process-environment.ts'
@@ -122,6 +117,7 @@ export class MountProcess {
         },
       })
       await this.#up
+      if (this.#host.graph !== undefined) await awaitQuorum(env, this.#host.graph)
       await this.#mount()
     } catch (error) {
       await this.stop()

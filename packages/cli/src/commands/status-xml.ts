@@ -3,6 +3,7 @@
  */
 
 import {
+  type BrickFilesystem,
   type BrickStatusView,
   DAEMONS,
   type DaemonStatusView,
@@ -13,6 +14,12 @@ import { element, type XmlElement } from '../xml.ts'
 import { isProcessType } from './process-text.ts'
 import { processStateElement } from './process-xml.ts'
 import type { StatusWords } from './status-words.ts'
+
+/** GlusterFS omits the nodes of a server that is down, so parsers expect every child in every node. */
+const NO_FILESYSTEM: BrickFilesystem = {
+  ...{ type: 'N/A', device: 'N/A', mountOptions: 'N/A', inodeSize: 'N/A' },
+  ...{ blockSize: 0, bytesTotal: 0, bytesFree: 0, inodesTotal: 0, inodesFree: 0 },
+}
 
 /** The element of one volume. */
 export function statusElement(answer: VolumeProcesses, words: StatusWords): XmlElement {
@@ -40,7 +47,7 @@ function nodeElement(brick: BrickStatusView, words: StatusWords): XmlElement {
     element('port', port),
     element('ports', [element('tcp', port), element('rdma', 'N/A')]),
     element('pid', brick.pid ?? -1),
-    ...filesystemElements(brick),
+    ...(words.type === 'detail' ? filesystemElements(brick) : []),
     words.type === 'clients' ? clientsElement(brick) : undefined,
     isProcessType(words.type) ? processStateElement(brick, words.type) : undefined,
   ])
@@ -61,8 +68,7 @@ function daemonElement(daemon: DaemonStatusView, { type }: StatusWords): XmlElem
   ])
 }
 
-function filesystemElements({ filesystem }: BrickStatusView): XmlElement[] {
-  if (filesystem === undefined) return []
+function filesystemElements({ filesystem = NO_FILESYSTEM }: BrickStatusView): XmlElement[] {
   return [
     element('sizeTotal', filesystem.bytesTotal),
     element('sizeFree', filesystem.bytesFree),
@@ -76,8 +82,7 @@ function filesystemElements({ filesystem }: BrickStatusView): XmlElement[] {
   ]
 }
 
-function clientsElement({ clients }: BrickStatusView): XmlElement | undefined {
-  if (clients === undefined) return undefined
+function clientsElement({ clients = [] }: BrickStatusView): XmlElement {
   return element('clientsStatus', [
     element('clientCount', clients.length),
     ...clients.map(client =>

@@ -12,6 +12,7 @@ import {
   type OperationId,
   type OperationReply,
   OPERATIONS,
+  type PoolEvent,
   requestUrl,
 } from '@ashlar/contract'
 import { type Address, addressText, type Env } from '@ashlar/core'
@@ -44,6 +45,8 @@ export interface GlusterdOptions {
   readonly launcher?: Launcher
   /** Runs glfsheal requests. Default: a process of `settings.healProgram`. */
   readonly healProgram?: HealProgram
+  /** Receives this server's own events that are warnings or critical. */
+  readonly onAlarm?: (event: PoolEvent) => void
   /** Volume types that may be started; those of this release when absent. */
   readonly servedKinds?: ReadonlySet<VolumeKind>
 }
@@ -106,7 +109,7 @@ export class Glusterd {
       servedKinds: options.servedKinds ?? SERVED_KINDS,
     })
     const hooks = new Hooks(settings, env)
-    const features = createFeatures(context, { claims, hooks })
+    const features = createFeatures(context, { claims, hooks }, options.onAlarm)
     for (const feature of features) {
       for (const service of feature.services ?? []) supervisor.add(service)
       for (const kind of feature.jobKinds ?? []) context.jobs.add(kind)

@@ -1,5 +1,6 @@
 /** The features of this release, and the parts that several of them share. */
 
+import type { PoolEvent } from '@ashlar/contract'
 import { accessFeature } from '../features/access/index.ts'
 import { bricksFeature } from '../features/bricks/index.ts'
 import { diagnosticsFeature } from '../features/diagnostics/index.ts'
@@ -23,7 +24,11 @@ import { volumesFeature } from '../features/volumes/index.ts'
 import { buildApi } from './api/server.ts'
 import { type LocalParts, serverFeature } from './server-feature.ts'
 
-export function createFeatures(context: CommandContext, local: LocalParts): readonly Feature[] {
+export function createFeatures(
+  context: CommandContext,
+  local: LocalParts,
+  onAlarm?: (event: PoolEvent) => void,
+): readonly Feature[] {
   const healer = new HealService(context)
   const inventory = new Inventory(context)
   const features: readonly Feature[] = [
@@ -39,8 +44,8 @@ export function createFeatures(context: CommandContext, local: LocalParts): read
     rebalanceFeature(context),
     moveFeature(context),
     diagnosticsFeature(context),
-    eventsFeature(context),
-    inventoryFeature(inventory, new Surveyor(context, healer)),
+    eventsFeature(context, onAlarm),
+    inventoryFeature(inventory, new Surveyor(context, healer, () => features)),
     metricsFeature(context, inventory),
     provisioningFeature(context, inventory),
   ]

@@ -87,6 +87,7 @@ export class Pool implements PoolContext {
     if (state.epoch !== undefined) await this.identity.credentials()
     this.#server = new PoolServer({
       log: env.log,
+      clock: env.clock,
       identity: this.identity,
       handlers: this.#handlers,
       authenticate: key => state.peers().find(peer => peer.fingerprint === key)?.uuid,

@@ -34,6 +34,9 @@ export interface Launcher {
   signal(pid: number, signal: NodeJS.Signals): boolean
 }
 
+/** The name, in the run directory, under which the pool's etcd runs. */
+export const ETCD_PROCESS = 'glusterd-etcd'
+
 /** Timeout for a program to daemonize. */
 const LAUNCH_MS_MAX = 60_000
 
@@ -79,11 +82,7 @@ export class ProcessLauncher implements Launcher {
   }
 
   signal(pid: number, signal: NodeJS.Signals): boolean {
-    try {
-      return process.kill(pid, signal)
-    } catch {
-      return false
-    }
+    return sendSignal(pid, signal)
   }
 }
 
@@ -121,4 +120,13 @@ export function volfileArguments(settings: Settings, host: string, volfileId: st
   const port =
     settings.port === GLUSTERD_PORT ? [] : ['--volfile-server-port', String(settings.port)]
   return ['-s', host, ...port, '--volfile-id', volfileId]
+}
+
+/** False when there is no such process. */
+export function sendSignal(pid: number, signal: NodeJS.Signals): boolean {
+  try {
+    return process.kill(pid, signal)
+  } catch {
+    return false
+  }
 }

@@ -12,3 +12,5 @@ export * from './test-pool.ts'
 export * from './until.ts'
 
 export * from './release.ts'
+
+export * from './debian.ts'

@@ -6,6 +6,9 @@ import { ManagementError } from '@ashlar/contract'
 import type { Log } from '@ashlar/core'
 import type { FastifyError, FastifyInstance } from 'fastify'
 
+/** A validation error lists every wrong value. */
+const MESSAGE_CHARACTERS_MAX = 2_000
+
 export function replyWithErrors(app: FastifyInstance, log: Log): void {
   app.setErrorHandler<FastifyError | ManagementError>((error, request, reply) => {
     if (error instanceof ManagementError) {
@@ -13,7 +16,9 @@ export function replyWithErrors(app: FastifyInstance, log: Log): void {
       return reply.code(error.httpStatus).send(error.body)
     }
     if (error.statusCode !== undefined && error.statusCode < 500) {
-      const refused = new ManagementError('REQUEST_INVALID', error.message)
+      const long = error.message.length > MESSAGE_CHARACTERS_MAX
+      const message = long ? `${error.message.slice(0, MESSAGE_CHARACTERS_MAX)} …` : error.message
+      const refused = new ManagementError('REQUEST_INVALID', message)
       return reply.code(error.statusCode).send(refused.body)
     }
     log.error('a request failed', { reason: error.stack ?? error.message })

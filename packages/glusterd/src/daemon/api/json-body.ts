@@ -1,4 +1,4 @@
-/** Request bodies: JSON only, with limited nesting. An absent body is an empty object. */
+/** Request bodies: JSON only, with limited nesting and size. An absent body is an empty object. */
 
 import { API_LIMITS, ManagementError } from '@ashlar/contract'
 import type { FastifyInstance } from 'fastify'
@@ -11,8 +11,13 @@ export function acceptJsonBodies(app: FastifyInstance): void {
     { parseAs: 'string' },
     (request, text, done) => {
       if (text === '') return done(null, {})
-      if (nestingOf(text) <= API_LIMITS.nesting) return parse(request, text, done)
-      const message = `The body is nested deeper than ${API_LIMITS.nesting} levels`
+      const { nesting, values } = shapeOf(text)
+      if (nesting <= API_LIMITS.nesting && values <= API_LIMITS.values)
+        return parse(request, text, done)
+      const message =
+        nesting > API_LIMITS.nesting
+          ? `The body is nested deeper than ${API_LIMITS.nesting} levels`
+          : `The body has more than ${API_LIMITS.values} values`
       return done(new ManagementError('REQUEST_INVALID', message))
     },
   )
@@ -21,8 +26,9 @@ export function acceptJsonBodies(app: FastifyInstance): void {
   })
 }
 
-/** The greatest depth of arrays and objects, in one pass and without building the value. */
-export function nestingOf(json: string): number {
+/** The greatest depth of arrays and objects, and the number of their members, without building them. */
+export function shapeOf(json: string): { nesting: number; values: number } {
+  let values = 1
   let depth = 0
   let deepest = 0
   let inString = false
@@ -32,6 +38,7 @@ export function nestingOf(json: string): number {
     else if (inString) at += character === '\\' ? 1 : 0
     else if (character === '[' || character === '{') deepest = Math.max(deepest, ++depth)
     else if (character === ']' || character === '}') depth--
+    else if (character === ',') values++
   }
-  return deepest
+  return { nesting: deepest, values }
 }

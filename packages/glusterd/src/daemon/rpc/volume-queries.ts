@@ -1,12 +1,13 @@
 /**
  * The part of GlusterFS's CLI program that the management port serves, for `--remote-host`:
- * `volume info` and `volume list`. The replies never include a volume's username or password.
+ * `volume info` and `volume list`. The replies never include a volume's username or password,
+ * or the options that the API hides from a read-only token.
  */
 
 import { Dict, Errno } from '@ashlar/core'
 import type { IncomingCall } from '@ashlar/transport'
 import { AcceptStatus, cliProgram, GetVolume } from '@ashlar/wire'
-import type { LocalState } from '../../store/local-state.ts'
+import { isSecretName, MASK } from '../../features/shared/secrets.ts'
 import {
   brickName,
   isArbiter,
@@ -15,6 +16,7 @@ import {
   type Volume,
   VOLUME_KIND_CODE,
 } from '../../model/volume/volume.ts'
+import type { LocalState } from '../../store/local-state.ts'
 
 const { GET_VOLUME, LIST_VOLUME } = cliProgram.procedures
 const STATUS_CODES = { created: 0, started: 1, stopped: 2 } as const
@@ -73,7 +75,8 @@ function volumeDict(volume: Volume, poolOptions: ReadonlyMap<string, string>): D
     fields.push([`brick${n + 1}`, brickName(brick)], [`brick${n + 1}.uuid`, brick.peer])
     if (isArbiter(volume, n)) fields.push([`brick${n + 1}.isArbiter`, 1])
   }
-  for (const [key, value] of options.reverse()) fields.push([`option.${key}`, value])
+  for (const [key, value] of options.reverse())
+    fields.push([`option.${key}`, isSecretName(key) ? MASK : value])
   for (const [key, value] of fields) {
     if (typeof value === 'string') dict.setString(`volume0.${key}`, value)
     else dict.setInt(`volume0.${key}`, value)

@@ -1,7 +1,7 @@
 import { API_LIMITS } from '@ashlar/contract'
 import { type Env, systemRandom } from '@ashlar/core'
 import { expect, test } from 'vitest'
-import { nestingOf } from '../../daemon/api/json-body.ts'
+import { shapeOf } from '../../daemon/api/json-body.ts'
 import { emptyDefinition } from '../../model/definition/definition.ts'
 import { deserialize, serialize } from '../../store/records.ts'
 import { OmittedEntries } from './audit.ts'
@@ -95,6 +95,9 @@ test('masks secrets in properties, options and URLs', () => {
   expect(text).toMatch(/10\.\*.*https:\/\/host\//)
 })
 
-test('brackets in strings are not nesting', () => {
-  expect(nestingOf(JSON.stringify({ a: [{ b: '\\"[[[{{{' }], c: [] }))).toBe(3)
+test('brackets in strings are not nesting, and commas no values', () => {
+  expect(shapeOf(JSON.stringify({ a: [{ b: '\\"[[[{{{,,' }], c: [1, 2] }))).toEqual({
+    nesting: 3,
+    values: 3,
+  })
 })

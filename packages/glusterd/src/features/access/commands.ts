@@ -3,13 +3,16 @@
 import { isIPv6 } from 'node:net'
 import { API_PORT, type ApiStatus, type EnableApiRequest, ManagementError } from '@ashlar/contract'
 import { updateSection } from '../../pool/sections.ts'
-import { createApiAuthority } from '../../pool/transport/certificates.ts'
+import { createApiAuthority, hasKeyIdentifier } from '../../pool/transport/certificates.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { API_SETTINGS, type ApiSettings, authorityFile } from './api-settings.ts'
 import { API_LISTENER } from './procedures.ts'
 
 /** Covers issuing a certificate on a busy server. */
 const LISTENER_MS_MAX = 30_000
+const OLD_AUTHORITY =
+  "The API's authority has no key identifier, so strict clients such as Python 3.13 reject it. " +
+  "'gluster api enable new-authority' replaces it; the clients then need the new api-ca.pem."
 
 /** If a reachable server cannot use the port or the certificate, the previous settings return. */
 export function enableApi(context: CommandContext, request: EnableApiRequest): Promise<ApiStatus> {
@@ -60,7 +63,7 @@ async function commit(
   await updateSection(context.pool, API_SETTINGS, plan)
   const { warnings } = await context.apply()
   const { status, failures } = await queryListeners(context)
-  return { status: { ...status, warnings: [...warnings] }, failures }
+  return { status: { ...status, warnings: [...warnings, ...(status.warnings ?? [])] }, failures }
 }
 
 async function queryListeners(context: CommandContext): Promise<Listeners> {
@@ -75,6 +78,10 @@ async function queryListeners(context: CommandContext): Promise<Listeners> {
     return { id, hostname, url, listening: reply?.listening ?? false, reason }
   })
   const issuer = certificate === undefined ? authority : undefined
+  const on = (server: string, text: string | undefined): string[] =>
+    text === undefined ? [] : [`On ${pool.publicNameOf(server)}: ${text}`]
+  const warnings = all.flatMap(({ server, reply }) => on(server, reply?.expiry?.text))
+  if (issuer !== undefined && !hasKeyIdentifier(issuer.cert)) warnings.push(OLD_AUTHORITY)
   return {
     status: {
       enabled,
@@ -83,9 +90,13 @@ async function queryListeners(context: CommandContext): Promise<Listeners> {
       authority: issuer?.cert ?? null,
       authorityFile: issuer === undefined ? null : authorityFile(pool.settings),
       servers,
+      ...(warnings.length > 0 && { warnings }),
     },
     failures: all.flatMap(({ server, reply }) =>
-      reply?.failure === undefined ? [] : [`On ${pool.publicNameOf(server)}: ${reply.failure}`],
+      on(
+        server,
+        reply?.failure ?? (reply?.expiry?.expired === true ? reply.expiry.text : undefined),
+      ),
     ),
   }
 }

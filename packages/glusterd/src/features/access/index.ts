@@ -48,6 +48,21 @@ export function accessFeature(context: CommandContext, build: AppBuilder): Featu
       handle(API_LISTENER, () => listener.reconcile()),
       handle(AUDIT, async ({ limit }) => ({ entries: await audit.latest(limit) })),
     ],
+    problems: () => {
+      const { expiry } = listener
+      if (expiry === undefined) return []
+      const reason = `On ${pool.publicNameOf(state.serverId)}: ${expiry.text} Replace the file; the API picks it up by itself.`
+      const severity = expiry.expired ? 'critical' : 'warning'
+      return [
+        {
+          code: 'CERTIFICATE_EXPIRING',
+          severity,
+          reason,
+          remedy: 'gluster api status',
+          serverId: state.serverId,
+        },
+      ]
+    },
     hooks: app => auditRequests(app, pool, audit),
     start: () => {
       listener.start()

@@ -16,6 +16,7 @@ import type { Gate } from '../shared/http.ts'
 import { API_SETTINGS } from './api-settings.ts'
 import { CarriedRevocations } from './carried-revocations.ts'
 import { Credentials } from './credentials.ts'
+import { type ExpiryNotice, expiryOf } from './expiry.ts'
 import { NetworkGate } from './gate.ts'
 import { API_LISTENER } from './procedures.ts'
 import { discardIssuedCertificate, serverCertificate } from './server-certificate.ts'
@@ -88,8 +89,16 @@ export class ApiListener {
         (error: Error) => error.message,
       )
       const address = this.#pool.settings.apiAddress
-      return { listening: this.#listening !== undefined, address, failure }
+      return { listening: this.#listening !== undefined, address, failure, expiry: this.expiry }
     })
+  }
+
+  /** Of the certificate in use. An expired one stays in use, because the operator has no other. */
+  get expiry(): ExpiryNotice | undefined {
+    const { env, state } = this.#pool
+    const file = API_SETTINGS.read(state.definition).certificate?.certFile
+    if (file === undefined || this.#listening === undefined) return undefined
+    return expiryOf(env.clock, file, this.#listening.pair.cert)
   }
 
   async #match(): Promise<void> {

@@ -3,6 +3,7 @@
 import { auditEntry } from '@ashlar/contract'
 import { z } from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
+import { expiryNotice } from './expiry.ts'
 
 /** Makes the callee's TLS listener match its copy of the definition, and reports the outcome. */
 export const API_LISTENER = procedure('apiListener', {
@@ -12,6 +13,7 @@ export const API_LISTENER = procedure('apiListener', {
     /** Only if the listener has an address of its own. */
     address: z.string().optional(),
     failure: z.string().optional(),
+    expiry: expiryNotice.optional(),
   }),
 })
 

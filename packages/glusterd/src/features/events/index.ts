@@ -2,7 +2,7 @@
 
 import { setMaxListeners } from 'node:events'
 import { Readable } from 'node:stream'
-import type { OperationInput } from '@ashlar/contract'
+import type { OperationInput, PoolEvent } from '@ashlar/contract'
 import type { Clock } from '@ashlar/core'
 import type { FastifyReply } from 'fastify'
 import { CommandContext } from '../shared/command-context.ts'
@@ -12,8 +12,16 @@ import { EventService } from './service.ts'
 import { eventStream } from './stream.ts'
 import { addWebhook, deleteWebhook, listWebhooks, testWebhook } from './webhooks/commands.ts'
 
-export function eventsFeature(context: CommandContext): Feature {
+export function eventsFeature(
+  context: CommandContext,
+  onAlarm?: (event: PoolEvent) => void,
+): Feature {
   const events = new EventService(context)
+  events.journal.on('recorded', event => {
+    if (event.severity === 'info') return
+    context.pool.env.log.warning('event', { name: event.event, summary: event.summary })
+    onAlarm?.(event)
+  })
   return {
     routes: {
       listEvents: ({ query }) => events.journal.read(query),

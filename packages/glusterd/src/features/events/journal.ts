@@ -32,6 +32,8 @@ export interface Entry extends EventId {
 interface Signals {
   /** Events were added, by this server or from another. */
   added: []
+  /** One of this server's own. */
+  recorded: [PoolEvent]
 }
 
 export class Journal extends EventEmitter<Signals> {
@@ -78,11 +80,13 @@ export class Journal extends EventEmitter<Signals> {
     const ms = sec * 1000 + Math.floor(nsec / 1e6)
     const first = Math.max(ms, this.ownHead + 1)
     const stamp = { nodeid: this.#server.serverId, ts: sec, time: new Date(ms).toISOString() }
-    this.add(
-      occurrences.map((each, n) => {
-        return { id: idText({ origin: this.#origin, sequence: first + n }), ...stamp, ...each }
-      }),
-    )
+    const events = occurrences.map((each, n) => ({
+      id: idText({ origin: this.#origin, sequence: first + n }),
+      ...stamp,
+      ...each,
+    }))
+    this.add(events)
+    for (const event of events) this.emit('recorded', event)
   }
 
   /** Adds records, which must be in their origin's order. Known events are ignored. */

@@ -1,6 +1,6 @@
 /** The pool procedure behind the inventory. */
 
-import { capacity } from '@ashlar/contract'
+import { capacity, healthProblem, problemCode } from '@ashlar/contract'
 import { z } from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 
@@ -46,6 +46,10 @@ const serverReport = z.object({
   /** Releases before format 3 send and read this instead of `faults`. */
   selfHealDown: z.boolean(),
   faults: z.array(fault).optional(),
+  /** Those that its features report. A code of a later release is shown as a general problem. */
+  problems: z
+    .array(healthProblem.extend({ code: problemCode.catch('POOL_NEEDS_ATTENTION') }))
+    .optional(),
   /** The processes that run other code than is installed. Absent if glusterd is of an earlier release. */
   outdated: z.object({ glusterd: z.boolean(), others: z.array(z.string()) }).optional(),
   /** Absent in the report of an earlier release. */

@@ -106,6 +106,7 @@ function ownProblems({
   const earlier = report.selfHealDown ? [{ title: 'self-heal daemon', daemon: 'selfHeal' }] : []
   return [
     ...(report.faults ?? earlier).flatMap(fault => faultProblems(id, hostname, fault)),
+    ...(report.problems ?? []),
     ...outdatedProblems(id, hostname, report.outdated),
   ]
 }

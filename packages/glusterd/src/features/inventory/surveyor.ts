@@ -13,6 +13,7 @@ import { crawlsOf } from '../heal/crawls.ts'
 import { healRequest } from '../heal/request.ts'
 import { HealService } from '../heal/service.ts'
 import { CommandContext } from '../shared/command-context.ts'
+import type { Feature } from '../shared/feature.ts'
 import { countPendingHeals, filesystemOf, holdsBrick, measureFilesystem } from './disks.ts'
 import type { BrickReport, Fault, FilesystemReport, ServerReport } from './procedures.ts'
 import { MarkCheck } from './storage-mark.ts'
@@ -30,11 +31,13 @@ const NO_HEALS: Heals = { pendingHeals: null, splitBrains: 0 }
 export class Surveyor {
   readonly #context: CommandContext
   readonly #healer: HealService
+  readonly #features: () => readonly Feature[]
   readonly #measured: Latest<Disks & { heals: Map<string, Heals> }>
   readonly #marks = new MarkCheck()
   #lastDisks = NO_DISKS
 
-  constructor(context: CommandContext, healer: HealService) {
+  constructor(context: CommandContext, healer: HealService, features: () => readonly Feature[]) {
+    this.#features = features
     this.#context = context
     this.#healer = healer
     this.#measured = new Latest(context.pool.env.clock, async () => {
@@ -65,6 +68,7 @@ export class Surveyor {
     return {
       version: VERSION,
       faults,
+      problems: this.#features().flatMap(feature => feature.problems?.() ?? []),
       outdated: {
         glusterd: installedBuild() !== RUNNING_BUILD,
         others: supervisor

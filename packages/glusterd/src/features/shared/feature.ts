@@ -1,5 +1,6 @@
 /** Feature: what one folder of `features/` adds to glusterd. `daemon/features.ts` lists them all. */
 
+import type { HealthProblem } from '@ashlar/contract'
 import type { FastifyInstance } from 'fastify'
 import type { Handler, RequestOf } from '../../pool/transport/procedure.ts'
 import type { Service } from '../../services/service.ts'
@@ -14,6 +15,8 @@ export interface Feature {
   readonly procedures?: readonly Handler[]
   readonly services?: readonly Service[]
   readonly jobKinds?: readonly JobKind[]
+  /** What is wrong with the feature on this server, for health. */
+  problems?(): HealthProblem[]
   /** Adds hooks to each HTTP server, before the gate and the routes. */
   hooks?(app: FastifyInstance): void
   /** Runs in every pass of the supervisor, after the bricks. Must not reject. */

@@ -1,6 +1,6 @@
 /** Masks the secrets in a JSON value, for the audit log and for read-only callers. */
 
-const MASK = '********'
+export const MASK = '********'
 /** Of a property, or of an option such as `user.backup-password`. */
 const SECRET_NAME = /passw|secret|token/i
 /** A webhook's URL may hold credentials anywhere after its host. */

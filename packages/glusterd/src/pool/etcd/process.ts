@@ -9,7 +9,7 @@ import type { Env } from '@ashlar/core'
 import { LocalState } from '../../store/local-state.ts'
 import { endProcess } from '../../system/end-process.ts'
 import { replaceFile } from '../../system/files.ts'
-import { commandLineOf } from '../../system/launcher.ts'
+import { commandLineOf, ETCD_PROCESS } from '../../system/launcher.ts'
 import { type PoolPorts, poolPorts, type Settings } from '../../system/settings.ts'
 import type { KeyPair } from '../transport/certificates.ts'
 import { httpsUrl } from '../transport/https-json.ts'
@@ -67,7 +67,7 @@ export class EtcdProcess {
     replaceFile(join(launch.directory, 'ca.pem'), launch.authority)
     writeCertificate(launch.directory, launch.certificate)
     // The link gives the process a name that tells it apart from an etcd of the distribution.
-    const link = join(runDirectory, 'glusterd-etcd')
+    const link = join(runDirectory, ETCD_PROCESS)
     fs.rmSync(link, { force: true })
     fs.symlinkSync(program.path, link)
     const log = fs.openSync(this.logFile, 'a', 0o600)

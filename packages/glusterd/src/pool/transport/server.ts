@@ -9,7 +9,7 @@ import { createServer as createHttpsServer, type Server as HttpsServer } from 'n
 import { createServer, type Server, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { ManagementError } from '@ashlar/contract'
-import type { Log } from '@ashlar/core'
+import type { Clock, Log } from '@ashlar/core'
 import { plainAddress } from '../../system/addresses.ts'
 import { fingerprintOf } from './certificates.ts'
 import { BODY_BYTES_MAX, readJson } from './https-json.ts'
@@ -21,11 +21,14 @@ const CONNECTIONS_MAX = 4096
 /** One address cannot use up all connections. A member needs one for each concurrent call. */
 const CONNECTIONS_PER_ADDRESS_MAX = 256
 const HANDSHAKE_MS_MAX = 10_000
+/** A caller that is not a member loses its connection after this long, unless one of its calls is running. */
+const STRANGER_MS_MAX = 10_000
 /** Longer than any call: an apply may wait for a brick to start. */
 const IDLE_MS_MAX = 150_000
 
 export interface PoolServerDeps {
   readonly log: Log
+  readonly clock: Clock
   readonly identity: ServerIdentity
   readonly handlers: ReadonlyMap<string, Handler>
   /** Returns the UUID of the server that has this key. */
@@ -37,6 +40,8 @@ export class PoolServer {
   readonly #listener: Server
   readonly #sockets = new Map<Socket, string | undefined>()
   readonly #fingerprints = new WeakMap<TLSSocket, string>()
+  /** The connections on which a procedure is running. */
+  readonly #busy = new WeakSet<Socket>()
   #https: { readonly credentials: Credentials; readonly server: HttpsServer } | undefined
 
   constructor(deps: PoolServerDeps) {
@@ -102,7 +107,19 @@ export class PoolServer {
       )
     })
     server.timeout = IDLE_MS_MAX
+    server.on('secureConnection', socket => this.#limitStranger(socket))
     return server
+  }
+
+  #limitStranger(socket: TLSSocket): void {
+    const { clock } = this.#deps
+    const check = (): void => {
+      if (this.#caller(socket)?.uuid !== undefined) return
+      if (this.#busy.has(socket)) timer = clock.after(STRANGER_MS_MAX, check)
+      else socket.destroy()
+    }
+    let timer = clock.after(STRANGER_MS_MAX, check)
+    socket.once('close', () => timer.cancel())
   }
 
   async #dispatch(request: IncomingMessage): Promise<unknown> {
@@ -123,7 +140,12 @@ export class PoolServer {
     } catch (error) {
       throw new ManagementError('REQUEST_INVALID', (error as Error).message)
     }
-    return handler.run(body, caller)
+    this.#busy.add(request.socket)
+    try {
+      return await handler.run(body, caller)
+    } finally {
+      this.#busy.delete(request.socket)
+    }
   }
 
   #caller(socket: TLSSocket): Caller | undefined {

@@ -252,6 +252,10 @@ class Disperse implements HealingXlator {
     return sharedCapabilities(up, ['removesLockedFiles', 'stableHandles'])
   }
 
+  hasQuorum(): boolean {
+    return this.#set.hasQuorum(this.#set.up)
+  }
+
   notify(event: GraphEvent, from: Subvolume): void {
     const set = this.#set
     const served = set.hasQuorum(set.up)

@@ -516,6 +516,10 @@ class Replicate implements HealingXlator {
     return sharedCapabilities(up, ['removesLockedFiles', 'stableHandles'])
   }
 
+  hasQuorum(): boolean {
+    return this.#set.hasQuorum(this.#set.up)
+  }
+
   notify(event: GraphEvent, from: Subvolume): void {
     const set = this.#set
     switch (event.kind) {

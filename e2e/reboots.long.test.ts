@@ -1,0 +1,103 @@
+// Three Debian roots with the .deb, under their own systemd. Needs root, debootstrap and systemd-nspawn.
+import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import {
+  Container,
+  createDebianRoot,
+  machineObstacle,
+  programObstacle,
+  skipReason,
+  succeed,
+  TestPool,
+  until,
+} from '@ashlar/testkit'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { startWriter } from './writer.ts'
+
+const reason = skipReason(
+  'reboots',
+  machineObstacle() ?? programObstacle('debootstrap', 'systemd-nspawn', 'dpkg-deb'),
+)
+const PACKAGER = fileURLToPath(new URL('../packaging/main.mjs', import.meta.url))
+
+describe.skipIf(reason !== undefined)('servers under systemd', () => {
+  test('reboot in turn, and a writer notices nothing', { timeout: 1_500_000 }, async () => {
+    const scratch = mkdtempSync(join(tmpdir(), 'ashlar-reboots-'))
+    onTestFinished(() => rmSync(scratch, { recursive: true, force: true }))
+    const image = join(scratch, 'image')
+    const [deb] = await Promise.all([
+      succeed(process.execPath, [PACKAGER, '--output', scratch, 'deb'], { timeoutMs: 600_000 }),
+      createDebianRoot(image),
+    ])
+    copyFileSync(deb.trim(), join(image, 'ashlar.deb'))
+    const install =
+      'dpkg -i /ashlar.deb; systemctl enable glusterd; systemctl mask etcd; mkdir /data /var/log/journal || true'
+    await succeed('unshare', ['-pfmn', '--mount-proc', 'chroot', image, 'bash', '-ec', install])
+
+    await using pool = await TestPool.create()
+    const containerOf = async (n: number) => {
+      const [host, root] = [pool.server(n), join(scratch, `server${n}`)]
+      await host.powerOn()
+      await succeed('cp', ['-a', image, root])
+      copyFileSync(host.machine.path('/etc/hosts'), join(root, 'etc/hosts'))
+      writeFileSync(join(root, 'etc/hostname'), `${host.name}\n`)
+      // ifupdown takes the network down during a shutdown.
+      await host.sh('ip addr flush dev eth0')
+      writeFileSync(
+        join(root, 'etc/network/interfaces'),
+        `auto eth0\niface eth0 inet static\naddress ${host.address}/24\n`,
+      )
+      return new Container(host.name, root, `/proc/${host.machine.pid}/ns/net`)
+    }
+    await using one = await containerOf(1)
+    await using two = await containerOf(2)
+    await using three = await containerOf(3)
+    const servers = [one, two, three]
+    const client = pool.server(4)
+    await Promise.all([client.powerOn(), ...servers.map(server => server.boot())])
+    await one.sh(`gluster peer probe server2; gluster peer probe server3
+      gluster volume create gv0 replica 3 server{1,2,3}:/data/gv0 force; gluster volume start gv0`)
+    await client.sh('glusterfs -s server1 --volfile-id gv0 /mnt')
+    const writer = startWriter(client)
+    const recovered = (server: Container) =>
+      until('the server has recovered', 120_000, async () =>
+        /healed: yes\n.*can stop: yes/.test(
+          await server.sh('gluster peer maintenance localhost status'),
+        ),
+      )
+
+    const brick = await two.sh('pidof glusterfsd')
+    expect(await two.sh('systemctl restart glusterd; pidof glusterfsd')).toBe(brick)
+    await recovered(two)
+    await two.sh(`kill -KILL ${brick}`)
+    await until('the journal names the brick', 30_000, () =>
+      two.sh("journalctl -u glusterd -p err | grep 'Brick server2:/data/gv0 is offline'"),
+    )
+    await two.sh('gluster volume start gv0 force')
+    await recovered(two)
+
+    for (const server of servers) {
+      await server.shutDown()
+      await writer.progress()
+      await server.boot()
+      await recovered(server)
+    }
+    const { names, errors, slowestMs } = await writer.stop()
+    process.stdout.write(`${names.length} files; the slowest took ${slowestMs} ms\n`)
+    expect(errors).toEqual([])
+    expect(await client.sh('cat /var/log/glusterfs/*.log')).not.toContain('ping-timeout')
+
+    // After a shutdown of all, a mount waits for the second replica.
+    await client.sh('umount /mnt')
+    for (const server of servers) await server.shutDown()
+    await three.boot()
+    expect(await three.sh('journalctl -b -1 -u glusterd -u glusterfsd')).not.toMatch(
+      /timed out|Failed/,
+    )
+    const read = client.sh('glusterfs -s server3 --volfile-id gv0 /mnt; wc -c < /mnt/file-0')
+    await two.boot()
+    expect(await read).toBe('6000\n')
+  })
+})
