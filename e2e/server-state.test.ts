@@ -122,8 +122,8 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', () => {
     expect(await server.sh("ss -ltnH | awk '{print $4}' | sort")).toBe(
       '10.99.0.1:24007\n10.99.0.1:24008\n10.99.0.1:50000\n',
     )
-    expect((await server.attempt('volume set all cluster.op-version 110000')).err).toContain(
-      'is 100000',
+    expect((await server.attempt('volume set all cluster.op-version 120000')).err).toContain(
+      'is 110000',
     )
     await server.gluster('volume set all cluster.op-version 100000')
     expect(await server.sh('cat /var/lib/glusterd/glusterd.info')).toContain(

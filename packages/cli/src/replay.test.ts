@@ -347,7 +347,11 @@ describe('recorded sessions', () => {
       const ours = await run([...words.map(translate), ...force], recorded.stdin ?? '', socket)
       expect({ ...ours, stdout: normalise(ours.stdout) }).toEqual({
         exit: recorded.exit,
-        stdout: normalise(translate(recorded.stdout)),
+        // Ashlar also serves GlusterFS 11's op-version.
+        stdout: normalise(translate(recorded.stdout)).replace(
+          /(?<=max-op-version\D+)100000/,
+          '110000',
+        ),
         stderr:
           number === RDMA
             ? 'Warning: RDMA is not available: TCP is used.\n'

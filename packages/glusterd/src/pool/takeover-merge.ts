@@ -79,8 +79,13 @@ function mergeVolumes(entries: readonly CensusEntry[]): Map<string, Volume> {
   return volumes
 }
 
-/** GlusterFS reverses the order of the options at every restart, so the lines are sorted. */
+/**
+ * GlusterFS reverses the order of the options at every restart, so the lines are sorted. An upgrade
+ * to GlusterFS 11 adds or drops `nfs.disable` on some servers only, so that key is not compared.
+ */
 function infoOf(volume: Volume): string {
-  const lines = volumeLines(volume).map(([key, value]) => `${key}=${value}`)
+  const lines = volumeLines(volume)
+    .filter(([key]) => key !== 'nfs.disable')
+    .map(([key, value]) => `${key}=${value}`)
   return lines.sort().join('\n')
 }

@@ -7,7 +7,7 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Log, parseGfid } from '@ashlar/core'
-import { MAX_OP_VERSION } from '../model/changes/options.ts'
+import { MAX_OP_VERSION, NEW_POOL_OP_VERSION } from '../model/changes/options.ts'
 import type { Volume } from '../model/volume/volume.ts'
 import { type Definition, emptyDefinition, type Peer } from '../model/definition/definition.ts'
 import { readIfPresent, StoreError } from '../system/files.ts'
@@ -29,7 +29,7 @@ export interface Identity {
 export function readIdentity(directory: string): Identity {
   const file = join(directory, IDENTITY_FILE)
   const values = new Map(readKeyFile(file, ['UUID', 'operating-version']) ?? [])
-  const opVersion = Number(values.get('operating-version') ?? MAX_OP_VERSION)
+  const opVersion = Number(values.get('operating-version') ?? NEW_POOL_OP_VERSION)
   if (!(opVersion >= 1 && opVersion <= MAX_OP_VERSION)) {
     throw new StoreError(
       `${file}: op-version ${opVersion} is not served here (1 to ${MAX_OP_VERSION})`,

@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseGfid } from '@ashlar/core'
 import { HOOKED_OPERATIONS } from '../system/hooks.ts'
-import { MAX_OP_VERSION } from '../model/changes/options.ts'
+import { NEW_POOL_OP_VERSION } from '../model/changes/options.ts'
 import { GROUP_PROFILES } from '../model/options/groups.ts'
 import { brickVolfileName, setWidth, type Volume } from '../model/volume/volume.ts'
 import { infoChecksum } from './checksum.ts'
@@ -91,7 +91,10 @@ export class LayoutWriter {
 
   /** Adds the files that a new server lacks, and empties the trash. Edited profiles are kept. */
   writeDefaults(): void {
-    updateFile(this.#path('glusterd.upgrade'), `maximum-operating-version=${MAX_OP_VERSION}\n`)
+    // GlusterFS detects its own upgrades by this file, so an existing one stays as it is.
+    const upgrade = this.#path('glusterd.upgrade')
+    if (!existsSync(upgrade))
+      updateFile(upgrade, `maximum-operating-version=${NEW_POOL_OP_VERSION}\n`)
     for (const [name, settings] of Object.entries(GROUP_PROFILES)) {
       const file = this.#path('groups', name)
       if (!existsSync(file)) updateFile(file, printKeyFile(settings))

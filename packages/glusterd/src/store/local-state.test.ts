@@ -141,7 +141,7 @@ describe('the definitions of a GlusterFS pool', () => {
   })
 
   it('do not merge if equal versions differ', () => {
-    const other = entry('server2', text => text.replace('nfs.disable=on', 'nfs.disable=off'))
+    const other = entry('server2', text => text.replace('rchecksum=on', 'rchecksum=off'))
     expect(() => mergeCensus([entry('server1'), other])).toThrow(
       'different definitions of volume rep3',
     )

@@ -10,10 +10,12 @@ import {
   changedOptions,
   checkPoolOption,
   MAX_OP_VERSION,
+  NEW_POOL_OP_VERSION,
   resetOptions,
 } from '../../model/changes/options.ts'
 import { withOptions } from '../../model/changes/with-options.ts'
-import type { Definition } from '../../model/definition/definition.ts'
+import { type Definition, withFormat } from '../../model/definition/definition.ts'
+import { Format } from '../../model/definition/format.ts'
 import { completeKey, isUserKey, rowsOf, suggestion } from '../../model/options/lookup.ts'
 import { ADDRESS_FAMILY, type Volume } from '../../model/volume/volume.ts'
 import { QUORUM_RATIO, QUORUM_TYPE } from '../../pool/server-quorum.ts'
@@ -77,7 +79,11 @@ export class OptionCommands {
       }
       const { options, opVersion } = definition
       const key = checkPoolOption(setting, options, opVersion)
-      if (key === 'cluster.op-version') return { ...definition, opVersion: Number(setting.value) }
+      if (key === 'cluster.op-version') {
+        const raised = { ...definition, opVersion: Number(setting.value) }
+        // An earlier release would not start again with GlusterFS 11's number.
+        return raised.opVersion > NEW_POOL_OP_VERSION ? withFormat(raised, Format.JOBS) : raised
+      }
       return withPoolOptions(definition, new Map(options).set(key, setting.value))
     })
   }

@@ -13,8 +13,10 @@ import { RULES } from '../options/rules.ts'
 import { missingFeature, supportOf } from '../options/support.ts'
 import { valueProblem } from '../options/values.ts'
 
-/** The op-version this release serves: GlusterFS 10's. */
-export const MAX_OP_VERSION = 100_000
+/** The highest op-version that this release serves: GlusterFS 11's. */
+export const MAX_OP_VERSION = 110_000
+/** The op-version of a new pool: GlusterFS 10's, which refuses to take over a higher one. */
+export const NEW_POOL_OP_VERSION = 100_000
 
 /** The pseudo-translator of glusterd's own options, which is always present. */
 const OWN = 'mgmt/glusterd'

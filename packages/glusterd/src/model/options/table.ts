@@ -402,6 +402,10 @@ const ROWS: readonly DeclaredRow[] = [
   { key: 'features.acl', xlator: 'features/access-control', option: 'features', handler: 'features', mapDefault: 'enable', opVersion: 80000 },
   { key: 'cluster.use-anonymous-inode', xlator: 'cluster/replicate', option: 'use-anonymous-inode', mapDefault: 'yes', opVersion: 90000, client: true, documented: true },
   { key: 'rebalance.ensure-durability', xlator: 'cluster/distribute', option: 'ensure-durability', default: 'on', kind: 'bool', opVersion: 100000, client: true },
+  // GlusterFS 11 adds these. It does not raise a volume's op-version for them.
+  { key: 'cluster.rmdir-optimize', xlator: 'cluster/distribute', option: 'rmdir-optimize', opVersion: 1, client: true, unlisted: true },
+  { key: 'feature.simple-quota-pass-through', xlator: 'features/simple-quota', option: 'pass-through', default: 'true', kind: 'bool', opVersion: 1, unlisted: true, rule: 'boolean' },
+  { key: 'feature.simple-quota.use-backend', xlator: 'features/simple-quota', option: 'use-backend', default: 'false', kind: 'bool', opVersion: 1, unlisted: true, rule: 'boolean' },
   { key: 'cluster.stripe-block-size', xlator: 'cluster/stripe', option: 'block-size', opVersion: 1, client: true, unlisted: true, rule: 'stripe-block-size' },
   { key: 'cluster.stripe-coalesce', xlator: 'cluster/stripe', option: 'coalesce', opVersion: 1, client: true, unlisted: true, rule: 'stripe' },
   { key: 'cluster.readdir-failover', xlator: 'cluster/replicate', option: 'readdir-failover', opVersion: 2, client: true, unlisted: true },

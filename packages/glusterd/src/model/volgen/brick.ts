@@ -2,6 +2,7 @@
  * The volfile of a brick (glusterd-volgen.c): posix at the bottom, protocol/server at the top.
  */
 
+import { parseBoolean } from '@ashlar/core'
 import { isArbiter, type Brick, translatorPrefix, type Volume } from '../volume/volume.ts'
 import { GraphDraft, type NodeDraft } from './draft.ts'
 import { setBrickLogFile, setIoStats } from './io-stats.ts'
@@ -49,6 +50,9 @@ export function brickVolfile(volume: Volume, index: number, place: BrickPlace): 
     graph.over('features/access-control', `${name}-access-control`)
   }
   graph.over('features/locks', `${name}-locks`)
+  // GlusterFS 11's simple quota. A brick refuses this volfile, because it would ignore the limits.
+  if (parseBoolean(options.get('feature.simple-quota-pass-through') ?? 'true') !== true)
+    graph.over('features/simple-quota', `${name}-simple-quota`)
   graph.over('features/worm', `${name}-worm`)
   graph.over('features/read-only', `${name}-read-only`).set('read-only', 'off')
   graph.over('features/leases', `${name}-leases`)
