@@ -109,7 +109,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', () => {
       timeout 60 openssl s_client -quiet -connect server1:24008 || test $? != 124`)
   })
 
-  test('obeys glusterd.vol, and does not start with secure-access', async () => {
+  test('obeys glusterd.vol, and does not start with secure-access but no certificate', async () => {
     await configure('transport.socket.bind-address 10.99.0.1', 'base-port 50000', 'max-port 50000')
     await server.sh('touch /var/lib/glusterd/secure-access')
     for (const flags of ['', '--working-directory /data/elsewhere']) {

@@ -1,19 +1,31 @@
 /** GlusterFS's client on a pool of ours, and a pool of GlusterFS taken over and handed back. */
 
-import { readdirSync } from 'node:fs'
-import { poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
-import { describe, expect, test } from 'vitest'
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { poolSkipReason, TestCertificates, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { damagedFiles, startWriter } from '../e2e/writer.ts'
 import { obstacle } from './servers.ts'
 
 const WAIT_MS_MAX = 120_000
 
-async function mountWithGlusterfs(pool: TestPool) {
+async function mountWithGlusterfs(pool: TestPool, setup = ':') {
   const client = pool.server(9)
   client.software = 'glusterfs'
   await client.powerOn()
+  await client.sh(setup)
   await client.sh('mount -t glusterfs server1:/gv0 /mnt')
   return client
+}
+
+/** A script that gives a machine a certificate and `secure-access`. */
+function tlsSetup() {
+  const files = new TestCertificates(mkdtempSync(join(tmpdir(), 'ashlar-tls-')))
+  onTestFinished(() => rmSync(files.directory, { recursive: true }))
+  files.issue('root')
+  files.issue('machine', { issuer: 'root' })
+  return `${files.installScript('machine', 'root')}\ntouch /var/lib/glusterd/secure-access`
 }
 
 /** Works with either software. */
@@ -62,57 +74,67 @@ describe.skipIf((obstacle ?? poolSkipReason()) !== undefined)('pools', { timeout
     for (const server of servers) expect(damagedFiles(server, '/data/gv0', names)).toEqual([])
   })
 
-  test('three GlusterFS servers are taken over and handed back under a writer', async () => {
-    await using pool = await TestPool.create()
-    const servers = [1, 2, 3].map(n => pool.server(n))
-    const [first, second, third] = servers as [TestServer, TestServer, TestServer]
-    const connected = (server: TestServer) =>
-      until(`${server.name} has two peers`, WAIT_MS_MAX, async () => {
-        const status = await server.gluster('peer status')
-        if (status.match(/Peer in Cluster \(Connected\)/g)?.length === 2) return true
-        throw new Error(status)
-      })
-    for (const server of servers) server.software = 'glusterfs'
-    await pool.form(3)
-    for (const server of servers) await connected(server)
-    await first.gluster('volume create gv0 replica 3 server{1,2,3}:/data/gv0')
-    await first.gluster('volume start gv0')
-    const writer = startWriter(await mountWithGlusterfs(pool))
-
-    for (const server of servers) {
-      await writer.progress()
-      await server.stopGlusterd()
-      server.software = 'ashlar'
-      await server.startGlusterd()
-      if (server === first) {
-        expect((await first.attempt('volume set gv0 user.note early')).err).toContain(
-          'being taken over',
-        )
-        await connected(first)
+  test.each(['in cleartext', 'with TLS'])(
+    'three GlusterFS servers %s are taken over and handed back under a writer',
+    async mode => {
+      const tls = mode === 'with TLS' ? tlsSetup() : undefined
+      await using pool = await TestPool.create()
+      const servers = [1, 2, 3].map(n => pool.server(n))
+      const [first, second, third] = servers as [TestServer, TestServer, TestServer]
+      const connected = (server: TestServer) =>
+        until(`${server.name} has two peers`, WAIT_MS_MAX, async () => {
+          const status = await server.gluster('peer status')
+          if (status.match(/Peer in Cluster \(Connected\)/g)?.length === 2) return true
+          throw new Error(status)
+        })
+      for (const server of servers) server.software = 'glusterfs'
+      for (const server of servers) {
+        await server.powerOn()
+        if (tls !== undefined) await server.sh(tls)
+        await server.startGlusterd()
       }
-      await restartBrick(server)
-    }
-    await second.settled(3, 3)
-    await third.gluster('volume set gv0 user.note by-ashlar')
-    expect(await first.online('gv0')).toEqual([true, true, true])
+      for (const { name } of [second, third]) await first.gluster(`peer probe ${name}`)
+      for (const server of servers) await connected(server)
+      await first.gluster('volume create gv0 replica 3 server{1,2,3}:/data/gv0')
+      if (tls !== undefined) await first.gluster('volume set gv0 server.ssl on client.ssl on')
+      await first.gluster('volume start gv0')
+      const writer = startWriter(await mountWithGlusterfs(pool, tls))
 
-    for (const server of servers) await server.stopGlusterd()
-    for (const server of servers) {
-      await server.sh('kill $(cat /run/gluster/etcd.pid); rm -r /var/lib/glusterd/pool')
-      server.software = 'glusterfs'
-      await server.startGlusterd()
-    }
-    for (const server of servers) await connected(server)
-    for (const server of servers) {
+      for (const server of servers) {
+        await writer.progress()
+        await server.stopGlusterd()
+        server.software = 'ashlar'
+        await server.startGlusterd()
+        if (server === first) {
+          expect((await first.attempt('volume set gv0 user.note early')).err).toContain(
+            'being taken over',
+          )
+          await connected(first)
+        }
+        await restartBrick(server)
+      }
+      await second.settled(3, 3)
+      await third.gluster('volume set gv0 user.note by-ashlar')
+      expect(await first.online('gv0')).toEqual([true, true, true])
+
+      for (const server of servers) await server.stopGlusterd()
+      for (const server of servers) {
+        await server.sh('kill $(cat /run/gluster/etcd.pid); rm -r /var/lib/glusterd/pool')
+        server.software = 'glusterfs'
+        await server.startGlusterd()
+      }
+      for (const server of servers) await connected(server)
+      for (const server of servers) {
+        await writer.progress()
+        await restartBrick(server)
+      }
       await writer.progress()
-      await restartBrick(server)
-    }
-    await writer.progress()
-    const { names, errors } = await writer.stop()
-    await healed(first, 3)
-    expect(errors).toEqual([])
-    for (const server of servers) expect(damagedFiles(server, '/data/gv0', names)).toEqual([])
-    expect(await second.gluster('volume info gv0')).toContain('user.note: by-ashlar')
-    await second.gluster('volume set gv0 user.note by-glusterfs')
-  })
+      const { names, errors } = await writer.stop()
+      await healed(first, 3)
+      expect(errors).toEqual([])
+      for (const server of servers) expect(damagedFiles(server, '/data/gv0', names)).toEqual([])
+      expect(await second.gluster('volume info gv0')).toContain('user.note: by-ashlar')
+      await second.gluster('volume set gv0 user.note by-glusterfs')
+    },
+  )
 })

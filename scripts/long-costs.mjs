@@ -64,6 +64,6 @@ export const LONG_COSTS = {
   'interop/ansible.long.test.ts': '.ci/run does not install Ansible',
   'interop/command-lines.long.test.ts': 60,
   'interop/disperse.long.test.ts': { 'is shared': 60, rest: 100 },
-  'interop/pool.long.test.ts': { 'taken over': 130, rest: 70 },
+  'interop/pool.long.test.ts': { 'in cleartext': 130, 'with TLS': 130, rest: 70 },
   'interop/rebalance.long.test.ts': 70,
 }

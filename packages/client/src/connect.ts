@@ -39,6 +39,12 @@ export interface ConnectOptions {
   readonly groups?: readonly number[]
   /** Default: the umask of this process. */
   readonly umask?: number
+  /** PEM files that replace the machine's wherever TLS is on. They do not turn it on. */
+  readonly tls?: {
+    readonly certificateFile?: string
+    readonly keyFile?: string
+    readonly authoritiesFile?: string
+  }
   /** Timeout of the initial connection. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
@@ -87,7 +93,10 @@ class Link {
   #down: (error: Error) => void = () => {}
 
   constructor(options: ConnectOptions, onUpcall: UpcallListener | undefined) {
-    const env: Env = { ...processEnv(options.log ?? silentLog), halt: bug => this.#halt(bug) }
+    const env: Env = {
+      ...processEnv(options.log ?? silentLog, options.tls),
+      halt: bug => this.#halt(bug),
+    }
     this.#onUpcall = onUpcall
     this.#env = env
     this.#options = options

@@ -63,7 +63,32 @@ export const DEFAULT_KEEPALIVE: KeepaliveOptions = {
   probes: 9,
 }
 
+/** The PEM files for TLS. A path that is absent stands for the machine's default file. */
+export interface TlsPaths {
+  readonly certificateFile?: string | undefined
+  readonly keyFile?: string | undefined
+  readonly authoritiesFile?: string | undefined
+}
+
+/** GlusterFS's TLS settings. */
+export interface TlsSettings extends TlsPaths {
+  /** A directory of hashed revocation lists. Only the accepting side checks them. */
+  readonly revocationDirectory?: string | undefined
+  readonly dhParametersFile?: string | undefined
+  readonly ciphers?: string | undefined
+  readonly curve?: string | undefined
+  /** Maximum number of intermediate authorities in the peer's chain. */
+  readonly depth: number
+}
+
+/** Starts the reason for a closed connection if TLS is the cause. */
+export const TLS_FAILURE = 'TLS: '
+/** TLS failures in a row that count as a refusal. A single one may be a server that is exiting. */
+export const TLS_FAILURES_MAX = 3
+
 export interface Stream {
+  /** With TLS, on the accepting side: the common name in the peer's verified certificate. */
+  readonly peerName?: string | undefined
   /** The peer: a TCP address, or the path of the unix socket that was connected to. */
   readonly remote: Address
   readonly local: Address
@@ -93,14 +118,29 @@ export interface Listener {
 
 export interface ConnectOptions {
   /** Local port to bind to; any when absent. */
-  readonly localPort?: number
+  readonly localPort?: number | undefined
+  /** Use TLS. The handler gets `opened` once the peer's certificate has been verified. */
+  readonly tls?: TlsSettings | undefined
+}
+
+export interface ListenOptions {
+  /** Called for each TCP connection. With settings, only a peer that passes TLS is accepted. */
+  readonly tls?: (() => TlsSettings | undefined) | undefined
+  /** A peer has failed the TLS handshake. */
+  readonly refused?: (remote: Address, reason: string) => void
 }
 
 export interface Network {
   /** Starts connecting. The handler gets `opened` or `closed`. */
   connect(address: Address, handler: StreamHandler, options?: ConnectOptions): Stream
   /** Rejects with a Node-style error if the address cannot be bound. */
-  listen(address: Address, accept: (stream: Stream) => StreamHandler): Promise<Listener>
+  listen(
+    address: Address,
+    accept: (stream: Stream) => StreamHandler,
+    options?: ListenOptions,
+  ): Promise<Listener>
+  /** The settings for connections to a glusterd, if this machine has the file `secure-access`. */
+  secureAccess?(): TlsSettings | undefined
 }
 
 /** A network on which every connect and listen fails, for graphs and tests that need none. */

@@ -8,12 +8,13 @@ import {
   type ProcessInfo,
   systemClock,
   systemRandom,
+  type TlsPaths,
 } from '@ashlar/core'
 import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
 
-export function processEnv(log: Log): Env {
-  return { clock: systemClock, random: systemRandom(), network: tcpNetwork(socketCalls), log }
+export function processEnv(log: Log, tls?: TlsPaths): Env {
+  return { clock: systemClock, random: systemRandom(), network: tcpNetwork(socketCalls, tls), log }
 }
 
 /** A new identity for this process. */

@@ -15,6 +15,8 @@ import {
   haltOnAssertion,
   type TcpAddress,
   type UnixAddress,
+  TLS_FAILURE,
+  TLS_FAILURES_MAX,
 } from '@ashlar/core'
 import { isFailure, RpcClient } from '@ashlar/transport'
 import { callbackProgram, handshakeProgram, portmapProgram } from '@ashlar/wire'
@@ -23,6 +25,8 @@ import { VolfileServers } from './volfile-servers.ts'
 /** The supported op-versions: GlusterFS 3.x to 11.x. */
 const OP_VERSION_MIN = 1
 const OP_VERSION_MAX = 110_000
+const SECURE_ACCESS_HINT =
+  'If the server has /var/lib/glusterd/secure-access, this client needs it too'
 /** A server that accepts the connection and stays silent for this long is left for the next one. */
 const PING_TIMEOUT_MS = 20_000
 
@@ -79,6 +83,7 @@ export class ServerVolfileSource implements VolfileSource {
   /** The current connection has delivered a volfile. */
   #served = false
   #tries = 0
+  #tlsFailures = 0
   #text: string | undefined
   /** The current disconnection has been reported. */
   #disconnectReported = false
@@ -92,6 +97,7 @@ export class ServerVolfileSource implements VolfileSource {
       env: options.env,
       name: 'glusterd',
       address: () => this.#nextServer(),
+      tls: () => options.env.network.secureAccess?.(),
       pingTimeoutMs: PING_TIMEOUT_MS,
       // The connection is idle: only keepalive probes detect a server that lost power.
       keepalive: () => DEFAULT_KEEPALIVE,
@@ -102,8 +108,11 @@ export class ServerVolfileSource implements VolfileSource {
         options.connected?.()
       },
       disconnected: reason => {
+        // A glusterd with `secure-access` closes a cleartext connection at its first request.
+        const cleartext = options.env.network.secureAccess?.() === undefined
+        const suspect = cleartext && this.#fetching && this.#text === undefined
         this.#fetching = false
-        this.#unreached(reason)
+        this.#unreached(suspect ? `${reason}. ${SECURE_ACCESS_HINT}` : reason)
       },
       callback: (program, procedure) => {
         if (
@@ -157,8 +166,10 @@ export class ServerVolfileSource implements VolfileSource {
 
   #unreached(reason: string): void {
     const { attempts, servers } = this.#options
-    const final =
-      attempts !== undefined && this.#text === undefined && this.#tries >= attempts * servers.length
+    this.#tlsFailures = reason.startsWith(TLS_FAILURE) ? this.#tlsFailures + 1 : 0
+    const exhausted = attempts !== undefined && this.#tries >= attempts * servers.length
+    const refused = this.#tlsFailures >= TLS_FAILURES_MAX * servers.length
+    const final = this.#text === undefined && (exhausted || refused)
     if (this.#disconnectReported && !final) return
     this.#disconnectReported = true
     this.#listener?.failed(`${this.#serverText()} is not reached: ${reason}`, final)

@@ -83,7 +83,7 @@ export function countedNetwork(network: Network): CountedNetwork {
       }
       return stream
     },
-    listen: (address, accept) => network.listen(address, accept),
+    listen: (address, accept, options) => network.listen(address, accept, options),
     get rounds() {
       return rounds
     },

@@ -39,7 +39,7 @@ export function cutNetwork(network: Network): CutNetwork {
       streams.add(stream)
       return stream
     },
-    listen: (address, accept) => network.listen(address, accept),
+    listen: (address, accept, options) => network.listen(address, accept, options),
     cut(address) {
       const key = addressText(address)
       cut.add(key)

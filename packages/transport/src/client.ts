@@ -15,6 +15,7 @@ import {
   failure,
   type KeepaliveOptions,
   type Timer,
+  type TlsSettings,
 } from '@ashlar/core'
 import {
   AcceptStatus,
@@ -101,6 +102,8 @@ export interface RpcClientOptions {
   readonly keepalive?: () => KeepaliveOptions
   /** True: connect from a port below 1024. A process without that privilege uses any port. */
   readonly privilegedPort?: () => boolean
+  /** Called for each connection attempt, after `address`. With settings, TCP is used with TLS. */
+  readonly tls?: () => TlsSettings | undefined
 }
 
 class Pending {
@@ -294,9 +297,9 @@ export class RpcClient {
       if (this.#connection === connection) this.#lost('connection timed out')
     })
     const ports = PRIVILEGED_PORT_END - PRIVILEGED_PORT_MIN
-    const source =
-      portAttempts > 0 ? { localPort: PRIVILEGED_PORT_MIN + random.integer(ports) } : undefined
-    connection.attach(network.connect(address, connection, source))
+    const localPort = portAttempts > 0 ? PRIVILEGED_PORT_MIN + random.integer(ports) : undefined
+    const tls = this.#options.tls?.()
+    connection.attach(network.connect(address, connection, { localPort, tls }))
   }
 
   #retryLater(): void {

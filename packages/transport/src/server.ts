@@ -8,6 +8,7 @@
 
 import {
   type Address,
+  addressText,
   assert,
   BufferPool,
   type Clock,
@@ -16,6 +17,7 @@ import {
   type Log,
   type KeepaliveOptions,
   type Stream,
+  type TlsSettings,
 } from '@ashlar/core'
 import {
   AcceptStatus,
@@ -77,6 +79,9 @@ const WINDOW = Buffer.allocUnsafeSlow(WINDOW_BYTES)
 /** Read buffer for untrusted connections. */
 const UNTRUSTED_WINDOW = WINDOW.subarray(0, 512)
 
+/** Least time between two log lines about failed TLS handshakes, which any host can cause. */
+const REFUSAL_LOG_INTERVAL_MS = 1000
+
 /** A program and its handler. */
 export interface ServedProgram {
   readonly program: Program
@@ -102,6 +107,8 @@ export interface RpcServerOptions {
   readonly unfinishedBytesMax?: number
   /** Keepalive settings, which detect a dead client. */
   readonly keepalive?: () => KeepaliveOptions
+  /** Called for each TCP connection. With settings, the client must use TLS. */
+  readonly tls?: () => TlsSettings | undefined
 }
 
 /**
@@ -115,6 +122,8 @@ export class ServerConnection {
   readonly id: number
   readonly remote: Address
   readonly local: Address
+  /** The common name in the client's verified certificate; undefined without TLS. */
+  readonly peerName: string | undefined
   session: unknown = undefined
   /** Calls without a reply yet, including blocking ones, oldest first. */
   readonly unanswered = new PendingCalls<IncomingCall>()
@@ -149,6 +158,7 @@ export class ServerConnection {
     this.#untrustedQueue = untrustedQueue
     this.remote = stream.remote
     this.local = stream.local
+    this.peerName = stream.peerName
     this.#rpc = rpc
     this.#log = options.env.log
     this.#clock = options.env.clock
@@ -458,6 +468,8 @@ export class RpcServer {
   readonly #pool = new BufferPool()
   readonly #untrustedQueue: UntrustedQueue
   #ids = 0
+  /** When a failed TLS handshake may be logged again. */
+  #nextRefusalLog = Number.NEGATIVE_INFINITY
 
   constructor(options: RpcServerOptions) {
     this.#options = options
@@ -472,7 +484,11 @@ export class RpcServer {
 
   /** Rejects with a Node-style error. Resolves with the address that was bound. */
   async listen(address: Address): Promise<Address> {
-    const listener = await this.#options.env.network.listen(address, stream => this.#accept(stream))
+    const { env, tls } = this.#options
+    const listener = await env.network.listen(address, stream => this.#accept(stream), {
+      tls,
+      refused: (remote, reason) => this.#logRefusal(remote, reason),
+    })
     this.#listeners.push(listener)
     return listener.address
   }
@@ -486,6 +502,13 @@ export class RpcServer {
   async close(): Promise<void> {
     for (const connection of this.connections) connection.close('the server stops')
     await Promise.all(this.#listeners.splice(0).map(listener => listener.close()))
+  }
+
+  #logRefusal(remote: Address, reason: string): void {
+    const { clock, log } = this.#options.env
+    if (clock.monotonic() < this.#nextRefusalLog) return
+    this.#nextRefusalLog = clock.monotonic() + REFUSAL_LOG_INTERVAL_MS
+    log.warning('a TLS connection is refused', { client: addressText(remote), reason })
   }
 
   #accept(stream: Stream): RpcConnection {

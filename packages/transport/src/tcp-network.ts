@@ -3,7 +3,7 @@
  *
  * `onread` directs each read into either the incomplete record or a scratch buffer. All sockets
  * share the scratch buffer, because its content is consumed synchronously. Small messages thus need
- * no allocation, and large ones no copy.
+ * no allocation, and large ones no copy. With TLS, Node's streams carry the data instead.
  */
 
 import {
@@ -18,12 +18,18 @@ import {
   type ConnectOptions,
   DEFAULT_KEEPALIVE,
   type Listener,
+  type ListenOptions,
   type Network,
   type KeepaliveOptions,
   type Stream,
   type StreamHandler,
+  type TcpAddress,
+  type TlsPaths,
+  type TlsSettings,
 } from '@ashlar/core'
 import { plainHost } from './hosts.ts'
+import { secureAccess, withPaths } from './tls/files.ts'
+import { connectTls, TlsAcceptor } from './tls/handshake.ts'
 
 /** More than a socket's receive buffer usually holds, so that one read empties it. */
 const SCRATCH_BYTES = 1024 * 1024
@@ -46,6 +52,11 @@ export interface SocketCalls {
   write(descriptor: number, bytes: Buffer, length: number): number
 }
 
+interface Ends {
+  readonly remote: Address
+  readonly local: Address
+}
+
 class SocketStream implements Stream {
   readonly remote: Address
   readonly local: Address
@@ -56,12 +67,7 @@ class SocketStream implements Stream {
   #descriptor: number
   #reason = 'closed'
 
-  constructor(
-    socket: Socket,
-    handler: StreamHandler,
-    ends: { readonly remote: Address; readonly local: Address },
-    calls: SocketCalls | undefined,
-  ) {
+  constructor(socket: Socket, handler: StreamHandler, ends: Ends, calls: SocketCalls | undefined) {
     const { remote, local } = ends
     this.#socket = socket
     this.#calls = calls
@@ -129,6 +135,15 @@ class SocketStream implements Stream {
   }
 }
 
+class TlsStream extends SocketStream {
+  peerName: string | undefined
+
+  /** Writing to the descriptor would bypass the encryption. */
+  override writeNow(): number {
+    return 0
+  }
+}
+
 function descriptorOf(socket: Socket): number {
   return (socket as unknown as HandleOwner)._handle?.fd ?? -1
 }
@@ -157,9 +172,10 @@ const NO_IPV6: ReadonlySet<string> = new Set(['EAFNOSUPPORT', 'EPROTONOSUPPORT',
 
 /**
  * Creates a network for TCP and unix sockets, with its own scratch buffer. Without `calls`, dead
- * peers are detected only by the system's default timeouts.
+ * peers are detected only by the system's default timeouts. `own` replaces the files of every
+ * outgoing TLS connection.
  */
-export function tcpNetwork(calls?: SocketCalls): Network {
+export function tcpNetwork(calls?: SocketCalls, own: TlsPaths = {}): Network {
   const scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   const first = scratch.subarray(0, FIRST_BYTES)
 
@@ -177,7 +193,36 @@ export function tcpNetwork(calls?: SocketCalls): Network {
     }
   }
 
+  function connectSecurely(
+    address: TcpAddress,
+    handler: StreamHandler,
+    settings: TlsSettings,
+    localPort: number | undefined,
+  ): Stream {
+    let failure: string | undefined
+    const target = { host: plainHost(address.host), port: address.port }
+    const socket = connectTls(
+      localPort === undefined ? target : { localPort, ...target },
+      settings,
+      {
+        verified() {
+          socket.setNoDelay(true).setKeepAlive(true, KEEPALIVE_IDLE_MS)
+          deliver(socket, handler)
+          handler.opened()
+        },
+        failed: reason => (failure = reason),
+      },
+    )
+    const relay = relayTo(
+      () => handler,
+      reason => handler.closed(failure ?? reason),
+    )
+    return new TlsStream(socket, relay, { remote: address, local: { path: '' } }, calls)
+  }
+
   function connect(address: Address, handler: StreamHandler, options?: ConnectOptions): Stream {
+    if (options?.tls !== undefined && 'host' in address)
+      return connectSecurely(address, handler, withPaths(options.tls, own), options.localPort)
     const socket = new Socket({
       onread: reading(() => handler),
       // Set here because `connect` ignores these options.
@@ -211,17 +256,22 @@ export function tcpNetwork(calls?: SocketCalls): Network {
   async function listen(
     address: Address,
     accept: (stream: Stream) => StreamHandler,
+    options?: ListenOptions,
   ): Promise<Listener> {
     try {
-      return await bind(address, accept)
+      return await bind(address, accept, options)
     } catch (error) {
       const { code = '' } = error as NodeJS.ErrnoException
       if ('path' in address || address.host !== '::' || !NO_IPV6.has(code)) throw error
-      return bind({ host: '0.0.0.0', port: address.port }, accept)
+      return bind({ host: '0.0.0.0', port: address.port }, accept, options)
     }
   }
 
-  function bind(address: Address, accept: (stream: Stream) => StreamHandler): Promise<Listener> {
+  function bind(
+    address: Address,
+    accept: (stream: Stream) => StreamHandler,
+    options: ListenOptions | undefined,
+  ): Promise<Listener> {
     const path = 'path' in address ? address.path : ''
     const server = createServer(
       {
@@ -233,6 +283,24 @@ export function tcpNetwork(calls?: SocketCalls): Network {
       incoming => adopt(incoming),
     )
     const open = new Set<Socket>()
+    const handshakes = new TlsAcceptor()
+
+    function adoptVerified(socket: Socket, peerName: string, ends: Ends): void {
+      let handler: StreamHandler | undefined
+      open.add(socket)
+      const relay = relayTo(
+        () => handler,
+        reason => {
+          open.delete(socket)
+          handler?.closed(reason)
+        },
+      )
+      const stream = new TlsStream(socket, relay, ends, calls)
+      stream.peerName = peerName
+      stream.setKeepalive(DEFAULT_KEEPALIVE)
+      handler = accept(stream)
+      deliver(socket, handler)
+    }
 
     /** Accepted sockets cannot have `onread`, so a new Socket takes over the handle. */
     function adopt(incoming: Socket): void {
@@ -244,6 +312,14 @@ export function tcpNetwork(calls?: SocketCalls): Network {
       }
       const remote = addressOf(incoming.remoteAddress, incoming.remotePort, path)
       const local = addressOf(incoming.localAddress, incoming.localPort, path)
+      const tls = 'path' in address ? undefined : options?.tls?.()
+      if (tls !== undefined) {
+        handshakes.accept(incoming, tls, {
+          verified: (socket, peerName) => adoptVerified(socket, peerName, { remote, local }),
+          refused: reason => options?.refused?.(remote, reason),
+        })
+        return
+      }
       let handler: StreamHandler | undefined
       const { _handle: handle } = incoming as unknown as HandleOwner
       const socket = new Socket({
@@ -252,19 +328,16 @@ export function tcpNetwork(calls?: SocketCalls): Network {
         manualStart: true,
       } as SocketConstructorOpts)
       open.add(socket)
-      const relay: StreamHandler = {
-        opened: () => {},
-        target: () => handler?.target(),
-        received: (buffer, length) => handler?.received(buffer, length),
-        drained: () => handler?.drained(),
-        closed(reason) {
+      const relay = relayTo(
+        () => handler,
+        reason => {
           open.delete(socket)
           // Destroy the original socket too, so that the server's connection count drops.
           ;(incoming as unknown as HandleOwner)._handle = null
           incoming.destroy()
           handler?.closed(reason)
         },
-      }
+      )
       const stream = new SocketStream(socket, relay, { remote, local }, calls)
       stream.setKeepalive(DEFAULT_KEEPALIVE)
       handler = accept(stream)
@@ -282,14 +355,35 @@ export function tcpNetwork(calls?: SocketCalls): Network {
           server.on('error', () => {})
           resolve({
             address: boundAddress(server, address),
-            close: () => closeServer(server, open),
+            close() {
+              handshakes.close()
+              return closeServer(server, open)
+            },
           })
         },
       )
     })
   }
 
-  return { connect, listen }
+  return { connect, listen, secureAccess }
+}
+
+/** A handler that forwards to one that may not exist yet, and has its own `closed`. */
+function relayTo(
+  handlerOf: () => StreamHandler | undefined,
+  closed: (reason: string) => void,
+): StreamHandler {
+  return {
+    opened: () => {},
+    target: () => handlerOf()?.target(),
+    received: (buffer, length) => handlerOf()?.received(buffer, length),
+    drained: () => handlerOf()?.drained(),
+    closed,
+  }
+}
+
+function deliver(socket: Socket, handler: StreamHandler): void {
+  socket.on('data', chunk => handler.received(chunk, chunk.length))
 }
 
 function boundAddress(server: Server, asked: Address): Address {

@@ -41,6 +41,7 @@ export {
 } from './storage/brick-move/protocol.ts'
 export { BrickError } from './storage/posix/index.ts'
 export * from './passive.ts'
+export { tlsOf, tlsOptions } from './protocol/tls.ts'
 
 /** All translators, by type. */
 export const xlators: ReadonlyMap<string, AnyXlatorDefinition> = new Map(

@@ -21,6 +21,7 @@ export async function withRpcClient<T>(
         env: { clock: systemClock, random: systemRandom(), network, log: silentLog },
         name: 'command',
         address: () => address,
+        tls: () => network.secureAccess?.(),
         connected: () => void work(client as RpcClient).then(resolve, reject),
         disconnected: reason => reject(new ConnectionError(reason)),
       })

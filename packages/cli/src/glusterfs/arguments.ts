@@ -13,6 +13,7 @@ import {
   SpecialPid,
   type TcpAddress,
   type UnixAddress,
+  type TlsPaths,
 } from '@ashlar/core'
 import type { BridgeOptions } from '@ashlar/fuse'
 import { plainHost } from '@ashlar/transport'
@@ -34,6 +35,7 @@ export interface GlusterfsArguments {
   readonly volfileId: string | undefined
   /** Attempts per server to fetch the volfile. */
   readonly fetchAttempts: number | undefined
+  readonly tls: TlsPaths
   readonly volfile: string | undefined
   readonly brickName: string | undefined
   readonly brickPort: number
@@ -69,6 +71,9 @@ const OPTIONS = {
   'volfile-server-transport': TEXT,
   'volfile-max-fetch-attempts': TEXT,
   'volfile-id': TEXT,
+  'ssl-own-cert': TEXT,
+  'ssl-private-key': TEXT,
+  'ssl-ca-list': TEXT,
   volfile: { ...TEXT, short: 'f' },
   'log-file': { ...TEXT, short: 'l' },
   'log-level': { ...TEXT, short: 'L' },
@@ -170,6 +175,11 @@ export function parseGlusterfsArguments(words: readonly string[]): GlusterfsArgu
     servers: (values['volfile-server'] ?? []).map(server => serverAddress(server, port)),
     volfileId: values['volfile-id']?.replace(/^\//, ''),
     fetchAttempts: attemptsOf(values['volfile-max-fetch-attempts']),
+    tls: {
+      certificateFile: absolute(values['ssl-own-cert']),
+      keyFile: absolute(values['ssl-private-key']),
+      authoritiesFile: absolute(values['ssl-ca-list']),
+    },
     volfile: absolute(values.volfile),
     brickName: values['brick-name'],
     brickPort: numberOf('brick-port', values['brick-port']) ?? 0,

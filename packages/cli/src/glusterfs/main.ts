@@ -50,6 +50,8 @@ const USAGE = `Usage: glusterfs [options] --volfile-server=SERVER --volfile-id=V
       --debug                     stay in the foreground and log everything
       --volfile-max-fetch-attempts=N
                                   give up once each server was tried so often [for a minute]
+      --ssl-own-cert=FILE, --ssl-private-key=FILE, --ssl-ca-list=FILE
+                                  files for TLS instead of the machine's
       --xlator-option=TRANSLATOR.OPTION=VALUE
   -V, --version                   print the version
 `
@@ -88,7 +90,7 @@ export async function runGlusterfs(script: string, words: readonly string[]): Pr
   for (const name of args.unsupported) warn(log, `the option '${name}' has no effect in Ashlar`)
   adjustOomScore(log, args.oomScoreAdjustment)
   // An orderly exit would join the thread pool, where an invalidation can wait for this process.
-  const env: Env = { ...processEnv(log), halt: () => process.abort() }
+  const env: Env = { ...processEnv(log, args.tls), halt: () => process.abort() }
   using _alive = keepProcessAlive()
   const { brickName } = args
   if (isHealDaemon(args)) return await runDaemon(env, args, healDaemon)

@@ -31,7 +31,7 @@ import { LocalState } from '../store/local-state.ts'
 import { plainAddress } from '../system/addresses.ts'
 import { Hooks } from '../system/hooks.ts'
 import { type Launcher, ProcessLauncher } from '../system/launcher.ts'
-import { refuseSecureAccess } from '../system/settings-file.ts'
+import { managementTls } from '../system/settings-file.ts'
 import type { Settings } from '../system/settings.ts'
 import { loadSocketNamer } from '../system/socket-name.ts'
 import { buildApi, listenApi } from './api/server.ts'
@@ -83,7 +83,7 @@ export class Glusterd {
   static async start(options: GlusterdOptions): Promise<Glusterd> {
     const { env } = options
     const settings = await withResolvedBindAddress(options.settings)
-    refuseSecureAccess(settings.workDirectory)
+    const tls = managementTls(settings.workDirectory, env.network)
     for (const directory of [settings.workDirectory, settings.runDirectory]) {
       mkdirSync(directory, { recursive: true })
     }
@@ -93,7 +93,7 @@ export class Glusterd {
     const claims = new Claims(state, settings, env)
     const pool = new Pool(env, settings, state)
     const portmap = new Portmap()
-    const server = new ManagementServer({ env, state, links: pool.links, portmap })
+    const server = new ManagementServer({ env, state, links: pool.links, portmap, tls })
     const address = await server.listen({ host: settings.bindAddress ?? '::', port: settings.port })
     env.log.info('listening', { address: addressText(address) })
     state.on('volfiles', () => server.volfilesChanged())

@@ -5,7 +5,9 @@ import { ManagementError } from '@ashlar/contract'
 import { CommandContext } from '../features/shared/command-context.ts'
 import type { Feature } from '../features/shared/feature.ts'
 import { APPLY, PREPARE, REAL_PATH } from '../features/shared/procedures.ts'
+import { checkLocalTls } from '../features/shared/tls.ts'
 import { MAX_OP_VERSION } from '../model/changes/options.ts'
+import { transportTls, usesTls } from '../model/volgen/tls.ts'
 import { handle } from '../pool/transport/procedure.ts'
 import { Claims } from '../services/bricks/claims.ts'
 import { findVolfile } from '../store/volfile-id.ts'
@@ -46,8 +48,12 @@ export function serverFeature(
       },
     },
     procedures: [
-      handle(PREPARE, async ({ position, claim, verify, hook }, caller) => {
+      handle(PREPARE, async ({ position, claim, verify, tls, hook }, caller) => {
         await context.catchUp(position, caller)
+        if (tls !== undefined) checkLocalTls(tls, pool.env.network)
+        const growing = claim === undefined ? undefined : state.volume(claim.volume)
+        if (growing !== undefined && usesTls(growing.options))
+          checkLocalTls(transportTls(growing.options), pool.env.network)
         if (verify !== undefined) {
           const volume = context.find(verify.volume)
           for (const { hostname: host, path } of state.localBricks(volume)) {

@@ -5,7 +5,8 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseBoolean, parseVolfile } from '@ashlar/core'
+import { type Network, parseBoolean, parseVolfile, type TlsSettings } from '@ashlar/core'
+import { checkServerTls } from '@ashlar/transport'
 import { DEFAULT_WORK_DIRECTORY, parsePort, type SettingsInput } from './settings.ts'
 
 export const DEFAULT_SETTINGS_FILE = '/etc/glusterfs/glusterd.vol'
@@ -87,18 +88,24 @@ export function settingsFromOptions(options: ReadonlyMap<string, string>): {
 }
 
 /**
- * Throws if GlusterFS's marker file asks for TLS on the management port. Its usual place counts
- * even when the working directory is elsewhere.
+ * The TLS settings of the management port, if GlusterFS's marker file exists. Throws if the TLS
+ * files are unusable, or if the marker is where bricks and mounts would not find it.
  */
-export function refuseSecureAccess(workDirectory: string): void {
-  const file = [workDirectory, DEFAULT_WORK_DIRECTORY]
-    .map(directory => join(directory, 'secure-access'))
-    .find(each => existsSync(each))
-  if (file === undefined) return
-  throw new Error(
-    `${file} requires TLS from clients on the management port, which Ashlar does not support. ` +
-      'Restrict the port with a firewall, then remove the file on all servers and clients',
-  )
+export function managementTls(workDirectory: string, network: Network): TlsSettings | undefined {
+  const tls = network.secureAccess?.()
+  const file = join(workDirectory, 'secure-access')
+  if (tls === undefined && existsSync(file)) {
+    throw new Error(
+      `${file} requires TLS, but bricks and mounts do not read that directory. ` +
+        `Move the file to ${DEFAULT_WORK_DIRECTORY}`,
+    )
+  }
+  try {
+    if (tls !== undefined) checkServerTls(tls)
+  } catch (cause) {
+    throw new Error(`secure-access requires TLS, but ${(cause as Error).message}`, { cause })
+  }
+  return tls
 }
 
 function restrictsAccess(key: string, value: string): boolean {

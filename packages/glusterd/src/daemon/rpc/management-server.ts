@@ -4,7 +4,7 @@
  */
 
 import { isIPv6 } from 'node:net'
-import { type Address, Dict, type Env, Errno, GLUSTERD_PORT } from '@ashlar/core'
+import { type Address, Dict, type Env, Errno, GLUSTERD_PORT, type TlsSettings } from '@ashlar/core'
 import { openFilesMax } from '@ashlar/sys'
 import { type IncomingCall, RpcServer, type ServerConnection } from '@ashlar/transport'
 import {
@@ -33,6 +33,8 @@ export interface ManagementServerDeps {
   readonly links: Pick<PeerLinks, 'members' | 'isMemberAddress'>
   readonly portmap: Portmap
   /** Absent: as many as descriptors allow. */
+  /** Set if clients must use TLS (`secure-access`). */
+  readonly tls?: TlsSettings | undefined
   readonly connectionsMax?: number
 }
 
@@ -58,6 +60,7 @@ export class ManagementServer {
         { program: cliProgram, handle: call => handleVolumeQuery(deps.state, call) },
       ],
       disconnected: connection => deps.portmap.drop(connection),
+      tls: () => deps.tls,
       recordBytesMax: RECORD_BYTES_MAX,
       // Only bricks that have signed in are safe from eviction. Any host may fetch a volfile, and
       // an evicted client reconnects and fetches it again.

@@ -6,6 +6,7 @@
 import { type JobProgress, ManagementError } from '@ashlar/contract'
 import type { MoveReport, MoveRequest } from '@ashlar/xlators'
 import { type Move, moveOf, movesOf } from '../../model/definition/move.ts'
+import { transportTls } from '../../model/volgen/tls.ts'
 import { brickName, setWidth } from '../../model/volume/volume.ts'
 import type { BrickSpec } from '../../services/bricks/spec.ts'
 import { callBrick } from '../../system/brick-call.ts'
@@ -145,6 +146,7 @@ export class MoveDirector {
         'remote-subvolume': destination.path,
         username: volume.username,
         password: volume.password,
+        ...transportTls(volume.options),
       },
     }
     const spec = action === 'receive' ? bricks.spec(volume, destination) : this.#sourceSpec(move)

@@ -17,11 +17,13 @@ import { withOptions } from '../../model/changes/with-options.ts'
 import { type Definition, withFormat } from '../../model/definition/definition.ts'
 import { Format } from '../../model/definition/format.ts'
 import { completeKey, isUserKey, rowsOf, suggestion } from '../../model/options/lookup.ts'
+import { usesTls } from '../../model/volgen/tls.ts'
 import { ADDRESS_FAMILY, type Volume } from '../../model/volume/volume.ts'
 import { QUORUM_RATIO, QUORUM_TYPE } from '../../pool/server-quorum.ts'
 import type { LocalState } from '../../store/local-state.ts'
 import { CommandContext } from '../shared/command-context.ts'
 import type { HookCall } from '../shared/procedures.ts'
+import { changedTls } from '../shared/tls.ts'
 import { allOptionViews, optionView, poolOptionViews } from '../shared/view.ts'
 
 export class OptionCommands {
@@ -38,11 +40,20 @@ export class OptionCommands {
     const keys = settings.map(({ key }) => key)
     return context.change(async () => {
       const plan = (volume: Volume): Volume => withOptions(volume, changedOptions(volume, settings))
-      plan(context.find(name))
+      const { options } = plan(context.find(name))
+      const tls = changedTls(context.find(name), options)
       const words = settings.map(({ key, value }) => `${completeKey(key) ?? key}=${value}`)
       const hook: HookCall = { operation: 'set', volume: name, words: ['-o', ...words] }
-      await context.prepare({ hook })
-      const volume = await context.updateVolume(name, plan)
+      await context.prepare({ tls, hook })
+      // An earlier release accepts the switches, and serves cleartext.
+      if (tls !== undefined && usesTls(options))
+        await context.pool.store.update(definition => withFormat(definition, Format.JOBS))
+      const volume = await context.updateVolume(name, current => {
+        const next = plan(current)
+        // Another server may have started the volume meanwhile.
+        changedTls(current, next.options)
+        return next
+      })
       return context.view(volume, await context.apply({ hook }))
     }, quorumRule(keys))
   }
@@ -51,12 +62,14 @@ export class OptionCommands {
     const context = this.#context
     return context.change(
       async () => {
-        const { message } = resetOptions(context.find(name), key, force)
+        const { message, options: planned } = resetOptions(context.find(name), key, force)
+        const tls = changedTls(context.find(name), planned)
         const words = ['--version=1', '--volume-op=reset']
         const hook: HookCall = { operation: 'reset', volume: name, words }
-        await context.prepare({ hook })
+        await context.prepare({ tls, hook })
         await context.updateVolume(name, volume => {
           const { options } = resetOptions(volume, key, force)
+          changedTls(volume, options)
           // The default of this option is the server's own setting.
           if (options.get(ADDRESS_FAMILY) !== volume.options.get(ADDRESS_FAMILY)) {
             options.set(ADDRESS_FAMILY, context.pool.settings.addressFamily)

@@ -25,6 +25,8 @@ export const PREPARE = procedure('prepare', {
       .optional(),
     /** Check that the local bricks of this volume can be started. */
     verify: z.object({ volume: z.string(), force: z.boolean() }).optional(),
+    /** Check the server's TLS files against these options of the transport. */
+    tls: z.record(z.string(), z.string()).optional(),
     hook: hook.optional(),
   }),
   reply: z.object({

@@ -5,6 +5,7 @@
 import { type CreateVolumeRequest, ManagementError, type VolumeView } from '@ashlar/contract'
 import { withoutVolume } from '../../model/definition/definition.ts'
 import { inMaintenance } from '../../model/definition/maintenance.ts'
+import { transportTls, usesTls } from '../../model/volgen/tls.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import {
   ADDRESS_FAMILY,
@@ -19,6 +20,7 @@ import { requireNoConflict } from '../shared/jobs.ts'
 import { runOperation } from '../shared/operation.ts'
 import { placeBricks, refuseOneServer, setsOf } from '../shared/placement.ts'
 import type { HookCall } from '../shared/procedures.ts'
+import { requireEqualSwitches } from '../shared/tls.ts'
 import { newVolume } from './shape.ts'
 
 /** The name becomes part of file names and volfile ids. */
@@ -164,7 +166,10 @@ async function start(context: CommandContext, name: string, force: boolean): Pro
   }
   const missing = indispensable(before, server => !links.isConnected(server))
   if (missing !== undefined && !force) throw notConnected(missing)
-  await context.prepare({ verify: { volume: name, force }, hook: hook(0) })
+  requireEqualSwitches(before)
+  // With `force`, one server's broken files must not keep the other bricks down.
+  const tls = usesTls(before.options) && !force ? transportTls(before.options) : undefined
+  await context.prepare({ verify: { volume: name, force }, tls, hook: hook(0) })
   const volume = isFullyStarted(before) ? before : await context.updateVolume(name, started)
   const applied = await context.apply({ volume: name, restart: before.status === 'started' })
   const failed = applied.failures.some(({ code }) => code === 'BRICK_START_FAILED')

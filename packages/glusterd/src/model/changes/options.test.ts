@@ -44,9 +44,9 @@ function refusal(key: string, value: string): string | undefined {
 }
 
 describe('settings', () => {
-  it.each(['server.ssl', 'client.ssl'])('%s cannot be switched on, as there is no TLS', key => {
-    expect(refusal(key, 'on')).toBe(`TLS is not available yet: ${key} stays off`)
-    expect(refusal(key, 'off')).toBeUndefined()
+  it.each(['server.ssl', 'client.ssl'])('%s takes only a boolean', key => {
+    expect(refusal(key, 'on')).toBeUndefined()
+    expect(refusal(key, 'perhaps')).toContain('boolean')
   })
 
   it.each([

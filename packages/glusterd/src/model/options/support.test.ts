@@ -16,16 +16,16 @@ import { OPTION_TABLE } from './table.ts'
 const KEYS = [...new Set(OPTION_TABLE.map(row => row.key))]
 
 /** Keys that glusterd or volgen act on, so that no schema has them under the table's name. */
-const WITHOUT_SCHEMA = `auth.allow auth.reject cluster.max-op-version cluster.op-version
+const WITHOUT_SCHEMA = `auth.allow auth.reject auth.ssl-allow
+  cluster.max-op-version cluster.op-version
   cluster.server-quorum-ratio cluster.server-quorum-type diagnostics.brick-log-level
   diagnostics.client-log-level features.acl performance.io-cache performance.open-behind
   performance.quick-read performance.read-ahead performance.stat-prefetch performance.write-behind
-  transport.address-family`.split(/\s+/)
+  ssl.ca-list ssl.certificate-depth ssl.cipher-list ssl.crl-path ssl.dh-param ssl.ec-curve
+  ssl.own-cert ssl.private-key transport.address-family`.split(/\s+/)
 /** Keys that a schema declares only to accept or refuse a volfile. */
-const DECLARED_ONLY = `client.ssl cluster.consistent-metadata cluster.shd-wait-qlength
-  dht.force-readdirp locks.trace performance.resync-failed-syncs-after-fsync server.ssl`.split(
-  /\s+/,
-)
+const DECLARED_ONLY = `cluster.consistent-metadata cluster.shd-wait-qlength
+  dht.force-readdirp locks.trace performance.resync-failed-syncs-after-fsync`.split(/\s+/)
 
 const inSchema = (key: string) =>
   rowsOf(key).some(row => xlators.get(row.xlator)?.options[row.option] !== undefined)

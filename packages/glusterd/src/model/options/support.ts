@@ -18,9 +18,7 @@ interface MissingFeature {
 
 const MISSING: ReadonlyMap<string, MissingFeature> = new Map(
   Object.entries({
-    'auth.ssl-allow': { feature: 'TLS', neutral: '*' },
     'changelog.changelog': { feature: 'The changelog translator' },
-    'client.ssl': { feature: 'TLS' },
     'cluster.enable-shared-storage': { feature: 'The shared storage volume' },
     'cluster.halo-enabled': { feature: 'Halo replication' },
     'cluster.nufa': { feature: 'NUFA placement' },
@@ -59,7 +57,6 @@ const MISSING: ReadonlyMap<string, MissingFeature> = new Map(
     'network.compression': { feature: 'Compression' },
     'nfs.disable': { feature: "Gluster's NFS server", neutral: 'on' },
     'performance.resync-failed-syncs-after-fsync': { feature: 'Resending of failed writes' },
-    'server.ssl': { feature: 'TLS' },
   }),
 )
 
@@ -90,7 +87,6 @@ const ABSENT_TRANSLATORS: ReadonlySet<string> = new Set([
   'performance/io-threads',
   'performance/nl-cache',
   'performance/readdir-ahead',
-  'rpc-transport/socket',
 ])
 
 /** Keys of glusterd and of existing translators that tune something Ashlar does differently. */

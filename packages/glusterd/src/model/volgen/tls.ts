@@ -3,6 +3,7 @@
  */
 
 import type { NodeDraft } from './draft.ts'
+import { isOn } from './switches.ts'
 
 const SSL_KEYS: readonly (readonly [string, string])[] = [
   ['ssl.own-cert', 'transport.socket.ssl-own-cert'],
@@ -15,10 +16,25 @@ const SSL_KEYS: readonly (readonly [string, string])[] = [
   ['ssl.ec-curve', 'transport.socket.ssl-ec-curve'],
 ]
 
-/** Sets those of the keys that the volume has. */
-export function setTls(node: NodeDraft, options: ReadonlyMap<string, string>): void {
-  for (const [key, option] of SSL_KEYS) {
+/** The options for those of the keys that the volume has. */
+function tuningOptions(options: ReadonlyMap<string, string>): [string, string][] {
+  return SSL_KEYS.flatMap(([key, option]): [string, string][] => {
     const value = options.get(key)
-    if (value !== undefined) node.set(option, value)
-  }
+    return value === undefined ? [] : [[option, value]]
+  })
+}
+
+export function setTls(node: NodeDraft, options: ReadonlyMap<string, string>): void {
+  for (const [option, value] of tuningOptions(options)) node.set(option, value)
+}
+
+/** True if either switch of TLS is on. */
+export function usesTls(options: ReadonlyMap<string, string>): boolean {
+  return isOn(options, 'server.ssl') || isOn(options, 'client.ssl')
+}
+
+/** All TLS options of a connection to one of the volume's bricks. */
+export function transportTls(options: ReadonlyMap<string, string>): Record<string, string> {
+  const enabled = usesTls(options) ? 'on' : 'off'
+  return Object.fromEntries([['transport.socket.ssl-enabled', enabled], ...tuningOptions(options)])
 }

@@ -26,17 +26,15 @@ import { fdFops } from './fd-fops.ts'
 import { inodeFops } from './inode-fops.ts'
 import { Link } from './link.ts'
 import { lockFops } from './lock-fops.ts'
-import { refuseTls } from '../tls.ts'
 import type { ClientOptions } from './options.ts'
 import { Peer } from './peer.ts'
 import { recover } from './recovery.ts'
 import { beforeRelease, releaseRemote } from './release.ts'
 import { Subscription } from './subscription.ts'
 
-/** Throws OptionError when the volfile does not say where the brick is, or wants TLS. */
+/** Throws OptionError when the volfile does not say where the brick is. */
 export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
   const { options } = self
-  refuseTls(self.name, options)
   if (options['remote-subvolume'] === undefined) {
     throw new OptionError(`${self.name} has no option remote-subvolume`)
   }

@@ -14,6 +14,9 @@ import {
   GLUSTERD_PORT,
   onBug,
   SpecialPid,
+  TLS_FAILURE,
+  TLS_FAILURES_MAX,
+  type TlsSettings,
   type XlatorSelf,
 } from '@ashlar/core'
 import { isFailure, RpcClient } from '@ashlar/transport'
@@ -30,6 +33,7 @@ import {
   type Reader,
 } from '@ashlar/wire'
 import { keepaliveOf } from '../keepalive.ts'
+import { tlsOf } from '../tls.ts'
 import type { ClientOptions } from './options.ts'
 import { setvolumeRequest } from './setvolume.ts'
 
@@ -77,6 +81,11 @@ export class Peer {
   #nextHealAt = Number.NEGATIVE_INFINITY
   /** The brick may admit privileged ports only (server.allow-insecure off): use one from now on. */
   #refusedOnce = false
+  /** The current connection or attempt uses TLS. */
+  #encrypted = false
+  /** The current connection is waiting for its first reply. */
+  #silent = false
+  #tlsFailures = 0
 
   constructor(self: XlatorSelf<ClientOptions>, events: PeerEvents) {
     this.#self = self
@@ -86,7 +95,8 @@ export class Peer {
       name: self.name,
       address: () => this.#nextAddress(),
       connected: () => this.#connected(),
-      disconnected: () => this.#disconnected(),
+      disconnected: reason => this.#disconnected(reason),
+      tls: () => this.#nextTls(),
       callback: (program, procedure, reader) => events.callback(program, procedure, reader),
       pingTimeoutMs: self.options['ping-timeout'] * 1000,
       frameTimeoutMs: self.options['frame-timeout'] * 1000,
@@ -111,6 +121,28 @@ export class Peer {
   reconfigure(): void {
     this.rpc.setPingTimeout(this.#self.options['ping-timeout'] * 1000)
     this.rpc.keepaliveChanged()
+    if (this.rpc.connected && this.#lacksTls) this.#later('TLS is required now')
+  }
+
+  get #wantsTls(): boolean {
+    const { options } = this.#self
+    return (
+      options['transport.socket.ssl-enabled'] &&
+      options['transport.socket.connect-path'] === undefined
+    )
+  }
+
+  /** The current connection must not carry the volume's data. */
+  get #lacksTls(): boolean {
+    return this.#wantsTls && !(this.#encrypted && this.#atBrickPort)
+  }
+
+  /** The volume's options apply to a brick's port, and `secure-access` to glusterd's. */
+  #nextTls(): TlsSettings | undefined {
+    const { options, env } = this.#self
+    const tls = this.#atBrickPort ? tlsOf(options, env.network) : env.network.secureAccess?.()
+    this.#encrypted = tls !== undefined
+    return tls
   }
 
   #nextAddress(): Address {
@@ -127,6 +159,7 @@ export class Peer {
 
   #connected(): void {
     const connection = ++this.#connections
+    this.#silent = true
     this.#handshake(connection).catch((bug: unknown) => {
       onBug(this.#self.env, 'the handshake')(bug)
       if (connection === this.#connections) this.#later('an exception')
@@ -134,9 +167,22 @@ export class Peer {
   }
 
   /** Also called for failed connection attempts. */
-  #disconnected(): void {
+  #disconnected(reason: string): void {
     this.#connections += 1
+    // `remote-port` may be the brick's own port, where a brick with TLS rejects cleartext.
+    if (this.#silent && this.#lacksTls) this.#brickPort = this.#self.options['remote-port']
+    this.#silent = false
+    if (reason.startsWith(TLS_FAILURE)) this.#tlsFailed(reason)
     this.#closed()
+  }
+
+  /** A pending mount fails; an established one keeps retrying. */
+  #tlsFailed(reason: string): void {
+    if (++this.#tlsFailures !== TLS_FAILURES_MAX) return
+    const { options, env } = this.#self
+    const brick = `${options['remote-host']}:${options['remote-subvolume']}`
+    env.log.warning('no TLS connection to the brick', { brick, reason })
+    this.#events.refused(`${brick}: ${reason}`)
   }
 
   #closed(): void {
@@ -166,12 +212,18 @@ export class Peer {
     const { DUMP } = dumpProgram.procedures
     const dump = await this.rpc.call(dumpProgram, DUMP, { id: DUMP_ID })
     if (!current()) return
+    this.#silent = false
     if (isFailure(dump) || dump.ret < 0) return this.#later('no list of programs')
     const has = (program: { number: number; version: number }): boolean =>
       dump.programs.some(each => each.number === program.number && each.version === program.version)
     if (has(portmapProgram) && !has(fopProgram) && !this.#atBrickPort)
       return this.#queryPortmap(current)
     if (!has(fopProgram)) return this.#later('it does not serve GlusterFS 4.x v1')
+    if (this.#lacksTls) {
+      this.#brickPort = this.#self.options['remote-port']
+      return this.#later('it has not been reached with TLS')
+    }
+    this.#tlsFailures = 0
     this.#compounds = has(compoundProgram)
     return this.#setvolume(current)
   }

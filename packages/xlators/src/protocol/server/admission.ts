@@ -78,7 +78,14 @@ export async function admit(
   const username = asked.getString('username')
   const password = asked.getString('password')
   const healGeneration = healGenerationOf(asked)
-  const applicant = { address: connection.remote, username, password, subdirectory, healGeneration }
+  const applicant = {
+    address: connection.remote,
+    tlsName: connection.peerName,
+    username,
+    password,
+    subdirectory,
+    healGeneration,
+  }
   const why = await refusal(name, applicant, settings)
   if (why !== undefined) return refuse(Errno.EACCES, why)
   if (isOutdatedHealer(healGeneration, settings.healGeneration))

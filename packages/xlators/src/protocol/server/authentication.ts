@@ -1,10 +1,10 @@
 /**
- * Client authentication: `auth.login` (the user and password of trusted volfiles) and `auth.addr`
- * (addresses). A client is admitted if no module rejects it and at least one accepts it
- * (xlators/protocol/auth; xlators/protocol/server/src/authenticate.c).
+ * Client authentication: `auth.login` (the user and password of trusted volfiles, or the name in a
+ * TLS certificate) and `auth.addr` (addresses). A client is admitted if no module rejects it and at
+ * least one accepts it (xlators/protocol/auth; xlators/protocol/server/src/authenticate.c).
  */
 
-import { type Address, errnoText, Errno } from '@ashlar/core'
+import { type Address, errnoText, Errno, globRegExp } from '@ashlar/core'
 import { patternsFor, type Scope } from './address-list.ts'
 import type { HostMatcher } from './host-matcher.ts'
 
@@ -12,6 +12,8 @@ type Verdict = 'accept' | 'reject' | 'no opinion'
 
 export interface Applicant {
   readonly address: Address
+  /** The common name in the verified certificate. It comes from the connection, never from SETVOLUME. */
+  readonly tlsName?: string | undefined
   readonly username: string | undefined
   readonly password: string | undefined
   /** The subdirectory to mount; '' for the whole volume. */
@@ -36,14 +38,31 @@ export async function refusal(
   applicant: Applicant,
   settings: AuthSettings,
 ): Promise<string | undefined> {
-  const verdicts = [login(brick, applicant, settings), await address(brick, applicant, settings)]
+  const identity = certificate(brick, applicant, settings) ?? login(brick, applicant, settings)
+  const verdicts = [identity, await address(brick, applicant, settings)]
   if (!verdicts.includes('reject') && verdicts.includes('accept')) return undefined
-  return `Authentication failed: ${errnoText(Errno.EACCES)}`
+  const unlisted = certificate(brick, applicant, settings) === 'reject'
+  const cause = unlisted
+    ? `${JSON.stringify(applicant.tlsName)} is not in auth.ssl-allow`
+    : errnoText(Errno.EACCES)
+  return `Authentication failed: ${cause}`
 }
 
 /** True if the applicant presented the volume's password, which only members of the pool have. */
 export function hasPassword(brick: string, applicant: Applicant, settings: AuthSettings): boolean {
   return login(brick, applicant, settings) === 'accept'
+}
+
+/** Undefined unless the client uses TLS and `ssl-allow` is set. The name then replaces the login. */
+function certificate(
+  brick: string,
+  { tlsName }: Applicant,
+  settings: AuthSettings,
+): Verdict | undefined {
+  const allowed = settings.texts.get(`auth.login.${brick}.ssl-allow`)
+  if (tlsName === undefined || allowed === undefined) return undefined
+  const patterns = allowed.split(/[,\s]+/).filter(pattern => pattern !== '')
+  return patterns.some(pattern => globRegExp(pattern).test(tlsName)) ? 'accept' : 'reject'
 }
 
 function login(brick: string, applicant: Applicant, settings: AuthSettings): Verdict {

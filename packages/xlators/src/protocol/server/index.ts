@@ -4,7 +4,6 @@
  */
 
 import { defineXlator } from '@ashlar/core'
-import { refuseTls } from '../tls.ts'
 import { serverOptions } from './options.ts'
 import { Server } from './server.ts'
 
@@ -14,8 +13,5 @@ export { Server } from './server.ts'
 export const server = defineXlator({
   type: 'protocol/server',
   options: serverOptions,
-  create: self => {
-    refuseTls(self.name, self.options)
-    return new Server(self)
-  },
+  create: self => new Server(self),
 })

@@ -20,7 +20,14 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import { openFilesMax } from '@ashlar/sys'
-import { type IncomingCall, RpcServer, type ServerConnection } from '@ashlar/transport'
+import {
+  checkServerTls,
+  type IncomingCall,
+  RpcServer,
+  type ServerConnection,
+  shadowedCertificates,
+  tlsFiles,
+} from '@ashlar/transport'
 import {
   AcceptStatus,
   type AnyProcedure,
@@ -32,6 +39,7 @@ import {
 } from '@ashlar/wire'
 import { type Throttle, throttleOf } from '../../crawl/throttle.ts'
 import { keepaliveOf } from '../keepalive.ts'
+import { tlsOf } from '../tls.ts'
 import { admit, type AdmissionSettings, setvolumeReply } from './admission.ts'
 import { HEAL_GENERATION, isOutdatedHealer, OUTDATED_HEALER } from '../heal-generation.ts'
 import { refusal } from './authentication.ts'
@@ -132,6 +140,7 @@ export class Server implements Xlator {
       ],
       disconnected: connection => this.#disconnected(connection),
       keepalive: () => keepaliveOf(self.options),
+      tls: () => tlsOf(self.options, self.env.network),
       inFlightMax: limit === 0 ? IN_FLIGHT_DEFAULT : limit,
       untrustedRecordBytesMax: UNTRUSTED_RECORD_BYTES_MAX,
       connectionsMax: Math.min(CONNECTIONS_MAX, Math.floor(descriptors * CONNECTIONS_PART)),
@@ -144,6 +153,7 @@ export class Server implements Xlator {
   }
 
   async start(): Promise<void> {
+    this.#checkTls()
     this.#address = await this.#rpc.listen(this.#listenAddress())
   }
 
@@ -156,9 +166,30 @@ export class Server implements Xlator {
     this.#applyLruLimit()
     this.#rpc.keepaliveChanged()
     this.#rulesVersion += 1
+    this.#dropCleartext()
     for (const client of this.#clients.values()) this.#dropOutdatedHealer(client)
     if (!this.#self.options['dynamic-auth']) return
     for (const client of this.#clients.values()) this.#authenticateAgain(client)
+  }
+
+  /** Throws TlsError if no client could connect with this server's files. */
+  #checkTls(): void {
+    const { options, env } = this.#self
+    const tls = tlsOf(options, env.network)
+    if (tls === undefined) return
+    checkServerTls(tls)
+    env.log.info('clients must use TLS', { ...tlsFiles(tls) })
+    for (const file of shadowedCertificates())
+      env.log.warning('a certificate in another directory is not used', { file })
+  }
+
+  /** A brick that outlived its glusterd may learn that TLS is on while it has clients. */
+  #dropCleartext(): void {
+    if (!this.#self.options['transport.socket.ssl-enabled']) return
+    for (const connection of this.#rpc.connections) {
+      if ('host' in connection.remote && connection.peerName === undefined)
+        connection.close('TLS is required now')
+    }
   }
 
   #applyLruLimit(): void {
