@@ -49,7 +49,7 @@ beforeEach(async () => {
   noticed = 0
   disk = new Promise(resolve => (release = resolve))
   brick = await SocketBrick.start({ layers: [memoryStorage, faultInjector, locks], env: { log } })
-  faultInjectorOf(brick.volume.graph.xlator('faultInjector'))?.interfere(async fop => {
+  faultInjectorOf(brick.volume.graph.xlator('fault-injector'))?.interfere(async fop => {
     if (fop !== 'writev' && fop !== 'setattr') return undefined
     queued += 1
     await disk

@@ -10,7 +10,7 @@ import {
   until,
 } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
-import { afterEach, expect, test, vi } from 'vitest'
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { locks } from '../features/locks/index.ts'
 import { Peer } from './client/peer.ts'
 
@@ -23,14 +23,15 @@ afterEach(() => {
 test('a GlusterFS brick is sent a release only after it has replied to all calls on the fd', async () => {
   vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
   const network = countedNetwork(tcpNetwork())
-  await using brick = await SocketBrick.start({ layers: [memoryStorage, faultInjector, locks] })
+  const brick = await SocketBrick.start({ layers: [memoryStorage, faultInjector, locks] })
+  onTestFinished(() => brick.stop())
   const volume = await brick.mount({ env: { network } })
   await volume.write('/f', 'text')
   const fd = await volume.open('/f')
   let asked = false
   let answer = (): void => {}
   const mayAnswer = new Promise<void>(resolve => (answer = resolve))
-  faultInjectorOf(brick.volume.graph.xlator('faultInjector'))?.interfere(async fop => {
+  faultInjectorOf(brick.volume.graph.xlator('fault-injector'))?.interfere(async fop => {
     if (fop !== 'fstat') return undefined
     asked = true
     await mayAnswer
