@@ -49,6 +49,11 @@ describe('a simulated cluster', () => {
       expect((await simulate(seed, { shape: 'blackout' })).problems, `seed ${seed}`).toEqual([])
   })
 
+  it('keeps the data and the mtime of a file that an arbiter and a stale brick have changed', async () => {
+    for (const seed of [572, 969])
+      expect((await simulate(seed, { shape: 'degraded' })).problems, `seed ${seed}`).toEqual([])
+  })
+
   it('keeps what was written on a server that has lost its power with its clients', async () => {
     for (const seed of [71, 89, 125])
       expect((await simulate(seed, { shape: 'server' })).problems, `seed ${seed}`).toEqual([])

@@ -145,7 +145,7 @@ export const replicateOptions = defineOptions({
     default: '1',
     min: 1,
     max: 64,
-    doc: 'Heals that the daemon runs at a time, per brick.',
+    doc: 'Heals that the daemon runs at a time, per brick. Until it is set: 16, and 64 for new small files.',
   },
   'shd-wait-qlength': {
     kind: 'int',

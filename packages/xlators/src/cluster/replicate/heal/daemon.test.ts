@@ -142,12 +142,14 @@ it('does not sweep repeatedly for files that cannot be healed', async () => {
   const ended = (): boolean =>
     healer?.statistics().every(each => each.ended !== undefined) === true && crawls() >= 3
   await until('the first sweep has ended', HEAL_MS, ended)
-  const before = crawls()
   const requests = (): number => daemon.faultInjector(0).requests
-  const quiet = requests()
-  await until('the indices were looked at', HEAL_MS, () => requests() >= quiet + 2)
-  expect(ended()).toBe(true)
-  expect(crawls()).toBe(before)
+  let [before, quiet] = [crawls(), requests()]
+  // The daemon starts with two bricks, and the arrival of the third can cause one more sweep.
+  await until('the indices were looked at without a sweep', HEAL_MS, () => {
+    if (!ended() || crawls() !== before) [before, quiet] = [crawls(), requests()]
+    return requests() >= quiet + 2
+  })
+  expect(crawls()).toBeLessThanOrEqual(6)
 }, 60_000)
 
 longOnly(it)(

@@ -25,7 +25,7 @@ import {
   xattrChange,
 } from '../../shared/heal/attributes.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
-import { accusersOf } from '../direction.ts'
+import { accusedBy, accusersOf } from '../direction.ts'
 import {
   lookupStep,
   type Replicas,
@@ -166,7 +166,7 @@ async function blame(job: HealJob, plan: Plan): Promise<void> {
 async function apply(job: HealJob, plan: Plan, replicas: Replicas): Promise<Map<number, Errno>> {
   const failures = new Map<number, Errno>()
   const source = replicas[plan.source] as Replica
-  const outdated = !has(directionOf(job.set, replicas, ChangeKind.DATA).sources, plan.source)
+  const outdated = has(accusedBy(ChangeKind.DATA, logsOf(replicas)), plan.source)
   await job.set.onAll(plan.sinks, async (child, index) => {
     const sink = replicas[index] as Replica
     // The source has missed a write that the sink has, so the sink keeps its times.

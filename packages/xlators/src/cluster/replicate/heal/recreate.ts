@@ -24,12 +24,13 @@ import {
   S_IFMT,
   type Subvolume,
 } from '@ashlar/core'
-import { type Counters, encodeCounters } from '../../../afr-changelog.ts'
-import { type ChildMask, has, NO_CHILDREN, only, where } from '../../shared/child-mask.ts'
+import { ChangeKind, type Counters, encodeCounters } from '../../../afr-changelog.ts'
+import { type ChildMask, has, NO_CHILDREN, only, where, without } from '../../shared/child-mask.ts'
 import { untouched } from '../../shared/heal/context.ts'
 import { isWithin } from '../../shared/paths-on-brick.ts'
+import { accusedBy } from '../direction.ts'
 import { AnonymousInodeDirectory } from './anonymous-inode.ts'
-import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
+import { type Replicas, isAbsent, isReplica, logsOf, parseReplica, statOf } from './replicas.ts'
 import type { HealJob } from './job.ts'
 import { confirmAbsent } from './name-lookup.ts'
 import { moveHere } from './moved-directory.ts'
@@ -120,6 +121,9 @@ export class NameWorker {
       if (anonymous !== undefined && (last || put !== undefined)) return put
       // A renamed directory is moved by the entry heal of its new parent.
       if (stat.isDirectory) return failure(Errno.EAGAIN)
+      // The last link may hold the only good data. A data heal or the new name must come first.
+      const lacking = accusedBy(ChangeKind.DATA, [logsOf(replicas)[on]]) & removal.members
+      if (last && without(lacking, only(on)) !== NO_CHILDREN) return failure(Errno.EAGAIN)
     }
     if (stat.isDirectory) return removeTree(removal, directory, name, stat.gfid)
     const unlinked =
