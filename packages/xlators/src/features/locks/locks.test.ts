@@ -120,6 +120,15 @@ describe('removals', () => {
   })
 })
 
+describe('POSIX locks', () => {
+  it('are granted to a waiting reader when the writer downgrades its lock', async () => {
+    good(await posixlk(by('a'), LockType.WRLCK))
+    const reader = posixlk(by('b', 'c2'), LockType.RDLCK, true)
+    good(await posixlk(by('a'), LockType.RDLCK))
+    expect((await reader).ok).toBe(true)
+  })
+})
+
 describe('inodelks', () => {
   it('of readers are shared, and a writer waits for all of them', async () => {
     good(await inodelk(by('a'), LockType.RDLCK))

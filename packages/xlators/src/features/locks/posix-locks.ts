@@ -82,19 +82,13 @@ export class PosixLocks {
   /** Fails with ENOLCK at `LOCKS_MAX`. */
   acquire(lock: PosixLock, wait: boolean): Promise<Outcome> | Outcome {
     if (this.count >= LOCKS_MAX) return Errno.ENOLCK
-    if (this.conflict(lock) === undefined) {
-      this.#grant(lock)
-      return 0
-    }
+    if (this.conflict(lock) === undefined) return this.#grantAtOnce(lock)
     if (!wait) return Errno.EAGAIN
     // Release the owner's own locks in the range first, or two upgrading owners would deadlock.
     if (this.#granted.some(held => held.owner === lock.owner && overlaps(held, lock))) {
       this.#cut(lock)
       this.#grantWaiting()
-      if (this.conflict(lock) === undefined) {
-        this.#grant(lock)
-        return 0
-      }
+      if (this.conflict(lock) === undefined) return this.#grantAtOnce(lock)
     }
     return new Promise(settle => {
       this.#waiting = [...this.#waiting, { lock, settle }]
@@ -175,6 +169,13 @@ export class PosixLocks {
     this.#granted = this.#granted.flatMap(held =>
       held.owner === range.owner ? subtract(held, range) : [held],
     )
+  }
+
+  /** A read lock that replaces its owner's write lock lets waiting readers in. */
+  #grantAtOnce(lock: PosixLock): 0 {
+    this.#grant(lock)
+    this.#grantWaiting()
+    return 0
   }
 
   #grant(lock: PosixLock): void {
