@@ -271,6 +271,20 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     expect(await fs.readFile(`${path}/of-two`, 'utf8')).toBe('changed')
   })
 
+  test('a changed brick that may have the only good copy of a file is not reset', async () => {
+    const path = cluster.brickPath('gv0', 3)
+    await cluster.command('volume', 'reset-brick', 'gv0', host(path), 'start')
+    const entry = `${path}/.glusterfs/indices/xattrop/0a0e1a2c-1111-4222-8333-444444444444`
+    await fs.writeFile(entry, '')
+    await fs.writeFile(`${path}/of-two`, 'changed')
+    await expect(
+      cluster.command('volume', 'reset-brick', 'gv0', host(path), host(path), 'commit', 'force'),
+    ).rejects.toThrow('may have the only good copy of 1 entries')
+    expect(await fs.readdir(path)).toContain('of-two')
+    await fs.rm(entry)
+    await cluster.command('volume', 'start', 'gv0', 'force')
+  })
+
   test('a directory has a layout range on every brick, identical within a replica set', async () => {
     await cluster.volume('gv22', 4, {}, ['replica', '2'])
     const several = await cluster.mount('gv22')

@@ -1,14 +1,9 @@
 /** Reads file system totals and heal index sizes, without blocking glusterd's thread. */
 
-import { access, opendir, stat, statfs } from 'node:fs/promises'
+import { access, stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { hasVolumeId } from '../../system/brick-directory.ts'
 import type { FilesystemReport } from './procedures.ts'
-
-const INDEX_ENTRIES_MAX = 10_000
-const INDEX_DIRECTORY = '.glusterfs/indices/xattrop'
-/** The file that the entries are hard links of. */
-const BASE_FILE_PREFIX = 'xattrop-'
 
 /** The id of the file system that holds `path`; undefined if the path is not accessible. */
 export function filesystemOf(path: string): Promise<string | undefined> {
@@ -44,20 +39,5 @@ export async function measureFilesystem(
     totalBytes: blocks * bsize,
     usedBytes: (blocks - bfree) * bsize,
     freeBytes: bavail * bsize,
-  }
-}
-
-/** Null if the index cannot be read. */
-export async function countPendingHeals(brick: string): Promise<number | null> {
-  let count = 0
-  try {
-    for await (const { name } of await opendir(join(brick, INDEX_DIRECTORY), {
-      bufferSize: 1024,
-    })) {
-      if (!name.startsWith(BASE_FILE_PREFIX) && ++count === INDEX_ENTRIES_MAX) break
-    }
-    return count
-  } catch {
-    return null
   }
 }

@@ -166,7 +166,7 @@ async function complete(
 function oldFilesNotice(brick: Brick, directory: string): string {
   return (
     `${brickName(brick)} was not empty. Its files are now in ${directory}, and self-heal fills ` +
-    'the brick from the others. Delete that directory to free the space when you no longer need it.'
+    'the brick from the others. When the heal is complete, delete that directory to free the space.'
   )
 }
 

@@ -24,6 +24,7 @@ import {
 } from '../../system/brick-directory.ts'
 import { contains, locate, realPathOf } from '../../system/brick-location.ts'
 import { commitFile, readIfPresent, StoreError } from '../../system/files.ts'
+import { countPendingHeals } from '../../system/heal-index.ts'
 import type { Settings } from '../../system/settings.ts'
 import {
   discardCopy,
@@ -34,6 +35,9 @@ import {
 } from './move-directory.ts'
 import { OfflineBricks } from './offline-bricks.ts'
 import { hasOldFiles, oldFilesDirectory, putBack, setAside } from './old-files.ts'
+
+/** Ends well before the coordinator stops waiting for the claim. */
+const TREE_CHECK_MS_MAX = 60_000
 
 /** Where a claimed brick really is. */
 export const claimedBrick = z.object({
@@ -105,7 +109,13 @@ export class Claims {
     const bricks = incomingBricks(current, pending).filter(({ peer }) => peer === state.serverId)
     if (bricks.length === 0) return []
     this.#refuseOverlap(operation.id, current, bricks)
-    const unchanged = bricks.filter(({ path }) => this.#offline.isUnchanged(path))
+    const unchanged = await this.#unchanged(bricks)
+    if (!move)
+      await refuseLastCopies(
+        current,
+        pending,
+        bricks.filter(brick => !unchanged.includes(brick)),
+      )
     const { sec, nsec } = this.#clock.wall()
     const now = new Date(sec * 1000 + nsec / 1e6)
     const claims = bricks.map((brick): Claim => {
@@ -144,6 +154,15 @@ export class Claims {
     for (const { path } of unchanged) this.#offline.record(path)
     for (const claim of claims) await this.#setAside(claim)
     return claimed
+  }
+
+  async #unchanged(bricks: readonly Brick[]): Promise<Brick[]> {
+    const deadline = this.#clock.monotonic() + TREE_CHECK_MS_MAX
+    const timeIsUp = (): boolean => this.#clock.monotonic() > deadline
+    const found = await Promise.all(
+      bricks.map(({ path }) => this.#offline.isUnchanged(path, timeIsUp)),
+    )
+    return bricks.filter((_, n) => found[n])
   }
 
   async #setAside({ path, oldFiles }: Claim): Promise<void> {
@@ -247,6 +266,27 @@ export class Claims {
 function joinsSet(current: Volume | undefined, pending: Volume): boolean {
   if (current?.status !== 'started' || setWidth(pending) === 1) return false
   return pending.bricks.length / setWidth(pending) === current.bricks.length / setWidth(current)
+}
+
+/** A reset brick that still blames other bricks may have data that no heal could bring back. */
+async function refuseLastCopies(
+  current: Volume | undefined,
+  pending: Volume,
+  changed: readonly Brick[],
+): Promise<void> {
+  if (current === undefined || !joinsSet(current, pending)) return
+  for (const brick of changed) {
+    const isReset = current.bricks.some(
+      ({ id, peer, path }) => id === brick.id && peer === brick.peer && path === brick.path,
+    )
+    const entries = isReset ? ((await countPendingHeals(brick.path)) ?? 0) : 0
+    if (entries === 0) continue
+    throw new ManagementError(
+      'BRICK_INVALID',
+      `${brickName(brick)} cannot be shown to be unchanged since it stopped, and it may have the only good copy of ${entries} entries that are not healed yet. ` +
+        `If it still has the brick's own files, run 'gluster volume start ${current.name} force'. Otherwise empty it.`,
+    )
+  }
 }
 
 export function notAvailable(brick: Brick): ManagementError {

@@ -5,6 +5,7 @@
  */
 
 import { lstatSync, rmSync } from 'node:fs'
+import { lstat, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Errno, type Log } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -41,9 +42,12 @@ export class OfflineBricks {
     }
   }
 
-  isUnchanged(path: string): boolean {
+  /** False also for a tree that cannot be checked before `timeIsUp`. */
+  async isUnchanged(path: string, timeIsUp: () => boolean): Promise<boolean> {
     const recorded = this.#fingerprints.get(path)
-    return recorded !== undefined && recorded === this.#tolerate(() => fingerprintOf(path))
+    if (recorded === undefined || recorded !== this.#tolerate(() => fingerprintOf(path)))
+      return false
+    return isOlderThanRoot(path, timeIsUp).catch(() => false)
   }
 
   record(path: string): void {
@@ -81,6 +85,23 @@ function fingerprintOf(path: string): string {
     .map(each => lstatSync(each, { bigint: true, throwIfNoEntry: false }))
     .map(stats => `${stats?.ino}:${stats?.ctimeNs}`)
     .join(' ')
+}
+
+/** Finds files that were restored in place. `record` has given the root the latest ctime. */
+async function isOlderThanRoot(root: string, timeIsUp: () => boolean): Promise<boolean> {
+  const { ctimeNs: recorded } = await lstat(root, { bigint: true })
+  const handles = Buffer.from(join(root, '.glusterfs'))
+  const directories = [Buffer.from(root)]
+  for (let parent = directories.pop(); parent !== undefined; parent = directories.pop()) {
+    for (const name of await readdir(parent, 'buffer')) {
+      const path = Buffer.concat([parent, Buffer.from('/'), name])
+      if (path.equals(handles)) continue
+      const stats = await lstat(path, { bigint: true })
+      if (stats.ctimeNs > recorded || timeIsUp()) return false
+      if (stats.isDirectory()) directories.push(path)
+    }
+  }
+  return true
 }
 
 /** A brick process holds a flock on the directory that it serves. */

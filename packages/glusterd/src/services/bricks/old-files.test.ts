@@ -81,6 +81,7 @@ describe('old files', () => {
 
 describe('the directory of an offline brick', () => {
   const open = (): OfflineBricks => new OfflineBricks(join(base, 'offline.json'), silentLog)
+  const isUnchanged = (offline: OfflineBricks) => offline.isUnchanged(brick, () => false)
 
   function stopped(): OfflineBricks {
     const offline = open()
@@ -92,33 +93,39 @@ describe('the directory of an offline brick', () => {
     return offline
   }
 
-  it('is recognized, also after a restart, until the brick is online again', () => {
+  it('is recognized, also after a restart, until the brick is online again', async () => {
     const offline = stopped()
-    expect(open().isUnchanged(brick)).toBe(true)
+    expect(await isUnchanged(open())).toBe(true)
     offline.follow([])
-    expect(open().isUnchanged(brick)).toBe(false)
+    expect(await isUnchanged(open())).toBe(false)
   })
 
-  it('is not recognized if no process was serving it', () => {
+  it('is not recognized if no process was serving it', async () => {
     const offline = open()
     offline.follow([brick])
     offline.follow([brick])
-    expect(offline.isUnchanged(brick)).toBe(false)
+    expect(await isUnchanged(offline)).toBe(false)
   })
 
-  it('is not recognized after a copy has taken its place', () => {
+  it('is not recognized after a copy has taken its place', async () => {
     const offline = stopped()
     fs.renameSync(brick, join(base, 'original'))
     fs.mkdirSync(join(brick, '.glusterfs'), { recursive: true })
-    expect(offline.isUnchanged(brick)).toBe(false)
+    expect(await isUnchanged(offline)).toBe(false)
   })
 
-  it('is not recognized after files were restored into it', async () => {
+  it.each(['', 'directory/file'])('is not recognized after a restore of /%s', async name => {
+    fs.mkdirSync(join(brick, 'directory'))
+    fs.writeFileSync(join(brick, 'directory/file'), 'new')
     const offline = stopped()
-    await until('the ctime has advanced', 1000, () => {
-      fs.utimesSync(brick, 0, 0)
-      return !offline.isUnchanged(brick)
+    await until('the ctime has advanced', 1000, async () => {
+      fs.utimesSync(join(brick, name), 0, 0)
+      return !(await isUnchanged(offline))
     })
-    expect(open().isUnchanged(brick)).toBe(false)
+    expect(await isUnchanged(open())).toBe(false)
+  })
+
+  it('is not recognized if the time to check its tree is up', async () => {
+    expect(await stopped().isUnchanged(brick, () => true)).toBe(false)
   })
 })

@@ -39,7 +39,7 @@ export async function setAside(path: string, aside: string): Promise<void> {
   await moveEntries(join(path, HANDLES), join(partial, HANDLES), OLD_FILES_NAME)
   await moveEntries(path, partial, HANDLES)
   await rename(partial, aside)
-  await sync(dirname(aside))
+  for (const directory of [dirname(aside), join(path, HANDLES), path]) await sync(directory)
 }
 
 /**
