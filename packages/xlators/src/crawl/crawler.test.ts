@@ -11,7 +11,7 @@ function crawler(
 ) {
   const visited: string[] = []
   const visit: Crawl<Tree>['visit'] = async (tree, path, done) => {
-    const text = `/${path.join('/')}`
+    const text = `/${path().join('/')}`
     visited.push(done ? `(${text})` : text)
     return { subdirectories: Object.entries(tree), ...more(text) }
   }
@@ -49,4 +49,13 @@ test('a stopped crawl leaves every directory that it has entered', async () => {
   }))
   await run.crawler.run(TREE)
   expect(left).toEqual(['/a/x', '/a', '/'])
+})
+
+it('walks a tree that is 50,000 directories deep', async () => {
+  const visit = async (depth: number) => ({
+    subdirectories: depth < 50_000 ? [['a', depth + 1] as const] : [],
+  })
+  const deep = new Crawler({ visit })
+  await deep.run(0)
+  expect(deep.checkpoint).toHaveLength(50_000)
 })

@@ -11,6 +11,8 @@ const ACTIVE_MS = 200
 /** 128 MiB and 500 reads a second. */
 const BYTES_PER_MS = (128 * 1024 * 1024) / 1000
 const READ_MS_MIN = 2
+/** Sizes come from the wire, and a heal waits with its locks held. */
+const WAIT_MS_MAX = 2000
 
 export class Throttle {
   /** Set by every request of a client, which is cheaper than reading the clock. */
@@ -29,7 +31,7 @@ export class Throttle {
     if (this.clientSeen) this.#activeUntil = now + ACTIVE_MS
     this.clientSeen = false
     if (now >= this.#activeUntil) return Promise.resolve()
-    const at = Math.max(now, this.#nextReadAt)
+    const at = Math.min(Math.max(now, this.#nextReadAt), now + WAIT_MS_MAX)
     this.#nextReadAt = at + Math.max(READ_MS_MIN, bytes / BYTES_PER_MS)
     return at === now ? Promise.resolve() : delay(this.#clock, at - now)
   }

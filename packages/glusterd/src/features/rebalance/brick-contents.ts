@@ -102,7 +102,7 @@ async function walk(
   let stopped = false
   const visit = async (
     at: string,
-    names: readonly string[],
+    path: () => readonly string[],
   ): Promise<Visit<string> | undefined> => {
     // Entries are reached through the open directory, because their paths can exceed PATH_MAX.
     const directory = await open(at, constants.O_DIRECTORY).catch(unlessDeleted)
@@ -112,12 +112,12 @@ async function walk(
     try {
       for await (const entry of (await opendir(here).catch(unlessDeleted)) ?? []) {
         const { name } = entry
-        if (names.length === 0 && !admits(name)) continue
+        if (at === top && !admits(name)) continue
         const place = `${here}/${name}`
         const stats = entry.isDirectory() ? undefined : await lstat(place).catch(unlessDeleted)
         if (entry.isDirectory() || stats?.isDirectory() === true) subdirectories.push([name, place])
         else if (stats !== undefined)
-          stopped = !onFile({ path: `/${[...names, name].join('/')}`, place, stats })
+          stopped = !onFile({ path: `/${[...path(), name].join('/')}`, place, stats })
         if (stopped) break
       }
     } catch (error) {

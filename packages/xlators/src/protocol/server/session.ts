@@ -114,7 +114,9 @@ export class Session {
     else this.#idleActions.push(action)
   }
 
+  /** An outsider's requests must not use up the share of heals and rebalance. */
   priorityOf({ pid }: Credential): Priority {
+    if (this.#outsider) return 'client'
     return this.#priority ?? priorityOf(pid)
   }
 

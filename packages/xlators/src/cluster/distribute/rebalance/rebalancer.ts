@@ -7,7 +7,7 @@
  */
 
 import { type Ctx, type Inode, inodeLoc, ROOT_CTX, SpecialPid } from '@ashlar/core'
-import { Crawler, type CrawlPath, type Visit } from '../../../crawl/crawler.ts'
+import { Crawler, type CrawlPath, type LazyPath, type Visit } from '../../../crawl/crawler.ts'
 import { lookup } from '../lookup.ts'
 import { type Distribution, NO_TIMES } from '../volume.ts'
 import { healSubdirectories, listSubdirectories, openDirectory } from './directories.ts'
@@ -175,7 +175,7 @@ export class Rebalancer {
     return new Crawler({ after, visit: (open, path, done) => this.#visit(open, path, done) })
   }
 
-  async #visit(open: Open, path: CrawlPath, done: boolean): Promise<Visit<Open> | undefined> {
+  async #visit(open: Open, path: LazyPath, done: boolean): Promise<Visit<Open> | undefined> {
     const volume = this.#volume
     const opened = await this.#retrier.run(async requireStable => {
       const directory = await open()
@@ -228,14 +228,14 @@ export class Rebalancer {
 
   /** Starts the work on a directory, with a tally of its own until the checkpoint passes it. */
   #start(
-    path: CrawlPath,
+    path: LazyPath,
     action: (tally: Tally) => Promise<MigrationError | void>,
   ): Pick<Visit<Open>, 'work' | 'finished'> {
     const tally = emptyTally()
     this.#unfinished.add(tally)
     const work = action(tally).then(error => {
       if (error === undefined) return
-      const problem = { path: `/${path.join('/')}`, reason: error.message }
+      const problem = { path: `/${path().join('/')}`, reason: error.message }
       this.#volume.self.env.log.warning('directory failed', problem)
       addProblem(tally, { ...problem, outcome: 'failed' })
     })
