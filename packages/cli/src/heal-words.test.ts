@@ -182,7 +182,7 @@ describe('heal info', () => {
       options: { format: 'json' },
       terminal: { out: (line: string) => said.push(line) },
       api: {
-        patch: () =>
+        call: () =>
           Promise.reject(new RefusedError({ code: 'HEAL_UNAVAILABLE', message, exitStatus: 1 })),
       },
     }

@@ -1,6 +1,6 @@
 /** Sizes on the command line. As in GlusterFS, the units are powers of 1024 however they are spelled. */
 
-import { UsageError } from '../command.ts'
+import { UsageError } from './command.ts'
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
 

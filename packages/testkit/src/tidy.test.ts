@@ -295,7 +295,7 @@ describe('tidy', () => {
     expect(findings).toEqual([])
   })
 
-  it('has no folders that import each other', () => {
+  it('has no sibling folders that import each other', () => {
     // An import counts for the two sibling folders that hold its ends, however deep those are.
     const edges = new Map<string, Set<string>>()
     for (const source of shipped) {

@@ -8,7 +8,7 @@ import {
   type DaemonStatusView,
   type VolumeProcesses,
 } from '@ashlar/contract'
-import { humanSize } from '../management/sizes.ts'
+import { humanSize } from '../sizes.ts'
 
 const WIDE = '-'.repeat(78)
 /** Between the blocks of processes. */

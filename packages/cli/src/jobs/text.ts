@@ -4,7 +4,7 @@
  */
 
 import type { JobKindName, JobState, JobView, ServerJobProgress } from '@ashlar/contract'
-import { humanSize } from '../management/sizes.ts'
+import { humanSize } from '../sizes.ts'
 
 const STATE_WORDS = ['not started', 'in progress', 'stopped', 'completed', 'failed'] as const
 const STATE_CODES: Readonly<Record<JobState, number>> = {

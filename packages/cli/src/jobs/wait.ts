@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { JobView } from '@ashlar/contract'
 import { ConnectionError } from '../api-client.ts'
 import type { CommandInput } from '../command.ts'
-import { humanSize } from '../management/sizes.ts'
+import { humanSize } from '../sizes.ts'
 import { clock } from './text.ts'
 
 const POLL_MS = 250

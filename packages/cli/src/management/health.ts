@@ -4,7 +4,7 @@ import type { InventoryPool } from '@ashlar/contract'
 import type { Command } from '../command.ts'
 import type { GrammarRow } from '../grammar.ts'
 import { report } from './output.ts'
-import { sizeText } from './sizes.ts'
+import { sizeText } from '../sizes.ts'
 import { keywords } from './words.ts'
 
 const poolHealth: Command = input => {

@@ -6,7 +6,7 @@ import { parseBricks } from '../brick-words.ts'
 import { type Command, type CommandInput, UsageError } from '../command.ts'
 import type { GrammarRow } from '../grammar.ts'
 import { report, table } from './output.ts'
-import { parseSize, sizeText } from './sizes.ts'
+import { parseSize, sizeText } from '../sizes.ts'
 import { countOf, keywords } from './words.ts'
 
 const COUNTS = ['replica', 'arbiter', 'disperse', 'redundancy', 'stripe', 'distribute']

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { matchLine } from '../grammar.ts'
 import { GRAMMAR } from '../table.ts'
 import { cliDocument, element } from '../xml.ts'
-import { parseSize, sizeText } from './sizes.ts'
+import { parseSize, sizeText } from '../sizes.ts'
 
 test('sizes are powers of 1024', () => {
   expect(['7', '2kb', '1.5G', '1TiB'].map(parseSize)).toEqual([7, 2048, 3 * 2 ** 29, 2 ** 40])

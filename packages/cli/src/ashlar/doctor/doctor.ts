@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { release } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import type { ServerView } from '@ashlar/contract'
+import type { HealthProblem, ServerView } from '@ashlar/contract'
 import type { Settings } from '@ashlar/glusterd'
 import { type ApiClient, apiClient } from '../../api-client.ts'
 import { configure } from '../../glusterd-flags.ts'
@@ -87,11 +87,7 @@ async function checkPool(api: ApiClient, self: ServerView, settings: Settings): 
   const outdated = health.problems.filter(({ code }) => code === 'PROCESS_OUTDATED')
   const quorum = pool.quorum
     ? ok('pool', `${pool.servers.length} server(s), with quorum`)
-    : failure(
-        'pool',
-        'The pool has no quorum, so volumes cannot be changed.',
-        "Start the servers that are down. If they are lost for good, run 'gluster pool recover'.",
-      )
+    : cannotCommit(health.problems)
   return [
     ...(pool.store === 'external-etcd'
       ? []
@@ -104,6 +100,17 @@ async function checkPool(api: ApiClient, self: ServerView, settings: Settings): 
       ...peers.map(({ hostname }) => checkClock(settings, hostname)),
     ])),
   ]
+}
+
+/** A full etcd or a fork needs another remedy than lost quorum. */
+function cannotCommit(problems: readonly HealthProblem[]): Finding {
+  const cause = problems.find(({ code }) => code === 'POOL_STORE_FULL' || code === 'POOL_FORKED')
+  if (cause !== undefined) return failure('pool', cause.reason, `Run '${cause.remedy}'.`)
+  return failure(
+    'pool',
+    'The pool has no quorum, so volumes cannot be changed.',
+    "Start the servers that are down. If they are lost for good, run 'gluster pool recover'.",
+  )
 }
 
 /** The pid in glusterd's default pid file, if that process is a glusterd. */
