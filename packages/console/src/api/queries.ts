@@ -28,6 +28,7 @@ function usePolled<Id extends OperationId>(
 export const usePool = () => usePolled(HEALTH, 'getInventoryPool')
 export const useServers = () =>
   usePolled(LIST, 'listInventoryServers', { query: { limit: SERVERS_MAX } })
+export const useMaintenance = (host: string) => usePolled(SLOW, 'getMaintenance', { host })
 export const useStorage = () => usePolled(SLOW, 'listStorage')
 export const useVolumes = (query: Partial<PageQuery>) =>
   usePolled(LIST, 'listInventoryVolumes', { query })

@@ -176,11 +176,26 @@ async function readmit(
       fingerprint: target.fingerprint,
     })
   })
+  await removeLostVote(pool, uuid)
   await client.call(target, JOIN, {}, { timeoutMs: JOIN_MS_MAX }).catch((error: Error) => {
     refuse(`${host} has not fetched the pool's state: ${error.message}. Probe it again`)
   })
   const message = `success: ${name} has rejoined with a new key, and its old key is revoked`
   return { outcome: 'joined', uuid, message }
+}
+
+/** The probe would take the dead etcd member of a reinstalled server for its vote, and not wait. */
+async function removeLostVote({ state, store, env }: PoolContext, uuid: string): Promise<void> {
+  if (state.epoch === undefined) return
+  try {
+    const { cluster } = await store.connection(state.epoch)
+    const members = (await cluster?.members(state.definition.peers.values())) ?? []
+    const lost = members.find(({ server }) => server === uuid)
+    if (lost !== undefined && members.length > 1) await cluster?.remove(lost)
+  } catch (error) {
+    // The server removes the member itself once it has joined.
+    env.log.warning('cannot remove a lost etcd member', { reason: (error as Error).message })
+  }
 }
 
 async function addName(pool: PoolContext, peer: Peer, host: string): Promise<void> {

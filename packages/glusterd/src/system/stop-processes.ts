@@ -1,6 +1,6 @@
 /** Ends the processes that outlive glusterd, for the shutdown of the machine. */
 
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clock } from '@ashlar/core'
 import { endProcess } from './end-process.ts'
@@ -9,14 +9,7 @@ import type { Settings } from './settings.ts'
 
 /** Ends the bricks, daemons and etcd that have pid files in the run directory. Returns the survivors' pids. */
 export async function stopProcesses(clock: Clock, { runDirectory }: Settings): Promise<number[]> {
-  const names = existsSync(runDirectory)
-    ? readdirSync(runDirectory, { recursive: true, encoding: 'utf8' })
-    : []
-  const pids = new Set(
-    names
-      .filter(name => name.endsWith('.pid'))
-      .flatMap(name => pidIn(join(runDirectory, name)) ?? []),
-  )
+  const pids = new Set(pidFilesIn(runDirectory).flatMap(file => pidIn(file) ?? []))
   // The pid may have been reused.
   const isOurs = (pid: number): boolean => {
     const commandLine = commandLineOf(pid)
@@ -33,4 +26,20 @@ export async function stopProcesses(clock: Clock, { runDirectory }: Settings): P
     return ended ? [] : [pid]
   }
   return (await Promise.all([...pids].map(end))).flat()
+}
+
+/** Skips mount points: GlusterFS mounts volumes below the run directory, and they may hang. */
+function pidFilesIn(directory: string, mounts = mountPoints()): string[] {
+  if (!existsSync(directory)) return []
+  return readdirSync(directory, { withFileTypes: true }).flatMap(entry => {
+    const path = join(directory, entry.name)
+    if (entry.isDirectory())
+      return mounts.has(join(realpathSync(directory), entry.name)) ? [] : pidFilesIn(path, mounts)
+    return entry.name.endsWith('.pid') ? [path] : []
+  })
+}
+
+function mountPoints(): Set<string> {
+  const lines = readFileSync('/proc/self/mounts', 'utf8').split('\n')
+  return new Set(lines.flatMap(line => line.split(' ')[1] ?? []))
 }

@@ -3,6 +3,7 @@
 import type { InventoryServer } from '@ashlar/contract'
 import { Checkbox, Text, TextInput } from '@mantine/core'
 import { call } from '../../api/client.ts'
+import { useMaintenance } from '../../api/queries.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { useCheck, useText } from '../../ui/fields.tsx'
 
@@ -65,6 +66,7 @@ export function BeginMaintenanceDialog({
         Its bricks stop until the maintenance ends. This is refused if a set would lose its quorum
         or its only good copy.
       </Text>
+      <MaintenanceStatus host={host} />
       <Checkbox
         label="Force"
         description="Stop them even if files become unavailable."
@@ -72,6 +74,14 @@ export function BeginMaintenanceDialog({
       />
     </ChangeDialog>
   )
+}
+
+function MaintenanceStatus({ host }: { host: string }) {
+  const { data, error } = useMaintenance(host)
+  if (data === undefined) return <Text>{error?.message ?? 'Checking its bricks…'}</Text>
+  const reasons = new Set([...data.obstacles, ...data.recovering].map(({ reason }) => reason))
+  if (reasons.size === 0) return <Text>Its bricks are healed, and can stop.</Text>
+  return [...reasons].map(reason => <Text key={reason}>{reason}</Text>)
 }
 
 export function EndMaintenanceDialog({ server: { hostname: host } }: { server: InventoryServer }) {

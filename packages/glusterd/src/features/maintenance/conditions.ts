@@ -17,13 +17,13 @@ const INTERNAL_CLIENTS: ReadonlySet<string> = new Set([
   REBALANCE_PROCESS,
 ])
 
-/** In the order of the volume's bricks. A brick whose state cannot be read counts as down. */
+/** In the order of the volume's bricks. No set can rely on a brick whose state cannot be read. */
 export async function brickConditions(
   context: CommandContext,
   heal: HealCommands,
   volume: Volume,
 ): Promise<BrickCondition[]> {
-  const { bricks } = await volumeProcesses(context, volume, { detail: 'clients' })
+  const { bricks, warnings = [] } = await volumeProcesses(context, volume, { detail: 'clients' })
   const anyUp = bricks.some(({ online }) => online)
   const indices =
     canHeal(volume) && anyUp ? (await heal.info(volume.name, false)).bricks : undefined
@@ -39,6 +39,7 @@ export async function brickConditions(
         clients !== undefined &&
         !resting &&
         (indices === undefined || index?.connected === true),
+      unknown: !resting && (online || warnings.length > 0),
       pending: entries.length,
       splitBrain: entries.some(({ state }) => state === 'split-brain'),
       clients: clients?.filter(({ name }) => !INTERNAL_CLIENTS.has(name)).length ?? 0,

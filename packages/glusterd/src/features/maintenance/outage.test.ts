@@ -14,7 +14,8 @@ function judged(judge: typeof obstacleToStop, shape: object, letters: string) {
     const letter = letters.charAt(n).toLowerCase()
     return {
       brick,
-      up: letter !== 'd',
+      up: letter !== 'd' && letter !== 'u',
+      unknown: letter === 'u',
       pending: letter === 'p' ? 2 : 0,
       splitBrain: false,
       clients: letter === 'c' ? 0 : 1,
@@ -32,6 +33,12 @@ test.each([
   [REPLICA_3, 'Ooo', undefined],
   [REPLICA_3, 'Opp', undefined],
   [REPLICA_3, 'Ddo', undefined],
+  [REPLICA_3, 'Uoo', undefined],
+  [
+    REPLICA_3,
+    'Uod',
+    'refuse: Volume v: the set of s:/0 would lose its quorum, with 1 of 3 bricks.',
+  ],
   [DISPERSE, 'OOoooo', undefined],
   [{}, 'oO', 'refuse: Volume v: no other brick has the files of s:/1.'],
   [

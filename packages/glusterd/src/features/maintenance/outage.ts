@@ -8,6 +8,8 @@ import { type Brick, brickName, setWidth, type Volume } from '../../model/volume
 export interface BrickCondition {
   readonly brick: Brick
   readonly up: boolean
+  /** It may be serving clients, although its state cannot be read. */
+  readonly unknown?: boolean
   /** The entries of its heal index. It may be the only good copy of each. */
   readonly pending: number
   readonly splitBrain: boolean
@@ -24,7 +26,9 @@ export function obstacleToStop(
   leaving: BrickFilter,
 ): OutageObstacle | undefined {
   const obstacles = inSets(conditions, setWidth(volume)).flatMap((set): OutageObstacle[] => {
-    const stopping = set.filter(({ brick, up }) => up && leaving(brick))
+    const stopping = set.filter(
+      ({ brick, up, unknown }) => (up || unknown === true) && leaving(brick),
+    )
     const staying = set.filter(({ brick, up }) => up && !leaving(brick))
     const [first] = stopping
     if (first === undefined) return []

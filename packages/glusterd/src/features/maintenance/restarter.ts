@@ -167,7 +167,10 @@ export class Restarter {
     }
     const volume = pool.state.volume(name)
     if (volume?.status !== 'started' || !volume.bricks.some(isIt) || !this.#isDue(turn.job)) return
-    await this.#restart(turn, bricks, bricks.instance(volume, brick))
+    const instance = bricks.instance(volume, brick)
+    // Maintenance or the loss of server quorum may have stopped it during the wait.
+    if (!bricks.wanted().some(({ id }) => id === instance.id)) return
+    await this.#restart(turn, bricks, instance)
     // An obstacle that lasts makes the next server leave the volume out.
     await this.#await(turn, name, (latest, conditions) =>
       obstacleToRecovery(latest, conditions, isIt),
