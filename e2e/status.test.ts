@@ -170,7 +170,9 @@ describe.skipIf(missing !== undefined)('a replica 2 volume in use', () => {
       expect(text.match(/ is offline| does not answer/g)).toHaveLength(1)
       const all = await cluster.command('volume', 'status', 'all', type, '--xml')
       expect(all).toContain('<status>0</status>')
-      expect(all.match(/<(mem|inode|fd|callpool|clients)Status>/g)).toHaveLength(1)
+      // Monitors expect a list of clients in every node.
+      const lists = type === 'clients' ? 2 : 1
+      expect(all.match(/<(mem|inode|fd|callpool|clients)Status>/g)).toHaveLength(lists)
     }
   })
 })

@@ -51,7 +51,7 @@ test('a stopped crawl leaves every directory that it has entered', async () => {
   expect(left).toEqual(['/a/x', '/a', '/'])
 })
 
-it('walks a tree that is 50,000 directories deep', async () => {
+test('walks a tree that is 50,000 directories deep', async () => {
   const visit = async (depth: number) => ({
     subdirectories: depth < 50_000 ? [['a', depth + 1] as const] : [],
   })

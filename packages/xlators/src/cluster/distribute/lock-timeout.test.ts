@@ -32,7 +32,7 @@ it.each([
   } as unknown as Subvolume
   const volume = { self: { env: { clock } } } as unknown as Distribution
   const loc = inodeLoc(new InodeTable({ name: 'test', lruLimit: 0 }).root)
-  const locks = new HeldLocks(ROOT_CTX, [migrateLock(on, loc)])
+  const locks = new HeldLocks(volume.self.env, ROOT_CTX, [migrateLock(on, loc)])
   releaseWithTimeout(volume, ROOT_CTX, locks, [])
   clock.advance(LOCK_HOLD_MS_MAX)
   expect(released).toBe(early)
