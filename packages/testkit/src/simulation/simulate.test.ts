@@ -54,6 +54,10 @@ describe('a simulated cluster', () => {
       expect((await simulate(seed, { shape: 'degraded' })).problems, `seed ${seed}`).toEqual([])
   })
 
+  it('keeps the mtime of a write that overlaps a metadata heal', async () => {
+    expect((await simulate(986, { shape: 'replica-3' })).problems).toEqual([])
+  })
+
   it('keeps what was written on a server that has lost its power with its clients', async () => {
     for (const seed of [71, 89, 125])
       expect((await simulate(seed, { shape: 'server' })).problems, `seed ${seed}`).toEqual([])

@@ -169,8 +169,10 @@ async function apply(job: HealJob, plan: Plan, replicas: Replicas): Promise<Map<
   const outdated = has(accusedBy(ChangeKind.DATA, logsOf(replicas)), plan.source)
   await job.set.onAll(plan.sinks, async (child, index) => {
     const sink = replicas[index] as Replica
-    // The source has missed a write that the sink has, so the sink keeps its times.
-    const written = outdated && mtimeOf(sink.stat) > mtimeOf(source.stat)
+    // The source has missed a write that the sink has, or was read just before it: the sink keeps its times.
+    const racing =
+      sink.log.dirty[ChangeKind.DATA] !== 0 && ctimeOf(sink.stat) > ctimeOf(source.stat)
+    const written = (outdated || racing) && mtimeOf(sink.stat) > mtimeOf(source.stat)
     const steps = attributeSteps(job, source, sink, written ? sink.stat : source.stat)
     const reply = await child.compound(job.ctx, { steps })
     const last = reply.ok ? reply.replies.at(-1) : reply
