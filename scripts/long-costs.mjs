@@ -56,7 +56,7 @@ export const LONG_COSTS = {
     'survives the death': 90,
     rest: 50,
   },
-  'e2e/server-identity.long.test.ts': 150,
+  'e2e/server-identity.long.test.ts': 110,
   'e2e/shapes.long.test.ts': 25,
   'e2e/striped.long.test.ts': 100,
   'e2e/system-packages.long.test.ts': 'it bootstraps Debian, with tools that .ci/run does not install',
