@@ -3,14 +3,15 @@
  * brick's control socket. A request's `kind` is the handler's name, and selects the translator.
  */
 
-import type { XlatorControls } from '@ashlar/xlators'
+import type { SnapshotHandler, XlatorControls } from '@ashlar/xlators'
 import type { ProcessControl } from './brick-diagnostics.ts'
 
 type Handlers = ProcessControl &
   XlatorControls['debug/io-stats'] &
   Pick<XlatorControls['features/bitrot-stub'], 'bitrot'> &
   Pick<XlatorControls['features/quota'], 'quota-report' | 'quota-totals' | 'quota-locate'> &
-  Pick<XlatorControls['storage/posix'], 'move'>
+  Pick<XlatorControls['storage/posix'], 'move'> &
+  SnapshotHandler
 type ArgumentsOf<H> = H extends (request: infer A) => unknown ? A : never
 
 export type ControlKind = keyof Handlers
@@ -35,6 +36,7 @@ export const CONTROL_TARGETS: Readonly<Record<ControlKind, keyof XlatorControls 
   'quota-totals': 'features/quota',
   'quota-locate': 'features/quota',
   move: 'storage/posix',
+  snapshot: 'storage/posix',
   bitrot: 'features/bitrot-stub',
 }
 

@@ -50,6 +50,8 @@ export type * from './storage/bitrot/protocol.ts'
 export { BrickError } from './storage/posix/index.ts'
 export { quotaOptions } from './storage/quota/options.ts'
 export * from './storage/quota/protocol.ts'
+export * from './storage/snapshot/protocol.ts'
+export type * from './storage/snapshot/signatures.ts'
 export * from './passive.ts'
 export {
   blockCount,
