@@ -1,5 +1,5 @@
 /**
- * Direct access to a brick's objects for moves, scrubs and checks. Unlike fops, these functions throw.
+ * Direct access to a brick's objects for mirrors, scrubs and checks. Unlike fops, these functions throw.
  */
 
 import { createHash } from 'node:crypto'
@@ -8,6 +8,7 @@ import * as sys from '@ashlar/sys'
 import type { Place } from '../inspection.ts'
 import type { Brick } from './posix/brick.ts'
 import { recordedNames } from './posix/names-record.ts'
+import type { Tree } from './posix/tree.ts'
 
 export const PERMISSION_BITS = 0o7777
 const OWNER_BITS = 0o700
@@ -44,13 +45,13 @@ export function checksumOf(data: Buffer): string {
 }
 
 /** Undefined if the gfid is no directory of the brick. Valid only until the next await. */
-export function directoryFd(brick: Brick, gfid: Gfid): number | undefined {
-  const fd = brick.handles.directory(gfid)
+export function directoryFd(tree: Tree, gfid: Gfid): number | undefined {
+  const fd = tree.handles.directory(gfid)
   return isMissing(fd) || fd === -Errno.ENOTDIR ? undefined : must(fd, 'open a directory')
 }
 
 /** A user's symbolic link can look like a directory's handle, but has its name as a second link. */
-export function isDirectoryGfid({ handles }: Brick, gfid: Gfid): boolean {
+export function isDirectoryGfid({ handles }: Tree, gfid: Gfid): boolean {
   if (gfid === ROOT_GFID) return true
   if (typeof handles.readDirectoryHandle(gfid) === 'number') return false
   return statOf(sys.AT_FDCWD, handles.path(gfid))?.nlink === 1
@@ -63,11 +64,11 @@ export interface Located {
 }
 
 /** Undefined if the brick has no such object. */
-export function locate(brick: Brick, gfid: Gfid): Located | undefined {
-  const { handles } = brick
+export function locate(tree: Tree, gfid: Gfid): Located | undefined {
+  const { handles } = tree
   let path = handles.path(gfid)
-  if (isDirectoryGfid(brick, gfid)) {
-    const fd = directoryFd(brick, gfid)
+  if (isDirectoryGfid(tree, gfid)) {
+    const fd = directoryFd(tree, gfid)
     if (fd === undefined) return undefined
     path = handles.directoryPath(fd, gfid)
   }
@@ -76,8 +77,8 @@ export function locate(brick: Brick, gfid: Gfid): Located | undefined {
 }
 
 /** A brick that runs without root needs the owner's permission bits for the duration of `action`. */
-export function withAccess<T>(brick: Brick, path: string, action: () => T): T {
-  if (brick.isRoot) return action()
+export function withAccess<T>(tree: Tree, path: string, action: () => T): T {
+  if (tree.isRoot) return action()
   const stat = new sys.Stat()
   const found = sys.statat(sys.AT_FDCWD, path, stat, true)
   const needed = isDirectory(stat.mode) ? OWNER_BITS : 0o600
@@ -94,16 +95,16 @@ export function fdPath(fd: number): string {
   return `/proc/self/fd/${fd}`
 }
 
-export function openFile(brick: Brick, path: string, access: number): number {
+export function openFile(tree: Tree, path: string, access: number): number {
   const flags = access | sys.O.NOFOLLOW | sys.O.CLOEXEC
   const open = (): number => sys.openat(sys.AT_FDCWD, path, flags)
-  return must(withAccess(brick, path, open), `open ${path}`)
+  return must(withAccess(tree, path, open), `open ${path}`)
 }
 
 /** The entries of a directory, about a thousand at a time; none if it does not exist. */
-export function* pagesOf(brick: Brick, path: string): Generator<string[]> {
+export function* pagesOf(tree: Tree, path: string): Generator<string[]> {
   const flags = sys.O.RDONLY | sys.O.DIRECTORY | sys.O.CLOEXEC
-  const fd = withAccess(brick, path, () => sys.openat(sys.AT_FDCWD, path, flags))
+  const fd = withAccess(tree, path, () => sys.openat(sys.AT_FDCWD, path, flags))
   if (isMissing(fd)) return
   must(fd, `open ${path}`)
   try {

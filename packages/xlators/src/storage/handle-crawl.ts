@@ -6,16 +6,16 @@
 import { setImmediate } from 'node:timers/promises'
 import { type Gfid, gfidText, parseGfid } from '@ashlar/core'
 import { pagesOf } from './disk.ts'
-import type { Brick } from './posix/brick.ts'
+import type { Tree } from './posix/tree.ts'
 
 const PAGE_HANDLES = 256
 const LEVEL_NAME = /^[0-9a-f]{2}$/
 
 /** The next page of gfids, ascending; empty at the end. Throws if a directory cannot be read. */
-export async function handlesAfter(brick: Brick, after: Gfid | undefined): Promise<Gfid[]> {
+export async function handlesAfter(tree: Tree, after: Gfid | undefined): Promise<Gfid[]> {
   const last = after === undefined ? '' : gfidText(after)
-  const home = `${brick.root}/.glusterfs`
-  const list = (path: string): string[] => [...pagesOf(brick, path)].flat().sort()
+  const home = `${tree.root}/.glusterfs`
+  const list = (path: string): string[] => [...pagesOf(tree, path)].flat().sort()
   const page: Gfid[] = []
   for (const first of list(home)) {
     if (!LEVEL_NAME.test(first) || first < last.slice(0, 2)) continue

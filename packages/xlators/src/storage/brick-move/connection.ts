@@ -15,18 +15,16 @@ import {
 } from '@ashlar/core'
 import { makeClient } from '../../protocol/client/client.ts'
 import { type ClientOptions, clientOptions } from '../../protocol/client/options.ts'
+import { type Send, SessionError } from '../mirror/commands.ts'
 import type { Self } from '../posix/brick.ts'
 import {
   type Command,
   COMMAND_KEY,
-  type CommandName,
   type CommandResult,
-  type Commands,
   DATA_KEY,
   IPC_BRICK_MOVE,
   type MoveRequest,
   RESULT_KEY,
-  SessionError,
 } from './protocol.ts'
 
 export class Connection {
@@ -78,10 +76,3 @@ export class Connection {
     }
   }
 }
-
-/** Rejects with SessionError if the destination is down or has restarted. */
-export type Send = <N extends CommandName>(
-  name: N,
-  args: Commands[N][0],
-  data?: Buffer,
-) => Promise<Commands[N][1]>

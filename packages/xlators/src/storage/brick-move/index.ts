@@ -13,14 +13,13 @@ import {
   type Timer,
   type Xlator,
 } from '@ashlar/core'
+import { Gate } from '../gate.ts'
 import { Journal } from '../journal/journal.ts'
 import { type LocalStorage, shareStorage } from '../local-storage.ts'
 import { createPosix, openPosixBrick, posix } from '../posix/index.ts'
-import { MOVE_CONSUMER } from './change-feed.ts'
-import { Gate } from './gate.ts'
 import { IPC_BRICK_MOVE, type MoveReport, type MoveRequest } from './protocol.ts'
 import { Receiver } from './receiver.ts'
-import { Source } from './source.ts'
+import { MOVE_CONSUMER, Source } from './source.ts'
 
 /** A move that was aborted while this brick was down must not keep the journal running. */
 const UNCLAIMED_MS_MAX = 600_000

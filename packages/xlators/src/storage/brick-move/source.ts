@@ -4,12 +4,18 @@
  */
 
 import { assert, type Clock, delay, haltOnAssertion, Mutex } from '@ashlar/core'
+import { throttleOf } from '../../crawl/throttle.ts'
+import type { Gate } from '../gate.ts'
 import type { LocalStorage } from '../local-storage.ts'
+import { ChangeFeed } from '../mirror/change-feed.ts'
+import { type Send, SessionError } from '../mirror/commands.ts'
+import { copyObject } from '../mirror/object-copy.ts'
+import { Session } from '../mirror/session.ts'
 import type { Brick } from '../posix/brick.ts'
-import { Connection, type Send } from './connection.ts'
-import type { Gate } from './gate.ts'
-import { type MoveReport, type MoveRequest, SessionError } from './protocol.ts'
-import { Session } from './session.ts'
+import { Connection } from './connection.ts'
+import type { MoveReport, MoveRequest } from './protocol.ts'
+
+export const MOVE_CONSUMER = 'move'
 
 const POLL_MS = 20
 /** Between two rounds of mirroring, and between two sessions. */
@@ -212,7 +218,18 @@ export class Source {
       this.#requireCurrent(session)
       return result
     }
-    const session = new Session(this.#storage, checked)
+    const brick = this.#brick
+    const session = new Session({
+      env: brick.self.env,
+      tree: brick,
+      feed: new ChangeFeed(this.#storage.journal, MOVE_CONSUMER),
+      throttle: throttleOf(brick.self),
+      send: checked,
+      copy(copy) {
+        brick.storeTimesOf(copy.gfid)
+        return copyObject(brick, checked, copy)
+      },
+    })
     this.#session = session
     this.#crawl = { start: this.#clock.monotonic() }
     return session

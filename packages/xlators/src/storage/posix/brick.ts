@@ -9,7 +9,6 @@ import {
   Errno,
   type Fd,
   type Gfid,
-  GFID_BYTES,
   gfidFromBytes,
   Iatt,
   IATT_FLAGS_STAT,
@@ -24,13 +23,12 @@ import {
   S_IFLNK,
   S_IFMT,
   S_IFREG,
-  writeGfid,
   type XlatorSelf,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { ChangingName } from './changing-name.ts'
 import { Custody } from './custody.ts'
-import { GFID_KEY, Handles, type OpenedBrick } from './handles.ts'
+import { GFID_KEY, type OpenedBrick } from './handles.ts'
 import {
   applyTouch,
   freshMdata,
@@ -44,8 +42,9 @@ import {
 } from './mdata.ts'
 import type { posixOptions } from './options.ts'
 import { RemovedFiles } from './removed-files.ts'
+import { Tree } from './tree.ts'
 import { UnstoredTimes } from './unstored-times.ts'
-import { evictingNameRecords, type Place, type Subject, type XattrSpace } from './xattr-space.ts'
+import type { Place, Subject } from './xattr-space.ts'
 
 export type Self = XlatorSelf<typeof posixOptions>
 
@@ -97,20 +96,15 @@ export interface ObjectPath {
 
 const MDATA_DELAY_MS = 1000
 
-export class Brick {
+export class Brick extends Tree {
   readonly self: Self
-  readonly handles: Handles
-  readonly xattrs: XattrSpace
   readonly inodes: ContextKey<InodeState>
   readonly fds: ContextKey<FdState>
-  readonly root: string
-  readonly isRoot: boolean
   /** Set when the disk is fuller than the reserve allows. */
   reserveReached = false
   /** Scratch buffers, valid only within one synchronous section. */
   readonly stat = new sys.Stat()
   readonly #directoryStat = new sys.Stat()
-  readonly #gfidBytes = Buffer.alloc(GFID_BYTES)
   readonly removed: RemovedFiles
   readonly #dirty = new Map<Gfid, Inode>()
   readonly changing: ChangingName
@@ -119,11 +113,8 @@ export class Brick {
   #flushTimer: { cancel(): void } | undefined
 
   constructor(self: Self, opened: OpenedBrick) {
+    super(opened)
     this.self = self
-    this.root = opened.root
-    this.xattrs = evictingNameRecords(opened.xattrs)
-    this.isRoot = opened.isRoot
-    this.handles = new Handles(opened)
     this.inodes = self.contextKey<InodeState>()
     this.fds = self.contextKey<FdState>()
     this.removed = new RemovedFiles(self.env.clock)
@@ -134,13 +125,13 @@ export class Brick {
     this.#recoverTimes()
   }
 
-  close(): void {
+  override close(): void {
     this.#flushTimer?.cancel()
     this.removed.freeNow()
     this.storeAllTimes()
     this.#unstored.close()
     this.changing.close()
-    this.handles.close()
+    super.close()
     this.custody.close()
   }
 
@@ -200,17 +191,6 @@ export class Brick {
     if (sys.statat(sys.AT_FDCWD, path, this.stat) < 0) return -Errno.ESTALE
     this.state(inode).unlinked = true
     return { path, directory: false }
-  }
-
-  /** The gfid stored with an object; NULL_GFID when it has none. */
-  storedGfid(subject: Subject): Gfid {
-    const value = this.xattrs.get(subject, GFID_KEY)
-    return typeof value === 'number' || value.length < 16 ? NULL_GFID : gfidFromBytes(value)
-  }
-
-  storeGfid(subject: Subject, gfid: Gfid): number {
-    writeGfid(gfid, this.#gfidBytes, 0)
-    return this.xattrs.set(subject, GFID_KEY, this.#gfidBytes, sys.XATTR_CREATE)
   }
 
   /**
@@ -378,6 +358,11 @@ export class Brick {
     this.#dirty.delete(inode.gfid)
     const path = this.#timesPath(inode.gfid, state)
     if (path !== undefined) this.xattrs.set(path, MDATA_KEY, printMdata(state.mdata), 0)
+  }
+
+  storeTimesOf(gfid: Gfid): void {
+    const inode = this.#dirty.get(gfid)
+    if (inode !== undefined) this.storeTimes(inode)
   }
 
   storeAllTimes(): void {

@@ -14,10 +14,10 @@ import {
   type Reply,
   type Xlator,
 } from '@ashlar/core'
-import { itemsAfter, itemsOf } from '../journal/items.ts'
-import type { Journal } from '../journal/journal.ts'
-import type { LocalStorage } from '../local-storage.ts'
-import type { Brick } from '../posix/brick.ts'
+import { itemsAfter, itemsOf } from './journal/items.ts'
+import type { Journal } from './journal/journal.ts'
+import type { LocalStorage } from './local-storage.ts'
+import type { Brick } from './posix/brick.ts'
 
 type AnyFop = (ctx: Ctx, args: never) => Promise<Reply<FopName>>
 

@@ -5,9 +5,10 @@ import * as sys from '@ashlar/sys'
 import type { Throttle } from '../../crawl/throttle.ts'
 import { extentsOf, type Seeker } from '../../extents.ts'
 import { seekIn } from '../posix/allocate.ts'
-import { type Brick, isRegular } from '../posix/brick.ts'
+import { isRegular } from '../posix/brick.ts'
+import type { Tree } from '../posix/tree.ts'
 import { type DataChange, rangesOf } from './pending-changes.ts'
-import type { Send } from './connection.ts'
+import type { Send } from './commands.ts'
 import { checksumOf, locate, must, openFile } from '../disk.ts'
 import { readAttributes } from './attributes.ts'
 
@@ -28,19 +29,17 @@ export interface ObjectCopy {
  * Does nothing if the destination lacks the object: it is copied whole when its entry is created.
  * The attributes are read before the data and sent after it, so a partial copy has another mtime.
  */
-export async function copyObject(brick: Brick, send: Send, copy: ObjectCopy): Promise<void> {
+export async function copyObject(tree: Tree, send: Send, copy: ObjectCopy): Promise<void> {
   const gfid = gfidText(copy.gfid)
-  const inode = brick.self.inodes.find(copy.gfid)
-  if (inode !== undefined) brick.storeTimes(inode)
-  const object = locate(brick, copy.gfid)
+  const object = locate(tree, copy.gfid)
   if (object === undefined) return void (await send('remove', { gfid }))
-  const attributes = readAttributes(brick, object)
+  const attributes = readAttributes(tree, object)
   const { stat } = object
   const size = isRegular(stat.mode) ? stat.size : undefined
   const ranges = size === undefined ? [] : rangesOf(copy.change)
   if (ranges.length === 0) return void (await send('update', { gfid, size, attributes }))
 
-  const fd = openFile(brick, object.path, sys.O.RDONLY)
+  const fd = openFile(tree, object.path, sys.O.RDONLY)
   const file: Seeker = args => seekIn(fd, args)
   async function* changedExtents(): ReturnType<typeof extentsOf> {
     for (const [start, end] of ranges)

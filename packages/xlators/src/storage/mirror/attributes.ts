@@ -2,16 +2,16 @@
 
 import * as sys from '@ashlar/sys'
 import { isSymlink, type Located, must, PERMISSION_BITS } from '../disk.ts'
-import type { Brick } from '../posix/brick.ts'
+import type { Tree } from '../posix/tree.ts'
 import { NAME_RECORD_PREFIX } from '../posix/xattr-space.ts'
-import type { Attributes } from './protocol.ts'
+import type { Attributes } from './commands.ts'
 
 /** Belongs to the server, not to the file. */
 const SELINUX_LABEL = 'security.selinux'
 
-export function readAttributes(brick: Brick, { path, stat }: Located): Attributes {
-  const xattrs = must(brick.xattrs.list(path), `list the xattrs of ${path}`).map(name => {
-    const value = must(brick.xattrs.get(path, name), `read the xattr ${name} of ${path}`)
+export function readAttributes(tree: Tree, { path, stat }: Located): Attributes {
+  const xattrs = must(tree.xattrs.list(path), `list the xattrs of ${path}`).map(name => {
+    const value = must(tree.xattrs.get(path, name), `read the xattr ${name} of ${path}`)
     return [name, value.toString('base64')] as const
   })
   const { mode, uid, gid, atime, atimeNsec, mtime, mtimeNsec } = stat
@@ -19,8 +19,8 @@ export function readAttributes(brick: Brick, { path, stat }: Located): Attribute
 }
 
 /** The owner comes first, because chown clears set-id bits and file capabilities. */
-export function writeAttributes(brick: Brick, { path, stat }: Located, wanted: Attributes): void {
-  const { xattrs } = brick
+export function writeAttributes(tree: Tree, { path, stat }: Located, wanted: Attributes): void {
+  const { xattrs } = tree
   if (stat.uid !== wanted.uid || stat.gid !== wanted.gid) {
     must(sys.fchownat(sys.AT_FDCWD, path, wanted.uid, wanted.gid), 'set an owner')
   }

@@ -3,9 +3,8 @@
 import type { Gfid } from '@ashlar/core'
 import type { Journal } from '../journal/journal.ts'
 import { PendingChanges } from './pending-changes.ts'
-import { type Checkpoint, SessionError } from './protocol.ts'
+import { type Checkpoint, SessionError } from './commands.ts'
 
-export const MOVE_CONSUMER = 'move'
 /** Entries, objects and blocks in one portion, which bounds the memory. */
 const PORTION_SIZE = 200_000
 /** A crawl stops to replay the journal when it is this far behind. */
@@ -17,10 +16,12 @@ export class ChangeFeed {
   /** The destination stores no checkpoints, so nothing is ever read twice. */
   releasesAtOnce = false
   readonly #journal: Journal
+  readonly #consumer: string
   #position = 0
   #retries = new PendingChanges()
 
-  constructor(journal: Journal) {
+  constructor(journal: Journal, consumer: string) {
+    this.#consumer = consumer
     this.#journal = journal
   }
 
@@ -42,10 +43,10 @@ export class ChangeFeed {
   /** Starts at `place` if the journal has every change since. Otherwise returns false, and starts now. */
   open(place: Place | undefined): boolean {
     const journal = this.#journal
-    const cursor = journal.cursor(MOVE_CONSUMER) ?? Number.POSITIVE_INFINITY
+    const cursor = journal.cursor(this.#consumer) ?? Number.POSITIVE_INFINITY
     const valid =
       place?.journal === journal.id && cursor <= place.position && place.position <= journal.end
-    this.#position = valid ? place.position : journal.subscribe(MOVE_CONSUMER)
+    this.#position = valid ? place.position : journal.subscribe(this.#consumer)
     return valid
   }
 
@@ -54,7 +55,7 @@ export class ChangeFeed {
   }
 
   release(position: number): void {
-    this.#journal.advance(MOVE_CONSUMER, position)
+    this.#journal.advance(this.#consumer, position)
   }
 
   /** Yields the changes that are complete now. Throws SessionError if the journal has overflowed. */
@@ -64,7 +65,7 @@ export class ChangeFeed {
       const changes = this.#retries
       this.#retries = new PendingChanges()
       do {
-        const page = this.#journal.read(MOVE_CONSUMER, this.#position, limit)
+        const page = this.#journal.read(this.#consumer, this.#position, limit)
         if (page === undefined) throw new SessionError('too many changes are pending')
         for (const record of page.records) changes.add(record)
         this.#position = page.next

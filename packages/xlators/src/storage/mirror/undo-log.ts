@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs'
 import { errnoText, type Failure } from '@ashlar/core'
 import { FileMedium, UNDO_LOG_DIRECTORY, UNDO_LOG_NAME } from '../undo-log/medium.ts'
 import { markFlushed } from '../undo-log/slots.ts'
-import type { Send } from './connection.ts'
+import type { Send } from './commands.ts'
 import { CHUNK_BYTES } from './object-copy.ts'
 
 function unusable(action: string, { errno }: Failure): Error {

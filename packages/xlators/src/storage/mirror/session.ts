@@ -7,6 +7,7 @@
 import {
   assert,
   decodeName,
+  type Env,
   type Gfid,
   gfidText,
   isBrickEntry,
@@ -15,13 +16,12 @@ import {
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { Crawler, type Subdirectory, type Visit } from '../../crawl/crawler.ts'
-import { throttleOf } from '../../crawl/throttle.ts'
+import type { Throttle } from '../../crawl/throttle.ts'
 import { handlesAfter } from '../handle-crawl.ts'
-import type { LocalStorage } from '../local-storage.ts'
-import { type Brick, isRegular } from '../posix/brick.ts'
-import { ChangeFeed } from './change-feed.ts'
+import { isRegular } from '../posix/brick.ts'
+import type { Tree } from '../posix/tree.ts'
+import type { ChangeFeed } from './change-feed.ts'
 import type { DataChange, PendingChanges } from './pending-changes.ts'
-import type { Send } from './connection.ts'
 import {
   directoryFd,
   fdPath,
@@ -34,12 +34,13 @@ import {
   statOf,
   withAccess,
 } from '../disk.ts'
-import { CHUNK_BYTES, copyObject, type ObjectCopy } from './object-copy.ts'
-import { type Checkpoint, type Entry, INDEX_KINDS } from './protocol.ts'
+import { CHUNK_BYTES, type ObjectCopy } from './object-copy.ts'
+import { type Checkpoint, type Entry, INDEX_KINDS, type Send } from './commands.ts'
 import { sendUndoLog } from './undo-log.ts'
 
-const ENTRIES_PER_COMMAND = 128
-const PARALLEL_COPIES = 8
+const REMOTE = { entriesPerCommand: 128, parallelCopies: 8 }
+/** A local command blocks the brick's thread, and its copies share the threads of the brick's reads. */
+const LOCAL = { entriesPerCommand: 16, parallelCopies: 3 }
 /** The most work that a restart loses. Each checkpoint syncs the destination's file system. */
 const CHECKPOINT_MS = 10_000
 /** Bounds the size of a checkpoint. */
@@ -65,14 +66,29 @@ interface Pass {
   readonly throttled?: boolean
 }
 
+export interface SessionDeps {
+  readonly env: Env
+  readonly tree: Tree
+  /** Undefined if the source does not change. */
+  readonly feed: ChangeFeed | undefined
+  readonly throttle: Throttle | undefined
+  readonly send: Send
+  /** Copies the attributes and the changed data of an object that the destination has. */
+  copy(copy: ObjectCopy): Promise<void>
+  /** Set if the destination is in this process, and shares its thread. */
+  readonly local?: boolean
+}
+
 export class Session {
   files = 0
   bytes = 0
   total: { files: number; bytes: number } | undefined
   currentFile = ''
-  readonly #brick: Brick
+  readonly #deps: SessionDeps
+  readonly #tree: Tree
   readonly #send: Send
-  readonly #feed: ChangeFeed
+  readonly #limits: typeof REMOTE
+  readonly #feed: ChangeFeed | undefined
   #firstCrawl: Crawler<Gfid> | undefined
   /** The trees that a replay has found, until they are crawled. */
   #trees: Gfid[] = []
@@ -86,25 +102,29 @@ export class Session {
   #checkpointAt = Number.POSITIVE_INFINITY
   #lastCheckpoint = ''
 
-  constructor({ brick, journal }: LocalStorage, send: Send) {
-    this.#brick = brick
-    this.#feed = new ChangeFeed(journal)
-    this.#send = send
+  constructor(deps: SessionDeps) {
+    this.#deps = deps
+    this.#tree = deps.tree
+    this.#feed = deps.feed
+    this.#send = deps.send
+    this.#limits = deps.local === true ? LOCAL : REMOTE
   }
 
   /** True if the destination has every change that is complete on the source. */
   get drained(): boolean {
-    return this.#feed.drained && this.#firstCrawl === undefined && this.#trees.length === 0
+    return (
+      this.#feed?.drained !== false && this.#firstCrawl === undefined && this.#trees.length === 0
+    )
   }
 
   async begin(): Promise<void> {
-    const { clock, log } = this.#brick.self.env
+    const { clock, log } = this.#deps.env
     const begun = await this.#send('begin', { now: clock.wall().sec, resumes: true })
     const { since, checkpoint } = typeof begun === 'number' ? { since: begun } : begun
     this.#trustedBefore = since
     if (typeof begun !== 'number') this.#checkpointAt = clock.monotonic() + CHECKPOINT_MS
-    else this.#feed.releasesAtOnce = true
-    const resumed = this.#feed.open(checkpoint) ? checkpoint : undefined
+    else if (this.#feed !== undefined) this.#feed.releasesAtOnce = true
+    const resumed = this.#feed?.open(checkpoint) === true ? checkpoint : undefined
     if (resumed !== undefined) {
       log.info('the brick move goes on from its checkpoint', { files: resumed.files })
       this.#trees = resumed.trees.map(gfidFrom)
@@ -119,7 +139,7 @@ export class Session {
 
   /** Copies everything that has changed so far, or was never copied. */
   async round(): Promise<void> {
-    assert(!this.#inRound, 'two rounds of a brick move overlap')
+    assert(!this.#inRound, 'two rounds of a mirror overlap')
     this.#inRound = true
     try {
       await this.#crawlQueued()
@@ -138,27 +158,34 @@ export class Session {
     await this.#send('sync', {})
   }
 
-  /** The caller holds all fops. */
-  async seal(): Promise<void> {
+  /** The caller holds all changes. */
+  async drain(): Promise<void> {
     this.#checkpointAt = Number.POSITIVE_INFINITY
     do await this.round()
     while (!this.drained)
-    const cleared = await this.#send('clearIndices', {})
-    if (cleared !== true) await sendUndoLog(this.#brick.root, this.#send)
-    for (const kind of INDEX_KINDS) await this.#copyIndex(kind, '')
+  }
+
+  /** The caller holds all fops. */
+  async seal(): Promise<void> {
+    await this.drain()
+    if (await this.copyIndices()) await sendUndoLog(this.#tree.root, this.#send)
     await this.#send('seal', {})
+  }
+
+  /** Replaces the destination's heal indices. Returns true if it can take an undo log. */
+  async copyIndices(): Promise<boolean> {
+    const cleared = await this.#send('clearIndices', {})
+    for (const kind of INDEX_KINDS) await this.#copyIndex(kind, '')
+    return cleared !== true
   }
 
   /** Counts the source's files through their handles, for the progress report. */
   async count(cancelled: () => boolean): Promise<void> {
     const total = { files: 0, bytes: 0 }
-    for (
-      let page: Gfid[] = [];
-      (page = await handlesAfter(this.#brick, page.at(-1))).length > 0;
-    ) {
+    for (let page: Gfid[] = []; (page = await handlesAfter(this.#tree, page.at(-1))).length > 0; ) {
       if (cancelled()) return
       for (const gfid of page) {
-        const stat = statOf(sys.AT_FDCWD, this.#brick.handles.path(gfid))
+        const stat = statOf(sys.AT_FDCWD, this.#tree.handles.path(gfid))
         if (stat === undefined || stat.nlink < 2) continue
         total.files += stat.nlink - 1
         if (isRegular(stat.mode)) total.bytes += stat.size
@@ -180,9 +207,9 @@ export class Session {
 
   /** Called between two steps, when every change that was read from the journal has been copied. */
   async #checkpointIfDue(): Promise<void> {
-    const { clock } = this.#brick.self.env
+    const { clock } = this.#deps.env
     if (clock.monotonic() < this.#checkpointAt || this.#trees.length > CHECKPOINT_TREES_MAX) return
-    const place = this.#feed.place
+    const place = this.#feed?.place
     if (place === undefined) return
     const checkpoint: Checkpoint = {
       ...place,
@@ -194,7 +221,7 @@ export class Session {
     const text = JSON.stringify(checkpoint)
     if (text !== this.#lastCheckpoint) await this.#send('checkpoint', checkpoint)
     this.#lastCheckpoint = text
-    this.#feed.release(place.position)
+    this.#feed?.release(place.position)
     this.#checkpointAt = clock.monotonic() + CHECKPOINT_MS
   }
 
@@ -207,22 +234,22 @@ export class Session {
       if (page.length === 0) break
       for (const name of page) extra.add(name)
     }
-    const fd = directoryFd(this.#brick, gfid)
+    const fd = directoryFd(this.#tree, gfid)
     if (fd === undefined) return void this.#verified.delete(gfid)
     const subdirectories: Subdirectory<Gfid>[] = []
-    for (const page of pagesOf(this.#brick, fdPath(fd))) {
+    for (const page of pagesOf(this.#tree, fdPath(fd))) {
       for (const name of page) extra.delete(name)
       await this.#copyEntries(gfid, page, { subdirectories, throttled })
-      if (this.#feed.isBehind) await this.#replay()
+      if (this.#feed?.isBehind === true) await this.#replay()
       await this.#checkpointIfDue()
     }
     await this.#copyEntries(gfid, [...extra], { subdirectories, throttled })
-    await copyObject(this.#brick, this.#send, { gfid, change: UNCHANGED })
+    await this.#deps.copy({ gfid, change: UNCHANGED })
     return { subdirectories, leave: () => void this.#unfinished.delete(gfid) }
   }
 
   async #replay(): Promise<void> {
-    for (const changes of this.#feed.take()) await this.#apply(changes)
+    for (const changes of this.#feed?.take() ?? []) await this.#apply(changes)
   }
 
   async #apply({ entries, objects }: PendingChanges): Promise<void> {
@@ -237,18 +264,18 @@ export class Session {
 
   async #copyEntries(parent: Gfid, names: readonly string[], pass: Pass): Promise<void> {
     const { subdirectories, logged } = pass
-    const throttle = pass.throttled === true ? throttleOf(this.#brick.self) : undefined
-    for (let at = 0; at < names.length; at += ENTRIES_PER_COMMAND) {
-      const found = this.#inspect(parent, names.slice(at, at + ENTRIES_PER_COMMAND))
+    const throttle = pass.throttled === true ? this.#deps.throttle : undefined
+    for (let at = 0; at < names.length; at += this.#limits.entriesPerCommand) {
+      const found = this.#inspect(parent, names.slice(at, at + this.#limits.entriesPerCommand))
       const entries = found.map(({ name, object }) => ({ name, object }))
       const results = await this.#send('entries', { directory: gfidText(parent), entries })
       // The directory is crawled when its own entry is created.
       if (results === null) return
       const copies = new Map<Gfid, ObjectCopy>()
-      const path = this.#brick.handles.pathOf(parent)?.replace(/\/?$/, '/') ?? ''
+      const path = this.#tree.handles.pathOf(parent)?.replace(/\/?$/, '/') ?? ''
       for (const [n, result] of results.entries()) {
         const { name, gfid, stat } = found[n] as Found
-        if (result.outcome === 'retry') this.#feed.retry(parent, name)
+        if (result.outcome === 'retry') this.#retry(parent, name)
         if (gfid === undefined || stat === undefined || result.outcome === 'retry') continue
         const directory = isDirectory(stat.mode)
         if (!directory && logged === undefined) this.files += 1
@@ -264,6 +291,8 @@ export class Session {
         const same = existed && stat.ctime < this.#trustedBefore && result.stamp === stampOf(stat)
         if (same) this.bytes += stat.size
         else logged?.delete(gfid)
+        // A local destination returns a stamp only if its own ctime is old, too.
+        if (same && this.#deps.local === true) continue
         const progress = (bytes: number): void => {
           if (logged === undefined) this.bytes += bytes
           this.currentFile = path + name
@@ -275,38 +304,50 @@ export class Session {
     }
   }
 
+  #retry(parent: Gfid, name: string): void {
+    assert(this.#feed !== undefined, 'only a rename in the source can make an entry wait')
+    this.#feed.retry(parent, name)
+  }
+
   /** Rejects only when no copy is running any more. */
   async #copyAll(copies: readonly ObjectCopy[]): Promise<void> {
     const distinct = new Set(copies.map(({ gfid }) => gfid)).size === copies.length
     assert(distinct, 'an object is copied twice at a time, so old data could overwrite new data')
     const queue = copies.values()
     const worker = async (): Promise<void> => {
-      for (const copy of queue) await copyObject(this.#brick, this.#send, copy)
+      for (const copy of queue) await this.#deps.copy(copy)
     }
-    const outcomes = await Promise.allSettled(Array.from({ length: PARALLEL_COPIES }, worker))
+    const outcomes = await Promise.allSettled(
+      Array.from({ length: this.#limits.parallelCopies }, worker),
+    )
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
   }
 
   #inspect(parent: Gfid, names: readonly string[]): Found[] {
-    const brick = this.#brick
+    const tree = this.#tree
     const visible = names.filter(name => !isBrickEntry(parent, name))
-    return visible.map(name => {
+    return visible.flatMap(name => {
       // Repairing a handle can evict the descriptor from the cache, so it is fetched for each entry.
-      const fd = directoryFd(brick, parent)
+      const fd = directoryFd(tree, parent)
       if (fd === undefined) return { name }
-      return withAccess(brick, fdPath(fd), () => this.#inspectEntry(parent, fd, name))
+      return withAccess(tree, fdPath(fd), () => this.#inspectEntry(parent, fd, name)) ?? []
     })
   }
 
   /** Objects are copied by their handles, so a missing handle is repaired as a lookup would. */
-  #inspectEntry(parent: Gfid, fd: number, name: string): Found {
-    const { handles } = this.#brick
+  #inspectEntry(parent: Gfid, fd: number, name: string): Found | undefined {
+    const { handles } = this.#tree
     const stat = statOf(fd, name)
     if (stat === undefined) return { name }
     const path = (): string => `${handles.pathOf(parent)?.replace(/\/$/, '')}/${name}`
-    const gfid = this.#brick.storedGfid({ directoryFd: fd, name })
+    const gfid = this.#tree.storedGfid({ directoryFd: fd, name })
     if (gfid === NULL_GFID) {
       if (parent === ROOT_GFID && name === 'lost+found') return { name }
+      if (this.#feed === undefined) {
+        // A btrfs snapshot can hold such a file, and nothing can repair it there.
+        this.#deps.env.log.warning('a file without a gfid is not copied', { path: path() })
+        return undefined
+      }
       throw new Error(
         `${path()} has no gfid. Access it through a mount, or delete it from the brick`,
       )
@@ -325,8 +366,8 @@ export class Session {
   }
 
   async #copyIndex(kind: string, folder: string): Promise<void> {
-    const path = `${this.#brick.root}/.glusterfs/indices/${kind}/${folder}`
-    for (const page of pagesOf(this.#brick, path)) {
+    const path = `${this.#tree.root}/.glusterfs/indices/${kind}/${folder}`
+    for (const page of pagesOf(this.#tree, path)) {
       const names = page.filter(name => folder !== '' || !name.startsWith(`${kind}-`))
       if (kind !== 'entry-changes' || folder !== '') {
         await this.#send('addToIndex', { kind, folder, names })

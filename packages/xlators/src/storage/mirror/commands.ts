@@ -1,0 +1,128 @@
+/** The commands by which a mirror changes its destination. A brick move sends them as JSON. Gfids are in text form. */
+
+export interface Attributes {
+  readonly mode: number
+  readonly uid: number
+  readonly gid: number
+  readonly atime: number
+  readonly atimeNsec: number
+  readonly mtime: number
+  readonly mtimeNsec: number
+  /** Names and base64 values. */
+  readonly xattrs: readonly (readonly [string, string])[]
+}
+
+export interface EntryObject {
+  readonly gfid: string
+  readonly mode: number
+  readonly rdev: number
+  /** Of a symbolic link. */
+  readonly target: string
+}
+
+/** Without `object` the entry must not exist. */
+export interface Entry {
+  readonly name: string
+  readonly object?: EntryObject | undefined
+}
+
+/** `retry`: a directory would become its own descendant; a rename that is still to come resolves it. */
+export type EntryResult =
+  | { readonly outcome: 'removed' | 'created' | 'retry' }
+  | { readonly outcome: 'existed'; readonly stamp: string }
+
+export interface Update {
+  readonly gfid: string
+  /** Of a regular file. */
+  readonly size?: number | undefined
+  /** Offsets and lengths. */
+  readonly holes?: readonly (readonly [number, number])[] | undefined
+  /** Likewise; they are preallocated after the holes have been punched. */
+  readonly reserved?: readonly (readonly [number, number])[] | undefined
+  /** Where the command's data belongs. */
+  readonly offset?: number | undefined
+  readonly attributes?: Attributes | undefined
+}
+
+export interface Checkpoint {
+  /** The id of the source's journal, and the position up to which it was replayed. */
+  readonly journal: string
+  readonly position: number
+  /** The last finished directory of the first crawl, or `done`. */
+  readonly crawled: readonly string[] | null | 'done'
+  /** The roots of other trees that are still to be crawled. */
+  readonly trees: readonly string[]
+  readonly files: number
+  readonly bytes: number
+}
+
+export interface Begun {
+  /** Files whose ctime is before this second may be compared by stamp. */
+  readonly since: number
+  readonly checkpoint?: Checkpoint | undefined
+}
+
+type Nothing = Record<never, never>
+
+/** Arguments and result of each command. A null result means that the gfid is unknown. */
+export interface Commands {
+  /** Opens a session. Release 0.1 ignores `resumes`, returns only `since`, and has no checkpoints. */
+  begin: [{ readonly now: number; readonly resumes?: true }, number | Begun]
+  /** Makes the copy durable, and stores where a later session may go on. */
+  checkpoint: [Checkpoint, true]
+  entries: [
+    { readonly directory: string; readonly entries: readonly Entry[] },
+    readonly EntryResult[] | null,
+  ]
+  /** A page of a directory's entries. An empty page is the last. */
+  names: [{ readonly directory: string; readonly first: number }, readonly string[] | null]
+  update: [Update, true | null]
+  checksum: [
+    { readonly gfid: string; readonly offset: number; readonly length: number },
+    string | null,
+  ]
+  /** The file has lost its last link. */
+  remove: [{ readonly gfid: string }, true]
+  /** Deletes some of the objects that have no entry any more. Returns true if none is left. */
+  purge: [Nothing, boolean]
+  /** Also removes the undo log. An earlier release, which lacks `undoLog`, returns true. */
+  clearIndices: [Nothing, true | 'undoLog']
+  undoLog: [{ readonly offset: number }, true]
+  addToIndex: [
+    { readonly kind: string; readonly folder: string; readonly names: readonly string[] },
+    true,
+  ]
+  sync: [Nothing, true]
+  /** Makes the copy durable and ends the session. */
+  seal: [Nothing, true]
+}
+
+export type CommandName = keyof Commands
+
+/** The heal indices that are copied. `unsynced-names` describes the source's own disk cache. */
+export const INDEX_KINDS: readonly string[] = [
+  'xattrop',
+  'dirty',
+  'entry-changes',
+  'recently-changed',
+  'torn',
+]
+
+/** The session is broken, but a new one may succeed. */
+export class SessionError extends Error {
+  override name = 'SessionError'
+}
+
+/** Rejects with SessionError if the destination is down or has restarted. */
+export type Send = <N extends CommandName>(
+  name: N,
+  args: Commands[N][0],
+  data?: Buffer,
+) => Promise<Commands[N][1]>
+
+export type Handlers = {
+  readonly [N in CommandName]: (
+    args: Commands[N][0],
+    data: Buffer | undefined,
+  ) => Commands[N][1] | Promise<Commands[N][1]>
+}

@@ -1,0 +1,146 @@
+/** Destination: runs a mirror's commands on a brick directory that no client uses. They block. */
+
+import { rmSync } from 'node:fs'
+import { Errno, isBrickEntry, type Random } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
+import { LinkDirectory } from '../../features/index/link-directory.ts'
+import {
+  checkName,
+  checksumOf,
+  directoryFd,
+  fdPath,
+  gfidFrom,
+  type Located,
+  locate,
+  must,
+  openFile,
+  pagesOf,
+} from '../disk.ts'
+import { isRegular } from '../posix/brick.ts'
+import type { Tree } from '../posix/tree.ts'
+import { writeAttributes } from './attributes.ts'
+import { type Handlers, INDEX_KINDS, type Update } from './commands.ts'
+import { Namespace } from './namespace.ts'
+import { receiveUndoLog, removeUndoLog } from './undo-log.ts'
+
+const NAMES_PER_PAGE = 1024
+export const PUNCH = sys.FALLOC_FL_PUNCH_HOLE | sys.FALLOC_FL_KEEP_SIZE
+
+export class Destination {
+  readonly namespace: Namespace
+  readonly #tree: Tree
+  readonly #random: Random
+  readonly #requireSpace: () => void
+  readonly #indices = new Map<string, LinkDirectory>()
+  /** The directory that is being listed. */
+  #listing: string[] = []
+
+  /** `requireSpace` throws if no more data may be written. */
+  constructor(tree: Tree, random: Random, requireSpace: () => void) {
+    this.#tree = tree
+    this.#random = random
+    this.#requireSpace = requireSpace
+    this.namespace = new Namespace(tree, random)
+  }
+
+  readonly handlers: Omit<Handlers, 'begin' | 'checkpoint' | 'seal'> = {
+    entries: ({ directory, entries }) => this.namespace.apply(gfidFrom(directory), entries),
+    names: ({ directory, first }) => {
+      const gfid = gfidFrom(directory)
+      const fd = directoryFd(this.#tree, gfid)
+      if (fd === undefined) return null
+      if (first === 0) {
+        const names = [...pagesOf(this.#tree, fdPath(fd))].flat()
+        this.#listing = names.filter(name => !isBrickEntry(gfid, name))
+      }
+      return this.#listing.slice(first, first + NAMES_PER_PAGE)
+    },
+    update: (update, data) => this.#update(update, data),
+    checksum: ({ gfid, offset, length }) => {
+      const object = locate(this.#tree, gfidFrom(gfid))
+      if (object === undefined) return null
+      return this.#withFile(object, fd => {
+        const data = Buffer.allocUnsafe(length)
+        return checksumOf(data.subarray(0, must(sys.pread(fd, data, offset), 'read')))
+      })
+    },
+    remove: ({ gfid }) => {
+      this.namespace.remove(gfidFrom(gfid))
+      return true
+    },
+    purge: () => this.namespace.purge(),
+    clearIndices: () => this.#clearIndices(),
+    undoLog: ({ offset }, data) => receiveUndoLog(this.#tree.root, offset, data),
+    addToIndex: ({ kind, folder, names }) => {
+      const index = this.index(kind)
+      if (folder !== '') checkName(folder)
+      for (const name of names) must(index.add(checkName(name), folder), 'add to a heal index')
+      return true
+    },
+    sync: () => this.sync(),
+  }
+
+  /** Valid after the command `clearIndices`. */
+  index(kind: string): LinkDirectory {
+    const index = this.#indices.get(kind)
+    if (index === undefined) throw new Error(`there is no index ${kind}`)
+    return index
+  }
+
+  #update(update: Update, data?: Buffer): true | null {
+    const { gfid, size, holes = [], reserved = [], offset = 0, attributes } = update
+    const object = locate(this.#tree, gfidFrom(gfid))
+    if (object === undefined) return null
+    const resized = size !== undefined && size !== object.stat.size
+    if (data !== undefined || reserved.length > 0) this.#requireSpace()
+    if (resized || holes.length + reserved.length > 0 || data !== undefined) {
+      this.#withFile(object, fd => {
+        if (resized) must(sys.ftruncate(fd, size), 'set the size of a file')
+        for (const [start, length] of holes) {
+          const next = sys.lseek(fd, start, sys.SEEK_DATA)
+          // A range without data may still be preallocated. Freeing that is optional.
+          const punched = sys.fallocate(fd, PUNCH, start, length)
+          if (next !== -Errno.ENXIO && next < start + length) must(punched, 'punch a hole')
+        }
+        for (const [start, length] of reserved) {
+          const result = sys.fallocate(fd, sys.FALLOC_FL_KEEP_SIZE, start, length)
+          if (result !== -Errno.EOPNOTSUPP) must(result, 'preallocate')
+        }
+        for (let done = 0; data !== undefined && done < data.length; ) {
+          done += must<number>(sys.pwrite(fd, data.subarray(done), offset + done), 'write')
+        }
+      })
+    }
+    if (attributes !== undefined) writeAttributes(this.#tree, object, attributes)
+    return true
+  }
+
+  #withFile<T>({ path, stat }: Located, action: (fd: number) => T): T {
+    if (!isRegular(stat.mode)) throw new Error(`${path} is not a regular file`)
+    const fd = openFile(this.#tree, path, sys.O.RDWR)
+    try {
+      return action(fd)
+    } finally {
+      sys.close(fd)
+    }
+  }
+
+  #clearIndices(): 'undoLog' {
+    const { root, isRoot } = this.#tree
+    const random = this.#random
+    const mode = isRoot ? 0o600 : 0o700
+    sys.mkdirat(sys.AT_FDCWD, `${root}/.glusterfs/indices`, mode)
+    for (const kind of INDEX_KINDS) {
+      const path = `${root}/.glusterfs/indices/${kind}`
+      rmSync(path, { recursive: true, force: true })
+      this.#indices.set(kind, new LinkDirectory({ path, kind, start: random.uuid(), random, mode }))
+    }
+    removeUndoLog(root)
+    return 'undoLog'
+  }
+
+  async sync(): Promise<true> {
+    must(await sys.syncfsAsync(this.#tree.handles.rootFd), 'sync the file system')
+    return true
+  }
+}

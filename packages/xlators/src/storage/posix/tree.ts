@@ -1,0 +1,36 @@
+/** Tree: a brick directory on disk, without the state of a running translator. */
+
+import { type Gfid, GFID_BYTES, gfidFromBytes, NULL_GFID, writeGfid } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
+import { GFID_KEY, Handles, type OpenedBrick } from './handles.ts'
+import { evictingNameRecords, type Subject, type XattrSpace } from './xattr-space.ts'
+
+export class Tree {
+  readonly handles: Handles
+  readonly xattrs: XattrSpace
+  readonly root: string
+  readonly isRoot: boolean
+  readonly #gfidBytes = Buffer.alloc(GFID_BYTES)
+
+  constructor(opened: OpenedBrick) {
+    this.root = opened.root
+    this.xattrs = evictingNameRecords(opened.xattrs)
+    this.isRoot = opened.isRoot
+    this.handles = new Handles(opened)
+  }
+
+  close(): void {
+    this.handles.close()
+  }
+
+  /** The gfid stored with an object; NULL_GFID when it has none. */
+  storedGfid(subject: Subject): Gfid {
+    const value = this.xattrs.get(subject, GFID_KEY)
+    return typeof value === 'number' || value.length < 16 ? NULL_GFID : gfidFromBytes(value)
+  }
+
+  storeGfid(subject: Subject, gfid: Gfid): number {
+    writeGfid(gfid, this.#gfidBytes, 0)
+    return this.xattrs.set(subject, GFID_KEY, this.#gfidBytes, sys.XATTR_CREATE)
+  }
+}
