@@ -23,6 +23,7 @@ export const serverOptions = defineOptions({
     doc: 'Fingerprints of the certificates that may use a secure volume, separated by commas.',
   },
   'read-only-clients': { kind: 'string', doc: 'The same for clients that may only read.' },
+  'read-only': { kind: 'bool', default: 'off', doc: 'Let every client only read.' },
   'rpc-auth-allow-insecure': {
     kind: 'bool',
     default: 'on',

@@ -20,7 +20,8 @@ export function certificateRefusal(
     return stale ? 'the volume no longer accepts the credentials of the pool' : undefined
   }
   if (certificate?.poolRole === undefined) return 'the volume admits only clients with credentials'
-  if (certificate.poolRole === 'server' || isReadOnly(certificate, options)) return undefined
+  if (certificate.poolRole === 'server' || isListed(certificate, options['read-only-clients']))
+    return undefined
   if (isListed(certificate, options['read-write-clients'])) return undefined
   return `client ${JSON.stringify(certificate.name)} is revoked, or was not created for this volume`
 }
@@ -41,6 +42,7 @@ export function closeAtExpiry(
 }
 
 export function isReadOnly(certificate: PeerCertificate | undefined, options: Options): boolean {
+  if (options['read-only']) return true
   return certificate !== undefined && isListed(certificate, options['read-only-clients'])
 }
 

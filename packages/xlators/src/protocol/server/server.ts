@@ -11,6 +11,7 @@ import {
   failure,
   Errno,
   type GraphEvent,
+  type Network,
   onBug,
   ROOT_CTX,
   type Subvolume,
@@ -92,6 +93,9 @@ const CONNECTIONS_MAX = 16_384
 const FILES_PART = 5 / 8
 const CONNECTIONS_PART = 1 / 4
 
+/** The bricks of one process have the same Network, and share its limit on open files. */
+const filesShares = new WeakMap<Network, FilesShare>()
+
 interface Client {
   readonly session: Session
   readonly brick: Brick
@@ -123,7 +127,9 @@ export class Server implements Xlator {
     this.#applyLruLimit()
     const limit = self.options['rpc.outstanding-rpc-limit']
     const descriptors = openFilesMax()
-    this.#files = new FilesShare(Math.floor(descriptors * FILES_PART))
+    const { network } = self.env
+    this.#files = filesShares.get(network) ?? new FilesShare(Math.floor(descriptors * FILES_PART))
+    filesShares.set(network, this.#files)
     this.#rpc = new RpcServer({
       env: self.env,
       programs: [

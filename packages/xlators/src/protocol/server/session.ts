@@ -46,7 +46,7 @@ export class Session {
   readonly trusted: boolean
   /** The volume has a password, and the client lacks it. */
   readonly outsider: boolean
-  /** The client has read-only credentials. */
+  /** The client has read-only credentials, or the brick is a snapshot. */
   readOnly = false
   /** Disconnects the client when its credentials expire. */
   expiry: Timer | undefined

@@ -114,6 +114,7 @@ export class MoveControl {
 export const movablePosix = defineXlator({
   ...posix,
   create(self): Xlator {
+    if (self.options['read-only']) return createPosix(self)
     const brick = openPosixBrick(self)
     const inner = createPosix(self, brick)
     const storage = { brick, journal: new Journal(self.env, brick.root, brick.custody) }

@@ -100,6 +100,9 @@ export class Brick extends Tree {
   readonly self: Self
   readonly inodes: ContextKey<InodeState>
   readonly fds: ContextKey<FdState>
+  readonly readOnly: boolean
+  /** Added to every open of a file or directory. */
+  readonly openFlags: number
   /** Set when the disk is fuller than the reserve allows. */
   reserveReached = false
   /** Scratch buffers, valid only within one synchronous section. */
@@ -115,13 +118,15 @@ export class Brick extends Tree {
   constructor(self: Self, opened: OpenedBrick) {
     super(opened)
     this.self = self
+    this.readOnly = opened.readOnly
+    this.openFlags = sys.O.CLOEXEC | (opened.readOnly ? sys.O.NOATIME : 0)
     this.inodes = self.contextKey<InodeState>()
     this.fds = self.contextKey<FdState>()
     this.removed = new RemovedFiles(self.env.clock)
-    this.custody = new Custody(opened.root, self.env.random)
-    this.changing = new ChangingName(opened.root)
+    this.custody = new Custody(opened.root, self.env.random, opened.readOnly)
+    this.changing = new ChangingName(opened.root, opened.readOnly)
     this.#recoverName()
-    this.#unstored = new UnstoredTimes(opened.root)
+    this.#unstored = new UnstoredTimes(opened.root, opened.readOnly)
     this.#recoverTimes()
   }
 
@@ -399,7 +404,7 @@ export class Brick extends Tree {
     const opened = sys.openat(
       sys.AT_FDCWD,
       object.path,
-      flags | sys.O.CLOEXEC | (object.directory ? 0 : sys.O.NOFOLLOW),
+      flags | this.openFlags | (object.directory ? 0 : sys.O.NOFOLLOW),
     )
     if (opened < 0) return opened
     return { fd: opened, done: () => sys.close(opened) }

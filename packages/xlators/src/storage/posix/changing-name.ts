@@ -21,13 +21,15 @@ const NAME_AT = 2 * GFID_BYTES
 const NAME_BYTES = 256
 
 export class ChangingName {
-  readonly #fd: number
+  #fd: number
   readonly #record = Buffer.alloc(NAME_AT + NAME_BYTES)
 
-  /** If the file cannot be created, nothing is recorded. */
-  constructor(root: string) {
+  /** On a read-only brick, or if the file cannot be created, nothing is recorded. */
+  constructor(root: string, readOnly = false) {
     const flags = sys.O.CREAT | sys.O.RDWR | sys.O.NOFOLLOW | sys.O.CLOEXEC
-    this.#fd = sys.openat(sys.AT_FDCWD, `${root}/.glusterfs/changing-name`, flags, 0o600)
+    this.#fd = readOnly
+      ? -1
+      : sys.openat(sys.AT_FDCWD, `${root}/.glusterfs/changing-name`, flags, 0o600)
   }
 
   note(gfid: Gfid, { parent, name }: DirectoryHandle): void {
@@ -56,5 +58,6 @@ export class ChangingName {
   close(): void {
     sys.ftruncate(this.#fd, 0)
     sys.close(this.#fd)
+    this.#fd = -1
   }
 }

@@ -100,7 +100,7 @@ function contentsOf(
 function openContent(brick: Brick, { gfid, size }: Iatt): number {
   if (size === 0) return -Errno.ENODATA
   const path = brick.handles.path(gfid)
-  return sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.NOFOLLOW | sys.O.CLOEXEC)
+  return sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.NOFOLLOW | brick.openFlags)
 }
 
 /** Reads and closes the result of `openContent`; undefined after an error or a short read. */

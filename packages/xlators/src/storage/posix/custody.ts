@@ -18,10 +18,12 @@ export class Custody {
   readonly lastStop: 'clean' | 'crash' | 'power-failure'
   readonly #home: string
   readonly #random: Random
+  readonly #readOnly: boolean
   #id: string | undefined
   #uncheckedSince: number | undefined
 
-  constructor(root: string, random: Random) {
+  constructor(root: string, random: Random, readOnly = false) {
+    this.#readOnly = readOnly
     this.#home = `${root}/.glusterfs`
     this.#random = random
     this.#id = readText(`${this.#home}/unlink/${CUSTODY_FILE}`) || undefined
@@ -30,6 +32,7 @@ export class Custody {
     if (lastBoot === undefined) this.lastStop = 'clean'
     else this.lastStop = lastBoot === boot ? 'crash' : 'power-failure'
     this.#uncheckedSince = Number(readText(`${this.#home}/unchecked`)) || undefined
+    if (readOnly) return
     if (this.lastStop !== 'clean' && this.#uncheckedSince === undefined) {
       const alive = Math.max(mtimeOf(running), mtimeOf(`${this.#home}/health_check`))
       this.#uncheckedSince = alive - UNSYNCED_S
@@ -63,7 +66,7 @@ export class Custody {
   }
 
   close(): void {
-    attempt(() => rmSync(`${this.#home}/running`))
+    if (!this.#readOnly) attempt(() => rmSync(`${this.#home}/running`))
   }
 }
 

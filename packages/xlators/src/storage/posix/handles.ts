@@ -9,18 +9,9 @@
 
 import { decodeName, Errno, type Gfid, gfidText, parseGfid, ROOT_GFID } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { LRUCache } from 'lru-cache'
+import { DirectoryCache } from './directory-cache.ts'
 import type { XattrSpace } from './xattr-space.ts'
 
-/** Size of the descriptor cache; directories beyond it are reopened on demand. */
-const DIRECTORIES_MAX = 4096
-/**
- * The cache takes at most this fraction of the process's descriptor limit; clients' files need the
- * rest.
- */
-const DESCRIPTOR_SHARE = 1 / 8
-/** One fop uses a few directories at the same time. */
-const DIRECTORIES_MIN = 16
 const TARGET_BYTES_MAX = 512
 /** A chain of parents longer than this is a loop. */
 const DEPTH_MAX = 4096
@@ -41,37 +32,35 @@ export interface OpenedBrick {
   readonly xattrs: XattrSpace
   /** The process runs as root, so modes do not restrict it. */
   readonly isRoot: boolean
+  /** Nothing in the directory may change, not even to repair it. */
+  readonly readOnly: boolean
 }
 
 export class Handles {
   readonly root: string
-  readonly rootFd: number
+  /** Negative once the brick is closed: the number may belong to another brick of the process by then. */
+  rootFd: number
+  readonly #readOnly: boolean
   readonly #xattrs: XattrSpace
   readonly #isRoot: boolean
   readonly #scratch = Buffer.alloc(TARGET_BYTES_MAX)
   /** Caches the last path, which one fop needs several times. */
   #lastGfid: Gfid | undefined
   #lastPath = ''
-  readonly #directories = new LRUCache<Gfid, number>({
-    max: Math.max(
-      DIRECTORIES_MIN,
-      Math.min(DIRECTORIES_MAX, Math.floor(sys.openFilesMax() * DESCRIPTOR_SHARE)),
-    ),
-    dispose: fd => {
-      sys.close(fd)
-    },
-  })
+  readonly #directories = new DirectoryCache()
 
   constructor(opened: OpenedBrick) {
     this.root = opened.root
     this.rootFd = opened.rootFd
     this.#xattrs = opened.xattrs
     this.#isRoot = opened.isRoot
+    this.#readOnly = opened.readOnly
   }
 
   close(): void {
-    this.#directories.clear()
+    this.#directories.close()
     sys.close(this.rootFd)
+    this.rootFd = -Errno.ENOTCONN
   }
 
   /** Path of a gfid's handle. */
@@ -141,6 +130,7 @@ export class Handles {
 
   /** Creates a directory's handle, replacing one that leads elsewhere. 0 or −errno. */
   linkDirectory(gfid: Gfid, parent: Gfid, name: string): number {
+    if (this.#readOnly) return -Errno.EROFS
     const path = this.path(gfid)
     const target = targetOf(parent, name)
     let result = sys.symlinkat(target, sys.AT_FDCWD, path)
@@ -159,6 +149,7 @@ export class Handles {
 
   /** Creates the handle of a non-directory. An existing handle of the same inode is accepted. */
   linkFile(gfid: Gfid, directoryFd: number, name: string): number {
+    if (this.#readOnly) return -Errno.EROFS
     const path = this.path(gfid)
     let result = sys.linkat(directoryFd, name, sys.AT_FDCWD, path)
     if (result === -Errno.ENOENT) {
@@ -202,6 +193,7 @@ export class Handles {
   }
 
   #openDirectory(gfid: Gfid): number {
+    if (this.rootFd < 0) return this.rootFd
     // Up to the nearest ancestor that is open, then down again.
     const chain: { gfid: Gfid; name: string }[] = []
     let at = gfid

@@ -12,7 +12,10 @@ import {
   type Fd,
   type FopArgs,
   type FopName,
+  type Fops,
   type Inode,
+  MODIFYING_FOPS,
+  OpenFlag,
   type Reply,
   type Xlator,
 } from '@ashlar/core'
@@ -57,12 +60,32 @@ export function openPosixBrick(self: Self): Brick {
   const root = self.options.directory
   if (root === undefined)
     throw new BrickError('storage/posix has no directory: set its option "directory"')
-  return new Brick(self, openBrick(root.replace(/\/+$/, '') || '/', self.options['volume-id']))
+  const { 'volume-id': volumeId, 'read-only': readOnly } = self.options
+  return new Brick(self, openBrick(root.replace(/\/+$/, '') || '/', volumeId, readOnly))
 }
 
 export function createPosix(self: Self, brick: Brick = openPosixBrick(self)): Xlator {
+  if (brick.readOnly) return readOnlyStorage(self, brick)
   const medium = new FileMedium(brick.root)
   return withUndoLog(storageOf(self, brick), { self, medium, mode: () => self.options['undo-log'] })
+}
+
+const READ_ONLY = Promise.resolve(failure(Errno.EROFS))
+
+/** A snapshot: no undo log, no housekeeping and no change. Disperse reads by an xattrop that adds zero. */
+function readOnlyStorage(self: Self, brick: Brick): Xlator {
+  const storage = storageOf(self, brick) as Xlator & Fops
+  const refused = [...MODIFYING_FOPS].filter(fop => fop !== 'xattrop' && fop !== 'fxattrop')
+  return {
+    ...storage,
+    ...Object.fromEntries(refused.map(fop => [fop, () => READ_ONLY])),
+    open: (ctx, args) =>
+      (args.flags & (OpenFlag.ACCMODE | OpenFlag.TRUNC)) === 0
+        ? storage.open(ctx, args)
+        : READ_ONLY,
+    reconfigure: () => {},
+    start: () => self.notify({ kind: 'child-up' }),
+  }
 }
 
 function storageOf(self: Self, brick: Brick): Xlator {

@@ -67,7 +67,7 @@ export class DataPath {
       return failure(Errno.EISDIR)
     if (!object.directory && !isRegular(brick.stat.mode)) return failure(notOpened(brick.stat.mode))
     const flags =
-      (args.flags & ~NOT_FOR_BACKEND) | sys.O.CLOEXEC | (object.directory ? 0 : sys.O.NOFOLLOW)
+      (args.flags & ~NOT_FOR_BACKEND) | brick.openFlags | (object.directory ? 0 : sys.O.NOFOLLOW)
     const fd = sys.openat(sys.AT_FDCWD, object.path, flags)
     if (fd < 0) return failure(-fd)
     brick.fds.set(args.fd, { fd, cookie: 0n })

@@ -53,7 +53,7 @@ export class Listing {
     const fd = sys.openat(
       sys.AT_FDCWD,
       object.path,
-      sys.O.RDONLY | sys.O.DIRECTORY | sys.O.CLOEXEC | sys.O.NOFOLLOW,
+      sys.O.RDONLY | sys.O.DIRECTORY | sys.O.NOFOLLOW | brick.openFlags,
     )
     if (fd < 0) return failure(-fd)
     brick.state(args.loc.inode).directory = true

@@ -5,6 +5,11 @@ import { defineOptions } from '@ashlar/core'
 export const posixOptions = defineOptions({
   directory: { kind: 'path', doc: 'The exported directory: the brick.' },
   'volume-id': { kind: 'string', doc: 'UUID of the volume; a brick of another one is not served.' },
+  'read-only': {
+    kind: 'bool',
+    default: 'off',
+    doc: 'Change nothing in the directory, which is a snapshot. Set when the brick starts.',
+  },
   'glusterd-uuid': {
     kind: 'string',
     doc: 'UUID of the server, reported to rebalance and self-heal.',

@@ -8,7 +8,7 @@ import * as sys from '@ashlar/sys'
 import { UNDO_LOG_NAME } from '../undo-log/medium.ts'
 import { CUSTODY_FILE } from './custody.ts'
 import { GFID_KEY, type OpenedBrick } from './handles.ts'
-import { trustedSpace, UserSpace, type XattrSpace } from './xattr-space.ts'
+import { readOnlySpace, trustedSpace, UserSpace, type XattrSpace } from './xattr-space.ts'
 
 const VOLUME_ID_KEY = 'trusted.glusterfs.volume-id'
 
@@ -18,24 +18,31 @@ export class BrickError extends Error {
 }
 
 /** Opens and checks the brick at `root`. Throws BrickError. */
-export function openBrick(root: string, volumeId: string | undefined): OpenedBrick {
+export function openBrick(
+  root: string,
+  volumeId: string | undefined,
+  readOnly = false,
+): OpenedBrick {
   const rootFd = sys.openat(sys.AT_FDCWD, root, sys.O.RDONLY | sys.O.DIRECTORY | sys.O.CLOEXEC)
   if (rootFd < 0)
     throw new BrickError(`the brick directory ${root} cannot be opened: ${errnoText(-rootFd)}`)
   const isRoot = sys.geteuid() === 0
-  const xattrs = isRoot ? trustedSpace : new UserSpace(`${root}/.glusterfs/sidecar`)
+  const space = isRoot ? trustedSpace : new UserSpace(`${root}/.glusterfs/sidecar`)
+  const xattrs = readOnly ? readOnlySpace(space) : space
   try {
     checkVolumeId(xattrs, root, volumeId)
     checkRootGfid(xattrs, root)
-    sys.umask(0)
-    makeDirectories(root, isRoot)
-    makeRootHandle(root, rootFd)
-    emptyUnlinked(root)
+    if (!readOnly) {
+      sys.umask(0)
+      makeDirectories(root, isRoot)
+      makeRootHandle(root, rootFd)
+      emptyUnlinked(root)
+    }
   } catch (error) {
     sys.close(rootFd)
     throw error
   }
-  return { root, rootFd, xattrs, isRoot }
+  return { root, rootFd, xattrs, isRoot, readOnly }
 }
 
 function checkVolumeId(xattrs: XattrSpace, root: string, volumeId: string | undefined): void {

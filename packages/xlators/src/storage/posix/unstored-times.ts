@@ -12,15 +12,17 @@ const RECORD_BYTES = GFID_BYTES + MDATA_BYTES
 const RECORDS_MAX = 65_536
 
 export class UnstoredTimes {
-  readonly #fd: number
+  #fd: number
   /** The offset of each object's record. */
   readonly #places = new Map<Gfid, number>()
   readonly #record = Buffer.alloc(RECORD_BYTES)
 
-  /** If the file cannot be created, nothing is recorded. */
-  constructor(root: string) {
+  /** On a read-only brick, or if the file cannot be created, nothing is recorded. */
+  constructor(root: string, readOnly = false) {
     const flags = sys.O.CREAT | sys.O.RDWR | sys.O.NOFOLLOW | sys.O.CLOEXEC
-    this.#fd = sys.openat(sys.AT_FDCWD, `${root}/.glusterfs/unstored-times`, flags, 0o600)
+    this.#fd = readOnly
+      ? -1
+      : sys.openat(sys.AT_FDCWD, `${root}/.glusterfs/unstored-times`, flags, 0o600)
   }
 
   note(gfid: Gfid, mdata: Mdata): void {
@@ -62,5 +64,6 @@ export class UnstoredTimes {
 
   close(): void {
     sys.close(this.#fd)
+    this.#fd = -1
   }
 }

@@ -53,7 +53,7 @@ function read(brick: Brick, ctx: Ctx, inode: Inode, name: string): Reply<'getxat
       brick.self.options['glusterd-uuid'] ?? brick.self.graph.process.glusterdUuid ?? '',
     )
   if (GFID_TO_PATH.has(name)) return gfidToPath(brick, inode, object, name)
-  if (name.startsWith(REAL_FILENAME)) return realFilename(object, name)
+  if (name.startsWith(REAL_FILENAME)) return realFilename(brick, object, name)
   if (name === 'glusterfs.open-fd-count')
     return { ok: true, dict: new Dict().setUint(name, brick.state(inode).openFds) }
   if (name === MDATA_KEY && ctx.pid >= 0) return failure(Errno.ENODATA)
@@ -122,10 +122,10 @@ function gfidToPath(
 }
 
 /** Finds an entry case-insensitively, and returns its real spelling. */
-function realFilename(object: ObjectPath, name: string): Reply<'getxattr'> {
+function realFilename(brick: Brick, object: ObjectPath, name: string): Reply<'getxattr'> {
   if (!object.directory) return failure(Errno.EINVAL)
   const wanted = name.slice(REAL_FILENAME.length).toLowerCase()
-  const fd = sys.openat(sys.AT_FDCWD, object.path, sys.O.RDONLY | sys.O.DIRECTORY | sys.O.CLOEXEC)
+  const fd = sys.openat(sys.AT_FDCWD, object.path, sys.O.RDONLY | sys.O.DIRECTORY | brick.openFlags)
   if (fd < 0) return failure(-fd)
   try {
     const reader = new sys.DirectoryReader()

@@ -61,6 +61,17 @@ export const trustedSpace: XattrSpace = {
   forget: () => {},
 }
 
+/** Returns `space` with every change failing with EROFS. */
+export function readOnlySpace(space: XattrSpace): XattrSpace {
+  return {
+    get: space.get.bind(space),
+    list: space.list.bind(space),
+    set: () => -Errno.EROFS,
+    remove: () => -Errno.EROFS,
+    forget: () => {},
+  }
+}
+
 /** Each hard link of a file has an xattr with this prefix (names-record.ts). */
 export const NAME_RECORD_PREFIX = 'trusted.gfid2path.'
 
