@@ -94,7 +94,7 @@ export class BrickDiagnostics {
   /** `directory` applies unless server.statedump-path is set. */
   statedump(request: { directory: string }): { file: string } {
     const directory = this.#brick.statedumpDirectory ?? request.directory
-    return { file: writeStatedump(this.#env, this.#graph, { directory, name: this.#name }) }
+    return { file: writeStatedump(this.#env, this.#brick.graph, { directory, name: this.#name }) }
   }
 
   /**

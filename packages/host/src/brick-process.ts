@@ -1,6 +1,7 @@
 /**
  * The brick process (glusterfsd): one brick's graph, its portmap registration, and the control
- * socket for glusterd's brick operations (glusterfsd/src/glusterfsd-mgmt.c).
+ * socket for glusterd's brick operations (glusterfsd/src/glusterfsd-mgmt.c). A SharedProcess runs many
+ * of these, so `stop` must release everything that the exit of a process would.
  */
 
 import { rmSync } from 'node:fs'
@@ -21,7 +22,6 @@ import { BrickDiagnostics } from './brick-diagnostics.ts'
 import { GraphHost } from './graph-host.ts'
 import { processInfo } from './process-environment.ts'
 import { addRejection } from './rejections.ts'
-import { dumpText } from './statedump.ts'
 import { statusOperation } from './status-operations.ts'
 import { FileVolfileSource, ServerVolfileSource, type VolfileSource } from './volfile-source.ts'
 
@@ -50,6 +50,8 @@ export class BrickProcess {
   readonly #control: RpcServer
   readonly #diagnostics: BrickDiagnostics
   #stopped = false
+  /** Set once this brick owns the directory, and with it the control socket. */
+  #claimed = false
   #sealTimer: Timer | undefined
   /** Releases the lock on the brick's directory. */
   #unlockDirectory: () => void = () => {}
@@ -93,10 +95,13 @@ export class BrickProcess {
   async start(): Promise<void> {
     const { env, brickName, controlSocket } = this.#options
     this.#unlockDirectory = await claimBrickDirectory(env, brickName)
+    this.#claimed = true
     if (controlSocket !== undefined) await listenForControl(this.#control, controlSocket)
     await new Promise<void>((resolve, reject) => {
+      void this.stopped.then(() => reject(new Error('the brick was stopped while it started')))
       this.#source.start({
         volfile: text => {
+          if (this.#stopped) return
           this.#host.apply(text).then(() => {
             this.#diagnostics.followLogFile()
             this.#register()
@@ -113,10 +118,10 @@ export class BrickProcess {
 
   /** Signs out with glusterd and stops the graph. */
   async stop(): Promise<void> {
-    if (this.#stopped) return
+    if (this.#stopped) return this.stopped
     this.#stopped = true
     this.#sealTimer?.cancel()
-    if (this.#source instanceof ServerVolfileSource) {
+    if (this.#source instanceof ServerVolfileSource && this.graph !== undefined) {
       await Promise.race([
         this.#source.signOut(this.#options.brickName, this.#options.port),
         this.#second(),
@@ -125,7 +130,7 @@ export class BrickProcess {
     this.#source.stop()
     await this.#host.stop()
     await this.#control.close()
-    if (this.#options.controlSocket !== undefined)
+    if (this.#claimed && this.#options.controlSocket !== undefined)
       rmSync(this.#options.controlSocket, { force: true })
     this.#unlockDirectory()
     this.#onStopped()
@@ -139,14 +144,20 @@ export class BrickProcess {
     return this.#host.rejection === undefined
   }
 
-  statedump(): string {
-    return dumpText(this.#host.graph)
-  }
-
   /** The value of server.statedump-path, if it is set. */
   get statedumpDirectory(): string | undefined {
     const server = this.#host.graph?.volfile.nodes.find(node => node.type === 'protocol/server')
     return server?.options.get('statedump-path')
+  }
+
+  /** Writes a statedump and returns its path. `directory` applies unless server.statedump-path is set. */
+  writeStatedump(directory: string): string {
+    return this.#diagnostics.statedump({ directory }).file
+  }
+
+  /** Why the latest volfile is not in effect; undefined if it is. */
+  get rejection(): string | undefined {
+    return this.#host.rejection
   }
 
   get graph(): GraphHost['graph'] {

@@ -15,6 +15,7 @@ import type { Log } from '@ashlar/core'
 import { dup2 } from '@ashlar/sys'
 
 const STANDARD_ERROR = 2
+const CLOSED = -1
 const { O_APPEND, O_CREAT, O_NONBLOCK, O_WRONLY } = constants
 
 /** The file behind a process's log, unless it logs to standard error. */
@@ -38,6 +39,7 @@ export class LogFile {
 
   /** Synchronous, so that the last line of a process that exits is not lost. */
   write(text: string): void {
+    if (this.#fd === CLOSED) return
     try {
       writeSync(this.#fd, text)
     } catch {
@@ -45,9 +47,16 @@ export class LogFile {
     }
   }
 
+  /** Later lines are dropped: the descriptor's number may belong to another file by then. */
+  close(): void {
+    closeSync(this.#fd)
+    this.#fd = CLOSED
+  }
+
   /** Switches to the file now at `path`. Throws, and keeps the old file, if that fails. */
   reopen(path = this.#path): void {
     const old = this.#fd
+    if (old === CLOSED) return
     this.#fd = path === this.initialPath ? openForLogging(path, 0) : openRegularLog(path)
     this.#path = path
     // A daemon's standard error goes to its log too, and would keep the rotated file open.

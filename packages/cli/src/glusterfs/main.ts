@@ -8,6 +8,7 @@ import { constants } from 'node:os'
 import { resolve } from 'node:path'
 import type { Env, Log, TcpAddress } from '@ashlar/core'
 import {
+  type BrickArguments,
   BrickProcess,
   HealProcess,
   isBackgroundChild,
@@ -19,6 +20,8 @@ import {
   type JobProgram,
   removePidFile,
   runInBackground,
+  SHARED_PROCESS,
+  SharedProcess,
   signalReady,
   writePidFile,
   writeStatedump,
@@ -105,6 +108,7 @@ export async function runGlusterfs(script: string, words: readonly string[]): Pr
   using _alive = keepProcessAlive()
   const { brickName } = args
   if (isHealDaemon(args)) return await runDaemon(env, args, healDaemon)
+  if (args.processName === SHARED_PROCESS) return await runDaemon(env, args, sharedDaemon)
   const program = JOB_PROGRAMS.get(args.processName)
   if (program !== undefined) return await runDaemon(env, args, jobDaemon(program))
   if (brickName === undefined) return await runMount(env, args)
@@ -152,6 +156,10 @@ function sourceOf({
 }
 
 function checkArguments(args: GlusterfsArguments): void {
+  if (args.processName === SHARED_PROCESS) {
+    if (args.controlSocket !== undefined && args.logFile !== undefined) return
+    throw new UsageError('name a control socket (--socket-file) and a log (--log-file)')
+  }
   if (args.volfile === undefined && args.servers.length === 0)
     throw new UsageError('name a server (--volfile-server) or a volume file (--volfile)')
   if (args.volfile === undefined && args.volfileId === undefined)
@@ -253,13 +261,33 @@ const brickDaemon = (name: string): Daemon => ({
     raiseOpenFilesMax(BRICK_DESCRIPTORS)
     const brick = new BrickProcess({ ...options, brickName: name, port: options.brickPort })
     await brick.start()
-    const dump = (): string => {
-      const directory = brick.statedumpDirectory ?? STATEDUMP_DIRECTORY
-      return writeStatedump(options.env, brick.graph, { directory, name })
-    }
+    const dump = (): string => brick.writeStatedump(STATEDUMP_DIRECTORY)
     return { run: () => brick.stopped, stop: () => brick.stop(), dump }
   },
 })
+
+const sharedDaemon: Daemon = {
+  failure: 'the shared brick process cannot start',
+  async start({ env, controlSocket }) {
+    raiseOpenFilesMax(BRICK_DESCRIPTORS)
+    const shared = new SharedProcess({ env, controlSocket, parse: brickArguments })
+    await shared.start()
+    process.on('SIGHUP', () => shared.reopenLogs())
+    const dump = (): string =>
+      shared.bricks.map(brick => brick.writeStatedump(STATEDUMP_DIRECTORY)).join(' ')
+    return { run: () => shared.stopped, stop: () => shared.stop(), dump }
+  },
+}
+
+/** Throws UsageError. */
+function brickArguments(words: readonly string[]): BrickArguments {
+  const args = parseGlusterfsArguments(words)
+  checkArguments(args)
+  const { brickName, brickPort: port, volfileId = '' } = args
+  if (brickName === undefined) throw new UsageError('name a brick (--brick-name)')
+  const volfileServers = args.servers.filter(server => 'host' in server)
+  return { ...args, brickName, port, volfileId, volfileServers, logFile: logFileOf(args) }
+}
 
 const healDaemon: Daemon = {
   failure: 'the self-heal daemon cannot start',

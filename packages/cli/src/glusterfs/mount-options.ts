@@ -165,13 +165,14 @@ function parseHelperFlags(words: readonly string[]) {
   }
 }
 
-/** `SERVER[,SERVER…]:[/]VOLUME[/SUBDIRECTORY]`, or the path of a volfile. */
+/** `SERVER[,SERVER…]:[/][snaps/SNAPSHOT/]VOLUME[/SUBDIRECTORY]`, or the path of a volfile. */
 function parseSource(source: string): {
   servers: string[]
   volume: string | undefined
   flags: string[]
 } {
-  const [, servers, volume, path = ''] = /^([^/]+):\/*([^/:]+)(\/.*)?$/s.exec(source) ?? []
+  const [, servers, volume, path = ''] =
+    /^([^/]+):\/*(snaps\/[^/:]+\/[^/:]+|[^/:]+)(\/.*)?$/s.exec(source) ?? []
   if (servers === undefined) {
     if (isFile(source)) return { servers: [], volume, flags: [`--volfile=${resolve(source)}`] }
     throw new UsageError(`'${source}' is not of the form SERVER:/VOLUME, nor a volfile`)

@@ -25,7 +25,9 @@ export class Prober {
   constructor(env: Env, launcher: Launcher, pids: () => readonly number[]) {
     this.#env = env
     this.#launcher = launcher
-    this.#task = new Periodic(env, 'probing processes', INTERVAL_MS, () => this.#probeAll(pids()))
+    this.#task = new Periodic(env, 'probing processes', INTERVAL_MS, () =>
+      this.#probeAll([...new Set(pids())]),
+    )
   }
 
   start(): void {

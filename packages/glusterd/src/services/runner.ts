@@ -169,7 +169,7 @@ export class ServiceRunner {
       pid === undefined ||
       (await endProcess(this.#env.clock, {
         alive: () => this.pid(instance) === pid,
-        signal: signal => this.#launcher.signal(pid, signal),
+        signal: signal => this.#isNeeded(pid, instance) || this.#launcher.signal(pid, signal),
         requested,
         exitMs: service.exitMs,
       }))
@@ -185,6 +185,11 @@ export class ServiceRunner {
     this.#forget(instance.id)
     this.#env.log.info(`${service.title} stopped`, { id: instance.id })
     return true
+  }
+
+  /** True for a shared process in which another wanted instance runs. A signal would end that too. */
+  #isNeeded(pid: number, leaving: Instance): boolean {
+    return this.service.wanted().some(each => each.id !== leaving.id && this.pid(each) === pid)
   }
 
   #forget(id: string): void {

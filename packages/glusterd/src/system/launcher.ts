@@ -7,6 +7,7 @@ import { mkdirSync, readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { type Env, GLUSTERD_PORT } from '@ashlar/core'
 import { startInBackground } from '@ashlar/host'
+import { readAttachment } from './attachment.ts'
 import type { Settings } from './settings.ts'
 import { BUILD_VARIABLE, installedBuild } from './version.ts'
 
@@ -26,7 +27,7 @@ export interface ProcessSpec {
 export interface Launcher {
   /** Resolves when the process has daemonized, and rejects if it fails. */
   launch(spec: ProcessSpec): Promise<void>
-  /** Its pid when it is alive. */
+  /** Its pid when it is alive, or that of the shared process to which it is attached. */
   running(spec: ProcessSpec): number | undefined
   /** The arguments of a live process. */
   commandLine(pid: number): readonly string[] | undefined
@@ -73,8 +74,11 @@ export class ProcessLauncher implements Launcher {
     const pid = pidIn(spec.pidFile)
     if (pid === undefined) return undefined
     const words = this.commandLine(pid)
+    if (words === undefined) return undefined
     // The pid may have been reused.
-    return words?.includes(spec.sign) === true ? pid : undefined
+    if (words.includes(spec.sign)) return pid
+    const shared = readAttachment(spec.pidFile)?.process
+    return shared !== undefined && words.includes(shared) ? pid : undefined
   }
 
   commandLine(pid: number): readonly string[] | undefined {

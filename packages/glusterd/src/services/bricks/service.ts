@@ -4,7 +4,6 @@
  * stays down until then, as in GlusterFS.
  */
 
-import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { access } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { inMaintenance } from '../../model/definition/maintenance.ts'
@@ -13,21 +12,16 @@ import { wantedBricks } from '../../model/definition/wanted-bricks.ts'
 import { type Brick, brickName, dashed, type Volume } from '../../model/volume/volume.ts'
 import { Pool } from '../../pool/pool.ts'
 import { hasServerQuorum, usesServerQuorum } from '../../pool/server-quorum.ts'
-import { callProcess } from '../../system/control-call.ts'
-import { flagValue, type Launcher, pidIn } from '../../system/launcher.ts'
+import type { Launcher } from '../../system/launcher.ts'
 import type { SocketNamer } from '../../system/socket-name.ts'
 import { withTimeLimit } from '../../system/time-limit.ts'
 import type { Instance, PassSteps, Service } from '../service.ts'
+import { BrickLauncher } from './brick-launcher.ts'
 import { Claims } from './claims.ts'
 import { awaitClientsGone } from './linger.ts'
 import type { Portmap } from './portmap.ts'
-import { freePort, isFree, type PortReservations } from './ports.ts'
 import { type BrickSpec, brickSpec } from './spec.ts'
 
-/** Timeout for a started brick to load its volfile and sign in. */
-const SIGN_IN_MS_MAX = 20_000
-/** Number of ports tried for one start. */
-const PORT_ATTEMPTS = 3
 /** A disk that is slower than this is not reported as missing. */
 const DIRECTORY_CHECK_MS_MAX = 1_000
 
@@ -54,21 +48,14 @@ export class BrickService implements Service<WantedBrick> {
   readonly title = 'brick'
   /** Awaited before a brick is stopped. */
   readonly beforeStop: ((spec: BrickSpec) => Promise<void>)[] = []
+  /** Other services start their bricks with it too, so that no two get the same port. */
+  readonly launcher: BrickLauncher
   readonly #deps: BrickServiceDeps
-  /** Ports reserved for processes that have not signed in yet. */
-  readonly #promised = new Set<number>()
   #adopted = false
-  readonly #reservations: PortReservations = {
-    reserve: port => {
-      if (this.#deps.portmap.uses(port) || this.#promised.has(port)) return false
-      this.#promised.add(port)
-      return true
-    },
-    release: port => this.#promised.delete(port),
-  }
 
   constructor(deps: BrickServiceDeps) {
     this.#deps = deps
+    this.launcher = new BrickLauncher(deps)
   }
 
   /** Control socket and files of the brick's process. */
@@ -154,35 +141,12 @@ export class BrickService implements Service<WantedBrick> {
   async start({ volume, brick }: WantedBrick): Promise<void> {
     const { launcher, portmap } = this.#deps
     const { state } = this.#deps.pool
-    if (launcher.running(this.spec(volume, brick)) === undefined) await this.#launch(volume, brick)
-    else await this.#signedIn(volume, brick, () => Promise.resolve())
+    const specOf = (): BrickSpec => this.spec(volume, brick)
+    if (launcher.running(specOf()) === undefined) await this.launcher.launch(specOf, undefined)
+    else await this.launcher.signedIn(specOf())
     state.setPort(brick.path, portmap.port(brick.path) ?? state.port(brick.path))
     if (await this.#hasDirectory(brick)) return
     throw new Error(`Brick ${brickName(brick)} has lost its directory. Use reset-brick to heal it.`)
-  }
-
-  async #launch(volume: Volume, brick: Brick): Promise<void> {
-    const { launcher, portmap } = this.#deps
-    const { env, settings, state } = this.#deps.pool
-    portmap.signOut(brick.path)
-    // The socket stays: an earlier glusterd may have started this brick just now. The process that
-    // locks the brick's directory replaces the socket.
-    rmSync(this.spec(volume, brick).pidFile, { force: true })
-    for (let attempt = 1; ; attempt++) {
-      const port = await freePort(env, settings, this.#reservations, state.port(brick.path))
-      state.setPort(brick.path, port)
-      try {
-        const spec = this.spec(volume, brick)
-        await this.#signedIn(volume, brick, () => launcher.launch(spec))
-        env.log.info('brick started', { volume: volume.name, brick: brick.path, port })
-        return
-      } catch (error) {
-        // Another process may have taken the port meanwhile, even as the source of a connection.
-        if (attempt === PORT_ATTEMPTS || (await isFree(env, port))) throw error
-      } finally {
-        this.#reservations.release(port)
-      }
-    }
   }
 
   #hasDirectory({ path }: Brick): Promise<boolean> {
@@ -193,58 +157,16 @@ export class BrickService implements Service<WantedBrick> {
     return withTimeLimit(this.#deps.pool.env.clock, DIRECTORY_CHECK_MS_MAX, exists, true)
   }
 
-  /** The brick processes of this server that have a pid file, described by their command lines. */
+  /** The bricks of this server that have a pid file, described by their command lines. */
   #fromPidFiles(): Instance[] {
-    const { launcher } = this.#deps
-    const { settings, state } = this.#deps.pool
-    const directory = join(settings.runDirectory, 'vols')
-    if (!existsSync(directory)) return []
-    const names = readdirSync(directory, { recursive: true, encoding: 'utf8' })
-    return names.flatMap(name => {
-      const pidFile = join(directory, name)
-      const pid = name.endsWith('.pid') ? pidIn(pidFile) : undefined
-      const words = (pid === undefined ? undefined : launcher.commandLine(pid)) ?? []
-      const ours = words.includes(`*-posix.glusterd-uuid=${state.serverId}`)
-      if (!ours || !words.includes('--brick-name')) return []
-      const flags = ['--brick-name', '-S', '-l']
-      const [path = '', socket = '', logFile = ''] = flags.map(flag => flagValue(words, flag))
-      const volume = dirname(name)
-      const host = basename(name).slice(0, -`-${dashed(path)}.pid`.length)
-      const files = { pidFile, socket, logFile }
-      const spec: BrickSpec = { program: 'brick', sign: path, volume, host, path, words, ...files }
-      return [{ id: instanceId(volume, host, path), volumes: [volume], spec }]
+    const directory = join(this.#deps.pool.settings.runDirectory, 'vols')
+    return this.launcher.found(directory).map(found => {
+      const { pidFile, path } = found
+      const volume = basename(dirname(pidFile))
+      const host = basename(pidFile).slice(0, -`-${dashed(path)}.pid`.length)
+      const spec: BrickSpec = { ...found, volume, host }
+      return { id: instanceId(volume, host, path), volumes: [volume], spec }
     })
-  }
-
-  /** Runs `launch` and waits until the brick has signed in. */
-  async #signedIn(volume: Volume, brick: Brick, launch: () => Promise<void>): Promise<void> {
-    const { portmap } = this.#deps
-    const { env } = this.#deps.pool
-    const spec = this.spec(volume, brick)
-    const name = brickName(brick)
-    let finish: () => void = () => {}
-    const arrived = new Promise<boolean>(resolve => {
-      const forget = portmap.onSignIn(brick.path, () => finish())
-      const timer = env.clock.after(SIGN_IN_MS_MAX, () => {
-        forget()
-        resolve(false)
-      })
-      finish = () => {
-        timer.cancel()
-        forget()
-        resolve(true)
-      }
-    })
-    try {
-      await launch()
-    } catch (error) {
-      finish()
-      const { message } = error as Error
-      throw new Error(`Brick ${name} did not start: ${message}. See ${spec.logFile}.`)
-    }
-    if (portmap.port(brick.path) !== undefined) finish()
-    if (await arrived) return
-    throw new Error(`Brick ${name} started but did not report its port. See ${spec.logFile}.`)
   }
 
   async requestExit(instance: Instance): Promise<boolean> {
@@ -254,14 +176,11 @@ export class BrickService implements Service<WantedBrick> {
     if (drained && state.volume(spec.volume)?.status === 'started')
       await awaitClientsGone(env, spec)
     for (const listener of this.beforeStop) await listener(spec)
-    if (this.#deps.launcher.running(spec) === undefined) return false
-    return (await callProcess(env, spec.socket, 'TERMINATE', { name: spec.path })) !== undefined
+    return this.launcher.requestExit(spec)
   }
 
   cleanUp({ spec }: Instance): void {
-    this.#deps.portmap.signOut(spec.sign)
-    rmSync(spec.pidFile, { force: true })
-    rmSync(spec.socket, { force: true })
+    this.launcher.cleanUp(spec as BrickSpec)
   }
 
   #wantedOf(current: Volume): WantedBrick[] {

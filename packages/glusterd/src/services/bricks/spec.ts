@@ -32,8 +32,21 @@ export function brickSpec(
     nameSocket(join(directory, 'run', `${brick.hostname}-${name}`)),
   )
   const logFile = join(settings.logDirectory, 'bricks', `${name}.log`)
-  const host = settings.bindAddress ?? brick.hostname
-  const words = volfileArguments(settings, host, brickVolfileName(volume, brick))
+  const place = { volume: volume.name, host: brick.hostname, path: brick.path }
+  const volfileId = brickVolfileName(volume, brick)
+  return servedSpec(settings, serverId, { ...place, pidFile, socket, logFile }, { volfileId, port })
+}
+
+/** Adds the command line to the names and files of a brick, or of a daemon that is served like one. */
+export function servedSpec(
+  settings: Settings,
+  serverId: string,
+  brick: Omit<BrickSpec, 'program' | 'sign' | 'words'>,
+  { volfileId, port }: { volfileId: string; port: number },
+): BrickSpec {
+  const { volume, pidFile, socket, logFile } = brick
+  const host = settings.bindAddress ?? brick.host
+  const words = volfileArguments(settings, host, volfileId)
   words.push('-p', pidFile)
   words.push('-S', socket)
   words.push('--brick-name', brick.path)
@@ -41,20 +54,10 @@ export function brickSpec(
   words.push('--xlator-option', `*-posix.glusterd-uuid=${serverId}`)
   words.push('--process-name', 'brick')
   words.push('--brick-port', String(port))
-  words.push('--xlator-option', `${volume.name}-server.listen-port=${port}`)
+  words.push('--xlator-option', `${volume}-server.listen-port=${port}`)
   if (settings.bindAddress !== undefined) {
-    const option = `${volume.name}-server.transport.socket.bind-address`
+    const option = `${volume}-server.transport.socket.bind-address`
     words.push('--xlator-option', `${option}=${settings.bindAddress}`)
   }
-  return {
-    program: 'brick',
-    sign: brick.path,
-    volume: volume.name,
-    host: brick.hostname,
-    path: brick.path,
-    pidFile,
-    socket,
-    logFile,
-    words,
-  }
+  return { ...brick, program: 'brick', sign: brick.path, words }
 }
