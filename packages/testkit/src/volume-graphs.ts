@@ -8,7 +8,7 @@ import {
   systemClock,
   type XlatorSelf,
 } from '@ashlar/core'
-import { geteuid, lsetxattr, socketCalls } from '@ashlar/sys'
+import { geteuid, lsetxattr, socketCalls, XATTR_CREATE } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
 import { isPassive, passThrough, xlators } from '@ashlar/xlators'
 import { until } from './cluster/until.ts'
@@ -58,8 +58,8 @@ export class VolumeGraphs {
       )
       const running = this.brickGraphs[index]
       if (running === undefined) {
-        mkdirSync(path)
-        lsetxattr(path, `${this.xattrPrefix}trusted.glusterfs.volume-id`, id, 0)
+        mkdirSync(path, { recursive: true })
+        lsetxattr(path, `${this.xattrPrefix}trusted.glusterfs.volume-id`, id, XATTR_CREATE)
         this.brickGraphs.push(await this.#start(volfile, true))
       } else running.graph.reconfigure(parseVolfile(volfile))
     }
@@ -93,8 +93,15 @@ export class VolumeGraphs {
     for (const self of connections) self.notify({ kind: 'child-up' })
   }
 
+  /** Stops all graphs and keeps the bricks' directories, which `serve` can serve again. */
+  async stopGraphs(): Promise<void> {
+    this.#connections.length = 0
+    for (const graph of [...this.#clients.splice(0), ...this.brickGraphs.splice(0)])
+      await graph.stop()
+  }
+
   async stop(): Promise<void> {
-    for (const graph of [...this.#clients, ...this.brickGraphs]) await graph.stop()
+    await this.stopGraphs()
     rmSync(this.place.workDirectory, { recursive: true })
   }
 

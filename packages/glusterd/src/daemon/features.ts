@@ -25,6 +25,7 @@ import { quotaFeature } from '../features/quota/index.ts'
 import { rebalanceFeature } from '../features/rebalance/index.ts'
 import { CommandContext } from '../features/shared/command-context.ts'
 import type { Feature } from '../features/shared/feature.ts'
+import { snapshotServiceFeature } from '../features/snapshot-service/index.ts'
 import { volumesFeature } from '../features/volumes/index.ts'
 import { buildApi } from './api/server.ts'
 import { type LocalParts, serverFeature } from './server-feature.ts'
@@ -55,6 +56,7 @@ export function createFeatures(
     jobsFeature(context),
     rebalanceFeature(context),
     moveFeature(context),
+    snapshotServiceFeature(context),
     diagnosticsFeature(context),
     eventsFeature(context, events, onAlarm),
     inventoryFeature(inventory, new Surveyor(context, healer, () => features)),

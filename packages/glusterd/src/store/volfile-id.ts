@@ -4,10 +4,13 @@
 
 import { pendingVolume } from '../model/definition/move.ts'
 import type { LocalState } from './local-state.ts'
+import { findSnapshotVolfile, isSnapshotVolfileId } from './snapshot-volfiles.ts'
 import type { Volume } from '../model/volume/volume.ts'
 
 export interface FoundVolfile {
   readonly volume: Volume
+  /** Of a snapshot: the volume whose clients may use it. */
+  readonly origin?: Volume
   readonly text: string
   /** Served to the volume's own daemons and bricks: no check of the client's op-version. */
   readonly internal: boolean
@@ -15,8 +18,13 @@ export interface FoundVolfile {
   readonly brick: boolean
 }
 
-/** Maximum length of an id. */
-export const VOLFILE_ID_BYTES_MAX = 254
+const VOLFILE_ID_BYTES_MAX = 254
+/** Has room for a snapshot's name of 255 characters, and a volume's. */
+const SNAPSHOT_ID_BYTES_MAX = 1024
+
+export function isTooLong(id: string): boolean {
+  return id.length > (/^\/*snaps\//.test(id) ? SNAPSHOT_ID_BYTES_MAX : VOLFILE_ID_BYTES_MAX)
+}
 
 const DAEMON_FILES: Readonly<Record<string, (volume: string) => string>> = {
   shd: volume => `${volume}-shd.vol`,
@@ -44,7 +52,8 @@ export function findVolfile(
 ): FoundVolfile | undefined {
   const key = id.replace(/^\/+/, '')
   const [, daemon, name] = DAEMON_ID.exec(key) ?? []
-  if (/^(snapd|gluster|snaps)\//.test(key)) return undefined
+  if (isSnapshotVolfileId(key)) return findSnapshotVolfile(state, key, trusted)
+  if (/^(snapd|gluster)\//.test(key)) return undefined
   if (!trusted) return daemon === undefined ? clientVolfile(state, key, '') : undefined
   if (daemon !== undefined && name !== undefined) {
     return published(state, name, DAEMON_FILES[daemon]?.(name) ?? '', 'daemon')

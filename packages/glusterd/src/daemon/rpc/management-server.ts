@@ -25,7 +25,8 @@ import type { Brick, Volume } from '../../model/volume/volume.ts'
 import type { PeerLinks } from '../../pool/peer-links.ts'
 import type { Portmap } from '../../services/bricks/portmap.ts'
 import type { LocalState } from '../../store/local-state.ts'
-import { findVolfile, type FoundVolfile, VOLFILE_ID_BYTES_MAX } from '../../store/volfile-id.ts'
+import { findSnapshotVolfile } from '../../store/snapshot-volfiles.ts'
+import { findVolfile, type FoundVolfile, isTooLong } from '../../store/volfile-id.ts'
 import { isLocalAddress } from '../../system/addresses.ts'
 import { withRemotePorts } from './relocated.ts'
 import { handleVolumeQuery } from './volume-queries.ts'
@@ -134,7 +135,7 @@ export class ManagementServer {
     const { key, xdata } = call.args
     const refuse = (errno: number): void =>
       call.reply({ ret: -1, errno, spec: '', xdata: undefined })
-    if (key.length > VOLFILE_ID_BYTES_MAX) return refuse(Errno.EINVAL)
+    if (isTooLong(key)) return refuse(Errno.EINVAL)
     const spec = this.#volfileFor(call)
     // A client gets no volfile of a stopped volume, so that its mount fails without a timeout.
     if (spec === undefined || (!spec.internal && spec.volume.status !== 'started')) {
@@ -143,7 +144,7 @@ export class ManagementServer {
     }
     // Bricks are still served, for GlusterFS's clients that have mounted before the takeover.
     const refusal =
-      this.#clientRefusal(call.connection, spec.volume) ??
+      this.#clientRefusal(call.connection, spec.origin ?? spec.volume) ??
       (spec.brick ? undefined : unsupportedReason(spec.volume))
     if (refusal !== undefined) {
       const reason = new Dict().setString(REFUSAL_KEY, refusal)
@@ -157,7 +158,9 @@ export class ManagementServer {
     if (!spec.internal && (oldest > needed || newest < needed)) return refuse(Errno.EOPNOTSUPP)
     const text =
       this.#port !== GLUSTERD_PORT && !spec.brick
-        ? withRemotePorts(spec.text, spec.volume, brick => this.#remotePort(brick))
+        ? withRemotePorts(spec.text, spec.volume, brick =>
+            spec.origin === undefined ? this.#remotePort(brick) : this.#port,
+          )
         : spec.text
     // Bricks and daemons belong to this glusterd and must not fall back to another.
     const servers = spec.internal ? undefined : this.#otherServers()
@@ -170,7 +173,11 @@ export class ManagementServer {
     const { remote, certificate } = connection
     const member = isLocal(connection) || ('host' in remote && links.isMemberAddress(remote.host))
     const spec = findVolfile(state, args.key, member && !isPoolClient(connection))
-    if (spec === undefined || spec.internal || !isSecure(state.clientAccess, spec.volume))
+    if (
+      spec === undefined ||
+      spec.internal ||
+      !isSecure(state.clientAccess, spec.origin ?? spec.volume)
+    )
       return spec
     const asServer =
       certificate?.poolRole === 'server' || args.xdata?.has(SERVER_PROCESS_KEY) === true
@@ -211,7 +218,9 @@ export class ManagementServer {
 
   #volumeInfo(call: IncomingCall<{ dict: Dict | undefined }>): void {
     const name = call.args.dict?.getString('volname') ?? ''
-    const volume = this.#deps.state.volume(name.replace(/^\/+/, ''))
+    const { state } = this.#deps
+    const key = name.replace(/^\/+/, '')
+    const volume = state.volume(key) ?? findSnapshotVolfile(state, key, false)?.volume
     if (volume === undefined) {
       return call.reply({
         ret: -1,

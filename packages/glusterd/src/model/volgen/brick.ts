@@ -92,7 +92,7 @@ function sharedBricks(volume: Volume, brick: Brick, peer: string): number {
   return volume.bricks.filter(other => other.peer === peer && other.fsid === brick.fsid).length
 }
 
-function setWatchlists(index: NodeDraft, volume: Volume, brick: Brick): void {
+export function setWatchlists(index: NodeDraft, volume: Volume, brick: Brick): void {
   index.set('index-base', `${brick.path}/.glusterfs/indices`)
   if (volume.kind === 'disperse') {
     index.set('xattrop64-watchlist', 'trusted.ec.dirty')
@@ -102,7 +102,7 @@ function setWatchlists(index: NodeDraft, volume: Volume, brick: Brick): void {
   index.set('xattrop-pending-watchlist', `trusted.afr.${translatorPrefix(volume)}-`)
 }
 
-function setServer(server: NodeDraft, volume: Volume, path: string): void {
+export function setServer(server: NodeDraft, volume: Volume, path: string): void {
   const { options } = volume
   server.set('transport-type', volume.transport === 'rdma' ? 'rdma' : 'tcp')
   setTls(server, volume, true)

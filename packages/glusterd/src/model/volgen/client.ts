@@ -121,11 +121,11 @@ export function healVolfile(volume: Volume): string | undefined {
 }
 
 /** Clients pass their users' groups along. */
-function sendGids(graph: GraphDraft): void {
+export function sendGids(graph: GraphDraft): void {
   for (const node of graph.nodes) if (node.type === 'protocol/client') node.set('send-gids', 'true')
 }
 
-function addClients(graph: GraphDraft, volume: Volume, trust: Trust): void {
+export function addClients(graph: GraphDraft, volume: Volume, trust: Trust): void {
   for (const brick of volume.bricks) {
     addClient(graph, volume, { name: brick.id, host: brick.hostname, subvolume: brick.path, trust })
   }
@@ -180,7 +180,11 @@ function addSets(graph: GraphDraft, volume: Volume): NodeDraft[] {
 }
 
 /** The sets, stripes, readdir-ahead below distribute when it is asked for, and distribute itself. */
-function addCluster(graph: GraphDraft, volume: Volume, use: 'client' | 'plain' = 'client'): void {
+export function addCluster(
+  graph: GraphDraft,
+  volume: Volume,
+  use: 'client' | 'plain' = 'client',
+): void {
   const { options } = volume
   const name = translatorPrefix(volume)
   const sets = addSets(graph, volume)
@@ -215,7 +219,7 @@ function distributeType(options: ReadonlyMap<string, string>): string {
   return 'cluster/distribute'
 }
 
-function addFeatures(graph: GraphDraft, volume: Volume): void {
+export function addFeatures(graph: GraphDraft, volume: Volume): void {
   const { name, options } = volume
   if (isOn(options, 'features.cloudsync')) graph.over('features/cloudsync', `${name}-cloudsync`)
   // The name is a lock domain, which rebalance derives from the name of distribute.
@@ -227,7 +231,7 @@ function addFeatures(graph: GraphDraft, volume: Volume): void {
   }
 }
 
-function addPerformance(
+export function addPerformance(
   graph: GraphDraft,
   volume: Volume,
   wanted: (translator: string) => boolean,
