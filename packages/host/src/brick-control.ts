@@ -8,6 +8,7 @@ import type { ProcessControl } from './brick-diagnostics.ts'
 
 type Handlers = ProcessControl &
   XlatorControls['debug/io-stats'] &
+  XlatorControls['features/changelog'] &
   Pick<XlatorControls['features/bitrot-stub'], 'bitrot'> &
   Pick<XlatorControls['features/quota'], 'quota-report' | 'quota-totals' | 'quota-locate'> &
   Pick<XlatorControls['storage/posix'], 'move'> &
@@ -32,6 +33,7 @@ export const CONTROL_TARGETS: Readonly<Record<ControlKind, keyof XlatorControls 
   top: 'debug/io-stats',
   'clear-top': 'debug/io-stats',
   meter: 'debug/io-stats',
+  'retain-consumers': 'features/changelog',
   'quota-report': 'features/quota',
   'quota-totals': 'features/quota',
   'quota-locate': 'features/quota',

@@ -2,6 +2,7 @@
 
 import type { Graph } from '@ashlar/core'
 import type { IoStatsControl } from './debug/io-stats/index.ts'
+import type { ChangelogControl } from './storage/journal/changelog.ts'
 import type { ServerControl } from './protocol/server/serving.ts'
 import type { BitrotControl } from './storage/bitrot/control.ts'
 import type { MoveControl } from './storage/brick-move/index.ts'
@@ -10,6 +11,7 @@ import type { QuotaControl } from './storage/quota/control.ts'
 export interface XlatorControls {
   'debug/io-stats': IoStatsControl
   'features/bitrot-stub': BitrotControl
+  'features/changelog': ChangelogControl
   'features/quota': QuotaControl
   'protocol/server': ServerControl
   'storage/posix': MoveControl

@@ -12,6 +12,7 @@ import { client } from './protocol/client/index.ts'
 import { server } from './protocol/server/index.ts'
 import { accessControl, posixAcl } from './features/access-control/index.ts'
 import { arbiter } from './features/arbiter/index.ts'
+import { changelog } from './storage/journal/changelog.ts'
 import { index } from './features/index/index.ts'
 import { locks } from './features/locks/index.ts'
 import { readOnly } from './features/read-only/index.ts'
@@ -47,6 +48,9 @@ export {
   type MoveRequest,
 } from './storage/brick-move/protocol.ts'
 export type * from './storage/bitrot/protocol.ts'
+export type { JournalCursor } from './journal-protocol.ts'
+export type { JournalRecord } from './storage/journal/records.ts'
+export { RemoteJournal, remoteJournals } from './storage/journal/remote.ts'
 export { BrickError } from './storage/posix/index.ts'
 export { quotaOptions } from './storage/quota/options.ts'
 export * from './storage/quota/protocol.ts'
@@ -71,6 +75,7 @@ export const xlators: ReadonlyMap<string, AnyXlatorDefinition> = new Map(
     accessControl,
     arbiter,
     bitrotStub,
+    changelog,
     client,
     disperse,
     distribute,
@@ -102,6 +107,11 @@ export { CHANGED_KEPT_MS, RecentChanges, type GfidList } from './features/index/
 export { ChangingFiles } from './features/index/changing-files.ts'
 export { changesAttributes, ChangingNames } from './features/index/changing-names.ts'
 export { TornFiles } from './features/index/torn-files.ts'
+export { serveJournal } from './storage/journal/changelog.ts'
+export { IPC_JOURNAL } from './journal-protocol.ts'
+export { type BrickView, itemsIn } from './storage/journal/items.ts'
+export { Journal } from './storage/journal/journal.ts'
+export type { JournalStore } from './storage/journal/store.ts'
 export { withUndoLog } from './storage/undo-log/index.ts'
 export type { Medium as UndoMedium } from './storage/undo-log/medium.ts'
 export type { DirtyList } from './features/index/dirty-list.ts'

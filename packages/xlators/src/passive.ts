@@ -29,10 +29,9 @@ const PASSIVE: ReadonlyMap<string, (options: Options) => boolean> = new Map<
   ['debug/error-gen', always],
   ['debug/delay-gen', always],
   ['features/barrier', always],
-  ['features/changelog', options => !isOn(options, 'changelog')],
   ['features/leases', options => !isOn(options, 'leases')],
-  // features/quota does marker's counting.
-  ['features/marker', options => !isOn(options, 'xtime')],
+  // features/quota does marker's counting, and geo-replication follows the journal instead of xtime.
+  ['features/marker', always],
   ['features/namespace', always],
   ['features/quiesce', always],
   ['features/sdfs', always],

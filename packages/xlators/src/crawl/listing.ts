@@ -18,6 +18,12 @@ const PAGE_BYTES = 128 * 1024
 /** A listing with more pages than this is taken to be looping. */
 const PAGES_MAX = 1_000_000
 
+/**
+ * In readdirp xdata: distribute fails the listing instead of skipping a subvolume that is down, and
+ * lists a subdirectory once for each subvolume that has it.
+ */
+export const WHOLE_LISTING = 'ashlar.whole-listing'
+
 export interface Listing {
   readonly self: Pick<XlatorSelf, 'openFd'>
   readonly child: Subvolume

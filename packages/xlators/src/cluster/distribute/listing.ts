@@ -23,6 +23,7 @@ import {
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
+import { WHOLE_LISTING } from '../../crawl/listing.ts'
 import { asDirectory } from './directory-stats.ts'
 import { MDS_BYTES } from './directory-view.ts'
 import { isLinktoEntry, LINKTO_BYTES_MAX } from './linkto.ts'
@@ -54,6 +55,7 @@ export async function readdirp(
 ): Promise<Reply<'readdirp'>> {
   const xdata = (args.xdata?.clone() ?? new Dict()).setUint(volume.linktoKey, LINKTO_BYTES_MAX)
   const leased = xdata.delete(NAMES_LEASE)
+  const complete = xdata.delete(WHOLE_LISTING)
   if (leased && !volume.single) xdata.setUint(volume.mdsKey, MDS_BYTES)
   if (args.offset === 0n) volume.beginListing(args.fd)
   const first = childOf(volume, args.offset)
@@ -65,6 +67,7 @@ export async function readdirp(
   let answered = false
   for (;;) {
     if (!volume.single && volume.childUp[child.index] !== true) {
+      if (complete) return failure(Errno.ENOTCONN)
       const next: Subvolume | undefined = volume.children[child.index + 1]
       if (next === undefined) return { ok: true, entries: [], eof: true }
       child = next
@@ -77,6 +80,7 @@ export async function readdirp(
       size: args.size,
     }) ?? ask(child, offset))
     if (!reply.ok) {
+      if (complete && reply.errno === Errno.ENOTCONN) return reply
       const skipped: Subvolume | undefined = skipAfter(volume, child, reply)
       if (skipped === undefined) {
         const lacksIt = reply.errno === Errno.ENOTDIR || (answered && isGone(reply))
@@ -94,7 +98,8 @@ export async function readdirp(
         const whole = volume.directories.add(args.fd, { index: child.index, entry, askedAt })
         const { stat, dict } = whole ?? NAME_ONLY
         entries.push({ ...entry, stat, dict })
-      } else if (isShown(volume, args, child, entry)) entries.push(shown(volume, child, entry))
+      } else if ((complete && entry.type === DT_DIR) || isShown(volume, args, child, entry))
+        entries.push(shown(volume, child, entry))
       else if (leased) entries.push({ ...entry, stat: EMPTY_IATT, dict: undefined })
     }
     const next: Subvolume | undefined = volume.children[child.index + 1]

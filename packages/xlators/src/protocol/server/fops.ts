@@ -20,6 +20,7 @@ import {
 } from '@ashlar/core'
 import { type AnyProcedure, fopProgram, type Procedure } from '@ashlar/wire'
 import { IPC_INSPECTION } from '../../inspection.ts'
+import { IPC_JOURNAL } from '../../journal-protocol.ts'
 import { type Brick, openFlagsFromWire } from './brick.ts'
 import { contentLeft, withContentUpTo } from './contents.ts'
 import { onlyReads } from './read-only-client.ts'
@@ -544,7 +545,7 @@ on(P.COPY_FILE_RANGE, ({ brick, session, ctx, args }) =>
   ),
 )
 on(P.IPC, async ({ brick, session, ctx, args: { op, xdata } }) =>
-  op === IPC_INSPECTION && session.outsider
+  (op === IPC_INSPECTION || op === IPC_JOURNAL) && session.outsider
     ? failure(Errno.EPERM)
     : replies.common(await brick.child.ipc(ctx, { op, xdata })),
 )

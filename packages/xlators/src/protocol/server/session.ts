@@ -179,7 +179,7 @@ export class Session {
 }
 
 function priorityOf(pid: number): Priority {
-  if (pid >= 0) return 'client'
+  if (pid >= 0 || pid === SpecialPid.GSYNCD) return 'client'
   if (pid === SpecialPid.DEFRAG) return 'rebalance'
   return pid === SpecialPid.NO_ROOT_SQUASH || pid === SpecialPid.SET_UTIME ? 'client' : 'heal'
 }

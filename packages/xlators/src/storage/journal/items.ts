@@ -4,7 +4,9 @@ import {
   changesOf,
   type FopArgs,
   type Gfid,
+  type Inode,
   isAppend,
+  LINKTO_KEY,
   type Loc,
   nameByteLength,
   NULL_GFID,
@@ -19,7 +21,22 @@ const PAGE_BYTES = 4096
 
 type EntryItem = Extract<Item, { kind: 'entry' }>
 
+/** The state of a brick before a fop. */
+export interface BrickView {
+  sizeOf(inode: Inode): number
+  /** None if the fop cannot reach the entry either. */
+  entryOf(loc: Loc): EntryItem[]
+}
+
 export function itemsOf(brick: Brick, fop: PlainFop, args: FopArgs[PlainFop]): readonly Item[] {
+  const view: BrickView = {
+    sizeOf: inode => (typeof brick.object(inode) === 'number' ? 0 : brick.stat.size),
+    entryOf: loc => entryOf(brick, loc),
+  }
+  return itemsIn(view, fop, args)
+}
+
+export function itemsIn(view: BrickView, fop: PlainFop, args: FopArgs[PlainFop]): readonly Item[] {
   const change = changesOf(fop, args)
   if (change === undefined) return []
   if (!('loc' in change)) {
@@ -27,10 +44,10 @@ export function itemsOf(brick: Brick, fop: PlainFop, args: FopArgs[PlainFop]): r
     if (change.kind !== 'data') return [{ kind: 'object', gfid }]
     if (fop !== 'writev' || !isAppend(args as FopArgs['writev']))
       return [range(gfid, change.offset, change.length)]
-    return [tail(gfid, typeof brick.object(change.inode) === 'number' ? 0 : brick.stat.size)]
+    return [tail(gfid, view.sizeOf(change.inode))]
   }
-  const entries = entryOf(brick, change.loc)
-  if (change.kind === 'rename') return [...entryOf(brick, change.oldloc), ...entries]
+  const entries = view.entryOf(change.loc)
+  if (change.kind === 'rename') return [...view.entryOf(change.oldloc), ...entries]
   if (change.kind === 'link') return [...entries, { kind: 'object', gfid: change.inode.gfid }]
   const previous = entries[0]?.previous
   if (change.kind === 'remove' || previous === undefined) return entries
@@ -38,7 +55,10 @@ export function itemsOf(brick: Brick, fop: PlainFop, args: FopArgs[PlainFop]): r
   // Heal and rebalance delete a file or a whole tree, and create it again with the same gfid.
   const emptied =
     previous === NULL_GFID ? args.xdata?.getGfid('gfid-req') : truncates ? previous : undefined
-  return emptied === undefined ? entries : [...entries, tail(emptied, 0)]
+  if (emptied === undefined) return entries
+  // A linkto file has the gfid of a file whose data has not changed.
+  const linkto = args.xdata?.has(LINKTO_KEY) === true
+  return [...entries, { ...tail(emptied, 0), ...(linkto && { origin: 'rebalance' }) }]
 }
 
 /** For a fop that was running when the first consumer subscribed. An append's offset is unknown by now. */
@@ -59,7 +79,6 @@ function range(gfid: Gfid, offset: number, length: number): Item {
   return { kind: 'range', gfid, offset: start, length: end - start }
 }
 
-/** None if the fop cannot reach the entry either. */
 function entryOf(brick: Brick, loc: Loc): EntryItem[] {
   const entry = brick.entry(loc)
   if (typeof entry === 'number' || nameByteLength(entry.name) > NAME_BYTES_MAX) return []

@@ -3,9 +3,8 @@
  * (README.md beside this file).
  */
 
-import { mkdirSync, rmSync } from 'node:fs'
 import { type Env, gfidText, type Priority } from '@ashlar/core'
-import { attempt, type Custody, readText, writeAtomically } from '../posix/custody.ts'
+import { attempt, type Custody } from '../posix/custody.ts'
 import {
   decodeRecords,
   encodeRecord,
@@ -13,7 +12,7 @@ import {
   type JournalRecord,
   RECORD_BYTES_MAX,
 } from './records.ts'
-import { Segments } from './segments.ts'
+import { diskStore, type JournalStore } from './store.ts'
 
 export interface JournalLimits {
   /** A consumer that is further behind loses its cursor. */
@@ -39,15 +38,19 @@ interface State {
   readonly custody: string | undefined
   readonly end: number
   readonly cursors: Readonly<Record<string, number>>
+  readonly notes?: Readonly<Record<string, string>>
 }
+
+type JournalCustody = Pick<Custody, 'id' | 'lastStop' | 'claim'>
 
 export class Journal {
   readonly #env: Env
-  readonly #custody: Custody
+  readonly #custody: JournalCustody
   readonly #limits: JournalLimits
-  readonly #directory: string
-  readonly #segments: Segments
+  readonly #store: JournalStore
+  readonly #segments: JournalStore['segments']
   readonly #cursors = new Map<string, number>()
+  readonly #notes = new Map<string, string>()
   #id = ''
   #batch: Batch = { start: 0, running: 0 }
   /** Earlier batches with running fops, oldest first. */
@@ -57,13 +60,14 @@ export class Journal {
   #oldest = 0
   #saved = false
 
-  constructor(env: Env, root: string, custody: Custody, limits = LIMITS) {
+  /** `place` is the brick's root, or another store. */
+  constructor(env: Env, place: string | JournalStore, custody: JournalCustody, limits = LIMITS) {
     this.#env = env
     this.#custody = custody
     this.#limits = limits
-    this.#directory = `${root}/.glusterfs/journal`
-    this.#segments = new Segments(this.#directory, limits.segmentBytes)
-    const text = readText(this.#stateFile)
+    this.#store = typeof place === 'string' ? diskStore(place, limits.segmentBytes) : place
+    this.#segments = this.#store.segments
+    const text = this.#store.readState()
     const obstacle = text === undefined ? undefined : this.#load(text)
     if (obstacle !== undefined) env.log.warning('the journal starts again', { reason: obstacle })
     this.#batch = { start: this.#segments.end, running: 0 }
@@ -94,14 +98,31 @@ export class Journal {
     return this.#cursors.get(consumer)
   }
 
+  get consumers(): string[] {
+    return [...this.#cursors.keys()]
+  }
+
+  /** The text that the consumer has stored with its cursor. */
+  note(consumer: string): string | undefined {
+    return this.#notes.get(consumer)
+  }
+
+  /** The time of the record at `position`, unless that is the end. */
+  timeAt(position: number): number | undefined {
+    const length = Math.min(this.end - position, RECORD_BYTES_MAX)
+    if (length <= 0) return undefined
+    return decodeRecords(this.#segments.read(position, length)).records[0]?.time
+  }
+
   /** Sets the consumer's cursor to the present. It must then read the whole brick once. */
   subscribe(consumer: string): number {
     if (!this.active) {
       this.#id = gfidText(this.#env.random.uuid())
-      attempt(() => mkdirSync(this.#directory, { mode: 0o700, recursive: true }))
+      this.#store.create()
       attempt(() => this.#custody.claim())
     }
     const position = this.closed()
+    this.#notes.delete(consumer)
     this.#cursors.set(consumer, position)
     this.#cursorsChanged()
     return position
@@ -112,9 +133,11 @@ export class Journal {
   }
 
   /** The consumer will not read before `position` again, not even after a restart. */
-  advance(consumer: string, position: number): void {
-    if (position <= (this.#cursors.get(consumer) ?? position)) return
-    this.#cursors.set(consumer, position)
+  advance(consumer: string, position: number, note?: string): void {
+    const cursor = this.#cursors.get(consumer)
+    if (cursor === undefined || (position <= cursor && note === this.#notes.get(consumer))) return
+    this.#cursors.set(consumer, Math.max(cursor, position))
+    if (note !== undefined) this.#notes.set(consumer, note)
     this.#cursorsChanged()
   }
 
@@ -123,7 +146,7 @@ export class Journal {
     if (this.#seen.size >= BATCH_ITEMS_MAX) this.closed()
     const batch = this.#batch
     batch.running += 1
-    for (const item of items) if (this.active) this.#append(item, origin)
+    for (const item of items) if (this.active) this.#append(item, item.origin ?? origin)
     return batch
   }
 
@@ -170,10 +193,6 @@ export class Journal {
     this.#cursors.clear()
   }
 
-  get #stateFile(): string {
-    return `${this.#directory}/state.json`
-  }
-
   /** Returns why the cursors are lost, if they are. */
   #load(text: string): string | undefined {
     if (this.#custody.lastStop === 'power-failure') return 'the server went down'
@@ -190,6 +209,8 @@ export class Journal {
       this.#custody.claim()
       this.#id = state.id
       for (const [consumer, position] of cursors) this.#cursors.set(consumer, position)
+      for (const [consumer, note] of Object.entries(state.notes ?? {}))
+        this.#notes.set(consumer, note)
       return undefined
     } catch (error) {
       return (error as Error).message
@@ -220,10 +241,12 @@ export class Journal {
   #cursorsChanged(): void {
     const segments = this.#segments
     this.#oldest = Math.min(segments.end, ...this.#cursors.values())
+    for (const consumer of this.#notes.keys())
+      if (!this.#cursors.has(consumer)) this.#notes.delete(consumer)
     if (!this.active) {
       this.#forgetState()
       segments.clear()
-      attempt(() => rmSync(this.#directory, { recursive: true, force: true }))
+      this.#store.destroy()
       return
     }
     if (segments.unwritten > 0) segments.dropBefore(this.#oldest)
@@ -234,16 +257,16 @@ export class Journal {
   #save(flush: boolean): boolean {
     const { end, unwritten } = this.#segments
     const cursors = Object.fromEntries(this.#cursors)
-    const state: State = { id: this.#id, custody: this.#custody.id, end, cursors }
-    const write = (): true => (writeAtomically(this.#stateFile, JSON.stringify(state), flush), true)
-    this.#saved = unwritten === 0 && attempt(write) === true
+    const notes = Object.fromEntries(this.#notes)
+    const state: State = { id: this.#id, custody: this.#custody.id, end, cursors, notes }
+    this.#saved = unwritten === 0 && this.#store.writeState(JSON.stringify(state), flush)
     return this.#saved
   }
 
   /** The next process must not trust the cursors, because records are not on the disk. */
   #forgetState(): void {
     this.#saved = false
-    attempt(() => rmSync(this.#stateFile))
+    this.#store.forgetState()
   }
 }
 

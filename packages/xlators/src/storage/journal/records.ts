@@ -23,7 +23,10 @@ export type Item = Readonly<
   | { kind: 'range'; gfid: Gfid; offset: number; length: number }
   /** `gfid` is the directory's. `previous` is the object that had the entry, or NULL_GFID. */
   | { kind: 'entry'; gfid: Gfid; name: string; previous: Gfid }
->
+> & {
+  /** Replaces the origin of the fop. */
+  readonly origin?: Priority
+}
 
 /** `time` is in milliseconds since 1970. */
 export type JournalRecord = Item & { readonly origin: Priority; readonly time: number }
