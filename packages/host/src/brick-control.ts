@@ -3,7 +3,7 @@
  * brick's control socket. A request's `kind` is the handler's name, and selects the translator.
  */
 
-import type { SnapshotHandler, XlatorControls } from '@ashlar/xlators'
+import type { XlatorControls } from '@ashlar/xlators'
 import type { ProcessControl } from './brick-diagnostics.ts'
 
 type Handlers = ProcessControl &
@@ -11,8 +11,7 @@ type Handlers = ProcessControl &
   XlatorControls['features/changelog'] &
   Pick<XlatorControls['features/bitrot-stub'], 'bitrot'> &
   Pick<XlatorControls['features/quota'], 'quota-report' | 'quota-totals' | 'quota-locate'> &
-  Pick<XlatorControls['storage/posix'], 'move'> &
-  SnapshotHandler
+  Pick<XlatorControls['storage/posix'], 'move' | 'snapshot'>
 type ArgumentsOf<H> = H extends (request: infer A) => unknown ? A : never
 
 export type ControlKind = keyof Handlers

@@ -8,9 +8,8 @@ import { rmSync } from 'node:fs'
 import { Dict, type Env, Errno, haltOnAssertion, type TcpAddress, type Timer } from '@ashlar/core'
 import { RpcServer } from '@ashlar/transport'
 import { brickProgram } from '@ashlar/wire'
-import { controlOf } from '@ashlar/xlators'
+import { claimBrickDirectory, controlOf } from '@ashlar/xlators'
 import { listenForControl } from './control-socket.ts'
-import { claimBrickDirectory } from './brick-claim.ts'
 import {
   CONTROL_ENVELOPE,
   CONTROL_TARGETS,

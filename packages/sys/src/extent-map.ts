@@ -1,4 +1,4 @@
-/** The preallocated ranges of a file. Facts: linux/fiemap.h, linux/fs.h, linux/magic.h. */
+/** The preallocated and the shared ranges of a file. Facts: linux/fiemap.h, linux/fs.h, linux/magic.h. */
 
 import type { ByteRange } from '@ashlar/core'
 import { native } from './ffi.ts'
@@ -13,6 +13,7 @@ const XFS_SUPER_MAGIC = 0x58465342
 const HEADER_BYTES = 32
 const EXTENT_BYTES = 56
 const EXTENT_UNWRITTEN = 0x800
+const EXTENT_SHARED = 0x2000
 /** Extents of any kind that one call inspects. */
 const EXTENTS_MAX = 1024
 
@@ -25,12 +26,8 @@ export interface UnwrittenRanges {
 /** Ranges from `offset` on that are allocated but not written, or −errno: tmpfs has no such map. */
 export function unwrittenRanges(fd: number, offset: number): UnwrittenRanges | number {
   if (isOnlySpeculative(fd)) return { ranges: [], next: 0 }
-  const map = Buffer.alloc(HEADER_BYTES + EXTENTS_MAX * EXTENT_BYTES)
-  map.writeBigUInt64LE(BigInt(offset), 0)
-  map.writeBigUInt64LE(BigInt(Number.MAX_SAFE_INTEGER - offset), 8)
-  map.writeUInt32LE(EXTENTS_MAX, 24)
-  const result = ioctl(fd, FS_IOC_FIEMAP, map)
-  if (result < 0) return result
+  const map = extentMap(fd, offset)
+  if (typeof map === 'number') return map
   const count = map.readUInt32LE(20)
   const ranges: ByteRange[] = []
   let end = 0
@@ -41,6 +38,29 @@ export function unwrittenRanges(fd: number, offset: number): UnwrittenRanges | n
     if ((map.readUInt32LE(at + 40) & EXTENT_UNWRITTEN) !== 0) ranges.push([start, end - start])
   }
   return { ranges, next: count === EXTENTS_MAX ? end : 0 }
+}
+
+/** The part of a file's first extents that no other file shares, from 0 to 1, or −errno. */
+export function unsharedShare(fd: number): number {
+  const map = extentMap(fd, 0)
+  if (typeof map === 'number') return map
+  let [all, unshared] = [0, 0]
+  for (let n = 0; n < map.readUInt32LE(20); n++) {
+    const at = HEADER_BYTES + n * EXTENT_BYTES
+    const length = Number(map.readBigUInt64LE(at + 16))
+    all += length
+    if ((map.readUInt32LE(at + 40) & EXTENT_SHARED) === 0) unshared += length
+  }
+  return all === 0 ? 0 : unshared / all
+}
+
+function extentMap(fd: number, offset: number): Buffer | number {
+  const map = Buffer.alloc(HEADER_BYTES + EXTENTS_MAX * EXTENT_BYTES)
+  map.writeBigUInt64LE(BigInt(offset), 0)
+  map.writeBigUInt64LE(BigInt(Number.MAX_SAFE_INTEGER - offset), 8)
+  map.writeUInt32LE(EXTENTS_MAX, 24)
+  const result = ioctl(fd, FS_IOC_FIEMAP, map)
+  return result < 0 ? result : map
 }
 
 /**

@@ -5,7 +5,7 @@ import type { IoStatsControl } from './debug/io-stats/index.ts'
 import type { ChangelogControl } from './storage/journal/changelog.ts'
 import type { ServerControl } from './protocol/server/serving.ts'
 import type { BitrotControl } from './storage/bitrot/control.ts'
-import type { MoveControl } from './storage/brick-move/index.ts'
+import type { PosixControl } from './storage/brick-move/index.ts'
 import type { QuotaControl } from './storage/quota/control.ts'
 
 export interface XlatorControls {
@@ -14,7 +14,7 @@ export interface XlatorControls {
   'features/changelog': ChangelogControl
   'features/quota': QuotaControl
   'protocol/server': ServerControl
-  'storage/posix': MoveControl
+  'storage/posix': PosixControl
 }
 
 /** The handlers of the topmost translator of this type; undefined if the graph has none. */

@@ -13,6 +13,7 @@ import { server } from './protocol/server/index.ts'
 import { accessControl, posixAcl } from './features/access-control/index.ts'
 import { arbiter } from './features/arbiter/index.ts'
 import { changelog } from './storage/journal/changelog.ts'
+import { barrier } from './features/barrier/index.ts'
 import { index } from './features/index/index.ts'
 import { locks } from './features/locks/index.ts'
 import { readOnly } from './features/read-only/index.ts'
@@ -54,8 +55,8 @@ export { RemoteJournal, remoteJournals } from './storage/journal/remote.ts'
 export { BrickError } from './storage/posix/index.ts'
 export { quotaOptions } from './storage/quota/options.ts'
 export * from './storage/quota/protocol.ts'
-export * from './storage/snapshot/protocol.ts'
-export type * from './storage/snapshot/signatures.ts'
+export * from './storage/snapshot/index.ts'
+export { claimBrickDirectory } from './storage/brick-claim.ts'
 export * from './passive.ts'
 export {
   blockCount,
@@ -74,6 +75,7 @@ export const xlators: ReadonlyMap<string, AnyXlatorDefinition> = new Map(
   [
     accessControl,
     arbiter,
+    barrier,
     bitrotStub,
     changelog,
     client,

@@ -28,7 +28,6 @@ const PASSIVE: ReadonlyMap<string, (options: Options) => boolean> = new Map<
   ['debug/trace', always],
   ['debug/error-gen', always],
   ['debug/delay-gen', always],
-  ['features/barrier', always],
   ['features/leases', options => !isOn(options, 'leases')],
   // features/quota does marker's counting, and geo-replication follows the journal instead of xtime.
   ['features/marker', always],

@@ -6,7 +6,6 @@ import { createHash } from 'node:crypto'
 import { Errno, errnoText, type Gfid, parseGfid, ROOT_GFID, S_IFDIR, S_IFMT } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Place } from '../inspection.ts'
-import type { Brick } from './posix/brick.ts'
 import { recordedNames } from './posix/names-record.ts'
 import type { Tree } from './posix/tree.ts'
 
@@ -137,10 +136,10 @@ export function checkName(name: string): string {
 }
 
 /** A path of the object from the brick's root, for display. */
-export function pathOf(brick: Brick, gfid: Gfid): string | undefined {
-  const { handles } = brick
-  if (isDirectoryGfid(brick, gfid)) return handles.pathOf(gfid)
-  for (const { directory, name } of placesOf(brick, handles.path(gfid))) {
+export function pathOf(tree: Tree, gfid: Gfid): string | undefined {
+  const { handles } = tree
+  if (isDirectoryGfid(tree, gfid)) return handles.pathOf(gfid)
+  for (const { directory, name } of placesOf(tree, handles.path(gfid))) {
     const parent = handles.pathOf(gfidFrom(directory))
     if (parent !== undefined) return `${parent === '/' ? '' : parent}/${name}`
   }
@@ -148,8 +147,8 @@ export function pathOf(brick: Brick, gfid: Gfid): string | undefined {
 }
 
 /** The entries that a file's gfid2path xattrs record. They are hints, and can be missing. */
-export function placesOf(brick: Brick, path: string): Place[] {
-  return recordedNames(brick, path)
+export function placesOf(tree: Tree, path: string): Place[] {
+  return recordedNames(tree, path)
     .map(record => ({ directory: record.slice(0, 36), name: record.slice(37) }))
     .filter(({ directory, name }) => parseGfid(directory) !== undefined && name !== '')
 }

@@ -1,6 +1,6 @@
 /**
  * Gate: stands before the fops of storage/posix. It records changes in the journal, holds fops for the
- * commit of a move, and forwards them to the destination afterwards.
+ * commit of a move, and forwards them to the destination afterwards. A snapshot adds its guard.
  */
 
 import {
@@ -8,6 +8,7 @@ import {
   delay,
   type Fd,
   FOP_NAMES,
+  type FopArgs,
   type FopName,
   MODIFYING_FOPS,
   type PlainFop,
@@ -21,7 +22,14 @@ import type { Brick } from './posix/brick.ts'
 
 type AnyFop = (ctx: Ctx, args: never) => Promise<Reply<FopName>>
 
+export interface ChangeGuard {
+  /** Calls `run` now or later. */
+  around<R>(fop: PlainFop, args: FopArgs[PlainFop], run: () => Promise<R>): Promise<R>
+}
+
 export class Gate {
+  /** Set while a snapshot is taken. */
+  guard: ChangeGuard | undefined
   /** Added to each change while the copy has to catch up with the writers. */
   throttleMs = 0
   /** Changes that storage/posix has begun and not finished. */
@@ -37,6 +45,11 @@ export class Gate {
   constructor({ brick, journal }: LocalStorage) {
     this.#brick = brick
     this.#journal = journal
+  }
+
+  /** True from the start of a move's seal on. */
+  get isCommitting(): boolean {
+    return this.throttleMs > 0 || this.#held !== undefined || this.#destination !== undefined
   }
 
   /** Returns the fops of `posix` behind this gate. */
@@ -77,7 +90,9 @@ export class Gate {
       if (this.#destination !== undefined && !this.#continuesListing(fop, args)) {
         return this.#forward(fop, ctx, args)
       }
-      return modifies ? this.#change(fop, inner, ctx, args) : inner(ctx, args)
+      if (!modifies) return inner(ctx, args)
+      if (this.guard === undefined) return this.#change(fop, inner, ctx, args)
+      return this.guard.around(fop, args, () => this.#change(fop, inner, ctx, args))
     }
     if (!modifies) return run
     const { clock } = this.#brick.self.env

@@ -15,6 +15,7 @@ import {
   type Random,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import type { SnapshotHooks } from '../../snapshot-hooks.ts'
 import type { GfidList } from './recent-changes.ts'
 import type { Listed } from './dirty-list.ts'
 import { LinkDirectory } from './link-directory.ts'
@@ -46,15 +47,23 @@ export class IndexStore {
     random: Random
     log: Log
     indexed: ContextKey<Indexed>
+    hooks: SnapshotHooks
   }) {
-    const { base, random } = options
+    const { base, random, hooks } = options
     // Only root can use a directory without search permission.
     const mode = sys.geteuid() === 0 ? 0o600 : 0o700
     sys.mkdirat(sys.AT_FDCWD, base, mode)
     // One uuid for this start of the brick names the base files of all indices.
     const start = random.uuid()
     const directory = (kind: string): LinkDirectory =>
-      new LinkDirectory({ path: `${base}/${kind}`, kind, start, random, mode })
+      new LinkDirectory({
+        path: `${base}/${kind}`,
+        kind,
+        start,
+        random,
+        mode,
+        changed: (folder, name) => hooks.indexChanged?.(kind, folder, name),
+      })
     this.pending = directory('xattrop')
     this.dirty = directory('dirty')
     this.entryChanges = directory('entry-changes')

@@ -37,6 +37,7 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { snapshotHooksOf } from '../../snapshot-hooks.ts'
 import { ChangeKind, countersOf, decodeCounters, encodeCounters } from '../../afr-changelog.ts'
 import { CHANGED_KEPT_MS, RecentChanges } from './recent-changes.ts'
 import { ChangingFiles } from './changing-files.ts'
@@ -115,7 +116,13 @@ class Index implements Xlator {
     this.#self = self
     this.#child = self.child
     const { random, log } = self.env
-    this.#store = new IndexStore({ base, random, log, indexed: self.contextKey<Indexed>() })
+    this.#store = new IndexStore({
+      base,
+      random,
+      log,
+      indexed: self.contextKey<Indexed>(),
+      hooks: snapshotHooksOf(self),
+    })
     this.#queues = self.contextKey<InodeQueue>()
     this.#views = new Views({
       store: this.#store,

@@ -17,6 +17,7 @@ export class LinkDirectory {
   readonly #prefix: string
   readonly #random: Random
   readonly #mode: number
+  readonly #changed: ((folder: string, name: string) => void) | undefined
   /** Base file in use: a new one each time the brick starts. */
   #base: string
 
@@ -30,7 +31,10 @@ export class LinkDirectory {
     start: Gfid
     random: Random
     mode: number
+    /** Called before an entry is added or removed. */
+    changed?: (folder: string, name: string) => void
   }) {
+    this.#changed = options.changed
     this.path = options.path
     this.#prefix = `${options.kind}-`
     this.#random = options.random
@@ -45,6 +49,7 @@ export class LinkDirectory {
 
   /** Creates the entry `name`, below `folder` if one is given. 0, 1 if it exists, or −errno. */
   add(name: string, folder = ''): number {
+    this.#changed?.(folder, name)
     const target = this.#entry(name, folder)
     let result = this.#link(target)
     if (result === -Errno.EMLINK) {
@@ -65,6 +70,7 @@ export class LinkDirectory {
 
   /** 0, or −errno: −ENOENT when there is no such entry. */
   remove(name: string, folder = ''): number {
+    this.#changed?.(folder, name)
     return sys.unlinkat(sys.AT_FDCWD, this.#entry(name, folder))
   }
 

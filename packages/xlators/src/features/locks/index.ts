@@ -35,9 +35,11 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import { METADATA_START } from '../../afr-changelog.ts'
+import { snapshotHooksOf } from '../../snapshot-hooks.ts'
 import { clearLocks, parseClearLocks } from './clear-locks.ts'
 import { ClientLocks } from './client-locks.ts'
 import { addCounts, requestsCounts, withoutCounts } from './counts.ts'
+import { Drain } from './drain.ts'
 import { dumpLocks } from './dump.ts'
 import { InodeLocks } from './inode-locks.ts'
 import { parseLockInfo, printLockInfo } from './lock-info.ts'
@@ -118,6 +120,7 @@ class Locks implements Xlator {
   #onlyClient: string | undefined
   /** When each lock's holder was last notified of contention. A reacquired lock starts afresh. */
   readonly #notified = new WeakMap<Holder, number>()
+  readonly #drain: Drain
 
   constructor(self: Self) {
     this.#self = self
@@ -126,6 +129,16 @@ class Locks implements Xlator {
     const run = gfidText(self.env.random.uuid())
     this.#brick = `${self.graph.process.volfileId}:${self.name}:${run}`
     for (const fop of COUNTING) this.#count(fop)
+    this.#drain = new Drain({
+      clock: self.env.clock,
+      locked: this.#rangeLocked,
+      locksOf: gfid => {
+        const inode = self.inodes.find(gfid)
+        return inode && this.#key.get(inode)
+      },
+      recall: (inode, domain, lock) => self.notify(contentionEvent(inode, domain, lock, undefined)),
+    })
+    snapshotHooksOf(self).locks = this.#drain
   }
 
   inodelk(ctx: Ctx, args: FopArgs['inodelk']): Promise<Reply<'inodelk'>> {
@@ -147,12 +160,6 @@ class Locks implements Xlator {
       return failure(Errno.EOPNOTSUPP)
     const metadata = flock.start === METADATA_START && flock.len === 0n
     const domain = metadata ? `${args.domain}${METADATA_SUFFIX}` : args.domain
-    const locks = this.#obtain(inode)
-    const unlocks = flock.type === LockType.UNLCK
-    const refusal = this.#refusal(ctx, unlocks, locks.ranges, domain)
-    if (refusal !== undefined) return refusal
-    if (this.#rangeLocked.size === 0) this.#onlyClient = ctx.client
-    else if (this.#onlyClient !== ctx.client) this.#onlyClient = undefined
     const { owner, client, lkOwner, pid } = holderOf(ctx)
     const lock: RangeLock = {
       start: flock.start,
@@ -163,6 +170,14 @@ class Locks implements Xlator {
       lkOwner,
       pid,
     }
+    const unlocks = flock.type === LockType.UNLCK
+    const parked = this.#drain.watching && !unlocks ? this.#drain.admit(domain, lock) : undefined
+    if (parked !== undefined && !(await parked)) return failure(Errno.EAGAIN)
+    const locks = this.#obtain(inode)
+    const refusal = this.#refusal(ctx, unlocks, locks.ranges, domain)
+    if (refusal !== undefined) return refusal
+    if (this.#rangeLocked.size === 0) this.#onlyClient = ctx.client
+    else if (this.#onlyClient !== ctx.client) this.#onlyClient = undefined
     const outcome = unlocks
       ? locks.range(domain).release(lock)
       : locks
@@ -369,6 +384,7 @@ class Locks implements Xlator {
   }
 
   clientGone(client: string): void {
+    this.#drain.clientGone(client)
     for (const locks of this.#locked) {
       locks.dropClient(client)
       this.#settle(locks)

@@ -1,10 +1,10 @@
 // Two bricks on real directories and sockets. After a seal their trees must be identical.
-import { createHash } from 'node:crypto'
 import * as fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { Dict, Errno, KEEP_SIZE, ROOT_CTX, Xattrop } from '@ashlar/core'
-import * as sys from '@ashlar/sys'
 import {
+  brickContents,
+  randomChange,
   SeededRandom,
   errnoOf,
   good,
@@ -21,32 +21,6 @@ import { movablePosix } from './index.ts'
 import { COMMAND_KEY, INCOMING_MARKER, IPC_BRICK_MOVE } from './protocol.ts'
 
 const WAIT_MS = 20_000
-
-/** Entries, handles, attributes and data. Directory times change with the order of renames. */
-function snapshot(root: string) {
-  const tree: Record<string, unknown> = {}
-  const visit = (path: string) => {
-    const stat = fs.lstatSync(root + path)
-    const names = (sys.llistxattr(root + path) as string[]).sort()
-    const xattrs = names.map(name => [name, sys.lgetxattr(root + path, name).toString('hex')])
-    const common = { mode: stat.mode, uid: stat.uid, gid: stat.gid, xattrs }
-    if (stat.isDirectory()) {
-      if (!path.startsWith('/.glusterfs')) tree[path] = common
-      const all = fs.readdirSync(root + path)
-      for (const name of all) {
-        if (path !== '/.glusterfs' || name.length === 2) visit(`${path}/${name}`)
-      }
-    } else if (stat.isSymbolicLink()) {
-      tree[path] = { xattrs, target: fs.readlinkSync(root + path) }
-    } else {
-      const data = stat.isFile() ? fs.readFileSync(root + path) : ''
-      const sum = createHash('md5').update(data).digest('hex')
-      tree[path] = { ...common, sum, links: stat.nlink, mtime: stat.mtimeMs }
-    }
-  }
-  visit('')
-  return tree
-}
 
 describe('a brick move', () => {
   let home: string
@@ -82,7 +56,7 @@ describe('a brick move', () => {
   const sealAndCompare = async () => {
     await reaches('complete')
     await request(source, 'seal')
-    expect(snapshot(`${home}/target`)).toEqual(snapshot(`${home}/source`))
+    expect(brickContents(`${home}/target`)).toEqual(brickContents(`${home}/source`))
     expect(fs.readdirSync(`${home}/target/.glusterfs`).join()).not.toContain('incoming')
   }
 
@@ -121,45 +95,13 @@ describe('a brick move', () => {
     ])
   })
 
-  /** One random fop on a small set of paths. Most of them fail, which must do no harm either. */
-  async function change(rng: SeededRandom) {
-    const { volume } = source
-    const path = () =>
-      Array.from({ length: rng.between(1, 3) }, () => `/${rng.pick(['a', 'b', 'c', 'd'])}`).join('')
-    const onFile = async action => {
-      if (((await volume.stat(at)).mode & 0o170000) !== 0o100000) return
-      const fd = await volume.open(at)
-      await action(fd, rng.integer(1_500_000))
-      fd.unref()
-    }
-    const at = path()
-    const { top } = volume
-    const actions = [
-      () => volume.mkdir(at),
-      () => volume.mkdir(at),
-      () => volume.write(at, 'x'.repeat(rng.integer(5000))),
-      () => volume.symlink(at, path()),
-      () => volume.mknod(at, 0o010644),
-      () => volume.link(at, path()),
-      () => volume.rename(at, path()),
-      () => volume.rename(at, path()),
-      () => volume.unlink(at),
-      () => volume.rmdir(at),
-      () => volume.setxattr(at, { [`user.${rng.integer(3)}`]: rng.bytes(9) }),
-      () => onFile((fd, offset) => volume.writeFd(fd, rng.bytes(40_000).toString('hex'), offset)),
-      () => onFile((fd, offset) => top.ftruncate(ROOT_CTX, { fd, offset })),
-      () => onFile((fd, offset) => top.discard(ROOT_CTX, { fd, offset, length: 300_000 })),
-    ]
-    await Promise.resolve(rng.pick(actions)()).catch(() => undefined)
-  }
-
   test.each(Array.from({ length: sized(1, 25) }, (_, n) => n + 5))(
     'mirrors random changes across restarts of either brick (seed %i)',
     async seed => {
       const rng = new SeededRandom(seed, 'changes')
       const work = async (count: number) => {
         for (let n = 0; n < count; n++) {
-          await change(rng)
+          await randomChange(source.volume, rng)
           await new Promise(resolve => setImmediate(resolve))
         }
       }
@@ -183,7 +125,7 @@ describe('a brick move', () => {
       }
       await work(200)
       await sealAndCompare()
-      expect(Object.keys(snapshot(`${home}/target`)).length).toBeGreaterThan(4)
+      expect(Object.keys(brickContents(`${home}/target`)).length).toBeGreaterThan(4)
     },
   )
 

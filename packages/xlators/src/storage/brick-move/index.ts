@@ -1,5 +1,5 @@
 /**
- * storage/posix with its journal, and the ability to move its brick to another directory or server while it is in use
+ * storage/posix with its journal, its snapshots, and the ability to move its brick while it is in use
  * (README.md beside this file). It is no translator of its own, because a running brick cannot change
  * its topology and its volfile must remain loadable by GlusterFS.
  */
@@ -17,6 +17,7 @@ import { Gate } from '../gate.ts'
 import { Journal } from '../journal/journal.ts'
 import { type LocalStorage, shareStorage } from '../local-storage.ts'
 import { createPosix, openPosixBrick, posix } from '../posix/index.ts'
+import { SnapshotControl } from '../snapshot/control.ts'
 import { IPC_BRICK_MOVE, type MoveReport, type MoveRequest } from './protocol.ts'
 import { Receiver } from './receiver.ts'
 import { MOVE_CONSUMER, Source } from './source.ts'
@@ -111,6 +112,8 @@ export class MoveControl {
   }
 }
 
+export type PosixControl = MoveControl & Pick<SnapshotControl, 'snapshot'>
+
 export const movablePosix = defineXlator({
   ...posix,
   create(self): Xlator {
@@ -120,7 +123,11 @@ export const movablePosix = defineXlator({
     const storage = { brick, journal: new Journal(self.env, brick.root, brick.custody) }
     shareStorage(storage)
     const gate = new Gate(storage)
-    const control = new MoveControl(storage, gate)
+    const hasUndoRecords = (): boolean => inner.dump?.()['undoLogRecords'] !== 0
+    const snapshots = new SnapshotControl({ ...storage, gate, hasUndoRecords })
+    const control: PosixControl = Object.assign(new MoveControl(storage, gate), {
+      snapshot: snapshots.snapshot.bind(snapshots),
+    })
     return {
       ...inner,
       control,
@@ -133,8 +140,9 @@ export const movablePosix = defineXlator({
         gate.release(fd)
         inner.release?.(fd)
       },
-      stop() {
+      async stop() {
         control.stop()
+        await snapshots.stop()
         storage.journal.close()
         return inner.stop?.()
       },

@@ -102,6 +102,7 @@ export class Source {
     if (session === undefined || this.#state !== 'complete') {
       throw new Error(this.#error ?? 'the destination brick is not complete')
     }
+    if (this.#gate.guard !== undefined) throw new Error('a snapshot of the brick is being taken')
     this.paused = false
     this.#gate.throttleMs = THROTTLE_MS_MIN
     try {

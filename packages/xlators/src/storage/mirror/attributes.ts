@@ -18,15 +18,20 @@ export function readAttributes(tree: Tree, { path, stat }: Located): Attributes 
   return { mode, uid, gid, atime, atimeNsec, mtime, mtimeNsec, xattrs }
 }
 
-/** The owner comes first, because chown clears set-id bits and file capabilities. */
-export function writeAttributes(tree: Tree, { path, stat }: Located, wanted: Attributes): void {
+/** The owner comes first, because chown clears set-id bits and file capabilities. The xattr `kept` stays as it is. */
+export function writeAttributes(
+  tree: Tree,
+  { path, stat }: Located,
+  wanted: Attributes,
+  kept?: string,
+): void {
   const { xattrs } = tree
   if (stat.uid !== wanted.uid || stat.gid !== wanted.gid) {
     must(sys.fchownat(sys.AT_FDCWD, path, wanted.uid, wanted.gid), 'set an owner')
   }
-  const values = new Map(wanted.xattrs)
+  const values = new Map(wanted.xattrs.filter(([name]) => name !== kept))
   for (const name of must(xattrs.list(path), 'list xattrs')) {
-    if (values.has(name) || name === SELINUX_LABEL) continue
+    if (values.has(name) || name === kept || name === SELINUX_LABEL) continue
     must(xattrs.remove(path, name), `remove the xattr ${name}`)
   }
   for (const [name, value] of values) {

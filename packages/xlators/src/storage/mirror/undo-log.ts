@@ -7,6 +7,8 @@ import { markFlushed } from '../undo-log/slots.ts'
 import type { Send } from './commands.ts'
 import { CHUNK_BYTES } from './object-copy.ts'
 
+const HEADER_BYTES = 512
+
 function unusable(action: string, { errno }: Failure): Error {
   return new Error(`cannot ${action} the undo log: ${errnoText(errno)}`)
 }
@@ -33,6 +35,16 @@ export function receiveUndoLog(root: string, offset: number, data: Buffer | unde
   medium.close()
   if (failed !== undefined) throw unusable('write', failed)
   return true
+}
+
+/** For a log that was copied with its brick: marks it as `sendUndoLog` does. */
+export function sealUndoLog(root: string): void {
+  const medium = new FileMedium(root)
+  const start = medium.read(0, HEADER_BYTES)
+  medium.close()
+  if ('ok' in start) throw unusable('read', start)
+  markFlushed(start)
+  if (start.length > 0) receiveUndoLog(root, 0, start)
 }
 
 export function removeUndoLog(root: string): void {

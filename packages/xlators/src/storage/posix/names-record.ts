@@ -6,6 +6,7 @@
 import { decodeName, type Gfid, gfidText, writeLatin1, writeName } from '@ashlar/core'
 import xxhash from 'xxhash-wasm'
 import type { Brick } from './brick.ts'
+import type { Tree } from './tree.ts'
 import { NAME_RECORD_PREFIX as PREFIX, type Subject } from './xattr-space.ts'
 
 /** Links past this many are not recorded. */
@@ -63,13 +64,13 @@ function addToCount(brick: Brick, file: Subject, parent: Gfid, by: number): void
 }
 
 /** Recorded names of an object: parent gfid text and name of each. */
-export function recordedNames(brick: Brick, path: string): string[] {
-  const names = brick.xattrs.list(path)
+export function recordedNames(tree: Tree, path: string): string[] {
+  const names = tree.xattrs.list(path)
   if (typeof names === 'number') return []
   return names
     .filter(name => name.startsWith(PREFIX))
     .flatMap(name => {
-      const value = brick.xattrs.get(path, name)
+      const value = tree.xattrs.get(path, name)
       return typeof value === 'number' ? [] : [decodeName(value)]
     })
 }

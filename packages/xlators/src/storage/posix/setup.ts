@@ -8,9 +8,12 @@ import * as sys from '@ashlar/sys'
 import { UNDO_LOG_NAME } from '../undo-log/medium.ts'
 import { CUSTODY_FILE } from './custody.ts'
 import { GFID_KEY, type OpenedBrick } from './handles.ts'
+import { Tree } from './tree.ts'
 import { readOnlySpace, trustedSpace, UserSpace, type XattrSpace } from './xattr-space.ts'
 
-const VOLUME_ID_KEY = 'trusted.glusterfs.volume-id'
+export const VOLUME_ID_KEY = 'trusted.glusterfs.volume-id'
+/** Exists while a snapshot is restored or cloned into the directory. */
+export const RESTORE_MARKER = '.glusterfs/restoring'
 
 /** A brick that must not be served, with what to do about it. */
 export class BrickError extends Error {
@@ -23,26 +26,54 @@ export function openBrick(
   volumeId: string | undefined,
   readOnly = false,
 ): OpenedBrick {
+  return openDirectory(root, readOnly, opened => {
+    if (sys.statat(opened.rootFd, RESTORE_MARKER, new sys.Stat()) === 0) {
+      throw new BrickError(
+        `${root} holds only a part of a snapshot, because a restore or clone has not finished`,
+      )
+    }
+    checkVolumeId(opened.xattrs, root, volumeId)
+    if (readOnly) checkRootGfid(opened.xattrs, root)
+    else setUp(opened)
+  })
+}
+
+/** Opens a brick directory as it is. Another process may be serving it. Throws BrickError. */
+export function openTree(root: string): Tree {
+  return new Tree(openDirectory(root, false, () => {}))
+}
+
+/** Opens a directory that no process serves, and creates what a brick needs. Throws BrickError. */
+export function createTree(root: string): Tree {
+  return new Tree(openDirectory(root, false, setUp))
+}
+
+function openDirectory(
+  root: string,
+  readOnly: boolean,
+  check: (opened: OpenedBrick) => void,
+): OpenedBrick {
   const rootFd = sys.openat(sys.AT_FDCWD, root, sys.O.RDONLY | sys.O.DIRECTORY | sys.O.CLOEXEC)
   if (rootFd < 0)
     throw new BrickError(`the brick directory ${root} cannot be opened: ${errnoText(-rootFd)}`)
   const isRoot = sys.geteuid() === 0
   const space = isRoot ? trustedSpace : new UserSpace(`${root}/.glusterfs/sidecar`)
-  const xattrs = readOnly ? readOnlySpace(space) : space
+  const opened = { root, rootFd, xattrs: readOnly ? readOnlySpace(space) : space, isRoot, readOnly }
   try {
-    checkVolumeId(xattrs, root, volumeId)
-    checkRootGfid(xattrs, root)
-    if (!readOnly) {
-      sys.umask(0)
-      makeDirectories(root, isRoot)
-      makeRootHandle(root, rootFd)
-      emptyUnlinked(root)
-    }
+    check(opened)
   } catch (error) {
     sys.close(rootFd)
     throw error
   }
-  return { root, rootFd, xattrs, isRoot, readOnly }
+  return opened
+}
+
+function setUp({ root, rootFd, xattrs, isRoot }: OpenedBrick): void {
+  checkRootGfid(xattrs, root)
+  sys.umask(0)
+  makeDirectories(root, isRoot)
+  makeRootHandle(root, rootFd)
+  emptyUnlinked(root)
 }
 
 function checkVolumeId(xattrs: XattrSpace, root: string, volumeId: string | undefined): void {

@@ -19,7 +19,7 @@ export interface Checkpoint {
   readonly accounts: readonly SavedAccount[]
 }
 
-function pathOf({ root }: Brick): string {
+function pathOf({ root }: Pick<Brick, 'root'>): string {
   return `${root}/.glusterfs/quota.json`
 }
 
@@ -47,4 +47,16 @@ export function writeCheckpoint(brick: Brick, checkpoint: Checkpoint, durably: b
 
 export function removeCheckpoint(brick: Brick): void {
   attempt(() => rmSync(pathOf(brick), { force: true }))
+}
+
+/** For a stopped brick whose files were replaced: keeps the limits, and has the usage counted again. */
+export function invalidateCheckpoint(root: string, custody: string): void {
+  const path = pathOf({ root })
+  try {
+    const { settings, accounts } = JSON.parse(readText(path) ?? '') as Checkpoint
+    const inexact = accounts.map(account => ({ ...account, exact: false }))
+    writeDurably(path, JSON.stringify({ custody, settings, accounts: inexact }))
+  } catch {
+    rmSync(path, { force: true })
+  }
 }

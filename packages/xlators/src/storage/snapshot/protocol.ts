@@ -3,6 +3,11 @@
 /** `btrfs`: a snapshot of the subvolume. `reflink`: a tree that shares blocks. `copy`: a full copy. */
 export type SnapshotMethod = 'btrfs' | 'reflink' | 'copy'
 
+/** A brick that holds its writers, or parks their locks, for this long fails the snapshot. */
+export const HOLD_MS_MAX = 5000
+/** A brick replies to `drain` after this long, even if a lock is still in use. */
+export const DRAIN_MS_MAX = 2000
+
 export const SNAPSHOTS_DIRECTORY = '.glusterfs/snapshots'
 
 /** The snapshot's own brick directory. `id` is a UUID in text form. */
@@ -25,6 +30,8 @@ export interface SnapshotRequest {
   readonly volumeId?: string
   /** For `prepare`: update the brick's spare tree, if it has one, instead of building a new tree. */
   readonly recycle?: boolean
+  /** For `hold`: the gfids of the directories to report in `renamed`. */
+  readonly directories?: readonly string[]
 }
 
 /** `unknown`: the brick has no such snapshot, as after a restart. `done`: it is complete and synced. */
@@ -47,7 +54,7 @@ export interface SnapshotReport {
   readonly files: number
   readonly bytes: number
   readonly error: string | null
-  /** While held: a lock has changes under it, so that a cut could tear a stripe. */
+  /** While draining or held: a lock has changes under it, so that a cut could tear a stripe. */
   readonly locked?: boolean
   /** While held: the entry (`PARENT-GFID/NAME`) of each directory that was renamed lately, by gfid. */
   readonly renamed?: Readonly<Record<string, string>>

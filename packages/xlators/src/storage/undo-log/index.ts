@@ -116,7 +116,9 @@ class UndoLog {
   }
 
   dump(): Record<string, number> {
-    return { undoLogFiles: this.#logs.files.size, undoLogBytes: this.#logs.slots.bytes }
+    const { files, slots } = this.#logs
+    const undoLogRecords = [...files.values()].reduce((sum, { changes }) => sum + changes.length, 0)
+    return { undoLogFiles: files.size, undoLogBytes: slots.bytes, undoLogRecords }
   }
 
   xattrop<A extends Xattrop>(

@@ -1,0 +1,72 @@
+/** Removes what a brick process has recorded about a tree that is about to start a new life. */
+
+import { existsSync, readdirSync } from 'node:fs'
+import { setImmediate } from 'node:timers/promises'
+import type { Gfid, Random } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
+import { LinkDirectory } from '../../features/index/link-directory.ts'
+import { directoryFd, isDirectoryGfid, must, statOf } from '../disk.ts'
+import { handlesAfter } from '../handle-crawl.ts'
+import { isRegular } from '../posix/brick.ts'
+import { RESTORE_MARKER } from '../posix/setup.ts'
+import type { Tree } from '../posix/tree.ts'
+import { UNDO_LOG_NAME } from '../undo-log/medium.ts'
+import { removeTree } from './remove-tree.ts'
+
+const HANDLE_DIRECTORY = /^[0-9a-f]{2}$/
+/** The parts of `.glusterfs` that describe the files, beside the handles. */
+export const CONTENT: readonly string[] = ['sidecar', 'landfill', 'indices', 'unlink']
+/** The parts that hold other copies of a user's data. */
+export const OTHER_DATA: readonly string[] = ['snapshots', 'old-files', 'set-aside']
+
+/** Deletes all entries of `.glusterfs` but the handles, the restore marker and those in `kept`. */
+export async function clearState(root: string, kept: readonly string[]): Promise<void> {
+  const home = `${root}/.glusterfs`
+  for (const name of readdirSync(home)) {
+    const stays = HANDLE_DIRECTORY.test(name) || `.glusterfs/${name}` === RESTORE_MARKER
+    if (!stays && !kept.includes(name)) await removeTree(`${home}/${name}`)
+  }
+  if (!existsSync(`${home}/unlink`)) return
+  for (const name of readdirSync(`${home}/unlink`))
+    if (name !== UNDO_LOG_NAME) await removeTree(`${home}/unlink/${name}`)
+}
+
+/**
+ * Call on a tree that is synced before it is served. Without this boot's id features/index would
+ * assume a power failure, and report the dirty files as torn.
+ */
+export async function markSynced({ root, isRoot }: Tree, random: Random): Promise<void> {
+  const kind = 'unsynced-names'
+  const path = `${root}/.glusterfs/indices/${kind}`
+  const mode = isRoot ? 0o600 : 0o700
+  await removeTree(path)
+  sys.mkdirat(sys.AT_FDCWD, `${root}/.glusterfs/indices`, mode)
+  const index = new LinkDirectory({ path, kind, start: random.uuid(), random, mode })
+  must(index.add(sys.bootId()), 'add to a heal index')
+}
+
+/**
+ * Deletes the target's files that the source lacks. That frees their space before the copy needs
+ * it, and removes handles that have no entry, which a mirror would never find.
+ */
+export async function dropOtherFiles(source: Tree, target: Tree, step: () => void): Promise<void> {
+  for (let page: Gfid[] = []; (page = await handlesAfter(target, page.at(-1))).length > 0; ) {
+    step()
+    for (const gfid of page) {
+      if (statOf(sys.AT_FDCWD, source.handles.path(gfid)) !== undefined) continue
+      const path = target.handles.path(gfid)
+      if (isDirectoryGfid(target, gfid)) {
+        if (directoryFd(target, gfid) !== undefined) continue
+      } else {
+        if (isRegular(statOf(sys.AT_FDCWD, path)?.mode ?? 0)) sys.truncate(path, 0)
+        target.xattrs.forget(path)
+      }
+      target.handles.unlink(gfid)
+    }
+    await setImmediate()
+  }
+}
+
+export async function syncTree(tree: Tree): Promise<void> {
+  must(await sys.syncfsAsync(tree.handles.rootFd), 'sync the file system')
+}

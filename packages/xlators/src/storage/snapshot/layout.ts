@@ -1,0 +1,164 @@
+/**
+ * The trees in a brick's `.glusterfs/snapshots`, and their deletion. Each change is one rename.
+ *
+ * Deleted trees do not go to the brick's own landfill: storage/posix, like GlusterFS, would remove
+ * the live brick's handles of all gfids that it finds there.
+ */
+
+import { existsSync, mkdirSync, readdirSync } from 'node:fs'
+import { basename, dirname } from 'node:path'
+import { Errno, gfidText, gfidToBytes, parseGfid } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
+import { gfidFrom, must, statOf } from '../disk.ts'
+import type { EarlierMirror } from '../mirror/local-mirror.ts'
+import { readText, writeAtomically } from '../posix/custody.ts'
+import { RESTORE_MARKER, VOLUME_ID_KEY } from '../posix/setup.ts'
+import type { Tree } from '../posix/tree.ts'
+import {
+  type SnapshotListing,
+  type SnapshotMethod,
+  snapshotPath,
+  SNAPSHOTS_DIRECTORY,
+} from './protocol.ts'
+import { removeTree } from './remove-tree.ts'
+
+const PARTIAL = '.partial'
+const SPARE = 'spare'
+const DELETED = 'deleted'
+/** In a snapshot. It is written last, so its ctime is later than that of every file. */
+const RECORD_FILE = '.glusterfs/snapshot.json'
+
+export interface SnapshotRecord {
+  readonly method: SnapshotMethod
+  /** The snapshot has every change before this second. */
+  readonly since: number
+}
+
+function isUuid(text: unknown): text is string {
+  const gfid = typeof text === 'string' ? parseGfid(text) : undefined
+  return gfid !== undefined && gfidText(gfid) === text
+}
+
+export function checkUuid(text: unknown, what: string): string {
+  if (isUuid(text)) return text
+  throw new Error(`the ${what} ${JSON.stringify(text)} is not a UUID in lower case`)
+}
+
+export function completePath(brickPath: string, id: string): string {
+  return snapshotPath(brickPath, checkUuid(id, 'snapshot id'))
+}
+
+export function partialPath(brickPath: string, id: string): string {
+  return completePath(brickPath, id) + PARTIAL
+}
+
+export function sparePath(brickPath: string): string {
+  return `${homeOf(brickPath)}/${SPARE}`
+}
+
+function homeOf(brickPath: string): string {
+  return `${brickPath}/${SNAPSHOTS_DIRECTORY}`
+}
+
+export function createHome(brickPath: string): void {
+  makeDirectory(homeOf(brickPath))
+  // On a full disk, a deletion must not need a new directory.
+  makeDirectory(`${homeOf(brickPath)}/${DELETED}`)
+}
+
+function makeDirectory(path: string): void {
+  const made = sys.mkdirat(sys.AT_FDCWD, path, 0o700)
+  if (made !== -Errno.EEXIST) must(made, `create ${path}`)
+}
+
+/** Creates the directory and its parents: on btrfs as a subvolume. An existing one is left as it is. */
+export function createBrickDirectory(path: string): void {
+  mkdirSync(dirname(path), { recursive: true })
+  if (existsSync(path)) return
+  if (sys.createSubvolume(path) < 0) mkdirSync(path, 0o755)
+  else must(sys.fchmodat(sys.AT_FDCWD, path, 0o755), `set the mode of ${path}`)
+}
+
+function namesIn(path: string): string[] {
+  return existsSync(path) ? readdirSync(path).sort() : []
+}
+
+export function listSnapshots(brickPath: string): SnapshotListing {
+  const names = namesIn(homeOf(brickPath))
+  const partial = names.filter(name => name.endsWith(PARTIAL))
+  return {
+    snapshots: names.filter(isUuid),
+    incomplete: partial.map(name => basename(name, PARTIAL)).filter(isUuid),
+    hasSpare: names.includes(SPARE),
+    hasDeleted: namesIn(`${homeOf(brickPath)}/${DELETED}`).length > 0,
+    isRestoring: existsSync(`${brickPath}/${RESTORE_MARKER}`),
+  }
+}
+
+/**
+ * Also deletes an incomplete tree with this id, so no brick may be building it. `purgeSnapshots`
+ * frees the space. A btrfs snapshot is never kept as the spare, since a new one costs nothing.
+ */
+export function deleteSnapshot(
+  brickPath: string,
+  id: string,
+  { keepAsSpare = false }: { keepAsSpare?: boolean } = {},
+): void {
+  const path = completePath(brickPath, id)
+  if (keepAsSpare && existsSync(path) && !sys.isSubvolume(path)) {
+    dropSpare(brickPath)
+    moveTree(path, sparePath(brickPath))
+  } else discard(brickPath, path)
+  discard(brickPath, partialPath(brickPath, id))
+}
+
+export function dropSpare(brickPath: string): void {
+  discard(brickPath, sparePath(brickPath))
+}
+
+/** Moves a tree of this brick to the deleted ones, if it exists. */
+export function discard(brickPath: string, path: string): void {
+  if (!existsSync(path)) return
+  createHome(brickPath)
+  let target = `${homeOf(brickPath)}/${DELETED}/${basename(path)}`
+  for (let n = 0, base = target; existsSync(target); n++) target = `${base}.${n}`
+  must(sys.renameat2(sys.AT_FDCWD, path, sys.AT_FDCWD, target), `delete ${path}`)
+}
+
+/** Frees the space of deleted trees. Several processes may do so concurrently. */
+export async function purgeSnapshots(brickPath: string, signal?: AbortSignal): Promise<void> {
+  const home = `${homeOf(brickPath)}/${DELETED}`
+  for (const name of namesIn(home)) await removeTree(`${home}/${name}`, signal)
+}
+
+export function moveTree(from: string, to: string): void {
+  must(sys.renameat2(sys.AT_FDCWD, from, sys.AT_FDCWD, to), `rename ${from}`)
+}
+
+/** Resolves when the entries of the brick's snapshots are durable. */
+export async function syncHome(brickPath: string): Promise<void> {
+  const flags = sys.O.RDONLY | sys.O.DIRECTORY | sys.O.CLOEXEC
+  const fd = must<number>(sys.openat(sys.AT_FDCWD, homeOf(brickPath), flags), 'open the snapshots')
+  const result = await sys.fsyncAsync(fd)
+  sys.close(fd)
+  must(result, 'sync the snapshots')
+}
+
+export function setVolumeId(tree: Tree, volumeId: string): void {
+  const bytes = gfidToBytes(gfidFrom(checkUuid(volumeId, 'volume id')))
+  must(tree.xattrs.set(tree.root, VOLUME_ID_KEY, bytes, 0), `set the volume id of ${tree.root}`)
+}
+
+export function writeRecord(root: string, record: SnapshotRecord): void {
+  writeAtomically(`${root}/${RECORD_FILE}`, JSON.stringify(record))
+}
+
+export function readRecord(root: string): (SnapshotRecord & EarlierMirror) | undefined {
+  const path = `${root}/${RECORD_FILE}`
+  const completed = statOf(sys.AT_FDCWD, path)
+  try {
+    return completed && { ...(JSON.parse(readText(path) ?? '') as SnapshotRecord), completed }
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,38 @@
+/** Deletes a tree of any depth, with any names and modes, without blocking the thread. */
+
+import { rmdir, unlink } from 'node:fs/promises'
+import { encodeName, Errno } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
+import { fdPath, isDirectory, isMissing, must, statOf } from '../disk.ts'
+
+const OPEN = sys.O.RDONLY | sys.O.DIRECTORY | sys.O.NOFOLLOW | sys.O.CLOEXEC
+/** Listings are read synchronously, so one buffer serves all. */
+const reader = new sys.DirectoryReader()
+
+/** Does nothing if `path` does not exist. Stops early, without an error, on `signal`. */
+export async function removeTree(path: string, signal?: AbortSignal): Promise<void> {
+  const stat = statOf(sys.AT_FDCWD, path)
+  if (stat === undefined || signal?.aborted === true) return
+  if (!isDirectory(stat.mode)) return unlink(encodeName(path)).catch(unlessMissing)
+  if ((await sys.deleteSubvolume(path)) === 0) return
+  if ((stat.mode & 0o700) !== 0o700) sys.fchmodat(sys.AT_FDCWD, path, 0o700)
+  const fd = sys.openat(sys.AT_FDCWD, path, OPEN)
+  if (isMissing(fd)) return
+  must(fd, `open ${path}`)
+  try {
+    for (let page; (page = reader.read(fd)) !== -Errno.ENOENT; ) {
+      const names = must(page, `list ${path}`).map(({ name }) => name)
+      if (names.length === 0) break
+      for (const name of names)
+        if (name !== '.' && name !== '..') await removeTree(`${fdPath(fd)}/${name}`, signal)
+      if (signal?.aborted) return
+    }
+  } finally {
+    sys.close(fd)
+  }
+  await rmdir(encodeName(path)).catch(unlessMissing)
+}
+
+function unlessMissing(error: NodeJS.ErrnoException): void {
+  if (error.code !== 'ENOENT') throw error
+}

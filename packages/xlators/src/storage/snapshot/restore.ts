@@ -1,0 +1,207 @@
+/**
+ * Restores, clones and empties brick directories that no process serves. A marker keeps the brick
+ * from starting meanwhile. After a crash, the same call completes the work.
+ */
+
+import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { type Env, GFID_BYTES, gfidFromBytes, gfidText, ROOT_GFID, type Statfs } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
+import { claimBrickDirectory } from '../brick-claim.ts'
+import { must, pagesOf } from '../disk.ts'
+import { LocalMirror } from '../mirror/local-mirror.ts'
+import { sendUndoLog } from '../mirror/undo-log.ts'
+import { CUSTODY_FILE, writeDurably } from '../posix/custody.ts'
+import { GFID_KEY } from '../posix/handles.ts'
+import { createTree, openTree, RESTORE_MARKER, VOLUME_ID_KEY } from '../posix/setup.ts'
+import type { Tree } from '../posix/tree.ts'
+import { invalidateCheckpoint } from '../quota/checkpoint.ts'
+import {
+  clearState,
+  CONTENT,
+  dropOtherFiles,
+  markSynced,
+  OTHER_DATA,
+  syncTree,
+} from './brick-state.ts'
+import { checkUuid, completePath, createBrickDirectory, setVolumeId } from './layout.ts'
+import type { MirrorProgress } from './protocol.ts'
+import { removeTree } from './remove-tree.ts'
+import { estimateSnapshot, methodOf, requireSpace } from './space.ts'
+
+const PROGRESS_INTERVAL_MS = 100
+/** The default of storage.reserve. */
+const RESERVE_SHARE = 0.01
+const LOST_AND_FOUND = 'lost+found'
+
+export interface MirrorJob {
+  readonly env: Env
+  readonly brickPath: string
+  /** The snapshot. */
+  readonly id: string
+  onProgress?(progress: MirrorProgress): void
+}
+
+export interface CloneJob extends MirrorJob {
+  /** A new or empty directory on the brick's file system. */
+  readonly target: string
+  readonly volumeId: string
+}
+
+/** The brick keeps its volume id and its snapshots. All data is written again, so none is trusted. */
+export async function restoreSnapshot(job: MirrorJob): Promise<void> {
+  const { env, brickPath } = job
+  const snapshot = requireSnapshot(job)
+  await withMarker(env, brickPath, async () => {
+    await clearState(brickPath, [...OTHER_DATA, 'sidecar', 'incoming', 'quota.json', 'bitrot'])
+    await mirror(job, snapshot, brickPath, () => {})
+    // Another custody makes bitrot detection doubt the signatures, which may be of any origin.
+    const custody = gfidText(env.random.uuid())
+    writeDurably(`${brickPath}/.glusterfs/unlink/${CUSTODY_FILE}`, custody)
+    invalidateCheckpoint(brickPath, custody)
+  })
+}
+
+/** The target gets its volume id last. Repeating a finished clone changes nothing. */
+export async function cloneSnapshot(job: CloneJob): Promise<void> {
+  const { env, target } = job
+  const volumeId = checkUuid(job.volumeId, 'volume id')
+  const resumes = existsSync(`${target}/${RESTORE_MARKER}`)
+  const isEmpty = !existsSync(target) || hasNoFiles(target)
+  if (!resumes && !isEmpty && volumeIdOf(target) === volumeId) return
+  const snapshot = requireSnapshot(job)
+  if (!resumes && !isEmpty && volumeIdOf(target) !== volumeIdOf(snapshot))
+    throw new Error(`${target} is not empty`)
+  const reserveOf = ({ blocks, frsize }: Statfs): number => blocks * frsize * RESERVE_SHARE
+  mkdirSync(dirname(target), { recursive: true })
+  if (!resumes && isEmpty) {
+    const place = existsSync(target) ? target : dirname(target)
+    requireSpace(place, (await estimateSnapshot(snapshot)).bytes, reserveOf)
+    if (!(await cloneSubvolume(snapshot, target))) createBrickDirectory(target)
+  }
+  const isSubvolumeClone = volumeIdOf(target) === volumeIdOf(snapshot)
+  const shares = methodOf(snapshot) !== 'copy'
+  await withMarker(env, target, async () => {
+    await clearState(target, isSubvolumeClone ? CONTENT : ['sidecar', 'incoming'])
+    if (!isSubvolumeClone)
+      await mirror(job, snapshot, target, bytes =>
+        requireSpace(target, shares ? 0 : bytes, reserveOf),
+      )
+    await withTree(openTree(target), async tree => setVolumeId(tree, volumeId))
+  })
+}
+
+/**
+ * For a brick that lacks the snapshot: leaves it like a new brick, but for its volume id and its
+ * snapshots. The other bricks of its set need `markForEmptyBricks` before any of them starts.
+ */
+export async function emptyBrick(env: Env, brickPath: string): Promise<void> {
+  await withMarker(env, brickPath, () =>
+    withTree(openTree(brickPath), async tree => {
+      for (const name of [...pagesOf(tree, brickPath)].flat()) {
+        const path = `${brickPath}/${name}`
+        const own = name === LOST_AND_FOUND && typeof tree.xattrs.get(path, GFID_KEY) === 'number'
+        if (name !== '.glusterfs' && !own) await removeTree(path)
+      }
+      for (const name of readdirSync(`${brickPath}/.glusterfs`)) {
+        const stays = OTHER_DATA.includes(name) || `.glusterfs/${name}` === RESTORE_MARKER
+        if (!stays) await removeTree(`${brickPath}/.glusterfs/${name}`)
+      }
+      for (const name of must(tree.xattrs.list(brickPath), 'list xattrs')) {
+        if (name !== VOLUME_ID_KEY && name !== GFID_KEY && !name.startsWith('security.'))
+          must(tree.xattrs.remove(brickPath, name), `remove the xattr ${name}`)
+      }
+    }),
+  )
+}
+
+function requireSnapshot({ brickPath, id }: MirrorJob): string {
+  const path = completePath(brickPath, id)
+  if (!existsSync(path)) throw new Error(`${brickPath} does not have the snapshot ${id}`)
+  return path
+}
+
+/** A crash can leave `.glusterfs` with nothing but a part of the marker. */
+function hasNoFiles(path: string): boolean {
+  if (!statSync(path).isDirectory()) throw new Error(`${path} is not a directory`)
+  const rootHandle = `${path}/.glusterfs/00/00/${gfidText(ROOT_GFID)}`
+  const names = readdirSync(path).filter(name => name !== '.glusterfs' && name !== LOST_AND_FOUND)
+  return names.length === 0 && !existsSync(rootHandle)
+}
+
+function volumeIdOf(path: string): string | undefined {
+  const tree = openTree(path)
+  const value = tree.xattrs.get(path, VOLUME_ID_KEY)
+  tree.close()
+  return typeof value === 'number' || value.length !== GFID_BYTES
+    ? undefined
+    : gfidText(gfidFromBytes(value))
+}
+
+/** Returns false if the snapshot is no subvolume, or the target cannot become one. */
+async function cloneSubvolume(snapshot: string, target: string): Promise<boolean> {
+  if (!sys.isSubvolume(snapshot)) return false
+  sys.unlinkat(sys.AT_FDCWD, `${target}/.glusterfs`, sys.AT_REMOVEDIR)
+  sys.unlinkat(sys.AT_FDCWD, target, sys.AT_REMOVEDIR)
+  return (await sys.snapshotSubvolume(snapshot, target)) === 0
+}
+
+async function withTree(tree: Tree, action: (tree: Tree) => Promise<void>): Promise<void> {
+  try {
+    await action(tree)
+  } finally {
+    tree.close()
+  }
+}
+
+async function withMarker(env: Env, root: string, action: () => Promise<void>): Promise<void> {
+  const release = await claimBrickDirectory(env, root)
+  try {
+    await withTree(openTree(root), async tree => {
+      sys.mkdirat(tree.handles.rootFd, '.glusterfs', 0o700)
+      // It is empty, so that it needs no block on a full disk.
+      writeDurably(`${root}/${RESTORE_MARKER}`, '')
+      await action()
+      await syncTree(tree)
+      rmSync(`${root}/${RESTORE_MARKER}`)
+      await syncTree(tree)
+    })
+  } finally {
+    release()
+  }
+}
+
+async function mirror(
+  job: MirrorJob,
+  from: string,
+  to: string,
+  requireRoom: (bytes: number) => void,
+): Promise<void> {
+  const { env } = job
+  await withTree(openTree(from), source =>
+    withTree(createTree(to), async target => {
+      let reportAt = 0
+      const report = (): void => {
+        const { files, bytes } = local.session
+        job.onProgress?.({ files, bytes })
+      }
+      const step = (bytes: number): void => {
+        const due = env.clock.monotonic() >= reportAt
+        if (due || bytes > 0) requireRoom(bytes)
+        if (!due) return
+        reportAt = env.clock.monotonic() + PROGRESS_INTERVAL_MS
+        report()
+      }
+      const local: LocalMirror = new LocalMirror({ env, source, target, step })
+      await local.purge()
+      await dropOtherFiles(source, target, () => step(0))
+      await local.session.begin()
+      await local.session.drain()
+      await local.session.copyIndices()
+      await sendUndoLog(from, local.send)
+      await local.finish()
+      await markSynced(target, env.random)
+      report()
+    }),
+  )
+}
