@@ -115,7 +115,11 @@ class Link {
     this.#options = options
     this.#host = new GraphHost({
       env,
-      process: processInfo(env, { name: 'gfapi', volfileId: options.volume }),
+      process: processInfo(env, {
+        name: 'gfapi',
+        volfileId: options.volume,
+        volfileServer: () => this.#source.host,
+      }),
       ...(options.xlatorOptions === undefined ? {} : { xlatorOptions: options.xlatorOptions }),
       onEvent: (event, graph) => this.#event(event, graph),
       onSwitch: next => this.#switch(next),

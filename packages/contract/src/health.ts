@@ -15,6 +15,7 @@ export const problemCode = z.enum([
   'POOL_FORKED',
   'POOL_STORE_FULL',
   'SELF_HEAL_DOWN',
+  'SNAPSHOT_DAEMON_DOWN',
   'BRICK_DOWN',
   'BRICK_UNREACHABLE',
   'BRICK_FILLING',

@@ -64,6 +64,12 @@ export const DAEMONS = {
     process: 'glustershd',
     down: 'SELF_HEAL_DOWN',
   },
+  snapshot: {
+    title: 'Snapshot Daemon',
+    word: 'snapd',
+    process: 'snapd',
+    down: 'SNAPSHOT_DAEMON_DOWN',
+  },
   /** A part of glusterd, so it is down only with its server. */
   quota: { title: 'Quota Daemon', word: 'quotad', process: 'glusterd', down: 'SERVER_DOWN' },
 } as const satisfies Record<
@@ -81,6 +87,8 @@ export const daemonStatus = z.object({
   peer: z.string(),
   online: z.boolean(),
   pid: z.number().int().nullable(),
+  /** Of a running daemon to which clients connect. */
+  port: z.number().int().optional(),
   // The requested detail, if the query names this daemon.
   memory: memoryView.optional(),
   inodes: inodesView.optional(),

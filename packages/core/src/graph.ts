@@ -96,9 +96,11 @@ export class Graph {
         for (const xlator of forgetters) xlator.forget?.(inode)
       },
     })
+    const leaves = leavesOf(options.volfile)
     this.info = {
       id: this.id,
-      leaves: leavesOf(options.volfile),
+      leaves,
+      brickCount: leaves.length - options.volfile.nodes.filter(isSnapdClient).length,
       watchedLeaves: new Map(),
       volumeId: volumeIdOf(options.volfile),
       process: options.process,
@@ -285,6 +287,11 @@ function requireAllFops({ children, definition, source, xlator }: Node): void {
     0,
     `volume '${source.name}' has ${children.length} subvolumes, but ${source.type} neither implements nor declines ${omitted.join(', ')}`,
   )
+}
+
+/** True for the protocol/client that connects to a snapshot daemon. A brick's name is its path. */
+export function isSnapdClient({ options }: Pick<VolfileNode, 'options'>): boolean {
+  return options.get('remote-subvolume')?.startsWith('snapd-') === true
 }
 
 /** The `volume-id` option of `debug/io-stats`, near the top of client and brick graphs. */

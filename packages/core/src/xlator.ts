@@ -167,6 +167,8 @@ export interface GraphInfo {
   readonly id: number
   /** Names of the graph's leaves (`protocol/client`s), depth first: their positions encode d_off. */
   readonly leaves: readonly string[]
+  /** The number of leaves that are bricks: all but the connection to a snapshot daemon. */
+  readonly brickCount: number
   /** The leaves whose bricks currently send change notifications, with their `BrickRules`. */
   readonly watchedLeaves: Map<string, number>
   /** The volume's UUID, from the volfile's `debug/io-stats`; undefined when it names none. */
@@ -198,6 +200,15 @@ export interface ProcessInfo {
    * if no server replies.
    */
   readonly newestVolfile?: (() => Promise<string | undefined>) | undefined
+  /** The host from which the process currently fetches its volfile. */
+  readonly volfileServer?: (() => string | undefined) | undefined
+  /** Starts a further client graph in this process, and resolves when it is up. */
+  readonly openClient?: ((volfileId: string) => Promise<OpenedClient>) | undefined
+}
+
+export interface OpenedClient {
+  readonly graph: Pick<XlatorSelf, 'inodes' | 'openFd' | 'anonymousFd'> & { readonly top: Fops }
+  close(): Promise<void>
 }
 
 export interface XlatorDefinition<S extends OptionSchema = OptionSchema> {

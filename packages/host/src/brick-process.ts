@@ -19,6 +19,7 @@ import {
 } from './brick-control.ts'
 import { BrickDiagnostics } from './brick-diagnostics.ts'
 import { GraphHost } from './graph-host.ts'
+import { openInnerClient } from './inner-client.ts'
 import { processInfo } from './process-environment.ts'
 import { addRejection } from './rejections.ts'
 import { statusOperation } from './status-operations.ts'
@@ -69,7 +70,12 @@ export class BrickProcess {
       .find(uuid => uuid !== undefined)
     this.#host = new GraphHost({
       env,
-      process: processInfo(env, { name: 'brick', volfileId: options.volfileId, glusterdUuid }),
+      process: processInfo(env, {
+        name: 'brick',
+        volfileId: options.volfileId,
+        glusterdUuid,
+        openClient: id => openInnerClient(env, options.volfileServers, id),
+      }),
       xlatorOptions: options.xlatorOptions,
       lruLimit: options.lruLimit ?? LRU_LIMIT_DEFAULT,
     })

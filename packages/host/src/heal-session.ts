@@ -10,6 +10,7 @@ import {
   errnoText,
   type Failure,
   type GraphEvent,
+  isSnapdClient,
   type Log,
   type TcpAddress,
   type UnixAddress,
@@ -183,7 +184,7 @@ export class HealSession {
   get #bricks(): SessionBrick[] {
     const nodes = this.#host.graph?.volfile.nodes ?? []
     return nodes
-      .filter(node => node.type === 'protocol/client')
+      .filter(node => node.type === 'protocol/client' && !isSnapdClient(node))
       .map(({ name, options }) => ({
         id: name,
         host: options.get('remote-host') ?? '',
@@ -206,7 +207,7 @@ export class HealSession {
     const client = all.get('protocol/client')
     if (client === undefined) return all
     for (const node of volfile.nodes) {
-      if (node.type === client.type) this.#undecided.add(node.name)
+      if (node.type === client.type && !isSnapdClient(node)) this.#undecided.add(node.name)
     }
     return all.set(client.type, {
       ...client,

@@ -73,6 +73,7 @@ export class MountProcess {
       process: processInfo(env, {
         name: options.processName ?? 'fuse',
         volfileId: options.volfileId,
+        volfileServer: () => this.#source.host,
         watchesChanges: allowsLongCaching(options.bridge),
         ...(options.subdirectory === undefined ? {} : { subdirectory: options.subdirectory }),
       }),

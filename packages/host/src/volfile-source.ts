@@ -43,6 +43,8 @@ export interface VolfileListener {
 }
 
 export interface VolfileSource {
+  /** The host of the server that is in use, if there is one. */
+  readonly host?: string | undefined
   start(listener: VolfileListener): void
   stop(): void
 }
@@ -129,6 +131,11 @@ export class ServerVolfileSource implements VolfileSource {
           this.#scheduleFetch()
       },
     })
+  }
+
+  get host(): string | undefined {
+    const { address } = this.#client
+    return address !== undefined && 'host' in address ? address.host : undefined
   }
 
   start(listener: VolfileListener): void {

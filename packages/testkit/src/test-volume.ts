@@ -53,6 +53,8 @@ export interface TestVolumeOptions {
   readonly subdirectory?: string | undefined
   /** The latest volfile, as glusterd would return it. */
   readonly newestVolfile?: ProcessInfo['newestVolfile']
+  /** For the snapshot daemon's graph. */
+  readonly openClient?: ProcessInfo['openClient']
 }
 
 /** The reply, or an error that names the errno. */
@@ -101,6 +103,7 @@ export class TestVolume {
         pid: 1,
         volfileId: 'test',
         newestVolfile: options.newestVolfile,
+        openClient: options.openClient,
         ...(options.subdirectory === undefined ? {} : { subdirectory: options.subdirectory }),
       },
       onEvent: event => this.events.push(event),

@@ -18,6 +18,8 @@ import { index } from './features/index/index.ts'
 import { locks } from './features/locks/index.ts'
 import { readOnly } from './features/read-only/index.ts'
 import { shard } from './features/shard/index.ts'
+import { snapviewClient } from './features/snapview/client.ts'
+import { snapviewServer } from './features/snapview/server.ts'
 import { ioCache } from './performance/io-cache/index.ts'
 import { mdCache } from './performance/md-cache/index.ts'
 import { openBehind } from './performance/open-behind/index.ts'
@@ -96,6 +98,8 @@ export const xlators: ReadonlyMap<string, AnyXlatorDefinition> = new Map(
     replicate,
     server,
     shard,
+    snapviewClient,
+    snapviewServer,
     stripe,
     upcall,
     utime,

@@ -39,7 +39,6 @@ const PASSIVE: ReadonlyMap<string, (options: Options) => boolean> = new Map<
     'features/simple-quota',
     options => options.get('pass-through') === undefined || isOn(options, 'pass-through'),
   ],
-  ['features/snapview-client', always],
   ['features/trash', options => !isOn(options, 'trash')],
   ['features/gfid-access', always],
   ['meta', always],

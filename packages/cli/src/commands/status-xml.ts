@@ -54,15 +54,15 @@ function nodeElement(brick: BrickStatusView, words: StatusWords): XmlElement {
 }
 
 function daemonElement(daemon: DaemonStatusView, { type }: StatusWords): XmlElement {
-  const { host, peer, online, pid } = daemon
+  const { host, peer, online, pid, port } = daemon
   const tellsItself = isProcessType(type)
   return element('node', [
     element('hostname', DAEMONS[daemon.kind].title),
     element('path', tellsItself ? peer : host),
     element('peerid', peer),
     element('status', online ? 1 : 0),
-    element('port', 'N/A'),
-    element('ports', [element('tcp', 'N/A'), element('rdma', 'N/A')]),
+    element('port', port ?? 'N/A'),
+    element('ports', [element('tcp', port ?? 'N/A'), element('rdma', 'N/A')]),
     element('pid', pid ?? -1),
     tellsItself ? processStateElement(daemon, type) : undefined,
   ])

@@ -36,8 +36,6 @@ const DETAILS: Readonly<Partial<Record<StatusType, StatusDetail>>> = {
 /** GlusterFS's error message for a daemon that Ashlar does not have. */
 function daemonError({ volume, daemon }: StatusWords): string | undefined {
   switch (daemon) {
-    case 'snapd':
-      return `Volume ${volume} does not have uss enabled`
     case 'bitd':
     case 'scrub':
       return `Bitrot detection has no daemon. See gluster volume bitrot ${volume} scrub status`

@@ -17,6 +17,7 @@ import {
   type Gfid,
   type Graph,
   type Iatt,
+  isSnapshotGfid,
   UpcallFlag,
   WATCHED_CACHE_MS,
 } from '@ashlar/core'
@@ -75,7 +76,7 @@ export class KernelCache {
 
   /** Revokes everything. Granting resumes after `QUIET_MS` if all bricks of `graph` are watched. */
   reset({ info }: Graph): void {
-    const watched = this.enabled && info.watchedLeaves.size === info.leaves.length
+    const watched = this.enabled && info.watchedLeaves.size === info.brickCount
     this.#activeFrom = watched ? this.#clock.monotonic() + QUIET_MS : Number.POSITIVE_INFINITY
     const unchecked = BrickRules.IDENTITY | (this.checksAcls ? 0 : BrickRules.ACL)
     this.#grantsNames = [...info.watchedLeaves.values()].every(rules => (rules & unchecked) === 0)
@@ -210,7 +211,8 @@ export class KernelCache {
   }
 
   #isQuiet(request: Request, { cache, gfid }: Node, now: number): boolean {
-    if (now < this.#activeFrom) return false
+    // No brick reports that a snapshot has come or gone.
+    if (now < this.#activeFrom || isSnapshotGfid(gfid)) return false
     // The caches in the graph now hold a slow reply too.
     if (isSlow(request, now)) cache.changed(now)
     return now - cache.changedAt >= QUIET_MS && !this.#recent.has(gfid, now)

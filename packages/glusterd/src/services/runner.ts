@@ -187,8 +187,9 @@ export class ServiceRunner {
     return true
   }
 
-  /** True for a shared process in which another wanted instance runs. A signal would end that too. */
+  /** True for a shared process in which another wanted instance runs, which would not be restarted. */
   #isNeeded(pid: number, leaving: Instance): boolean {
+    if (this.service.restart !== undefined) return false
     return this.service.wanted().some(each => each.id !== leaving.id && this.pid(each) === pid)
   }
 

@@ -34,6 +34,8 @@ export interface Service<Wanted extends Instance = Instance> {
   readonly restart?: RestartPolicy
   /** How long a process may take to exit after a signal. Default: 5 s. */
   readonly exitMs?: number
+  /** Clients connect to its instances as to bricks, so it must confirm a change of the access rules too. */
+  readonly admitsClients?: boolean
   /** Set for a daemon that status, health and events list. */
   readonly daemon?: Daemon
 
@@ -66,6 +68,8 @@ export interface Daemon {
   refusal(volume: Volume): ManagementError | undefined
   /** Its pid, if it serves the volume. */
   pidFor(volume: Volume): number | undefined
+  /** The port on which it serves the volume's clients, if it has one. */
+  portFor?(volume: Volume): number | undefined
   /** Its reply to a status request. Throws ManagementError if there is none. */
   inspect(volume: Volume, request: Dict): Promise<Dict>
 }

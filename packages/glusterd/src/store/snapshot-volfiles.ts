@@ -5,9 +5,11 @@ import {
   servingOf,
   type Snapshot,
   snapshotRecords,
+  snapshotsOf,
   snapshotVolume,
 } from '../model/definition/snapshot.ts'
 import {
+  snapdVolfile,
   snapshotBrickVolfile,
   snapshotClientVolfile,
   snapshotHealVolfile,
@@ -18,7 +20,9 @@ import type { LocalState } from './local-state.ts'
 import type { FoundVolfile } from './volfile-id.ts'
 
 /** Not a valid volume name. These ids use the snapshot's UUID, because its name can be very long. */
-const INTERNAL_ID = /^\+snapshot\/([^/]+)\/(heal|settling|active)(?:\/(\d+))?$/
+const INTERNAL_ID = /^\+snapshot\/([^/]+)\/(heal|view|settling|active)(?:\/(\d+))?$/
+/** The daemon's own graph, or its client of the live volume. */
+const SNAPD_ID = /^snapd\/([^/]+)(\/live)?$/
 /** As in GlusterFS. A subdirectory may follow. */
 const MOUNT_ID = /^snaps\/([^/]+)\/([^/]+?)(?:\.tcp)?(?:\/.*)?$/
 
@@ -32,8 +36,12 @@ export function snapshotHealVolfileId(snapshot: Snapshot): string {
   return `+snapshot/${snapshot.id}/heal`
 }
 
+export function snapdVolfileId({ name }: Volume): string {
+  return `snapd/${name}`
+}
+
 export function isSnapshotVolfileId(key: string): boolean {
-  return /^(snaps|\+snapshot)\//.test(key)
+  return /^(snaps|snapd|\+snapshot)\//.test(key)
 }
 
 /** Undefined unless the snapshot is being served in the way that the id needs. */
@@ -42,6 +50,7 @@ export function findSnapshotVolfile(
   key: string,
   trusted: boolean,
 ): FoundVolfile | undefined {
+  if (SNAPD_ID.test(key)) return trusted ? findSnapdVolfile(state, key) : undefined
   const [, name, volumeName] = MOUNT_ID.exec(key) ?? []
   const [, id, use = 'mount', index] = (trusted ? INTERNAL_ID.exec(key) : null) ?? []
   const snapshot = snapshotRecords(state.definition).find(
@@ -57,6 +66,24 @@ export function findSnapshotVolfile(
   return { volume, origin, text, internal: use !== 'mount', brick: index !== undefined }
 }
 
+function findSnapdVolfile(state: LocalState, key: string): FoundVolfile | undefined {
+  const [, name = '', live] = SNAPD_ID.exec(key) ?? []
+  const volume = state.volume(name)
+  if (volume === undefined) return undefined
+  const served = withSecurity(volume, state.securityOf(volume))
+  if (live !== undefined)
+    return {
+      volume,
+      text: snapshotClientVolfile(served, 'trusted', false),
+      internal: true,
+      brick: false,
+    }
+  const active = snapshotsOf(state.definition, volume).filter(each => servingOf(each) === 'active')
+  const byName = new Map(active.map(each => [each.name, `+snapshot/${each.id}/view`]))
+  const text = snapdVolfile(served, { live: `${snapdVolfileId(volume)}/live`, byName })
+  return { volume, text, internal: true, brick: true }
+}
+
 function render(
   volume: Volume,
   serving: ReturnType<typeof servingOf>,
@@ -66,6 +93,7 @@ function render(
 ): string | undefined {
   if (use === 'mount' && serving === 'active')
     return snapshotClientVolfile(volume, trusted ? 'trusted' : 'plain')
+  if (use === 'view' && serving === 'active') return snapshotClientVolfile(volume, 'trusted', false)
   if (use === 'heal' && serving === 'settling') return snapshotHealVolfile(volume)
   if (serving === 'none' || use !== serving || volume.bricks[index]?.offline !== false)
     return undefined

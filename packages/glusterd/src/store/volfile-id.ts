@@ -53,7 +53,7 @@ export function findVolfile(
   const key = id.replace(/^\/+/, '')
   const [, daemon, name] = DAEMON_ID.exec(key) ?? []
   if (isSnapshotVolfileId(key)) return findSnapshotVolfile(state, key, trusted)
-  if (/^(snapd|gluster)\//.test(key)) return undefined
+  if (key.startsWith('gluster/')) return undefined
   if (!trusted) return daemon === undefined ? clientVolfile(state, key, '') : undefined
   if (daemon !== undefined && name !== undefined) {
     return published(state, name, DAEMON_FILES[daemon]?.(name) ?? '', 'daemon')

@@ -159,7 +159,7 @@ export class ManagementServer {
     const text =
       this.#port !== GLUSTERD_PORT && !spec.brick
         ? withRemotePorts(spec.text, spec.volume, brick =>
-            spec.origin === undefined ? this.#remotePort(brick) : this.#port,
+            brick !== undefined && spec.origin === undefined ? this.#remotePort(brick) : this.#port,
           )
         : spec.text
     // Bricks and daemons belong to this glusterd and must not fall back to another.

@@ -4,20 +4,20 @@
  * which GlusterFS's clients know too).
  */
 
-import { parseVolfile, printVolfile } from '@ashlar/core'
+import { isSnapdClient, parseVolfile, printVolfile } from '@ashlar/core'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
 
-/** `text` with `remote-port` in every protocol/client. */
+/** `text` with `remote-port` in every protocol/client. The snapshot daemon's has no brick. */
 export function withRemotePorts(
   text: string,
   volume: Volume,
-  portOf: (brick: Brick) => number,
+  portOf: (brick: Brick | undefined) => number,
 ): string {
   const { nodes } = parseVolfile(text)
   return printVolfile({
     nodes: nodes.map(node => {
       const brick = volume.bricks.find(({ id }) => id === node.name)
-      if (node.type !== 'protocol/client' || brick === undefined) return node
+      if (brick === undefined ? !isSnapdClient(node) : node.type !== 'protocol/client') return node
       const port = String(portOf(brick))
       return { ...node, options: new Map([...node.options, ['remote-port', port]]) }
     }),

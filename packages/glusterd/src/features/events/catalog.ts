@@ -74,8 +74,8 @@ const CATALOG = {
     'A server has checked its share of {volume}: {repaired} findings are repaired, {open} are not.',
   ],
   VOLUME_CHECK_FAILED: ['warning', 'A server could not finish its share of the check of {volume}.'],
-  SVC_CONNECTED: ['info', 'The self-heal daemon is running.'],
-  SVC_DISCONNECTED: ['warning', 'The self-heal daemon has exited.'],
+  SVC_CONNECTED: ['info', 'The daemon {svc_name} is running.'],
+  SVC_DISCONNECTED: ['warning', 'The daemon {svc_name} has exited.'],
 } as const satisfies Record<string, readonly [EventSeverity, string]>
 
 export type EventName = keyof typeof CATALOG

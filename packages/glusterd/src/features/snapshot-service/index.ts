@@ -3,9 +3,10 @@
 import type { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
 import { SnapshotBricks } from './bricks.ts'
+import { SnapshotDaemon } from './daemon.ts'
 
 export * from './state.ts'
 
 export function snapshotServiceFeature(context: CommandContext): Feature {
-  return { routes: {}, services: [new SnapshotBricks(context)] }
+  return { routes: {}, services: [new SnapshotBricks(context), new SnapshotDaemon(context)] }
 }

@@ -22,12 +22,14 @@ export async function localProcesses(
   const wanted = state.localBricks(volume).filter(brick => paths.includes(brick.path))
   const daemonStatus = async (daemon: Daemon): Promise<DaemonStatusView> => {
     const pid = daemon.pidFor(volume) ?? null
+    const port = pid === null ? undefined : daemon.portFor?.(volume)
     const view = {
       kind: daemon.kind,
       host: 'localhost',
       peer: state.serverId,
       online: pid !== null,
       pid,
+      ...(port !== undefined && { port }),
     }
     if (!ofDaemon || daemon.kind !== kind) return view
     if (detail !== 'memory' && detail !== 'inodes' && detail !== 'calls') return view

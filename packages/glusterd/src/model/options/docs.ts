@@ -81,6 +81,8 @@ export const OPTION_DOCS: Readonly<Record<string, string>> = {
   'config.global-threading': 'Use one thread pool for the whole process.',
   'config.client-threads': 'Threads of a client with global threading.',
   'config.brick-threads': 'Threads of a brick with global threading.',
+  'features.uss':
+    'Show the active snapshots below a hidden directory, and run the snapshot daemon.',
   'cluster.brick-multiplex': 'Serve several bricks with one process.',
   'cluster.max-bricks-per-process': 'Bricks that one process may serve.',
   'cluster.enable-shared-storage': 'Create the shared storage volume for the servers.',

@@ -21,7 +21,7 @@ const WITHOUT_SCHEMA = `auth.allow auth.reject auth.ssl-allow
   cluster.server-quorum-ratio cluster.server-quorum-type diagnostics.brick-log-level
   diagnostics.client-log-level features.acl features.bitrot features.expiry-time
   features.inode-quota features.quota features.scrub
-  features.scrub-freq features.scrub-throttle features.shard features.signer-threads
+  features.scrub-freq features.scrub-throttle features.shard features.signer-threads features.uss
   performance.io-cache performance.open-behind
   performance.quick-read performance.read-ahead performance.stat-prefetch performance.write-behind
   ssl.ca-list ssl.certificate-depth ssl.cipher-list ssl.crl-path ssl.dh-param ssl.ec-curve
@@ -110,7 +110,7 @@ describe('volume set', () => {
     expect(() => parseVolfiles(new Map([['server.root-squash', 'abc']]))).toThrow(/not a valid/)
   })
 
-  it.each(['features.uss', 'trash', 'network.compression'])('refuses %s on', key => {
+  it.each(['trash', 'network.compression'])('refuses %s on', key => {
     expect(() => changedOptions(volume(), [{ key, value: 'enable' }])).toThrow(/is not available/)
     expect(accepted(key, 'disable')).toBeDefined()
   })

@@ -41,6 +41,7 @@ export function clientVolfile(volume: Volume, trust: Trust): string {
   addCluster(graph, volume)
   addFeatures(graph, volume)
   addPerformance(graph, volume, () => true)
+  if (isOn(volume.options, 'features.uss')) addSnapview(graph, volume, trust)
   setIoStats(graph.over('debug/io-stats', volume.name), 'client', volume.options)
   graph.applyTable(volume.options)
   sendGids(graph)
@@ -118,6 +119,19 @@ export function healVolfile(volume: Volume): string | undefined {
   )
   setIoStats(top, 'client', options)
   return graph.print()
+}
+
+/** The name under which the snapshot daemon is known to the portmap. */
+export function snapdName({ name }: Volume): string {
+  return `snapd-${name}`
+}
+
+/** No host is named: a client uses the daemon on its volfile server. */
+function addSnapview(graph: GraphDraft, volume: Volume, trust: Trust): void {
+  const live = graph.nodes.at(-1) as NodeDraft
+  const target = { name: `${volume.name}-snapd-client`, subvolume: snapdName(volume), trust }
+  const snapd = addClient(graph, volume, target)
+  graph.add('features/snapview-client', `${volume.name}-snapview-client`, [live.name, snapd.name])
 }
 
 /** Clients pass their users' groups along. */

@@ -9,6 +9,7 @@ import {
   addPerformance,
   healVolfile,
   sendGids,
+  snapdName,
   type Trust,
 } from './client.ts'
 import { GraphDraft } from './draft.ts'
@@ -75,6 +76,26 @@ export function snapshotClientVolfile(volume: Volume, trust: Trust, cached = tru
     for (const kind of ['data', 'metadata', 'entry']) node.set(`${kind}-self-heal`, 'off')
   }
   sendGids(graph)
+  return graph.print()
+}
+
+/** The snapshot daemon admits the same clients as the volume's bricks. `views` are volfile ids. */
+export function snapdVolfile(
+  volume: Volume,
+  views: { readonly live: string; readonly byName: ReadonlyMap<string, string> },
+): string {
+  const { name, options } = volume
+  const graph = new GraphDraft()
+  const snapview = graph.over('features/snapview-server', `${name}-snapview-server`)
+  snapview.set('live-volfile-id', views.live)
+  const snapshots = [...views.byName].map(pair => pair.join('=')).join(',')
+  if (snapshots !== '') snapview.set('snapshots', snapshots)
+  graph.over('features/locks', `${name}-locks`)
+  setIoStats(graph.over('debug/io-stats', snapdName(volume)), 'brick', options)
+  const server = graph.over('protocol/server', `${name}-server`)
+  setServer(server, volume, snapdName(volume))
+  graph.applyTable(options)
+  server.set('read-only', 'on')
   return graph.print()
 }
 

@@ -46,6 +46,7 @@ export interface BrickServiceDeps {
 
 export class BrickService implements Service<WantedBrick> {
   readonly title = 'brick'
+  readonly admitsClients = true
   /** Awaited before a brick is stopped. */
   readonly beforeStop: ((spec: BrickSpec) => Promise<void>)[] = []
   /** Other services start their bricks with it too, so that no two get the same port. */

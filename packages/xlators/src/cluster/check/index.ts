@@ -3,6 +3,7 @@
 import {
   defineXlator,
   type Graph,
+  isSnapdClient,
   type Volfile,
   type VolfileNode,
   type Xlator,
@@ -31,7 +32,7 @@ export const checkTop = defineXlator({
 })
 
 export function checkVolfile({ nodes }: Volfile): Volfile {
-  const kept = nodes.filter(({ type }) => SET_TYPES.has(type))
+  const kept = nodes.filter(node => SET_TYPES.has(node.type) && !isSnapdClient(node))
   const members = new Set(kept.flatMap(({ subvolumes }) => subvolumes))
   const subvolumes = kept.map(({ name }) => name).filter(name => !members.has(name))
   const top: VolfileNode = { name: 'check', type: checkTop.type, options: new Map(), subvolumes }

@@ -12,6 +12,7 @@ import {
   NAMES_LEASE,
   NO_CAPABILITIES,
   onBug,
+  isSnapdClient,
   OptionError,
   ROOT_CTX,
   type Xlator,
@@ -40,6 +41,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
   }
   if (
     options['remote-host'] === undefined &&
+    !isSnapdClient({ options: self.texts }) &&
     options['transport.socket.connect-path'] === undefined
   ) {
     throw new OptionError(`${self.name} has no option remote-host`)

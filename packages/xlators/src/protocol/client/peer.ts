@@ -152,7 +152,8 @@ export class Peer {
     const { options } = this.#self
     const path = options['transport.socket.connect-path']
     if (path !== undefined) return { path }
-    const host = options['remote-host'] as string
+    // The volfile names no host for the snapshot daemon, which runs on every server.
+    const host = options['remote-host'] ?? this.#self.graph.process.volfileServer?.() ?? 'localhost'
     // `remote-port` is the brick's own port, or that of a glusterd which then names the brick's.
     const port = this.#brickPort ?? options['remote-port']
     this.#atBrickPort = this.#brickPort !== undefined

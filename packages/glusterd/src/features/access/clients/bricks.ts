@@ -3,6 +3,7 @@
 import { z } from 'zod'
 import { brickName } from '../../../model/volume/volume.ts'
 import { procedure } from '../../../pool/transport/procedure.ts'
+import type { BrickSpec } from '../../../services/bricks/spec.ts'
 import { callBrick } from '../../../system/brick-call.ts'
 import type { CommandContext, Outcome } from '../../shared/command-context.ts'
 
@@ -33,20 +34,17 @@ export function refreshBricks(context: CommandContext, volumes: string[]): Promi
 }
 
 export function refreshLocalBricks(
-  { bricks, launcher, pool }: CommandContext,
+  { supervisor, pool }: CommandContext,
   volumes: readonly string[],
 ): Promise<BrickAccess[]> {
-  const running = bricks
-    .wanted()
-    .filter(
-      ({ volume, spec }) => volumes.includes(volume.id) && launcher.running(spec) !== undefined,
-    )
+  const running = supervisor
+    .processes(service => service.admitsClients === true)
+    .flatMap(({ instance, pid }) => (pid === undefined ? [] : (instance.spec as BrickSpec)))
+    .filter(spec => volumes.includes(pool.state.volume(spec.volume)?.id ?? ''))
   return Promise.all(
-    running.map(async ({ volume, brick }): Promise<BrickAccess> => {
-      const name = brickName(brick)
-      const reply = await callBrick(pool.env, bricks.spec(volume, brick), {
-        kind: 'refresh-access',
-      })
+    running.map(async (spec): Promise<BrickAccess> => {
+      const name = brickName({ hostname: spec.host, path: spec.path })
+      const reply = await callBrick(pool.env, spec, { kind: 'refresh-access' })
       if (!reply.ok)
         return { name, state: reply.message === undefined ? 'unconfirmed' : 'outdated', users: [] }
       const { current, users } = reply.result
