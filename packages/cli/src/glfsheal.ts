@@ -21,6 +21,7 @@ const USAGE = `Usage: glfsheal VOLUME [info | info-summary | split-brain-info]
        glfsheal VOLUME {bigger-file | latest-mtime} FILE
        glfsheal VOLUME source-brick HOST:BRICK [FILE]
        glfsheal VOLUME mark-empty BRICK-ID ...
+       glfsheal VOLUME heal-pending
 
       --json                     print JSON
       --no-paths                 name files by their gfids, which is quicker
@@ -104,6 +105,7 @@ const VERBS: Readonly<Record<string, readonly [number, number]>> = {
   'latest-mtime': [1, 1],
   'source-brick': [1, 2],
   'mark-empty': [1, Infinity],
+  'heal-pending': [0, 0],
 }
 
 function questionOf(positionals: readonly string[]): Omit<Question, 'json' | 'paths'> {
@@ -129,6 +131,10 @@ async function answer(session: HealSession, question: Question): Promise<number>
       const failed = await session.markEmpty(words)
       if (failed !== undefined) throw new Error(errnoText(failed.errno))
       return say(json ? '{}\n' : '')
+    }
+    case 'heal-pending': {
+      const result = await session.healPending()
+      return say(json ? jsonText(result) : `Entries that could not be healed: ${result.unhealed}\n`)
     }
     case 'bigger-file':
     case 'latest-mtime': {

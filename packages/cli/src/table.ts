@@ -33,6 +33,7 @@ import { HEALTH_ROW } from './management/health.ts'
 import { MAINTENANCE_ROWS } from './management/maintenance.ts'
 import { PROVISIONING_ROWS } from './management/provisioning.ts'
 import { QUOTA_ROWS } from './quota/commands.ts'
+import { SNAPSHOT_ROWS } from './snapshots/rows.ts'
 
 const CREATE_PATTERN =
   'volume create <NEW-VOLNAME> [[replica <COUNT> [arbiter <COUNT>]]|[replica 2 thin-arbiter 1]] ' +
@@ -79,7 +80,7 @@ const AVAILABLE: readonly GrammarRow[] = [
   {
     words: 'volume delete',
     pattern: 'volume delete <VOLNAME>',
-    help: 'forget a stopped volume; the files stay on its bricks',
+    help: 'forget a stopped volume; the files stay on its bricks; with a last word "force", delete its snapshots',
     helpClass: 'volume',
     run: deleteVolume,
   },
@@ -263,6 +264,7 @@ const AVAILABLE: readonly GrammarRow[] = [
   ...CLIENT_ROWS,
   ...PROVISIONING_ROWS,
   ...QUOTA_ROWS,
+  ...SNAPSHOT_ROWS,
   HEALTH_ROW,
   BITROT_ROW,
   CHECK_ROW,
@@ -293,18 +295,7 @@ const HELP_CLASSES: readonly (readonly [words: string, name: HelpClass, help: st
 
 /** GlusterFS's commands that this release does not have yet. */
 const MISSING: readonly string[] = [
-  'volume barrier',
   'volume geo-replication',
-  'snapshot create',
-  'snapshot clone',
-  'snapshot restore',
-  'snapshot status',
-  'snapshot info',
-  'snapshot list',
-  'snapshot config',
-  'snapshot delete',
-  'snapshot activate',
-  'snapshot deactivate',
   'nfs-ganesha',
   'system:: help',
   'system:: portmap brick2port',

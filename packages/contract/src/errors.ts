@@ -119,6 +119,23 @@ export const MANAGEMENT_ERRORS = {
     exitStatus: 1,
     meaning: 'Quota is not in the state that the request needs.',
   },
+  SNAPSHOT_NOT_FOUND: {
+    httpStatus: 404,
+    exitStatus: 1,
+    meaning: 'There is no such snapshot or schedule.',
+  },
+  SNAPSHOT_EXISTS: { httpStatus: 409, exitStatus: 1, meaning: 'A snapshot has this name already.' },
+  SNAPSHOT_REFUSED: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning:
+      'The snapshot is not in the state that the request needs, or the request would lose it.',
+  },
+  SNAPSHOT_FAILED: {
+    httpStatus: 500,
+    exitStatus: 1,
+    meaning: 'A brick could not take, restore or clone a snapshot.',
+  },
   DIRECTORY_NOT_FOUND: {
     httpStatus: 404,
     exitStatus: 1,

@@ -19,6 +19,7 @@ import type { PathParameter } from './paths.ts'
 import { POOL_OPERATIONS } from './pool.ts'
 import { PROVISIONING_OPERATIONS } from './provisioning.ts'
 import { QUOTA_OPERATIONS } from './quota.ts'
+import { SNAPSHOT_OPERATIONS } from './snapshots.ts'
 import { SERVER_OPERATIONS, STATUS_OPERATIONS } from './status.ts'
 import { OPTION_OPERATIONS, VOLUME_OPERATIONS } from './volume.ts'
 
@@ -33,6 +34,7 @@ export const OPERATIONS = {
   ...INTEGRITY_OPERATIONS,
   ...OPTION_OPERATIONS,
   ...QUOTA_OPERATIONS,
+  ...SNAPSHOT_OPERATIONS,
   ...JOB_OPERATIONS,
   ...EVENT_OPERATIONS,
   ...METRIC_OPERATIONS,

@@ -22,8 +22,9 @@ const warnings = z.array(z.string()).optional()
 export const snapshotView = z.object({
   name: z.string(),
   id: z.string(),
-  /** The current name of the volume. */
+  /** The current name of the volume, and its id. A foreign snapshot has only the name. */
   volume: z.string(),
+  volumeId: z.string().nullable(),
   description: z.string(),
   /** The point in time, in ISO 8601. */
   created: z.string(),
@@ -68,9 +69,10 @@ export const snapshotBrickStatus = z.object({
   method: snapshotMethod.nullable(),
   running: z.boolean(),
   pid: z.number().int().nullable(),
-  /** The size of its files, and the part that it shares with nothing else. Null if unknown. */
-  totalBytes: z.number().nullable(),
+  /** The space that deleting the snapshot would free. Null if unknown. */
   heldBytes: z.number().nullable(),
+  /** That figure is extrapolated from a sample of the files. */
+  estimated: z.boolean(),
 })
 export type SnapshotBrickStatus = z.infer<typeof snapshotBrickStatus>
 
@@ -82,6 +84,8 @@ export const createSnapshotRequest = z.object({
   /** Appends `_GMT-YYYY.MM.DD-HH.MM.SS` to the name. */
   timestamp: z.boolean().default(false),
   description: z.string().max(SNAPSHOT_DESCRIPTION_LENGTH_MAX).default(''),
+  /** Leaves out a running brick that fails, as for lack of space, if its set keeps its quorum. */
+  force: z.boolean().default(false),
   /** False replies before the bricks copy. A failure is then an event. */
   wait: z.boolean().default(true),
 })
@@ -180,7 +184,7 @@ export const SNAPSHOT_OPERATIONS = tagged('snapshots', {
   deleteSnapshot: {
     method: 'DELETE',
     path: '/v1/snapshots/:snapshot',
-    summary: 'Deletes a snapshot. The bricks free its space in the background.',
+    summary: 'Deletes a snapshot, or cancels its creation.',
     reply: snapshotView,
   },
   getSnapshotConfig: {

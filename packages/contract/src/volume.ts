@@ -145,7 +145,9 @@ export const VOLUME_OPERATIONS = tagged('volumes', {
   deleteVolume: {
     method: 'DELETE',
     path: '/v1/volumes/:name',
-    summary: 'Deletes a stopped volume. Its bricks keep their files.',
+    summary:
+      'Deletes a stopped volume. Its bricks keep their files. `force` also deletes its snapshots.',
+    query: forceQuery,
     reply: volumeView,
   },
   startVolume: {

@@ -41,6 +41,7 @@ const QUIET_OPTIONS = [
   '*replicate*.data-self-heal=off',
   '*replicate*.metadata-self-heal=off',
   '*replicate*.entry-self-heal=off',
+  '*replicate*.self-heal-daemon=off',
   '*replicate*.background-self-heal-count=0',
 ]
 
@@ -163,6 +164,18 @@ export class HealSession {
       flat.find(each => !/no such file/i.test(each.reason)) ??
       flat[0]
     return best === undefined ? [] : [best]
+  }
+
+  /** Heals what the indices of replica sets list. `unreachable` has the names of the bricks' translators. */
+  async healPending(): Promise<{ unhealed: number; unreachable: string[] }> {
+    const down = (): string[] =>
+      this.#healers.flatMap(({ bricks }) =>
+        bricks.filter(({ up }) => !up).map(({ brick }) => brick),
+      )
+    const before = down()
+    const counts = await Promise.all(this.#healers.map(async healer => healer.healPending?.() ?? 0))
+    const unhealed = counts.reduce((sum, count) => sum + count, 0)
+    return { unhealed, unreachable: [...new Set([...before, ...down()])] }
   }
 
   /** Marks bricks (by their translators' names) as empty. The first failure, if there is one. */

@@ -27,3 +27,5 @@ export * from './status-operations.ts'
 export * from './volfile-source.ts'
 export { type Rejections, rejectionsOf } from './rejections.ts'
 export { TlsError } from '@ashlar/transport'
+
+export * from './snapshot-task.ts'

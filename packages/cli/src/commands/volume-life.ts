@@ -93,14 +93,13 @@ export const renameVolume: Command = async input => {
 }
 
 export const deleteVolume: Command = async input => {
-  const [name] = input.words
-  if (name === undefined || input.words.length > 1) throw new UsageError('')
+  const { name, force } = nameAndForce(input.words)
   const question =
     'Deleting volume will erase all information about the volume. Do you want to continue?'
   if (!sure(input, question)) return 0
   return step(input, {
     verb: 'delete',
     name,
-    call: () => input.api.call('deleteVolume', { name }),
+    call: () => input.api.call('deleteVolume', force ? { name, query: { force } } : { name }),
   })
 }

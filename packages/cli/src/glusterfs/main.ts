@@ -23,6 +23,7 @@ import {
   SHARED_PROCESS,
   SharedProcess,
   signalReady,
+  SNAPSHOT_TASK_FLAG,
   writePidFile,
   writeStatedump,
   writeStatedumpText,
@@ -39,6 +40,7 @@ import {
   parseGlusterfsArguments,
   UsageError,
 } from './arguments.ts'
+import { runTaskProcess } from './snapshot-task.ts'
 
 const USAGE = `Usage: glusterfs [options] --volfile-server=SERVER --volfile-id=VOLUME MOUNT-POINT
        glusterfsd [options] --volfile-server=SERVER --volfile-id=ID --brick-name=PATH --brick-port=PORT
@@ -71,6 +73,7 @@ const STATEDUMP_DIRECTORY = resolve(process.env['ASHLAR_RUNDIR'] ?? '/var/run/gl
 
 /** Runs the program; resolves with its exit status. `script` is how to start it again. */
 export async function runGlusterfs(script: string, words: readonly string[]): Promise<number> {
+  if (words[0] === SNAPSHOT_TASK_FLAG) return runTaskProcess(words[1] ?? '-')
   let args: GlusterfsArguments
   try {
     args = parseGlusterfsArguments(words)

@@ -26,6 +26,7 @@ import { rebalanceFeature } from '../features/rebalance/index.ts'
 import { CommandContext } from '../features/shared/command-context.ts'
 import type { Feature } from '../features/shared/feature.ts'
 import { snapshotServiceFeature } from '../features/snapshot-service/index.ts'
+import { snapshotsFeature } from '../features/snapshots/index.ts'
 import { volumesFeature } from '../features/volumes/index.ts'
 import { buildApi } from './api/server.ts'
 import { type LocalParts, serverFeature } from './server-feature.ts'
@@ -39,6 +40,7 @@ export function createFeatures(
   const events = new EventService(context)
   const inventory = new Inventory(context)
   const revocations = new CarriedRevocations(context.pool.state)
+  const snapshots = snapshotsFeature(context, occurrences => events.journal.record(occurrences))
   const features: readonly Feature[] = [
     serverFeature(context, local, () => features),
     accessFeature(context, revocations, (gate, https) =>
@@ -57,6 +59,7 @@ export function createFeatures(
     jobsFeature(context),
     rebalanceFeature(context),
     moveFeature(context),
+    snapshots,
     diagnosticsFeature(context),
     eventsFeature(context, events, onAlarm),
     inventoryFeature(inventory, new Surveyor(context, healer, () => features)),

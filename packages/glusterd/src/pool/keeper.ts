@@ -26,7 +26,7 @@ const INTERVAL_MS = 2_000
 /** While voters change: etcd refuses a step for up to 5 s after the previous one. */
 const STEP_RETRY_MS = 300
 /** An operation is undone when its server has been disconnected for this long. */
-const OWNER_DOWN_MS_MAX = 10_000
+export const OWNER_DOWN_MS_MAX = 10_000
 
 export interface KeeperDeps {
   readonly sync: CopySync

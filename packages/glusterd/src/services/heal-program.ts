@@ -15,6 +15,8 @@ export type HealRequest =
   | { readonly kind: 'info'; readonly paths: boolean }
   | { readonly kind: 'bigger-file' | 'latest-mtime'; readonly file: string }
   | { readonly kind: 'source-brick'; readonly brick: string; readonly file: string | undefined }
+  /** Heals what the indices of a replicated volume list, and waits. */
+  | { readonly kind: 'heal-pending' }
   /** Makes the other replicas blame these bricks, which are empty. */
   | { readonly kind: 'mark-empty'; readonly bricks: readonly string[] }
 
@@ -90,6 +92,8 @@ function questionWords(question: HealRequest): string[] {
   switch (question.kind) {
     case 'info':
       return question.paths ? ['info'] : ['info', '--no-paths']
+    case 'heal-pending':
+      return [question.kind]
     case 'mark-empty':
       return ['mark-empty', ...question.bricks]
     case 'source-brick':

@@ -8,9 +8,11 @@ import { dirname, join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import { gfidToBytes, parseGfid, gfidFromBytes, gfidText } from '@ashlar/core'
 import { lgetxattr, lremovexattr, lsetxattr, statvfs } from '@ashlar/sys'
+import { createBrickDirectory } from '@ashlar/xlators'
 import { z } from 'zod'
 import { contains, locate, realPathOf } from './brick-location.ts'
 import { errnoText } from './errno-text.ts'
+import { mountOf } from './filesystem.ts'
 
 export interface BrickDirectory {
   readonly host: string
@@ -133,7 +135,9 @@ function ensureDirectory({ host, path }: BrickDirectory): void {
     throw invalid(`The provided path ${path} which is already present, is not a directory`)
   }
   try {
-    mkdirSync(path, 0o755)
+    // A mistyped parent must be an error, and not be created.
+    lstatSync(dirname(path))
+    createBrickDirectory(path)
   } catch (error) {
     throw invalid(
       `Failed to create brick directory for brick ${host}:${path}. Reason : ${errnoText(error)} `,
@@ -142,16 +146,15 @@ function ensureDirectory({ host, path }: BrickDirectory): void {
 }
 
 function refusePartition({ host, path }: BrickDirectory, rootPath: string): void {
-  const brick = lstatSync(path)
-  const parent = lstatSync(dirname(realPathOf(path)))
+  const mount = mountPoint(path)
   const advice = "Or use 'force' at the end of the command if you want to override this behavior."
-  if (brick.dev !== parent.dev) {
+  if (mount === realPathOf(path)) {
     throw invalid(
       `The brick ${host}:${path} is a mount point. Please create a sub-directory under the ` +
         `mount point and use that as the brick directory. ${advice}`,
     )
   }
-  if (parent.dev === lstatSync(rootPath).dev) {
+  if (lstatSync(mount).dev === lstatSync(rootPath).dev) {
     throw invalid(
       `The brick ${host}:${path} is being created in the root partition. It is recommended ` +
         `that you don't use the system's root partition for storage backend. ${advice}`,
@@ -248,17 +251,40 @@ export function verifyBrick(
   }
 }
 
-/** The f_fsid of the brick's file system as text; '0' if statvfs fails. */
+/**
+ * Throws ManagementError unless the brick of a clone can be created beside `origin`, on its file
+ * system. Nothing may have its name, because undoing the clone deletes it.
+ */
+export function requireCloneSite({ host, path }: BrickDirectory, origin: string): void {
+  if (lstatSync(path, { throwIfNoEntry: false }) !== undefined) {
+    const message = `${host}:${path} exists. Remove it, or choose another name for the clone.`
+    throw new ManagementError('BRICK_IN_USE', message)
+  }
+  if (mountPoint(origin) === mountPoint(path)) return
+  throw invalid(
+    `The brick ${host}:${origin} is a mount point, so no clone can be created beside it.`,
+  )
+}
+
+/** The f_fsid of the brick's file system as text; '0' if statvfs fails. Each btrfs subvolume has its own. */
 export function filesystemId(path: string): string {
-  const statfs = statvfs(path)
+  const statfs = statvfs(existsSync(path) ? mountPoint(path) : path)
   return typeof statfs === 'number' ? '0' : String(statfs.fsid)
 }
 
 /** The brick's path below its mount point, with a leading slash. */
 export function mountDirectory(path: string): string {
-  const { dev } = lstatSync(path)
-  let mount = path
-  while (mount !== dirname(mount) && lstatSync(dirname(mount)).dev === dev) mount = dirname(mount)
-  const below = path.slice(mount === '/' ? 0 : mount.length)
-  return below === '' ? '/' : below
+  const mount = mountPoint(path)
+  return path.slice(mount === '/' ? 0 : mount.length) || '/'
+}
+
+/** The highest directory on the path's file system. A btrfs subvolume has a device number of its own. */
+function mountPoint(path: string): string {
+  let at = realPathOf(path)
+  const mount = mountOf(at)
+  if (mount?.type === 'btrfs') return mount.path
+  while (!existsSync(at)) at = dirname(at)
+  const { dev } = lstatSync(at)
+  while (at !== dirname(at) && lstatSync(dirname(at)).dev === dev) at = dirname(at)
+  return at
 }

@@ -27,7 +27,7 @@ export function brickFilesystem(path: string): BrickFilesystem | undefined {
 const INODE_BYTES: Readonly<Record<string, string>> = { xfs: '512', ext4: '256', ext3: '256' }
 
 /** The mount with the longest path that holds `path`; of several there, the last. */
-function mountOf(path: string): Mounted | undefined {
+export function mountOf(path: string): Mounted | undefined {
   let best: Mounted | undefined
   for (const mount of mounts()) {
     const holds = mount.path === '/' || path === mount.path || path.startsWith(`${mount.path}/`)

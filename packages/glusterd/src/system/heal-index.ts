@@ -4,21 +4,30 @@ import { opendir } from 'node:fs/promises'
 import { join } from 'node:path'
 
 const INDEX_ENTRIES_MAX = 10_000
-const INDEX_DIRECTORY = '.glusterfs/indices/xattrop'
-/** The file that the entries are hard links of. */
-const BASE_FILE_PREFIX = 'xattrop-'
+const INDICES = '.glusterfs/indices'
 
 /** Null if the index cannot be read. */
-export async function countPendingHeals(brick: string): Promise<number | null> {
+export function countPendingHeals(brick: string): Promise<number | null> {
+  return countEntries(brick, 'xattrop')
+}
+
+/** The entries are hard links of a base file, `INDEX-UUID`. */
+async function countEntries(brick: string, index: 'xattrop' | 'dirty'): Promise<number | null> {
   let count = 0
   try {
-    for await (const { name } of await opendir(join(brick, INDEX_DIRECTORY), {
+    for await (const { name } of await opendir(join(brick, INDICES, index), {
       bufferSize: 1024,
     })) {
-      if (!name.startsWith(BASE_FILE_PREFIX) && ++count === INDEX_ENTRIES_MAX) break
+      if (!name.startsWith(`${index}-`) && ++count === INDEX_ENTRIES_MAX) break
     }
     return count
   } catch {
     return null
   }
+}
+
+/** True unless both the pending and the dirty index are known to be empty. */
+export async function hasIndexEntries(brick: string): Promise<boolean> {
+  const counts = await Promise.all([countPendingHeals(brick), countEntries(brick, 'dirty')])
+  return counts.some(count => count !== 0)
 }

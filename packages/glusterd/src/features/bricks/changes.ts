@@ -12,6 +12,7 @@ import {
   type VolumeView,
 } from '@ashlar/contract'
 import { updateOpVersions } from '../../model/changes/op-version.ts'
+import { checkSnapshotLoss } from '../../model/definition/snapshot-loss.ts'
 import { canHeal } from '../../model/volume/healing.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import {
@@ -129,7 +130,13 @@ export class BrickChanges {
       force: true,
       replicas: canHeal(current),
     })
-    return this.#context.view(volume, applied)
+    const losses = checkSnapshotLoss(
+      this.#context.pool.state.definition,
+      current,
+      volume,
+      undefined,
+    )
+    return this.#context.view(volume, { warnings: [...losses, ...applied.warnings] })
   }
 
   async #add(name: string, request: AddBricksRequest): Promise<VolumeView> {

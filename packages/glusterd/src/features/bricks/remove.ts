@@ -3,6 +3,7 @@
 import type { RemoveBricksRequest, VolumeWithJob } from '@ashlar/contract'
 import { updateOpVersions } from '../../model/changes/op-version.ts'
 import { movementOf } from '../../model/definition/definition.ts'
+import { checkSnapshotLoss } from '../../model/definition/snapshot-loss.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import {
   drainStatus,
@@ -28,10 +29,14 @@ export async function removeBricks(
     if (request.step === 'commit' || request.step === 'force') {
       return dropBricks(context, volume, resolved)
     }
-    if (request.step === 'start') shrunkVolume(volume, resolved)
+    const next = request.step === 'start' ? shrunkVolume(volume, resolved) : volume
+    const losses = checkSnapshotLoss(context.pool.state.definition, volume, next, undefined)
     const step = { start: startDrain, status: drainStatus, stop: stopDrain }[request.step]
     const job = await step(context, volume, namedBricks(volume, resolved))
-    return { ...context.view(context.find(name), { warnings: job.warnings ?? [] }), job }
+    return {
+      ...context.view(context.find(name), { warnings: [...losses, ...(job.warnings ?? [])] }),
+      job,
+    }
   }
   return request.step === 'status' ? run() : context.change(run)
 }
@@ -57,12 +62,14 @@ async function dropBricks(
   const replaced = endsDrain
     ? [job]
     : await requireNoConflict(context, volume, 'drop-bricks', REBALANCE_IN_PROGRESS)
+  const remedy = request.step === 'force' ? undefined : "use 'force' in place of 'commit'"
+  const losses = checkSnapshotLoss(context.pool.state.definition, volume, next, remedy)
   const hook: HookCall = { operation: 'remove-brick', volume: name, words: [] }
   await context.prepare({ hook })
   await commitJob(context, { volume, next, replaced, activity: 'drop-bricks' })
   const applied = await context.apply({ volume: name, hook })
   context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')
-  return context.view(next, applied)
+  return context.view(next, { warnings: [...losses, ...applied.warnings] })
 }
 
 /** A brick may be named by any name of its server. */

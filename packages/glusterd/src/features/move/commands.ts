@@ -14,6 +14,7 @@ import {
 } from '../../model/definition/definition.ts'
 import type { Job, MoveJob } from '../../model/definition/job.ts'
 import { type Move, moveOf } from '../../model/definition/move.ts'
+import { checkSnapshotLoss } from '../../model/definition/snapshot-loss.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import { type Brick, brickName, changed, setWidth, type Volume } from '../../model/volume/volume.ts'
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
@@ -67,6 +68,7 @@ async function start(
   const { hostname, path, peer } = placed as Brick
   const destination = { ...source, hostname, path, peer, realPath: path }
   const bricks = volume.bricks.map(each => (each === source ? destination : each))
+  checkSnapshotLoss(pool.state.definition, volume, { bricks }, force ? undefined : 'add force')
   // The job inherits the operation's id, and with it the claim on the directory.
   const id = gfidText(pool.env.random.uuid())
   const plan = { id, phase: 'claiming', pending: changed(volume, { bricks }) } as const
@@ -142,6 +144,8 @@ async function commit(context: CommandContext, move: Move): Promise<VolumeWithJo
     'The commit briefly takes down a second brick of its set.',
   )
 
+  const remedy = job.parameters.force ? undefined : 'abort the move and start it with force'
+  const losses = checkSnapshotLoss(context.pool.state.definition, volume, pending, remedy)
   const id = context.pool.env.random.bytes(16).toString('hex')
   await withLockedVolume(context, volume, { id, phase: 'switching', pending }, async operation => {
     await runStep(context, operation, job, source, 'seal')
@@ -150,7 +154,8 @@ async function commit(context: CommandContext, move: Move): Promise<VolumeWithJo
       withoutJobs(withVolume(withoutOperation(definition, name), pending), [job]),
     )
   })
-  return context.view(pending, await context.apply({ volume: name, heal: true }))
+  const { warnings: notices } = await context.apply({ volume: name, heal: true })
+  return context.view(pending, { warnings: [...losses, ...notices] })
 }
 
 async function runStep(

@@ -9,6 +9,7 @@ import { Mutex } from '@ashlar/core'
 import { isSecure } from '../../model/definition/client-access.ts'
 import { type Definition, PeerState, withVolume } from '../../model/definition/definition.ts'
 import type { Position } from '../../model/definition/epoch.ts'
+import { snapshotsOf } from '../../model/definition/snapshot.ts'
 import type { Brick, Volume, VolumeKind } from '../../model/volume/volume.ts'
 import type { Pool } from '../../pool/pool.ts'
 import { requireServerQuorum } from '../../pool/server-quorum.ts'
@@ -88,7 +89,12 @@ export class CommandContext implements CommandDeps {
   view(volume: Volume, applied?: Pick<Applied, 'warnings'>): VolumeView {
     const { state } = this.pool
     const secure = isSecure(state.clientAccess, volume)
-    const view = { ...volumeView(volume, state.definition.options), ...(secure && { secure }) }
+    const snapshotCount = snapshotsOf(state.definition, volume).length
+    const view = {
+      ...volumeView(volume, state.definition.options),
+      snapshotCount,
+      ...(secure && { secure }),
+    }
     const warnings = [...(applied?.warnings ?? [])]
     return warnings.length === 0 ? view : { ...view, warnings }
   }

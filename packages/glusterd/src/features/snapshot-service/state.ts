@@ -1,9 +1,7 @@
 /** What the snapshot commands need to know about the serving of a snapshot on this server. */
 
-import { parseVolfile, printVolfile } from '@ashlar/core'
 import type { Snapshot } from '../../model/definition/snapshot.ts'
 import type { Brick } from '../../model/volume/volume.ts'
-import { findSnapshotVolfile, snapshotHealVolfileId } from '../../store/snapshot-volfiles.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { SnapshotBricks } from './bricks.ts'
 
@@ -45,23 +43,4 @@ export function isSnapshotOpen(context: CommandContext, id: string): boolean {
   return new SnapshotBricks(context)
     .found()
     .some(each => each.id.startsWith(`${id}.`) && context.launcher.running(each.spec) !== undefined)
-}
-
-/**
- * The self-heal graph of a settling snapshot; undefined in any other state, and without redundancy. A
- * process can also fetch it by `snapshotHealVolfileId`.
- */
-export function settlingHealVolfile(
-  { pool }: CommandContext,
-  snapshot: Snapshot,
-): string | undefined {
-  const found = findSnapshotVolfile(pool.state, snapshotHealVolfileId(snapshot), true)
-  if (found === undefined) return undefined
-  const portmap: [string, string] = ['remote-port', String(pool.settings.port)]
-  const nodes = parseVolfile(found.text).nodes.map(node =>
-    node.type === 'protocol/client'
-      ? { ...node, options: new Map([...node.options, portmap]) }
-      : node,
-  )
-  return printVolfile({ nodes })
 }

@@ -17,7 +17,7 @@ export function volumesFeature(context: CommandContext): Feature {
       listVolumes: () => context.pool.state.volumes().map(volume => context.view(volume)),
       createVolume: ({ body }) => createVolume(context, body),
       getVolume: ({ name }) => context.view(context.find(name)),
-      deleteVolume: ({ name }) => deleteVolume(context, name),
+      deleteVolume: ({ name, query }) => deleteVolume(context, name, query.force),
       startVolume: ({ name, body }) => startVolume(context, name, body.force),
       stopVolume: ({ name }) => stopVolume(context, name),
       renameVolume: ({ name, body }) => renameVolume(context, name, body.name),

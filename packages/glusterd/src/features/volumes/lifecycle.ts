@@ -5,6 +5,9 @@
 import { type CreateVolumeRequest, ManagementError, type VolumeView } from '@ashlar/contract'
 import { withoutVolume } from '../../model/definition/definition.ts'
 import { inMaintenance } from '../../model/definition/maintenance.ts'
+import { restoreOf } from '../../model/definition/restore.ts'
+import { snapshotsOf } from '../../model/definition/snapshot.ts'
+import { withoutSnapshotsOf } from '../../model/definition/snapshot-loss.ts'
 import { transportTls, usesTls } from '../../model/volgen/tls.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import {
@@ -67,9 +70,13 @@ export function createVolume(
   })
 }
 
-export function deleteVolume(context: CommandContext, name: string): Promise<VolumeView> {
+export function deleteVolume(
+  context: CommandContext,
+  name: string,
+  force = false,
+): Promise<VolumeView> {
   return context.change(async () => {
-    const { links, store } = context.pool
+    const { links, state, store } = context.pool
     const deletable = (): Volume => {
       const volume = context.find(name)
       if (volume.status !== 'started') return volume
@@ -79,16 +86,20 @@ export function deleteVolume(context: CommandContext, name: string): Promise<Vol
       )
     }
     const volume = deletable()
+    withoutSnapshotsOf(state.definition, volume, force)
     await links.check()
     if (links.members().some(link => !link.connected)) {
       throw new ManagementError('PEER_UNREACHABLE', 'Some of the peers are down')
     }
     const hook: HookCall = { operation: 'delete', volume: name, words: [] }
     await context.prepare({ hook })
-    await store.update(definition => {
-      context.requireIdle(definition, name)
-      return withoutVolume(definition, deletable().name)
-    })
+    while (state.volume(name)?.id === volume.id) {
+      await store.update(definition => {
+        context.requireIdle(definition, name)
+        const rest = withoutSnapshotsOf(definition, deletable(), force)
+        return snapshotsOf(rest, volume).length > 0 ? rest : withoutVolume(rest, name)
+      })
+    }
     return context.view(volume, await context.apply({ hook }))
   })
 }
@@ -140,6 +151,10 @@ async function start(context: CommandContext, name: string, force: boolean): Pro
   const started = (volume: Volume): Volume => {
     if (volume.status === 'started' && !force) {
       throw new ManagementError('VOLUME_STARTED', `Volume ${name} already started`)
+    }
+    if (restoreOf(context.pool.state.definition, volume) !== undefined && !force) {
+      const message = `Volume ${name} is being restored. 'gluster health' shows on which servers.`
+      throw new ManagementError('BUSY', message)
     }
     const bricks = volume.bricks.map(brick => ({ ...brick, offline: false }))
     // GlusterFS does not raise the version here either; a higher one would break a hand-back.

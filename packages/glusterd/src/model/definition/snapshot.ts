@@ -4,6 +4,7 @@
  */
 
 import { snapshotMethod } from '@ashlar/contract'
+import { snapshotPath } from '@ashlar/xlators'
 import { z } from 'zod'
 import { type Brick, VOLUME_KIND_CODE, type Volume, type VolumeKind } from '../volume/volume.ts'
 import type { Definition } from './definition.ts'
@@ -94,10 +95,6 @@ export function originOf(definition: Definition, snapshot: Snapshot): Volume | u
 export function servingOf({ state, active }: Snapshot): 'none' | 'settling' | 'active' {
   if (state === 'settling') return 'settling'
   return state === 'ready' && active ? 'active' : 'none'
-}
-
-export function snapshotPath(brickPath: string, id: string): string {
-  return `${brickPath}/.glusterfs/snapshots/${id}`
 }
 
 export function layoutOf(volume: Volume): SnapshotLayout {

@@ -6,11 +6,13 @@
  */
 
 import { existsSync, rmSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import { type Clock, type Env, type Log, Mutex } from '@ashlar/core'
 import { z } from 'zod'
-import type { Definition } from '../../model/definition/definition.ts'
+import type { Definition, Operation } from '../../model/definition/definition.ts'
+import { isClone } from '../../model/definition/snapshot-loss.ts'
 import { incomingBricks } from '../../model/definition/wanted-bricks.ts'
 import { type Brick, brickName, setWidth, type Volume } from '../../model/volume/volume.ts'
 import type { LocalState } from '../../store/local-state.ts'
@@ -20,6 +22,7 @@ import {
   inspectDirectory,
   mountDirectory,
   prepareBrick,
+  requireCloneSite,
   restoreDirectory,
 } from '../../system/brick-directory.ts'
 import { contains, locate, realPathOf } from '../../system/brick-location.ts'
@@ -59,6 +62,8 @@ const journalSchema = z.array(
     before: directoryState,
     /** Where the directory's old files are set aside. */
     oldFiles: z.string().optional(),
+    /** The directory did not exist, and a clone of a snapshot is built in its place. */
+    clone: z.boolean().optional(),
     /** Set for the destination of a brick move, whose claim lasts as long as the job. */
     move: z
       .object({ sourcePeer: z.string(), sourcePath: z.string(), root: rootAttributes.nullable() })
@@ -109,6 +114,7 @@ export class Claims {
     const bricks = incomingBricks(current, pending).filter(({ peer }) => peer === state.serverId)
     if (bricks.length === 0) return []
     this.#refuseOverlap(operation.id, current, bricks)
+    if (isClone(state.definition, pending)) return this.#claimForClone(operation, bricks)
     const unchanged = await this.#unchanged(bricks)
     if (!move)
       await refuseLastCopies(
@@ -154,6 +160,19 @@ export class Claims {
     for (const { path } of unchanged) this.#offline.record(path)
     for (const claim of claims) await this.#setAside(claim)
     return claimed
+  }
+
+  #claimForClone({ id: operation, pending }: Operation, bricks: readonly Brick[]): Claimed {
+    const claims = bricks.map(({ hostname: host, path }): Claim => {
+      requireCloneSite({ host, path }, path.slice(0, -`-${pending.name}`.length))
+      const before = inspectDirectory(path)
+      return { operation, volume: pending.name, volumeId: pending.id, path, before, clone: true }
+    })
+    this.#save([...this.#claims, ...claims])
+    return bricks.map(({ id, path }) => {
+      const realPath = realPathOf(path)
+      return { id, realPath, mountDirectory: mountDirectory(realPath) }
+    })
   }
 
   async #unchanged(bricks: readonly Brick[]): Promise<Brick[]> {
@@ -204,6 +223,7 @@ export class Claims {
       try {
         if (claim.oldFiles !== undefined) await putBack(claim.path, claim.oldFiles, isBrick)
         if (isBrick) continue
+        if (claim.clone === true) await rm(claim.path, { recursive: true, force: true })
         if (this.#holdsAbortedCopy(claim)) await discardCopy(claim.path, claim.move?.root ?? null)
         restoreDirectory(claim.path, claim.before)
       } catch (error) {

@@ -8,6 +8,7 @@ import { access } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { inMaintenance } from '../../model/definition/maintenance.ts'
 import { moveOf } from '../../model/definition/move.ts'
+import { isHeldByRestore } from '../../model/definition/restore.ts'
 import { wantedBricks } from '../../model/definition/wanted-bricks.ts'
 import { type Brick, brickName, dashed, type Volume } from '../../model/volume/volume.ts'
 import { Pool } from '../../pool/pool.ts'
@@ -190,7 +191,9 @@ export class BrickService implements Service<WantedBrick> {
     if (inMaintenance(definition, serverId)) return []
     if (usesServerQuorum(current) && !frozen && !hasServerQuorum(pool)) return []
     const { volume, bricks } = wantedBricks(current, definition.operations.get(current.name))
-    const wanted = bricks.map(brick => this.instance(volume, brick))
+    const wanted = bricks
+      .filter(brick => !isHeldByRestore(definition, volume, brick))
+      .map(brick => this.instance(volume, brick))
     const move = current.status === 'started' ? moveOf(definition, current.name) : undefined
     if (move !== undefined) wanted.push(this.instance(move.pending, move.destination))
     return wanted.filter(({ brick }) => brick.peer === serverId)

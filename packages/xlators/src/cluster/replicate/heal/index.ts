@@ -23,6 +23,7 @@ import { crawl } from './crawl.ts'
 import { healInfo } from './info.ts'
 import { healInode, type Needs } from './inode.ts'
 import { markEmpty } from './mark-empty.ts'
+import { indices } from '../../shared/child-mask.ts'
 import { healName } from './name.ts'
 import { canHealAmong } from './partial.ts'
 import { HealQueue } from './heal-queue.ts'
@@ -151,6 +152,28 @@ class SelfHeal implements SetHealer {
 
   healIndex(): void {
     this.#daemon.sweep()
+  }
+
+  async healPending(): Promise<number> {
+    const set = this.#set
+    const pace = { parallel: PARALLEL_DEFAULT, newParallel: NEW_PARALLEL_DEFAULT }
+    const sweeper = {
+      set,
+      memory: this.#memory,
+      ...pace,
+      stopped: () => !canHealAmong(set, set.up),
+    }
+    const sweepAll = async (): Promise<number> => {
+      let unhealed = 0
+      for (const brick of indices(set.up)) {
+        const tally = { healed: 0, splitBrain: 0, failed: 0 }
+        await sweepIndex(sweeper, brick, tally)
+        unhealed = Math.max(unhealed, tally.splitBrain + tally.failed)
+      }
+      return unhealed
+    }
+    // An entry of one brick can need a directory that only a later brick lists.
+    return (await sweepAll()) === 0 ? 0 : sweepAll()
   }
 
   healFull(): void {

@@ -83,6 +83,8 @@ export interface Healer {
   readonly redundancy: Redundancy
   /** Starts a sweep of the heal indices of this server's bricks. */
   healIndex(): void
+  /** Replicate only: sweeps the indices of all connected bricks. Resolves with the entries that failed. */
+  healPending?(): Promise<number>
   /** Starts a full heal, which crawls the whole set. */
   healFull(): void
   /** The pending heals of each brick, inspected now and without locks. */

@@ -1,0 +1,187 @@
+/** glusterd or a brick is killed during the commands for snapshots. Each must end up finished or undone. */
+
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { describe, expect, test } from 'vitest'
+import { atEveryStep, boot, quiet } from './crash-points.ts'
+
+const WAIT_MS = 90_000
+
+/** A replica 2 volume on two servers, mounted on the first. */
+async function setUp(pool: TestPool) {
+  const [first, second] = await boot(pool, 2)
+  await first.gluster('peer probe server2')
+  await first.gluster('volume create gv0 replica 2 server1:/data/b server2:/data/b')
+  await first.gluster('volume start gv0')
+  await first.sh('glusterfs -s server1 --volfile-id gv0 /mnt; mkdir /mnt/d; echo kept > /mnt/d/f')
+  return [first, second] as const
+}
+
+/** Waits until only complete snapshots are left, in the records and on the disks. Returns their names. */
+async function snapshotsAtRest(servers: readonly TestServer[]) {
+  const entries = (path: string) => (existsSync(path) ? readdirSync(path) : [])
+  const { names } = await until('the snapshots are at rest', WAIT_MS, async () => {
+    await quiet(servers)
+    type List = { snapshots: { id: string; name: string; state: string }[] }
+    const { snapshots } = await (servers[0] as TestServer).get<List>('/snapshots')
+    expect(snapshots.filter(({ state }) => state !== 'ready')).toEqual([])
+    const ids = snapshots.map(({ id }) => id).toSorted()
+    for (const { disk } of servers) {
+      const records = readFileSync(`${disk}/state/pool/state.json`, 'utf8')
+      expect(records.match(/sections\/(snapshot|restore)\./g) ?? []).toHaveLength(ids.length)
+      const home = `${disk}/data/b/.glusterfs/snapshots`
+      expect(
+        entries(home)
+          .filter(name => name !== 'deleted')
+          .toSorted(),
+      ).toEqual(ids)
+      expect(entries(`${home}/deleted`)).toEqual([])
+    }
+    return { names: snapshots.map(({ name }) => name) }
+  })
+  return names
+}
+
+describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 }, () => {
+  test.each([1, 2])('survive a crash of glusterd on server%i during create', async victim => {
+    await using pool = await TestPool.create()
+    const servers = await setUp(pool)
+    const [first] = servers
+    // The open file makes each snapshot settle.
+    await first.sh('(while echo more; do sleep 0.05; done >/mnt/log) >/dev/null 2>&1 &')
+    const outcomes = await atEveryStep(
+      pool.server(victim),
+      step => first.attempt(`snapshot create s${step} gv0 no-timestamp`),
+      async step => {
+        const finished = (await snapshotsAtRest(servers)).includes(`s${step}`)
+        expect(await first.sh(`echo ${step} > /mnt/new; cat /mnt/d/f`)).toBe('kept\n')
+        return finished ? 'finished' : 'undone'
+      },
+    )
+    expect(outcomes).toContain('undone')
+  })
+
+  test.each([1, 2])('survive a crash of glusterd on server%i during delete', async victim => {
+    await using pool = await TestPool.create()
+    const servers = await setUp(pool)
+    const [first] = servers
+    await first.gluster('snapshot config activate-on-create enable')
+    await first.gluster('snapshot create s gv0 no-timestamp')
+    const outcomes = await atEveryStep(
+      pool.server(victim),
+      () => first.attempt('snapshot delete s'),
+      async () => {
+        if ((await snapshotsAtRest(servers)).length > 0) return 'undone'
+        await first.gluster('snapshot create s gv0 no-timestamp')
+        return 'finished'
+      },
+    )
+    expect(outcomes).toContain('finished')
+  })
+
+  test.each([1, 2])('survive a crash of glusterd on server%i during restore', async victim => {
+    await using pool = await TestPool.create()
+    const servers = await setUp(pool)
+    const [first] = servers
+    await first.gluster('snapshot create s gv0 no-timestamp')
+    const change = async () => {
+      await first.sh('rm -rf /mnt/d; echo later > /mnt/later; umount /mnt')
+      await first.gluster('volume stop gv0')
+    }
+    await change()
+    const outcomes = await atEveryStep(
+      pool.server(victim),
+      () => first.attempt('snapshot restore s'),
+      async () => {
+        expect(await snapshotsAtRest(servers)).toEqual(['s'])
+        const [here, there] = servers.map(({ disk }) => readdirSync(`${disk}/data/b`).toSorted())
+        expect(here).toEqual(there)
+        await first.gluster('volume start gv0')
+        const files = await first.sh(
+          'glusterfs -s server1 --volfile-id gv0 /mnt; find /mnt -type f | xargs cat',
+        )
+        expect(['kept\n', 'later\n']).toContain(files)
+        await change()
+        return files === 'kept\n' ? 'finished' : 'undone'
+      },
+    )
+    expect(outcomes).toContain('finished')
+  })
+
+  test.each([1, 2])('survive a crash of glusterd on server%i during clone', async victim => {
+    await using pool = await TestPool.create()
+    const servers = await setUp(pool)
+    const [first] = servers
+    await first.gluster('snapshot create s gv0 no-timestamp')
+    const outcomes = await atEveryStep(
+      pool.server(victim),
+      step => first.attempt(`snapshot clone c${step} s`),
+      async step => {
+        await quiet(servers)
+        const listed = (await first.gluster('volume list')).split('\n').includes(`c${step}`)
+        for (const { disk } of servers) {
+          expect(readdirSync(`${disk}/data`).some(name => name.includes(`c${step}`))).toBe(listed)
+          expect(existsSync(`${disk}/data/b-c${step}/d/f`)).toBe(listed)
+        }
+        return listed ? 'finished' : 'undone'
+      },
+    )
+    expect(outcomes).toEqual(['finished', 'undone'])
+  })
+
+  test('survive the death of a brick at any time during create and delete', async () => {
+    await using pool = await TestPool.create()
+    const servers = await setUp(pool)
+    const [first, second] = servers
+    await first.sh('for n in $(seq 300); do echo $n > /mnt/d/$n; done')
+    await first.sh('(while echo more; do sleep 0.05; done >/mnt/log) >/dev/null 2>&1 &')
+    const began = performance.now()
+    await first.gluster('snapshot create s gv0 no-timestamp')
+    await first.gluster('snapshot delete s')
+    const seconds = (performance.now() - began) / 1000
+    for (let tenth = 1; tenth <= 10; tenth++) {
+      // The delay chooses the moment of the fault.
+      const kill = `sleep ${(seconds * tenth) / 10}; kill -9 $(cat /run/gluster/vols/gv0/*.pid)`
+      await Promise.all([
+        second.sh(kill),
+        first
+          .attempt('snapshot create s gv0 no-timestamp')
+          .then(() => first.attempt('snapshot delete s')),
+      ])
+      await first.gluster('volume start gv0 force')
+      expect(await snapshotsAtRest(servers)).toEqual([])
+      await until('the brick is healed', WAIT_MS, async () =>
+        (await first.online('gv0')).every(Boolean),
+      )
+      expect(await first.sh('cat /mnt/d/f')).toBe('kept\n')
+    }
+  })
+
+  test('are taken and deleted while a server is down', async () => {
+    await using pool = await TestPool.create()
+    const servers = await pool.form(3)
+    const [first, , third] = servers as [TestServer, TestServer, TestServer]
+    await first.settled(3, 3)
+    await first.gluster(
+      'volume create gv0 replica 3 server1:/data/b server2:/data/b server3:/data/b',
+    )
+    await first.gluster('volume start gv0')
+    await first.gluster('snapshot create old gv0 no-timestamp')
+    await third.powerOff()
+    await first.sh('glusterfs -s server1 --volfile-id gv0 /mnt; echo kept > /mnt/f; umount /mnt')
+    await until('the snapshot is taken', WAIT_MS, () =>
+      first.gluster('snapshot create new gv0 no-timestamp'),
+    )
+    await first.gluster('snapshot activate new')
+    expect(
+      await first.sh(
+        'glusterfs -s server1 --volfile-id /snaps/new/gv0 /mnt; cat /mnt/f; umount /mnt',
+      ),
+    ).toBe('kept\n')
+    expect((await first.attempt('snapshot delete all')).err).toContain(
+      'server3 frees the space later',
+    )
+    await third.boot()
+    expect(await snapshotsAtRest(servers)).toEqual([])
+  })
+})

@@ -1,0 +1,129 @@
+/** `snapshot create`, `activate`, `deactivate`, `restore`, `clone` and `delete`. */
+
+import type { SnapshotView } from '@ashlar/contract'
+import { type Command, sure, UsageError } from '../command.ts'
+import { checkName } from '../commands/create-words.ts'
+import { element } from '../xml.ts'
+import { identity, NO_SNAPSHOTS, parseSelection, reportSnapshot } from './output.ts'
+
+export const createSnapshot: Command = async input => {
+  const [name, volume, ...rest] = input.words
+  if (name === undefined || volume === undefined) throw new UsageError('')
+  const take = (word: string): boolean => rest[0] === word && rest.shift() !== undefined
+  const timestamp = !take('no-timestamp')
+  const description = take('description') ? rest.shift() : ''
+  if (description === undefined) throw new UsageError('Please provide a description')
+  const force = take('force')
+  if (rest.length > 0) throw new UsageError('Invalid Syntax.')
+  return reportSnapshot(input, 'snapshot create', async () => {
+    const body = { name, timestamp, description, force }
+    const snapshot = await input.api.call('createSnapshot', { name: volume, body })
+    return {
+      json: { snapshot },
+      xml: element('snapCreate', [identity('snapshot', snapshot)]),
+      text: [`snapshot create: success: Snap ${snapshot.name} created successfully`],
+    }
+  })
+}
+
+export const activateSnapshot: Command = async input => {
+  const force = input.words.length === 2 && input.words[1] === 'force'
+  const name = onlyWord(force ? input.words.slice(0, 1) : input.words)
+  return reportSnapshot(input, 'snapshot activate', async () => {
+    const snapshot = await input.api.call('activateSnapshot', { snapshot: name, body: { force } })
+    return {
+      json: { snapshot },
+      xml: element('snapActivate', [identity('snapshot', snapshot)]),
+      text: [`Snapshot activate: ${name}: Snap activated successfully`],
+    }
+  })
+}
+
+export const deactivateSnapshot: Command = async input => {
+  const name = onlyWord(input.words)
+  const question = 'Deactivating snap will make its data inaccessible. Do you want to continue?'
+  if (!sure(input, question)) return 0
+  return reportSnapshot(input, 'snapshot deactivate', async () => {
+    const snapshot = await input.api.call('deactivateSnapshot', { snapshot: name })
+    return {
+      json: { snapshot },
+      xml: element('snapDeactivate', [identity('snapshot', snapshot)]),
+      text: [`Snapshot deactivate: ${name}: Snap deactivated successfully`],
+    }
+  })
+}
+
+export const restoreSnapshot: Command = async input => {
+  const name = onlyWord(input.words)
+  const question = `Restoring discards every change to the volume since ${name}. Do you still want to continue?`
+  if (!sure(input, question)) return 0
+  return reportSnapshot(input, 'snapshot restore', async () => {
+    const { snapshots } = await input.api.call('listSnapshots')
+    const volume = await input.api.call('restoreSnapshot', { snapshot: name })
+    const snapshot = snapshots.find(each => each.name === name)
+    return {
+      json: { volume, snapshot },
+      xml: element('snapRestore', [
+        identity('volume', volume),
+        snapshot && identity('snapshot', snapshot),
+      ]),
+      text: [`Snapshot restore: ${name}: Snap restored successfully`],
+    }
+  })
+}
+
+export const cloneSnapshot: Command = async input => {
+  const [name, snapshot] = input.words
+  if (name === undefined || snapshot === undefined || input.words.length > 2)
+    throw new UsageError('')
+  checkName(name)
+  return reportSnapshot(input, 'snapshot clone', async () => {
+    const volume = await input.api.call('cloneSnapshot', { snapshot, body: { name } })
+    return {
+      json: { volume },
+      xml: element('CloneCreate', [identity('volume', volume)]),
+      text: [`snapshot clone: success: Clone ${name} created successfully`],
+    }
+  })
+}
+
+export const deleteSnapshots: Command = async input => {
+  const { api, options, terminal } = input
+  const { snapshot: word, volume } = parseSelection(input.words)
+  if (word === undefined && volume === undefined) throw new UsageError('')
+  const single = word === 'all' ? undefined : word
+  const scope = volume === undefined ? 'all snapshots of the pool' : `all snapshots of ${volume}`
+  if (!sure(input, `This deletes ${single ?? scope} for good. Do you still want to continue?`))
+    return 0
+  return reportSnapshot(input, 'snapshot delete', async () => {
+    const listed =
+      single === undefined ? await api.call('listSnapshots', { query: { volume } }) : undefined
+    const own = listed?.snapshots.filter(({ state }) => state !== 'foreign').map(({ name }) => name)
+    const snapshots: SnapshotView[] = []
+    const removed = (): string[] =>
+      snapshots.slice(-1).map(({ name }) => `snapshot delete: ${name}: snap removed successfully`)
+    for (const snapshot of own ?? [single ?? '']) {
+      // Each line appears before the next deletion, which may fail.
+      if (options.format === 'text') for (const line of removed()) terminal.out(line)
+      snapshots.push(await api.call('deleteSnapshot', { snapshot }))
+    }
+    const elements = snapshots.map(({ name, id }) =>
+      element('snapshot', [
+        element('status', 'Success'),
+        element('name', name),
+        element('uuid', id),
+      ]),
+    )
+    return {
+      json: { snapshots },
+      xml: element('snapDelete', [element('snapshots', elements)]),
+      text: snapshots.length === 0 ? [NO_SNAPSHOTS] : removed(),
+    }
+  })
+}
+
+function onlyWord(words: readonly string[]): string {
+  const [word] = words
+  if (word === undefined || words.length > 1) throw new UsageError('')
+  return word
+}

@@ -1,0 +1,127 @@
+/** Snapshots: their commands and schedules, restores and clones (README.md beside this file). */
+
+import type { SnapshotConfig } from '@ashlar/contract'
+import type { Position } from '../../model/definition/epoch.ts'
+import { type Caller, handle } from '../../pool/transport/procedure.ts'
+import { occurrence } from '../events/catalog.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import type { Feature } from '../shared/feature.ts'
+import { activateSnapshot, deactivateSnapshot } from './activation.ts'
+import { cloneSnapshot } from './clone.ts'
+import { Creator } from './creator.ts'
+import { allowanceOf, settingsOf, withConfigChange } from './limits.ts'
+import { listSnapshots, snapshotStatus, volumesNamed } from './listing.ts'
+import { LocalBricks } from './local-bricks.ts'
+import { findVolume, type RecordEvents } from './lookup.ts'
+import {
+  SNAPSHOT_CALL,
+  SNAPSHOT_CLONE,
+  SNAPSHOT_FREE,
+  SNAPSHOT_INSPECT,
+  SNAPSHOT_RETAINED,
+} from './procedures.ts'
+import { Remover } from './remover.ts'
+import { restoreSnapshot } from './restore.ts'
+import { Restorer } from './restorer.ts'
+import { Scheduler } from './scheduler.ts'
+import { Tasks } from './tasks.ts'
+import { Watcher } from './watcher.ts'
+
+export interface SnapshotsFeature extends Feature {
+  /** For other features. `create` resolves when the snapshot is ready. */
+  readonly commands: Pick<Creator, 'create'> & Pick<Remover, 'delete'>
+}
+
+export function snapshotsFeature(context: CommandContext, record: RecordEvents): SnapshotsFeature {
+  const tasks = new Tasks(context.pool)
+  const local = new LocalBricks(context, tasks)
+  const creator = new Creator(context, record)
+  const remover = new Remover(context, creator, record)
+  const scheduler = new Scheduler(context, creator, record)
+  const watcher = new Watcher(context, tasks)
+  const duties = [remover, scheduler, watcher, new Restorer(context, tasks, record)]
+  const wake = (): void => {
+    for (const duty of duties) duty.wake()
+  }
+  const config = (volume: string | undefined): SnapshotConfig => {
+    const { definition } = context.pool.state
+    const volumes = volumesNamed(context, volume).map(each => allowanceOf(definition, each))
+    return { ...settingsOf(definition), volumes }
+  }
+  const caughtUp =
+    <R extends { position: Position }, T>(run: (request: R) => Promise<T>) =>
+    async (request: R, caller: Caller): Promise<T> => {
+      await context.catchUp(request.position, caller)
+      return run(request)
+    }
+  return {
+    commands: {
+      create: (volume, order) => creator.create(volume, order),
+      delete: name => remover.delete(name),
+    },
+    routes: {
+      listSnapshots: ({ query }) => listSnapshots(context, query.volume),
+      getSnapshotStatus: ({ snapshot }) => snapshotStatus(context, snapshot),
+      createSnapshot: ({ name, body }) => creator.create(name, body),
+      activateSnapshot: ({ snapshot, body }) =>
+        activateSnapshot(context, record, snapshot, body.force),
+      deactivateSnapshot: ({ snapshot }) => deactivateSnapshot(context, record, snapshot),
+      restoreSnapshot: ({ snapshot }) => restoreSnapshot(context, snapshot),
+      cloneSnapshot: ({ snapshot, body }) => cloneSnapshot(context, record, snapshot, body.name),
+      deleteSnapshot: ({ snapshot }) => remover.delete(snapshot),
+      getSnapshotConfig: ({ query }) => config(query.volume),
+      setSnapshotConfig: ({ body }) =>
+        context.change(async () => {
+          const { volume } = body
+          await context.pool.store.update(definition => {
+            if (volume === undefined) return withConfigChange(definition, undefined, body)
+            context.requireIdle(definition, volume)
+            return withConfigChange(definition, findVolume(context, volume), body)
+          })
+          const settings = Object.entries(body).flat().join(' ')
+          record([occurrence('SNAPSHOT_CONFIG_UPDATED', volume, { settings })])
+          await context.apply()
+          return config(volume)
+        }),
+      listSnapshotSchedules: ({ query }) => scheduler.list(volumesNamed(context, query.volume)),
+      setSnapshotSchedule: ({ name, body }) => scheduler.set(name, body.keep),
+      deleteSnapshotSchedule: ({ name }) => scheduler.delete(name),
+    },
+    procedures: [
+      handle(SNAPSHOT_CALL, async (request, caller) => {
+        // Later requests are sent while writers wait.
+        if (request.action === 'prepare') await context.catchUp(request.position, caller)
+        return { report: await local.call(request) }
+      }),
+      handle(
+        SNAPSHOT_INSPECT,
+        caughtUp(async ({ snapshot, measure }) => ({
+          directories: await local.inspect(snapshot, measure),
+        })),
+      ),
+      handle(
+        SNAPSHOT_FREE,
+        caughtUp(async ({ snapshot }) => ({ done: await local.free(snapshot) })),
+      ),
+      handle(
+        SNAPSHOT_RETAINED,
+        caughtUp(({ snapshot, search }) => local.retainedFile(snapshot, search)),
+      ),
+      handle(
+        SNAPSHOT_CLONE,
+        caughtUp(async request => ({ done: await local.clone(request) })),
+      ),
+    ],
+    problems: () => watcher.problems(),
+    figures: () => watcher.figures(),
+    provide: () => local.stopUndoneClones(),
+    follow: async () => wake(),
+    start: wake,
+    async stop() {
+      const stopped = duties.map(duty => duty.stop())
+      creator.stop()
+      tasks.stop()
+      await Promise.all(stopped)
+    },
+  }
+}

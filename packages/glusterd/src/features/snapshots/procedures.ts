@@ -1,0 +1,63 @@
+/** The pool procedures behind snapshots. Each names the snapshot by its id. */
+
+import { snapshotMethod } from '@ashlar/contract'
+import { z } from 'zod'
+import { positionSchema } from '../../model/definition/epoch.ts'
+import { procedure } from '../../pool/transport/procedure.ts'
+
+/** Work that can take longer than one call is polled. The callee replies after this time at most. */
+export const POLL_MS = 10_000
+export const POLL_REPLY_MS_MAX = POLL_MS + 20_000
+
+const ofSnapshot = z.object({ position: positionSchema, snapshot: z.string() })
+
+/** Passes a request of the cut to one of the callee's bricks, and returns its report. */
+export const SNAPSHOT_CALL = procedure('snapshotCall', {
+  request: ofSnapshot.extend({
+    brick: z.string(),
+    action: z.enum(['prepare', 'report', 'drain', 'hold', 'cut', 'release', 'abort']),
+    recycle: z.boolean().optional(),
+  }),
+  reply: z.object({ report: z.unknown() }),
+})
+
+export const snapshotDirectory = z.object({
+  /** The brick's id. */
+  brick: z.string(),
+  /** Null if the disk does not reply. */
+  present: z.boolean().nullable(),
+  pid: z.number().nullable(),
+  /** Its heal indices have entries. */
+  unhealed: z.boolean(),
+  usage: z.object({ method: snapshotMethod, bytes: z.number(), exact: z.boolean() }).nullable(),
+})
+export type SnapshotDirectory = z.infer<typeof snapshotDirectory>
+
+/** The snapshot's directories on the callee's bricks. */
+export const SNAPSHOT_INSPECT = procedure('snapshotInspect', {
+  request: ofSnapshot.extend({ measure: z.boolean() }),
+  reply: z.object({ directories: z.array(snapshotDirectory) }),
+})
+
+/** Starts or polls the removal of a deleted snapshot's directories. */
+export const SNAPSHOT_FREE = procedure('snapshotFree', {
+  request: ofSnapshot,
+  reply: z.object({ done: z.boolean() }),
+})
+
+/** Starts or polls the search for a file that WORM retains, before a restore. */
+export const SNAPSHOT_RETAINED = procedure('snapshotRetained', {
+  request: ofSnapshot.extend({ search: z.string() }),
+  reply: z.object({ done: z.boolean(), file: z.string().optional() }),
+})
+
+/** Starts or polls the copy into the callee's bricks of the clone that the operation creates. */
+export const SNAPSHOT_CLONE = procedure('snapshotClone', {
+  request: ofSnapshot.extend({
+    clone: z.string(),
+    operation: z.string(),
+    /** The ids of the bricks that lack the snapshot. */
+    lacking: z.array(z.string()),
+  }),
+  reply: z.object({ done: z.boolean() }),
+})

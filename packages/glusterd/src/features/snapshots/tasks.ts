@@ -1,0 +1,113 @@
+/**
+ * Tasks: runs this server's work on the directories of snapshots, each task in a process of its own,
+ * so that a slow disk cannot stall glusterd. The process ends with glusterd.
+ */
+
+import { spawn } from 'node:child_process'
+import { join } from 'node:path'
+import { ManagementError } from '@ashlar/contract'
+import { SNAPSHOT_TASK_FLAG, type SnapshotTask, type SnapshotTaskResult } from '@ashlar/host'
+import type { Pool } from '../../pool/pool.ts'
+import { withTimeLimit } from '../../system/time-limit.ts'
+import { POLL_MS } from './procedures.ts'
+
+/** A result that nobody collects is forgotten after this time. */
+const RESULT_MS_MAX = 60_000
+const ERROR_LENGTH_MAX = 1000
+
+interface Work {
+  readonly result: Promise<unknown>
+  readonly abort: AbortController
+}
+
+export class Tasks {
+  readonly #pool: Pool
+  readonly #polled = new Map<string, Work>()
+  readonly #stopping = new AbortController()
+
+  constructor(pool: Pool) {
+    this.#pool = pool
+  }
+
+  /** Settles when the process has ended. Rejects with SNAPSHOT_FAILED. */
+  run<T extends SnapshotTask>(task: T, signal?: AbortSignal): Promise<SnapshotTaskResult<T>> {
+    const { clientProgram, logDirectory } = this.#pool.settings
+    const signals = signal === undefined ? [this.#stopping.signal] : [this.#stopping.signal, signal]
+    if (signals.some(({ aborted }) => aborted))
+      return Promise.reject(failed(task, 'it was stopped'))
+    const child = spawn(clientProgram, [SNAPSHOT_TASK_FLAG, join(logDirectory, 'snapshots.log')])
+    const kill = (): void => void child.kill('SIGKILL')
+    for (const each of signals) each.addEventListener('abort', kill)
+    let [output, errors] = ['', '']
+    child.stdout.on('data', (chunk: Buffer) => (output += chunk.toString()))
+    child.stderr.on('data', (chunk: Buffer) => {
+      errors = `${errors}${chunk.toString()}`.slice(-ERROR_LENGTH_MAX)
+    })
+    // A process that ends before it reads is reported below.
+    child.stdin.on('error', () => {})
+    child.stdin.write(`${JSON.stringify(task)}\n`)
+    return new Promise<string>((resolve, reject) => {
+      child.once('error', error => reject(failed(task, error.message)))
+      child.once('close', (code, ended) => {
+        if (code === 0) resolve(output)
+        else reject(failed(task, errors.trim() || `its process ended with ${ended ?? code}`))
+      })
+    })
+      .then(text => JSON.parse(text) as SnapshotTaskResult<T>)
+      .finally(() => {
+        for (const each of signals) each.removeEventListener('abort', kill)
+      })
+  }
+
+  /** Starts the work unless it is running under this key, and waits for a while. Undefined if it goes on. */
+  async poll<T>(
+    key: string,
+    start: (signal: AbortSignal) => Promise<T>,
+  ): Promise<{ readonly value: T } | undefined> {
+    const { clock } = this.#pool.env
+    const work = this.#polled.get(key) ?? this.#start(key, start)
+    const result = (work.result as Promise<T>).then(value => ({ value }))
+    let ended = true
+    try {
+      const reply = await withTimeLimit(clock, POLL_MS, result, undefined)
+      ended = reply !== undefined
+      return reply
+    } finally {
+      if (ended) this.#forget(key, work)
+    }
+  }
+
+  /** Resolves when the work under the matching keys has ended. */
+  async cancel(matches: (key: string) => boolean): Promise<void> {
+    const chosen = [...this.#polled].filter(([key]) => matches(key)).map(([, work]) => work)
+    for (const { abort } of chosen) abort.abort()
+    const ended = Promise.allSettled(chosen.map(({ result }) => result))
+    await withTimeLimit(this.#pool.env.clock, POLL_MS, ended, [])
+  }
+
+  stop(): void {
+    this.#stopping.abort()
+  }
+
+  #start(key: string, start: (signal: AbortSignal) => Promise<unknown>): Work {
+    const abort = new AbortController()
+    const work = { result: start(abort.signal), abort }
+    this.#polled.set(key, work)
+    void Promise.allSettled([work.result]).then(() => {
+      if (this.#stopping.signal.aborted) return
+      this.#pool.env.clock.after(RESULT_MS_MAX, () => this.#forget(key, work))
+    })
+    return work
+  }
+
+  #forget(key: string, work: Work): void {
+    if (this.#polled.get(key) === work) this.#polled.delete(key)
+  }
+}
+
+function failed({ kind, brickPath }: SnapshotTask, reason: string): ManagementError {
+  return new ManagementError(
+    'SNAPSHOT_FAILED',
+    `The ${kind} task failed on ${brickPath}: ${reason}`,
+  )
+}

@@ -1,0 +1,194 @@
+/** Watcher: compares this server's bricks with the records of snapshots, for health and the metrics. */
+
+import { statfs } from 'node:fs/promises'
+import type { HealthProblem } from '@ashlar/contract'
+import { listSnapshots, snapshotPath } from '@ashlar/xlators'
+import { pendingBricks, restoreOf } from '../../model/definition/restore.ts'
+import { snapshotRecords, snapshotsOf } from '../../model/definition/snapshot.ts'
+import { isComplete } from '../../model/definition/snapshot-loss.ts'
+import { nextDue, scheduleOf } from '../../model/definition/snapshot-schedule.ts'
+import { type Brick, brickName, serversOf, type Volume } from '../../model/volume/volume.ts'
+import { Periodic } from '../../system/periodic.ts'
+import { withTimeLimit } from '../../system/time-limit.ts'
+import { isoTime } from '../access/iso-time.ts'
+import { quoted } from '../inventory/problems.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import type { Figure } from '../shared/feature.ts'
+import { leads } from './servers.ts'
+import type { Tasks } from './tasks.ts'
+
+const INTERVAL_MS = 30_000
+const DISK_MS_MAX = 2_000
+/** Earlier than the brick's own warning: with snapshots, deleting files frees no space. */
+const FILLING_PERCENT = 80
+/** A scheduled snapshot that has not begun this long after it was due is missed. */
+const LATE_MS_MAX = 600_000
+
+export class Watcher {
+  readonly #context: CommandContext
+  readonly #tasks: Tasks
+  readonly #periodic: Periodic
+  #ofBricks: HealthProblem[] = []
+  /** By volume id: since when this server has seen the volume started (wall time). */
+  readonly #startedAt = new Map<string, number>()
+
+  constructor(context: CommandContext, tasks: Tasks) {
+    this.#context = context
+    this.#tasks = tasks
+    this.#periodic = new Periodic(context.pool.env, 'watching snapshots', INTERVAL_MS, () =>
+      this.#run(),
+    )
+  }
+
+  wake(): void {
+    this.#periodic.wake()
+  }
+
+  stop(): Promise<void> {
+    return this.#periodic.stop()
+  }
+
+  /** One server reports what follows from the definition, so that a pool has each problem once. */
+  problems(): HealthProblem[] {
+    const volumes = leads(this.#context) ? this.#context.pool.state.volumes() : []
+    const ofVolumes = volumes.flatMap(volume =>
+      [this.#restoring(volume), this.#missed(volume), this.#incomplete(volume)].flatMap(problem =>
+        problem === undefined ? [] : [{ ...problem, volume: volume.name }],
+      ),
+    )
+    return [...ofVolumes, ...this.#ofBricks]
+  }
+
+  figures(): Figure[] {
+    const { state } = this.#context.pool
+    return (leads(this.#context) ? state.volumes() : []).flatMap(volume => {
+      const ready = snapshotsOf(state.definition, volume).filter(each => each.state === 'ready')
+      const newest = ready.at(-1)
+      if (newest === undefined) return []
+      const labels = { volume: volume.name }
+      return [
+        {
+          name: 'ashlar_snapshots',
+          help: 'The snapshots of a volume.',
+          labels,
+          value: ready.length,
+        },
+        {
+          name: 'ashlar_snapshot_newest_timestamp_seconds',
+          help: 'When the newest snapshot of a volume was taken.',
+          labels,
+          value: Math.floor(Date.parse(newest.created) / 1000),
+        },
+      ]
+    })
+  }
+
+  async #run(): Promise<void> {
+    const { state } = this.#context.pool
+    const problems: HealthProblem[] = []
+    for (const volume of state.volumes()) {
+      if (volume.status !== 'started') this.#startedAt.delete(volume.id)
+      else if (!this.#startedAt.has(volume.id)) this.#startedAt.set(volume.id, this.#now())
+      for (const brick of state.localBricks(volume))
+        problems.push(...(await this.#check(volume, brick)))
+    }
+    this.#ofBricks = problems
+  }
+
+  async #check(volume: Volume, brick: Brick): Promise<HealthProblem[]> {
+    const { env, state } = this.#context.pool
+    // The listing blocks glusterd, so the disk must have replied just before.
+    const probe = statfs(snapshotPath(brick.path, '')).catch(() => undefined)
+    const space = await withTimeLimit(env.clock, DISK_MS_MAX, probe, undefined)
+    if (space === undefined) return []
+    const { definition, serverId } = state
+    const { snapshots, hasSpare } = listSnapshots(brick.path)
+    if (hasSpare && scheduleOf(definition, volume.id) === undefined)
+      await this.#tasks.run({ kind: 'drop-spare', brickPath: brick.path })
+    const subject = { severity: 'warning', volume: volume.name, serverId } as const
+    const known = snapshotRecords(definition).map(({ id }) => id)
+    const problems = snapshots
+      .filter(id => !known.includes(id))
+      .slice(0, 1)
+      .map(
+        (id): HealthProblem => ({
+          code: 'SNAPSHOT_LEFTOVER',
+          reason: `Brick ${brickName(brick)} holds a snapshot that the pool has no record of.`,
+          remedy: `rm -rf ${quoted(snapshotPath(brick.path, id))}`,
+          ...subject,
+        }),
+      )
+    const used = space.blocks - space.bfree
+    const percent = Math.floor((100 * used) / (used + space.bavail))
+    const held = snapshotsOf(definition, volume).filter(({ id }) => snapshots.includes(id))
+    if (held[0] !== undefined && percent >= FILLING_PERCENT) {
+      problems.push({
+        code: 'SNAPSHOT_SPACE',
+        reason: `The file system of brick ${brickName(brick)} is ${percent}% full, and holds ${held.length} snapshots.`,
+        remedy: `gluster snapshot status volume ${quoted(volume.name)}; gluster snapshot delete ${quoted(held[0].name)}`,
+        ...subject,
+      })
+    }
+    return problems
+  }
+
+  #restoring(volume: Volume): HealthProblem | undefined {
+    const { pool } = this.#context
+    const restore = restoreOf(pool.state.definition, volume)
+    if (restore === undefined) return undefined
+    const servers = serversOf(pendingBricks(volume, restore))
+    const failed = servers.find(server => restore.failures[server] !== undefined)
+    const state =
+      failed === undefined
+        ? `is being restored on ${servers.map(server => pool.nameOf(server)).join(', ')}.`
+        : `cannot be restored on ${pool.nameOf(failed)}: ${restore.failures[failed]}`
+    return {
+      code: 'SNAPSHOT_RESTORING',
+      severity: failed === undefined ? 'warning' : 'critical',
+      reason: `Volume ${volume.name} ${state}`,
+      remedy: `gluster event list volume ${quoted(volume.name)}`,
+    }
+  }
+
+  #missed(volume: Volume): HealthProblem | undefined {
+    const { definition } = this.#context.pool.state
+    const schedule = scheduleOf(definition, volume.id)
+    if (schedule === undefined || volume.status !== 'started') return undefined
+    const { failure, last = schedule.since } = schedule
+    const now = this.#now()
+    // The earliest snapshot that is outstanding, not that of the current period.
+    const due = schedule.last === undefined ? Date.parse(last) : nextDue(schedule, Date.parse(last))
+    const lateMs = now - Math.max(due, this.#startedAt.get(volume.id) ?? now)
+    const isRunning = snapshotsOf(definition, volume).some(({ state }) => state !== 'ready')
+    if (failure === undefined && (isRunning || lateMs <= LATE_MS_MAX)) return undefined
+    const what =
+      failure === undefined
+        ? `is overdue since ${new Date(due).toISOString()}.`
+        : `failed: ${failure}`
+    return {
+      code: 'SNAPSHOT_MISSED',
+      severity: 'warning',
+      reason: `The scheduled snapshot of ${volume.name} ${what}`,
+      remedy: `gluster snapshot schedule ${quoted(volume.name)}`,
+    }
+  }
+
+  #incomplete(volume: Volume): HealthProblem | undefined {
+    const incomplete = snapshotsOf(this.#context.pool.state.definition, volume).filter(
+      snapshot => snapshot.state === 'ready' && !isComplete(volume, snapshot),
+    )
+    const [first] = incomplete
+    if (first === undefined) return undefined
+    const others = incomplete.length > 1 ? ` So do ${incomplete.length - 1} more.` : ''
+    return {
+      code: 'SNAPSHOT_INCOMPLETE',
+      severity: 'warning',
+      reason: `Snapshot ${first.name} lacks files, because bricks that had it are gone.${others}`,
+      remedy: `gluster snapshot delete ${quoted(first.name)}`,
+    }
+  }
+
+  #now(): number {
+    return Date.parse(isoTime(this.#context.pool.env.clock))
+  }
+}

@@ -1,0 +1,118 @@
+/** What the commands that remove bricks or volumes do to snapshots, which stay in the bricks' directories. */
+
+import { ManagementError } from '@ashlar/contract'
+import { dataBricksOfSet, inSets } from '../volume/topology.ts'
+import { isArbiter, setWidth, type Volume } from '../volume/volume.ts'
+import type { Definition } from './definition.ts'
+import { restoreOf, withoutRestore } from './restore.ts'
+import { type Snapshot, snapshotsOf, snapshotVolume, withSnapshot } from './snapshot.ts'
+import { withSchedule } from './snapshot-schedule.ts'
+
+/** Snapshots that one message names. */
+const NAMED_MAX = 5
+/** Snapshots that one commit deletes. etcd allows 128 changes in a transaction. */
+export const DELETIONS_MAX = 32
+
+/** True if each set has enough bricks with the snapshot to read all its files, apart from the `lacking` ones. */
+export function isComplete(
+  origin: Volume,
+  snapshot: Snapshot,
+  lacking: readonly string[] = [],
+): boolean {
+  const volume = snapshotVolume(origin, snapshot)
+  const hasData = volume.bricks.map(
+    ({ id, offline }, n) => offline !== true && !lacking.includes(id) && !isArbiter(volume, n),
+  )
+  return inSets(hasData, setWidth(volume)).every(
+    set => set.filter(Boolean).length >= dataBricksOfSet(volume),
+  )
+}
+
+/**
+ * The warnings for a change of the volume's bricks to those of `next`. Throws SNAPSHOT_REFUSED if
+ * a snapshot would lose files and there is a `remedy`, which a command with force does not pass.
+ */
+export function checkSnapshotLoss(
+  definition: Definition,
+  volume: Volume,
+  next: Pick<Volume, 'bricks'>,
+  remedy: string | undefined,
+): string[] {
+  const after = { ...volume, bricks: next.bricks }
+  const copies = (origin: Volume, snapshot: Snapshot): number =>
+    snapshotVolume(origin, snapshot).bricks.filter(({ offline }) => offline !== true).length
+  const affected = snapshotsOf(definition, volume).filter(
+    snapshot => copies(after, snapshot) < copies(volume, snapshot),
+  )
+  const lost = affected.filter(snapshot => !isComplete(after, snapshot))
+  const thinned = affected.filter(snapshot => !lost.includes(snapshot))
+  if (lost.length > 0 && remedy !== undefined) {
+    throw snapshotRefused(
+      `Snapshots stay behind in the old bricks, so these would lose files: ${names(lost)}. ` +
+        `Clone or delete them first, or ${remedy}.`,
+    )
+  }
+  return [
+    ...(lost.length > 0 ? [`These snapshots lose files with the old bricks: ${names(lost)}.`] : []),
+    ...(thinned.length > 0 ? [`These snapshots lose redundancy: ${names(thinned)}.`] : []),
+  ]
+}
+
+/**
+ * For `volume delete`, which repeats it until no snapshot is left. Throws SNAPSHOT_REFUSED if the
+ * volume has snapshots, unless `force` is set.
+ */
+export function withoutSnapshotsOf(
+  definition: Definition,
+  volume: Volume,
+  force: boolean,
+): Definition {
+  const snapshots = snapshotsOf(definition, volume)
+  if (snapshots.length > 0 && !force) {
+    throw snapshotRefused(
+      `Volume ${volume.name} has snapshots: ${names(snapshots)}. ` +
+        'Delete them first, or use force to delete them with the volume.',
+    )
+  }
+  const rest = withSchedule(withoutRestore(definition, volume), volume.id, undefined)
+  return snapshots.slice(0, DELETIONS_MAX).reduce(withSnapshotDeleted, rest)
+}
+
+/** Throws BUSY while a restore or a clone reads the snapshot. */
+export function withSnapshotDeleted(definition: Definition, snapshot: Snapshot): Definition {
+  const use = useOf(definition, snapshot)
+  if (use !== undefined)
+    throw new ManagementError('BUSY', `Snapshot ${snapshot.name} is being ${use}`)
+  return withSnapshot(definition, { ...snapshot, state: 'deleting', active: false })
+}
+
+export function useOf(
+  definition: Definition,
+  snapshot: Snapshot,
+): 'restored' | 'cloned' | undefined {
+  if (restoreOf(definition, { id: snapshot.volume })?.snapshot === snapshot.id) return 'restored'
+  const clones = [...definition.operations.values()].filter(({ pending }) =>
+    isClone(definition, pending),
+  )
+  return clones.some(({ pending }) => pending.restoredFromSnapshot === snapshot.id)
+    ? 'cloned'
+    : undefined
+}
+
+/** True for the pending volume of `snapshot clone`. */
+export function isClone(definition: Definition, pending: Volume): boolean {
+  return (
+    !definition.volumes.has(pending.name) &&
+    snapshotsOf(definition).some(({ id }) => id === pending.restoredFromSnapshot)
+  )
+}
+
+export function snapshotRefused(message: string): ManagementError {
+  return new ManagementError('SNAPSHOT_REFUSED', message)
+}
+
+function names(snapshots: readonly Snapshot[]): string {
+  const named = snapshots.slice(0, NAMED_MAX).map(({ name }) => name)
+  const more = snapshots.length - named.length
+  return named.join(', ') + (more > 0 ? ` and ${more} more` : '')
+}
