@@ -193,6 +193,36 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     expect(await pool.first.command('volume', 'list')).toBe('photos\n')
   })
 
+  test('takes, schedules and deletes snapshots', async () => {
+    await visit('/volumes/photos')
+    await tab('Snapshots').click()
+    await button('Take a snapshot').click()
+    await page.getByLabel('Name', { exact: true }).fill('first')
+    await page.getByLabel('Description').fill(MARKUP)
+    await button('Take snapshot').click()
+    await page.getByRole('cell', { name: 'Not active' }).waitFor()
+    await page.getByText(MARKUP).waitFor()
+    await checkAccessibility()
+    await button('Space').click()
+    await page
+      .getByRole('dialog')
+      .getByRole('cell', { name: /\d .?i?B$/ })
+      .first()
+      .waitFor()
+    await page.keyboard.press('Escape')
+    await button('Actions for first').click()
+    await page.getByRole('menuitem', { name: 'Delete' }).click()
+    await button('Delete snapshot').click()
+    await page.getByText('The volume has no snapshots.').waitFor()
+
+    await button('Set a schedule').click()
+    await button('Save').click()
+    await page.getByText('Keeps 24 hourly, 7 daily.').waitFor()
+    await page.getByRole('cell', { name: 'Not active' }).waitFor()
+    await pool.first.command('snapshot', 'schedule', 'photos', 'off')
+    await pool.first.command('snapshot', 'delete', 'all')
+  })
+
   test('shows the size of a new volume as a limit, and repairs a finding', async () => {
     await visit('/volumes/photos')
     await tab('Quota').click()

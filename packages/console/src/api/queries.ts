@@ -39,6 +39,13 @@ export const useHealInfo = (name: string) => usePolled(SLOW, 'getHealInfo', { na
 export const useBitrot = (name: string) => usePolled(LIST, 'getBitrot', { name })
 export const useCheck = (name: string) => usePolled(LIST, 'getCheck', { name })
 export const useQuota = (name: string) => usePolled(SLOW, 'getQuota', { name })
+export const useSnapshots = (volume: string) =>
+  usePolled(LIST, 'listSnapshots', { query: { volume } })
+/** Each request has the bricks measure the snapshot. */
+export const useSnapshotStatus = (snapshot: string) =>
+  usePolled(false, 'getSnapshotStatus', { snapshot })
+export const useSchedules = (volume: string) =>
+  usePolled(LIST, 'listSnapshotSchedules', { query: { volume } })
 export const usePoolOptions = () => usePolled(SLOW, 'listPoolOptions')
 export const useVolumeOptions = (name: string) => usePolled(SLOW, 'listVolumeOptions', { name })
 export const useOptionHelp = () => usePolled(false, 'listOptionHelp')

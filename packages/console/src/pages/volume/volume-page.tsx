@@ -1,4 +1,4 @@
-/** One volume, with tabs for its summary, heals, integrity, clients, quota, options and events. */
+/** One volume, with tabs for its summary, heals, snapshots, integrity, clients, quota, options and events. */
 
 import type { InventoryVolume } from '@ashlar/contract'
 import { Stack, Tabs } from '@mantine/core'
@@ -13,6 +13,8 @@ import { HealPanel } from '../healing/heal-panel.tsx'
 import { BitrotPanel } from '../integrity/bitrot-panel.tsx'
 import { CheckPanel } from '../integrity/check-panel.tsx'
 import { VolumeOptions } from '../options/volume-options.tsx'
+import { SchedulePanel } from '../snapshots/schedule-panel.tsx'
+import { SnapshotsPanel } from '../snapshots/snapshots-panel.tsx'
 import { VolumeStatus } from '../volumes/states.tsx'
 import { ConnectionsPanel } from './connections-panel.tsx'
 import { QuotaPanel } from './quota-panel.tsx'
@@ -44,6 +46,7 @@ function Sections({ volume, tab }: { volume: InventoryVolume; tab: string }) {
       <Tabs.List mb="lg">
         <Tabs.Tab value="summary">Summary</Tabs.Tab>
         {hasRedundancy(volume) && <Tabs.Tab value="healing">Healing</Tabs.Tab>}
+        <Tabs.Tab value="snapshots">Snapshots</Tabs.Tab>
         <Tabs.Tab value="integrity">Integrity</Tabs.Tab>
         <Tabs.Tab value="clients">Clients</Tabs.Tab>
         <Tabs.Tab value="quota">Quota</Tabs.Tab>
@@ -55,6 +58,12 @@ function Sections({ volume, tab }: { volume: InventoryVolume; tab: string }) {
       </Tabs.Panel>
       <Tabs.Panel value="healing">
         <HealPanel volume={volume} />
+      </Tabs.Panel>
+      <Tabs.Panel value="snapshots">
+        <Stack>
+          <SchedulePanel volume={name} />
+          <SnapshotsPanel volume={volume} />
+        </Stack>
       </Tabs.Panel>
       <Tabs.Panel value="integrity">
         <Stack>
