@@ -8,15 +8,17 @@
       :event_groups:
         :addition:
           :critical: [PEER_ATTACH, VOLUME_CREATE, VOLUME_ADD_BRICK]
+          :detail: [SNAPSHOT_CREATED, SNAPSHOT_CLONED]
         :deletion:
           :critical: [PEER_DETACH, VOLUME_DELETE, VOLUME_REMOVE_BRICK_COMMIT, VOLUME_REMOVE_BRICK_FORCE]
+          :detail: [SNAPSHOT_DELETED]
         :configuration:
           :detail: [VOLUME_SET, VOLUME_RESET, VOLUME_RENAME]
         :power:
           :critical: [VOLUME_START, VOLUME_STOP]
         :status:
           :critical: [PEER_DISCONNECT, QUORUM_LOST, BRICK_DISCONNECTED, BRICK_START_FAILED]
-          :warning: [SVC_DISCONNECTED, VOLUME_REBALANCE_FAILED]
+          :warning: [SVC_DISCONNECTED, VOLUME_REBALANCE_FAILED, SNAPSHOT_CREATE_FAILED, SNAPSHOT_RESTORED]
           :detail: [PEER_CONNECT, QUORUM_REGAINED, BRICK_CONNECTED, SVC_CONNECTED]
         :storage:
           :detail:

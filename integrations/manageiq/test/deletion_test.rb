@@ -16,7 +16,7 @@ class DeletionTest < Minitest::Test
 
     def get(path)
       volume = {"id" => "id", "name" => "data", "status" => status}
-      {"/v1/peers" => [], "/v1/volumes" => status ? [volume] : [], "/v1/inventory/volumes/id" => volume}.fetch(path)
+      {"/v1/peers" => [], "/v1/snapshots" => {"snapshots" => []}, "/v1/volumes" => status ? [volume] : [], "/v1/inventory/volumes/id" => volume}.fetch(path)
     end
 
     def post(path, _body = {}) = change(File.basename(path))

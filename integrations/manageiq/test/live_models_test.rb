@@ -1,4 +1,5 @@
 # The manager and the cloud volume, against the pool of live_pool_test.rb.
+require "timeout"
 require_relative "models"
 
 class LiveModelsTest < Minitest::Test
@@ -46,6 +47,22 @@ class LiveModelsTest < Minitest::Test
     assert_equal [created.ems_ref, 32 * MIB], volume("second").attributes.values_at(:ems_ref, :size)
     created.raw_delete_volume
     assert_nil volume("second")
+  end
+
+  def test_a_snapshot_gets_a_row_and_keeps_its_volume_until_it_is_deleted
+    Volume.raw_create_volume(ems, "name" => "kept", "volume_type" => "distribute", "size" => 16 * MIB)
+    kept = volume("kept")
+    id = Snapshot.raw_create_snapshot(kept, :name => "first", :description => "by hand")
+    Timeout.timeout(60) { sleep 0.1 until rows.cloud_volume_snapshots.first[:status] == "available" }
+    row = rows.cloud_volume_snapshots.first
+    assert_equal [id, "first", "by hand", kept.ems_ref, 16 * MIB], row.values_at(:ems_ref, :name, :description, :cloud_volume, :size)
+    assert_raises(MiqException::MiqVolumeSnapshotCreateError) { Snapshot.raw_create_snapshot(kept, :name => "first") }
+    assert_match(/has snapshots/, assert_raises(MiqException::MiqVolumeDeleteError) { kept.raw_delete_volume }.message)
+    assert_equal "started", volume("kept").status
+
+    Snapshot.new(row.merge(:ext_management_system => ems)).raw_delete_snapshot
+    assert_empty rows.cloud_volume_snapshots
+    kept.raw_delete_volume
   end
 
   def test_bad_input_raises_the_exception_of_manageiq

@@ -6,7 +6,7 @@ require_relative "../lib/manageiq/providers/ashlar"
 def _(text) = text
 
 module MiqException
-  %i[Unreachable InvalidCredentials VolumeCreate VolumeUpdate VolumeDelete].each do |name|
+  %i[Unreachable InvalidCredentials VolumeCreate VolumeUpdate VolumeDelete VolumeSnapshotCreate VolumeSnapshotDelete].each do |name|
     const_set("Miq#{name}Error", Class.new(StandardError))
   end
 end
@@ -27,6 +27,10 @@ class CloudVolume < Record
   columns :ems_ref, :name, :size, :status, :volume_type, :description, :ext_management_system
 end
 
+class CloudVolumeSnapshot < Record
+  columns :ems_ref, :ext_management_system
+end
+
 class PhysicalStorage
   Selection = Struct.new(:rows) do
     def pluck(column) = rows.map { |row| row.fetch(column) }
@@ -45,7 +49,7 @@ class ManageIQ::Providers::StorageManager < Record
   def refreshes_queued = @refreshes_queued || 0
 end
 
-%w[forms storage_manager storage_manager/cloud_volume].each do |file|
+%w[forms storage_manager storage_manager/cloud_volume storage_manager/cloud_volume_snapshot].each do |file|
   require_relative "../app/models/manageiq/providers/ashlar/#{file}"
 end
 
@@ -53,6 +57,7 @@ end
 module Models
   Ashlar = ManageIQ::Providers::Ashlar
   Volume = Ashlar::StorageManager::CloudVolume
+  Snapshot = Ashlar::StorageManager::CloudVolumeSnapshot
   MIB = 1024**2
 
   # As a script creates it: with certificates, but without a port or a protocol.
@@ -62,7 +67,7 @@ module Models
   end
 
   def ems = @ems ||= manager
-  def rows(source = ems) = Ashlar::Rows.new(source.connect.inventory)
+  def rows(source = ems) = Ashlar::Rows.new(source.connect.inventory, source.connect.snapshots)
 
   def volume(name)
     row = rows.cloud_volumes.find { |each| each[:name] == name }

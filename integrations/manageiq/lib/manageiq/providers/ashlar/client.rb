@@ -31,6 +31,24 @@ module ManageIQ
           raise Error, "The pool kept changing while it was listed"
         end
 
+        def snapshots = @connection.get("/v1/snapshots").fetch("snapshots")
+
+        # Returns the snapshot's id when the copy has begun, because it can take hours. An event
+        # reports the outcome. Without a name, the snapshot gets the volume's and the time.
+        def create_snapshot(volume_id, name: nil, description: nil)
+          found = volume(volume_id)
+          unnamed = name.to_s.empty?
+          request = {:name => unnamed ? found.fetch("name") : name, :timestamp => unnamed, :description => description.to_s, :wait => false}
+          @connection.post("#{path_of(found)}/snapshots", request).fetch("id")
+        end
+
+        def delete_snapshot(id)
+          found = snapshots.find { |snapshot| snapshot.fetch("id") == id }
+          raise Error, "The pool has no snapshot with the id #{id}" if found.nil?
+
+          @connection.delete("/v1/snapshots/#{ERB::Util.url_encode(found.fetch("name"))}")
+        end
+
         # A page of the events after `cursor`.
         def events(cursor) = @connection.get("/v1/events", :cursor => cursor, :limit => @page_size)
 
@@ -62,6 +80,7 @@ module ManageIQ
           return @connection.delete(path_of(found)) unless found.fetch("status") == "started"
 
           require_all_servers(found)
+          require_no_snapshots(found)
           begin
             @connection.post("#{path_of(found)}/stop")
             @connection.delete(path_of(found))
@@ -90,6 +109,12 @@ module ManageIQ
 
           names = down.map { |peer| peer.fetch("hostnames").first }.join(", ")
           raise Error, "Volume #{volume.fetch("name")} cannot be deleted while a server is down: #{names}"
+        end
+
+        def require_no_snapshots(volume)
+          return if snapshots.none? { |snapshot| snapshot.fetch("volumeId") == volume.fetch("id") }
+
+          raise Error, "Volume #{volume.fetch("name")} cannot be deleted while it has snapshots"
         end
 
         # Raises `failure`, unless the volume was deleted and only the reply was lost.

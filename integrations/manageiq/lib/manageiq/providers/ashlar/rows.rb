@@ -1,7 +1,7 @@
 module ManageIQ
   module Providers
     module Ashlar
-      # Maps the result of Client#inventory to the rows of ManageIQ's tables. A reference to another
+      # Maps the results of Client#inventory and Client#snapshots to the rows of ManageIQ's tables. A reference to another
       # row is that row's `ems_ref`. Sizes are bytes.
       class Rows
         HEALTH = {"ok" => "Valid", "warning" => "Warning", "critical" => "Critical"}.freeze
@@ -22,7 +22,8 @@ module ManageIQ
         # The size that the volume was provisioned with, or else its usable space.
         def self.size_of(volume) = volume.fetch("sizeBytes") || volume.dig("capacity", "totalBytes") || 0
 
-        def initialize(inventory)
+        def initialize(inventory, snapshots = [])
+          @snapshots = snapshots
           @servers = inventory.fetch(:servers)
           @volumes = inventory.fetch(:volumes)
         end
@@ -77,6 +78,22 @@ module ManageIQ
               :bootable        => false,
               :description     => description_of(volume),
               :storage_service => volume.fetch("type")
+            }
+          end
+        end
+
+        # A snapshot has the size of its volume, which is what a clone of it needs at most.
+        def cloud_volume_snapshots
+          @snapshots.filter_map do |snapshot|
+            volume = @volumes.find { |each| each.fetch("id") == snapshot.fetch("volumeId") }
+            volume && {
+              :ems_ref       => snapshot.fetch("id"),
+              :name          => snapshot.fetch("name"),
+              :size          => Rows.size_of(volume),
+              :status        => snapshot.fetch("state") == "ready" ? "available" : "creating",
+              :description   => snapshot.fetch("description"),
+              :creation_time => snapshot.fetch("created"),
+              :cloud_volume  => volume.fetch("id")
             }
           end
         end

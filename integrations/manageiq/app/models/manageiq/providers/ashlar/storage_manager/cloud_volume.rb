@@ -2,6 +2,7 @@ class ManageIQ::Providers::Ashlar::StorageManager::CloudVolume < ::CloudVolume
   supports :create
   supports :update
   supports :delete
+  supports :snapshot_create
 
   def self.params_for_create(_ems)
     forms = ManageIQ::Providers::Ashlar::Forms

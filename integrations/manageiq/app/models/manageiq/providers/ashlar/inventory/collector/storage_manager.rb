@@ -1,5 +1,5 @@
 class ManageIQ::Providers::Ashlar::Inventory::Collector::StorageManager < ManageIQ::Providers::Ashlar::Inventory::Collector
   def rows
-    @rows ||= ManageIQ::Providers::Ashlar::Rows.new(manager.connect.inventory)
+    @rows ||= manager.connect.then { |client| ManageIQ::Providers::Ashlar::Rows.new(client.inventory, client.snapshots) }
   end
 end

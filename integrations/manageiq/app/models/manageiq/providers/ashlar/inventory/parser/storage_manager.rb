@@ -1,6 +1,6 @@
 class ManageIQ::Providers::Ashlar::Inventory::Parser::StorageManager < ManageIQ::Providers::Ashlar::Inventory::Parser
   # The columns that hold the `ems_ref` of a row in another table.
-  REFERENCES = {:physical_storage => :physical_storages, :storage_service => :storage_services}.freeze
+  REFERENCES = {:physical_storage => :physical_storages, :storage_service => :storage_services, :cloud_volume => :cloud_volumes}.freeze
 
   def parse
     ManageIQ::Providers::Ashlar::Inventory::Persister::StorageManager::TABLES.each do |table|
