@@ -15,4 +15,5 @@ export { VERSION } from './system/version.ts'
 
 export { findEtcd } from './pool/etcd/program.ts'
 
+export { callBrick } from './system/brick-call.ts'
 export { stopProcesses } from './system/stop-processes.ts'

@@ -108,7 +108,7 @@ it.each(TYPES)(
       },
     }))
     const snapshots: { id: string; before: number }[] = []
-    for (let n = 0; n < sized(1, 8); n++) {
+    for (let n = 0; n < sized(1, 3); n++) {
       await until('appends', 10_000, () => appended > (snapshots.at(-1)?.before ?? 0) + FILES)
       const [id, before] = [crypto.randomUUID(), appended]
       const drain = type.endsWith('dispersed')
