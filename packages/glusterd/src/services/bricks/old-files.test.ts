@@ -39,6 +39,15 @@ describe('old files', () => {
     expect(stateOf(aside)).toEqual(before)
   })
 
+  it('do not include the snapshots', async () => {
+    fs.mkdirSync(join(brick, '.glusterfs/snapshots/id'), { recursive: true })
+    await setAside(brick, aside)
+    expect(hasOldFiles(brick)).toBe(false)
+    await putBack(brick, aside, false)
+    expect(fs.readdirSync(join(brick, '.glusterfs/snapshots'))).toEqual(['id'])
+    expect(fs.readFileSync(join(brick, 'file'), 'utf8')).toBe('old')
+  })
+
   it('do not include an empty lost+found, but a changelog alone', () => {
     const empty = join(base, 'empty')
     fs.mkdirSync(join(empty, 'lost+found'), { recursive: true })

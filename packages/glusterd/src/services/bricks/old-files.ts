@@ -9,11 +9,13 @@ import { existsSync, lstatSync, readdirSync } from 'node:fs'
 import { mkdir, open, readdir, rename, rm, rmdir } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { lgetxattr, llistxattr, lremovexattr, lsetxattr } from '@ashlar/sys'
+import { SNAPSHOTS_DIRECTORY } from '@ashlar/xlators'
 import { OLD_FILES, own } from '../../system/brick-directory.ts'
 import { errnoText } from '../../system/errno-text.ts'
 
 const HANDLES = '.glusterfs'
-const OLD_FILES_NAME = basename(OLD_FILES)
+/** The entries of `.glusterfs` that stay in place. Snapshots do not depend on the brick's files. */
+const STAYING = [basename(OLD_FILES), basename(SNAPSHOTS_DIRECTORY)]
 const LOST_AND_FOUND = 'lost+found'
 /** Suffix of the destination while files are moved in or out. */
 const PARTIAL = '.partial'
@@ -36,8 +38,8 @@ export async function setAside(path: string, aside: string): Promise<void> {
   const partial = aside + PARTIAL
   await mkdir(join(partial, HANDLES), { recursive: true, mode: 0o700 })
   moveXattrs(path, partial)
-  await moveEntries(join(path, HANDLES), join(partial, HANDLES), OLD_FILES_NAME)
-  await moveEntries(path, partial, HANDLES)
+  await moveEntries(join(path, HANDLES), join(partial, HANDLES), STAYING)
+  await moveEntries(path, partial, [HANDLES])
   await rename(partial, aside)
   for (const directory of [dirname(aside), join(path, HANDLES), path]) await sync(directory)
 }
@@ -52,15 +54,15 @@ export async function putBack(path: string, aside: string, isBrick: boolean): Pr
   if (existsSync(aside)) {
     if (hasEntries(path) || (isBrick && hasHandles(path))) return
     for (const name of await readdir(handles)) {
-      if (name !== OLD_FILES_NAME) await rm(join(handles, name), { recursive: true })
+      if (!STAYING.includes(name)) await rm(join(handles, name), { recursive: true })
     }
     await rename(aside, partial)
   }
   if (!existsSync(partial)) return
   moveXattrs(partial, path)
-  await moveEntries(partial, path, HANDLES)
+  await moveEntries(partial, path, [HANDLES])
   if (existsSync(join(partial, HANDLES))) {
-    await moveEntries(join(partial, HANDLES), handles, OLD_FILES_NAME)
+    await moveEntries(join(partial, HANDLES), handles, STAYING)
     await rmdir(join(partial, HANDLES))
   }
   await rmdir(partial)
@@ -77,7 +79,7 @@ function hasEntries(path: string): boolean {
 
 function hasHandles(path: string): boolean {
   const handles = join(path, HANDLES)
-  return existsSync(handles) && readdirSync(handles).some(name => name !== OLD_FILES_NAME)
+  return existsSync(handles) && readdirSync(handles).some(name => !STAYING.includes(name))
 }
 
 function stateXattrs(path: string): string[] {
@@ -97,11 +99,12 @@ function moveXattrs(from: string, to: string): void {
 }
 
 /** Names are handled as bytes, since they need not be UTF-8. */
-async function moveEntries(from: string, to: string, except: string): Promise<void> {
+async function moveEntries(from: string, to: string, except: readonly string[]): Promise<void> {
   const within = (directory: string, name: Buffer): Buffer =>
     Buffer.concat([Buffer.from(`${directory}/`), name])
   for (const name of await readdir(from, 'buffer')) {
-    if (name.toString('latin1') !== except) await rename(within(from, name), within(to, name))
+    if (!except.includes(name.toString('latin1')))
+      await rename(within(from, name), within(to, name))
   }
 }
 
