@@ -59,6 +59,7 @@ export class Journal {
   /** The lowest cursor. */
   #oldest = 0
   #saved = false
+  #claimed = false
 
   /** `place` is the brick's root, or another store. */
   constructor(env: Env, place: string | JournalStore, custody: JournalCustody, limits = LIMITS) {
@@ -114,13 +115,18 @@ export class Journal {
     return decodeRecords(this.#segments.read(position, length)).records[0]?.time
   }
 
-  /** Sets the consumer's cursor to the present. It must then read the whole brick once. */
-  subscribe(consumer: string): number {
+  /**
+   * Sets the consumer's cursor to the present. It must then read the whole brick once. A `transient`
+   * consumer does not use its cursor after a restart, which spares the brick's thread two syncs.
+   */
+  subscribe(consumer: string, transient = false): number {
     if (!this.active) {
       this.#id = gfidText(this.#env.random.uuid())
       this.#store.create()
-      attempt(() => this.#custody.claim())
+      this.#claimed = false
     }
+    if (!transient && !this.#claimed) attempt(() => this.#custody.claim())
+    this.#claimed ||= !transient
     const position = this.closed()
     this.#notes.delete(consumer)
     this.#cursors.set(consumer, position)
@@ -207,6 +213,7 @@ export class Journal {
       if (segments.end < state.end || cursors.some(([, position]) => position < segments.start))
         return 'records are missing'
       this.#custody.claim()
+      this.#claimed = true
       this.#id = state.id
       for (const [consumer, position] of cursors) this.#cursors.set(consumer, position)
       for (const [consumer, note] of Object.entries(state.notes ?? {}))

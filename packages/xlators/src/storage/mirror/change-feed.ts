@@ -9,6 +9,8 @@ import { type Checkpoint, SessionError } from './commands.ts'
 const PORTION_SIZE = 200_000
 /** A crawl stops to replay the journal when it is this far behind. */
 const BEHIND_BYTES = 4 * 1024 * 1024
+/** Each release rewrites the journal's state file. */
+const RELEASE_BYTES = 1024 * 1024
 
 type Place = Pick<Checkpoint, 'journal' | 'position'>
 
@@ -46,7 +48,7 @@ export class ChangeFeed {
     const cursor = journal.cursor(this.#consumer) ?? Number.POSITIVE_INFINITY
     const valid =
       place?.journal === journal.id && cursor <= place.position && place.position <= journal.end
-    this.#position = valid ? place.position : journal.subscribe(this.#consumer)
+    this.#position = valid ? place.position : journal.subscribe(this.#consumer, this.releasesAtOnce)
     return valid
   }
 
@@ -70,7 +72,8 @@ export class ChangeFeed {
         for (const record of page.records) changes.add(record)
         this.#position = page.next
       } while (this.#position < limit && changes.size < PORTION_SIZE)
-      if (this.releasesAtOnce) this.release(this.#position)
+      const unreleased = this.#position - (this.#journal.cursor(this.#consumer) ?? 0)
+      if (this.releasesAtOnce && unreleased > RELEASE_BYTES) this.release(this.#position)
       yield changes
     } while (this.#position < limit)
   }

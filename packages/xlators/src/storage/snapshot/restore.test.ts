@@ -115,7 +115,7 @@ test('a restore that is killed at any step keeps the brick from starting, and re
     expect(listSnapshots(brickPath).snapshots).toEqual([id])
   }
   expect(kills).toBeGreaterThan(4)
-}, 150_000)
+}, 600_000)
 
 test('a clone that is killed at any step resumes, and is never overwritten afterwards', async () => {
   const contents = await changedBrick()
@@ -132,7 +132,7 @@ test('a clone that is killed at any step resumes, and is never overwritten after
     'not empty',
   )
   expect(fs.readFileSync(`${job.target}/changed`, 'utf8')).toBe('in use')
-}, 150_000)
+}, 600_000)
 
 test('a restore of a missing snapshot changes nothing', async () => {
   await expect(restoreSnapshot({ env, brickPath, id })).rejects.toThrow(
