@@ -54,7 +54,8 @@ async function write(directory: string, stopped: AbortSignal): Promise<number> {
       await rm(`${directory}/small${n % BUSY_FILES}`, { force: true })
       await writeFile(`${directory}/small${n % BUSY_FILES}`, PAGE)
     }),
-  ]).finally(() => large.close())
+  ])
+  await large.close()
   return slowest
 }
 
