@@ -1,6 +1,6 @@
 /** Reads a brick's heal index from its disk, whether or not the brick runs. */
 
-import { opendir } from 'node:fs/promises'
+import { access, opendir } from 'node:fs/promises'
 import { join } from 'node:path'
 
 const INDEX_ENTRIES_MAX = 10_000
@@ -12,7 +12,7 @@ export function countPendingHeals(brick: string): Promise<number | null> {
 }
 
 /** The entries are hard links of a base file, `INDEX-UUID`. */
-async function countEntries(brick: string, index: 'xattrop' | 'dirty'): Promise<number | null> {
+async function countEntries(brick: string, index: string): Promise<number | null> {
   let count = 0
   try {
     for await (const { name } of await opendir(join(brick, INDICES, index), {
@@ -26,8 +26,20 @@ async function countEntries(brick: string, index: 'xattrop' | 'dirty'): Promise<
   }
 }
 
-/** True unless both the pending and the dirty index are known to be empty. */
+/**
+ * True unless a stopped brick is known to need no heal. A change of entries or attributes that has
+ * reached only some replicas is listed in `recently-changed` alone.
+ */
 export async function hasIndexEntries(brick: string): Promise<boolean> {
-  const counts = await Promise.all([countPendingHeals(brick), countEntries(brick, 'dirty')])
+  const indices = ['xattrop', 'dirty']
+  // A brick creates this index with its first entry.
+  if (
+    await access(join(brick, INDICES, 'recently-changed')).then(
+      () => true,
+      () => false,
+    )
+  )
+    indices.push('recently-changed')
+  const counts = await Promise.all(indices.map(index => countEntries(brick, index)))
   return counts.some(count => count !== 0)
 }

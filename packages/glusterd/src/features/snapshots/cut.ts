@@ -38,8 +38,14 @@ export async function cutVolume(
     const refuses = (reason: string | null): void => {
       if (!force) refusal ??= `Brick ${name}: ${reason}`
     }
-    const call: Member['call'] = async ({ action, recycle }) => {
-      const request = { ...about(context, snapshot), brick: brick.id, action, recycle }
+    const call: Member['call'] = async ({ action, recycle, directories }) => {
+      const request = {
+        ...about(context, snapshot),
+        brick: brick.id,
+        action,
+        recycle,
+        directories: directories?.slice(),
+      }
       try {
         const reply = await pool.call(brick.peer, SNAPSHOT_CALL, request, BRICK_REPLY_MS_MAX)
         const report = reply.report as SnapshotReport

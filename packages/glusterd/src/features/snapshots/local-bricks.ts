@@ -46,7 +46,7 @@ export class LocalBricks {
   /** Throws BRICK_NOT_FOUND if the brick is down, and SNAPSHOT_FAILED if it refuses. */
   async call(request: Omit<RequestOf<typeof SNAPSHOT_CALL>, 'position'>): Promise<SnapshotReport> {
     const { bricks, pool } = this.#context
-    const { action, recycle = false, snapshot: id } = request
+    const { action, recycle = false, directories, snapshot: id } = request
     const snapshot = this.#record(id)
     const origin = snapshot && originOf(pool.state.definition, snapshot)
     const brick = origin?.bricks.find(
@@ -55,7 +55,7 @@ export class LocalBricks {
     const ends = action === 'release' || action === 'abort'
     if (origin === undefined || brick === undefined || (!ends && snapshot?.state !== 'creating'))
       throw new ManagementError('SNAPSHOT_NOT_FOUND', 'the snapshot was given up meanwhile')
-    const call = { kind: 'snapshot', action, id, volumeId: id, recycle } as const
+    const call = { kind: 'snapshot', action, id, volumeId: id, recycle, directories } as const
     const reply = await callBrick(pool.env, bricks.spec(origin, brick), call, BRICK_REPLY_MS_MAX)
     if (reply.ok) return reply.result
     if (reply.message !== undefined) throw new ManagementError('SNAPSHOT_FAILED', reply.message)

@@ -17,6 +17,7 @@ export const SNAPSHOT_CALL = procedure('snapshotCall', {
     brick: z.string(),
     action: z.enum(['prepare', 'report', 'drain', 'hold', 'cut', 'release', 'abort']),
     recycle: z.boolean().optional(),
+    directories: z.array(z.string()).optional(),
   }),
   reply: z.object({ report: z.unknown() }),
 })

@@ -133,6 +133,7 @@ export class Destination {
     for (const kind of INDEX_KINDS) {
       const path = `${root}/.glusterfs/indices/${kind}`
       rmSync(path, { recursive: true, force: true })
+      sys.mkdirat(sys.AT_FDCWD, path, mode)
       this.#indices.set(kind, new LinkDirectory({ path, kind, start: random.uuid(), random, mode }))
     }
     removeUndoLog(root)

@@ -31,7 +31,7 @@ export interface SnapshotRequest {
   /** For `prepare`: update the brick's spare tree, if it has one, instead of building a new tree. */
   readonly recycle?: boolean
   /** For `hold`: the gfids of the directories to report in `renamed`. */
-  readonly directories?: readonly string[]
+  readonly directories?: readonly string[] | undefined
 }
 
 /** `unknown`: the brick has no such snapshot, as after a restart. `done`: it is complete and synced. */
