@@ -7,7 +7,7 @@ import { withRpcClient } from '../diagnostics/rpc-session.ts'
 
 const REPLY_MS_MAX = 30_000
 const USAGE = `Usage: gf_attach -d SOCKET BRICK-PATH
-Stops the brick. Attaching is not available: each brick of Ashlar has its own process.
+Stops the brick. Attaching is not available: glusterd chooses the process of each brick.
 `
 
 /** Resolves with the exit status. */

@@ -6,6 +6,8 @@
 import {
   type Ctx,
   delay,
+  Errno,
+  failure,
   type Fd,
   FOP_NAMES,
   type FopArgs,
@@ -27,6 +29,8 @@ export interface ChangeGuard {
   around<R>(fop: PlainFop, args: FopArgs[PlainFop], run: () => Promise<R>): Promise<R>
 }
 
+const CLOSED = Promise.resolve(failure(Errno.ENOTCONN))
+
 export class Gate {
   /** Set while a snapshot is taken. */
   guard: ChangeGuard | undefined
@@ -41,6 +45,8 @@ export class Gate {
   readonly #journal: Journal
   #held: (() => void)[] | undefined
   #destination: Xlator | undefined
+  #closed = false
+  #onDrained: (() => void) | undefined
 
   constructor({ brick, journal }: LocalStorage) {
     this.#brick = brick
@@ -76,6 +82,19 @@ export class Gate {
     for (const run of held) run()
   }
 
+  /**
+   * Fails the held fops and all later ones with ENOTCONN, and resolves when no change is running. A
+   * shared process outlives the brick, whose directory may then be served again or removed.
+   */
+  close(): Promise<void> {
+    this.#closed = true
+    this.open()
+    return new Promise(resolve => {
+      if (this.changing === 0) resolve()
+      else this.#onDrained = resolve
+    })
+  }
+
   release(fd: Fd): void {
     this.#destination?.release?.(fd)
   }
@@ -83,6 +102,7 @@ export class Gate {
   #wrapFop(fop: PlainFop, inner: AnyFop): AnyFop {
     const modifies = MODIFYING_FOPS.has(fop) || fop === 'open'
     const run: AnyFop = (ctx, args) => {
+      if (this.#closed) return CLOSED
       const held = this.#held
       if (held !== undefined) {
         return new Promise(resolve => held.push(() => resolve(run(ctx, args))))
@@ -118,6 +138,7 @@ export class Gate {
       return await inner(ctx, args)
     } finally {
       this.changing -= 1
+      if (this.changing === 0) this.#onDrained?.()
       if (batch !== undefined) batch.running -= 1
       else if (journal.active) journal.add(itemsAfter(this.#brick, fop, args), ctx.priority)
     }

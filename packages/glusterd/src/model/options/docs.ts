@@ -83,7 +83,7 @@ export const OPTION_DOCS: Readonly<Record<string, string>> = {
   'config.brick-threads': 'Threads of a brick with global threading.',
   'features.uss':
     'Show the active snapshots below a hidden directory, and run the snapshot daemon.',
-  'cluster.brick-multiplex': 'Serve several bricks with one process.',
+  'cluster.brick-multiplex': 'Serve the bricks of one file system with one process.',
   'cluster.max-bricks-per-process': 'Bricks that one process may serve.',
   'cluster.enable-shared-storage': 'Create the shared storage volume for the servers.',
 }

@@ -17,7 +17,7 @@ const KEYS = [...new Set(OPTION_TABLE.map(row => row.key))]
 
 /** Keys that glusterd or volgen act on, so that no schema has them under the table's name. */
 const WITHOUT_SCHEMA = `auth.allow auth.reject auth.ssl-allow
-  cluster.max-op-version cluster.op-version
+  cluster.brick-multiplex cluster.max-bricks-per-process cluster.max-op-version cluster.op-version
   cluster.server-quorum-ratio cluster.server-quorum-type diagnostics.brick-log-level
   diagnostics.client-log-level features.acl features.bitrot features.expiry-time
   features.inode-quota features.quota features.scrub

@@ -78,12 +78,12 @@ const ABSENT_TRANSLATORS: ReadonlySet<string> = new Set([
 /** Keys of glusterd and of existing translators that tune something Ashlar does differently. */
 const NO_EFFECT: ReadonlySet<string> = new Set(
   `client.event-threads client.own-thread client.ta-brick-port
-  cluster.brick-graceful-cleanup cluster.brick-multiplex cluster.consistent-metadata
+  cluster.brick-graceful-cleanup cluster.consistent-metadata
   cluster.daemon-log-level cluster.data-change-log cluster.entry-change-log
   cluster.force-migration cluster.full-lock cluster.halo-max-latency cluster.halo-max-replicas
   cluster.halo-min-replicas cluster.halo-nfsd-max-latency cluster.halo-shd-max-latency
   cluster.localtime-logging cluster.lock-migration cluster.locking-scheme
-  cluster.max-bricks-per-process cluster.metadata-change-log cluster.quorum-reads
+  cluster.metadata-change-log cluster.quorum-reads
   cluster.readdir-failover cluster.rebalance-stats
   cluster.self-heal-readdir-size cluster.shd-wait-qlength cluster.strict-readdir
   cluster.use-compound-fops
@@ -136,6 +136,8 @@ function noticeFor(key: string | undefined, value: string): string | undefined {
     const hazard = off ? ', and then bricks check no permissions, also not of squashed users' : ''
     return `features.acl takes effect when the bricks restart${hazard}`
   }
+  if (key === 'cluster.brick-multiplex' || key === 'cluster.max-bricks-per-process')
+    return `${key} applies to bricks that start from now on. 'gluster pool restart force' restarts the others`
   if (key === 'server.allow-insecure' && off)
     return 'only root can connect now; GlusterFS clients also need client.bind-insecure off'
   // Switching an absent translator off has the requested result.

@@ -13,6 +13,7 @@ import { wantedBricks } from '../../model/definition/wanted-bricks.ts'
 import { type Brick, brickName, dashed, type Volume } from '../../model/volume/volume.ts'
 import { Pool } from '../../pool/pool.ts'
 import { hasServerQuorum, usesServerQuorum } from '../../pool/server-quorum.ts'
+import { mountOf } from '../../system/filesystem.ts'
 import type { Launcher } from '../../system/launcher.ts'
 import type { SocketNamer } from '../../system/socket-name.ts'
 import { withTimeLimit } from '../../system/time-limit.ts'
@@ -20,6 +21,7 @@ import type { Instance, PassSteps, Service } from '../service.ts'
 import { BrickLauncher } from './brick-launcher.ts'
 import { Claims } from './claims.ts'
 import { awaitClientsGone } from './linger.ts'
+import { processGroup } from './multiplexing.ts'
 import type { Portmap } from './portmap.ts'
 import { type BrickSpec, brickSpec } from './spec.ts'
 
@@ -144,7 +146,8 @@ export class BrickService implements Service<WantedBrick> {
     const { launcher, portmap } = this.#deps
     const { state } = this.#deps.pool
     const specOf = (): BrickSpec => this.spec(volume, brick)
-    if (launcher.running(specOf()) === undefined) await this.launcher.launch(specOf, undefined)
+    const group = processGroup(state.definition.options, mountOf(brick.realPath || brick.path))
+    if (launcher.running(specOf()) === undefined) await this.launcher.launch(specOf, group)
     else await this.launcher.signedIn(specOf())
     state.setPort(brick.path, portmap.port(brick.path) ?? state.port(brick.path))
     if (await this.#hasDirectory(brick)) return

@@ -21,7 +21,7 @@ const ID_BYTES = 4
 
 /** The bricks that may share a process. */
 export interface ProcessGroup {
-  /** Letters, digits and dashes. It also names the processes' own log. */
+  /** Names the directory of the processes' pid files, and their own log. */
   readonly name: string
   readonly bricksMax: number
 }

@@ -141,8 +141,9 @@ export const movablePosix = defineXlator({
         inner.release?.(fd)
       },
       async stop() {
+        const drained = gate.close()
         control.stop()
-        await snapshots.stop()
+        await Promise.all([snapshots.stop(), drained])
         storage.journal.close()
         return inner.stop?.()
       },
