@@ -18,6 +18,7 @@ export const LONG_COSTS = {
   'e2e/kernel-cache.long.test.ts': { 'every change is seen': 130, rest: 90 },
   'e2e/manageiq.long.test.ts': 55,
   'e2e/manual.long.test.ts': 120,
+  'e2e/multiplex.long.test.ts': 50,
   'e2e/npm-package.long.test.ts': { 'tarball': IN_EVERY_RUN, 'git URL a global': 100, rest: 100 },
   'e2e/outages.long.test.ts': { 'arbiter': 90, rest: 90 },
   'e2e/overview.long.test.ts': 50,

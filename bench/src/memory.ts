@@ -18,10 +18,13 @@ const { values } = parseArgs({
   },
 })
 const count = Number(values.bricks)
-if (!Number.isInteger(count) || count < 1) throw new Error(`--bricks ${values.bricks} is not a positive integer`)
+if (!Number.isInteger(count) || count < 1)
+  throw new Error(`--bricks ${values.bricks} is not a positive integer`)
 
 function pssMebibytes(pid: number): number {
-  return Number(/^Pss:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8'))?.[1]) / 1024
+  return (
+    Number(/^Pss:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8'))?.[1]) / 1024
+  )
 }
 
 async function measure(multiplex: 'on' | 'off'): Promise<number> {
@@ -35,7 +38,9 @@ async function measure(multiplex: 'on' | 'off'): Promise<number> {
   }
   await setTimeout(Number(values.idle) * 1000)
   const total = [...pids].reduce((sum, pid) => sum + pssMebibytes(pid), 0)
-  process.stdout.write(`multiplex ${multiplex}: ${count} bricks, ${pids.size} processes, ${total.toFixed(0)} MiB\n`)
+  process.stdout.write(
+    `multiplex ${multiplex}: ${count} bricks, ${pids.size} processes, ${total.toFixed(0)} MiB\n`,
+  )
   return total
 }
 

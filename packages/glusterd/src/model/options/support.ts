@@ -137,7 +137,7 @@ function noticeFor(key: string | undefined, value: string): string | undefined {
     return `features.acl takes effect when the bricks restart${hazard}`
   }
   if (key === 'cluster.brick-multiplex' || key === 'cluster.max-bricks-per-process')
-    return `${key} applies to bricks that start from now on. 'gluster pool restart force' restarts the others`
+    return `${key} takes effect when the bricks restart`
   if (key === 'server.allow-insecure' && off)
     return 'only root can connect now; GlusterFS clients also need client.bind-insecure off'
   // Switching an absent translator off has the requested result.

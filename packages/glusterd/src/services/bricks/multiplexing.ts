@@ -22,6 +22,12 @@ export function processGroup(
     return undefined
   // Bind mounts and btrfs subvolumes have their file system's device. `tmpfs` and the like name none.
   const filesystem = mount.device.startsWith('/') ? mount.device : mount.path
-  const name = `bricks-${dashed(filesystem).replace(/[^\w.-]/g, '_') || 'root'}`.slice(0, NAME_LENGTH_MAX)
-  return { name, bricksMax: Number(options.get('cluster.max-bricks-per-process')) || BRICKS_MAX_DEFAULT }
+  const name = `bricks-${dashed(filesystem).replace(/[^\w.-]/g, '_') || 'root'}`.slice(
+    0,
+    NAME_LENGTH_MAX,
+  )
+  return {
+    name,
+    bricksMax: Number(options.get('cluster.max-bricks-per-process')) || BRICKS_MAX_DEFAULT,
+  }
 }
