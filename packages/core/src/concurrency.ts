@@ -1,4 +1,4 @@
-/** A concurrency limiter for a list of items. */
+/** Limits on concurrent work. */
 
 /** Calls `work` for each item, at most `limit` at a time. */
 export async function forEachConcurrently<T>(
@@ -14,4 +14,38 @@ export async function forEachConcurrently<T>(
     }
   }
   await Promise.all(Array.from({ length: Math.min(limit, items.length) }, worker))
+}
+
+/** A number of units that tasks share. Tasks that wait for units get them in order. */
+export class Semaphore {
+  readonly #waiting: { readonly units: number; readonly resume: () => void }[] = []
+  #free: number
+
+  constructor(units: number) {
+    this.#free = units
+  }
+
+  /** `units` must not exceed the total. */
+  async acquire(units = 1): Promise<void> {
+    if (this.#waiting.length === 0 && units <= this.#free) this.#free -= units
+    else await new Promise<void>(resume => this.#waiting.push({ units, resume }))
+  }
+
+  release(units = 1): void {
+    this.#free += units
+    for (let next = this.#waiting[0]; next && next.units <= this.#free; next = this.#waiting[0]) {
+      this.#free -= next.units
+      this.#waiting.shift()
+      next.resume()
+    }
+  }
+
+  async run<T>(task: () => Promise<T>, units = 1): Promise<T> {
+    await this.acquire(units)
+    try {
+      return await task()
+    } finally {
+      this.release(units)
+    }
+  }
 }

@@ -17,3 +17,20 @@ export class Mutex {
     await this.#tail
   }
 }
+
+/** A mutex for each key. It takes no memory for a key without tasks. */
+export class KeyedMutex<K> {
+  readonly #held = new Map<K, { readonly mutex: Mutex; tasks: number }>()
+
+  async run<T>(key: K, task: () => Promise<T>): Promise<T> {
+    const held = this.#held.get(key) ?? { mutex: new Mutex(), tasks: 0 }
+    this.#held.set(key, held)
+    held.tasks += 1
+    try {
+      return await held.mutex.run(task)
+    } finally {
+      held.tasks -= 1
+      if (held.tasks === 0) this.#held.delete(key)
+    }
+  }
+}

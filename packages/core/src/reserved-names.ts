@@ -9,6 +9,9 @@ export const ANONYMOUS_INODE_PREFIX = '.glusterfs-anonymous-inode'
 export const SHARD_DIRECTORY = '.shard'
 export const SHARD_DIRECTORY_GFID = parseGfid('be318638-e8a0-4c6d-977d-7a937aa84806') as Gfid
 
+/** On a secondary of geo-replication: holds objects between the two halves of a rename. */
+export const STAGING_DIRECTORY = '.geo-replication-staging'
+
 /** True for the brick's own directory. No client sees it, and a brick move does not copy it. */
 export function isBrickEntry(parent: Gfid, name: string): boolean {
   return parent === ROOT_GFID && name === '.glusterfs'

@@ -37,7 +37,11 @@ const IDENTITY: XattrRules = { ...PER_BRICK, hidden: true, writer: 'brick' }
 /** A key outside the kernel's namespaces, such as one of xdata. */
 const UNKNOWN: XattrRules = { ...ORDINARY, healed: false }
 
+/** On the root of a secondary: the progress of geo-replication. */
+export const GEO_STATE_KEY = 'trusted.ashlar.geo-replication'
+
 const BY_NAME: ReadonlyMap<string, XattrRules> = new Map([
+  [GEO_STATE_KEY, { ...PER_SUBVOLUME, healedFromMds: true }],
   ['trusted.gfid', IDENTITY],
   ['trusted.glusterfs.volume-id', IDENTITY],
   [

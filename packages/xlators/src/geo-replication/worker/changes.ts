@@ -1,0 +1,49 @@
+/** Changes: a part of the bricks' journals, merged by entry and by object. */
+
+import { type Gfid, NULL_GFID } from '@ashlar/core'
+import { Ranges } from './ranges.ts'
+
+export interface EntryChange {
+  /** The object that had the entry before the first change, or NULL_GFID. */
+  readonly previous: Gfid
+  /** An earlier attempt may have created the entry's object on the secondary, and left it incomplete. */
+  repeated: boolean
+}
+
+/** Its attributes have changed, and perhaps its data. */
+export class ObjectChange {
+  /** Ranges that a client has written. */
+  readonly send = new Ranges()
+  /** Ranges that the secondary probably has. They are compared by digest first. */
+  readonly verify = new Ranges()
+  /** Nothing is known of the object: all its data, or its whole tree, is compared. */
+  whole = false
+}
+
+export class Changes {
+  /** By directory and name. */
+  readonly entries = new Map<Gfid, Map<string, EntryChange>>()
+  readonly objects = new Map<Gfid, ObjectChange>()
+  /** Records that were added, which bounds the memory. */
+  records = 0
+
+  get isEmpty(): boolean {
+    return this.entries.size + this.objects.size === 0
+  }
+
+  entry(directory: Gfid, name: string, previous: Gfid, repeated: boolean): void {
+    const names = this.entries.get(directory) ?? new Map<string, EntryChange>()
+    this.entries.set(directory, names)
+    const change = names.get(name) ?? { previous, repeated }
+    names.set(name, change)
+    change.repeated ||= repeated
+    this.object(directory)
+    if (previous !== NULL_GFID) this.object(previous)
+  }
+
+  object(gfid: Gfid): ObjectChange {
+    const change = this.objects.get(gfid) ?? new ObjectChange()
+    this.objects.set(gfid, change)
+    return change
+  }
+}
