@@ -30,3 +30,5 @@ export * from './scratch.ts'
 export { SimulatedNetwork } from './simulation/network.ts'
 export { Timeline } from './simulation/timeline.ts'
 export * from './volume-graphs.ts'
+
+export * from './tree-churn.ts'

@@ -3,30 +3,24 @@
  * graph that it has in a process of its own, on one timeline and one network.
  */
 
-import { type Env, gfidText, type Log, type LogFields } from '@ashlar/core'
+import { gfidText } from '@ashlar/core'
 import { healerOf, type Healer, xlators } from '@ashlar/xlators'
 import { TestVolume } from '../test-volume.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import { Disk } from './disk.ts'
 import { healIndex } from './heal-index.ts'
+import { type Host, SimulatedHosts } from './hosts.ts'
 import { modelOf } from './models/index.ts'
-import { SimulatedNetwork } from './network.ts'
+import type { SimulatedNetwork } from './network.ts'
 import type { Plan } from './plan.ts'
 import { simulatedStorage } from './storage.ts'
-import { Timeline } from './timeline.ts'
+import type { Timeline } from './timeline.ts'
 import { type Layer, layerText, type VolumeModel } from './volume-model.ts'
 
 const VOLUME = 'gv0'
 const PORT = 49_152
 /** Seconds of silence after which clients give a brick up; short, so that histories are. */
 const PING_TIMEOUT_SEC = 5
-
-/** A process: it has a number of lives, one after the other. */
-interface Host {
-  readonly name: string
-  life: number
-  up: boolean
-}
 
 /** A brick: its disk, and its graph while it runs. */
 export interface SimulatedBrick extends Host {
@@ -41,12 +35,11 @@ export interface SimulatedClient extends Host {
 export class SimulatedCluster {
   readonly plan: Plan
   readonly model: VolumeModel
-  readonly timeline = new Timeline()
+  readonly timeline: Timeline
   readonly network: SimulatedNetwork
   readonly bricks: SimulatedBrick[] = []
   readonly clients: SimulatedClient[] = []
-  readonly #hosts = new Map<string, Host>()
-  readonly #trace: (text: string) => void
+  readonly #hosts: SimulatedHosts
   readonly #volumeId: string
   #daemon: SimulatedClient | undefined
   /** Clients that there have been. */
@@ -57,19 +50,16 @@ export class SimulatedCluster {
   constructor(plan: Plan, trace: (text: string) => void) {
     this.plan = plan
     this.model = modelOf(plan)
-    this.#trace = trace
-    this.network = new SimulatedNetwork({
-      timeline: this.timeline,
-      rng: new SeededRandom(plan.seed, 'network'),
-      alive: host => this.#hosts.get(host)?.up === true,
-    })
+    this.#hosts = new SimulatedHosts(plan.seed, trace)
+    this.timeline = this.#hosts.timeline
+    this.network = this.#hosts.network
     this.#volumeId = gfidText(new SeededRandom(plan.seed, 'volume').uuid())
   }
 
   async start(): Promise<void> {
     for (let i = 0; i < this.plan.sets * this.plan.setSize; i++) {
       const name = `brick-${i}`
-      const host = this.#host(name)
+      const host = this.#hosts.add(name)
       const brick: SimulatedBrick = Object.assign(host, {
         disk: this.#disk(host, `disk ${name}`),
         volume: undefined,
@@ -93,15 +83,14 @@ export class SimulatedCluster {
   async startBrick(index: number): Promise<void> {
     const brick = this.brick(index)
     if (brick.volume !== undefined) return
-    brick.up = true
-    brick.life += 1
+    const env = this.#hosts.boot(brick)
     const type = this.model.brickLayer(index)
     const below = type?.split('/')[1] ?? 'storage'
     const layer =
       type === undefined ? '' : `${layerText({ name: below, type, subvolumes: ['storage'] })}\n`
     brick.volume = await TestVolume.start({
       brick: true,
-      env: this.#env(brick),
+      env,
       uuid: gfidText(new SeededRandom(this.plan.seed, `${brick.name} ${brick.life}`).uuid()),
       definitions: [
         ...xlators.values(),
@@ -135,9 +124,7 @@ end-volume`,
   stopBrick(index: number, power: boolean): string[] {
     const brick = this.brick(index)
     if (brick.volume === undefined) return []
-    this.network.died(brick.name, !power)
-    brick.up = false
-    brick.life += 1
+    this.#hosts.kill(brick, !power)
     brick.volume = undefined
     return power ? brick.disk.lose() : []
   }
@@ -173,9 +160,7 @@ end-volume`,
 
   /** A client's process ends in the midst of its work. */
   stopClient(client: SimulatedClient, told: boolean): void {
-    this.network.died(client.name, told)
-    client.up = false
-    client.life += 1
+    this.#hosts.kill(client, told)
   }
 
   get healer(): SimulatedClient {
@@ -198,42 +183,7 @@ end-volume`,
 
   #disk(host: Host, seedName: string): Disk {
     const rng = new SeededRandom(this.plan.seed, seedName)
-    return new Disk({ name: host.name, env: this.#env(host), rng })
-  }
-
-  #host(name: string): Host {
-    const host: Host = { name, life: 0, up: true }
-    this.#hosts.set(name, host)
-    return host
-  }
-
-  /** The environment of a host's current process. */
-  #env(host: Host): Env {
-    const { seed } = this.plan
-    const { life } = host
-    return {
-      clock: this.timeline.clock(() => host.up && host.life === life),
-      random: new SeededRandom(seed, `${host.name} ${life}`),
-      log: this.#log(host.name),
-      network: this.network.of(host.name),
-    }
-  }
-
-  #log(area: string): Log {
-    const line = (level: string) => (message: string, fields?: LogFields) => {
-      const rest = Object.entries(fields ?? {}).map(([key, value]) => `${key}=${String(value)}`)
-      this.#trace(`${area} ${level} ${message} ${rest.join(' ')}`.trimEnd())
-    }
-    return {
-      trace: () => {},
-      debug: () => {},
-      info: line('I'),
-      warning: line('W'),
-      error: line('E'),
-      critical: line('C'),
-      child: name => this.#log(`${area} [${name}]`),
-      setLevel: () => {},
-    }
+    return new Disk({ name: host.name, env: this.#hosts.env(host), rng })
   }
 
   async #join(
@@ -241,10 +191,10 @@ end-volume`,
     daemon: boolean,
     distribute: Layer['options'] = {},
   ): Promise<SimulatedClient> {
-    const host = this.#host(name)
+    const host = this.#hosts.add(name)
     host.life = 1
     const volume = new TestVolume({
-      env: this.#env(host),
+      env: this.#hosts.env(host),
       uuid: gfidText(new SeededRandom(this.plan.seed, `uuid ${name}`).uuid()),
       definitions: xlators.values(),
       volfile: this.#clientVolfile(daemon, distribute),

@@ -1,12 +1,14 @@
 /** The runner of simulations, one seed after the other: `npm run simulate`. */
 
 import { parseArgs } from 'node:util'
-import { ASKED_SHAPES, planText, type Shape, SHAPES } from './plan.ts'
+import { type GeoSimulation, simulateGeoReplication } from './geo/session.ts'
+import { ASKED_SHAPES, planText, SHAPES } from './plan.ts'
 import { simulate } from './simulate.ts'
 
 /** Failing seeds that are printed in full. */
 const TOLD_MAX = 20
-const ALL_SHAPES: readonly Shape[] = [...SHAPES, ...ASKED_SHAPES]
+const ALL_SHAPES = [...SHAPES, ...ASKED_SHAPES, 'geo-replication'] as const
+type AnyShape = (typeof ALL_SHAPES)[number]
 
 const USAGE = `Usage: npm run simulate -- [--from N] [--seeds N] [--shape SHAPE]
        npm run simulate -- --seed N [--shape SHAPE]
@@ -61,8 +63,14 @@ async function main(): Promise<number> {
   return many(Number(values.from), Number(values.seeds), shape)
 }
 
-async function one(seed: number, shape: Shape | undefined): Promise<number> {
-  const { lines, problems, digest } = await simulate(seed, { shape })
+async function run(seed: number, shape: AnyShape | undefined): Promise<GeoSimulation> {
+  if (shape === 'geo-replication') return simulateGeoReplication(seed)
+  const result = await simulate(seed, { shape })
+  return { ...result, description: planText(result.plan) }
+}
+
+async function one(seed: number, shape: AnyShape | undefined): Promise<number> {
+  const { lines, problems, digest } = await run(seed, shape)
   for (const line of lines) say(line)
   say(
     problems.length === 0
@@ -73,21 +81,21 @@ async function one(seed: number, shape: Shape | undefined): Promise<number> {
   return problems.length === 0 ? 0 : 1
 }
 
-async function many(from: number, count: number, shape: Shape | undefined): Promise<number> {
+async function many(from: number, count: number, shape: AnyShape | undefined): Promise<number> {
   let failed = 0
   let operations = 0
   let events = 0
   let migrated = 0
   const began = process.hrtime.bigint()
   for (let seed = from; seed < from + count; seed++) {
-    const result = await simulate(seed, { shape })
+    const result = await run(seed, shape)
     operations += result.operations
     events += result.events
     migrated += result.migrated
     if (result.problems.length === 0) continue
     failed += 1
     if (failed > TOLD_MAX) continue
-    say(`seed ${seed} (${planText(result.plan)}):`)
+    say(`seed ${seed} (${result.description}):`)
     for (const problem of result.problems.slice(0, 4)) say(`  ${problem}`)
     const how = shape === undefined ? '' : ` --shape ${shape}`
     say(`  again: npm run simulate -- --seed ${seed}${how}`)

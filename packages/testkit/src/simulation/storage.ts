@@ -295,6 +295,11 @@ class Storage {
     for (const key of dict.keys()) {
       const operand = dict.getBytes(key)
       if (operand === undefined) return failure(Errno.EINVAL)
+      if (op === Xattrop.GET_AND_SET) {
+        reply.setBytes(key, file.xattrs.get(key) ?? Buffer.alloc(operand.length))
+        file.xattrs.set(key, operand)
+        continue
+      }
       const add = op === Xattrop.ADD_ARRAY64 ? addCounters64 : addCounters
       const sum = add(file.xattrs.get(key), operand)
       if (operand.some(byte => byte !== 0)) file.xattrs.set(key, sum)
