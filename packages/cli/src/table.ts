@@ -22,6 +22,7 @@ import { getOptions, resetVolume, setOptions } from './commands/volume-options.t
 import { volumeStatus } from './commands/volume-status.ts'
 import { DIAGNOSTIC_ROWS } from './diagnostics/rows.ts'
 import { EVENT_ROWS } from './events/rows.ts'
+import { GEO_REPLICATION_ROW } from './geo-replication/commands.ts'
 import type { GrammarRow, HelpClass } from './grammar.ts'
 import { classHelp, overview } from './help.ts'
 import { BITROT_ROW } from './integrity/bitrot.ts'
@@ -265,6 +266,7 @@ const AVAILABLE: readonly GrammarRow[] = [
   ...PROVISIONING_ROWS,
   ...QUOTA_ROWS,
   ...SNAPSHOT_ROWS,
+  GEO_REPLICATION_ROW,
   HEALTH_ROW,
   BITROT_ROW,
   CHECK_ROW,
@@ -295,7 +297,6 @@ const HELP_CLASSES: readonly (readonly [words: string, name: HelpClass, help: st
 
 /** GlusterFS's commands that this release does not have yet. */
 const MISSING: readonly string[] = [
-  'volume geo-replication',
   'nfs-ganesha',
   'system:: help',
   'system:: portmap brick2port',

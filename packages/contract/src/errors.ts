@@ -136,6 +136,21 @@ export const MANAGEMENT_ERRORS = {
     exitStatus: 1,
     meaning: 'A brick could not take, restore or clone a snapshot.',
   },
+  GEO_SESSION_NOT_FOUND: {
+    httpStatus: 404,
+    exitStatus: 1,
+    meaning: 'There is no such session of geo-replication.',
+  },
+  GEO_REPLICATION_REFUSED: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning: 'A session or its secondary is not in the state that the request needs.',
+  },
+  GEO_REPLICATION_PROMOTED: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning: 'The secondary has been promoted, and refuses its primary.',
+  },
   DIRECTORY_NOT_FOUND: {
     httpStatus: 404,
     exitStatus: 1,

@@ -3,12 +3,12 @@
  * job file and reads the state file; the process needs it only for the volfile.
  */
 
-import { readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import type { Env, Graph, TcpAddress, Timer } from '@ashlar/core'
 import { RpcServer } from '@ashlar/transport'
+import type { RebalanceProgress } from '@ashlar/xlators'
 import { listenForControl } from './control-socket.ts'
-import { GraphHost } from './graph-host.ts'
-import type { JobProgram, JobWorker } from './job-programs.ts'
+import { GraphHost, type GraphHostOptions } from './graph-host.ts'
 import { processInfo } from './process-environment.ts'
 import { ServerVolfileSource } from './volfile-source.ts'
 
@@ -21,6 +21,32 @@ export function jobFileOption(processName: string): string {
 const SAVE_MS = 500
 /** A crawl visits each inode once, so a larger cache would only cost memory. */
 const LRU_LIMIT = 1024
+
+export interface JobWorker {
+  readonly progress: Pick<RebalanceProgress, 'state'> & Partial<RebalanceProgress>
+  readonly checkpoint: unknown
+  /** Runs before the process reports that it is ready. */
+  start?(): Promise<void>
+  /** Resolves when the job has ended or is stopped. */
+  run(): Promise<void>
+  stop(): void
+}
+
+export interface JobProgram {
+  readonly name: string
+  readonly clientPid: number
+  /** Derives the graph from the volfile that glusterd serves. */
+  readonly volfile?: (text: string) => string
+  readonly definitions?: GraphHostOptions['definitions']
+  /** Throws if the graph cannot run the job. */
+  worker(graph: Graph, job: never, checkpoint: never, process: JobSurroundings): JobWorker
+}
+
+export interface JobSurroundings {
+  readonly env: Env
+  /** Returns the job as it is now, and how long glusterd has not touched its file. */
+  readonly reread: () => { readonly job: unknown; readonly unchangedMs: number }
+}
 
 export interface JobFile {
   readonly id: string
@@ -47,7 +73,10 @@ export interface JobProcessOptions {
 export class JobProcess {
   readonly #env: Env
   readonly #program: JobProgram
-  readonly #file: JobFile
+  readonly #path: string
+  #file: JobFile
+  #touched = { mtimeMs: 0, ino: 0, at: 0 }
+  #savedText = ''
   readonly #host: GraphHost
   readonly #source: ServerVolfileSource
   readonly #socket: string | undefined
@@ -64,7 +93,8 @@ export class JobProcess {
     this.#control = new RpcServer({ env, programs: [] })
     const option = xlatorOptions.find(each => each.startsWith(`${key}=`))
     if (option === undefined) throw new Error(`the option ${key} is missing`)
-    const text = readFileSync(option.slice(key.length + 1), 'utf8')
+    this.#path = option.slice(key.length + 1)
+    const text = readFileSync(this.#path, 'utf8')
     this.#env = env
     this.#file = JSON.parse(text) as JobFile
     this.#host = new GraphHost({
@@ -105,7 +135,9 @@ export class JobProcess {
       graph,
       this.#file.job as never,
       this.#savedCheckpoint() as never,
+      { env: this.#env, reread: () => this.#reread() },
     )
+    await this.#worker.start?.()
     if (this.#socket !== undefined) await listenForControl(this.#control, this.#socket)
   }
 
@@ -126,7 +158,7 @@ export class JobProcess {
     await this.#host.stop()
     this.#save(worker)
     await this.#control.close()
-    const { state, files, bytes, failures, skipped, reason = '' } = worker.progress
+    const { state, files = 0, bytes = 0, failures = 0, skipped = 0, reason = '' } = worker.progress
     this.#env.log.info(`job ${state}`, { id, files, bytes, failures, skipped, reason })
   }
 
@@ -136,6 +168,20 @@ export class JobProcess {
 
   async #apply(text: string): Promise<void> {
     await this.#host.apply(this.#program.volfile?.(text) ?? text)
+  }
+
+  #reread(): ReturnType<JobSurroundings['reread']> {
+    const now = this.#env.clock.monotonic()
+    try {
+      const { mtimeMs, ino } = statSync(this.#path)
+      if (mtimeMs !== this.#touched.mtimeMs || ino !== this.#touched.ino) {
+        this.#file = JSON.parse(readFileSync(this.#path, 'utf8')) as JobFile
+        this.#touched = { mtimeMs, ino, at: now }
+      }
+    } catch {
+      // glusterd deletes the file only after it has stopped the process.
+    }
+    return { job: this.#file.job, unchangedMs: now - this.#touched.at }
   }
 
   #savedCheckpoint(): unknown {
@@ -155,9 +201,12 @@ export class JobProcess {
       progress: progress.state === 'stopped' ? { ...progress, state: 'running' } : progress,
       checkpoint: progress.state === 'completed' ? undefined : checkpoint,
     }
+    const text = JSON.stringify(saved)
+    if (text === this.#savedText) return
     try {
-      writeFileSync(`${stateFile}.tmp`, JSON.stringify(saved), { mode: 0o600, flush: true })
+      writeFileSync(`${stateFile}.tmp`, text, { mode: 0o600, flush: true })
       renameSync(`${stateFile}.tmp`, stateFile)
+      this.#savedText = text
     } catch (error) {
       this.#env.log.warning('the progress cannot be saved', { reason: (error as Error).message })
     }

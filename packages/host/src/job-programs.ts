@@ -1,6 +1,6 @@
 /** The kinds of work that a JobProcess runs, by `--process-name`. */
 
-import { type Graph, parseVolfile, printVolfile, SpecialPid } from '@ashlar/core'
+import { parseVolfile, printVolfile, SpecialPid } from '@ashlar/core'
 import {
   type CheckCheckpoint,
   type CheckJob,
@@ -9,32 +9,14 @@ import {
   checkTop,
   checkVolfile,
   type RebalanceJob,
-  type RebalanceProgress,
   rebalancerOf,
   xlators,
 } from '@ashlar/xlators'
-import type { GraphHostOptions } from './graph-host.ts'
+import { geoReceiver, geoWorker } from './geo-programs.ts'
+import type { JobProgram } from './job-process.ts'
 
 export const REBALANCE_PROCESS = 'rebalance'
 export const CHECK_PROCESS = 'check'
-
-export interface JobWorker {
-  readonly progress: RebalanceProgress
-  readonly checkpoint: unknown
-  /** Resolves when the job has ended or is stopped. */
-  run(): Promise<void>
-  stop(): void
-}
-
-export interface JobProgram {
-  readonly name: string
-  readonly clientPid: number
-  /** Derives the graph from the volfile that glusterd serves. */
-  readonly volfile?: (text: string) => string
-  readonly definitions?: GraphHostOptions['definitions']
-  /** Throws if the graph cannot run the job. */
-  worker(graph: Graph, job: never, checkpoint: never): JobWorker
-}
 
 const rebalance: JobProgram = {
   name: REBALANCE_PROCESS,
@@ -56,5 +38,5 @@ const check: JobProgram = {
 }
 
 export const JOB_PROGRAMS: ReadonlyMap<string | undefined, JobProgram> = new Map(
-  [rebalance, check].map(program => [program.name, program]),
+  [rebalance, check, geoWorker, geoReceiver].map(program => [program.name, program]),
 )

@@ -8,6 +8,7 @@ import { bricksFeature } from '../features/bricks/index.ts'
 import { diagnosticsFeature } from '../features/diagnostics/index.ts'
 import { eventsFeature } from '../features/events/index.ts'
 import { EventService } from '../features/events/service.ts'
+import { geoReplicationFeature } from '../features/geo-replication/index.ts'
 import { healFeature } from '../features/heal/index.ts'
 import { HealService } from '../features/heal/service.ts'
 import { integrityFeature } from '../features/integrity/index.ts'
@@ -56,6 +57,11 @@ export function createFeatures(
     integrityFeature(context, occurrences => events.journal.record(occurrences)),
     maintenanceFeature(context, healer),
     quotaFeature(context, occurrences => events.journal.record(occurrences)),
+    geoReplicationFeature(
+      context,
+      occurrences => events.journal.record(occurrences),
+      snapshots.commands.create,
+    ),
     jobsFeature(context),
     rebalanceFeature(context),
     moveFeature(context),

@@ -16,6 +16,7 @@ import {
 import { withOptions } from '../../model/changes/with-options.ts'
 import { type Definition, withFormat } from '../../model/definition/definition.ts'
 import { Format } from '../../model/definition/format.ts'
+import { requireReadOnlySecondary } from '../../model/definition/geo-replication.ts'
 import { completeKey, isUserKey, rowsOf, suggestion } from '../../model/options/lookup.ts'
 import { usesTls } from '../../model/volgen/tls.ts'
 import { usesWorm } from '../../model/support/retention.ts'
@@ -46,6 +47,7 @@ export class OptionCommands {
       const tls = changedTls(context.find(name), options)
       const words = settings.map(({ key, value }) => `${completeKey(key) ?? key}=${value}`)
       const hook: HookCall = { operation: 'set', volume: name, words: ['-o', ...words] }
+      requireReadOnlySecondary(this.#state.definition, context.find(name), options)
       await requireNoShardedFiles(context, context.find(name), options)
       await context.prepare({ tls, hook })
       // An earlier release would serve cleartext, and migrate a sharded file without its size.
@@ -76,6 +78,7 @@ export class OptionCommands {
         const tls = changedTls(context.find(name), planned)
         const words = ['--version=1', '--volume-op=reset']
         const hook: HookCall = { operation: 'reset', volume: name, words }
+        requireReadOnlySecondary(this.#state.definition, context.find(name), planned)
         await requireNoShardedFiles(context, context.find(name), planned)
         await context.prepare({ tls, hook })
         await context.updateVolume(name, volume => {

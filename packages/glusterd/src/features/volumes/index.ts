@@ -19,7 +19,7 @@ export function volumesFeature(context: CommandContext): Feature {
       getVolume: ({ name }) => context.view(context.find(name)),
       deleteVolume: ({ name, query }) => deleteVolume(context, name, query.force),
       startVolume: ({ name, body }) => startVolume(context, name, body.force),
-      stopVolume: ({ name }) => stopVolume(context, name),
+      stopVolume: ({ name, body }) => stopVolume(context, name, body.force),
       renameVolume: ({ name, body }) => renameVolume(context, name, body.name),
       getVolumeStatus: ({ name, query }) => volumeStatus(context, name, query),
     },

@@ -4,6 +4,7 @@
 
 import { type CreateVolumeRequest, ManagementError, type VolumeView } from '@ashlar/contract'
 import { withoutVolume } from '../../model/definition/definition.ts'
+import { requireNoSession } from '../../model/definition/geo-replication.ts'
 import { inMaintenance } from '../../model/definition/maintenance.ts'
 import { restoreOf } from '../../model/definition/restore.ts'
 import { snapshotsOf } from '../../model/definition/snapshot.ts'
@@ -79,6 +80,7 @@ export function deleteVolume(
     const { links, state, store } = context.pool
     const deletable = (): Volume => {
       const volume = context.find(name)
+      requireNoSession(context.pool.state.definition, volume, 'delete')
       if (volume.status !== 'started') return volume
       throw new ManagementError(
         'VOLUME_STARTED',
@@ -122,7 +124,11 @@ export function startVolume(
   return context.change(() => start(context, name, force))
 }
 
-export function stopVolume(context: CommandContext, name: string): Promise<VolumeView> {
+export function stopVolume(
+  context: CommandContext,
+  name: string,
+  force = false,
+): Promise<VolumeView> {
   return context.change(async () => {
     const stopped = (volume: Volume): Volume => {
       if (volume.status === 'started') return changed(volume, { status: 'stopped' })
@@ -133,6 +139,7 @@ export function stopVolume(context: CommandContext, name: string): Promise<Volum
       return { operation: 'stop', volume: name, words }
     }
     stopped(context.find(name))
+    if (!force) requireNoSession(context.pool.state.definition, context.find(name), 'stop')
     const busy = `rebalance session is in progress for the volume '${name}'`
     await requireNoConflict(context, context.find(name), 'stop', busy)
     await context.prepare({ hook: hook(1) })

@@ -130,8 +130,9 @@ export class Namespace {
     using file = await this.#volume.child(directory, name)
     if (file === undefined) return
     if (!file.stat.isDirectory) {
-      const needless = file.gfid === deleted || file.stat.nlink > 1
-      return await (needless ? this.#unlink : this.#stage).call(this, directory, name, file)
+      if (file.gfid === deleted || file.stat.nlink > 1) await this.#unlink(directory, name, file)
+      else await this.#stage(directory, name, file)
+      return
     }
     await this.#moves.run(async () => {
       if (file.gfid !== deleted || !(await this.#rmdir(directory, name, file)))

@@ -1,0 +1,105 @@
+/** Geo-replication: sessions on a primary, and receivers on a secondary (docs/geo-replication.md). */
+
+import { GEO_CONSUMER } from '@ashlar/xlators'
+import { GEO_SESSIONS, sessionsOf } from '../../model/definition/geo-replication.ts'
+import { handle } from '../../pool/transport/procedure.ts'
+import { callBrick } from '../../system/brick-call.ts'
+import { Periodic } from '../../system/periodic.ts'
+import type { Occurrence } from '../events/catalog.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import type { Feature } from '../shared/feature.ts'
+import { settingOf } from './config.ts'
+import { Monitor } from './monitor.ts'
+import { GEO_FIRST_ENTRY, GEO_WORKERS } from './procedures.ts'
+import { Relay } from './relay.ts'
+import { Secondaries, type TakeSnapshot } from './secondaries.ts'
+import { ReceiverService, WorkerService } from './services.ts'
+import { Sessions } from './sessions.ts'
+import { Shipper } from './shipper.ts'
+
+const WATCH_MS = 2000
+
+export function geoReplicationFeature(
+  context: CommandContext,
+  record: (occurrences: readonly Occurrence[]) => void,
+  takeSnapshot: TakeSnapshot,
+): Feature {
+  const { env, state } = context.pool
+  const workers = new WorkerService(context)
+  const receivers = new ReceiverService(context)
+  const sessions = new Sessions(context, record)
+  const secondaries = new Secondaries(context, record, takeSnapshot)
+  const relay = new Relay(context, secondaries, receivers)
+  const monitor = new Monitor(context, workers, record)
+  const shipper = new Shipper(context, workers)
+  const retained = new Map<string, string>()
+  const watch = new Periodic(env, 'watching geo-replication', WATCH_MS, async () => {
+    monitor.observe()
+    shipper.advance()
+    await releaseCursors(context, retained)
+  })
+  return {
+    routes: {
+      getGeoReplication: async ({ query: { volume } }) => ({
+        sessions: await sessions.list(volume),
+        secondaries: secondaries
+          .list()
+          .filter(each => volume === undefined || each.volume === volume),
+      }),
+      inviteGeoPrimary: ({ name }) => secondaries.invite(name),
+      revokeGeoInvitation: ({ name }) => secondaries.revoke(name),
+      promoteGeoSecondary: ({ name }) => secondaries.promote(name),
+      acceptGeoInvitation: ({ name, secondary, body }) =>
+        sessions.accept(name, secondary, body.token),
+      commandGeoSession: ({ name, secondary, body }) => sessions.command(name, secondary, body),
+      configureGeoSession: ({ name, secondary, body }) => sessions.configure(name, secondary, body),
+      attachGeoPrimary: ({ body }, { request }) =>
+        secondaries.attach(request.headers.authorization, body),
+      snapshotGeoSecondary: ({ body }, { request }) =>
+        secondaries.snapshot(request.headers.authorization, body.name),
+    },
+    procedures: [
+      handle(GEO_WORKERS, () => ({ reports: workers.reports() })),
+      handle(GEO_FIRST_ENTRY, async ({ volume }) => ({
+        name: await secondaries.firstEntry(volume),
+      })),
+    ],
+    services: [workers, receivers],
+    problems: () => monitor.problems(),
+    figures: () => monitor.figures(),
+    hooks: app => relay.install(app),
+    start() {
+      state.on('change', () => relay.follow())
+      watch.wake(WATCH_MS)
+    },
+    async stop() {
+      relay.follow(true)
+      await watch.stop()
+    },
+  }
+}
+
+/** A brick would go on recording for a deleted session. `retained` has what each brick was last told. */
+async function releaseCursors(
+  { pool, bricks, launcher }: CommandContext,
+  retained: Map<string, string>,
+): Promise<void> {
+  const { state, env } = pool
+  const paired = new Set(GEO_SESSIONS.read(state.definition).map(({ volumeId }) => volumeId))
+  for (const volume of state.volumes().filter(({ id }) => paired.has(id))) {
+    for (const brick of state.localBricks(volume)) {
+      const spec = bricks.spec(volume, brick)
+      const ids = sessionsOf(state.definition, volume)
+        .filter(session => !settingOf(session, 'snapshots'))
+        .map(({ id }) => id)
+      const told = `${launcher.running(spec)} ${ids.join(' ')}`
+      if (retained.get(brick.path) === told) continue
+      const reply = await callBrick(env, spec, {
+        kind: 'retain-consumers',
+        consumers: GEO_CONSUMER,
+        ids,
+      })
+      if (reply.ok) retained.set(brick.path, told)
+    }
+  }
+}

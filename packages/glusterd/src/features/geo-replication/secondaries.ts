@@ -1,0 +1,286 @@
+/** Secondaries: the commands on a secondary's own pool, and the request by which a primary attaches. */
+
+import { opendir } from 'node:fs/promises'
+import {
+  type GeoAttachRequest,
+  type GeoInvitation,
+  type GeoSecondary,
+  ManagementError,
+  SNAPSHOT_NAME_LENGTH_MAX,
+} from '@ashlar/contract'
+import { ROOT_GFID } from '@ashlar/core'
+import { isReplicatedName } from '@ashlar/xlators'
+import { withOptions } from '../../model/changes/with-options.ts'
+import { type Definition, withVolume } from '../../model/definition/definition.ts'
+import {
+  GEO_SECONDARIES,
+  GEO_SESSIONS,
+  READ_ONLY_OPTION,
+  type Secondary,
+  secondaryOf,
+  sessionsOf,
+} from '../../model/definition/geo-replication.ts'
+import { snapshotNamed } from '../../model/definition/snapshot.ts'
+import { serversOf, type Volume } from '../../model/volume/volume.ts'
+import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
+import { apiStatus } from '../access/commands.ts'
+import { hashOf, WITHOUT_SERVER_QUORUM } from '../access/tokens.ts'
+import { type Occurrence, occurrence } from '../events/catalog.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import type { SnapshotsFeature } from '../snapshots/index.ts'
+import { invitationText } from './pairing.ts'
+import { GEO_FIRST_ENTRY } from './procedures.ts'
+
+const TOKEN_BYTES = 32
+const HOSTS_MAX = 16
+
+/** Leaves room for the prefix and the timestamp. */
+const NAME_LENGTH_MAX = 200
+
+export type TakeSnapshot = SnapshotsFeature['commands']['create']
+
+export class Secondaries {
+  readonly #context: CommandContext
+  readonly #record: (occurrences: readonly Occurrence[]) => void
+  readonly #takeSnapshot: TakeSnapshot
+
+  constructor(
+    context: CommandContext,
+    record: (occurrences: readonly Occurrence[]) => void,
+    takeSnapshot: TakeSnapshot,
+  ) {
+    this.#context = context
+    this.#record = record
+    this.#takeSnapshot = takeSnapshot
+  }
+
+  list(): GeoSecondary[] {
+    const { state } = this.#context.pool
+    return state.volumes().flatMap(volume => {
+      const secondary = secondaryOf(state.definition, volume)
+      return secondary === undefined ? [] : [viewOf(volume, secondary)]
+    })
+  }
+
+  /** The volume that the token in an `Authorization` header is for. Throws if there is none. */
+  authenticate(authorization: string | undefined): { volume: Volume; secondary: Secondary } {
+    const { state } = this.#context.pool
+    const hash = hashOf(/^Bearer +(\S+)$/i.exec(authorization ?? '')?.[1] ?? '')
+    const secondary = GEO_SECONDARIES.read(state.definition).find(each => each.hash === hash)
+    const volume = state.volumes().find(({ id }) => id === secondary?.volumeId)
+    if (secondary === undefined || volume === undefined)
+      throw new ManagementError('UNAUTHENTICATED', 'The invitation has been replaced or revoked')
+    if (secondary.state === 'promoted')
+      throw new ManagementError(
+        'GEO_REPLICATION_PROMOTED',
+        `Volume ${volume.name} has been promoted`,
+      )
+    if (volume.status !== 'started')
+      throw new ManagementError('VOLUME_NOT_STARTED', `Volume ${volume.name} is not started`)
+    return { volume, secondary }
+  }
+
+  async invite(name: string): Promise<GeoInvitation> {
+    const context = this.#context
+    const volume = context.find(name)
+    const api = await apiStatus(context)
+    if (!api.enabled)
+      throw refused("A primary sends to the API's port. Run 'gluster api enable' first.")
+    const token = context.pool.env.random.bytes(TOKEN_BYTES).toString('hex')
+    await this.#change(name, earlier => ({
+      volumeId: volume.id,
+      hash: hashOf(token),
+      state: earlier?.state === 'receiving' ? 'receiving' : 'invited',
+      primary: earlier?.state === 'receiving' ? earlier.primary : null,
+    }))
+    const own = serversOf(volume.bricks)
+    const hosts = api.servers
+      .filter(({ id }) => own.includes(id))
+      .map(({ url }) => new URL(url).hostname.replace(/^\[|\]$/g, ''))
+      .filter(host => host !== 'localhost')
+    const { port, authority } = api
+    const pairing = { volume: name, volumeId: volume.id, port, authority, token }
+    return { token: invitationText({ ...pairing, hosts: hosts.slice(0, HOSTS_MAX) }) }
+  }
+
+  revoke(name: string): Promise<GeoSecondary> {
+    return this.#change(
+      name,
+      earlier => ({ ...required(name, earlier), hash: null }),
+      undefined,
+      true,
+    )
+  }
+
+  /** The receivers have exited before any client can write. */
+  async promote(name: string): Promise<GeoSecondary> {
+    await this.#change(name, earlier => {
+      if (required(name, earlier).state === 'invited') throw notSecondary(name)
+      return { ...required(name, earlier), state: 'promoted' }
+    })
+    const view = await this.#change(name, earlier => required(name, earlier), false)
+    this.#record([occurrence('GEOREP_PROMOTE', name, { volume: name })])
+    return view
+  }
+
+  async attach(
+    authorization: string | undefined,
+    request: GeoAttachRequest,
+  ): Promise<GeoSecondary> {
+    const { volume, secondary } = this.authenticate(authorization)
+    const { primary, force, failback } = request
+    const { name } = volume
+    const reverse = sessionsOf(this.#context.pool.state.definition, volume).some(
+      ({ pairing }) => pairing.volumeId === primary.id,
+    )
+    if (primary.id === volume.id) throw refused('A volume cannot be its own secondary.')
+    if (reverse && !failback)
+      throw refused(
+        `Volume ${name} is the primary of ${primary.name}. Use failback to reverse the session.`,
+      )
+    if (failback && !reverse && !force)
+      throw refused(
+        `Volume ${name} has no session to ${primary.name}. Use force to overwrite it anyway.`,
+      )
+    if (secondary.primary !== null && secondary.primary.id !== primary.id && !force)
+      throw refused(
+        `Volume ${name} is the secondary of ${secondary.primary.name}. Use force to replace that primary.`,
+      )
+    if (!failback && !force) await this.#requireEmpty(volume)
+    const warnings = failback ? await this.#preserve(volume, request) : []
+    const receive = (earlier: Secondary | undefined): Secondary => {
+      // The volume may have been promoted, or invited again, during the snapshot.
+      this.authenticate(authorization)
+      return { ...required(name, earlier), state: 'receiving', primary }
+    }
+    const view = await this.#change(name, receive, true)
+    return { ...view, warnings: [...warnings, ...(view.warnings ?? [])] }
+  }
+
+  /** The name comes from another pool. A repeated request finds its snapshot. */
+  async snapshot(authorization: string | undefined, name: string): Promise<GeoSecondary> {
+    const { volume, secondary } = this.authenticate(authorization)
+    if (secondary.state !== 'receiving') throw notSecondary(volume.name)
+    const own = `${volume.name}-${name.replaceAll('.', '-')}`.slice(0, SNAPSHOT_NAME_LENGTH_MAX)
+    const description = `The snapshot ${name} of ${secondary.primary?.name}`
+    const earlier = snapshotNamed(this.#context.pool.state.definition, own)
+    if (earlier?.state !== 'ready')
+      await this.#takeSnapshot(volume.name, { name: own, description })
+    return viewOf(volume, secondary)
+  }
+
+  async firstEntry(name: string): Promise<string | null> {
+    for (const { path } of this.#context.pool.state.localBricks(this.#context.find(name)))
+      for await (const entry of await opendir(path))
+        if (isReplicatedName(ROOT_GFID, entry.name) && entry.name !== '.trashcan') return entry.name
+    return null
+  }
+
+  /** Stops the old direction, shuts out the clients, and takes a snapshot of what is about to be overwritten. */
+  async #preserve(volume: Volume, { primary, force }: GeoAttachRequest): Promise<string[]> {
+    const context = this.#context
+    const { name } = volume
+    const wasReadOnly = volume.options.has(READ_ONLY_OPTION)
+    await context.change(async () => {
+      await context.pool.store.update(definition => {
+        const sessions = GEO_SESSIONS.read(definition).map(each => {
+          const reversed = each.volumeId === volume.id && each.pairing.volumeId === primary.id
+          return reversed && each.state !== 'paired' ? { ...each, state: 'stopped' as const } : each
+        })
+        return this.#withReadOnly(GEO_SESSIONS.write(definition, sessions), name, true)
+      })
+      await context.apply()
+    })
+    try {
+      const description = `Before the failback from ${primary.name}`
+      const order = {
+        name: `${name.slice(0, NAME_LENGTH_MAX)}-before-failback`,
+        timestamp: true,
+        description,
+      }
+      const snapshot = await this.#takeSnapshot(name, order)
+      return [`The snapshot ${snapshot.name} holds the previous state of ${name}.`]
+    } catch (error) {
+      if (!(error instanceof ManagementError)) throw error
+      if (force) return [`No snapshot holds the previous state of ${name}: ${error.message}`]
+      if (!wasReadOnly) await this.#change(name, earlier => required(name, earlier), false)
+      throw refused(
+        `No snapshot can be taken of ${name}: ${error.message}. Use force to overwrite it without one.`,
+      )
+    }
+  }
+
+  async #requireEmpty(volume: Volume): Promise<void> {
+    const context = this.#context
+    const request = () => ({ volume: volume.name })
+    for (const { server, reply } of await context.callAll(
+      serversOf(volume.bricks),
+      GEO_FIRST_ENTRY,
+      request,
+      PROMPT_MS_MAX,
+    )) {
+      if (reply === undefined)
+        throw refused(
+          `${context.pool.publicNameOf(server)} is unreachable, so ${volume.name} may not be empty. Use force to overwrite it.`,
+        )
+      if (reply.name !== null)
+        throw refused(
+          `Volume ${volume.name} is not empty. With force, whatever the primary lacks is deleted from it.`,
+        )
+    }
+  }
+
+  /** `readOnly` also sets or removes that option. A revocation is `urgent`. */
+  #change(
+    name: string,
+    plan: (earlier: Secondary | undefined) => Secondary,
+    readOnly?: boolean,
+    urgent = false,
+  ): Promise<GeoSecondary> {
+    const context = this.#context
+    const change = async (): Promise<GeoSecondary> => {
+      const after = await context.pool.store.update(definition => {
+        const volume = context.find(name)
+        const ids = new Set([...definition.volumes.values()].map(({ id }) => id))
+        const others = GEO_SECONDARIES.read(definition).filter(
+          ({ volumeId }) => volumeId !== volume.id && ids.has(volumeId),
+        )
+        const next = GEO_SECONDARIES.write(definition, [
+          ...others,
+          plan(secondaryOf(definition, volume)),
+        ])
+        return readOnly === undefined ? next : this.#withReadOnly(next, name, readOnly)
+      })
+      const { warnings } = await context.apply()
+      const volume = context.find(name)
+      return { ...viewOf(volume, secondaryOf(after, volume) as Secondary), warnings: [...warnings] }
+    }
+    return context.change(change, urgent ? WITHOUT_SERVER_QUORUM : undefined)
+  }
+
+  #withReadOnly(definition: Definition, name: string, on: boolean): Definition {
+    this.#context.requireIdle(definition, name)
+    const volume = this.#context.find(name)
+    const options = new Map(volume.options)
+    if (on) options.set(READ_ONLY_OPTION, 'on')
+    else options.delete(READ_ONLY_OPTION)
+    return withVolume(definition, withOptions(volume, options))
+  }
+}
+
+function viewOf({ name }: Volume, { state, primary }: Secondary): GeoSecondary {
+  return { volume: name, state, primary: primary?.name ?? null }
+}
+
+export function refused(message: string): ManagementError {
+  return new ManagementError('GEO_REPLICATION_REFUSED', message)
+}
+
+function notSecondary(name: string): ManagementError {
+  return refused(`Volume ${name} is not a secondary.`)
+}
+
+function required(name: string, secondary: Secondary | undefined): Secondary {
+  if (secondary === undefined) throw notSecondary(name)
+  return secondary
+}

@@ -1,0 +1,117 @@
+/** The sessions of geo-replication and the secondaries in this pool. Both refer to volumes by id. */
+
+import { geoSecondary, geoSessionState, ManagementError } from '@ashlar/contract'
+import { parseBoolean } from '@ashlar/core'
+import { z } from 'zod'
+import type { Volume } from '../volume/volume.ts'
+import type { Definition } from './definition.ts'
+import { Format } from './format.ts'
+import { Section } from './section.ts'
+import { type Snapshot, snapshotsOf } from './snapshot.ts'
+
+export const READ_ONLY_OPTION = 'features.read-only'
+
+/** The contents of an invitation. */
+export const pairingSchema = z.object({
+  volume: z.string().max(1024),
+  volumeId: z.uuid(),
+  port: z.number().int().min(1).max(65_535),
+  hosts: z.array(z.string().max(255)).max(64),
+  /** Null if the API has a certificate of its own, which the system's authorities must verify. */
+  authority: z.string().nullable(),
+  token: z.string().regex(/^\w{1,128}$/),
+})
+export type Pairing = z.infer<typeof pairingSchema>
+
+const sessionSchema = z.object({
+  /** New with each `create`. It names the session's cursors. */
+  id: z.string(),
+  volumeId: z.string(),
+  /** `HOST::VOLUME`. */
+  secondary: z.string(),
+  user: z.string(),
+  pairing: pairingSchema,
+  state: geoSessionState.exclude(['foreign']),
+  config: z.record(z.string(), z.string()),
+  /** `time` is in seconds since 1970. */
+  checkpoint: z.object({ id: z.string(), time: z.number() }).nullable(),
+  distrust: z.boolean(),
+  /** With `snapshots on`: the serial of the last snapshot that was sent, and the present one. */
+  shipment: z.object({
+    sent: z.number().nullable(),
+    sending: z.object({ id: z.string(), activated: z.boolean() }).nullable(),
+  }),
+})
+export type Session = z.infer<typeof sessionSchema>
+
+const secondarySchema = z.object({
+  volumeId: z.string(),
+  /** Of the invitation's token. Null after a revocation. */
+  hash: z.string().nullable(),
+  state: geoSecondary.shape.state,
+  primary: z.object({ name: z.string(), id: z.string() }).nullable(),
+})
+export type Secondary = z.infer<typeof secondarySchema>
+
+export const GEO_SESSIONS = new Section('geo-sessions', z.array(sessionSchema), [], Format.FEATURES)
+export const GEO_SECONDARIES = new Section(
+  'geo-secondaries',
+  z.array(secondarySchema),
+  [],
+  Format.FEATURES,
+)
+
+/** Those that `create` has set up. */
+export function sessionsOf(definition: Definition, { id }: Volume): Session[] {
+  return GEO_SESSIONS.read(definition).filter(
+    each => each.volumeId === id && each.state !== 'paired',
+  )
+}
+
+/** The snapshot that a session with `snapshots on` is sending. */
+export function shippedSnapshot(
+  definition: Definition,
+  { shipment }: Session,
+): Snapshot | undefined {
+  return shipment.sending === null
+    ? undefined
+    : snapshotsOf(definition).find(({ id }) => id === shipment.sending?.id)
+}
+
+export function secondsOf({ created }: Snapshot): number {
+  return Math.floor(Date.parse(created) / 1000)
+}
+
+export function secondaryOf(definition: Definition, { id }: Volume): Secondary | undefined {
+  return GEO_SECONDARIES.read(definition).find(({ volumeId }) => volumeId === id)
+}
+
+/** With GlusterFS's messages. A stopped session does not hinder `stop`. */
+export function requireNoSession(
+  definition: Definition,
+  volume: Volume,
+  verb: 'stop' | 'delete',
+): void {
+  const hinders = ({ state }: Session): boolean =>
+    verb === 'delete' || state === 'started' || state === 'paused'
+  if (!sessionsOf(definition, volume).some(hinders)) return
+  const message =
+    verb === 'stop'
+      ? `geo-replication sessions are active for the volume ${volume.name}.\nStop geo-replication sessions involved in this volume. Use 'volume geo-replication status' command for more info.`
+      : `geo-replication sessions exist for the volume ${volume.name}. Delete them first.`
+  throw new ManagementError('GEO_REPLICATION_REFUSED', message)
+}
+
+/** A client's change of a secondary would never be noticed, and so never be undone. */
+export function requireReadOnlySecondary(
+  definition: Definition,
+  volume: Volume,
+  options: ReadonlyMap<string, string>,
+): void {
+  const readOnly = parseBoolean(options.get(READ_ONLY_OPTION) ?? 'off') === true
+  if (readOnly || secondaryOf(definition, volume)?.state !== 'receiving') return
+  throw new ManagementError(
+    'OPTION_REFUSED',
+    `Volume ${volume.name} is a secondary, and stays read-only until 'volume geo-replication ${volume.name} promote'`,
+  )
+}
