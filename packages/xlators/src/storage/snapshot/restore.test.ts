@@ -14,6 +14,10 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { controlOf } from '../../controls.ts'
 import { worm } from '../../features/worm/index.ts'
 import { movablePosix } from '../brick-move/index.ts'
+import { Journal } from '../journal/journal.ts'
+import type { Brick } from '../posix/brick.ts'
+import { Custody } from '../posix/custody.ts'
+import { readCheckpoint, writeCheckpoint } from '../quota/checkpoint.ts'
 import {
   cloneSnapshot,
   emptyBrick,
@@ -133,6 +137,24 @@ test('a clone that is killed at any step resumes, and is never overwritten after
   )
   expect(fs.readFileSync(`${job.target}/changed`, 'utf8')).toBe('in use')
 }, 600_000)
+
+test('a restore invalidates the journal cursors and the quota counts, but not the limits', async () => {
+  await changedBrick()
+  const tree = { root: brickPath, custody: new Custody(brickPath, env.random) } as Brick
+  const journal = new Journal(env, brickPath, tree.custody)
+  journal.subscribe('consumer')
+  journal.close()
+  const account = { gfid: gfidText(ROOT_GFID), limits: [{ kind: 'bytes' }], exact: true }
+  writeCheckpoint(tree, { settings: {}, accounts: [account] } as never, true)
+  await restoreSnapshot({ env, brickPath, id })
+  const custody = new Custody(brickPath, env.random)
+  expect(custody.id).not.toBe(tree.custody.id)
+  expect(new Journal(env, brickPath, custody).cursor('consumer')).toBeUndefined()
+  expect(readCheckpoint({ root: brickPath, custody } as Brick)).toMatchObject({
+    foreign: false,
+    accounts: [{ ...account, exact: false }],
+  })
+})
 
 test('a restore of a missing snapshot changes nothing', async () => {
   await expect(restoreSnapshot({ env, brickPath, id })).rejects.toThrow(

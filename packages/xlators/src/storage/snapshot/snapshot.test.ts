@@ -29,8 +29,10 @@ import {
   until,
 } from '@ashlar/testkit'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { encodeDelta } from '../../cluster/disperse/format.ts'
 import { controlOf } from '../../controls.ts'
 import { index } from '../../features/index/index.ts'
+import { decodePage, PAGE_BYTES, UNDO_KEY } from '../../undo-protocol.ts'
 import { movablePosix } from '../brick-move/index.ts'
 import { openTree, VOLUME_ID_KEY } from '../posix/setup.ts'
 import {
@@ -266,6 +268,25 @@ describe.each(['scratch', ...longCases('xfs', 'btrfs').filter(() => !lacksDisks(
       await reaches('done')
       expect(atCut).toHaveLength(2)
       expect(listed(snapshotPath(root, id))).toEqual(atCut)
+    })
+
+    test('has the undo log of an interrupted write, and so has its clone', async () => {
+      const { volume } = brick
+      const { fd } = await volume.create('/f')
+      good(await volume.writeFd(fd, 'a'.repeat(512)))
+      const dict = encodeDelta({ dirty: [1, 1] })
+      good(await volume.top.fxattrop(volume.ctx, { fd, op: Xattrop.ADD_ARRAY64, dict }))
+      good(await volume.writeFd(fd, 'b'.repeat(512)))
+      fd.unref()
+      await take()
+      await cloneSnapshot({ env, brickPath: root, id, target: `${home}/clone`, volumeId: id })
+      await brick.stop()
+      root = `${home}/clone`
+      await serve()
+      const args = { fd: await brick.volume.open('/f'), offset: 0, size: PAGE_BYTES, flags: 0 }
+      const xdata = new Dict().setInt(UNDO_KEY, 1)
+      const { data } = good(await brick.volume.top.readv(volume.ctx, { ...args, xdata }))
+      expect(decodePage(data)?.records).toMatchObject([{ previous: Buffer.alloc(512, 'a') }])
     })
 
     test('fails instead of taking the brick below its reserve', async () => {
