@@ -223,6 +223,23 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     await pool.first.command('snapshot', 'delete', 'all')
   })
 
+  test('invites a primary, and shows why an invitation is refused', async () => {
+    await visit('/volumes/photos')
+    await tab('Geo-replication').click()
+    await button('Invite a primary').click()
+    await page.getByRole('button', { name: 'Invite', exact: true }).click()
+    const invitation = await page.getByText(/^ashlar_geo_/).innerText()
+    await button('Done').click()
+    await page.getByText('The volume has invited a primary.').waitFor()
+    await checkAccessibility()
+    await button('Accept an invitation').click()
+    await page.getByRole('dialog').getByLabel('Secondary').fill('127.0.0.11::photos')
+    await page.getByRole('textbox', { name: 'Invitation' }).fill(invitation)
+    await page.getByRole('button', { name: 'Accept', exact: true }).click()
+    await page.getByText('A volume cannot be its own secondary.').waitFor()
+    await page.keyboard.press('Escape')
+  })
+
   test('shows the size of a new volume as a limit, and repairs a finding', async () => {
     await visit('/volumes/photos')
     await tab('Quota').click()

@@ -39,6 +39,8 @@ export const useHealInfo = (name: string) => usePolled(SLOW, 'getHealInfo', { na
 export const useBitrot = (name: string) => usePolled(LIST, 'getBitrot', { name })
 export const useCheck = (name: string) => usePolled(LIST, 'getCheck', { name })
 export const useQuota = (name: string) => usePolled(SLOW, 'getQuota', { name })
+export const useGeoReplication = (volume: string) =>
+  usePolled(LIST, 'getGeoReplication', { query: { volume } })
 export const useSnapshots = (volume: string) =>
   usePolled(LIST, 'listSnapshots', { query: { volume } })
 /** Each request has the bricks measure the snapshot. */

@@ -9,6 +9,7 @@ import { Page } from '../../ui/page.tsx'
 import { volumePath } from '../../ui/volume-link.tsx'
 import { describeTopology, hasRedundancy, VOLUME_TYPES } from '../../volume-types.ts'
 import { EventsPanel } from '../events/events-page.tsx'
+import { GeoReplicationPanel } from '../geo-replication/geo-replication-panel.tsx'
 import { HealPanel } from '../healing/heal-panel.tsx'
 import { BitrotPanel } from '../integrity/bitrot-panel.tsx'
 import { CheckPanel } from '../integrity/check-panel.tsx'
@@ -47,6 +48,7 @@ function Sections({ volume, tab }: { volume: InventoryVolume; tab: string }) {
         <Tabs.Tab value="summary">Summary</Tabs.Tab>
         {hasRedundancy(volume) && <Tabs.Tab value="healing">Healing</Tabs.Tab>}
         <Tabs.Tab value="snapshots">Snapshots</Tabs.Tab>
+        <Tabs.Tab value="geo-replication">Geo-replication</Tabs.Tab>
         <Tabs.Tab value="integrity">Integrity</Tabs.Tab>
         <Tabs.Tab value="clients">Clients</Tabs.Tab>
         <Tabs.Tab value="quota">Quota</Tabs.Tab>
@@ -64,6 +66,9 @@ function Sections({ volume, tab }: { volume: InventoryVolume; tab: string }) {
           <SchedulePanel volume={name} />
           <SnapshotsPanel volume={volume} />
         </Stack>
+      </Tabs.Panel>
+      <Tabs.Panel value="geo-replication">
+        <GeoReplicationPanel name={name} />
       </Tabs.Panel>
       <Tabs.Panel value="integrity">
         <Stack>
