@@ -111,6 +111,44 @@ describe.skipIf(skipped !== undefined)('Ansible', { timeout: 600_000 }, () => {
     expect(contents).toBe(await first().sh('seq 40'))
   })
 
+  test('geo_rep manages a session that is paired', async () => {
+    const far = pool.server(4)
+    await far.boot()
+    await far.gluster('volume create far server4:/data/far force')
+    await far.gluster('volume start far')
+    await far.gluster('api enable')
+    await volume('near', { cluster: ['server1'], bricks: '/data/near' })
+    const invitation = (await far.gluster('volume geo-replication far invite'))
+      .trim()
+      .split('\n')
+      .at(-1)
+    const geo = (words: string) =>
+      first().gluster(`volume geo-replication near server4::far ${words}`)
+    await geo(`accept ${invitation}`)
+    const manage = (action: string, args: object = {}) =>
+      task('geo_rep', { action, mastervol: 'near', slavevol: 'server4:far', force: 'no', ...args })
+    const steps = [
+      ['create', 'Created'],
+      ['start', 'Active'],
+      ['pause', 'Paused'],
+      ['resume', 'Active'],
+      ['stop', 'Stopped'],
+    ]
+    for (const [action = '', status = ''] of steps) {
+      expect((await manage(action)).changed, action).toBeTruthy()
+      await until(status, 60_000, async () => (await geo('status')).includes(status))
+    }
+    // The module insists on every key.
+    const keys =
+      `gluster_log_file gluster_log_level log_file log_level changelog_log_level ssh_command
+      rsync_command use_tarssh volume_id timeout ignore_deletes checkpoint sync_acls sync_xattrs
+      log_rsync_performance rsync_options use_meta_volume meta_volume_mnt`.split(/\s+/)
+    await manage('config', { ...Object.fromEntries(keys.map(key => [key, ''])), sync_jobs: '5' })
+    expect(await geo('config sync-jobs')).toBe('5\n')
+    expect((await manage('delete')).changed).toBeTruthy()
+    expect((await manage('delete')).changed).toBeFalsy()
+  })
+
   test('gluster_peer detaches a server', async () => {
     const result = await task('gluster_peer', { state: 'absent', nodes: ['server3'] })
     expect(result).toMatchObject({ changed: true })

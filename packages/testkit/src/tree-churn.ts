@@ -1,7 +1,18 @@
 /** Random changes of a small tree through any client graph, and a description of a tree for comparisons. */
 
 import { createHash } from 'node:crypto'
-import { Errno, errnoName, gfidText, OpenFlag, S_IFIFO, SetAttr } from '@ashlar/core'
+import {
+  entryLoc,
+  Errno,
+  errnoName,
+  gfidText,
+  type Inode,
+  inodeLoc,
+  type Loc,
+  OpenFlag,
+  S_IFIFO,
+  SetAttr,
+} from '@ashlar/core'
 import type { SeededRandom } from './seeded-random.ts'
 import { errnoOf, good, type TestVolume } from './test-volume.ts'
 
@@ -137,10 +148,11 @@ export class TreeChurn {
 }
 
 /** A line for each object, with everything that a faithful copy of a volume keeps. */
-export async function describeTree(volume: TestVolume, path = ''): Promise<string[]> {
-  const { top, ctx } = volume
-  const { stat } = good(await volume.lookup(path || '/'))
-  const loc = await volume.loc(path)
+export async function describeTree(volume: TestVolume, path = '', entry?: Loc): Promise<string[]> {
+  const { top, ctx, graph } = volume
+  const { stat } = good(await volume.lookup(entry ?? '/'))
+  const inode = graph.inodes.find(stat.gfid) as Inode
+  const loc = inodeLoc(inode)
   const listed = await top.getxattr(ctx, { loc, name: '' })
   const dict = listed.ok ? listed.dict : undefined
   const xattrs = [...(dict?.keys() ?? [])]
@@ -152,14 +164,17 @@ export async function describeTree(volume: TestVolume, path = ''): Promise<strin
   if (!stat.isDirectory) line.push(`links=${stat.nlink}`)
   if (stat.isRegular) {
     const hash = createHash('sha256')
-    const fd = await volume.open(path, OpenFlag.RDONLY)
+    const fd = graph.anonymousFd(inode, OpenFlag.RDONLY)
     for (let offset = 0; offset < stat.size; offset += READ_BYTES)
       hash.update(good(await top.readv(ctx, { fd, size: READ_BYTES, offset, flags: 0 })).data)
     fd.unref()
     line.push(stat.size, hash.digest('hex').slice(0, 12))
   }
   const lines = [line.join(' ')]
-  for (const name of stat.isDirectory ? new Set(await volume.names(path)) : [])
-    lines.push(...(await describeTree(volume, `${path}/${name}`)))
+  const names = new Set(stat.isDirectory ? (await volume.list(loc)).map(({ name }) => name) : [])
+  for (const name of [...names].filter(each => each !== '.' && each !== '..').sort()) {
+    const child = entryLoc(inode, name, graph.inodes.create())
+    lines.push(...(await describeTree(volume, `${path}/${name}`, child)))
+  }
   return lines
 }

@@ -15,3 +15,6 @@ export * from './release.ts'
 
 export * from './debian.ts'
 export * from './planted-files.ts'
+
+export * from './distant-link.ts'
+export * from './geo-session.ts'

@@ -24,19 +24,19 @@ export async function plantFiles(cluster: Cluster, planting: Planting): Promise<
   const data = randomBytes(bytes)
   for (let n = 0; n < count; n++) {
     const gfid = randomUUID()
-    for (let brick = 1; brick <= replicas; brick++) {
-      const root = cluster.brickPath(volume, brick)
-      const path = `${root}/d${Math.floor(n / FILES_PER_DIRECTORY)}/f${n}`
-      const handles = `${root}/.glusterfs/${gfid.slice(0, 2)}/${gfid.slice(2, 4)}`
-      writeFileSync(path, data)
-      const result = sys.lsetxattr(
-        path,
-        'trusted.gfid',
-        Buffer.from(gfid.replaceAll('-', ''), 'hex'),
-      )
-      if (result < 0) throw new Error(`${path} cannot get a gfid: errno ${-result}`)
-      mkdirSync(handles, { recursive: true })
-      linkSync(path, `${handles}/${gfid}`)
-    }
+    const path = `d${Math.floor(n / FILES_PER_DIRECTORY)}/f${n}`
+    for (let brick = 1; brick <= replicas; brick++)
+      plantFile(cluster.brickPath(volume, brick), path, gfid, data)
   }
+}
+
+/** `path` is below the brick `root`, in a directory that exists. */
+export function plantFile(root: string, path: string, gfid: string, data: Buffer): void {
+  const handles = `${root}/.glusterfs/${gfid.slice(0, 2)}/${gfid.slice(2, 4)}`
+  writeFileSync(`${root}/${path}`, data)
+  const bytes = Buffer.from(gfid.replaceAll('-', ''), 'hex')
+  const result = sys.lsetxattr(`${root}/${path}`, 'trusted.gfid', bytes)
+  if (result < 0) throw new Error(`${root}/${path} cannot get a gfid: errno ${-result}`)
+  mkdirSync(handles, { recursive: true })
+  linkSync(`${root}/${path}`, `${handles}/${gfid}`)
 }

@@ -1,5 +1,6 @@
 import { sized } from '../long-run.ts'
 import { describe, expect, it } from 'vitest'
+import { simulateGeoReplication } from './geo/session.ts'
 import { ASKED_SHAPES, type Shape } from './plan.ts'
 import { simulate } from './simulate.ts'
 
@@ -76,6 +77,11 @@ describe('a simulated cluster', () => {
     ['finds a file that has replaced a cached one', 1321],
   ])('during migrations, %s', async (_, seed) => {
     expect((await simulate(seed, { shape: 'migration' })).problems).toEqual([])
+  })
+
+  it('keeps a secondary equal to its primary', { timeout: ALL_MS }, async () => {
+    for (let seed = 1; seed <= sized(3, 40); seed++)
+      expect((await simulateGeoReplication(seed)).problems, `seed ${seed}`).toEqual([])
   })
 
   it.each<Shape>(ASKED_SHAPES)('keeps every invariant of %s', { timeout: ALL_MS }, async shape => {

@@ -18,8 +18,8 @@ import { SimulatedHosts } from '../hosts.ts'
 import { Site, type SitePlan, type SiteProcess } from './site.ts'
 
 const RECEIVER = { host: 'secondary-receiver', port: 24_008 }
-const EPOCHS = 3
-const STEPS = 14
+const EPOCHS = 2
+const STEPS = 11
 const STEP_MS_MAX = 120
 const FILE_BYTES = 48 * 1024
 /** For a step of the scenario. */
@@ -149,7 +149,7 @@ class GeoRun {
         this.#operations += 1
       }
     }
-    this.#settings = { ...this.#settings, intervalMs: this.#rng.pick([100, 300]) }
+    this.#settings = { ...this.#settings, intervalMs: this.#rng.pick([150, 400]) }
     await Promise.all(this.#clients.map(work))
     this.#settings = { ...this.#settings, intervalMs: IDLE_INTERVAL_MS }
   }

@@ -1,0 +1,340 @@
+/** The worker and the receiver in this process, between real bricks with glusterd's volfiles. */
+
+import * as fs from 'node:fs'
+import {
+  type AnyXlatorDefinition,
+  type Env,
+  Errno,
+  type Gfid,
+  parseVolfile,
+  printVolfile,
+  ROOT_GFID,
+  S_IFDIR,
+  S_IFLNK,
+  S_IFREG,
+  SHARD_DIRECTORY_GFID,
+  systemRandom,
+} from '@ashlar/core'
+import {
+  describeTree,
+  good,
+  longCases,
+  SeededRandom,
+  type TestVolume,
+  TreeChurn,
+  until,
+  VolumeGraphs,
+} from '@ashlar/testkit'
+import {
+  GeoLink,
+  GeoReceiver,
+  geoVolfile,
+  GeoWorker,
+  type WorkerSettings,
+  xlators,
+} from '@ashlar/xlators'
+import { afterEach, describe, expect, test } from 'vitest'
+import { brickVolfile } from '../../model/volgen/brick.ts'
+import { clientVolfile } from '../../model/volgen/client.ts'
+import { newVolume } from '../volumes/shape.ts'
+
+const KiB = 1024
+const WAIT_MS = 60_000
+const SHARD = xlators.get('features/shard') as AnyXlatorDefinition
+const SMALL_BLOCKS = {
+  ...SHARD,
+  options: { ...SHARD.options, 'shard-block-size': { kind: 'size', default: '256KB', doc: '' } },
+}
+const TYPES = {
+  single: [1, {}],
+  distributed: [2, {}],
+  replicated: [3, { replica: 3 }],
+  dispersed: [3, { disperse: 3 }],
+  striped: [2, { stripe: 2 }],
+  sharded: [2, {}],
+} as const
+type Type = keyof typeof TYPES
+
+const cleanUps: (() => unknown)[] = []
+afterEach(async () => {
+  for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp()
+})
+
+/** `connect` returns a client without caches. */
+async function serve(type: Type) {
+  const [count, counts] = TYPES[type]
+  const graphs = new VolumeGraphs(count, { definitions: [SMALL_BLOCKS] })
+  cleanUps.push(() => graphs.stop())
+  const volume = newVolume({ name: 'gv0', ...counts }, graphs.bricks, {
+    random: systemRandom(),
+  } as Env)
+  if (type === 'sharded') volume.options.set('features.shard', 'on')
+  await graphs.serve(volume.id, index => brickVolfile(volume, index, graphs.place))
+  const text = printVolfile(geoVolfile(parseVolfile(clientVolfile(volume, 'trusted'))))
+  return { graphs, connect: () => graphs.connect(text) }
+}
+
+async function receive(type: Type) {
+  const site = await serve(type)
+  const { env, graph } = await site.connect()
+  const receiver = new GeoReceiver(env, graph)
+  cleanUps.push(() => receiver.stop())
+  const address = (await receiver.listen({ host: '127.0.0.1', port: 0 })) as {
+    host: string
+    port: number
+  }
+  return { ...site, env, address }
+}
+
+async function pair(from: Type, to: Type, wishes: Partial<WorkerSettings> = {}) {
+  const [source, target] = [await serve(from), await receive(to)]
+  const [primary, secondary, { env, graph }] = [
+    await source.connect(),
+    await target.connect(),
+    await source.connect(),
+  ]
+  let settings: WorkerSettings = {
+    ...{
+      session: 'one',
+      worker: 'server',
+      primary: 'p',
+      secondary: 's',
+      addresses: [target.address],
+    },
+    ...{ intervalMs: 3_600_000, bytesPerSecond: 0, compress: true, jobs: 1, distrust: false },
+    ...{ ignoreDeletes: false, xattrs: true, acls: true, checkpoint: null, snapshot: null },
+    ...wishes,
+  }
+  let stop = async (): Promise<void> => {}
+  let checkpoints = 0
+  const session = {
+    primary,
+    secondary,
+    target,
+    worker: undefined as unknown as GeoWorker,
+    /** Starts a worker in place of the present one. */
+    async start(change: Partial<WorkerSettings> = {}) {
+      await stop()
+      settings = { ...settings, ...change }
+      const worker = new GeoWorker(env, graph, () => settings)
+      const running = worker.run()
+      session.worker = worker
+      stop = () => (worker.stop(), running)
+    },
+    checkpoint() {
+      settings = { ...settings, checkpoint: { id: String(++checkpoints), time: 0 } }
+    },
+    /** Resolves with the bytes that it has taken. */
+    async sync() {
+      const before = session.worker.status.sentBytes
+      session.checkpoint()
+      await until('the checkpoint', WAIT_MS, () => {
+        const { status } = session.worker
+        if (status.checkpoint?.id === String(checkpoints)) return true
+        throw new Error(JSON.stringify(status))
+      })
+      return session.worker.status.sentBytes - before
+    },
+    async expectEqual() {
+      expect(await describeTree(secondary)).toEqual(await describeTree(primary))
+    },
+  }
+  cleanUps.push(() => stop())
+  return session
+}
+
+async function write(volume: TestVolume, path: string, offset: number, data: Buffer) {
+  if (!(await volume.lookup(path)).ok) good(await volume.mknod(path))
+  const fd = await volume.open(path)
+  good(await volume.top.writev(volume.ctx, { fd, data, offset, flags: 0 }))
+  good(await volume.top.fsync(volume.ctx, { fd, datasync: false }))
+  fd.unref()
+}
+
+const random = (bytes: number) => systemRandom().bytes(bytes)
+
+describe('a session', { timeout: WAIT_MS }, () => {
+  test.each<[Type, Type]>([
+    ['sharded', 'dispersed'],
+    ['dispersed', 'striped'],
+    ['striped', 'sharded'],
+    ...longCases<[Type, Type]>(['replicated', 'distributed'], ['distributed', 'replicated']),
+  ])(
+    'from a %s to a %s volume sends only changed ranges, and no data for a rename',
+    async (from, to) => {
+      const session = await pair(from, to)
+      const { primary } = session
+      const churn = new TreeChurn(primary, new SeededRandom(1, from), 600 * KiB)
+      good(await primary.mkdir('/dir'))
+      await write(primary, '/dir/large', 0, random(1000 * KiB))
+      await session.start()
+      expect(await session.sync()).toBeGreaterThan(1000 * KiB)
+      for (const at of [8, 300, 700]) await write(primary, '/dir/large', at * KiB, random(4 * KiB))
+      expect(await session.sync()).toBeLessThan(17 * KiB)
+      for (const name of ['a', 'b', 'c'])
+        good(await primary.link('/dir/large', `/dir/large-${name}`))
+      good(await primary.rename('/dir/large', '/moved'))
+      good(await primary.rename('/dir', '/other'))
+      expect(await session.sync()).toBeLessThan(6 * KiB)
+      for (let step = 0; step < 40; step++) await churn.step()
+      await session.sync()
+      await session.expectEqual()
+    },
+  )
+
+  test('keeps holes, ACLs and capabilities, and compresses text', async () => {
+    const session = await pair('single', 'single')
+    const { primary, secondary } = session
+    await write(primary, '/sparse', 50_000 * KiB, random(KiB))
+    await write(primary, '/text', 0, Buffer.alloc(500 * KiB, 'some text '))
+    const acl = Buffer.from(
+      '0200000001000600ffffffff020004000700000004000400ffffffff10000400ffffffff20000000ffffffff',
+      'hex',
+    )
+    good(await primary.setxattr('/text', { 'system.posix_acl_access': acl }))
+    await session.start()
+    expect(await session.sync()).toBeLessThan(30 * KiB)
+    expect((await secondary.stat('/sparse')).blocks).toBeLessThan(100)
+    expect(good(await secondary.getxattr('/text', 'system.posix_acl_access')).dict.size).toBe(1)
+    expect((await secondary.stat('/text')).mode).toBe((await primary.stat('/text')).mode)
+  })
+
+  test('without cursors sends only the differences, and deletes what the primary lacks', async () => {
+    const session = await pair('distributed', 'single')
+    const { primary, secondary } = session
+    await write(primary, '/large', 0, random(1000 * KiB))
+    await session.start()
+    await session.sync()
+    good(await secondary.mkdir('/extra'))
+    await write(secondary, '/extra/file', 0, random(10))
+    await write(secondary, '/large', 500 * KiB, random(10))
+    await session.start({ session: 'two' })
+    expect(await session.sync()).toBeLessThan(12 * KiB)
+    await session.expectEqual()
+  })
+
+  test('lists a file that fails, goes on with the others, and tries it again', async () => {
+    const session = await pair('single', 'single')
+    const { primary, secondary, target } = session
+    await session.start()
+    await session.sync()
+    // An entry without a gfid can be neither looked up nor replaced.
+    const obstacle = `${target.graphs.bricks[0]?.path}/blocked`
+    fs.writeFileSync(obstacle, '')
+    for (const path of ['/blocked', '/free']) await write(primary, path, 0, random(10))
+    session.checkpoint()
+    await until('the failure', WAIT_MS, () => session.worker.status.failureCount > 0)
+    expect(session.worker.status.failures).toMatchObject([{ path: '/blocked' }])
+    expect(session.worker.status.checkpoint?.id).toBe('1')
+    expect((await secondary.stat('/free')).size).toBe(10)
+    fs.rmSync(obstacle)
+    await session.start()
+    await session.sync()
+    await session.expectEqual()
+  })
+
+  test('with ignore-deletes keeps deleted files, but follows renames', async () => {
+    const session = await pair('single', 'single', { ignoreDeletes: true })
+    const { primary, secondary } = session
+    for (const path of ['/deleted', '/old']) await write(primary, path, 0, random(10))
+    await session.start()
+    await session.sync()
+    good(await primary.unlink('/deleted'))
+    good(await primary.rename('/old', '/new'))
+    await session.sync()
+    expect(await secondary.names('/')).toEqual(['deleted', 'new'])
+  })
+})
+
+describe('a receiver', { timeout: WAIT_MS }, () => {
+  const fresh = () => systemRandom().uuid()
+  const entry = (name: string, mode = S_IFREG, gfid = fresh(), target = '') => ({
+    name,
+    object: { gfid, mode, rdev: 0, target },
+    deleted: undefined,
+  })
+
+  async function connect({ env, address }: Awaited<ReturnType<typeof receive>>, worker?: string) {
+    const link = new GeoLink(env, address, () => ({ bytesPerSecond: 0, compress: true }))
+    cleanUps.push(() => link.close())
+    await link.opened
+    if (worker !== undefined) await link.call('hello', { worker })
+    return link
+  }
+
+  test('admits one worker at a time, and obeys no other', async () => {
+    const site = await receive('single')
+    await expect((await connect(site)).call('stat', ROOT_GFID)).rejects.toThrow(/not been admitted/)
+    await connect(site, 'one')
+    await expect(connect(site, 'two')).rejects.toThrow(/another worker/)
+    const { env, graph } = await site.connect()
+    const other = new GeoReceiver(env, graph)
+    cleanUps.push(() => other.stop())
+    const address = (await other.listen({ host: '127.0.0.1', port: 0 })) as typeof site.address
+    await expect(connect({ ...site, address }, 'two')).rejects.toThrow(/another worker/)
+    await connect(site, 'one')
+  })
+
+  test('refuses reserved names, gfids and xattrs, links as parents, and oversized requests', async () => {
+    const site = await receive('sharded')
+    const link = await connect(site, 'one')
+    const names = [
+      '',
+      '.',
+      '..',
+      '../x',
+      'a/b',
+      'x'.repeat(256),
+      '.glusterfs',
+      '.shard',
+      '.landfill',
+      '.geo-replication-staging',
+    ]
+    const reserved = [
+      ...names.map(name => entry(name)),
+      entry('a', S_IFDIR, ROOT_GFID),
+      entry('b', S_IFDIR, SHARD_DIRECTORY_GFID),
+      entry('c', 0),
+    ]
+    const results = await link.call('place', { directory: ROOT_GFID, entries: reserved })
+    expect(results?.map(({ errno }) => errno)).toEqual(reserved.map(() => Errno.EPERM))
+    await expect(
+      link.call('place', { directory: SHARD_DIRECTORY_GFID, entries: [entry('a')] }),
+    ).rejects.toThrow(/reserved gfid/)
+
+    const outside = site.graphs.place.workDirectory
+    const [file, symlink] = [entry('file'), entry('link', S_IFLNK, fresh(), outside)]
+    await link.call('place', { directory: ROOT_GFID, entries: [file, symlink] })
+    await expect(
+      link.call('place', { directory: symlink.object.gfid, entries: [entry('a')] }),
+    ).rejects.toThrow(/not a directory/)
+    const piece = { kind: 0, offset: 0, length: 1, data: Buffer.from('x') }
+    const update = (gfid: Gfid, change: object) =>
+      link.call('update', { gfid, pieces: [], attributes: undefined, ...change })
+    await expect(update(symlink.object.gfid, { pieces: [piece] })).rejects.toThrow(
+      /only a regular file/,
+    )
+    expect(fs.readdirSync(outside).sort()).toEqual(['0', '1'])
+
+    const { gfid } = file.object
+    const stamp = (await link.call('stat', gfid))?.stamp
+    for (const name of `trusted.gfid trusted.afr.dirty trusted.glusterfs.dht.linkto trusted.ec.size trusted.glusterfs.shard.file-size
+      trusted.io-stats-dump user.trusted.gfid trusted.ashlar.geo-replication distribute.fix.layout`.split(
+      /\s+/,
+    ))
+      await expect(
+        update(gfid, { attributes: { stamp, xattrs: [{ name, value: piece.data }] } }),
+      ).rejects.toThrow(/is refused/)
+    await expect(update(gfid, { pieces: [{ ...piece, offset: 2 ** 53 }] })).rejects.toThrow(
+      /invalid range|exact|large/,
+    )
+    const bomb = Buffer.alloc(8000 * KiB)
+    await expect(
+      update(gfid, { pieces: [{ ...piece, length: bomb.length, data: bomb }] }),
+    ).rejects.toThrow(/too long/)
+    await expect(
+      link.call('digests', { gfid, blockBytes: 4096, ranges: [{ offset: 0, length: 2 ** 31 }] }),
+    ).rejects.toThrow(/invalid range/)
+    await expect(link.call('commit', random(5000))).rejects.toThrow(/is refused/)
+  })
+})
