@@ -40,3 +40,17 @@ tests:
         eval_time: 65m
         exp_samples:
           - { labels: '{alertname="GlusterHealStalled",brick_path="/2"}', value: 1 }
+
+  - name: a faulty session of geo-replication fires once, although every server reports it
+    interval: 1m
+    input_series:
+      - { series: 'ashlar_geo_replication_faulty{instance="a",volume="gv0",secondary="far::gv1"}', values: 1x10 }
+      - { series: 'ashlar_geo_replication_faulty{instance="b",volume="gv0",secondary="far::gv1"}', values: 1x10 }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: GlusterGeoReplicationFaulty
+        exp_alerts:
+          - exp_labels: { severity: warning, volume: gv0, secondary: "far::gv1" }
+            exp_annotations:
+              summary: "Geo-replication of gv0 to far::gv1 is faulty."
+              remedy: "gluster volume geo-replication gv0 far::gv1 status"

@@ -81,3 +81,19 @@ groups:
         annotations:
           summary: "Brick {{ $labels.host }}:{{ $labels.brick_path }} is {{ $value | humanizePercentage }} full."
           remedy: "Add bricks to {{ $labels.volume }} and rebalance it."
+
+      - alert: GlusterGeoReplicationFaulty
+        expr: max without (instance) (ashlar_geo_replication_faulty) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Geo-replication of {{ $labels.volume }} to {{ $labels.secondary }} is faulty."
+          remedy: "gluster volume geo-replication {{ $labels.volume }} {{ $labels.secondary }} status"
+
+      - alert: GlusterGeoReplicationLagging
+        expr: max without (instance) (ashlar_geo_replication_lag_seconds) > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.secondary }} is {{ $value | humanizeDuration }} behind {{ $labels.volume }}."
+          remedy: "gluster volume geo-replication {{ $labels.volume }} {{ $labels.secondary }} status detail"
