@@ -49,6 +49,7 @@ export interface TestVolumeOptions {
   readonly lruLimit?: number
   /** Identity of the process; two graphs of one brick need two. */
   readonly uuid?: string
+  readonly clientPid?: number | undefined
   /** The directory that a client has as its root. */
   readonly subdirectory?: string | undefined
   /** The latest volfile, as glusterd would return it. */
@@ -102,6 +103,7 @@ export class TestVolume {
         hostname: 'host',
         pid: 1,
         volfileId: 'test',
+        clientPid: options.clientPid,
         newestVolfile: options.newestVolfile,
         openClient: options.openClient,
         ...(options.subdirectory === undefined ? {} : { subdirectory: options.subdirectory }),

@@ -66,14 +66,14 @@ export class VolumeGraphs {
   }
 
   /** Starts a client's or a daemon's graph, and waits until it has reached all bricks. */
-  async connect(text: string): Promise<TestVolume> {
+  async connect(text: string, clientPid?: number): Promise<TestVolume> {
     let volfile = text
     for (const [index, { path }] of this.bricks.entries()) {
       const server = this.brickGraphs[index]?.graph.xlator('gv0-server')
       const { port } = (server as unknown as { address: { port: number } }).address
       volfile = volfile.replace(`remote-subvolume ${path}\n`, `$&option remote-port ${port}\n`)
     }
-    const client = await this.#start(volfile, false)
+    const client = await this.#start(volfile, false, clientPid)
     this.#clients.push(client)
     await until('all bricks are up', UP_MS, () =>
       this.bricks.every(({ id }) => client.graph.xlator(id)?.dump?.()['ready'] === true),
@@ -105,7 +105,7 @@ export class VolumeGraphs {
     rmSync(this.place.workDirectory, { recursive: true })
   }
 
-  #start(volfile: string, brick: boolean): Promise<TestVolume> {
+  #start(volfile: string, brick: boolean, clientPid?: number): Promise<TestVolume> {
     const { clock = systemClock, definitions: own = [] } = this.#options
     const skipped = parseVolfile(volfile).nodes.filter(isPassive)
     const client = xlators.get('protocol/client') as AnyXlatorDefinition
@@ -123,6 +123,13 @@ export class VolumeGraphs {
       ...own,
     ]
     const env = { clock, network: tcpNetwork(socketCalls) }
-    return TestVolume.start({ volfile, brick, env, definitions, uuid: crypto.randomUUID() })
+    return TestVolume.start({
+      volfile,
+      brick,
+      env,
+      definitions,
+      clientPid,
+      uuid: crypto.randomUUID(),
+    })
   }
 }

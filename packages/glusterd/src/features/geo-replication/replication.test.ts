@@ -13,6 +13,7 @@ import {
   S_IFLNK,
   S_IFREG,
   SHARD_DIRECTORY_GFID,
+  SpecialPid,
   systemRandom,
 } from '@ashlar/core'
 import {
@@ -60,22 +61,23 @@ afterEach(async () => {
   for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp()
 })
 
-/** `connect` returns a client without caches. */
-async function serve(type: Type) {
+/** `connect` returns a client without caches, which can write to a read-only volume. */
+async function serve(type: Type, readOnly = false) {
   const [count, counts] = TYPES[type]
   const graphs = new VolumeGraphs(count, { definitions: [SMALL_BLOCKS] })
   cleanUps.push(() => graphs.stop())
   const volume = newVolume({ name: 'gv0', ...counts }, graphs.bricks, {
     random: systemRandom(),
   } as Env)
+  if (readOnly) volume.options.set('features.read-only', 'on')
   if (type === 'sharded') volume.options.set('features.shard', 'on')
   await graphs.serve(volume.id, index => brickVolfile(volume, index, graphs.place))
   const text = printVolfile(geoVolfile(parseVolfile(clientVolfile(volume, 'trusted'))))
-  return { graphs, connect: () => graphs.connect(text) }
+  return { graphs, connect: () => graphs.connect(text, readOnly ? SpecialPid.GSYNCD : undefined) }
 }
 
 async function receive(type: Type) {
-  const site = await serve(type)
+  const site = await serve(type, true)
   const { env, graph } = await site.connect()
   const receiver = new GeoReceiver(env, graph)
   cleanUps.push(() => receiver.stop())
@@ -231,6 +233,25 @@ describe('a session', { timeout: WAIT_MS }, () => {
     await session.start()
     await session.sync()
     await session.expectEqual()
+  })
+
+  test('leaves no linkto file and no block of a deleted file on the secondary', async () => {
+    const session = await pair('single', 'sharded')
+    const { primary, target } = session
+    const names = ['a', 'b', 'c', 'd', 'e', 'f']
+    for (const name of names) await write(primary, `/${name}`, 300 * KiB, random(10))
+    await session.start()
+    await session.sync()
+    for (const name of names) good(await primary.rename(`/${name}`, `/${name}-renamed`))
+    await session.sync()
+    for (const name of names) good(await primary.unlink(`/${name}-renamed`))
+    await session.sync()
+    const left = (below: string) =>
+      target.graphs.bricks
+        .flatMap(({ path }) => fs.readdirSync(path + below))
+        .filter(name => !name.startsWith('.'))
+    expect(left('/')).toEqual([])
+    await until('the blocks are deleted', WAIT_MS, () => left('/.shard').length === 0)
   })
 
   test('with ignore-deletes keeps deleted files, but follows renames', async () => {

@@ -15,6 +15,7 @@ import {
   type Iatt,
   internalFop,
   LINKTO_MODE,
+  isUserPid,
   type Loc,
   NULL_GFID,
   type Reply,
@@ -132,7 +133,11 @@ export async function removeLinkto(ctx: Ctx, loc: Loc, on: Subvolume, gfid?: Gfi
   await on.unlink(removerCtx(ctx), { loc, xflags: 0, xdata })
 }
 
-/** Under root-squash a GlusterFS brick lets only a caller with a negative pid remove a linkto file. */
+/**
+ * Under root-squash a GlusterFS brick lets only a caller with a negative pid remove a linkto file. A
+ * daemon keeps its own, which a read-only volume admits.
+ */
 function removerCtx(ctx: Ctx): Ctx {
-  return { ...internalCtx(ctx), pid: SpecialPid.NO_ROOT_SQUASH, time: ctx.time ?? NO_TIMES }
+  const pid = isUserPid(ctx.pid) ? SpecialPid.NO_ROOT_SQUASH : ctx.pid
+  return { ...internalCtx(ctx), pid, time: ctx.time ?? NO_TIMES }
 }

@@ -15,6 +15,7 @@ import {
   type Loc,
   NULL_GFID,
   OpenFlag,
+  isUserPid,
   SpecialPid,
   type XlatorSelf,
 } from '@ashlar/core'
@@ -107,6 +108,9 @@ export class Link {
 
   credential(ctx: Ctx, fop = ''): Credential {
     const credential = credentialOf(ctx, this.self.options['send-gids'])
+    // The translators' own fops, such as shard's removals, must also reach a read-only secondary.
+    if (this.self.graph.process.clientPid === SpecialPid.GSYNCD && isUserPid(ctx.pid))
+      return { ...credential, pid: SpecialPid.GSYNCD }
     if (this.peer.compounds || ctx.pid < 0 || !HOUSEKEEPING.has(fop)) return credential
     return delegatorOf(ctx) === undefined
       ? credential
