@@ -14,7 +14,7 @@ import {
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
-const WAIT_MS = 240_000
+const WAIT_MS = 120_000
 const NAMES = ['a', 'b', 'c', 'd']
 
 /** A line for each object. The inode number stands for the gfid. */
@@ -152,7 +152,7 @@ describe.skipIf(obstacle !== undefined)('geo-replication', { timeout: 3 * WAIT_M
         /^Cause: 127.0.0.1:\d+ cannot be reached/m.test(await session.run('status')),
       )
       await until('health', WAIT_MS, async () =>
-        (await near.gluster('health')).out.includes('gv1 is faulty'),
+        (await near.gluster('pool', 'health')).out.includes('gv1 is faulty'),
       )
       link.setCut(false)
     })

@@ -2,7 +2,7 @@
 
 import { request } from 'node:https'
 import { errorBody, ManagementError } from '@ashlar/contract'
-import type { TcpAddress } from '@ashlar/core'
+import type { Clock, TcpAddress } from '@ashlar/core'
 import { tunnelRequest } from '@ashlar/host'
 import {
   type Pairing,
@@ -47,13 +47,14 @@ export function addressesOf({ secondary, pairing }: Session): TcpAddress[] {
 
 /** Tries the servers of the secondary in turn. Throws ManagementError. */
 export async function callSecondary(
+  clock: Clock,
   session: Session,
   path: string,
   body: object,
 ): Promise<unknown> {
   const failures: string[] = []
   for (const address of addressesOf(session)) {
-    const reply = await post(address, session.pairing, path, body).catch((error: Error) => {
+    const reply = await post(clock, address, session.pairing, path, body).catch((error: Error) => {
       failures.push(`${address.host}:${address.port}: ${error.message}`)
     })
     if (reply === undefined) continue
@@ -65,13 +66,18 @@ export async function callSecondary(
   throw new ManagementError('PEER_UNREACHABLE', message)
 }
 
-function post(address: TcpAddress, pairing: Pairing, path: string, body: object) {
+function post(clock: Clock, address: TcpAddress, pairing: Pairing, path: string, body: object) {
   return new Promise<{ status: number; body: unknown }>((resolve, reject) => {
     const options = tunnelRequest(address, pairing)
     const headers = { ...options.headers, 'content-type': 'application/json' }
-    const sent = request({ ...options, method: 'POST', path, headers, timeout: CONNECT_MS_MAX })
-    sent.on('socket', socket => socket.once('secureConnect', () => socket.setTimeout(REPLY_MS_MAX)))
-    sent.on('timeout', () => sent.destroy(new Error('no reply')))
+    const sent = request({ ...options, method: 'POST', path, headers })
+    const giveUp = (): void => void sent.destroy(new Error('no reply'))
+    const [connecting, waiting] = [CONNECT_MS_MAX, REPLY_MS_MAX].map(ms => clock.after(ms, giveUp))
+    sent.on('socket', socket => socket.once('secureConnect', () => connecting?.cancel()))
+    sent.on('close', () => {
+      connecting?.cancel()
+      waiting?.cancel()
+    })
     sent.on('error', reject)
     sent.on('response', response => {
       let text = ''

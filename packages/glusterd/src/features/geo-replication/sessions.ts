@@ -194,7 +194,12 @@ export class Sessions {
       )
     if (failback) requireStarted(volume)
     const request: GeoAttachRequest = { primary: { name, id: volume.id }, force, failback }
-    const reply = await callSecondary(session, GEO_OPERATIONS.attachGeoPrimary.path, request)
+    const reply = await callSecondary(
+      this.#context.pool.env.clock,
+      session,
+      GEO_OPERATIONS.attachGeoPrimary.path,
+      request,
+    )
     const view = await this.#change(name, secondary, earlier => {
       const { state, user: known } = paired(earlier)
       const next = failback ? 'started' : state === 'paired' ? 'created' : state

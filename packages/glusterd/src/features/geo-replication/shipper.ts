@@ -67,7 +67,12 @@ export class Shipper {
     }
     if (snapshot !== undefined) {
       const request: GeoSnapshotRequest = { name: snapshot.name }
-      await callSecondary(session, GEO_OPERATIONS.snapshotGeoSecondary.path, request)
+      await callSecondary(
+        this.#context.pool.env.clock,
+        session,
+        GEO_OPERATIONS.snapshotGeoSecondary.path,
+        request,
+      )
     }
     await this.#update(session, { sent: snapshot?.serial ?? sent, sending: null }, each =>
       withoutShipment(each, session),

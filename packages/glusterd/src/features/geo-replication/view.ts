@@ -210,7 +210,9 @@ function explain(
     VOLUME_NOT_STARTED: `${there(`volume start ${pairing.volume}`)}.`,
     GEO_REPLICATION_REFUSED: `${here} create force`,
   }
-  const remedy = Object.hasOwn(remedies, code) ? (remedies[code] as string) : `${there('health')}.`
+  const remedy = Object.hasOwn(remedies, code)
+    ? (remedies[code] as string)
+    : `${there('pool health')}.`
   return { cause: `${node} refuses the session: ${unescape(words.join(' '))}.`, remedy }
 }
 
