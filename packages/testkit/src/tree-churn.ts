@@ -150,7 +150,10 @@ export class TreeChurn {
 /** A line for each object, with everything that a faithful copy of a volume keeps. */
 export async function describeTree(volume: TestVolume, path = '', entry?: Loc): Promise<string[]> {
   const { top, ctx, graph } = volume
-  const { stat } = good(await volume.lookup(entry ?? '/'))
+  const found = await volume.lookup(entry ?? '/')
+  // A listing of a disperse set can show an entry that a heal has parked on one brick.
+  if (errnoOf(found) === Errno.ENOENT && entry?.name.startsWith('.heal-') === true) return []
+  const { stat } = good(found)
   const inode = graph.inodes.find(stat.gfid) as Inode
   const loc = inodeLoc(inode)
   const listed = await top.getxattr(ctx, { loc, name: '' })
