@@ -12,6 +12,7 @@ const PROGRAMS = {
   glfsheal: ['list the files that need healing, and resolve split-brains', 'healing'],
   gluster: ['manage the volumes and servers of a pool', 'commands'],
   glusterd: ['management daemon', 'installing'],
+  glusterfind: ['list what has changed in a volume since the last backup', 'backups'],
   glusterfs: ['FUSE client and self-heal daemon', 'mounting'],
   glusterfsd: ['brick process, started by glusterd', 'concepts'],
   'mount.glusterfs': ['mount a volume', 'mounting'],

@@ -19,6 +19,7 @@ const PROGRAMS = [
   'gluster',
   'glusterd',
   'glfsheal',
+  'glusterfind/main',
   'gf-attach/main',
   'glusterfs/main',
   'glusterfs/mount-helper',

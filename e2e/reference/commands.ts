@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { BIN, succeed } from '@ashlar/testkit'
 import { code, fenced, page, table } from './markdown.ts'
 
-const PROGRAMS = ['glusterd', 'glusterfs', 'glfsheal']
+const PROGRAMS = ['glusterd', 'glusterfs', 'glfsheal', 'glusterfind']
 
 const GLOBAL_FLAGS = [
   ['--mode=script', 'Answer every confirmation with yes.'],

@@ -151,6 +151,16 @@ export const MANAGEMENT_ERRORS = {
     exitStatus: 1,
     meaning: 'The secondary has been promoted, and refuses its primary.',
   },
+  FIND_SESSION_NOT_FOUND: {
+    httpStatus: 404,
+    exitStatus: 1,
+    meaning: 'There is no such session of glusterfind.',
+  },
+  FIND_SESSION_EXISTS: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning: 'The volume has such a session of glusterfind.',
+  },
   DIRECTORY_NOT_FOUND: {
     httpStatus: 404,
     exitStatus: 1,

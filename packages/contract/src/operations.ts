@@ -9,6 +9,7 @@ import { BRICK_OPERATIONS } from './bricks.ts'
 import { CLIENT_OPERATIONS } from './clients.ts'
 import { DIAGNOSTIC_OPERATIONS } from './diagnostics.ts'
 import { EVENT_OPERATIONS } from './events.ts'
+import { FIND_OPERATIONS } from './find.ts'
 import { GEO_OPERATIONS } from './geo-replication.ts'
 import { HEAL_OPERATIONS } from './heal.ts'
 import { INTEGRITY_OPERATIONS } from './integrity.ts'
@@ -37,6 +38,7 @@ export const OPERATIONS = {
   ...QUOTA_OPERATIONS,
   ...SNAPSHOT_OPERATIONS,
   ...GEO_OPERATIONS,
+  ...FIND_OPERATIONS,
   ...JOB_OPERATIONS,
   ...EVENT_OPERATIONS,
   ...METRIC_OPERATIONS,

@@ -3,20 +3,7 @@
  * marking a brick as empty. It needs no self-heal daemon.
  */
 
-import {
-  type AnyXlatorDefinition,
-  type Env,
-  Errno,
-  errnoText,
-  type Failure,
-  type GraphEvent,
-  isSnapdClient,
-  type Log,
-  type TcpAddress,
-  type UnixAddress,
-  type Volfile,
-  type XlatorSelf,
-} from '@ashlar/core'
+import { Errno, errnoText, type Failure, isSnapdClient } from '@ashlar/core'
 import {
   type BrickHealInfo,
   type Healer,
@@ -25,16 +12,11 @@ import {
   type Resolution,
   type Resolved,
 } from '@ashlar/xlators'
-import { definitionsFor } from './definitions.ts'
-import { GraphHost } from './graph-host.ts'
-import { processInfo } from './process-environment.ts'
-import { ServerVolfileSource } from './volfile-source.ts'
+
+import { ToolGraph, type ToolGraphOptions } from './tool-graph.ts'
 
 /** Pid in the calls of such a session (libglusterfs glusterfs.h, GF_CLIENT_PID_GLFS_HEAL). */
 export const HEAL_SESSION_PID = -7
-
-/** How long to wait for a brick that neither accepts nor refuses the connection. */
-const CONNECT_MS_DEFAULT = 10_000
 
 /** Disables client-side heals, so that inspecting a file does not change it. */
 const QUIET_OPTIONS = [
@@ -44,14 +26,6 @@ const QUIET_OPTIONS = [
   '*replicate*.self-heal-daemon=off',
   '*replicate*.background-self-heal-count=0',
 ]
-
-export interface HealSessionOptions {
-  readonly env: Env
-  readonly volfileServers: readonly (TcpAddress | UnixAddress)[]
-  readonly volume: string
-  readonly connectMs?: number
-  readonly definitions?: (volfile: Volfile, log: Log) => ReadonlyMap<string, AnyXlatorDefinition>
-}
 
 /** A brick as the volfile names it. */
 export interface SessionBrick {
@@ -70,64 +44,9 @@ export class HealSessionError extends Error {
   override name = 'HealSessionError'
 }
 
-export class HealSession {
-  readonly #options: HealSessionOptions
-  readonly #host: GraphHost
-  readonly #source: ServerVolfileSource
-  /** The protocol/client translators that have reported neither up nor down yet. */
-  readonly #undecided = new Set<string>()
-  #decided: () => void = () => {}
-
-  constructor(options: HealSessionOptions) {
-    this.#options = options
-    const { env, volume, volfileServers } = options
-    this.#host = new GraphHost({
-      env,
-      process: processInfo(env, {
-        name: 'glfsheal',
-        volfileId: volume,
-        clientPid: HEAL_SESSION_PID,
-      }),
-      xlatorOptions: QUIET_OPTIONS,
-      definitions: (volfile, log) => this.#watched(volfile, log),
-    })
-    this.#source = new ServerVolfileSource({
-      env,
-      servers: volfileServers,
-      volfileId: volume,
-      serverProcess: true,
-    })
-  }
-
-  /** Resolves when every brick has been reached or is known not to be. Rejects without a volfile. */
-  async start(): Promise<void> {
-    const { env, connectMs = CONNECT_MS_DEFAULT } = this.#options
-    const decided = new Promise<void>(resolve => {
-      this.#decided = resolve
-    })
-    await new Promise<void>((resolve, reject) => {
-      const timer = env.clock.after(connectMs, () =>
-        reject(new HealSessionError('glusterd does not answer')),
-      )
-      this.#source.start({
-        volfile: text => {
-          timer.cancel()
-          this.#host.apply(text).then(resolve, reject)
-        },
-        failed: (reason, final) => {
-          env.log.warning('no volfile', { reason })
-          if (final) reject(new HealSessionError(reason))
-        },
-      })
-    })
-    const timer = env.clock.after(connectMs, () => this.#decided())
-    if (this.#undecided.size > 0) await decided
-    timer.cancel()
-  }
-
-  async stop(): Promise<void> {
-    this.#source.stop()
-    await this.#host.stop()
+export class HealSession extends ToolGraph {
+  constructor(options: ToolGraphOptions) {
+    super(options, { name: 'glfsheal', clientPid: HEAL_SESSION_PID, xlatorOptions: QUIET_OPTIONS })
   }
 
   /** In the order of the volume's bricks. */
@@ -190,12 +109,12 @@ export class HealSession {
   }
 
   get #healers(): Healer[] {
-    const xlators = [...(this.#host.graph?.xlators() ?? [])]
+    const xlators = [...(this.graph?.xlators() ?? [])]
     return xlators.flatMap(({ xlator }) => healerOf(xlator) ?? [])
   }
 
   get #bricks(): SessionBrick[] {
-    const nodes = this.#host.graph?.volfile.nodes ?? []
+    const nodes = this.graph?.volfile.nodes ?? []
     return nodes
       .filter(node => node.type === 'protocol/client' && !isSnapdClient(node))
       .map(({ name, options }) => ({
@@ -211,31 +130,5 @@ export class HealSession {
     const found = this.#bricks.find(({ host, path }) => `${host}:${path}` === brick)
     if (found === undefined) throw new HealSessionError('No such brick available in the volume.')
     return { policy: 'source-brick', brick: found.id }
-  }
-
-  /** The translator definitions, with protocol/client wrapped to observe its connection events. */
-  #watched(volfile: Volfile, log: Log): ReadonlyMap<string, AnyXlatorDefinition> {
-    const { definitions = definitionsFor } = this.#options
-    const all = new Map(definitions(volfile, log))
-    const client = all.get('protocol/client')
-    if (client === undefined) return all
-    for (const node of volfile.nodes) {
-      if (node.type === client.type && !isSnapdClient(node)) this.#undecided.add(node.name)
-    }
-    return all.set(client.type, {
-      ...client,
-      create: self => client.create(this.#observed(self)),
-    })
-  }
-
-  #observed(self: XlatorSelf): XlatorSelf {
-    const notify = (event: GraphEvent): void => {
-      self.notify(event)
-      if (event.kind !== 'child-up' && event.kind !== 'child-down' && event.kind !== 'auth-failed')
-        return
-      this.#undecided.delete(self.name)
-      if (this.#undecided.size === 0) this.#decided()
-    }
-    return Object.create(self, { notify: { value: notify } }) as XlatorSelf
   }
 }

@@ -31,3 +31,5 @@ export { type Rejections, rejectionsOf } from './rejections.ts'
 export { TlsError } from '@ashlar/transport'
 
 export * from './snapshot-task.ts'
+
+export { ToolGraph } from './tool-graph.ts'

@@ -128,3 +128,7 @@ export { withUndoLog } from './storage/undo-log/index.ts'
 export type { Medium as UndoMedium } from './storage/undo-log/medium.ts'
 export type { DirtyList } from './features/index/dirty-list.ts'
 export type { MeterReading } from './debug/io-stats/meter.ts'
+
+export * from './find/cursors.ts'
+export * from './find/finder.ts'
+export type { FindLine } from './find/replay.ts'

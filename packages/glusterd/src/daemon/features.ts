@@ -6,6 +6,7 @@ import { clientsFeature } from '../features/access/clients/index.ts'
 import { accessFeature } from '../features/access/index.ts'
 import { bricksFeature } from '../features/bricks/index.ts'
 import { diagnosticsFeature } from '../features/diagnostics/index.ts'
+import { findFeature } from '../features/find/index.ts'
 import { eventsFeature } from '../features/events/index.ts'
 import { EventService } from '../features/events/service.ts'
 import { geoReplicationFeature } from '../features/geo-replication/index.ts'
@@ -66,6 +67,7 @@ export function createFeatures(
     rebalanceFeature(context),
     moveFeature(context),
     snapshots,
+    findFeature(context),
     diagnosticsFeature(context),
     eventsFeature(context, events, onAlarm),
     inventoryFeature(inventory, new Surveyor(context, healer, () => features)),

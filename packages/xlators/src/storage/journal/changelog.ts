@@ -32,8 +32,12 @@ const NOTE_LENGTH_MAX = 1024
 type Request = JournalCommands['read'][0] & JournalCommands['advance'][0] & { name: string }
 
 export interface ChangelogControl {
-  /** Unsubscribes the consumers `KIND:ID` whose id is not listed. */
-  'retain-consumers'(request: { readonly consumers: string; readonly ids: readonly string[] }): true
+  /** Unsubscribes the consumers `KIND:ID` whose id is not listed. With `subscribe`, the listed ones get a cursor. */
+  'retain-consumers'(request: {
+    readonly consumers: string
+    readonly ids: readonly string[]
+    readonly subscribe?: boolean
+  }): true
 }
 
 export const changelog = defineXlator({
@@ -43,11 +47,13 @@ export const changelog = defineXlator({
     const journal = storageOf(self)?.journal
     if (journal === undefined) return {}
     const control: ChangelogControl = {
-      'retain-consumers'({ consumers, ids }) {
+      'retain-consumers'({ consumers, ids, subscribe }) {
         for (const name of journal.consumers) {
           const id = name.startsWith(`${consumers}:`) ? name.slice(consumers.length + 1) : undefined
           if (id !== undefined && !ids.includes(id)) journal.unsubscribe(name)
         }
+        for (const name of subscribe === true ? ids.map(id => `${consumers}:${id}`) : [])
+          if (journal.cursor(name) === undefined) journal.subscribe(name)
         return true
       },
     }

@@ -19,6 +19,9 @@ import { type Item, NAME_BYTES_MAX } from './records.ts'
 /** Ranges are widened to whole pages, so that small writes share a record. */
 const PAGE_BYTES = 4096
 
+/** Replicate and disperse update these for other changes, and disperse even for a read. */
+const BOOKKEEPING = /^trusted\.(afr|ec)\./
+
 type EntryItem = Extract<Item, { kind: 'entry' }>
 
 /** The state of a brick before a fop. */
@@ -41,6 +44,8 @@ export function itemsIn(view: BrickView, fop: PlainFop, args: FopArgs[PlainFop])
   if (change === undefined) return []
   if (!('loc' in change)) {
     const { gfid } = change.inode
+    if (change.kind === 'counters' && [...change.dict.keys()].every(key => BOOKKEEPING.test(key)))
+      return [{ kind: 'object', gfid, origin: 'heal' }]
     if (change.kind !== 'data') return [{ kind: 'object', gfid }]
     if (fop !== 'writev' || !isAppend(args as FopArgs['writev']))
       return [range(gfid, change.offset, change.length)]

@@ -1,0 +1,143 @@
+/** The records of `glusterfind`'s sessions. The program itself reads the journals and moves the cursors. */
+
+import {
+  FIND_SESSIONS_MAX,
+  type FindSessionChange,
+  findSessionView,
+  type FindSessionView,
+  ManagementError,
+} from '@ashlar/contract'
+import { gfidText } from '@ashlar/core'
+import { FIND_CONSUMER } from '@ashlar/xlators'
+import { z } from 'zod'
+import { type Definition, volumesOf } from '../../model/definition/definition.ts'
+import { Format } from '../../model/definition/format.ts'
+import { Section } from '../../model/definition/section.ts'
+import type { Volume } from '../../model/volume/volume.ts'
+import { Periodic } from '../../system/periodic.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import type { Feature } from '../shared/feature.ts'
+import { JournalConsumers } from '../shared/journal-consumers.ts'
+
+/** Reaches a brick that was down when a session was deleted. */
+const RELEASE_MS = 10_000
+
+const sessionRecord = findSessionView.omit({ volume: true })
+type Session = z.infer<typeof sessionRecord>
+
+/** By volume id. The key outlives the volume's last session, so that its bricks are told. */
+const SESSIONS = new Section(
+  'find-sessions',
+  z.record(z.string(), z.array(sessionRecord)),
+  {},
+  Format.FEATURES,
+)
+
+export function findFeature(context: CommandContext): Feature {
+  const { env, state, store } = context.pool
+  const consumers = new JournalConsumers(context, FIND_CONSUMER)
+  const followed = (): [Volume, string[]][] =>
+    state.volumes().flatMap(volume => {
+      const ids = SESSIONS.read(state.definition)[volume.id]?.map(({ id }) => id)
+      return ids === undefined ? [] : [[volume, ids]]
+    })
+  const release = new Periodic(
+    env,
+    'releasing the cursors of glusterfind',
+    RELEASE_MS,
+    async () => {
+      // An outdated definition lacks the newest sessions.
+      await context.pool.links.settled()
+      for (const [volume, ids] of followed()) await consumers.retain(volume, ids)
+    },
+  )
+  /** `plan` returns the volume's next sessions, and the one for the reply. */
+  const change = (
+    name: string,
+    plan: (sessions: Session[], volume: Volume) => [Session[], Session],
+  ) =>
+    context.change(async (): Promise<FindSessionView> => {
+      let result!: Session
+      await store.update(definition => {
+        const volume = context.find(name)
+        const [sessions, session] = plan(sessionsOf(definition, volume), volume)
+        result = session
+        const ids = volumesOf(definition).map(({ id }) => id)
+        const kept = Object.entries(SESSIONS.read(definition)).filter(([id]) => ids.includes(id))
+        return SESSIONS.write(definition, { ...Object.fromEntries(kept), [volume.id]: sessions })
+      })
+      await context.apply()
+      return { ...result, volume: name }
+    })
+  return {
+    routes: {
+      listFindSessions: () =>
+        state.volumes().flatMap(volume =>
+          sessionsOf(state.definition, volume).map(session => ({
+            ...session,
+            volume: volume.name,
+          })),
+        ),
+      createFindSession: ({ name, body }) =>
+        change(name, (sessions, volume) => {
+          if (sessions.some(each => each.name === body.name))
+            throw new ManagementError('FIND_SESSION_EXISTS', `Session ${body.name} already created`)
+          if (sessions.length >= FIND_SESSIONS_MAX)
+            throw new ManagementError(
+              'LIMIT_EXCEEDED',
+              `A volume can have ${FIND_SESSIONS_MAX} sessions`,
+            )
+          const session = {
+            id: gfidText(env.random.uuid()),
+            name: body.name,
+            time: env.clock.wall().sec,
+            serial: 0,
+            bricks: volume.bricks.map(({ id }) => id),
+            pending: null,
+          }
+          return [[...sessions, session], session]
+        }),
+      updateFindSession: ({ name, session, body }) =>
+        change(name, (sessions, volume) => {
+          const old = named(sessions, session)
+          const next = updated(old, volume, body)
+          return [sessions.map(each => (each === old ? next : each)), next]
+        }),
+      deleteFindSession: ({ name, session }) =>
+        change(name, sessions => {
+          const old = named(sessions, session)
+          return [sessions.filter(each => each !== old), old]
+        }),
+    },
+    async follow() {
+      for (const [volume, ids] of followed()) await consumers.subscribeIncoming(volume, ids)
+      release.wake()
+    },
+    stop: () => release.stop(),
+  }
+}
+
+function sessionsOf(definition: Definition, volume: Volume): Session[] {
+  return SESSIONS.read(definition)[volume.id] ?? []
+}
+
+function named(sessions: readonly Session[], name: string): Session {
+  const session = sessions.find(each => each.name === name)
+  if (session !== undefined) return session
+  throw new ManagementError('FIND_SESSION_NOT_FOUND', `Invalid session ${name}`)
+}
+
+function updated(
+  session: Session,
+  volume: Volume,
+  { serial, pending, commit }: FindSessionChange,
+): Session {
+  if (serial !== session.serial)
+    throw new ManagementError(
+      'BUSY',
+      `Another glusterfind has used session ${session.name} meanwhile`,
+    )
+  if (!commit) return { ...session, pending }
+  const bricks = volume.bricks.map(({ id }) => id)
+  return { ...session, time: pending.time, serial: serial + 1, bricks, pending: null }
+}

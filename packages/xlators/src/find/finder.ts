@@ -1,0 +1,61 @@
+/** The lists of `glusterfind` (README.md beside this file). They throw FindError or FopError. */
+
+import { type Clock, forEachConcurrently, type Graph, ROOT_GFID } from '@ashlar/core'
+import { GfidVolume } from '../geo-replication/volume.ts'
+import { Failures } from '../geo-replication/worker/failures.ts'
+import { RangeMapper } from '../geo-replication/worker/layout.ts'
+import { type Cursors, FindError } from './cursors.ts'
+import { History } from './history.ts'
+import { LOOKUPS_AT_ONCE, Places } from './places.ts'
+import { type CurrentEntry, Replay, type WriteLine } from './replay.ts'
+
+export interface Finder {
+  /** Built from `geoVolfile`. */
+  readonly graph: Graph
+  readonly clock: Clock
+  /** The volume's `storage.gfid2path-separator`. */
+  readonly separator: string
+  readonly write: WriteLine
+}
+
+/** The changes between the session's cursors and the ends that `cursors.open` has fixed. */
+export async function listChanges(
+  { graph, clock, separator, write }: Finder,
+  cursors: Cursors,
+): Promise<void> {
+  const history = new History()
+  await cursors.read((source, record, certain) => history.add(source, record, certain))
+  const volume = new GfidVolume(graph)
+  const failures = new Failures(clock)
+  await new RangeMapper(history.changes).finish(volume, failures)
+  const [failed] = failures.items
+  if (failed !== undefined)
+    throw new FindError(`A changed file cannot be examined: ${failed.reason}`)
+
+  const places = new Places(volume, separator)
+  const changed = [...history.entries()]
+  const entries: CurrentEntry[] = []
+  await forEachConcurrently(changed, LOOKUPS_AT_ONCE, async (entry, n) => {
+    entries[n] = { ...entry, now: await places.occupant(entry) }
+  })
+  const modified = [...history.changes.objects.keys()]
+  await places.locate([...entries.map(({ parent }) => parent), ...modified])
+  const replay = new Replay(places, entries, write)
+  await replay.run()
+  const paths = modified.flatMap(gfid =>
+    gfid === ROOT_GFID ? ['.'] : places.of(gfid).flatMap(place => replay.keptPath(place) ?? []),
+  )
+  for (const path of paths.sort()) await write({ tag: 'MODIFY', path })
+}
+
+/** Every entry as NEW; or as MODIFY those whose ctime is in a range of seconds. */
+export async function listByCrawl(
+  { graph, separator, write }: Finder,
+  range?: { readonly since: number; readonly end: number },
+): Promise<void> {
+  await new Places(new GfidVolume(graph), separator).crawl(async (chain, { ctime }) => {
+    const path = chain.map(({ name }) => name).join('/')
+    if (range === undefined) await write({ tag: 'NEW', path })
+    else if (ctime >= range.since && ctime <= range.end) await write({ tag: 'MODIFY', path })
+  })
+}
