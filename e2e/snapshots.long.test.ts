@@ -9,7 +9,7 @@ import { describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
 const WAIT_MS = 60_000
-const LARGE = Buffer.from(new SeededRandom(1).bytes(9 * 2 ** 20 + 123))
+const LARGE = Buffer.from(new SeededRandom(1, 'large').bytes(9 * 2 ** 20 + 123))
 const SHARDED = { 'features.shard': 'on', 'features.shard-block-size': '4MB' }
 
 /** Commits numbered rows for ever, and prints each number after its commit. */
