@@ -32,6 +32,9 @@ export interface GeoReceiverJob {
   readonly socket: string
 }
 
+/** Such a process ends only by being stopped. Its state file says `running`. */
+const ENDLESS = { state: 'stopped' } as const
+
 const common = {
   clientPid: SpecialPid.GSYNCD,
   volfile: (text: string) => printVolfile(geoVolfile(parseVolfile(text))),
@@ -54,7 +57,7 @@ export const geoWorker: JobProgram = {
       }
     }
     return {
-      progress: { state: 'running' },
+      progress: ENDLESS,
       get checkpoint() {
         return worker.status
       },
@@ -72,7 +75,7 @@ export const geoReceiver: JobProgram = {
     let stop = (): void => {}
     const stopped = new Promise<void>(resolve => (stop = resolve))
     return {
-      progress: { state: 'running' },
+      progress: ENDLESS,
       checkpoint: undefined,
       async start() {
         const endsAt = env.clock.monotonic() + CONNECT_MS_MAX

@@ -4,12 +4,14 @@
  */
 
 import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
-import type { Env, Graph, TcpAddress, Timer } from '@ashlar/core'
-import { RpcServer } from '@ashlar/transport'
+import { Dict, type Env, type Graph, type TcpAddress, type Timer } from '@ashlar/core'
+import { type IncomingCall, RpcServer } from '@ashlar/transport'
+import { AcceptStatus, brickProgram } from '@ashlar/wire'
 import type { RebalanceProgress } from '@ashlar/xlators'
 import { listenForControl } from './control-socket.ts'
 import { GraphHost, type GraphHostOptions } from './graph-host.ts'
 import { processInfo } from './process-environment.ts'
+import { addRejection } from './rejections.ts'
 import { ServerVolfileSource } from './volfile-source.ts'
 
 /** The `--xlator-option` that names the job file. */
@@ -66,7 +68,7 @@ export interface JobProcessOptions {
   readonly volfileServers: readonly TcpAddress[]
   readonly volfileId: string
   readonly xlatorOptions: readonly string[]
-  /** It serves only glusterd's pings. */
+  /** It serves only glusterd's probes. */
   readonly controlSocket?: string | undefined
 }
 
@@ -90,7 +92,10 @@ export class JobProcess {
     const key = jobFileOption(program.name)
     const { env, volfileServers, volfileId, xlatorOptions } = options
     this.#socket = options.controlSocket
-    this.#control = new RpcServer({ env, programs: [] })
+    this.#control = new RpcServer({
+      env,
+      programs: [{ program: brickProgram, handle: call => this.#operate(call) }],
+    })
     const option = xlatorOptions.find(each => each.startsWith(`${key}=`))
     if (option === undefined) throw new Error(`the option ${key} is missing`)
     this.#path = option.slice(key.length + 1)
@@ -164,6 +169,13 @@ export class JobProcess {
 
   stop(): void {
     this.#worker?.stop()
+  }
+
+  #operate(call: IncomingCall): void {
+    if (call.row !== brickProgram.procedures.NODE_STATUS)
+      return call.refuse(AcceptStatus.PROC_UNAVAIL)
+    const output = addRejection(new Dict(), '', this.#host.rejection)
+    call.reply({ ret: 0, errno: 0, output, errstr: '' })
   }
 
   async #apply(text: string): Promise<void> {
