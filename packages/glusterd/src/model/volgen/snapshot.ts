@@ -46,6 +46,12 @@ export function snapshotBrickVolfile(
   const posix = graph.over('storage/posix', `${name}-posix`)
   posix.set('directory', brick.path).set('volume-id', volume.id)
   if (isArbiter(volume, index)) graph.over('features/arbiter', `${name}-arbiter`)
+  if (active) {
+    graph
+      .over('features/bitrot-stub', `${name}-bitrot-stub`)
+      .set('snapshot-directory', brick.path)
+      .set('bitrot', options.get('features.bitrot') ?? 'disable')
+  }
   if (isOn(options, 'features.acl')) graph.over('features/access-control', `${name}-access-control`)
   graph.over('features/locks', `${name}-locks`)
   graph.over('features/upcall', `${name}-upcall`)
@@ -74,6 +80,8 @@ export function snapshotClientVolfile(volume: Volume, trust: Trust, cached = tru
   for (const node of graph.nodes) {
     if (node.type !== 'cluster/replicate') continue
     for (const kind of ['data', 'metadata', 'entry']) node.set(`${kind}-self-heal`, 'off')
+    // Settled replicas are equal, and a replaced brick never gets the snapshot: one replica must do.
+    node.set('quorum-type', 'none')
   }
   sendGids(graph)
   return graph.print()

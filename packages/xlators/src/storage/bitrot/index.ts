@@ -9,13 +9,9 @@ import {
   type Ctx,
   defineOptions,
   defineXlator,
-  Dict,
-  Errno,
-  failure,
   type FopArgs,
   type Gfid,
   type Inode,
-  LISTED_CONTENT,
   NULL_GFID,
   OpenFlag,
   type PlainFop,
@@ -24,20 +20,40 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { LOOKUP_CONTENT } from '../../extensions/index.ts'
-import { BAD_INODE, IPC_INSPECTION } from '../../inspection.ts'
+import { IPC_INSPECTION } from '../../inspection.ts'
 import { storageOf } from '../local-storage.ts'
+import { openTree } from '../posix/setup.ts'
 import { BitrotControl } from './control.ts'
 import { Inspector } from './inspector.ts'
+import { markedFiles } from './marks.ts'
 import { openBitrot } from './parts.ts'
+import { DAMAGED, readGuard } from './read-guard.ts'
 
 const options = defineOptions({
   bitrot: { kind: 'bool', default: 'off', doc: 'Sign and scrub the files of the brick.' },
+  'snapshot-directory': {
+    kind: 'string',
+    doc: 'The brick, if it is a snapshot that is served read-only.',
+  },
 })
 
-const DAMAGED = Promise.resolve(failure(Errno.EIO))
+/** A snapshot is neither signed nor scrubbed, so its marked files are those of the cut. */
+function createForSnapshot(self: XlatorSelf<typeof options>, directory: string): Xlator {
+  const tree = openTree(directory)
+  try {
+    const marked = markedFiles(tree)
+    const guards = (): boolean => self.options.bitrot
+    return marked.size === 0
+      ? {}
+      : readGuard(self.child, guards, gfid => guards() && marked.has(gfid))
+  } finally {
+    tree.close()
+  }
+}
 
 function create(self: XlatorSelf<typeof options>): Xlator {
+  const snapshot = self.options['snapshot-directory']
+  if (snapshot !== undefined) return createForSnapshot(self, snapshot)
   const storage = storageOf(self)
   if (storage === undefined) return {}
   const { child } = self
@@ -69,29 +85,12 @@ function create(self: XlatorSelf<typeof options>): Xlator {
     return gfid === NULL_GFID ? undefined : self.inodes.obtain(gfid)
   }
 
-  async function guardedLookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
-    const reply = await child.lookup(ctx, args)
-    if (!reply.ok || !isMarked(reply.stat.gfid)) return reply
-    reply.xdata?.delete(LOOKUP_CONTENT)
-    return { ...reply, xdata: (reply.xdata ?? new Dict()).setInt(BAD_INODE, 1) }
-  }
-
-  async function guardedListing(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
-    const reply = await child.readdirp(ctx, args)
-    for (const { stat, dict } of reply.ok ? reply.entries : [])
-      if (isMarked(stat.gfid)) dict?.delete(LISTED_CONTENT)
-    return reply
-  }
-
   const reconfigure = (): void => {
     if (!self.options.bitrot) control.disable()
   }
   return {
     control,
-    lookup: (ctx, args) => (guards() ? guardedLookup(ctx, args) : child.lookup(ctx, args)),
-    readdirp: (ctx, args) => (guards() ? guardedListing(ctx, args) : child.readdirp(ctx, args)),
-    readv: (ctx, args) => (isMarked(args.fd.inode.gfid) ? DAMAGED : child.readv(ctx, args)),
-    rchecksum: (ctx, args) => (isMarked(args.fd.inode.gfid) ? DAMAGED : child.rchecksum(ctx, args)),
+    ...readGuard(child, guards, isMarked),
     writev: (ctx, args) => change('writev', ctx, args, args.fd.inode),
     truncate: (ctx, args) => change('truncate', ctx, args, args.loc.inode),
     ftruncate: (ctx, args) => change('ftruncate', ctx, args, args.fd.inode),

@@ -4,15 +4,14 @@
  */
 
 import { type Gfid, gfidText, parseGfid } from '@ashlar/core'
-import { LinkDirectory } from '../../features/index/link-directory.ts'
+import type { LinkDirectory } from '../../features/index/link-directory.ts'
 import { must, pathOf } from '../disk.ts'
 import type { LocalStorage } from '../local-storage.ts'
 import { BAD_FILE_KEY, BAD_FILE_VALUE, readSigning, SIGNATURE_KEY } from './format.ts'
+import { gfidList, QUARANTINE_DIRECTORY } from './marks.ts'
 import type { DamagedFile } from './protocol.ts'
 import type { BitrotState } from './state.ts'
 
-/** GlusterFS names the base file of its quarantine directory after this gfid. */
-const QUARANTINE_GFID = parseGfid('00000000-0000-0000-0000-000000000008') as Gfid
 /** Bounds the memory. A disk with more damaged files has to be replaced. */
 const FILES_MAX = 100_000
 const LISTED_MAX = 100
@@ -40,9 +39,8 @@ export class Quarantine {
     this.#storage = storage
     this.#state = state
     const { root, self } = storage.brick
-    const common = { kind: 'stub', start: QUARANTINE_GFID, random: self.env.random, mode: 0o700 }
-    this.#marked = new LinkDirectory({ path: `${root}/.glusterfs/quarantine`, ...common })
-    this.#suspects = new LinkDirectory({ path: `${state.directory}/suspects`, ...common })
+    this.#marked = gfidList(`${root}/${QUARANTINE_DIRECTORY}`, self.env.random)
+    this.#suspects = gfidList(`${state.directory}/suspects`, self.env.random)
     for (const marked of [false, true]) {
       for (const name of this.#list(marked).names()) {
         const gfid = parseGfid(name)

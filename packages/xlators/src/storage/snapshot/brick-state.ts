@@ -15,7 +15,7 @@ import { removeTree } from './remove-tree.ts'
 
 const HANDLE_DIRECTORY = /^[0-9a-f]{2}$/
 /** The parts of `.glusterfs` that describe the files, beside the handles. */
-export const CONTENT: readonly string[] = ['sidecar', 'landfill', 'indices', 'unlink']
+export const CONTENT: readonly string[] = ['sidecar', 'landfill', 'indices', 'unlink', 'quarantine']
 /** The parts that hold other copies of a user's data. */
 export const OTHER_DATA: readonly string[] = ['snapshots', 'old-files', 'set-aside']
 

@@ -5,6 +5,7 @@ import type { FopArgs, PlainFop } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { throttleOf } from '../../crawl/throttle.ts'
 import { snapshotHooksOf } from '../../snapshot-hooks.ts'
+import { copyMarkedList } from '../bitrot/marks.ts'
 import { must, statOf } from '../disk.ts'
 import { itemsOf } from '../journal/items.ts'
 import { ChangeFeed } from '../mirror/change-feed.ts'
@@ -99,6 +100,7 @@ export class MirrorBuilder implements Builder {
     await mirror.session.drain()
     this.#copyIndexChanges()
     snapshotHooksOf(brick.self).indexChanged = undefined
+    copyMarkedList(brick, this.#target as Tree, brick.self.env.random)
     if (this.#deps.hasUndoRecords()) await sendUndoLog(brick.root, mirror.send)
     journal.unsubscribe(SNAPSHOT_CONSUMER)
     ;(this.#deferred as DeferredData).isCut = true

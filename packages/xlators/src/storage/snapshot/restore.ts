@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { type Env, GFID_BYTES, gfidFromBytes, gfidText, ROOT_GFID, type Statfs } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { copyMarkedList } from '../bitrot/marks.ts'
 import { claimBrickDirectory } from '../brick-claim.ts'
 import { must, pagesOf } from '../disk.ts'
 import { LocalMirror } from '../mirror/local-mirror.ts'
@@ -93,7 +94,7 @@ export async function cloneSnapshot(job: CloneJob): Promise<void> {
 
 /**
  * For a brick that lacks the snapshot: leaves it like a new brick, but for its volume id and its
- * snapshots. The other bricks of its set need `markForEmptyBricks` before any of them starts.
+ * snapshots. All bricks of its set need `markForEmptyBricks` before any of them starts.
  */
 export async function emptyBrick(env: Env, brickPath: string): Promise<void> {
   await withMarker(env, brickPath, () =>
@@ -198,6 +199,7 @@ async function mirror(
       await local.session.begin()
       await local.session.drain()
       await local.session.copyIndices()
+      copyMarkedList(source, target, env.random)
       await sendUndoLog(from, local.send)
       await local.finish()
       await markSynced(target, env.random)
