@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { chmod, link, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { Cluster, isAlive, SeededRandom, signal, succeed, until } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
@@ -230,6 +230,47 @@ describe.skipIf(obstacle !== undefined)('snapshots', { timeout: 300_000 }, () =>
       WAIT_MS,
       () => [trees(1), trees(2)].join() === 'deleted,deleted',
     )
+  })
+
+  test('of an arbiter are not restored onto the data brick in its place', async () => {
+    await using site = await start()
+    const { cluster, run, stderr, brick } = site
+    await cluster.volume('gv0', 3, {}, ['replica', '3', 'arbiter', '1'])
+    await run('snapshot create s1 gv0 no-timestamp')
+    await run(`volume remove-brick gv0 replica 2 ${brick(3)} force`)
+    await run(`volume add-brick gv0 replica 3 ${brick(3)} force`)
+    await run('volume stop gv0')
+    expect(await stderr('snapshot restore s1')).toContain('Clone the snapshot instead')
+  })
+
+  test('are not moved away from their last replica after a disk was replaced', async () => {
+    await using site = await start()
+    const { cluster, run, stderr, brick } = site
+    await cluster.volume('gv0', 2, {}, ['replica', '2'])
+    await run('snapshot create s1 gv0 no-timestamp')
+    await run(`volume reset-brick gv0 ${brick(1)} start`)
+    await rm(cluster.brickPath('gv0', 1), { recursive: true })
+    await run(`volume reset-brick gv0 ${brick(1)} ${brick(1)} commit force`)
+    await until('the loss is recorded', WAIT_MS, () =>
+      readFileSync(`${cluster.env['ASHLAR_WORKDIR']}/pool/state.json`, 'utf8').includes('missing'),
+    )
+    expect(await stderr(`volume replace-brick gv0 ${brick(2)} ${brick(3)} start`)).toContain(
+      'would lose files: s1',
+    )
+  })
+
+  test('of a schedule leave no spare tree when the operator deletes them', async () => {
+    await using site = await start()
+    const { cluster, run, json, trees } = site
+    await cluster.volume('gv0', 1)
+    await run('snapshot schedule gv0 monthly 1')
+    await until(
+      'it is taken',
+      WAIT_MS,
+      async () => (await json('snapshot schedule gv0')).schedules[0].last,
+    )
+    await run('snapshot delete all')
+    await until('the space is free', WAIT_MS, () => trees(1).join() === 'deleted')
   })
 
   test('are not restored over files that WORM retains', async () => {

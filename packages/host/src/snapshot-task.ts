@@ -49,8 +49,8 @@ export async function runSnapshotTask(env: Env, task: SnapshotTask): Promise<unk
       dropSpare(brickPath)
       return purgeSnapshots(brickPath)
     case 'restore':
-      if (task.id === null) return emptyBrick(env, brickPath)
-      await restoreSnapshot({ env, brickPath, id: task.id })
+      if (task.id === null) await emptyBrick(env, brickPath)
+      else await restoreSnapshot({ env, brickPath, id: task.id })
       return task.blame && markForEmptyBricks(env, brickPath, task.blame)
     case 'clone':
       await cloneSnapshot({ env, ...task })

@@ -4,6 +4,10 @@ import type { EmptyBricks } from '@ashlar/xlators'
 import { inSets } from '../../model/volume/topology.ts'
 import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
 
+/**
+ * An empty replica blames itself, or it would serve an empty volume while the others are down. The
+ * empty bricks of a disperse set are too few to serve anything.
+ */
 export function blameOf(
   volume: Volume,
   brick: Brick,
@@ -12,5 +16,6 @@ export function blameOf(
   const set = inSets(volume.bricks, setWidth(volume)).find(each => each.includes(brick)) ?? []
   const children = set.map(({ id }) => id).filter(id => lacking.includes(id))
   if (children.length === 0) return null
-  return volume.kind === 'disperse' ? { kind: 'disperse' } : { kind: 'replicate', children }
+  if (volume.kind !== 'disperse') return { kind: 'replicate', children }
+  return lacking.includes(brick.id) ? null : { kind: 'disperse' }
 }

@@ -123,9 +123,12 @@ export class LocalBricks {
       const failures: unknown[] = []
       const bricks = state.localBricks(pending)
       const empty = bricks.filter(({ id }) => request.lacking.includes(id))
-      for (const { hostname: host, path } of empty) {
+      for (const brick of empty) {
+        const { hostname: host, path } = brick
         createBrickDirectory(path)
         claimBrick({ host, path }, pending.id)
+        const blame = blameOf(pending, brick, request.lacking)
+        await this.#tasks.run({ kind: 'restore', brickPath: path, id: null, blame }, signal)
       }
       const copied = bricks.filter(brick => !empty.includes(brick))
       await forEachConcurrently(copied, PARALLEL_TASKS, async brick => {
@@ -154,13 +157,13 @@ export class LocalBricks {
   }
 
   async #free(snapshot: Snapshot): Promise<void> {
-    const { id, due, methods } = snapshot
+    const { id, expired, methods } = snapshot
     const { definition } = this.#context.pool.state
     await this.#context.supervisor.run()
     if (isSnapshotOpen(this.#context, id))
       throw new ManagementError('BUSY', 'the snapshot is still being served')
     const origin = originOf(definition, snapshot)
-    const recycles = due !== undefined && scheduleOf(definition, snapshot.volume) !== undefined
+    const recycles = expired === true && scheduleOf(definition, snapshot.volume) !== undefined
     for (const brick of this.#bricksOf(snapshot)) {
       const isLive = origin !== undefined && liveBrick(origin, brick) !== undefined
       if ((await this.#exists(`${brick.path}/.glusterfs`)) !== true) {
@@ -170,7 +173,7 @@ export class LocalBricks {
       // A brick that is still building the tree would publish it after the removal.
       if (isLive && snapshot.pauseMs === undefined)
         await this.call({ snapshot: id, brick: brick.id, action: 'abort' }).catch(() => {})
-      const keepAsSpare = isLive && recycles && snapshot.pauseMs !== undefined
+      const keepAsSpare = isLive && recycles
       await this.#tasks.run({ kind: 'delete', brickPath: brick.path, id, keepAsSpare })
     }
   }

@@ -75,9 +75,12 @@ function restoredVolume(
   }
   context.requireIdle(definition, name)
   context.jobs.requireNonePending(definition, name, 'rename')
-  const { bricks, kind, subCount, options } = snapshot.layout
+  const { bricks, kind, subCount, arbiterCount, options } = snapshot.layout
   const ids = (list: readonly { id: string }[]): string => list.map(({ id }) => id).join()
-  if (ids(bricks) !== ids(origin.bricks) || kind !== origin.kind || subCount !== origin.subCount) {
+  // A data brick can have the id and the path of a former arbiter, whose snapshot has only empty files.
+  const sameShape =
+    kind === origin.kind && subCount === origin.subCount && arbiterCount === origin.arbiterCount
+  if (ids(bricks) !== ids(origin.bricks) || !sameShape) {
     throw snapshotRefused(
       `Bricks were added to or removed from ${name} since ${snapshot.name}. Clone the snapshot instead.`,
     )

@@ -173,7 +173,10 @@ export class Scheduler {
     if (expired.length === 0) return
     await store.update(definition => {
       expired = expiredIn(definition)
-      return expired.length === 0 ? undefined : expired.reduce(withSnapshotDeleted, definition)
+      if (expired.length === 0) return undefined
+      return expired
+        .map(each => ({ ...each, expired: true }))
+        .reduce(withSnapshotDeleted, definition)
     })
     this.#record(expired.map(snapshot => snapshotEvent('SNAPSHOT_DELETED', { snapshot, origin })))
   }

@@ -1,11 +1,16 @@
-/** Watcher: compares this server's bricks with the records of snapshots, for health and the metrics. */
+/** Watcher: compares this server's bricks with the records of snapshots, for health and the metrics, and records which snapshots a new disk lacks. */
 
 import { statfs } from 'node:fs/promises'
 import type { HealthProblem } from '@ashlar/contract'
 import { listSnapshots, snapshotPath } from '@ashlar/xlators'
 import { pendingBricks, restoreOf } from '../../model/definition/restore.ts'
-import { snapshotRecords, snapshotsOf } from '../../model/definition/snapshot.ts'
-import { isComplete } from '../../model/definition/snapshot-loss.ts'
+import {
+  liveBrick,
+  snapshotRecords,
+  snapshotsOf,
+  withSnapshot,
+} from '../../model/definition/snapshot.ts'
+import { DELETIONS_MAX, isComplete } from '../../model/definition/snapshot-loss.ts'
 import { nextDue, scheduleOf } from '../../model/definition/snapshot-schedule.ts'
 import { type Brick, brickName, serversOf, type Volume } from '../../model/volume/volume.ts'
 import { Periodic } from '../../system/periodic.ts'
@@ -98,11 +103,15 @@ export class Watcher {
   async #check(volume: Volume, brick: Brick): Promise<HealthProblem[]> {
     const { env, state } = this.#context.pool
     // The listing blocks glusterd, so the disk must have replied just before.
-    const probe = statfs(snapshotPath(brick.path, '')).catch(() => undefined)
+    const hasSnapshots = snapshotsOf(state.definition, volume).length > 0
+    const home = hasSnapshots ? `${brick.path}/.glusterfs` : snapshotPath(brick.path, '')
+    const probe = statfs(home).catch(() => undefined)
     const space = await withTimeLimit(env.clock, DISK_MS_MAX, probe, undefined)
     if (space === undefined) return []
     const { definition, serverId } = state
     const { snapshots, hasSpare } = listSnapshots(brick.path)
+    // Without quorum the next pass tries again.
+    await this.#recordMissing(volume, brick, snapshots).catch(() => {})
     if (hasSpare && scheduleOf(definition, volume.id) === undefined)
       await this.#tasks.run({ kind: 'drop-spare', brickPath: brick.path })
     const subject = { severity: 'warning', volume: volume.name, serverId } as const
@@ -130,6 +139,38 @@ export class Watcher {
       })
     }
     return problems
+  }
+
+  /**
+   * A brick on a new disk keeps its id and its path. Commands must not take it for a holder, or they
+   * would let the last real one go. `present` must have been listed in this tick.
+   */
+  async #recordMissing(volume: Volume, brick: Brick, present: readonly string[]): Promise<void> {
+    const { state, store } = this.#context.pool
+    const outdated = snapshotsOf(state.definition, volume)
+      .filter(({ id, state: step, layout, methods, missing = [] }) => {
+        const tookPart =
+          step === 'ready' &&
+          Object.hasOwn(methods, brick.id) &&
+          layout.bricks.some(each => liveBrick(volume, each) === brick)
+        return tookPart && missing.includes(brick.id) === present.includes(id)
+      })
+      .slice(0, DELETIONS_MAX)
+      .map(({ id }) => id)
+    if (outdated.length === 0) return
+    await store.update(definition =>
+      snapshotsOf(definition, volume)
+        .filter(({ id }) => outdated.includes(id))
+        .map(snapshot => {
+          const others = snapshot.missing?.filter(id => id !== brick.id) ?? []
+          return {
+            ...snapshot,
+            missing: present.includes(snapshot.id) ? others : [...others, brick.id],
+          }
+        })
+        .reduce(withSnapshot, definition),
+    )
+    this.wake()
   }
 
   #restoring(volume: Volume): HealthProblem | undefined {

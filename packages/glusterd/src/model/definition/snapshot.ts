@@ -53,10 +53,14 @@ const snapshotRecord = z.object({
   layout,
   /** How each brick that took part stores it, by brick id. */
   methods: z.record(z.string(), snapshotMethod),
+  /** The ids of the bricks that took part, and whose disks do not have it now. */
+  missing: z.array(z.string()).optional(),
   /** How long the bricks held the writers. */
   pauseMs: z.number().optional(),
   /** Set if a schedule took it: when it was due. */
   due: z.string().optional(),
+  /** Set if its schedule has deleted it. Only then is its tree kept as the spare. */
+  expired: z.boolean().optional(),
 })
 export type Snapshot = z.infer<typeof snapshotRecord>
 
@@ -118,8 +122,9 @@ export function liveBrick(origin: Volume, brick: SnapshotBrick): Brick | undefin
   )
 }
 
-/** False if the brick was down at the cut, or has left the volume since. */
+/** False if the brick was down at the cut, or has left the volume or got a new disk since. */
 export function holdsSnapshot(origin: Volume, snapshot: Snapshot, brick: SnapshotBrick): boolean {
+  if (snapshot.missing?.includes(brick.id) === true) return false
   return Object.hasOwn(snapshot.methods, brick.id) && liveBrick(origin, brick) !== undefined
 }
 

@@ -1,4 +1,4 @@
-/** Records on a stopped brick that others of its set are empty, as `replace-brick` does on a running one. */
+/** Records on a stopped brick that bricks of its set are empty, as `replace-brick` does on a running one. */
 
 import { type Env, gfidText, ROOT_GFID } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -15,7 +15,7 @@ export type EmptyBricks =
   | { readonly kind: 'disperse' }
 
 /**
- * Call after each `restoreSnapshot` or `cloneSnapshot`, before the brick starts. Clients then
+ * Call after each `restoreSnapshot`, `cloneSnapshot` or `emptyBrick`, before the brick starts. Clients then
  * read nothing from the empty bricks, and self-heal fills them. Repeating it changes nothing.
  */
 export async function markForEmptyBricks(
