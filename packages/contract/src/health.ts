@@ -9,6 +9,7 @@ export type HealthState = z.infer<typeof healthState>
 /** A code never changes its meaning. Later releases may add codes. */
 export const problemCode = z.enum([
   'SERVER_DOWN',
+  'SERVERS_DOWN',
   'SERVER_MAINTENANCE',
   'POOL_QUORUM_LOST',
   'POOL_NEEDS_ATTENTION',
@@ -55,9 +56,13 @@ export const remedyAction = z.object({
 })
 export type RemedyAction = z.infer<typeof remedyAction>
 
-export const healthProblem = z.object({
+/** A volume whose files a problem makes unavailable: `all` of them, or those of some sets. */
+export const unavailableVolume = z.object({ volume: z.string(), all: z.boolean() })
+export type UnavailableVolume = z.infer<typeof unavailableVolume>
+
+/** A problem that others follow from. The same `reason` means the same cause. */
+export const problemCause = z.object({
   code: problemCode,
-  severity: z.enum(['warning', 'critical']),
   /** A sentence that names the affected object. */
   reason: z.string(),
   /** A shell command. Words in capitals are for the operator to fill in. */
@@ -67,6 +72,15 @@ export const healthProblem = z.object({
   volume: z.string().optional(),
   serverId: z.string().optional(),
   brickId: z.string().optional(),
+})
+export type ProblemCause = z.infer<typeof problemCause>
+
+export const healthProblem = problemCause.extend({
+  severity: z.enum(['warning', 'critical']),
+  /** The root cause, if this problem is a consequence. Only the pool's list is sure to include it. */
+  cause: problemCause.optional(),
+  /** In the pool's list, a cause also has those of its consequences. */
+  unavailable: z.array(unavailableVolume).optional(),
 })
 export type HealthProblem = z.infer<typeof healthProblem>
 

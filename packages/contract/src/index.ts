@@ -6,6 +6,7 @@
 
 export * from './access.ts'
 export * from './bricks.ts'
+export * from './causes.ts'
 export * from './clients.ts'
 export * from './diagnostics.ts'
 export * from './errors.ts'

@@ -128,6 +128,8 @@ export const inventoryServer = z.object({
   capacity,
   bricks: z.number().int(),
   bricksOnline: z.number().int(),
+  /** Those of volumes that are not started. */
+  bricksStopped: z.number().int(),
   health,
 })
 export type InventoryServer = z.infer<typeof inventoryServer>
@@ -135,7 +137,7 @@ export type InventoryServer = z.infer<typeof inventoryServer>
 /** Milliseconds since the servers were queried. */
 const age = { ageMs: z.number().int() }
 
-/** Problems listed for the pool. `counts.problems` has their full number. */
+/** Problems listed for the pool, causes before consequences. `counts.problems` has their full number. */
 export const POOL_PROBLEMS_MAX = 50
 
 export const inventoryPool = z.object({
@@ -153,7 +155,11 @@ export const inventoryPool = z.object({
     volumesHealthy: z.number().int(),
     bricks: z.number().int(),
     bricksOnline: z.number().int(),
+    /** Those of volumes that are not started. Earlier releases omit this and `causes`. */
+    bricksStopped: z.number().int().optional(),
     problems: z.number().int(),
+    /** The problems that do not follow from another. */
+    causes: z.number().int().optional(),
   }),
   health,
   ...age,

@@ -78,8 +78,8 @@ function importsOf(source: Source): string[] {
   )
 }
 
-/** The one further entry of a package: the index of the contract would bring zod into the console. */
-const CONTRACT_PATHS = '@ashlar/contract/paths'
+/** The only further entries of a package: the index of the contract would bring zod into the console. */
+const CONTRACT_ENTRIES = new Set(['@ashlar/contract/causes', '@ashlar/contract/paths'])
 
 /** The package behind a specifier of ours, and whether it goes past the package's index. */
 function ours(specifier: string): { name: string; deep: boolean } | undefined {
@@ -87,7 +87,7 @@ function ours(specifier: string): { name: string; deep: boolean } | undefined {
   if (match === null) return undefined
   return {
     name: match[1] ?? 'client',
-    deep: match[3] !== undefined && specifier !== CONTRACT_PATHS,
+    deep: match[3] !== undefined && !CONTRACT_ENTRIES.has(specifier),
   }
 }
 

@@ -1,6 +1,11 @@
 /** `gluster pool health`: what is wrong in the pool, and the command that fixes each problem. */
 
-import type { InventoryPool } from '@ashlar/contract'
+import {
+  groupByCause,
+  type InventoryPool,
+  type ProblemGroup,
+  unavailableText,
+} from '@ashlar/contract'
 import type { Command } from '../command.ts'
 import type { GrammarRow } from '../grammar.ts'
 import { report } from './output.ts'
@@ -13,20 +18,30 @@ const poolHealth: Command = input => {
   return report(input, { title: 'pool health', key: 'pool' }, request, healthLines)
 }
 
-function healthLines({ health, counts, capacity }: InventoryPool): string[] {
+export function healthLines({ health, counts, capacity }: InventoryPool): string[] {
   const unlisted = counts.problems - health.problems.length
+  const { bricksStopped = 0 } = counts
+  const stopped = bricksStopped > 0 ? `, and ${bricksStopped} in volumes that are not started` : ''
   return [
     `Health: ${health.state}`,
     `Servers: ${counts.serversConnected} of ${counts.servers} connected`,
     `Volumes: ${counts.volumesStarted} of ${counts.volumes} started`,
-    `Bricks: ${counts.bricksOnline} of ${counts.bricks} online`,
+    `Bricks: ${counts.bricksOnline} of ${counts.bricks - bricksStopped} online${stopped}`,
     `Raw space: ${sizeText(capacity.usedBytes)} of ${sizeText(capacity.totalBytes)} used`,
-    ...health.problems.flatMap(({ severity, reason, remedy }) => [
-      '',
-      `${severity === 'critical' ? 'Critical' : 'Warning'}: ${reason}`,
-      `Remedy: ${remedy}`,
-    ]),
+    ...groupByCause(health.problems).flatMap(groupLines),
     ...(unlisted > 0 ? ['', `${unlisted} further problems are not listed.`] : []),
+  ]
+}
+
+function groupLines({ cause, severity, consequences, unavailable }: ProblemGroup): string[] {
+  const files = unavailableText(unavailable)
+  return [
+    '',
+    `${severity === 'critical' ? 'Critical' : 'Warning'}: ${cause.reason}`,
+    ...(files === undefined ? [] : [files]),
+    `Remedy: ${cause.remedy}`,
+    ...(consequences.length > 0 ? ['Consequences:'] : []),
+    ...consequences.map(({ reason }) => `  - ${reason}`),
   ]
 }
 

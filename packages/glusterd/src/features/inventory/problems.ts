@@ -6,6 +6,7 @@ import {
   DAEMONS,
   type Health,
   type HealthProblem,
+  listOf,
   OPERATIONS,
   type ProblemCode,
   type RemedyAction,
@@ -31,6 +32,10 @@ const POOL_OBSTACLES: readonly [RegExp, ProblemCode][] = [
   [/^This server and \S+ have different definitions/, 'POOL_FORKED'],
 ]
 
+/** The problems of `pool status` that end when the unreachable servers return. */
+const FOLLOWS_OUTAGE =
+  /^(etcd has no quorum|server quorum is not met|a command of .* was interrupted)/
+
 export function healthOf(problems: readonly HealthProblem[]): Health {
   const critical = problems.filter(({ severity }) => severity === 'critical')
   const warnings = problems.filter(({ severity }) => severity === 'warning')
@@ -43,6 +48,13 @@ export function asWarning(problem: HealthProblem): HealthProblem {
   return { ...problem, severity: 'warning' }
 }
 
+/** Links `problem` to the root cause of `parent`, if there is a parent. */
+export function causedBy(parent: HealthProblem | undefined, problem: HealthProblem): HealthProblem {
+  if (parent === undefined) return problem
+  const { severity: _, unavailable: __, cause, ...own } = parent
+  return { ...problem, cause: cause ?? own }
+}
+
 export function serverDown(serverId: string, host: string): HealthProblem {
   return {
     code: 'SERVER_DOWN',
@@ -50,6 +62,18 @@ export function serverDown(serverId: string, host: string): HealthProblem {
     reason: `Server ${host} does not reply: it is down or cut off, or its glusterd has stopped.`,
     remedy: `ssh ${quoted(host)} ${START_GLUSTERD}`,
     serverId,
+  }
+}
+
+/** The common cause of the problems of several servers. */
+export function serversDown(hosts: readonly string[]): HealthProblem {
+  return {
+    code: 'SERVERS_DOWN',
+    severity: 'critical',
+    reason:
+      `Servers ${listOf(hosts)} do not reply: they are down or cut off from this server, or ` +
+      'their glusterds have stopped. Their bricks count as down.',
+    remedy: hosts.map(host => `ssh ${quoted(host)} ${START_GLUSTERD}`).join('; '),
   }
 }
 
@@ -109,8 +133,12 @@ export function faultProblems(
   return [{ code, reason, remedy: `ssh ${quoted(host)} systemctl restart glusterd`, ...common }]
 }
 
-/** `text` is a problem of `pool status`. */
-export function poolProblem(text: string): HealthProblem {
+/** `text` is a problem of `pool status`, and `outage` that of the servers that are down. */
+export function poolProblem(text: string, outage?: HealthProblem): HealthProblem {
+  return causedBy(FOLLOWS_OUTAGE.test(text) ? outage : undefined, statusProblem(text))
+}
+
+function statusProblem(text: string): HealthProblem {
   const [, code] = POOL_OBSTACLES.find(([pattern]) => pattern.test(text)) ?? []
   if (code !== undefined)
     return { code, severity: 'critical', reason: `${text}.`, remedy: POOL_STATUS }
@@ -205,16 +233,19 @@ export function brickSpace(volume: Volume, brick: Brick, capacity: Capacity): He
   ]
 }
 
-/** `cause` is the problem of one of the set's bricks, whose remedy is the first step. */
+/**
+ * `cause` is the problem of one of the set's bricks, whose remedy is the first step. Sets are
+ * numbered from 1, as in the console's brick map.
+ */
 export function setUnavailable(
   volume: Volume,
-  set: { readonly name: string; readonly online: number; readonly width: number },
+  set: { readonly number: number; readonly online: number; readonly width: number },
   cause: HealthProblem,
 ): HealthProblem {
   return {
     code: 'SET_UNAVAILABLE',
     severity: 'critical',
-    reason: `The files on ${set.name} are unavailable: ${set.online} of ${set.width} bricks are online.`,
+    reason: `The files on Set ${set.number} of volume ${volume.name} are unavailable: ${set.online} of ${set.width} bricks are online.`,
     remedy: cause.remedy,
     ...(cause.action === undefined ? {} : { action: cause.action }),
     volume: volume.name,
@@ -260,16 +291,24 @@ export function unsupported(volume: Volume): HealthProblem[] {
   ]
 }
 
-export function healPending(volume: Volume, entries: number): HealthProblem {
+/** `outage` is the problem of a brick that the heal waits for. A sweep cannot help until then. */
+export function healPending(
+  volume: Volume,
+  entries: number,
+  outage?: HealthProblem,
+): HealthProblem {
   const enabled = healIsEnabled(volume)
   const waiting = `Volume ${volume.name} has ${counted(entries)} to heal`
+  const common = { code: 'HEAL_PENDING', severity: 'warning', volume: volume.name } as const
+  if (enabled && outage !== undefined) {
+    const reason = `${waiting}. A brick that is down is healed when it returns.`
+    return causedBy(outage, { ...common, reason, remedy: outage.remedy })
+  }
   return {
-    code: 'HEAL_PENDING',
-    severity: 'warning',
+    ...common,
     reason: `${waiting}${enabled ? '' : ', and self-heal is disabled'}.`,
     remedy: `gluster volume heal ${quoted(volume.name)}${enabled ? '' : ' enable'}`,
     ...(enabled ? { action: action('Heal now', volume, 'heal', { scope: 'index' }) } : {}),
-    volume: volume.name,
   }
 }
 

@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process'
+import { groupByCause, POOL_PROBLEMS_MAX } from '@ashlar/contract'
 import { type Env, systemRandom } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { QUORUM_TYPE } from '../../pool/server-quorum.ts'
@@ -19,9 +20,12 @@ function volumeOn(servers: string, shape = {}): Volume {
   return { ...newVolume({ name: 'v', bricks: [], ...shape }, bricks, env), status: 'started' }
 }
 
-function inventory(
+function snapshotOf(
   volume: Volume,
   {
+    unreachable = '',
+    poolProblems = [] as string[],
+    pendingHeals = 0,
     down = [] as number[],
     splitBrains = 0,
     serverQuorumLost = false,
@@ -30,21 +34,35 @@ function inventory(
 ) {
   const perBrick = <T>(value: (n: number) => T) =>
     Object.fromEntries(volume.bricks.map(({ path }, n) => [path, value(n)]))
-  const heals = { pendingHeals: splitBrains, splitBrains }
+  const heals = { pendingHeals: pendingHeals + splitBrains, splitBrains }
   const report = {
     version: '0',
     selfHealDown: false,
+    outdated: { glusterd: false, others: [] },
     serverQuorumLost,
     rejectedVolfiles,
     filesystems: [{ id: '1', isRoot: false, totalBytes: 100, usedBytes: 10, freeBytes: 90 }],
     directories: perBrick(() => ({ filesystem: '1', missing: false })),
     bricks: perBrick(n => ({ online: !down.includes(n), pid: 1, port: 1, ...heals })),
   }
-  const server = { local: false, connected: true, maintenance: false, current: true, report }
-  const survey = new Map(volume.bricks.map(({ peer: id }) => [id, { id, hostname: id, ...server }]))
+  const server = (id: string) => {
+    const connected = !unreachable.includes(id)
+    return {
+      id,
+      hostname: id,
+      local: false,
+      connected,
+      maintenance: false,
+      current: connected,
+      report,
+    }
+  }
+  const survey = new Map(volume.bricks.map(({ peer: id }) => [id, server(id)]))
   const definition = withVolume(emptyDefinition(100_000), volume)
-  return buildSnapshot(definition, survey, { quorum: true, problems: [] }).volumes[0]!
+  return buildSnapshot(definition, survey, { quorum: true, problems: poolProblems })
 }
+
+const inventory = (...given: Parameters<typeof snapshotOf>) => snapshotOf(...given).volumes[0]!
 
 test.each([
   ['abc', {}, 300, 0, 0],
@@ -148,4 +166,52 @@ test('servers that differ in secure-access are named', () => {
   }
   expect(reasons(true, true, undefined)).toEqual([])
   expect(reasons(true, false, true)).toEqual([expect.stringContaining('on s0, s2, but not on s1.')])
+})
+
+test('servers that are down lead the list, however many consequences they have', () => {
+  const { health, counts } = snapshotOf(volumeOn('abc'.repeat(30), { replica: 3 }), {
+    unreachable: 'bc',
+    poolProblems: ['etcd has no quorum', 'a recovery has dropped changes'],
+  }).pool
+  expect(health.problems).toHaveLength(POOL_PROBLEMS_MAX)
+  expect(health.problems.slice(0, 5)).toMatchObject([
+    {
+      code: 'SERVERS_DOWN',
+      severity: 'critical',
+      reason: expect.stringContaining('Servers b and c do not reply'),
+      unavailable: [{ volume: 'v', all: true }],
+    },
+    { code: 'SERVER_DOWN', serverId: 'b' },
+    { code: 'SERVER_DOWN', serverId: 'c' },
+    { code: 'POOL_QUORUM_LOST' },
+    { code: 'SET_UNAVAILABLE', reason: expect.stringContaining('on Set 1 of volume v') },
+  ])
+  const causes = groupByCause(health.problems).map(({ cause }) => cause.code)
+  expect(causes).toEqual(['SERVERS_DOWN', 'POOL_NEEDS_ATTENTION'])
+  expect(counts.causes).toBe(2)
+})
+
+test('a server is critical for the pool only if files are unavailable without it', () => {
+  const first = (volume: Volume) => snapshotOf(volume, { unreachable: 'b' }).pool.health.problems[0]
+  expect(first(volumeOn('abc', { replica: 3 }))).toMatchObject({ severity: 'warning' })
+  expect(first(volumeOn('abc'))).toMatchObject({
+    code: 'SERVER_DOWN',
+    severity: 'critical',
+    unavailable: [{ volume: 'v', all: false }],
+  })
+  expect(first(volumeOn('ab', { stripe: 2 }))?.unavailable).toEqual([{ volume: 'v', all: true }])
+})
+
+test('a heal is not offered while every set with entries has a brick down', () => {
+  const pending = (down: number[]) =>
+    inventory(volumeOn('abcabc', { replica: 3 }), { down, pendingHeals: 1 }).health.problems.at(-1)
+  expect(pending([0])?.action?.label).toBe('Heal now')
+  expect(pending([0, 3])).toMatchObject({ code: 'HEAL_PENDING', cause: { code: 'BRICK_DOWN' } })
+  expect(pending([0, 3])?.action).toBeUndefined()
+})
+
+test('the bricks of a stopped volume are counted apart', () => {
+  const { pool, servers } = snapshotOf({ ...volumeOn('aab'), status: 'stopped' })
+  expect(pool.counts).toMatchObject({ bricks: 3, bricksOnline: 0, bricksStopped: 3 })
+  expect(servers.map(({ bricksStopped }) => bricksStopped)).toEqual([2, 1])
 })

@@ -1,6 +1,7 @@
 /** Builds the whole inventory from a definition and a survey. It does no I/O. */
 
 import {
+  groupByCause,
   type HealthProblem,
   type InventoryBrick,
   type InventoryPool,
@@ -12,8 +13,10 @@ import {
 import { type Definition, volumesOf } from '../../model/definition/definition.ts'
 import { sumOf } from '../../model/volume/topology.ts'
 import { POOL_ID } from '../../pool/sections.ts'
+import { compareHosts, poolHealth, serverOutage } from './causes.ts'
 import {
   asWarning,
+  causedBy,
   faultProblems,
   healthOf,
   outdatedProblems,
@@ -46,15 +49,19 @@ export function buildSnapshot(
     volumeEntry(each, survey, sizes[each.id] ?? null),
   )
   const bricks = volumes.flatMap(({ sets }) => sets.flatMap(set => set.bricks))
+  const started = new Set(volumes.filter(each => each.status === 'started').map(({ id }) => id))
+  const outage = serverOutage(survey)
+  const common = outage?.code === 'SERVERS_DOWN' ? outage : undefined
   const servers = [...survey.values()]
-    .map(server => serverEntry(server, bricks))
-    .sort((a, b) => a.hostname.localeCompare(b.hostname, 'en', { numeric: true }))
-  const { state, problems } = healthOf([
-    ...status.problems.map(poolProblem),
+    .map(server => serverEntry(server, bricks, started, common))
+    .sort((a, b) => compareHosts(a.hostname, b.hostname))
+  const problems = [
+    ...(common === undefined ? [] : [asWarning(common)]),
+    ...status.problems.map(text => poolProblem(text, outage)),
     ...secureAccessProblems(survey),
-    ...[...survey.values()].flatMap(ownProblems).map(asWarning),
+    ...[...survey.values()].flatMap(server => ownProblems(server, common)).map(asWarning),
     ...volumes.flatMap(({ health }) => health.problems.filter(notCoveredByServerDown)),
-  ])
+  ]
   const pool = {
     id: POOL_ID.read(definition),
     quorum: status.quorum,
@@ -63,18 +70,26 @@ export function buildSnapshot(
       servers: servers.length,
       serversConnected: servers.filter(server => server.connected).length,
       volumes: volumes.length,
-      volumesStarted: volumes.filter(volume => volume.status === 'started').length,
+      volumesStarted: started.size,
       volumesHealthy: volumes.filter(volume => volume.health.state === 'ok').length,
       bricks: bricks.length,
       bricksOnline: bricks.filter(brick => brick.state === 'online').length,
+      bricksStopped: bricks.filter(brick => !started.has(brick.volumeId)).length,
       problems: problems.length,
+      causes: groupByCause(problems).length,
     },
-    health: { state, problems: problems.slice(0, POOL_PROBLEMS_MAX) },
+    health: poolHealth(problems),
   }
   return { definition, survey, pool, servers, volumes, bricks }
 }
 
-function serverEntry(server: SurveyedServer, all: readonly InventoryBrick[]): InventoryServer {
+/** `started` has the ids of the started volumes. */
+function serverEntry(
+  server: SurveyedServer,
+  all: readonly InventoryBrick[],
+  started: ReadonlySet<string>,
+  common: HealthProblem | undefined,
+): InventoryServer {
   const { id, hostname, local, connected, maintenance, report } = server
   const bricks = all.filter(brick => brick.serverId === id)
   const ofBricks =
@@ -89,20 +104,18 @@ function serverEntry(server: SurveyedServer, all: readonly InventoryBrick[]): In
     capacity: sumOf(report?.filesystems ?? []),
     bricks: bricks.length,
     bricksOnline: bricks.filter(brick => brick.state === 'online').length,
-    health: healthOf([...ownProblems(server), ...ofBricks].slice(0, POOL_PROBLEMS_MAX)),
+    bricksStopped: bricks.filter(brick => !started.has(brick.volumeId)).length,
+    health: healthOf([...ownProblems(server, common), ...ofBricks].slice(0, POOL_PROBLEMS_MAX)),
   }
 }
 
-function ownProblems({
-  id,
-  hostname,
-  connected,
-  maintenance,
-  current,
-  report,
-}: SurveyedServer): HealthProblem[] {
+/** `common` is the problem of several servers that are down. */
+function ownProblems(
+  { id, hostname, connected, maintenance, current, report }: SurveyedServer,
+  common: HealthProblem | undefined,
+): HealthProblem[] {
   if (maintenance) return [serverInMaintenance(id, hostname)]
-  if (!connected) return [serverDown(id, hostname)]
+  if (!connected) return [causedBy(common, serverDown(id, hostname))]
   if (!current || report === undefined) return []
   const earlier = report.selfHealDown ? [{ title: 'self-heal daemon', daemon: 'selfHeal' }] : []
   return [

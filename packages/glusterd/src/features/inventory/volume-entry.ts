@@ -22,6 +22,7 @@ import {
 import { usesServerQuorum } from '../../pool/server-quorum.ts'
 import { brickId } from './brick-id.ts'
 import { usableSpace } from './capacity.ts'
+import { serverOutage } from './causes.ts'
 import type { ServerReport } from './procedures.ts'
 import { filesystemAt, type Survey } from './survey.ts'
 import * as problem from './problems.ts'
@@ -78,14 +79,14 @@ export function volumeEntry(
     sets,
     health: problem.healthOf([
       ...problem.unsupported(volume),
-      ...sets.flatMap(set => setProblems(volume, set)),
+      ...sets.flatMap(set => setProblems(volume, set, sets)),
       ...volfileProblems(volume, survey),
       ...featureProblems(volume, survey),
       ...(splitBrains > 0 ? [problem.splitBrain(volume, splitBrains)] : []),
       // A brick in maintenance is expected to fall behind.
       ...(pendingHeals > 0 &&
       !bricks.some(({ state }) => state === 'stopped' && volume.status === 'started')
-        ? [problem.healPending(volume, pendingHeals)]
+        ? [problem.healPending(volume, pendingHeals, healObstacle(sets))]
         : []),
     ]),
   }
@@ -107,13 +108,16 @@ function brickEntry(volume: Volume, brick: Brick, index: number, survey: Survey)
   } else if (process === undefined) {
     // A connected server may not have applied the latest change yet.
     state = 'unknown'
-    if (server?.connected !== true) problems.unshift(problem.brickUnreachable(volume, brick))
+    if (server?.connected !== true)
+      problems.unshift(
+        problem.causedBy(serverOutage(survey), problem.brickUnreachable(volume, brick)),
+      )
   } else if (process.hung === true && process.pid !== null) {
     state = 'offline'
     problems.unshift(problem.brickHung(volume, brick, process.pid))
   } else if (!process.online) {
     state = 'offline'
-    problems.unshift(offlineProblem(volume, brick, report))
+    problems.unshift(offlineProblem(volume, brick, survey, report))
   }
   return {
     id: brickId(volume, brick),
@@ -152,22 +156,55 @@ function featureProblems({ name }: Volume, survey: Survey): HealthProblem[] {
   return [...new Map(problems.map(each => [each.reason, each])).values()]
 }
 
-function offlineProblem(volume: Volume, brick: Brick, report?: ServerReport): HealthProblem {
+function offlineProblem(
+  volume: Volume,
+  brick: Brick,
+  survey: Survey,
+  report?: ServerReport,
+): HealthProblem {
   if (report?.directories[brick.path]?.missing === true) return problem.brickMissing(volume, brick)
   const byQuorum =
     report?.serverQuorumLost === true && usesServerQuorum(volume) && brick.offline !== true
-  return (byQuorum ? problem.brickWithoutQuorum : problem.brickDown)(volume, brick)
+  if (!byQuorum) return problem.brickDown(volume, brick)
+  return problem.causedBy(serverOutage(survey), problem.brickWithoutQuorum(volume, brick))
 }
 
-function setProblems(volume: Volume, { name, available, bricks }: InventorySet): HealthProblem[] {
-  const all = bricks.flatMap(brick => brick.health.problems)
-  const isOutage = ({ code }: HealthProblem): boolean => OUTAGES.has(code)
+function isOutage({ code }: HealthProblem): boolean {
+  return OUTAGES.has(code)
+}
+
+function problemsOf({ bricks }: InventorySet): HealthProblem[] {
+  return bricks.flatMap(brick => brick.health.problems)
+}
+
+function setProblems(
+  volume: Volume,
+  set: InventorySet,
+  sets: readonly InventorySet[],
+): HealthProblem[] {
+  const { available, bricks } = set
+  const all = problemsOf(set)
   if (available) return all.map(each => (isOutage(each) ? problem.asWarning(each) : each))
   const cause = all.find(isOutage)
+  if (cause === undefined) return all
+  const subvolumes = inSets(sets, stripeWidth(volume))
+  const none = subvolumes.every(stripe => stripe.some(each => !each.available))
+  const unavailable = [{ volume: volume.name, all: none }]
   // Maintenance alone is only a warning.
-  if (cause === undefined || (bricks.length === 1 && cause.severity === 'critical')) return all
+  if (bricks.length === 1 && cause.severity === 'critical')
+    return all.map(each => (each === cause ? { ...each, unavailable } : each))
   const online = bricks.filter(({ state }) => state === 'online').length
-  return [problem.setUnavailable(volume, { name, online, width: bricks.length }, cause), ...all]
+  const figures = { number: sets.indexOf(set) + 1, online, width: bricks.length }
+  const whole = problem.causedBy(cause, problem.setUnavailable(volume, figures, cause))
+  return [{ ...whole, unavailable }, ...all]
+}
+
+/** The problem of a brick that is down, if every set with pending heals has such a brick. */
+function healObstacle(sets: readonly InventorySet[]): HealthProblem | undefined {
+  const outages = sets
+    .filter(({ bricks }) => bricks.some(({ pendingHeals }) => (pendingHeals ?? 0) > 0))
+    .map(set => problemsOf(set).find(isOutage))
+  return outages.includes(undefined) ? undefined : outages[0]
 }
 
 function setName(volume: Volume, index: number): string {
