@@ -17,6 +17,8 @@ export const poolEvent = z.object({
   event: z.string(),
   /** UUID of the server that recorded the event. */
   nodeid: z.string(),
+  /** The name of that server. Absent in the events of earlier releases. */
+  server: z.string().optional(),
   /** Seconds since 1970. */
   ts: z.number().int(),
   /** The same time in ISO 8601, with milliseconds. */

@@ -59,6 +59,10 @@ export type ServerJobProgress = z.infer<typeof serverJobProgress>
 export const jobView = jobProgress.extend({
   id: z.string(),
   kind: jobKind,
+  /** When it was started, in ISO 8601. Absent if an earlier release has started it. */
+  started: z.string().optional(),
+  /** Its state is `running`, but a server is held up (`reason`) or unreachable (`warnings`). */
+  waiting: z.boolean().optional(),
   /** Empty for a job of the whole pool. */
   volume: z.string(),
   /** `HOST:/PATH` of the bricks that the job empties. */

@@ -63,7 +63,7 @@ export function createFeatures(
       occurrences => events.journal.record(occurrences),
       snapshots.commands.create,
     ),
-    jobsFeature(context),
+    jobsFeature(context, events.journal),
     rebalanceFeature(context),
     moveFeature(context),
     snapshots,

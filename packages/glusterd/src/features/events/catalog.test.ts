@@ -9,3 +9,8 @@ test.each([
   const event = occurrence('BRICK_START_FAILED', 'v', { peer: 'h', brick: '/b', error })
   expect(event).toMatchObject({ summary, message: { error } })
 })
+
+test('the summary names the observing server, and the message keeps the keys of GlusterFS', () => {
+  const { summary, message } = occurrence('SVC_DISCONNECTED', undefined, { svc_name: 'snapd' }, 'h')
+  expect([summary, message]).toEqual(['The daemon snapd has exited on h.', { svc_name: 'snapd' }])
+})

@@ -5,7 +5,7 @@
 
 import type { EventSeverity, JobKindName } from '@ashlar/contract'
 
-/** Severity, and the summary in which `{key}` stands for a value of the message. */
+/** Severity, and the summary in which `{key}` stands for a value of the message, and `{server}` for the observing server. */
 const CATALOG = {
   PEER_ATTACH: ['info', 'Server {host} joined the pool.'],
   PEER_READMIT: ['warning', 'Server {host} rejoined with a new key. Its old key is revoked.'],
@@ -13,13 +13,13 @@ const CATALOG = {
   PEER_MAINTENANCE_OFF: ['info', 'Server {host} has left maintenance.'],
   POOL_RESTART_START: ['info', 'A restart of the processes of the pool was started.'],
   POOL_RESTART_STOP: ['info', 'The restart of the pool was stopped.'],
-  POOL_RESTART_COMPLETE: ['info', 'A server has restarted its processes.'],
-  POOL_RESTART_FAILED: ['critical', 'A server could not restart a process.'],
+  POOL_RESTART_COMPLETE: ['info', 'Server {server} has restarted its processes.'],
+  POOL_RESTART_FAILED: ['critical', 'Server {server} could not restart a process.'],
   PEER_DETACH: ['info', 'Server {host} left the pool.'],
-  PEER_CONNECT: ['info', 'Server {host} is connected.'],
-  PEER_DISCONNECT: ['critical', 'Server {peer} is unreachable.'],
-  QUORUM_LOST: ['critical', 'Volume {volume} lost server quorum.'],
-  QUORUM_REGAINED: ['info', 'Volume {volume} regained server quorum.'],
+  PEER_CONNECT: ['info', 'Server {host} is connected to {server}.'],
+  PEER_DISCONNECT: ['critical', 'Server {peer} is unreachable from {server}.'],
+  QUORUM_LOST: ['critical', 'Volume {volume} lost server quorum on {server}.'],
+  QUORUM_REGAINED: ['info', 'Volume {volume} regained server quorum on {server}.'],
   VOLUME_CREATE: ['info', 'Volume {name} was created.'],
   VOLUME_START: ['info', 'Volume {name} was started.'],
   VOLUME_STOP: ['info', 'Volume {name} was stopped.'],
@@ -38,8 +38,11 @@ const CATALOG = {
   VOLUME_REMOVE_BRICK_FORCE: ['warning', 'Undrained bricks were removed from {volume}: {bricks}'],
   VOLUME_REBALANCE_START: ['info', 'A rebalance of {volume} was started.'],
   VOLUME_REBALANCE_STOP: ['info', 'The rebalance of {volume} was stopped.'],
-  VOLUME_REBALANCE_COMPLETE: ['info', 'A server completed its share of the {kind} of {volume}.'],
-  VOLUME_REBALANCE_FAILED: ['warning', 'A server failed in its share of the {kind} of {volume}.'],
+  VOLUME_REBALANCE_COMPLETE: ['info', 'The {kind} of {volume} is complete.'],
+  VOLUME_REBALANCE_FAILED: [
+    'warning',
+    'Server {server} failed in its share of the {kind} of {volume}.',
+  ],
   QUOTA_ENABLE: ['info', 'Quota was enabled on {volume}.'],
   QUOTA_DISABLE: ['info', 'Quota was disabled on {volume}.'],
   QUOTA_SET_USAGE_LIMIT: ['info', '{path} of {volume} was limited to {limit} bytes.'],
@@ -88,12 +91,18 @@ const CATALOG = {
   BITROT_SCRUB_COMPLETE: ['info', 'Brick {brick} was scrubbed: {files} files, {errors} errors.'],
   VOLUME_CHECK_START: ['info', 'A check of {volume} was started.'],
   VOLUME_CHECK_STOP: ['info', 'The check of {volume} was stopped.'],
-  VOLUME_CHECK_COMPLETE: ['info', 'A server has checked its share of {volume}, and found nothing.'],
+  VOLUME_CHECK_COMPLETE: [
+    'info',
+    'Server {server} has checked its share of {volume}, and found nothing.',
+  ],
   VOLUME_CHECK_FINDINGS: [
     'warning',
-    'A server has checked its share of {volume}: {repaired} findings are repaired, {open} are not.',
+    'Server {server} has checked its share of {volume}: {repaired} findings are repaired, {open} are not.',
   ],
-  VOLUME_CHECK_FAILED: ['warning', 'A server could not finish its share of the check of {volume}.'],
+  VOLUME_CHECK_FAILED: [
+    'warning',
+    'Server {server} could not finish its share of the check of {volume}.',
+  ],
   GEOREP_CREATE: ['info', 'Geo-replication of {primary} to {secondary} was created.'],
   GEOREP_START: ['info', 'Geo-replication of {primary} to {secondary} was started.'],
   GEOREP_STOP: ['info', 'Geo-replication of {primary} to {secondary} was stopped.'],
@@ -107,8 +116,8 @@ const CATALOG = {
   GEOREP_CHECKPOINT_COMPLETED: ['info', '{secondary} has reached the checkpoint of {primary}.'],
   GEOREP_PROMOTE: ['warning', 'The secondary {volume} was promoted.'],
   GEOREP_FAILBACK: ['warning', '{secondary} is now the secondary of {primary}.'],
-  SVC_CONNECTED: ['info', 'The daemon {svc_name} is running.'],
-  SVC_DISCONNECTED: ['warning', 'The daemon {svc_name} has exited.'],
+  SVC_CONNECTED: ['info', 'The daemon {svc_name} is running on {server}.'],
+  SVC_DISCONNECTED: ['warning', 'The daemon {svc_name} has exited on {server}.'],
 } as const satisfies Record<string, readonly [EventSeverity, string]>
 
 export type EventName = keyof typeof CATALOG
@@ -131,13 +140,15 @@ export function occurrence(
   event: EventName,
   volume: string | undefined,
   values: Readonly<Record<string, string>>,
+  server = '',
 ): Occurrence {
   const [severity, template] = CATALOG[event]
   const { peer, brick, error } = values
+  const words: Readonly<Record<string, string>> = { server, ...values }
   // Most errors of a brick's start are complete sentences about that brick.
   const summary = error?.startsWith(`Brick ${peer}:${brick} `)
     ? error
-    : template.replace(/\{([\w-]+)\}/g, (_match, key: string) => values[key] ?? '')
+    : template.replace(/\{([\w-]+)\}/g, (_match, key: string) => words[key] ?? '')
   const message = Object.fromEntries(
     Object.entries(values).map(([key, value]) => [key, truncated(value, VALUE_LENGTH_MAX)]),
   )
@@ -152,10 +163,8 @@ type JobEvents = Partial<
   Record<'started' | 'stopped' | 'completed' | 'found' | 'failed', EventName>
 >
 
-const MIGRATION_ENDS = {
-  completed: 'VOLUME_REBALANCE_COMPLETE',
-  failed: 'VOLUME_REBALANCE_FAILED',
-} as const
+/** Completions records the success of a migration, once for all its servers. */
+const MIGRATION_ENDS = { failed: 'VOLUME_REBALANCE_FAILED' } as const
 const REBALANCE = {
   started: 'VOLUME_REBALANCE_START',
   stopped: 'VOLUME_REBALANCE_STOP',

@@ -36,10 +36,16 @@ interface Signals {
   recorded: [PoolEvent]
 }
 
+/** The server that records. */
+interface Recorder {
+  readonly serverId: string
+  readonly name?: string
+}
+
 export class Journal extends EventEmitter<Signals> {
   readonly #env: Env
   /** A clone changes its UUID when it is probed. */
-  readonly #server: { readonly serverId: string }
+  readonly #server: Recorder
   readonly #capacity: number
   readonly #file: JournalFile
   /** Sorted by sequence number, then by origin. */
@@ -49,12 +55,7 @@ export class Journal extends EventEmitter<Signals> {
   /** Events up to these numbers are no longer stored. */
   readonly #evicted: Cursor = new Map()
 
-  constructor(
-    env: Env,
-    server: { readonly serverId: string },
-    path: string,
-    capacity: number = EVENTS_MAX,
-  ) {
+  constructor(env: Env, server: Recorder, path: string, capacity: number = EVENTS_MAX) {
     super()
     // Each event stream listens.
     this.setMaxListeners(0)
@@ -79,7 +80,8 @@ export class Journal extends EventEmitter<Signals> {
     const { sec, nsec } = this.#env.clock.wall()
     const ms = sec * 1000 + Math.floor(nsec / 1e6)
     const first = Math.max(ms, this.ownHead + 1)
-    const stamp = { nodeid: this.#server.serverId, ts: sec, time: new Date(ms).toISOString() }
+    const { serverId: nodeid, name: server } = this.#server
+    const stamp = { nodeid, server, ts: sec, time: new Date(ms).toISOString() }
     const events = occurrences.map((each, n) => ({
       id: idText({ origin: this.#origin, sequence: first + n }),
       ...stamp,
@@ -105,6 +107,10 @@ export class Journal extends EventEmitter<Signals> {
   /** The sequence number of a server's latest event that has arrived here. */
   headOf(serverId: string): number {
     return this.#heads.get(originOf(serverId)) ?? 0
+  }
+
+  includes(matches: (event: PoolEvent) => boolean): boolean {
+    return this.#entries.some(({ event }) => matches(event))
   }
 
   /** This server's stored events after a sequence number. */

@@ -63,7 +63,9 @@ export class Observer {
 
   /** An object that should no longer run is not observed, so stopping it causes no event. */
   async #changes(): Promise<Occurrence[]> {
-    const started = this.#context.pool.state.volumes().filter(({ status }) => status === 'started')
+    const { pool } = this.#context
+    const server = pool.publicNameOf(pool.state.serverId)
+    const started = pool.state.volumes().filter(({ status }) => status === 'started')
     const observations = [
       ...this.#peers(started),
       ...this.#bricks(started),
@@ -75,7 +77,7 @@ export class Observer {
     return observations.flatMap(({ key, state, initial, volume, values }) =>
       state === undefined || state === (previous.has(key) ? previous.get(key) : initial)
         ? []
-        : [occurrence(state, volume, values)],
+        : [occurrence(state, volume, values, server)],
     )
   }
 

@@ -1,5 +1,5 @@
 /**
- * EventService: assembles the journal, its two sources (commits and the observer), and its
+ * EventService: assembles the journal, its sources (commits, the observer and completions), and its
  * consumers: one replicator for each peer, one sender for each webhook, and the open streams.
  */
 
@@ -10,6 +10,7 @@ import { Pool } from '../../pool/pool.ts'
 import { handle, type Handler } from '../../pool/transport/procedure.ts'
 import { CommandContext } from '../shared/command-context.ts'
 import { commitEvents } from './commit-events.ts'
+import { Completions } from './completions.ts'
 import { Journal } from './journal.ts'
 import { Observer } from './observer.ts'
 import { PUSH_EVENTS, TEST_WEBHOOK, WEBHOOK_DELIVERIES } from './procedures.ts'
@@ -26,6 +27,7 @@ export class EventService {
   readonly #pool: Pool
   readonly #directory: string
   readonly #observer: Observer
+  readonly #completions: Completions
   /** By peer UUID. */
   readonly #replicators = new Map<string, Replicator>()
   /** By webhook id. */
@@ -40,8 +42,17 @@ export class EventService {
     const { env, settings, state, store } = context.pool
     this.#pool = context.pool
     this.#directory = join(settings.workDirectory, 'events')
-    this.journal = new Journal(env, state, join(this.#directory, 'journal.jsonl'))
+    const recorder = {
+      get serverId(): string {
+        return state.serverId
+      },
+      get name(): string {
+        return context.pool.publicNameOf(state.serverId)
+      },
+    }
+    this.journal = new Journal(env, recorder, join(this.#directory, 'journal.jsonl'))
     this.#observer = new Observer(context, this.journal)
+    this.#completions = new Completions(context, this.journal)
     store.onCommit = (before, after) => this.journal.record(commitEvents(before, after))
     this.journal.on('added', () => {
       for (const each of [...this.#replicators.values(), ...this.#senders.values()]) each.wake()
@@ -73,13 +84,19 @@ export class EventService {
     this.#pool.state.on('change', this.#follow)
     this.#follow()
     this.#observer.start()
+    this.#completions.start()
   }
 
   /** Ends the streams, which would keep the HTTP server from closing. */
   async stop(): Promise<void> {
     this.#pool.state.off('change', this.#follow)
     for (const stream of this.#streams) stream.abort()
-    const tasks = [this.#observer, ...this.#replicators.values(), ...this.#senders.values()]
+    const tasks = [
+      this.#observer,
+      this.#completions,
+      ...this.#replicators.values(),
+      ...this.#senders.values(),
+    ]
     await Promise.all(tasks.map(task => task.stop()))
   }
 
@@ -133,6 +150,7 @@ export class EventService {
       id: `test-${env.random.bytes(8).toString('hex')}`,
       event: 'WEBHOOK_TEST',
       nodeid: state.serverId,
+      server: this.#pool.publicNameOf(state.serverId),
       ts,
       time: new Date(ts * 1000).toISOString(),
       severity: 'info',

@@ -1,11 +1,11 @@
 /** `volume check`: start, status and stop. */
 
 import { type CheckView, ManagementError } from '@ashlar/contract'
-import { gfidText } from '@ashlar/core'
 import { jobsOf } from '../../model/definition/definition.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import { type Brick, brickName, setWidth, type Volume } from '../../model/volume/volume.ts'
 import type { CommandContext } from '../shared/command-context.ts'
+import { newJobId } from '../shared/job-id.ts'
 import { collectProgress, commitJob, requireNoConflict } from '../shared/jobs.ts'
 import { volumeProcesses } from '../shared/status.ts'
 import { requireStarted } from './bitrot-commands.ts'
@@ -29,7 +29,7 @@ export function startCheck(
       (set, index) => (set[index % set.length] as Brick).peer,
     )
     const job: StoredCheck = {
-      id: gfidText(context.pool.env.random.uuid()),
+      id: newJobId(context.pool.env),
       kind: 'check',
       volume: name,
       stopped: false,

@@ -3,9 +3,12 @@
 import { ManagementError, type PoolJob } from '@ashlar/contract'
 import { isMove, type Job } from '../../model/definition/job.ts'
 import { moveOf } from '../../model/definition/move.ts'
+import { hasCompleted } from '../events/completions.ts'
+import type { Journal } from '../events/journal.ts'
 import { brickId } from '../inventory/brick-id.ts'
 import { PROVISIONED, type ProvisioningJob } from '../inventory/storage-records.ts'
 import type { CommandContext } from '../shared/command-context.ts'
+import { startOfJob } from '../shared/job-id.ts'
 import { collectProgress } from '../shared/jobs.ts'
 
 /** The jobs of each volume, then the finished provisioning jobs, newest first. */
@@ -28,6 +31,16 @@ export async function jobWithId(context: CommandContext, id: string): Promise<Po
   throw new ManagementError('JOB_NOT_FOUND', `Job ${id} does not exist`)
 }
 
+/**
+ * An unreachable server counts as running, but must not revive a rebalance that has completed. A
+ * drain does wait for that server, without which it cannot be committed.
+ */
+export function withKnownEnd(job: PoolJob, journal: Pick<Journal, 'includes'>): PoolJob {
+  const { waiting, ...rest } = job
+  const ended = waiting === true && job.kind !== 'remove-brick' && hasCompleted(journal, job.id)
+  return ended ? { ...rest, state: 'completed' } : job
+}
+
 async function stored(context: CommandContext, job: Job): Promise<PoolJob> {
   const { definition } = context.pool.state
   const volume = definition.volumes.get(job.volume)
@@ -47,6 +60,7 @@ function finished(job: ProvisioningJob): PoolJob {
   return {
     id,
     kind,
+    started: startOfJob(id),
     volume,
     volumeId,
     created: kind === 'provision' ? { volumeId, brickIds } : { brickIds },

@@ -4,7 +4,6 @@
  */
 
 import { type JobProblem, type JobView, ManagementError } from '@ashlar/contract'
-import { gfidText } from '@ashlar/core'
 import {
   type Definition,
   peerName,
@@ -13,6 +12,7 @@ import {
 } from '../../model/definition/definition.ts'
 import type { Job } from '../../model/definition/job.ts'
 import { CommandContext } from '../shared/command-context.ts'
+import { newJobId } from '../shared/job-id.ts'
 import { collectProgress } from '../shared/jobs.ts'
 
 export interface RestartResult {
@@ -60,7 +60,7 @@ export function startPoolRestart(context: CommandContext, all: boolean): Promise
       )
     }
     const job: RestartJob = {
-      id: gfidText(pool.env.random.uuid()),
+      id: newJobId(pool.env),
       kind: 'pool-restart',
       volume: '',
       stopped: false,

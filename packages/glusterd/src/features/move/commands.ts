@@ -4,7 +4,6 @@
  */
 
 import { ManagementError, type MoveBrickRequest, type VolumeWithJob } from '@ashlar/contract'
-import { gfidText } from '@ashlar/core'
 import {
   movementOf,
   type Operation,
@@ -18,6 +17,7 @@ import { checkSnapshotLoss } from '../../model/definition/snapshot-loss.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import { type Brick, brickName, changed, setWidth, type Volume } from '../../model/volume/volume.ts'
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
+import { newJobId } from '../shared/job-id.ts'
 import { collectProgress, commitJob, requireNoConflict, withJobChange } from '../shared/jobs.ts'
 import { commitStep, withLockedVolume } from '../shared/operation.ts'
 import { findBrick, placeBricks } from '../shared/placement.ts'
@@ -70,7 +70,7 @@ async function start(
   const bricks = volume.bricks.map(each => (each === source ? destination : each))
   checkSnapshotLoss(pool.state.definition, volume, { bricks }, force ? undefined : 'add force')
   // The job inherits the operation's id, and with it the claim on the directory.
-  const id = gfidText(pool.env.random.uuid())
+  const id = newJobId(pool.env)
   const plan = { id, phase: 'claiming', pending: changed(volume, { bricks }) } as const
   await withLockedVolume(context, volume, plan, async operation => {
     const claim = { volume: name, force, move: true }

@@ -9,7 +9,7 @@ import {
   type ProvisionRequest,
   type ProvisionResult,
 } from '@ashlar/contract'
-import { gfidText, Mutex } from '@ashlar/core'
+import { Mutex } from '@ashlar/core'
 import { rootLimitOf, withRootLimit } from '../../model/changes/quota.ts'
 import { isReplicated, isStriped, stripeWidth, type Volume } from '../../model/volume/volume.ts'
 import { updateSection } from '../../pool/sections.ts'
@@ -21,6 +21,7 @@ import { jobWithId } from '../jobs/listing.ts'
 import { commitQuota } from '../quota/commands.ts'
 import { startRebalance } from '../rebalance/rebalance.ts'
 import type { CommandContext } from '../shared/command-context.ts'
+import { newJobId } from '../shared/job-id.ts'
 import { createVolume, startVolume } from '../volumes/lifecycle.ts'
 import { planVolume } from './plan.ts'
 import type { Shape } from './shape.ts'
@@ -140,7 +141,7 @@ export class Provisioner {
     lastStep: () => Promise<string | undefined>,
   ): Promise<ProvisionResult> {
     const context = this.#context
-    const { clock, random } = context.pool.env
+    const { env } = context.pool
     const volume = context.find(name)
     let failure: ManagementError | undefined
     const rebalanceId = await lastStep().catch((error: unknown) => {
@@ -152,8 +153,9 @@ export class Provisioner {
       )
       return undefined
     })
+    const elapsedMs = env.clock.monotonic() - startedAt
     const job: ProvisioningJob = {
-      id: rebalanceId ?? gfidText(random.uuid()),
+      id: rebalanceId ?? newJobId(env, elapsedMs),
       kind,
       rebalances: rebalanceId !== undefined,
       volume: name,
@@ -161,7 +163,7 @@ export class Provisioner {
       brickIds: volume.bricks
         .filter(({ id }) => !previous.has(id))
         .map(each => brickId(volume, each)),
-      seconds: Math.round((clock.monotonic() - startedAt) / 1000),
+      seconds: Math.round(elapsedMs / 1000),
       failure: failure?.message,
     }
     await context.change(async () => {

@@ -1,6 +1,5 @@
 /** Builds the record of a job that runs the rebalance process. */
 
-import { gfidText } from '@ashlar/core'
 import type { MigrationJob } from '../../model/definition/job.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import {
@@ -11,6 +10,7 @@ import {
   type Volume,
 } from '../../model/volume/volume.ts'
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
+import { newJobId } from '../shared/job-id.ts'
 
 /** The values that layouts have on a new volume and after a directory heal. */
 const RESERVED_COMMIT_HASH_MAX = 1
@@ -38,7 +38,7 @@ export function newJob({ pool }: CommandContext, volume: Volume, plan: JobPlan):
   })
   const { random } = pool.env
   return {
-    id: gfidText(random.uuid()),
+    id: newJobId(pool.env),
     kind: plan.kind,
     volume: volume.name,
     stopped: false,

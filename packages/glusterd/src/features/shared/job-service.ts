@@ -87,9 +87,14 @@ export class JobService<J extends Job, P extends JobProgress> implements Service
 
   progress(job: Pick<Job, 'id' | 'volume'>): P | JobProgress {
     const saved = this.#saved(job)
-    const failure = this.#context.supervisor.failure(job.id)
-    if (failure?.step !== 'abandoned' || saved.state !== 'running') return saved
-    return { ...saved, state: 'failed', reason: failure.message }
+    if (saved.state !== 'running') return saved
+    const { supervisor } = this.#context
+    const failure = supervisor.failure(job.id)
+    if (failure?.step === 'abandoned') return { ...saved, state: 'failed', reason: failure.message }
+    const isHung = supervisor
+      .processes(service => service === this)
+      .some(({ instance, hung }) => hung && instance.id === job.id)
+    return isHung ? { ...saved, reason: `waiting: the ${this.title} does not reply` } : saved
   }
 
   #saved({ id, volume }: Pick<Job, 'id' | 'volume'>): P | JobProgress {

@@ -18,6 +18,7 @@ import type { Job } from '../../model/definition/job.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
 import type { CommandContext } from './command-context.ts'
+import { startOfJob } from './job-id.ts'
 import type { Activity } from './job-kind.ts'
 import { JOB_PROGRESS } from './procedures.ts'
 
@@ -47,15 +48,19 @@ export async function collectProgress(
     .filter(({ reply }) => reply === undefined)
     .map(({ server }) => `${pool.nameOf(server)} is unreachable. Its progress is not included.`)
   const total = sum(servers)
+  const heldUp = servers.some(({ state, reason }) => state === 'running' && reason !== undefined)
+  const waiting = heldUp || (warnings.length > 0 && !job.stopped)
   return {
     id: job.id,
     kind: job.kind,
+    started: startOfJob(job.id),
     volume: job.volume,
     bricks: [],
     ...(volume && context.jobs.kind(job.kind).describe?.(job, volume)),
     ...total,
     servers,
     ...(warnings.length === 0 ? {} : { state: effective('running'), secondsLeft: null, warnings }),
+    ...(waiting && { waiting, secondsLeft: null }),
   }
 }
 
