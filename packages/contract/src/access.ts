@@ -113,6 +113,8 @@ export const auditEntry = z.object({
   address: z.string().nullable(),
   /** The operationId. */
   operation: z.string(),
+  /** The volume that the request names, directly or by one of its snapshots. */
+  volume: z.string().optional(),
   method: z.string(),
   url: z.string(),
   /** The body as JSON text, without secrets, and truncated. */

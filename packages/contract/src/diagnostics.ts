@@ -39,6 +39,17 @@ export function brickResults<S extends z.ZodRawShape>(result: z.ZodObject<S>) {
 export const fileResult = z.object({ file: z.string() })
 export type FileResult = z.infer<typeof fileResult>
 
+export const LOG_LINES_MAX = 200
+
+export const logTailQuery = brickChoice.extend({
+  lines: z.coerce.number().int().min(1).max(LOG_LINES_MAX).default(40),
+})
+
+/** The last lines of a brick's log, oldest first, from at most 64 KiB. */
+export const logTail = fileResult.extend({ lines: z.array(z.string()) })
+export type LogTail = z.infer<typeof logTail>
+export const brickLogTails = brickResults(logTail)
+
 export const emptyResult = z.object({})
 
 export const logFileRequest = brickChoice.extend({ path: absolutePath })
@@ -160,6 +171,14 @@ export const DIAGNOSTIC_OPERATIONS = tagged('diagnostics', {
     access: 'read-only',
     query: brickChoice,
     reply: brickFiles,
+  },
+  // For administrators only: a log can contain anything that a brick has handled.
+  getBrickLogTails: {
+    method: 'GET',
+    path: '/v1/volumes/:name/logs/tail',
+    summary: 'The last lines of the log of each brick, also of one that is not running.',
+    query: logTailQuery,
+    reply: brickLogTails,
   },
   setBrickLogs: {
     method: 'PATCH',

@@ -25,7 +25,7 @@ export const metricHistory = z.object({
   fopsPerSecond: series,
   usedBytes: series,
   totalBytes: series,
-  /** The servers that did not reply. The rates lack their bricks. */
+  /** The servers that did not reply. The rates lack their bricks since they were lost. */
   warnings: z.array(z.string()).optional(),
 })
 

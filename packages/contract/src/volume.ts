@@ -102,6 +102,10 @@ export const optionValue = z.object({
   value: z.string().nullable(),
   /** The option is not set, and the value is the translator's default. */
   isDefault: z.boolean(),
+  /** In the list of a volume's options: the translator that it configures. */
+  translator: z.string().optional(),
+  /** In that list: false if Ashlar stores the option without effect, or lacks its feature. */
+  effective: z.boolean().optional(),
   /** In the reply to a change of the pool's options: a remark on this setting. */
   notice: z.string().optional(),
 })

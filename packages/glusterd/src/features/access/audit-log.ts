@@ -4,10 +4,10 @@
  */
 
 import { appendFileSync, renameSync, statSync } from 'node:fs'
-import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type AuditEntry, auditEntry } from '@ashlar/contract'
 import type { Log } from '@ashlar/core'
+import { tailOf } from '../../system/file-tail.ts'
 
 /** At this size the file replaces `api-audit.log.1`. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024
@@ -39,28 +39,13 @@ export class AuditLog {
   async latest(limit: number): Promise<AuditEntry[]> {
     const entries: AuditEntry[] = []
     for (const file of [this.#file, `${this.#file}.1`]) {
-      for (const line of (await tailOf(file)).split('\n').reverse()) {
+      for (const line of (await tailOf(file, TAIL_BYTES_MAX)).split('\n').reverse()) {
         if (entries.length === limit) return entries
         const entry = parseLine(line)
         if (entry !== undefined) entries.push(entry)
       }
     }
     return entries
-  }
-}
-
-async function tailOf(path: string): Promise<string> {
-  const file = await open(path).catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'ENOENT') throw error
-  })
-  if (file === undefined) return ''
-  try {
-    const { size } = await file.stat()
-    const length = Math.min(size, TAIL_BYTES_MAX)
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, size - length)
-    return buffer.toString('utf8', 0, bytesRead)
-  } finally {
-    await file.close()
   }
 }
 

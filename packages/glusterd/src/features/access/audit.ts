@@ -3,6 +3,8 @@
 import type { AuditPage } from '@ashlar/contract'
 import type { Env, Timer } from '@ashlar/core'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
+import type { Definition } from '../../model/definition/definition.ts'
+import { originOf, snapshotNamed } from '../../model/definition/snapshot.ts'
 import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
 import { Pool } from '../../pool/pool.ts'
 import { plainAddress } from '../../system/addresses.ts'
@@ -48,6 +50,8 @@ export class OmittedEntries {
 export function auditRequests(app: FastifyInstance, { env, state }: Pool, audit: AuditLog): void {
   const unprivileged = new RateLimit(env.clock, UNPRIVILEGED_ENTRIES_PER_MINUTE)
   const omitted = new OmittedEntries(env)
+  /** The definition before the request, which may delete the snapshot that it names. */
+  const definitions = new WeakMap<FastifyRequest, Definition>()
   app.addHook('onClose', async () => omitted.flush())
   app.addHook('onSend', async (request, { statusCode: status }) => {
     const { caller, method, body, socket } = request
@@ -64,14 +68,33 @@ export function auditRequests(app: FastifyInstance, { env, state }: Pool, audit:
       caller: caller?.name ?? null,
       address: socket.remoteAddress === undefined ? null : plainAddress(socket.remoteAddress),
       operation: request.routeOptions.schema?.operationId ?? '',
+      volume: volumeOf(request, definitions.get(request) ?? state.definition),
       method,
       url: request.url.slice(0, URL_CHARACTERS_MAX),
       body: text?.slice(0, BODY_CHARACTERS_MAX),
       status,
     })
   })
-  // A socket forgets its peer's address when it closes, unless the address was read before.
-  app.addHook('onRequest', async ({ socket }) => void socket.remoteAddress)
+  app.addHook('onRequest', async request => {
+    definitions.set(request, state.definition)
+    // A socket forgets its peer's address when it closes, unless the address was read before.
+    void request.socket.remoteAddress
+  })
+}
+
+/** The request may be invalid, so none of its parts has a known type. */
+function volumeOf(request: FastifyRequest, definition: Definition): string | undefined {
+  const { params, query, routeOptions, caller } = request
+  const body = caller === null ? undefined : request.body
+  const text = (part: unknown, key: string): string | undefined => {
+    const value = (part as Record<string, unknown> | null | undefined)?.[key]
+    return typeof value === 'string' ? value.slice(0, URL_CHARACTERS_MAX) : undefined
+  }
+  if (routeOptions.url?.startsWith('/v1/volumes')) return text(params, 'name') ?? text(body, 'name')
+  const name = text(params, 'snapshot')
+  if (name === undefined) return text(query, 'volume') ?? text(body, 'volume')
+  const snapshot = snapshotNamed(definition, name)
+  return snapshot && originOf(definition, snapshot)?.name
 }
 
 function isAudited(request: FastifyRequest, status: number): boolean {

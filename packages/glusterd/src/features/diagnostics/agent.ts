@@ -10,6 +10,7 @@ import { handle, type Handler } from '../../pool/transport/procedure.ts'
 import { callBrick } from '../../system/brick-call.ts'
 import { realPathOf } from '../../system/brick-location.ts'
 import { CommandContext } from '../shared/command-context.ts'
+import { lastLogLines } from './log-tail.ts'
 import { type BrickOutcome, type BrickTask, DIAGNOSE } from './procedures.ts'
 import { measureThroughput } from './throughput.ts'
 
@@ -55,6 +56,7 @@ class LocalBrick {
     const { pool, bricks } = this.#context
     const done = (result: unknown): BrickOutcome => ({ status: 'done', result })
     if (task.kind === 'prepare-log') return done(this.#prepareLog(task.path, task.wholeVolume))
+    if (task.kind === 'tail-log') return done(await lastLogLines(this.#configuredLog, task.lines))
     const { online } = await bricks.state(this.#volume, this.#brick)
     if (!online) {
       const locating = task.kind === 'locate-log' || task.kind === 'await-log'

@@ -9,6 +9,8 @@ import {
   emptyResult,
   type FileResult,
   fileResult,
+  type LogTail,
+  logTail,
   ManagementError,
   type ProfileResult,
   profileResult,
@@ -31,7 +33,12 @@ import { withLogPath } from '../../model/options/log-options.ts'
 import type { BrickTask } from './procedures.ts'
 
 const PROFILE_KEYS = ['diagnostics.latency-measurement', 'diagnostics.count-fop-hits']
-const READ_ONLY_TASKS: ReadonlySet<BrickTask['kind']> = new Set(['locate-log', 'profile', 'top'])
+const READ_ONLY_TASKS: ReadonlySet<BrickTask['kind']> = new Set([
+  'locate-log',
+  'tail-log',
+  'profile',
+  'top',
+])
 
 type Results<T> = Promise<BrickResults<T>>
 
@@ -48,6 +55,10 @@ export class DiagnosticCommands {
 
   locateLogs(name: string, brick?: string): Results<FileResult> {
     return this.#run(this.#context.find(name), brick, { kind: 'locate-log' }, fileResult)
+  }
+
+  tailLogs(name: string, lines: number, brick?: string): Results<LogTail> {
+    return this.#run(this.#context.find(name), brick, { kind: 'tail-log', lines }, logTail)
   }
 
   /** Stores the path only after every server concerned has opened its files. */

@@ -11,6 +11,7 @@ export function diagnosticsFeature(context: CommandContext): Feature {
   return {
     routes: {
       getBrickLogs: ({ name, query }) => commands.locateLogs(name, query.brick),
+      getBrickLogTails: ({ name, query }) => commands.tailLogs(name, query.lines, query.brick),
       setBrickLogs: ({ name, body }) => commands.setLogFile(name, body.path, body.brick),
       rotateBrickLogs: ({ name, body }) => commands.rotateLogs(name, body.brick),
       setProfiling: ({ name, body }) => commands.switchProfile(name, body.enabled),

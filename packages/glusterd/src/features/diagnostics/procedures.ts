@@ -1,6 +1,6 @@
 /** The pool procedures behind the diagnostic commands. */
 
-import { throughputTest, topList } from '@ashlar/contract'
+import { LOG_LINES_MAX, throughputTest, topList } from '@ashlar/contract'
 import { z } from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 
@@ -10,6 +10,7 @@ const brickTask = z.discriminatedUnion('kind', [
   /** Waits until a running brick logs to the file that the volume's options name. */
   z.object({ kind: z.literal('await-log') }),
   z.object({ kind: z.literal('locate-log') }),
+  z.object({ kind: z.literal('tail-log'), lines: z.number().int().min(1).max(LOG_LINES_MAX) }),
   z.object({ kind: z.literal('rotate-log') }),
   z.object({ kind: z.literal('profile'), advance: z.boolean() }),
   z.object({ kind: z.literal('clear-profile') }),

@@ -1,8 +1,8 @@
 /** Options of volumes and of the pool, their help, and option groups. */
 
 import { optionHelp } from '../../model/options/help.ts'
-import { completeKey } from '../../model/options/lookup.ts'
-import { noticesFor } from '../../model/options/support.ts'
+import { completeKey, rowsOf } from '../../model/options/lookup.ts'
+import { noticesFor, supportOf } from '../../model/options/support.ts'
 import { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
 import { OptionCommands } from './commands.ts'
@@ -13,7 +13,12 @@ export function optionsFeature(context: CommandContext): Feature {
   const commands = new OptionCommands(context)
   return {
     routes: {
-      listVolumeOptions: ({ name }) => commands.options(name),
+      listVolumeOptions: ({ name }) =>
+        commands.options(name).map(option => ({
+          ...option,
+          translator: rowsOf(option.key)[0]?.xlator,
+          effective: supportOf(option.key) === 'works',
+        })),
       getVolumeOption: ({ name, key }) => commands.option(name, key),
       setVolumeOptions: async ({ name, body }) => ({
         ...(await commands.set(name, body.options)),
