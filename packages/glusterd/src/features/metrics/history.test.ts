@@ -23,6 +23,14 @@ describe('the history', () => {
     expect(sumOf([[1, null, null], [2, 5, null], []], 3)).toEqual([3, 5, null])
   })
 
+  it('keeps its copy of the samples of a server that has restarted', () => {
+    const copy = new History(1)
+    copy.merge('v', 10, [[1, 2, null]])
+    copy.merge('v', 10, [[null, null, 3]])
+    copy.merge('v', 10, [])
+    expect(copy.read('v', 10, 4)).toEqual([[1, 2, 3, null]])
+  })
+
   it("adds up a volume's bricks, and has no negative rate after a restart", () => {
     const rates = new Rates()
     expect(rates.advance([metered('/a', 0, 1000), metered('/b', 0, 0)]).size).toBe(0)

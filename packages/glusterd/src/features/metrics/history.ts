@@ -25,6 +25,18 @@ export class History {
     ring.set([slot, ...values], this.#offset(slot))
   }
 
+  /** Stores the result of another history's `read`. Its gaps leave the present samples alone. */
+  merge(key: string, firstSlot: number, columns: readonly Series[]): void {
+    for (const n of columns[0]?.keys() ?? []) {
+      const values = columns.map(series => series[n]).filter(value => typeof value === 'number')
+      if (values.length === this.#width) this.set(key, firstSlot + n, values)
+    }
+  }
+
+  keys(): string[] {
+    return [...this.#rings.keys()]
+  }
+
   /** One series for each of the `width` numbers. */
   read(key: string, firstSlot: number, count: number): Series[] {
     const ring = this.#rings.get(key)

@@ -12,7 +12,7 @@ import type { Inventory } from '../inventory/inventory.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { BrickMeters } from './brick-meters.ts'
 import { History, type Series, STEP_SECONDS, sumOf } from './history.ts'
-import { RATE_HISTORY } from './procedures.ts'
+import { ALL_RATES, RATE_HISTORY } from './procedures.ts'
 import { RATE_COUNT, Rates } from './rates.ts'
 
 /** The key of the whole pool in a history; the other keys are volume ids. */
@@ -22,6 +22,8 @@ const SCRAPE_WAIT_MS = 250
 const SAMPLE_WAIT_MS = 2_000
 /** Capacity is sampled once in this many slots, because that queries every server. */
 const CAPACITY_SLOTS = 12
+/** The rates of the other servers are copied once in this many slots. */
+const COPY_SLOTS = 12
 
 export class MetricService {
   readonly #context: CommandContext
@@ -31,6 +33,9 @@ export class MetricService {
   readonly #rates = new Rates()
   /** Of this server's bricks. */
   readonly #rateHistory = new History(RATE_COUNT)
+  /** Of the other servers, by UUID. The past must not change when one of them is lost or restarts. */
+  readonly #copies = new Map<string, History>()
+  #copiedSlot = -Infinity
   /** Used and total bytes, of the whole pool. */
   readonly #capacityHistory = new History(2)
   #capacities = new Map<string, number[]>()
@@ -51,6 +56,12 @@ export class MetricService {
       handle(RATE_HISTORY, ({ key, firstSlot, count }) => {
         this.#requestedSlot = this.#slot()
         return { rates: this.#rateHistory.read(key, firstSlot, count) }
+      }),
+      handle(ALL_RATES, ({ firstSlot, count }) => {
+        const own = this.#rateHistory
+        return {
+          rates: Object.fromEntries(own.keys().map(key => [key, own.read(key, firstSlot, count)])),
+        }
       }),
     ]
   }
@@ -84,15 +95,23 @@ export class MetricService {
     const servers = context.servers()
     const request = { key, firstSlot, count }
     const outcomes = await context.callAll(servers, RATE_HISTORY, () => request, PROMPT_MS_MAX)
+    const rates = outcomes.map(({ server, reply }) => {
+      const history = this.#ratesOf(server)
+      history.merge(key, firstSlot, reply?.rates ?? [])
+      return history.read(key, firstSlot, count)
+    })
     const rate = (column: number): Series =>
       sumOf(
-        outcomes.map(({ reply }) => reply?.rates[column] ?? []),
+        rates.map(columns => columns[column] ?? []),
         count,
       )
     const [usedBytes = [], totalBytes = []] = this.#capacityHistory.read(key, firstSlot, count)
     const warnings = outcomes
       .filter(({ reply }) => reply === undefined)
-      .map(({ server }) => `${pool.nameOf(server)} does not reply. Its bricks are not included.`)
+      .map(
+        ({ server }) =>
+          `${pool.nameOf(server)} does not reply. Its bricks are included only until it was lost.`,
+      )
     return {
       stepSeconds: STEP_SECONDS,
       times: Array.from({ length: count }, (_, n) => (firstSlot + n) * STEP_SECONDS),
@@ -122,7 +141,31 @@ export class MetricService {
       await this.#readCapacities(slot)
     for (const [key, values] of this.#capacities) this.#capacityHistory.set(key, slot, values)
     const keys = new Set([POOL, ...[...definition.volumes.values()].map(({ id }) => id)])
-    for (const history of [this.#rateHistory, this.#capacityHistory]) history.retain(keys)
+    for (const history of [this.#rateHistory, this.#capacityHistory, ...this.#copies.values()])
+      history.retain(keys)
+    if (Math.abs(slot - this.#copiedSlot) >= COPY_SLOTS) await this.#copyRates(slot)
+  }
+
+  #ratesOf(server: string): History {
+    if (server === this.#context.pool.state.serverId) return this.#rateHistory
+    const copy = this.#copies.get(server) ?? new History(RATE_COUNT)
+    this.#copies.set(server, copy)
+    return copy
+  }
+
+  /** Each copy overlaps the previous one, so that one failure leaves no gap. */
+  async #copyRates(slot: number): Promise<void> {
+    this.#copiedSlot = slot
+    const [, ...peers] = this.#context.servers()
+    for (const server of this.#copies.keys())
+      if (!peers.includes(server)) this.#copies.delete(server)
+    const firstSlot = Math.max(0, slot - 2 * COPY_SLOTS)
+    const request = { firstSlot, count: slot - firstSlot }
+    const outcomes = await this.#context.callAll(peers, ALL_RATES, () => request, SAMPLE_WAIT_MS)
+    for (const { server, reply } of outcomes) {
+      for (const [key, columns] of Object.entries(reply?.rates ?? {}))
+        this.#ratesOf(server).merge(key, firstSlot, columns)
+    }
   }
 
   async #readCapacities(slot: number): Promise<void> {
