@@ -105,6 +105,7 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     await checkAccessibility()
     await logIn(pool.tokens.admin)
     await page.getByText('3 connected').waitFor()
+    await page.getByRole('region', { name: 'First steps' }).getByText('3 directories').waitFor()
   })
 
   test('creates a volume with the wizard, by keyboard', async () => {
@@ -138,7 +139,21 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     await checkAccessibility()
     await tab('Healing').click()
     await page.getByRole('row', { name: '/missed' }).waitFor()
+    await page.getByText('A brick that is down is healed when it returns.').waitFor()
+    expect(await button('Heal now').count()).toBe(0)
     await tab('Summary').click()
+    await button('Show log').click()
+    await page
+      .getByRole('dialog')
+      .locator('pre', { hasText: /\d\d:\d\d:\d\d/ })
+      .waitFor()
+    await page.keyboard.press('Escape')
+    await button('Stop').click()
+    await page
+      .getByRole('dialog')
+      .getByText(/: 1 mount$/)
+      .waitFor()
+    await button('Cancel').click()
     await button('Restart brick').click()
     await tile.getByText('Online').waitFor()
     await tab('Healing').click()
@@ -168,6 +183,7 @@ describe.skipIf(skipped !== undefined)('the console', () => {
   longOnly(test)('sets an option, and keeps the dialog open for an invalid value', async () => {
     const key = 'performance.cache-size'
     await tab('Options').click()
+    await page.locator('summary', { hasText: 'Caching' }).waitFor()
     await page.getByLabel('Search options').fill(key)
     await button(`Edit ${key}`).first().click()
     await page.getByLabel('Value').fill(MARKUP)
@@ -296,6 +312,28 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     expect(await page.locator('.uplot canvas').count()).toBe(3)
   })
 
+  test('dates jobs, and names the volume of an audit entry and the server of an event', async () => {
+    await link('Jobs').click()
+    await page
+      .getByText(/^Started .*\d{4}/)
+      .first()
+      .waitFor()
+    await link('Access').click()
+    await page.getByLabel('Search the audit log').fill('provision')
+    await page
+      .getByRole('region', { name: 'Audit log' })
+      .getByRole('cell', { name: 'photos', exact: true })
+      .waitFor()
+    await link('Events').click()
+    await link(pool.first.host).first().click()
+    await heading(pool.first.host).waitFor()
+    await page
+      .getByRole('region', { name: 'Bricks' })
+      .getByRole('link', { name: 'photos' })
+      .waitFor()
+    await checkAccessibility()
+  })
+
   test('offers a read-only token no change, and ends its session when it is revoked', async () => {
     await link('Access').click()
     await button('Create token').click()
@@ -312,5 +350,32 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     expect(await controls.count()).toBe(await button('Copy').count())
     await pool.call('DELETE', '/v1/tokens/viewer')
     await button('Log in').waitFor()
+  })
+
+  test('without quorum, has a first problem that names the servers and the unavailable files', async () => {
+    await logIn(pool.tokens.admin)
+    await link('Overview').click()
+    const lost = pool.servers.slice(1)
+    for (const server of lost) {
+      await server.stopGlusterd('SIGKILL')
+      // etcd outlives its glusterd.
+      signal(
+        Number.parseInt(await fs.readFile(join(server.path, 'run/etcd.pid'), 'utf8'), 10),
+        'SIGKILL',
+      )
+    }
+    const problems = page.getByRole('region', { name: 'Needs attention' }).locator('.panel-row')
+    const first = problems.first()
+    await first
+      .getByText(`Servers ${lost.map(({ host }) => host).join(' and ')} do not reply`)
+      .waitFor()
+    await first.getByText('Unavailable: all files of photos.').waitFor()
+    await first.getByText('The pool has no quorum').waitFor()
+    await first.locator('summary').click()
+    await first.getByText('The files on Set 1 of volume photos are unavailable').waitFor()
+    await checkAccessibility()
+    expect(await pool.first.command('pool', 'health')).toMatch(
+      /^Critical: Servers .*\nUnavailable: all files of photos\.\nRemedy: .*\nConsequences:$/m,
+    )
   })
 })

@@ -2,6 +2,8 @@ import { describe, expect, test } from 'vitest'
 import { formatBytes, formatDuration } from './format.ts'
 import { pendingFiles, resolveTarget } from './pages/healing/pending-files.ts'
 import { percentDone } from './pages/jobs/job-progress.ts'
+import { byTopic } from './pages/options/topics.ts'
+import { connectedClients } from './pages/volume/connected-clients.ts'
 import { parsePlace, parsePlaces } from './places.ts'
 
 test('sizes have at most three digits, and durations their largest units', () => {
@@ -59,4 +61,34 @@ test('a split-brain is resolved by gfid unless the path was edited', () => {
   const file = { gfid: 'g', name: '/caf\uFFFD' }
   expect(resolveTarget(file, file.name)).toBe('gfid:g')
   expect(resolveTarget(file, '/directory/entry')).toBe('/directory/entry')
+})
+
+test('a mount is one client, whatever the number of bricks, and a daemon is none', () => {
+  const mount = (port: number) => ({ hostname: `10.0.0.1:${port}`, name: 'fuse' })
+  const daemon = { hostname: '10.0.0.2:9', name: 'glustershd' }
+  const bricks = [{ clients: [mount(1), mount(2), daemon] }, { clients: [mount(3)] }, {}]
+  expect(connectedClients({ bricks } as never)).toEqual([
+    { address: '10.0.0.1', process: 'fuse', count: 2 },
+  ])
+})
+
+test('options that are set come first, and those without effect last', () => {
+  const option = (key: string, translator: string, more = {}) => ({
+    key,
+    translator,
+    isSet: false,
+    ...more,
+  })
+  const topics = byTopic([
+    option('server.event-threads', 'protocol/server', { effective: false }),
+    option('server.keepalive-time', 'protocol/server'),
+    option('auth.allow', 'protocol/server'),
+    option('cluster.eager-lock', 'cluster/replicate', { isSet: true }),
+  ])
+  expect(topics.map(({ title, options }) => `${title}: ${options[0]?.key}`)).toEqual([
+    'Set on this volume: cluster.eager-lock',
+    'Access and encryption: auth.allow',
+    'Network: server.keepalive-time',
+    'Without effect in Ashlar: server.event-threads',
+  ])
 })

@@ -10,6 +10,7 @@ const LIST = 2000
 const SLOW = 5000
 const EVENTS_MAX = 1000
 const SERVERS_MAX = 1000
+const BRICKS_MAX = 1000
 
 function usePolled<Id extends OperationId>(
   refetchInterval: number | false,
@@ -28,6 +29,8 @@ function usePolled<Id extends OperationId>(
 export const usePool = () => usePolled(HEALTH, 'getInventoryPool')
 export const useServers = () =>
   usePolled(LIST, 'listInventoryServers', { query: { limit: SERVERS_MAX } })
+export const useServerBricks = (serverId: string) =>
+  usePolled(LIST, 'listInventoryBricks', { query: { serverId, limit: BRICKS_MAX } })
 export const useMaintenance = (host: string) => usePolled(SLOW, 'getMaintenance', { host })
 export const useStorage = () => usePolled(SLOW, 'listStorage')
 export const useVolumes = (query: Partial<PageQuery>) =>
@@ -36,6 +39,8 @@ export const useVolume = (id: string) => usePolled(HEALTH, 'getInventoryVolume',
 export const useVolumeDefinition = (name: string) => usePolled(SLOW, 'getVolume', { name })
 /** Each request starts a glfsheal process, which inspects every pending entry. */
 export const useHealInfo = (name: string) => usePolled(SLOW, 'getHealInfo', { name })
+export const useLogTail = (name: string, brick: string) =>
+  usePolled(SLOW, 'getBrickLogTails', { name, query: { brick } })
 export const useBitrot = (name: string) => usePolled(LIST, 'getBitrot', { name })
 export const useCheck = (name: string) => usePolled(LIST, 'getCheck', { name })
 export const useQuota = (name: string) => usePolled(SLOW, 'getQuota', { name })

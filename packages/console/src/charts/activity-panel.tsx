@@ -27,7 +27,7 @@ const OPERATIONS: ChartSpec = {
   floor: 10,
 }
 const CAPACITY: ChartSpec = {
-  title: 'Capacity',
+  title: 'Disk space',
   series: [
     { label: 'Used', color: '#5c7cfa' },
     { label: 'Total', color: '#8a93a6', dashed: true },
@@ -45,7 +45,7 @@ export const ActivityPanel = memo(function ActivityPanel({ volume }: { volume?: 
   return (
     <Panel
       title="Activity"
-      description="Summed over the bricks: a write to three replicas counts three times."
+      description="Rates are summed over the bricks: a write to three replicas counts three times. Used space includes everything on their disks."
       actions={
         <SegmentedControl
           size="xs"

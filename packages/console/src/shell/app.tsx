@@ -9,6 +9,7 @@ import { HealingPage } from '../pages/healing/healing-page.tsx'
 import { JobsPage } from '../pages/jobs/jobs-page.tsx'
 import { PoolOptionsPage } from '../pages/options/pool-options-page.tsx'
 import { OverviewPage } from '../pages/overview/overview-page.tsx'
+import { ServerPage } from '../pages/servers/server-page.tsx'
 import { ServersPage } from '../pages/servers/servers-page.tsx'
 import { VolumePage } from '../pages/volume/volume-page.tsx'
 import { VolumesPage } from '../pages/volumes/volumes-page.tsx'
@@ -30,6 +31,7 @@ export function App() {
             <Switch>
               <Route path="/" component={OverviewPage} />
               <Route path="/servers" component={ServersPage} />
+              <Route path="/servers/:id">{({ id }) => <ServerPage key={id} id={id} />}</Route>
               <Route path="/volumes" component={VolumesPage} />
               <Route path="/volumes/:name/:tab?">
                 {({ name, tab }) => <VolumePage key={name} name={name} tab={tab} />}

@@ -44,7 +44,7 @@ export function Navigation() {
           <Icon size={18} />
           {label}
           {path === '/' && pool !== undefined && pool.counts.problems > 0 && (
-            <Status tone={pool.health.state}>{pool.counts.problems}</Status>
+            <Status tone={pool.health.state}>{pool.counts.causes}</Status>
           )}
         </Link>
       ))}

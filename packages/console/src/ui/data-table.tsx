@@ -35,7 +35,7 @@ export function DataTable<T>({ columns, rows, rowKey, empty, paging }: DataTable
   if (rows.length === 0) return empty
   return (
     <>
-      <div className="data-table">
+      <div className="data-table" tabIndex={0}>
         <Table>
           <Table.Thead>
             <Table.Tr>
@@ -50,8 +50,12 @@ export function DataTable<T>({ columns, rows, rowKey, empty, paging }: DataTable
             {local.rows.map((row, index) => (
               <Table.Tr key={rowKey(row, index)}>
                 {columns.map(({ title, cell }) => (
-                  <Table.Td key={title ?? ''} data-actions={title === undefined || undefined}>
-                    {cell(row)}
+                  <Table.Td
+                    key={title ?? ''}
+                    data-label={title}
+                    data-actions={title === undefined || undefined}
+                  >
+                    <div>{cell(row)}</div>
                   </Table.Td>
                 ))}
               </Table.Tr>

@@ -1,6 +1,7 @@
-/** Health problems, each with the command that fixes it and, where possible, a button for it. */
+/** Health problems by cause, each with the command that fixes it and, where possible, a button for it. */
 
-import type { HealthProblem } from '@ashlar/contract'
+import type { HealthProblem, ProblemCause, ProblemGroup } from '@ashlar/contract'
+import { groupByCause, unavailableText } from '@ashlar/contract/causes'
 import { Button, Group, Stack, Text } from '@mantine/core'
 import { useDisclosure } from '@mantine/hooks'
 import { Link, useLocation } from 'wouter'
@@ -8,24 +9,30 @@ import { send } from '../api/client.ts'
 import { count } from '../format.ts'
 import { ChangeButton } from './change-button.tsx'
 import { Command } from './command.tsx'
+import { DialogButton } from './dialogs.tsx'
+import { LogDialog } from './log-dialog.tsx'
 import { ToneIcon } from './notice.tsx'
 import { Panel } from './panel.tsx'
+import { serverPath } from './server-link.tsx'
 import { volumePath } from './volume-link.tsx'
 
 const COLLAPSED_MAX = 4
 const EXPANDED_MAX = 50
 
 interface ProblemsPanelProps {
-  /** The worst first. */
   readonly problems: readonly HealthProblem[]
-  /** If `problems` is only the first part. */
+  /** The number of causes, if `problems` is only the first part. */
   readonly total?: number
+  /** `problems` lacks some consequences. */
+  readonly partial?: boolean
 }
 
-export function ProblemsPanel({ problems, total = problems.length }: ProblemsPanelProps) {
+export function ProblemsPanel({ problems, total: given, partial = false }: ProblemsPanelProps) {
   const [expanded, { toggle }] = useDisclosure()
+  const groups = groupByCause(problems)
+  const total = given ?? groups.length
   if (total === 0) return null
-  const shown = problems.slice(0, expanded ? EXPANDED_MAX : COLLAPSED_MAX)
+  const shown = groups.slice(0, expanded ? EXPANDED_MAX : COLLAPSED_MAX)
   const part = shown.length < total ? `The first ${shown.length} of ` : ''
   return (
     <Panel
@@ -33,37 +40,54 @@ export function ProblemsPanel({ problems, total = problems.length }: ProblemsPan
       title="Needs attention"
       description={part + count(total, 'problem')}
       actions={
-        problems.length > COLLAPSED_MAX && (
+        groups.length > COLLAPSED_MAX && (
           <Button size="xs" variant="default" aria-expanded={expanded} onClick={toggle}>
             {expanded ? 'Show fewer' : 'Show more'}
           </Button>
         )
       }
     >
-      {shown.map(problem => (
-        <Problem key={identity(problem)} problem={problem} />
+      {shown.map(group => (
+        <Problem key={identity(group.cause)} group={group} partial={partial} />
       ))}
     </Panel>
   )
 }
 
-/** The reason may contain a changing count, so it identifies only problems without an object. */
-function identity({ code, volume, serverId, brickId, reason }: HealthProblem): string {
-  const object = code === 'SET_UNAVAILABLE' ? undefined : (brickId ?? volume ?? serverId)
-  return [code, volume, object ?? reason].join(' ')
+/** The reason may contain a changing count, so it identifies only problems without an action. */
+function identity({ code, volume, serverId, brickId, reason, action }: ProblemCause): string {
+  return [code, volume, brickId ?? serverId, action === undefined && reason].join(' ')
 }
 
-function Problem({ problem }: { problem: HealthProblem }) {
-  const { severity, reason, remedy, action } = problem
+function Problem({ group, partial }: { group: ProblemGroup; partial: boolean }) {
+  const { cause, severity, consequences, unavailable } = group
+  const { code, reason, remedy, action, volume, brickId } = cause
+  const files = unavailableText(unavailable)
+  const hasLog = code === 'BRICK_DOWN' || code === 'PROCESS_HUNG'
   return (
     <Group className="panel-row" align="flex-start" gap="sm">
       <ToneIcon tone={severity} />
-      <Stack gap={8} flex="1 1 280px" miw={0}>
+      <Stack gap={8} flex="1 1 240px" miw={0}>
         <Text fw={520}>{reason}</Text>
+        {files !== undefined && (
+          <Text fw={560} data-tone="critical" c="var(--tone-text)">
+            {files}
+          </Text>
+        )}
         <Command text={remedy} />
+        {consequences.length > 0 && <Consequences problems={consequences} partial={partial} />}
       </Stack>
-      <Group gap="xs" justify="flex-end" miw={240} style={{ alignSelf: 'flex-end' }} mb={2}>
-        <DetailsLink problem={problem} />
+      <Group gap="xs" justify="flex-end" ml="auto">
+        <DetailsLink cause={cause} />
+        {hasLog && volume !== undefined && brickId !== undefined && (
+          <DialogButton
+            size="xs"
+            variant="default"
+            dialog={<LogDialog volume={volume} brickId={brickId} />}
+          >
+            Show log
+          </DialogButton>
+        )}
         {action !== undefined && (
           <ChangeButton
             size="xs"
@@ -78,15 +102,43 @@ function Problem({ problem }: { problem: HealthProblem }) {
   )
 }
 
-function DetailsLink({ problem: { code, volume } }: { problem: HealthProblem }) {
+function Consequences(props: { problems: readonly HealthProblem[]; partial: boolean }) {
+  const { problems, partial } = props
+  const frozen = problems.some(({ code }) => code === 'POOL_QUORUM_LOST')
+  return (
+    <>
+      {frozen && <Text>The pool has no quorum, so nothing can be changed on this server.</Text>}
+      <Text component="details" size="xs">
+        <summary>
+          {partial && 'At least '}
+          {count(problems.length, 'consequence')}
+        </summary>
+        <ul>
+          {problems.map(({ reason }, index) => (
+            <li key={index}>{reason}</li>
+          ))}
+        </ul>
+      </Text>
+    </>
+  )
+}
+
+function DetailsLink({ cause }: { cause: ProblemCause }) {
   const [location] = useLocation()
-  if (volume === undefined) return null
-  const aboutFiles = code === 'SPLIT_BRAIN' || code === 'HEAL_PENDING'
-  const path = volumePath(volume, aboutFiles ? 'healing' : undefined)
-  if (path === location) return null
+  const [path, label] = detailsOf(cause) ?? []
+  if (path === undefined || path === location) return null
   return (
     <Button component={Link} href={path} size="xs" variant="default">
-      {aboutFiles ? 'Show files' : 'Show volume'}
+      {label}
     </Button>
   )
+}
+
+function detailsOf({ code, volume, serverId }: ProblemCause): [string, string] | undefined {
+  if (code === 'SERVERS_DOWN') return ['/servers', 'Show servers']
+  if (volume === undefined || code === 'SERVER_MAINTENANCE')
+    return serverId === undefined ? undefined : [serverPath(serverId), 'Show server']
+  if (code === 'SPLIT_BRAIN' || code === 'HEAL_PENDING')
+    return [volumePath(volume, 'healing'), 'Show files']
+  return [volumePath(volume), 'Show volume']
 }

@@ -19,6 +19,7 @@ const COLUMNS: readonly Column<AuditEntry>[] = [
     title: 'Request',
     cell: ({ operation, method, url }) => <Stacked below={`${method} ${url}`}>{operation}</Stacked>,
   },
+  { title: 'Volume', cell: ({ volume = '–' }) => volume },
   {
     title: 'Caller',
     cell: ({ caller, address }) => <Stacked below={address}>{caller ?? 'Unknown'}</Stacked>,
@@ -33,8 +34,8 @@ const COLUMNS: readonly Column<AuditEntry>[] = [
 export function AuditPanel() {
   const audit = useAudit()
   const [search, setSearch] = useState('')
-  const found = ({ operation, url, caller }: AuditEntry) =>
-    matches(search, operation, url, caller ?? undefined)
+  const found = ({ operation, url, volume, caller }: AuditEntry) =>
+    matches(search, operation, url, volume, caller ?? undefined)
   return (
     <>
       <Warnings of={audit.data?.warnings} />

@@ -7,6 +7,7 @@ import { formatTime } from '../../format.ts'
 import { type Column, DataTable } from '../../ui/data-table.tsx'
 import { Empty } from '../../ui/empty.tsx'
 import { ToneIcon } from '../../ui/notice.tsx'
+import { ServerLink } from '../../ui/server-link.tsx'
 
 const COLUMNS: readonly Column<PoolEvent>[] = [
   {
@@ -14,13 +15,16 @@ const COLUMNS: readonly Column<PoolEvent>[] = [
     cell: ({ severity, summary }) => (
       <Group gap="sm" wrap="nowrap" align="flex-start">
         <ToneIcon tone={severity} />
-        {summary}
+        <Text miw={0}>{summary}</Text>
       </Group>
     ),
   },
   {
+    title: 'Recorded on',
+    cell: ({ nodeid, server }) => <ServerLink id={nodeid} name={server ?? nodeid.slice(0, 8)} />,
+  },
+  {
     title: 'Name',
-    width: 240,
     cell: ({ event }) => (
       <Text ff="monospace" size="xs" c="dimmed">
         {event}

@@ -1,4 +1,4 @@
-/** The latest events of the pool or of one volume, with a search. */
+/** The latest events of the pool, of one volume or of one server, with a search. */
 
 import { Switch } from '@mantine/core'
 import { useState } from 'react'
@@ -18,7 +18,7 @@ export function EventsPage() {
   )
 }
 
-export function EventsPanel({ volume }: { volume?: string }) {
+export function EventsPanel({ volume, serverId }: { volume?: string; serverId?: string }) {
   const query = useEvents(volume)
   const [search, setSearch] = useState('')
   const onlyProblems = useCheck()
@@ -35,8 +35,12 @@ export function EventsPanel({ volume }: { volume?: string }) {
           <EventTable
             key={search}
             events={events
+              .filter(
+                ({ nodeid, message }) =>
+                  serverId === undefined || [nodeid, message['uuid']].includes(serverId),
+              )
               .filter(({ severity }) => severity !== 'info' || !onlyProblems.checked)
-              .filter(({ summary, event }) => matches(search, summary, event))}
+              .filter(({ summary, event, server }) => matches(search, summary, event, server))}
           />
         )}
       </Loaded>

@@ -36,6 +36,7 @@ export function HealPanel({ volume }: { volume: InventoryVolume }) {
 
 function StartedHealPanel({ volume }: { volume: InventoryVolume }) {
   const info = useHealInfo(volume.name)
+  const obstacle = volume.health.problems.find(({ code }) => code === 'HEAL_PENDING')?.cause
   const heal = (scope: 'index' | 'full') => ({
     variant: 'default',
     size: 'xs',
@@ -48,12 +49,19 @@ function StartedHealPanel({ volume }: { volume: InventoryVolume }) {
       title="Files to heal"
       description="The self-heal daemon repairs them by itself, except for split-brains."
       actions={
-        <Group gap="xs">
-          <ChangeButton {...heal('index')}>Heal now</ChangeButton>
-          <ChangeButton {...heal('full')}>Crawl all files</ChangeButton>
-        </Group>
+        obstacle === undefined && (
+          <Group gap="xs">
+            <ChangeButton {...heal('index')}>Heal now</ChangeButton>
+            <ChangeButton {...heal('full')}>Crawl all files</ChangeButton>
+          </Group>
+        )
       }
     >
+      {obstacle !== undefined && (
+        <Notice tone="warning" mx="lg" mb="sm">
+          {obstacle.reason} A brick that is down is healed when it returns.
+        </Notice>
+      )}
       <Loaded query={info}>{data => <Files volume={volume} info={data} />}</Loaded>
     </Panel>
   )

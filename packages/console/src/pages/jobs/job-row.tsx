@@ -2,7 +2,7 @@
 
 import type { JobState, PoolJob } from '@ashlar/contract'
 import { Group, Progress, Stack, Text } from '@mantine/core'
-import { count } from '../../format.ts'
+import { count, formatTime } from '../../format.ts'
 import { Status, type Tone } from '../../ui/status.tsx'
 import { VolumeLink } from '../../ui/volume-link.tsx'
 import { JobActions } from './job-actions.tsx'
@@ -28,6 +28,8 @@ const STATES: Readonly<Record<JobState, { tone: Tone; label: string }>> = {
   failed: { tone: 'critical', label: 'Failed' },
 }
 
+const WAITING = { tone: 'warning', label: 'Waiting' } as const
+
 /** The job runs, can be resumed, or waits for its commit. */
 export function isOpen({ state, kind, servers }: PoolJob): boolean {
   // Provisioning that moves no data has ended before it is listed, also if it has failed.
@@ -37,7 +39,7 @@ export function isOpen({ state, kind, servers }: PoolJob): boolean {
 }
 
 export function JobRow({ job }: { job: PoolJob }) {
-  const { tone, label } = STATES[job.state]
+  const { tone, label } = job.waiting ? WAITING : STATES[job.state]
   const newBricks = job.created.brickIds.length
   const restarts = job.kind === 'pool-restart'
   const details = [
@@ -57,11 +59,18 @@ export function JobRow({ job }: { job: PoolJob }) {
         {job.volume !== '' && <VolumeLink name={job.volume} />}
         <Text fw={520}>{KINDS[job.kind]}</Text>
         <Status tone={tone}>{label}</Status>
+        {job.started !== undefined && (
+          <Text size="xs" c="dimmed">
+            Started {formatTime(job.started)}
+          </Text>
+        )}
         <Group gap="xs" ml="auto">
           {isOpen(job) && <JobActions job={job} />}
         </Group>
       </Group>
-      {isOpen(job) && !restarts && job.kind !== 'check' && <Bar job={job} />}
+      {isOpen(job) && !restarts && job.kind !== 'check' && job.warnings === undefined && (
+        <Bar job={job} />
+      )}
       {details.map((line, index) => (
         <Text key={index} size="xs" c="dimmed">
           {line}
@@ -74,7 +83,7 @@ export function JobRow({ job }: { job: PoolJob }) {
 
 function Bar({ job }: { job: PoolJob }) {
   const done = percentDone(job)
-  const running = job.state === 'running'
+  const running = job.state === 'running' && !job.waiting
   return (
     <Group gap="sm" wrap="nowrap">
       <Progress

@@ -1,4 +1,4 @@
-/** The jobs of all volumes, running ones first. */
+/** The jobs of all volumes, running ones first, and then the newest. */
 
 import type { PoolJob } from '@ashlar/contract'
 import { ListChecks } from 'lucide-react'
@@ -23,7 +23,9 @@ export function JobsPage() {
 
 function JobList({ jobs }: { jobs: readonly PoolJob[] }) {
   const rank = (job: PoolJob) => (job.state === 'running' ? 0 : isOpen(job) ? 1 : 2)
-  const { rows, paging } = usePage(jobs.toSorted((a, b) => rank(a) - rank(b)))
+  const { rows, paging } = usePage(
+    jobs.toSorted((a, b) => rank(a) - rank(b) || (b.started ?? '').localeCompare(a.started ?? '')),
+  )
   if (jobs.length === 0) {
     return (
       <Empty icon={ListChecks} title="No jobs">

@@ -1,4 +1,4 @@
-/** The options of a volume or of the pool, with their descriptions. Those that are set come first. */
+/** The options of a volume or of the pool, with their descriptions. A volume's are grouped by topic. */
 
 import type { OptionHelp, OptionValueView } from '@ashlar/contract'
 import { Group, Text } from '@mantine/core'
@@ -6,6 +6,7 @@ import type { UseQueryResult } from '@tanstack/react-query'
 import { SearchX } from 'lucide-react'
 import { type ReactNode, useState } from 'react'
 import { useOptionHelp } from '../../api/queries.ts'
+import { count } from '../../format.ts'
 import { type Column, DataTable, Stacked } from '../../ui/data-table.tsx'
 import { DialogButton } from '../../ui/dialogs.tsx'
 import { Empty } from '../../ui/empty.tsx'
@@ -19,6 +20,7 @@ import {
   ResetOptionDialog,
   SetOptionDialog,
 } from './option-dialogs.tsx'
+import { byTopic } from './topics.ts'
 
 interface OptionsPanelProps extends OptionChanges {
   /** The route that lists and sets the options. */
@@ -52,6 +54,16 @@ export function OptionsPanel({ values, set, reset, isSet }: OptionsPanelProps) {
       ),
     },
   ]
+  const table = (rows: readonly Option[]) => (
+    <DataTable
+      key={search}
+      columns={columns}
+      rows={rows}
+      rowKey={option => option.key}
+      empty={<Empty icon={SearchX} title="No option matches" />}
+    />
+  )
+  const grouped = search === '' && options.some(({ translator }) => translator !== undefined)
   return (
     <Panel
       flush
@@ -59,15 +71,21 @@ export function OptionsPanel({ values, set, reset, isSet }: OptionsPanelProps) {
       actions={<SearchInput label="Search options" value={search} onChange={setSearch} />}
     >
       <Loaded query={values}>
-        {() => (
-          <DataTable
-            key={search}
-            columns={columns}
-            rows={options.filter(option => matches(search, option.key, option.description))}
-            rowKey={option => option.key}
-            empty={<Empty icon={SearchX} title="No option matches" />}
-          />
-        )}
+        {() =>
+          grouped
+            ? byTopic(options).map(topic => (
+                <details key={topic.title} open={topic.open}>
+                  <Text component="summary" className="panel-row" fw={560}>
+                    {topic.title}{' '}
+                    <Text span size="xs" c="dimmed">
+                      {count(topic.options.length, 'option')}
+                    </Text>
+                  </Text>
+                  {table(topic.options)}
+                </details>
+              ))
+            : table(options.filter(option => matches(search, option.key, option.description)))
+        }
       </Loaded>
     </Panel>
   )
@@ -86,13 +104,14 @@ function described(
     .toSorted((a, b) => rank(a) - rank(b))
 }
 
-function Value({ option: { value, isSet } }: { option: Option }) {
+function Value({ option: { value, isSet, effective } }: { option: Option }) {
   return (
     <Group gap="xs">
       <Text ff="monospace" size="xs" c={value === null ? 'dimmed' : undefined}>
         {value ?? 'not set'}
       </Text>
       {isSet && <Status tone="info">Set</Status>}
+      {effective === false && <Status tone="neutral">No effect</Status>}
     </Group>
   )
 }

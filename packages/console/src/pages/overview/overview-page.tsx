@@ -5,18 +5,19 @@ import { Button } from '@mantine/core'
 import { Link } from 'wouter'
 import { useEvents, useJobs, usePool } from '../../api/queries.ts'
 import { ActivityPanel } from '../../charts/activity-panel.tsx'
-import { formatBytes, formatNumber } from '../../format.ts'
-import { CapacityBar } from '../../ui/capacity-bar.tsx'
+import { formatNumber } from '../../format.ts'
 import { Loaded } from '../../ui/loaded.tsx'
 import { Notice } from '../../ui/notice.tsx'
 import { Page } from '../../ui/page.tsx'
 import { Panel } from '../../ui/panel.tsx'
+import { BricksStat, RawSpaceStat } from '../../ui/pool-stats.tsx'
 import { ProblemsPanel } from '../../ui/problems-panel.tsx'
 import { Stat, Stats } from '../../ui/stat.tsx'
 import { HealthStatus, Status } from '../../ui/status.tsx'
 import { EventTable } from '../events/event-table.tsx'
 import { JobRow } from '../jobs/job-row.tsx'
 import { CreateVolumeButton } from '../volumes/create-volume-button.tsx'
+import { FirstSteps } from './first-steps.tsx'
 
 const RECENT_EVENTS = 6
 const RUNNING_JOBS_MAX = 5
@@ -34,6 +35,7 @@ export function OverviewPage() {
         {data => (
           <>
             <Problems pool={data} />
+            {data.counts.volumes === 0 && <FirstSteps pool={data} />}
             <Figures pool={data} />
           </>
         )}
@@ -46,8 +48,16 @@ export function OverviewPage() {
 }
 
 function Problems({ pool: { health, counts } }: { pool: InventoryPool }) {
-  if (counts.problems === 0) return <Notice tone="ok">Nothing needs your attention.</Notice>
-  return <ProblemsPanel problems={health.problems} total={counts.problems} />
+  const { problems } = health
+  if (problems.length > 0)
+    return (
+      <ProblemsPanel
+        problems={problems}
+        total={counts.causes}
+        partial={problems.length < counts.problems}
+      />
+    )
+  return counts.volumes > 0 && <Notice tone="ok">Nothing needs your attention.</Notice>
 }
 
 function Figures({ pool: { counts, capacity } }: { pool: InventoryPool }) {
@@ -65,12 +75,8 @@ function Figures({ pool: { counts, capacity } }: { pool: InventoryPool }) {
       <Stat label="Volumes" value={formatNumber(counts.volumes)}>
         {counts.volumesStarted} started{unhealthy > 0 && `, ${unhealthy} with problems`}
       </Stat>
-      <Stat label="Bricks" value={formatNumber(counts.bricks)}>
-        {counts.bricksOnline} online
-      </Stat>
-      <Stat label="Raw space" value={`${formatBytes(capacity.freeBytes)} free`}>
-        <CapacityBar capacity={capacity} />
-      </Stat>
+      <BricksStat counts={counts} />
+      <RawSpaceStat capacity={capacity} />
     </Stats>
   )
 }
@@ -79,7 +85,7 @@ function RunningJobs() {
   const running = useJobs().data?.filter(job => job.state === 'running') ?? []
   if (running.length === 0) return null
   return (
-    <Panel flush title="Running jobs" actions={<More href="/jobs">All jobs</More>}>
+    <Panel flush title="Jobs in progress" actions={<More href="/jobs">All jobs</More>}>
       {running.slice(0, RUNNING_JOBS_MAX).map(job => (
         <JobRow key={job.id} job={job} />
       ))}

@@ -40,7 +40,8 @@ const COLUMNS: readonly Column<StorageView>[] = [
   },
 ]
 
-export function StoragePanel() {
+/** Of the whole pool, or of one server. */
+export function StoragePanel({ serverId }: { serverId?: string }) {
   const storage = useStorage()
   const empty = (
     <Empty icon={HardDrive} title="No storage is registered">
@@ -50,7 +51,14 @@ export function StoragePanel() {
   return (
     <Panel flush title="Storage" actions={<RegisterStorageButton />}>
       <Loaded query={storage}>
-        {rows => <DataTable columns={COLUMNS} rows={rows} rowKey={row => row.id} empty={empty} />}
+        {rows => (
+          <DataTable
+            columns={COLUMNS}
+            rows={rows.filter(row => serverId === undefined || row.serverId === serverId)}
+            rowKey={row => row.id}
+            empty={empty}
+          />
+        )}
       </Loaded>
     </Panel>
   )

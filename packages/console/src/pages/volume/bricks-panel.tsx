@@ -6,6 +6,7 @@ import { formatBytes, formatNumber } from '../../format.ts'
 import { ActionMenu } from '../../ui/action-menu.tsx'
 import { BrickMap, BrickPath } from '../../ui/brick-map.tsx'
 import { CapacityBar } from '../../ui/capacity-bar.tsx'
+import { LogDialog } from '../../ui/log-dialog.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { Status } from '../../ui/status.tsx'
 import { hasRedundancy, VOLUME_TYPES } from '../../volume-types.ts'
@@ -55,6 +56,11 @@ function Tile({ volume, brick }: { volume: InventoryVolume; brick: InventoryBric
       : brick.port !== null && `Port ${brick.port}`,
   ]
   const actions = [
+    {
+      label: 'Show log',
+      dialog: <LogDialog volume={volume.name} brickId={brick.id} />,
+      disabled: brick.state === 'unknown',
+    },
     { label: 'Move with its data', dialog: <MoveBrickDialog brick={brick} /> },
     {
       label: 'Replace and heal',

@@ -6,6 +6,7 @@ import { call } from '../../api/client.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { useText } from '../../ui/fields.tsx'
 import { volumePath } from '../../ui/volume-link.tsx'
+import { ClientsInUse } from './clients-in-use.tsx'
 
 export function StopDialog({ name }: { name: string }) {
   return (
@@ -17,6 +18,7 @@ export function StopDialog({ name }: { name: string }) {
       done={`${name} is stopped.`}
     >
       <Text>Every mount of the volume fails with errors until it is started again.</Text>
+      <ClientsInUse name={name} />
     </ChangeDialog>
   )
 }

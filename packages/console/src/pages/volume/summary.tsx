@@ -1,7 +1,7 @@
 /** A volume's problems, figures, job, bricks and charts. */
 
 import type { InventoryVolume } from '@ashlar/contract'
-import { Stack } from '@mantine/core'
+import { Stack, Text } from '@mantine/core'
 import { useJobs, useQuota } from '../../api/queries.ts'
 import { ActivityPanel } from '../../charts/activity-panel.tsx'
 import { count, formatBytes, formatNumber } from '../../format.ts'
@@ -13,6 +13,7 @@ import { Stat, Stats } from '../../ui/stat.tsx'
 import { hasRedundancy } from '../../volume-types.ts'
 import { JobRow, isOpen } from '../jobs/job-row.tsx'
 import { BricksPanel } from './bricks-panel.tsx'
+import { ClientsInUse } from './clients-in-use.tsx'
 import { RetentionPanel } from './retention-panel.tsx'
 
 export function Summary({ volume }: { volume: InventoryVolume }) {
@@ -31,6 +32,13 @@ export function Summary({ volume }: { volume: InventoryVolume }) {
       {volume.retention !== undefined && <RetentionPanel retention={volume.retention} />}
       <BricksPanel volume={volume} />
       <ActivityPanel volume={name} />
+      {volume.status === 'started' && (
+        <Panel title="Clients">
+          <Stack gap="xs">
+            <ClientsInUse name={name} />
+          </Stack>
+        </Panel>
+      )}
       <Panel title="Mounting" description="As root, on a client.">
         <Command text={`mount -t glusterfs ${host}:/${name} /mnt`} />
       </Panel>
@@ -43,6 +51,7 @@ function Figures({ volume }: { volume: InventoryVolume }) {
   const bricks = sets.flatMap(set => set.bricks)
   const online = bricks.filter(brick => brick.state === 'online')
   const servers = new Set(bricks.map(brick => brick.serverId))
+  const started = volume.status === 'started'
   const heals = hasRedundancy(volume)
   const root = useQuota(volume.name).data?.directories.find(({ path }) => path === '/')
   const limit = root?.limits.bytes
@@ -51,13 +60,21 @@ function Figures({ volume }: { volume: InventoryVolume }) {
     <Stats>
       <Stat label="Usable space" value={capacity ? `${formatBytes(capacity.freeBytes)} free` : '–'}>
         <CapacityBar capacity={capacity} />
+        {capacity && (
+          <Text inherit mt={6}>
+            Use is that of the disks: it includes other volumes and files there.
+          </Text>
+        )}
       </Stat>
       <Stat label="Provisioned size" value={sizeBytes === null ? '–' : formatBytes(sizeBytes)}>
         {root && limit
           ? `${formatBytes(root.usedBytes)} used of a ${formatBytes(limit.hard)} quota`
           : origin}
       </Stat>
-      <Stat label="Bricks online" value={`${online.length} of ${bricks.length}`}>
+      <Stat
+        label={started ? 'Bricks online' : 'Bricks'}
+        value={started ? `${online.length} of ${bricks.length}` : `${bricks.length} stopped`}
+      >
         {count(sets.length, 'set')} on {count(servers.size, 'server')}
       </Stat>
       <Stat label="Pending heals" value={heals ? formatNumber(pendingHeals) : '–'}>

@@ -18,10 +18,11 @@ export function VolumeStatus({ volume: { status, health } }: { volume: Inventory
 }
 
 /** A square for each brick, grouped by set. A large volume shows its first sets. */
-export function BrickGlyphs({ volume: { sets } }: { volume: InventoryVolume }) {
+export function BrickGlyphs({ volume: { sets, status } }: { volume: InventoryVolume }) {
   const bricks = sets.flatMap(set => set.bricks)
   const online = bricks.filter(brick => brick.state === 'online').length
-  const label = `${online} of ${bricks.length} bricks online`
+  const label =
+    status === 'started' ? `${online} of ${bricks.length} bricks online` : 'The bricks are stopped'
   const shown = sets.slice(0, Math.ceil((GLYPHS_MAX * sets.length) / bricks.length))
   return (
     <div className="brick-glyphs" role="img" aria-label={label} title={label}>

@@ -89,6 +89,7 @@ export function VolumesPage() {
       <Panel
         flush
         title={total === undefined ? 'Volumes' : count(total, 'volume')}
+        description="Used space is that of the disks, so volumes on the same disks show the same use."
         actions={filters}
       >
         <Loaded query={volumes}>
