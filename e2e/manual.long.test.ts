@@ -1,10 +1,18 @@
 // Follows the manual as a new user would: installs, then runs the `console` examples page by page on one
 // machine and compares their output. In an example, `…` stands for any text.
-import { readFileSync } from 'node:fs'
 import { Machine, machineObstacle, skipReason, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { blocksOf } from './manual.ts'
 
-const PAGES = ['installing', 'volume-types', 'healing', 'monitoring', 'tuning', 'growing']
+const PAGES = [
+  'installing',
+  'volume-types',
+  'healing',
+  'replacing#Replace a failed disk',
+  'monitoring',
+  'tuning',
+  'growing',
+]
 /** Read-only commands whose output depends on background work, such as a heal. */
 const POLLED = /^(cat|ls|gluster volume (status|heal \S+ info))\b/
 const POLL_MS_MAX = 60_000
@@ -30,12 +38,6 @@ mv /data/brick2/unplugged /data/brick2/pair
 gluster volume start pair force
 gluster volume heal pair enable
 mount -t glusterfs server1:/pair /mnt/pair`
-
-function blocksOf(page: string, language: string): string[] {
-  const text = readFileSync(new URL(`../docs/${page}.md`, import.meta.url), 'utf8')
-  const fence = new RegExp(`^\`\`\`${language}\\n([^]*?)^\`\`\`$`, 'gm')
-  return [...text.matchAll(fence)].map(match => match[1] as string)
-}
 
 function examplesOf(page: string): { command: string; output: string }[] {
   return blocksOf(page, 'console')
@@ -73,7 +75,7 @@ describe.skipIf(skipReason('the manual', machineObstacle()) !== undefined)('the 
     return true
   }
 
-  test.each(PAGES)('the examples of %s.md print what it shows', async page => {
+  test.each(PAGES)('the examples of %s print what it shows', async page => {
     const examples = examplesOf(page)
     expect(examples).not.toEqual([])
     let hasSplitBrain = false

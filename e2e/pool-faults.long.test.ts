@@ -1,8 +1,9 @@
 /** Pools of two to five servers under outages, partitions and permanent losses. */
 
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
+import { manualText } from './manual.ts'
 import { damagedFiles, startWriter } from './writer.ts'
 
 const TEST_MS_MAX = 600_000
@@ -27,11 +28,11 @@ async function mounted(pool: TestPool, from: string) {
   return client
 }
 
-/** Runs the commands of a section of docs/recovery.md, with the server names replaced. */
-async function followManual(heading: string, server: TestServer, lost: string) {
-  const manual = readFileSync(new URL('../docs/recovery.md', import.meta.url), 'utf8')
-  const section = manual.split(/^## /m).find(each => each.startsWith(heading)) as string
-  const commands = [...section.matchAll(/^\$ gluster (.*)$/gm)].map(match => match[1] as string)
+/** Runs the commands of a section of the manual, with the server names replaced. */
+async function followManual(place: string, server: TestServer, lost: string) {
+  const commands = [...manualText(place).matchAll(/^\$ gluster (.*)$/gm)].map(
+    match => match[1] as string,
+  )
   expect(commands.length).toBeGreaterThan(0)
   for (const command of commands) await server.gluster(command.replaceAll('server1', lost))
 }
@@ -188,9 +189,9 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     await lost.powerOff()
     const spare = pool.server(3)
     await spare.boot()
-    if (n === 1) await followManual('Restore quorum', left, lost.name)
+    if (n === 1) await followManual('recovery#Restore quorum', left, lost.name)
     else expect((await left.attempt('pool recover')).err).toContain('The pool has quorum')
-    await followManual('Replace a lost server', left, lost.name)
+    await followManual('replacing#Replace a lost server', left, lost.name)
     await writer.progress()
     const { names, errors } = await writer.stop()
     await spare.healed('gv0')

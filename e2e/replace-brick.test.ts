@@ -1,8 +1,9 @@
 /** Moves bricks between two servers under a running writer, and renames a volume. */
 
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, statSync } from 'node:fs'
 import { poolSkipReason, TestPool, type TestServer } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { blocksOf } from './manual.ts'
 import { startChurn } from './churn.ts'
 
 describe.skipIf(poolSkipReason() !== undefined)('replace-brick in stages', () => {
@@ -24,10 +25,8 @@ describe.skipIf(poolSkipReason() !== undefined)('replace-brick in stages', () =>
     await mount('gv0')
     const churn = startChurn(one, '/mnt/a', 'work')
     await churn.progress()
-    const manual = readFileSync(new URL('../docs/replacing.md', import.meta.url), 'utf8')
-    const [move, rename] = [...manual.matchAll(/^```console\n([^]*?)^```$/gm)].map(
-      match => match[1],
-    )
+    const [move] = blocksOf('replacing#Move a brick', 'console')
+    const [rename] = blocksOf('replacing#Rename a volume', 'console')
     const follow = async (block = '') => {
       for (const example of block.split(/^\$ /m).slice(1)) {
         const [command = '', ...lines] = example.split('\n')

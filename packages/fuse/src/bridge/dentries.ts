@@ -2,8 +2,8 @@
  * Dentries: makes the kernel look names up again or forget inodes, without disturbing their users.
  *
  * A plain INVAL_ENTRY unhashes the dentry (`d_invalidate`, Linux fs/dcache.c). That detaches every
- * mount on or below it, in all namespaces, and turns a working directory into "(deleted)". Linux 6.2
- * has EXPIRE_ONLY and Linux 6.18 has PRUNE, which do neither. Older kernels get a plain invalidation
+ * mount on or below it, in all namespaces, and turns a working directory into "(deleted)". Linux 6.5
+ * offers EXPIRE_ONLY and Linux 6.18 has PRUNE, which do neither. Older kernels get a plain invalidation
  * only for a name that no longer exists, or for a file that is neither open nor a mount point.
  */
 
