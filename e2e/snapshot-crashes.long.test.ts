@@ -26,15 +26,15 @@ async function snapshotsAtRest(servers: readonly TestServer[]) {
     const { snapshots } = await (servers[0] as TestServer).get<List>('/snapshots')
     expect(snapshots.filter(({ state }) => state !== 'ready')).toEqual([])
     const ids = snapshots.map(({ id }) => id).toSorted()
+    expect(entries(`${servers[0]?.disk}/data/b/.glusterfs/snapshots`)).toEqual(
+      expect.arrayContaining(ids),
+    )
     for (const { disk } of servers) {
       const records = readFileSync(`${disk}/state/pool/state.json`, 'utf8')
       expect(records.match(/sections\/(snapshot|restore)\./g) ?? []).toHaveLength(ids.length)
       const home = `${disk}/data/b/.glusterfs/snapshots`
-      expect(
-        entries(home)
-          .filter(name => name !== 'deleted')
-          .toSorted(),
-      ).toEqual(ids)
+      // A brick whose glusterd was down lacks the snapshot.
+      expect(entries(home).filter(name => name !== 'deleted' && !ids.includes(name))).toEqual([])
       expect(entries(`${home}/deleted`)).toEqual([])
     }
     return { names: snapshots.map(({ name }) => name) }
