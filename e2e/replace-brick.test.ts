@@ -1,7 +1,7 @@
 /** Moves bricks between two servers under a running writer, and renames a volume. */
 
 import { existsSync, readdirSync, statSync } from 'node:fs'
-import { poolSkipReason, TestPool, type TestServer } from '@ashlar/testkit'
+import { longOnly, poolSkipReason, TestPool, type TestServer } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { blocksOf } from './manual.ts'
 import { startChurn } from './churn.ts'
@@ -45,7 +45,7 @@ describe.skipIf(poolSkipReason() !== undefined)('replace-brick in stages', () =>
     await one.sh('umount /mnt/a')
   })
 
-  test('pauses, aborts and commits on a replicated volume', async () => {
+  longOnly(test)('pauses, aborts and commits on a replicated volume', async () => {
     await one.gluster('volume create r replica 2 server1:/data/brick1/r server2:/data/brick1/r')
     await one.gluster('volume start r')
     await mount('r')

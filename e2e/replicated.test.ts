@@ -223,7 +223,7 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     }
   })
 
-  test('an emptied brick is used again', async () => {
+  longOnly(test)('an emptied brick is used again', async () => {
     const path = cluster.brickPath('gv0', 3)
     await cluster.command('volume', 'reset-brick', 'gv0', host(path), 'start')
     await fs.writeFile(at('without-it'), 'x')
@@ -233,7 +233,7 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     await sameOn(cluster.brickPath('gv0', 1), path)
   })
 
-  test('the replica count is reduced and raised again', async () => {
+  longOnly(test)('the replica count is reduced and raised again', async () => {
     const [gone, fresh] = [cluster.brickPath('gv0', 1), cluster.brickPath('gv0', 8)]
     const remove = ['volume', 'remove-brick', 'gv0', 'replica', '2', host(gone), 'force']
     expect(await cluster.command(...remove)).toContain('success')
@@ -248,20 +248,31 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     await succeed('diff', ['-r', 'docs', at('docs')])
   })
 
-  test('a brick that returns with old files serves none of them, and they are preserved', async () => {
-    // The first has been out of the set since the previous test.
-    const [old, current] = [cluster.brickPath('gv0', 1), cluster.brickPath('gv0', 8)]
-    await fs.rm(at('without-it'))
-    const replace = ['volume', 'replace-brick', 'gv0', host(current), host(old), 'commit', 'force']
-    await cluster.command(...replace)
-    expect(await fs.readdir(old)).not.toContain('without-it')
-    await until('all is healed', HEALED_MS_MAX, healed)
-    await sameOn(cluster.brickPath('gv0', 3), old)
-    const [aside] = await fs.readdir(`${old}/.glusterfs/old-files`)
-    expect(await fs.readdir(`${old}/.glusterfs/old-files/${aside}`)).toContain('without-it')
-  })
+  longOnly(test)(
+    'a brick that returns with old files serves none of them, and they are preserved',
+    async () => {
+      // The first has been out of the set since the previous test.
+      const [old, current] = [cluster.brickPath('gv0', 1), cluster.brickPath('gv0', 8)]
+      await fs.rm(at('without-it'))
+      const replace = [
+        'volume',
+        'replace-brick',
+        'gv0',
+        host(current),
+        host(old),
+        'commit',
+        'force',
+      ]
+      await cluster.command(...replace)
+      expect(await fs.readdir(old)).not.toContain('without-it')
+      await until('all is healed', HEALED_MS_MAX, healed)
+      await sameOn(cluster.brickPath('gv0', 3), old)
+      const [aside] = await fs.readdir(`${old}/.glusterfs/old-files`)
+      expect(await fs.readdir(`${old}/.glusterfs/old-files/${aside}`)).toContain('without-it')
+    },
+  )
 
-  test('a brick that is reset with its directory untouched keeps its files', async () => {
+  longOnly(test)('a brick that is reset with its directory untouched keeps its files', async () => {
     const path = cluster.brickPath('gv0', 3)
     await cluster.command('volume', 'reset-brick', 'gv0', host(path), 'start')
     await fs.writeFile(at('of-two'), 'changed')
@@ -271,19 +282,22 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     expect(await fs.readFile(`${path}/of-two`, 'utf8')).toBe('changed')
   })
 
-  test('a changed brick that may have the only good copy of a file is not reset', async () => {
-    const path = cluster.brickPath('gv0', 3)
-    await cluster.command('volume', 'reset-brick', 'gv0', host(path), 'start')
-    const entry = `${path}/.glusterfs/indices/xattrop/0a0e1a2c-1111-4222-8333-444444444444`
-    await fs.writeFile(entry, '')
-    await fs.writeFile(`${path}/of-two`, 'changed')
-    await expect(
-      cluster.command('volume', 'reset-brick', 'gv0', host(path), host(path), 'commit', 'force'),
-    ).rejects.toThrow('may have the only good copy of 1 entries')
-    expect(await fs.readdir(path)).toContain('of-two')
-    await fs.rm(entry)
-    await cluster.command('volume', 'start', 'gv0', 'force')
-  })
+  longOnly(test)(
+    'a changed brick that may have the only good copy of a file is not reset',
+    async () => {
+      const path = cluster.brickPath('gv0', 3)
+      await cluster.command('volume', 'reset-brick', 'gv0', host(path), 'start')
+      const entry = `${path}/.glusterfs/indices/xattrop/0a0e1a2c-1111-4222-8333-444444444444`
+      await fs.writeFile(entry, '')
+      await fs.writeFile(`${path}/of-two`, 'changed')
+      await expect(
+        cluster.command('volume', 'reset-brick', 'gv0', host(path), host(path), 'commit', 'force'),
+      ).rejects.toThrow('may have the only good copy of 1 entries')
+      expect(await fs.readdir(path)).toContain('of-two')
+      await fs.rm(entry)
+      await cluster.command('volume', 'start', 'gv0', 'force')
+    },
+  )
 
   longOnly(test)(
     'a directory has a layout range on every brick, identical within a replica set',

@@ -12,8 +12,18 @@ const COPIES = sized(6, 100)
 /** Several stripes of every type, and a partial one. */
 const CONTENT = randomBytes(700_001)
 
-/** These three have end-to-end files of their own. */
-const COVERED = sized(['distributed', 'replicated', 'dispersed'], [])
+/** The first three have end-to-end files of their own. Other types contain the graphs of the rest. */
+const COVERED = sized(
+  [
+    'distributed',
+    'replicated',
+    'dispersed',
+    'striped',
+    'distributed-striped',
+    'striped-replicated',
+  ],
+  [],
+)
 const TYPES = VOLUME_TYPES.filter(({ name }) => !COVERED.includes(name))
 
 describe.skipIf(obstacle !== undefined)('volume types', () => {

@@ -5,9 +5,9 @@ import { ASKED_SHAPES, type Shape } from './plan.ts'
 import { simulate } from './simulate.ts'
 
 /** `npm run simulate` runs any number of seeds. */
-const SEEDS = sized(40, 150)
+const SEEDS = sized(20, 150)
 /** Of each kind that no seed has by itself. */
-const ASKED_SEEDS = sized(5, 20)
+const ASKED_SEEDS = sized(3, 20)
 /** Seeds that once failed. They replay only while the code is unchanged; directed tests guard the fixes. */
 const PINNED: readonly (readonly [what: string, seeds: readonly number[]])[] = [
   ['reads nothing that a brick back too soon has left', [79016, 923193]],
