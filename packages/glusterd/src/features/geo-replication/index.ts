@@ -3,11 +3,11 @@
 import { GEO_CONSUMER } from '@ashlar/xlators'
 import { GEO_SESSIONS, sessionsOf } from '../../model/definition/geo-replication.ts'
 import { handle } from '../../pool/transport/procedure.ts'
-import { callBrick } from '../../system/brick-call.ts'
 import { Periodic } from '../../system/periodic.ts'
 import type { Occurrence } from '../events/catalog.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
+import { JournalConsumers } from '../shared/journal-consumers.ts'
 import { settingOf } from './config.ts'
 import { Monitor } from './monitor.ts'
 import { GEO_FIRST_ENTRY, GEO_WORKERS } from './procedures.ts'
@@ -32,11 +32,11 @@ export function geoReplicationFeature(
   const relay = new Relay(context, secondaries, receivers)
   const monitor = new Monitor(context, workers, record)
   const shipper = new Shipper(context, workers)
-  const retained = new Map<string, string>()
+  const consumers = new JournalConsumers(context, GEO_CONSUMER)
   const watch = new Periodic(env, 'watching geo-replication', WATCH_MS, async () => {
     monitor.observe()
     shipper.advance()
-    await releaseCursors(context, retained)
+    await releaseCursors(context, consumers)
   })
   return {
     routes: {
@@ -79,27 +79,16 @@ export function geoReplicationFeature(
   }
 }
 
-/** A brick would go on recording for a deleted session. `retained` has what each brick was last told. */
 async function releaseCursors(
-  { pool, bricks, launcher }: CommandContext,
-  retained: Map<string, string>,
+  { pool }: CommandContext,
+  consumers: JournalConsumers,
 ): Promise<void> {
-  const { state, env } = pool
+  const { state } = pool
   const paired = new Set(GEO_SESSIONS.read(state.definition).map(({ volumeId }) => volumeId))
   for (const volume of state.volumes().filter(({ id }) => paired.has(id))) {
-    for (const brick of state.localBricks(volume)) {
-      const spec = bricks.spec(volume, brick)
-      const ids = sessionsOf(state.definition, volume)
-        .filter(session => !settingOf(session, 'snapshots'))
-        .map(({ id }) => id)
-      const told = `${launcher.running(spec)} ${ids.join(' ')}`
-      if (retained.get(brick.path) === told) continue
-      const reply = await callBrick(env, spec, {
-        kind: 'retain-consumers',
-        consumers: GEO_CONSUMER,
-        ids,
-      })
-      if (reply.ok) retained.set(brick.path, told)
-    }
+    const ids = sessionsOf(state.definition, volume)
+      .filter(session => !settingOf(session, 'snapshots'))
+      .map(({ id }) => id)
+    await consumers.retain(volume, ids)
   }
 }
