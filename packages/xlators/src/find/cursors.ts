@@ -22,7 +22,7 @@ export interface FindSession {
   readonly id: string
   /** Counts the `post` commands. A cursor's note is `SERIAL DOUBT-END`. */
   readonly serial: number
-  /** The ids of the volume's bricks at the last `post`. glusterd subscribes later ones before they serve. */
+  /** The ids of the volume's bricks at the last `pre` and `post`. glusterd subscribes later ones before they serve. */
   readonly bricks: readonly string[]
 }
 
@@ -98,6 +98,14 @@ export class Cursors {
   async read(
     take: (source: RecordSource, record: JournalRecord, certain: boolean) => void,
   ): Promise<void> {
+    const removed = this.#session.bricks.find(
+      id => !this.#sources.some(({ brick }) => brick === id),
+    )
+    if (removed !== undefined) {
+      throw new FindError(
+        `The brick ${removed} has been removed, and its journal with it. Make a full backup with 'pre --full'`,
+      )
+    }
     const gap = this.#withoutQuorum(({ complete }) => complete)
     if (gap !== undefined) {
       throw new FindError(

@@ -80,7 +80,7 @@ async function start(count: number, shape: object = {}, options: object = {}) {
     return lines.map(line => Object.values(line).join(' '))
   }
   await (await list(true)).post()
-  return { client, list, texts }
+  return { client, list, texts, session }
 }
 
 test.each([
@@ -181,4 +181,11 @@ test('one replica may lose its cursor, but a gap on two gives no list', async ()
   for (const index of [0, 1]) await dropCursor(index)
   await expect(list()).rejects.toThrow(/has a gap/)
   await expect(list()).rejects.toThrow(/has a gap/)
+})
+
+test('a brick that was removed with its records gives no list', async () => {
+  const { client, list, session } = await start(1)
+  await client.write('/a', 'data')
+  session.bricks.push('gv0-client-1')
+  await expect(list()).rejects.toThrow(/has been removed.*pre --full/)
 })

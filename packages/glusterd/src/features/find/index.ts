@@ -138,6 +138,9 @@ function updated(
       `Another glusterfind has used session ${session.name} meanwhile`,
     )
   if (!commit) return { ...session, pending }
-  const bricks = volume.bricks.map(({ id }) => id)
+  // A brick that was removed after the `pre` may have had later records, which the next list must report.
+  const bricks = [
+    ...new Set([...volume.bricks.map(({ id }) => id), ...Object.keys(pending.positions)]),
+  ]
   return { ...session, time: pending.time, serial: serial + 1, bricks, pending: null }
 }
