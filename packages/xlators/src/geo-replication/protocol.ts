@@ -80,8 +80,8 @@ export type Listed = ValueOf<typeof listed>
 
 /** An absent result means that the secondary has no object with the gfid. */
 const COMMANDS = {
-  /** Locks the volume against other workers. Returns the state of the last `commit`. */
-  hello: { args: struct({ worker: text }), result: opaque },
+  /** Locks the volume against other workers. Returns the state of the last `commit`, and a digest of the bricks. */
+  hello: { args: struct({ worker: text }), result: struct({ state: opaque, bricks: text }) },
   ping: { args: nothing, result: nothing },
   stat: { args: gfid, result: optional(attributes) },
   /** Returns the next page of the listing `id`. */

@@ -71,13 +71,27 @@ async function serve(type: Type, readOnly = false) {
   } as Env)
   if (readOnly) volume.options.set('features.read-only', 'on')
   if (type === 'sharded') volume.options.set('features.shard', 'on')
-  await graphs.serve(volume.id, index => brickVolfile(volume, index, graphs.place))
-  const text = printVolfile(geoVolfile(parseVolfile(clientVolfile(volume, 'trusted'))))
-  return { graphs, connect: () => graphs.connect(text, readOnly ? SpecialPid.GSYNCD : undefined) }
+  const start = () => graphs.serve(volume.id, index => brickVolfile(volume, index, graphs.place))
+  const text = () => printVolfile(geoVolfile(parseVolfile(clientVolfile(volume, 'trusted'))))
+  await start()
+  return {
+    graphs,
+    connect: () => graphs.connect(text(), readOnly ? SpecialPid.GSYNCD : undefined),
+    /** As `remove-brick force` does. It stops all clients. */
+    async removeLastBrick() {
+      await graphs.stopGraphs()
+      Object.assign(volume, { bricks: volume.bricks.slice(0, -1) })
+      graphs.bricks.pop()
+      await start()
+    },
+  }
 }
 
 async function receive(type: Type) {
-  const site = await serve(type, true)
+  return await listen(await serve(type, true))
+}
+
+async function listen(site: Awaited<ReturnType<typeof serve>>) {
   const { env, graph } = await site.connect()
   const receiver = new GeoReceiver(env, graph)
   cleanUps.push(() => receiver.stop())
@@ -85,7 +99,7 @@ async function receive(type: Type) {
     host: string
     port: number
   }
-  return { ...site, env, address }
+  return { ...site, env, address, receiver }
 }
 
 async function pair(from: Type, to: Type, wishes: Partial<WorkerSettings> = {}) {
@@ -184,7 +198,7 @@ describe('a session', { timeout: WAIT_MS }, () => {
     },
   )
 
-  test('keeps holes, ACLs and capabilities, and compresses text', async () => {
+  test('keeps holes and ACLs, and compresses text', async () => {
     const session = await pair('single', 'single')
     const { primary, secondary } = session
     await write(primary, '/sparse', 50_000 * KiB, random(KiB))
@@ -199,6 +213,33 @@ describe('a session', { timeout: WAIT_MS }, () => {
     expect((await secondary.stat('/sparse')).blocks).toBeLessThan(100)
     expect(good(await secondary.getxattr('/text', 'system.posix_acl_access')).dict.size).toBe(1)
     expect((await secondary.stat('/text')).mode).toBe((await primary.stat('/text')).mode)
+  })
+
+  test.runIf(process.geteuid?.() === 0)('keeps the capabilities of a file', async () => {
+    const session = await pair('single', 'single')
+    const { primary, secondary } = session
+    const name = 'security.capability'
+    const netRaw = Buffer.from('0100000200200000000000000000000000000000', 'hex')
+    await write(primary, '/ping', 0, random(10))
+    good(await primary.setxattr('/ping', { [name]: netRaw }))
+    await session.start()
+    await session.sync()
+    expect(good(await secondary.getxattr('/ping', name)).dict.getBytes(name)).toEqual(netRaw)
+  })
+
+  test('sends again the files that the secondary has lost with a brick', async () => {
+    const session = await pair('single', 'distributed')
+    const { primary, target } = session
+    for (let n = 0; n < 20; n++) await write(primary, `/${n}`, 0, random(10))
+    await session.start()
+    await session.sync()
+    await target.receiver.stop()
+    await target.removeLastBrick()
+    const secondary = await target.connect()
+    expect((await secondary.names('/')).length).toBeLessThan(20)
+    await session.start({ addresses: [(await listen(target)).address] })
+    await session.sync()
+    expect(await describeTree(secondary)).toEqual(await describeTree(primary))
   })
 
   test('without cursors sends only the differences, and deletes what the primary lacks', async () => {
@@ -294,6 +335,19 @@ describe('a receiver', { timeout: WAIT_MS }, () => {
     const address = (await other.listen({ host: '127.0.0.1', port: 0 })) as typeof site.address
     await expect(connect({ ...site, address }, 'two')).rejects.toThrow(/another worker/)
     await connect(site, 'one')
+  })
+
+  test('is not sent an oversized command, which would end the connection', async () => {
+    const link = await connect(await receive('single'), 'one')
+    const { stamp } = (await link.call('stat', ROOT_GFID)) ?? expect.fail('no root')
+    const xattrs = Array.from({ length: 40 }, (_, n) => ({
+      name: `user.${n}`,
+      value: random(64 * KiB),
+    }))
+    await expect(
+      link.call('update', { gfid: ROOT_GFID, pieces: [], attributes: { stamp, xattrs } }),
+    ).rejects.toMatchObject({ errno: Errno.E2BIG })
+    expect(await link.call('stat', ROOT_GFID)).toBeDefined()
   })
 
   test('refuses reserved names, gfids and xattrs, links as parents, and oversized requests', async () => {

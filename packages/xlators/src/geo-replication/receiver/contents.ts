@@ -7,7 +7,8 @@ import { FopError, type Found, GEO_CTX, type GfidVolume, succeeded } from '../vo
 
 /** A write sets the times, so that a file whose update is interrupted does not look complete. */
 const WRITE_CTX: Ctx = { ...GEO_CTX, time: undefined }
-const OWNER_AND_TIMES = SetAttr.UID | SetAttr.GID | SetAttr.ATIME | SetAttr.MTIME | SetAttr.CTIME
+const OWNER = SetAttr.UID | SetAttr.GID
+const TIMES = SetAttr.ATIME | SetAttr.MTIME | SetAttr.CTIME
 
 export async function update(
   volume: GfidVolume,
@@ -58,7 +59,10 @@ async function writePiece(
   return Math.max(size, offset + data.length)
 }
 
-/** A change of the owner removes `security.capability`, and one of the xattrs can change the times. */
+/**
+ * The owner is set only before the xattrs, because every chown removes `security.capability`. A
+ * change of the xattrs can change the mode and the times, so these are set again.
+ */
 async function setAttributes(
   volume: GfidVolume,
   object: Found,
@@ -67,10 +71,10 @@ async function setAttributes(
   const { top } = volume
   const { loc } = object
   const stat = Object.assign(new Iatt(), stamp)
-  const valid = OWNER_AND_TIMES | (object.stat.isSymlink ? 0 : SetAttr.MODE)
-  const setattr = async (): Promise<unknown> =>
+  const modeAndTimes = TIMES | (object.stat.isSymlink ? 0 : SetAttr.MODE)
+  const setattr = async (valid: number): Promise<unknown> =>
     succeeded(await top.setattr(GEO_CTX, { loc, stat, valid }), 'set the attributes')
-  await setattr()
+  await setattr(OWNER | modeAndTimes)
   const present = new Map((await volume.xattrs(object)).map(({ name, value }) => [name, value]))
   const differing = xattrs.filter(({ name, value }) => present.get(name)?.equals(value) !== true)
   for (const { name } of xattrs) present.delete(name)
@@ -80,5 +84,5 @@ async function setAttributes(
     const dict = new Dict().setBytes(name, value)
     succeeded(await top.setxattr(GEO_CTX, { loc, dict, flags: 0 }), `set the xattr ${name}`)
   }
-  if (present.size + differing.length > 0) await setattr()
+  if (present.size + differing.length > 0) await setattr(modeAndTimes)
 }

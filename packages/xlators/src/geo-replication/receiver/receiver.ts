@@ -1,5 +1,6 @@
 /** Receiver: serves the workers that glusterd has authenticated, one at a time (../README.md). */
 
+import { createHash } from 'node:crypto'
 import {
   type Address,
   type Env,
@@ -22,6 +23,7 @@ import {
   pack,
   type Packed,
   PAGE_BYTES,
+  type ResultOf,
   unpack,
 } from '../protocol.ts'
 import { FopError, GfidVolume } from '../volume.ts'
@@ -136,7 +138,7 @@ export class Receiver {
   }
 
   /** A worker replaces its own earlier connection, whose end the receiver may not have seen. */
-  async #admit(peer: Peer, worker: string): Promise<Buffer> {
+  async #admit(peer: Peer, worker: string): Promise<ResultOf<'hello'>> {
     const earlier = this.#admitted
     if (earlier === peer || !peer.connection.open) throw busy()
     if (earlier?.connection.open === true && earlier.worker !== worker) throw busy()
@@ -151,7 +153,7 @@ export class Receiver {
     })
     this.#admitted = Object.assign(peer, { worker, admission })
     this.#env.log.info('a worker is admitted', { worker })
-    return state
+    return { state, bricks: bricksDigest(this.#volume.graph) }
   }
 
   async #dismiss(peer: Peer | undefined): Promise<void> {
@@ -160,4 +162,11 @@ export class Receiver {
     await peer.admission?.close()
     this.#admitted = undefined
   }
+}
+
+function bricksDigest({ volfile }: Graph): string {
+  const bricks = volfile.nodes
+    .filter(({ type }) => type === 'protocol/client')
+    .map(({ name, options }) => [name, options.get('remote-host'), options.get('remote-subvolume')])
+  return createHash('sha256').update(JSON.stringify(bricks)).digest('hex')
 }

@@ -9,6 +9,7 @@ import {
   type CommandName,
   geoProgram,
   HEARTBEAT_MS,
+  MESSAGE_BYTES_MAX,
   pack,
   type ResultOf,
   unpack,
@@ -86,6 +87,9 @@ export class Link {
   async call<N extends CommandName>(name: N, args: ArgsOf<N>): Promise<ResultOf<N>> {
     this.signal.throwIfAborted()
     const body = pack(name, 'args', args, this.#settings().compress)
+    // The receiver would close the connection, and one file's xattrs would block the session.
+    if (body.bytes.length > MESSAGE_BYTES_MAX)
+      throw new FopError(Errno.E2BIG, `the xattrs and data exceed ${MESSAGE_BYTES_MAX} bytes`)
     const bytes = body.bytes.length + OVERHEAD_BYTES
     if (name !== 'ping') await this.#pacing.run(() => this.#pace(bytes))
     this.sentBytes += bytes

@@ -39,6 +39,7 @@ export class Rounds {
   caughtUp = false
   readonly #deps: RoundsDeps
   #committed = ''
+  #secondaryBricks = ''
   /** Complete rounds that have left staged objects; undefined if there are none. */
   #stagedRounds: number | undefined = 0
   #recompareAt = 0
@@ -61,7 +62,9 @@ export class Rounds {
     const { link, feed, settings } = this.#deps
     const { session, worker, primary, distrust } = settings()
     feed.interrupt()
-    this.state = decodeState(await link.call('hello', { worker }))
+    const { state, bricks } = await link.call('hello', { worker })
+    this.state = decodeState(state)
+    this.#secondaryBricks = bricks
     if (this.state.session !== session) {
       const trustedBefore = distrust ? 0 : await this.#inheritedTrust()
       this.state = { ...NEW_STATE, session, primary, trustedBefore }
@@ -131,7 +134,8 @@ export class Rounds {
     const { env, feed } = this.#deps
     const { state, failures } = this
     const source = this.#deps.settings().snapshot?.id ?? feed.bricks.join(' ')
-    const bricks = createHash('sha256').update(source).digest('hex').slice(0, 16)
+    const both = `${source} ${this.#secondaryBricks}`
+    const bricks = createHash('sha256').update(both).digest('hex').slice(0, 16)
     const { serials } = feed
     const forgotten =
       failures.overflowed && state.comparison === null && env.clock.monotonic() >= this.#recompareAt
@@ -139,7 +143,7 @@ export class Rounds {
       state.bricks === ''
         ? 'the session is new'
         : state.bricks !== bricks
-          ? 'the source has other bricks'
+          ? 'a volume has other bricks'
           : serials.includes(null)
             ? 'a journal has missed changes'
             : serials.some(serial => (serial ?? 0) > state.serial)

@@ -10,7 +10,10 @@ export interface SessionState {
   primary: string
   /** Counts the commits. A cursor that a later commit has advanced reveals a restored secondary. */
   serial: number
-  /** A digest of the primary's bricks, or of the snapshot. A brick that has left may have had unread records. */
+  /**
+   * A digest of the primary's bricks or the snapshot, and of the secondary's bricks. A brick that has
+   * left may have had unread records, or replicated files.
+   */
   bricks: string
   /** Every change before this time has been replicated, apart from the failures. */
   syncedAt: number | null
