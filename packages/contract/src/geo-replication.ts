@@ -120,7 +120,7 @@ export const geoAttachRequest = z.object({
 export type GeoAttachRequest = z.infer<typeof geoAttachRequest>
 
 /** `name` is that of the primary's snapshot, which the secondary now equals. */
-export const geoSnapshotRequest = z.object({ name: z.string().max(255) })
+export const geoSnapshotRequest = z.object({ name: z.string().max(255), id: z.uuid() })
 export type GeoSnapshotRequest = z.infer<typeof geoSnapshotRequest>
 
 export const GEO_OPERATIONS = tagged('geo-replication', {

@@ -56,7 +56,7 @@ export function geoReplicationFeature(
       attachGeoPrimary: ({ body }, { request }) =>
         secondaries.attach(request.headers.authorization, body),
       snapshotGeoSecondary: ({ body }, { request }) =>
-        secondaries.snapshot(request.headers.authorization, body.name),
+        secondaries.snapshot(request.headers.authorization, body.name, body.id),
     },
     procedures: [
       handle(GEO_WORKERS, () => ({ reports: workers.reports() })),

@@ -20,7 +20,7 @@ import {
   secondaryOf,
   sessionsOf,
 } from '../../model/definition/geo-replication.ts'
-import { snapshotNamed } from '../../model/definition/snapshot.ts'
+import { snapshotNamed, snapshotsOf } from '../../model/definition/snapshot.ts'
 import { serversOf, type Volume } from '../../model/volume/volume.ts'
 import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
 import { apiStatus } from '../access/commands.ts'
@@ -33,6 +33,8 @@ import { GEO_FIRST_ENTRY } from './procedures.ts'
 
 const TOKEN_BYTES = 32
 const HOSTS_MAX = 16
+/** The part of a snapshot's id that makes a reused name unique. */
+const ID_PREFIX_LENGTH = 8
 
 /** Leaves room for the prefix and the timestamp. */
 const NAME_LENGTH_MAX = 200
@@ -157,15 +159,26 @@ export class Secondaries {
     return { ...view, warnings: [...warnings, ...(view.warnings ?? [])] }
   }
 
-  /** The name comes from another pool. A repeated request finds its snapshot. */
-  async snapshot(authorization: string | undefined, name: string): Promise<GeoSecondary> {
+  /** A repeated request finds its snapshot by the primary's `id`, because the primary can reuse a name. */
+  async snapshot(
+    authorization: string | undefined,
+    name: string,
+    id: string,
+  ): Promise<GeoSecondary> {
     const { volume, secondary } = this.authenticate(authorization)
     if (secondary.state !== 'receiving') throw notSecondary(volume.name)
-    const own = `${volume.name}-${name.replaceAll('.', '-')}`.slice(0, SNAPSHOT_NAME_LENGTH_MAX)
-    const description = `The snapshot ${name} of ${secondary.primary?.name}`
-    const earlier = snapshotNamed(this.#context.pool.state.definition, own)
-    if (earlier?.state !== 'ready')
-      await this.#takeSnapshot(volume.name, { name: own, description })
+    const { definition } = this.#context.pool.state
+    const earlier = snapshotsOf(definition, volume).find(each =>
+      each.description.endsWith(`(${id})`),
+    )
+    if (earlier?.state === 'ready') return viewOf(volume, secondary)
+    const plain = `${volume.name}-${name.replaceAll('.', '-')}`.slice(0, SNAPSHOT_NAME_LENGTH_MAX)
+    const suffix = `-${id.slice(0, ID_PREFIX_LENGTH)}`
+    const unique = plain.slice(0, SNAPSHOT_NAME_LENGTH_MAX - suffix.length) + suffix
+    await this.#takeSnapshot(volume.name, {
+      name: earlier?.name ?? (snapshotNamed(definition, plain) === undefined ? plain : unique),
+      description: `The snapshot ${name} of ${secondary.primary?.name} (${id})`,
+    })
     return viewOf(volume, secondary)
   }
 

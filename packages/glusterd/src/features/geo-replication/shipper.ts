@@ -66,7 +66,7 @@ export class Shipper {
       return
     }
     if (snapshot !== undefined) {
-      const request: GeoSnapshotRequest = { name: snapshot.name }
+      const request: GeoSnapshotRequest = { name: snapshot.name, id: snapshot.id }
       await callSecondary(
         this.#context.pool.env.clock,
         session,
