@@ -90,7 +90,7 @@ async function measure(type: FileSystem, count: number, rounds: number): Promise
     await plantFiles(cluster, { volume: 'gv0', replicas: 1, count, bytes: FILE_BYTES })
     const mount = await cluster.mount('gv0')
     const bricks = [controlOf(cluster, path)]
-    // It would delete the snapshots that it has no record of.
+    // Without a schedule, it would delete the spare tree.
     await cluster.stopGlusterd()
     const stop = new AbortController()
     const writing = write(mount.path, stop.signal)
