@@ -30,6 +30,7 @@ import { mergeStats } from './attributes.ts'
 import { onPieces, stripedFile } from './fan-out.ts'
 import { withNames } from './locks.ts'
 import { lookup } from './lookup.ts'
+import { removeOrphan } from './orphan.ts'
 import { writeLabel } from './piece-xattrs.ts'
 import { displace } from './repair.ts'
 import { asRoot, firstFailure, gfidOf, isAbsent, type StripeSet } from './stripe-set.ts'
@@ -174,11 +175,13 @@ async function createPieces(
   const gfid = xdata?.getGfid('gfid-req')
   if (gfid === undefined) return failure(Errno.EINVAL)
   const pieces = set.newPieces(name.loc.path)
-  const add = (child: Subvolume): Promise<EntryReply | Failure> =>
-    call(
-      child,
-      writeLabel(xdataFor(child, xdata), set.self.name, { index: child.index, ...pieces }),
-    )
+  const add = async (child: Subvolume): Promise<EntryReply | Failure> => {
+    const label = { index: child.index, ...pieces }
+    const attempt = () => call(child, writeLabel(xdataFor(child, xdata), set.self.name, label))
+    const reply = await attempt()
+    const isOccupied = !reply.ok && reply.errno === Errno.EEXIST && child !== set.first
+    return isOccupied && (await removeOrphan(set, ctx, child, gfid)) ? attempt() : reply
+  }
   const replies = await addEntry(set, ctx, { name, gfid, directory: false, others: set.rest, add })
   if ('ok' in replies) return replies
   set.remember(name.loc.inode, gfid, pieces)

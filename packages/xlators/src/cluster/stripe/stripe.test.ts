@@ -199,6 +199,17 @@ describe('an interrupted operation', () => {
     expect(await volume.names('/')).toEqual(['f'])
   })
 
+  it.each(['/f', '/g'])('create: can be repeated with its gfid as %s', async path => {
+    const graph = await join()
+    const xdata = graph.volume.fresh()
+    interrupt(graph, 0, 'mknod')
+    expect(errnoOf(await graph.volume.mknod('/f', 0o100644, xdata))).toBe(Errno.ENOTCONN)
+    const { volume } = await join()
+    good(await volume.mknod(path, 0o100644, xdata))
+    expect(errnoOf(await volume.mknod('/again', 0o100644, xdata))).toBe(Errno.EEXIST)
+    expect([0, 1, 2].map(namesOn)).toEqual([0, 1, 2].map(() => [path.slice(1)]))
+  })
+
   it('create: is rolled back if a brick rejects it', async () => {
     const graph = await join()
     graph.faultInjector(0).interfere(fop => (fop === 'create' ? failure(Errno.ENOSPC) : undefined))
