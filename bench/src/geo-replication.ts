@@ -85,6 +85,9 @@ const rsync = (): Promise<string> =>
     timeoutMs: WAIT_MS,
   })
 
+/** The mounts cache listings without the planted files, so rsync would not compare those. */
+let planted = false
+
 async function measure(
   title: string,
   changedBytes: number,
@@ -102,7 +105,7 @@ async function measure(
     await first?.()
     await session.sync(WAIT_MS)
   })
-  const [rsyncTime = '', rsyncBytes = ''] = await timed(rsyncLink, rsync)
+  const [rsyncTime = '', rsyncBytes = ''] = planted ? [] : await timed(rsyncLink, rsync)
   row([title, time, rsyncTime, bytes, rsyncBytes])
 }
 
@@ -133,6 +136,7 @@ async function grow(): Promise<void> {
     // The relays run in this process, and the session's heartbeat must pass.
     if (n % FILES_PER_DIRECTORY === 0) await new Promise(setImmediate)
   }
+  planted = true
   await succeed('sync', ['-f', near.path], { timeoutMs: WAIT_MS })
 }
 
