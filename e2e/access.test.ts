@@ -129,7 +129,7 @@ describe.skipIf(obstacle !== undefined)('access rules', () => {
     await expect(cluster.mount('auth', { words: OUTSIDE })).rejects.toThrow(/Authentication failed/)
   })
 
-  test('a brick serves IPv6 clients, and auth.allow takes an IPv6 subnet', async () => {
+  longOnly(test)('a brick serves IPv6 clients, and auth.allow takes an IPv6 subnet', async () => {
     await cluster.volume('six', 1, { 'auth.allow': '::/120' })
     const via = (host: string) => ({
       words: [...OUTSIDE, `--xlator-option=*-client-*.remote-host=${host}`],

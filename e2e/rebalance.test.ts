@@ -3,7 +3,7 @@
 import { readdirSync } from 'node:fs'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { Cluster, succeed } from '@ashlar/testkit'
+import { Cluster, longOnly, succeed } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 import { DESCRIBE_TREE, MAKE_TREE } from './rebalance-tree.ts'
@@ -43,7 +43,7 @@ describe.skipIf(obstacle !== undefined)('rebalance and remove-brick', { timeout:
     expect((await gluster('volume status gv0 tasks')).out).toMatch(/Task +: Rebalance/)
   })
 
-  test('does not commit a drain that has left a locked file, and names it', async () => {
+  longOnly(test)('does not commit a drain that has left a locked file, and names it', async () => {
     const name = readdirSync(cluster.brickPath('gv0', 1) + '/b').find(n => n.startsWith('large'))
     const locker = `import fcntl, sys; f = open(sys.argv[1], 'r+'); fcntl.lockf(f, fcntl.LOCK_EX)
 print(flush=True); sys.stdin.read()`

@@ -179,7 +179,7 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     await other.unmount()
   })
 
-  test('heal info needs no daemon', async () => {
+  longOnly(test)('heal info needs no daemon', async () => {
     await cluster.command('volume', 'heal', 'gv0', 'disable')
     const pid = cluster.brickPid('gv0', 3) as number
     signal(pid, 'SIGKILL')
@@ -199,7 +199,7 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     await until('all is healed', HEALED_MS_MAX, healed)
   })
 
-  test('an empty replacement brick is filled', async () => {
+  longOnly(test)('an empty replacement brick is filled', async () => {
     const [old, fresh] = [cluster.brickPath('gv0', 2), cluster.brickPath('gv0', 9)]
     let over = false
     const written: string[] = []

@@ -1,7 +1,7 @@
 // The same commands given to both kinds of servers leave the same definitions: what glusterd keeps
 // of a volume, with its volume files, is compared after each step.
 import { describe, expect, test } from 'vitest'
-import { Machine } from '@ashlar/testkit'
+import { longOnly, Machine } from '@ashlar/testkit'
 import { type Kind, obstacle, PROGRAMS } from './servers.ts'
 
 const B = (...numbers: readonly number[]): string =>
@@ -71,7 +71,7 @@ function plain(text: string): string {
 }
 
 describe.skipIf(obstacle !== undefined)('the same commands', () => {
-  test('leave the same definitions', async () => {
+  longOnly(test)('leave the same definitions', async () => {
     await using ours = await Machine.start()
     await using theirs = await Machine.start()
     const machines = { ours, glusterfs: theirs }

@@ -1,4 +1,4 @@
-import { sized } from '../long-run.ts'
+import { longOnly, sized } from '../long-run.ts'
 import { describe, expect, it } from 'vitest'
 import { simulateGeoReplication } from './geo/session.ts'
 import { ASKED_SHAPES, type Shape } from './plan.ts'
@@ -37,7 +37,7 @@ describe('a simulated cluster', () => {
     }
   })
 
-  it.each(PINNED)('%s', async (_, seeds) => {
+  longOnly(it).each(PINNED)('%s', async (_, seeds) => {
     for (const seed of seeds) expect((await simulate(seed)).problems, `seed ${seed}`).toEqual([])
   })
 
