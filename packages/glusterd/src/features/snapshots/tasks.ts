@@ -11,7 +11,7 @@ import type { Pool } from '../../pool/pool.ts'
 import { withTimeLimit } from '../../system/time-limit.ts'
 import { POLL_MS } from './procedures.ts'
 
-/** A result that nobody collects is forgotten after this time. */
+/** glusterd discards a result that no caller has polled within this time. */
 const RESULT_MS_MAX = 60_000
 const ERROR_LENGTH_MAX = 1000
 
