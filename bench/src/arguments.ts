@@ -20,3 +20,11 @@ export function namesOf<K extends string>(
   if (wrong === undefined) return new Set(names)
   throw new ArgumentError(`--${key} takes ${known.join(', ')}, not '${wrong}'`)
 }
+
+/** True for an error in the command line. */
+export function isUsageError(error: unknown): error is Error {
+  if (error instanceof ArgumentError) return true
+  return (
+    error instanceof TypeError && 'code' in error && String(error.code).startsWith('ERR_PARSE_ARGS')
+  )
+}

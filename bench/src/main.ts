@@ -7,7 +7,7 @@
  */
 
 import { fileURLToPath } from 'node:url'
-import { ArgumentError } from './arguments.ts'
+import { isUsageError } from './arguments.ts'
 import { everyday } from './everyday/everyday.ts'
 import { failover } from './failover/failover.ts'
 import { enterNamespaces, isInside, prepareNamespaces } from './namespaces.ts'
@@ -58,16 +58,8 @@ try {
   else if (kind === 'everyday') await everyday(words)
   else await throughput(process.argv.slice(2))
 } catch (error) {
-  if (!isMistake(error)) throw error
+  if (!isUsageError(error)) throw error
   process.stderr.write(`bench: ${error.message}\n\n${USAGE}`)
   process.exit(2)
 }
 process.exit(0)
-
-/** In the words of the command line, and nothing has been done. */
-function isMistake(error: unknown): error is Error {
-  if (error instanceof ArgumentError) return true
-  return (
-    error instanceof TypeError && 'code' in error && String(error.code).startsWith('ERR_PARSE_ARGS')
-  )
-}

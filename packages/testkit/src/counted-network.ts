@@ -36,31 +36,43 @@ export interface CountedNetwork extends Network {
   take(): SentCall[]
 }
 
+/** Both directions of one connection. */
+export interface FopWatch {
+  readonly out: RecordAssembler
+  readonly back: RecordAssembler
+}
+
+/** Calls `sent` with the name of each fop, and the function that it returns at the fop's reply. */
+export function watchFops(sent: (name: string) => () => void): FopWatch {
+  const waiting = new Map<number, () => void>()
+  const out = new RecordAssembler((buffer, start, end) => {
+    const reader = new Reader().reset(buffer, start, end, false)
+    const { xid, type } = decodeMessageStart(reader)
+    if (type !== MessageType.CALL) return
+    const name = nameOf(decodeCall(reader, xid), reader)
+    if (name !== undefined) waiting.set(xid, sent(name))
+  })
+  const back = new RecordAssembler((buffer, start, end) => {
+    const { xid, type } = decodeMessageStart(new Reader().reset(buffer, start, end, false))
+    if (type !== MessageType.REPLY) return
+    waiting.get(xid)?.()
+    waiting.delete(xid)
+  })
+  return { out, back }
+}
+
 export function countedNetwork(network: Network): CountedNetwork {
   let sent: SentCall[] = []
   let rounds = 0
 
-  /** Both directions of one connection. */
-  const watch = () => {
-    const waiting = new Map<number, SentCall>()
-    const out = new RecordAssembler((buffer, start, end) => {
-      const reader = new Reader().reset(buffer, start, end, false)
-      const { xid, type } = decodeMessageStart(reader)
-      if (type !== MessageType.CALL) return
-      const name = nameOf(decodeCall(reader, xid), reader)
-      if (name === undefined) return
+  const watch = (): FopWatch =>
+    watchFops(name => {
       const call = { name, round: rounds + 1 }
-      waiting.set(xid, call)
       sent.push(call)
+      return () => {
+        if (sent.includes(call)) rounds = Math.max(rounds, call.round)
+      }
     })
-    const back = new RecordAssembler((buffer, start, end) => {
-      const { xid, type } = decodeMessageStart(new Reader().reset(buffer, start, end, false))
-      const call = type === MessageType.REPLY ? waiting.get(xid) : undefined
-      if (call === undefined || !sent.includes(call)) return
-      rounds = Math.max(rounds, call.round)
-    })
-    return { out, back }
-  }
 
   return {
     connect(address, handler, options) {

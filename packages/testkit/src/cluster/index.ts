@@ -16,5 +16,7 @@ export * from './release.ts'
 export * from './debian.ts'
 export * from './planted-files.ts'
 
+export * from './counted-commands.ts'
 export * from './distant-link.ts'
+export * from './lockstep-link.ts'
 export * from './geo-session.ts'
