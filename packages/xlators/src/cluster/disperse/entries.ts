@@ -22,7 +22,7 @@ import {
   S_IFREG,
   type StatReply,
 } from '@ashlar/core'
-import { indices } from '../shared/child-mask.ts'
+import { has, indices } from '../shared/child-mask.ts'
 import type { Success } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { withInitialState } from './format.ts'
@@ -136,22 +136,27 @@ export class EntryFops {
     for (let attempt = 0; attempt < VICTIM_ATTEMPTS_MAX; attempt++) {
       const locked = victim
       const reply = await this.#locked<R>(ctx, entries, locked, async locks => {
-        victim = (await this.#directoryAt(removed, locks)) ?? locked
-        return victim === locked ? this.#transactions.apply(locks, call) : failure(Errno.EAGAIN)
+        const good = locks.reduce((mask, lock) => mask & lock.good, this.#set.all)
+        const found = await this.#directoriesAt(removed, locks)
+        victim = found.find((gfid, index) => gfid !== undefined && has(good, index)) ?? locked
+        if (victim !== locked) return failure(Errno.EAGAIN)
+        // A brick that is being healed can have another directory there, which is not locked.
+        return this.#transactions.apply<R>(locks, async (child, index) =>
+          (found[index] ?? locked) === locked ? call(child, index) : failure(Errno.ESTALE),
+        )
       })
       if (victim === locked) return reply
     }
     return failure(Errno.EBUSY)
   }
 
-  /** The gfid of the directory that has this name on the good bricks, if any. */
-  async #directoryAt(entry: Loc, locks: readonly InodeLock[]): Promise<Gfid | undefined> {
-    const good = locks.reduce((mask, lock) => mask & lock.good, this.#set.all)
+  /** By brick: the gfid of the directory that has this name, if any. */
+  async #directoriesAt(entry: Loc, locks: readonly InodeLock[]): Promise<(Gfid | undefined)[]> {
+    const members = locks.reduce((mask, lock) => mask & lock.members, this.#set.all)
     const { ctx } = locks[0] as InodeLock
     const loc = { ...entry, gfid: NULL_GFID, inode: entry.inode.table.create() }
-    const replies = await this.#set.onAll(good, child => child.lookup(ctx, { loc }))
-    const found = replies.find(reply => reply?.ok === true && reply.stat.isDirectory)
-    return found?.ok === true ? found.stat.gfid : undefined
+    const replies = await this.#set.onAll(members, child => child.lookup(ctx, { loc }))
+    return replies.map(reply => (reply?.ok && reply.stat.isDirectory ? reply.stat.gfid : undefined))
   }
 
   #run<R extends Success>(ctx: Ctx, entries: readonly Loc[], call: Call<R>): Promise<R | Failure> {

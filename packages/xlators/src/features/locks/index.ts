@@ -20,15 +20,20 @@ import {
   type Flock,
   type FopArgs,
   type FopName,
+  type Gfid,
   gfidText,
   type Inode,
+  isExclusive,
   isOther,
   type Loc,
   LOCK_INFO,
   LockCommand,
   LockType,
+  NULL_GFID,
   ONLY_GRANTED,
+  renameOnly,
   type Reply,
+  RMDIR_GFID,
   ROOT_CTX,
   type Subvolume,
   type Xlator,
@@ -68,13 +73,16 @@ const options = defineOptions({
 type Self = XlatorSelf<typeof options>
 type Finished = { ok: true } | Failure
 
-interface Removal {
+interface Removal<A> {
   /** The entry that the fop removes. */
   readonly removed: Loc
   /** The entry whose lock counts the reply has. */
   readonly counted: Loc
-  /** True if the fop fails in case `removed` is a directory. */
-  readonly sparesDirectory?: () => Promise<boolean>
+  /**
+   * Called if `removed` is a locked directory. If the fop cannot remove it, returns the error, or
+   * arguments with which the fop fails even if other entries change meanwhile.
+   */
+  readonly sparing: (directory: Gfid) => Promise<Failure | A | undefined>
 }
 
 /** Metadata locks go into a separate domain: the requested one with this suffix. */
@@ -284,22 +292,30 @@ class Locks implements Xlator {
 
   unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
     if (this.#isAlone(ctx) && !requestsCounts(args.xdata)) return this.#child.unlink(ctx, args)
-    const entries = { removed: args.loc, counted: args.loc, sparesDirectory: async () => true }
+    const entries = { removed: args.loc, counted: args.loc, sparing: async () => args }
     return this.#removing(ctx, args, entries, this.#child.unlink)
   }
 
   rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
     if (this.#isAlone(ctx) && !requestsCounts(args.xdata)) return this.#child.rmdir(ctx, args)
-    return this.#removing(ctx, args, { removed: args.loc, counted: args.loc }, this.#child.rmdir)
+    const sparing = async (gfid: Gfid): Promise<Failure | undefined> =>
+      (args.xdata?.getGfid(RMDIR_GFID) ?? gfid) === gfid ? undefined : failure(Errno.ESTALE)
+    const entries = { removed: args.loc, counted: args.loc, sparing }
+    return this.#removing(ctx, args, entries, this.#child.rmdir)
   }
 
   rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
     if (this.#isAlone(ctx) && !requestsCounts(args.xdata)) return this.#child.rename(ctx, args)
-    const sparesDirectory = async (): Promise<boolean> => {
-      const source = await this.#child.lookup(ROOT_CTX, { loc: args.oldloc })
-      return source.ok && (!source.stat.isDirectory || isOther(args, source.stat.gfid))
+    const sparing = async (): Promise<Failure | FopArgs['rename'] | undefined> => {
+      const loc = { ...args.oldloc, gfid: NULL_GFID, inode: this.#self.inodes.create() }
+      const source = await this.#child.lookup(ROOT_CTX, { loc })
+      if (!source.ok)
+        return source.errno === Errno.ENOENT || source.errno === Errno.ESTALE ? source : undefined
+      if (isOther(args, source.stat.gfid)) return failure(Errno.ESTALE)
+      if (isExclusive(args)) return failure(Errno.EEXIST)
+      return source.stat.isDirectory ? undefined : renameOnly(args, source.stat.gfid)
     }
-    const entries = { removed: args.newloc, counted: args.oldloc, sparesDirectory }
+    const entries = { removed: args.newloc, counted: args.oldloc, sparing }
     return this.#removing(ctx, args, entries, this.#child.rename)
   }
 
@@ -437,11 +453,12 @@ class Locks implements Xlator {
     R extends { ok: boolean; xdata?: Dict | undefined },
   >(
     ctx: Ctx,
-    args: A,
-    removal: Removal,
+    request: A,
+    removal: Removal<A>,
     call: (ctx: Ctx, args: A) => Promise<R>,
   ): Promise<R | Failure> {
-    if (!(await this.#removable(ctx, removal))) return failure(Errno.ENOTCONN)
+    const args = await this.#admit(ctx, request, removal)
+    if ('ok' in args) return args
     const loc = removal.counted
     const { xdata } = args
     if (!requestsCounts(xdata)) return call(ctx, args)
@@ -460,24 +477,25 @@ class Locks implements Xlator {
   }
 
   /**
-   * Waits until no other client holds an inodelk on the entry's inode. Returns false if the caller
-   * has disconnected meanwhile, in which case nothing is removed.
+   * Waits until no other client holds an inodelk on the entry's inode, and returns the arguments
+   * for the fop. Fails with ENOTCONN if the caller has disconnected meanwhile.
    */
-  async #removable(ctx: Ctx, { removed: loc, sparesDirectory }: Removal): Promise<boolean> {
-    if (this.#isAlone(ctx)) return true
-    if (loc.inode.linked && this.#key.get(loc.inode) === undefined) return true
+  async #admit<A>(ctx: Ctx, args: A, { removed: loc, sparing }: Removal<A>): Promise<A | Failure> {
+    if (this.#isAlone(ctx)) return args
+    if (loc.inode.linked && this.#key.get(loc.inode) === undefined) return args
     // The brick's inode table may know neither the entry's name nor its type.
     const found = await this.#child.lookup(ROOT_CTX, { loc })
-    if (!found.ok) return true
-    // The caller expected a file, so it has not locked the directory. Waiting would deadlock with
-    // an rmdir that holds the directory's lock and waits for the parent's, which the caller holds.
-    if (found.stat.isDirectory && (await sparesDirectory?.()) === true) return true
+    if (!found.ok) return args
     const inode = this.#self.inodes.find(found.stat.gfid)
-    const locks = inode === undefined ? undefined : this.#key.get(inode)
-    if (locks === undefined) return true
-    return locks.removable(ctx, (holder, domain) => {
-      this.#contend(locks.inode, domain.replace(METADATA_SUFFIX, ''), holder, undefined)
+    if (inode === undefined || this.#key.get(inode) === undefined) return args
+    // A caller that cannot remove this directory has not locked it. Waiting would deadlock with an
+    // rmdir that holds the directory's lock and waits for the parent's, which the caller holds.
+    const spared = found.stat.isDirectory ? await sparing(inode.gfid) : undefined
+    if (spared !== undefined) return spared
+    const free = await this.#key.get(inode)?.removable(ctx, (holder, domain) => {
+      this.#contend(inode, domain.replace(METADATA_SUFFIX, ''), holder, undefined)
     })
+    return free === false ? failure(Errno.ENOTCONN) : args
   }
 
   /** Enforces the limits that bound the memory of a client's locks. */

@@ -7,16 +7,20 @@ import {
   entryLoc,
   Dict,
   Errno,
+  exclusiveXdata,
   type Fd,
   type Gfid,
   type Inode,
   inodeLoc,
+  type Loc,
   LOCK_INFO,
   LockCommand,
   LockType,
   ONLY_GRANTED,
   OpenFlag,
+  RENAME_GFID,
   type Reply,
+  RMDIR_GFID,
 } from '@ashlar/core'
 import { errnoOf, good, memoryStorage, TestVolume, until, within } from '@ashlar/testkit'
 import { parseDict, serialiseDict } from '@ashlar/wire'
@@ -117,6 +121,47 @@ describe('removals', () => {
     good(await inodelk(by('a', 'c2'), LockType.WRLCK, { domain: 'dht.file.migrate' }))
     good(await inodelk(by('a', 'c2'), LockType.RDLCK, { domain: 'dht.layout.heal' }))
     good(await remove(by('b')))
+  })
+
+  // The lock holder may be waiting for the parent's lock, which the caller holds.
+  describe('of a locked directory', () => {
+    const at = (name: string): Loc =>
+      entryLoc(volume.graph.inodes.root, name, volume.graph.inodes.create())
+    const rename = (source: string, xdata?: Dict): Promise<Reply<'rename'>> =>
+      volume.top.rename(by('b'), { oldloc: at(source), newloc: at('locked'), xdata })
+    const rmdir = (xdata: Dict): Promise<Reply<'rmdir'>> =>
+      volume.top.rmdir(by('b'), { loc: at('locked'), xflags: 0, xdata })
+    const otherGfid = (key: string): Dict => new Dict().setGfid(key, fd.inode.gfid)
+
+    beforeEach(async () => {
+      good(await volume.mkdir('/locked'))
+      good(await volume.mkdir('/other'))
+      file = await volume.inode('/locked')
+      good(await inodelk(by('a', 'c2'), LockType.WRLCK))
+    })
+
+    it.each([
+      ['a rename without a source', () => rename('missing')],
+      ['a rename of a file', () => rename('f')],
+      ['a rename of another gfid', () => rename('other', otherGfid(RENAME_GFID))],
+      ['a rename that must not replace', () => rename('other', exclusiveXdata())],
+      ['an rmdir of another gfid', () => rmdir(otherGfid(RMDIR_GFID))],
+    ])('fail without waiting for %s', async (_, fop) => {
+      expect((await within<{ ok: boolean }>('the fop returns', 1000, fop())).ok).toBe(false)
+      expect((await volume.inode('/locked')).gfid).toBe(file.gfid)
+    })
+
+    it.each([
+      ['a rename of a directory', () => rename('other')],
+      ['an rmdir of its gfid', () => rmdir(new Dict().setGfid(RMDIR_GFID, file.gfid))],
+    ])('wait for %s', async (_, fop) => {
+      const removal = fop()
+      await until('the holder is notified', 1000, () =>
+        volume.events.some(event => event.kind === 'inodelk-contention'),
+      )
+      good(await inodelk(by('a', 'c2'), LockType.UNLCK))
+      expect((await removal).ok).toBe(true)
+    })
   })
 })
 
