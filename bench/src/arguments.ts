@@ -21,6 +21,17 @@ export function namesOf<K extends string>(
   throw new ArgumentError(`--${key} takes ${known.join(', ')}, not '${wrong}'`)
 }
 
+/** The rows whose names begin with one of the words between commas; all by default. Throws ArgumentError. */
+export function rowsOf<R extends { readonly name: string }>(
+  beginnings: string | undefined,
+  rows: readonly R[],
+): readonly R[] {
+  const words = beginnings?.split(',') ?? ['']
+  const wrong = words.find(word => !rows.some(row => row.name.startsWith(word)))
+  if (wrong !== undefined) throw new ArgumentError(`no row begins with '${wrong}'`)
+  return rows.filter(row => words.some(word => row.name.startsWith(word)))
+}
+
 /** True for an error in the command line. */
 export function isUsageError(error: unknown): error is Error {
   if (error instanceof ArgumentError) return true

@@ -1,6 +1,6 @@
 /**
- * `npm run bench`: Ashlar, a real GlusterFS (when its packages are installed) and the local file
- * system, measured in the same run on one disk.
+ * `npm run bench`: Ashlar, GlusterFS and MooseFS (when their packages are installed) and the local
+ * file system, measured in the same run on one disk.
  *
  * Needs root: for mounts, for dropping caches, and for the private namespaces in which GlusterFS's
  * daemons run.
@@ -11,6 +11,7 @@ import { isUsageError } from './arguments.ts'
 import { everyday } from './everyday/everyday.ts'
 import { failover } from './failover/failover.ts'
 import { enterNamespaces, isInside, prepareNamespaces } from './namespaces.ts'
+import { UnavailableError } from './target.ts'
 import { throughput } from './throughput.ts'
 
 const USAGE = `Usage: npm run bench -- [OPTIONS]             what they do in a second
@@ -18,11 +19,12 @@ const USAGE = `Usage: npm run bench -- [OPTIONS]             what they do in a s
        npm run bench -- failover [OPTIONS]    what the loss of one brick of three costs
 
   --rounds N           [3]
-  --targets NAME,...   local, glusterfs, ashlar [all]
+  --targets NAME,...   local, glusterfs, moosefs, ashlar [all but moosefs]
   --directory DIR      where bricks and mounts are [/tmp]
 
   --rows BEGINNING,... rows of the table, by the beginnings of their names [all]
   --volume SHAPE       such as 'replica 3 arbiter 1' or 'disperse 6 redundancy 2' [distribute 2]
+  --delay MS           put the mounts behind a link that delays each direction by this time [0]
   --tls                encrypt: server.ssl and client.ssl for GlusterFS, a secure volume for Ashlar
   --set KEY=VALUE,...  options of the volumes, such as features.shard=on
   --quota              enable quota, and work six levels below a limited directory
@@ -33,6 +35,11 @@ const USAGE = `Usage: npm run bench -- [OPTIONS]             what they do in a s
   --mebibytes N        size of the file that is written and read [256]
   --seconds N          length of the rows of random I/O [3]
   --warm-up N          files of a round before that is not counted [2000]
+
+With everyday, beside --rounds, --directory, --volume, --delay and --mebibytes:
+  --targets NAME,...   also tuned, a GlusterFS with more caching [local,glusterfs,moosefs,ashlar]
+  --rows BEGINNING,... also the groups tree, new and wide [all]
+  --files N            files of the tree; other rows use as many, a half or a tenth [1000]
 
 With failover:
   --parts PART,...     killed, frozen, outage [all]
@@ -58,6 +65,10 @@ try {
   else if (kind === 'everyday') await everyday(words)
   else await throughput(process.argv.slice(2))
 } catch (error) {
+  if (error instanceof UnavailableError) {
+    process.stderr.write(`bench: ${error.message}\n`)
+    process.exit(1)
+  }
   if (!isUsageError(error)) throw error
   process.stderr.write(`bench: ${error.message}\n\n${USAGE}`)
   process.exit(2)

@@ -66,7 +66,16 @@ export function table(results: readonly Result[], targets: readonly string[]): s
     })
     return [result.row, result.unit, ...targets.map(name => shown(medians.get(name))), ...ratios]
   })
-  return columns([head, ...lines])
+  return markdownTable(head, lines)
+}
+
+/** The first column is aligned to the left, the others to the right. */
+export function markdownTable(
+  head: readonly string[],
+  lines: readonly (readonly string[])[],
+): string {
+  const rule = head.map((_, column) => (column === 0 ? '---' : '---:'))
+  return [head, rule, ...lines].map(cells => `| ${cells.join(' | ')} |`).join('\n')
 }
 
 /** Lines of cells below each other; the first column to the left, numbers to the right. */

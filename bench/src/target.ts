@@ -1,5 +1,6 @@
 /** A file system under measurement: somewhere to work, and how to begin and end it. */
 
+import { existsSync } from 'node:fs'
 import { ArgumentError } from './arguments.ts'
 import { say } from './report.ts'
 
@@ -59,6 +60,13 @@ export function volumeSettings(text: string | undefined): string[] {
 /** A target that is not to be had on this machine, with the reason. */
 export class UnavailableError extends Error {
   override name = 'UnavailableError'
+}
+
+/** Takes a program's path for each Debian package. Throws UnavailableError if any is missing. */
+export function requirePrograms(programs: Readonly<Record<string, string>>): void {
+  const missing = Object.entries(programs).filter(([, path]) => !existsSync(path))
+  if (missing.length > 0)
+    throw new UnavailableError(`not installed: ${missing.map(([name]) => name).join(', ')}`)
 }
 
 /** Starts those that are to be had; gives the directories to work in. */

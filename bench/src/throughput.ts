@@ -1,5 +1,5 @@
 /**
- * Throughput: the same work on a local directory, on a real GlusterFS volume (when its packages are
+ * Throughput: the same work on a local directory, on GlusterFS and MooseFS (when their packages are
  * installed) and on an Ashlar volume, in turn, round by round, on one disk. Prints a table of medians
  * and ratios and writes bench/results/<time>.json.
  */
@@ -9,14 +9,16 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { ArgumentError, countOf, namesOf } from './arguments.ts'
+import { countOf, namesOf, rowsOf } from './arguments.ts'
 import { run } from './command.ts'
+import { describeLink, measureRoundTripMs, openLink } from './link.ts'
 import { processorSeconds } from './namespaces.ts'
 import { keepResults, type Result, say, table } from './report.ts'
 import { startAll, type Target, type VolumeTarget, volumeSettings, volumeShape } from './target.ts'
 import { ashlar, PORT } from './targets/ashlar.ts'
 import { glusterfs } from './targets/glusterfs.ts'
 import { local } from './targets/local.ts'
+import { moosefs } from './targets/moosefs.ts'
 import { type Row, ROWS, type Sizes } from './workloads.ts'
 
 /** Attributes that the kernel and md-cache keep expire within a second. */
@@ -37,6 +39,7 @@ const OPTIONS = {
   targets: { type: 'string', default: 'local,glusterfs,ashlar' },
   rows: { type: 'string' },
   volume: { type: 'string', default: 'distribute 2' },
+  delay: { type: 'string', default: '0' },
   set: { type: 'string' },
   directory: { type: 'string' },
   tls: { type: 'boolean', default: false },
@@ -111,14 +114,6 @@ async function warmUp(
   }
 }
 
-/** The rows whose names begin with one of the words between commas; all without any. Throws ArgumentError. */
-function rowsOf(beginnings: string | undefined): readonly Row[] {
-  const words = beginnings?.split(',') ?? ['']
-  const wrong = words.find(word => !ROWS.some(row => row.name.startsWith(word)))
-  if (wrong !== undefined) throw new ArgumentError(`no row begins with '${wrong}'`)
-  return ROWS.filter(row => words.some(word => row.name.startsWith(word)))
-}
-
 /** Returns a directory below a new limit. A round and a row add two levels, so files are at the sixth. */
 function belowLimit(target: Target | VolumeTarget, mountpoint: string): string {
   const directory = `${mountpoint}/limited/1/2/3`
@@ -134,13 +129,15 @@ function belowLimit(target: Target | VolumeTarget, mountpoint: string): string {
 export async function throughput(words: readonly string[]): Promise<void> {
   const { values: flags } = parseArgs({ args: [...words], options: OPTIONS })
   for (const key of COUNTS) countOf(flags, key)
-  const wanted = namesOf(flags, 'targets', ['local', 'glusterfs', 'ashlar'])
+  const wanted = namesOf(flags, 'targets', ['local', 'glusterfs', 'moosefs', 'ashlar'])
   const shape = {
     ...volumeShape(flags.volume),
     tls: flags.tls,
     settings: volumeSettings(flags.set),
   }
-  const rows = rowsOf(flags.rows)
+  const rows = rowsOf(flags.rows, ROWS)
+  const link = await openLink(countOf(flags, 'delay'))
+  const roundTripMs = await measureRoundTripMs(link)
   const parent = flags.directory ?? tmpdir()
   const directory = mkdtempSync(join(parent, 'ashlar-bench-'))
   const sizes: Sizes = {
@@ -153,8 +150,9 @@ export async function throughput(words: readonly string[]): Promise<void> {
   }
   const all = [
     local(directory),
-    glusterfs(directory, shape),
-    ashlar(directory, PORT, shape),
+    glusterfs(directory, shape, link),
+    moosefs(directory, link),
+    ashlar(directory, PORT, shape, link),
   ].filter(target => wanted.has(target.name))
   const started = await startAll(all)
   const results: Result[] = []
@@ -190,6 +188,6 @@ export async function throughput(words: readonly string[]): Promise<void> {
     rmSync(directory, { recursive: true, force: true })
   }
   const names = [...started.keys()].map(target => target.name)
-  say(`\n${table(results, names)}\n`)
-  keepResults({ flags, results })
+  say(`\n${describeLink(link, roundTripMs)}\n\n${table(results, names)}\n`)
+  keepResults({ flags, roundTripMs, results })
 }

@@ -58,7 +58,8 @@ function each(count: number, action: (i: number) => void): number {
   return count
 }
 
-function writeFile(path: string): void {
+/** Creates a file of 4 KiB. */
+export function writeSmallFile(path: string): void {
   const fd = openSync(path, 'wx')
   writeSync(fd, FOUR_KIB)
   closeSync(fd)
@@ -68,7 +69,7 @@ function writeFile(path: string): void {
 function fill(directory: string, count: number, letter = 'f'): void {
   mkdirSync(directory, { recursive: true })
   if (!existsSync(`${directory}/${letter}0`))
-    each(count, i => writeFile(`${directory}/${letter}${i}`))
+    each(count, i => writeSmallFile(`${directory}/${letter}${i}`))
 }
 
 /** The files that the row of creates leaves, when that row was not asked for. */
@@ -91,7 +92,7 @@ export const ROWS: readonly Row[] = [
     name: 'create 4 KiB',
     unit: 'ops/s',
     before: dir => mkdirSync(`${dir}/small`, { recursive: true }),
-    work: (dir, { files }) => each(files, i => writeFile(`${dir}/small/f${i}`)),
+    work: (dir, { files }) => each(files, i => writeSmallFile(`${dir}/small/f${i}`)),
   },
   {
     name: 'stat, uncached',

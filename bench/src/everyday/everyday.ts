@@ -1,33 +1,34 @@
 /**
- * Everyday work on Ashlar, GlusterFS and a local directory, in turn and without a warm-up. The warm
- * rows are also measured on a GlusterFS that is tuned for caching.
+ * Everyday work on Ashlar, GlusterFS, MooseFS and a local directory. Every round has an empty file
+ * system and new daemons, without a warm-up.
  */
 
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { ArgumentError, countOf, namesOf } from '../arguments.ts'
+import { ArgumentError, countOf, namesOf, rowsOf } from '../arguments.ts'
 import { run } from '../command.ts'
-import { columns, keepResults, median, say } from '../report.ts'
-import {
-  startAll,
-  type Target,
-  type VolumeShape,
-  type VolumeTarget,
-  volumeShape,
-} from '../target.ts'
+import { describeLink, measureRoundTripMs, openLink } from '../link.ts'
+import { keepResults, say } from '../report.ts'
+import { startAll, type VolumeShape, volumeShape } from '../target.ts'
 import { ashlar, PORT } from '../targets/ashlar.ts'
 import { glusterfs } from '../targets/glusterfs.ts'
 import { local } from '../targets/local.ts'
-import { fill, prepareScratch, type Row, ROWS } from './rows.ts'
+import { moosefs } from '../targets/moosefs.ts'
+import { type Row, workload } from './rows.ts'
+import { plainSystem, type System, tunedSystem, volumeSystem } from './systems.ts'
+import { SYSTEM_NAMES, table, type Times } from './table.ts'
 
 const OPTIONS = {
   rounds: { type: 'string', default: '3' },
-  targets: { type: 'string', default: 'local,glusterfs,ashlar' },
+  targets: { type: 'string', default: 'local,glusterfs,moosefs,ashlar' },
   rows: { type: 'string' },
   volume: { type: 'string', default: 'replica 3' },
+  delay: { type: 'string', default: '0' },
+  files: { type: 'string', default: '1000' },
+  mebibytes: { type: 'string', default: '256' },
   directory: { type: 'string' },
 } as const
 
@@ -35,169 +36,122 @@ const OPTIONS = {
 const EXPIRY_MS = 2000
 /** Longer than the time after a change for which Ashlar caches briefly. */
 const SETTLE_MS = 3500
-const TUNED = 'glusterfs, tuned'
-const TUNED_FLAGS = ['attribute', 'entry', 'negative'].map(kind => `--${kind}-timeout=600`)
 
-/** Seconds of each round, by row and target. */
-type Times = Map<Row, Record<string, number[]>>
-
-export async function everyday(words: readonly string[]): Promise<void> {
-  const { values: flags } = parseArgs({ args: [...words], options: OPTIONS })
+export async function everyday(args: readonly string[]): Promise<void> {
+  const { values: flags } = parseArgs({ args: [...args], options: OPTIONS })
   const rounds = countOf(flags, 'rounds')
-  const wanted = namesOf(flags, 'targets', ['local', 'glusterfs', 'ashlar'])
+  const sizes = { files: countOf(flags, 'files'), mebibytes: countOf(flags, 'mebibytes') }
+  if (Math.min(rounds, sizes.files, sizes.mebibytes) === 0)
+    throw new ArgumentError('--rounds, --files and --mebibytes must be at least 1')
+  const wanted = namesOf(flags, 'targets', SYSTEM_NAMES)
   const shape = volumeShape(flags.volume)
-  const rows = rowsOf(flags.rows)
-  const directory = mkdtempSync(join(flags.directory ?? tmpdir(), 'ashlar-bench-'))
-  const bench = new Bench(join(directory, 'scratch'), rows, rounds)
-  const volumes = [glusterfs(directory, shape), ashlar(directory, PORT, shape)]
-  const all: Target[] = [local(directory), ...volumes]
-  const started = await startAll(all.filter(target => wanted.has(target.name)))
+  const { untar, rows, prepareScratch } = workload(sizes)
+  const bench = new Bench(chosenRows(flags.rows, rows), untar, shape)
+  const link = await openLink(countOf(flags, 'delay'))
+  const roundTripMs = await measureRoundTripMs(link)
+  say(describeLink(link, roundTripMs))
+
+  const directory = mkdtempSync(resolve(flags.directory ?? tmpdir(), 'ashlar-bench-'))
+  prepareScratch(`${directory}/scratch`)
+  const [disk, moose] = [local(directory), moosefs(directory, link)]
+  const [gluster, own] = [glusterfs(directory, shape, link), ashlar(directory, PORT, shape, link)]
+  const candidates = [
+    { target: disk, system: plainSystem(disk, `${directory}/local`) },
+    { target: gluster, system: volumeSystem(gluster) },
+    { target: gluster, system: tunedSystem(gluster) },
+    { target: moose, system: plainSystem(moose, `${directory}/moosefs`) },
+    { target: own, system: volumeSystem(own) },
+  ].filter(({ system }) => wanted.has(system.name))
+  const started = await startAll([...new Set(candidates.map(({ target }) => target))])
+  const systems = candidates.filter(({ target }) => started.has(target)).map(({ system }) => system)
   try {
-    const running = volumes.filter(target => started.has(target))
-    await bench.onTree(started)
-    for (const target of running) if (target.name === 'glusterfs') await bench.tuned(target)
-    await bench.onNewVolumes(running, shape)
+    for (let round = 0; round < rounds; round++) await bench.round(systems)
   } finally {
+    // Also after a failure, so that the finished rows are not lost.
+    say(`\n${describeLink(link, roundTripMs)}\n\n${table(bench.times)}\n`)
+    const results = [...bench.times].map(([{ name }, seconds]) => ({ name, seconds }))
+    keepResults({ flags, roundTripMs, results })
     for (const target of started.keys()) await target.stop()
     rmSync(directory, { recursive: true, force: true })
   }
-  say(`\n${table(bench.times)}\n`)
-  keepResults({
-    flags,
-    results: [...bench.times].map(([{ name }, seconds]) => ({ name, seconds })),
-  })
+}
+
+/** `tree` stands for all the warm and cold rows. */
+function chosenRows(beginnings: string | undefined, rows: readonly Row[]): readonly Row[] {
+  const tree = rows.filter(row => row.state !== 'new').map(row => row.name)
+  const expanded = beginnings?.split(',').flatMap(word => (word === 'tree' ? tree : word))
+  return rowsOf(expanded?.join(','), rows)
 }
 
 class Bench {
   readonly times: Times
-  readonly #scratch: string
-  readonly #rounds: number
-  #volumes = 0
+  readonly #untar: Row
+  readonly #shape: VolumeShape
 
-  constructor(scratch: string, rows: readonly Row[], rounds: number) {
+  constructor(rows: readonly Row[], untar: Row, shape: VolumeShape) {
     this.times = new Map(rows.map(row => [row, {}]))
-    this.#scratch = scratch
-    this.#rounds = rounds
-    prepareScratch(scratch)
+    this.#untar = untar
+    this.#shape = shape
   }
 
-  async onTree(started: ReadonlyMap<Target, string>): Promise<void> {
-    const rows = this.#rows('warm', 'cold')
-    if (rows.length === 0) return
-    for (const path of started.values()) fill(path, this.#scratch)
-    await setTimeout(SETTLE_MS)
-    for (let round = 0; round < this.#rounds; round++)
-      for (const row of rows)
-        for (const [{ name }, path] of started) await this.#measure(row, name, path)
+  async round(systems: readonly System[]): Promise<void> {
+    const rows = [...this.times.keys()]
+    for (const system of systems) {
+      const onTree = rows.filter(row => row.state !== 'new' && system.measures(row))
+      if (onTree.length > 0) await this.#onTree(system, onTree)
+    }
+    for (const row of rows.filter(({ state }) => state === 'new'))
+      for (const system of systems) if (system.measures(row)) await this.#onNewVolume(system, row)
   }
 
-  async tuned(target: VolumeTarget): Promise<void> {
-    const rows = this.#rows('warm')
-    if (rows.length === 0) return
-    target.unmount()
-    for (const group of ['metadata-cache', 'nl-cache'])
-      target.gluster('volume', 'set', target.volume, 'group', group)
-    const path = await target.mount(TUNED_FLAGS)
-    for (let round = 0; round < this.#rounds; round++) {
-      dropCaches()
-      for (const row of rows) await this.#measure(row, TUNED, path)
+  /** The rows share the tree that untar creates: unpacking it is the slowest step by far. */
+  async #onTree(system: System, rows: readonly Row[]): Promise<void> {
+    const path = await system.recreate(this.#shape)
+    dropCaches()
+    if (rows.includes(this.#untar)) await this.#time(this.#untar, system, path)
+    else this.#untar.work(path)
+    await pause(system, SETTLE_MS)
+    for (const row of rows.filter(other => other !== this.#untar)) {
+      if (row.prepare !== undefined) {
+        row.prepare(path)
+        await pause(system, SETTLE_MS)
+      }
+      if (row.state === 'warm') row.work(path)
+      else dropCaches()
+      await this.#time(row, system, path)
     }
   }
 
-  async onNewVolumes(targets: readonly VolumeTarget[], shape: VolumeShape): Promise<void> {
-    for (let round = 0; round < this.#rounds; round++)
-      for (const row of this.#rows('new'))
-        for (const target of targets) {
-          const { bricks } = row
-          let path = await this.#recreate(
-            target,
-            bricks === undefined ? shape : { words: [], bricks },
-          )
-          if (row.prepare !== undefined) {
-            row.prepare(path, this.#scratch)
-            stop(target)
-            dropCaches()
-            path = await start(target)
-          }
-          await this.#time(row, target.name, path)
-        }
+  async #onNewVolume(system: System, row: Row): Promise<void> {
+    let path = await system.recreate(
+      row.volume === undefined ? this.#shape : volumeShape(row.volume),
+    )
+    if (row.prepare !== undefined) {
+      row.prepare(path)
+      path = await system.restart(dropCaches)
+    }
+    await this.#time(row, system, path)
   }
 
-  #rows(...states: readonly Row['state'][]): Row[] {
-    return [...this.times.keys()].filter(row => states.includes(row.state))
-  }
-
-  async #measure(row: Row, target: string, path: string): Promise<void> {
-    row.prepare?.(path, this.#scratch)
-    if (row.state === 'warm') row.work(path, this.#scratch)
-    else dropCaches()
-    await this.#time(row, target, path)
-  }
-
-  async #time(row: Row, target: string, path: string): Promise<void> {
-    await setTimeout(EXPIRY_MS)
+  async #time(row: Row, system: System, path: string): Promise<void> {
+    await pause(system, EXPIRY_MS)
     const began = performance.now()
-    row.work(path, this.#scratch)
+    row.work(path)
     const seconds = (performance.now() - began) / 1000
     const times = this.times.get(row) as Record<string, number[]>
-    times[target] = [...(times[target] ?? []), seconds]
-    say(`${row.name}  ${target}  ${seconds.toFixed(3)} s`)
-  }
-
-  /** Replaces the target's volume by an empty one. */
-  async #recreate(target: VolumeTarget, shape: VolumeShape): Promise<string> {
-    const { volume } = target
-    const host = /^Brick1: (.*?):/m.exec(target.gluster('volume', 'info', volume))?.[1]
-    stop(target)
-    target.gluster('volume', 'delete', volume)
-    const parent = `${target.brickPath(0)}-new`
-    rmSync(parent, { recursive: true, force: true })
-    mkdirSync(parent)
-    this.#volumes += 1
-    const bricks = Array.from(
-      { length: shape.bricks },
-      (_, i) => `${host}:${parent}/${this.#volumes}-${i}`,
-    )
-    target.gluster('volume', 'create', volume, ...shape.words, ...bricks, 'force')
-    run('sync', [])
-    return await start(target)
+    times[system.name] = [...(times[system.name] ?? []), seconds]
+    say(`${row.name}  ${system.name}  ${seconds.toFixed(3)} s`)
   }
 }
 
-function stop(target: VolumeTarget): void {
-  target.unmount()
-  target.gluster('volume', 'stop', target.volume)
-}
-
-function start(target: VolumeTarget): Promise<string> {
-  target.gluster('volume', 'start', target.volume)
-  return target.mount()
+/** A local directory has no cache that expires. */
+async function pause(system: System, ms: number): Promise<void> {
+  if (system.name !== 'local') await setTimeout(ms)
 }
 
 /** Reloads the programs afterwards, so that their own loading is not timed. */
 function dropCaches(): void {
   run('sync', [])
   writeFileSync('/proc/sys/vm/drop_caches', '3')
-  for (const program of ['bash', 'ls', 'tar', 'rm']) run(program, ['--version'])
-}
-
-function rowsOf(beginnings: string | undefined): readonly Row[] {
-  const words = beginnings?.split(',') ?? ['']
-  const wrong = words.find(word => !ROWS.some(row => row.name.startsWith(word)))
-  if (wrong !== undefined) throw new ArgumentError(`no row begins with '${wrong}'`)
-  return ROWS.filter(row => words.some(word => row.name.startsWith(word)))
-}
-
-function table(times: Times): string {
-  const targets = ['local', 'glusterfs', TUNED, 'ashlar']
-  const lines = [...times].map(([row, seconds]) => {
-    const medians = targets.map(name =>
-      seconds[name] === undefined ? undefined : median(seconds[name]),
-    )
-    const [, theirs, , ours] = medians
-    const ratio =
-      theirs === undefined || ours === undefined ? '-' : `${(theirs / ours).toFixed(2)}×`
-    return [row.name, ...medians.map(value => value?.toFixed(3) ?? '-'), ratio]
-  })
-  return columns([['seconds', ...targets, 'speed'], ...lines])
+  for (const program of ['bash', 'grep', 'ls', 'tar', 'rm']) run(program, ['--version'])
 }

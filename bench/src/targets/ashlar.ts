@@ -4,17 +4,22 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { run, until } from '../command.ts'
+import { type Link, LOOPBACK } from '../link.ts'
 import type { VolumeShape, VolumeTarget } from '../target.ts'
 
 const BIN = fileURLToPath(new URL('../../../bin/', import.meta.url))
-const ADDRESS = '127.0.0.1'
 const HOST = '10.77.0.2'
 const VOLUME = 'bench'
 /** Of its glusterd: GlusterFS has 24007. */
 export const PORT = 24_107
 
 /** Not started yet. */
-export function ashlar(directory: string, port: number, shape: VolumeShape): VolumeTarget {
+export function ashlar(
+  directory: string,
+  port: number,
+  shape: VolumeShape,
+  link: Link = LOOPBACK,
+): VolumeTarget {
   const home = `${directory}/ashlar`
   const mountpoint = `${home}/mnt`
   const env: NodeJS.ProcessEnv = {
@@ -32,8 +37,8 @@ export function ashlar(directory: string, port: number, shape: VolumeShape): Vol
   const mount = async (flags: readonly string[] = []): Promise<string> => {
     const options = [`server-port=${port}`, ...flags.map(flag => flag.slice('--'.length))]
     if (shape.tls === true) options.push(`credentials=${credentials}`)
-    const words = [`${ADDRESS}:/${VOLUME}`, mountpoint, '-o', options.join(',')]
-    run(`${BIN}mount.glusterfs`, words, env)
+    const words = [`${link.serverAddress}:/${VOLUME}`, mountpoint, '-o', options.join(',')]
+    run(...link.onClient(`${BIN}mount.glusterfs`, words), env)
     await until('the mount', 15, () =>
       readFileSync('/proc/self/mounts', 'utf8').includes(` ${mountpoint} fuse.glusterfs`),
     )

@@ -5,6 +5,7 @@
 
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { run, until } from '../command.ts'
+import { type Link, LOOPBACK } from '../link.ts'
 import { UnavailableError, type VolumeShape, type VolumeTarget } from '../target.ts'
 
 const GLUSTERD = '/usr/sbin/glusterd'
@@ -31,14 +32,19 @@ function tlsSettings(directory: string): [string, string][] {
   ]
 }
 
-export function glusterfs(directory: string, shape: VolumeShape): VolumeTarget {
+export function glusterfs(
+  directory: string,
+  shape: VolumeShape,
+  link: Link = LOOPBACK,
+): VolumeTarget {
   const home = `${directory}/glusterfs`
   const mountpoint = `${home}/mnt`
   const pidFile = `${home}/glusterd.pid`
   const gluster = (...words: readonly string[]): string => run(GLUSTER, ['--mode=script', ...words])
   const brickPath = (index: number): string => `${home}/b${index + 1}`
   const mount = async (flags: readonly string[] = []): Promise<string> => {
-    run(GLUSTERFS, [`--volfile-server=${HOST}`, `--volfile-id=${VOLUME}`, ...flags, mountpoint])
+    const args = [`--volfile-server=${HOST}`, `--volfile-id=${VOLUME}`, ...flags, mountpoint]
+    run(...link.onClient(GLUSTERFS, args))
     await until('the mount', 15, () =>
       readFileSync('/proc/self/mounts', 'utf8').includes(` ${mountpoint} fuse.glusterfs`),
     )
