@@ -10,6 +10,8 @@ import type { Network, StreamHandler } from '@ashlar/core'
 import {
   type CallHeader,
   compoundProgram,
+  compoundProgram2,
+  type CompoundStep,
   decodeCall,
   decodeMessageStart,
   fopProgram,
@@ -19,8 +21,7 @@ import {
   RecordAssembler,
 } from '@ashlar/wire'
 
-const PROGRAMS: readonly Program[] = [fopProgram, compoundProgram]
-const { COMPOUND } = compoundProgram.procedures
+const PROGRAMS: readonly Program[] = [fopProgram, compoundProgram, compoundProgram2]
 
 export interface SentCall {
   /** Name of the procedure; of a compound with its steps: `COMPOUND(INODELK MKDIR)`. */
@@ -110,9 +111,11 @@ export function countedNetwork(network: Network): CountedNetwork {
 
 /** Undefined for calls that are no fops. */
 function nameOf(call: CallHeader, reader: Reader): string | undefined {
-  const program = PROGRAMS.find(each => each.number === call.program)
+  const program = PROGRAMS.find(
+    each => each.number === call.program && each.version === call.version,
+  )
   const row = program?.byNumber[call.procedure]
-  if (row !== COMPOUND) return row?.name
-  const steps = COMPOUND.request.decode(reader).map(step => step.row.name)
+  if (row === undefined || program === fopProgram) return row?.name
+  const steps = (row.request.decode(reader) as CompoundStep[]).map(step => step.row.name)
   return `COMPOUND(${steps.join(' ')})`
 }

@@ -9,6 +9,7 @@ import {
   AuthFlavor,
   type CompoundReply,
   compoundProgram,
+  compoundProgram2,
   type CompoundStep,
   type CompoundStepReply,
   COMPOUND_STEPS_MAX,
@@ -19,6 +20,7 @@ import {
   fdOfStep,
   fopProgram,
   NULL_CREDENTIAL,
+  opensFd,
   Reader,
   resolveFds,
   stepOfFd,
@@ -212,5 +214,29 @@ describe('damaged', () => {
 
   test('noise', () => {
     fc.assert(fc.property(fc.uint8Array({ maxLength: 600 }), noise => attempt(Buffer.from(noise))))
+  })
+})
+
+describe('version 2', () => {
+  const { request } = compoundProgram2.procedures.COMPOUND
+  const writes = steps.filter(({ row }) => row === P.WRITE)
+  const others = fc.array(pick(middles.filter(({ row }) => !opensFd(row))), { maxLength: 7 })
+
+  test('keeps a write at its position', () => {
+    const property = fc.property(others, pick(writes), others, (before, write, after) => {
+      const writer = new Writer()
+      request.encode(writer, [...before, write, ...after])
+      expect(request.decode(Reader.of(writer.toBuffer()))).toEqual([...before, write, ...after])
+    })
+    fc.assert(property, { seed: 1 })
+  })
+
+  test.each([
+    ['a position beyond the steps', 1, [writes[0]!]],
+    ['no write', 0, [middles[0]!]],
+    ['an open', 0, [steps.find(({ row }) => row === P.OPEN)!, writes[0]!]],
+  ])('rejects %s', (_name, position, sent) => {
+    const bytes = Buffer.concat([Buffer.from([0, 0, 0, position]), encoded(sent)])
+    expect(() => request.decode(Reader.of(bytes))).toThrow(WireError)
   })
 })

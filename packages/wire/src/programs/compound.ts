@@ -11,6 +11,9 @@
  *
  * A row with file data (WRITE, READ) takes the rest of the record, so it must be last. A step can
  * refer to the fd that an earlier step opens: `fdOfStep`.
+ *
+ * Version 2 lets steps run after one WRITE. That is still encoded last, and the request begins with
+ * the position at which it runs.
  */
 
 import type { Codec } from '../codec.ts'
@@ -166,6 +169,32 @@ export const compoundProgram = defineProgram(
   // 'ASH' and a serial number.
   { number: 0x41_53_48_01, version: 1, name: 'Ashlar compound' },
   { COMPOUND },
+)
+
+const requestAroundWrite: Codec<readonly CompoundStep[]> = {
+  encode(w: Writer, steps) {
+    const at = steps.findIndex(({ row }) => row === P.WRITE)
+    if (at === -1) throw new WireError('a compound of version 2 without WRITE')
+    w.u32(at)
+    request.encode(w, [...steps.toSpliced(at, 1), steps[at] as CompoundStep])
+  },
+  decode(r: Reader) {
+    const at = r.u32()
+    const sent = request.decode(r)
+    const write = sent.at(-1) as CompoundStep
+    if (write.row !== P.WRITE || at >= sent.length)
+      throw new WireError(`${write.row.name} at position ${at} of ${sent.length} steps`)
+    // The move would renumber the steps that placeholder fds refer to.
+    if (sent.some(({ row }) => opensFd(row)))
+      throw new WireError('a compound of version 2 that opens an fd')
+    return sent.slice(0, -1).toSpliced(at, 0, write)
+  },
+  zero: [],
+}
+
+export const compoundProgram2 = defineProgram(
+  { ...compoundProgram, version: 2 },
+  { COMPOUND: { ...COMPOUND, request: requestAroundWrite } },
 )
 
 /** Returns a step's arguments with placeholder fds replaced by the real numbers. */

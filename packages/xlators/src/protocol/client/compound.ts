@@ -14,6 +14,7 @@ import {
   failure,
   type Fd,
   type Fops,
+  LockCommand,
   type PlainFop,
   type Reply,
   runSteps,
@@ -23,16 +24,20 @@ import { isFailure, NOT_CONNECTED, type Recyclable } from '@ashlar/transport'
 import {
   COMPOUND_STEPS_MAX,
   compoundProgram,
+  compoundProgram2,
   type CompoundReply,
   type CompoundStep,
   fdOfStep,
+  fopProgram,
   opensFd,
   type Procedure,
 } from '@ashlar/wire'
 import type { Link } from './link.ts'
 import { appendsUnopened, locksUnopened, openLate } from './recovery.ts'
 
-const { COMPOUND } = compoundProgram.procedures
+const { WRITE } = fopProgram.procedures
+/** The fops that may follow a write in its record. */
+const AFTER_WRITE: ReadonlySet<PlainFop> = new Set<PlainFop>(['inodelk', 'setattr', 'fsetattr'])
 
 /** The requests collected for one record, and the callbacks for their replies. */
 export class Collected {
@@ -47,10 +52,19 @@ export class Collected {
     this.#caller = caller
   }
 
-  get full(): boolean {
-    if (this.steps.length === COMPOUND_STEPS_MAX) return true
-    // File data ends a record.
-    return this.steps.at(-1)?.row.payload !== undefined
+  /** True if the step fits in this record, which file data normally ends. */
+  takes(step: Step): boolean {
+    if (this.steps.length === COMPOUND_STEPS_MAX) return false
+    const withData = this.steps.find(({ row }) => row.payload !== undefined)
+    if (withData === undefined) return true
+    if (withData.row !== WRITE || this.#fds !== undefined) return false
+    const waits = step.fop === 'inodelk' && step.args.command === LockCommand.SETLKW
+    return this.#link.peer.stepsAfterWrite && AFTER_WRITE.has(step.fop) && !waits
+  }
+
+  get program(): typeof compoundProgram {
+    const write = this.steps.findIndex(({ row }) => row === WRITE)
+    return write === -1 || write === this.steps.length - 1 ? compoundProgram : compoundProgram2
   }
 
   /** Collects a request from `Link.call`. `answer` is not called if an earlier step fails. */
@@ -145,7 +159,7 @@ async function send(
   const collected = new Collected(link, ctx)
   const answers: Promise<Reply<PlainFop>>[] = []
   for (const step of steps) {
-    if (collected.full) break
+    if (!collected.takes(step)) break
     const before = collected.steps.length
     const caller = step.ctx === undefined ? ctx : withoutSignal(step.ctx)
     answers.push(gather(link, plain, caller, step, collected))
@@ -155,9 +169,10 @@ async function send(
   }
   if (collected.steps.length > 0) {
     const { rpc } = link.peer
+    const { program } = collected
     const reply = await rpc.call(
-      compoundProgram,
-      COMPOUND,
+      program,
+      program.procedures.COMPOUND,
       collected.steps,
       link.credential(ctx),
       ctx.lazy,

@@ -23,6 +23,7 @@ import { isFailure, RpcClient } from '@ashlar/transport'
 import {
   AuthFlavor,
   compoundProgram,
+  compoundProgram2,
   type Credential,
   DUMP_ID,
   dumpProgram,
@@ -76,6 +77,7 @@ export class Peer {
   #atBrickPort = false
   #ready = false
   #compounds = false
+  #stepsAfterWrite = false
   #admitted = false
   #announced: 'up' | 'down' | undefined
   /** Connection generation. A handshake is abandoned when it changes. */
@@ -119,6 +121,11 @@ export class Peer {
   /** The brick runs compounds. */
   get compounds(): boolean {
     return this.#compounds
+  }
+
+  /** The brick runs version 2 of compounds, in which steps may follow a write. */
+  get stepsAfterWrite(): boolean {
+    return this.#stepsAfterWrite
   }
 
   reconfigure(): void {
@@ -238,6 +245,7 @@ export class Peer {
     }
     this.#tlsFailures = 0
     this.#compounds = has(compoundProgram)
+    this.#stepsAfterWrite = has(compoundProgram2)
     return this.#setvolume(current)
   }
 

@@ -62,7 +62,7 @@ export interface CompoundCall {
 export async function runCompound(call: CompoundCall): Promise<CompoundReply | Failure> {
   const { brick, session, ctx, callers, steps } = call
   const waits = mayWait(steps)
-  if (steps.at(-1)?.row === P.WRITE && waits) return failure(Errno.EINVAL)
+  if (waits && steps.some(({ row }) => row === P.WRITE)) return failure(Errno.EINVAL)
   const replies: CompoundStepReply[] = []
   let content = COMPOUND_CONTENT_BYTES
   for (const { row, credential, args } of steps) {

@@ -33,6 +33,7 @@ import {
   AcceptStatus,
   type AnyProcedure,
   compoundProgram,
+  compoundProgram2,
   type CompoundStep,
   fopProgram,
   handshakeProgram,
@@ -138,11 +139,13 @@ export class Server implements Xlator {
           handle: call => this.#fop(call),
           blocking: row => BLOCKING.has(row),
         },
-        {
-          program: compoundProgram,
-          handle: call => this.#compound(call as IncomingCall<readonly CompoundStep[]>),
-          blocking: (_row, steps) => mayWait(steps as readonly CompoundStep[]),
-        },
+        ...[compoundProgram, compoundProgram2].map(program => ({
+          program,
+          handle: (call: IncomingCall) =>
+            this.#compound(call as IncomingCall<readonly CompoundStep[]>),
+          blocking: (_row: AnyProcedure, steps: unknown) =>
+            mayWait(steps as readonly CompoundStep[]),
+        })),
         { program: handshakeProgram, handle: call => this.#handshake(call) },
       ],
       disconnected: connection => this.#disconnected(connection),

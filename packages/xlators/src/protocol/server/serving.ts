@@ -93,7 +93,7 @@ export function pendingCall(call: IncomingCall, translator: string, brick?: Bric
 /** `lk`; of a compound its steps: `compound(entrylk,xattrop,create)`. */
 function fopNames({ row, args }: IncomingCall): string {
   const name = row.name.toLowerCase()
-  if (row !== compoundProgram.procedures.COMPOUND) return name
+  if (row.name !== compoundProgram.procedures.COMPOUND.name) return name
   const steps = (args as readonly CompoundStep[]).map(step => step.row.name.toLowerCase())
   return `${name}(${steps.join(',')})`
 }
