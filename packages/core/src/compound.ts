@@ -10,7 +10,8 @@
  * - The compound itself fails only if it is unknown which steps ran. As with any fop whose
  *   connection broke, any of them may have.
  * - A step may be a blocking lock, which the caller's signal cannot cancel.
- * - Put `readv` and `writev` last: a step after them costs another round trip.
+ * - Put `readv` and `writev` last: a step after them costs another round trip. The exceptions are a
+ *   non-blocking inodelk and a setattr after a write.
  */
 
 import { Errno } from './errno.ts'
@@ -36,15 +37,40 @@ export function callFop<F extends FopName>(
   return (target[fop] as Fop<F>)(ctx, args)
 }
 
-/** Runs the steps one by one as plain fops, up to the first that fails. */
+/** A write, and then a change of the same file's attributes, as write-behind sends them. */
+export interface WriteThenSetattr {
+  readonly write: { readonly ctx: Ctx; readonly args: FopArgs['writev'] }
+  readonly setattr: { readonly ctx: Ctx; readonly args: FopArgs['fsetattr'] }
+}
+
+/** Recognizes the only compound that cluster translators pass on whole. */
+export function asWriteThenSetattr(ctx: Ctx, steps: readonly Step[]): WriteThenSetattr | undefined {
+  const [write, setattr] = steps
+  if (steps.length !== 2 || write?.fop !== 'writev' || setattr?.fop !== 'fsetattr') return undefined
+  if (write.args.fd !== setattr.args.fd) return undefined
+  return {
+    write: { ctx: write.ctx ?? ctx, args: write.args },
+    setattr: { ctx: setattr.ctx ?? ctx, args: setattr.args },
+  }
+}
+
+export function stepsOf({ write, setattr }: WriteThenSetattr): Step[] {
+  return [
+    { fop: 'writev', ...write },
+    { fop: 'fsetattr', ...setattr },
+  ]
+}
+
+/** Runs the steps one by one as plain fops, up to the first that fails or that `target` lacks. */
 export async function runSteps(
-  target: Pick<Fops, PlainFop>,
+  target: Partial<Pick<Fops, PlainFop>>,
   ctx: Ctx,
   steps: readonly Step[],
 ): Promise<Reply<'compound'>> {
   const replies: Reply<PlainFop>[] = []
   for (const step of steps) {
-    const reply = await callFop<PlainFop>(target, step.fop, step.ctx ?? ctx, step.args)
+    const fop = target[step.fop] as Fop<PlainFop> | undefined
+    const reply = (await fop?.call(target, step.ctx ?? ctx, step.args)) ?? failure(Errno.EOPNOTSUPP)
     if (!reply.ok && reply.errno === Errno.ENOTCONN && replies.length === 0) return reply
     replies.push(reply)
     if (!reply.ok) break

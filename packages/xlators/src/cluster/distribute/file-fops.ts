@@ -20,8 +20,10 @@ import {
   OpenFlag,
   type Reply,
   SetAttr,
+  stepsOf,
   type Subvolume,
   takesLock,
+  type WriteThenSetattr,
 } from '@ashlar/core'
 import { isFailure, locate } from './locate.ts'
 import { onFile } from './migration.ts'
@@ -56,6 +58,7 @@ export function writev(
   volume: Distribution,
   ctx: Ctx,
   args: FopArgs['writev'],
+  call = (child: Subvolume): Promise<Reply<'writev'>> => child.writev(ctx, args),
 ): Promise<Reply<'writev'>> {
   const { inode } = args.fd
   const appends = isAppend(args)
@@ -63,7 +66,7 @@ export function writev(
     inode,
     fd: args.fd,
     once: appends,
-    call: child => child.writev(ctx, args),
+    call,
     repeat: (destination, caller, { prestat, written }) =>
       withAnonymousFd(volume, inode, async fd => {
         const reply = await destination.writev(caller, {
@@ -138,21 +141,53 @@ export async function open(
   return truncated.ok ? reply : truncated
 }
 
+const EXCLUSIVE_CHANGES = SetAttr.MODE | SetAttr.UID | SetAttr.GID
+
+interface SentSetattr {
+  readonly child: Subvolume
+  readonly reply: Reply<'setattr'>
+}
+
+/** Sends both fops to the subvolume as one compound. Each then follows a migration on its own. */
+export async function writeThenSetattr(
+  volume: Distribution,
+  pair: WriteThenSetattr,
+): Promise<Reply<'compound'>> {
+  const { write, setattr: change } = pair
+  const guarded = (change.args.valid & EXCLUSIVE_CHANGES) !== 0 && !volume.single
+  const args = guarded ? keepingMarks(change.args, false) : change.args
+  const steps = stepsOf({ write, setattr: { ...change, args } })
+  let sent: SentSetattr | undefined
+  const written = await writev(volume, write.ctx, write.args, async child => {
+    sent = undefined
+    const answer = await child.compound(write.ctx, { steps })
+    if (!answer.ok) return answer
+    const [reply, changed] = answer.replies as [Reply<'writev'>, Reply<'fsetattr'>?]
+    if (changed?.ok === true) sent = { child, reply: changed }
+    return reply
+  })
+  if (!written.ok) return { ok: true, replies: [written] }
+  return { ok: true, replies: [written, await setattr(volume, change.ctx, change.args, sent)] }
+}
+
 /**
  * A change of mode or owner can erase the marks on the source, and would make the destination look
  * like a second data file. It therefore waits for the migration. Ashlar bricks reject the first
- * attempt; on GlusterFS bricks it is undone. Times are repeated.
+ * attempt; on GlusterFS bricks it is undone. Times are repeated. `sent` is a first attempt that has
+ * already succeeded.
  */
 export function setattr(
   volume: Distribution,
   ctx: Ctx,
   args: FopArgs['setattr'] | FopArgs['fsetattr'],
+  sent?: SentSetattr,
 ): Promise<Reply<'setattr'>> {
+  let unchecked = sent
   const { stat, valid } = args
   const fd = 'fd' in args ? args.fd : undefined
   const { inode } = 'fd' in args ? args.fd : args.loc
   const root = internalCtx(ctx)
-  const exclusive = (valid & (SetAttr.MODE | SetAttr.UID | SetAttr.GID)) !== 0
+  const exclusive = (valid & EXCLUSIVE_CHANGES) !== 0
   const setMode = (on: Subvolume, like: Iatt): Promise<Reply<'setattr'>> =>
     fd === undefined
       ? on.setattr(root, { loc: inodeLoc(inode), stat: like, valid: SetAttr.MODE })
@@ -162,6 +197,9 @@ export function setattr(
     fd,
     exclusive,
     call: (child, locked = false) => {
+      const first = unchecked
+      unchecked = undefined
+      if (first?.child === child && !locked) return Promise.resolve(first.reply)
       const request = exclusive && !volume.single ? keepingMarks(args, locked) : args
       return 'fd' in request ? child.fsetattr(ctx, request) : child.setattr(ctx, request)
     },

@@ -5,6 +5,7 @@
  */
 
 import {
+  asWriteThenSetattr,
   type Ctx,
   defineXlator,
   EMPTY_IATT,
@@ -18,6 +19,7 @@ import {
   MODIFYING_FOPS,
   type Reply,
   ROOT_CTX,
+  runSteps,
   type Subvolume,
   type Xlator,
 } from '@ashlar/core'
@@ -65,6 +67,16 @@ class Distribute implements Xlator {
       return reply
     }
     Object.assign(this, { [fop]: counted })
+  }
+
+  async compound(ctx: Ctx, { steps }: FopArgs['compound']): Promise<Reply<'compound'>> {
+    const pair = asWriteThenSetattr(ctx, steps)
+    if (pair === undefined) return runSteps(this, ctx, steps)
+    const { ahead } = this.#volume
+    ahead.changes += 1
+    const reply = await file.writeThenSetattr(this.#volume, pair)
+    ahead.changes += 1
+    return reply
   }
 
   lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {

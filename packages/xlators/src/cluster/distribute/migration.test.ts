@@ -17,6 +17,7 @@ import {
   LockType,
   OpenFlag,
   SetAttr,
+  stepsOf,
 } from '@ashlar/core'
 import { socketCalls } from '@ashlar/sys'
 import { errnoOf, good, SocketBrick, TestVolume, until } from '@ashlar/testkit'
@@ -176,6 +177,34 @@ it.each(['before', 'after'])('a lock taken %s the migration excludes other clien
   else good(await lock(client, fd))
   const other = direct[second]!
   expect(errnoOf(await lock(other, await other.open('/f')))).toBe(Errno.EAGAIN)
+})
+
+it.each([
+  ['none', SetAttr.MODE],
+  ['copying', 0],
+  ['copying', SetAttr.MODE],
+  ['stub', SetAttr.MODE],
+])('a write with a setattr follows a migration: %s, mode %d', async (stage, mode) => {
+  const { client, fd, migrator, onDisk, bricks, direct, first, second } = await setUp()
+  const { top, ctx } = client
+  if (stage !== 'none') await migrator.begin()
+  if (stage === 'stub') await migrator.switchOver()
+  const stat = Object.assign(new Iatt(), { mode: 0o666, mtime: 5 })
+  const steps = stepsOf({
+    write: { ctx, args: { fd, data: Buffer.from('ab'), offset: 0, flags: 0 } },
+    setattr: { ctx, args: { fd, stat, valid: SetAttr.MTIME | mode } },
+  })
+  const sending = top.compound(ctx, { steps })
+  if (stage === 'copying' && mode !== 0) {
+    await until('the wait', 8000, () => bricks[first]!.clients().some(c => c.waitingLocks > 0))
+    await migrator.switchOver()
+  }
+  expect(good(await sending).replies.map(({ ok }) => ok)).toEqual([true, true])
+  const holder = stage === 'none' ? first : second
+  expect(onDisk(holder)).toBe('ab23456789')
+  const found = await direct[holder]!.stat('/f')
+  expect(found.mtime).toBe(5)
+  if (mode !== 0) expect(found.mode & 0o7777).toBe(0o666)
 })
 
 it('chmod keeps the marks and waits for the migration', async () => {

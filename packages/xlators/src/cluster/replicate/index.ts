@@ -5,6 +5,8 @@
  */
 
 import {
+  asWriteThenSetattr,
+  runSteps,
   type Capabilities,
   type ContextKey,
   type Ctx,
@@ -252,6 +254,19 @@ class Replicate implements HealingXlator {
 
   writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
     return this.#data.writev(ctx, args)
+  }
+
+  async compound(ctx: Ctx, { steps }: FopArgs['compound']): Promise<Reply<'compound'>> {
+    const pair = asWriteThenSetattr(ctx, steps)
+    if (pair === undefined) return runSteps(this, ctx, steps)
+    const { write, setattr } = pair
+    const step: Step = { fop: 'fsetattr', args: setattr.args }
+    const replies = await this.#metadata.runAfter(
+      setattr.ctx,
+      { inode: write.args.fd.inode, step, once: false },
+      followUp => this.#data.writev(write.ctx, write.args, followUp),
+    )
+    return { ok: true, replies }
   }
 
   truncate(ctx: Ctx, args: FopArgs['truncate']): Promise<Reply<'truncate'>> {

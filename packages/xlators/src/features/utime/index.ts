@@ -5,6 +5,7 @@
  */
 
 import {
+  asWriteThenSetattr,
   type Ctx,
   defineOptions,
   defineXlator,
@@ -13,7 +14,9 @@ import {
   MdataFlag,
   OpenFlag,
   type Reply,
+  runSteps,
   SetAttr,
+  stepsOf,
   type Subvolume,
   type Xlator,
   type XlatorSelf,
@@ -105,7 +108,24 @@ function create(self: Self): Xlator {
       child.fsetattr(stamped(self, ctx, setattrFlags(args.valid)), args),
   }
   for (const fop of Object.keys(TOUCHES) as (keyof typeof TOUCHES)[]) fops[fop] = stamp(self, fop)
-  return fops as Xlator
+  const stamping = { ...child, ...fops } as Subvolume
+  return {
+    ...(fops as Xlator),
+    compound(ctx, { steps }) {
+      const pair = asWriteThenSetattr(ctx, steps)
+      if (pair === undefined) return runSteps(stamping, ctx, steps)
+      const { write, setattr } = pair
+      return child.compound(ctx, {
+        steps: stepsOf({
+          write: { ...write, ctx: stamped(self, write.ctx, TOUCHES.writev) },
+          setattr: {
+            ...setattr,
+            ctx: stamped(self, setattr.ctx, setattrFlags(setattr.args.valid)),
+          },
+        }),
+      })
+    },
+  }
 }
 
 export const utime = defineXlator({ type: 'features/utime', options, create })

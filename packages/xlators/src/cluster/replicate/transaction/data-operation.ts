@@ -1,6 +1,6 @@
 /** A data fop as the eager lock runs it, and the handling of short writes. */
 
-import { Errno, type Failure, failure, type Step } from '@ashlar/core'
+import { Errno, type Failure, failure, type PlainFop, type Reply, type Step } from '@ashlar/core'
 import type { RangeClaim } from '../../shared/claims.ts'
 
 /** One operation on a file's data. */
@@ -16,6 +16,17 @@ export interface DataOperation<R> {
   readonly unstable: boolean
   /** Not idempotent: it must not run twice on a brick. */
   readonly once: boolean
+  readonly followUp?: FollowUp | undefined
+}
+
+/**
+ * Steps of another transaction, which follow the fop in the compound that acquires the lock. They are
+ * sent at most once, and only if all bricks take part.
+ */
+export interface FollowUp {
+  readonly steps: readonly Step[]
+  /** By brick, the replies of those steps that ran. Called before any wait for a lock. */
+  replied(replies: readonly (readonly Reply<PlainFop>[])[]): void
 }
 
 /** True if the reply says that the file has been deleted. */

@@ -21,6 +21,7 @@ import { internalCtx } from '../../shared/child-set.ts'
 import type { RangeClaim } from '../../shared/claims.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
+import type { FollowUp } from './data-operation.ts'
 import { EagerLock } from './eager-lock.ts'
 
 /** The placeholder that an arbiter gets instead of the data, and discards. */
@@ -50,7 +51,7 @@ export class DataTransactions {
     })
   }
 
-  writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
+  writev(ctx: Ctx, args: FopArgs['writev'], followUp?: FollowUp): Promise<Reply<'writev'>> {
     const { arbiter } = this.#set
     const { length } = args.data
     const flags = args.fd.flags | args.flags
@@ -65,6 +66,7 @@ export class DataTransactions {
       done: (each, index) => (index === arbiter ? length : each.written),
       unstable: (flags & (OpenFlag.SYNC | OpenFlag.DSYNC)) === 0,
       once: appends,
+      followUp,
     })
   }
 

@@ -274,12 +274,16 @@ export class EagerLock {
           this.#preOpStep(absent, absent !== NO_CHILDREN),
         ]
     const at = opening.length
+    const followUp = this.#implicitDirty ? operation.followUp : undefined
     const replies = await this.#selector.blaming(this.#lacking(absent), members, (child, index) =>
-      child.compound(ctx, { steps: [...opening, operation.step(index)] }),
+      child.compound(ctx, {
+        steps: [...opening, operation.step(index), ...(followUp?.steps ?? [])],
+      }),
     )
     const steps = replies.map(reply =>
-      reply === undefined || !reply.ok ? reply : (reply.replies as Reply<PlainFop>[]),
+      reply === undefined || !reply.ok ? reply : reply.replies.slice(0, at + 1),
     )
+    followUp?.replied(replies.map(reply => (reply?.ok === true ? reply.replies.slice(at + 1) : [])))
     const locks = sortReplies(
       steps.map(each => (Array.isArray(each) ? (each[0] as LockReply) : each)),
     )

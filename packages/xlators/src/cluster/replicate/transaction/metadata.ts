@@ -6,7 +6,18 @@
  * that is not idempotent takes its locks first.
  */
 
-import { type Ctx, Errno, type Failure, failure, type Inode, onBug, type Step } from '@ashlar/core'
+import {
+  type ChangeReply,
+  type Ctx,
+  Errno,
+  type Failure,
+  failure,
+  type Inode,
+  onBug,
+  type PlainFop,
+  type Reply,
+  type Step,
+} from '@ashlar/core'
 import {
   type BrickChangelog,
   ChangeKind,
@@ -31,6 +42,7 @@ import {
   waitForAll,
 } from './lock-calls.ts'
 import { changelogsOf, changelogStep } from './changelog-update.ts'
+import type { FollowUp } from './data-operation.ts'
 import { judge, CONTENT_ERRORS } from './outcome.ts'
 import { callStep } from './steps.ts'
 
@@ -102,6 +114,44 @@ export class MetadataTransactions {
     const alone = succeeded(tried.replies)
     if (!reply.ok && alone !== NO_CHILDREN) await this.#markDirty(operation.inode, owner, alone)
     return reply
+  }
+
+  /**
+   * Runs the operation after a write, and if possible in the write's compound. Unless it succeeds
+   * there on every brick, it is repeated as a transaction of its own. Returns no second reply if the
+   * write fails.
+   */
+  async runAfter(
+    ctx: Ctx,
+    operation: MetadataOperation,
+    write: (followUp?: FollowUp) => Promise<Reply<'writev'>>,
+  ): Promise<Reply<PlainFop>[]> {
+    const set = this.#set
+    const { inode, step } = operation
+    const owner = internalCtx(ctx, set.nextOwner())
+    const request: LockRequest = { kind: 'metadata', loc: gfidLoc(inode) }
+    let changes: readonly (Reply<PlainFop> | undefined)[] = []
+    const followUp: FollowUp = {
+      steps: [lockStep(set.name, owner, request, 'try'), { ...step, ctx }],
+      replied: replies => {
+        changes = replies.map(each => each[1])
+        // Held any longer, the lock could deadlock with the write's wait for the data lock.
+        unlockAll(set, succeeded(replies.map(each => each[0])), owner, [request])
+      },
+    }
+    const follows =
+      set.options['optimistic-change-log'] && (await this.#precheck(ctx, inode)) === undefined
+    const written = await write(follows ? followUp : undefined)
+    const changed = succeeded(changes)
+    if (written.ok && changed === set.all) {
+      const replyChild = await this.#selector.replyChild(ctx, inode, changed)
+      return [written, changes[replyChild] as Reply<PlainFop>]
+    }
+    const repeated = written.ok ? await this.run<ChangeReply>(ctx, operation) : undefined
+    // The first attempt has changed some bricks only: leave them to self-heal.
+    if (repeated?.ok !== true && changed !== NO_CHILDREN)
+      await this.#markDirty(inode, owner, changed)
+    return repeated === undefined ? [written] : [written, repeated]
   }
 
   #wait(members: ChildMask, owner: Ctx, request: LockRequest): Promise<ChildMask | Failure> {
