@@ -37,6 +37,19 @@ describe.skipIf(obstacle !== undefined).each(TYPES)('a mount of a $name volume',
     expect(await shell('mkdir -m 2775 d; mkdir d/e; stat -c %a d/e')).toBe('2755')
   })
 
+  test('a new file has the attributes that were set before its close', async () => {
+    const file = await fs.open(volume.at('new'), 'wx', 0o600)
+    await file.write('text')
+    await file.utimes(4, 5)
+    await file.chown(12, 34)
+    await file.chmod(0o644)
+    const attributes = { size: 4, mtimeMs: 5000, uid: 12, gid: 34, mode: 0o100644 }
+    expect(await file.stat()).toMatchObject(attributes)
+    await file.close()
+    const unpack = 'echo text >f; chown 12:34 f; touch -d @5 f; tar cf a f; rm f; tar xf a'
+    expect(await shell(`${unpack}; stat -c "%s %Y %u %g %a" f`)).toBe('5 5 12 34 644')
+  })
+
   test('hard links, symbolic links, special files', async () => {
     expect(await shell('echo x > a; ln a b; ln b c; rm a; stat -c %h c; cat b')).toBe('2\nx')
     expect(await shell('ln -s nowhere l; readlink l; test ! -e l && stat -c %F l')).toBe(

@@ -25,6 +25,11 @@ export const BrickRules = {
   IDENTITY: 1,
   /** Since its start, the brick has served a directory with an access ACL. */
   ACL: 2,
+  /**
+   * The file's owner and mode do not decide whether a setattr succeeds: the brick does not run as
+   * root, or has had WORM on since its start. Assumed of bricks that predate this rule.
+   */
+  SETATTR: 4,
 } as const
 
 /** How long the kernel may cache a watched object. */

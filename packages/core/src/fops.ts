@@ -439,7 +439,15 @@ export interface FopArgs {
    * Sets the members of `stat` that `valid` (`SetAttr`) selects; use truncate for the size. EPERM.
    * Cluster: apply it to every child that has the inode.
    */
-  setattr: OnLoc & { readonly stat: Iatt; readonly valid: number }
+  setattr: OnLoc & {
+    readonly stat: Iatt
+    readonly valid: number
+    /**
+     * The fd that created the file, and that the caller will flush. write-behind may then reply
+     * early, and report an error through that fd. Never sent on the wire.
+     */
+    readonly creator?: Fd | undefined
+  }
   fsetattr: OnFd & { readonly stat: Iatt; readonly valid: number }
   /**
    * Sets every xattr in `dict`. EEXIST or ENODATA according to `flags` (`XattrFlag`). Cluster: as
@@ -549,7 +557,10 @@ export interface FopReplies {
   truncate: ChangeReply
   ftruncate: ChangeReply
   statfs: StatfsReply
-  setattr: ChangeReply
+  setattr: ChangeReply & {
+    /** In an early reply, which has no `poststat`: its size, owner and mode. Must not be cached. */
+    readonly expected?: Iatt | undefined
+  }
   fsetattr: ChangeReply
   setxattr: Ok
   fsetxattr: Ok

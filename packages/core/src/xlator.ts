@@ -88,8 +88,8 @@ export type GraphEvent =
     } & ForClient)
   /** Change notifications may have been missed, or `GraphInfo.watchedLeaves` has changed. */
   | ({ readonly kind: 'watches-lost' } & ForClient)
-  /** From access-control to upcall: the brick has read a directory's access ACL. */
-  | { readonly kind: 'directory-acl' }
+  /** To upcall, from a translator below it: the brick applies one of the `BrickRules`. */
+  | { readonly kind: 'brick-rule'; readonly rule: number }
   /** From worm to upcall: the brick has changed a file's attributes without a client's request. */
   | { readonly kind: 'attributes-changed'; readonly gfid: Gfid }
   /** Another client has changed the file; the kernel must drop its cached data. */

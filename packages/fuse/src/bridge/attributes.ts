@@ -116,9 +116,10 @@ async function setAttributes(
   stat: Iatt,
   valid: number,
   ctx: Ctx,
+  creator?: Fd,
 ): Promise<Reply<'setattr'>> {
   const { top } = state.graph
-  const reply = await top.setattr(ctx, { loc: inodeLoc(inode), stat, valid })
+  const reply = await top.setattr(ctx, { loc: inodeLoc(inode), stat, valid, creator })
   if (reply.ok || (reply.errno !== Errno.ENOENT && reply.errno !== Errno.ESTALE)) return reply
   const fd = state.openFd(inode)
   return fd === undefined ? reply : await top.fsetattr(ctx, { fd, stat, valid })
@@ -171,8 +172,12 @@ export async function setattr(state: BridgeState, request: Request): Promise<voi
     stat.atimeNsec = wanted.atimeNsec
     stat.mtime = wanted.mtime
     stat.mtimeNsec = wanted.mtimeNsec
-    const reply = await setAttributes(state, inode, stat, valid, ctx)
+    const creator = state.files.get(node.creator)
+    // Its close must reach write-behind, which may still hold this change.
+    if (creator !== undefined) creator.dirty = true
+    const reply = await setAttributes(state, inode, stat, valid, ctx, creator?.fd)
     if (!reply.ok) return state.failInode(request, reply)
+    if (reply.expected !== undefined) return state.expectedAttributesReply(request, reply.expected)
     latest = reply.poststat
   }
   if (latest === undefined || latest.isEmpty) {

@@ -184,6 +184,7 @@ export async function flush(state: BridgeState, request: Request): Promise<void>
   const { fh, lockOwner } = request.take(FLUSH_IN)
   const file = state.file(request, fh)
   if (file === undefined) return
+  if (file.node.creator === fh) file.node.creator = 0
   if (!file.dirty && !file.node.locked && file.writeError === undefined) {
     state.ok(request)
     return

@@ -161,6 +161,7 @@ export async function create(state: BridgeState, request: Request): Promise<void
   if (fd.inode !== node.inode) fd.moveTo(node.inode)
   fd.bind()
   const file = state.files.add(node, fd, ctx)
+  node.creator = file.handle
   const { scratch } = state.device
   state.writeEntry(scratch, OUT_HEADER_BYTES, request, { name, node, stat: reply.stat })
   OPEN_OUT.encode(scratch, OUT_HEADER_BYTES + ENTRY_OUT.size, {

@@ -34,6 +34,8 @@ export interface Node {
    * bricks know whether the name is free.
    */
   createdUntil: number
+  /** The handle of the open file that created it, until that is first closed; otherwise 0. */
+  creator: number
   readonly cache: NodeCache
 }
 
@@ -130,6 +132,7 @@ export class NodeTable {
       locked: false,
       shared: false,
       createdUntil: 0,
+      creator: 0,
       cache: new NodeCache(),
     }
     this.#byId.set(id, node)

@@ -333,14 +333,24 @@ export class BridgeState {
   }
 
   attributesReply(request: Request, stat: Iatt): void {
-    const node = this.nodes.get(request.nodeid)
-    if (node !== undefined) {
-      node.mode = stat.mode
-      node.uid = stat.uid
-      node.gid = stat.gid
-    }
+    const node = this.#recordOwner(request, stat)
     const long = node !== undefined && this.cache.grantAttributes(request, node, stat)
     this.#sendAttributes(request, stat, long ? LONG_TIME : this.attributeTimeout)
+  }
+
+  /** Replies with attributes that the bricks do not have yet, and that the kernel must not cache. */
+  expectedAttributesReply(request: Request, stat: Iatt): void {
+    this.#recordOwner(request, stat)
+    this.#sendAttributes(request, stat, NO_TIME)
+  }
+
+  #recordOwner(request: Request, stat: Iatt): Node | undefined {
+    const node = this.nodes.get(request.nodeid)
+    if (node === undefined) return undefined
+    node.mode = stat.mode
+    node.uid = stat.uid
+    node.gid = stat.gid
+    return node
   }
 
   /**

@@ -6,6 +6,7 @@
  */
 
 import {
+  BrickRules,
   type ChangeReply,
   type Ctx,
   type ContextKey,
@@ -524,7 +525,8 @@ class AccessControl implements Xlator {
     })
     if (!reply.ok) return reply
     const value = reply.xdata?.getBytes(ACL_ACCESS_KEY)
-    if (value !== undefined && reply.stat.isDirectory) this.#self.notify({ kind: 'directory-acl' })
+    if (value !== undefined && reply.stat.isDirectory)
+      this.#self.notify({ kind: 'brick-rule', rule: BrickRules.ACL })
     const { uid, gid, mode } = reply.stat
     known.guarded = { uid, gid, mode, acl: value === undefined ? null : (parseAcl(value) ?? null) }
     return known.guarded

@@ -10,7 +10,6 @@
  */
 
 import {
-  BrickRules,
   type Change,
   type ChangeListener,
   type ChangeOutcome,
@@ -320,7 +319,7 @@ function create(self: Self): Xlator {
     // An option can change what a user may read.
     reconfigure: () => watches.revokeAll(),
     notify: (event: GraphEvent) => {
-      if (event.kind === 'directory-acl') watches.addRule(BrickRules.ACL)
+      if (event.kind === 'brick-rule') watches.addRule(event.rule)
       else if (event.kind === 'attributes-changed')
         watches.changed('', event.gfid, WatchFlags.ATTRIBUTES, false)
       else self.notify(event)

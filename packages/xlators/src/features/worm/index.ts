@@ -4,6 +4,7 @@
  */
 
 import {
+  BrickRules,
   changesOf,
   type Ctx,
   defineXlator,
@@ -117,7 +118,10 @@ function create(self: Self): Xlator {
       return guard.change(fop, ctx, args, change, run)
     }
   }
-  return { ...changing, ...xlator }
+  const reportRule = (): void => {
+    if (enabled()) self.notify({ kind: 'brick-rule', rule: BrickRules.SETATTR })
+  }
+  return { ...changing, ...xlator, start: reportRule, reconfigure: reportRule }
 }
 
 export const worm = defineXlator({ type: 'features/worm', options, create })

@@ -2,13 +2,15 @@
  * performance/write-behind: acknowledges writes before the bricks have them, keeps several in
  * flight, and merges small ones. A later fop that could observe a pending write waits for it. The
  * error of an acknowledged write is reported by the next write, fsync or flush of every fd that was
- * open at the time. Source: xlators/performance/write-behind/src/write-behind.c.
+ * open at the time. The first writes to a new file are held back, with changes of its attributes
+ * (`new-file.ts`), so that one request carries them all. Source: xlators/performance/write-behind/src/write-behind.c.
  */
 
 import {
   type Ctx,
   defineXlator,
   EMPTY_IATT,
+  type Fd,
   type FopArgs,
   type Inode,
   isAppend,
@@ -18,9 +20,11 @@ import {
   OpenFlag,
   type Reply,
   type Subvolume,
+  type Timer,
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
+import { bricksArePredictable, mayStartNew, NEW_MS, NewFile } from './new-file.ts'
 import { writeBehindOptions } from './options.ts'
 import { type Policy, TO_END, WriteQueue } from './write-queue.ts'
 
@@ -30,6 +34,8 @@ type Self = XlatorSelf<typeof writeBehindOptions>
 const AGGREGATE_BYTES_MIN = 1024 * 1024
 /** How long stopping the graph waits for acknowledged writes. */
 const STOP_MS = 10_000
+/** The longest time that the changes of a new file are held back. */
+const HOLD_MS = 100
 
 /**
  * The option assumes GlusterFS's largest FUSE request, 128 KiB. Ashlar's is 1 MiB, so the window is
@@ -41,6 +47,9 @@ class WriteBehind implements Xlator {
   readonly #self: Self
   readonly #child: Subvolume
   readonly #queues
+  readonly #newFiles
+  /** The files whose queues are holding, with the timers that end it. */
+  readonly #holding = new Map<Inode, Timer>()
   readonly #policy: { -readonly [K in keyof Policy]: Policy[K] }
   readonly #busy = new Set<WriteQueue>()
   /** Counts the queues' transitions between busy and idle, to detect writes during a readdirp. */
@@ -51,6 +60,7 @@ class WriteBehind implements Xlator {
     this.#self = self
     this.#child = self.child
     this.#queues = self.contextKey<WriteQueue>()
+    this.#newFiles = self.contextKey<NewFile>()
     this.#policy = { window: 0, aggregate: 0, trickling: true, ordered: false }
     this.reconfigure()
   }
@@ -64,6 +74,7 @@ class WriteBehind implements Xlator {
   }
 
   async stop(): Promise<void> {
+    for (const inode of this.#holding.keys()) this.#endNew(inode)
     if (this.#busy.size === 0) return
     const { clock } = this.#self.env
     await new Promise<void>(resolve => {
@@ -76,10 +87,26 @@ class WriteBehind implements Xlator {
     })
   }
 
+  release(fd: Fd): void {
+    if (this.#newFiles.get(fd.inode)?.fd === fd) this.#endNew(fd.inode)
+  }
+
   dump(): Readonly<Record<string, unknown>> {
     let acknowledged = 0
     for (const queue of this.#busy) acknowledged += queue.acknowledged
     return { filesWithWrites: this.#busy.size, bytesPromised: acknowledged, ...this.#policy }
+  }
+
+  async create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
+    const reply = await this.#child.create(ctx, args)
+    const { fd, xdata } = args
+    // Without O_EXCL a create also opens an existing file, which has another gfid.
+    const created = reply.ok && reply.stat.gfid === xdata?.getGfid('gfid-req')
+    if (created && mayStartNew(fd, reply.stat) && this.#mayAcknowledgeEarly(fd.flags)) {
+      const until = this.#self.env.clock.monotonic() + NEW_MS
+      this.#newFiles.set(fd.inode, new NewFile(ctx, fd, reply.stat, until))
+    }
+    return reply
   }
 
   async writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
@@ -90,12 +117,17 @@ class WriteBehind implements Xlator {
     if (error !== undefined) return error
     const early = this.#mayAcknowledgeEarly(fd.flags | flags)
     const append = isAppend(args)
+    const file = this.#newFile(fd.inode)
+    if (file?.fd === fd && early) {
+      file.wrote(offset, data.length, append)
+      this.#hold(fd.inode)
+    } else if (file !== undefined) this.#endNew(fd.inode)
     return queue.write({ ctx, fd, data, offset, flags, xdata, loan, append, early })
   }
 
   async flush(ctx: Ctx, args: FopArgs['flush']): Promise<Reply<'flush'>> {
     const queue = this.#queues.get(args.fd.inode)
-    const writes = queue?.settle(0, TO_END)
+    const writes = this.#settled(args.fd.inode)
     if (queue?.locked === true || !this.#self.options['flush-behind']) {
       if (writes !== undefined) await writes
       const reply = await this.#child.flush(ctx, args)
@@ -109,7 +141,7 @@ class WriteBehind implements Xlator {
 
   async fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
     const queue = this.#queues.get(args.fd.inode)
-    const writes = queue?.settle(0, TO_END)
+    const writes = this.#settled(args.fd.inode)
     if (writes !== undefined) await writes
     const reply = await this.#child.fsync(ctx, args)
     return queue?.takeError(args.fd) ?? reply
@@ -119,7 +151,8 @@ class WriteBehind implements Xlator {
     const queue = this.#queues.get(args.loc.inode)
     if (queue === undefined) return this.#child.open(ctx, args)
     queue.opened(args.fd)
-    if ((args.flags & OpenFlag.TRUNC) !== 0) await queue.settle(0, TO_END)
+    const truncates = (args.flags & OpenFlag.TRUNC) !== 0
+    if (truncates || queue.changesAttributes) await this.#settled(args.loc.inode)
     return this.#child.open(ctx, args)
   }
 
@@ -155,8 +188,37 @@ class WriteBehind implements Xlator {
   }
 
   async setattr(ctx: Ctx, args: FopArgs['setattr']): Promise<Reply<'setattr'>> {
-    await this.#settled(args.loc.inode)
+    const { loc, stat, valid, creator } = args
+    const file = this.#newFile(loc.inode)
+    const change = { ctx, stat, valid }
+    if (file !== undefined && file.fd === creator && file.mayDelay(change)) {
+      this.#hold(loc.inode).change(creator, change)
+      return { ok: true, prestat: EMPTY_IATT, poststat: EMPTY_IATT, expected: file.changed(change) }
+    }
+    await this.#settled(loc.inode)
     return this.#child.setattr(ctx, args)
+  }
+
+  // These fops depend on a file's owner and mode, but not on its data.
+
+  access(ctx: Ctx, args: FopArgs['access']): Promise<Reply<'access'>> {
+    return this.#afterAttributes(args.loc.inode, () => this.#child.access(ctx, args))
+  }
+
+  getxattr(ctx: Ctx, args: FopArgs['getxattr']): Promise<Reply<'getxattr'>> {
+    return this.#afterAttributes(args.loc.inode, () => this.#child.getxattr(ctx, args))
+  }
+
+  fgetxattr(ctx: Ctx, args: FopArgs['fgetxattr']): Promise<Reply<'fgetxattr'>> {
+    return this.#afterAttributes(args.fd.inode, () => this.#child.fgetxattr(ctx, args))
+  }
+
+  removexattr(ctx: Ctx, args: FopArgs['removexattr']): Promise<Reply<'removexattr'>> {
+    return this.#afterAttributes(args.loc.inode, () => this.#child.removexattr(ctx, args))
+  }
+
+  unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
+    return this.#afterAttributes(args.loc.inode, () => this.#child.unlink(ctx, args))
   }
 
   async fsetattr(ctx: Ctx, args: FopArgs['fsetattr']): Promise<Reply<'fsetattr'>> {
@@ -245,7 +307,7 @@ class WriteBehind implements Xlator {
   #queueOf(inode: Inode): WriteQueue {
     const queue = this.#queues.get(inode)
     if (queue !== undefined) return queue
-    const made = new WriteQueue(this.#child.writev, this.#policy, this.#activity)
+    const made = new WriteQueue(this.#child, this.#policy, this.#activity)
     this.#queues.set(inode, made)
     return made
   }
@@ -261,8 +323,44 @@ class WriteBehind implements Xlator {
     if (this.#busy.size === 0) this.#whenIdle?.()
   }
 
+  /** Waits for the file's queue. The fop that follows may change it, so it is no longer new. */
   #settled(inode: Inode): Promise<void> | undefined {
+    this.#endNew(inode)
     return this.#queues.get(inode)?.settle(0, TO_END)
+  }
+
+  #afterAttributes<R>(inode: Inode, fop: () => Promise<R>): Promise<R> {
+    if (this.#queues.get(inode)?.changesAttributes !== true) return fop()
+    return this.#settled(inode)?.then(fop) ?? fop()
+  }
+
+  #newFile(inode: Inode): NewFile | undefined {
+    const file = this.#newFiles.get(inode)
+    if (file === undefined) return undefined
+    const { env, graph } = this.#self
+    if (env.clock.monotonic() < file.until && bricksArePredictable(graph)) return file
+    this.#endNew(inode)
+    return undefined
+  }
+
+  #hold(inode: Inode): WriteQueue {
+    const queue = this.#queueOf(inode)
+    if (this.#holding.has(inode)) return queue
+    this.#holding.set(
+      inode,
+      this.#self.env.clock.after(HOLD_MS, () => this.#endNew(inode)),
+    )
+    queue.hold(true)
+    return queue
+  }
+
+  #endNew(inode: Inode): void {
+    this.#newFiles.set(inode, undefined)
+    const timer = this.#holding.get(inode)
+    if (timer === undefined) return
+    timer.cancel()
+    this.#holding.delete(inode)
+    this.#queues.get(inode)?.hold(false)
   }
 
   #mayAcknowledgeEarly(flags: number): boolean {

@@ -7,6 +7,9 @@
  * for it (`settle`). A write that is still unacknowledged when another request arrives is
  * concurrent with it, and has no defined order here or on the brick.
  *
+ * While the queue is `holding`, its last write stays open, and can take changes of attributes. Such a
+ * write conflicts with every other, since a write changes the mtime and may depend on the mode.
+ *
  * Invariants, checked by assertions:
  *
  * - A write is sent once, after it is closed and every earlier conflicting write is done.
@@ -20,7 +23,6 @@ import {
   assert,
   type Ctx,
   type Dict,
-  EMPTY_IATT,
   Errno,
   type Failure,
   failure,
@@ -28,18 +30,17 @@ import {
   type Loan,
   type Reply,
 } from '@ashlar/core'
+import { type Below, deliver, deliverWithAttributes, early } from './delivery.ts'
+import { type AttributeChange, merged } from './new-file.ts'
 
 /** End of a range that reaches to the end of the file, wherever that is. */
 export const TO_END = Number.MAX_SAFE_INTEGER
 
-/** Sends one write to the layer below. */
-export type Send = (
-  ctx: Ctx,
-  args: { fd: Fd; data: Buffer; offset: number; flags: number; xdata: Dict | undefined },
-) => Promise<Reply<'writev'>>
-
 /** With this many pending writes on an inode, further ones are not acknowledged early. */
 const WRITES_MAX = 1024
+/** A write of this size is not held: the transfer matters more than a round trip. */
+const HELD_BYTES_MAX = 128 * 1024
+const NO_DATA = Buffer.alloc(0)
 
 /** How the writes of all queues are treated; it may change at any time. */
 export interface Policy {
@@ -94,6 +95,8 @@ class Write {
   sent = false
   /** The brick has replied, and the caller will get that reply instead of an early one. */
   replied = false
+  /** Set after the data is written. */
+  attributes: AttributeChange | undefined
   /** Earlier writes that must be done first. */
   blockers = 0
   /** Writes and requests that wait for this one. */
@@ -125,12 +128,13 @@ class Write {
 
   /** True if the write may overlap the range. An append may land anywhere. */
   conflicts(start: number, end: number): boolean {
-    return this.append || (start < this.start + this.size && this.start < end)
+    if (this.append || this.attributes !== undefined) return true
+    return start < this.start + this.size && this.start < end
   }
 }
 
 export class WriteQueue {
-  readonly #send: Send
+  readonly #below: Below
   readonly #policy: Policy
   /** Called when the queue becomes busy or idle. */
   readonly #activity: (queue: WriteQueue, busy: boolean) => void
@@ -148,9 +152,10 @@ export class WriteQueue {
   idleSince = 0
   /** A lock has been requested on the inode. */
   locked = false
+  #holding = false
 
-  constructor(send: Send, policy: Policy, activity: (queue: WriteQueue, busy: boolean) => void) {
-    this.#send = send
+  constructor(below: Below, policy: Policy, activity: (queue: WriteQueue, busy: boolean) => void) {
+    this.#below = below
     this.#policy = policy
     this.#activity = activity
   }
@@ -161,6 +166,39 @@ export class WriteQueue {
 
   get acknowledged(): number {
     return this.#acknowledged
+  }
+
+  /** True if acknowledged changes of attributes have not reached the bricks. */
+  get changesAttributes(): boolean {
+    return this.#writes.some(write => write.attributes !== undefined)
+  }
+
+  /** Starts or ends holding back the last write, for more data and attributes. */
+  hold(holding: boolean): void {
+    this.#holding = holding
+    this.#dispatch()
+  }
+
+  /** Queues an acknowledged change of attributes behind all writes. The queue must be holding. */
+  change(fd: Fd, change: AttributeChange): void {
+    assert(this.#holding, 'a change of attributes would be sent immediately')
+    const last = this.#writes.at(-1)
+    if (last?.open === true && last.fd === fd) {
+      if (last.attributes !== undefined) {
+        last.attributes = merged(last.attributes, change)
+        return
+      }
+      if (this.#writes.length === 1 && last.answer === undefined) {
+        last.attributes = change
+        return
+      }
+    }
+    const { ctx } = change
+    const empty = { ctx, fd, data: NO_DATA, offset: 0, flags: 0, xdata: undefined, loan: undefined }
+    const write = new Write({ ...empty, append: false, early: true }, undefined)
+    write.attributes = change
+    this.#add(write)
+    this.#sendReady()
   }
 
   /** Queues a write, and acknowledges it immediately if the window has room. */
@@ -227,7 +265,7 @@ export class WriteQueue {
     const last = this.#writes.at(-1)
     if (last === undefined || !last.open || write.xdata !== undefined) return false
     // Its caller still waits, and would be told that it had written the merged data too.
-    if (last.answer !== undefined) return false
+    if (last.answer !== undefined || last.attributes !== undefined) return false
     const size = write.data.length
     const fits =
       last.fd === write.fd &&
@@ -256,8 +294,9 @@ export class WriteQueue {
     if (before === undefined) this.#activity(this, true)
     else before.open = false
     const end = write.start + write.size
+    const afterAll = this.#policy.ordered || write.append || write.attributes !== undefined
     for (const other of writes) {
-      if (this.#policy.ordered || write.append || other.conflicts(write.start, end)) {
+      if (afterAll || other.conflicts(write.start, end)) {
         other.blocked.push(write)
         write.blockers += 1
       }
@@ -268,12 +307,17 @@ export class WriteQueue {
   /** Decides whether the last write goes on waiting for more data, and sends what may be sent. */
   #dispatch(): void {
     const last = this.#writes.at(-1)
-    if (last?.open === true) {
+    if (last?.open === true && !this.#isHeld(last)) {
       const full = last.size >= this.#policy.aggregate
       const nothingElse = this.#policy.trickling && this.#inFlight === 0
-      if (full || (nothingElse && last.blockers === 0)) last.open = false
+      const complete = full || last.attributes !== undefined
+      if (complete || (nothingElse && last.blockers === 0)) last.open = false
     }
     this.#sendReady()
+  }
+
+  #isHeld(write: Write): boolean {
+    return this.#holding && write.answer === undefined && write.size < HELD_BYTES_MAX
   }
 
   #sendReady(): void {
@@ -293,7 +337,17 @@ export class WriteQueue {
     parts.length = 0
     write.sent = true
     this.#inFlight += 1
-    this.#deliver(write, data).then(
+    const { ctx, fd, flags, xdata, attributes } = write
+    const args = { fd, data, offset: write.start, flags, xdata }
+    const acknowledged = (): boolean => {
+      write.replied = write.answer !== undefined
+      return !write.replied
+    }
+    const delivery =
+      attributes === undefined
+        ? deliver(this.#below, ctx, args, acknowledged)
+        : deliverWithAttributes(this.#below, ctx, args, attributes)
+    delivery.then(
       reply => this.#done(write, reply),
       // A bug in a lower layer. The data was not written, so an error must be reported.
       () => this.#done(write, failure(Errno.EIO)),
@@ -306,29 +360,6 @@ export class WriteQueue {
       if (write.append || other.conflicts(write.start, write.start + write.size)) return true
     }
     return false
-  }
-
-  /** Sends a write. After a short write of acknowledged data, it sends the remainder. */
-  async #deliver(write: Write, data: Buffer): Promise<Reply<'writev'>> {
-    const { ctx, fd, flags, xdata } = write
-    let at = 0
-    for (;;) {
-      const rest = at === 0 ? data : data.subarray(at)
-      const reply = await this.#send(ctx, {
-        fd,
-        data: rest,
-        offset: write.start + at,
-        flags,
-        xdata,
-      })
-      const acknowledged = write.answer === undefined
-      write.replied = !acknowledged
-      if (!reply.ok) return at > 0 && !acknowledged ? early(at) : reply
-      at += reply.written
-      if (at >= data.length) return at === reply.written ? reply : { ...reply, written: at }
-      if (!acknowledged) return { ...reply, written: at }
-      if (reply.written <= 0) return failure(Errno.EIO)
-    }
   }
 
   #done(write: Write, reply: Reply<'writev'>): void {
@@ -362,7 +393,8 @@ export class WriteQueue {
     }
     // With nothing in flight, waiting for more data to merge gains nothing.
     const last = this.#writes.at(-1)
-    if (last !== undefined && this.#inFlight === 0 && last.blockers === 0) last.open = false
+    if (last !== undefined && this.#inFlight === 0 && last.blockers === 0 && !this.#isHeld(last))
+      last.open = false
     this.#sendReady()
     this.#openWindow()
     if (this.#writes.length === 0) this.#activity(this, false)
@@ -384,9 +416,4 @@ export class WriteQueue {
   #hasRoom(): boolean {
     return this.#acknowledged <= this.#policy.window && this.#writes.length < WRITES_MAX
   }
-}
-
-/** The early acknowledgement of a write. It has no attributes. */
-function early(written: number): Reply<'writev'> {
-  return { ok: true, prestat: EMPTY_IATT, poststat: EMPTY_IATT, written }
 }

@@ -3,6 +3,7 @@
  */
 
 import {
+  BrickRules,
   ALL_CAPABILITIES,
   Dict,
   type FopArgs,
@@ -49,7 +50,11 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
 
   /** The last upcall registration. A brick that restarts, or was down at the time, needs it again. */
   let registration: FopArgs['ipc'] | undefined
-  const subscription = new Subscription(self, () => fops.ipc(ROOT_CTX, { op: IPC_WATCH }))
+  const subscription = new Subscription(
+    self,
+    () => fops.ipc(ROOT_CTX, { op: IPC_WATCH }),
+    () => (peer.stepsAfterWrite ? 0 : BrickRules.SETATTR),
+  )
   const peer: Peer = new Peer(self, {
     admitted: () => recover(link),
     lost: () => {

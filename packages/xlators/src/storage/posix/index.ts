@@ -5,6 +5,7 @@
  */
 
 import {
+  BrickRules,
   type Ctx,
   defineXlator,
   Errno,
@@ -144,6 +145,7 @@ function storageOf(self: Self, brick: Brick): Xlator {
     start: () => {
       applyOwner(brick)
       housekeeping.start()
+      if (!brick.isRoot) self.notify({ kind: 'brick-rule', rule: BrickRules.SETATTR })
       self.notify({ kind: 'child-up' })
     },
     stop: () => {
