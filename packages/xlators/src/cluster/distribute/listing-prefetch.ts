@@ -28,6 +28,8 @@ interface Page {
   readonly askedAt: number
   /** The value of `changes` when the page was requested. */
   readonly changes: number
+  /** The reader is still far from this page, so the pages after it are not requested yet. */
+  distant: boolean
 }
 
 interface FdState {
@@ -49,14 +51,39 @@ export class ListingPrefetch {
 
   /** Prefetches a page, and then the pages after it. */
   ask(fd: Fd, child: Subvolume, page: { offset: bigint; size: number }, ask: RequestPage): void {
-    const state = this.#fds.obtain(fd, () => ({ pages: new Map(), off: false }))
-    const known = state.pages.get(child)
-    if (known?.some(each => each.offset === page.offset) === true) {
+    const state = this.#stateOf(fd)
+    const known = state.pages.get(child)?.find(each => each.offset === page.offset)
+    if (known !== undefined) {
+      known.distant = false
       this.#prefetchNext(fd, state, child, ask)
     } else {
       state.pages.set(child, [])
       this.#add(fd, state, child, page, ask)
     }
+  }
+
+  /** Prefetches only the first page of a subvolume, unless that has been requested. */
+  askFirst(fd: Fd, child: Subvolume, size: number, ask: RequestPage): void {
+    const state = this.#stateOf(fd)
+    if (state.pages.has(child)) return
+    const pages: Page[] = []
+    state.pages.set(child, pages)
+    this.#add(fd, state, child, { offset: 0n, size }, ask)
+    for (const page of pages) page.distant = true
+  }
+
+  /** Records that a subvolume has nothing to show after `offset`, which saves a request for it. */
+  ended(fd: Fd, child: Subvolume, page: { offset: bigint; size: number }): void {
+    const received: Reply<'readdirp'> = { ok: true, entries: [], eof: true }
+    const reply = Promise.resolve(received)
+    const askedAt = this.#clock.monotonic()
+    const end = { ...page, reply, received, askedAt, changes: this.changes, distant: false }
+    this.#stateOf(fd).pages.set(child, [end])
+  }
+
+  /** Discards the pages of an earlier listing on this fd. */
+  rewind(fd: Fd): void {
+    this.#fds.get(fd)?.pages.clear()
   }
 
   /** Returns a prefetched page, if there is one and it is still valid. */
@@ -85,6 +112,10 @@ export class ListingPrefetch {
     return reply.then(received => (received.ok ? { ...received, askedAt } : received))
   }
 
+  #stateOf(fd: Fd): FdState {
+    return this.#fds.obtain(fd, () => ({ pages: new Map(), off: false }))
+  }
+
   #isFresh(page: Page): boolean {
     return this.#clock.monotonic() - page.askedAt <= AGE_MS_MAX
   }
@@ -103,11 +134,12 @@ export class ListingPrefetch {
       reply: ask(child, page.offset),
       askedAt: this.#clock.monotonic(),
       changes: this.changes,
+      distant: false,
     }
     state.pages.get(child)?.push(added)
     void added.reply.then(received => {
       added.received = received
-      if (fd.references > 1) this.#prefetchNext(fd, state, child, ask)
+      if (fd.references > 1 && !added.distant) this.#prefetchNext(fd, state, child, ask)
       held.unref()
     })
   }

@@ -38,6 +38,8 @@ const SKIPPED: ReadonlySet<number> = new Set([
   Errno.ESTALE,
   Errno.ENOTDIR,
 ])
+/** Following subvolumes whose first page is requested in parallel with a subvolume's own. */
+const SUBVOLUMES_AHEAD = 8
 const NAME_ONLY = { stat: EMPTY_IATT, dict: undefined }
 
 /** The subvolume of an offset, which encodes the position of its leaf. */
@@ -57,7 +59,10 @@ export async function readdirp(
   const leased = xdata.delete(NAMES_LEASE)
   const complete = xdata.delete(WHOLE_LISTING)
   if (leased && !volume.single) xdata.setUint(volume.mdsKey, MDS_BYTES)
-  if (args.offset === 0n) volume.beginListing(args.fd)
+  if (args.offset === 0n) {
+    volume.beginListing(args.fd)
+    volume.ahead.rewind(args.fd)
+  }
   const first = childOf(volume, args.offset)
   if (first === undefined) return failure(Errno.EINVAL)
   const ask = (from: Subvolume, at: bigint): Promise<Reply<'readdirp'>> =>
@@ -75,10 +80,10 @@ export async function readdirp(
       continue
     }
     const asked = volume.self.env.clock.monotonic()
-    const reply: Reply<'readdirp'> = await (volume.ahead.take(args.fd, child, {
-      offset,
-      size: args.size,
-    }) ?? ask(child, offset))
+    const page: Promise<Reply<'readdirp'>> =
+      volume.ahead.take(args.fd, child, { offset, size: args.size }) ?? ask(child, offset)
+    if (offset === 0n) prefetchFirstPages(volume, args, child, ask)
+    const reply: Reply<'readdirp'> = await page
     if (!reply.ok) {
       if (complete && reply.errno === Errno.ENOTCONN) return reply
       const skipped: Subvolume | undefined = skipAfter(volume, child, reply)
@@ -105,7 +110,10 @@ export async function readdirp(
     const next: Subvolume | undefined = volume.children[child.index + 1]
     const ended = reply.eof || reply.entries.length === 0
     prefetch(volume, args, { child, offset, reply, ended }, ask)
-    if (entries.length > 0)
+    const lastShown = entries.at(-1)
+    if (ended && next !== undefined && lastShown !== undefined)
+      volume.ahead.ended(args.fd, child, { offset: lastShown.offset, size: args.size })
+    if (lastShown !== undefined)
       return {
         ok: true,
         entries,
@@ -127,7 +135,18 @@ export async function readdirp(
   }
 }
 
-/** Prefetches this subvolume's next page and the next subvolume's first. */
+/** Requests the first pages of the subvolumes after `child`: a small directory has no others. */
+function prefetchFirstPages(
+  volume: Distribution,
+  { fd, size }: FopArgs['readdirp'],
+  { index }: Subvolume,
+  ask: RequestPage,
+): void {
+  for (const later of volume.children.slice(index + 1, index + 1 + SUBVOLUMES_AHEAD))
+    if (volume.childUp[later.index] === true) volume.ahead.askFirst(fd, later, size, ask)
+}
+
+/** Prefetches this subvolume's next pages, and those of the next subvolume. */
 function prefetch(
   volume: Distribution,
   args: FopArgs['readdirp'],

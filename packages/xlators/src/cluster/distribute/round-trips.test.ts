@@ -173,6 +173,12 @@ const OPERATIONS: Record<string, () => Promise<string[]>> = {
       const args = { loc, fd, flags, mode: 0o644, umask: 0, xdata: volume.fresh() }
       return sentBy(() => volume.top.create(volume.ctx, args))
     }),
+  'listing a small directory': async () => {
+    for (const name of NAMES) await volume.write(`/dir/${name}`, 'text')
+    const loc = await volume.loc('/dir')
+    const list = async () => ({ ok: (await volume.list(loc)).length === NAMES.length + 2 })
+    return [(await sentBy(list)).replace(/ \| .*/, '')]
+  },
   lookup: () =>
     over(async path => {
       const loc = await volume.entry(path)
@@ -224,6 +230,7 @@ const ALWAYS = {
   stat: ['STAT'],
   unlink: ['UNLINK'],
   'reading a small file': ['LOOKUP'],
+  'listing a small directory': ['OPENDIR, OPENDIR > READDIRP, READDIRP'],
 }
 
 describe('round trips', () => {
