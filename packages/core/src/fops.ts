@@ -32,6 +32,7 @@ import { Errno } from './errno.ts'
 import type { Fd } from './fd.ts'
 import type { Gfid } from './gfid.ts'
 import type { Iatt } from './iatt.ts'
+import type { Inode } from './inode.ts'
 import type { Loc } from './loc.ts'
 
 /**
@@ -195,6 +196,8 @@ export interface ReadReply extends Ok {
    * The sole consumer of `data` may call this when it is finished, so that the buffer is reused.
    */
   readonly done?: (() => void) | undefined
+  /** From quick-read to md-cache: a directory that is worth listing again, for its files' contents. */
+  readonly relist?: Inode | undefined
 }
 export interface WriteReply extends ChangeReply {
   readonly written: number
@@ -342,7 +345,13 @@ export interface FopArgs {
    * ESTALE for a missing gfid or parent. Cluster: record where the file is and which children are
    * readable, since later fops rely on that; EIO if the children disagree on gfid or type.
    */
-  lookup: OnLoc
+  lookup: OnLoc & {
+    /**
+     * The lookup is by gfid, and precedes a read-only open or an opendir. md-cache may serve it from
+     * a recent listing. Never sent on the wire.
+     */
+    readonly opening?: boolean | undefined
+  }
   /** Returns the attributes. Cluster: EIO if no child is readable (split-brain). */
   stat: OnLoc
   fstat: OnFd
@@ -400,7 +409,11 @@ export interface FopArgs {
     readonly contentHeld?: boolean | undefined
   } & KernelHeld
   /** Opens a directory as `fd`; see open. ENOTDIR. xdata may request a lease (names-lease.ts). */
-  opendir: OnLoc & { readonly fd: Fd } & KernelHeld
+  opendir: OnLoc & {
+    readonly fd: Fd
+    /** md-cache has opened the directory for this caller and will serve the listing. Never sent. */
+    readonly contentHeld?: boolean | undefined
+  } & KernelHeld
   /**
    * Reads up to `size` bytes; fewer at the end of the file. Cluster: retry on another readable
    * child after a failure, and fail with EIO rather than return stale data.

@@ -5,6 +5,7 @@
 import {
   type AnyXlatorDefinition,
   assert,
+  type Capabilities,
   type Clock,
   type Ctx,
   defineXlator,
@@ -15,6 +16,7 @@ import {
   type GraphEvent,
   Iatt,
   type Inode,
+  NO_CAPABILITIES,
   offlineNetwork,
   parseVolfile,
   type Reply,
@@ -94,6 +96,7 @@ export async function settled(): Promise<void> {
 export function scripted(
   definition: AnyXlatorDefinition,
   options: Readonly<Record<string, string>> = {},
+  capabilities: Capabilities = NO_CAPABILITIES,
 ): Scripted {
   const clock = new FakeClock()
   const calls: PendingCall[] = []
@@ -104,7 +107,7 @@ export function scripted(
     options: {},
     create: self => {
       child = self
-      return scriptFops(calls)
+      return { ...scriptFops(calls), capabilities: () => capabilities }
     },
   }) as AnyXlatorDefinition
   const texts = Object.entries(options).map(([key, value]) => `  option ${key} ${value}\n`)

@@ -50,7 +50,8 @@ const HAND_OVER_BYTES = 512 * 1024
 
 export async function open(state: BridgeState, request: Request): Promise<void> {
   const { flags, openFlags } = request.take(OPEN_IN)
-  const inode = state.ready(request.nodeid) ?? (await state.resolve(request.nodeid))
+  const reads = (flags & (OpenFlag.ACCMODE | OpenFlag.TRUNC)) === OpenFlag.RDONLY
+  const inode = state.ready(request.nodeid) ?? (await state.resolve(request.nodeid, reads))
   const node = state.nodes.get(request.nodeid)
   if ('ok' in inode || node === undefined) {
     state.failInode(request, 'ok' in inode ? inode : failure(Errno.ESTALE))

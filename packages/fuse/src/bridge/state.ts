@@ -146,9 +146,9 @@ export class BridgeState {
 
   /**
    * The inode behind a node, looked up by its gfid when the present graph does not know it, or only
-   * from a listing.
+   * from a listing. `opening`: for a read-only open or an opendir, which a recent listing suffices for.
    */
-  async resolve(nodeid: number): Promise<Inode | Failure> {
+  async resolve(nodeid: number, opening = false): Promise<Inode | Failure> {
     const node = this.nodes.get(nodeid)
     if (node === undefined) return failure(Errno.ESTALE)
     const { root } = this.graph.inodes
@@ -156,19 +156,19 @@ export class BridgeState {
       if (node.inode !== root) this.nodes.rebind(node, root)
       return root
     }
-    const reply = await this.refresh(nodeid)
+    const reply = await this.refresh(nodeid, opening)
     return reply.ok ? node.inode : reply
   }
 
   /** Looks a node up by its gfid in the graph in use, and binds it to what is found. */
-  async refresh(nodeid: number): Promise<Reply<'lookup'>> {
+  async refresh(nodeid: number, opening = false): Promise<Reply<'lookup'>> {
     const node = this.nodes.get(nodeid)
     if (node === undefined) return failure(Errno.ESTALE)
     const { inodes, top } = this.graph
     const inode =
       node.inode.table === inodes ? node.inode : (inodes.find(node.gfid) ?? inodes.create())
     const loc = { ...inodeLoc(inode), gfid: node.gfid }
-    const reply = await top.lookup(ROOT_CTX, { loc })
+    const reply = await top.lookup(ROOT_CTX, { loc, opening })
     if (!reply.ok) return reply
     if (reply.stat.gfid !== node.gfid) return failure(Errno.ESTALE)
     const linked = this.linkInode(loc, reply.stat)

@@ -30,7 +30,7 @@ import {
   UpcallFlag,
   type XlatorSelf,
 } from '@ashlar/core'
-import { ATTRIBUTES_MS_MAX, type Listed } from './look-ahead.ts'
+import { ATTRIBUTES_MS_MAX, type Listed } from './listed.ts'
 import { Metadata, sameContent } from './metadata.ts'
 import type { mdCacheOptions } from './options.ts'
 
@@ -109,24 +109,28 @@ export class AttributeCache {
     return { ok: true, stat, postparent, xdata: found }
   }
 
-  /** Serves a lookup from an entry prefetched after `since`, and caches the entry. */
+  /** Serves a lookup, by name or by gfid, from an entry listed after `since`, and caches the entry. */
   listed(loc: Loc, entry: Listed, since: number): Reply<'lookup'> | undefined {
     const { parent } = loc
     const { gfid } = entry.stat
-    if (parent === undefined || (loc.inode.linked && loc.inode.gfid !== gfid)) return undefined
+    if (loc.inode.linked && loc.inode.gfid !== gfid) return undefined
     const inode = this.#inodeOf(loc.inode, gfid)
     if (this.of(inode).changing > 0) return undefined
     // Backdate it to expire with the listing: bricks may send no upcalls for it.
     const timeout = this.#self.options['md-cache-timeout'] * 1000
     const at = entry.at - Math.max(0, timeout - ATTRIBUTES_MS_MAX)
     const metadata = this.seen(inode, entry.stat, this.tickets(inode), at)
-    metadata.named(parent.gfid, loc.name, at)
-    for (const name of this.#wanted)
+    if (parent !== undefined) metadata.named(parent.gfid, loc.name, at)
+    // An xattr that has become wanted since the request is unknown, not absent.
+    let requested = entry.xattrs
+    for (const name of this.#wanted) {
+      if (requested-- === 0) break
       metadata.storeXattr(name, entry.dict?.get(name), at, since, metadata.xattrTicket)
+    }
     return {
       ok: true,
       stat: metadata.lastStat ?? entry.stat,
-      postparent: this.#key.get(parent)?.statSince(since) ?? EMPTY_IATT,
+      postparent: (parent && this.#key.get(parent)?.statSince(since)) ?? EMPTY_IATT,
       xdata: entry.dict,
     }
   }

@@ -5,8 +5,8 @@
  * xlators/performance/md-cache/src/md-cache.c.
  *
  * This file has the fops and events; the cache is in `attribute-cache.ts` and the readdirp prefetch
- * in `look-ahead.ts`. Invariant: both learn of every change (the prefetch before it is sent), and
- * of every stale inode (`stale-inodes.ts`).
+ * in `look-ahead.ts` and `walk-ahead.ts`. Invariant: cache and prefetch learn of every change (the
+ * prefetch before it is sent), and of every stale inode (`stale-inodes.ts`).
  */
 
 import {
@@ -54,7 +54,11 @@ class MdCache implements Xlator {
       clock: self.env.clock,
       child: this.#child,
       onBug: onBug(self.env, 'a prefetch'),
+      inodes: self.inodes,
       usages: self.contextKey(),
+      adopted: self.contextKey(),
+      isWatched: () => self.graph.watchedLeaves.size === self.graph.brickCount,
+      namesSince: directory => this.#cache.namesSince(directory),
       openFd: inode => self.openFd(inode, { flags: OpenFlag.RDONLY, pid: 0 }),
       lookupXdata: () =>
         this.#cache.wanted.size === 0 ? undefined : this.#cache.lookupXdata(undefined),
@@ -105,6 +109,10 @@ class MdCache implements Xlator {
     this.#ahead.clear()
   }
 
+  release(fd: Fd): void {
+    this.#ahead.walk.release(fd)
+  }
+
   reconfigure(): void {
     this.#names = new CachedNames(this.#self.options)
     this.#cache.wantNone()
@@ -117,6 +125,7 @@ class MdCache implements Xlator {
       wanted: [...this.#cache.wanted],
       timeout: this.#self.options['md-cache-timeout'],
       ahead: this.#ahead.dump(),
+      walkedAhead: this.#ahead.walk.size,
     }
   }
 
@@ -158,8 +167,14 @@ class MdCache implements Xlator {
 
   async lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
     const { loc, xdata } = args
-    const known = this.#cache.lookup(loc, xdata) ?? this.#listed(loc, xdata)
+    const known =
+      args.opening === true
+        ? this.#recentlyListed(loc)
+        : (this.#cache.lookup(loc, xdata) ?? this.#listed(loc, xdata))
     if (known !== undefined) return known
+    const walked = this.#walked(ctx, args)
+    const ahead = walked === undefined ? undefined : await walked
+    if (ahead !== undefined) return ahead
     const before = this.#cache.tickets(loc.inode)
     const reply = await this.#child.lookup(
       ctx,
@@ -174,6 +189,25 @@ class MdCache implements Xlator {
     this.#ahead.asked(ctx, loc, true)
     this.#cache.found(loc, reply, before)
     return reply
+  }
+
+  /** Serves the lookup by gfid that precedes an open from the listing that has returned the inode. */
+  #recentlyListed(loc: Loc): Reply<'lookup'> | undefined {
+    const { gfid, firstDentry } = loc.inode
+    if (firstDentry === undefined) return undefined
+    const since = this.#cache.namesSince(firstDentry.parent)
+    const entry = this.#ahead.takeRecent(gfid, since)
+    return entry === undefined ? undefined : this.#cache.listed(loc, entry, since)
+  }
+
+  /** Serves the lookup of a subdirectory that has been looked up ahead of the caller's walk. */
+  #walked(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'> | undefined> | undefined {
+    const { loc, xdata } = args
+    const { parent } = loc
+    if (parent === undefined || !this.#cache.wants(xdata)) return undefined
+    return this.#ahead.walk
+      .lookup(ctx, loc)
+      ?.then(entry => entry && this.#cache.listed(loc, entry, this.#cache.namesSince(parent)))
   }
 
   /** Serves a lookup from the prefetched listing, if possible. */
@@ -214,13 +248,13 @@ class MdCache implements Xlator {
   readdir(ctx: Ctx, args: FopArgs['readdir']): Promise<Reply<'readdir'>> {
     return this.#self.options['force-readdirp']
       ? this.readdirp(ctx, args)
-      : this.#child.readdir(ctx, args)
+      : this.#child.readdir(ctx, this.#ahead.walk.redirect(args))
   }
 
   async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
     const started = this.#self.env.clock.monotonic()
-    const reply = await this.#child.readdirp(ctx, args)
-    if (reply.ok) this.#cache.seenEntries(reply.entries, started)
+    const reply = await this.#ahead.readdirp(ctx, args)
+    if (reply.ok) this.#cache.seenEntries(reply.entries, reply.askedAt ?? started)
     return reply
   }
 
@@ -241,7 +275,9 @@ class MdCache implements Xlator {
   }
 
   async opendir(ctx: Ctx, args: FopArgs['opendir']): Promise<Reply<'opendir'>> {
-    const reply = await this.#child.opendir(ctx, args)
+    const adopting = this.#ahead.walk.opendir(ctx, args)
+    const contentHeld = adopting !== false && (await adopting)
+    const reply = await this.#child.opendir(ctx, contentHeld ? { ...args, contentHeld } : args)
     if (!reply.ok) this.#cache.of(args.loc.inode).invalidate()
     return reply
   }
@@ -258,6 +294,7 @@ class MdCache implements Xlator {
     const before = this.#cache.tickets(args.fd.inode)
     const reply = await this.#child.readv(ctx, args)
     if (reply.ok && !reply.stat.isEmpty) this.#cache.seen(args.fd.inode, reply.stat, before)
+    if (reply.ok && reply.relist !== undefined) this.#ahead.relist(ctx, reply.relist)
     return reply
   }
 

@@ -138,6 +138,17 @@ describe('look-ahead', () => {
   const CHANGED = { prestat: EMPTY_IATT, poststat: EMPTY_IATT }
 
   describe('listing', () => {
+    test('does not cache the absence of an xattr that it has not requested', async () => {
+      await list([listed('a')])
+      const getxattr = (inode: Inode): unknown =>
+        world.graph.top.getxattr(ROOT_CTX, { loc: inodeLoc(inode), name: 'security.capability' })
+      await change('getxattr', () => getxattr(directory), { dict: new Dict() })
+      const loc = fresh('a')
+      expect((await world.graph.top.lookup(ROOT_CTX, { loc })).ok).toBe(true)
+      void getxattr(loc.inode)
+      expect(world.outstanding).toEqual(['getxattr'])
+    })
+
     test('begins at the eighth consecutive lookup, of existing or missing names', async () => {
       for (let i = 0; i < RUN - 1; i++)
         await asked(`n${i}`, i % 2 === 0 ? Errno.ENOENT : fileStat(`n${i}`, 10))

@@ -9,16 +9,17 @@
  *   anything else   sent to the bricks
  *
  * An entry is not served if this client has changed it, or learnt of a change, since the listing
- * began.
+ * began. The same record of changes guards the entries of callers' own listings (`takeRecent`) and
+ * the directories that are listed ahead of a tree walk (walk-ahead.ts).
  */
 
 import {
-  type Clock,
   type ContextKey,
   type Ctx,
   Dict,
   type DirentPlus,
   type Fd,
+  type FopArgs,
   type Gfid,
   type Iatt,
   type Inode,
@@ -29,30 +30,32 @@ import {
   NAMES_LEASE_MS,
   nameByteLength,
   NULL_GFID,
+  type ReaddirpReply,
   type Reply,
   ROOT_CTX,
-  type Subvolume,
   type Timer,
 } from '@ashlar/core'
+import {
+  ATTRIBUTES_MS_MAX,
+  BACKOFF_FIRST_MS,
+  BACKOFF_MAX_MS,
+  type Listed,
+  PIECE_BYTES,
+  RecentEntries,
+} from './listed.ts'
+import { WalkAhead, type WalkAheadDeps } from './walk-ahead.ts'
 
 /** Number of consecutive cache misses that start a prefetch. */
 const RUN = 8
 /** Maximum interval between two misses of a run. */
 const STEP_MS_MAX = 250
-/** Size of one readdirp in bytes, as GlusterFS counts them. */
-const PIECE_BYTES = 128 * 1024
 /** Entries prefetched per miss of the run, which limits wasted work. */
 const ENTRIES_PER_LOOKUP = 64
 const ENTRIES_MAX = 20_000
 /** If less than this share of a listing is used, prefetch backs off for the directory. */
 const USED_SHARE_MIN = 1 / 4
-const BACKOFF_FIRST_MS = 5000
-const BACKOFF_MAX_MS = 600_000
-/**
- * Maximum age of prefetched attributes. A longer md-cache timeout relies on upcalls, which bricks
- * need not send for files that were only listed.
- */
-export const ATTRIBUTES_MS_MAX = 1000
+/** Entries that are listed again for their contents. */
+const RELISTED_MAX = 1024
 /** Maximum number of changed files to track. Beyond it the listings are dropped. */
 const CHANGES_MAX = 100_000
 /** The client expires a lease this much earlier than the brick, to allow for clock drift. */
@@ -63,13 +66,6 @@ const NAME_BYTES_MAX = 255
 const DIRECTORIES_MAX = 256
 /** Maximum number of names in all listings. */
 const NAMES_MAX = 200_000
-
-/** An entry with its attributes, as it was at `at` (monotonic) or later. */
-export interface Listed {
-  readonly stat: Iatt
-  readonly dict: Dict | undefined
-  readonly at: number
-}
 
 /** The prefetched listing of one directory. */
 class Listing {
@@ -130,16 +126,8 @@ class Usage {
   sharedMs = BACKOFF_FIRST_MS
 }
 
-export interface LookAheadDeps {
-  readonly clock: Clock
-  readonly child: Subvolume
+export interface LookAheadDeps extends WalkAheadDeps {
   readonly usages: ContextKey<Usage>
-  readonly onBug: (bug: unknown) => void
-  openFd(inode: Inode): Fd
-  /** The xattrs that lookups request. */
-  lookupXdata(): Dict | undefined
-  /** md-cache's timeout in milliseconds; 0 disables caching. */
-  timeout(): number
 }
 
 export class LookAhead {
@@ -148,12 +136,63 @@ export class LookAhead {
   readonly #listings = new Map<Gfid, Listing>()
   /** The listings that still have attributes. */
   readonly #attributed = new Set<Listing>()
-  /** The time of each file's last change, while any listing has attributes. */
+  readonly #recent: RecentEntries
+  readonly walk: WalkAhead
+  /** The time of each file's last change, while `#tracksChanges`. */
   readonly #changed = new Map<Gfid, number>()
+  /** When `#changed` last overflowed. Any file may have changed until then. */
+  #untrackedUntil = Number.NEGATIVE_INFINITY
+  /** Callers' readdirps in flight. */
+  #reading = 0
+  #relistedAt = Number.NEGATIVE_INFINITY
   #names = 0
 
   constructor(deps: LookAheadDeps) {
     this.#deps = deps
+    this.#recent = new RecentEntries(deps.clock)
+    this.walk = new WalkAhead(deps, (gfid, at) => this.#changedSince(gfid, at))
+  }
+
+  /** Serves a caller's readdirp from a prefetch or sends it, and records the entries. */
+  async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
+    const { child, clock } = this.#deps
+    const asked = clock.monotonic()
+    if (!this.#tracksChanges) this.#changed.clear()
+    this.#reading += 1
+    try {
+      const reply = this.walk.page(args) ?? (await child.readdirp(ctx, this.walk.redirect(args)))
+      if (reply.ok) this.#record(ctx, args, reply, reply.askedAt ?? asked)
+      return reply
+    } finally {
+      this.#reading -= 1
+    }
+  }
+
+  #record(ctx: Ctx, args: FopArgs['readdirp'], reply: ReaddirpReply, at: number): void {
+    if (this.#deps.timeout() <= 0) return
+    this.#recent.add(reply.entries, at)
+    this.walk.listed(ctx, args, reply)
+  }
+
+  /** Removes and returns the entry that a caller's readdirp has requested after `since`. */
+  takeRecent(gfid: Gfid, since: number): Listed | undefined {
+    const entry = this.#recent.take(gfid)
+    if (entry === undefined || entry.at <= since) return undefined
+    return this.#changedSince(gfid, entry.at) ? undefined : entry
+  }
+
+  /**
+   * Lists a directory again, because its files are being read and its listing had no contents. Nor
+   * have the directories that were listed ahead of a walk before the reading began.
+   */
+  relist(ctx: Ctx, inode: Inode): void {
+    if (this.#deps.timeout() <= 0 || this.#listings.has(inode.gfid)) return
+    const now = this.#deps.clock.monotonic()
+    const listing = new Listing(inode, now, RELISTED_MAX)
+    listing.shared = true
+    this.#run(ctx, listing, true)
+    if (now - this.#relistedAt >= ATTRIBUTES_MS_MAX) this.walk.repeatAll()
+    this.#relistedAt = now
   }
 
   /** Records a lookup that went to the bricks. `found`: the entry exists. */
@@ -194,8 +233,7 @@ export class LookAhead {
     const youngest = this.#deps.clock.monotonic() - ATTRIBUTES_MS_MAX
     if (entry.at <= since || entry.at <= youngest || listing.newerNames.has(loc.name))
       return undefined
-    if ((this.#changed.get(entry.stat.gfid) ?? Number.NEGATIVE_INFINITY) >= listing.began)
-      return undefined
+    if (this.#changedSince(entry.stat.gfid, listing.began)) return undefined
     listing.entries.delete(loc.name)
     listing.used += 1
     return entry
@@ -216,15 +254,27 @@ export class LookAhead {
   }
 
   get idle(): boolean {
-    return this.#listings.size === 0
+    return this.#listings.size === 0 && !this.#tracksChanges
   }
 
   /** Records that this or another client has changed the file. */
   changed(gfid: Gfid): void {
-    if (gfid === NULL_GFID || this.#attributed.size === 0) return
-    this.#changed.set(gfid, this.#deps.clock.monotonic())
+    if (gfid === NULL_GFID || !this.#tracksChanges) return
+    const now = this.#deps.clock.monotonic()
+    this.#changed.set(gfid, now)
     if (this.#changed.size <= CHANGES_MAX) return
     for (const listing of this.#attributed) this.#drop(listing)
+    this.#changed.clear()
+    this.#untrackedUntil = now
+  }
+
+  /** True while attributes from a listing are held or on their way. */
+  get #tracksChanges(): boolean {
+    return this.#attributed.size + this.#reading + this.#recent.size + this.walk.size > 0
+  }
+
+  #changedSince(gfid: Gfid, at: number): boolean {
+    return (this.#changed.get(gfid) ?? this.#untrackedUntil) >= at
   }
 
   /** Drops the listing of a stale inode, and its entries in its parents' listings. */
@@ -262,6 +312,8 @@ export class LookAhead {
 
   /** Drops all listings. */
   clear(): void {
+    this.#recent.clear()
+    this.walk.clear()
     for (const listing of this.#listings.values()) this.#drop(listing)
   }
 
@@ -297,10 +349,14 @@ export class LookAhead {
     const listing = new Listing(inode, now, usage.run * ENTRIES_PER_LOOKUP)
     listing.shared = now < usage.sharedUntil
     usage.listing = listing
-    this.#listings.set(inode.gfid, listing)
+    this.#run(ctx, listing, usage.found >= usage.run / 2)
+  }
+
+  #run(ctx: Ctx, listing: Listing, attributes: boolean): void {
+    this.#listings.set(listing.inode.gfid, listing)
     this.#attributed.add(listing)
     if (this.#listings.size > DIRECTORIES_MAX) this.#dropOldest()
-    this.#list(ctx, listing, usage.found >= usage.run / 2).then(
+    this.#list(ctx, listing, attributes).then(
       () => this.#ended(listing),
       (bug: unknown) => {
         this.#drop(listing)
@@ -359,12 +415,13 @@ export class LookAhead {
       while (!listing.dropped) {
         const asked = clock.monotonic()
         const xdata = this.#deps.lookupXdata() ?? new Dict()
+        const xattrs = xdata.size
         // Under a lease the listing must also include hidden entries.
         if (listing.lease !== undefined) xdata.setString(NAMES_LEASE, listing.lease)
         const reply = await child.readdirp(caller, { fd, size: PIECE_BYTES, offset, xdata })
         if (!reply.ok || listing.dropped) return
         const at = reply.askedAt ?? asked
-        for (const entry of reply.entries) this.#take(listing, entry, at)
+        for (const entry of reply.entries) this.#take(listing, entry, at, xattrs)
         const last = reply.entries.at(-1)
         if (reply.eof || last === undefined) {
           listing.complete = listing.lease !== undefined
@@ -413,13 +470,18 @@ export class LookAhead {
     )
   }
 
-  #take(listing: Listing, { name, stat, dict, askedAt }: DirentPlus, at: number): void {
+  #take(
+    listing: Listing,
+    { name, stat, dict, askedAt }: DirentPlus,
+    at: number,
+    xattrs: number,
+  ): void {
     // A subdirectory is listed once per subvolume; the last occurrence has the attributes.
     if (!listing.names.has(name)) listing.listed += 1
     this.#know(listing, name)
     if (listing.newerNames.has(name)) return
     if (stat.isEmpty || stat.gfid === NULL_GFID) return
-    listing.entries.set(name, { stat, dict, at: askedAt ?? at })
+    listing.entries.set(name, { stat, dict, at: askedAt ?? at, xattrs })
   }
 
   #know(listing: Listing, name: string): void {
@@ -449,7 +511,7 @@ export class LookAhead {
 
   #forgetAttributes(listing: Listing): void {
     this.#attributed.delete(listing)
-    if (this.#attributed.size === 0) this.#changed.clear()
+    if (!this.#tracksChanges) this.#changed.clear()
     listing.entries.clear()
     listing.newerNames.clear()
   }

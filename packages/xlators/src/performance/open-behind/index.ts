@@ -12,7 +12,8 @@
  *   reported now: the kernel retries the lookup for an open, but not for a read. (GlusterFS defers
  *   such opens too, and the read fails.)
  *
- * An open or opendir is also deferred if the FUSE bridge marks it as `kernelHeld`.
+ * An open or opendir is also deferred if the FUSE bridge marks it as `kernelHeld`, and an opendir
+ * if md-cache has listed the directory ahead of the caller.
  *
  * Opens for writing are not deferred: a write follows, so nothing would be gained.
  *
@@ -141,8 +142,8 @@ class OpenBehind implements Xlator {
   }
 
   async opendir(ctx: Ctx, args: FopArgs['opendir']): Promise<Reply<'opendir'>> {
-    if (args.kernelHeld !== true || this.#self.options['pass-through'])
-      return this.#child.opendir(ctx, args)
+    const held = args.kernelHeld === true || args.contentHeld === true
+    if (!held || this.#self.options['pass-through']) return this.#child.opendir(ctx, args)
     return this.#defer(new DeferredOpen(ctx, { ...args, flags: args.fd.flags }))
   }
 

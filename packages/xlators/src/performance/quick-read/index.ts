@@ -56,6 +56,8 @@ class QuickRead implements Xlator {
   readonly #self: Self
   readonly #child: Subvolume
   readonly #key
+  /** Set on a directory whose last listing was requested without contents. */
+  readonly #bare
   readonly #files: SmallFiles
   readonly #listed = new ListedContents()
   readonly #share = new ReadingShare()
@@ -81,6 +83,7 @@ class QuickRead implements Xlator {
       open: (ctx: Ctx, args: FopArgs['open']) => changes.open(ctx, this.#opening(args)),
     })
     this.#key = self.contextKey<SmallFile>()
+    this.#bare = self.contextKey<boolean>()
     this.#files = new SmallFiles(self.options['cache-size'])
   }
 
@@ -123,7 +126,6 @@ class QuickRead implements Xlator {
     const { loc, xdata } = args
     if (this.#self.options['pass-through'] || loc.inode.isDirectory)
       return this.#child.lookup(ctx, args)
-    if (loc.name !== '') this.#share.lookedUp()
     const known = this.#key.get(loc.inode)
     const prefetches = loc.name !== '' && known?.content === undefined && this.#credit > 0
     const generation = known?.generation ?? 0
@@ -131,6 +133,7 @@ class QuickRead implements Xlator {
       ctx,
       prefetches ? { loc, xdata: this.#withContentRequest(xdata) } : args,
     )
+    if (loc.name !== '' && !(reply.ok && reply.stat.isDirectory)) this.#share.lookedUp()
     if (!reply.ok) {
       this.#prune(loc.inode)
       return reply
@@ -159,8 +162,9 @@ class QuickRead implements Xlator {
   /** Sends a readdirp, requesting content while small files are being read. */
   async #list(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
     const limit = this.#self.options['max-file-size']
-    const prefetches = this.#share.isWorth && this.#listed.count < LISTED_MAX && limit > 0
-    if (!prefetches || this.#self.options['pass-through']) return this.#child.readdirp(ctx, args)
+    const prefetches = this.#wantsListedContents()
+    if (args.offset === 0n) this.#bare.set(args.fd.inode, !prefetches)
+    if (!prefetches) return this.#child.readdirp(ctx, args)
     const xdata = (args.xdata?.clone() ?? new Dict()).setUint(LISTED_CONTENT, limit)
     let reply: Reply<'readdirp'> | undefined
     await this.#listed.during(
@@ -169,6 +173,22 @@ class QuickRead implements Xlator {
     )
     this.#expire()
     return reply as Reply<'readdirp'>
+  }
+
+  #wantsListedContents(): boolean {
+    const { options } = this.#self
+    if (options['pass-through'] || options['max-file-size'] === 0) return false
+    return this.#share.isWorth && this.#listed.count < LISTED_MAX
+  }
+
+  /** The file's directory, once, if it was listed before the reading of small files began. */
+  #worthRelisting({ firstDentry }: Inode): Inode | undefined {
+    const directory = firstDentry?.parent
+    if (directory === undefined || this.#bare.get(directory) !== true) return undefined
+    // GlusterFS bricks send no contents with a listing.
+    if (!this.#wantsListedContents() || !this.#child.capabilities().compounds) return undefined
+    this.#bare.set(directory, false)
+    return directory
   }
 
   /** Schedules the expiry of unread content from readdirp. */
@@ -231,6 +251,8 @@ class QuickRead implements Xlator {
     if (reply.ok && offset === 0 && reply.eof && this.#isSmall(reply.data.length)) {
       this.#misses += 1
       this.#earnCredit()
+      const relist = this.#worthRelisting(fd.inode)
+      if (relist !== undefined) return { ...reply, relist }
     }
     return reply
   }

@@ -1,4 +1,5 @@
 import {
+  ALL_CAPABILITIES,
   Dict,
   entryLoc,
   Errno,
@@ -12,7 +13,7 @@ import {
   ROOT_CTX,
   UpcallFlag,
 } from '@ashlar/core'
-import { fileStat, type Scripted, scripted, settled } from '@ashlar/testkit'
+import { fileStat, good, type Scripted, scripted, settled } from '@ashlar/testkit'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { quickRead } from './index.ts'
 
@@ -23,7 +24,7 @@ describe('quick-read', () => {
   let inode: Inode
   let fd: Fd
   const start = (options: Record<string, string> = {}): void => {
-    world = scripted(quickRead, options)
+    world = scripted(quickRead, options, ALL_CAPABILITIES)
     inode = world.file('f')
     fd = world.graph.openFd(inode, { flags: OpenFlag.RDONLY, pid: 1 }).bind()
   }
@@ -254,6 +255,18 @@ describe('quick-read', () => {
       expect(await list('listed')).toBe(true)
       expect(await readOther()).toBe('listed')
       expect(await readOther()).toBe('listed')
+    })
+
+    test('are wanted, once, of a directory that was listed before the reading began', async () => {
+      await list('listed')
+      const relisted: unknown[] = []
+      for (let i = 0; i < 6; i++) {
+        const reply = world.graph.top.readv(ROOT_CTX, { fd, offset: 0, size: 100, flags: 0 })
+        const data = Buffer.from('brick')
+        await world.waiting('readv').answer({ ok: true, data, stat: postparent, eof: true })
+        relisted.push(good(await reply).relist?.isRoot)
+      }
+      expect(relisted).toEqual([undefined, undefined, undefined, true, undefined, undefined])
     })
 
     test('are requested again as soon as files are read, however many went unread before', async () => {
