@@ -60,6 +60,7 @@ export const LONG_COSTS = {
     'survives the death': 90,
     rest: 50,
   },
+  'e2e/round-trips.long.test.ts': 25,
   'e2e/secure.long.test.ts': 130,
   'e2e/server-identity.long.test.ts': 110,
   'e2e/shapes.long.test.ts': 25,
