@@ -591,3 +591,11 @@ test('a heal reads no hole, and clears old data from it', async () => {
   await cut(1)
   expect(Buffer.alloc(1 << 22).equals((await read('/f')) as Buffer)).toBe(true)
 })
+
+test('an entry operation does not lock a file that is given as the parent', async () => {
+  await start(2, 1)
+  await volume.write('/f', 'text')
+  const [oldloc, newloc] = [await volume.entry('/f/below'), await volume.free('/moved')]
+  failFops([0, 1, 2], Errno.EIO, 'inodelk', 'rename')
+  expect(errnoOf(await volume.rename(oldloc, newloc))).toBe(Errno.ENOTDIR)
+})

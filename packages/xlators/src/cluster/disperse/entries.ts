@@ -185,6 +185,8 @@ export class EntryFops {
       if (gfid === undefined) return body(locks)
       const changed = names.get(gfid)
       return this.#set.withInode(gfid, S_IFDIR, async inode => {
+        // A brick delays the removal of a locked file, so its holder must not wait for a parent.
+        if (!inode.isDirectory) return failure(Errno.ENOTDIR)
         if (changed !== undefined) {
           const extent = { ...EVERYTHING, names: changed }
           return this.#transactions.run(ctx, inode, Change.DATA, extent, lock =>
