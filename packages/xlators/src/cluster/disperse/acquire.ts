@@ -15,6 +15,7 @@ import {
   LockCommand,
   LockType,
   type Reply,
+  S_IFDIR,
   S_IFREG,
   type Step,
   type Subvolume,
@@ -39,6 +40,8 @@ import { UndoSession } from './undo/session.ts'
 
 const NO_CONFIG = Buffer.alloc(8)
 const REQUEST_LENGTH = new Dict().setInt(FRAGMENT_BYTES_KEY, 1)
+
+type StateReplies = readonly (Reply<'xattrop'> | undefined)[]
 
 export interface Acquired {
   readonly ok: true
@@ -71,21 +74,74 @@ export interface Parting {
   readonly xdata?: Dict | undefined
 }
 
+export function unlockSteps(
+  set: DisperseSet,
+  ctx: Ctx,
+  inode: Inode,
+  { mark, version, xdata }: Parting,
+): { readonly update: Step | undefined; readonly unlock: Extract<Step, { fop: 'inodelk' }> } {
+  const release = { ...lockStep(set.name, ctx, inode, 'unlock'), ctx }
+  if (isZero(mark) && xdata === undefined) return { update: undefined, unlock: release }
+  const delta = encodeDelta({ version, dirty: difference(ZERO, mark) })
+  return { update: { ...set.xattropStep(inode, delta, xdata), ctx }, unlock: release }
+}
+
 export async function unlock(
   set: DisperseSet,
   child: Subvolume,
   ctx: Ctx,
   inode: Inode,
-  { mark, version, xdata }: Parting,
+  parting: Parting,
 ): Promise<void> {
-  const release = lockStep(set.name, ctx, inode, 'unlock')
-  if (!isZero(mark) || xdata !== undefined) {
-    const delta = encodeDelta({ version, dirty: difference(ZERO, mark) })
-    const clean = set.xattropStep(inode, delta, xdata)
-    const reply = await child.compound(ctx, { steps: [clean, release] })
+  const { update, unlock: release } = unlockSteps(set, ctx, inode, parting)
+  if (update !== undefined) {
+    const reply = await child.compound(ctx, { steps: [update, release] })
     if (!reply.ok || reply.replies.length === 2) return
   }
   await child.inodelk(ctx, release.args)
+}
+
+/** The xattrop that follows a lock: it adds the dirty mark, reads the state and begins the undo log. */
+export class StateRequest {
+  readonly dict: Dict
+  readonly xdata: Dict | undefined
+  readonly #set: DisperseSet
+  readonly #type: number
+  readonly #mark: Pair
+  readonly #undo: UndoSession
+  readonly #action: SessionAction
+
+  /** The `type` of a file can be unknown. */
+  constructor(set: DisperseSet, type: number, mark: Pair) {
+    this.#set = set
+    this.#type = type
+    this.#mark = mark
+    this.#undo = new UndoSession(set.env.random)
+    this.#action = mark[0] === 0 ? SessionAction.QUERY : SessionAction.BEGIN
+    this.dict = encodeDelta({ version: ZERO, dirty: mark })
+    if (type === S_IFDIR) return
+    this.dict.merge(encodeDelta({ size: 0 })).setBytes(CONFIG_KEY, NO_CONFIG)
+    this.xdata = this.#undo.request(this.#action, type === S_IFREG ? REQUEST_LENGTH : undefined)
+  }
+
+  /** The xdata that ends the undo log, if this request has begun one. */
+  ending(): Dict | undefined {
+    const began = this.xdata !== undefined && this.#action === SessionAction.BEGIN
+    return began ? this.#undo.request(SessionAction.END) : undefined
+  }
+
+  /** Takes the replies. Only the bricks `held` certainly have the lock still. */
+  acquired(locked: ChildMask, held: ChildMask, replies: StateReplies): Acquired {
+    const set = this.#set
+    const states = replies.map((reply, index) => {
+      if (!has(held, index) || reply?.ok !== true || !fitsGeometry(set, this.#type, reply.dict))
+        return undefined
+      const state = decodeState(reply.dict, reply.xdata?.getNumber(FRAGMENT_BYTES_KEY))
+      return { ...state, dirty: difference(state.dirty, this.#mark) }
+    })
+    this.#undo.observe(this.#action, replies)
+    return { ok: true, locked, states, failure: errorOf(set, replies), undo: this.#undo }
+  }
 }
 
 /** Also adds `mark` to the dirty counters. Without contention all of this takes one round trip. */
@@ -96,14 +152,8 @@ export async function acquire(
   mark: Pair,
 ): Promise<Acquired | Failure> {
   const { losses } = set
-  const request = encodeDelta({ version: ZERO, dirty: mark })
-  if (!inode.isDirectory) request.merge(encodeDelta({ size: 0 })).setBytes(CONFIG_KEY, NO_CONFIG)
-  const undo = new UndoSession(set.env.random)
-  const action = mark[0] === 0 ? SessionAction.QUERY : SessionAction.BEGIN
-  const length = inode.type === S_IFREG ? REQUEST_LENGTH : undefined
-  // The type of a file can be unknown.
-  const xdata = inode.isDirectory ? undefined : undo.request(action, length)
-  const read = set.xattropStep(inode, request, xdata)
+  const request = new StateRequest(set, inode.type, mark)
+  const read = set.xattropStep(inode, request.dict, request.xdata)
   const replies: (Reply<'xattrop'> | undefined)[] = set.children.map(() => undefined)
   let locked = NO_CHILDREN
 
@@ -113,9 +163,8 @@ export async function acquire(
     replies[index] = undefined
     locked &= ~only(index)
     if (how === 'unlock') {
-      const began = marked && xdata !== undefined && action === SessionAction.BEGIN
-      const ending = began ? undo.request(SessionAction.END) : undefined
-      await unlock(set, child, ctx, inode, { mark: marked ? mark : ZERO, xdata: ending })
+      const parting = marked ? { mark, xdata: request.ending() } : { mark: ZERO }
+      await unlock(set, child, ctx, inode, parting)
       return { ok: true }
     }
     const steps = [lockStep(set.name, ctx, inode, how)]
@@ -135,24 +184,16 @@ export async function acquire(
       : child.fxattrop(ctx, read.args))
   })
   // A brick that has reconnected meanwhile may have released the lock.
-  const held = locked & ~set.lostSince(losses)
-  const states = replies.map((reply, index) => {
-    if (!has(held, index) || reply?.ok !== true || !fitsGeometry(set, inode, reply.dict))
-      return undefined
-    const state = decodeState(reply.dict, reply.xdata?.getNumber(FRAGMENT_BYTES_KEY))
-    return { ...state, dirty: difference(state.dirty, mark) }
-  })
-  undo.observe(action, replies)
-  return { ok: true, locked, states, failure: errorOf(set, replies), undo }
+  return request.acquired(locked, locked & ~set.lostSince(losses), replies)
 }
 
-function fitsGeometry(set: DisperseSet, inode: Inode, xattrs: Dict): boolean {
+function fitsGeometry(set: DisperseSet, type: number, xattrs: Dict): boolean {
   const config = xattrs.getBytes(CONFIG_KEY) ?? NO_CONFIG
-  return config.equals(set.config) || (inode.type !== S_IFREG && config.equals(NO_CONFIG))
+  return config.equals(set.config) || (type !== S_IFREG && config.equals(NO_CONFIG))
 }
 
 /** The inode counts as deleted only if a majority lacks it. */
-function errorOf(set: DisperseSet, replies: readonly (Reply<'xattrop'> | undefined)[]): Failure {
+function errorOf(set: DisperseSet, replies: StateReplies): Failure {
   const { reply, agreeing } = vote(set, replies, set.all)
   return reply.ok || agreeing === NO_CHILDREN ? set.noQuorum : reply
 }

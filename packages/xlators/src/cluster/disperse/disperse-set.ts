@@ -22,6 +22,7 @@ import {
 } from '@ashlar/core'
 import { type ChildMask, indices, size } from '../shared/child-mask.ts'
 import { ChildSet } from '../shared/child-set.ts'
+import { PostOpBatch } from '../shared/post-op-batch.ts'
 import { Codec, DATA_BRICKS_MAX } from './code/codec.ts'
 import { type Delta, encodeConfig, encodeDelta } from './format.ts'
 import type { DisperseOptions } from './options.ts'
@@ -43,6 +44,7 @@ export class DisperseSet extends ChildSet<Self> {
   readonly stripeBytes: number
   readonly config: Buffer
   readonly codec: Codec
+  readonly postOps = new PostOpBatch(this)
   readonly #pool = new BufferPool()
   #reads = 0
 

@@ -4,14 +4,12 @@
  * disconnects, after an interrupted change, and when a brick needs room in its undo log.
  */
 
-import { type Ctx, Dict, type Failure, type Inode, inodeLoc } from '@ashlar/core'
+import { Dict, type Failure, type Inode, inodeLoc } from '@ashlar/core'
 import { only } from '../shared/child-mask.ts'
-import { internalCtx } from '../shared/child-set.ts'
 import { Claims, rangesConflict } from '../shared/claims.ts'
 import type { Idle, IdleSweep } from '../shared/idle-sweep.ts'
 import type { DisperseSet } from './disperse-set.ts'
-import type { Change, InodeLock } from './inode-lock.ts'
-import { takeLock } from './undo/recovery.ts'
+import type { InodeLock } from './inode-lock.ts'
 
 /** A busy lock polls for waiters this often, because contention notices can be switched off. */
 const POLL_MS = 2000
@@ -57,7 +55,7 @@ export class EagerLock implements Idle {
   #closing = false
   #polledAt: number
 
-  constructor(deps: EagerLockDeps, caller: Ctx, inode: Inode, change: Change) {
+  constructor(deps: EagerLockDeps, inode: Inode, taken: InodeLock | Promise<InodeLock | Failure>) {
     const { set } = deps
     this.#deps = deps
     this.#polledAt = set.env.clock.monotonic()
@@ -68,8 +66,8 @@ export class EagerLock implements Idle {
         resolve()
       }
     })
-    const ctx = internalCtx(caller, set.nextOwner())
-    this.ready = takeLock(set, ctx, inode, change).then(lock => {
+    if (!(taken instanceof Promise)) this.lock = taken
+    this.ready = Promise.resolve(taken).then(lock => {
       if (lock.ok) this.lock = lock
       else this.retiring = true
       return lock
@@ -97,12 +95,12 @@ export class EagerLock implements Idle {
   }
 
   /** Releases the lock as soon as the running operations have finished. */
-  retire(): void {
+  retire(batched = false): void {
     this.retiring = true
     if (this.#users > 0 || this.#closing) return
     this.#closing = true
     this.#deps.idle?.remove(this)
-    void this.#close()
+    void this.#close(batched)
   }
 
   disconnected(index: number): void {
@@ -114,7 +112,7 @@ export class EagerLock implements Idle {
   requestRelease(): void {
     const entries = this.#entries
     void this.lock?.sync(true).then(() => {
-      if (this.#entries === entries) this.retire()
+      if (this.#entries === entries) this.retire(true)
     })
   }
 
@@ -127,8 +125,8 @@ export class EagerLock implements Idle {
     return this.closed
   }
 
-  async #close(): Promise<void> {
-    await this.lock?.release()
+  async #close(batched: boolean): Promise<void> {
+    await this.lock?.release(batched)
     this.#deps.onClosed()
     this.#resolveClosed()
   }

@@ -5,6 +5,7 @@
 
 import {
   type Ctx,
+  Dict,
   type EntryReply,
   Errno,
   type Failure,
@@ -13,10 +14,12 @@ import {
   type Gfid,
   type Loc,
   NULL_GFID,
+  OpenFlag,
   type RenameReply,
   renameOnly,
   RENAME_GFID,
   type Reply,
+  RMDIR_GFID,
   S_IFDIR,
   S_IFMT,
   S_IFREG,
@@ -28,6 +31,7 @@ import type { DisperseSet } from './disperse-set.ts'
 import { withInitialState } from './format.ts'
 import { Change, type InodeLock } from './inode-lock.ts'
 import type { Inspector } from './inspect.ts'
+import { NewFileLock } from './new-file-lock.ts'
 import { type Call, EVERYTHING, type Transactions } from './transactions.ts'
 
 /** Attempts to remove a directory that other clients keep replacing; then EBUSY. */
@@ -47,7 +51,11 @@ export class EntryFops {
   /** Creates a new file; `flags` must include O_EXCL. */
   create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
     const request = { ...args, xdata: withInitialState(args.xdata, this.#set.config) }
-    return this.#make(ctx, args, child => child.create(ctx, request))
+    const pending = this.#lockFor(ctx, args)
+    if (pending === undefined) return this.#make(ctx, args, child => child.create(ctx, request))
+    return this.#transactions.creating(pending, () =>
+      this.#make(ctx, args, child => pending.create(child, ctx, request)),
+    )
   }
 
   mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
@@ -78,7 +86,17 @@ export class EntryFops {
     return this.#removeDirectory(ctx, [args.loc], args.loc, call)
   }
 
-  rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
+  async rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
+    const { gfid, linked, isDirectory } = args.loc.inode
+    const meant = args.xdata?.getGfid(RMDIR_GFID) ?? gfid
+    if (linked && isDirectory && meant === gfid && this.#bricksSpareDirectories) {
+      // The bricks check that the name still belongs to the locked directory, which saves a lookup.
+      const xdata = (args.xdata?.clone() ?? new Dict()).setGfid(RMDIR_GFID, gfid)
+      const reply = await this.#locked(ctx, [args.loc], gfid, locks =>
+        this.#transactions.apply(locks, child => child.rmdir(ctx, { ...args, xdata })),
+      )
+      if (reply.ok || reply.errno !== Errno.ESTALE) return reply
+    }
     return this.#removeDirectory(ctx, [args.loc], args.loc, child => child.rmdir(ctx, args))
   }
 
@@ -103,6 +121,17 @@ export class EntryFops {
   get #bricksSpareDirectories(): boolean {
     const set = this.#set
     return indices(set.up).every(index => set.supports(index, 'removesLockedFiles'))
+  }
+
+  /** Undefined unless the new file is likely to be written, and its lock costs no round trip. */
+  #lockFor(ctx: Ctx, { loc, flags, xdata }: FopArgs['create']): NewFileLock | undefined {
+    const set = this.#set
+    const gfid = xdata?.getGfid('gfid-req')
+    const writes = (flags & (OpenFlag.WRONLY | OpenFlag.RDWR)) !== 0
+    if (gfid === undefined || !writes || loc.inode.linked) return undefined
+    if (!set.options['eager-lock'] || set.up !== set.all || !set.supportCompounds(set.all))
+      return undefined
+    return new NewFileLock(set, ctx, gfid)
   }
 
   async #make(

@@ -26,7 +26,7 @@ import { SessionAction } from '../../undo-protocol.ts'
 import { type ChildMask, has, indices, NO_CHILDREN, where } from '../shared/child-mask.ts'
 import type { Losses } from '../shared/child-set.ts'
 import { isGone, succeeded } from '../shared/replies.ts'
-import { type Acquired, acquire, unlock } from './acquire.ts'
+import { type Acquired, acquire, type Parting, unlock, unlockSteps } from './acquire.ts'
 import { fragmentBytes, type Resolved, resolve, type States, versionStep, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { type Delta, difference, type FragmentState, isZero, type Pair, ZERO } from './format.ts'
@@ -89,14 +89,26 @@ export class InodeLock {
   ): Promise<InodeLock | Failure> {
     const acquired = await acquire(set, ctx, inode, change)
     if (!acquired.ok) return acquired
-    const resolved = resolve(set, acquired.states)
-    if (resolved !== undefined) return new InodeLock(set, ctx, inode, change, acquired, resolved)
+    const lock = InodeLock.from(set, ctx, inode, change, acquired)
+    if (lock !== undefined) return lock
     const xdata = acquired.undo.ending()
     await set.onAll(acquired.locked, (child, index) => {
       const mark = acquired.states[index] === undefined ? ZERO : change
       return unlock(set, child, ctx, inode, { mark, xdata })
     })
     return acquired.failure
+  }
+
+  /** Undefined if the bricks' states have no majority. */
+  static from(
+    set: DisperseSet,
+    ctx: Ctx,
+    inode: Inode,
+    change: Change,
+    acquired: Acquired,
+  ): InodeLock | undefined {
+    const resolved = resolve(set, acquired.states)
+    return resolved && new InodeLock(set, ctx, inode, change, acquired, resolved)
   }
 
   private constructor(
@@ -239,6 +251,10 @@ export class InodeLock {
     const { inode, ctx } = this
     if (this.#synced === this.#changes || !this.#flushable || !set.hasQuorum(this.good)) return
     const synced = this.syncing()
+    if (batched && set.supportCompounds(this.members)) {
+      const flushed = await set.postOps.flush(this.members)
+      if (set.hasQuorum(this.good) && (this.members & ~flushed) === NO_CHILDREN) return synced()
+    }
     const fd = set.self.anonymousFd(inode, inode.type === S_IFREG ? OpenFlag.RDWR : 0)
     const args = { fd, datasync: false, xdata: batched ? BATCHED : undefined }
     const replies = await set.onAll<Failure | { readonly ok: true }>(this.members, child =>
@@ -250,7 +266,8 @@ export class InodeLock {
     synced()
   }
 
-  async release(): Promise<void> {
+  /** If `batched`, the unlock shares its messages with those of other inodes, and can take longer. */
+  async release(batched = false): Promise<void> {
     const set = this.#set
     await this.sync(false)
     // A brick that disconnected may have lost what it had not synced.
@@ -260,9 +277,26 @@ export class InodeLock {
     const version = unversioned ? this.#mark : undefined
     const xdata = this.#keepDirty ? undefined : this.undo.ending()
     const parting = clean ? { mark: this.#mark, version, xdata } : { mark: ZERO, xdata }
-    await set.onAll(this.#locked, (child, index) =>
-      unlock(set, child, this.ctx, this.inode, has(this.members, index) ? parting : { mark: ZERO }),
-    )
+    const { ctx, inode, members } = this
+    const partingOf = (member: boolean): Parting => (member ? parting : { mark: ZERO })
+    if (!batched || !set.supportCompounds(this.#locked)) {
+      await set.onAll(this.#locked, (child, index) =>
+        unlock(set, child, ctx, inode, partingOf(has(members, index))),
+      )
+      return
+    }
+    await new Promise<void>(done => {
+      set.postOps.add({
+        locked: this.#locked,
+        members,
+        unsynced: NO_CHILDREN,
+        durable: async () => members,
+        // A brick that has reconnected since then has released the lock.
+        steps: (index, member) =>
+          unlockSteps(set, ctx, inode, partingOf(member && has(this.members, index))),
+        done,
+      })
+    })
   }
 
   /** Symbolic links and special files cannot be opened for fsync. */

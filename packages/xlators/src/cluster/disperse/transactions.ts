@@ -13,12 +13,15 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import type { ChildMask } from '../shared/child-mask.ts'
+import { internalCtx } from '../shared/child-set.ts'
 import { IdleSweep } from '../shared/idle-sweep.ts'
 import { groupReplies, type Replies, type Success, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { EagerLock, type Extent } from './eager-lock.ts'
 import { isZero } from './format.ts'
 import type { Change, InodeLock } from './inode-lock.ts'
+import type { NewFileLock } from './new-file-lock.ts'
+import { takeLock } from './undo/recovery.ts'
 
 export const EVERYTHING: Extent = { start: 0, end: Number.POSITIVE_INFINITY, exclusive: true }
 export const READ_ALL: Extent = { start: 0, end: Number.POSITIVE_INFINITY, exclusive: false }
@@ -28,6 +31,7 @@ export type Call<R> = (child: Subvolume, index: number) => Promise<R | Failure>
 export class Transactions {
   readonly #set: DisperseSet
   readonly #locks = new Map<Gfid, EagerLock>()
+  readonly #creating = new Map<Gfid, NewFileLock>()
   readonly #idleFiles: IdleSweep
   readonly #idleOthers: IdleSweep
 
@@ -46,6 +50,31 @@ export class Transactions {
   holds(inode: Inode): boolean {
     const eager = this.#locks.get(inode.gfid)
     return eager?.lock !== undefined && !eager.retiring
+  }
+
+  /** This client holds the inode's lock, and every brick is good. */
+  holdsOnAll(inode: Inode): boolean {
+    return this.holds(inode) && this.#locks.get(inode.gfid)?.lock?.good === this.#set.all
+  }
+
+  /** Runs `create`, which also takes the new file's lock, and keeps that as an eager lock. */
+  async creating<R extends Success>(
+    pending: NewFileLock,
+    create: () => Promise<R | Failure>,
+  ): Promise<R | Failure> {
+    const { gfid } = pending
+    this.#creating.set(gfid, pending)
+    const reply = await create().finally(() => this.#creating.delete(gfid))
+    // Another operation of this client may have found the file, and be waiting for its lock.
+    const lock = reply.ok && !this.#locks.has(gfid) ? pending.complete() : undefined
+    if (lock === undefined) {
+      await pending.abandon()
+      return reply
+    }
+    const eager = this.#open(lock.inode, lock)
+    eager.enter()
+    eager.leave()
+    return reply
   }
 
   /**
@@ -81,7 +110,7 @@ export class Transactions {
       eager = this.#locks.get(inode.gfid)
     }
     if (!set.hasQuorum(set.up)) return set.noQuorum
-    eager ??= this.#open(ctx, inode, change)
+    eager ??= this.#open(inode, takeLock(set, internalCtx(ctx, set.nextOwner()), inode, change))
     eager.enter()
     try {
       const lock = await eager.ready
@@ -162,6 +191,8 @@ export class Transactions {
 
   contended(gfid: Gfid): void {
     this.#locks.get(gfid)?.retire()
+    const creating = this.#creating.get(gfid)
+    if (creating !== undefined) creating.contended = true
   }
 
   /** The new brick has none of the locks, and would miss changes for as long as they are held. */
@@ -178,18 +209,13 @@ export class Transactions {
     await Promise.all([this.#idleFiles.drain(), this.#idleOthers.drain()])
   }
 
-  #open(ctx: Ctx, inode: Inode, change: Change): EagerLock {
+  #open(inode: Inode, taken: InodeLock | Promise<InodeLock | Failure>): EagerLock {
     const set = this.#set
     const isFile = inode.type === S_IFREG
     const enabled = set.options[isFile ? 'eager-lock' : 'other-eager-lock']
     const idle = isFile ? this.#idleFiles : this.#idleOthers
     const onClosed = (): void => void this.#locks.delete(inode.gfid)
-    const eager = new EagerLock(
-      { set, idle: enabled ? idle : undefined, onClosed },
-      ctx,
-      inode,
-      change,
-    )
+    const eager = new EagerLock({ set, idle: enabled ? idle : undefined, onClosed }, inode, taken)
     this.#locks.set(inode.gfid, eager)
     return eager
   }

@@ -5,10 +5,10 @@ import { type BrickChangelog, CHANGELOG_BYTES, readChangelog } from '../../afr-c
 import { type ChildMask, has, only, size, without } from '../shared/child-mask.ts'
 import { ChildSet } from '../shared/child-set.ts'
 import { IdleSweep } from '../shared/idle-sweep.ts'
+import { PostOpBatch } from '../shared/post-op-batch.ts'
 import { majority } from './direction.ts'
 import { Latencies } from './latencies.ts'
 import type { ReplicateOptions } from './options.ts'
-import { PostOpBatch } from './transaction/post-op-batch.ts'
 
 export type Self = XlatorSelf<ReplicateOptions>
 

@@ -46,6 +46,11 @@ export class Drain implements LockDrain {
     this.watching = true
   }
 
+  /** New locks wait until `resume`. */
+  get parking(): boolean {
+    return this.#parked !== undefined
+  }
+
   /** Returns undefined unless the request is parked. Resolves with false if its client has disconnected. */
   admit(domain: string, lock: RangeLock): Promise<boolean> | undefined {
     if (!DISPERSE_DOMAIN.test(domain)) return undefined

@@ -27,6 +27,7 @@ import {
   isOther,
   type Loc,
   LOCK_INFO,
+  LOCK_OPTIONAL,
   LockCommand,
   LockType,
   NULL_GFID,
@@ -160,7 +161,7 @@ class Locks implements Xlator {
   async #rangeLock(
     ctx: Ctx,
     inode: Inode,
-    args: { domain: string; command: number; flock: Flock },
+    args: { domain: string; command: number; flock: Flock; xdata?: Dict | undefined },
   ): Promise<Reply<'inodelk'>> {
     const { flock } = args
     if (ctx.lkOwner === '' || flock.start < 0n || flock.len < 0n) return failure(Errno.EINVAL)
@@ -179,6 +180,7 @@ class Locks implements Xlator {
       pid,
     }
     const unlocks = flock.type === LockType.UNLCK
+    if (this.#drain.parking && args.xdata?.has(LOCK_OPTIONAL) === true) return failure(Errno.EAGAIN)
     const parked = this.#drain.watching && !unlocks ? this.#drain.admit(domain, lock) : undefined
     if (parked !== undefined && !(await parked)) return failure(Errno.EAGAIN)
     const locks = this.#obtain(inode)

@@ -15,15 +15,8 @@ import {
   SYNC_BATCHED,
   SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
-import {
-  type ChildMask,
-  has,
-  indices,
-  NO_CHILDREN,
-  only,
-  without,
-} from '../../shared/child-mask.ts'
-import type { ReplicaSet } from '../replica-set.ts'
+import { type ChildMask, has, indices, NO_CHILDREN, only, without } from './child-mask.ts'
+import type { ChildSet } from './child-set.ts'
 
 /** One file whose eager lock is being released. */
 export interface PendingUnlock {
@@ -45,11 +38,12 @@ const WHOLE_FROM = 3
 const STEPS_MAX = 16
 
 export class PostOpBatch {
-  readonly #set: ReplicaSet
+  readonly #set: ChildSet
   #waiting: PendingUnlock[] = []
   #scheduled = false
+  #flush: { readonly files: ChildMask[]; readonly synced: Promise<ChildMask> } | undefined
 
-  constructor(set: ReplicaSet) {
+  constructor(set: ChildSet) {
     this.#set = set
   }
 
@@ -71,8 +65,25 @@ export class PostOpBatch {
     })
   }
 
+  /**
+   * Syncs a file whose lock stays in use, together with the others of this tick. Returns the bricks
+   * that have synced all their files; the caller must sync the file on the others.
+   */
+  flush(unsynced: ChildMask): Promise<ChildMask> {
+    if (this.#flush === undefined) {
+      const files: ChildMask[] = []
+      const synced = Promise.resolve().then(() => {
+        this.#flush = undefined
+        return this.#syncBricks(files)
+      })
+      this.#flush = { files, synced }
+    }
+    this.#flush.files.push(unsynced)
+    return this.#flush.synced
+  }
+
   async #run(batch: readonly PendingUnlock[]): Promise<void> {
-    const synced = await this.#syncBricks(batch)
+    const synced = await this.#syncBricks(batch.map(each => each.unsynced))
     const clean = await Promise.all(
       batch.map(each =>
         without(each.unsynced, synced) === NO_CHILDREN
@@ -91,11 +102,11 @@ export class PostOpBatch {
   }
 
   /** Returns the bricks that have synced all their files. */
-  async #syncBricks(batch: readonly PendingUnlock[]): Promise<ChildMask> {
+  async #syncBricks(batch: readonly ChildMask[]): Promise<ChildMask> {
     const set = this.#set
     let wanted = NO_CHILDREN
     let files = 0
-    for (const { unsynced } of batch) {
+    for (const unsynced of batch) {
       wanted |= unsynced
       if (unsynced !== NO_CHILDREN) files += 1
     }
@@ -117,7 +128,8 @@ export class PostOpBatch {
 
 /**
  * Sends the steps of many files. A compound stops at the first failure (the file was deleted, and
- * its changelog with it), so the remaining steps go into the next compound.
+ * its changelog with it), so the remaining steps go into the next compound. That one is shorter,
+ * because files are often deleted in a row and the steps after a failure are sent in vain.
  */
 async function settle(
   child: Subvolume,
@@ -127,11 +139,14 @@ async function settle(
   let steps = files.flatMap(({ update, unlock }) =>
     update === undefined ? [unlock] : [update, unlock],
   )
+  let count = STEPS_MAX
   while (steps.length > 0) {
-    const now = steps.slice(0, STEPS_MAX)
+    const now = steps.slice(0, count)
     const reply = await child.compound(lazy, { steps: now })
     // Disconnected: the brick has released the locks itself.
     if (!reply.ok) return
-    steps = steps.slice(Math.max(1, reply.replies.length))
+    const done = Math.max(1, reply.replies.length)
+    steps = steps.slice(done)
+    count = Math.min(2 * done, STEPS_MAX)
   }
 }
