@@ -18,6 +18,7 @@ import {
   type Inode,
   inodeLoc,
   LOCK_INFO,
+  NAMES_LEASE,
   NULL_GFID,
   OpenFlag,
   RENAME_GFID,
@@ -75,7 +76,7 @@ class Disperse implements HealingXlator {
     this.#data = new DataFops(set, transactions)
     this.#entries = new EntryFops(set, transactions, this.#inspector)
     this.#metadata = new MetadataFops(set, transactions)
-    this.#listings = new Listings(set, this.#inspector)
+    this.#listings = new Listings(set, transactions, this.#inspector)
     this.#hasPosixLocks = self.contextKey()
     this.healer = new DisperseHealer(set)
   }
@@ -327,5 +328,6 @@ export const disperse = defineXlator({
   // For copy_file_range, callers fall back to reads and writes. A checksum of a fragment means
   // nothing.
   declines: ['copy_file_range', 'rchecksum', 'lease', 'getactivelk', 'setactivelk'],
-  create: self => confineExtensions(new Disperse(self), [...ENTRY_CONDITIONS, RESERVED_RANGES]),
+  create: self =>
+    confineExtensions(new Disperse(self), [...ENTRY_CONDITIONS, NAMES_LEASE, RESERVED_RANGES]),
 })

@@ -16,6 +16,8 @@ import {
   type Fd,
   type FopArgs,
   inodeLoc,
+  jointNamesLease,
+  NAMES_LEASE,
   type Reply,
 } from '@ashlar/core'
 import { type ChildMask, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
@@ -26,7 +28,7 @@ import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { decodeState, SIZE_KEY, withoutReserved } from './format.ts'
 import type { Inspector } from './inspect.ts'
-import { BRICK_FAULTS } from './transactions.ts'
+import { BRICK_FAULTS, type Transactions } from './transactions.ts'
 
 interface OpenDirectory {
   opened: ChildMask
@@ -41,23 +43,43 @@ interface Page<E> {
   readonly eof: boolean
 }
 
+function withoutLease(xdata: Dict | undefined): Dict | undefined {
+  if (xdata?.has(NAMES_LEASE) !== true) return xdata
+  const rest = xdata.clone()
+  rest.delete(NAMES_LEASE)
+  return rest
+}
+
 export class Listings {
   readonly #set: DisperseSet
+  readonly #transactions: Transactions
   readonly #inspector: Inspector
   readonly #open: ContextKey<OpenDirectory>
 
-  constructor(set: DisperseSet, inspector: Inspector) {
+  constructor(set: DisperseSet, transactions: Transactions, inspector: Inspector) {
     this.#set = set
+    this.#transactions = transactions
     this.#inspector = inspector
     this.#open = set.self.contextKey()
   }
 
+  /**
+   * A names lease needs the grant of every brick, since any of them could get a new entry. It also
+   * needs the directory's lock: another client might otherwise have created an entry without the
+   * listing brick before the grant, and not have outdated that brick yet.
+   */
   async opendir(ctx: Ctx, args: FopArgs['opendir']): Promise<Reply<'opendir'>> {
     const set = this.#set
-    const replies = await set.onAll(set.up, child => child.opendir(ctx, args))
+    const leases = (): boolean => this.#transactions.holdsOnAll(args.fd.inode)
+    const request = leases() ? args : { ...args, xdata: withoutLease(args.xdata) }
+    const replies = await set.onAll(set.up, child => child.opendir(ctx, request))
     const { reply, agreeing } = vote(set, replies, set.all)
-    if (reply.ok) this.#state(args.fd).opened = agreeing
-    return reply
+    if (!reply.ok) return reply
+    this.#state(args.fd).opened = agreeing
+    const lease = leases() ? jointNamesLease(replies) : undefined
+    const xdata = withoutLease(reply.xdata)
+    if (lease === undefined) return { ...reply, xdata }
+    return { ...reply, xdata: (xdata?.clone() ?? new Dict()).setString(NAMES_LEASE, lease) }
   }
 
   readdir(ctx: Ctx, args: FopArgs['readdir']): Promise<Reply<'readdir'>> {
