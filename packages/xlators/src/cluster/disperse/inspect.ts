@@ -1,6 +1,7 @@
 /**
  * lookup and stat. They run without a lock if a majority of the bricks agrees, and under the lock
- * if a change in progress makes the replies differ.
+ * if a change in progress makes the replies differ. They go to a bare majority first, whose verdict
+ * the other bricks could not change.
  */
 
 import {
@@ -10,6 +11,7 @@ import {
   type Failure,
   failure,
   type FopArgs,
+  type Gfid,
   type Iatt,
   type Inode,
   inodeLoc,
@@ -18,7 +20,7 @@ import {
   S_IFDIR,
   type StatReply,
 } from '@ashlar/core'
-import { type ChildMask, has, NO_CHILDREN } from '../shared/child-mask.ts'
+import { type ChildMask, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
 import { type Replies, type Resolved, resolve, typical, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { decodeState, requestState, withoutReserved } from './format.ts'
@@ -42,6 +44,15 @@ export function resolveReplies(
   return resolve(set, states)
 }
 
+function isUnanimous(set: DisperseSet, replies: Replies<StatReply>, bricks: ChildMask): boolean {
+  const { reply, agreeing } = vote(set, replies, bricks, ({ stat, xdata }) => {
+    const { version, size, healing } = decodeState(xdata)
+    return `${stat.gfid} ${stat.mode} ${stat.uid} ${stat.gid} ${stat.nlink} ${version.join()} ${size} ${healing}`
+  })
+  if (agreeing !== bricks) return false
+  return !reply.ok || !decodeState(reply.xdata).healing
+}
+
 export class Inspector {
   readonly #set: DisperseSet
   readonly #transactions: Transactions
@@ -57,7 +68,8 @@ export class Inspector {
     const request = { loc, xdata: requestState(args.xdata) }
     const ask = (bricks: ChildMask): Promise<Replies<LookupReply>> =>
       set.onAll(bricks, child => child.lookup(ctx, request))
-    let replies = await ask(set.up)
+    const key = loc.name === '' ? loc.inode.gfid : (loc.parent?.gfid ?? loc.pargfid)
+    let replies = await this.#query(key, ask)
     let verdict = vote(set, replies, set.all, gfidOf)
     if (verdict.agreeing === NO_CHILDREN && loc.name !== '') {
       const extent = { ...READ_ALL, names: [loc.name] }
@@ -138,7 +150,9 @@ export class Inspector {
     const set = this.#set
     if (!this.#transactions.holds(inode)) {
       const request = requestState(xdata)
-      const replies = await set.onAll(set.up, (_, index) => ask(index, request))
+      const replies = await this.#query(inode.gfid, bricks =>
+        set.onAll(bricks, (_, index) => ask(index, request)),
+      )
       const { reply, agreeing } = vote(set, replies, set.all)
       if (!reply.ok && agreeing !== NO_CHILDREN) return reply
       const resolved = resolveReplies(set, replies, agreeing)
@@ -151,6 +165,20 @@ export class Inspector {
       const { reply, agreeing } = vote(set, replies, lock.good)
       return reply.ok ? this.#merge(replies, { good: agreeing, size: lock.size }) : reply
     })
+  }
+
+  /** Queries `dataCount` bricks, and the others too unless these agree in every respect. */
+  async #query<R extends StatReply>(
+    gfid: Gfid,
+    ask: (bricks: ChildMask) => Promise<Replies<R>>,
+  ): Promise<Replies<R>> {
+    const set = this.#set
+    if (set.up !== set.all) return ask(set.up)
+    const chosen = set.readOrder(set.all, gfid).slice(0, set.dataCount)
+    const majority = chosen.reduce((mask, index) => mask | only(index), NO_CHILDREN)
+    const replies = await ask(majority)
+    if (isUnanimous(set, replies, majority)) return replies
+    return ask(set.up)
   }
 
   #merge<R extends StatReply>(
