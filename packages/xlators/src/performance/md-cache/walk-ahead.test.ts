@@ -24,7 +24,7 @@ import { describe, expect, test } from 'vitest'
 import { mdCache } from './index.ts'
 import { BACKOFF_FIRST_MS, PIECE_BYTES } from './listed.ts'
 import { HELD_MAX, RUNNING_MAX, WALK_ENTRIES_MAX } from './walk-ahead.ts'
-import { WINDOW_FIRST, WINDOW_MAX } from './walks.ts'
+import { UNVISITED_MAX, WINDOW_FIRST, WINDOW_MAX } from './walks.ts'
 
 const WALKER: Ctx = { ...ROOT_CTX, uid: 7, gid: 7, groups: [7], pid: 70 }
 const PAGE_ENTRIES = 300
@@ -244,6 +244,15 @@ describe('a tree walk', () => {
     expect(tree.sent('opendir').length).toBeGreaterThan(HELD_MAX + RUNNING_MAX)
   })
 
+  test('forgets the oldest subdirectories beyond a limit', async () => {
+    const tree = start({ widths: [UNVISITED_MAX / 4] })
+    for (const name of ['t', 'u', 'v', 'w', 'x']) await tree.list(name)
+    await tree.list('t.4095')
+    expect(tree.sent('opendir')).toHaveLength(6)
+    await tree.list('x.4095')
+    expect(tree.sent('opendir')).toHaveLength(7 + WINDOW_FIRST)
+  })
+
   test('continues a large directory on the fd that has listed its beginning', async () => {
     const tree = start({ widths: [2], files: 1000 })
     await tree.begin()
@@ -365,6 +374,30 @@ describe('a prefetched directory', () => {
     const names = listed.map(call => nameOf(tree.fdOf(call).inode))
     expect(names.sort()).toEqual(['t.03', 't.04', 't.05', 't.06', 't.07'])
     for (const { ctx } of listed) expect(ctx.uid).toBe(WALKER.uid)
+  })
+})
+
+describe('the prefetched lookup of a subdirectory', () => {
+  async function isSent(tree: Tree, ctx = WALKER): Promise<boolean> {
+    const loc = entryLoc(tree.link('t'), 't.06', tree.world.graph.inodes.create())
+    const before = tree.sent('lookup').length
+    good(await tree.run(tree.top.lookup(ctx, { loc })))
+    return tree.sent('lookup').length > before
+  }
+
+  test('is served to the walker only, once, also after its siblings have changed', async () => {
+    const tree = start({ bare: true })
+    await tree.begin()
+    tree.notify('t')
+    expect(await isSent(tree, { ...WALKER, uid: 8 })).toBe(true)
+    expect([await isSent(tree), await isSent(tree)]).toEqual([false, true])
+  })
+
+  test.each(INVALIDATIONS)('is not served after %s', async (_, invalidate) => {
+    const tree = start({ bare: true })
+    await tree.begin()
+    await invalidate(tree, 't.06')
+    expect(await isSent(tree)).toBe(true)
   })
 })
 

@@ -130,7 +130,8 @@ export class WalkAhead {
     return prefetch?.found.then(() => {
       const { entry } = prefetch
       prefetch.entry = undefined
-      if (entry === undefined || !this.#isValid(prefetch, parent)) return undefined
+      if (entry === undefined || !this.#isFresh(prefetch, parent)) return undefined
+      // Other entries of the parent may have changed: a rename or removal changes the directory itself.
       return this.#changedSince(entry.stat.gfid, prefetch.began) ? undefined : entry
     })
   }
@@ -219,11 +220,14 @@ export class WalkAhead {
     for (const prefetch of this.#held.values()) this.#drop(prefetch)
   }
 
-  #isValid({ dropped, began }: Prefetch, directory: Inode): boolean {
+  #isValid(prefetch: Prefetch, directory: Inode): boolean {
+    return this.#isFresh(prefetch, directory) && !this.#changedSince(directory.gfid, prefetch.began)
+  }
+
+  #isFresh({ dropped, began }: Prefetch, directory: Inode): boolean {
     const deps = this.#deps
     if (dropped || !deps.isWatched() || began <= deps.namesSince(directory)) return false
-    if (deps.clock.monotonic() - began >= ATTRIBUTES_MS_MAX) return false
-    return !this.#changedSince(directory.gfid, began)
+    return deps.clock.monotonic() - began < ATTRIBUTES_MS_MAX
   }
 
   #step(walk: Walk): void {

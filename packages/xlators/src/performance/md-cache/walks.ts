@@ -23,8 +23,9 @@ export const WINDOW_MAX = 16
 const PAUSE_MS_MAX = 1000
 /** Maximum number of visited directories whose subdirectories are remembered. */
 const VISITED_MAX = 256
-/** Maximum number of remembered subdirectories of one directory. */
+/** Maximum number of remembered subdirectories of one directory, and of all. */
 const SUBDIRECTORIES_MAX = 4096
+export const UNVISITED_MAX = 16_384
 const DT_DIR = direntType(S_IFDIR)
 
 export class Walk {
@@ -175,6 +176,7 @@ export class Walks {
     }
     directory.add(entries)
     directory.walk.activeAt = now
+    this.#trim()
     return directory.walk
   }
 
@@ -189,9 +191,18 @@ export class Walks {
   #remember(directory: Directory): void {
     this.#visited.delete(directory.gfid)
     this.#visited.set(directory.gfid, directory)
-    for (const oldest of this.#visited.keys()) {
-      if (this.#visited.size <= VISITED_MAX) return
-      this.#visited.delete(oldest)
+    this.#trim()
+  }
+
+  #trim(): void {
+    let unvisited = 0
+    for (const each of this.#visited.values()) unvisited += each.unvisited.size
+    for (const [gfid, oldest] of this.#visited) {
+      if (this.#visited.size <= VISITED_MAX && unvisited <= UNVISITED_MAX) return
+      this.#visited.delete(gfid)
+      unvisited -= oldest.unvisited.size
+      // Its subdirectories may still refer to it as their parent.
+      oldest.unvisited.clear()
     }
   }
 }
