@@ -14,6 +14,7 @@ import {
   inodeLoc,
   type Loc,
   LOCK_INFO,
+  LOCK_OPTIONAL,
   LockCommand,
   LockType,
   ONLY_GRANTED,
@@ -25,6 +26,7 @@ import {
 import { errnoOf, good, memoryStorage, TestVolume, until, within } from '@ashlar/testkit'
 import { parseDict, serialiseDict } from '@ashlar/wire'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { snapshotHooksOf } from '../../snapshot-hooks.ts'
 import { CLIENT_LOCKS_MAX, ClientLocks } from './client-locks.ts'
 import { LOCKS_SHOWN_MAX } from './dump.ts'
 import { locks } from './index.ts'
@@ -60,11 +62,12 @@ const by = (lkOwner: string, client = 'c1'): Ctx => ({ ...volume.ctx, client, lk
 function inodelk(
   ctx: Ctx,
   type: number,
-  range: { start?: bigint; len?: bigint; wait?: boolean; domain?: string } = {},
+  range: { start?: bigint; len?: bigint; wait?: boolean; domain?: string; xdata?: Dict } = {},
 ): Promise<Reply<'inodelk'>> {
-  const { start = 0n, len = 0n, wait = false, domain = 'd' } = range
+  const { start = 0n, len = 0n, wait = false, domain = 'd', xdata } = range
   return volume.top.inodelk(ctx, {
     domain,
+    xdata,
     loc: inodeLoc(file),
     command: wait ? LockCommand.SETLKW : LockCommand.SETLK,
     flock: { type, whence: 0, start, len, pid: ctx.pid, lkOwner: ctx.lkOwner },
@@ -184,6 +187,20 @@ describe('inodelks', () => {
     expect(said().some(line => line.includes('BLOCKED'))).toBe(true)
     good(await inodelk(by('b'), LockType.UNLCK))
     good(await waiting)
+  })
+
+  it('of disperse wait for a snapshot, unless they are optional', async () => {
+    const domain = 'gv0-disperse-0'
+    const xdata = new Dict().setInt(LOCK_OPTIONAL, 1)
+    const drain = snapshotHooksOf(volume.graph).locks!
+    drain.watch()
+    drain.park()
+    const parked = inodelk(by('a'), LockType.RDLCK, { domain })
+    expect(errnoOf(await inodelk(by('b'), LockType.RDLCK, { domain, xdata }))).toBe(Errno.EAGAIN)
+    expect(said()).toEqual([])
+    drain.end()
+    good(await parked)
+    good(await inodelk(by('b'), LockType.RDLCK, { domain, xdata }))
   })
 
   it('are granted in request order', async () => {
