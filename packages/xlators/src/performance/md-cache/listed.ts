@@ -32,7 +32,7 @@ export interface Listed {
   readonly xattrs: number
 }
 
-/** The entries that callers' own readdirps have returned within `ATTRIBUTES_MS_MAX`, by gfid. */
+/** The entries that readdirps have returned within `ATTRIBUTES_MS_MAX`, by gfid. */
 export class RecentEntries {
   readonly #clock: Clock
   readonly #entries = new Map<Gfid, Listed>()

@@ -96,6 +96,8 @@ class Listing {
   shared = false
   leasedUntil = Number.NEGATIVE_INFINITY
   renewing = false
+  /** It was started for the contents of files that are opened by gfid, without a lookup by name. */
+  relisted = false
   expiry: Timer | undefined
 
   constructor(inode: Inode, began: number, limit: number) {
@@ -182,14 +184,17 @@ export class LookAhead {
   }
 
   /**
-   * Lists a directory again, because its files are being read and its listing had no contents. Nor
-   * have the directories that were listed ahead of a walk before the reading began.
+   * Lists a directory again, because its files are being read and quick-read lacks their contents.
+   * It then lacks those of the directories that were listed ahead of the walk too.
    */
   relist(ctx: Ctx, inode: Inode): void {
-    if (this.#deps.timeout() <= 0 || this.#listings.has(inode.gfid)) return
+    const before = this.#listings.get(inode.gfid)
+    if (this.#deps.timeout() <= 0 || before?.relisted === false) return
+    if (before !== undefined) this.#drop(before)
     const now = this.#deps.clock.monotonic()
     const listing = new Listing(inode, now, RELISTED_MAX)
     listing.shared = true
+    listing.relisted = true
     this.#run(ctx, listing, true)
     if (now - this.#relistedAt >= ATTRIBUTES_MS_MAX) this.walk.repeatAll()
     this.#relistedAt = now
@@ -422,6 +427,7 @@ export class LookAhead {
         if (!reply.ok || listing.dropped) return
         const at = reply.askedAt ?? asked
         for (const entry of reply.entries) this.#take(listing, entry, at, xattrs)
+        if (listing.relisted) this.#recent.add(reply.entries, at)
         const last = reply.entries.at(-1)
         if (reply.eof || last === undefined) {
           listing.complete = listing.lease !== undefined

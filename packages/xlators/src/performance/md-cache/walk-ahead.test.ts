@@ -365,6 +365,9 @@ describe('a prefetched directory', () => {
     const tree = start()
     await tree.begin()
     const fd = tree.world.graph.openFd(tree.link('t.07:0'), { flags: 0, pid: 1 })
+    // The walker's own listing no longer vouches for the file.
+    tree.notify('t.07:0')
+    tree.clock.advance(1)
     const before = tree.sent('readdirp').length
     void tree.top.readv(WALKER, { fd, offset: 0, size: 4, flags: 0 })
     const reply = { data: Buffer.alloc(4), stat: EMPTY_IATT, eof: true, relist: tree.link('t.07') }
@@ -374,6 +377,9 @@ describe('a prefetched directory', () => {
     const names = listed.map(call => nameOf(tree.fdOf(call).inode))
     expect(names.sort()).toEqual(['t.03', 't.04', 't.05', 't.06', 't.07'])
     for (const { ctx } of listed) expect(ctx.uid).toBe(WALKER.uid)
+    const opening = { loc: inodeLoc(fd.inode), opening: true }
+    good(await tree.run(tree.top.lookup(ROOT_CTX, opening)))
+    expect(tree.sent('lookup')).toEqual([])
   })
 })
 

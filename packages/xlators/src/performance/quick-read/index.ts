@@ -32,6 +32,7 @@ import { LOOKUP_CONTENT } from '../../extensions/registry.ts'
 import { contentChanges } from '../content-changes.ts'
 import { passingAttributes } from '../passing-attributes.ts'
 import { ListedContents } from './listed-contents.ts'
+import { ListedDirectory } from './listed-directory.ts'
 import { quickReadOptions } from './options.ts'
 import { ReadingShare } from './reading-share.ts'
 import { SmallFile, SmallFiles } from './small-files.ts'
@@ -56,8 +57,7 @@ class QuickRead implements Xlator {
   readonly #self: Self
   readonly #child: Subvolume
   readonly #key
-  /** Set on a directory whose last listing was requested without contents. */
-  readonly #bare
+  readonly #directories
   readonly #files: SmallFiles
   readonly #listed = new ListedContents()
   readonly #share = new ReadingShare()
@@ -83,7 +83,7 @@ class QuickRead implements Xlator {
       open: (ctx: Ctx, args: FopArgs['open']) => changes.open(ctx, this.#opening(args)),
     })
     this.#key = self.contextKey<SmallFile>()
-    this.#bare = self.contextKey<boolean>()
+    this.#directories = self.contextKey<ListedDirectory>()
     this.#files = new SmallFiles(self.options['cache-size'])
   }
 
@@ -163,7 +163,11 @@ class QuickRead implements Xlator {
   async #list(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
     const limit = this.#self.options['max-file-size']
     const prefetches = this.#wantsListedContents()
-    if (args.offset === 0n) this.#bare.set(args.fd.inode, !prefetches)
+    if (args.offset === 0n) {
+      const until = this.#now() + this.#self.options['cache-timeout'] * 1000
+      const directory = this.#directories.obtain(args.fd.inode, () => new ListedDirectory())
+      directory.listed(prefetches ? until : undefined)
+    }
     if (!prefetches) return this.#child.readdirp(ctx, args)
     const xdata = (args.xdata?.clone() ?? new Dict()).setUint(LISTED_CONTENT, limit)
     let reply: Reply<'readdirp'> | undefined
@@ -181,14 +185,13 @@ class QuickRead implements Xlator {
     return this.#share.isWorth && this.#listed.count < LISTED_MAX
   }
 
-  /** The file's directory, once, if it was listed before the reading of small files began. */
+  /** Records a miss. Returns the file's directory if that should be listed again for its contents. */
   #worthRelisting({ firstDentry }: Inode): Inode | undefined {
     const directory = firstDentry?.parent
-    if (directory === undefined || this.#bare.get(directory) !== true) return undefined
+    if (directory === undefined) return undefined
     // GlusterFS bricks send no contents with a listing.
     if (!this.#wantsListedContents() || !this.#child.capabilities().compounds) return undefined
-    this.#bare.set(directory, false)
-    return directory
+    return this.#directories.get(directory)?.missed(this.#now()) === true ? directory : undefined
   }
 
   /** Schedules the expiry of unread content from readdirp. */

@@ -257,16 +257,34 @@ describe('quick-read', () => {
       expect(await readOther()).toBe('listed')
     })
 
-    test('are wanted, once, of a directory that was listed before the reading began', async () => {
-      await list('listed')
-      const relisted: unknown[] = []
-      for (let i = 0; i < 6; i++) {
+    /** Of `count` reads that miss, those that have the directory listed again, from 1. */
+    const relistingMisses = async (count: number): Promise<number[]> => {
+      const relisting: number[] = []
+      for (let i = 1; i <= count; i++) {
         const reply = world.graph.top.readv(ROOT_CTX, { fd, offset: 0, size: 100, flags: 0 })
         const data = Buffer.from('brick')
         await world.waiting('readv').answer({ ok: true, data, stat: postparent, eof: true })
-        relisted.push(good(await reply).relist?.isRoot)
+        if (good(await reply).relist?.isRoot === true) relisting.push(i)
       }
-      expect(relisted).toEqual([undefined, undefined, undefined, true, undefined, undefined])
+      return relisting
+    }
+
+    test('are wanted of a directory that was listed before the reading began', async () => {
+      await list('listed')
+      expect(await relistingMisses(4)).toEqual([4])
+      expect(await list('listed')).toBe(true)
+      expect(await relistingMisses(20)).toEqual([])
+    })
+
+    test('are wanted again after they have expired, but ever less readily', async () => {
+      expect(await relistingMisses(8)).toEqual([])
+      for (const needed of [2, 8, 32]) {
+        await list('listed')
+        await readOther()
+        world.clock.advance(1000)
+        expect(await relistingMisses(needed)).toEqual([needed])
+        world.graph.inodes.evict(other())
+      }
     })
 
     test('are requested again as soon as files are read, however many went unread before', async () => {
