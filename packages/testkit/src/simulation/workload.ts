@@ -3,13 +3,16 @@
 import {
   delay,
   type Fd,
+  type FopArgs,
   gfidText,
   Iatt,
   inodeLoc,
   type Loc,
   OpenFlag,
+  type Reply,
   ROOT_GFID,
   SetAttr,
+  stepsOf,
   valueText,
 } from '@ashlar/core'
 import { errnoOf, type TestVolume } from '../test-volume.ts'
@@ -36,6 +39,8 @@ const NAMES = ['a', 'b', 'c']
 const PAUSE_MS = 400
 const OPEN_MAX = 3
 const XATTR = 'user.mark'
+const MODES = [0o600, 0o640, 0o604, 0o660]
+const WRITES_PER_CHMOD = 4
 
 const WEIGHTS = {
   create: 8,
@@ -234,9 +239,26 @@ export class Workload {
     const data = Buffer.concat(Array.from({ length: count * this.#repeat }, () => blockOf(value)))
     const offset = first * BLOCK_BYTES * this.#repeat
     const args = { fd, data, offset, flags: 0 }
-    const reply = await this.#volume.top.writev(this.#volume.ctx, args)
+    const { top, ctx } = this.#volume
+    const reply =
+      this.#serial % WRITES_PER_CHMOD === 0
+        ? await this.#writeThenChmod(operation, args)
+        : await top.writev(ctx, args)
     const short = reply.ok && reply.written < data.length
     this.#end(operation, short ? 5 : errnoOf(reply))
+  }
+
+  /** The compound that write-behind sends for a new file. Fails if either step does. */
+  async #writeThenChmod(operation: Operation, args: FopArgs['writev']): Promise<Reply<'writev'>> {
+    const { top, ctx } = this.#volume
+    const { fd } = args
+    const mode = this.#rng.pick(MODES)
+    operation.writes.set(attributeRegister(gfidText(fd.inode.gfid), 'mode'), mode.toString(8))
+    const stat = Object.assign(new Iatt(), { mode })
+    const setattr = { ctx, args: { fd, stat, valid: SetAttr.MODE } }
+    const answer = await top.compound(ctx, { steps: stepsOf({ write: { ctx, args }, setattr }) })
+    if (!answer.ok) return answer
+    return (answer.replies.find(({ ok }) => !ok) ?? answer.replies[0]) as Reply<'writev'>
   }
 
   async read(operation: Operation): Promise<void> {
@@ -348,7 +370,7 @@ export class Workload {
 
   async chmod(operation: Operation): Promise<void> {
     const path = this.#path()
-    const mode = this.#rng.pick([0o600, 0o640, 0o604, 0o660])
+    const mode = this.#rng.pick(MODES)
     this.#say(operation, `chmod ${mode.toString(8)} ${path}`)
     const loc = await this.#volume.loc(path)
     operation.writes.set(attributeRegister(gfidText(loc.inode.gfid), 'mode'), mode.toString(8))
