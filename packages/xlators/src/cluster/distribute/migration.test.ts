@@ -113,6 +113,13 @@ async function setUp(flags: number = OpenFlag.RDWR) {
   return { client, fd, migrator, read, onDisk, bricks, direct, first: from, second: 1 - from }
 }
 
+it('names the subvolume to which a name hashes', async () => {
+  const { client, first } = await setUp()
+  const key = 'dht.file.hashed-subvol.f'
+  expect(good(await client.getxattr('/', key)).dict.getString(key)).toBe(`c${first}`)
+  expect(errnoOf(await client.getxattr('/f', key))).toBe(Errno.ENODATA)
+})
+
 it('repeats changes on the destination during phase 1, and hides the marks', async () => {
   const { client, fd, migrator, onDisk, first, second, direct } = await setUp()
   const { top, ctx } = client

@@ -144,6 +144,8 @@ export function fremovexattr(
 }
 
 const PATHINFO = 'trusted.glusterfs.pathinfo'
+/** Followed by a name, and read from a directory: the subvolume to which that name hashes. */
+const HASHED_SUBVOLUME = 'dht.file.hashed-subvol.'
 const GATHERED = new Set(['trusted.glusterfs.node-uuid', 'trusted.glusterfs.list-node-uuids'])
 
 /** Reads xattrs; `call` sends the fop to one subvolume. */
@@ -157,6 +159,7 @@ export async function readXattrs(
 ): Promise<Reply<'getxattr'>> {
   const state = await locate(volume, ctx, loc.inode)
   if (isFailure(state)) return state
+  if (name.startsWith(HASHED_SUBVOLUME)) return hashedSubvolume(volume, loc, name)
   // GlusterFS omits a distribute with one subvolume from pathinfo.
   if (!volume.single && (name === PATHINFO || name === 'glusterfs.pathinfo'))
     return pathinfo(volume, state.cached, name, call)
@@ -175,6 +178,13 @@ export async function readXattrs(
     if (!isGone(reply)) break
   }
   return hide(volume, name, reply)
+}
+
+function hashedSubvolume(volume: Distribution, { inode }: Loc, key: string): Reply<'getxattr'> {
+  const name = key.slice(HASHED_SUBVOLUME.length)
+  const child = inode.isDirectory && name !== '' ? volume.hashedChild(inode, name) : undefined
+  if (child === undefined) return failure(Errno.ENODATA)
+  return { ok: true, dict: new Dict().setString(key, child.name) }
 }
 
 /** Hides distribute's xattrs from a listing. They can still be read by name. */
