@@ -21,6 +21,7 @@ import { BrickDiagnostics } from './brick-diagnostics.ts'
 import { GraphHost } from './graph-host.ts'
 import { openInnerClient } from './inner-client.ts'
 import { processInfo } from './process-environment.ts'
+import { StatisticsDump } from './statistics-dump.ts'
 import { addRejection } from './rejections.ts'
 import { statusOperation } from './status-operations.ts'
 import { FileVolfileSource, ServerVolfileSource, type VolfileSource } from './volfile-source.ts'
@@ -78,6 +79,7 @@ export class BrickProcess {
       }),
       xlatorOptions: options.xlatorOptions,
       lruLimit: options.lruLimit ?? LRU_LIMIT_DEFAULT,
+      statistics: new StatisticsDump(env, 'glusterfsd'),
     })
     this.#source =
       options.volfile === undefined

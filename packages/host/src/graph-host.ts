@@ -20,6 +20,7 @@ import {
   type VolfileNode,
 } from '@ashlar/core'
 import { definitionsFor, unreplicatedBrickMoved } from './definitions.ts'
+import type { StatisticsDump } from './statistics-dump.ts'
 
 export interface GraphHostOptions {
   readonly env: Env
@@ -27,6 +28,7 @@ export interface GraphHostOptions {
   /** `PATTERN.KEY=VALUE`: options set on the nodes whose name matches the pattern. */
   readonly xlatorOptions?: readonly string[]
   readonly lruLimit?: number
+  readonly statistics?: StatisticsDump
   readonly onEvent?: (event: GraphEvent, graph: Graph) => void
   /** Selects the translator definitions for a volfile. Default: `definitionsFor`. */
   readonly definitions?: (volfile: Volfile, log: Log) => ReadonlyMap<string, AnyXlatorDefinition>
@@ -59,7 +61,10 @@ export class GraphHost {
 
   /** Applies a volfile, after all earlier ones. Rejects if the first volfile is unusable. */
   apply(text: string): Promise<void> {
-    return this.#applying.run(() => this.#apply(text))
+    return this.#applying.run(async () => {
+      await this.#apply(text)
+      if (!this.#stopped) this.#options.statistics?.follow(this.#graph)
+    })
   }
 
   /** Resolves when all volfiles so far have been applied or rejected. */
@@ -70,6 +75,7 @@ export class GraphHost {
   /** Abandons a graph switch in progress, which may be waiting for hung bricks. */
   async stop(): Promise<void> {
     this.#stopped = true
+    this.#options.statistics?.follow(undefined)
     if (this.#next === undefined) await this.#applying.idle()
     await Promise.all([this.#graph?.stop(), this.#next?.stop()])
   }

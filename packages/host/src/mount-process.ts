@@ -8,8 +8,9 @@ import { allowsLongCaching, type BridgeOptions, FuseBridge, mountFuse } from '@a
 import { awaitQuorum } from './await-quorum.ts'
 import { GraphHost } from './graph-host.ts'
 import { brickOverlapping } from './local-bricks.ts'
-import { keepProcessAlive, processInfo } from './process-environment.ts'
+import { keepProcessAlive, processInfo, WORK_DIRECTORY } from './process-environment.ts'
 import { dumpText } from './statedump.ts'
+import { StatisticsDump } from './statistics-dump.ts'
 import { FileVolfileSource, ServerVolfileSource, type VolfileSource } from './volfile-source.ts'
 
 export interface MountProcessOptions {
@@ -41,7 +42,6 @@ export interface MountProcessOptions {
 
 /** How long a mount waits for the volume to come up. */
 const CONNECT_MS_DEFAULT = 60_000
-const WORK_DIRECTORY = '/var/lib/glusterd'
 /** A lookup on one replica can be stale by a second, which `entry-timeout=0` does not allow. */
 const LOOKUP_ALL_BRICKS = '*-replicate-*.lookup-all-bricks=on'
 
@@ -82,6 +82,7 @@ export class MountProcess {
         ...options.xlatorOptions,
       ],
       ...(options.bridge.lruLimit === undefined ? {} : { lruLimit: options.bridge.lruLimit }),
+      statistics: new StatisticsDump(env, 'glusterfs', options.workDirectory),
       onEvent: (event, graph) => this.#event(event, graph),
       onSwitch: next => this.#switch(next),
     })

@@ -38,3 +38,6 @@ export function keepProcessAlive(): Disposable {
   const timer = setInterval(() => undefined, KEEP_ALIVE_MS)
   return { [Symbol.dispose]: () => clearInterval(timer) }
 }
+
+/** glusterd's working directory, unless ASHLAR_WORKDIR names another. */
+export const WORK_DIRECTORY = '/var/lib/glusterd'

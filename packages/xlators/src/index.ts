@@ -127,6 +127,7 @@ export type { JournalStore } from './storage/journal/store.ts'
 export { withUndoLog } from './storage/undo-log/index.ts'
 export type { Medium as UndoMedium } from './storage/undo-log/medium.ts'
 export type { DirtyList } from './features/index/dirty-list.ts'
+export { glusterName, type PeriodReport } from './debug/io-stats/statistics.ts'
 export type { MeterReading } from './debug/io-stats/meter.ts'
 
 export * from './find/cursors.ts'

@@ -23,7 +23,6 @@ export const OPTION_DOCS: Readonly<Record<string, string>> = {
     'Seconds for which a brick suppresses repeated log messages.',
   'diagnostics.client-log-flush-timeout':
     'Seconds for which a client suppresses repeated log messages.',
-  'diagnostics.stats-dump-interval': 'Seconds between dumps of the statistics to a file; 0: never.',
   'diagnostics.fop-sample-interval': 'Sample every Nth fop; 0: none.',
   'diagnostics.stats-dump-format': 'Format of the statistics dump.',
   'diagnostics.fop-sample-buf-size': 'Number of samples buffered in memory.',

@@ -31,7 +31,6 @@ const MISSING: ReadonlyMap<string, MissingFeature> = new Map(
     'diagnostics.client-logger': { feature: 'Logging to syslog', neutral: 'gluster-log' },
     'diagnostics.dump-fd-stats': { feature: 'Logging of statistics per file' },
     'diagnostics.fop-sample-interval': { feature: 'Fop sampling', neutral: '0' },
-    'diagnostics.stats-dump-interval': { feature: 'Periodic dumping of statistics', neutral: '0' },
     'feature.simple-quota-pass-through': { feature: 'Simple quota', neutral: 'true' },
     'features.cloudsync': { feature: 'Cloudsync' },
     'features.enforce-mandatory-lock': { feature: 'Mandatory locking' },

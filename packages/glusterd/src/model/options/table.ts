@@ -73,7 +73,7 @@ const ROWS: readonly DeclaredRow[] = [
   { key: 'diagnostics.client-log-buf-size', xlator: 'debug/io-stats', option: 'log-buf-size', handler: 'log-buf-size', default: '5', kind: 'int', min: 0, max: 20, opVersion: 30600, client: true, documented: true },
   { key: 'diagnostics.brick-log-flush-timeout', xlator: 'debug/io-stats', option: 'log-flush-timeout', handler: 'log-flush-timeout', default: '120', kind: 'time', min: 30, max: 300, opVersion: 30600, documented: true },
   { key: 'diagnostics.client-log-flush-timeout', xlator: 'debug/io-stats', option: 'log-flush-timeout', handler: 'log-flush-timeout', default: '120', kind: 'time', min: 30, max: 300, opVersion: 30600, client: true, documented: true },
-  { key: 'diagnostics.stats-dump-interval', xlator: 'debug/io-stats', option: 'ios-dump-interval', default: '0', kind: 'int', min: 0, max: 3600, opVersion: 1, documented: true },
+  { key: 'diagnostics.stats-dump-interval', xlator: 'debug/io-stats', option: 'ios-dump-interval', opVersion: 1, documented: true },
   { key: 'diagnostics.fop-sample-interval', xlator: 'debug/io-stats', option: 'ios-sample-interval', default: '0', kind: 'int', min: 0, max: 65535, opVersion: 1, documented: true },
   { key: 'diagnostics.stats-dump-format', xlator: 'debug/io-stats', option: 'ios-dump-format', default: 'json', kind: 'string', values: ['text', 'json', 'dict', 'samples'], opVersion: 31200, documented: true },
   { key: 'diagnostics.fop-sample-buf-size', xlator: 'debug/io-stats', option: 'ios-sample-buf-size', default: '65535', kind: 'int', min: 1024, max: 1048576, opVersion: 1, documented: true },

@@ -41,6 +41,14 @@ const options = defineOptions({
     doc: 'Measure how long each kind of operation takes.',
   },
   'count-fop-hits': { kind: 'bool', default: 'off', since: 1, doc: 'Count operations.' },
+  'ios-dump-interval': {
+    kind: 'int',
+    default: '0',
+    min: 0,
+    max: 3600,
+    since: 1,
+    doc: 'Seconds between dumps of the statistics to a file; 0: never.',
+  },
   'log-level': {
     kind: 'string',
     default: 'INFO',
