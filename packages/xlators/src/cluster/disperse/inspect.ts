@@ -30,6 +30,9 @@ import { READ_ALL, type Transactions } from './transactions.ts'
 /** Claims no bytes, so it waits for no write. */
 const ATTRIBUTES = { start: 0, end: 0, exclusive: false }
 
+/** After a majority has differed, this many queries go to all bricks, to avoid second round trips. */
+const FULL_QUERIES = 64
+
 const gfidOf = (reply: StatReply): string => reply.stat.gfid
 
 /** The state of the inode that `holders` have returned. */
@@ -47,7 +50,10 @@ export function resolveReplies(
 function isUnanimous(set: DisperseSet, replies: Replies<StatReply>, bricks: ChildMask): boolean {
   const { reply, agreeing } = vote(set, replies, bricks, ({ stat, xdata }) => {
     const { version, size, healing } = decodeState(xdata)
-    return `${stat.gfid} ${stat.mode} ${stat.uid} ${stat.gid} ${stat.nlink} ${version.join()} ${size} ${healing}`
+    const { gfid, mode, uid, gid, nlink, mtime, mtimeNsec, ctime, ctimeNsec } = stat
+    // Bricks stamp a change that carries no time themselves. Times must not depend on the choice.
+    const times = [mtime, mtimeNsec, ctime, ctimeNsec]
+    return [gfid, mode, uid, gid, nlink, times, version, size, healing].join()
   })
   if (agreeing !== bricks) return false
   return !reply.ok || !decodeState(reply.xdata).healing
@@ -56,6 +62,7 @@ function isUnanimous(set: DisperseSet, replies: Replies<StatReply>, bricks: Chil
 export class Inspector {
   readonly #set: DisperseSet
   readonly #transactions: Transactions
+  #fullQueries = 0
 
   constructor(set: DisperseSet, transactions: Transactions) {
     this.#set = set
@@ -174,10 +181,15 @@ export class Inspector {
   ): Promise<Replies<R>> {
     const set = this.#set
     if (set.up !== set.all) return ask(set.up)
+    if (this.#fullQueries > 0) {
+      this.#fullQueries -= 1
+      return ask(set.up)
+    }
     const chosen = set.readOrder(set.all, gfid).slice(0, set.dataCount)
     const majority = chosen.reduce((mask, index) => mask | only(index), NO_CHILDREN)
     const replies = await ask(majority)
     if (isUnanimous(set, replies, majority)) return replies
+    this.#fullQueries = FULL_QUERIES
     return ask(set.up)
   }
 

@@ -8,6 +8,7 @@ import {
   leaseOf,
   NAMES_LEASE,
   OpenFlag,
+  SetAttr,
   systemClock,
 } from '@ashlar/core'
 import {
@@ -30,6 +31,9 @@ const OPTIONS = { redundancy: '2' }
 /** The period of the idle timers, which only `sweep` advances. */
 const IDLE_MS = 1000
 
+/** The ctime, mtime and atime of the inode and of its parent. */
+const ALL_TIMES = 0b111111
+
 const network = countedNetwork(tcpNetwork())
 let idleTimers: Set<() => void>
 let bricks: BrickSet
@@ -50,6 +54,9 @@ async function start(): Promise<void> {
   bricks = await BrickSet.start({ count: BRICKS, layers: () => [upcall] })
   client = await bricks.join(disperse, OPTIONS, { network, clock })
   volume = client.volume
+  // Without features/utime above, each brick would stamp changes with its own clock.
+  const time = { sec: systemClock.wall().sec, nsec: 0, flags: ALL_TIMES }
+  Object.assign(volume, { ctx: { ...volume.ctx, time } })
   good(await volume.mkdir('/dir'))
 }
 
@@ -111,6 +118,16 @@ test.each([
   const empty = await volume.present('/dir/empty')
   const rmdir = await cost(() => top.rmdir(ctx, { loc: empty, xflags: 0 }))
   expect({ create, firstWrite, rmdir }).toEqual(expected)
+})
+
+test('a stat goes to all bricks while their times differ', async () => {
+  await start()
+  await sweep()
+  for (const [index, brick] of bricks.bricks.entries())
+    good(await brick.setattr('/dir', SetAttr.MTIME, { mtime: 1000 + index }))
+  const loc = await volume.loc('/dir')
+  expect((await volume.stat('/dir')).mtime).toBe(1000)
+  expect(await cost(() => volume.top.stat(volume.ctx, { loc }))).toEqual([1, BRICKS])
 })
 
 test('idle files share one flush and few unlock messages', async () => {
