@@ -5,7 +5,6 @@
 import {
   type AnyXlatorDefinition,
   assert,
-  type Capabilities,
   type Clock,
   type Ctx,
   defineXlator,
@@ -16,7 +15,6 @@ import {
   type GraphEvent,
   Iatt,
   type Inode,
-  NO_CAPABILITIES,
   offlineNetwork,
   parseVolfile,
   type Reply,
@@ -96,7 +94,6 @@ export async function settled(): Promise<void> {
 export function scripted(
   definition: AnyXlatorDefinition,
   options: Readonly<Record<string, string>> = {},
-  capabilities: Capabilities = NO_CAPABILITIES,
 ): Scripted {
   const clock = new FakeClock()
   const calls: PendingCall[] = []
@@ -107,7 +104,7 @@ export function scripted(
     options: {},
     create: self => {
       child = self
-      return { ...scriptFops(calls), capabilities: () => capabilities }
+      return scriptFops(calls)
     },
   }) as AnyXlatorDefinition
   const texts = Object.entries(options).map(([key, value]) => `  option ${key} ${value}\n`)

@@ -189,8 +189,8 @@ class QuickRead implements Xlator {
   #worthRelisting({ firstDentry }: Inode): Inode | undefined {
     const directory = firstDentry?.parent
     if (directory === undefined) return undefined
-    // GlusterFS bricks send no contents with a listing.
-    if (!this.#wantsListedContents() || !this.#child.capabilities().compounds) return undefined
+    // Only Ashlar bricks send contents with a listing, and only they are watched.
+    if (!this.#wantsListedContents() || this.#self.graph.watchedLeaves.size === 0) return undefined
     return this.#directories.get(directory)?.missed(this.#now()) === true ? directory : undefined
   }
 

@@ -1,5 +1,4 @@
 import {
-  ALL_CAPABILITIES,
   Dict,
   entryLoc,
   Errno,
@@ -24,7 +23,8 @@ describe('quick-read', () => {
   let inode: Inode
   let fd: Fd
   const start = (options: Record<string, string> = {}): void => {
-    world = scripted(quickRead, options, ALL_CAPABILITIES)
+    world = scripted(quickRead, options)
+    world.graph.info.watchedLeaves.set('child', 0)
     inode = world.file('f')
     fd = world.graph.openFd(inode, { flags: OpenFlag.RDONLY, pid: 1 }).bind()
   }
@@ -274,6 +274,12 @@ describe('quick-read', () => {
       expect(await relistingMisses(4)).toEqual([4])
       expect(await list('listed')).toBe(true)
       expect(await relistingMisses(20)).toEqual([])
+    })
+
+    test('are not wanted of GlusterFS bricks, which send none', async () => {
+      world.graph.info.watchedLeaves.clear()
+      await list('listed')
+      expect(await relistingMisses(8)).toEqual([])
     })
 
     test('are wanted again after they have expired, but ever less readily', async () => {
