@@ -9,7 +9,7 @@ import type { Mount } from './mount.ts'
 import { succeed } from './processes.ts'
 import { until } from './until.ts'
 
-/** Longer than the time after a change for which a mount caches only briefly. */
+/** Longer than the time after a change, or after its start, for which a mount caches only briefly. */
 const SETTLE_MS = 3200
 /** Longer than the caches of one second. */
 const EXPIRY_MS = 1200
@@ -111,14 +111,13 @@ export async function countCommands(
 
   const writer = await mounts.mount()
   const untar = await mounts.count(writer, `tar xf '${scratch}.tar'`)
-  const settled = expiry(SETTLE_MS)
   await writer.unmount()
   const [lister, reader, remover] = [
     await mounts.mount(),
     await mounts.mount(),
     await mounts.mount(),
   ]
-  await settled
+  await expiry(SETTLE_MS)
 
   const grep = await mounts.count(reader, 'grep -r absent src || [ $? = 1 ]')
   const read = `xargs cat <'${scratch}.list'`
