@@ -10,10 +10,10 @@ const TREE = { files: 40, leaves: 4 }
 /** Lower a bound when a change saves round trips: `npm run bench:round-trips` prints the counts. */
 const ROUND_TRIPS_MAX: Readonly<Record<CountedCommand, number>> = {
   untar: 175,
-  'cold ls -lR': 20,
-  'cold grep -r': 83,
+  'cold ls -lR': 12,
+  'cold grep -r': 27,
   'reading files again': 0,
-  'rm -rf': 86,
+  'rm -rf': 78,
 }
 
 /**
