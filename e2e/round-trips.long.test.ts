@@ -9,7 +9,7 @@ const TREE = { files: 40, leaves: 4 }
 
 /** Lower a bound when a change saves round trips: `npm run bench:round-trips` prints the counts. */
 const ROUND_TRIPS_MAX: Readonly<Record<CountedCommand, number>> = {
-  untar: 175,
+  untar: 142,
   'cold ls -lR': 12,
   'cold grep -r': 27,
   'reading files again': 0,

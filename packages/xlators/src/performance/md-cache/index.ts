@@ -411,6 +411,7 @@ class MdCache implements Xlator {
   async mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
     const reply = await this.#child.mkdir(ctx, args)
     this.#cache.created(args.loc, reply)
+    if (reply.ok) this.#ahead.made(args.loc.inode)
     return reply
   }
 

@@ -158,6 +158,17 @@ describe('look-ahead', () => {
       expect(world.waiting('opendir').args.xdata?.has(NAMES_LEASE)).toBe(true)
     })
 
+    test('begins at the second lookup in a directory that this client has made', async () => {
+      const loc = { ...fresh('new'), inode: makeDirectory('new') }
+      const making = world.graph.top.mkdir(ROOT_CTX, { loc, mode: 0o755, umask: 0 })
+      await world.waiting('mkdir').answer({ ok: true, ...MADE })
+      await making
+      await scan(1, loc.inode)
+      expect(world.outstanding).toEqual([])
+      await scan(1, loc.inode)
+      expect(world.outstanding).toEqual(['opendir'])
+    })
+
     test('does not begin when lookups are far between', async () => {
       for (let i = 0; i < 2 * RUN; i++) {
         await scan(1)

@@ -47,6 +47,8 @@ import { WalkAhead, type WalkAheadDeps } from './walk-ahead.ts'
 
 /** Number of consecutive cache misses that start a prefetch. */
 const RUN = 8
+/** The same for the first listing of a directory that this client has made, which costs little. */
+const RUN_IN_NEW = 2
 /** Maximum interval between two misses of a run. */
 const STEP_MS_MAX = 250
 /** Entries prefetched per miss of the run, which limits wasted work. */
@@ -117,6 +119,8 @@ function isSpent({ ended, used, listed, again }: Listing): boolean {
 /** The access pattern of one directory. */
 class Usage {
   run = 0
+  /** The run that starts a prefetch. */
+  runMin = RUN
   /** Lookups of the run that found an entry. */
   found = 0
   lastAt = Number.NEGATIVE_INFINITY
@@ -214,7 +218,12 @@ export class LookAhead {
     if (found) usage.found += 1
     const listing = this.#listings.get(parent.gfid)
     if (listing?.ended === false) this.#extend(listing, usage)
-    else if (usage.run >= RUN) this.#begin(ctx, parent, usage, now)
+    else if (usage.run >= usage.runMin) this.#begin(ctx, parent, usage, now)
+  }
+
+  /** Records that this client has made the directory. */
+  made(directory: Inode): void {
+    this.#deps.usages.obtain(directory, () => new Usage()).runMin = RUN_IN_NEW
   }
 
   /** Records a lookup reply (undefined: it failed), which supersedes the listed entry. */
@@ -344,6 +353,7 @@ export class LookAhead {
   }
 
   #begin(ctx: Ctx, inode: Inode, usage: Usage, now: number): void {
+    usage.runMin = RUN
     if (now < usage.backoffUntil || this.#deps.timeout() <= 0) return
     const before = this.#listings.get(inode.gfid)
     // Keep a listing that is in progress or still mostly unused.
