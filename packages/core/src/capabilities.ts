@@ -16,6 +16,8 @@ export interface Capabilities {
    * deadlock if the lock holder waits for the entry lock.
    */
   readonly removesLockedFiles: boolean
+  /** An rmdir whose `RMDIR_GFID` does not match fails without waiting for that directory's locks. */
+  readonly checksRmdirFirst: boolean
   /** A mkdir with the gfid of a directory that exists under another name moves that directory. */
   readonly mkdirMovesDirectory: boolean
   /**
@@ -29,6 +31,7 @@ export const NO_CAPABILITIES: Capabilities = {
   compounds: false,
   conditionalUnlink: false,
   removesLockedFiles: false,
+  checksRmdirFirst: false,
   mkdirMovesDirectory: false,
   stableHandles: false,
 }
@@ -38,6 +41,7 @@ export const ALL_CAPABILITIES: Capabilities = {
   compounds: true,
   conditionalUnlink: true,
   removesLockedFiles: true,
+  checksRmdirFirst: true,
   mkdirMovesDirectory: true,
   stableHandles: true,
 }

@@ -89,7 +89,9 @@ export class EntryFops {
   async rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
     const { gfid, linked, isDirectory } = args.loc.inode
     const meant = args.xdata?.getGfid(RMDIR_GFID) ?? gfid
-    if (linked && isDirectory && meant === gfid && this.#bricksSpareDirectories) {
+    const set = this.#set
+    const checked = indices(set.up).every(index => set.supports(index, 'checksRmdirFirst'))
+    if (linked && isDirectory && meant === gfid && checked) {
       // The bricks check that the name still belongs to the locked directory, which saves a lookup.
       const xdata = (args.xdata?.clone() ?? new Dict()).setGfid(RMDIR_GFID, gfid)
       const reply = await this.#locked(ctx, [args.loc], gfid, locks =>

@@ -75,9 +75,15 @@ async function sweep(): Promise<void> {
   })
 }
 
+/** Sends each brick a request, which takes its delayed RELEASEs along, and begins a new count. */
+async function quiet(): Promise<void> {
+  good(await volume.top.statfs(volume.ctx, { loc: await volume.loc('/') }))
+  network.take()
+}
+
 /** The round trips, and the messages to all bricks. */
 async function cost(operation: () => Promise<{ readonly ok: boolean }>): Promise<number[]> {
-  network.take()
+  await quiet()
   expect((await operation()).ok).toBe(true)
   return [network.rounds, network.take().length]
 }
@@ -92,13 +98,21 @@ test.each([
     rmdir: [2, 12],
   },
   {
+    name: 'bricks of an earlier release',
+    create: [1, 6],
+    firstWrite: [2, 12],
+    rmdir: [3, 18],
+  },
+  {
     name: 'plain fops',
     create: [1, 6],
     firstWrite: [4, 24],
     rmdir: [4, 24],
   },
 ])('$name', async ({ name, ...expected }) => {
-  if (name !== 'compounds') vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
+  if (name !== 'compounds')
+    vi.spyOn(Peer.prototype, 'stepsAfterWrite', 'get').mockReturnValue(false)
+  if (name === 'plain fops') vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
   await start()
   const { top, ctx } = volume
   await volume.write('/dir/old', 'text')
@@ -109,14 +123,14 @@ test.each([
 
   good(await volume.mkdir('/dir/empty'))
   const loc = await volume.free('/dir/file')
-  network.take()
+  await quiet()
   const { reply, fd } = await volume.create(loc)
   good(reply)
   const create = [network.rounds, network.take().length]
   const firstWrite = await cost(() => volume.writeFd(fd, 'text'))
-  fd.unref()
   const empty = await volume.present('/dir/empty')
   const rmdir = await cost(() => top.rmdir(ctx, { loc: empty, xflags: 0 }))
+  fd.unref()
   expect({ create, firstWrite, rmdir }).toEqual(expected)
 })
 
@@ -134,10 +148,9 @@ test('idle files share one flush and few unlock messages', async () => {
   await start()
   await sweep()
   for (let i = 0; i < 16; i++) await volume.write(`/dir/${i}`, 'text')
-  network.take()
+  await quiet()
   await sweep()
-  // For each brick: one flush and two compounds for the files, a flush and an unlock for /dir.
-  expect(network.take()).toHaveLength(5 * BRICKS)
+  expect(network.take()).toHaveLength(4 * BRICKS)
   expect(pendingHeals()).toEqual(Array(BRICKS).fill(0))
 })
 

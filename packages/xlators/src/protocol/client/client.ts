@@ -34,6 +34,9 @@ import { recover } from './recovery.ts'
 import { beforeRelease, releaseRemote } from './release.ts'
 import { Subscription } from './subscription.ts'
 
+/** The capabilities of a brick that lacks version 2 of compounds. */
+const EARLIER_CAPABILITIES = { ...ALL_CAPABILITIES, checksRmdirFirst: false }
+
 /** Throws OptionError when the volfile does not say where the brick is. */
 export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
   const { options } = self
@@ -109,7 +112,10 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
       return fops.ipc(ctx, args)
     },
 
-    capabilities: () => (peer.compounds ? ALL_CAPABILITIES : NO_CAPABILITIES),
+    capabilities() {
+      if (!peer.compounds) return NO_CAPABILITIES
+      return peer.stepsAfterWrite ? ALL_CAPABILITIES : EARLIER_CAPABILITIES
+    },
 
     start(): void {
       peer.rpc.start()
