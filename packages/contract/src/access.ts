@@ -1,6 +1,6 @@
 /** Access to the API over the network: its settings, tokens, sessions and the audit log. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { emptyResult } from './diagnostics.ts'
 import { tagged } from './operation.ts'
 

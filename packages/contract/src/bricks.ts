@@ -2,7 +2,7 @@
  * Requests that change the bricks of a volume.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { jobView } from './jobs.ts'
 import { tagged } from './operation.ts'
 import { volumeView } from './volume.ts'

@@ -1,6 +1,6 @@
 /** Secure volumes, and the clients that the pool's authority has issued credentials to. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { tagged } from './operation.ts'
 
 export const CLIENT_LIMITS = {

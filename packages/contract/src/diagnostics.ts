@@ -1,6 +1,6 @@
 /** Requests and replies of the diagnostic commands: logs, profile, top, statedumps and locks. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { tagged } from './operation.ts'
 import { volumeView } from './volume.ts'
 

@@ -4,7 +4,7 @@
  * one.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 
 interface ErrorRow {
   readonly httpStatus: number

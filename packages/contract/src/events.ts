@@ -1,6 +1,6 @@
 /** Events of the pool, under GlusterFS's names, and the webhooks that receive them. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { tagged } from './operation.ts'
 
 export const EVENTS_PAGE_MAX = 1000

@@ -1,6 +1,6 @@
 /** The sessions of `glusterfind`: named positions in a volume's history, for incremental backups. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { tagged } from './operation.ts'
 
 export const FIND_SESSIONS_MAX = 32

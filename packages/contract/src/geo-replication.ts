@@ -1,6 +1,6 @@
 /** Geo-replication: sessions that copy a volume to a secondary in another pool. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { tagged } from './operation.ts'
 
 export const GEO_SESSIONS_MAX = 64

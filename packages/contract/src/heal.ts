@@ -2,7 +2,7 @@
  * The self-heal API: pending heals and their reasons, crawl statistics, and split-brain resolution.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { tagged } from './operation.ts'
 import { volumeView } from './volume.ts'
 

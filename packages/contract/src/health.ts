@@ -1,6 +1,6 @@
 /** The health of the pool, a server, a volume or a brick: what is wrong, and what fixes it. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 
 /** `critical`: data or a process is unavailable now. `warning`: it works, with less margin. */
 export const healthState = z.enum(['ok', 'warning', 'critical'])

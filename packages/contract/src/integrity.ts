@@ -1,6 +1,6 @@
 /** Bitrot detection and `volume check`: data that is silently wrong, and its repair. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { jobView } from './jobs.ts'
 import { tagged } from './operation.ts'
 

@@ -3,7 +3,7 @@
  * Replies come from a snapshot, and state its age.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { API_LIMITS } from './access.ts'
 import { health, healthState } from './health.ts'
 import { tagged } from './operation.ts'

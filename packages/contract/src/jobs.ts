@@ -1,6 +1,6 @@
 /** Jobs: the operations on a volume that move data and outlive the request that starts them. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { tagged } from './operation.ts'
 
 export const jobKind = z.enum([

@@ -1,6 +1,6 @@
 /** Planned outages: the maintenance of one server, and the restart of the pool's processes. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { jobView } from './jobs.ts'
 import { tagged } from './operation.ts'
 

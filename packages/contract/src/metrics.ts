@@ -1,6 +1,6 @@
 /** The recent history of throughput and capacity, for charts. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { tagged } from './operation.ts'
 
 export const HISTORY_SECONDS_MAX = 1800

@@ -3,7 +3,7 @@
  * and the CLI and the console their requests.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { ACCESS_OPERATIONS } from './access.ts'
 import { BRICK_OPERATIONS } from './bricks.ts'
 import { CLIENT_OPERATIONS } from './clients.ts'

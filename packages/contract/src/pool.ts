@@ -2,7 +2,7 @@
  * The pool as the API shows and changes it.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { tagged } from './operation.ts'
 import { peerView } from './status.ts'
 import { forceQuery, forceRequest } from './volume.ts'

@@ -3,7 +3,7 @@
  * are complete, but the process truncates the lists at a limit.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 
 /** mallinfo2(3): bytes and blocks of the C library's allocator, below Node. */
 export const allocatorView = z.object({

@@ -3,7 +3,7 @@
  * size guides placement. Without `limit`, a volume can fill the file systems of its bricks.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { brickPlace } from './bricks.ts'
 import { capacity, volumeType } from './inventory.ts'
 import { poolJob } from './jobs.ts'

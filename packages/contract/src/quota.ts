@@ -1,6 +1,6 @@
 /** Quota: limits on the bytes and on the number of objects below a directory. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { tagged } from './operation.ts'
 
 export const QUOTA_LIMITS_MAX = 2000

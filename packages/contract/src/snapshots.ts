@@ -1,6 +1,6 @@
 /** Snapshots: read-only points in time of a volume, their schedules, and restores and clones. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { tagged } from './operation.ts'
 import { volumeView } from './volume.ts'
 

@@ -2,7 +2,7 @@
  * The status of a volume's processes and of the pool's servers.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { liveness } from './access.ts'
 import type { ProblemCode } from './health.ts'
 import { jobView } from './jobs.ts'

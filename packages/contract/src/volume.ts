@@ -2,7 +2,7 @@
  * Volumes as the API shows and takes them.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { tagged } from './operation.ts'
 
 /** One server's directory in a volume. */

@@ -1,7 +1,7 @@
 /** How servers tell each other which format of the pool's state they read. */
 
 import { ManagementError } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import { Format, FORMAT_MAX } from '../model/definition/format.ts'
 
 /** Part of the replies to a probe and a heartbeat. Releases of format 1 send neither member. */

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { type Env, silentLog, systemRandom } from '@ashlar/core'
 import { MemoryEtcd, Timeline } from '@ashlar/testkit'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { z } from 'zod'
+import * as z from 'zod'
 import { newVolume } from '../features/volumes/shape.ts'
 import {
   type Definition,

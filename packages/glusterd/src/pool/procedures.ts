@@ -1,6 +1,6 @@
 /** The pool procedures of membership: probe, heartbeat, catching up and takeover. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { epochSchema, positionSchema } from '../model/definition/epoch.ts'
 import { serializedDefinition } from '../store/records.ts'
 import { formatAnnouncement } from './format.ts'

@@ -1,7 +1,7 @@
 /** Commits a change of a section of the definition. */
 
 import { gfidText } from '@ashlar/core'
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Definition } from '../model/definition/definition.ts'
 import { Section } from '../model/definition/section.ts'
 import type { PoolContext } from './context.ts'

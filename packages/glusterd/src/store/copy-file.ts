@@ -7,7 +7,7 @@
 
 import { mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Definition } from '../model/definition/definition.ts'
 import { type Epoch, epochSchema } from '../model/definition/epoch.ts'
 import {

@@ -3,7 +3,7 @@
  * form that every release reads. Other kinds need format 3, and are stored under their ids.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { isMove, isMovement, type Job } from '../model/definition/job.ts'
 
 export const jobRecord = z.object({

@@ -14,7 +14,7 @@
  */
 
 import { limitKind } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import {
   type Definition,
   emptyDefinition,

@@ -10,7 +10,7 @@ import {
   createJsonSchemaTransform,
   createJsonSchemaTransformObject,
 } from 'fastify-type-provider-zod'
-import { z } from 'zod'
+import * as z from 'zod'
 
 const SCHEMA_REFERENCE = /"#\/components\/schemas\/(\w+)"/g
 

@@ -10,7 +10,7 @@ import {
 } from '@ashlar/contract'
 import { assert } from '@ashlar/core'
 import type { FastifyInstance } from 'fastify'
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Feature } from '../../features/shared/feature.ts'
 import type { Exchange, Gate } from '../../features/shared/http.ts'
 

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { API_PORT } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Settings } from '../../system/settings.ts'
 import { Section } from '../../model/definition/section.ts'
 

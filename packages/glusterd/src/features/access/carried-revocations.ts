@@ -6,7 +6,7 @@
 
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { z } from 'zod'
+import * as z from 'zod'
 import type { PoolStore } from '../../pool/pool-store.ts'
 import { type Definition, PeerState } from '../../model/definition/definition.ts'
 import { commitFile, readIfPresent, StoreError } from '../../system/files.ts'

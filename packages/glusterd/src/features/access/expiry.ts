@@ -2,7 +2,7 @@
 
 import { X509Certificate } from 'node:crypto'
 import type { Clock } from '@ashlar/core'
-import { z } from 'zod'
+import * as z from 'zod'
 
 const NOTICE_MS = 30 * 24 * 3600 * 1000
 

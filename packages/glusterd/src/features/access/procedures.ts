@@ -1,7 +1,7 @@
 /** The pool procedures behind `gluster api`. */
 
 import { auditEntry } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 import { expiryNotice } from './expiry.ts'
 

@@ -13,7 +13,7 @@ import {
   type TokenView,
   tokenView,
 } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import type { CommandContext } from '../shared/command-context.ts'
 import { updateSection } from '../../pool/sections.ts'
 import { CLIENT_ACCESS } from '../../model/definition/client-access.ts'

@@ -1,7 +1,7 @@
 /** The pool procedures behind the diagnostic commands. */
 
 import { LOG_LINES_MAX, throughputTest, topList } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 
 const brickTask = z.discriminatedUnion('kind', [

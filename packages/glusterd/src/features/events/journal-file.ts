@@ -7,7 +7,7 @@ import { appendFileSync, mkdirSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { type PoolEvent, poolEvent } from '@ashlar/contract'
 import type { Log } from '@ashlar/core'
-import { z } from 'zod'
+import * as z from 'zod'
 import { commitFile, readIfPresent } from '../../system/files.ts'
 import { ID_PATTERN } from './cursor.ts'
 

@@ -1,7 +1,7 @@
 /** The pool procedures of events and webhooks. */
 
 import { webhookDelivery } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 import { eventId, storedEvent } from './journal-file.ts'
 

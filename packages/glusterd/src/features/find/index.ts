@@ -9,7 +9,7 @@ import {
 } from '@ashlar/contract'
 import { gfidText } from '@ashlar/core'
 import { FIND_CONSUMER } from '@ashlar/xlators'
-import { z } from 'zod'
+import * as z from 'zod'
 import { type Definition, volumesOf } from '../../model/definition/definition.ts'
 import { Format } from '../../model/definition/format.ts'
 import { Section } from '../../model/definition/section.ts'

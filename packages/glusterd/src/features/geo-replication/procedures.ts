@@ -1,7 +1,7 @@
 /** The calls between servers for geo-replication. */
 
 import type { WorkerStatus } from '@ashlar/xlators'
-import { z } from 'zod'
+import * as z from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 
 export const workerStatus: z.ZodType<WorkerStatus> = z.object({

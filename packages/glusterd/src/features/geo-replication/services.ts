@@ -11,7 +11,7 @@ import {
   type GeoWorkerJob,
 } from '@ashlar/host'
 import { INITIAL_STATUS, type WorkerStatus } from '@ashlar/xlators'
-import { z } from 'zod'
+import * as z from 'zod'
 import {
   GEO_SESSIONS,
   secondaryOf,

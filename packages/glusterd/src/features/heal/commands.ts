@@ -17,7 +17,7 @@ import {
 } from '@ashlar/contract'
 import { delay } from '@ashlar/core'
 import { HealOperation } from '@ashlar/host'
-import { z } from 'zod'
+import * as z from 'zod'
 import { withOptions } from '../../model/changes/with-options.ts'
 import { canHeal, healIsEnabled, healSwitch } from '../../model/volume/healing.ts'
 import {

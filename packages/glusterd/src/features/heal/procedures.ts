@@ -1,7 +1,7 @@
 /** The pool procedure behind `volume heal`. */
 
 import { brickCrawls, healCount } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 
 /** The daemon queries the bricks, which takes as long as the slowest brick. */

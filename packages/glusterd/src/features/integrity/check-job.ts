@@ -9,7 +9,7 @@ import {
 } from '@ashlar/contract'
 import { CHECK_PROCESS } from '@ashlar/host'
 import type { CheckJob } from '@ashlar/xlators'
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Job } from '../../model/definition/job.ts'
 import { stripeWidth, type Volume } from '../../model/volume/volume.ts'
 import { quoted } from '../inventory/problems.ts'

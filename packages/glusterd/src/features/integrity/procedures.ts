@@ -1,7 +1,7 @@
 /** The pool procedures behind `volume bitrot` and `volume check`. */
 
 import { brickScrub, checkFinding } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 
 /** The callee's data bricks of a volume. `start` begins a scrub on them. */

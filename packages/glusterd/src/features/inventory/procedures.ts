@@ -1,7 +1,7 @@
 /** The pool procedure behind the inventory. */
 
 import { capacity, healthProblem, problemCode } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 
 /** `id` is unique on its server. */

@@ -1,6 +1,6 @@
 /** What the definition holds for provisioning: registered storage, sizes and finished jobs. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import type { LocalState } from '../../store/local-state.ts'
 import { Section } from '../../model/definition/section.ts'
 

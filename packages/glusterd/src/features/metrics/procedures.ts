@@ -1,7 +1,7 @@
 /** The pool procedures behind the history of throughput. */
 
 import { HISTORY_SECONDS_MAX } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 
 const slots = {

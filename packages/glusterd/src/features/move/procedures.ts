@@ -1,6 +1,6 @@
 /** The pool procedure behind brick moves. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { positionSchema } from '../../model/definition/epoch.ts'
 import { procedure } from '../../pool/transport/procedure.ts'
 

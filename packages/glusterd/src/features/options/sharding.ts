@@ -1,7 +1,7 @@
 /** Refuses to switch sharding off while the volume has sharded files, which would appear truncated. */
 
 import { ManagementError } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import { isOn } from '../../model/volgen/switches.ts'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
 import { handle, procedure } from '../../pool/transport/procedure.ts'

@@ -1,6 +1,6 @@
 /** The pool procedures behind provisioning. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 import { filesystemReport } from '../inventory/procedures.ts'
 

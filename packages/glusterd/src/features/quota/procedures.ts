@@ -1,6 +1,6 @@
 /** The pool procedures of quota. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 import { limitRecord } from '../../store/records.ts'
 

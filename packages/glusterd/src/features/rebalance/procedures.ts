@@ -1,6 +1,6 @@
 /** The pool procedures behind remove-brick. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 
 const bricks = z.object({ paths: z.array(z.string()) })

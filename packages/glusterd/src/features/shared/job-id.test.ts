@@ -1,6 +1,6 @@
 import { type Clock, systemRandom } from '@ashlar/core'
 import { expect, test } from 'vitest'
-import { z } from 'zod'
+import * as z from 'zod'
 import { newJobId, startOfJob } from './job-id.ts'
 
 test('the id of a job is a UUID that has the time of its start', () => {

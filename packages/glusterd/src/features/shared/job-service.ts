@@ -2,7 +2,7 @@
 
 import { rmSync } from 'node:fs'
 import type { JobProgress } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Job } from '../../model/definition/job.ts'
 import type { Instance, PassSteps, Service } from '../../services/service.ts'
 import type { CommandContext } from './command-context.ts'

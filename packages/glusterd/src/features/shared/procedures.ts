@@ -1,7 +1,7 @@
 /** The pool procedures that the commands of all features use. */
 
 import { brickStatus, daemonStatus, jobProgress, statusDetail } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import { positionSchema } from '../../model/definition/epoch.ts'
 import { procedure } from '../../pool/transport/procedure.ts'
 import { claimedBrick } from '../../services/bricks/claims.ts'

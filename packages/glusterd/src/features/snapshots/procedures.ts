@@ -1,7 +1,7 @@
 /** The pool procedures behind snapshots. Each names the snapshot by its id. */
 
 import { snapshotMethod } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import { positionSchema } from '../../model/definition/epoch.ts'
 import { procedure } from '../../pool/transport/procedure.ts'
 

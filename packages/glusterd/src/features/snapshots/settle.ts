@@ -4,7 +4,7 @@
  */
 
 import { ManagementError } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import { isReplicated } from '../../model/volume/volume.ts'
 import { snapshotHealVolfileId } from '../../store/snapshot-volfiles.ts'
 import type { CommandContext } from '../shared/command-context.ts'

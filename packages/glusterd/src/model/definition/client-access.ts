@@ -1,6 +1,6 @@
 /** The pool's authority for clients, the secure volumes, and the clients that have credentials. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { Format } from './format.ts'
 import { Section } from './section.ts'
 

@@ -4,7 +4,7 @@
  * within an epoch, so its data can be lost without losing the pool.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 
 export const epochSchema = z.object({
   /** Raised by every recovery. A server follows the highest epoch that it hears of. */

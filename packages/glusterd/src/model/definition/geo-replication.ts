@@ -2,7 +2,7 @@
 
 import { geoSecondary, geoSessionState, ManagementError } from '@ashlar/contract'
 import { parseBoolean } from '@ashlar/core'
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Volume } from '../volume/volume.ts'
 import type { Definition } from './definition.ts'
 import { Format } from './format.ts'

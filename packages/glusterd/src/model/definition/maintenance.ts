@@ -1,6 +1,6 @@
 /** The servers in maintenance. They run no brick, and being down is no failure. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Definition } from './definition.ts'
 import { Format } from './format.ts'
 import { Section } from './section.ts'

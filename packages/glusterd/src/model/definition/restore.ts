@@ -3,7 +3,7 @@
  * bricks and takes them off the record, so the work resumes after any crash.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Brick, Volume } from '../volume/volume.ts'
 import type { Definition } from './definition.ts'
 import { Format } from './format.ts'

@@ -9,7 +9,7 @@ import {
   type SnapshotRetention,
   snapshotRetention,
 } from '@ashlar/contract'
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Definition } from './definition.ts'
 import { Format } from './format.ts'
 import { Section } from './section.ts'

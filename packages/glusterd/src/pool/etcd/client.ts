@@ -6,7 +6,7 @@
 import { Agent as HttpAgent } from 'node:http'
 import { Agent as HttpsAgent, type AgentOptions } from 'node:https'
 import type { Clock } from '@ashlar/core'
-import { z } from 'zod'
+import * as z from 'zod'
 import { postJson } from '../transport/https-json.ts'
 
 const REQUEST_MS_MAX = 3_000

@@ -2,7 +2,7 @@
  * EtcdCluster: the membership of the etcd cluster that the pool runs itself.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Peer } from '../../model/definition/definition.ts'
 import { sameHost } from '../../system/addresses.ts'
 import type { EtcdClient } from './client.ts'

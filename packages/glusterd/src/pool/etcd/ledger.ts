@@ -7,7 +7,7 @@
  *   /ashlar/EPOCH-ID/commit/UUID      id of the last commit of that server
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import type { Definition } from '../../model/definition/definition.ts'
 import type { Lineage } from '../../model/definition/lineage.ts'
 import { deserialize, lineageIn, serialize } from '../../store/records.ts'

@@ -4,7 +4,7 @@
  * request or reply must be optional.
  */
 
-import { z } from 'zod'
+import * as z from 'zod'
 
 export interface Procedure<Request = unknown, Reply = unknown> {
   readonly name: string

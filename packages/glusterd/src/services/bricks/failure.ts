@@ -1,6 +1,6 @@
 /** A failed start or stop of a brick, as servers report it to each other. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 
 export const brickFailure = z.object({
   code: z.enum(['BRICK_START_FAILED', 'BRICK_STOP_FAILED']),

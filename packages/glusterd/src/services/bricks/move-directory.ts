@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import { lgetxattr, llistxattr, lremovexattr, lsetxattr } from '@ashlar/sys'
 import { INCOMING_MARKER } from '@ashlar/xlators'
-import { z } from 'zod'
+import * as z from 'zod'
 import type { BrickDirectory } from '../../system/brick-directory.ts'
 
 const LOST_AND_FOUND = 'lost+found'

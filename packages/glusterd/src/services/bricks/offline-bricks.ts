@@ -9,7 +9,7 @@ import { lstat, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Errno, type Log } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { z } from 'zod'
+import * as z from 'zod'
 import { testAttributes } from '../../system/brick-directory.ts'
 import { commitFile, readIfPresent } from '../../system/files.ts'
 

@@ -1,6 +1,6 @@
 /** Makes the running bricks of all servers enforce the newest access rules, and collects their clients. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { brickName } from '../../../model/volume/volume.ts'
 import { procedure } from '../../../pool/transport/procedure.ts'
 import type { BrickSpec } from '../../../services/bricks/spec.ts'

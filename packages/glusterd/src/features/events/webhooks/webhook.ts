@@ -1,6 +1,6 @@
 /** Webhook: a receiver of events, as the pool's definition stores it. */
 
-import { z } from 'zod'
+import * as z from 'zod'
 import { Section } from '../../../model/definition/section.ts'
 
 const webhook = z.object({
