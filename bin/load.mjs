@@ -1,5 +1,6 @@
 // Loads a program of packages/cli: its bundle, or in a checkout the compiled modules if they are newer.
 import { existsSync, readdirSync, statSync } from 'node:fs'
+import { runBundle } from './bundled.mjs'
 
 const PACKAGES = new URL('../packages/', import.meta.url)
 
@@ -14,9 +15,9 @@ function isOutdated(bundle) {
   })
 }
 
-export function load(name) {
-  const bundle = new URL(`cli/programs/${name.replace('/', '-')}.js`, PACKAGES)
-  if (existsSync(bundle) && !isOutdated(bundle)) return import(bundle.href)
+export async function load(name) {
+  const bundle = new URL(`cli/programs/${name.replace('/', '-')}.bundle`, PACKAGES)
+  if (existsSync(bundle) && !isOutdated(bundle)) return (await runBundle(bundle)).exports
   const compiled = new URL(`cli/dist/${name}.js`, PACKAGES)
   if (existsSync(compiled)) return import(compiled.href)
   process.stderr.write('Ashlar is not built. Run: npm ci && npm run build\n')

@@ -1,10 +1,13 @@
 // Bundles the programs and the library into packages/cli/programs, which is what the npm package ships.
 // Unbundled, Node needs most of a second to load a program's hundreds of modules.
+import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { isBuiltin } from 'node:module'
+import { join, relative } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
+import { BUILD_ID_LENGTH } from '../bin/bundled.mjs'
 import { collectDeclarations } from './declarations.mjs'
 import { licenseNotices } from './licenses.mjs'
 
@@ -24,10 +27,7 @@ const PROGRAMS = [
   'glusterfs/main',
   'glusterfs/mount-helper',
 ]
-const ENTRY_POINTS = {
-  ...Object.fromEntries(
-    PROGRAMS.map(name => [name.replace('/', '-'), join(PACKAGES, `cli/dist/${name}.js`)]),
-  ),
+const MODULES = {
   library: join(PACKAGES, 'client/dist/index.js'),
   'warm-worker': join(PACKAGES, 'sys/dist/warm-worker.js'),
 }
@@ -43,29 +43,83 @@ const inputs = [
 if (mtimeOf(NOTICES) > Math.max(...inputs.map(mtimeOf))) process.exit(0)
 
 rmSync(OUTPUT, { recursive: true, force: true })
-const { metafile } = await build({
+const common = {
   absWorkingDir: ROOT,
-  entryPoints: ENTRY_POINTS,
   outdir: OUTPUT,
   bundle: true,
-  splitting: true,
   metafile: true,
   format: 'esm',
   platform: 'node',
   target: 'node20',
+  logLevel: 'warning',
+}
+// The global `Buffer` is a getter, called at each use.
+const LOCAL_BUFFER = 'const { Buffer } = globalThis;'
+
+const modules = await build({
+  ...common,
+  entryPoints: MODULES,
   // They load files of their own, so they are the npm package's dependencies.
   external: ['koffi', 'pino'],
-  // `require` is for CommonJS dependencies. The global `Buffer` is a getter, called at each use.
-  banner: {
-    js: `import { createRequire as requireFrom } from 'node:module'
-const require = requireFrom(import.meta.url)
-const { Buffer } = globalThis`,
-  },
-  logLevel: 'warning',
+  banner: { js: LOCAL_BUFFER },
 })
+
+/**
+ * Replaces the output's import and export statements, so that it can be the body of a function.
+ * esbuild's CommonJS format would do that too, but it does not allow top-level await.
+ */
+const asFunctionBody = {
+  name: 'function-body',
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^[^.]/ }, ({ path, kind }) => {
+      if (kind === 'entry-point') return { path: relative(ROOT, path), namespace: 'exported' }
+      const external = isBuiltin(path) || path === 'koffi'
+      return external && kind !== 'require-call' ? { path, namespace: 'required' } : undefined
+    })
+    onLoad({ filter: /./, namespace: 'required' }, ({ path }) => ({
+      contents: `module.exports = require('${path}')`,
+    }))
+    onLoad({ filter: /./, namespace: 'exported' }, ({ path }) => ({
+      contents: `import * as program from './${path}'; bundle.exports = program`,
+      resolveDir: ROOT,
+    }))
+  },
+}
+
+// Each program is one function expression, which bin/bundled.mjs calls.
+const programs = await build({
+  ...common,
+  entryPoints: Object.fromEntries(
+    PROGRAMS.map(name => [name.replace('/', '-'), join(PACKAGES, `cli/dist/${name}.js`)]),
+  ),
+  plugins: [asFunctionBody],
+  outExtension: { '.js': '.bundle' },
+  external: ['koffi'],
+  define: { 'import.meta.url': 'bundle.url' },
+  banner: { js: `(async function (bundle, require) {'use strict'; ${LOCAL_BUFFER}` },
+  footer: { js: '})' },
+  write: false,
+})
+
 // By this id glusterd tells which processes run other code than is installed.
 const hash = createHash('sha256')
-for (const name of readdirSync(OUTPUT).toSorted()) hash.update(readFileSync(join(OUTPUT, name)))
-writeFileSync(join(OUTPUT, 'BUILD'), hash.digest('hex').slice(0, 16))
+for (const { contents } of programs.outputFiles) hash.update(contents)
+const id = hash.digest('hex').slice(0, BUILD_ID_LENGTH)
+writeFileSync(join(OUTPUT, 'BUILD'), id)
+
+/** esbuild leaves other characters in comments and regular expressions. One of them doubles the source's size in memory. */
+const toAscii = text =>
+  text.replace(/[\x80-\uffff]/g, each => `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`)
+
+for (const { path, text } of programs.outputFiles) {
+  writeFileSync(path, `${toAscii(text)}// ${id}`)
+  // A cache that is saved after the modules have run also has the functions that they called.
+  const code = `import { runBundle } from './bin/bundled.mjs'
+    const { saveCache } = await runBundle(new URL(process.argv[1]))
+    saveCache()`
+  const args = ['--input-type=module', '--eval', code, pathToFileURL(path).href]
+  execFileSync(process.execPath, args, { cwd: ROOT, stdio: 'inherit' })
+}
 collectDeclarations(PACKAGES, 'client', join(OUTPUT, 'types'))
-writeFileSync(NOTICES, licenseNotices(ROOT, Object.keys(metafile.inputs)))
+const bundled = [modules, programs].flatMap(({ metafile }) => Object.keys(metafile.inputs))
+writeFileSync(NOTICES, licenseNotices(ROOT, bundled))
