@@ -8,6 +8,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Worker } from 'node:worker_threads'
 import { afterAll, expect, test, vi } from 'vitest'
 import * as sys from './index.ts'
 
@@ -161,6 +162,11 @@ test('brings attributes of many objects into memory, by whatever name', async ()
   const paths = Array.from({ length: 500 }, (_, i) => join(directory, names[i % 4] ?? 'nothing'))
   expect(await sys.warmAttributes(paths)).toBe(375)
   expect(await sys.warmAttributes([])).toBe(0)
+
+  // A long scan moves on to the threads.
+  using posted = vi.spyOn(Worker.prototype, 'postMessage')
+  while (!posted.mock.calls.some(([batch]) => batch.length > 0))
+    expect(await sys.warmAttributes(paths)).toBe(375)
 })
 
 test('closes descriptors of removed files, however many at once', async () => {
