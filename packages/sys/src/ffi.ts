@@ -20,11 +20,15 @@ export interface Native {
 const ASYNC_CALLS_MAX = 32
 /** Stack and heap size of each pool, enough for a system call and a path. */
 const ASYNC_BYTES = 64 * 1024
-koffi.config({
-  resident_async_pools: ASYNC_CALLS_MAX,
-  async_stack_size: ASYNC_BYTES,
-  async_heap_size: ASYNC_BYTES,
-})
+try {
+  koffi.config({
+    resident_async_pools: ASYNC_CALLS_MAX,
+    async_stack_size: ASYNC_BYTES,
+    async_heap_size: ASYNC_BYTES,
+  })
+} catch {
+  // The program that imports the library has used koffi already. Its settings are only slower.
+}
 const libc = koffi.load(null)
 
 /** Binds a function of the C library by its prototype. Throws when the library has none. */
