@@ -32,7 +32,9 @@ import { GFID_KEY, type OpenedBrick } from './handles.ts'
 import {
   applyTouch,
   freshMdata,
+  hasTime,
   isChangedLater,
+  justAfter,
   MDATA_KEY,
   mdataOf,
   parseMdata,
@@ -45,6 +47,9 @@ import { RemovedFiles } from './removed-files.ts'
 import { Tree } from './tree.ts'
 import { UnstoredTimes } from './unstored-times.ts'
 import type { Place, Subject } from './xattr-space.ts'
+
+/** Present on every fragment of a dispersed file. */
+const FRAGMENT_KEY = 'trusted.ec.config'
 
 export type Self = XlatorSelf<typeof posixOptions>
 
@@ -260,7 +265,16 @@ export class Brick extends Tree {
   touch(ctx: Ctx, inode: Inode, subject: Subject, implied: number, parent = false): void {
     if (!this.self.options.ctime) return
     const touch = touchOf(this.self.env.clock, ctx, implied, parent)
-    if (touch !== undefined) this.applyTouch(inode, subject, touch)
+    if (touch === undefined) return
+    const stored = this.mdata(inode, subject)
+    // GlusterFS's client sends no time with a discard. If each brick used its own clock, the
+    // fragments' times would differ, and clients would report different mtimes.
+    const derived = touch.mtime && !hasTime(ctx) && stored !== null && this.isFragment(subject)
+    this.#touchTimes(inode, stored, derived ? justAfter(stored, touch) : touch)
+  }
+
+  isFragment(subject: Subject): boolean {
+    return typeof this.xattrs.get(subject, FRAGMENT_KEY) !== 'number'
   }
 
   applyTouch(inode: Inode, subject: Subject, touch: Touch): void {

@@ -43,8 +43,6 @@ const READ_BYTES_MAX = 64 * 1024 * 1024
 const SLOW_WRITE_MS = 10
 /** How long the disk then counts as slow. */
 const SLOW_FOR_MS = 1000
-/** Present on every fragment of a dispersed file. */
-const FRAGMENT_KEY = 'trusted.ec.config'
 const NOT_FOR_BACKEND = OpenFlag.CREAT | OpenFlag.EXCL | OpenFlag.NOCTTY | OpenFlag.DIRECT
 
 export class DataPath {
@@ -214,10 +212,10 @@ export class DataPath {
     const { fd } = args
     if (!isAppend(args)) return false
     if (!fd.anonymous && (fd.flags & OpenFlag.APPEND) !== 0) return true
-    const { xattrs, handles } = this.#brick
+    const { handles } = this.#brick
     const state = this.#brick.state(fd.inode)
     const path = state.unlinked ? handles.unlinkedPath(fd.inode.gfid) : handles.path(fd.inode.gfid)
-    return typeof xattrs.get(path, FRAGMENT_KEY) === 'number'
+    return !this.#brick.isFragment(path)
   }
 
   #write(inode: Inode, fd: number, data: Buffer, offset: number): number | Promise<number> {

@@ -75,11 +75,11 @@ export function touchOf(
   implied: number,
   parent = false,
 ): Touch | undefined {
-  const given = ctx.time
-  const all = given === undefined || given.sec === 0 ? implied : given.flags
+  const given = hasTime(ctx) ? ctx.time : undefined
+  const all = given?.flags ?? implied
   const flags = parent ? all >> 3 : all & 7
   if (flags === 0) return undefined
-  const now = given === undefined || given.sec === 0 ? clock.wall() : given
+  const now = given ?? clock.wall()
   return {
     sec: now.sec,
     nsec: now.nsec,
@@ -87,6 +87,16 @@ export function touchOf(
     mtime: (flags & MdataFlag.MTIME) !== 0,
     atime: (flags & MdataFlag.ATIME) !== 0,
   }
+}
+
+export function hasTime({ time }: Ctx): boolean {
+  return time !== undefined && time.sec !== 0
+}
+
+/** The same update, one nanosecond after the last change. */
+export function justAfter({ ctime, ctimeNsec }: Mdata, touch: Touch): Touch {
+  const nsec = (ctimeNsec + 1) % 1e9
+  return { ...touch, sec: nsec === 0 ? ctime + 1 : ctime, nsec }
 }
 
 /** The times of a new object: all three are equal. */

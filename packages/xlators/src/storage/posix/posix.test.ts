@@ -972,6 +972,18 @@ describe('data', () => {
     fd.unref()
   })
 
+  it("of a fragment gets a time that does not depend on the brick's clock", async () => {
+    const { reply, fd } = await volume.create('/f')
+    good(reply)
+    good(await volume.writeFd(fd, 'x'.repeat(8192)))
+    good(await volume.setxattr('/f', { 'trusted.ec.config': Buffer.alloc(8) }))
+    const { prestat, poststat } = good(
+      await volume.top.discard({ ...volume.ctx, time: undefined }, { fd, offset: 0, length: 512 }),
+    )
+    expect((poststat.mtime - prestat.ctime) * 1e9 + poststat.mtimeNsec - prestat.ctimeNsec).toBe(1)
+    fd.unref()
+  })
+
   // tmpfs cannot zero a range by itself.
   it.skipIf(rootSkipReason('bricks on tmpfs') ?? !existsSync('/dev/shm'))(
     'is zeroed no further when the client has disconnected',
