@@ -1,10 +1,11 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
-import { defineConfig } from 'vitest/config'
+import { defineConfig, type Plugin } from 'vitest/config'
 
-// Tests run against the sources: packages export them under the `ashlar-source` condition.
+// Packages export their sources under the `ashlar-source` condition.
 const conditions = ['ashlar-source', 'node', 'import', 'module', 'default']
+const sources = { resolve: { conditions }, ssr: { resolve: { conditions } } }
 
 // `npm test` runs every project but `long`. `npm run test:long` runs them all, with ASHLAR_LONG=1.
 const LONG = '**/*.long.test.ts'
@@ -25,12 +26,34 @@ function mockingTests(): string[] {
 
 const mocking = mockingTests()
 
+/**
+ * Lets Node import the compiled modules in place of the sources. Vitest would transform each source,
+ * and turn every use of an import into a call of a getter. Only for runs that follow a build.
+ */
+const compiledModules: Plugin = {
+  name: 'compiled-modules',
+  enforce: 'pre',
+  async resolveId(specifier, importer) {
+    const resolved = await this.resolve(specifier, importer)
+    const source = /^(.*\/packages\/(?!console)\w+)\/src\/(.*)(?<!\.test)\.ts$/.exec(
+      resolved?.id ?? '',
+    )
+    return source === null ? resolved : `${source[1]}/dist/${source[2]}.js`
+  },
+}
+const modules = process.env['ASHLAR_COMPILED'] === '1' ? { plugins: [compiledModules] } : sources
+
+// Node parses these certificates at every start, which can add a third to the cost of a command.
+// Only long tests connect to a registry.
+const env = { NODE_EXTRA_CA_CERTS: '' }
+// Unit tests start no daemons, and many wait for timers.
+const unitWorkers = Math.min(availableParallelism() + 2, 8)
+
 export default defineConfig({
-  resolve: { conditions },
-  ssr: { resolve: { conditions } },
   test: {
     testTimeout: 30_000,
     hookTimeout: 60_000,
+    server: { deps: { external: [/\/packages\/\w+\/(dist|programs)\//] } },
     setupFiles: ['vitest.setup.ts'],
     // Tests spend much of their time waiting for timers, disks and daemons.
     maxWorkers: Math.min(availableParallelism() + 1, 8),
@@ -40,45 +63,54 @@ export default defineConfig({
     projects: [
       {
         extends: true,
+        ...modules,
         test: {
           name: 'unit',
           include: ['packages/*/src/**/*.test.ts'],
           exclude: [...exclude, ...mocking],
+          maxWorkers: unitWorkers,
           sequence: { groupOrder: 0 },
         },
       },
       {
         extends: true,
+        ...sources,
         test: {
           name: 'mocking',
           include: mocking,
           exclude,
           isolate: true,
+          maxWorkers: unitWorkers,
           sequence: { groupOrder: 0 },
         },
       },
       {
         extends: true,
+        ...modules,
         test: {
           name: 'e2e',
           include: ['e2e/**/*.test.ts'],
           exclude,
           testTimeout: 120_000,
+          env,
           sequence: { groupOrder: 1 },
         },
       },
       {
         extends: true,
+        ...modules,
         test: {
           name: 'interop',
           include: ['interop/**/*.test.ts'],
           exclude,
           testTimeout: 180_000,
+          env,
           sequence: { groupOrder: 1 },
         },
       },
       {
         extends: true,
+        ...modules,
         test: {
           name: 'long',
           include: [`packages/*/src/${LONG}`, `e2e/${LONG}`, `interop/${LONG}`],

@@ -4,7 +4,7 @@
 import { closeSync, linkSync, openSync, statSync, writeSync } from 'node:fs'
 import * as fs from 'node:fs/promises'
 import { S_IFDIR } from '@ashlar/core'
-import { Cluster, type Mount, signal, sized, until } from '@ashlar/testkit'
+import { Cluster, longCases, type Mount, signal, sized, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
@@ -48,17 +48,17 @@ describe.skipIf(obstacle !== undefined)('entries on two mounts', () => {
 
   beforeAll(async () => {
     cluster = await Cluster.start()
-    await cluster.volume('spread', 2)
-    await cluster.volume('copied', 3, {}, ['replica', '3'])
   })
   afterAll(async () => {
     await cluster?.[Symbol.asyncDispose]()
   })
 
-  describe.each(['spread', 'copied'])('of a volume (%s)', name => {
+  describe.each([...longCases('spread'), 'copied'])('of a volume (%s)', name => {
     let mounts: [Mount, Mount]
 
     beforeAll(async () => {
+      if (name === 'spread') await cluster.volume(name, 2)
+      else await cluster.volume(name, 3, {}, ['replica', '3'])
       mounts = [await cluster.mount(name), await cluster.mount(name)]
     })
 

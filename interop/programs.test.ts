@@ -44,7 +44,7 @@ describe.skipIf(obstacle !== undefined)('libgfapi programs on an Ashlar volume',
     )
   })
 
-  test.skipIf(!FIO)('fio, verifying what it reads', { timeout: PATIENCE_MS }, async () => {
+  longOnly(test.skipIf(!FIO))('fio, verifying what it reads', { timeout: PATIENCE_MS }, async () => {
     const out = await site.in(
       '/tmp',
       'fio --name=t --ioengine=gfapi --volume=gv0 --brick=server1 --filename=fio --rw=randrw --bs=16k --size=8M --verify=crc32c --do_verify=1 2>&1',

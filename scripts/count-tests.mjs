@@ -43,7 +43,7 @@ function run(title, [command, ...args], { env = {}, quiet = false } = {}) {
   try {
     const { status } = spawnSync(command, [...args, ...reporters, `--outputFile.json=${file}`], {
       cwd: ROOT,
-      env: { ...process.env, ...env },
+      env: { ...process.env, ASHLAR_COMPILED: '1', ...env },
       stdio: 'inherit',
     })
     if (status !== 0) fail(title)

@@ -83,6 +83,7 @@ export class Cluster implements AsyncDisposable {
     this.#glusterd = child
     await until('glusterd answers', START_MS_MAX, async () => {
       if (child.exitCode !== null) throw new Error(`glusterd has ended: ${child.exitCode}`)
+      if (!existsSync(this.env['ASHLAR_API_SOCKET'] as string)) return false
       return (await this.gluster('volume', 'list')).status === 0
     })
   }

@@ -2,7 +2,8 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 
-const POLL_MS = 25
+const POLL_MS_MIN = 25
+const POLL_MS_MAX = 1000
 
 /**
  * Resolves with the first result of `probe` that is neither false nor undefined. A probe that
@@ -16,6 +17,7 @@ export async function until<T>(
   const deadline = performance.now() + ms
   let last: unknown
   for (;;) {
+    const began = performance.now()
     try {
       const value = await probe()
       if (value !== false && value !== undefined) return value as Exclude<T, false | undefined>
@@ -26,7 +28,8 @@ export async function until<T>(
     if (performance.now() > deadline) {
       throw new Error(`not within ${ms} ms: ${what}`, last === undefined ? {} : { cause: last })
     }
-    await pause(POLL_MS)
+    // A probe that starts a program would otherwise take a whole core from the daemons that it waits for.
+    await pause(Math.min(Math.max(performance.now() - began, POLL_MS_MIN), POLL_MS_MAX))
   }
 }
 

@@ -13,6 +13,9 @@ import { brickVolfile } from '../../model/volgen/brick.ts'
 import { clientVolfile } from '../../model/volgen/client.ts'
 import { newVolume } from './shape.ts'
 
+// The exports of a compiled module cannot be spied on.
+vi.mock('@ashlar/sys', async original => ({ ...(await original()) }))
+
 /** Exports that the fops use and that do not enter the kernel. */
 const NOT_CALLS = new Set(['pathAt', 'majorOf', 'minorOf', 'makedev', 'alignedBuffer'])
 /** The call of the statfs that `drain` sends. */
