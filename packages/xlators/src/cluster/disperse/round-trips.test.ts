@@ -182,21 +182,33 @@ test('rmdir removes the directory that has taken the name', async () => {
   good(await other.volume.lookup('/moved'))
 })
 
+async function lease(): Promise<string | undefined> {
+  const loc = await volume.loc('/dir')
+  const fd = volume.graph.openFd(loc.inode, { flags: 0, pid: volume.ctx.pid })
+  const xdata = new Dict().setString(NAMES_LEASE, 'wanted')
+  const reply = good(await volume.top.opendir(volume.ctx, { loc, fd, xdata }))
+  fd.bind()
+  fd.unref()
+  return leaseOf(reply)
+}
+
 test('a names lease needs the lock of the directory, and every brick', async () => {
   await start()
-  const lease = async (): Promise<string | undefined> => {
-    const loc = await volume.loc('/dir')
-    const fd = volume.graph.openFd(loc.inode, { flags: 0, pid: volume.ctx.pid })
-    const xdata = new Dict().setString(NAMES_LEASE, 'wanted')
-    const reply = good(await volume.top.opendir(volume.ctx, { loc, fd, xdata }))
-    fd.bind()
-    fd.unref()
-    return leaseOf(reply)
-  }
   expect(await lease()).toBeUndefined()
   await volume.write('/dir/first', 'text')
   expect((await lease())?.split(' ')).toHaveLength(BRICKS)
   await client.cut(0)
+  await volume.write('/dir/second', 'text')
+  expect(await lease()).toBeUndefined()
+})
+
+// The brick that lists the directory may lack an entry that a majority has.
+test('a directory in which a client has crashed gets no names lease', async () => {
+  await start()
+  await sweep()
+  const crashing = await bricks.join(disperse, { ...OPTIONS, 'other-eager-lock-timeout': '60' })
+  await crashing.volume.write('/dir/first', 'text')
+  await Promise.all(bricks.roots.map((_, index) => crashing.cut(index)))
   await volume.write('/dir/second', 'text')
   expect(await lease()).toBeUndefined()
 })

@@ -52,9 +52,10 @@ export class Transactions {
     return eager?.lock !== undefined && !eager.retiring
   }
 
-  /** This client holds the inode's lock, and every brick is good. */
+  /** This client holds the inode's lock, and no brick can lack a change, not even an interrupted one. */
   holdsOnAll(inode: Inode): boolean {
-    return this.holds(inode) && this.#locks.get(inode.gfid)?.lock?.good === this.#set.all
+    const lock = this.#locks.get(inode.gfid)?.lock
+    return this.holds(inode) && lock?.good === this.#set.all && !lock.suspect
   }
 
   /** Runs `create`, which also takes the new file's lock, and keeps that as an eager lock. */
