@@ -12,6 +12,7 @@ import {
   EMPTY_IATT,
   type Fd,
   type FopArgs,
+  type GraphEvent,
   type Inode,
   isAppend,
   LOCK_INFO,
@@ -85,6 +86,15 @@ class WriteBehind implements Xlator {
       }
       for (const queue of this.#busy) void queue.settle(0, TO_END)
     })
+  }
+
+  /** Once another client has changed a new file, this mount no longer knows its attributes. */
+  notify(event: GraphEvent): void {
+    if (event.kind === 'cache-invalidation') {
+      const inode = this.#self.inodes.find(event.change.gfid)
+      if (inode !== undefined) this.#endNew(inode)
+    }
+    this.#self.notify(event)
   }
 
   release(fd: Fd): void {

@@ -10,6 +10,7 @@ import {
   ROOT_CTX,
   S_IFREG,
   SetAttr,
+  WatchFlags,
 } from '@ashlar/core'
 import { fileStat, gfidOf, good, scripted, settled } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
@@ -197,4 +198,13 @@ describe('write-behind on a new file', () => {
       expect(await sent()).toEqual(['setattr'])
     },
   )
+
+  test('delays no chmod after another client has changed the file', async () => {
+    const { world, set, sent } = await create({ ctx: USER })
+    const stats = { stat: EMPTY_IATT, parentStat: EMPTY_IATT, oldParentStat: EMPTY_IATT }
+    const change = { gfid: gfidOf('f'), flags: WatchFlags.ATTRIBUTES, expireTime: 0, ...stats }
+    world.notify({ kind: 'cache-invalidation', change })
+    void set(MODE, { mode: S_IFREG | 0o600 })
+    expect(await sent()).toEqual(['setattr'])
+  })
 })

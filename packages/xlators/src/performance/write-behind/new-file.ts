@@ -1,7 +1,7 @@
 /**
  * NewFile: a file that this mount has just created, and whose attributes it therefore knows. It
  * decides which changes of them write-behind may acknowledge early. The bricks must be certain to
- * allow such a change, and it must take no access away from anyone while it is delayed.
+ * allow such a change, and it must take no access away from other users while it is delayed.
  */
 
 import {
