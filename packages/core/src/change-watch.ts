@@ -27,7 +27,7 @@ export const BrickRules = {
   ACL: 2,
   /**
    * The file's owner and mode do not decide whether a setattr succeeds: the brick does not run as
-   * root, or has had WORM on since its start. Assumed of bricks that predate this rule.
+   * unrestricted root, or has had WORM on since its start. Assumed of bricks that predate this rule.
    */
   SETATTR: 4,
 } as const

@@ -20,6 +20,7 @@ import {
   type Reply,
   type Xlator,
 } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
 import { withUndoLog } from '../undo-log/index.ts'
 import { FileMedium } from '../undo-log/medium.ts'
 import * as allocate from './allocate.ts'
@@ -145,7 +146,8 @@ function storageOf(self: Self, brick: Brick): Xlator {
     start: () => {
       applyOwner(brick)
       housekeeping.start()
-      if (!brick.isRoot) self.notify({ kind: 'brick-rule', rule: BrickRules.SETATTR })
+      if (!brick.isRoot || !sys.maySetAnyAttributes())
+        self.notify({ kind: 'brick-rule', rule: BrickRules.SETATTR })
       self.notify({ kind: 'child-up' })
     },
     stop: () => {
