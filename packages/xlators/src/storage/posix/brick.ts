@@ -31,10 +31,10 @@ import { Custody } from './custody.ts'
 import { GFID_KEY, type OpenedBrick } from './handles.ts'
 import {
   applyTouch,
+  coarsened,
   freshMdata,
   hasTime,
   isChangedLater,
-  justAfter,
   MDATA_KEY,
   mdataOf,
   parseMdata,
@@ -267,10 +267,10 @@ export class Brick extends Tree {
     const touch = touchOf(this.self.env.clock, ctx, implied, parent)
     if (touch === undefined) return
     const stored = this.mdata(inode, subject)
-    // GlusterFS's client sends no time with a discard. If each brick used its own clock, the
+    // GlusterFS's client sends no time with a discard. If each brick used its exact clock, the
     // fragments' times would differ, and clients would report different mtimes.
-    const derived = touch.mtime && !hasTime(ctx) && stored !== null && this.isFragment(subject)
-    this.#touchTimes(inode, stored, derived ? justAfter(stored, touch) : touch)
+    const coarse = touch.mtime && !hasTime(ctx) && stored !== null && this.isFragment(subject)
+    this.#touchTimes(inode, stored, coarse ? coarsened(stored, touch) : touch)
   }
 
   isFragment(subject: Subject): boolean {

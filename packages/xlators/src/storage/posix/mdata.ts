@@ -93,8 +93,9 @@ export function hasTime({ time }: Ctx): boolean {
   return time !== undefined && time.sec !== 0
 }
 
-/** The same update, one nanosecond after the last change. */
-export function justAfter({ ctime, ctimeNsec }: Mdata, touch: Touch): Touch {
+/** The same update at the start of its second, or a nanosecond after the last change if that is later. */
+export function coarsened({ ctime, ctimeNsec }: Mdata, touch: Touch): Touch {
+  if (touch.sec > ctime) return { ...touch, nsec: 0 }
   const nsec = (ctimeNsec + 1) % 1e9
   return { ...touch, sec: nsec === 0 ? ctime + 1 : ctime, nsec }
 }

@@ -972,15 +972,17 @@ describe('data', () => {
     fd.unref()
   })
 
-  it("of a fragment gets a time that does not depend on the brick's clock", async () => {
+  it('of a fragment gets a time on which all bricks agree, if the client sends none', async () => {
     const { reply, fd } = await volume.create('/f')
-    good(reply)
-    good(await volume.writeFd(fd, 'x'.repeat(8192)))
+    const sec = good(reply).stat.mtime + 30
     good(await volume.setxattr('/f', { 'trusted.ec.config': Buffer.alloc(8) }))
-    const { prestat, poststat } = good(
-      await volume.top.discard({ ...volume.ctx, time: undefined }, { fd, offset: 0, length: 512 }),
-    )
-    expect((poststat.mtime - prestat.ctime) * 1e9 + poststat.mtimeNsec - prestat.ctimeNsec).toBe(1)
+    using wall = vi.spyOn(volume.env.clock, 'wall')
+    wall.mockReturnValue({ sec, nsec: 123_456 })
+    const ctx = { ...volume.ctx, time: undefined }
+    for (const mtimeNsec of [0, 1]) {
+      const { poststat } = good(await volume.top.discard(ctx, { fd, offset: 0, length: 512 }))
+      expect(poststat).toMatchObject({ mtime: sec, mtimeNsec })
+    }
     fd.unref()
   })
 
