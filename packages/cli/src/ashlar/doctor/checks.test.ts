@@ -11,9 +11,12 @@ test.each([
   expect(checkKernel(release).level).toBe(level)
 })
 
-test('a missing etcd is a failure only for a pool that runs it', async () => {
-  expect((await checkEtcd('/nonexistent/etcd', true)).level).toBe('failure')
-  expect((await checkEtcd('/nonexistent/etcd', false)).level).toBe('warning')
+test.each([
+  ['a missing', '/nonexistent/etcd'],
+  ['an unusable', '/bin/true'],
+])('%s etcd is a failure only for a pool that runs it', async (_kind, program) => {
+  expect((await checkEtcd(program, true)).level).toBe('failure')
+  expect((await checkEtcd(program, false)).level).toBe('warning')
 })
 
 test('a clock offset excludes the time that the request took', () => {

@@ -61,7 +61,7 @@ export function checkOpenFiles(glusterdPid: number | undefined): Finding {
 export async function checkEtcd(program: string, required: boolean): Promise<Finding> {
   const { path, version, obstacle } = await findEtcd(program)
   if (obstacle === undefined) return ok('etcd', `${path}, version ${version}`)
-  if (path !== undefined) return failure('etcd', `${path} cannot run a pool.`, `${obstacle}.`)
-  const missing = `'${program}' was not found. A pool of several servers needs it; a single server does not.`
-  return (required ? failure : warning)('etcd', missing, `${obstacle}.`)
+  const fault = path === undefined ? `'${program}' was not found.` : `${path} cannot run a pool.`
+  const message = `${fault} A pool of several servers needs etcd; a single server does not.`
+  return (required ? failure : warning)('etcd', message, `${obstacle}.`)
 }
