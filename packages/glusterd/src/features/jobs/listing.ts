@@ -1,8 +1,9 @@
 /** The jobs of the pool as `/v1/jobs` shows them: those of the definition, and provisioning with its results. */
 
-import { ManagementError, type PoolJob } from '@ashlar/contract'
+import { type JobState, ManagementError, type PoolJob } from '@ashlar/contract'
 import { isMove, type Job } from '../../model/definition/job.ts'
 import { moveOf } from '../../model/definition/move.ts'
+import { JOB_EVENTS } from '../events/catalog.ts'
 import { hasCompleted } from '../events/completions.ts'
 import type { Journal } from '../events/journal.ts'
 import { brickId } from '../inventory/brick-id.ts'
@@ -32,13 +33,41 @@ export async function jobWithId(context: CommandContext, id: string): Promise<Po
 }
 
 /**
- * An unreachable server counts as running, but must not revive a rebalance that has completed. A
- * drain does wait for that server, without which it cannot be committed.
+ * An unreachable server counts as running, but must not revive a job that has ended. A drain does
+ * wait for that server, without which it cannot be committed. `workers`: the job's servers.
  */
-export function withKnownEnd(job: PoolJob, journal: Pick<Journal, 'includes'>): PoolJob {
+export function withKnownEnd(
+  job: PoolJob,
+  workers: readonly string[],
+  journal: Pick<Journal, 'includes'>,
+): PoolJob {
   const { waiting, ...rest } = job
-  const ended = waiting === true && job.kind !== 'remove-brick' && hasCompleted(journal, job.id)
-  return ended ? { ...rest, state: 'completed' } : job
+  const { id, kind, servers } = job
+  if (waiting !== true || kind === 'remove-brick') return job
+  if (kind !== 'check' && kind !== 'pool-restart')
+    return hasCompleted(journal, id) ? { ...rest, state: 'completed' } : job
+  const states = workers.map(
+    server =>
+      servers.find(({ uuid }) => uuid === server)?.state ??
+      recordedState({ id, kind }, server, journal),
+  )
+  if (states.length === 0 || states.includes('running')) return job
+  return { ...rest, state: states.find(state => state !== 'completed') ?? 'completed' }
+}
+
+/** The state of a server's share, according to the events of that server. */
+function recordedState(
+  { id, kind }: Pick<Job, 'id' | 'kind'>,
+  server: string,
+  journal: Pick<Journal, 'includes'>,
+): JobState {
+  const { completed, found, failed } = JOB_EVENTS[kind] ?? {}
+  const recorded = (name: string | undefined): boolean =>
+    journal.includes(
+      ({ event, nodeid, message }) => event === name && nodeid === server && message['job'] === id,
+    )
+  if (recorded(completed) || recorded(found)) return 'completed'
+  return recorded(failed) ? 'failed' : 'running'
 }
 
 async function stored(context: CommandContext, job: Job): Promise<PoolJob> {
