@@ -8,7 +8,15 @@ import { fstatSync, mkdirSync, rmSync, write, writeFileSync } from 'node:fs'
 import { dirname, join, resolve as resolvePath } from 'node:path'
 import { parseArgs } from 'node:util'
 import type { PoolEvent } from '@ashlar/contract'
-import { delay, type Env, type Log, parseLogLevel, systemClock, systemRandom } from '@ashlar/core'
+import {
+  delay,
+  type Env,
+  type Log,
+  parseLogLevel,
+  systemClock,
+  systemRandom,
+  VERSION,
+} from '@ashlar/core'
 import { Glusterd, type Settings, stopProcesses } from '@ashlar/glusterd'
 import { keepProcessAlive, redirectErrors } from '@ashlar/host'
 import { socketCalls } from '@ashlar/sys'
@@ -39,7 +47,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     return 0
   }
   if (flags.version === true) {
-    terminal.out('glusterfs 10.3\nAshlar 0.1.0, compatible with GlusterFS 10.3.')
+    terminal.out(`glusterfs 10.3\nAshlar ${VERSION}, compatible with GlusterFS 10.3.`)
     return 0
   }
   if (flags['stop-processes'] === true) return stopAll(flags, terminal)

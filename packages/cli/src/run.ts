@@ -2,6 +2,7 @@
  * Runs one command line and returns its exit status.
  */
 
+import { VERSION } from '@ashlar/core'
 import {
   apiClient,
   ConnectionError,
@@ -37,7 +38,7 @@ const BAD_OPTION = 255
 /** The release of GlusterFS that this one stands in for comes first: scripts look for it. */
 const VERSION_TEXT = [
   'glusterfs 10.3',
-  'Ashlar 0.1.0, compatible with GlusterFS 10.3.',
+  `Ashlar ${VERSION}, compatible with GlusterFS 10.3.`,
   'Licensed under the Apache License 2.0; it comes with ABSOLUTELY NO WARRANTY.',
 ].join('\n')
 

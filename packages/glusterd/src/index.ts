@@ -11,8 +11,6 @@ export * from './daemon/daemon.ts'
 export * from './system/settings-file.ts'
 export * from './system/settings.ts'
 
-export { VERSION } from './system/version.ts'
-
 export { findEtcd } from './pool/etcd/program.ts'
 
 export { callBrick } from './system/brick-call.ts'

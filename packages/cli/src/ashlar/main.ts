@@ -1,7 +1,7 @@
 /** The `ashlar` command: entry point behind bin/ashlar. */
 
+import { VERSION } from '@ashlar/core'
 import { processTerminal } from '../terminal.ts'
-import { VERSION } from '../version.ts'
 import { DEMO_USAGE, runDemo } from './demo/demo.ts'
 import { DOCTOR_USAGE, runDoctor } from './doctor/doctor.ts'
 

@@ -30,8 +30,8 @@ import {
   TlsError,
 } from '@ashlar/host'
 import { keepFreedMemory, raiseOpenFilesMax } from '@ashlar/sys'
+import { VERSION } from '@ashlar/core'
 import { LogFileError, openProgramLog } from '../program-log.ts'
-import { VERSION } from '../version.ts'
 import {
   type GlusterfsArguments,
   HEAL_DAEMON,

@@ -5,9 +5,8 @@
 
 import { spawnSync } from 'node:child_process'
 import { accessSync, constants, realpathSync, statSync } from 'node:fs'
-import { errnoText } from '@ashlar/core'
+import { errnoText, VERSION } from '@ashlar/core'
 import { mount, mounts, MS_REMOUNT } from '@ashlar/sys'
-import { VERSION } from '../version.ts'
 import { logFileOf, parseGlusterfsArguments, UsageError } from './arguments.ts'
 import { kernelOptions } from './kernel-options.ts'
 import { type MountRequest, parseMountWords } from './mount-options.ts'

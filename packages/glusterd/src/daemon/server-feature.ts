@@ -2,6 +2,7 @@
 
 import { hostname } from 'node:os'
 import { ManagementError } from '@ashlar/contract'
+import { VERSION } from '@ashlar/core'
 import { CommandContext } from '../features/shared/command-context.ts'
 import type { Feature } from '../features/shared/feature.ts'
 import { APPLY, PREPARE, REAL_PATH } from '../features/shared/procedures.ts'
@@ -14,7 +15,6 @@ import { findVolfile } from '../store/volfile-id.ts'
 import { verifyBrick } from '../system/brick-directory.ts'
 import { realPathOf } from '../system/brick-location.ts'
 import { Hooks } from '../system/hooks.ts'
-import { VERSION } from '../system/version.ts'
 import { unsupportedReason } from '../model/support/unsupported.ts'
 
 export interface LocalParts {

@@ -1,8 +1,7 @@
-/** Ashlar's version, and which build of it is installed and is running. */
+/** Which build of Ashlar is installed, and which is running. */
 
 import { readFileSync } from 'node:fs'
-
-export const VERSION = '0.1.0'
+import { VERSION } from '@ashlar/core'
 
 /** In the environment of the processes that glusterd starts: the build that was installed then. */
 export const BUILD_VARIABLE = 'ASHLAR_BUILD'

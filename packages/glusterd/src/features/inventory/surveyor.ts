@@ -4,12 +4,13 @@
  */
 
 import { HealOperation } from '@ashlar/host'
+import { VERSION } from '@ashlar/core'
 import { canHeal } from '../../model/volume/healing.ts'
 import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
 import { hasServerQuorum } from '../../pool/server-quorum.ts'
 import { countPendingHeals } from '../../system/heal-index.ts'
 import { Latest } from '../../system/latest.ts'
-import { installedBuild, RUNNING_BUILD, VERSION } from '../../system/version.ts'
+import { installedBuild, RUNNING_BUILD } from '../../system/version.ts'
 import { crawlsOf } from '../heal/crawls.ts'
 import { healRequest } from '../heal/request.ts'
 import { HealService } from '../heal/service.ts'
