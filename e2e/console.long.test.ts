@@ -13,7 +13,7 @@ import {
   until,
 } from '@ashlar/testkit'
 import type { Browser, Page } from 'playwright-core'
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { accessibilityFindings, launchChromium, openPage } from './browser.ts'
 import { obstacle } from './mounted.ts'
 
@@ -285,6 +285,9 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     await button('Secure').click()
     await page.getByRole('cell', { name: 'Encrypted' }).first().waitFor()
     await checkAccessibility()
+    await tab('Summary').click()
+    await page.getByText('mount -t glusterfs -o credentials=').waitFor()
+    await page.getByText('it includes other volumes').waitFor()
     await link('Access').click()
     await button('Create client').click()
     await page.getByRole('textbox', { name: 'Name' }).fill('web1')
@@ -332,6 +335,20 @@ describe.skipIf(skipped !== undefined)('the console', () => {
       .getByRole('link', { name: 'photos' })
       .waitFor()
     await checkAccessibility()
+  })
+
+  test('fits a table to the width of a phone', async () => {
+    const desktop = page.viewportSize() as { width: number; height: number }
+    onTestFinished(() => page.setViewportSize(desktop))
+    await page.setViewportSize({ width: 390, height: 800 })
+    await visit('/servers')
+    await heading('Servers').waitFor()
+    const cells = page.locator('tbody tr').first().locator('td')
+    await until('the cells of a row are stacked', 10_000, async () => {
+      const [first, second] = await Promise.all([0, 1].map(n => cells.nth(n).boundingBox()))
+      return (second?.y ?? 0) > (first?.y ?? 0)
+    })
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390)
   })
 
   test('offers a read-only token no change, and ends its session when it is revoked', async () => {

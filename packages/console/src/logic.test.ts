@@ -72,6 +72,17 @@ test('a mount is one client, whatever the number of bricks, and a daemon is none
   ])
 })
 
+test('a mount that reaches its own server by loopback is one client', () => {
+  const brick = (...hosts: string[]) => ({
+    clients: hosts.map(host => ({ hostname: `${host}:1`, name: 'fuse' })),
+  })
+  const addresses = (...bricks: object[]) =>
+    connectedClients({ bricks } as never).map(({ address }) => address)
+  const own = brick('127.0.0.1', '10.0.0.9')
+  expect(addresses(own, brick('10.0.0.1', '10.0.0.9'))).toEqual(['10.0.0.9', '10.0.0.1'])
+  expect(addresses(own, {})).toEqual(['127.0.0.1', '10.0.0.9'])
+})
+
 test('options that are set come first, and those without effect last', () => {
   const option = (key: string, translator: string, more = {}) => ({
     key,

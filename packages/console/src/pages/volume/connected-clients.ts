@@ -13,6 +13,7 @@ const INTERNAL = new Set([
   'rebalance',
   'snapd',
 ])
+const LOOPBACK = new Set(['127.0.0.1', '::1'])
 
 export interface ConnectedClient {
   readonly address: string
@@ -37,5 +38,19 @@ export function connectedClients({ bricks }: Pick<VolumeProcesses, 'bricks'>): C
         merged.set(key, { address, process: name, certificateName, count })
     }
   }
-  return [...merged.values()]
+  const all = [...merged.values()]
+  // A client on a server can reach that server's bricks by loopback, and the others by its address.
+  return all.flatMap(client => {
+    if (!LOOPBACK.has(client.address)) return [client]
+    const matches = (process: string, certificateName: string | undefined): boolean =>
+      process === client.process && certificateName === client.certificateName
+    const totals = bricks.map(
+      ({ clients = [] }) => clients.filter(each => matches(each.name, each.certificateName)).length,
+    )
+    const listed = all
+      .filter(each => !LOOPBACK.has(each.address) && matches(each.process, each.certificateName))
+      .reduce((sum, each) => sum + each.count, 0)
+    const count = Math.min(client.count, Math.max(...totals) - listed)
+    return count > 0 ? [{ ...client, count }] : []
+  })
 }

@@ -2,7 +2,7 @@
 
 import type { InventoryVolume } from '@ashlar/contract'
 import { Stack, Text } from '@mantine/core'
-import { useJobs, useQuota } from '../../api/queries.ts'
+import { useJobs, useQuota, useVolumeDefinition } from '../../api/queries.ts'
 import { ActivityPanel } from '../../charts/activity-panel.tsx'
 import { count, formatBytes, formatNumber } from '../../format.ts'
 import { CapacityBar } from '../../ui/capacity-bar.tsx'
@@ -20,6 +20,8 @@ export function Summary({ volume }: { volume: InventoryVolume }) {
   const { name, health, sets } = volume
   const job = useJobs().data?.find(each => each.volumeId === volume.id && isOpen(each))
   const host = sets[0]?.bricks[0]?.host ?? 'SERVER'
+  const secure = useVolumeDefinition(name).data?.secure === true
+  const options = secure ? '-o credentials=/etc/ashlar/CLIENT.pem ' : ''
   return (
     <Stack gap="lg">
       <ProblemsPanel problems={health.problems} />
@@ -39,8 +41,11 @@ export function Summary({ volume }: { volume: InventoryVolume }) {
           </Stack>
         </Panel>
       )}
-      <Panel title="Mounting" description="As root, on a client.">
-        <Command text={`mount -t glusterfs ${host}:/${name} /mnt`} />
+      <Panel
+        title="Mounting"
+        description={`As root, on a client${secure ? ' that has credentials for this secure volume' : ''}.`}
+      >
+        <Command text={`mount -t glusterfs ${options}${host}:/${name} /mnt`} />
       </Panel>
     </Stack>
   )
