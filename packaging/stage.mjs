@@ -34,6 +34,10 @@ export function stage(root) {
   copy(nodeLicense(), '/usr/share/doc/ashlar/LICENSE.node')
   copy(join(CHECKOUT, 'LICENSE'), '/usr/share/doc/ashlar/copyright')
   link(`../../../lib/ashlar/docs`, '/usr/share/doc/ashlar/manual')
+  for (const name of ['README.md', 'CHANGELOG.md'])
+    link(`../../../lib/ashlar/${name}`, `/usr/share/doc/ashlar/${name}`)
+  // The README links its pages below this name.
+  link('manual', '/usr/share/doc/ashlar/docs')
   for (const path of ['package.json', 'README.md', ...MANIFEST.files, ...runtimeDependencies()])
     copy(join(CHECKOUT, path), join(PREFIX, path))
 
