@@ -45,8 +45,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool of two servers', () => {
     expect(await two.gluster('peer probe server1')).toBe(
       'peer probe: Host server1 port 24007 already in peer list\n',
     )
-    await client.sh(`ln -sf ${BIN}/mount.glusterfs /sbin/mount.glusterfs
-      head -c 20000 /dev/urandom > /var/log/messages\n${use}`)
+    await client.sh(`ln -sf ${BIN}/mount.glusterfs /sbin/mount.glusterfs\n${use}`)
     for (const server of [one, two]) {
       const copies = readdirSync(server.disk + BRICK).filter(name => name.startsWith('copy-test-'))
       expect(copies).toHaveLength(100)
