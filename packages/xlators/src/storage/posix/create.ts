@@ -151,10 +151,7 @@ function initialize(
     if (owned < 0) return owned
     // chown clears the set-id bits.
     if ((as.mode & 0o6000) !== 0 && !as.directory) {
-      const restored =
-        fd === undefined
-          ? sys.fchmodat(entry.directoryFd, entry.name, as.mode & PERMISSION_BITS)
-          : sys.fchmod(fd, as.mode & PERMISSION_BITS)
+      const restored = addSetIdBits(brick, entry, as.mode)
       if (restored < 0) return restored
     }
   }
@@ -169,6 +166,16 @@ function initialize(
   return as.directory
     ? brick.handles.linkDirectory(created.gfid, entry.parent, entry.name)
     : brick.handles.linkFile(created.gfid, entry.directoryFd, entry.name)
+}
+
+/**
+ * Gives a new object the set-id bits of `mode`. It keeps its permission bits, which the parent's
+ * default ACL may have narrowed. 0 or −errno.
+ */
+function addSetIdBits({ stat }: Brick, { directoryFd, name }: Entry, mode: number): number {
+  const statted = sys.statat(directoryFd, name, stat)
+  if (statted < 0) return statted
+  return sys.fchmodat(directoryFd, name, (stat.mode & PERMISSION_BITS) | (mode & 0o6000))
 }
 
 function undo(brick: Brick, created: Created, directory: boolean): void {
@@ -344,8 +351,7 @@ export function mkdir(brick: Brick, ctx: Ctx, args: FopArgs['mkdir']): Reply<'mk
     make: (entry, mode) => {
       const result = sys.mkdirat(entry.directoryFd, entry.name, mode & PERMISSION_BITS)
       // mkdir(2) ignores set-id bits.
-      if (result === 0 && (mode & 0o6000) !== 0)
-        sys.fchmodat(entry.directoryFd, entry.name, mode & PERMISSION_BITS)
+      if (result === 0 && (mode & 0o6000) !== 0) addSetIdBits(brick, entry, mode)
       return result
     },
   })

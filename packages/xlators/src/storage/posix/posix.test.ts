@@ -488,6 +488,18 @@ describe('creating', () => {
     expect([made.uid, made.gid, (made.mode & 0o7777).toString(8)]).toEqual([5, 77, '2755'])
   })
 
+  it('with set-id bits gets no more permissions than the default ACL grants', async () => {
+    good(await volume.mkdir('/d', 0o2770))
+    // u::rwx,g::r-x,o::---
+    const acl = Buffer.from('0200000001000700ffffffff04000500ffffffff20000000ffffffff', 'hex')
+    expect(sys.lsetxattr(disk('/d'), 'system.posix_acl_default', acl, 0)).toBe(0)
+    volume.ctx = { ...volume.ctx, uid: 5, gid: 6 }
+    good(await volume.mkdir('/d/e', 0o777))
+    good(await volume.mknod('/d/f', 0o104777))
+    const modes = ['/d/e', '/d/f'].map(path => (statSync(disk(path)).mode & 0o7777).toString(8))
+    expect(modes).toEqual(['2750', '4750'])
+  })
+
   it('checks the layout of the parent that the request knows', async () => {
     good(
       await volume.mkdir(
