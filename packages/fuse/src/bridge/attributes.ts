@@ -79,10 +79,16 @@ async function getattrByLookup(state: BridgeState, request: Request): Promise<vo
  * (HANDLE_KILLPRIV_V2), and bricks would not do it because they run as root. Uses the mode last
  * reported to the kernel, as the kernel itself would.
  */
-export async function dropPrivileges(state: BridgeState, node: Node): Promise<Failure | undefined> {
+export async function dropPrivileges(
+  state: BridgeState,
+  request: Request,
+  node: Node,
+): Promise<Failure | undefined> {
   const { mode } = node
+  const { uid, gid, groups } = state.callers.ctx(request)
+  const inGroup = uid === 0 || gid === node.gid || groups.includes(node.gid)
   let dropped = mode & ~S_ISUID
-  if ((mode & S_IXGRP) !== 0) dropped &= ~S_ISGID
+  if ((mode & S_IXGRP) !== 0 || !inGroup) dropped &= ~S_ISGID
   if (dropped === mode || (mode & S_IFMT) !== S_IFREG) return undefined
   return await setMode(state, node, dropped)
 }
@@ -103,10 +109,14 @@ async function setMode(state: BridgeState, node: Node, mode: number): Promise<Fa
 export async function dropGroupPrivilege(
   state: BridgeState,
   nodeid: number,
+  inode: Inode,
+  ctx: Ctx,
 ): Promise<Failure | undefined> {
   const node = state.nodes.get(nodeid)
   if (node === undefined || (node.mode & S_ISGID) === 0) return undefined
-  return await setMode(state, node, node.mode & ~S_ISGID)
+  // The ACL has just replaced the permission bits of `node.mode`.
+  const reply = await currentAttributes(state, inode, ctx)
+  return reply.ok ? await setMode(state, node, reply.stat.mode & ~S_ISGID) : reply
 }
 
 /** Sets attributes by inode, falling back to an open fd if the file has been unlinked. */
@@ -148,12 +158,12 @@ export async function setattr(state: BridgeState, request: Request): Promise<voi
   let latest: Iatt | undefined
   if (wanted.valid === 0) {
     // An empty SETATTR is the kernel's request to clear the set-id bits before a write.
-    const problem = await dropPrivileges(state, node)
+    const problem = await dropPrivileges(state, request, node)
     if (problem !== undefined) return state.failInode(request, problem)
   }
   if ((wanted.valid & Fattr.SIZE) !== 0) {
     if ((wanted.valid & Fattr.KILL_SUIDGID) !== 0) {
-      const problem = await dropPrivileges(state, node)
+      const problem = await dropPrivileges(state, request, node)
       if (problem !== undefined) return state.failInode(request, problem)
     }
     const fd = (wanted.valid & Fattr.FH) === 0 ? undefined : state.files.get(wanted.fh)?.fd

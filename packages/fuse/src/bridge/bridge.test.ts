@@ -11,6 +11,8 @@ import {
   type FopName,
   gfidInode,
   gfidText,
+  Iatt,
+  SetAttr,
   silentLog,
   systemClock,
   offlineNetwork,
@@ -18,7 +20,7 @@ import {
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { memoryGraph, MemoryStore, until, skipReason } from '@ashlar/testkit'
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FuseBridge, type FuseDevice, mountFuse } from '../index.ts'
 
 const run = promisify(execFile)
@@ -306,6 +308,44 @@ cmp -n 200000 <(tail -c +101 from) <(tail -c +8 to); cmp -n 199993 <(tail -c +10
         chmod 2767 s; setpriv --reuid 1234 --clear-groups sh -c 'echo x >> s'; stat -c %a s
         chown 5:5 s; stat -c '%a %u' s`),
     ).toBe(['777', '777', '777', '6777', '2767', '2767 5'].join('\n'))
+  })
+
+  test('a change by a user outside the group clears a set-group-id bit without execute', async () => {
+    if (sys.geteuid() !== 0) return
+    expect(
+      await shell(`
+        touch g; chmod 2666 g
+        setpriv --reuid 1234 --regid 1234 --groups 0 truncate -s 1 g; stat -c %a g
+        setpriv --reuid 1234 --regid 1234 --clear-groups truncate -s 2 g; stat -c %a g; rm g`),
+    ).toBe('2666\n666')
+  })
+
+  test('an ACL keeps its permission bits when it clears the set-group-id bit', async () => {
+    if (sys.geteuid() !== 0) return
+    const own = memoryGraph(new MemoryStore(env), { env })
+    await own.start()
+    const path = mkdtempSync(join(tmpdir(), 'ashlar-fuse-'))
+    const mounted = await mountFuse({ source: 'here:/acl', mountpoint: path, log: silentLog })
+    const withAcls = new FuseBridge({ device: mounted, graph: own, env, options: { acl: true } })
+    onTestFinished(async () => {
+      await withAcls.unmount({ lazy: true })
+      await withAcls.closed
+      rmdirSync(path)
+    })
+    await withAcls.ready
+    // u::rwx,g::---,o::---, which a brick's file system turns into permission bits.
+    const acl = '0x0200000001000700ffffffff04000000ffffffff20000000ffffffff'
+    const stat = Object.assign(new Iatt(), { mode: 0o102700 })
+    using _brick = vi
+      .spyOn(own.top, 'setxattr')
+      .mockImplementation((ctx, { loc }) =>
+        own.top.setattr(ctx, { loc, stat, valid: SetAttr.MODE }),
+      )
+    expect(
+      await shell(`
+        cd ${path}; touch f; chown 5:5 f; chmod 2777 f
+        setpriv --reuid 5 --clear-groups setfattr -n system.posix_acl_access -v ${acl} f; stat -c %a f`),
+    ).toBe('700')
   })
 
   test('locks exclude, wait, and are cancelled by a signal', async () => {

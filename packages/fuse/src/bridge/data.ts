@@ -58,7 +58,7 @@ export async function open(state: BridgeState, request: Request): Promise<void> 
     return
   }
   if ((openFlags & OPEN_KILL_SUIDGID) !== 0) {
-    const problem = await dropPrivilegesAndInvalidate(state, node)
+    const problem = await dropPrivilegesAndInvalidate(state, request, node)
     if (problem !== undefined) return state.failInode(request, problem)
   }
   const { graph } = state
@@ -114,7 +114,7 @@ export async function write(state: BridgeState, request: Request): Promise<void>
   const data = loan === undefined ? request.bytes(size) : loan.data
   const ctx = state.callers.ctx(request, (writeFlags & WRITE_LOCKOWNER) === 0 ? '' : lockOwner)
   if ((writeFlags & WRITE_KILL_SUIDGID) !== 0 && (file.node.mode & 0o6000) !== 0) {
-    const problem = await dropPrivilegesAndInvalidate(state, file.node)
+    const problem = await dropPrivilegesAndInvalidate(state, request, file.node)
     if (problem !== undefined) return state.failInode(request, problem)
   }
   file.dirty = true
@@ -137,10 +137,11 @@ export async function write(state: BridgeState, request: Request): Promise<void>
  */
 async function dropPrivilegesAndInvalidate(
   state: BridgeState,
+  request: Request,
   node: Node,
 ): Promise<Failure | undefined> {
   const before = node.mode
-  const problem = await dropPrivileges(state, node)
+  const problem = await dropPrivileges(state, request, node)
   if (node.mode !== before) state.invalidations.attributesNow(node.inode)
   return problem
 }
@@ -258,7 +259,7 @@ export async function fallocate(state: BridgeState, request: Request): Promise<v
   }
   // This request has no KILL_SUIDGID flag, so treat every caller but root as unprivileged.
   if (request.uid !== 0 && (file.node.mode & 0o6000) !== 0) {
-    const problem = await dropPrivilegesAndInvalidate(state, file.node)
+    const problem = await dropPrivilegesAndInvalidate(state, request, file.node)
     if (problem !== undefined) return state.failInode(request, problem)
   }
   file.dirty = true
@@ -343,7 +344,7 @@ async function copy(
   range: { sourceOffset: number; targetOffset: number; length: number; flags: number },
 ): Promise<number | Failure> {
   if (request.uid !== 0 && (target.node.mode & 0o6000) !== 0) {
-    const problem = await dropPrivilegesAndInvalidate(state, target.node)
+    const problem = await dropPrivilegesAndInvalidate(state, request, target.node)
     if (problem !== undefined) return problem
   }
   target.dirty = true

@@ -73,7 +73,7 @@ export async function setxattr(state: BridgeState, request: Request): Promise<vo
   }
   if (!reply.ok) return state.failInode(request, reply)
   if ((head.setxattrFlags & SETXATTR_ACL_KILL_SGID) !== 0) {
-    const problem = await dropGroupPrivilege(state, request.nodeid)
+    const problem = await dropGroupPrivilege(state, request.nodeid, inode, ctx)
     if (problem !== undefined) return state.failInode(request, problem)
   }
   state.ok(request)
