@@ -38,6 +38,8 @@ export interface GraphOptions {
   readonly env: Env
   readonly process: ProcessInfo
   readonly id?: number
+  /** For a volfile that does not name its volume's UUID. */
+  readonly volumeId?: string | undefined
   /** Maximum number of unreferenced inodes in the table. */
   readonly lruLimit?: number
   /** Receives the events that reach the top of the graph. */
@@ -102,9 +104,10 @@ export class Graph {
       leaves,
       brickCount: leaves.length - options.volfile.nodes.filter(isSnapdClient).length,
       watchedLeaves: new Map(),
-      volumeId: volumeIdOf(options.volfile),
+      volumeId: volumeIdOf(options.volfile) ?? options.volumeId,
       process: options.process,
       healSubdirectory: () => this.#healSubdirectory(options),
+      separateClient: (name, role) => this.#separateClient(options, name, role),
     }
     this.#nodes = this.#build(options)
     const top = this.#nodes.at(-1) as Node
@@ -205,6 +208,21 @@ export class Graph {
       this.#healing = undefined
     })
     return this.#healing
+  }
+
+  #separateClient(
+    { definitions, env, process }: GraphOptions,
+    top: string,
+    role: Partial<ProcessInfo>,
+  ): Graph {
+    const { nodes } = this.#volfile
+    return new Graph({
+      volfile: { nodes: nodes.slice(0, nodes.findIndex(({ name }) => name === top) + 1) },
+      definitions,
+      env,
+      process: { ...process, ...role, uuid: gfidText(env.random.uuid()), watchesChanges: false },
+      volumeId: this.info.volumeId,
+    })
   }
 
   #build(options: GraphOptions): Node[] {

@@ -14,6 +14,7 @@ test.each([
   ['trusted.glusterfs.mdata', 'healedFromMds hidden', 'any-client'],
   ['trusted.glusterfs.0123.xtime', '', 'permitted'],
   ['trusted.v-stripe-0.stripe-size', 'healed', 'permitted'],
+  ['trusted.distribute.migrate-data', 'hidden', 'permitted'],
   ['link-count', 'migrated', 'permitted'],
 ])('%s is [%s], with the writer %s', (name, expected, expectedWriter) => {
   const { writer, ...flags } = xattrRules(name)

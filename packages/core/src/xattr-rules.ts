@@ -53,6 +53,8 @@ const BY_NAME: ReadonlyMap<string, XattrRules> = new Map([
   ['trusted.glusterfs.dht.commithash', LAYOUT],
   ['trusted.glusterfs.quota.limit-set', { ...PER_BRICK, healedFromMds: true }],
   ['trusted.glusterfs.quota.limit-objects', { ...PER_BRICK, healedFromMds: true }],
+  // A request to distribute. Release 0.1.0 stored it, and a copy of the file must not repeat it.
+  ['trusted.distribute.migrate-data', { ...PER_BRICK, hidden: true }],
   ['trusted.bit-rot.version', IDENTITY],
   ['trusted.bit-rot.signature', IDENTITY],
   ['trusted.bit-rot.bad-file', IDENTITY],

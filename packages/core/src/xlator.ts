@@ -13,6 +13,7 @@ import type { Env } from './env.ts'
 import type { Fd } from './fd.ts'
 import type { Flock, Fops, PlainFop } from './fops.ts'
 import type { Gfid } from './gfid.ts'
+import type { Graph } from './graph.ts'
 import type { Iatt } from './iatt.ts'
 import type { Inode, InodeTable } from './inode.ts'
 import type { OptionSchema, OptionValues } from './options.ts'
@@ -127,6 +128,8 @@ export interface Xlator extends Partial<Fops> {
   release?(fd: Fd): void
   /** Of a replica or disperse set: enough of its bricks are connected to serve files. */
   hasQuorum?(): boolean
+  /** Of a replica set: the bricks that are down could have accepted writes alone. */
+  mayServeStaleData?(): boolean
   /** A brick's client (`Ctx.client`) has disconnected: drop its locks and registrations. */
   clientGone?(client: string): void
   /** Handlers for the process and glusterd, by name. xlators/src/controls.ts has their types. */
@@ -177,6 +180,11 @@ export interface GraphInfo {
   readonly process: ProcessInfo
   /** Creates the mounted subdirectory on bricks that lack it. Returns false if that is not possible. */
   healSubdirectory(): Promise<boolean>
+  /**
+   * Builds a second graph, from the leaves up to the translator `top`. To the bricks it is a separate
+   * client, with its own fds and locks. The caller starts and stops it.
+   */
+  separateClient(top: string, role: Pick<ProcessInfo, 'name' | 'clientPid'>): Graph
 }
 
 export interface ProcessInfo {

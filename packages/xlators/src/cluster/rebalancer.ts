@@ -4,7 +4,7 @@ import type { Graph } from '@ashlar/core'
 import { distributionOf } from './distribute/index.ts'
 import type { Checkpoint, RebalanceJob } from './distribute/rebalance/job.ts'
 import { Rebalancer } from './distribute/rebalance/rebalancer.ts'
-import { mayServeStaleData } from './replicate/index.ts'
+import { uncertainSetsOf } from './distribute/rebalance/retry.ts'
 
 /** Returns undefined if the graph has no cluster/distribute. */
 export function rebalancerOf(
@@ -14,7 +14,6 @@ export function rebalancerOf(
 ): Rebalancer | undefined {
   const nodes = [...graph.xlators()]
   const volume = nodes.map(({ xlator }) => distributionOf(xlator)).find(each => each !== undefined)
-  const uncertainSets = (): string[] =>
-    nodes.filter(({ xlator }) => mayServeStaleData(xlator)).map(({ name }) => name)
+  const uncertainSets = (): string[] => uncertainSetsOf(graph)
   return volume && new Rebalancer({ volume, job, uncertainSets }, checkpoint)
 }

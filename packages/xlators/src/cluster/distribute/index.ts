@@ -33,6 +33,7 @@ import { lookup, refreshLayout } from './lookup.ts'
 import { onFile } from './migration.ts'
 import { markedPhase } from './migration-marks.ts'
 import { distributeOptions } from './options.ts'
+import { MIGRATE_DATA, RequestedMigrations } from './rebalance/requested.ts'
 import { rmdir } from './remove-directory.ts'
 import { unlink } from './remove-file.ts'
 import { rename } from './rename.ts'
@@ -42,11 +43,13 @@ import { fremovexattr, fsetxattr, readXattrs, removexattr, setxattr } from './xa
 
 class Distribute implements Xlator {
   readonly #volume: Distribution
+  readonly #migrations: RequestedMigrations
   readonly #reported: boolean[]
   #announced = false
 
   constructor(self: Self) {
     this.#volume = new Distribution(self)
+    this.#migrations = new RequestedMigrations(this.#volume, distributionOf)
     this.#reported = self.children.map(() => false)
     for (const fop of MODIFYING_FOPS) this.#countChanges(fop)
   }
@@ -160,10 +163,12 @@ class Distribute implements Xlator {
   }
 
   setxattr(ctx: Ctx, args: FopArgs['setxattr']): Promise<Reply<'setxattr'>> {
+    if (args.dict.has(MIGRATE_DATA)) return this.#migrations.run(ctx, args.loc.inode, args.dict)
     return setxattr(this.#volume, ctx, args)
   }
 
   fsetxattr(ctx: Ctx, args: FopArgs['fsetxattr']): Promise<Reply<'fsetxattr'>> {
+    if (args.dict.has(MIGRATE_DATA)) return this.#migrations.run(ctx, args.fd.inode, args.dict)
     return fsetxattr(this.#volume, ctx, args, inodeLoc(args.fd.inode))
   }
 
@@ -340,10 +345,12 @@ class Distribute implements Xlator {
 
   reconfigure(): void {
     this.#volume.reconfigure()
+    this.#migrations.disconnect()
   }
 
   stop(): void {
     this.#volume.ended.abort()
+    this.#migrations.disconnect()
   }
 
   dump(): Readonly<Record<string, unknown>> {

@@ -42,7 +42,6 @@ import {
   sharedCapabilities,
   type Step,
   type Subvolume,
-  type Xlator,
 } from '@ashlar/core'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { passFence } from './read-fence.ts'
@@ -217,7 +216,7 @@ class Replicate implements HealingXlator {
   }
 
   /** Without an overlapping quorum, the bricks that are up may have missed writes unknowingly. */
-  get mayServeStaleData(): boolean {
+  mayServeStaleData(): boolean {
     const set = this.#set
     const down = set.all & ~set.up
     return down !== NO_CHILDREN && set.hasQuorum(down)
@@ -718,11 +717,6 @@ type ChangingFop =
   | 'fremovexattr'
   | 'xattrop'
   | 'fxattrop'
-
-/** True for a replica set in which the bricks that are down could have accepted writes alone. */
-export function mayServeStaleData(xlator: Xlator): boolean {
-  return xlator instanceof Replicate && xlator.mayServeStaleData
-}
 
 export const replicate = defineXlator({
   type: 'cluster/replicate',

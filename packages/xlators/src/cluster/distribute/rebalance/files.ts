@@ -4,6 +4,7 @@ import {
   type Ctx,
   type DirentPlus,
   entryLoc,
+  Errno,
   type Gfid,
   gfidToBytes,
   type Iatt,
@@ -21,7 +22,7 @@ import { type Distribution, isGone, newInodeLoc } from '../volume.ts'
 import { handOverDirectory } from './hand-over.ts'
 import type { RebalanceJob, Share, Tally } from './job.ts'
 import { settleLayout } from './layouts.ts'
-import { migrate } from './migrate.ts'
+import { migrate, type MigrationRequest } from './migrate.ts'
 import type { Retrier } from './retry.ts'
 import { MigrationError, stepError, together, unlessGone } from './steps.ts'
 import { addProblem } from './tally.ts'
@@ -237,7 +238,7 @@ export class FileMover {
     links: readonly Candidate[],
     requireStable: () => void,
   ): Promise<number | undefined> {
-    const { volume, ctx, signal } = this.#deps
+    const { volume, ctx, job, signal } = this.#deps
     const { inodes } = volume.self
     const [{ directory, name, source, stat: listed, isStub }] = links as [Candidate]
     const unnamed = { loc: entryLoc(directory, name, inodes.create()) }
@@ -261,7 +262,7 @@ export class FileMover {
         names,
         signal,
         requireStable,
-        destinationFor: found => this.#destination(source, hashed, found.stat),
+        destinationFor: found => chooseDestination(volume, job, { source, hashed }, found.stat),
         copied: bytes => {
           copied += bytes
           this.bytesInFlight += bytes
@@ -271,23 +272,6 @@ export class FileMover {
       this.bytesInFlight -= copied
       inodes.unref(inode)
     }
-  }
-
-  #destination(source: Subvolume, hashed: Subvolume, stat: Iatt): Subvolume {
-    const { job, volume } = this.#deps
-    const { space } = volume
-    if (hashed === source) return source
-    const draining = job.kind === 'remove-brick'
-    if (stat.nlink > 1 && !draining) throw new MigrationError('skipped', 'it has hard links')
-    const bytes = Math.min(stat.size, stat.blocks * 512)
-    const chosen = draining && !space.hasRoom(hashed, bytes) ? space.alternative(hashed) : hashed
-    if (!space.hasRoom(chosen, bytes)) {
-      throw new MigrationError('skipped', 'the destination is full (cluster.min-free-disk)')
-    }
-    if (!job.force && space.freePercent(chosen, bytes) + 1 < space.freePercent(source, -bytes)) {
-      throw new MigrationError('skipped', "the destination is fuller than the source; use 'force'")
-    }
-    return chosen
   }
 
   /** For a file that has not moved. True if it is deleted, or its hashed subvolume has its name. */
@@ -307,6 +291,36 @@ export class FileMover {
     addProblem(tally, { path, outcome, reason: error.message })
     tally.bytesPassed += stat.size
   }
+}
+
+/** Returns the subvolume that the file moves to. Throws MigrationError if it must stay. */
+export function chooseDestination(
+  { space }: Distribution,
+  job: Pick<RebalanceJob, 'kind' | 'force'>,
+  { source, hashed }: Pick<MigrationRequest, 'source' | 'hashed'>,
+  stat: Iatt,
+): Subvolume {
+  if (hashed === source) return source
+  const draining = job.kind === 'remove-brick'
+  if (stat.nlink > 1 && !draining)
+    throw new MigrationError('skipped', 'it has hard links', Errno.EOPNOTSUPP)
+  const bytes = Math.min(stat.size, stat.blocks * 512)
+  const chosen = draining && !space.hasRoom(hashed, bytes) ? space.alternative(hashed) : hashed
+  if (!space.hasRoom(chosen, bytes)) {
+    throw new MigrationError(
+      'skipped',
+      'the destination is full (cluster.min-free-disk)',
+      Errno.ENOSPC,
+    )
+  }
+  if (!job.force && space.freePercent(chosen, bytes) + 1 < space.freePercent(source, -bytes)) {
+    throw new MigrationError(
+      'skipped',
+      "the destination is fuller than the source; use 'force'",
+      Errno.ENOSPC,
+    )
+  }
+  return chosen
 }
 
 function isInShare(gfid: Gfid, { part, parts }: Share): boolean {

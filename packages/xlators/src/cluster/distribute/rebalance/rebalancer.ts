@@ -18,7 +18,12 @@ import { JobEnded, Retrier } from './retry.ts'
 import { MigrationError, must } from './steps.ts'
 import { addProblem, emptyTally, sumTallies } from './tally.ts'
 
-const CTX: Ctx = { ...ROOT_CTX, pid: SpecialPid.DEFRAG, priority: 'rebalance', time: NO_TIMES }
+export const REBALANCE_CTX: Ctx = {
+  ...ROOT_CTX,
+  pid: SpecialPid.DEFRAG,
+  priority: 'rebalance',
+  time: NO_TIMES,
+}
 const PASSES_MAX = 100
 /** For the estimate: a file costs about as much time as this many bytes of data. */
 const FILE_COST_BYTES = 1024 * 1024
@@ -57,7 +62,7 @@ export class Rebalancer {
     this.#volume = volume
     this.#job = job
     this.#retrier = new Retrier(volume, uncertainSets, signal)
-    this.#mover = new FileMover({ volume, ctx: CTX, job, retrier: this.#retrier, signal })
+    this.#mover = new FileMover({ volume, ctx: REBALANCE_CTX, job, retrier: this.#retrier, signal })
     this.#mover.files = saved?.files ?? 0
     this.#mover.bytes = saved?.bytes ?? 0
     this.#pass = saved?.pass ?? 0
@@ -139,7 +144,7 @@ export class Rebalancer {
     const volume = this.#volume
     const { commitHash } = this.#job
     const begun = await this.#retrier.run(async () => {
-      await setCommitHash(volume, CTX, commitHash)
+      await setCommitHash(volume, REBALANCE_CTX, commitHash)
       await volume.space.refresh()
       if (volume.space.weights().includes(0)) throw new MigrationError('retry', 'statfs failed')
     })
@@ -155,7 +160,7 @@ export class Rebalancer {
       const resumed = this.#crawler.checkpoint !== null
       const moved = this.#mover.files
       await this.#crawler.run(async () => {
-        await must('lookup', lookup(this.#volume, CTX, { loc: inodeLoc(root) }))
+        await must('lookup', lookup(this.#volume, REBALANCE_CTX, { loc: inodeLoc(root) }))
         return root
       })
       this.#mover.flushLinks(this.#tally)
@@ -181,7 +186,7 @@ export class Rebalancer {
       const directory = await open()
       if (directory === undefined) return undefined
       try {
-        const names = await listSubdirectories(volume, CTX, directory)
+        const names = await listSubdirectories(volume, REBALANCE_CTX, directory)
         requireStable()
         if (!done) await this.#fixLayout(directory, names)
         return { directory, names }
@@ -195,7 +200,10 @@ export class Rebalancer {
       return { subdirectories: [], ...this.#start(path, () => Promise.resolve(opened)) }
     const { directory, names } = opened
     return {
-      subdirectories: names.map(name => [name, () => openDirectory(volume, CTX, directory, name)]),
+      subdirectories: names.map(name => [
+        name,
+        () => openDirectory(volume, REBALANCE_CTX, directory, name),
+      ]),
       leave: () => volume.self.inodes.unref(directory),
       ...(done ? {} : this.#start(path, tally => this.#processFiles(directory, tally))),
     }
@@ -205,8 +213,8 @@ export class Rebalancer {
     const volume = this.#volume
     const layout = volume.states.get(directory)?.layout
     if (layout !== undefined && fixedLayout(volume, directory, layout) === layout) return
-    await healSubdirectories(volume, CTX, directory, subdirectories)
-    await fixLayout(volume, CTX, directory)
+    await healSubdirectories(volume, REBALANCE_CTX, directory, subdirectories)
+    await fixLayout(volume, REBALANCE_CTX, directory)
   }
 
   async #processFiles(directory: Inode, tally: Tally): Promise<MigrationError | void> {

@@ -1,6 +1,6 @@
 /** Retrier: repeats the steps of a job that fail for a passing reason, such as a brick restart. */
 
-import { delay, Errno } from '@ashlar/core'
+import { delay, Errno, type Graph } from '@ashlar/core'
 import type { Distribution } from '../volume.ts'
 import { MigrationError } from './steps.ts'
 
@@ -17,15 +17,29 @@ export class JobEnded extends Error {
   override name = 'JobEnded'
 }
 
+/** The names of the replica sets whose reachable bricks may all be stale. */
+export function uncertainSetsOf(graph: Graph): string[] {
+  return [...graph.xlators()]
+    .filter(({ xlator }) => xlator.mayServeStaleData?.() === true)
+    .map(({ name }) => name)
+}
+
 export class Retrier {
   readonly #volume: Distribution
   readonly #uncertainSets: () => string[]
   readonly #signal: AbortSignal
+  readonly #outageMs: number
 
-  constructor(volume: Distribution, uncertainSets: () => string[], signal: AbortSignal) {
+  constructor(
+    volume: Distribution,
+    uncertainSets: () => string[],
+    signal: AbortSignal,
+    outageMs = OUTAGE_MS_MAX,
+  ) {
     this.#uncertainSets = uncertainSets
     this.#volume = volume
     this.#signal = signal
+    this.#outageMs = outageMs
   }
 
   /** What the job is waiting for, if anything. */
@@ -56,10 +70,10 @@ export class Retrier {
       } catch (error) {
         if (!(error instanceof MigrationError)) throw error
         if (this.#signal.aborted) throw new JobEnded('stopped')
-        if (error.errno === Errno.ENOSPC || error.errno === Errno.EDQUOT) {
-          return new MigrationError('skipped', 'the destination is full')
-        }
         if (error.verdict !== 'retry') return error
+        if (error.errno === Errno.ENOSPC || error.errno === Errno.EDQUOT) {
+          return new MigrationError('skipped', 'the destination is full', error.errno)
+        }
         if (outages() === before || outages() - outagesAtFirst > OUTAGES_MAX) attempts++
         if (attempts > ATTEMPTS_MAX) return error
         await delay(clock, BACKOFF_MS * 2 ** (attempts - 1), this.#signal)
@@ -69,7 +83,7 @@ export class Retrier {
 
   async #allUp(): Promise<void> {
     const { clock } = this.#volume.self.env
-    const deadline = clock.monotonic() + OUTAGE_MS_MAX
+    const deadline = clock.monotonic() + this.#outageMs
     for (;;) {
       if (this.#signal.aborted) throw new JobEnded('stopped')
       const { waitingFor } = this
