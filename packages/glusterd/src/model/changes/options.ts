@@ -14,6 +14,7 @@ import { missingFeature, supportOf } from '../options/support.ts'
 import { isOn } from '../volgen/switches.ts'
 import { wormConflict } from '../support/retention.ts'
 import { valueProblem } from '../options/values.ts'
+import { DEEM_STATFS, hasQuota } from './quota.ts'
 
 /** The highest op-version that this release serves: GlusterFS 11's. */
 export const MAX_OP_VERSION = 110_000
@@ -229,6 +230,9 @@ export function resetOptions(
     }
   }
   for (const [key, value] of CREATION_DEFAULTS) if (!options.has(key)) options.set(key, value)
+  // As in GlusterFS, it returns to the value that `quota enable` gave it.
+  if (hasQuota(volume) && volume.options.has(DEEM_STATFS) && !options.has(DEEM_STATFS))
+    options.set(DEEM_STATFS, 'on')
   return { options, message }
 }
 

@@ -19,7 +19,7 @@ const TUNING = {
   hardTimeoutSeconds: 'hard-timeout',
   alertSeconds: 'alert-time',
 } as const
-const DEEM_STATFS = 'features.quota-deem-statfs'
+export const DEEM_STATFS = 'features.quota-deem-statfs'
 const ROOT = gfidText(ROOT_GFID)
 
 export function hasQuota(volume: Volume): boolean {

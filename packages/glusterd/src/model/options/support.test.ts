@@ -142,3 +142,11 @@ describe('volume set', () => {
     expect(resetOptions(adopted, 'all', true).options.has('geo-replication.indexing')).toBe(false)
   })
 })
+
+it('a reset leaves df showing the limits of a volume with quota', () => {
+  const key = 'features.quota-deem-statfs'
+  const limited = volume({ 'features.quota': 'on', [key]: 'on' })
+  for (const word of ['all', key])
+    expect(resetOptions(limited, word, true).options.get(key)).toBe('on')
+  expect(resetOptions(volume({ [key]: 'on' }), 'all', true).options.has(key)).toBe(false)
+})
