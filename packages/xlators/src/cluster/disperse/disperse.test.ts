@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import {
   defineXlator,
   Errno,
@@ -338,6 +338,17 @@ test('a rename that reached half of the bricks loses no file', async () => {
   await heal()
   expect(tree(0)).toEqual(tree(5))
   expect(await volume.read(`/${tree(0)[0]}`)).toBe('content')
+})
+
+test('a full heal compares the entries of a directory that a client is changing', async () => {
+  await start(2, 1)
+  const writer = await bricks.join(disperse, { ...options, 'other-eager-lock-timeout': '60' })
+  await writer.volume.write('/f', 'content')
+  // The handle stays, so a lookup by gfid finds nothing wrong with the file.
+  const path = `${bricks.roots[0]}/f`
+  rmSync(path)
+  healerOf((await startDaemon()).top)!.healFull()
+  await until('the entry is back', 10_000, () => existsSync(path))
 })
 
 test('an empty replacement is filled, and a full heal restores a deleted fragment', async () => {

@@ -41,14 +41,15 @@ export interface HealRequest {
 export function healInode(set: DisperseSet, gfid: Gfid, request: HealRequest): Promise<Outcome> {
   return set.withInode(gfid, 0, async inode => {
     const found = await survey(set, inode)
-    if (found.kind === 'gone' || found.kind === 'busy') return { kind: found.kind }
+    if (found.kind === 'gone') return { kind: 'gone' }
     if (found.stat !== undefined) inode.table.link(inode, found.stat)
-    if (found.kind === 'clean' && !(request.thorough && inode.isDirectory)) return { kind: 'clean' }
+    const undamaged = found.kind !== 'damaged'
+    if (undamaged && !(request.thorough && inode.isDirectory)) return { kind: found.kind }
     const heal = new InodeHeal(set, inode, request)
     const failed = await heal.run(found)
     if (failed === BUSY) return { kind: 'busy' }
     if (failed !== undefined) return { kind: 'failed', progress: heal.progress, ...failed }
-    return { kind: found.kind === 'clean' && !heal.progress ? 'clean' : 'healed' }
+    return { kind: undamaged && !heal.progress ? 'clean' : 'healed' }
   })
 }
 
