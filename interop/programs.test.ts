@@ -44,14 +44,18 @@ describe.skipIf(obstacle !== undefined)('libgfapi programs on an Ashlar volume',
     )
   })
 
-  longOnly(test.skipIf(!FIO))('fio, verifying what it reads', { timeout: PATIENCE_MS }, async () => {
-    const out = await site.in(
-      '/tmp',
-      'fio --name=t --ioengine=gfapi --volume=gv0 --brick=server1 --filename=fio --rw=randrw --bs=16k --size=8M --verify=crc32c --do_verify=1 2>&1',
-    )
-    expect(out).toContain('err= 0')
-    expect(await site.in('/mnt/ours', 'stat -c %s fio')).toBe('8388608')
-  })
+  longOnly(test.skipIf(!FIO))(
+    'fio, verifying what it reads',
+    { timeout: PATIENCE_MS },
+    async () => {
+      const out = await site.in(
+        '/tmp',
+        'fio --name=t --ioengine=gfapi --volume=gv0 --brick=server1 --filename=fio --rw=randrw --bs=16k --size=8M --verify=crc32c --do_verify=1 2>&1',
+      )
+      expect(out).toContain('err= 0')
+      expect(await site.in('/mnt/ours', 'stat -c %s fio')).toBe('8388608')
+    },
+  )
 })
 
 describe
