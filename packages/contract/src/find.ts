@@ -35,6 +35,13 @@ export const findSessionChange = z.object({
 })
 export type FindSessionChange = z.output<typeof findSessionChange>
 
+export const findSessionRequest = z.object({
+  name: z
+    .string()
+    .max(255)
+    .regex(/^\w[\w.-]*$/, "use letters, digits, '_', '.' and '-'"),
+})
+
 export const FIND_OPERATIONS = tagged('glusterfind', {
   listFindSessions: {
     method: 'GET',
@@ -47,12 +54,7 @@ export const FIND_OPERATIONS = tagged('glusterfind', {
     method: 'POST',
     path: '/v1/volumes/:name/find-sessions',
     summary: 'Adds a session. `glusterfind create` then sets its cursors.',
-    body: z.object({
-      name: z
-        .string()
-        .max(255)
-        .regex(/^\w[\w.-]*$/, "use letters, digits, '_', '.' and '-'"),
-    }),
+    body: findSessionRequest,
     status: 201,
     reply: findSessionView,
   },

@@ -69,6 +69,10 @@ export const limitRequest = z.object({
 })
 export type LimitRequest = z.output<typeof limitRequest>
 
+export const removeLimitRequest = limitRequest.pick({ path: true, kind: true })
+
+export const recountRequest = z.object({ path: directoryPath.optional() })
+
 export const QUOTA_OPERATIONS = tagged('quota', {
   getQuota: {
     method: 'GET',
@@ -96,14 +100,14 @@ export const QUOTA_OPERATIONS = tagged('quota', {
     method: 'POST',
     path: '/v1/volumes/:name/quota/limits/remove',
     summary: 'Removes a limit from a directory.',
-    body: limitRequest.pick({ path: true, kind: true }),
+    body: removeLimitRequest,
     reply: quotaView,
   },
   recountQuota: {
     method: 'POST',
     path: '/v1/volumes/:name/quota/recount',
     summary: 'Scans one limited directory, or all, and corrects the usage.',
-    body: z.object({ path: directoryPath.optional() }),
+    body: recountRequest,
     status: 202,
     reply: quotaView,
   },

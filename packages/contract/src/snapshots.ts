@@ -130,6 +130,12 @@ export type SnapshotSchedule = z.infer<typeof snapshotSchedule>
 
 const ofVolume = z.object({ volume: z.string().optional() })
 
+export const activateSnapshotRequest = z.object({ force: z.boolean().default(false) })
+
+export const cloneSnapshotRequest = z.object({ name: z.string().max(256) })
+
+export const snapshotScheduleRequest = z.object({ keep: snapshotRetention })
+
 export const SNAPSHOT_OPERATIONS = tagged('snapshots', {
   listSnapshots: {
     method: 'GET',
@@ -158,7 +164,7 @@ export const SNAPSHOT_OPERATIONS = tagged('snapshots', {
     method: 'POST',
     path: '/v1/snapshots/:snapshot/activate',
     summary: 'Serves a snapshot. With `force`, also one that lacks files.',
-    body: z.object({ force: z.boolean().default(false) }),
+    body: activateSnapshotRequest,
     reply: snapshotView,
   },
   deactivateSnapshot: {
@@ -177,7 +183,7 @@ export const SNAPSHOT_OPERATIONS = tagged('snapshots', {
     method: 'POST',
     path: '/v1/snapshots/:snapshot/clone',
     summary: 'Creates a writable volume from a snapshot.',
-    body: z.object({ name: z.string().max(256) }),
+    body: cloneSnapshotRequest,
     status: 201,
     reply: volumeView,
   },
@@ -214,7 +220,7 @@ export const SNAPSHOT_OPERATIONS = tagged('snapshots', {
     method: 'POST',
     path: '/v1/volumes/:name/snapshot-schedule',
     summary: "Replaces the volume's schedule. Scheduled snapshots beyond the counts are deleted.",
-    body: z.object({ keep: snapshotRetention }),
+    body: snapshotScheduleRequest,
     reply: snapshotSchedule,
   },
   deleteSnapshotSchedule: {
