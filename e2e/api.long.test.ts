@@ -24,6 +24,13 @@ interface Operation {
 }
 type OpenApi = { paths: Record<string, Record<string, Operation>> }
 
+const UUID = '11111111-1111-4111-8111-111111111111'
+/** These routes take the token of an invitation, and check it once the body is valid. */
+const INVITED_BODIES = {
+  '/v1/geo-replication/attach': { primary: { name: 'v', id: UUID }, force: true, failback: false },
+  '/v1/geo-replication/snapshot': { name: 's', id: UUID },
+}
+
 const MIB = 1024 ** 2
 const skipped = rootSkipReason('the API') ?? skipReason('the API', programObstacle('etcd', 'curl'))
 
@@ -134,7 +141,9 @@ describe.skipIf(skipped !== undefined)('the API over TLS', () => {
       ...operations,
       ...unlisted.map(path => ({ method: 'GET', path })),
     ]) {
-      if ((await statusOf(method, path, { token: null })) !== 401) open.push(`${method} ${path}`)
+      const body = INVITED_BODIES[path]
+      if ((await statusOf(method, path, { token: null, body })) !== 401)
+        open.push(`${method} ${path}`)
     }
     expect(open.sort()).toEqual(['GET /healthz', 'POST /v1/login'])
     expect(await statusOf('HEAD', '/v1/volumes', { token: null })).toBe(401)
@@ -145,7 +154,9 @@ describe.skipIf(skipped !== undefined)('the API over TLS', () => {
     const allowed = []
     for (const { method, path, id, access } of operations) {
       if (method === 'GET' && access !== 'admin') continue
-      if ((await statusOf(method, path, { token })) !== 403) allowed.push(id)
+      const body = INVITED_BODIES[path]
+      const refusal = body === undefined ? 403 : 401
+      if ((await statusOf(method, path, { token, body })) !== refusal) allowed.push(id)
     }
     expect(allowed.sort()).toEqual(['login', 'logout'])
   }, 60_000)

@@ -37,7 +37,7 @@ describe.skipIf(skipped !== undefined)('the console', () => {
   const checkAccessibility = async () => expect.soft(await accessibilityFindings(page)).toEqual([])
 
   async function logIn(token: string) {
-    await page.getByLabel('Token').fill(token)
+    await page.getByLabel('Token').and(page.locator('input')).fill(token)
     await page.keyboard.press('Enter')
   }
 

@@ -62,6 +62,8 @@ test.skipIf(missing !== undefined)(
 
     for (const pid of cluster.processes()) signal(pid, 'SIGKILL')
     signal(worker.pid, 'SIGKILL')
+    // Bricks sync together, so the disks could be identical. One has just committed its journal.
+    await succeed('sync', ['--file-system', brick(1)])
     // What a disk has now is all there is when its machine starts again.
     for (const index of BRICKS)
       await succeed('cp', ['--sparse=always', disk(index), `${disk(index)}.left`])

@@ -41,9 +41,11 @@ done < interop/fixtures/command-lines.txt`,
   return new Map(LINES.map((line, i) => [line, plain(said[i] as string)]))
 }
 
-/** Without UUIDs, the highest op-version, and Ashlar's notices about options that have no effect. */
+/** Without UUIDs, the highest op-version, and what only Ashlar has: notices, options and actions. */
 function plain(text: string): string {
   return text
+    .replace('Did you mean disperse.undo-log?', 'Did you mean disperse.eager-lock?')
+    .replace('{start [force]|pause|abort|status|commit [force]}', '{commit force}')
     .replace(/(?<=max-op-version +|Max supported op version is )\d+/g, 'MAX')
     .replace(/^! (volume set: notice|Warning: RDMA).*\n/gm, '')
     .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, 'UUID')

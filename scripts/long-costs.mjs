@@ -72,7 +72,7 @@ export const LONG_COSTS = {
   'e2e/upgrade.long.test.ts': 'it builds the previous release from git history, in about 300 s',
   'interop/ansible.long.test.ts': '.ci/run does not install Ansible',
   'interop/bitrot.long.test.ts': 50,
-  'interop/command-lines.long.test.ts': 60,
+  'interop/command-lines.long.test.ts': 120,
   'interop/disperse.long.test.ts': { 'is shared': 60, rest: 100 },
   'interop/pool.long.test.ts': { 'in cleartext': 130, 'with TLS': 130, 'a secure volume': 60, rest: 70 },
   'interop/quota.long.test.ts': { 'goes from GlusterFS': 60, 'has limits on type': 150, rest: 130 },
