@@ -42,6 +42,7 @@ const CHANGES: Record<string, readonly [observe: Step, change: Step]> = {
   'unlink, listed': [list, d => fs.unlink(`${d}/f`)],
   'rename, old name': [stat('f'), d => fs.rename(`${d}/f`, `${d}/n`)],
   'rename, new name': [stat('n'), d => fs.rename(`${d}/f`, `${d}/n`)],
+  'rename, read by the new name': [d => fs.readFile(`${d}/n`, 'utf8'), d => fs.rename(`${d}/f`, `${d}/n`)],
   'rename of a directory': [stat('s/g'), d => fs.rename(`${d}/s`, `${d}/z`)],
   replace: [read, d => fs.rename(`${d}/s/g`, `${d}/f`)],
   'symlink swap': [d => fs.readlink(`${d}/l`), async d => { await fs.symlink('s', `${d}/n`); await fs.rename(`${d}/n`, `${d}/l`) }],
@@ -93,11 +94,10 @@ async function expectChangesSeen(writer: Mount, reader: Mount, top: string, ...e
     const before = await outcome(observe, there)
     await change(there)
     expect(await outcome(observe, there), name).not.toBe(before)
-    await until(
-      name,
-      VISIBLE_MS,
-      async () => (await outcome(observe, here)) === (await outcome(observe, there)),
-    )
+    await until(name, VISIBLE_MS, async () => {
+      expect(await outcome(observe, here)).toBe(await outcome(observe, there))
+      return true
+    })
   }
 }
 
@@ -156,8 +156,8 @@ describe.skipIf(obstacle !== undefined)('long kernel caching', { timeout: 300_00
       const writer = await cluster.mount(name, { words })
       await cluster.command('volume', 'set', name, 'cluster.self-heal-daemon', 'off')
       await cache(reader, 'top')
-      // A link blames only the directory, so the stale replica reports the old link count until its heal.
-      await expectChangesSeen(writer, reader, 'top', 'link')
+      // Both blame only the directory, so the stale replica reports a wrong link count until its heal.
+      await expectChangesSeen(writer, reader, 'top', 'link', 'rename, new name')
       await writer.unmount()
     })
   })

@@ -17,7 +17,7 @@ export const LONG_COSTS = {
   'e2e/geo-replication.long.test.ts': { 'survives': 80, rest: 110 },
   'e2e/glusterfind.long.test.ts': 40,
   'e2e/integrity.long.test.ts': { 'is repaired or reported': 90, rest: 60 },
-  'e2e/kernel-cache.long.test.ts': { 'every change is seen': 130, rest: 90 },
+  'e2e/kernel-cache.long.test.ts': { 'every change is seen': 130, 'changes are seen': 100, rest: 90 },
   'e2e/manageiq.long.test.ts': 55,
   'e2e/manual.long.test.ts': 120,
   'e2e/multiplex.long.test.ts': 50,
