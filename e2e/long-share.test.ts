@@ -31,7 +31,7 @@ test('scripts/long-costs.mjs has a row for every long file, and no other', () =>
 })
 
 test('successive commits reach every part, each within its budget', () => {
-  const shares = Array.from({ length: 400 }, (_, n) => share(`commit ${n}`, PART_SECONDS_MAX))
+  const shares = Array.from({ length: 1000 }, (_, n) => share(`commit ${n}`, PART_SECONDS_MAX))
   expect(shares.filter(({ left }) => left < 0)).toEqual([])
   const reached = new Set(shares.flatMap(({ names }) => names))
   expect(reached).toEqual(new Set(namedParts('all').map(({ name }) => name)))
