@@ -5,6 +5,7 @@
  */
 
 import { Worker } from 'node:worker_threads'
+import { forEachConcurrently } from '@ashlar/core'
 import { native, outcomeLater } from './ffi.ts'
 import { text } from './text.ts'
 
@@ -45,13 +46,10 @@ export async function warmAttributes(paths: readonly string[]): Promise<number> 
 
 async function warmEach(paths: readonly string[]): Promise<number> {
   requests += paths.length
-  const queue = paths.values()
   let found = 0
-  const drain = async (): Promise<void> => {
-    for (const path of queue)
-      if ((await outcomeLater(llistCall, text(path), null, 0)) >= 0) found += 1
-  }
-  await Promise.all(Array.from({ length: REQUESTS_MAX }, drain))
+  await forEachConcurrently(paths, REQUESTS_MAX, async path => {
+    if ((await outcomeLater(llistCall, text(path), null, 0)) >= 0) found += 1
+  })
   return found
 }
 
