@@ -1,4 +1,4 @@
-// An Ashlar client writes to open files while GlusterFS migrates them.
+// A client of one kind writes to open files while the other kind migrates them.
 import { describe, expect, test } from 'vitest'
 import { obstacle, Site, VOLUME } from './servers.ts'
 
@@ -39,5 +39,48 @@ describe.skipIf(obstacle !== undefined)("GlusterFS's rebalance", () => {
     expect(await site.in('/run/expected', differing)).toBe('')
     const attempts = `grep -ciE 'completed migration|migrate-data failed|failed to migrate' /var/log/glusterfs/${VOLUME}-rebalance.log`
     expect(Number(await site.in('/', attempts))).toBeGreaterThan(0)
+  })
+})
+
+/**
+ * Keeps a file open on GlusterFS's mount through two migrations. That client learns of the first from
+ * a lookup, and writes during the second. Prints the numbers of writes, and of those that are lost.
+ */
+const MIGRATED_TWICE = `
+import os, threading
+size = 16 << 20
+hashed = lambda name: os.getxattr('/mnt/ours', f'dht.file.hashed-subvol.{name}')
+first, second = 'f', next(f'g{i}' for i in range(99) if hashed(f'g{i}') != hashed('f'))
+migrate = lambda name: os.setxattr(f'/mnt/ours/{name}', 'trusted.distribute.migrate-data', b'force')
+fd = os.open(f'/mnt/theirs/{first}', os.O_CREAT | os.O_RDWR)
+os.write(fd, b'-' * size)
+os.fsync(fd)
+os.rename(f'/mnt/theirs/{first}', f'/mnt/theirs/{second}')
+migrate(second)
+os.rename(f'/mnt/theirs/{second}', f'/mnt/theirs/{first}')
+migration = threading.Thread(target=migrate, args=[first])
+migration.start()
+count = 0
+while migration.is_alive():
+    os.pwrite(fd, b'x', count)
+    os.fsync(fd)
+    count += 1
+os.close(fd)
+assert hashed(first).endswith(b'0') == os.path.exists(f'/data/brick1/{first}'), 'not migrated'
+print(count, open(f'/mnt/ours/{first}', 'rb').read(count).count(b'-'))
+`
+
+describe.skipIf(obstacle !== undefined)("GlusterFS's client", () => {
+  test.each([
+    ['distributed', 2, ''],
+    ['sharded', 2, ''],
+    ['replicated', 4, 'replica 2'],
+    ['dispersed', 6, 'disperse 3'],
+  ])('loses no write to an open %s file that migrates twice', async (type, bricks, shape) => {
+    await using site = await Site.start('ours', bricks, shape)
+    if (type === 'sharded') await site.gluster(`volume set ${VOLUME} features.shard on`)
+    await site.mount('ours', '/mnt/ours')
+    await site.mount('glusterfs', '/mnt/theirs')
+    expect(await site.machine.succeed('python3', ['-c', MIGRATED_TWICE])).toMatch(/^[1-9]\d* 0\n$/)
   })
 })

@@ -76,6 +76,6 @@ export const LONG_COSTS = {
   'interop/disperse.long.test.ts': { 'is shared': 60, rest: 100 },
   'interop/pool.long.test.ts': { 'in cleartext': 130, 'with TLS': 130, 'a secure volume': 60, rest: 70 },
   'interop/quota.long.test.ts': { 'goes from GlusterFS': 60, 'has limits on type': 150, rest: 130 },
-  'interop/rebalance.long.test.ts': 70,
+  'interop/rebalance.long.test.ts': 110,
   'interop/shard.long.test.ts': { 'goes from GlusterFS': 50, rest: 90 },
 }

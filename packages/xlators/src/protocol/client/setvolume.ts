@@ -24,6 +24,7 @@ export function setvolumeRequest(self: XlatorSelf<ClientOptions>, reconnects: nu
     .setString('process-name', process.name)
     .setString('process-uuid', connectionId(self, id, reconnects))
     .setInt('fops-version', fopProgram.number)
+    .setUint('ashlar-client', 1)
   if (volumeId !== undefined) dict.setString('volume-id', volumeId)
   if (process.subdirectory !== undefined) dict.setString('subdir-mount', process.subdirectory)
   if (process.name === 'glustershd') dict.setString(HEAL_GENERATION, '0')

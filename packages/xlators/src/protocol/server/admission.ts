@@ -112,6 +112,7 @@ export async function admit(
     announcedName: asked.getString('credentials-name'),
     version: asked.getString('client-version') ?? '',
     opVersion: asked.getNumber('opversion') ?? 0,
+    isAshlar: asked.has('ashlar-client'),
     trusted,
     outsider: !trusted && settings.texts.has(`auth.login.${name}.allow`),
     files: settings.files,

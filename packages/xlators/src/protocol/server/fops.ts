@@ -26,6 +26,7 @@ import { contentLeft, withContentUpTo } from './contents.ts'
 import { onlyReads } from './read-only-client.ts'
 import * as replies from './replies.ts'
 import type { Session } from './session.ts'
+import { mustReopen } from './unopened-writes.ts'
 
 export interface Request<Q> {
   readonly brick: Brick
@@ -289,7 +290,10 @@ on(P.WRITE, ({ brick, session, ctx, args }) => {
   const { gfid, fd: number, offset, flags, xdata, data, size } = args
   if (data.length !== size) return Promise.resolve(failure(Errno.EINVAL))
   return brick.onFd(session, number, gfid, async fd => {
-    const reply = await brick.child.writev(ctx, { fd, data, offset, flags, xdata })
+    const write = { fd, data, offset, flags, xdata }
+    if (fd.anonymous && !session.isAshlar && (await mustReopen(brick.child, ctx, write)))
+      return failure(Errno.EBADF)
+    const reply = await brick.child.writev(ctx, write)
     return replies.change(session, reply, reply.ok ? reply.written : 0)
   })
 })

@@ -42,6 +42,8 @@ export class Session {
   readonly #priority: Priority | undefined
   readonly version: string
   readonly opVersion: number
+  /** False for GlusterFS's clients, and for Ashlar's before 0.2.0, which did not say so. */
+  readonly isAshlar: boolean
   /** The client presented the volume's user name and password. */
   readonly trusted: boolean
   /** The volume has a password, and the client lacks it. */
@@ -73,6 +75,7 @@ export class Session {
     announcedName: string | undefined
     version: string
     opVersion: number
+    isAshlar: boolean
     trusted: boolean
     outsider: boolean
     files: FilesShare
@@ -86,6 +89,7 @@ export class Session {
     this.announcedName = options.announcedName
     this.version = options.version
     this.opVersion = options.opVersion
+    this.isAshlar = options.isAshlar
     this.trusted = options.trusted
     this.outsider = options.outsider
     this.fds = new FdTable(options.files)

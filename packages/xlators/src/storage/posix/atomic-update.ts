@@ -5,7 +5,7 @@
 
 import { type Ctx, type Inode, Mutex, type OnFd } from '@ashlar/core'
 
-const UPDATE_ATOMIC = 'glusterfs.write-update-atomic'
+export const UPDATE_ATOMIC = 'glusterfs.write-update-atomic'
 
 export class AtomicUpdates {
   readonly #mutexes = new WeakMap<Inode, Mutex>()
