@@ -202,6 +202,12 @@ test('a server is critical for the pool only if files are unavailable without it
   expect(first(volumeOn('ab', { stripe: 2 }))?.unavailable).toEqual([{ volume: 'v', all: true }])
 })
 
+test('unavailable files are blamed on the cause that has taken the most bricks down', () => {
+  const { pool } = snapshotOf(volumeOn('abc', { replica: 3 }), { down: [0], unreachable: 'bc' })
+  const blamed = pool.health.problems.filter(({ unavailable }) => unavailable !== undefined)
+  expect(blamed.map(({ code }) => code)).toEqual(['SERVERS_DOWN', 'SET_UNAVAILABLE'])
+})
+
 test('a heal is not offered while every set with entries has a brick down', () => {
   const pending = (down: number[]) =>
     inventory(volumeOn('abcabc', { replica: 3 }), { down, pendingHeals: 1 }).health.problems.at(-1)

@@ -173,6 +173,14 @@ function isOutage({ code }: HealthProblem): boolean {
   return OUTAGES.has(code)
 }
 
+/** The outage whose cause has taken the most bricks down, so that its remedy restores the most. */
+function widestOutage(problems: readonly HealthProblem[]): HealthProblem | undefined {
+  const outages = problems.filter(isOutage)
+  const causes = outages.map(each => (each.cause ?? each).reason)
+  const widths = causes.map(cause => causes.filter(other => other === cause).length)
+  return outages[widths.indexOf(Math.max(...widths))]
+}
+
 function problemsOf({ bricks }: InventorySet): HealthProblem[] {
   return bricks.flatMap(brick => brick.health.problems)
 }
@@ -185,7 +193,7 @@ function setProblems(
   const { available, bricks } = set
   const all = problemsOf(set)
   if (available) return all.map(each => (isOutage(each) ? problem.asWarning(each) : each))
-  const cause = all.find(isOutage)
+  const cause = widestOutage(all)
   if (cause === undefined) return all
   const subvolumes = inSets(sets, stripeWidth(volume))
   const none = subvolumes.every(stripe => stripe.some(each => !each.available))
