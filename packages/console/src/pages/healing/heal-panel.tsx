@@ -16,6 +16,7 @@ import { Loaded } from '../../ui/loaded.tsx'
 import { Notice } from '../../ui/notice.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { Status } from '../../ui/status.tsx'
+import { healObstacle } from './heal-obstacle.ts'
 import { type PendingFile, pendingFiles } from './pending-files.ts'
 import { ResolveDialog } from './resolve-dialog.tsx'
 
@@ -36,7 +37,7 @@ export function HealPanel({ volume }: { volume: InventoryVolume }) {
 
 function StartedHealPanel({ volume }: { volume: InventoryVolume }) {
   const info = useHealInfo(volume.name)
-  const obstacle = volume.health.problems.find(({ code }) => code === 'HEAL_PENDING')?.cause
+  const obstacle = healObstacle(volume)
   const heal = (scope: 'index' | 'full') => ({
     variant: 'default',
     size: 'xs',
@@ -59,7 +60,7 @@ function StartedHealPanel({ volume }: { volume: InventoryVolume }) {
     >
       {obstacle !== undefined && (
         <Notice tone="warning" mx="lg" mb="sm">
-          {obstacle.reason} A brick that is down is healed when it returns.
+          {obstacle} A brick that is down is healed when it returns.
         </Notice>
       )}
       <Loaded query={info}>{data => <Files volume={volume} info={data} />}</Loaded>
@@ -83,11 +84,14 @@ function Files({ volume, info }: { volume: InventoryVolume; info: HealInfoView }
         ),
     },
   ]
-  const empty = (
-    <Empty icon={HeartPulse} title="Nothing to heal">
-      {unread.length === 0 ? 'All bricks are in sync.' : 'The reachable bricks list no file.'}
-    </Empty>
-  )
+  const empty =
+    unread.length === info.bricks.length ? (
+      <Empty icon={CirclePause} title="No brick can list its files to heal" />
+    ) : (
+      <Empty icon={HeartPulse} title="Nothing to heal">
+        {unread.length === 0 ? 'All bricks are in sync.' : 'The reachable bricks list no file.'}
+      </Empty>
+    )
   return (
     <>
       {unread.map(brick => (
