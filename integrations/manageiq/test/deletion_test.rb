@@ -10,11 +10,13 @@ class DeletionTest < Minitest::Test
     STATUS_AFTER = {"stop" => "stopped", "start" => "started", "delete" => nil}.freeze
     attr_reader :status, :changes
 
-    def initialize(status: "started", before: {}, after: {})
-      @status, @before, @after, @changes = status, before, after, []
+    def initialize(status: "started", before: {}, after: {}, sessions: [])
+      @status, @before, @after, @sessions, @changes = status, before, after, sessions, []
     end
 
     def get(path)
+      return {"sessions" => @sessions} if path == "/v1/geo-replication"
+
       volume = {"id" => "id", "name" => "data", "status" => status}
       {"/v1/peers" => [], "/v1/snapshots" => {"snapshots" => []}, "/v1/volumes" => status ? [volume] : [], "/v1/inventory/volumes/id" => volume}.fetch(path)
     end
@@ -45,6 +47,12 @@ class DeletionTest < Minitest::Test
 
   def test_a_stop_that_fails_after_its_effect_starts_the_volume_again
     assert_equal ["BRICK_STOP_FAILED", %w[stop start], "started"], outcome(:after => {"stop" => rejected("BRICK_STOP_FAILED")})
+  end
+
+  def test_a_volume_with_a_session_is_not_stopped
+    message, changes = outcome(:sessions => [{"volume" => "data"}])
+    assert_match(/geo-replication/, message)
+    assert_empty changes
   end
 
   def test_a_rejected_stop_needs_no_start

@@ -81,6 +81,7 @@ module ManageIQ
 
           require_all_servers(found)
           require_no_snapshots(found)
+          require_no_sessions(found)
           begin
             @connection.post("#{path_of(found)}/stop")
             @connection.delete(path_of(found))
@@ -115,6 +116,13 @@ module ManageIQ
           return if snapshots.none? { |snapshot| snapshot.fetch("volumeId") == volume.fetch("id") }
 
           raise Error, "Volume #{volume.fetch("name")} cannot be deleted while it has snapshots"
+        end
+
+        def require_no_sessions(volume)
+          name = volume.fetch("name")
+          return if @connection.get("/v1/geo-replication").fetch("sessions").none? { |session| session.fetch("volume") == name }
+
+          raise Error, "Volume #{name} cannot be deleted while it has geo-replication sessions"
         end
 
         # Raises `failure`, unless the volume was deleted and only the reply was lost.
