@@ -25,7 +25,7 @@ const PACKAGER = fileURLToPath(new URL('../packaging/main.mjs', import.meta.url)
 describe.skipIf(reason !== undefined)('servers under systemd', () => {
   test('reboot in turn, and a writer notices nothing', { timeout: 1_500_000 }, async () => {
     const scratch = mkdtempSync(join(tmpdir(), 'ashlar-reboots-'))
-    onTestFinished(() => rmSync(scratch, { recursive: true, force: true }))
+    onTestFinished(() => rmSync(scratch, { recursive: true, force: true }), 300_000)
     const image = join(scratch, 'image')
     const [deb] = await Promise.all([
       succeed(process.execPath, [PACKAGER, '--output', scratch, 'deb'], { timeoutMs: 600_000 }),

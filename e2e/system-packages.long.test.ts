@@ -93,7 +93,7 @@ describe.skipIf(skipped)('system packages', { timeout: STEP_MS_MAX }, () => {
     scratch = mkdtempSync(join(tmpdir(), 'ashlar-system-'))
     ;[deb, rpm] = (await build()) as [string, string]
   }, STEP_MS_MAX)
-  afterAll(() => rmSync(scratch, { recursive: true, force: true }))
+  afterAll(() => rmSync(scratch, { recursive: true, force: true }), 300_000)
 
   test('the .rpm has the files of the .deb', async () => {
     const files = (listing: string): string[] =>
