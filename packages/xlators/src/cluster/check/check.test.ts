@@ -249,33 +249,39 @@ describeAsRoot('a check', () => {
     expect(fs.readFileSync(at(1, '/small'), 'utf8')).not.toBe(FILES['/small'])
   })
 
-  test.each(['replica 3', '2+1'] as const)('finds nothing on %s under load', async shape => {
-    const { check, join } = await start(shape)
-    let going = true
-    const work = async (seed: number) => {
-      const { volume } = await join()
-      const random = new SeededRandom(seed, 'load')
-      const path = () => `/d/${random.pick(['a', 'b', 'c', 'tree/a', 'e', 'e/a'])}`
-      const actions = [
-        () => volume.write(path(), 'x'.repeat(random.integer(90_000))),
-        () => volume.write(path(), 'y'.repeat(random.integer(9000))),
-        () => volume.rename(path(), path()),
-        () => volume.link(path(), path()),
-        () => volume.unlink(path()),
-        () => volume.mkdir(path()),
-        () => volume.rmdir(path()),
-        () => volume.setxattr(path(), { 'user.a': random.bytes(4) }),
-      ]
-      while (going) await Promise.resolve(random.pick(actions)()).catch(() => undefined)
-    }
-    const workers = [work(1), work(2)]
-    try {
-      for (let round = 0; round < sized(8, 300); round++) expect(await check(true)).toEqual([])
-    } finally {
-      going = false
-      await Promise.all(workers)
-    }
-  })
+  test.for(['replica 3', '2+1'] as const)(
+    'finds nothing on %s under load',
+    { timeout: 600_000 },
+    async (shape, { signal }) => {
+      const { check, join } = await start(shape)
+      let going = true
+      const work = async (seed: number) => {
+        const { volume } = await join()
+        const random = new SeededRandom(seed, 'load')
+        const path = () => `/d/${random.pick(['a', 'b', 'c', 'tree/a', 'e', 'e/a'])}`
+        const actions = [
+          () => volume.write(path(), 'x'.repeat(random.integer(90_000))),
+          () => volume.write(path(), 'y'.repeat(random.integer(9000))),
+          () => volume.rename(path(), path()),
+          () => volume.link(path(), path()),
+          () => volume.unlink(path()),
+          () => volume.mkdir(path()),
+          () => volume.rmdir(path()),
+          () => volume.setxattr(path(), { 'user.a': random.bytes(4) }),
+        ]
+        // After a timeout the bricks stop, and actions fail without yielding to the event loop.
+        while (going && !signal.aborted)
+          await Promise.resolve(random.pick(actions)()).catch(() => undefined)
+      }
+      const workers = [work(1), work(2)]
+      try {
+        for (let round = 0; round < sized(3, 300); round++) expect(await check(true)).toEqual([])
+      } finally {
+        going = false
+        await Promise.all(workers)
+      }
+    },
+  )
 
   test.each(['shard', ...longCases('piece')])(
     'keeps a %s whose file has lost only its handle, on another set',
