@@ -1,7 +1,7 @@
 // Many files: made, crawled and removed, with the memory of client and bricks bounded.
 // ASHLAR_CRAWL_FILES=100000 makes it the long crawl.
 import { connect, type Volume } from 'ashlar'
-import { memoryOf, sized, succeed } from '@ashlar/testkit'
+import { longOnly, memoryOf, sized, succeed } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
 
@@ -27,34 +27,38 @@ async function fill(volume: Volume): Promise<void> {
 describe.skipIf(obstacle !== undefined)(`a crawl of ${FILES} files`, () => {
   const volume = mountedVolume(2)
 
-  test('is complete, and takes no more memory each time', {
-    timeout: 60_000 + FILES * 20,
-  }, async () => {
-    const { cluster, mount } = volume
-    const memory = (): number[] =>
-      [mount.pid, cluster.brickPid('gv0', 1), cluster.brickPid('gv0', 2)].map(memoryOf)
+  longOnly(test)(
+    'is complete, and takes no more memory each time',
     {
-      await using library = await connect({
-        server: cluster.host,
-        port: cluster.port,
-        volume: 'gv0',
-      })
-      await fill(library)
-    }
-    const start = memory()
-    const crawl = async (): Promise<void> => {
-      const found = await succeed('find', [volume.at('crawl'), '-type', 'f', '-size', '1c'])
-      expect(found.trim().split('\n')).toHaveLength(FILES)
-    }
-    await crawl()
-    const first = memory()
-    await crawl()
-    await crawl()
-    const third = memory()
-    for (const [i, bytes] of first.entries())
-      expect(bytes - (start[i] as number), `process ${i}`).toBeLessThan(GROWTH_MAX)
-    for (const [i, bytes] of third.entries())
-      expect(bytes - (first[i] as number), `process ${i}`).toBeLessThan(100 * MIB)
-    await succeed('rm', ['-r', volume.at('crawl')], { timeoutMs: 60_000 + FILES * 10 })
-  })
+      timeout: 60_000 + FILES * 20,
+    },
+    async () => {
+      const { cluster, mount } = volume
+      const memory = (): number[] =>
+        [mount.pid, cluster.brickPid('gv0', 1), cluster.brickPid('gv0', 2)].map(memoryOf)
+      {
+        await using library = await connect({
+          server: cluster.host,
+          port: cluster.port,
+          volume: 'gv0',
+        })
+        await fill(library)
+      }
+      const start = memory()
+      const crawl = async (): Promise<void> => {
+        const found = await succeed('find', [volume.at('crawl'), '-type', 'f', '-size', '1c'])
+        expect(found.trim().split('\n')).toHaveLength(FILES)
+      }
+      await crawl()
+      const first = memory()
+      await crawl()
+      await crawl()
+      const third = memory()
+      for (const [i, bytes] of first.entries())
+        expect(bytes - (start[i] as number), `process ${i}`).toBeLessThan(GROWTH_MAX)
+      for (const [i, bytes] of third.entries())
+        expect(bytes - (first[i] as number), `process ${i}`).toBeLessThan(100 * MIB)
+      await succeed('rm', ['-r', volume.at('crawl')], { timeoutMs: 60_000 + FILES * 10 })
+    },
+  )
 })

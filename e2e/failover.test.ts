@@ -6,6 +6,7 @@ import {
   Cluster,
   isAlive,
   longCases,
+  longOnly,
   type Mount,
   signal,
   sized,
@@ -86,7 +87,7 @@ describe.skipIf(obstacle !== undefined)('the loss of one brick of three', () => 
     },
   )
 
-  test('a brick hangs: writes wait for the ping-timeout that was set last', async () => {
+  longOnly(test)('a brick hangs: writes wait for the ping-timeout that was set last', async () => {
     const heard = async (): Promise<number> =>
       (await fs.readFile(mount.log, 'utf8')).split('options changed').length
     const before = await heard()

@@ -8,6 +8,7 @@ import {
   isAlive,
   isMounted,
   longCases,
+  longOnly,
   run,
   signal,
   unmountPath,
@@ -194,7 +195,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
     })
   })
 
-  test('a shorter ping-timeout applies immediately to existing mounts', async () => {
+  longOnly(test)('a shorter ping-timeout applies immediately to existing mounts', async () => {
     const { cluster } = volume
     const seconds = 2
     const [stuck] = (await filesOn(1, 1, 'short')) as [string]

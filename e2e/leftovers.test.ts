@@ -6,6 +6,7 @@ import {
   Cluster,
   isAlive,
   isMounted,
+  longOnly,
   Machine,
   machineObstacle,
   processesOf,
@@ -18,31 +19,34 @@ import { obstacle } from './mounted.ts'
 describe.skipIf(obstacle !== undefined)('a cluster that is taken down', () => {
   // A program that was still at work on a mount kept it from being unmounted, and the rest from
   // being taken down.
-  test('leaves neither mount nor process, though a mount is in use and a brick hangs', async () => {
-    // Taken down again when it has been: nothing to do.
-    await using cluster = await Cluster.start()
-    await cluster.volume('gv0', 2)
-    const mount = await cluster.mount('gv0')
-    await cluster.mount('gv0')
-    await fs.writeFile(`${mount.path}/f`, 'open')
-    const user = spawn('tail', ['-f', `${mount.path}/f`], { stdio: ['ignore', 'pipe', 'ignore'] })
-    const { pid } = user
-    await new Promise(resolve => user.stdout.once('data', resolve))
-    await expect(mount.unmount()).rejects.toThrow('busy')
-    signal(cluster.brickPid('gv0', 2), 'SIGSTOP')
+  longOnly(test)(
+    'leaves neither mount nor process, though a mount is in use and a brick hangs',
+    async () => {
+      // Taken down again when it has been: nothing to do.
+      await using cluster = await Cluster.start()
+      await cluster.volume('gv0', 2)
+      const mount = await cluster.mount('gv0')
+      await cluster.mount('gv0')
+      await fs.writeFile(`${mount.path}/f`, 'open')
+      const user = spawn('tail', ['-f', `${mount.path}/f`], { stdio: ['ignore', 'pipe', 'ignore'] })
+      const { pid } = user
+      await new Promise(resolve => user.stdout.once('data', resolve))
+      await expect(mount.unmount()).rejects.toThrow('busy')
+      signal(cluster.brickPid('gv0', 2), 'SIGSTOP')
 
-    await cluster[Symbol.asyncDispose]()
-    expect(processesOf(cluster.path)).toEqual([])
-    expect(isMounted(mount.path)).toBe(false)
-    expect(existsSync(cluster.path)).toBe(false)
-    await until('its user has ended', 5000, () => !isAlive(pid as number))
-  })
+      await cluster[Symbol.asyncDispose]()
+      expect(processesOf(cluster.path)).toEqual([])
+      expect(isMounted(mount.path)).toBe(false)
+      expect(existsSync(cluster.path)).toBe(false)
+      await until('its user has ended', 5000, () => !isAlive(pid as number))
+    },
+  )
 })
 
 describe.skipIf(obstacle !== undefined || machineObstacle() !== undefined)('a mount', () => {
   // The mount was part of the machine, too: the kernel kept it for that, and its process lived on
   // as long as the machine did.
-  test('exits when it is unmounted, though a Machine was created meanwhile', async () => {
+  longOnly(test)('exits when it is unmounted, though a Machine was created meanwhile', async () => {
     await using cluster = await Cluster.start()
     await cluster.volume('gv0', 1)
     const mount = await cluster.mount('gv0')

@@ -324,31 +324,34 @@ describe
     })
   })
 
-  test('are awaited on the new graph, and not granted to a cancelled waiter', async () => {
-    const path = join(mounts[0].path, 'waited-fcntl')
-    const holder = start(HOLD, path)
-    expect(await holder.says()).toBe('held')
-    await holder.end()
-    const first = start(WAIT, path, '100')
-    expect([await first.says(), await first.says()]).toEqual(['waits', 'has it'])
-    const [before, across, patient] = ['101', '102', '103'].map(byte =>
-      start(WAIT, path, byte),
-    ) as [Program, Program, Program]
-    for (const waiting of [before, across, patient]) expect(await waiting.says()).toBe('waits')
-    before.interrupt()
-    expect(await before.says()).toBe('interrupted')
-    await changeGraph('on')
-    across.interrupt()
-    expect(await across.says()).toBe('interrupted')
-    await first.end()
-    expect(await patient.says()).toBe('has it')
-    await patient.end()
-    const probe = start(WAIT, path, '104')
-    expect([await probe.says(), await probe.says()]).toEqual(['waits', 'has it'])
-    await Promise.all([before, across, probe].map(program => program.end()))
-    await until('nobody has it any more', 5_000, async () => {
-      expect(await found('waited', ['fcntl'])).toEqual(['free', 'free'])
-      return true
-    })
-  })
+  longOnly(test)(
+    'are awaited on the new graph, and not granted to a cancelled waiter',
+    async () => {
+      const path = join(mounts[0].path, 'waited-fcntl')
+      const holder = start(HOLD, path)
+      expect(await holder.says()).toBe('held')
+      await holder.end()
+      const first = start(WAIT, path, '100')
+      expect([await first.says(), await first.says()]).toEqual(['waits', 'has it'])
+      const [before, across, patient] = ['101', '102', '103'].map(byte =>
+        start(WAIT, path, byte),
+      ) as [Program, Program, Program]
+      for (const waiting of [before, across, patient]) expect(await waiting.says()).toBe('waits')
+      before.interrupt()
+      expect(await before.says()).toBe('interrupted')
+      await changeGraph('on')
+      across.interrupt()
+      expect(await across.says()).toBe('interrupted')
+      await first.end()
+      expect(await patient.says()).toBe('has it')
+      await patient.end()
+      const probe = start(WAIT, path, '104')
+      expect([await probe.says(), await probe.says()]).toEqual(['waits', 'has it'])
+      await Promise.all([before, across, probe].map(program => program.end()))
+      await until('nobody has it any more', 5_000, async () => {
+        expect(await found('waited', ['fcntl'])).toEqual(['free', 'free'])
+        return true
+      })
+    },
+  )
 })

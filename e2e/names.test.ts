@@ -137,7 +137,7 @@ describe.skipIf(obstacle !== undefined)('entries on two mounts', () => {
       ['the last of some that are looked up, which has all of them listed', SCANNED],
     ])('reused for another directory, resolve to that directory: %s', async (_what, beside) => {
       const [maker, reader] = mounts
-      for (let round = 0; round < 10; round++) {
+      for (let round = 0; round < sized(3, 10); round++) {
         const base = `anew-${beside}-${round}`
         const above = `${base}/above`
         const directory = `${above}/middle/d`

@@ -1,7 +1,7 @@
 /** Two servers and a client: the README's example, the peer commands, and the loss of a server. */
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { BIN, longCases, poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { BIN, longOnly, poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { damagedFiles, startWriter } from './writer.ts'
 
@@ -126,7 +126,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool of two servers', () => {
     expect(await call('https://server1:24009/v3/kv/range')).toBe('no connection\n')
   })
 
-  test.each([1, ...longCases(2)])(
+  longOnly(test).each([1, 2])(
     'loses no acknowledged write when server%i is powered off',
     async n => {
       const [lost, left] = n === 1 ? [one, two] : [two, one]

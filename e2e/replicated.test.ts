@@ -49,40 +49,43 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     await cluster?.[Symbol.asyncDispose]()
   })
 
-  test('has one self-heal daemon, which is restarted when it dies and outlives glusterd', async () => {
-    const status = await cluster.command('volume', 'status', 'gv0')
-    const pid = cluster.healerPid('gv0') as number
-    expect(status).toMatch(
-      new RegExp(`^Self-heal Daemon on localhost {15}N/A {7}N/A {8}Y {7}${pid} *$`, 'm'),
-    )
-    const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
-    expect(words).toContain('--process-name')
-    expect(words).toContain('glustershd')
+  longOnly(test)(
+    'has one self-heal daemon, which is restarted when it dies and outlives glusterd',
+    async () => {
+      const status = await cluster.command('volume', 'status', 'gv0')
+      const pid = cluster.healerPid('gv0') as number
+      expect(status).toMatch(
+        new RegExp(`^Self-heal Daemon on localhost {15}N/A {7}N/A {8}Y {7}${pid} *$`, 'm'),
+      )
+      const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
+      expect(words).toContain('--process-name')
+      expect(words).toContain('glustershd')
 
-    signal(pid, 'SIGKILL')
-    const next = await until('another one is there', DAEMON_MS_MAX, () => {
-      const now = cluster.healerPid('gv0')
-      return now === pid ? undefined : now
-    })
-    await cluster.volume('gv1', 2, {}, ['replica', '2'])
-    expect(cluster.healerPid('gv1')).toBe(next)
+      signal(pid, 'SIGKILL')
+      const next = await until('another one is there', DAEMON_MS_MAX, () => {
+        const now = cluster.healerPid('gv0')
+        return now === pid ? undefined : now
+      })
+      await cluster.volume('gv1', 2, {}, ['replica', '2'])
+      expect(cluster.healerPid('gv1')).toBe(next)
 
-    await cluster.stopGlusterd()
-    expect(isAlive(next)).toBe(true)
-    await cluster.startGlusterd()
-    await until('the daemon is found again', DAEMON_MS_MAX, async () =>
-      (await cluster.command('volume', 'status', 'gv1', 'shd')).includes(` ${next}`),
-    )
-    expect(cluster.healerPid('gv0')).toBe(next)
+      await cluster.stopGlusterd()
+      expect(isAlive(next)).toBe(true)
+      await cluster.startGlusterd()
+      await until('the daemon is found again', DAEMON_MS_MAX, async () =>
+        (await cluster.command('volume', 'status', 'gv1', 'shd')).includes(` ${next}`),
+      )
+      expect(cluster.healerPid('gv0')).toBe(next)
 
-    await cluster.command('volume', 'stop', 'gv1')
-    expect(cluster.healerPid('gv1')).toBeUndefined()
-    expect(cluster.healerPid('gv0')).toBe(next)
-    await cluster.command('volume', 'heal', 'gv0', 'disable')
-    expect(isAlive(next)).toBe(false)
-    await cluster.command('volume', 'heal', 'gv0', 'enable')
-    expect(cluster.healerPid('gv0')).toBeDefined()
-  })
+      await cluster.command('volume', 'stop', 'gv1')
+      expect(cluster.healerPid('gv1')).toBeUndefined()
+      expect(cluster.healerPid('gv0')).toBe(next)
+      await cluster.command('volume', 'heal', 'gv0', 'disable')
+      expect(isAlive(next)).toBe(false)
+      await cluster.command('volume', 'heal', 'gv0', 'enable')
+      expect(cluster.healerPid('gv0')).toBeDefined()
+    },
+  )
 
   test('a brick dies while files are copied: the copy continues, and the brick is healed on its return', async () => {
     await fs.mkdir(at('before'))

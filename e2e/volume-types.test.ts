@@ -18,6 +18,7 @@ const COVERED = sized(
     'distributed',
     'replicated',
     'dispersed',
+    'distributed-replicated',
     'striped',
     'distributed-striped',
     'striped-replicated',

@@ -1,7 +1,7 @@
 // A server with a started replicated volume: its glusterd is killed, one of the other kind takes over
 // what runs, the self-heal daemon of a kind of its own; and back.
 import { describe, expect, test } from 'vitest'
-import { longCases, until } from '@ashlar/testkit'
+import { longOnly, until } from '@ashlar/testkit'
 import { type Kind, obstacle, Site, VOLUME } from './servers.ts'
 
 const ONLINE_MS_MAX = 60_000
@@ -45,47 +45,45 @@ cat /run/gluster/vols/${VOLUME}/*.pid
 tr '\\0' ' ' < /proc/$(cat /run/gluster/shd/${VOLUME}/${VOLUME}-shd.pid)/cmdline`
 
 describe.skipIf(obstacle !== undefined)('a replicated volume keeps working', () => {
-  test.each([['glusterfs', 'ours'], ...longCases(['ours', 'glusterfs'] as const)] as const)(
-    'when glusterd of %s is replaced by that of %s, and back',
-    async (first, second) => {
-      await using site = await Site.start(first, 3, 'replica 3')
-      const online = (): Promise<unknown> =>
-        until('all are online', ONLINE_MS_MAX, async () => {
-          const found = rows(await site.gluster(`volume status ${VOLUME}`))
-          return (
-            found.length === ALL_ONLINE.length && found.every((row, n) => row === ALL_ONLINE[n])
-          )
-        })
+  longOnly(test).each([
+    ['glusterfs', 'ours'],
+    ['ours', 'glusterfs'],
+  ] as const)('when glusterd of %s is replaced by that of %s, and back', async (first, second) => {
+    await using site = await Site.start(first, 3, 'replica 3')
+    const online = (): Promise<unknown> =>
+      until('all are online', ONLINE_MS_MAX, async () => {
+        const found = rows(await site.gluster(`volume status ${VOLUME}`))
+        return found.length === ALL_ONLINE.length && found.every((row, n) => row === ALL_ONLINE[n])
+      })
+    await online()
+    const before = await processes(site)
+    let told: string[] | undefined
+    for (const kind of [second, first] as Kind[]) {
+      const { healer } = await processes(site)
+      await site.replaceDaemon(kind)
       await online()
-      const before = await processes(site)
-      let told: string[] | undefined
-      for (const kind of [second, first] as Kind[]) {
-        const { healer } = await processes(site)
-        await site.replaceDaemon(kind)
-        await online()
-        const now = await processes(site)
-        expect(now.bricks).toEqual(before.bricks)
-        expect(now.healer).toContain('--process-name glustershd')
-        // Ashlar's glusterd adopts the self-heal daemon that is running.
-        if (kind === 'ours') expect(now.healer).toBe(healer)
-        if (first === 'ours') {
-          const expected = told
-          told = await until('what a brick tells reads the same', ONLINE_MS_MAX, async () => {
-            const now = await documents(site)
-            if (expected !== undefined) expect(now).toEqual(expected)
-            return now
-          })
-        }
-        // What a refusal says is told with the failure.
-        await until('a heal is taken', ONLINE_MS_MAX, async () =>
-          site.gluster(`volume heal ${VOLUME}`).then(() => true),
-        )
+      const now = await processes(site)
+      expect(now.bricks).toEqual(before.bricks)
+      expect(now.healer).toContain('--process-name glustershd')
+      // Ashlar's glusterd adopts the self-heal daemon that is running.
+      if (kind === 'ours') expect(now.healer).toBe(healer)
+      if (first === 'ours') {
+        const expected = told
+        told = await until('what a brick tells reads the same', ONLINE_MS_MAX, async () => {
+          const now = await documents(site)
+          if (expected !== undefined) expect(now).toEqual(expected)
+          return now
+        })
       }
-      await site.gluster(`volume stop ${VOLUME}`)
-      const left = await site.in('/', "grep -l 'gluster[s]hd' /proc/[0-9]*/cmdline || true")
-      expect(left.split('\n').filter(line => line !== '' && !line.includes('/self/'))).toEqual([])
-    },
-  )
+      // What a refusal says is told with the failure.
+      await until('a heal is taken', ONLINE_MS_MAX, async () =>
+        site.gluster(`volume heal ${VOLUME}`).then(() => true),
+      )
+    }
+    await site.gluster(`volume stop ${VOLUME}`)
+    const left = await site.in('/', "grep -l 'gluster[s]hd' /proc/[0-9]*/cmdline || true")
+    expect(left.split('\n').filter(line => line !== '' && !line.includes('/self/'))).toEqual([])
+  })
 })
 
 async function processes(site: Site): Promise<{ bricks: string[]; healer: string }> {

@@ -82,7 +82,8 @@ describe.skipIf(obstacle !== undefined).each(SITES)(
       await site?.[Symbol.asyncDispose]()
     })
 
-    describe.each(PAIRS)('a mount of %s writes, and a mount of %s observes', (worker, onlooker) => {
+    const pairs = PAIRS.flatMap(pair => (pair[0] === where.server ? longCases(pair) : [pair]))
+    describe.each(pairs)('a mount of %s writes, and a mount of %s observes', (worker, onlooker) => {
       test.each(OPERATIONS.map((operation, i) => [operation.name, i] as const))(
         '%s',
         async (_name, i) => {
@@ -172,7 +173,7 @@ describe.skipIf(obstacle !== undefined).each(SITES)(
         expect(ours).toBe(await site.in(MOUNTS.glusterfs, TREE))
         return ours
       })
-      expect(same.split('\n').length).toBeGreaterThan(500)
+      expect(same.split('\n').length).toBeGreaterThan(sized(250, 500))
     })
   },
 )

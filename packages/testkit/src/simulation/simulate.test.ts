@@ -7,7 +7,7 @@ import { simulate } from './simulate.ts'
 /** `npm run simulate` runs any number of seeds. */
 const SEEDS = sized(20, 150)
 /** Of each kind that no seed has by itself. */
-const ASKED_SEEDS = sized(3, 20)
+const ASKED_SEEDS = sized(2, 20)
 /** Seeds that once failed. They replay only while the code is unchanged; directed tests guard the fixes. */
 const PINNED: readonly (readonly [what: string, seeds: readonly number[]])[] = [
   ['reads nothing that a brick back too soon has left', [79016, 923193]],
@@ -41,30 +41,42 @@ describe('a simulated cluster', () => {
     for (const seed of seeds) expect((await simulate(seed)).problems, `seed ${seed}`).toEqual([])
   })
 
-  it('gives all replicas of a linkto file that a lookup has created the same times', async () => {
-    expect((await simulate(41090, { shape: 'two-sets' })).problems).toEqual([])
-  })
+  longOnly(it)(
+    'gives all replicas of a linkto file that a lookup has created the same times',
+    async () => {
+      expect((await simulate(41090, { shape: 'two-sets' })).problems).toEqual([])
+    },
+  )
 
-  it('leaves no partial rename or removal after all processes have died together', async () => {
-    for (const seed of [772, 1271, 3233])
-      expect((await simulate(seed, { shape: 'blackout' })).problems, `seed ${seed}`).toEqual([])
-  })
+  longOnly(it)(
+    'leaves no partial rename or removal after all processes have died together',
+    async () => {
+      for (const seed of [772, 1271, 3233])
+        expect((await simulate(seed, { shape: 'blackout' })).problems, `seed ${seed}`).toEqual([])
+    },
+  )
 
-  it('keeps the data and the mtime of a file that an arbiter and a stale brick have changed', async () => {
-    for (const seed of [572, 969])
-      expect((await simulate(seed, { shape: 'degraded' })).problems, `seed ${seed}`).toEqual([])
-  })
+  longOnly(it)(
+    'keeps the data and the mtime of a file that an arbiter and a stale brick have changed',
+    async () => {
+      for (const seed of [572, 969])
+        expect((await simulate(seed, { shape: 'degraded' })).problems, `seed ${seed}`).toEqual([])
+    },
+  )
 
-  it('keeps the mtime of a write that overlaps a metadata heal', async () => {
+  longOnly(it)('keeps the mtime of a write that overlaps a metadata heal', async () => {
     expect((await simulate(986, { shape: 'replica-3' })).problems).toEqual([])
   })
 
-  it('keeps what was written on a server that has lost its power with its clients', async () => {
-    for (const seed of [71, 89, 125])
-      expect((await simulate(seed, { shape: 'server' })).problems, `seed ${seed}`).toEqual([])
-  })
+  longOnly(it)(
+    'keeps what was written on a server that has lost its power with its clients',
+    async () => {
+      for (const seed of [71, 89, 125])
+        expect((await simulate(seed, { shape: 'server' })).problems, `seed ${seed}`).toEqual([])
+    },
+  )
 
-  it.each([
+  longOnly(it).each([
     ['keeps the mode when replicate repeats the setattr of the stub', 714],
     ['keeps the mode when replicate repeats the setattr of the marks', 955],
     ['creates no second file under an outdated commit hash', 1153],

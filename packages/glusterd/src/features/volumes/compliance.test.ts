@@ -1,7 +1,7 @@
 /** The compliance suite on every volume type, with the brick and client graphs of a new volume. */
 
 import { type AnyXlatorDefinition, type Env, FOP_NAMES, systemRandom } from '@ashlar/core'
-import { fopsCompliance, type TestVolume, VolumeGraphs } from '@ashlar/testkit'
+import { fopsCompliance, longCases, type TestVolume, VolumeGraphs } from '@ashlar/testkit'
 import { controlOf, xlators } from '@ashlar/xlators'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { withRootLimit } from '../../model/changes/quota.ts'
@@ -19,8 +19,8 @@ const TYPES = [
   ['dispersed', 3, { disperse: 3 }],
   ['distributed-dispersed', 6, { disperse: 3 }],
   ['striped', 2, { stripe: 2 }],
-  ['distributed-striped', 4, { stripe: 2 }],
-  ['striped-replicated', 4, { stripe: 2, replica: 2 }],
+  ...longCases(['distributed-striped', 4, { stripe: 2 }] as const),
+  ...longCases(['striped-replicated', 4, { stripe: 2, replica: 2 }] as const),
   ['distributed-striped-replicated', 8, { stripe: 2, replica: 2 }],
   ['sharded distributed-replicated', 4, { replica: 2 }],
   ['sharded dispersed', 3, { disperse: 3 }],

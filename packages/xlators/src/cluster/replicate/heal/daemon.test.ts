@@ -46,56 +46,64 @@ it('heals changes that a client missed on a brick which stayed connected to the 
   expect(await bricks.brick(1).read('/f')).toBe('written without brick 1')
 }, 40_000)
 
-it('heals a full brick soon after it has free space again', async () => {
-  let full = true
-  const tank = defineXlator({
-    type: 'testing/tank',
-    options: {},
-    create: ({ child }) => ({
-      writev: (ctx, args) =>
-        full ? Promise.resolve(failure(Errno.ENOSPC)) : child.writev(ctx, args),
-      async statfs(ctx, args) {
-        const reply = await child.statfs(ctx, args)
-        return reply.ok && full ? { ...reply, statfs: { ...reply.statfs, bavail: 0 } } : reply
-      },
-    }),
-  })
-  bricks = await BrickSet.start({ count: 3, layers: index => (index === 1 ? [tank] : []) })
-  const daemon = await bricks.join(replicate, DAEMON)
-  const healer = healerOf(daemon.top as HealingXlator) as Healer
-  const client = await bricks.join(replicate, OPTIONS)
-  await client.volume.write('/f', 'written without brick 1')
-  const given = (): boolean => {
-    const crawls = healer.statistics()
-    return crawls.some(each => each.failed > 0) && crawls.every(each => each.ended !== undefined)
-  }
-  await until('a sweep has given up', HEAL_MS, given)
-  full = false
-  // The next sweep would come fifteen seconds later, the one after it thirty.
-  await until('all is healed', ROOM_MS, async () =>
-    (await healer.counts()).every(count => count === 0),
-  )
-  expect(await bricks.brick(1).read('/f')).toBe('written without brick 1')
-}, 60_000)
+longOnly(it)(
+  'heals a full brick soon after it has free space again',
+  async () => {
+    let full = true
+    const tank = defineXlator({
+      type: 'testing/tank',
+      options: {},
+      create: ({ child }) => ({
+        writev: (ctx, args) =>
+          full ? Promise.resolve(failure(Errno.ENOSPC)) : child.writev(ctx, args),
+        async statfs(ctx, args) {
+          const reply = await child.statfs(ctx, args)
+          return reply.ok && full ? { ...reply, statfs: { ...reply.statfs, bavail: 0 } } : reply
+        },
+      }),
+    })
+    bricks = await BrickSet.start({ count: 3, layers: index => (index === 1 ? [tank] : []) })
+    const daemon = await bricks.join(replicate, DAEMON)
+    const healer = healerOf(daemon.top as HealingXlator) as Healer
+    const client = await bricks.join(replicate, OPTIONS)
+    await client.volume.write('/f', 'written without brick 1')
+    const given = (): boolean => {
+      const crawls = healer.statistics()
+      return crawls.some(each => each.failed > 0) && crawls.every(each => each.ended !== undefined)
+    }
+    await until('a sweep has given up', HEAL_MS, given)
+    full = false
+    // The next sweep would come fifteen seconds later, the one after it thirty.
+    await until('all is healed', ROOM_MS, async () =>
+      (await healer.counts()).every(count => count === 0),
+    )
+    expect(await bricks.brick(1).read('/f')).toBe('written without brick 1')
+  },
+  60_000,
+)
 
 // Found with two of three bricks full: refused writes had left copies that differ, and nobody looked.
-it('heals files for which no brick is blamed', async () => {
-  bricks = await BrickSet.start({ count: 3 })
-  await bricks.write('/f', 'short')
-  const daemon = await bricks.join(replicate, DAEMON)
-  const healer = healerOf(daemon.top as HealingXlator) as Healer
-  const swept = (): boolean => {
-    const crawls = healer.statistics()
-    return crawls.length > 0 && crawls.every(each => each.ended !== undefined)
-  }
-  await until('the first sweep has ended', HEAL_MS, swept)
-  await bricks.overwrite(1, '/f', 'longer by far')
-  for (const index of [0, 1, 2]) await bricks.blame(index, '/f', 'dirty', [1, 0, 0])
-  await until('all copies are equal', HEAL_MS, async () => {
-    const contents = await bricks.contents('/f')
-    return contents.every(each => each === contents[0])
-  })
-}, 60_000)
+longOnly(it)(
+  'heals files for which no brick is blamed',
+  async () => {
+    bricks = await BrickSet.start({ count: 3 })
+    await bricks.write('/f', 'short')
+    const daemon = await bricks.join(replicate, DAEMON)
+    const healer = healerOf(daemon.top as HealingXlator) as Healer
+    const swept = (): boolean => {
+      const crawls = healer.statistics()
+      return crawls.length > 0 && crawls.every(each => each.ended !== undefined)
+    }
+    await until('the first sweep has ended', HEAL_MS, swept)
+    await bricks.overwrite(1, '/f', 'longer by far')
+    for (const index of [0, 1, 2]) await bricks.blame(index, '/f', 'dirty', [1, 0, 0])
+    await until('all copies are equal', HEAL_MS, async () => {
+      const contents = await bricks.contents('/f')
+      return contents.every(each => each === contents[0])
+    })
+  },
+  60_000,
+)
 
 // It stayed in `heal info` until the heal-timeout.
 it('heals a file that was being written during a sweep, and has stayed dirty', async () => {
@@ -127,30 +135,35 @@ it('heals a file that was being written during a sweep, and has stayed dirty', a
   await until('it is clean', HEAL_MS, () => bricks.indices(0).dirty.length === 0)
 }, 60_000)
 
-it('does not sweep repeatedly for files that cannot be healed', async () => {
-  bricks = await BrickSet.start({ count: 3 })
-  await bricks.write('/torn', 'whole', [0, 1, 2])
-  for (const [index, root] of bricks.roots.entries()) {
-    writeFileSync(`${root}/torn`, `by ${index}`)
-    for (const other of [0, 1, 2])
-      if (other !== index) await bricks.blame(index, '/torn', other, [1, 0, 0])
-  }
-  const daemon = await bricks.join(replicate, DAEMON)
-  const healer = healerOf(daemon.top as HealingXlator)
-  const crawls = (): number => healer?.statistics().filter(each => each.splitBrain > 0).length ?? 0
-  // Of each brick's index.
-  const ended = (): boolean =>
-    healer?.statistics().every(each => each.ended !== undefined) === true && crawls() >= 3
-  await until('the first sweep has ended', HEAL_MS, ended)
-  const requests = (): number => daemon.faultInjector(0).requests
-  let [before, quiet] = [crawls(), requests()]
-  // The daemon starts with two bricks, and the arrival of the third can cause one more sweep.
-  await until('the indices were looked at without a sweep', HEAL_MS, () => {
-    if (!ended() || crawls() !== before) [before, quiet] = [crawls(), requests()]
-    return requests() >= quiet + 2
-  })
-  expect(crawls()).toBeLessThanOrEqual(6)
-}, 60_000)
+longOnly(it)(
+  'does not sweep repeatedly for files that cannot be healed',
+  async () => {
+    bricks = await BrickSet.start({ count: 3 })
+    await bricks.write('/torn', 'whole', [0, 1, 2])
+    for (const [index, root] of bricks.roots.entries()) {
+      writeFileSync(`${root}/torn`, `by ${index}`)
+      for (const other of [0, 1, 2])
+        if (other !== index) await bricks.blame(index, '/torn', other, [1, 0, 0])
+    }
+    const daemon = await bricks.join(replicate, DAEMON)
+    const healer = healerOf(daemon.top as HealingXlator)
+    const crawls = (): number =>
+      healer?.statistics().filter(each => each.splitBrain > 0).length ?? 0
+    // Of each brick's index.
+    const ended = (): boolean =>
+      healer?.statistics().every(each => each.ended !== undefined) === true && crawls() >= 3
+    await until('the first sweep has ended', HEAL_MS, ended)
+    const requests = (): number => daemon.faultInjector(0).requests
+    let [before, quiet] = [crawls(), requests()]
+    // The daemon starts with two bricks, and the arrival of the third can cause one more sweep.
+    await until('the indices were looked at without a sweep', HEAL_MS, () => {
+      if (!ended() || crawls() !== before) [before, quiet] = [crawls(), requests()]
+      return requests() >= quiet + 2
+    })
+    expect(crawls()).toBeLessThanOrEqual(6)
+  },
+  60_000,
+)
 
 longOnly(it)(
   'does not sweep for files that are only being written',

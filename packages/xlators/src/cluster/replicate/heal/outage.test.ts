@@ -30,10 +30,12 @@ import {
 import {
   BrickSet,
   errnoOf,
-  good,
   type FaultInjector,
   faultInjector,
   faultInjectorOf,
+  good,
+  longCases,
+  longOnly,
   type SetGraph,
   sized,
   type TestVolume,
@@ -289,26 +291,29 @@ it('reports a gfid mismatch, and changes neither file', async () => {
   expect(await bricks.contents('/f')).toEqual(['made on the other', 'made on the other'])
 })
 
-it.each([0, 1])('lets a named brick win between a directory and a file: %i', async winner => {
-  await part(
-    async volume => {
-      good(await volume.mkdir('/x'))
-      await volume.write('/x/inside', 'made on 0')
-    },
-    volume => volume.write('/x', 'a file'),
-  )
-  const healer = await daemon()
-  expect(await healer.resolve({ policy: 'bigger-file' }, '/x')).toMatchObject([
-    { outcome: 'failed', reason: 'Types differ, use source-brick option' },
-  ])
-  const policy = { policy: 'source-brick', brick: bricks.childName(winner) } as const
-  expect(await healer.resolve(policy, '/x')).toMatchObject([{ outcome: 'healed', stage: 'gfid' }])
-  healer.healIndex()
-  await until('nothing is pending', HEAL_MS, async () => isHealed(healer))
-  expectAlike()
-  const [path, data] = winner === 0 ? ['/x/inside', 'made on 0'] : ['/x', 'a file']
-  expect(await bricks.contents(path)).toEqual([data, data])
-})
+it.each([0, ...longCases(1)])(
+  'lets a named brick win between a directory and a file: %i',
+  async winner => {
+    await part(
+      async volume => {
+        good(await volume.mkdir('/x'))
+        await volume.write('/x/inside', 'made on 0')
+      },
+      volume => volume.write('/x', 'a file'),
+    )
+    const healer = await daemon()
+    expect(await healer.resolve({ policy: 'bigger-file' }, '/x')).toMatchObject([
+      { outcome: 'failed', reason: 'Types differ, use source-brick option' },
+    ])
+    const policy = { policy: 'source-brick', brick: bricks.childName(winner) } as const
+    expect(await healer.resolve(policy, '/x')).toMatchObject([{ outcome: 'healed', stage: 'gfid' }])
+    healer.healIndex()
+    await until('nothing is pending', HEAL_MS, async () => isHealed(healer))
+    expectAlike()
+    const [path, data] = winner === 0 ? ['/x/inside', 'made on 0'] : ['/x', 'a file']
+    expect(await bricks.contents(path)).toEqual([data, data])
+  },
+)
 
 // The heal of the data makes the times alike by which attributes are decided, too.
 it.each(['mtime', 'ctime'])(
@@ -426,7 +431,7 @@ it('heals hard links, symbolic links and devices', async () => {
   expect(inodes[0]).toBe(inodes[1])
 })
 
-it('waits while the sink is full, and reports that', async () => {
+longOnly(it)('waits while the sink is full, and reports that', async () => {
   const volume = await start(2, {}, () => [faultInjector])
   const disk = faultInjectorOf(
     bricks.brick(1).graph.xlator('testing-fault-injector'),
