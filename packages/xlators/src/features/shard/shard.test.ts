@@ -342,9 +342,8 @@ describe('a sharded file', () => {
     const page = 'x'.repeat(4096)
     await Promise.all([2, 3, 4, 5].map(i => volume.writeFd(fd, page, i * 4096)))
     good(await top.flush(ctx, { fd }))
-    const sectors = [...stored('.shard').values()].map(path => fs.statSync(path).blocks)
     const other = (await connect()).volume
-    expect((await other.stat('/f')).blocks).toBe(sectors.reduce((sum, each) => sum + each))
+    expect((await other.stat('/f')).blocks).toBe((4 * page.length) / 512)
   })
 
   it('gets the mtime of a write to any block, unless utimes follows', async () => {
