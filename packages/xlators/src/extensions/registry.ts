@@ -35,6 +35,8 @@ const PREFIX = 'ashlar.'
 
 /** GlusterFS's key for a small file's content in a lookup. It has the hazard of `LISTED_CONTENT`. */
 export const LOOKUP_CONTENT = 'glusterfs.content'
+/** In the xdata of every change of data that GlusterFS's features/shard sends. */
+export const UPDATE_ATOMIC = 'glusterfs.write-update-atomic'
 
 export interface Extension {
   /** The key may pass unchanged through a translator that splits data. */

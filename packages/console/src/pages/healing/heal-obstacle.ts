@@ -1,3 +1,5 @@
+/** Decides whether the console offers a heal. */
+
 import type { InventoryVolume } from '@ashlar/contract'
 
 /** Why a heal would do nothing now: no brick is online, or every set with entries lacks one. */

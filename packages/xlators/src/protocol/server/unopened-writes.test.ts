@@ -1,7 +1,7 @@
 import { Dict, type Fd, type Fops, INTERNAL_FOP, LINKTO_KEY, ROOT_CTX } from '@ashlar/core'
 import { expect, test } from 'vitest'
+import { UPDATE_ATOMIC } from '../../extensions/registry.ts'
 import { SHARD_BLOCK_SIZE_KEY } from '../../features/shard/format.ts'
-import { UPDATE_ATOMIC } from '../../storage/posix/atomic-update.ts'
 import { mustReopen } from './unopened-writes.ts'
 
 const MIGRATING = { mode: 0o103644, xattrs: [LINKTO_KEY], key: 'other', pid: 1 }

@@ -10,8 +10,8 @@
 
 import { type Ctx, type Fops, isInternal, LINKTO_KEY, type OnFd, ROOT_CTX } from '@ashlar/core'
 import { markedPhase } from '../../cluster/distribute/migration-marks.ts'
+import { UPDATE_ATOMIC } from '../../extensions/registry.ts'
 import { SHARD_BLOCK_SIZE_KEY } from '../../features/shard/format.ts'
-import { UPDATE_ATOMIC } from '../../storage/posix/atomic-update.ts'
 
 /** In the xdata of every write of GlusterFS's replicate, which opens such an fd by itself. */
 const REPLICATED_WRITE = 'glusterfs.write-is-append'

@@ -4,8 +4,7 @@
  */
 
 import { type Ctx, type Inode, Mutex, type OnFd } from '@ashlar/core'
-
-export const UPDATE_ATOMIC = 'glusterfs.write-update-atomic'
+import { UPDATE_ATOMIC } from '../../extensions/registry.ts'
 
 export class AtomicUpdates {
   readonly #mutexes = new WeakMap<Inode, Mutex>()
