@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { poolSkipReason, programObstacle, skipReason, TestPool } from '@ashlar/testkit'
+import { poolSkipReason, programObstacle, skipReason, TestPool, until } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 
 const GEM = fileURLToPath(new URL('../integrations/manageiq', import.meta.url))
@@ -49,6 +49,12 @@ describe.skipIf(skip !== undefined)('the ManageIQ provider', () => {
 
     await one.stopGlusterd('KILL')
     await two.settled(2, 3)
+    // The provider may fall back to either server, and each has its own cached inventory.
+    for (const server of [two, pool.server(3)]) {
+      await until('the inventory shows the outage', 60_000, async () =>
+        JSON.stringify(await server.get('/inventory/servers')).includes('SERVER_DOWN'),
+      )
+    }
     expect(await run('server_down')).toMatch(PASSED)
   })
 })
