@@ -34,7 +34,9 @@ describe.skipIf(obstacle !== undefined)("GlusterFS's rebalance", () => {
     await site.in('/', 'touch /run/stop')
     await writing
 
-    await site.mount('glusterfs', '/mnt/theirs')
+    // With a cached name, the client would skip the lookup and rename on the old subvolume.
+    await site.gluster(`volume set ${VOLUME} performance.stat-prefetch off`)
+    await site.mount('glusterfs', '/mnt/theirs', '--entry-timeout=0')
     const differing = 'for f in f?; do cmp -s $f /mnt/theirs/$f || echo $f; done'
     expect(await site.in('/run/expected', differing)).toBe('')
     const attempts = `grep -ciE 'completed migration|migrate-data failed|failed to migrate' /var/log/glusterfs/${VOLUME}-rebalance.log`
@@ -80,7 +82,9 @@ describe.skipIf(obstacle !== undefined)("GlusterFS's client", () => {
     await using site = await Site.start('ours', bricks, shape)
     if (type === 'sharded') await site.gluster(`volume set ${VOLUME} features.shard on`)
     await site.mount('ours', '/mnt/ours')
-    await site.mount('glusterfs', '/mnt/theirs')
+    // With a cached name, the client would skip the lookup and rename on the old subvolume.
+    await site.gluster(`volume set ${VOLUME} performance.stat-prefetch off`)
+    await site.mount('glusterfs', '/mnt/theirs', '--entry-timeout=0')
     expect(await site.machine.succeed('python3', ['-c', MIGRATED_TWICE])).toMatch(/^[1-9]\d* 0\n$/)
   })
 })

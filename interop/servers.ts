@@ -96,10 +96,10 @@ for i in $(seq 200); do [ -d /proc/$pid ] || break; read -t 0.1 < <(sleep 1) || 
   }
 
   /** Mounts the volume by a client of `kind`; the path is as the machine has it. */
-  async mount(kind: Kind, path: string): Promise<void> {
+  async mount(kind: Kind, path: string, flags = ''): Promise<void> {
     await this.machine.script(
       `mkdir -p ${path}; ${PROGRAMS[kind]}/glusterfs --volfile-server=${HOST} --volfile-id=${VOLUME} ` +
-        `--log-file=/var/log/mount-${kind}.log ${path}`,
+        `--log-file=/var/log/mount-${kind}.log ${flags} ${path}`,
     )
   }
 
