@@ -5,12 +5,18 @@ import { type Kind, obstacle, Site, VOLUME } from './servers.ts'
 const MOUNT = '/mnt/volume'
 const FILES = 3
 
-const APPEND = `for n in $(seq ${FILES}); do head -c \${n}00000 /dev/urandom >> f$n; done`
+// GlusterFS's signer reads 128 KiB a second.
+const APPEND = `for n in $(seq ${FILES}); do head -c $((n * 50000)) /dev/urandom >> f$n; done`
 const ALL_SIGNED = `
 for file in /data/brick?/*; do
   hex() { getfattr --absolute-names -e hex -n trusted.bit-rot.$1 $file 2>/dev/null | sed -n 's/.*=0x//p'; }
   [ "$(hex signature)" = "01$(hex version | cut -c1-16)$(sha256sum < $file | cut -c1-64)" ] || exit 1
 done`
+const SIGNATURES = 'getfattr -d -e hex -m bit-rot brick?/*'
+// GlusterFS's signer replaces every signature when it starts, and the scrub would verify its own.
+const UNDO_SIGNER = `
+kill -STOP $(cat /run/gluster/bitd/bitd.pid)
+setfattr --restore saved`
 
 describe.skipIf(obstacle !== undefined)('signatures', () => {
   test('pass the scrub of the other implementation', { timeout: 500_000 }, async () => {
@@ -23,15 +29,18 @@ describe.skipIf(obstacle !== undefined)('signatures', () => {
       expect.poll(read, { timeout: 15_000, interval: 500 })
     const writeAndSign = async (kind: Kind) => {
       await site.mount(kind, MOUNT)
+      await site.in(MOUNT, APPEND)
+      await site.unmount(MOUNT)
       await repeat(async () => {
-        await site.in(MOUNT, APPEND)
+        // GlusterFS's signer can miss an option, or all events of a brick, until it is restarted.
+        if (kind === 'glusterfs') await site.handOver(kind)
         await soon(() => site.in('/', `(${ALL_SIGNED}) && echo signed || true`)).toBe('signed')
       })
-      await site.unmount(MOUNT)
     }
     const scrubBy = async (kind: Kind) => {
       await site.handOver(kind)
       await repeat(async () => {
+        if (kind === 'glusterfs') await site.in('/data', UNDO_SIGNER)
         await bitrot('scrub ondemand')
         await soon(() => bitrot('scrub status')).toMatch(
           new RegExp(`\\(Idle\\)[^]*Scrubbed files: ${2 * FILES}\\n`),
@@ -42,11 +51,11 @@ describe.skipIf(obstacle !== undefined)('signatures', () => {
     }
     for (const words of ['enable', 'signing-time 1', 'scrub-throttle aggressive'])
       await bitrot(words)
-    // A restart, because GlusterFS's signer can miss options that change while it starts.
-    await site.handOver('glusterfs')
     await writeAndSign('glusterfs')
     await scrubBy('ours')
     await writeAndSign('ours')
+    const signatures = await site.in('/data', `${SIGNATURES} | tee saved`)
     await scrubBy('glusterfs')
+    expect(await site.in('/data', SIGNATURES)).toBe(signatures)
   })
 })
