@@ -4,9 +4,8 @@
  */
 
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { SocketBrick, type TestVolume } from '@ashlar/testkit'
+import { scratchParent, SocketBrick, type TestVolume } from '@ashlar/testkit'
 import { lgetxattr } from '@ashlar/sys'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { posix } from '../storage/posix/index.ts'
@@ -15,7 +14,7 @@ let home: string
 let brick: SocketBrick
 
 beforeEach(async () => {
-  home = mkdtempSync(join(tmpdir(), 'ashlar-escape-'))
+  home = mkdtempSync(join(scratchParent(), 'ashlar-escape-'))
   mkdirSync(join(home, 'brick'))
   writeFileSync(join(home, 'secret'), 'of the server')
   brick = await SocketBrick.start({ layers: [[posix, { directory: join(home, 'brick') }]] })

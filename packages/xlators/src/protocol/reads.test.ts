@@ -4,10 +4,17 @@
  */
 
 import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { defineXlator, Dict, type Fd, type Reply, ROOT_CTX, type Subvolume } from '@ashlar/core'
-import { good, memoryStorage, SocketBrick, settled, type TestVolume, until } from '@ashlar/testkit'
+import {
+  good,
+  memoryStorage,
+  scratchParent,
+  settled,
+  SocketBrick,
+  type TestVolume,
+  until,
+} from '@ashlar/testkit'
 import { expect, onTestFinished, test } from 'vitest'
 import { locks } from '../features/locks/index.ts'
 import { posix } from '../storage/posix/index.ts'
@@ -87,7 +94,7 @@ test.each(Object.keys(WAYS))('%s', async way => {
 })
 
 test('the content returned by the lookups of one compound is limited', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'ashlar-reads-'))
+  const directory = mkdtempSync(join(scratchParent(), 'ashlar-reads-'))
   onTestFinished(() => rmSync(directory, { recursive: true }))
   await using brick = await SocketBrick.start({ layers: [[posix, { directory }], locks] })
   const volume = await brick.mount()

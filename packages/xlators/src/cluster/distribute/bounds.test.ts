@@ -1,14 +1,14 @@
 /** Distribute over replica sets of real bricks: lock timeouts, retry bounds, and a brick added under a subdirectory mount. */
 
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { Errno, failure, gfidText, IPC_UPCALL, systemRandom } from '@ashlar/core'
 import { socketCalls } from '@ashlar/sys'
 import {
   errnoOf,
-  good,
   faultInjector,
   faultInjectorOf,
+  good,
+  scratchParent,
   SocketBrick,
   TestVolume,
   until,
@@ -20,7 +20,7 @@ import { xlators } from '../../index.ts'
 import { posix } from '../../storage/posix/index.ts'
 
 async function setUp() {
-  const home = mkdtempSync(`${tmpdir()}/ashlar-bounds-`)
+  const home = mkdtempSync(`${scratchParent()}/ashlar-bounds-`)
   const bricks: SocketBrick[] = []
   const clients: TestVolume[] = []
   onTestFinished(async () => {

@@ -7,10 +7,11 @@ import {
   readdirSync,
   readFileSync,
   rmdirSync,
+  rmSync,
   statSync,
   writeFileSync,
 } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtemp } from 'node:fs/promises'
 import {
   ALL_CAPABILITIES,
   defineXlator,
@@ -187,7 +188,7 @@ describe.each([
   })
   afterEach(async () => {
     await volume.stop()
-    await rm(home, { recursive: true })
+    rmSync(home, { recursive: true })
   })
 
   describe('files', () => {
@@ -466,7 +467,7 @@ describe.each([
       const marks = () => [0, 1, 2].map(i => xattr(brick(i, '/d'), `${LAYOUT_KEY}.mds`))
       const lost = brick(marks().findIndex(Boolean))
       await volume.stop()
-      await rm(lost, { recursive: true })
+      rmSync(lost, { recursive: true })
       mkdirSync(lost)
       await start()
       good(await volume.lookup('/d'))
@@ -480,13 +481,13 @@ describe.each([
       { what: 'there is a second brick', before: [0], empty: 1 },
     ])('keep the mode and xattrs of the root when $what', async ({ before, empty }) => {
       await volume.stop()
-      for (let i = 0; i < BRICKS; i++) await rm(brick(i), { recursive: true })
+      for (let i = 0; i < BRICKS; i++) rmSync(brick(i), { recursive: true })
       for (let i = 0; i < BRICKS; i++) mkdirSync(brick(i))
       await start('', before.length)
       good(await volume.setattr('/', SetAttr.MODE, { mode: 0o2770 }))
       good(await volume.setxattr('/', { 'user.a': Buffer.from('1') }))
       await volume.stop()
-      await rm(brick(empty), { recursive: true })
+      rmSync(brick(empty), { recursive: true })
       mkdirSync(brick(empty))
       const after = [...new Set([...before, empty])]
       await start('', after.length)
@@ -501,7 +502,7 @@ describe.each([
       { what: 'there is a second brick', before: 1, empty: 1 },
     ])('are all listed immediately, at every depth, when $what', async ({ before, empty }) => {
       await volume.stop()
-      for (let i = 0; i < BRICKS; i++) await rm(brick(i), { recursive: true })
+      for (let i = 0; i < BRICKS; i++) rmSync(brick(i), { recursive: true })
       for (let i = 0; i < BRICKS; i++) mkdirSync(brick(i))
       await start('', before)
       const names = Array.from({ length: 12 }, (_, i) => `d${i}`)
@@ -511,7 +512,7 @@ describe.each([
         good(await volume.mkdir(`/d0/${name}`))
       }
       await volume.stop()
-      await rm(brick(empty), { recursive: true })
+      rmSync(brick(empty), { recursive: true })
       mkdirSync(brick(empty))
       await start('', Math.max(before, empty + 1))
       expect((await volume.names('/')).toSorted()).toEqual(names.toSorted())

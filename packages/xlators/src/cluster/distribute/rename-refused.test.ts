@@ -1,7 +1,7 @@
 /** Renames over a file of another subvolume, which refuses to let its names go: too few bricks. */
 
-import { existsSync, statSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { existsSync, rmSync, statSync } from 'node:fs'
+import { mkdtemp } from 'node:fs/promises'
 import { defineXlator, Errno, failure } from '@ashlar/core'
 import {
   breakableLink,
@@ -78,7 +78,7 @@ afterEach(async () => {
   muteLinks = false
   lost = Errno.ENOTCONN
   await volume.stop()
-  await rm(home, { recursive: true })
+  rmSync(home, { recursive: true })
 })
 
 /** Where the data of a name lies, and where its linkto file. */

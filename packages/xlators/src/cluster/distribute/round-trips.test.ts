@@ -1,7 +1,6 @@
 /** How many round trips an operation of a distributed volume takes, over real sockets. */
 
-import { mkdirSync, mkdtempSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { inodeLoc, OpenFlag, systemClock, type TcpAddress } from '@ashlar/core'
 import { countedNetwork, good, scratchParent, TestVolume, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
@@ -93,7 +92,7 @@ async function stop(): Promise<void> {
   vi.restoreAllMocks()
   await volume.stop()
   for (const brick of bricks) await brick.stop()
-  await rm(home, { recursive: true })
+  rmSync(home, { recursive: true })
 }
 
 /**

@@ -1,8 +1,7 @@
 /** Permissions on a brick: who may do what, and what new things look like. */
 
-import { statSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { rmSync, statSync } from 'node:fs'
+import { mkdtemp } from 'node:fs/promises'
 import {
   type Ctx,
   Dict,
@@ -15,7 +14,15 @@ import {
   systemRandom,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { breakableLink, errnoOf, good, linkOf, TestVolume, rootSkipReason } from '@ashlar/testkit'
+import {
+  breakableLink,
+  errnoOf,
+  good,
+  linkOf,
+  rootSkipReason,
+  scratchParent,
+  TestVolume,
+} from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { posix } from '../../storage/posix/index.ts'
 import { ACL_ACCESS_KEY, ACL_DEFAULT_KEY, AclTag, parseAcl, printAcl } from './acl.ts'
@@ -65,7 +72,7 @@ async function open(path: string, flags: number): Promise<{ ok: boolean }> {
 // Owners and ACLs of other users take root.
 describe.skipIf(rootSkipReason('permissions'))('features/access-control', () => {
   beforeEach(async () => {
-    root = await mkdtemp(`${tmpdir()}/access-`)
+    root = await mkdtemp(`${scratchParent()}/access-`)
     volume = await TestVolume.start({
       brick: true,
       definitions: [posix, breakableLink, accessControl],
@@ -89,7 +96,7 @@ end-volume`,
   })
   afterEach(async () => {
     await volume.stop()
-    await rm(root, { recursive: true })
+    rmSync(root, { recursive: true })
   })
 
   it('lets users change their own directories and no others', async () => {

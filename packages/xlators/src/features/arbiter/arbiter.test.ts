@@ -1,10 +1,9 @@
 /** The arbiter over a real brick: data operations succeed and leave the file empty. */
 
-import { statSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { rmSync, statSync } from 'node:fs'
+import { mkdtemp } from 'node:fs/promises'
 import { Dict, Errno } from '@ashlar/core'
-import { errnoOf, good, TestVolume } from '@ashlar/testkit'
+import { errnoOf, good, scratchParent, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { posix } from '../../storage/posix/index.ts'
 import { arbiter } from './index.ts'
@@ -13,7 +12,7 @@ let root: string
 let volume: TestVolume
 
 beforeEach(async () => {
-  root = await mkdtemp(`${tmpdir()}/arbiter-`)
+  root = await mkdtemp(`${scratchParent()}/arbiter-`)
   volume = await TestVolume.start({
     brick: true,
     definitions: [posix, arbiter],
@@ -30,7 +29,7 @@ end-volume`,
 })
 afterEach(async () => {
   await volume.stop()
-  await rm(root, { recursive: true })
+  rmSync(root, { recursive: true })
 })
 
 it('acknowledges writes and stores no data', async () => {

@@ -1,9 +1,8 @@
 /** Locks that say that their file is being changed, over a real brick. */
 
 import { randomUUID } from 'node:crypto'
-import { readdirSync, renameSync, writeFileSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtemp } from 'node:fs/promises'
 import {
   COPY_TORN,
   type Ctx,
@@ -27,7 +26,7 @@ import {
   WITHOUT_LOCKED,
   Xattrop,
 } from '@ashlar/core'
-import { errnoOf, good, TestVolume } from '@ashlar/testkit'
+import { errnoOf, good, scratchParent, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { decodeCounters, encodeCounters, METADATA_START } from '../../afr-changelog.ts'
 import { posix } from '../../storage/posix/index.ts'
@@ -67,13 +66,13 @@ end-volume`,
 }
 
 beforeEach(async () => {
-  root = await mkdtemp(`${tmpdir()}/changing-`)
+  root = await mkdtemp(`${scratchParent()}/changing-`)
   await start()
   await volume.write('/f', 'data')
 })
 afterEach(async () => {
   await volume.stop()
-  await rm(root, { recursive: true })
+  rmSync(root, { recursive: true })
 })
 
 async function lock(type: number, word?: string, ctx = writer): Promise<{ ok: true } | Failure> {
@@ -183,7 +182,7 @@ it('reports one change to the next lock holder, not two', async () => {
 
 it('raises the counter with the lock when the index accepts no more entries', async () => {
   const list = `${root}/.glusterfs/indices/dirty`
-  await rm(list, { recursive: true })
+  rmSync(list, { recursive: true })
   writeFileSync(list, '')
   good(await lock(LockType.WRLCK, LOCK_CHANGES))
   expect(await dirty()).toEqual([1, 1])

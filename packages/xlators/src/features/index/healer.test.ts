@@ -1,8 +1,7 @@
 /** The index as a healer reads it: through protocol/client and protocol/server, over a real socket. */
 
-import { existsSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { existsSync, rmSync } from 'node:fs'
+import { mkdtemp } from 'node:fs/promises'
 import {
   Dict,
   entryLoc,
@@ -16,7 +15,7 @@ import {
   S_IFDIR,
   Xattrop,
 } from '@ashlar/core'
-import { errnoOf, good, SocketBrick, type TestVolume } from '@ashlar/testkit'
+import { errnoOf, good, scratchParent, SocketBrick, type TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { posix } from '../../storage/posix/index.ts'
 import { locks } from '../locks/index.ts'
@@ -28,7 +27,7 @@ let brick: SocketBrick
 let volume: TestVolume
 
 beforeEach(async () => {
-  root = await mkdtemp(`${tmpdir()}/healer-`)
+  root = await mkdtemp(`${scratchParent()}/healer-`)
   const indexing = {
     'index-base': `${root}/.glusterfs/indices`,
     'xattrop-pending-watchlist': 'trusted.afr.gv0-',
@@ -41,7 +40,7 @@ beforeEach(async () => {
 })
 afterEach(async () => {
   await brick.stop()
-  await rm(root, { recursive: true })
+  rmSync(root, { recursive: true })
 })
 
 const noted = (gfid: Gfid): boolean =>

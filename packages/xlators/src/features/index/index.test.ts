@@ -1,8 +1,7 @@
 /** The index over a real brick: what counters do to it, and what a healer reads of it. */
 
-import { existsSync, readdirSync, statSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { existsSync, readdirSync, rmSync, statSync } from 'node:fs'
+import { mkdtemp } from 'node:fs/promises'
 import {
   type Ctx,
   Dict,
@@ -19,7 +18,7 @@ import {
   SpecialPid,
   Xattrop,
 } from '@ashlar/core'
-import { errnoOf, good, TestVolume, until } from '@ashlar/testkit'
+import { errnoOf, good, scratchParent, TestVolume, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { locks } from '../locks/index.ts'
 import { posix } from '../../storage/posix/index.ts'
@@ -60,12 +59,12 @@ end-volume`,
 }
 
 beforeEach(async () => {
-  root = await mkdtemp(`${tmpdir()}/index-`)
+  root = await mkdtemp(`${scratchParent()}/index-`)
   await start(REPLICATE)
 })
 afterEach(async () => {
   await volume.stop()
-  await rm(root, { recursive: true })
+  rmSync(root, { recursive: true })
 })
 
 const indices = (kind: string): string => `${root}/.glusterfs/indices/${kind}`

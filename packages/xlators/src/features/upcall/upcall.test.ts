@@ -1,8 +1,7 @@
 /** Which client hears of which change that another one made. */
 
-import { statSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { rmSync, statSync } from 'node:fs'
+import { mkdtemp } from 'node:fs/promises'
 import {
   type CacheInvalidation,
   Dict,
@@ -14,7 +13,7 @@ import {
   UpcallFlag,
   Xattrop,
 } from '@ashlar/core'
-import { errnoOf, good, TestVolume } from '@ashlar/testkit'
+import { errnoOf, good, scratchParent, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { posix } from '../../storage/posix/index.ts'
 import { upcall } from './index.ts'
@@ -54,12 +53,12 @@ async function start(option: string, lruLimit = 0): Promise<void> {
 }
 
 beforeEach(async () => {
-  root = await mkdtemp(`${tmpdir()}/upcall-`)
+  root = await mkdtemp(`${scratchParent()}/upcall-`)
   await start('on')
 })
 afterEach(async () => {
   await volume.stop()
-  await rm(root, { recursive: true })
+  rmSync(root, { recursive: true })
 })
 
 /** Runs as another client. */

@@ -1,5 +1,5 @@
-import { existsSync, renameSync, symlinkSync, unlinkSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { existsSync, renameSync, rmSync, symlinkSync, unlinkSync } from 'node:fs'
+import { mkdtemp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { FakeClock, TestVolume, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
@@ -30,7 +30,7 @@ end-volume`,
 })
 afterEach(async () => {
   await volume.stop()
-  await rm(root, { recursive: true })
+  rmSync(root, { recursive: true })
 })
 
 const told = (): string[] =>

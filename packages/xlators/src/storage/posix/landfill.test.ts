@@ -1,7 +1,7 @@
 /** A tree that a heal removes as a whole: what was in it is not found by its gfid afterwards. */
 
-import { existsSync } from 'node:fs'
-import { mkdtemp, readdir, rm } from 'node:fs/promises'
+import { existsSync, rmSync } from 'node:fs'
+import { mkdtemp, readdir } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { Dict, Errno, type Gfid, gfidText, inodeLoc } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -29,7 +29,7 @@ end-volume`,
 })
 afterEach(async () => {
   await volume.stop()
-  await rm(root, { recursive: true })
+  rmSync(root, { recursive: true })
 })
 
 function handle(gfid: Gfid): boolean {
@@ -83,7 +83,7 @@ it('a directory whose handle is lost gets it back when it is looked up', async (
   good(await volume.mkdir('/directory'))
   const { gfid } = await volume.stat('/directory')
   const text = gfidText(gfid)
-  await rm(`${root}/.glusterfs/${text.slice(0, 2)}/${text.slice(2, 4)}/${text}`)
+  rmSync(`${root}/.glusterfs/${text.slice(0, 2)}/${text.slice(2, 4)}/${text}`)
   good(await volume.lookup('/directory'))
   expect(handle(gfid)).toBe(true)
 })

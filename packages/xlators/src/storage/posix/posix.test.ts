@@ -10,14 +10,14 @@ import {
   readFileSync,
   readlinkSync,
   rmdirSync,
+  rmSync,
   statSync,
   symlinkSync,
   unlinkSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { mkdtemp } from 'node:fs/promises'
 import {
   Dict,
   entryLoc,
@@ -32,7 +32,7 @@ import {
   Xattrop,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { errnoOf, good, TestVolume, rootSkipReason } from '@ashlar/testkit'
+import { errnoOf, good, rootSkipReason, scratchParent, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { Brick } from './brick.ts'
 import { Handles } from './handles.ts'
@@ -63,13 +63,13 @@ async function restart(options = ''): Promise<void> {
 }
 
 beforeEach(async () => {
-  root = await mkdtemp(`${tmpdir()}/posix-`)
+  root = await mkdtemp(`${scratchParent()}/posix-`)
   volume = make()
   await volume.graph.start()
 })
 afterEach(async () => {
   await volume.stop()
-  await rm(root, { recursive: true })
+  rmSync(root, { recursive: true })
 })
 
 const disk = (path: string): string => `${root}${path}`
@@ -626,7 +626,7 @@ describe('entries created directly on the brick', () => {
       good(await volume.mkdir('/d'))
       const { gfid } = await volume.stat('/d')
       rmdirSync(disk('/d'))
-      symlinkSync(tmpdir(), disk('/d'))
+      symlinkSync(scratchParent(), disk('/d'))
       const made = `made-${gfidText(gfid)}`
       const { inodes } = volume.graph
       const inside = entryLoc(inodes.obtain(gfid), made, inodes.create())
@@ -634,7 +634,7 @@ describe('entries created directly on the brick', () => {
       expect(errnoOf(await top.mkdir(ctx, request))).toBe(Errno.ESTALE)
       await restart()
       expect(errnoOf(await volume.top.mkdir(ctx, request))).not.toBe(0)
-      expect(existsSync(`${tmpdir()}/${made}`)).toBe(false)
+      expect(existsSync(`${scratchParent()}/${made}`)).toBe(false)
     } finally {
       unlinkSync(outside)
     }
@@ -1003,7 +1003,7 @@ describe('data', () => {
     'is zeroed no further when the client has disconnected',
     async () => {
       await volume.stop()
-      await rm(root, { recursive: true })
+      rmSync(root, { recursive: true })
       root = await mkdtemp('/dev/shm/posix-')
       volume = make()
       await volume.graph.start()

@@ -3,8 +3,8 @@
  * must lie on disk as GlusterFS left them, names, modes, links, handles and xattrs alike.
  */
 
-import { lstatSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { lstatSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs'
+import { mkdtemp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import {
   Dict,
@@ -58,7 +58,7 @@ beforeEach(async () => {
 })
 afterEach(async () => {
   await volume.stop()
-  await rm(root, { recursive: true })
+  rmSync(root, { recursive: true })
 })
 
 const hex = (text: string): Buffer => Buffer.from(text.slice(2), 'hex')
