@@ -38,7 +38,8 @@ export function partsOf(costs = LONG_COSTS) {
 export function* shareOf(commit, secondsLeft, parts = partsOf()) {
   const rank = ({ name }) => createHash('sha256').update(`${commit} ${name}`).digest('hex')
   const eligible = parts.filter(part => part.seconds !== undefined)
-  for (const part of eligible.toSorted((one, other) => (rank(one) < rank(other) ? -1 : 1)))
+  const ranked = eligible.map(part => ({ part, key: rank(part) }))
+  for (const { part } of ranked.toSorted((one, other) => (one.key < other.key ? -1 : 1)))
     if (part.seconds <= secondsLeft()) yield part
 }
 
