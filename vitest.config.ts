@@ -2,6 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { defineConfig, type Plugin } from 'vitest/config'
+import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
 // Packages export their sources under the `ashlar-source` condition.
 const conditions = ['ashlar-source', 'node', 'import', 'module', 'default']
@@ -49,6 +50,14 @@ const env = { NODE_EXTRA_CA_CERTS: '' }
 // Unit tests start no daemons, and many wait for timers.
 const unitWorkers = Math.min(availableParallelism() + 2, 8)
 
+/** Starts the slow interop files before the e2e files, so that none of them runs alone at the end. */
+class InteropFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const rank = (file: TestSpecification): number => (file.project.name === 'interop' ? 0 : 1)
+    return (await super.sort(files)).toSorted((one, other) => rank(one) - rank(other))
+  }
+}
+
 export default defineConfig({
   test: {
     testTimeout: 30_000,
@@ -59,6 +68,7 @@ export default defineConfig({
     maxWorkers: Math.min(availableParallelism() + 1, 8),
     // A worker loads the sources once for all its files, so a test must restore any global state it changes.
     isolate: false,
+    sequence: { sequencer: InteropFirst },
     // The groups run in sequence, so that CPU-bound unit tests do not starve the daemons of the others.
     projects: [
       {
