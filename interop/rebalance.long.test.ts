@@ -34,9 +34,7 @@ describe.skipIf(obstacle !== undefined)("GlusterFS's rebalance", () => {
     await site.in('/', 'touch /run/stop')
     await writing
 
-    // With a cached name, the client would skip the lookup and rename on the old subvolume.
-    await site.gluster(`volume set ${VOLUME} performance.stat-prefetch off`)
-    await site.mount('glusterfs', '/mnt/theirs', '--entry-timeout=0')
+    await site.mount('glusterfs', '/mnt/theirs')
     const differing = 'for f in f?; do cmp -s $f /mnt/theirs/$f || echo $f; done'
     expect(await site.in('/run/expected', differing)).toBe('')
     const attempts = `grep -ciE 'completed migration|migrate-data failed|failed to migrate' /var/log/glusterfs/${VOLUME}-rebalance.log`
