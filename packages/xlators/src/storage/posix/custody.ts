@@ -3,7 +3,16 @@
  * release maintains, such as the journal, is valid only if no other program has served the brick.
  */
 
-import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  fsyncSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { dirname } from 'node:path'
 import { gfidText, type Random } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -81,11 +90,20 @@ export function writeAtomically(path: string, text: string, flush = false): void
   renameSync(`${path}.tmp`, path)
 }
 
+/** As `writeAtomically`, and the new content survives a power failure. Throws. */
 export function writeDurably(path: string, text: string): void {
   writeAtomically(path, text, true)
-  const fd = sys.openat(sys.AT_FDCWD, dirname(path), sys.O.RDONLY | sys.O.CLOEXEC)
-  sys.fsync(fd)
-  sys.close(fd)
+  syncDirectory(dirname(path))
+}
+
+/** Makes the entries and xattrs of a directory durable. Throws. */
+export function syncDirectory(path: string): void {
+  const fd = openSync(path, 'r')
+  try {
+    fsyncSync(fd)
+  } finally {
+    closeSync(fd)
+  }
 }
 
 function mtimeOf(path: string): number {
