@@ -11,13 +11,18 @@ export interface LoopDisk {
   remove(): void
 }
 
+/** Creates a sparse file with an empty file system. */
+export function createImage(image: string, type: FileSystem, bytes: number): void {
+  writeFileSync(image, '')
+  truncateSync(image, bytes)
+  execFileSync(`mkfs.${type}`, ['-q', image], { stdio: 'pipe' })
+}
+
 export function loopDisk(type: FileSystem, bytes: number): LoopDisk {
   const home = mkdtempSync(`${tmpdir()}/ashlar-${type}-`)
   const [image, path] = [`${home}/image`, `${home}/mount`]
-  writeFileSync(image, '')
-  truncateSync(image, bytes)
+  createImage(image, type, bytes)
   mkdirSync(path)
-  execFileSync(`mkfs.${type}`, ['-q', image], { stdio: 'pipe' })
   execFileSync('mount', ['-o', 'loop', image, path])
   return {
     path,

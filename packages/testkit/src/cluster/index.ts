@@ -8,6 +8,7 @@ export * from './mount.ts'
 export * from './ports.ts'
 export * from './processes.ts'
 export * from './requirements.ts'
+export * from './server-disk.ts'
 export * from './test-pool.ts'
 export * from './until.ts'
 

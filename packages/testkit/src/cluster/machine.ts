@@ -19,12 +19,21 @@ const END_MS_MAX = 20_000
 /** Names of the machine: itself, and others that its daemons may be called by. */
 export const MACHINE_HOSTS = ['server1', 'server2'] as const
 
+/**
+ * A script for a new, private mount namespace. It detaches the FUSE mounts of parallel tests, whose
+ * clients would otherwise not exit at their unmount. It does not stat a mount, which may hang, and it
+ * ignores a mount point that its test has deleted meanwhile. /proc escapes a space as `\040`.
+ */
+export const DROP_INHERITED_MOUNTS = String.raw`
+awk '$3 ~ /^fuse([.]|$)/ {print $2}' /proc/self/mounts | sed 's/\\/\\0/g' | tac | while read -r path; do
+  umount --lazy --no-canonicalize --internal-only --no-mtab "$(printf %b "$path")" 2>/dev/null || true
+done`
+
 /** Builds the machine's root directory at `root` and stays in it. */
 function setup(root: string): string {
   return `
 mount --make-rprivate /
-# A volume that is mounted outside would stay in use here when it is unmounted there.
-awk '$3 ~ /^fuse[.]/ {print $2}' /proc/self/mounts | tac | while read -r path; do umount -l "$path"; done
+${DROP_INHERITED_MOUNTS}
 mount -t tmpfs -o mode=755 tmpfs ${root}
 for entry in /*; do
   if [ -L "$entry" ]; then cp -a "$entry" ${root}/; continue; fi

@@ -1,19 +1,22 @@
 /**
  * TestPool: servers named server1, server2, … on one bridge, each a Machine with GlusterFS's own
  * paths and ports. A server can be powered off, which keeps only its disk, or cut off the network.
- * Needs root, overlayfs and iproute2.
+ * With loop disks it can also lose power, and with it all unsynced data. Needs root, overlayfs and iproute2.
  */
 
+import { randomUUID } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import type { FileSystem } from '../loop-disk.ts'
 import { BIN } from './cluster.ts'
 import { Machine, machineObstacle } from './machine.ts'
 import { type Outcome, succeed } from './processes.ts'
 import { RELEASE_BIN } from './release.ts'
 import { programObstacle, skipReason } from './requirements.ts'
+import { ServerDisk } from './server-disk.ts'
 import { until } from './until.ts'
 
 /** `release` needs `buildRelease`. */
@@ -25,9 +28,18 @@ const PROGRAMS: Readonly<Record<Software, string>> = {
   glusterfs: '/usr/sbin',
 }
 const SERVERS_MAX = 32
+/** Client machines take the numbers above this one. */
+const CLIENT_NUMBER_BASE = 24
 const START_MS_MAX = 30_000
 /** Voters change one step at a time, with up to 5 s between steps. */
 const SETTLE_MS_MAX = 90_000
+
+export interface PoolOptions {
+  /** Gives each server loop disks for /data and /var/lib/glusterd, and a new boot id at each start. */
+  readonly fileSystem?: FileSystem | undefined
+  /** The `bin` directory of the Ashlar to run. Default: `ASHLAR_PROGRAMS`, or this checkout's. */
+  readonly programs?: string | undefined
+}
 
 /** The part of `gluster pool status --json` that tests read. */
 export interface PoolStatus {
@@ -49,17 +61,27 @@ export function poolSkipReason(): string | undefined {
   return skipReason('pools', machineObstacle() ?? programObstacle('etcd', 'ip', 'nsenter'))
 }
 
+/** As `poolSkipReason`, for a pool with loop disks. */
+export function diskPoolSkipReason(): string | undefined {
+  const tools = ['mkfs.xfs', 'mkfs.ext4', 'mkfs.btrfs', 'losetup', 'fsfreeze', 'perl']
+  return poolSkipReason() ?? skipReason('loop disks', programObstacle(...tools))
+}
+
 export class TestServer {
   readonly name: string
   readonly address: string
-  /** Holds `state` (/var/lib/glusterd), `log` and `data` (/data). */
+  /** Holds `state` (/var/lib/glusterd), `log` and `data` (/data), or the images of the loop disks. */
   readonly disk: string
   software: Software = 'ashlar'
+  /** The directory of the programs, if `software` is `ashlar`. */
+  programs: string
+  /** The disks of /data and /var/lib/glusterd; empty without `PoolOptions.fileSystem`. */
+  readonly loopDisks: readonly ServerDisk[]
   readonly #number: number
   readonly #bridge: Machine
   #machine: Machine | undefined
 
-  constructor(number: number, directory: string, bridge: Machine) {
+  constructor(number: number, directory: string, bridge: Machine, options: PoolOptions) {
     this.#number = number
     this.#bridge = bridge
     this.name = `server${number}`
@@ -67,6 +89,30 @@ export class TestServer {
     this.disk = join(directory, this.name)
     for (const name of ['state', 'log', 'data'])
       mkdirSync(join(this.disk, name), { recursive: true })
+    const { fileSystem, programs = process.env['ASHLAR_PROGRAMS'] ?? PROGRAMS.ashlar } = options
+    this.programs = programs
+    this.loopDisks =
+      fileSystem === undefined
+        ? []
+        : [
+            new ServerDisk(join(this.disk, 'data.img'), '/data', fileSystem),
+            new ServerDisk(join(this.disk, 'state.img'), '/var/lib/glusterd', fileSystem),
+          ]
+  }
+
+  get isOn(): boolean {
+    return this.#machine !== undefined
+  }
+
+  /** The loop disk of /data. */
+  get dataDisk(): ServerDisk {
+    const [disk] = this.loopDisks
+    if (disk === undefined) throw new Error(`${this.name} has no loop disks`)
+    return disk
+  }
+
+  get #bin(): string {
+    return this.software === 'ashlar' ? this.programs : PROGRAMS[this.software]
   }
 
   get machine(): Machine {
@@ -90,6 +136,10 @@ export class TestServer {
       mount --bind ${this.disk}/log /var/log/glusterfs
       mount --bind ${this.disk}/data /data
       ip addr add ${this.address}/24 dev eth0; ip link set eth0 up`)
+    if (this.loopDisks.length === 0) return
+    await machine.script(`echo ${randomUUID()} > /run/boot_id
+      mount --bind /run/boot_id /proc/sys/kernel/random/boot_id`)
+    for (const disk of this.loopDisks) await disk.mountIn(machine)
   }
 
   async boot(): Promise<void> {
@@ -101,7 +151,38 @@ export class TestServer {
   async powerOff(): Promise<void> {
     const machine = this.#machine
     this.#machine = undefined
+    // A process that waits for a frozen disk cannot be killed.
+    for (const disk of this.loopDisks) await disk.thaw()
     await machine?.[Symbol.asyncDispose]()
+    for (const disk of this.loopDisks) await disk.detached()
+  }
+
+  /** A clean shutdown: the daemons get SIGTERM and exit before the machine is powered off. */
+  async shutDown(): Promise<void> {
+    await until(`the daemons of ${this.name} exit`, START_MS_MAX, async () => {
+      // glusterd exits first, or it would restart the bricks. pkill sees only this machine's processes.
+      const left = await this.sh(`for name in glusterd 'gluster.*|etcd'; do
+        pgrep -x "$name" || continue
+        mkdir "/run/terminated-$name" 2>/dev/null && pkill -x "$name"
+        exit 0
+      done`)
+      return left === ''
+    })
+    await this.powerOff()
+  }
+
+  /** Writes the loop disks out, as the kernel does within 35 s. */
+  async flush(): Promise<void> {
+    for (const disk of this.loopDisks) await disk.flush()
+  }
+
+  /** Mounts a volume in this machine, and returns the path by which the test's process reaches it. */
+  async mount(volume: string, { at = '/mnt', from = 'server1', flags = '' } = {}): Promise<string> {
+    await this.sh(`mkdir -p ${at}; glusterfs -s ${from} --volfile-id ${volume} ${flags} ${at}`)
+    await until(`${volume} is mounted on ${this.name}`, START_MS_MAX, () =>
+      this.sh(`grep -q ' ${at} fuse' /proc/mounts; stat ${at}/.`),
+    )
+    return this.machine.path(at)
   }
 
   /** `prefix`: environment variables for glusterd, as a shell takes them. */
@@ -124,7 +205,7 @@ export class TestServer {
 
   /** Runs a script with this server's software first on the PATH. Rejects when it fails. */
   sh(script: string): Promise<string> {
-    return this.machine.script(`export PATH=${PROGRAMS[this.software]}:$PATH\n${script}`)
+    return this.machine.script(`export PATH=${this.#bin}:$PATH\n${script}`)
   }
 
   /** Rejects when the command fails. */
@@ -133,7 +214,7 @@ export class TestServer {
   }
 
   attempt(words: string): Promise<Outcome> {
-    const program = join(PROGRAMS[this.software], 'gluster')
+    const program = join(this.#bin, 'gluster')
     return this.machine.run(program, ['--mode=script', ...words.split(' ')])
   }
 
@@ -198,22 +279,25 @@ export class TestPool implements AsyncDisposable {
   readonly #directory = mkdtempSync(join(tmpdir(), 'ashlar-pool-'))
   readonly #bridge: Machine
   readonly #servers = new Map<number, TestServer>()
+  readonly #options: PoolOptions
 
-  private constructor(bridge: Machine) {
+  private constructor(bridge: Machine, options: PoolOptions) {
+    this.#options = options
     this.#bridge = bridge
   }
 
   /** An empty network. */
-  static async create(): Promise<TestPool> {
-    const pool = new TestPool(await Machine.start())
+  static async create(options: PoolOptions = {}): Promise<TestPool> {
+    const pool = new TestPool(await Machine.start(), options)
     await pool.#bridge.script('ip link add br0 type bridge; ip link set br0 up')
     return pool
   }
 
-  /** Counted from 1. It is powered off at first. */
-  server(number: number): TestServer {
+  /** Counted from 1. It is powered off at first. `options` apply at the first call. */
+  server(number: number, options: PoolOptions = {}): TestServer {
     const server =
-      this.#servers.get(number) ?? new TestServer(number, this.#directory, this.#bridge)
+      this.#servers.get(number) ??
+      new TestServer(number, this.#directory, this.#bridge, { ...this.#options, ...options })
     this.#servers.set(number, server)
     return server
   }
@@ -224,6 +308,31 @@ export class TestPool implements AsyncDisposable {
     await Promise.all(servers.map(server => server.boot()))
     for (const { name } of servers.slice(1)) await this.server(1).gluster(`peer probe ${name}`)
     return servers
+  }
+
+  /** Starts or restarts a client machine, which has no loop disks, and mounts the volume at its /mnt. */
+  async client(volume: string, { number = 1, from = 'server1' } = {}): Promise<TestServer> {
+    const client = this.server(CLIENT_NUMBER_BASE + number, { fileSystem: undefined })
+    await client.powerOff()
+    await client.powerOn()
+    await client.mount(volume, { from })
+    return client
+  }
+
+  /** These machines lose power together, and their loop disks lose all unsynced changes. */
+  async pullPlug(...machines: readonly TestServer[]): Promise<void> {
+    // The links go down first, so that no client sees a disk's EIO or a socket's reset.
+    const input = machines.map(({ name }) => `link set ${name} down\n`).join('')
+    await this.#bridge.succeed('ip', ['-batch', '-'], { input })
+    await ServerDisk.fail(...machines.flatMap(machine => machine.loopDisks))
+    await Promise.all(machines.map(machine => machine.powerOff()))
+  }
+
+  /** Every running machine loses power. The servers among them boot again; the clients stay off. */
+  async blackout(): Promise<void> {
+    const running = [...this.#servers.values()].filter(machine => machine.isOn)
+    await this.pullPlug(...running)
+    await Promise.all(running.filter(each => each.loopDisks.length > 0).map(each => each.boot()))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
