@@ -2,7 +2,7 @@
  * Nodes: the inodes that the kernel knows, by nodeid.
  *
  * A node is bound to a gfid, not to a graph: after a graph switch its inode is resolved again in
- * the new graph's table. Nodeids are never reused, so the generation is always 0.
+ * the new graph's table. A mount never reuses a nodeid, but the next mount does.
  */
 
 import { assert, type Gfid, type Iatt, type Inode, ROOT_GFID } from '@ashlar/core'
@@ -37,6 +37,18 @@ export interface Node {
   /** The handle of the open file that created it, until that is first closed; otherwise 0. */
   creator: number
   readonly cache: NodeCache
+}
+
+/**
+ * A file handle holds a nodeid and this 32-bit generation, and NFS clients keep handles across a
+ * remount. The kernel fails a handle with ESTALE if its nodeid has another generation by then.
+ * Never 0, which the root, the virtual nodes and the handles of earlier releases have.
+ */
+export function generationOf({ id, gfid }: Node): number {
+  if (id === ROOT_NODEID) return 0
+  let folded = 0
+  for (let i = 0; i < gfid.length; i++) folded ^= gfid.charCodeAt(i) << (8 * (i % 4))
+  return folded >>> 0 || 1
 }
 
 export class NodeTable {

@@ -32,7 +32,7 @@ import { Callers } from './callers.ts'
 import { FileTable, type OpenFile } from './files.ts'
 import { Invalidations } from './invalidation.ts'
 import { KernelCache } from './kernel-cache.ts'
-import { type Node, NodeTable } from './nodes.ts'
+import { generationOf, type Node, NodeTable } from './nodes.ts'
 import type { FullBridgeOptions } from './options.ts'
 import type { Request } from './request.ts'
 import type { Session } from './session.ts'
@@ -323,7 +323,7 @@ export class BridgeState {
     }
     ENTRY_OUT.encode(buffer, at, {
       nodeid: node.id,
-      generation: 0,
+      generation: generationOf(node),
       entryValid: entry.sec,
       attrValid: attribute.sec,
       entryValidNsec: entry.nsec,
