@@ -1,5 +1,6 @@
 /** When a brick hears that a file is closed. */
 
+import { Errno, failure, type Step } from '@ashlar/core'
 import {
   countedNetwork,
   good,
@@ -46,5 +47,31 @@ test('a GlusterFS brick is sent a release only after it has replied to all calls
   expect(network.take().map(call => call.name)).not.toContain('RELEASE')
   answer()
   good(await stat)
+  await until('the release', WAIT_MS, () => brick.clients()[0]?.fds === 0)
+})
+
+test.each([
+  ['succeeds', undefined, [true, true]],
+  ['fails', failure(Errno.EAGAIN), [false]],
+])('a release waits for a compound whose first step %s', async (_, first, outcomes) => {
+  const brick = await SocketBrick.start({ layers: [memoryStorage, faultInjector, locks] })
+  onTestFinished(() => brick.stop())
+  const volume = await brick.mount()
+  await volume.write('/f', 'text')
+  const [fd, loc] = [await volume.open('/f'), await volume.loc('/f')]
+  let resume = (): void => {}
+  const resumed = new Promise<void>(resolve => (resume = resolve))
+  faultInjectorOf(brick.volume.graph.xlator('fault-injector'))?.interfere(async fop =>
+    fop === 'stat' ? resumed.then(() => first) : undefined,
+  )
+  const steps: Step[] = [
+    { fop: 'stat', args: { loc } },
+    { fop: 'fstat', args: { fd } },
+  ]
+  const reply = volume.top.compound(volume.ctx, { steps })
+  fd.unref()
+  good(await volume.top.statfs(volume.ctx, { loc }))
+  resume()
+  expect(good(await reply).replies.map(({ ok }) => ok)).toEqual(outcomes)
   await until('the release', WAIT_MS, () => brick.clients()[0]?.fds === 0)
 })

@@ -10,6 +10,7 @@ import {
   type Ctx,
   defineXlator,
   EMPTY_IATT,
+  type Failure,
   type Fd,
   type FopArgs,
   type GraphEvent,
@@ -317,9 +318,14 @@ class WriteBehind implements Xlator {
   #queueOf(inode: Inode): WriteQueue {
     const queue = this.#queues.get(inode)
     if (queue !== undefined) return queue
-    const made = new WriteQueue(this.#child, this.#policy, this.#activity)
+    const made = new WriteQueue(this.#child, this.#policy, this.#activity, this.#failed)
     this.#queues.set(inode, made)
     return made
+  }
+
+  readonly #failed = ({ inode }: Fd, { errno }: Failure): void => {
+    const message = 'an acknowledged write has failed; the next write, fsync or close reports it'
+    this.#self.env.log.warning(message, { path: inode.path(), errno })
   }
 
   readonly #activity = (queue: WriteQueue, busy: boolean): void => {

@@ -138,6 +138,8 @@ export class WriteQueue {
   readonly #policy: Policy
   /** Called when the queue becomes busy or idle. */
   readonly #activity: (queue: WriteQueue, busy: boolean) => void
+  /** Called when an acknowledged write fails. */
+  readonly #failed: (fd: Fd, error: Failure) => void
   /** Not done, in order of arrival. */
   #writes: Write[] = []
   #inFlight = 0
@@ -154,7 +156,13 @@ export class WriteQueue {
   locked = false
   #holding = false
 
-  constructor(below: Below, policy: Policy, activity: (queue: WriteQueue, busy: boolean) => void) {
+  constructor(
+    below: Below,
+    policy: Policy,
+    activity: (queue: WriteQueue, busy: boolean) => void,
+    failed: (fd: Fd, error: Failure) => void,
+  ) {
+    this.#failed = failed
     this.#below = below
     this.#policy = policy
     this.#activity = activity
@@ -379,6 +387,7 @@ export class WriteQueue {
       if (!reply.ok) {
         this.#error = reply
         this.#errors += 1
+        this.#failed(write.fd, reply)
       }
     } else {
       write.answer = undefined

@@ -34,6 +34,7 @@ import {
 } from '@ashlar/wire'
 import type { Link } from './link.ts'
 import { appendsUnopened, locksUnopened, openLate } from './recovery.ts'
+import { holdOpen } from './release.ts'
 
 const { WRITE } = fopProgram.procedures
 /** The fops that may follow a write in its record. */
@@ -170,14 +171,15 @@ async function send(
   if (collected.steps.length > 0) {
     const { rpc } = link.peer
     const { program } = collected
-    const reply = await rpc.call(
+    const reply = rpc.call(
       program,
       program.procedures.COMPOUND,
       collected.steps,
       link.credential(ctx),
       ctx.lazy,
     )
-    const failed = dispatchReplies(reply, collected)
+    for (const { args } of steps) if ('fd' in args) holdOpen(link, args.fd, reply)
+    const failed = dispatchReplies(await reply, collected)
     if (failed !== undefined) {
       for (const answer of collected.answer) answer(failed as never)
       return failed

@@ -8,14 +8,15 @@ import {
   type Ctx,
   type Dict,
   Errno,
-  type Failure,
   failure,
+  type Failure,
   type Fd,
   type Gfid,
+  gfidText,
+  isUserPid,
   type Loc,
   NULL_GFID,
   OpenFlag,
-  isUserPid,
   SpecialPid,
   type XlatorSelf,
 } from '@ashlar/core'
@@ -69,7 +70,7 @@ export class Link {
     return new Promise(resolve => {
       const { peer, collecting } = this
       const answer = (reply: R | Failure): void =>
-        resolve((reply as R).ret < 0 ? failure(reply.errno, reply.xdata) : reply)
+        resolve((reply as R).ret < 0 ? this.#failed(row.name, args, reply) : reply)
       if (!peer.ready) resolve(NOT_CONNECTED)
       else if (collecting !== undefined) collecting.add(row, ctx, args, answer)
       else
@@ -82,6 +83,20 @@ export class Link {
           answer,
         )
     })
+  }
+
+  /** EBADF is logged here, because write-behind may report it much later and to another fop. */
+  #failed(fop: string, args: unknown, { errno, xdata }: Head | Failure): Failure {
+    if (errno === Errno.EBADF) {
+      const { gfid = NULL_GFID, fd } = args as { gfid?: Gfid; fd?: number }
+      this.self.env.log.warning('the brick rejected an fd', {
+        fop,
+        gfid: gfidText(gfid),
+        fd,
+        errno,
+      })
+    }
+    return failure(errno, xdata)
   }
 
   /** Begins recovery. A lock may change after it was reacquired, so changes are recorded. */

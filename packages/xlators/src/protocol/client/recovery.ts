@@ -32,7 +32,9 @@ const LOCK_RETRY_MS = 100
 /** Reopens all files of the link. One that cannot be reopened uses an anonymous fd from then on. */
 export async function recover(link: Link): Promise<void> {
   link.recovering()
-  const waiting = [...link.fds].filter(remote => !remote.open)
+  // The reply to an open can be handled after the disconnect, with a number of the old connection.
+  link.fds.lose()
+  const waiting = [...link.fds]
   const workers = Array.from({ length: Math.min(REOPEN_PARALLEL, waiting.length) }, async () => {
     for (let remote = waiting.pop(); remote !== undefined; remote = waiting.pop()) {
       await reopen(link, remote)

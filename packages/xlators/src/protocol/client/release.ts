@@ -1,9 +1,11 @@
 /**
  * Delays an fd's RELEASE until all fops on it have their replies.
  *
- * A GlusterFS brick reads the next request while it handles one (`notify_handled` in socket.c), so
- * a RELEASE can overtake the fop before it, which then fails with EBADF. Reference counts do not
- * prevent this, because some callers borrow any open fd of a file. Ashlar bricks keep the order.
+ * A brick reads the next request while it handles one, so a RELEASE can overtake an earlier fop: any
+ * fop on a GlusterFS brick (`notify_handled` in socket.c), and on an Ashlar brick a later step of a
+ * compound, or a fop that waits for the caller's groups or the throttle. That fop would fail with
+ * EBADF, or reach the file that has got the fd's number since. Reference counts do not prevent this,
+ * because some callers borrow any open fd of a file.
  */
 
 import {
@@ -73,18 +75,21 @@ export function beforeRelease(link: Link, fops: Pick<Fops, FdFop>): Pick<Fops, F
       const fop = fops[name] as (ctx: Ctx, args: FopArgs[FdFop]) => Promise<Reply<FdFop>>
       return [
         name,
-        (ctx: Ctx, args: FopArgs[FdFop]) => counted(link, args.fd, () => fop(ctx, args)),
+        (ctx: Ctx, args: FopArgs[FdFop]) => {
+          const reply = fop(ctx, args)
+          // A step after a failed one never gets a reply, so a compound holds the fds of its steps.
+          if (link.collecting === undefined) holdOpen(link, args.fd, reply)
+          return reply
+        },
       ]
     }),
   ) as Pick<Fops, FdFop>
 }
 
-function counted<R>(link: Link, fd: Fd, ask: () => Promise<R>): Promise<R> {
-  const remote = link.peer.compounds ? undefined : link.fds.get(fd)
-  if (remote === undefined) return ask()
+/** Delays the release of `fd` until `reply` has settled. */
+export function holdOpen(link: Link, fd: Fd, reply: Promise<unknown>): void {
+  const remote = link.fds.get(fd)
+  if (remote === undefined) return
   remote.inFlight += 1
-  return ask().finally(() => {
-    remote.inFlight -= 1
-    if (remote.inFlight === 0) remote.whenIdle?.()
-  })
+  reply.then(remote.replied, remote.replied)
 }

@@ -36,6 +36,10 @@ export class RemoteFd {
   /** Number of fops in flight on the fd, and the action to run when the last one completes. */
   inFlight = 0
   whenIdle: (() => void) | undefined
+  readonly replied = (): void => {
+    this.inFlight -= 1
+    if (this.inFlight === 0) this.whenIdle?.()
+  }
 
   constructor(gfid: Gfid, number: number, flags: number, directory: boolean) {
     this.gfid = gfid

@@ -5,10 +5,11 @@
 import {
   type Ctx,
   Errno,
-  type Fd,
   failure,
   type Failure,
+  type Fd,
   type Gfid,
+  gfidText,
   type Iatt,
   type Inode,
   type InodeTable,
@@ -103,7 +104,11 @@ export class Brick {
         .anonymousFd(this.inodes.obtain(session.inward(gfid)), ANONYMOUS_FLAGS)
         .bind()
     }
-    return session.fds.get(number)?.ref() ?? Errno.EBADF
+    const fd = session.fds.get(number)
+    if (fd !== undefined) return fd.ref()
+    const request = { client: session.client, fd: number, gfid: gfidText(gfid) }
+    this.#self.env.log.warning('a request names an fd that is not open', request)
+    return Errno.EBADF
   }
 
   /** Links the loc's provisional inode, if any, after a lookup or create. */
