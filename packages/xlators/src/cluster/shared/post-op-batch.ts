@@ -120,7 +120,8 @@ export class PostOpBatch {
     let synced = NO_CHILDREN
     for (const index of indices(wanted)) {
       const reply = replies[index]
-      if (reply?.ok === true && reply.xdata?.has(SYNC_WHOLE_BRICK) === true) synced |= only(index)
+      if (reply?.ok === true && reply.xdata?.getNumber(SYNC_WHOLE_BRICK) === 1)
+        synced |= only(index)
     }
     return synced
   }

@@ -141,7 +141,7 @@ export class Destination {
   }
 
   async sync(): Promise<true> {
-    must(await sys.syncfsAsync(this.#tree.handles.rootFd), 'sync the file system')
+    must(await this.#tree.syncAll(), 'sync the file system')
     return true
   }
 }

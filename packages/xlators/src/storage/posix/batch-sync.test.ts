@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises'
 import { Errno } from '@ashlar/core'
 import { FakeClock } from '@ashlar/testkit'
 import { beforeEach, expect, it, vi } from 'vitest'
-import { BatchSync, type Flush } from './batch-sync.ts'
+import { BatchSync, type Flush, syncfsReportsErrors } from './batch-sync.ts'
 
 let clock: FakeClock
 let batch: BatchSync
@@ -13,7 +13,7 @@ beforeEach(() => {
   clock = new FakeClock()
   syncfs.mockReset().mockResolvedValue(0)
   fsync.mockReset().mockResolvedValue(0)
-  batch = new BatchSync(clock, syncfs)
+  batch = new BatchSync(clock, syncfs, true)
 })
 
 async function flush(files: number, withinMs = 10): Promise<number[]> {
@@ -59,5 +59,15 @@ it('does not repeatedly wait for the writes of other processes', async () => {
   expect(calls()).toEqual([1, 4])
   clock.advance(10_000)
   await flush(4)
+  expect(calls()).toEqual([2, 4])
+})
+
+it('flushes everything on a kernel whose syncfs reports no errors, and then syncs each file', async () => {
+  const kernels = ['4.18.0-553.el8', '5.7.19', '5.8-rc1', '5.10.0-33-amd64', '6.1.0']
+  expect(kernels.map(each => syncfsReportsErrors(each))).toEqual([false, false, true, true, true])
+  batch = new BatchSync(clock, syncfs, false)
+  expect(await batch.whole()).toBe(0)
+  fsync.mockResolvedValueOnce(-Errno.EIO)
+  expect(await flush(4)).toEqual([-Errno.EIO, 0, 0, 0])
   expect(calls()).toEqual([2, 4])
 })

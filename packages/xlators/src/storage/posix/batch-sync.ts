@@ -3,8 +3,12 @@
  * replicate's post-op, and those of heals. Requests that arrive close together form a batch. A
  * large batch is served by one syncfs, which costs about as much as one fsync unless much else is
  * being written.
+ *
+ * Linux reports a writeback error to syncfs once for each descriptor. All syncfs calls on a running
+ * brick's descriptor therefore go through its BatchSync, which remembers the error.
  */
 
+import { release } from 'node:os'
 import { assert, type Clock, Errno } from '@ashlar/core'
 
 /** How long the first request waits for others, if the previous batch had more than one. */
@@ -30,7 +34,15 @@ interface Waiting {
   readonly done: (result: number) => void
 }
 
+/** Before Linux 5.8, syncfs flushes everything, but returns 0 after a failed writeback. */
+export function syncfsReportsErrors(kernel: string = release()): boolean {
+  const [major = 0, minor = 0] = kernel.split('.').map(part => Number.parseInt(part, 10))
+  return major > 5 || (major === 5 && minor >= 8)
+}
+
 export class BatchSync {
+  /** If false, only a file's own fsync shows whether the disk has stored its data. */
+  readonly reportsErrors: boolean
   readonly #clock: Clock
   readonly #syncfs: Flush
   #waiting: Waiting[] = []
@@ -39,7 +51,8 @@ export class BatchSync {
   #restUntil = Number.NEGATIVE_INFINITY
   #distrustUntil = Number.NEGATIVE_INFINITY
 
-  constructor(clock: Clock, syncfs: Flush) {
+  constructor(clock: Clock, syncfs: Flush, reportsErrors: boolean = syncfsReportsErrors()) {
+    this.reportsErrors = reportsErrors
     this.#clock = clock
     this.#syncfs = syncfs
   }
@@ -52,7 +65,7 @@ export class BatchSync {
     })
   }
 
-  /** Runs syncfs now. 0, or −EIO if some file may not be on disk. */
+  /** Runs syncfs now. 0, or −EIO if some file may not be on disk; but see `reportsErrors`. */
   async whole(): Promise<number> {
     const clock = this.#clock
     if (clock.monotonic() < this.#distrustUntil) return -Errno.EIO
@@ -84,6 +97,6 @@ export class BatchSync {
     const result = await this.whole()
     const took = this.#clock.monotonic() - start
     if (took > files * FILE_MS_MAX) this.#restUntil = start + took * REST_FACTOR
-    return result === 0
+    return result === 0 && this.reportsErrors
   }
 }

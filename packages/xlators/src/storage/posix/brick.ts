@@ -26,6 +26,7 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { BatchSync } from './batch-sync.ts'
 import { ChangingName } from './changing-name.ts'
 import { Custody } from './custody.ts'
 import { GFID_KEY, type OpenedBrick } from './handles.ts'
@@ -117,12 +118,14 @@ export class Brick extends Tree {
   readonly #dirty = new Map<Gfid, Inode>()
   readonly changing: ChangingName
   readonly custody: Custody
+  readonly syncs: BatchSync
   readonly #unstored: UnstoredTimes
   #flushTimer: { cancel(): void } | undefined
 
   constructor(self: Self, opened: OpenedBrick) {
     super(opened)
     this.self = self
+    this.syncs = new BatchSync(self.env.clock, () => super.syncAll())
     this.readOnly = opened.readOnly
     this.openFlags = sys.O.CLOEXEC | (opened.readOnly ? sys.O.NOATIME : 0)
     this.inodes = self.contextKey<InodeState>()
@@ -133,6 +136,10 @@ export class Brick extends Tree {
     this.#recoverName()
     this.#unstored = new UnstoredTimes(opened.root, opened.readOnly)
     this.#recoverTimes()
+  }
+
+  override syncAll(): Promise<number> {
+    return this.syncs.whole()
   }
 
   override close(): void {

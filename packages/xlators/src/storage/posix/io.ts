@@ -23,7 +23,7 @@ import {
   SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { BatchSync } from './batch-sync.ts'
+import type { BatchSync } from './batch-sync.ts'
 import { type Borrowed, type Brick, isRegular, notOpened } from './brick.ts'
 import { isReserveReached } from './create.ts'
 import { isBeyond, within } from './extent.ts'
@@ -53,7 +53,7 @@ export class DataPath {
 
   constructor(brick: Brick) {
     this.#brick = brick
-    this.#batch = new BatchSync(brick.self.env.clock, () => sys.syncfsAsync(brick.handles.rootFd))
+    this.#batch = brick.syncs
   }
 
   open(ctx: Ctx, args: FopArgs['open']): Reply<'open'> {
@@ -287,7 +287,8 @@ export class DataPath {
   async #syncBrick(): Promise<Reply<'fsync'>> {
     const result = await this.#batch.whole()
     if (result < 0) return failure(-result)
-    const xdata = new Dict().setInt(SYNC_WHOLE_BRICK, 1)
+    // The value 0 makes a caller that has written data sync each file too, to learn of errors.
+    const xdata = new Dict().setInt(SYNC_WHOLE_BRICK, Number(this.#batch.reportsErrors))
     return { ok: true, prestat: EMPTY_IATT, poststat: EMPTY_IATT, xdata }
   }
 

@@ -2,6 +2,7 @@
 
 import { type Gfid, GFID_BYTES, gfidFromBytes, NULL_GFID, writeGfid } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { syncfsReportsErrors } from './batch-sync.ts'
 import { GFID_KEY, Handles, type OpenedBrick } from './handles.ts'
 import { evictingNameRecords, type Subject, type XattrSpace } from './xattr-space.ts'
 
@@ -21,6 +22,13 @@ export class Tree {
 
   close(): void {
     this.handles.close()
+  }
+
+  /** Flushes the tree's file system. 0 or −errno. */
+  async syncAll(): Promise<number> {
+    const result = await sys.syncfsAsync(this.handles.rootFd)
+    // On an old kernel, fsync at least reports a file system whose journal has failed.
+    return result < 0 || syncfsReportsErrors() ? result : sys.fsyncAsync(this.handles.rootFd)
   }
 
   /** The gfid stored with an object; NULL_GFID when it has none. */

@@ -68,5 +68,5 @@ export async function dropOtherFiles(source: Tree, target: Tree, step: () => voi
 }
 
 export async function syncTree(tree: Tree): Promise<void> {
-  must(await sys.syncfsAsync(tree.handles.rootFd), 'sync the file system')
+  must(await tree.syncAll(), 'sync the file system')
 }
