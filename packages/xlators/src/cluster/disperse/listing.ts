@@ -1,6 +1,6 @@
 /**
  * Directory listings come from one brick on which the directory is up to date. If that brick
- * disconnects, another restarts the listing and the entries already returned are skipped.
+ * fails, another restarts the listing and the entries already returned are skipped.
  */
 
 import {
@@ -24,11 +24,12 @@ import { type ChildMask, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
 import { internalCtx } from '../shared/child-set.ts'
 import { IndexView } from '../shared/heal/index-view.ts'
 import { ListingProgress } from '../shared/listing-progress.ts'
+import { isBrickFault } from '../shared/replies.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { decodeState, SIZE_KEY, withoutReserved } from './format.ts'
 import type { Inspector } from './inspect.ts'
-import { BRICK_FAULTS, type Transactions } from './transactions.ts'
+import type { Transactions } from './transactions.ts'
 
 interface OpenDirectory {
   opened: ChildMask
@@ -155,7 +156,7 @@ export class Listings {
         offset = last.offset
         continue
       }
-      if (!BRICK_FAULTS.has(reply.errno)) return reply
+      if (!isBrickFault(reply)) return reply
       failed |= only(brick)
       if (!restart(offset === 0n ? state.progress : state.progress.takeOver(offset))) return reply
     }

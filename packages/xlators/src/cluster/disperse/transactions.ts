@@ -15,6 +15,7 @@ import {
 import type { ChildMask } from '../shared/child-mask.ts'
 import { internalCtx } from '../shared/child-set.ts'
 import { IdleSweep } from '../shared/idle-sweep.ts'
+import { isBrickFault } from '../shared/replies.ts'
 import { groupReplies, type Replies, type Success, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { EagerLock, type Extent } from './eager-lock.ts'
@@ -184,7 +185,7 @@ export class Transactions {
     if (!set.hasQuorum(good)) return last
     for (const index of set.readOrder(good, gfid)) {
       const reply = await call(set.child(index), index)
-      if (reply.ok || !BRICK_FAULTS.has(reply.errno)) return reply
+      if (reply.ok || !isBrickFault(reply)) return reply
       last = reply
     }
     return last
@@ -221,12 +222,3 @@ export class Transactions {
     return eager
   }
 }
-
-/** Errors that another brick may not have. */
-export const BRICK_FAULTS: ReadonlySet<Errno> = new Set([
-  Errno.ENOTCONN,
-  Errno.EIO,
-  Errno.ENOENT,
-  Errno.ESTALE,
-  Errno.EBADFD,
-])

@@ -21,7 +21,14 @@ import {
   type StatfsReply,
 } from '@ashlar/core'
 import { type ChildMask, first, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
-import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
+import {
+  failuresIn,
+  isBrickFault,
+  NO_QUORUM,
+  succeeded,
+  whose,
+  worstOf,
+} from '../shared/replies.ts'
 import type { InodeState } from './inode-state.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
@@ -111,7 +118,9 @@ export class Files {
     // A names lease is valid only if every brick grants it: any of them could get a new entry.
     const leases = agreed && args.xdata?.has(NAMES_LEASE) === true
     const asked = agreed && !leases ? one : set.up
-    const replies = await set.onAll(asked, child => child.opendir(ctx, args))
+    let replies = await set.onAll(asked, child => child.opendir(ctx, args))
+    if (asked === one && failuresIn(replies).some(isBrickFault))
+      replies = await set.onAll(set.up, child => child.opendir(ctx, args))
     const opened = succeeded(replies)
     if (opened === NO_CHILDREN) return worstOf(failuresIn(replies))
     this.#open.set(args.fd, { opened, listing: -1 })
@@ -125,7 +134,12 @@ export class Files {
   }
 
   /** The brick to list a directory from: a good one at offset 0, and the same one afterwards. */
-  async listingBrick(ctx: Ctx, fd: Fd, offset: bigint): Promise<number | Failure> {
+  async listingBrick(
+    ctx: Ctx,
+    fd: Fd,
+    offset: bigint,
+    failed: ChildMask,
+  ): Promise<number | Failure> {
     const set = this.#set
     const state = this.#open.get(fd)
     if (offset !== 0n && state !== undefined && state.listing >= 0) {
@@ -137,7 +151,7 @@ export class Files {
     // An arbiter has all entries too.
     const last = set.arbiter >= 0 && !has(inodeState.accused, set.arbiter) ? [set.arbiter] : []
     for (const index of [...this.#selector.order(inodeState, fd.inode, ctx, 'data'), ...last]) {
-      if (await this.#openOn(ctx, fd, index)) {
+      if (!has(failed, index) && (await this.#openOn(ctx, fd, index))) {
         const now = this.#open.get(fd)
         if (now !== undefined) now.listing = index
         return index

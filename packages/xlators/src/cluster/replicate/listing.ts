@@ -15,8 +15,9 @@ import {
   type FopArgs,
   type Reply,
 } from '@ashlar/core'
-import { has } from '../shared/child-mask.ts'
+import { has, NO_CHILDREN, only } from '../shared/child-mask.ts'
 import { ListingProgress } from '../shared/listing-progress.ts'
+import { isBrickFault } from '../shared/replies.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { Files } from './files.ts'
 import { isHidden } from './lookup.ts'
@@ -29,17 +30,7 @@ export interface ListingDeps {
   readonly progress: ContextKey<ListingProgress>
 }
 
-/** Errors after which a listing at offset 0 is retried on another brick. */
-const FAILOVER_ERRORS: ReadonlySet<Errno> = new Set([
-  Errno.ENOTCONN,
-  Errno.ENOENT,
-  Errno.ESTALE,
-  Errno.EIO,
-  Errno.EBADF,
-  Errno.EBADFD,
-])
-
-/** Lists from the brick that was chosen at offset 0, and fails over if that brick disconnects. */
+/** Lists from the brick that was chosen at offset 0, and fails over if that brick fails. */
 async function list<R extends Reply<'readdir'> | Reply<'readdirp'>>(
   deps: ListingDeps,
   ctx: Ctx,
@@ -50,9 +41,11 @@ async function list<R extends Reply<'readdir'> | Reply<'readdirp'>>(
   let { offset } = args
   let listed = (offset === 0n ? undefined : progress.get(args.fd)) ?? ListingProgress.begin()
   progress.set(args.fd, listed)
+  let failed = NO_CHILDREN
+  let lastFailure: R | undefined
   for (let attempt = 0; ; ) {
     const index = listed.knows(offset)
-      ? await files.listingBrick(ctx, args.fd, offset)
+      ? await files.listingBrick(ctx, args.fd, offset, failed)
       : failure(Errno.ENOTCONN)
     const reply = typeof index === 'number' ? await ask(index, offset) : (index as R)
     const from = typeof index === 'number' ? index : -1
@@ -67,10 +60,15 @@ async function list<R extends Reply<'readdir'> | Reply<'readdirp'>>(
       continue
     }
     const begins = offset === 0n
-    const lost = begins
-      ? from >= 0 && FAILOVER_ERRORS.has(reply.errno)
-      : reply.errno === Errno.ENOTCONN
-    if (!lost || attempt >= set.count) return { reply, index: from }
+    const failsOver = from >= 0 ? isBrickFault(reply) : !begins && reply.errno === Errno.ENOTCONN
+    if (from >= 0) {
+      failed |= only(from)
+      lastFailure = reply
+    }
+    if (!failsOver || attempt >= set.count) {
+      // EIO from `listingBrick` means that no brick is left. A deleted directory must keep its ENOENT.
+      return { reply: reply.errno === Errno.EIO ? (lastFailure ?? reply) : reply, index: from }
+    }
     const next = begins ? listed : listed.takeOver(offset)
     if (next === undefined) return { reply, index: from }
     attempt += 1

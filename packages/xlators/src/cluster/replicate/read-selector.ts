@@ -40,7 +40,7 @@ import {
   only,
   without,
 } from '../shared/child-mask.ts'
-import { NO_QUORUM, succeeded, whose } from '../shared/replies.ts'
+import { isBrickFault, NO_QUORUM, succeeded, whose } from '../shared/replies.ts'
 import { InSyncCheck } from './in-sync-check.ts'
 import { favoriteOf } from './heal/split-brain.ts'
 import {
@@ -61,16 +61,6 @@ const OUT_OF_SYNC_TTL_MS = 1000
 const NO_GOOD_REPLICA = failure(Errno.EIO)
 /** Scratch buffer for the gfid that read-hash-mode hashes. */
 const HASHED = Buffer.alloc(GFID_BYTES)
-
-/** Errors that may be specific to one brick: the read is retried on the next replica. */
-const FAILOVER_ERRORS: ReadonlySet<Errno> = new Set([
-  Errno.ENOTCONN,
-  Errno.EIO,
-  Errno.ESTALE,
-  Errno.ENOENT,
-  Errno.EBADFD,
-  Errno.EUCLEAN,
-])
 
 /** Errors of a brick that does not have the inode. */
 const LACKING: ReadonlySet<Errno> = new Set([Errno.ENOENT, Errno.ESTALE])
@@ -499,7 +489,7 @@ export class ReadSelector {
       this.#reading[index] = (this.#reading[index] as number) + 1
       failed = await call(index)
       this.#reading[index] = (this.#reading[index] as number) - 1
-      if (failed.ok || !FAILOVER_ERRORS.has(failed.errno)) return failed
+      if (failed.ok || !isBrickFault(failed)) return failed
       this.forget(inode)
     }
     return failed

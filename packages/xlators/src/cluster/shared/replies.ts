@@ -16,6 +16,33 @@ export function isGone({ errno }: Failure): boolean {
   return errno === Errno.ENOENT || errno === Errno.ESTALE
 }
 
+/** Errors that describe the request or the object, so that every good brick would return them. */
+const REQUEST_ERRORS: ReadonlySet<Errno> = new Set([
+  Errno.E2BIG,
+  Errno.EACCES,
+  Errno.EAGAIN,
+  Errno.EINTR,
+  Errno.EINVAL,
+  Errno.EISDIR,
+  Errno.ENAMETOOLONG,
+  Errno.ENODATA,
+  Errno.ENOSYS,
+  Errno.ENOTDIR,
+  Errno.ENXIO,
+  Errno.EOPNOTSUPP,
+  Errno.EOVERFLOW,
+  Errno.EPERM,
+  Errno.ERANGE,
+])
+
+/**
+ * True if a read should be retried on another brick. Failing disks and servers return many errors
+ * besides EIO, such as EUCLEAN, EBADMSG, EROFS and EMFILE.
+ */
+export function isBrickFault({ errno }: Failure): boolean {
+  return !REQUEST_ERRORS.has(errno)
+}
+
 /** The failures among the replies. */
 export function failuresIn(replies: readonly ({ readonly ok: boolean } | undefined)[]): Failure[] {
   return replies.filter((reply): reply is Failure => reply?.ok === false)
