@@ -2,5 +2,5 @@
 
 /** No user waits for this fsync, so it may be batched (`posix_fsync`, posix-inode-fd-ops.c). */
 export const SYNC_BATCHED = 'batch-fsync'
-/** On the root: flush the whole brick. Ashlar bricks echo the key to confirm that they did. */
+/** In an fsync of the root, or any fsyncdir: flush the whole brick. Ashlar bricks echo the key. */
 export const SYNC_WHOLE_BRICK = 'ashlar.sync-brick'
