@@ -87,9 +87,9 @@ export function readahead(fd: number, offset: number, length: number): number {
 
 const POSIX_FADV_DONTNEED = 4
 
-/** Drops a file's clean pages from the page cache. */
-export function dropCachedPages(fd: number): number {
-  return -fadviseCall(fd, 0, 0, POSIX_FADV_DONTNEED)
+/** Drops a file's clean pages from the page cache. The length 0 means up to the end. */
+export function dropCachedPages(fd: number, offset = 0, length = 0): number {
+  return -fadviseCall(fd, offset, length, POSIX_FADV_DONTNEED)
 }
 
 /** A buffer whose address is a multiple of `alignment`, as O_DIRECT requires. */

@@ -10,6 +10,10 @@ export const INSPECTION_REQUEST = 'inspection.request'
 export const INSPECTION_RESULT = 'inspection.result'
 /** In a lookup's reply: the file has failed its signature, and cannot be read on this brick. */
 export const BAD_INODE = 'glusterfs.bad-inode'
+/** In a heal's readv: no other brick has the data, so read it even if it fails a foreign signature. */
+export const READ_SUSPECT = 'ashlar.read-suspect'
+/** In an rchecksum: read the disk. After a failed writeback, Linux keeps the lost page as clean. */
+export const FROM_DISK = 'ashlar.from-disk'
 
 /** A scan includes the digest of a file up to this size. */
 export const SMALL_FILE_BYTES = 64 * 1024

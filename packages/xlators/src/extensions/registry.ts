@@ -29,6 +29,7 @@ import {
   WATCH_RULES_KEY,
   WITHOUT_LOCKED,
 } from '@ashlar/core'
+import { FROM_DISK, READ_SUSPECT } from '../inspection.ts'
 import { UNDO_KEY } from '../undo-protocol.ts'
 
 const PREFIX = 'ashlar.'
@@ -62,6 +63,8 @@ export const EXTENSIONS: ReadonlyMap<string, Extension> = new Map([
   [COPY_TORN, CHANGELOG],
   [MARK_HELD, { crosses: false, reason: "it concerns one fragment's dirty mark" }],
   [UNDO_KEY, { crosses: false, reason: "it concerns one fragment's undo log" }],
+  [READ_SUSPECT, { crosses: false, reason: 'a heal sends it to single bricks' }],
+  [FROM_DISK, { crosses: false, reason: 'a heal sends it to single bricks' }],
   [UNLINK_GFID, CONDITION],
   [UNLINK_LAST, CONDITION],
   [UNLINK_NO_LINKTO, CONDITION],

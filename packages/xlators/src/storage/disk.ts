@@ -22,6 +22,20 @@ export function isMissing(result: unknown): boolean {
   return result === -Errno.ENOENT || result === -Errno.ESTALE
 }
 
+/** The errors of a bad sector or checksum. A direct read returns the block layer's own errno. */
+const UNREADABLE: ReadonlySet<number> = new Set([
+  Errno.EIO,
+  Errno.EBADMSG,
+  Errno.EILSEQ,
+  Errno.ENODATA,
+  Errno.EUCLEAN,
+])
+
+/** `result` is that of a read of file data. */
+export function isUnreadable(result: unknown): boolean {
+  return typeof result === 'number' && UNREADABLE.has(-result)
+}
+
 export function isDirectory(mode: number): boolean {
   return (mode & S_IFMT) === S_IFDIR
 }
@@ -98,6 +112,14 @@ export function openFile(tree: Tree, path: string, access: number): number {
   const flags = access | sys.O.NOFOLLOW | sys.O.CLOEXEC
   const open = (): number => sys.openat(sys.AT_FDCWD, path, flags)
   return must(withAccess(tree, path, open), `open ${path}`)
+}
+
+/** Makes a file, or the entries of a directory, durable. */
+export async function syncPath(tree: Tree, path: string): Promise<void> {
+  const fd = openFile(tree, path, sys.O.RDONLY)
+  const result = await sys.fsyncAsync(fd)
+  sys.close(fd)
+  must(result, `sync ${path}`)
 }
 
 /** The entries of a directory, about a thousand at a time; none if it does not exist. */

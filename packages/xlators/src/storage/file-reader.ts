@@ -3,12 +3,12 @@
 import { Errno, type Gfid } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { throttleOf } from '../crawl/throttle.ts'
-import { isMissing, must, statOf, withAccess } from './disk.ts'
+import { isMissing, isUnreadable, must, statOf, withAccess } from './disk.ts'
 import { type Brick, isRegular } from './posix/brick.ts'
 
 const CHUNK_BYTES = 512 * 1024
 /** O_DIRECT needs addresses, offsets and lengths that are multiples of the disk's block size. */
-const ALIGN_BYTES = 4096
+export const ALIGN_BYTES = 4096
 const IDLE_BUFFERS_MAX = 16
 
 const idleBuffers: Buffer[] = []
@@ -61,7 +61,7 @@ export class FileReader {
     try {
       for (let offset = start + CHUNK_BYTES; next !== undefined; offset += CHUNK_BYTES) {
         const chunk = await next
-        if (chunk === -Errno.EIO || chunk === -Errno.EBADMSG) return false
+        if (isUnreadable(chunk)) return false
         next = offset < last ? fetch(offset) : undefined
         if (!consume(must(chunk, 'read a file'))) break
       }

@@ -1,12 +1,14 @@
 /** The brick directory and the journal below a translator, for those that work on the disk directly. */
 
-import type { InodeTable, XlatorSelf } from '@ashlar/core'
+import type { Gfid, InodeTable, XlatorSelf } from '@ashlar/core'
 import type { Journal } from './journal/journal.ts'
 import type { Brick } from './posix/brick.ts'
 
 export interface LocalStorage {
   readonly brick: Brick
   readonly journal: Journal
+  /** Set by features/bitrot-stub: puts a file that fails its signature into quarantine. */
+  verify?: (gfid: Gfid) => Promise<void>
 }
 
 const storages = new WeakMap<InodeTable, LocalStorage>()

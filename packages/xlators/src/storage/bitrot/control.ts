@@ -40,6 +40,7 @@ export class BitrotControl {
     const starts = this.#settings === undefined
     if (settings.paused && this.#settings?.paused === false) this.#interruptions += 1
     this.#settings = settings
+    quarantine.compared = settings.compared
     if (scrub === true) this.#scrubber.begin()
     if (starts || scrub === true) this.#tick()
     const { counts, last, repairs } = state.data

@@ -9,6 +9,7 @@ import {
   type Ctx,
   defineOptions,
   defineXlator,
+  Errno,
   type FopArgs,
   type Gfid,
   type Inode,
@@ -20,10 +21,11 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { IPC_INSPECTION } from '../../inspection.ts'
+import { IPC_INSPECTION, READ_SUSPECT } from '../../inspection.ts'
 import { storageOf } from '../local-storage.ts'
 import { openTree } from '../posix/setup.ts'
 import { BitrotControl } from './control.ts'
+import { CopyGuard, isCopier } from './copy-guard.ts'
 import { Inspector } from './inspector.ts'
 import { markedFiles } from './marks.ts'
 import { openBitrot } from './parts.ts'
@@ -64,6 +66,29 @@ function create(self: XlatorSelf<typeof options>): Xlator {
   const guards = (): boolean => self.options.bitrot && !quarantine.isEmpty
   const isMarked = (gfid: Gfid): boolean => guards() && quarantine.isMarked(gfid)
 
+  const copyGuard = new CopyGuard(parts)
+  const guarded = readGuard(child, guards, isMarked)
+  const verifies = (ctx: Ctx, { gfid }: Inode): boolean =>
+    self.options.bitrot && isCopier(ctx) && !isMarked(gfid)
+  storage.verify = async gfid => void (self.options.bitrot && (await copyGuard.verify(gfid)))
+
+  async function verifiedRead(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
+    const refusal = await copyGuard.admit(args.fd.inode)
+    const waived = refusal?.errno === Errno.EBADMSG && args.xdata?.has(READ_SUSPECT) === true
+    return refusal === undefined || waived ? guarded.readv(ctx, args) : refusal
+  }
+
+  /**
+   * A migration opens all replicas before it locks any data. Verifying them now holds up no client,
+   * and keeps the migration from taking the size of a damaged replica.
+   */
+  function open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
+    const { inode } = args.loc
+    if ((args.flags & OpenFlag.TRUNC) !== 0) return change('open', ctx, args, inode)
+    if (!verifies(ctx, inode) || ctx.pid !== SpecialPid.DEFRAG) return child.open(ctx, args)
+    return copyGuard.admit(inode).then(() => child.open(ctx, args))
+  }
+
   /** Only a heal may write to a marked file. */
   function change<F extends PlainFop>(
     fop: F,
@@ -90,16 +115,19 @@ function create(self: XlatorSelf<typeof options>): Xlator {
   }
   return {
     control,
-    ...readGuard(child, guards, isMarked),
-    writev: (ctx, args) => change('writev', ctx, args, args.fd.inode),
+    ...guarded,
+    readv: (ctx, args) =>
+      verifies(ctx, args.fd.inode) ? verifiedRead(ctx, args) : guarded.readv(ctx, args),
+    // The empty write of rebalance's read fence must not invalidate the signature.
+    writev: (ctx, args) =>
+      change('writev', ctx, args, args.data.length === 0 ? undefined : args.fd.inode),
     truncate: (ctx, args) => change('truncate', ctx, args, args.loc.inode),
     ftruncate: (ctx, args) => change('ftruncate', ctx, args, args.fd.inode),
     fallocate: (ctx, args) => change('fallocate', ctx, args, args.fd.inode),
     discard: (ctx, args) => change('discard', ctx, args, args.fd.inode),
     zerofill: (ctx, args) => change('zerofill', ctx, args, args.fd.inode),
     create: (ctx, args) => change('create', ctx, args, truncatedBy(args)),
-    open: (ctx, args) =>
-      change('open', ctx, args, (args.flags & OpenFlag.TRUNC) === 0 ? undefined : args.loc.inode),
+    open,
     copy_file_range: (ctx, args) =>
       isMarked(args.source.inode.gfid)
         ? DAMAGED
@@ -110,6 +138,7 @@ function create(self: XlatorSelf<typeof options>): Xlator {
     reconfigure,
     stop() {
       inspector.stop()
+      copyGuard.stop()
       return control.stop()
     },
   }

@@ -15,11 +15,13 @@ import {
   type InspectionName,
   type InspectionResult,
   type Inspections,
+  type Verification,
 } from '../../inspection.ts'
-import { gfidFrom, pathOf } from '../disk.ts'
+import { gfidFrom, must, pathOf } from '../disk.ts'
+import { copyAside } from '../inspection/copy-aside.ts'
 import { digestWindow } from '../inspection/digest.ts'
 import { linkHandle, viewEntries } from '../inspection/entries.ts'
-import { copyAside, setAside, setOrphanAside } from '../inspection/set-aside.ts'
+import { setAside, setOrphanAside } from '../inspection/set-aside.ts'
 import { recentPage, scanPage } from '../inspection/summaries.ts'
 import type { BitrotParts } from './parts.ts'
 
@@ -38,16 +40,25 @@ export class Inspector {
     const { brick, signatures, quarantine } = parts
     const stopped = (): boolean => this.#stopped
     const done: (result: unknown) => true = () => true
+    /** No changelog records these repairs, so one that a power failure undid would not be repeated. */
+    const durably = async <R>(result: R): Promise<R> => {
+      must(await brick.syncAll(), 'sync the file system')
+      return result
+    }
     this.#parts = parts
     this.#handlers = {
       scan: args => scanPage(brick, args, gfid => quarantine.has(gfid)),
       recent: args => recentPage(brick, args),
       entries: ({ directory, names }) => viewEntries(brick, gfidFrom(directory), names),
       digest: ({ gfid, ...window }) => digestWindow(brick, gfidFrom(gfid), window),
-      verify: async ({ gfid }) =>
-        (await signatures.verify(gfidFrom(gfid), { hashUnsigned: true, stopped })) ?? {
-          verdict: 'unsigned',
-        },
+      verify: async args => {
+        const gfid = gfidFrom(args.gfid)
+        const judge = ({ verdict }: Verification): void => {
+          if (verdict === 'good') quarantine.acquit(gfid)
+        }
+        const found = await signatures.verify(gfid, { hashUnsigned: true, stopped, judge })
+        return found ?? { verdict: 'unsigned' }
+      },
       path: ({ gfid }) => pathOf(brick, gfidFrom(gfid)) ?? null,
       needs: () => ({
         damaged: enabled() ? quarantine.due().map(gfidText) : [],
@@ -59,9 +70,9 @@ export class Inspector {
         return done(signatures.requestSigning(gfidFrom(gfid)))
       },
       unrepaired: ({ gfid, reason }) => done(quarantine.unrepaired(gfidFrom(gfid), reason)),
-      linkHandle: place => done(linkHandle(parts, place)),
-      setAside: args => setAside(parts, args),
-      setOrphanAside: ({ gfid }) => setOrphanAside(parts, gfidFrom(gfid)),
+      linkHandle: place => durably(done(linkHandle(parts, place))),
+      setAside: async args => durably(await setAside(parts, args)),
+      setOrphanAside: ({ gfid }) => durably(setOrphanAside(parts, gfidFrom(gfid))),
       copyAside: ({ gfid }) => copyAside(brick, gfidFrom(gfid)),
     }
   }

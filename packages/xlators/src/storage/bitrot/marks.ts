@@ -8,6 +8,7 @@ import { BAD_FILE_KEY } from './format.ts'
 
 /** Below a brick. */
 export const QUARANTINE_DIRECTORY = '.glusterfs/quarantine'
+export const SUSPECTS_DIRECTORY = '.glusterfs/bitrot/suspects'
 /** GlusterFS names the base file of its quarantine directory after this gfid. */
 const QUARANTINE_GFID = parseGfid('00000000-0000-0000-0000-000000000008') as Gfid
 
@@ -30,6 +31,15 @@ export function markedFiles(tree: Tree): Set<Gfid> {
 
 /** A brick serves a file that is not in its list, even if the file has the mark. */
 export function copyMarkedList(source: Tree, target: Tree, random: Random): void {
-  const list = gfidList(`${target.root}/${QUARANTINE_DIRECTORY}`, random)
-  for (const name of markedNames(source)) must(list.add(name), 'list a damaged file')
+  for (const name of markedNames(source)) listDamaged(target, name, random)
+}
+
+/** For a tree that no features/bitrot-stub serves yet. Throws. */
+export function listDamaged(
+  { root }: Tree,
+  gfid: string,
+  random: Random,
+  directory: string = QUARANTINE_DIRECTORY,
+): void {
+  must(gfidList(`${root}/${directory}`, random).add(gfid), 'list a damaged file')
 }

@@ -1,14 +1,16 @@
 /**
  * Quarantine: the files that have failed their signatures. A *marked* file fails reads and writes, as
- * in GlusterFS. A *suspect* has a foreign signature, which may just be stale, and stays in use.
+ * in GlusterFS. A *suspect* stays in use: its signature is foreign and may just be stale, or it was
+ * unreadable and no other brick has it.
  */
 
 import { type Gfid, gfidText, parseGfid } from '@ashlar/core'
 import type { LinkDirectory } from '../../features/index/link-directory.ts'
+import type { Verification } from '../../inspection.ts'
 import { must, pathOf } from '../disk.ts'
 import type { LocalStorage } from '../local-storage.ts'
 import { BAD_FILE_KEY, BAD_FILE_VALUE, readSigning, SIGNATURE_KEY } from './format.ts'
-import { gfidList, QUARANTINE_DIRECTORY } from './marks.ts'
+import { gfidList, QUARANTINE_DIRECTORY, SUSPECTS_DIRECTORY } from './marks.ts'
 import type { DamagedFile } from './protocol.ts'
 import type { BitrotState } from './state.ts'
 
@@ -29,6 +31,8 @@ interface Damage {
 }
 
 export class Quarantine {
+  /** See `BitrotSettings.compared`. */
+  compared = false
   readonly #storage: LocalStorage
   readonly #state: BitrotState
   readonly #files = new Map<Gfid, Damage>()
@@ -40,7 +44,7 @@ export class Quarantine {
     this.#state = state
     const { root, self } = storage.brick
     this.#marked = gfidList(`${root}/${QUARANTINE_DIRECTORY}`, self.env.random)
-    this.#suspects = gfidList(`${state.directory}/suspects`, self.env.random)
+    this.#suspects = gfidList(`${root}/${SUSPECTS_DIRECTORY}`, self.env.random)
     for (const marked of [false, true]) {
       for (const name of this.#list(marked).names()) {
         const gfid = parseGfid(name)
@@ -69,8 +73,33 @@ export class Quarantine {
     return true
   }
 
-  /** Throws if the mark cannot be stored. */
-  mark(gfid: Gfid): void {
+  /** Call in the tick of the verdict on a signed file. Throws if a mark cannot be changed. */
+  judge(gfid: Gfid, { verdict, foreign, hash }: Verification): void {
+    if (verdict === 'good') return this.acquit(gfid)
+    if (this.isMarked(gfid)) return
+    const { brick } = this.#storage
+    const { compared } = this
+    const file = { gfid: gfidText(gfid), path: pathOf(brick, gfid) ?? '' }
+    const unreadable = hash === undefined
+    brick.self.env.log.error(
+      unreadable ? 'the disk cannot read a file' : 'a file does not match its signature',
+      file,
+    )
+    if (foreign !== true || !compared) this.#state.data.counts.errors += 1
+    // A read error may pass, and the disk itself fails the reads until then.
+    if (foreign === true || (unreadable && !compared)) this.#add(gfid, false, !compared)
+    else this.#mark(gfid)
+  }
+
+  /** The file matches its signature again, as after a cable fault. Throws. */
+  acquit(gfid: Gfid): void {
+    if (!this.has(gfid)) return
+    this.#unmark(gfid)
+    const { log } = this.#storage.brick.self.env
+    log.warning('a file matches its signature again', { gfid: gfidText(gfid) })
+  }
+
+  #mark(gfid: Gfid): void {
     const { brick, journal } = this.#storage
     this.#suspects.remove(gfidText(gfid))
     this.#add(gfid, true, true)
@@ -78,20 +107,21 @@ export class Quarantine {
     must(brick.xattrs.set(brick.handles.path(gfid), BAD_FILE_KEY, BAD_FILE_VALUE, 0), 'mark a file')
   }
 
-  suspect(gfid: Gfid, confirmed: boolean): void {
-    this.#add(gfid, false, confirmed)
+  #unmark(gfid: Gfid): void {
+    const { brick, journal } = this.#storage
+    const path = brick.handles.path(gfid)
+    journal.add([{ kind: 'object', gfid }], 'heal')
+    if (this.#hasMark(gfid)) must(brick.xattrs.remove(path, BAD_FILE_KEY), 'remove a mark')
+    this.#forget(gfid)
   }
 
   /** The data is right. The signature is removed, because it may not describe that data. Throws. */
   release(gfid: Gfid, repaired: boolean): void {
-    const { brick, journal } = this.#storage
+    const { brick } = this.#storage
     const damage = this.#current(gfid)
     if (damage === undefined && !repaired) return
-    const path = brick.handles.path(gfid)
-    journal.add([{ kind: 'object', gfid }], 'heal')
-    brick.xattrs.remove(path, SIGNATURE_KEY)
-    if (this.#hasMark(gfid)) must(brick.xattrs.remove(path, BAD_FILE_KEY), 'remove a mark')
-    this.#forget(gfid)
+    this.#unmark(gfid)
+    brick.xattrs.remove(brick.handles.path(gfid), SIGNATURE_KEY)
     if (damage === undefined || !(repaired || damage.marked)) return
     const { data } = this.#state
     const repair = { gfid: gfidText(gfid), path: pathOf(brick, gfid) ?? null }

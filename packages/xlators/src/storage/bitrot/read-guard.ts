@@ -6,11 +6,11 @@ import {
   Errno,
   failure,
   type FopArgs,
+  type Fops,
   type Gfid,
   LISTED_CONTENT,
   type Reply,
   type Subvolume,
-  type Xlator,
 } from '@ashlar/core'
 import { LOOKUP_CONTENT } from '../../extensions/index.ts'
 import { BAD_INODE } from '../../inspection.ts'
@@ -22,7 +22,7 @@ export function readGuard(
   child: Subvolume,
   guards: () => boolean,
   isMarked: (gfid: Gfid) => boolean,
-): Xlator {
+): Pick<Fops, 'lookup' | 'fstat' | 'readdirp' | 'readv' | 'rchecksum'> {
   async function guardedLookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
     const reply = await child.lookup(ctx, args)
     if (!reply.ok || !isMarked(reply.stat.gfid)) return reply
@@ -37,7 +37,15 @@ export function readGuard(
     return reply
   }
 
+  /** Replicate refreshes the state of an open file by an fstat that requests the changelog. */
+  async function guardedStat(ctx: Ctx, args: FopArgs['fstat']): Promise<Reply<'fstat'>> {
+    const reply = await child.fstat(ctx, args)
+    if (!reply.ok || args.xdata === undefined || !isMarked(args.fd.inode.gfid)) return reply
+    return { ...reply, xdata: (reply.xdata ?? new Dict()).setInt(BAD_INODE, 1) }
+  }
+
   return {
+    fstat: (ctx, args) => (guards() ? guardedStat(ctx, args) : child.fstat(ctx, args)),
     lookup: (ctx, args) => (guards() ? guardedLookup(ctx, args) : child.lookup(ctx, args)),
     readdirp: (ctx, args) => (guards() ? guardedListing(ctx, args) : child.readdirp(ctx, args)),
     readv: (ctx, args) => (isMarked(args.fd.inode.gfid) ? DAMAGED : child.readv(ctx, args)),

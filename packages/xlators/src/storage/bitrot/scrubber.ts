@@ -2,7 +2,6 @@
 
 import { forEachConcurrently, type Gfid, gfidText, haltOnAssertion, parseGfid } from '@ashlar/core'
 import type { Verification } from '../../inspection.ts'
-import { pathOf } from '../disk.ts'
 import { handlesAfter } from '../handle-crawl.ts'
 import type { BitrotParts } from './parts.ts'
 import type { BitrotSettings } from './protocol.ts'
@@ -93,10 +92,10 @@ export class Scrubber {
       if (stopped() || found.bytes >= GROUP_BYTES) return
       found.done += 1
       try {
-        if (quarantine.adopt(gfid)) return void (found.known += 1)
-        const judge = (verification: Verification): void =>
-          this.#judge(gfid, verification, settings)
+        const wasMarked = quarantine.adopt(gfid)
+        const judge = (verification: Verification): void => quarantine.judge(gfid, verification)
         const result = await signatures.verify(gfid, { stopped, judge })
+        if (wasMarked && quarantine.isMarked(gfid)) return void (found.known += 1)
         if (result === undefined || stopped()) return
         found[result.verdict === 'unsigned' ? 'skipped' : 'files'] += 1
         found.bytes += result.bytes
@@ -108,15 +107,5 @@ export class Scrubber {
       }
     })
     return found
-  }
-
-  #judge(gfid: Gfid, { verdict, foreign }: Verification, { compared }: BitrotSettings): void {
-    if (verdict !== 'bad') return
-    const { quarantine, state, brick } = this.#parts
-    const file = { gfid: gfidText(gfid), path: pathOf(brick, gfid) ?? '' }
-    brick.self.env.log.error('a file does not match its signature', file)
-    if (foreign !== true || !compared) state.data.counts.errors += 1
-    if (foreign === true) quarantine.suspect(gfid, !compared)
-    else quarantine.mark(gfid)
   }
 }

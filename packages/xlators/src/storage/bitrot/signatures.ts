@@ -21,6 +21,7 @@ import { must, withAccess } from '../disk.ts'
 import { FileReader } from '../file-reader.ts'
 import type { LocalStorage } from '../local-storage.ts'
 import {
+  BAD_FILE_KEY,
   encodeSignature,
   encodeVersion,
   readSigning,
@@ -100,7 +101,9 @@ export class Signatures {
     using reader = FileReader.open(brick, gfid, false)
     if (reader === undefined || hasLinktoMode(reader.stat)) return
     const { version, signed } = readSigning(brick.xattrs, reader.fd)
-    if (signed !== undefined) return
+    // A new signature would make a marked file pass for intact.
+    if (signed !== undefined || typeof brick.xattrs.get(reader.fd, BAD_FILE_KEY) !== 'number')
+      return
     await this.#watching(gfid, async watch => {
       must(await sys.fdatasyncAsync(reader.fd), 'sync a file')
       const hash = await hashOf(reader, () => watch.changed || stopped())

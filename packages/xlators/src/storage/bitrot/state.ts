@@ -2,7 +2,7 @@
 
 import { mkdirSync } from 'node:fs'
 import type { Brick } from '../posix/brick.ts'
-import { attempt, readText, writeAtomically, writeDurably } from '../posix/custody.ts'
+import { attempt, CUSTODY_FILE, readText, writeAtomically, writeDurably } from '../posix/custody.ts'
 import { stampAt } from './format.ts'
 import type { BitrotReport, ScrubCounts } from './protocol.ts'
 
@@ -75,6 +75,12 @@ export class BitrotState {
     if (!this.exists) return
     attempt(() => writeAtomically(`${this.directory}/state.json`, JSON.stringify(this.data)))
   }
+}
+
+/** The `stamp` of a brick that no process serves. */
+export function storedStamp(root: string): string | undefined {
+  const { custody, stamp } = parsed(readText(`${root}/.glusterfs/bitrot/state.json`))
+  return custody === readText(`${root}/.glusterfs/unlink/${CUSTODY_FILE}`) ? stamp : undefined
 }
 
 function parsed(text: string | undefined): Partial<Stored> {

@@ -59,14 +59,15 @@ export class Receiver {
     return { ok: true, xdata: new Dict().setBytes(RESULT_KEY, Buffer.from(JSON.stringify(result))) }
   }
 
-  readonly #sessionHandlers: Pick<Handlers, 'begin' | 'checkpoint' | 'seal'> = {
+  readonly #sessionHandlers: Pick<Handlers, 'begin' | 'checkpoint' | 'seal' | 'sync'> = {
+    sync: () => this.#sync(),
     begin: ({ now, resumes }) => {
       const begun = this.#begin(now, resumes === true)
       return resumes === true ? begun : begun.since
     },
     checkpoint: async (checkpoint): Promise<true> => {
       const session = this.#session
-      await this.#destination.sync()
+      await this.#sync()
       if (session !== this.#session) throw new SessionError('another session has begun')
       this.#saveMarker({ ...this.#marker, checkpoint })
       return true
@@ -75,8 +76,21 @@ export class Receiver {
       this.#session = undefined
       this.#destination.namespace.close()
       rmSync(`${this.#brick.root}/${INCOMING_MARKER}`, { force: true })
-      return this.#destination.sync()
+      return this.#sync()
     },
+  }
+
+  /** After a failed writeback any file may lack data, so the next session must compare them all. */
+  async #sync(): Promise<true> {
+    try {
+      return await this.#destination.sync()
+    } catch (error) {
+      this.#session = undefined
+      this.#marker = {}
+      // An empty marker counts as torn, and needs no block of the failing disk.
+      writeDurably(`${this.#brick.root}/${INCOMING_MARKER}`, '')
+      throw error
+    }
   }
 
   /** After a reboot a file may have the right size and mtime but not its data: no stamp is trusted. */

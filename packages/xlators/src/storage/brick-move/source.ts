@@ -226,7 +226,10 @@ export class Source {
       feed: new ChangeFeed(this.#storage.journal, MOVE_CONSUMER),
       throttle: throttleOf(brick.self),
       send: checked,
-      copy(copy) {
+      copy: async copy => {
+        // In the first crawl. The mark of a damaged file is copied with it, and so is its repair.
+        if (copy.throttle !== undefined && copy.change.from === 0)
+          await this.#storage.verify?.(copy.gfid)
         brick.storeTimesOf(copy.gfid)
         return copyObject(brick, checked, copy)
       },

@@ -1,20 +1,16 @@
 /** Takes entries, trees and orphaned files out of a brick without deleting their data. */
 
-import { constants, copyFile } from 'node:fs/promises'
 import { setImmediate } from 'node:timers/promises'
-import { type Gfid, gfidText, NULL_GFID } from '@ashlar/core'
+import { type Gfid, NULL_GFID } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Place } from '../../inspection.ts'
 import { checkName, directoryFd, gfidFrom, isDirectory, must, pagesOf, statOf } from '../disk.ts'
 import type { LocalStorage } from '../local-storage.ts'
-import { type Brick, isRegular } from '../posix/brick.ts'
+import type { Brick } from '../posix/brick.ts'
 import { eraseName } from '../posix/names-record.ts'
 import { moveHandleAside, newAsideDirectory } from './aside-directory.ts'
 import { viewEntry } from './entries.ts'
 import { isOrphan } from './summaries.ts'
-
-/** A larger replica is overwritten without a copy, which could fill the brick. */
-const COPY_BYTES_MAX = 2 ** 30
 
 /** Throws if the entry does not have this identity any more. */
 export async function setAside(
@@ -70,18 +66,4 @@ export function setOrphanAside({ brick, journal }: LocalStorage, gfid: Gfid): st
   if (!isOrphan(brick, gfid)) return null
   journal.add([{ kind: 'object', gfid }], 'heal')
   return moveHandleAside(brick, gfid)
-}
-
-/** Keeps the data of a replica that is about to be overwritten because it was outvoted. */
-export async function copyAside(brick: Brick, gfid: Gfid): Promise<string | null> {
-  const path = brick.handles.path(gfid)
-  const stat = statOf(sys.AT_FDCWD, path)
-  if (stat === undefined || !isRegular(stat.mode) || stat.size === 0) return null
-  if (stat.size > COPY_BYTES_MAX || brick.reserveReached) return null
-  const kept = `${newAsideDirectory(brick)}/${gfidText(gfid)}`
-  // A replica that the disk cannot read is still to be repaired.
-  return copyFile(path, kept, constants.COPYFILE_FICLONE).then(
-    () => kept,
-    () => null,
-  )
 }

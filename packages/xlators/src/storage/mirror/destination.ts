@@ -4,18 +4,22 @@ import { rmSync } from 'node:fs'
 import { Errno, isBrickEntry, type Random } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { LinkDirectory } from '../../features/index/link-directory.ts'
+import { BAD_FILE_KEY } from '../bitrot/format.ts'
+import { listDamaged } from '../bitrot/marks.ts'
 import {
   checkName,
   checksumOf,
   directoryFd,
   fdPath,
   gfidFrom,
-  type Located,
+  isUnreadable,
   locate,
+  type Located,
   must,
   openFile,
   pagesOf,
 } from '../disk.ts'
+import { readStored } from '../posix/allocate.ts'
 import { isRegular } from '../posix/brick.ts'
 import type { Tree } from '../posix/tree.ts'
 import { writeAttributes } from './attributes.ts'
@@ -56,13 +60,13 @@ export class Destination {
       return this.#listing.slice(first, first + NAMES_PER_PAGE)
     },
     update: (update, data) => this.#update(update, data),
-    checksum: ({ gfid, offset, length }) => {
+    checksum: async ({ gfid, offset, length }) => {
       const object = locate(this.#tree, gfidFrom(gfid))
       if (object === undefined) return null
-      return this.#withFile(object, fd => {
-        const data = Buffer.allocUnsafe(length)
-        return checksumOf(data.subarray(0, must(sys.pread(fd, data, offset), 'read')))
-      })
+      const fd = this.#open(object)
+      const data = await readStored(fd, offset, length)
+      sys.close(fd)
+      return isUnreadable(data) ? null : checksumOf(must(data, 'read'))
     },
     remove: ({ gfid }) => {
       this.namespace.remove(gfidFrom(gfid))
@@ -112,12 +116,18 @@ export class Destination {
       })
     }
     if (attributes !== undefined) writeAttributes(this.#tree, object, attributes)
+    if (attributes?.xattrs.some(([name]) => name === BAD_FILE_KEY) === true)
+      listDamaged(this.#tree, gfid, this.#random)
     return true
   }
 
-  #withFile<T>({ path, stat }: Located, action: (fd: number) => T): T {
+  #open({ path, stat }: Located): number {
     if (!isRegular(stat.mode)) throw new Error(`${path} is not a regular file`)
-    const fd = openFile(this.#tree, path, sys.O.RDWR)
+    return openFile(this.#tree, path, sys.O.RDWR)
+  }
+
+  #withFile<T>(object: Located, action: (fd: number) => T): T {
+    const fd = this.#open(object)
     try {
       return action(fd)
     } finally {

@@ -15,6 +15,9 @@ import {
   Seek,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { FROM_DISK } from '../../inspection.ts'
+import { fdPath } from '../disk.ts'
+import { ALIGN_BYTES } from '../file-reader.ts'
 import type { Brick } from './brick.ts'
 import { isReserveReached } from './create.ts'
 import { isBeyond, within } from './extent.ts'
@@ -195,10 +198,9 @@ export async function rchecksum(
   try {
     if (args.length > CHECKSUM_BYTES_MAX || isBeyond(args.offset, args.length))
       return failure(Errno.EINVAL)
-    const buffer = Buffer.alloc(args.length)
-    const length = await sys.preadFully(borrowed.fd, buffer, args.offset)
-    if (length < 0) return failure(-length)
-    const data = buffer.subarray(0, length)
+    const read = args.xdata?.has(FROM_DISK) === true ? readStored : readCached
+    const data = await read(borrowed.fd, args.offset, args.length)
+    if (typeof data === 'number') return failure(-data)
     const fips = brick.self.options['fips-mode-rchecksum']
     const strong = Buffer.alloc(32)
     createHash(fips ? 'sha256' : 'md5')
@@ -213,6 +215,28 @@ export async function rchecksum(
   } finally {
     borrowed.done()
   }
+}
+
+async function readCached(fd: number, offset: number, length: number): Promise<Buffer | number> {
+  const buffer = Buffer.alloc(length)
+  const count = await sys.preadFully(fd, buffer, offset)
+  return count < 0 ? count : buffer.subarray(0, count)
+}
+
+/** Reads the disk, and evicts the cached pages, which may differ from it. Eviction alone can skip pages. */
+export async function readStored(
+  fd: number,
+  offset: number,
+  length: number,
+): Promise<Buffer | number> {
+  sys.dropCachedPages(fd, offset, length)
+  const direct = sys.openat(sys.AT_FDCWD, fdPath(fd), sys.O.RDONLY | sys.O.DIRECT | sys.O.CLOEXEC)
+  if (direct < 0) return readCached(fd, offset, length)
+  const buffer = sys.alignedBuffer(Math.ceil(length / ALIGN_BYTES) * ALIGN_BYTES, ALIGN_BYTES)
+  const count = await sys.preadAsync(direct, buffer, offset)
+  sys.close(direct)
+  if (count === -Errno.EINVAL) return readCached(fd, offset, length)
+  return count < 0 ? count : buffer.subarray(0, Math.min(count, length))
 }
 
 /** rsync's rolling sum over signed bytes: two 16-bit halves. */

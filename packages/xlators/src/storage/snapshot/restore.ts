@@ -8,6 +8,8 @@ import { dirname } from 'node:path'
 import { type Env, GFID_BYTES, gfidFromBytes, gfidText, ROOT_GFID, type Statfs } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { copyMarkedList } from '../bitrot/marks.ts'
+import { verifyRestored } from '../bitrot/restored-files.ts'
+import { storedStamp } from '../bitrot/state.ts'
 import { claimBrickDirectory } from '../brick-claim.ts'
 import { must, pagesOf } from '../disk.ts'
 import { LocalMirror } from '../mirror/local-mirror.ts'
@@ -54,8 +56,9 @@ export async function restoreSnapshot(job: MirrorJob): Promise<void> {
   const { env, brickPath } = job
   const snapshot = requireSnapshot(job)
   await withMarker(env, brickPath, async () => {
+    const stamp = storedStamp(brickPath)
     await clearState(brickPath, [...OTHER_DATA, 'sidecar', 'incoming', 'quota.json', 'bitrot'])
-    await mirror(job, snapshot, brickPath, () => {})
+    await mirror(job, snapshot, brickPath, { requireRoom: () => {}, stamp })
     // Another custody makes bitrot detection doubt the signatures, which may be of any origin.
     const custody = gfidText(env.random.uuid())
     writeDurably(`${brickPath}/.glusterfs/unlink/${CUSTODY_FILE}`, custody)
@@ -85,9 +88,9 @@ export async function cloneSnapshot(job: CloneJob): Promise<void> {
   await withMarker(env, target, async () => {
     await clearState(target, isSubvolumeClone ? CONTENT : ['sidecar', 'incoming'])
     if (!isSubvolumeClone)
-      await mirror(job, snapshot, target, bytes =>
-        requireSpace(target, shares ? 0 : bytes, reserveOf),
-      )
+      await mirror(job, snapshot, target, {
+        requireRoom: bytes => requireSpace(target, shares ? 0 : bytes, reserveOf),
+      })
     await withTree(openTree(target), async tree => setVolumeId(tree, volumeId))
   })
 }
@@ -176,7 +179,7 @@ async function mirror(
   job: MirrorJob,
   from: string,
   to: string,
-  requireRoom: (bytes: number) => void,
+  { requireRoom, stamp }: { requireRoom: (bytes: number) => void; stamp?: string | undefined },
 ): Promise<void> {
   const { env } = job
   await withTree(openTree(from), source =>
@@ -202,6 +205,7 @@ async function mirror(
       copyMarkedList(source, target, env.random)
       await sendUndoLog(from, local.send)
       await local.finish()
+      await verifyRestored({ env, tree: target, stamp, step: () => step(0) })
       await markSynced(target, env.random)
       report()
     }),
