@@ -1,9 +1,16 @@
 /** Compares the owner, mode and xattrs of one object, and the versions of its fragments. */
 
-import { errnoText, type Inode, isComparedXattr, type LookupReply } from '@ashlar/core'
+import { errnoText, gfidText, type Inode, isComparedXattr, type LookupReply } from '@ashlar/core'
 import { type ChildMask, first, groupBy, NO_CHILDREN, size, without } from '../shared/child-mask.ts'
 import { sharedXattrs, xattrChange } from '../shared/heal/attributes.ts'
-import { type Examination, type Remedy, unrepaired } from './examination.ts'
+import { setOwnEntriesAside } from './entries.ts'
+import {
+  type Examination,
+  type Remedy,
+  REPAIRED,
+  repairedKeeping,
+  unrepaired,
+} from './examination.ts'
 import { heal } from './healing.ts'
 
 /**
@@ -46,8 +53,15 @@ export async function checkAttributes(
 async function checkOutdated(exam: Examination, inode: Inode, bricks: ChildMask): Promise<boolean> {
   const path = await exam.pathOf(inode.gfid)
   const cause = 'its version or size differs, but no heal is pending'
-  const remedy =
-    bricks === exam.set.all ? 'too few fragments belong together' : () => heal(exam, inode.gfid)
+  const rebuild = async (): Promise<Remedy> => {
+    const kept = inode.isDirectory
+      ? await setOwnEntriesAside(exam, inode, bricks)
+      : await exam.sendAll(bricks, 'copyAside', { gfid: gfidText(inode.gfid) })
+    if (typeof kept === 'string') return unrepaired('it has changed meanwhile')
+    const healed = await heal(exam, inode.gfid)
+    return healed === REPAIRED ? repairedKeeping(kept) : healed
+  }
+  const remedy = bricks === exam.set.all ? 'too few fragments belong together' : rebuild
   return (
     (await exam.found({ kind: 'outdated', path, bricks, cause }, remedy)).outcome === 'repaired'
   )

@@ -1,12 +1,31 @@
 // Damage planted directly on real bricks, below replicate and disperse.
 import * as fs from 'node:fs'
-import { Dict, Errno, gfidText, S_IFREG, silentLog, systemClock } from '@ashlar/core'
+import {
+  Dict,
+  Errno,
+  failure,
+  gfidText,
+  S_IFREG,
+  silentLog,
+  SpecialPid,
+  systemClock,
+} from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { BrickSet, errnoOf, good, longCases, SeededRandom, sized, until } from '@ashlar/testkit'
+import {
+  BrickSet,
+  errnoOf,
+  good,
+  longCases,
+  SeededRandom,
+  sized,
+  type TestVolume,
+  until,
+} from '@ashlar/testkit'
 import { afterEach, describe, expect, test } from 'vitest'
 import { controlOf } from '../../controls.ts'
 import { arbiter } from '../../features/arbiter/index.ts'
 import { SHARD_DIRECTORY_GFID } from '../../features/shard/format.ts'
+import { SIGNATURE_KEY, VERSION_KEY } from '../../storage/bitrot/format.ts'
 import { bitrotStub } from '../../storage/bitrot/index.ts'
 import { disperse } from '../disperse/index.ts'
 import { replicate } from '../replicate/index.ts'
@@ -59,7 +78,8 @@ async function start(shape: keyof typeof SHAPES, signed = false) {
   for (const [path, text] of Object.entries(FILES)) await writer.volume.write(path, text)
   good(await writer.volume.symlink('/d/link', 'large'))
   await bricks.leave(writer)
-  const { redundancy } = healerOf((await join()).top)!
+  const daemon = await join()
+  const { redundancy } = healerOf(daemon.top)!
   const dataBricks = [...bricks.roots.keys()].filter(n => !isArbiter(n))
   const at = (index: number, path: string) => `${bricks.roots[index]}${path}`
   const bitrot = (index: number, scrub = false) =>
@@ -87,6 +107,7 @@ async function start(shape: keyof typeof SHAPES, signed = false) {
   return {
     at,
     join,
+    daemon,
     bitrot,
     checker,
     allSigned,
@@ -131,6 +152,17 @@ async function start(shape: keyof typeof SHAPES, signed = false) {
       for (const n of dataBricks) bitrot(n, true)
       await until('the scrub ends', 10_000, () => dataBricks.every(n => !bitrot(n).scrubbing))
       return dataBricks.map(n => bitrot(n).errors)
+    },
+    /** The contents of the files that brick `index` has set aside. */
+    aside: (index: number) =>
+      fs
+        .readdirSync(at(index, '/.glusterfs/set-aside'), { recursive: true, withFileTypes: true })
+        .filter(entry => entry.isFile())
+        .map(entry => fs.readFileSync(`${entry.parentPath}/${entry.name}`, 'latin1')),
+    /** As if another program had served the brick since the signing. */
+    makeForeign: (index: number, path: string) => {
+      const version = bricks.xattr(index, path, VERSION_KEY)!.fill(1, 8)
+      sys.lsetxattr(at(index, path), VERSION_KEY, version, 0)
     },
     /** What brick `index` holds. */
     contents: (index: number) => {
@@ -301,6 +333,41 @@ describeAsRoot('a check', () => {
     },
   )
 
+  test('sets aside an outvoted fragment, and the data and entries of an outdated brick', async () => {
+    const { aside, at, check, contents, flip } = await start('4+2')
+    const before = contents(1)
+    for (const path of ['/small', '/d/other']) flip(1, path, 1)
+    await bricks.write('/d/tree/own', 'only here', [1])
+    for (const path of ['/d/tree', '/d/other'])
+      sys.lsetxattr(at(1, path), 'trusted.ec.version', Buffer.alloc(16), 0)
+    const doomed = ['/small', '/d/other', '/d/tree/own'].map(path =>
+      fs.readFileSync(at(1, path), 'latin1'),
+    )
+    expect(await check(true)).toEqual([
+      'data /small 1 repaired',
+      'outdated /d/other 1 repaired',
+      'outdated /d/tree 1 repaired',
+    ])
+    expect(contents(1)).toEqual(before)
+    expect(aside(1).sort()).toEqual(doomed.sort())
+  })
+
+  test.each([5000, ...longCases(2 ** 30 + 1)])(
+    'sets aside an outvoted replica of %d bytes, or else leaves it',
+    async size => {
+      const { at, check } = await start('replica 3')
+      const home = at(1, '/.glusterfs/set-aside')
+      fs.truncateSync(at(1, '/small'), size)
+      fs.writeFileSync(home, 'in the way')
+      expect(await check(true)).toEqual(['data /small 1 unrepaired'])
+      fs.rmSync(home)
+      expect(await check(true)).toEqual(['data /small 1 repaired'])
+      const kept = fs.readdirSync(home, { recursive: true, encoding: 'utf8' })
+      expect(kept.map(name => fs.statSync(`${home}/${name}`).size)).toContain(size)
+    },
+    120_000,
+  )
+
   test('resumes after its checkpoint', async () => {
     const { checker, flip, handle } = await start('replica 3')
     const paths = Object.keys(FILES).sort((a, b) => (handle(0, a) < handle(0, b) ? -1 : 1))
@@ -390,13 +457,17 @@ describeAsRoot('a scrub', () => {
   test.each(['2+1', ...longCases('replica 3')] as const)(
     'does not take the bricks of %s that a heal has filled from the damage for a source',
     async shape => {
-      const { allSigned, bitrot, flip, gfidOf, heal, scrub, watch, blame } = await start(
+      const { allSigned, at, bitrot, flip, gfidOf, heal, scrub, watch, blame } = await start(
         shape,
         true,
       )
       flip(0, '/small', 1)
       await blame(gfidOf(0, '/small'), shape === '2+1' ? 0b100 : 0b110)
+      // The heal must not see the signature, like that of GlusterFS or of an earlier release.
+      const signature = bricks.xattr(0, '/small', SIGNATURE_KEY)!
+      sys.lremovexattr(at(0, '/small'), SIGNATURE_KEY)
       expect(await heal('/small')).toBeUndefined()
+      sys.lsetxattr(at(0, '/small'), SIGNATURE_KEY, signature, 0)
       await allSigned()
       expect(await scrub()).toEqual([1, 0, 0])
       await watch()
@@ -449,6 +520,19 @@ describeAsRoot('a scrub', () => {
     expect(await scrub()).toEqual([1, 0])
   })
 
+  test('frees a marked file that matches its signature again', async () => {
+    const { bitrot, flip, isSigned, scrub } = await start('replica 2', true)
+    flip(0, '/small', 1)
+    expect([await scrub(), await scrub()]).toEqual([
+      [1, 0],
+      [1, 0],
+    ])
+    flip(0, '/small', 1)
+    expect(await scrub()).toEqual([0, 0])
+    expect([bitrot(0).damaged, isSigned(0, '/small')]).toEqual([[], true])
+    expect(await bricks.brick(0).read('/small')).toBe(FILES['/small'])
+  })
+
   test('skips a file until it is closed and signed again', async () => {
     const { allSigned, bitrot, isSigned, scrub } = await start('replica 2', true)
     const fd = await bricks.brick(0).open('/small')
@@ -458,5 +542,143 @@ describeAsRoot('a scrub', () => {
     expect(isSigned(0, '/small')).toBe(false)
     fd.unref()
     await allSigned()
+  })
+})
+
+describeAsRoot('a heal', () => {
+  test.each([
+    ['replica 3', 'own'],
+    ['replica 3', 'foreign'],
+    ['4+2', 'own'],
+    ['4+2', 'foreign'],
+  ] as const)(
+    'of %s avoids a source that fails its %s signature before any scrub',
+    async (shape, origin) => {
+      const { at, blame, contents, daemon, flip, gfidOf, heal, makeForeign, watch } = await start(
+        shape,
+        true,
+      )
+      const before = [0, 1, 2].map(contents)
+      // The brick that the heal would read. Of 4+2, it reads four of the other five.
+      const firstRead = async (path: string) => {
+        let first: number | undefined
+        for (const n of [0, 1])
+          daemon
+            .faultInjector(n)
+            .interfere(fop =>
+              fop === 'readv' ? ((first ??= n), failure(Errno.EMFILE)) : undefined,
+            )
+        await heal(path)
+        for (const n of [0, 1]) daemon.faultInjector(n).interfere(undefined)
+        return first!
+      }
+      for (const path of ['/small', '/d/large']) {
+        await blame(gfidOf(0, path), 0b100)
+        fs.truncateSync(at(2, path), 0)
+        const damaged = await firstRead(path)
+        flip(damaged, path, 1)
+        if (origin === 'foreign') makeForeign(damaged, path)
+        expect(await heal(path)).toBeUndefined()
+      }
+      expect(contents(2)).toEqual(before[2])
+      await watch()
+      expect([0, 1, 2].map(contents)).toEqual(before)
+    },
+  )
+
+  test.each(['replica 2', 'arbiter', '2+1'] as const)(
+    'of %s reports that its only source is damaged',
+    async shape => {
+      const { bitrot, blame, flip, gfidOf, heal, watch } = await start(shape, true)
+      flip(0, '/small', 1)
+      await blame(gfidOf(0, '/small'), 0b10)
+      expect(await heal('/small')).toMatch(/does not match its signature|cannot be decoded/)
+      await watch()
+      expect(bitrot(0).damaged).toMatchObject([
+        { path: '/small', reason: 'the other bricks lack its current data' },
+      ])
+    },
+  )
+
+  test.each(['replica 2', '2+1'] as const)(
+    'of %s is not held up by stale foreign signatures',
+    async shape => {
+      const { at, blame, contents, gfidOf, heal, makeForeign } = await start(shape, true)
+      const before = contents(1)
+      makeForeign(0, '/small')
+      sys.lsetxattr(
+        at(0, '/small'),
+        SIGNATURE_KEY,
+        bricks.xattr(0, '/small', SIGNATURE_KEY)!.fill(1, 9),
+        0,
+      )
+      await blame(gfidOf(0, '/small'), 0b10)
+      fs.truncateSync(at(1, '/small'), 0)
+      expect(await heal('/small')).toBeUndefined()
+      expect(contents(1)).toEqual(before)
+    },
+  )
+
+  test('reads the other good replica where its source is unreadable', async () => {
+    const { at, blame, contents, daemon, gfidOf, heal } = await start('replica 3')
+    for (const injector of [0, 1].map(index => daemon.faultInjector(index))) {
+      await blame(gfidOf(0, '/small'), 0b100)
+      fs.truncateSync(at(2, '/small'), 0)
+      injector.interfere(fop => (fop === 'readv' ? failure(Errno.EIO) : undefined))
+      expect(await heal('/small')).toBeUndefined()
+      injector.interfere(undefined)
+      expect(contents(2)).toEqual(contents(0))
+    }
+  })
+
+  test('without blame follows the majority, as reads do, and sets the other replica aside', async () => {
+    const { aside, at, contents, daemon, heal } = await start('replica 3')
+    const before = contents(1)
+    const grown = `garbage${FILES['/small']}`
+    fs.writeFileSync(at(0, '/small'), grown)
+    const reader = await bricks.join(replicate, { 'data-self-heal': 'off' })
+    expect(await reader.volume.read('/small')).toBe(FILES['/small'])
+    // The first heal is interrupted when the sizes are already equal.
+    daemon.faultInjector(0).interfere(fop => (fop === 'writev' ? failure(Errno.ENOSPC) : undefined))
+    expect(await heal('/small')).toMatch(/full/)
+    daemon.faultInjector(0).interfere(undefined)
+    expect(await heal('/small')).toBeUndefined()
+    expect([0, 1, 2].map(contents)).toEqual([before, before, before])
+    expect(aside(0)).toEqual([grown])
+  })
+
+  test('of replica 2 loses no data of a replica that blames itself, or is just shorter', async () => {
+    const { aside, at, contents, heal } = await start('replica 2')
+    fs.appendFileSync(at(1, '/d/tree/inner'), 'garbage')
+    fs.writeFileSync(at(0, '/d/other'), 'newer')
+    await bricks.blame(0, '/d/other', 0, [1, 0, 0])
+    for (const index of [0, 1]) await bricks.write(`/d/own-${index}`, '', [index])
+    for (const [on, blamed] of [
+      [0, 0],
+      [0, 1],
+      [1, 0],
+    ])
+      await bricks.blame(on, '/d', blamed, [0, 0, 1])
+    for (const path of ['/d/tree/inner', '/d/other', '/d']) expect(await heal(path)).toBeUndefined()
+    expect(contents(0)).toEqual(contents(1))
+    expect(fs.readdirSync(at(0, '/d'))).toEqual(expect.arrayContaining(['own-0', 'own-1']))
+    expect(aside(0).sort()).toEqual(['inner', 'newer'])
+  })
+})
+
+describeAsRoot.each(['replica 2', '2+1'] as const)('a damaged brick of %s', shape => {
+  test('gives rebalance and geo-replication no data', async () => {
+    const { flip, join } = await start(shape, true)
+    const { volume } = await join()
+    for (const [n, [path, text]] of Object.entries(FILES).entries()) {
+      flip(n % 2, path, 1)
+      const pid = n < 2 ? SpecialPid.DEFRAG : SpecialPid.GSYNCD
+      const read = async (on: TestVolume) => {
+        const fd = on.graph.anonymousFd((await on.loc(path)).inode, 0)
+        return on.top.readv({ ...on.ctx, pid }, { fd, size: 5, offset: 0, flags: 0 })
+      }
+      expect(good(await read(volume)).data.toString()).toBe(text.slice(0, 5))
+      expect(errnoOf(await read(bricks.brick(n % 2)))).toBe(Errno.EIO)
+    }
   })
 })

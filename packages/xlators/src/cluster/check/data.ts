@@ -70,6 +70,9 @@ export async function checkData(exam: Examination, inode: Inode, listed: ChildMa
   if (differing === NO_CHILDREN && listed === NO_CHILDREN) return
   const sums = await exam.sendAll(dataBricks, 'verify', { gfid })
   const failing = where(sums.length, index => sums[index]?.verdict === 'bad')
+  // A read error has passed, and the verification has freed the file.
+  if (differing === NO_CHILDREN && indices(dataBricks).every(n => sums[n]?.verdict === 'good'))
+    return
   // Independent disks do not rot alike, so equal data means that a foreign signature is stale.
   const convicted = failing & where(sums.length, index => sums[index]?.foreign !== true)
   if (differing === NO_CHILDREN && convicted === NO_CHILDREN && size(dataBricks) > sources) {
@@ -135,8 +138,8 @@ async function reportData(
 }
 
 async function repair(exam: Examination, inode: Inode, { wrong, by }: Decision): Promise<Remedy> {
-  const { coded, dataBricks } = exam.redundancy
-  const keeps = by === 'majority' && !coded ? wrong : NO_CHILDREN
+  const { dataBricks } = exam.redundancy
+  const keeps = by === 'majority' ? wrong : NO_CHILDREN
   const kept = await exam.sendAll(keeps, 'copyAside', { gfid: gfidText(inode.gfid) })
   const healed = await blameAndHeal(exam, inode, 'data', wrong)
   if (healed !== REPAIRED) return healed

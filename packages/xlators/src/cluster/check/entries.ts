@@ -18,13 +18,17 @@ import { isGone, succeeded } from '../shared/replies.ts'
 import { compareData } from './data.ts'
 import {
   type Examination,
-  REPAIRED,
   type Remedy,
+  REPAIRED,
   repairedKeeping,
   toGfid,
   unrepaired,
+  type Unsettled,
 } from './examination.ts'
 import { eachInTree, heal } from './healing.ts'
+
+/** The places of set-aside entries that one finding names. */
+const NAMED_PLACES_MAX = 10
 
 /** One name, by brick; null where the brick lacks it. */
 type Views = readonly (EntryView | null)[]
@@ -52,6 +56,39 @@ export async function checkEntries(exam: Examination, directory: Inode): Promise
     if (failed !== undefined || !going) break
   }
   return repairable
+}
+
+/** Moves aside the entries that only the `outdated` bricks have, which a heal would delete. */
+export function setOwnEntriesAside(
+  exam: Examination,
+  directory: Inode,
+  outdated: ChildMask,
+): Promise<(string | null)[] | Unsettled> {
+  const { set } = exam
+  const current = indices(without(set.all, outdated))
+  const kept: (string | null)[] = []
+  const moveOwn = async (index: number, names: readonly string[]): Promise<void> => {
+    for (const [name, views] of await differing(exam, directory, names)) {
+      const identity = views[index]?.identity
+      if (identity === undefined || current.some(n => views[n]?.identity === identity)) continue
+      const entry = { directory: gfidText(directory.gfid), name, identity }
+      const place = await exam.send(index, 'setAside', entry)
+      if (kept.length < NAMED_PLACES_MAX) kept.push(place)
+    }
+  }
+  return exam.settled(directory, 'entries', async now => {
+    if (now.outdated !== outdated) return 'pending'
+    for (const index of indices(outdated)) {
+      const reading = { set, child: set.child(index), ctx: HEAL_CTX, directory }
+      const failed = await readDirectory(reading, async page => {
+        const names = page.map(({ name }) => name)
+        while (names.length > 0) await moveOwn(index, names.splice(0, NAMES_MAX))
+        return true
+      })
+      if (failed !== undefined) throw exam.interruption(failed, index)
+    }
+    return kept
+  })
 }
 
 /** Leaves out the names that an earlier brick has listed. */

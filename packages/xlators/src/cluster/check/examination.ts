@@ -2,9 +2,9 @@
 
 import {
   type Ctx,
-  Dict,
   EntrylkCommand,
   EntrylkType,
+  Errno,
   errnoText,
   type Failure,
   type Gfid,
@@ -16,18 +16,12 @@ import {
   type LookupReply,
   parseGfid,
 } from '@ashlar/core'
-import {
-  INSPECTION_REQUEST,
-  INSPECTION_RESULT,
-  type InspectionName,
-  type InspectionResult,
-  type Inspections,
-  IPC_INSPECTION,
-} from '../../inspection.ts'
+import type { InspectionName, Inspections } from '../../inspection.ts'
 import { type ChildMask, indices, NO_CHILDREN } from '../shared/child-mask.ts'
 import type { ChildSet } from '../shared/child-set.ts'
 import { LIST_XATTRS } from '../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../shared/heal/context.ts'
+import { inspectBrick } from '../shared/heal/inspect-brick.ts'
 import type { Redundancy } from '../shared/heal/redundancy.ts'
 import { entrylk, inodelk } from '../shared/lock-forwarding.ts'
 import { failuresIn, isGone } from '../shared/replies.ts'
@@ -106,13 +100,11 @@ export class Examination {
     args: Inspections[N][0],
   ): Promise<Inspections[N][1]> {
     if (this.#options.stopped()) throw new Interrupted('the check is stopped')
-    const request = Buffer.from(JSON.stringify({ name, args }))
-    const xdata = new Dict().setBytes(INSPECTION_REQUEST, request)
-    const reply = await this.set.child(index).ipc(HEAL_CTX, { op: IPC_INSPECTION, xdata })
-    if (!reply.ok) throw this.interruption(reply, index)
-    const text = reply.xdata?.getBytes(INSPECTION_RESULT)?.toString()
-    if (text === undefined) throw new Interrupted(`${this.brickName(index)} is not a current brick`)
-    const result = JSON.parse(text) as InspectionResult
+    const result = await inspectBrick(this.set.child(index), name, args)
+    if ('ok' in result) {
+      if (result.errno !== Errno.EOPNOTSUPP) throw this.interruption(result, index)
+      throw new Interrupted(`${this.brickName(index)} is not a current brick`)
+    }
     if ('error' in result) throw new CommandFailed(`${this.brickName(index)}: ${result.error}`)
     return result.value as never
   }
@@ -159,6 +151,13 @@ export class Examination {
 
   /** Looks the object up on all bricks, without a lock. */
   async inspect(inode: Inode): Promise<Omit<Settled, 'ctx'> | Unsettled> {
+    const replies = await this.lookUp(inode)
+    if (replies === 'absent') return replies
+    const outdated = this.redundancy.standing(replies)
+    return outdated === 'pending' ? outdated : { replies, outdated }
+  }
+
+  async lookUp(inode: Inode): Promise<readonly LookupReply[] | 'absent'> {
     const { set, redundancy } = this
     const args = { loc: inodeLoc(inode), xdata: redundancy.request().setInt(LIST_XATTRS, 1) }
     const found = await set.onAll(set.all, child => child.lookup(HEAL_CTX, args))
@@ -167,8 +166,7 @@ export class Examination {
     if (failuresIn(found).length > 0) return 'absent'
     const replies = found as LookupReply[]
     inode.type ||= replies[0]?.stat.type ?? 0
-    const outdated = redundancy.standing(replies)
-    return outdated === 'pending' ? outdated : { replies, outdated }
+    return replies
   }
 
   /** A path for display, from the first of `members` that knows one. */

@@ -26,6 +26,7 @@ export function loneBrick(self: XlatorSelf, child: Subvolume): Redundancy {
     request: () => new Dict(),
     standing: () => NO_CHILDREN,
     outliers: () => NO_CHILDREN,
+    lacksIntactSource: () => false,
     blame: async () => undefined,
     heal: async () => NO_SOURCE,
     healName: async () => NO_SOURCE,

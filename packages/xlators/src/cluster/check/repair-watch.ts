@@ -54,8 +54,13 @@ export class RepairWatch {
 function repairFile(exam: Examination, index: number, gfid: string): Promise<void> {
   return exam.set.withInode(toGfid(gfid), S_IFREG, async inode => {
     try {
-      const found = await exam.inspect(inode)
+      const found = await exam.lookUp(inode)
       if (found === 'absent') throw new CommandFailed('another brick lacks the file')
+      const { redundancy } = exam
+      if (redundancy.standing(found) === 'pending' && redundancy.lacksIntactSource(found)) {
+        if ((await exam.send(index, 'verify', { gfid })).verdict === 'good') return
+        throw new CommandFailed('the other bricks lack its current data')
+      }
       if (await checkAttributes(exam, inode)) await checkData(exam, inode, only(index))
     } catch (error) {
       if (!(error instanceof CommandFailed)) throw error

@@ -51,12 +51,16 @@ export function findDirection(
   const matrix = logs.map(log => (log === undefined ? [] : pendingOf(log, kind)))
   const at = (i: number, j: number): number => matrix[i]?.[j] ?? 0
   const selfAccused = (i: number): boolean => at(i, i) !== 0
+  // Two directories that blame each other may each have entries of their own, even if one of them
+  // also blames itself, as GlusterFS before 3.6 does during a fop.
+  const mutual = count === 2 && at(0, 1) !== 0 && at(1, 0) !== 0
+  const merges = kind === ChangeKind.ENTRY && mutual && (selfAccused(0) || selfAccused(1))
   const accusers = Array.from({ length: count }, () => NO_CHILDREN)
   const accuses = Array.from({ length: count }, () => 0)
   for (let i = 0; i < count; i++) {
     for (let j = 0; j < count; j++) {
       if (at(i, j) === 0) continue
-      if (!selfAccused(i)) accusers[j] = (accusers[j] as ChildMask) | only(i)
+      if (!selfAccused(i) && !merges) accusers[j] = (accusers[j] as ChildMask) | only(i)
       if (i !== j) accuses[i] = (accuses[i] as number) + 1
     }
   }
@@ -66,7 +70,7 @@ export function findDirection(
   let sinks = sources & where(count, i => selfAccused(i) && intact.some(j => at(i, j) === 0))
   sources = without(sources, sinks)
   for (let i = 0; i < count; i++) {
-    if (!has(sources, i) || selfAccused(i)) continue
+    if (!has(sources, i) || selfAccused(i) || merges) continue
     for (let j = 0; j < count; j++) if (at(i, j) !== 0) sinks |= only(j)
   }
   if (sources === NO_CHILDREN) {

@@ -5,8 +5,18 @@
 
 import type { Iatt } from '@ashlar/core'
 import { type BrickChangelog, ChangeKind, isClean } from '../../afr-changelog.ts'
-import { type ChildMask, has, NO_CHILDREN, only, where, without } from '../shared/child-mask.ts'
-import { accusedBy, tornAmong } from './direction.ts'
+import {
+  type ChildMask,
+  first,
+  groupBy,
+  has,
+  NO_CHILDREN,
+  only,
+  size,
+  where,
+  without,
+} from '../shared/child-mask.ts'
+import { accusedBy, majority, tornAmong } from './direction.ts'
 
 export interface InodeState {
   /** Replicas with good data (of a directory: entries). Never an arbiter. */
@@ -74,7 +84,7 @@ export function interpret(
   }
   if (!directory) {
     data = without(data, tornAmong(data, logs))
-    data = without(data, leftOut(answers, data) | tooShort(answers, data))
+    data = without(data, leftOut(answers, data) | wrongSize(answers, data))
   }
   const needsHeal =
     accused !== NO_CHILDREN ||
@@ -95,6 +105,28 @@ function leftOut(answers: readonly (ReplicaReply | undefined)[], good: ChildMask
   if (!isWritten) return NO_CHILDREN
   const unlocked = where(answers.length, index => answers[index]?.locked === false)
   return without(good, unlocked) === NO_CHILDREN ? NO_CHILDREN : unlocked
+}
+
+/**
+ * The members that share the size of a majority of the set, if there is one. Empty replicas outvote
+ * no data: a file system leaves such files after a crash.
+ */
+export function sizeMajority(
+  count: number,
+  members: ChildMask,
+  sizeOf: (index: number) => number,
+): ChildMask {
+  const [equal = NO_CHILDREN] = groupBy(members, sizeOf)
+  return size(equal) >= majority(count) && sizeOf(first(equal)) > 0 ? equal : NO_CHILDREN
+}
+
+/** As in a heal, the majority decides between sizes that no changelog explains. */
+function wrongSize(answers: readonly (ReplicaReply | undefined)[], good: ChildMask): ChildMask {
+  const shorter = tooShort(answers, good)
+  if (shorter === NO_CHILDREN || answers.some(each => each && !isClean(each.changelog)))
+    return shorter
+  const equal = sizeMajority(answers.length, good, index => answers[index]?.stat.size ?? 0)
+  return equal === NO_CHILDREN ? shorter : without(good, equal)
 }
 
 /**

@@ -5,10 +5,12 @@
  * that fail. Facts: xlators/cluster/ec/src/ec-heal.c.
  */
 
-import { Errno, errnoText, type Fd, OpenFlag } from '@ashlar/core'
+import { Dict, Errno, errnoText, type Fd, OpenFlag } from '@ashlar/core'
 import { type Extent, extentsOf, reserve, type Seeker, seekerOf } from '../../../extents.ts'
+import { READ_SUSPECT } from '../../../inspection.ts'
 import { type ChildMask, indices, NO_CHILDREN, where } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
+import { verifySource } from '../../shared/heal/inspect-brick.ts'
 import { CHUNK_BYTES } from '../code/kernel.ts'
 import { fragmentBytes } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
@@ -91,6 +93,8 @@ export async function rebuild(set: DisperseSet, job: Rebuild): Promise<Unhealed 
   // A fragment that is too short must fail to decode, and not pass for a hole.
   const short = indices(start.good).some(i => (start.states[i]?.fragmentBytes ?? size) < size)
   if (short) return unhealed(Errno.EIO, `fewer than ${set.dataCount} fragments are complete`)
+  // A fragment that fails now fails the later reads too, and those turn to other bricks.
+  if (start.size > windowBytes) await set.onAll(start.good, child => verifySource(child, fd))
   const files = indices(start.good).map(index => seekerOf(set.child(index), HEAL_CTX, fd))
   const extents = extentsOf({
     files: files as [Seeker, ...Seeker[]],
@@ -142,7 +146,11 @@ async function healWindow(
   const last = extents.at(-1) as Extent
   const end = Math.min((last.offset + last.length) * dataCount, set.stripeCeiling(lock.size))
   const data = window.subarray(0, end - offset)
-  const read = await readStripes(set, lock, { ctx, fd, offset, data })
+  let read = await readStripes(set, lock, { ctx, fd, offset, data })
+  if (!read.ok) {
+    const xdata = new Dict().setInt(READ_SUSPECT, 1)
+    read = await readStripes(set, lock, { ctx, fd, offset, data, xdata })
+  }
   if (!read.ok) {
     const range = `bytes ${offset} to ${Math.min(end, lock.size) - 1}`
     return unhealed(read.errno, `${range} cannot be decoded: ${errnoText(read.errno)}`)
@@ -154,7 +162,9 @@ async function healWindow(
     const failed = await rewriteLastStripe(set, lock, fd, data.subarray(-set.stripeBytes))
     if (failed !== undefined) return failed
   }
-  const targets = sinks | (read.damaged & lock.good)
+  // Writing to a fragment that has failed its signature would invalidate the signature, and the
+  // next window would be decoded from the damage. Its repair follows this heal.
+  const targets = sinks | (lock.suspect ? read.damaged & lock.good : NO_CHILDREN)
   if (targets === NO_CHILDREN) return undefined
   const failures = await Promise.all(
     extents.map(async extent => {

@@ -1,6 +1,7 @@
 /** The `Redundancy` of a disperse set. */
 
 import { type LookupReply, S_IFDIR } from '@ashlar/core'
+import { BAD_INODE } from '../../../inspection.ts'
 import {
   type ChildMask,
   groupBy,
@@ -58,6 +59,12 @@ export function disperseRedundancy(set: DisperseSet): Redundancy {
       )
       const differing = decodeVerified(set.codec, folds, Buffer.allocUnsafe(set.stripeBytes))
       return differing?.reduce((all, index) => all | only(index), without(members, usable))
+    },
+    lacksIntactSource(replies) {
+      const states = replies.map(({ xdata }) => decodeState(xdata))
+      const good = resolve(set, states)?.good ?? set.all
+      const marked = where(set.count, index => replies[index]?.xdata?.has(BAD_INODE) === true)
+      return size(without(good, marked)) < set.dataCount
     },
     // Self-heal compares attributes by itself, and takes the most common ones.
     async blame(ctx, inode, aspect, bricks) {

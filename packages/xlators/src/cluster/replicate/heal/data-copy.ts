@@ -13,6 +13,7 @@ import {
   type Seeker,
   seekerOf,
 } from '../../../extents.ts'
+import { FROM_DISK, READ_SUSPECT } from '../../../inspection.ts'
 import {
   type ChildMask,
   has,
@@ -28,9 +29,13 @@ export const BLOCK_BYTES = 128 * 1024
 /** The state of one data heal: its source, its sinks, and the sinks that have failed. */
 export class DataCopy {
   readonly #job: HealJob
-  readonly source: number
+  source: number
+  /** The replicas from which data was copied, the planned source first. */
+  readonly usedSources: Set<number>
+  readonly #sources: ChildMask
+  readonly #readXdata: Dict | undefined
   /** Each replica's size before the heal, by brick. */
-  readonly #sizes: readonly number[]
+  readonly #sizes: number[]
   /** The source has holes. */
   readonly #sparse: boolean
   readonly #compare: boolean
@@ -45,6 +50,10 @@ export class DataCopy {
     job: HealJob,
     how: {
       source: number
+      /** The replicas that can take over if the source fails a read. */
+      spares: ChildMask
+      /** See `READ_SUSPECT`. */
+      readsSuspects: boolean
       sinks: ChildMask
       sizes: readonly number[]
       sparse: boolean
@@ -54,8 +63,11 @@ export class DataCopy {
   ) {
     this.#job = job
     this.source = how.source
+    this.usedSources = new Set([how.source])
+    this.#sources = how.spares | only(how.source)
+    this.#readXdata = how.readsSuspects ? new Dict().setInt(READ_SUSPECT, 1) : undefined
     this.activeSinks = how.sinks
-    this.#sizes = how.sizes
+    this.#sizes = [...how.sizes]
     this.#sparse = how.sparse
     this.#compare = how.compare
     this.#reader = job.fd(OpenFlag.RDONLY)
@@ -121,14 +133,39 @@ export class DataCopy {
     })
   }
 
-  /** Copies one window. An errno when the source cannot be read. */
+  /**
+   * Gives the sinks the source's size. The sinks `cut` first lose their last block: a partial write
+   * must read that block, and so can never repair a bad sector. The caller holds the whole lock.
+   */
+  resize(size: number, cut: ChildMask): Promise<void> {
+    return this.onSinks(this.activeSinks, (fd, sink) => {
+      const truncate = (offset: number): Step => ({ fop: 'ftruncate', args: { fd, offset } })
+      const own = this.#sizes[sink] ?? 0
+      if (!has(cut, sink)) return own === size ? [] : [truncate(size)]
+      const kept = Math.floor(Math.min(own, size) / BLOCK_BYTES) * BLOCK_BYTES
+      this.#sizes[sink] = kept
+      return [truncate(kept), truncate(size)]
+    })
+  }
+
+  /** Copies one window. An errno when no source can be read. */
   async window(offset: number, length: number): Promise<Errno | undefined> {
+    let errno: Errno | undefined
+    for (const source of [this.source, ...indices(without(this.#sources, only(this.source)))]) {
+      this.source = source
+      errno = await this.#copyWindow(offset, length)
+      if (errno === undefined) return void this.usedSources.add(source)
+    }
+    return errno
+  }
+
+  async #copyWindow(offset: number, length: number): Promise<Errno | undefined> {
     const sinks = await this.#differing(offset, length)
     if (sinks === NO_CHILDREN) return undefined
     const { set, ctx } = this.#job
     const reply = await set
       .child(this.source)
-      .readv(ctx, { fd: this.#reader, size: length, offset, flags: 0 })
+      .readv(ctx, { fd: this.#reader, size: length, offset, flags: 0, xdata: this.#readXdata })
     if (!reply.ok) return reply.errno
     // A short read before the end of the file would leave the sinks with a gap that counts as
     // healed.
@@ -163,8 +200,14 @@ export class DataCopy {
     const { set, ctx } = this.#job
     const xdata = new Dict().setInt('check-zero-filled', 1)
     const members = asked.reduce((all, sink) => all | only(sink), only(this.source))
-    const sums = await set.onAll(members, child =>
-      child.rchecksum(ctx, { fd: this.#reader, offset, length, xdata }),
+    const ofSink = xdata.clone().setInt(FROM_DISK, 1)
+    const sums = await set.onAll(members, (child, index) =>
+      child.rchecksum(ctx, {
+        fd: this.#reader,
+        offset,
+        length,
+        xdata: index === this.source ? xdata : ofSink,
+      }),
     )
     const own = sums[this.source]
     if (own?.ok !== true) return this.activeSinks

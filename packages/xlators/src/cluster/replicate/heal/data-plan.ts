@@ -18,6 +18,7 @@ import {
 } from '../../shared/child-mask.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { accusersOf, tornAmong } from '../direction.ts'
+import { sizeMajority } from '../inode-state.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Replicas, directionOf, logsOf, marked, present, statOf } from './replicas.ts'
 import { type Unhealed, unhealed } from './job.ts'
@@ -30,23 +31,49 @@ export interface Plan {
   readonly sinks: ChildMask
 }
 
-/** Plans a data heal; there may be no sinks. Requires a replica from each brick of the heal. */
+export const NO_INTACT_SOURCE: Unhealed = unhealed(
+  Errno.EIO,
+  'the only current replica does not match its signature',
+)
+
+/**
+ * Plans a data heal; there may be no sinks. Requires a replica from each brick of the heal.
+ * `damaged`: the replicas that have failed their signatures.
+ */
 export function planData(
   set: ReplicaSet,
   replicas: Replicas,
   resolution: Resolution | undefined,
+  damaged: ChildMask = marked(replicas),
 ): Plan | Unhealed {
-  const plan = planByChangelogs(set, replicas, resolution)
-  if ('kind' in plan || !has(marked(replicas), plan.source)) return plan
+  const plan = planByChangelogs(set, replicas, resolution, damaged)
+  if ('kind' in plan || !has(damaged, plan.source)) return plan
   // The heal would truncate the sinks to the damaged size before its first read fails.
-  if ((plan.sinks & set.dataBricks) === NO_CHILDREN) return plan
-  return unhealed(Errno.EIO, 'the only current replica does not match its signature')
+  return (plan.sinks & set.dataBricks) === NO_CHILDREN ? plan : NO_INTACT_SOURCE
+}
+
+/**
+ * The sinks that may hold the right data: no other brick blames them, and no interrupted write
+ * explains the difference. On replica 2, only GlusterFS before 3.6 lets a replica blame itself.
+ */
+export function unblamedSinks(set: ReplicaSet, replicas: Replicas, plan: Plan): ChildMask {
+  const logs = logsOf(replicas)
+  if (logs.some(log => log && (log.torn === true || log.dirty[ChangeKind.DATA] !== 0)))
+    return NO_CHILDREN
+  return where(replicas.length, index => {
+    if (!has(plan.sinks & set.dataBricks, index)) return false
+    const { size } = statOf(replicas, index)
+    const accusers = accusersOf(ChangeKind.DATA, logs, only(index))
+    if (accusers === NO_CHILDREN) return size !== statOf(replicas, plan.source).size
+    return accusers === only(index) && set.count === 2
+  })
 }
 
 function planByChangelogs(
   set: ReplicaSet,
   replicas: Replicas,
   resolution: Resolution | undefined,
+  damaged: ChildMask,
 ): Plan | Unhealed {
   const waiting = lacksSource(set, replicas, ChangeKind.DATA)
   if (waiting !== undefined) return waiting
@@ -60,7 +87,7 @@ function planByChangelogs(
   if (good === NO_CHILDREN) return arbiterOnly(set, replicas, direction.sinks)
   const whole = without(good, tornAmong(good, logsOf(replicas)))
   const current = confirmed(replicas, whole, direction.sinks)
-  const candidates = without(current, marked(replicas)) || current
+  const candidates = without(current, damaged) || current
   const sources = settleSources(replicas, candidates, direction.witness)
   // Unless it may have missed a write, a damaged replica waits for a repair that verifies its source.
   const spared = where(
@@ -135,7 +162,8 @@ function arbiterOnly(set: ReplicaSet, replicas: Replicas, sinks: ChildMask): Pla
 
 /**
  * Breaks the tie between sources whose data may differ (by size, or after a fop with an unknown
- * outcome): the largest wins, then the highest witness count, then the newest ctime.
+ * outcome). Without such a fop, the size of a majority wins. Otherwise the largest replica does,
+ * then the highest witness count, then the newest ctime.
  */
 export function settleSources(
   replicas: Replicas,
@@ -146,6 +174,8 @@ export function settleSources(
   const sizes = new Set(positions.map(index => statOf(replicas, index).size))
   const witnessed = positions.some(index => (witness[index] ?? 0) > 0)
   if (sizes.size <= 1 && !witnessed) return sources
+  const equal = sizeMajority(replicas.length, sources, index => statOf(replicas, index).size)
+  if (equal !== NO_CHILDREN && !witnessed) return equal
   const largest = greatest(replicas, sources, sizeOf)
   const most = Math.max(...indices(largest).map(index => witness[index] ?? 0))
   const seen = where(

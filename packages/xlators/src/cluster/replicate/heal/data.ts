@@ -5,11 +5,21 @@
  * Source: xlators/cluster/afr/src/afr-self-heal-data.c.
  */
 
-import { Errno, errnoText, type Iatt, SetAttr, type Step } from '@ashlar/core'
-import { ChangeKind, pendingOf } from '../../../afr-changelog.ts'
+import { Errno, errnoText, gfidText, type Iatt, OpenFlag, SetAttr, type Step } from '@ashlar/core'
+import { ChangeKind, countersOf, pendingOf } from '../../../afr-changelog.ts'
 import { isSparse } from '../../../extents.ts'
-import { type ChildMask, indices, NO_CHILDREN, only, without } from '../../shared/child-mask.ts'
+import {
+  type ChildMask,
+  indices,
+  NO_CHILDREN,
+  only,
+  where,
+  without,
+} from '../../shared/child-mask.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
+import { inspectBrick } from '../../shared/heal/inspect-brick.ts'
+import { failuresIn } from '../../shared/replies.ts'
+import { requestSignature, SourceChoice } from './data-source.ts'
 import {
   lookupStep,
   type Replicas,
@@ -19,11 +29,11 @@ import {
   statOf,
 } from './replicas.ts'
 import { BLOCK_BYTES, DataCopy } from './data-copy.ts'
-import { type Plan, planData } from './data-plan.ts'
-import { HealLocks, type Lock, rangeLock } from './heal-locks.ts'
+import { type Plan, unblamedSinks } from './data-plan.ts'
+import { HealLocks, type Lock, rangeLock, type Wanted } from './heal-locks.ts'
 import { CLEAN, HEALED, type HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
-import { absentToBlame } from './partial.ts'
-import { blameAbsent, undoStep } from './undo.ts'
+import { absentToBlame, waitsForAbsent } from './partial.ts'
+import { blameAbsent, blameStep, undoStep } from './undo.ts'
 
 const NOT_LOST: ReadonlyMap<number, Errno> = new Map()
 
@@ -52,10 +62,16 @@ class DataHeal {
   /** The lock in the self-heal domain, which excludes other heals of the file throughout. */
   readonly #guard: Lock
   readonly #whole: Lock
+  readonly #choice: SourceChoice
   #copy: DataCopy | undefined
+  /** The sinks whose data has been set aside. */
+  #preserved: ChildMask = NO_CHILDREN
+  /** The sinks that have failed a change with EIO: see `DataCopy.resize`. */
+  #cut: ChildMask = NO_CHILDREN
 
   constructor(job: HealJob) {
     this.#job = job
+    this.#choice = new SourceChoice(job)
     this.#locks = new HealLocks(job)
     this.#guard = rangeLock(job, job.healDomain, 0n, 0n)
     this.#whole = rangeLock(job, job.domain, 0n, 0n)
@@ -66,22 +82,82 @@ class DataHeal {
     await this.#locks.release()
   }
 
+  /** Each repetition adds a brick to one of three masks, so their number is bounded. */
   async run(resolution: Resolution | undefined): Promise<Outcome> {
+    const whole = { lock: this.#whole }
+    let outcome = await this.#attempt([{ lock: this.#guard, tieBreaker: true }, whole], resolution)
+    while (outcome === 'again') {
+      this.#copy?.close()
+      this.#copy = undefined
+      await this.#locks.release([this.#whole])
+      outcome = await this.#attempt([whole], resolution)
+    }
+    return outcome
+  }
+
+  async #attempt(
+    wanted: readonly Wanted[],
+    resolution: Resolution | undefined,
+  ): Promise<Outcome | 'again'> {
     const { set } = this.#job
-    const wanted = [{ lock: this.#guard, tieBreaker: true }, { lock: this.#whole }]
-    const taken = await this.#locks.take(wanted, [lookupStep(this.#job)])
+    const taken = await this.#locks.take(wanted, [lookupStep(this.#job, requestSignature())])
     if ('ok' in taken) return lockFailed(taken.errno)
     const replicas = taken.map(replies => parseReplica(set, replies[0]))
     const missing = missingReplica(this.#job, replicas)
     if (missing !== undefined) return missing
-    const plan = planData(set, replicas, resolution)
+    const plan = this.#choice.plan(replicas, resolution)
     if ('kind' in plan) return plan
     if (plan.sinks === NO_CHILDREN) return CLEAN
     const absent = absentToBlame(set, replicas, ChangeKind.DATA, plan.sinks)
     if (typeof absent !== 'number') return absent
+    if (this.#choice.needsVerifying(replicas, plan)) {
+      await this.#locks.release([this.#whole])
+      const errno = await this.#choice.verify(plan.source)
+      return errno === undefined ? 'again' : this.#unreadable(plan.source, errno)
+    }
+    const unblamed = without(unblamedSinks(set, replicas, plan), this.#preserved)
+    if (unblamed !== NO_CHILDREN) return (await this.#preserve(plan, unblamed)) ?? 'again'
     const source = statOf(replicas, plan.source)
     const times = await this.#transfer(plan, replicas, source)
-    return 'kind' in times ? times : this.#finish(plan, replicas, times, absent)
+    if ('kind' in times) return times
+    const failing = where(set.count, sink => this.#copy?.failures.get(sink) === Errno.EIO)
+    if (without(failing, this.#cut) === NO_CHILDREN)
+      return this.#finish(plan, replicas, times, absent)
+    this.#cut |= failing
+    return 'again'
+  }
+
+  /**
+   * Sets the data of unblamed sinks aside, and blames them: once their sizes are right, nothing else
+   * would show that an interrupted heal is incomplete.
+   */
+  async #preserve(plan: Plan, sinks: ChildMask): Promise<Unhealed | undefined> {
+    const { set, ctx, inode, members } = this.#job
+    // The bricks that are down have a vote too.
+    if (this.#job.isPartial) return waitsForAbsent(set, members)
+    const gfid = gfidText(inode.gfid)
+    for (const sink of indices(sinks)) {
+      const brick = this.#job.brick(sink)
+      // A GlusterFS brick cannot set data aside.
+      if (!set.supports(sink, 'stableHandles')) continue
+      const result = await inspectBrick(set.child(sink), 'copyAside', { gfid })
+      if ('error' in result) return unhealed(Errno.EIO, `${brick}: ${result.error}`)
+      if ('ok' in result && result.errno !== Errno.EOPNOTSUPP)
+        return unhealed(result.errno, `${brick} cannot set it aside: ${errnoText(result.errno)}`)
+      if ('value' in result && typeof result.value === 'string')
+        set.env.log.warning('an unblamed replica is set aside', { gfid, brick, kept: result.value })
+    }
+    this.#preserved |= sinks
+    const fd = this.#job.fd(OpenFlag.RDONLY)
+    const blame = blameStep(set, inode, sinks, countersOf(ChangeKind.DATA, 1))
+    const steps: Step[] = [blame, { fop: 'fsync', args: { fd, datasync: false } }]
+    const replies = await set.onAll(without(members, plan.sinks), async child => {
+      const reply = await child.compound(ctx, { steps })
+      return reply.ok ? reply.replies.at(-1) : reply
+    })
+    fd.unref()
+    const [failed] = failuresIn(replies)
+    return failed && unhealed(failed.errno, `a brick cannot be blamed: ${errnoText(failed.errno)}`)
   }
 
   /** Copies the data. Returns the source's final attributes, with the whole file locked again. */
@@ -93,6 +169,8 @@ class DataHeal {
     const sinks = plan.sinks & set.dataBricks
     const copy = new DataCopy(this.#job, {
       source: plan.source,
+      spares: this.#choice.spares(replicas, plan),
+      readsSuspects: this.#choice.readsSuspects,
       sinks: plan.sinks,
       sizes,
       sparse: isSparse(source),
@@ -101,19 +179,19 @@ class DataHeal {
     this.#copy = copy
     if (sinks === NO_CHILDREN) return source
     const window = BLOCK_BYTES * set.options['data-self-heal-window-size']
-    await copy.onSinks(plan.sinks, (fd, sink) =>
-      sizes[sink] === source.size ? [] : [{ fop: 'ftruncate', args: { fd, offset: source.size } }],
-    )
+    await copy.resize(source.size, this.#cut)
     const keepsLock = source.size <= window
     if (!keepsLock) await this.#locks.release([this.#whole])
-    const problem = await this.#windows(plan, source, window, keepsLock)
+    const problem = await this.#windows(source, window, keepsLock)
     if (problem !== undefined || keepsLock) return problem ?? source
     const again = await this.#locks.take([{ lock: this.#whole }], [lookupStep(this.#job)])
     if ('ok' in again) return lockFailed(again.errno)
     const now = again.map(replies => parseReplica(set, replies[0]))
-    const after = now[plan.source]
-    if (!isReplica(after)) return this.#unreadable(plan, Errno.EIO)
-    return this.#hasMissed(plan.source, replicas, now) ? this.#outdated(plan) : after.stat
+    for (const used of copy.usedSources) {
+      if (!isReplica(now[used])) return this.#unreadable(used, Errno.EIO)
+      if (this.#hasMissed(used, replicas, now)) return this.#outdated(used)
+    }
+    return statOf(now, plan.source)
   }
 
   /**
@@ -127,8 +205,8 @@ class DataHeal {
     return now.some((replica, index) => blamed(replica) > blamed(before[index]))
   }
 
-  #outdated(plan: Plan): Unhealed {
-    const source = this.#job.brick(plan.source)
+  #outdated(index: number): Unhealed {
+    const source = this.#job.brick(index)
     return unhealed(Errno.EAGAIN, `${source}, the source, missed a write during the heal`)
   }
 
@@ -139,12 +217,7 @@ class DataHeal {
   }
 
   /** Locks each window, unless the whole file is `locked`. */
-  async #windows(
-    plan: Plan,
-    source: Iatt,
-    window: number,
-    locked: boolean,
-  ): Promise<Unhealed | undefined> {
+  async #windows(source: Iatt, window: number, locked: boolean): Promise<Unhealed | undefined> {
     const copy = this.#copy as DataCopy
     for await (const extent of copy.extents(source, window)) {
       const { kind, offset, length } = extent
@@ -156,17 +229,17 @@ class DataHeal {
       if ('ok' in taken) return lockFailed(taken.errno)
       const errno = await copy.window(offset, length)
       if (!locked) await this.#locks.release([lock])
-      if (errno !== undefined) return this.#unreadable(plan, errno)
+      if (errno !== undefined) return this.#unreadable(copy.source, errno)
     }
     return undefined
   }
 
-  #unreadable(plan: Plan, errno: Errno): Unhealed {
-    return unhealed(errno, `${this.#job.brick(plan.source)}, the source: ${errnoText(errno)}`)
+  #unreadable(source: number, errno: Errno): Unhealed {
+    return unhealed(errno, `${this.#job.brick(source)}, the source: ${errnoText(errno)}`)
   }
 
   /**
-   * Fsyncs the sinks, sets their times to the source's, and clears the blame. A good replica whose
+   * Gives the sinks the source's times, fsyncs them, and clears the blame. A good replica whose
    * fsync fails is blamed instead. `absent`: see `absentToBlame`.
    */
   async #finish(plan: Plan, replicas: Replicas, times: Iatt, absent: ChildMask): Promise<Outcome> {
@@ -175,12 +248,12 @@ class DataHeal {
     const [lost = NOT_LOST] = await Promise.all([
       this.#copy?.syncOthers(plan.sinks),
       this.#copy?.onSinks(plan.sinks, fd => [
-        { fop: 'fsync', args: { fd, datasync: false } },
         setTimes,
+        { fop: 'fsync', args: { fd, datasync: false } },
       ]),
     ])
-    const errno = lost.get(plan.source)
-    if (errno !== undefined) return this.#unreadable(plan, errno)
+    for (const [index, errno] of lost)
+      if (this.#copy?.usedSources.has(index) === true) return this.#unreadable(index, errno)
     const healed = this.#copy === undefined ? plan.sinks : this.#copy.activeSinks
     if (healed === NO_CHILDREN) return this.#sinkFailed()
     const sinks = [...lost.keys()].reduce((all, index) => all | only(index), plan.sinks)

@@ -272,9 +272,14 @@ describe('planData', () => {
     expect(planData(setOf(3), given, undefined)).toMatchObject({ source: 1 })
   })
 
-  it('takes the largest of good replicas that differ in size, and the others as sinks', () => {
-    const given = replicas({ size: 4 }, { size: 9 }, { size: 4 })
-    expect(planData(setOf(3), given, undefined)).toEqual({ source: 1, sinks: 0b101 })
+  it.each([
+    ['the majority', [4, 9, 4], 0b010],
+    ['the largest without a majority', [4, 9, 5], 0b101],
+    ['data over an empty majority', [0, 9, 0], 0b101],
+  ])('takes %s, of good replicas that differ in size', (_, sizes, sinks) => {
+    const given = replicas(...sizes.map(size => ({ size })))
+    const source = sinks === 0b101 ? 1 : 2
+    expect(planData(setOf(3), given, undefined)).toEqual({ source, sinks })
   })
 
   it('takes the highest witness count after an interrupted operation, then the newest', () => {

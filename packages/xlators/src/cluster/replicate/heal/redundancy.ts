@@ -7,8 +7,10 @@ import type { Redundancy } from '../../shared/heal/redundancy.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import { majority } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
+import { NO_INTACT_SOURCE, planData } from './data-plan.ts'
 import { ALL_HEALS, healInode, type InodeOutcome } from './inode.ts'
 import { healNameOutcome } from './name.ts'
+import { parseReplica } from './replicas.ts'
 import { blameStep } from './undo.ts'
 
 export function replicaRedundancy(set: ReplicaSet): Redundancy {
@@ -32,6 +34,10 @@ export function replicaRedundancy(set: ReplicaSet): Redundancy {
       if (equal === members) return NO_CHILDREN
       return size(equal) >= majority(size(set.dataBricks)) ? without(members, equal) : undefined
     },
+    lacksIntactSource(replies) {
+      const replicas = replies.map(reply => parseReplica(set, reply))
+      return planData(set, replicas, undefined) === NO_INTACT_SOURCE
+    },
     async blame(ctx, inode, aspect, bricks) {
       const kind = aspect === 'data' ? ChangeKind.DATA : ChangeKind.METADATA
       const steps = [blameStep(set, inode, bricks, countersOf(kind, 1))]
@@ -41,7 +47,7 @@ export function replicaRedundancy(set: ReplicaSet): Redundancy {
       })
       return failuresIn(replies)[0]
     },
-    // A data heal without blame would take the largest replica for the right one.
+    // A data heal without blame would decide by the sizes alone.
     heal: async (gfid, aspect) => {
       const wanted =
         aspect === undefined

@@ -33,6 +33,8 @@ export interface Redundancy {
     members: ChildMask,
     replies?: readonly LookupReply[],
   ): ChildMask | undefined
+  /** True if a pending heal cannot run, because it needs data that has failed its signature. */
+  lacksIntactSource(replies: readonly LookupReply[]): boolean
   /** Records that `bricks` must be healed. The caller holds the inode's lock. */
   blame(ctx: Ctx, inode: Inode, aspect: Aspect, bricks: ChildMask): Promise<Failure | undefined>
   /** These two return why the heal has not succeeded. Without `aspect`, all that is pending is healed. */
