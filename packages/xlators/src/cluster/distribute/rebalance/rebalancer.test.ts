@@ -10,6 +10,7 @@ import {
   LINKTO_MODE,
   NO_CAPABILITIES,
   S_IFREG,
+  SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import {
@@ -32,13 +33,29 @@ const [threeBricks, , fixed, rebalanced] = stages
 const COMMIT_HASH = 0x5817c9aa
 const KEY = `${sys.geteuid() === 0 ? '' : 'user.'}trusted.glusterfs.dht`
 
+/** The fops that decide what a power failure leaves, each with the number of its brick. */
+const steps: string[] = []
+
 /** Without protocol/client, a brick in this process announces no capabilities. */
 const ashlarPosix: typeof posix = {
   ...posix,
-  create: self =>
-    Object.assign(posix.create(self), {
+  create(self) {
+    const brick = posix.create(self)
+    const record = (step: string) => steps.push(`${step} ${self.options.directory!.at(-1)}`)
+    return {
+      ...brick,
       capabilities: () => ({ ...NO_CAPABILITIES, stableHandles: true }),
-    }),
+      unlink: (ctx, args) => (record('unlink'), brick.unlink!(ctx, args)),
+      fsetattr: (ctx, args) => (record('stub'), brick.fsetattr!(ctx, args)),
+      fsync: (ctx, args) => (
+        record(args.datasync ? 'fdatasync' : 'fsync'), brick.fsync!(ctx, args)
+      ),
+      fsyncdir(ctx, args) {
+        if (args.xdata?.has(SYNC_WHOLE_BRICK)) record('syncfs')
+        return brick.fsyncdir!(ctx, args)
+      },
+    }
+  },
 }
 
 let home: string
@@ -110,6 +127,21 @@ it('writes the recorded layouts, and moves exactly the files that GlusterFS move
     }
   }
   expect(rebalance.progress).toMatchObject({ state: 'completed', files: moved, filesLeft: 0 })
+})
+
+it('syncs each stub before its removal, and all bricks before it completes', async () => {
+  steps.length = 0
+  const rebalance = job('rebalance')
+  await rebalance.run()
+  const count = (name: string) => steps.filter(step => step.startsWith(`${name} `)).length
+  const { files } = rebalance.progress
+  expect(files).toBeGreaterThan(0)
+  expect([count('stub'), count('fdatasync')]).toEqual([files, 0])
+  for (const n of [0, 1, 2]) {
+    const last = steps.slice(steps.lastIndexOf(`stub ${n}`), steps.lastIndexOf(`unlink ${n}`))
+    expect(last).toContain(`fsync ${n}`)
+  }
+  expect(steps.slice(-4).sort()).toEqual([0, 1, 2, 3].map(n => `syncfs ${n}`))
 })
 
 it('resumes after the directory of its checkpoint', async () => {

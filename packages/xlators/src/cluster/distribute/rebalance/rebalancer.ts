@@ -15,7 +15,7 @@ import { FileMover } from './files.ts'
 import type { Checkpoint, RebalanceJob, RebalanceProgress, Tally } from './job.ts'
 import { awaitClients, fixedLayout, fixLayout, setCommitHash } from './layouts.ts'
 import { JobEnded, Retrier } from './retry.ts'
-import { MigrationError, must } from './steps.ts'
+import { MigrationError, must, syncBricks, together } from './steps.ts'
 import { addProblem, emptyTally, sumTallies } from './tally.ts'
 
 export const REBALANCE_CTX: Ctx = {
@@ -76,6 +76,7 @@ export class Rebalancer {
     try {
       await this.#begin()
       await this.#runPasses()
+      await this.#sync()
       this.#ending = { state: 'completed', seconds: this.#seconds }
     } catch (error) {
       const stopped = this.#stop.signal.aborted
@@ -174,6 +175,17 @@ export class Rebalancer {
       this.#pass += 1
       this.#crawler = this.#crawlAfter(null)
     }
+  }
+
+  /** New directories, their layouts and their xattrs must be durable before a brick may be removed. */
+  async #sync(): Promise<void> {
+    const volume = this.#volume
+    const root = inodeLoc(volume.self.inodes.root)
+    const staying = volume.children.filter(({ name }) => !volume.decommissioned.has(name))
+    const synced = await this.#retrier.run(() =>
+      together(staying.map(child => syncBricks({ volume, ctx: REBALANCE_CTX }, child, root))),
+    )
+    if (synced instanceof MigrationError) throw new JobEnded(`cannot finish: ${synced.message}`)
   }
 
   #crawlAfter(after: CrawlPath | null): Crawler<Open> {

@@ -5,7 +5,7 @@
  *   2. Copy and verify the data and xattrs. Sync both files.
  *   3. Flag the destination as verified. This is the commit point.
  *   4. Give the destination its mode, and sync it. GlusterFS clients may now write to it alone.
- *   5. Turn the source into a stub (phase 2), clean the destination, and unlink the stub.
+ *   5. Turn the source into a stub (phase 2) and sync it. Clean the destination, and unlink the stub.
  *
  * A failure before step 3 is rolled back. After it the migration is only ever completed, by this
  * attempt or by `recoverRegular`. At every step a synced, complete file is reachable by its name.
@@ -269,6 +269,8 @@ async function complete(copy: Copy, names: Names, original: Original, times = tr
   const stub = { fd: sourceFd, stat: withPermissions(stat, LINKTO_MODE), valid: SetAttr.MODE }
   const last = (await unlessGone('setattr', source.fsetattr(ctx, stub)))?.prestat
   if (last !== undefined && !last.isEmpty) await catchUp(copy, stat, last, poststat)
+  // Clients now write to the destination alone. A power failure must not bring the source back.
+  await unlessGone('fsync', source.fsync(ctx, { fd: sourceFd, datasync: false }))
   // A client unlinks a file's last name without taking the migration lock.
   if (last?.nlink !== names.length) await dropDeletedNames(copy, names)
   await cleanDestination(copy).catch((error: unknown) => {
@@ -289,7 +291,9 @@ async function catchUp(copy: Copy, seen: Iatt, last: Iatt, there: Iatt): Promise
   const touched = last.mtime !== seen.mtime || last.mtimeNsec !== seen.mtimeNsec
   if (touched && there.mtime === seen.mtime && there.mtimeNsec === seen.mtimeNsec) valid |= TIMES
   const like = withPermissions(last, originalPermissions(last, new Dict()))
-  if (valid !== 0) await setAttributes(copy, copy.destination, like, valid)
+  if (valid === 0) return
+  await setAttributes(copy, copy.destination, like, valid)
+  await sync(copy, copy.destination, copy.destinationFd)
 }
 
 /** The linkto xattr goes last: it tells a later attempt that there is something to clean. */

@@ -4,13 +4,13 @@
  * finds it on both subvolumes continues from there.
  */
 
-import { type Iatt, inodeLoc, internalFop, type Loc, OpenFlag, SetAttr } from '@ashlar/core'
+import { type Iatt, inodeLoc, internalFop, type Loc, SetAttr } from '@ashlar/core'
 import { parentLoc } from '../directories.ts'
 import { isLinkto } from '../linkto.ts'
 import { ownTimesOnly } from '../volume.ts'
 import { copyAcl, copyXattrs, OWNER, setAttributes, TIMES } from './metadata.ts'
 import { claimName, dropDeletedNames, linkNames, removeName } from './names.ts'
-import { type Move, must } from './steps.ts'
+import { type Move, must, syncBricks } from './steps.ts'
 
 const TARGET_BYTES_MAX = 4096
 
@@ -33,7 +33,8 @@ export async function migrateSpecial(
   await setAttributes(move, destination, stat, OWNER | (stat.isSymlink ? 0 : SetAttr.MODE))
   await copyAcl(move, (await copyXattrs(move)).source)
   await setAttributes(move, destination, stat, TIMES)
-  for (const name of names) await syncDirectory(move, name)
+  // Such a file cannot be opened for an fsync, and that of its directory need not store its attributes.
+  for (const name of names) await syncBricks(move, destination, parentLoc(name))
   move.requireStable()
   // A client unlinks a file's last name without taking the migration lock.
   await dropDeletedNames(move, names)
@@ -53,16 +54,4 @@ async function create(move: Move, loc: Loc, stat: Iatt): Promise<void> {
   const link = { loc: inodeLoc(move.inode), size: TARGET_BYTES_MAX }
   const { target } = await must('readlink', source.readlink(move.ctx, link))
   await must('symlink', destination.symlink(ctx, { loc, target, umask: 0, xdata }))
-}
-
-/** The new entry must survive a power loss before the old one is removed. */
-async function syncDirectory({ volume, ctx, destination }: Move, name: Loc): Promise<void> {
-  const loc = parentLoc(name)
-  const fd = volume.self.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: ctx.pid })
-  try {
-    await must('opendir', destination.opendir(ctx, { loc, fd }))
-    await must('fsyncdir', destination.fsyncdir(ctx, { fd: fd.bind(), datasync: false }))
-  } finally {
-    fd.unref()
-  }
 }

@@ -1,6 +1,16 @@
 /** What the steps of a migration share: their context, and how a failed step ends the attempt. */
 
-import { type Ctx, errnoText, type Failure, type Inode, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  errnoText,
+  type Failure,
+  type Inode,
+  type Loc,
+  OpenFlag,
+  type Subvolume,
+  SYNC_WHOLE_BRICK,
+} from '@ashlar/core'
 import { type Distribution, isGone } from '../volume.ts'
 
 /** One attempt to move one file. */
@@ -67,6 +77,22 @@ export async function together<T extends readonly unknown[] | []>(
 ): Promise<{ -readonly [K in keyof T]: Awaited<T[K]> }> {
   await Promise.allSettled(steps)
   return Promise.all(steps)
+}
+
+/** Makes everything on a subvolume durable. A GlusterFS brick syncs only the directory `loc`. */
+export async function syncBricks(
+  { volume, ctx }: Pick<Move, 'volume' | 'ctx'>,
+  on: Subvolume,
+  loc: Loc,
+): Promise<void> {
+  const fd = volume.self.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: ctx.pid })
+  const xdata = new Dict().setInt(SYNC_WHOLE_BRICK, 1)
+  try {
+    await must('opendir', on.opendir(ctx, { loc, fd }))
+    await must('fsyncdir', on.fsyncdir(ctx, { fd: fd.bind(), datasync: false, xdata }))
+  } finally {
+    fd.unref()
+  }
 }
 
 export function throwIfStopped({ signal }: Pick<Move, 'signal'>): void {
