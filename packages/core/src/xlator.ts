@@ -93,6 +93,8 @@ export type GraphEvent =
   | { readonly kind: 'brick-rule'; readonly rule: number }
   /** From worm to upcall: the brick has changed a file's attributes without a client's request. */
   | { readonly kind: 'attributes-changed'; readonly gfid: Gfid }
+  /** From storage/posix to its process: the disk has failed two health checks in a row. */
+  | { readonly kind: 'disk-failed'; readonly error: string }
   /** Another client has changed the file; the kernel must drop its cached data. */
   | { readonly kind: 'inode-invalidate'; readonly inode: Inode }
 

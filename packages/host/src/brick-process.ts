@@ -4,8 +4,9 @@
  * of these, so `stop` must release everything that the exit of a process would.
  */
 
-import { rmSync } from 'node:fs'
+import { existsSync, realpathSync, rmSync } from 'node:fs'
 import { Dict, type Env, Errno, haltOnAssertion, type TcpAddress, type Timer } from '@ashlar/core'
+import { mountOf } from '@ashlar/sys'
 import { RpcServer } from '@ashlar/transport'
 import { brickProgram } from '@ashlar/wire'
 import { claimBrickDirectory, controlOf } from '@ashlar/xlators'
@@ -18,6 +19,7 @@ import {
   MOVE_ENVELOPE,
 } from './brick-control.ts'
 import { BrickDiagnostics } from './brick-diagnostics.ts'
+import { clearDiskFailure, recordDiskFailure } from './disk-failure.ts'
 import { GraphHost } from './graph-host.ts'
 import { openInnerClient } from './inner-client.ts'
 import { processInfo } from './process-environment.ts'
@@ -53,6 +55,8 @@ export class BrickProcess {
   #stopped = false
   /** Set once this brick owns the directory, and with it the control socket. */
   #claimed = false
+  /** Resolved at the start, because a failed disk may not resolve it any more. */
+  #realPath = ''
   #sealTimer: Timer | undefined
   /** Releases the lock on the brick's directory. */
   #unlockDirectory: () => void = () => {}
@@ -80,6 +84,9 @@ export class BrickProcess {
       xlatorOptions: options.xlatorOptions,
       lruLimit: options.lruLimit ?? LRU_LIMIT_DEFAULT,
       statistics: new StatisticsDump(env, 'glusterfsd'),
+      onEvent: event => {
+        if (event.kind === 'disk-failed') this.#diskFailed(event.error)
+      },
     })
     this.#source =
       options.volfile === undefined
@@ -103,6 +110,7 @@ export class BrickProcess {
     const { env, brickName, controlSocket } = this.#options
     this.#unlockDirectory = await claimBrickDirectory(env, brickName)
     this.#claimed = true
+    this.#realPath = existsSync(brickName) ? realpathSync(brickName) : brickName
     if (controlSocket !== undefined) await listenForControl(this.#control, controlSocket)
     await new Promise<void>((resolve, reject) => {
       void this.stopped.then(() => reject(new Error('the brick was stopped while it started')))
@@ -121,6 +129,7 @@ export class BrickProcess {
         },
       })
     })
+    if (controlSocket !== undefined) clearDiskFailure(controlSocket)
   }
 
   /** Signs out with glusterd and stops the graph. */
@@ -236,6 +245,20 @@ export class BrickProcess {
       output: new Dict(),
       errstr: `${call.row.name} is not supported`,
     })
+  }
+
+  /** Stops, so that status shows the brick as offline and the disk can be unmounted. */
+  #diskFailed(error: string): void {
+    const { env, controlSocket } = this.#options
+    try {
+      const mount = mountOf(this.#realPath)
+      const disk = mount === undefined ? this.#realPath : `${mount.device} at ${mount.path}`
+      env.log.critical('stopping, because the disk has failed', { disk, error })
+      if (controlSocket !== undefined) recordDiskFailure(controlSocket, { disk, error })
+    } catch (reason) {
+      env.log.error('cannot record the failure of the disk', { reason: String(reason) })
+    }
+    this.#exit()
   }
 
   #exit(): void {

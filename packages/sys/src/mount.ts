@@ -56,3 +56,13 @@ function unescaped(text: string): string {
     String.fromCharCode(Number.parseInt(digits, 8)),
   )
 }
+
+/** The mount with the longest path that holds `path`; of several there, the last. */
+export function mountOf(path: string): Mounted | undefined {
+  let best: Mounted | undefined
+  for (const mount of mounts()) {
+    const holds = mount.path === '/' || path === mount.path || path.startsWith(`${mount.path}/`)
+    if (holds && mount.path.length >= (best?.path.length ?? 0)) best = mount
+  }
+  return best
+}

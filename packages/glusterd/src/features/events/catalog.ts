@@ -86,6 +86,10 @@ const CATALOG = {
   BRICK_CONNECTED: ['info', 'Brick {peer}:{brick} is online.'],
   BRICK_DISCONNECTED: ['critical', 'Brick {peer}:{brick} is offline.'],
   BRICK_START_FAILED: ['critical', 'Brick {peer}:{brick} did not start: {error}'],
+  POSIX_HEALTH_CHECK_FAILED: [
+    'critical',
+    'The disk of brick {peer}:{brick}, {disk}, has failed: {error}.',
+  ],
   BITROT_BAD_FILE: ['critical', 'File {path} does not match its signature on {brick}.'],
   BITROT_FILE_REPAIRED: ['info', 'File {path} was repaired on {brick}.'],
   BITROT_SCRUB_COMPLETE: ['info', 'Brick {brick} was scrubbed: {files} files, {errors} errors.'],

@@ -3,6 +3,7 @@
  * bricks, daemons, jobs and peer connections with their state at its previous pass.
  */
 
+import { readDiskFailure } from '@ashlar/host'
 import { peerName } from '../../model/definition/definition.ts'
 import type { Job } from '../../model/definition/job.ts'
 import { inMaintenance } from '../../model/definition/maintenance.ts'
@@ -101,16 +102,23 @@ export class Observer {
   }
 
   *#bricks(started: readonly Volume[]): Generator<Observation> {
-    const { pool, portmap, supervisor } = this.#context
+    const { pool, portmap, supervisor, bricks } = this.#context
     if (inMaintenance(pool.state.definition, pool.state.serverId)) return
     for (const volume of started) {
       const failures = supervisor.brickFailures(volume.name)
-      for (const { hostname, path, offline } of pool.state.localBricks(volume)) {
+      for (const local of pool.state.localBricks(volume)) {
+        const { hostname, path, offline } = local
         if (offline === true) continue
         const brick = { peer: hostname, volume: volume.name, brick: path }
         const observation = { key: `brick ${path}`, volume: volume.name }
         const failure = failures.find(each => each.path === path)
-        if (portmap.port(path) !== undefined) {
+        const connected = portmap.port(path) !== undefined
+        const disk = connected ? undefined : readDiskFailure(bricks.spec(volume, local).socket)
+        if (disk !== undefined) {
+          const state = 'POSIX_HEALTH_CHECK_FAILED'
+          yield { ...observation, key: `disk ${path}`, state, values: { ...brick, ...disk } }
+        }
+        if (connected) {
           yield { ...observation, state: 'BRICK_CONNECTED', values: brick }
         } else if (failure?.code === 'BRICK_START_FAILED') {
           const values = { ...brick, error: failure.message }

@@ -176,7 +176,7 @@ function problemsOf({ volume, brick, report }: Reported): HealthProblem[] {
         remedy: `gluster volume check ${name} repair`,
       }
     }
-    const reason = `${damage} It cannot be repaired: ${obstacle}. Delete it, and restore it from a backup.`
+    const reason = `${damage} It cannot be repaired: ${obstacle}. After a passing read error, another scrub frees it. Otherwise delete it, and restore it from a backup.`
     return { ...common, severity: 'critical', reason, remedy: status }
   })
   const more = report.damagedCount - named.length

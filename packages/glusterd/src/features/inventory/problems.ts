@@ -11,6 +11,7 @@ import {
   type ProblemCode,
   type RemedyAction,
 } from '@ashlar/contract'
+import type { DiskFailure } from '@ashlar/host'
 import { canHeal, healIsEnabled } from '../../model/volume/healing.ts'
 import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
 import { brickId } from './brick-id.ts'
@@ -176,6 +177,22 @@ export function brickHung(volume: Volume, brick: Brick, pid: number): HealthProb
       'Clients wait for it until their ping timeout.',
     remedy: `${killCommand(brick.hostname, pid)} && gluster volume start ${quoted(volume.name)} force`,
     ...subject(volume, brick),
+  }
+}
+
+/** It has no action: the disk needs attention first. */
+export function diskFailed(
+  volume: Volume,
+  brick: Brick,
+  { disk, error }: DiskFailure,
+): HealthProblem {
+  const start = `gluster volume start ${quoted(volume.name)} force`
+  const otherwise = canHeal(volume) ? 'Or replace the brick.' : 'No other brick has its files.'
+  return {
+    ...brickMissing(volume, brick),
+    reason:
+      `Brick ${brickName(brick)} of volume ${volume.name} has stopped because its disk, ${disk}, ` +
+      `has failed: ${error}. Unmount, repair and mount the disk, and run '${start}'. ${otherwise}`,
   }
 }
 

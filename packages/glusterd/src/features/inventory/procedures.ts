@@ -23,6 +23,8 @@ const brickReport = z.object({
   splitBrains: z.number().int(),
   /** It runs, but does not reply. Absent in the report of an earlier release. */
   hung: z.boolean().optional(),
+  /** Why it has stopped itself. */
+  diskFailure: z.object({ disk: z.string(), error: z.string() }).optional(),
 })
 export type BrickReport = z.infer<typeof brickReport>
 

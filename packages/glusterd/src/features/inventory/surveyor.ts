@@ -3,7 +3,7 @@
  * read by one call at a time, so a hung disk takes one thread and only makes the figures older.
  */
 
-import { HealOperation } from '@ashlar/host'
+import { HealOperation, readDiskFailure } from '@ashlar/host'
 import { VERSION } from '@ashlar/core'
 import { canHeal } from '../../model/volume/healing.ts'
 import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
@@ -61,6 +61,7 @@ export class Surveyor {
       const process = {
         online,
         hung,
+        diskFailure: online ? undefined : readDiskFailure(bricks.spec(volume, brick).socket),
         pid: online || hung ? (pid ?? null) : null,
         port: online ? port : null,
       }

@@ -162,6 +162,8 @@ function offlineProblem(
   survey: Survey,
   report?: ServerReport,
 ): HealthProblem {
+  const failure = report?.bricks[brick.path]?.diskFailure
+  if (failure !== undefined) return problem.diskFailed(volume, brick, failure)
   if (report?.directories[brick.path]?.missing === true) return problem.brickMissing(volume, brick)
   const byQuorum =
     report?.serverQuorumLost === true && usesServerQuorum(volume) && brick.offline !== true

@@ -57,6 +57,16 @@ it('fails with its disk, and recovers with it', async () => {
   await untilTold(['child-up', 'child-down', 'child-up'])
 })
 
+it('reports the error to its process when a second check fails', async () => {
+  redirect(root)
+  await until('the disk has failed', 5000, () => {
+    clock.advance(INTERVAL_S * 1000)
+    return volume.events.some(({ kind }) => kind === 'disk-failed')
+  })
+  expect(told()).toEqual(['child-up', 'child-down'])
+  expect(volume.events.at(-1)).toEqual({ kind: 'disk-failed', error: 'Is a directory' })
+})
+
 // A brick that was full at such a moment was gone for good.
 it('has not failed when its disk is full', async () => {
   redirect('/dev/full')

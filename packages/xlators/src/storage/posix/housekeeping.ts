@@ -3,14 +3,25 @@
  * landfill directory. Facts: posix-helpers.c.
  */
 
-import { rm, readdir, writeFile } from 'node:fs/promises'
-import { type Gfid, NULL_GFID, type Statfs, type Timer } from '@ashlar/core'
+import { constants } from 'node:fs'
+import { open, readdir, rm } from 'node:fs/promises'
+import { Errno, errnoText, type Gfid, NULL_GFID, type Statfs, type Timer } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick } from './brick.ts'
 import { eraseName } from './names-record.ts'
 
 const SPACE_MS = 5000
 const LANDFILL_MS = 10_000
+/** From a failed health check to the one that confirms it. */
+const RECHECK_MS = 2000
+/** A full disk and an exhausted process are no failures of the disk. */
+const SHORTAGES: ReadonlySet<number> = new Set([
+  Errno.ENOSPC,
+  Errno.EDQUOT,
+  Errno.EMFILE,
+  Errno.ENFILE,
+  Errno.ENOMEM,
+])
 
 export class Housekeeping {
   readonly #brick: Brick
@@ -18,6 +29,8 @@ export class Housekeeping {
   #stopped = false
   /** The last health check failed. */
   #failed = false
+  /** Monotonic. */
+  #checkedAt = 0
 
   constructor(brick: Brick) {
     this.#brick = brick
@@ -27,8 +40,8 @@ export class Housekeeping {
     this.#checkSpace()
     this.#every(SPACE_MS, () => this.#checkSpace())
     this.#every(LANDFILL_MS, () => this.#clearLandfill())
-    const seconds = this.#brick.self.options['health-check-interval']
-    if (seconds > 0) this.#every(seconds * 1000, () => this.#checkHealth())
+    this.#checkedAt = this.#brick.self.env.clock.monotonic()
+    this.#every(RECHECK_MS, () => this.#checkHealth())
   }
 
   stop(): void {
@@ -101,29 +114,50 @@ export class Housekeeping {
     eraseName(this.#brick, handles.path(gfid), { parent, name })
   }
 
-  /**
-   * Takes the brick down while its disk fails a small write, so that clients use other replicas. A
-   * full disk is not a failure.
-   */
+  /** Takes the brick down while its disk fails a small write, so that clients use other replicas. */
   async #checkHealth(): Promise<void> {
     const { self, root } = this.#brick
-    const error = await this.#writeTime()
-    if (this.#stopped || (error !== undefined) === this.#failed) return
-    this.#failed = error !== undefined
-    const details = error === undefined ? { brick: root } : { brick: root, error: String(error) }
-    if (this.#failed) self.env.log.critical('the brick failed its health check', details)
-    else self.env.log.warning('the brick passes its health check again', details)
-    self.notify({ kind: this.#failed ? 'child-down' : 'child-up' })
+    const { clock, log } = self.env
+    const intervalMs = self.options['health-check-interval'] * 1000
+    const due = intervalMs > 0 && clock.monotonic() - this.#checkedAt >= intervalMs
+    if (!due && !this.#failed) return
+    this.#checkedAt = clock.monotonic()
+    const errno = await this.#writeTime()
+    if (this.#stopped) return
+    if (errno === undefined) {
+      if (!this.#failed) return
+      this.#failed = false
+      log.warning('the brick passes its health check again', { brick: root })
+      self.notify({ kind: 'child-up' })
+    } else if (!this.#failed) {
+      this.#failed = true
+      log.critical('the brick failed its health check', { brick: root, error: errnoText(errno) })
+      self.notify({ kind: 'child-down' })
+    } else if (errno !== Errno.ENOENT) {
+      // glusterd itself notices a directory that was deleted or unmounted.
+      self.notify({ kind: 'disk-failed', error: errnoText(errno) })
+    }
   }
 
-  async #writeTime(): Promise<Error | undefined> {
+  /**
+   * Returns an errno if the disk fails. Syncing an overwrite reaches the device without a journal
+   * commit. After a failure the file gets a new block, so that one bad sector stops no brick.
+   */
+  async #writeTime(): Promise<number | undefined> {
     const { self, root } = this.#brick
+    const flags = constants.O_WRONLY | constants.O_CREAT | (this.#failed ? constants.O_TRUNC : 0)
     try {
-      await writeFile(`${root}/.glusterfs/health_check`, `${self.env.clock.wall().sec}`)
+      const file = await open(`${root}/.glusterfs/health_check`, flags)
+      try {
+        await file.write(`${self.env.clock.wall().sec}`)
+        await file.datasync()
+      } finally {
+        await file.close()
+      }
       return undefined
     } catch (error) {
-      const { code } = error as NodeJS.ErrnoException
-      return code === 'ENOSPC' || code === 'EDQUOT' ? undefined : (error as Error)
+      const errno = Math.abs((error as NodeJS.ErrnoException).errno ?? Errno.EIO)
+      return SHORTAGES.has(errno) ? undefined : errno
     }
   }
 }
