@@ -101,12 +101,13 @@ export class DataFops {
     const extent = alone ? EVERYTHING : this.#extent(args.offset, data.length, true)
     return this.#change(ctx, fd.inode, extent, async lock => {
       const offset = appends ? lock.size : args.offset
+      const { members } = lock
       const reply = await this.#write(ctx, lock, { fd, data, offset, flags, xdata })
       if (!reply.ok) return reply
       const grows = data.length > 0 && offset + data.length > lock.size
       if (grows) lock.size = offset + data.length
-      // The brick has synced the data, but not the size that follows it.
-      if (grows && ((flags | fd.flags) & OpenFlag.DSYNC) !== 0) {
+      // The brick has synced the data, but not the size or the version that follows it.
+      if ((grows || lock.members !== members) && ((flags | fd.flags) & OpenFlag.DSYNC) !== 0) {
         const synced =
           (await lock.record()) ?? (await this.#sync(ctx, lock, { fd, datasync: false }))
         if (!synced.ok) return synced
@@ -239,8 +240,9 @@ export class DataFops {
     }
     synced()
     lock.drop(members & ~done)
-    const failed = done === members ? undefined : await lock.prepare(Change.DATA)
-    return failed ?? (replies.find(reply => reply?.ok === true) as R)
+    if (done === members) return replies.find(reply => reply?.ok === true) as R
+    // The version that outdates the failed bricks must be on the disks too.
+    return (await lock.prepare(Change.DATA)) ?? this.#flush(lock, call)
   }
 
   #extent(offset: number, length: number, exclusive: boolean): Extent {

@@ -3,10 +3,11 @@
  * A lock in the domain `<name>:self-heal` excludes other healers, GlusterFS's included.
  */
 
-import { Errno, type Gfid, type Inode, OpenFlag, S_IFDIR, S_IFREG } from '@ashlar/core'
+import { Errno, type Gfid, type Inode, S_IFDIR, S_IFREG } from '@ashlar/core'
 import { type ChildMask, first, has, NO_CHILDREN, only, where } from '../../shared/child-mask.ts'
 import type { Losses } from '../../shared/child-set.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
+import { syncBricks, syncInode } from '../../shared/heal/sync.ts'
 import { namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
 import { failuresIn, succeeded } from '../../shared/replies.ts'
 import { lockStep } from '../acquire.ts'
@@ -142,17 +143,12 @@ class InodeHeal {
         // Clients do not send entry operations to a stale brick, so repeat with the lock held.
         if (end.initial.version[0] !== start.initial.version[0])
           failed = await healEntries(set, inode, { ...entries, held: end })
-        failed ??= await this.#syncDirectory(bricks)
+        // The sources' marks of the new entries must be on the disks too.
+        if (this.#names.progress)
+          failed ??= firstFailure(set, await syncBricks(set, bricks, inode), 'flush')
       }
       return failed ?? this.#finish(start, end, sinks)
     })
-  }
-
-  async #syncDirectory(bricks: ChildMask): Promise<Unhealed | undefined> {
-    const set = this.#set
-    const args = { fd: set.self.anonymousFd(this.#inode, OpenFlag.RDONLY), datasync: false }
-    const replies = await set.onAll(bricks, child => child.fsyncdir(HEAL_CTX, args))
-    return firstFailure(set, replies, 'flush')
   }
 
   /**
@@ -187,6 +183,8 @@ class InodeHeal {
     this.#promoted = succeeded(promoted) !== NO_CHILDREN
     const unpromoted = firstFailure(set, promoted, 'store the version')
     if (unpromoted !== undefined) return unpromoted
+    const unsynced = firstFailure(set, await syncInode(set, current, inode), 'flush')
+    if (unsynced !== undefined) return unsynced
     if (current !== set.all) return this.#incomplete(current)
     const cleaned = await set.addTo(set.all, end.ctx, inode, index => ({
       dirty: difference(ZERO, before(index).dirty),

@@ -34,11 +34,13 @@ export function entryNames(job: HealJob, replicas: Replicas, at: EntrySource): E
   return granular ? new GranularNames(job, at) : new AllNames(job, at)
 }
 
-/** On a directory, the data counters request a full entry heal. */
+/** On a directory, the data counters request a full entry heal. No index has the names of an interrupted change. */
 function needsFullHeal(replicas: Replicas): boolean {
   return replicas.some(
     replica =>
-      isReplica(replica) && replica.log.pending.some(counters => counters[ChangeKind.DATA] !== 0),
+      isReplica(replica) &&
+      (replica.log.dirty[ChangeKind.ENTRY] !== 0 ||
+        replica.log.pending.some(counters => counters[ChangeKind.DATA] !== 0)),
   )
 }
 

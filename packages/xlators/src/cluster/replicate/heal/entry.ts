@@ -10,6 +10,7 @@
 import { Dict, Errno, errnoText, S_IFDIR, type Step } from '@ashlar/core'
 import { ChangeKind, pendingOf } from '../../../afr-changelog.ts'
 import { type ChildMask, first, has, NO_CHILDREN, only, without } from '../../shared/child-mask.ts'
+import { syncBricks } from '../../shared/heal/sync.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   lookupStep,
@@ -31,7 +32,7 @@ import { type EntrySource, entrySource, type NameAction } from './name-plan.ts'
 import { absentToBlame, lacksSource } from './partial.ts'
 import { NameWorker } from './recreate.ts'
 import { ctimeOf, greatest } from './split-brain.ts'
-import { blameAbsent, undoStep } from './undo.ts'
+import { blameAbsent, syncFailure, undoStep } from './undo.ts'
 
 /** Names that are healed under one lock, for which clients have to wait. */
 export const BATCH_NAMES = 32
@@ -82,6 +83,7 @@ class EntryHeal {
     await this.#locks.release([this.#whole])
     const missing = this.#obstacle(replicas)
     if (missing !== undefined) return missing
+    this.#worker.begin(replicas)
     const at = this.#sourceOf(replicas)
     const absent = absentToBlame(this.#set, replicas, ChangeKind.ENTRY, at.sinks)
     if (typeof absent !== 'number') return absent
@@ -163,6 +165,11 @@ class EntryHeal {
     absent: ChildMask,
   ): Promise<Outcome> {
     const healed = this.#healedSinks(at)
+    // Before the lock, so that clients do not wait for it. An interrupted heal or a lookup may have
+    // changed a sink, even if this heal has not.
+    const synced = await syncBricks(this.#set, this.#job.members, this.#job.inode)
+    const unsynced = syncFailure(this.#job, synced)
+    if (unsynced !== undefined) return this.#failed ?? unsynced
     if (healed === NO_CHILDREN) {
       await this.#pruneGranularIndex(replicas)
       return this.#failed ?? unhealed(Errno.EIO, 'nothing could be healed')

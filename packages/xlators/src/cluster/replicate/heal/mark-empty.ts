@@ -7,6 +7,8 @@
 import { Errno, failure, type Failure, ROOT_GFID, S_IFDIR } from '@ashlar/core'
 import type { Counters } from '../../../afr-changelog.ts'
 import { only, size } from '../../shared/child-mask.ts'
+import { syncBricks } from '../../shared/heal/sync.ts'
+import { failuresIn } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { HealJob } from './job.ts'
 import { blameStep } from './undo.ts'
@@ -27,7 +29,7 @@ export async function markEmpty(set: ReplicaSet, brick: string): Promise<Failure
       const last = reply?.ok === true ? reply.replies.at(-1) : reply
       if (last !== undefined && !last.ok) return last
     }
-    return undefined
+    return failuresIn(await syncBricks(set, others, job.inode))[0]
   } finally {
     job.end()
   }

@@ -1,6 +1,6 @@
 /**
  * Metadata heal: owner, mode, xattrs including ACLs, and times. The lookup that reads the changelog
- * returns all of these, so a heal takes three round trips.
+ * returns all of these, so a heal takes four round trips with its sync.
  * Source: xlators/cluster/afr/src/afr-self-heal-metadata.c.
  */
 
@@ -13,6 +13,7 @@ import {
   indices,
   NO_CHILDREN,
   only,
+  size,
   where,
   without,
 } from '../../shared/child-mask.ts'
@@ -25,7 +26,8 @@ import {
   xattrChange,
 } from '../../shared/heal/attributes.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
-import { accusedBy, accusersOf } from '../direction.ts'
+import { syncInode } from '../../shared/heal/sync.ts'
+import { accusedBy, accusersOf, majority } from '../direction.ts'
 import {
   lookupStep,
   type Replicas,
@@ -43,7 +45,7 @@ import { HealLocks, rangeLock } from './heal-locks.ts'
 import { CLEAN, HEALED, type HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
 import { absentToBlame, lacksSource } from './partial.ts'
 import { chooseWinner, ctimeOf, greatest, mtimeOf, Refusal } from './split-brain.ts'
-import { blameAbsent, blameStep, undoStep } from './undo.ts'
+import { blameAbsent, blameStep, syncFailure, undoStep } from './undo.ts'
 
 export function requestXattrs(more = new Dict()): Dict {
   return more.setInt(LIST_XATTRS, 1)
@@ -86,6 +88,8 @@ async function heal(job: HealJob, locks: HealLocks, options: MetadataOptions): P
   const on = without(job.members, plan.sinks) | healed
   const unrecorded = await blameAbsent(job, replicas, ChangeKind.METADATA, { absent, on })
   if (unrecorded !== undefined) return unrecorded
+  const unsynced = syncFailure(job, await syncInode(set, on, inode))
+  if (unsynced !== undefined) return unsynced
   const undone = { kind: ChangeKind.METADATA, replicas, sinks: plan.sinks, healed }
   const failed = await locks.finish([lock], index => [undoStep(set, inode, undone, index)])
   if (failures.size > 0) return sinkFailed(job, failures)
@@ -117,12 +121,14 @@ export function planMetadata(
     return { source: winner, sinks: without(members, only(winner)), blame: false }
   }
   if (options.resolution !== undefined) return unhealed(Errno.EINVAL, Refusal.NOT_SPLIT)
-  const witness = indices(direction.sources).find(index => (direction.witness[index] ?? 0) > 0)
-  let sources = witness === undefined ? direction.sources : only(witness)
+  const likely = mostCommon(replicas, direction.sources)
+  const isWitness = (index: number): boolean => (direction.witness[index] ?? 0) > 0
+  const witness = indices(likely).find(isWitness) ?? first(likely)
+  let sources = indices(direction.sources).some(isWitness) ? only(witness) : direction.sources
   // A source that does not blame the sinks may have been filled from one by a partial heal.
   const accusers = sources & accusersOf(ChangeKind.METADATA, logsOf(replicas), direction.sinks)
   const differ = accusers !== NO_CHILDREN && attributesDiffer(replicas, sources)
-  const source = first(differ ? accusers : sources)
+  const source = first(differ ? accusers : sources & likely)
   const own = replicas[source] as Replica
   for (const index of indices(without(sources, only(source)))) {
     const other = replicas[index] as Replica
@@ -131,6 +137,17 @@ export function planMetadata(
   }
   const sinks = without(members, sources)
   return { source, sinks, blame: sinks !== NO_CHILDREN && !direction.pending && !direction.dirty }
+}
+
+/** Those of `members` that agree and are the majority of the set; all of them if there is none. */
+function mostCommon(replicas: Replicas, members: ChildMask): ChildMask {
+  const groups = indices(members).map(index =>
+    where(
+      replicas.length,
+      other => has(members, other) && !attributesDiffer(replicas, only(index) | only(other)),
+    ),
+  )
+  return groups.find(group => size(group) >= majority(replicas.length)) ?? members
 }
 
 function splitWinner(

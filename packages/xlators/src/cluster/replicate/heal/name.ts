@@ -44,6 +44,7 @@ export async function healNameOutcome(
     const directory = taken.map(replies => parseReplica(set, replies[0]))
     const missing = missingReplica(job, directory) ?? lacksSource(set, directory, ChangeKind.ENTRY)
     if (missing !== undefined) return missing
+    worker.begin(directory)
     const direction = directionOf(set, directory, ChangeKind.ENTRY)
     const at = entrySource(direction, present(directory))
     const { replicas, planned } = await planFor(job, name, at, resolution)

@@ -84,7 +84,7 @@ async function heal(
     { lock: rangeLock(job, job.domain, METADATA_START, 0n) },
   ]
   // Good replicas must be on disk too before the blame is cleared: see `DataCopy.syncOthers`.
-  const sync = syncStep(fds.reader, true)
+  const sync = syncStep(fds.reader)
   const taken = await locks.take(wanted, [lookupStep(job, requestXattrs()), sync])
   if ('ok' in taken || indices(job.members).some(index => taken[index]?.[1]?.ok !== true))
     return undefined
@@ -119,8 +119,8 @@ async function heal(
 }
 
 /** An fsync that the brick batches with those of concurrent heals. */
-function syncStep(fd: Fd, datasync: boolean): Step {
-  return { fop: 'fsync', args: { fd, datasync, xdata: new Dict().setInt(SYNC_BATCHED, 1) } }
+function syncStep(fd: Fd): Step {
+  return { fop: 'fsync', args: { fd, datasync: false, xdata: new Dict().setInt(SYNC_BATCHED, 1) } }
 }
 
 interface NewFilePlan {
@@ -173,8 +173,10 @@ async function fill(
     steps.pop()
     const full = data !== undefined && index !== set.arbiter
     if (full) steps.push({ fop: 'writev', args: { fd, data, offset: 0, flags: 0 } })
-    const last: Step[] = full ? [syncStep(fd, false)] : []
-    last.push({ fop: 'setattr', args: { loc, stat: source.stat, valid: TIMES } })
+    const last: Step[] = [
+      { fop: 'setattr', args: { loc, stat: source.stat, valid: TIMES } },
+      syncStep(fd),
+    ]
     for (const part of [steps, last]) {
       const reply = await child.compound(ctx, { steps: part })
       const end = reply.ok ? reply.replies.at(-1) : reply

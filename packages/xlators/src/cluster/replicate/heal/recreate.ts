@@ -1,8 +1,8 @@
 /**
  * Creates and removes entries on a sink. A new inode is empty, so the other replicas blame the sink
- * for all of it before it is created; the heal index then leads self-heal to it. In a partial heal
- * the sink also blames itself: it could otherwise form a quorum with the absent bricks, in which no
- * changelog shows that its replica is empty.
+ * for all of it before it is created; the heal index then leads self-heal to it. In a partial heal,
+ * and while a new brick is filled, the sink also blames itself: it could otherwise form a quorum
+ * without those replicas, in which no changelog shows that its replica is empty.
  * Source: xlators/cluster/afr/src/afr-self-heal-entry.c, afr-self-heal-common.c.
  */
 
@@ -27,7 +27,9 @@ import {
 import { ChangeKind, type Counters, encodeCounters } from '../../../afr-changelog.ts'
 import { type ChildMask, has, NO_CHILDREN, only, where, without } from '../../shared/child-mask.ts'
 import { untouched } from '../../shared/heal/context.ts'
+import { syncInode } from '../../shared/heal/sync.ts'
 import { isWithin } from '../../shared/paths-on-brick.ts'
+import { failuresIn } from '../../shared/replies.ts'
 import { accusedBy } from '../direction.ts'
 import { AnonymousInodeDirectory } from './anonymous-inode.ts'
 import { type Replicas, isAbsent, isReplica, logsOf, parseReplica, statOf } from './replicas.ts'
@@ -53,10 +55,20 @@ function holdersOf(replicas: Replicas, gfid: Gfid): ChildMask {
 export class NameWorker {
   readonly #job: HealJob
   readonly #anonymous: AnonymousInodeDirectory | undefined
+  /** The bricks that blame themselves for the directory, because it was created empty there. */
+  #unfilled: ChildMask = NO_CHILDREN
 
   constructor(job: HealJob) {
     this.#job = job
     this.#anonymous = AnonymousInodeDirectory.of(job.set, job.ctx)
+  }
+
+  /** Call with the directory's replicas, as read under the lock. */
+  begin(directory: Replicas): void {
+    const logs = logsOf(directory)
+    this.#unfilled = where(logs.length, index =>
+      has(accusedBy(ChangeKind.ENTRY, [logs[index]]), index),
+    )
   }
 
   /** Call after the directory's locks have been released. */
@@ -175,9 +187,14 @@ export class NameWorker {
         return failed
       }
       const blamed = await this.#markNew(inode, replicas, from, on)
-      const failed = blamed ?? (await this.#createInode(name, child, set.child(from), inode, stat))
+      const blamesItself =
+        this.#job.isPartial ||
+        (has(this.#unfilled, on) && set.hasQuorum(without(set.all, holdersOf(replicas, stat.gfid))))
+      const failed =
+        blamed ??
+        (await this.#createInode(name, child, set.child(from), { inode, stat, blamesItself }))
       // Adds the inode to the sink's heal index. The other replicas have indexed it already.
-      if (failed === undefined && this.#job.isPartial)
+      if (failed === undefined && blamesItself)
         await child.compound(ctx, { steps: [touchCounters(set, inode)] })
       return failed
     })
@@ -249,22 +266,23 @@ export class NameWorker {
       const last = reply?.ok === true ? reply.replies.at(-1) : reply
       if (last !== undefined && !last.ok) return last
     }
-    return undefined
+    // After a power failure without this blame, the empty inode would pass for a good replica.
+    const fills = stat.isRegular || stat.isDirectory
+    return fills ? failuresIn(await syncInode(set, unmarked, inode))[0] : undefined
   }
 
   async #createInode(
     name: string,
     child: Subvolume,
     from: Subvolume,
-    inode: Inode,
-    stat: Iatt,
+    { inode, stat, blamesItself }: { inode: Inode; stat: Iatt; blamesItself: boolean },
   ): Promise<Failure | undefined> {
     // A GlusterFS brick stores a new directory's times only if the flags name them.
     const time = { ...untouched(stat), flags: MdataFlag.CTIME | MdataFlag.MTIME | MdataFlag.ATIME }
     const ctx: Ctx = { ...this.#job.ctx, uid: stat.uid, gid: stat.gid, time }
     const loc = this.#loc(name)
     const xdata = internalFop().setGfid('gfid-req', stat.gfid)
-    if (this.#job.isPartial) {
+    if (blamesItself) {
       const { pendingKeys, options } = this.#job.set
       const counters = newEntryBlame(stat, options['granular-entry-heal'])
       xdata.setBytes(pendingKeys[child.index] as string, encodeCounters(counters))

@@ -5,9 +5,19 @@
  * Source: xlators/cluster/afr/src/afr-self-heal-common.c (`afr_selfheal_undo_pending`).
  */
 
-import { Dict, errnoText, inodeLoc, type Inode, type Step, Xattrop } from '@ashlar/core'
+import {
+  Dict,
+  errnoText,
+  type Failure,
+  inodeLoc,
+  type Inode,
+  type Step,
+  Xattrop,
+} from '@ashlar/core'
 import { ChangeKind, type Counters, countersOf, encodeCounters } from '../../../afr-changelog.ts'
-import { type ChildMask, has, NO_CHILDREN, where } from '../../shared/child-mask.ts'
+import { type ChildMask, has, NO_CHILDREN, only, where } from '../../shared/child-mask.ts'
+import { syncInode } from '../../shared/heal/sync.ts'
+import { failuresIn } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import { type Replicas, isReplica, logsOf } from './replicas.ts'
@@ -84,9 +94,20 @@ export function blameStep(
   return { fop: 'xattrop', args: { loc: inodeLoc(inode), op: Xattrop.ADD_ARRAY, dict } }
 }
 
+/** Evaluates the syncs of a heal. After a failure the changelog must stay. */
+export function syncFailure(
+  job: HealJob,
+  replies: readonly ({ readonly ok: true } | Failure | undefined)[],
+): Unhealed | undefined {
+  const [failed] = failuresIn(replies)
+  if (failed === undefined) return undefined
+  const brick = job.brick(replies.indexOf(failed))
+  return unhealed(failed.errno, `${brick} failed to sync: ${errnoText(failed.errno)}`)
+}
+
 /**
- * Has each of the bricks `on` blame `absent` for `kind`, unless it does already. This must
- * succeed before the changelog is cleared.
+ * Has each of the bricks `on` blame `absent` for `kind`, unless it does already. This must be
+ * on the disks before the changelog is cleared.
  */
 export async function blameAbsent(
   job: HealJob,
@@ -106,7 +127,8 @@ export async function blameAbsent(
     if (accused === NO_CHILDREN) return undefined
     const reply = await child.compound(ctx, { steps: [blameStep(set, inode, accused, counters)] })
     const last = reply.ok ? reply.replies.at(-1) : reply
-    if (last === undefined || last.ok) return undefined
+    if (last === undefined || last.ok)
+      return syncFailure(job, await syncInode(set, only(index), inode))
     const reason = `${child.name} failed to update the changelog: ${errnoText(last.errno)}`
     return unhealed(last.errno, reason)
   })
