@@ -4,3 +4,5 @@
 export const SYNC_BATCHED = 'batch-fsync'
 /** In an fsync of the root, or any fsyncdir: flush the whole brick. Ashlar bricks echo the key. */
 export const SYNC_WHOLE_BRICK = 'ashlar.sync-brick'
+/** From replicate: the changelog keys of the bricks that miss this sync, separated by spaces. */
+export const SYNC_WITHOUT = 'ashlar.sync-without'

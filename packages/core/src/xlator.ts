@@ -57,7 +57,8 @@ interface ForClient {
 
 /** Events that propagate from a translator to its parents. */
 export type GraphEvent =
-  | { readonly kind: 'child-up' }
+  /** `behind`, from protocol/client: the brick may have lost acknowledged changes. */
+  | { readonly kind: 'child-up'; readonly behind?: boolean }
   | { readonly kind: 'child-down' }
   /** A part below went down, but the layer still serves. */
   | { readonly kind: 'some-descendent-down' }
@@ -91,6 +92,8 @@ export type GraphEvent =
   | ({ readonly kind: 'watches-lost' } & ForClient)
   /** To upcall, from a translator below it: the brick applies one of the `BrickRules`. */
   | { readonly kind: 'brick-rule'; readonly rule: number }
+  /** From index to protocol/server: whether the brick may have lost acknowledged changes. */
+  | { readonly kind: 'standing'; readonly behind: boolean }
   /** From worm to upcall: the brick has changed a file's attributes without a client's request. */
   | { readonly kind: 'attributes-changed'; readonly gfid: Gfid }
   /** From storage/posix to its process: the disk has failed two health checks in a row. */

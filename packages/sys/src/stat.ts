@@ -6,7 +6,7 @@
  */
 
 import { longOf, majorOf, makedev, minorOf } from '@ashlar/core'
-import { AT_EMPTY_PATH, AT_SYMLINK_NOFOLLOW } from './constants.ts'
+import { AT_EMPTY_PATH, AT_FDCWD, AT_SYMLINK_NOFOLLOW } from './constants.ts'
 import { native, outcome } from './ffi.ts'
 import { text } from './text.ts'
 
@@ -39,6 +39,8 @@ export class Stat {
 
 /** STATX_BASIC_STATS | STATX_BTIME. */
 const WANTED = 0xfff
+/** STATX_MNT_ID | STATX_MNT_ID_UNIQUE. */
+const MOUNT_ID = 0x5000
 const STATX_BYTES = 256
 /** High words from here on do not fit a double. */
 const HIGH_WORD_LIMIT = 2 ** 21
@@ -71,6 +73,11 @@ export function fstat(fd: number, out: Stat): number {
   if (result < 0) return outcome(result)
   decode(out)
   return 0
+}
+
+/** Identifies the mount of `path`. Before Linux 6.8 a later mount can get the same id; before 5.8 it is 0. */
+export function mountId(path: string): number {
+  return statxCall(AT_FDCWD, text(path), 0, MOUNT_ID, scratch) < 0 ? 0 : long(36)
 }
 
 function long(word: number): number {

@@ -115,9 +115,18 @@ export const xlators: ReadonlyMap<string, AnyXlatorDefinition> = new Map(
 )
 
 // For the simulator, whose bricks apply the same index rules to other storage.
-export { CHANGED_KEPT_MS, RecentChanges, type GfidList } from './features/index/recent-changes.ts'
+export {
+  CHANGED_KEPT_MS,
+  RecentChanges,
+  type GfidList,
+  UNSYNCED_KEPT_MS,
+} from './features/index/recent-changes.ts'
 export { ChangingFiles } from './features/index/changing-files.ts'
 export { changesAttributes, ChangingNames } from './features/index/changing-names.ts'
+export type { HistoryMedium } from './features/index/history.ts'
+export { withPowerSafety } from './features/index/power-safety.ts'
+export { BEHIND_FILE } from './storage/posix/custody.ts'
+export { WatchList } from './features/index/watch-list.ts'
 export { TornFiles } from './features/index/torn-files.ts'
 export { serveJournal } from './storage/journal/changelog.ts'
 export { IPC_JOURNAL } from './journal-protocol.ts'

@@ -1,6 +1,6 @@
 /**
- * What a brick's snapshot needs from features/index and features/locks. They do not know
- * storage/posix, so the three share this object.
+ * What a brick's snapshot needs from features/index and features/locks, and what the index needs
+ * from the disk. They do not know storage/posix, so the three share this object.
  */
 
 import type { Gfid, InodeTable, XlatorSelf } from '@ashlar/core'
@@ -22,7 +22,15 @@ export interface LockDrain {
   end(): void
 }
 
+/** The part of `Custody` that records a lost cache. */
+export interface BehindFlag {
+  readonly behind: boolean
+  caughtUp(): void
+}
+
 export interface SnapshotHooks {
+  /** Absent on a snapshot, which never changes. */
+  disk?: { readonly root: string; readonly custody: BehindFlag & { readonly lastStop: string } }
   locks: LockDrain | undefined
   /** Called when an entry of a heal index is added or removed. */
   indexChanged: ((kind: string, folder: string, name: string) => void) | undefined

@@ -2,6 +2,7 @@
 
 import { access, opendir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { BEHIND_FILE } from '@ashlar/xlators'
 
 const INDEX_ENTRIES_MAX = 10_000
 const INDICES = '.glusterfs/indices'
@@ -9,6 +10,18 @@ const INDICES = '.glusterfs/indices'
 /** Null if the index cannot be read. */
 export function countPendingHeals(brick: string): Promise<number | null> {
   return countEntries(brick, 'xattrop')
+}
+
+/** True while the brick may lack changes that it lost in a power failure, and that no index lists yet. */
+export function isBehind(brick: string): Promise<boolean> {
+  return exists(join(brick, BEHIND_FILE))
+}
+
+function exists(path: string): Promise<boolean> {
+  return access(path).then(
+    () => true,
+    () => false,
+  )
 }
 
 /** The entries are hard links of a base file, `INDEX-UUID`. */
@@ -33,13 +46,7 @@ async function countEntries(brick: string, index: string): Promise<number | null
 export async function hasIndexEntries(brick: string): Promise<boolean> {
   const indices = ['xattrop', 'dirty']
   // A brick creates this index with its first entry.
-  if (
-    await access(join(brick, INDICES, 'recently-changed')).then(
-      () => true,
-      () => false,
-    )
-  )
-    indices.push('recently-changed')
+  if (await exists(join(brick, INDICES, 'recently-changed'))) indices.push('recently-changed')
   const counts = await Promise.all(indices.map(index => countEntries(brick, index)))
   return counts.some(count => count !== 0)
 }

@@ -1,6 +1,7 @@
 /** The brick directory and the journal below a translator, for those that work on the disk directly. */
 
 import type { Gfid, InodeTable, XlatorSelf } from '@ashlar/core'
+import { snapshotHooksOf } from '../snapshot-hooks.ts'
 import type { Journal } from './journal/journal.ts'
 import type { Brick } from './posix/brick.ts'
 
@@ -14,6 +15,7 @@ export interface LocalStorage {
 const storages = new WeakMap<InodeTable, LocalStorage>()
 
 export function shareStorage(storage: LocalStorage): void {
+  snapshotHooksOf(storage.brick.self).disk = storage.brick
   storages.set(storage.brick.self.inodes, storage)
 }
 

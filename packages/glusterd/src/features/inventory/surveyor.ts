@@ -8,7 +8,7 @@ import { VERSION } from '@ashlar/core'
 import { canHeal } from '../../model/volume/healing.ts'
 import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
 import { hasServerQuorum } from '../../pool/server-quorum.ts'
-import { countPendingHeals } from '../../system/heal-index.ts'
+import { countPendingHeals, isBehind } from '../../system/heal-index.ts'
 import { Latest } from '../../system/latest.ts'
 import { installedBuild, RUNNING_BUILD } from '../../system/version.ts'
 import { crawlsOf } from '../heal/crawls.ts'
@@ -160,6 +160,8 @@ export class Surveyor {
    */
   async #pendingHeals(volume: Volume, brick: Brick): Promise<number | null> {
     const listed = await countPendingHeals(brick.path)
+    // `heal info` lists the root of a brick that is catching up.
+    if (await isBehind(brick.path)) return Math.max(1, listed ?? 0)
     if (!listed || volume.kind !== 'disperse') return listed
     const request = healRequest(volume, HealOperation.COUNTS)
     const reply = await this.#healer.ask(request, HEAL_DAEMON_MS_MAX)

@@ -33,6 +33,7 @@ import {
   UNLINK_GFID,
 } from '@ashlar/core'
 import { confineExtensions } from '../../extensions/index.ts'
+import { Admission } from '../shared/catch-up/admission.ts'
 import type { HealingXlator } from '../shared/heal/healer.ts'
 import * as forward from '../shared/lock-forwarding.ts'
 import { claimLocks } from '../shared/lock-info.ts'
@@ -41,6 +42,7 @@ import { vote } from './combine.ts'
 import { DataFops } from './data.ts'
 import { DisperseSet, type Self } from './disperse-set.ts'
 import { EntryFops } from './entries.ts'
+import { catchUpRules } from './heal/catch-up.ts'
 import { DisperseHealer } from './heal/index.ts'
 import { Inspector } from './inspect.ts'
 import { Listings } from './listing.ts'
@@ -58,6 +60,7 @@ const ENTRY_CONDITIONS = [RENAME_NOREPLACE_KEY, RENAME_GFID, RMDIR_GFID, UNLINK_
 class Disperse implements HealingXlator {
   readonly healer: DisperseHealer
   readonly #set: DisperseSet
+  readonly #admission: Admission
   readonly #transactions: Transactions
   readonly #inspector: Inspector
   readonly #data: DataFops
@@ -78,7 +81,11 @@ class Disperse implements HealingXlator {
     this.#metadata = new MetadataFops(set, transactions)
     this.#listings = new Listings(set, transactions, this.#inspector)
     this.#hasPosixLocks = self.contextKey()
-    this.healer = new DisperseHealer(set)
+    this.#admission = new Admission(set, catchUpRules(set), {
+      up: child => this.#brickUp(child),
+      down: child => this.#brickDown(child),
+    })
+    this.healer = new DisperseHealer(set, this.#admission)
   }
 
   start(): void {
@@ -86,6 +93,7 @@ class Disperse implements HealingXlator {
   }
 
   async stop(): Promise<void> {
+    this.#admission.stop()
     this.healer.daemon?.stop()
     await Promise.race([this.#transactions.drain(), delay(this.#set.env.clock, STOP_MS)])
   }
@@ -262,18 +270,11 @@ class Disperse implements HealingXlator {
 
   notify(event: GraphEvent, from: Subvolume): void {
     const set = this.#set
-    const served = set.hasQuorum(set.up)
     switch (event.kind) {
       case 'child-up':
-        set.capabilities[from.index] = from.capabilities()
-        set.gained(from.index)
-        this.#transactions.connected()
-        this.healer.daemon?.brickUp()
-        return this.#report(from, served, undefined)
+        return this.#admission.connected(from, event.behind === true)
       case 'child-down':
-        set.lost(from.index)
-        this.#transactions.disconnected(from.index)
-        return this.#report(from, served, 'some-descendent-down')
+        return this.#admission.disconnected(from)
       case 'inodelk-contention':
         if (event.domain === set.name) return this.#transactions.contended(event.gfid)
         return set.self.notify(event)
@@ -302,6 +303,23 @@ class Disperse implements HealingXlator {
       heldLocks: this.#transactions.heldCount,
       sweeping: this.healer.daemon?.working === true,
     }
+  }
+
+  #brickUp(from: Subvolume): void {
+    const set = this.#set
+    const served = set.hasQuorum(set.up)
+    set.gained(from.index)
+    this.#transactions.connected()
+    this.healer.daemon?.brickUp()
+    this.#report(from, served, undefined)
+  }
+
+  #brickDown(from: Subvolume): void {
+    const set = this.#set
+    const served = set.hasQuorum(set.up)
+    set.lost(from.index)
+    this.#transactions.disconnected(from.index)
+    this.#report(from, served, 'some-descendent-down')
   }
 
   #report(from: Subvolume, served: boolean, otherwise: 'some-descendent-down' | undefined): void {

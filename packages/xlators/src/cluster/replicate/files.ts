@@ -1,6 +1,6 @@
 /**
  * Fops on open files and directories: open goes to all bricks that are up, a listing to one good
- * replica, flush and fsync to all.
+ * replica, flush to all.
  */
 
 import {
@@ -33,7 +33,6 @@ import type { InodeState } from './inode-state.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import type { DataTransactions } from './transaction/data.ts'
-import { judge } from './transaction/outcome.ts'
 
 /** Context of a directory fd. */
 interface OpenState {
@@ -192,32 +191,6 @@ export class Files {
     // Also to bricks that are down: otherwise protocol/client would restore the locks when it
     // reconnects.
     const replies = await set.onAll(set.all, child => child.flush(ctx, args))
-    const done = succeeded(replies)
-    return done !== NO_CHILDREN && set.hasQuorum(done) ? { ok: true } : worstOf(failuresIn(replies))
-  }
-
-  async fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
-    const set = this.#set
-    if (!set.hasQuorum(set.up)) return NO_QUORUM
-    const members = set.up
-    const synced = this.#data.lockOf(args.fd.inode)?.syncing()
-    const replies = await set.onAll(members, child => child.fsync(ctx, args))
-    const judged = judge(replies, members)
-    if (judged.kind === 'refused') return judged.failure
-    if (!set.hasQuorum(judged.done)) return judged.failure ?? NO_QUORUM
-    if (judged.failed === NO_CHILDREN) synced?.()
-    const data = judged.done & set.dataBricks
-    if (data === NO_CHILDREN) return NO_QUORUM
-    const known = this.#selector.known(args.fd.inode)
-    const good = known === undefined ? data : data & known.data
-    return replies[
-      this.#selector.choose(good === NO_CHILDREN ? data : good, args.fd.inode, ctx)
-    ] as Reply<'fsync'>
-  }
-
-  async fsyncdir(ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {
-    const set = this.#set
-    const replies = await set.onAll(set.up, child => child.fsyncdir(ctx, args))
     const done = succeeded(replies)
     return done !== NO_CHILDREN && set.hasQuorum(done) ? { ok: true } : worstOf(failuresIn(replies))
   }

@@ -45,6 +45,7 @@ import {
 } from '@ashlar/core'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { passFence } from './read-fence.ts'
+import { Admission } from '../shared/catch-up/admission.ts'
 import { NO_CHILDREN } from '../shared/child-mask.ts'
 import type { HealingXlator } from '../shared/heal/healer.ts'
 import type { ListingProgress } from '../shared/listing-progress.ts'
@@ -53,6 +54,7 @@ import { claimLocks } from '../shared/lock-info.ts'
 import { failuresIn, worstOf } from '../shared/replies.ts'
 import { ReadSelector, statKind } from './read-selector.ts'
 import { Files } from './files.ts'
+import { catchUpRules } from './heal/catch-up.ts'
 import { createHealer, type SetHealer } from './heal/index.ts'
 import type { InodeState } from './inode-state.ts'
 import * as listing from './listing.ts'
@@ -67,6 +69,7 @@ import { EntryLocking, type Lockee } from './transaction/entry-locking.ts'
 import type { EagerLock } from './transaction/eager-lock.ts'
 import { gfidLoc } from './transaction/lock-calls.ts'
 import { MetadataTransactions } from './transaction/metadata.ts'
+import { Syncs } from './transaction/sync.ts'
 import { isReserved, Xattrs } from './xattrs.ts'
 
 /** Retries of an rmdir whose name refers to a new directory each time; then EBUSY. */
@@ -87,6 +90,8 @@ class Replicate implements HealingXlator {
   readonly #data: DataTransactions
   readonly #metadata: MetadataTransactions
   readonly #files: Files
+  readonly #syncs: Syncs
+  readonly #admission: Admission
   readonly #progress: ContextKey<ListingProgress>
   readonly #xattrs: Xattrs
   readonly #lookups: LookupDeps
@@ -109,7 +114,12 @@ class Replicate implements HealingXlator {
     })
     this.#progress = self.contextKey<ListingProgress>()
     this.#xattrs = new Xattrs(set, this.#selector)
-    this.healer = createHealer(set)
+    this.#syncs = new Syncs(set, this.#selector, this.#data)
+    this.#admission = new Admission(set, catchUpRules(set), {
+      up: child => this.#brickUp(child),
+      down: child => this.#brickDown(child),
+    })
+    this.healer = createHealer(set, this.#admission)
     this.#lookups = {
       set,
       selector: this.#selector,
@@ -124,6 +134,7 @@ class Replicate implements HealingXlator {
 
   /** Runs the delayed post-ops before the connections close, if the bricks reply in time. */
   async stop(): Promise<void> {
+    this.#admission.stop()
     this.healer.stop()
     this.#choices.stop()
     await Promise.race([this.#set.idle.drain(), delay(this.#set.env.clock, STOP_MS)])
@@ -224,7 +235,7 @@ class Replicate implements HealingXlator {
 
   fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
     const fence = args.xdata?.getNumber(READ_FENCE_KEY)
-    if (fence === undefined) return this.#files.fsync(ctx, args)
+    if (fence === undefined) return this.#syncs.fsync(ctx, args)
     return this.#fsyncBehindFence(ctx, args, fence)
   }
 
@@ -238,11 +249,11 @@ class Replicate implements HealingXlator {
     const written = await this.#data.writev(ctx, { fd, data: Buffer.alloc(0), offset: 0, flags: 0 })
     if (!written.ok) return written
     const deps = { set: this.#set, selector: this.#selector }
-    return (await passFence(deps, ctx, fd.inode, fence)) ?? this.#files.fsync(ctx, args)
+    return (await passFence(deps, ctx, fd.inode, fence)) ?? this.#syncs.fsync(ctx, args)
   }
 
   fsyncdir(ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {
-    return this.#files.fsyncdir(ctx, args)
+    return this.#syncs.fsyncdir(ctx, args)
   }
 
   statfs(ctx: Ctx, args: FopArgs['statfs']): Promise<Reply<'statfs'>> {
@@ -540,12 +551,9 @@ class Replicate implements HealingXlator {
     const set = this.#set
     switch (event.kind) {
       case 'child-up':
-        set.capabilities[from.index] = from.capabilities()
-        this.#brickUp(from)
-        return
+        return this.#admission.connected(from, event.behind === true)
       case 'child-down':
-        this.#brickDown(from)
-        return
+        return this.#admission.disconnected(from)
       case 'inodelk-contention': {
         if (event.domain !== set.name) return set.self.notify(event)
         const inode = set.self.inodes.find(event.gfid)

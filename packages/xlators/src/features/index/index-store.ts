@@ -18,7 +18,7 @@ import * as sys from '@ashlar/sys'
 import type { SnapshotHooks } from '../../snapshot-hooks.ts'
 import type { GfidList } from './recent-changes.ts'
 import type { Listed } from './dirty-list.ts'
-import { LinkDirectory } from './link-directory.ts'
+import { LinkDirectory, syncPaths } from './link-directory.ts'
 import { Watch } from './watch-list.ts'
 
 /** A cache of the indices that list an inode, as Watch bits; filled on first use. */
@@ -90,6 +90,15 @@ export class IndexStore {
 
   get dirtyCount(): number {
     return this.#dirtyCount
+  }
+
+  /** Syncs the pending index, or the granular index of `directory`. 0 or −errno. */
+  sync(directory?: Inode): Promise<number> {
+    return syncPaths([
+      directory === undefined
+        ? this.pending.path
+        : `${this.entryChanges.path}/${gfidText(directory.gfid)}`,
+    ])
   }
 
   /** Adds the inode to the indices of these kinds. */

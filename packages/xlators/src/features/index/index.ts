@@ -39,11 +39,13 @@ import {
 import * as sys from '@ashlar/sys'
 import { snapshotHooksOf } from '../../snapshot-hooks.ts'
 import { ChangeKind, countersOf, decodeCounters, encodeCounters } from '../../afr-changelog.ts'
-import { CHANGED_KEPT_MS, RecentChanges } from './recent-changes.ts'
+import { CHANGED_KEPT_MS, RecentChanges, UNSYNCED_KEPT_MS } from './recent-changes.ts'
 import { ChangingFiles } from './changing-files.ts'
 import { changesAttributes, ChangingNames } from './changing-names.ts'
 import type { DirtyList } from './dirty-list.ts'
 import { countersIn, HeldMarks } from './held-marks.ts'
+import { HistoryDirectory } from './history-directory.ts'
+import { withPowerSafety } from './power-safety.ts'
 import { type Indexed, IndexStore } from './index-store.ts'
 import { TornFiles } from './torn-files.ts'
 import { isPlainName, type View, VIEW_NAMES, Views } from './views.ts'
@@ -73,9 +75,6 @@ const options = defineOptions({
 })
 
 type Self = XlatorSelf<typeof options>
-
-/** By then every file system has committed new entries: ext4 does so every 5 s, XFS every 30 s. */
-const UNSYNCED_KEPT_MS = 60_000
 
 const LINK_COUNT_KEY = 'link-count'
 const COUNT_NAMES = {
@@ -157,12 +156,28 @@ class Index implements Xlator {
     this.#names = new ChangingNames(dirty, [this.#recent, this.#unsynced])
   }
 
+  /** Adds the history and the syncs. A snapshot, which never changes, needs neither. */
+  assembled(): Xlator {
+    const brick = snapshotHooksOf(this.#self).disk
+    if (brick === undefined) return this
+    return withPowerSafety(this, {
+      self: this.#self,
+      medium: new HistoryDirectory(brick.root),
+      flag: brick.custody,
+      isHealed: () => this.#store.pendingCount <= this.#held.size,
+      roleOf: key => this.#watch.roleOf(key),
+      syncIndex: directory => this.#store.sync(directory),
+    })
+  }
+
   async start(): Promise<void> {
     // Volumes without redundancy have nothing to heal.
     if (this.#watch.isEmpty) return
     const unsynced = this.#unsynced.takeOver()
     const boot = parseGfid(sys.bootId()) ?? NULL_GFID
-    const rebooted = !unsynced.includes(boot)
+    const rebooted =
+      !unsynced.includes(boot) ||
+      snapshotHooksOf(this.#self).disk?.custody.lastStop === 'power-failure'
     const dirty = new Set(this.#store.dirtyGfids())
     this.#torn.recover(dirty, rebooted)
     await this.#changing.recover(dirty, this.#child)
@@ -547,6 +562,6 @@ export const index = defineXlator({
   create: (self: Self): Xlator => {
     const base = self.options['index-base']
     // A graph without a local brick has no index.
-    return base === undefined ? {} : new Index(self, base.replace(/\/+$/, ''))
+    return base === undefined ? {} : new Index(self, base.replace(/\/+$/, '')).assembled()
   },
 })

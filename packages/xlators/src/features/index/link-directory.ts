@@ -135,7 +135,7 @@ export class LinkDirectory {
 }
 
 /** Yields nothing if the directory cannot be read. */
-function* entriesOf(path: string): IterableIterator<Dirent> {
+export function* entriesOf(path: string): IterableIterator<Dirent> {
   const fd = sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.DIRECTORY | sys.O.CLOEXEC)
   if (fd < 0) return
   const reader = new sys.DirectoryReader()
@@ -148,4 +148,17 @@ function* entriesOf(path: string): IterableIterator<Dirent> {
   } finally {
     sys.close(fd)
   }
+}
+
+/** Syncs those of the files and directories that exist. 0 or −errno. */
+export async function syncPaths(paths: readonly string[]): Promise<number> {
+  for (const path of paths) {
+    const fd = sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.CLOEXEC)
+    if (fd === -Errno.ENOENT) continue
+    if (fd < 0) return fd
+    const result = await sys.fsyncAsync(fd)
+    sys.close(fd)
+    if (result < 0) return result
+  }
+  return 0
 }

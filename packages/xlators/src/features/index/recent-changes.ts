@@ -8,6 +8,8 @@ import type { Clock, Gfid, Timer } from '@ashlar/core'
 
 /** How long an inode stays on the list after its last change. */
 export const CHANGED_KEPT_MS = 2000
+/** By then every file system has committed new entries: ext4 does so every 5 s, XFS every 30 s. */
+export const UNSYNCED_KEPT_MS = 60_000
 
 /** A persistent set of gfids. */
 export interface GfidList {

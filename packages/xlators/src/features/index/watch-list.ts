@@ -17,6 +17,9 @@ export interface Seen {
   readonly nonZero: number
 }
 
+/** `mark` is disperse's dirty xattr. It names no brick, and exceeds 1 when some brick is outdated. */
+export type CounterRole = 'blame' | 'dirty' | 'mark' | undefined
+
 const NOTHING: Seen = { present: 0, nonZero: 0 }
 
 export class WatchList {
@@ -58,6 +61,12 @@ export class WatchList {
       if (!isZero(valueBytes(value))) nonZero |= kind
     }
     return { present, nonZero }
+  }
+
+  roleOf(key: string): CounterRole {
+    if (startsWithAny(key, this.#dirty)) return 'dirty'
+    if (startsWithAny(key, this.#pending)) return 'blame'
+    return startsWithAny(key, this.#pending64) ? 'mark' : undefined
   }
 
   #kindOf(op: number, key: string): number {

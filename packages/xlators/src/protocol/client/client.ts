@@ -64,11 +64,11 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
       subscription.stop()
       link.lost()
     },
-    up: () => {
+    up: behind => {
       link.ready()
       if (registration !== undefined) sendIpc(registration)
       if (self.graph.process.watchesChanges === true && peer.compounds) subscription.start()
-      self.notify({ kind: 'child-up' })
+      self.notify(behind ? { kind: 'child-up', behind } : { kind: 'child-up' })
     },
     down: () => {
       subscription.stop()

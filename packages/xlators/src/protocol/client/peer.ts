@@ -33,6 +33,7 @@ import {
   portmapProgram,
   type Reader,
 } from '@ashlar/wire'
+import { BEHIND } from '../../catch-up-protocol.ts'
 import { keepaliveOf } from '../keepalive.ts'
 import { tlsOf } from '../tls.ts'
 import type { ClientOptions } from './options.ts'
@@ -61,7 +62,7 @@ export interface PeerEvents {
   readonly admitted: () => Promise<void>
   /** The connection closed, and the brick has dropped this client's fds and locks. */
   readonly lost: () => void
-  readonly up: () => void
+  readonly up: (behind: boolean) => void
   readonly down: () => void
   /** The brick rejected this client. */
   readonly refused: (reason: string) => void
@@ -79,6 +80,7 @@ export class Peer {
   #compounds = false
   #stepsAfterWrite = false
   #admitted = false
+  #behind = false
   #announced: 'up' | 'down' | undefined
   /** Connection generation. A handshake is abandoned when it changes. */
   #connections = 0
@@ -276,6 +278,7 @@ export class Peer {
       return this.rpc.reconnect('now')
     }
     const childUp = answer.dict?.getNumber('child_up') ?? 1
+    this.#behind = answer.dict?.has(BEHIND) === true
     await this.#events.admitted()
     if (!current()) return
     this.rpc.settled()
@@ -314,7 +317,7 @@ export class Peer {
     this.#ready = true
     this.#announced = 'up'
     this.#self.env.log.info('connected to the brick')
-    this.#events.up()
+    this.#events.up(this.#behind)
   }
 
   /** Reports child-down, after a CHILD_DOWN callback. */

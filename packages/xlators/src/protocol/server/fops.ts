@@ -19,6 +19,7 @@ import {
   ROOT_GFID,
 } from '@ashlar/core'
 import { type AnyProcedure, fopProgram, type Procedure } from '@ashlar/wire'
+import { needsFullAccess } from '../../catch-up-protocol.ts'
 import { IPC_INSPECTION } from '../../inspection.ts'
 import { IPC_JOURNAL } from '../../journal-protocol.ts'
 import { type Brick, openFlagsFromWire } from './brick.ts'
@@ -549,7 +550,8 @@ on(P.COPY_FILE_RANGE, ({ brick, session, ctx, args }) =>
   ),
 )
 on(P.IPC, async ({ brick, session, ctx, args: { op, xdata } }) =>
-  (op === IPC_INSPECTION || op === IPC_JOURNAL) && session.outsider
+  ((op === IPC_INSPECTION || op === IPC_JOURNAL) && session.outsider) ||
+  (needsFullAccess(op) && (session.readOnly || session.rootGfid !== undefined))
     ? failure(Errno.EPERM)
     : replies.common(await brick.child.ipc(ctx, { op, xdata })),
 )

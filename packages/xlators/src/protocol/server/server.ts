@@ -39,6 +39,7 @@ import {
   handshakeProgram,
   type RequestOf,
 } from '@ashlar/wire'
+import { BEHIND } from '../../catch-up-protocol.ts'
 import { type Throttle, throttleOf } from '../../crawl/throttle.ts'
 import { keepaliveOf } from '../keepalive.ts'
 import { tlsOf } from '../tls.ts'
@@ -107,6 +108,8 @@ export class Server implements Xlator {
   readonly #self: XlatorSelf<ServerOptions>
   readonly #bricks: ReadonlyMap<string, Brick>
   readonly #down = new Set<string>()
+  /** The bricks that may have lost acknowledged changes. */
+  readonly #behind = new Set<string>()
   readonly #clients = new Map<string, Client>()
   readonly #rpc: RpcServer
   readonly #files: FilesShare
@@ -251,6 +254,10 @@ export class Server implements Xlator {
         if (client !== undefined) sendUpcall(client.session, event)
         return
       }
+      case 'standing':
+        if (event.behind) this.#behind.add(from.name)
+        else this.#behind.delete(from.name)
+        return
       case 'child-down':
         this.#down.add(from.name)
         this.#notifyClients(event, from)
@@ -479,7 +486,9 @@ export class Server implements Xlator {
     result.session.expiry = closeAtExpiry(connection, env.clock)
     this.#clients.set(client, result)
     env.log.info('a client is admitted', { client, brick: result.brick.child.name })
-    call.reply({ ret: 0, errno: 0, dict: setvolumeReply(graph.process.uuid, graph.volumeId) })
+    const reply = setvolumeReply(graph.process.uuid, graph.volumeId)
+    if (this.#behind.has(result.brick.child.name)) reply.setInt(BEHIND, 1)
+    call.reply({ ret: 0, errno: 0, dict: reply })
     if (version === this.#rulesVersion) return
     this.#dropOutdatedHealer(result)
     this.#checkCertificate(result)

@@ -5,6 +5,7 @@
 
 import {
   closeSync,
+  existsSync,
   fsyncSync,
   openSync,
   readFileSync,
@@ -19,6 +20,8 @@ import * as sys from '@ashlar/sys'
 
 /** In `.glusterfs/unlink`, which GlusterFS and earlier releases empty when they start a brick. */
 export const CUSTODY_FILE = '.custody'
+/** Exists while `Custody.behind` is true. */
+export const BEHIND_FILE = '.glusterfs/behind'
 /** The health check's interval, and the time until every file system has committed a change. */
 const UNSYNCED_S = 120
 
@@ -28,6 +31,10 @@ export class Custody {
   readonly #home: string
   readonly #random: Random
   readonly #readOnly: boolean
+  /** Identifies the kernel's cache of the brick: the boot, the mount namespace and the mount. */
+  readonly #cache: string
+  #recorded = false
+  #behind = false
   #id: string | undefined
   #uncheckedSince: number | undefined
 
@@ -37,9 +44,10 @@ export class Custody {
     this.#random = random
     this.#id = readText(`${this.#home}/unlink/${CUSTODY_FILE}`) || undefined
     const running = `${this.#home}/running`
-    const [boot, lastBoot] = [sys.bootId(), readText(running)]
-    if (lastBoot === undefined) this.lastStop = 'clean'
-    else this.lastStop = lastBoot === boot ? 'crash' : 'power-failure'
+    this.#cache = `${sys.bootId()} ${sys.mountId('/')} ${sys.mountId(root)} `
+    const lastCache = readText(running)
+    if (lastCache === undefined) this.lastStop = 'clean'
+    else this.lastStop = isCacheLost(lastCache, this.#cache) ? 'power-failure' : 'crash'
     this.#uncheckedSince = Number(readText(`${this.#home}/unchecked`)) || undefined
     if (readOnly) return
     if (this.lastStop !== 'clean' && this.#uncheckedSince === undefined) {
@@ -47,7 +55,21 @@ export class Custody {
       this.#uncheckedSince = alive - UNSYNCED_S
       attempt(() => writeFileSync(`${this.#home}/unchecked`, `${this.#uncheckedSince}`))
     }
-    attempt(() => writeFileSync(running, boot))
+    // A rename needs no free space. If it fails, the old `running` stays as the record.
+    const behind = `${root}/${BEHIND_FILE}`
+    if (this.lastStop === 'power-failure') attempt(() => renameSync(running, behind))
+    this.#behind = this.lastStop === 'power-failure' || existsSync(behind)
+    attempt(() => this.#recordStart())
+  }
+
+  /** After a power failure, and until `caughtUp`: the brick may lack changes that it has acknowledged. */
+  get behind(): boolean {
+    return this.#behind
+  }
+
+  caughtUp(): void {
+    this.#behind = false
+    attempt(() => rmSync(`${this.#home}/behind`))
   }
 
   /** Changes whenever another program has served the brick. Undefined until `claim`. */
@@ -65,7 +87,7 @@ export class Custody {
     const id = this.#id ?? gfidText(this.#random.uuid())
     if (this.#id === undefined) writeDurably(`${this.#home}/unlink/${CUSTODY_FILE}`, id)
     this.#id = id
-    writeDurably(`${this.#home}/running`, sys.bootId())
+    this.#recordStart()
     return id
   }
 
@@ -75,8 +97,35 @@ export class Custody {
   }
 
   close(): void {
-    if (!this.#readOnly) attempt(() => rmSync(`${this.#home}/running`))
+    if (!this.#readOnly && !this.#keepsOldRecord) attempt(() => rmSync(`${this.#home}/running`))
   }
+
+  get #keepsOldRecord(): boolean {
+    return this.#behind && !existsSync(`${this.#home}/behind`)
+  }
+
+  /** Written in place: the empty file that a full disk leaves also counts as a power failure. */
+  #recordStart(): void {
+    if (this.#recorded || this.#keepsOldRecord) return
+    writeFileSync(`${this.#home}/running`, this.#cache, {
+      flag: this.lastStop === 'crash' ? 'r+' : 'w',
+      flush: true,
+    })
+    syncDirectory(this.#home)
+    this.#recorded = true
+  }
+}
+
+/**
+ * A disk that has failed and was mounted again has lost its cache without a reboot. Mount ids are
+ * comparable only within one mount namespace, which the id of `/` identifies.
+ */
+function isCacheLost(before: string, now: string): boolean {
+  const [[lastBoot, lastNamespace, lastMount], [boot, namespace, mount]] = [
+    before.split(' '),
+    now.split(' '),
+  ]
+  return lastBoot !== boot || (lastNamespace === namespace && lastMount !== mount)
 }
 
 /** Undefined if the file cannot be read. */

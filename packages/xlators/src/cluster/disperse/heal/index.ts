@@ -3,6 +3,7 @@
  */
 
 import { forEachConcurrently, Errno, type Failure, failure, type Gfid } from '@ashlar/core'
+import type { Admission } from '../../shared/catch-up/admission.ts'
 import { first, NO_CHILDREN, only, size } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { RepairWatch } from '../../check/repair-watch.ts'
@@ -18,6 +19,7 @@ import type {
 } from '../../shared/heal/healer.ts'
 import { IndexKind, IndexView, indexCounts } from '../../shared/heal/index-view.ts'
 import { HealMemory } from '../../shared/heal/memory.ts'
+import { syncBricks } from '../../shared/heal/sync.ts'
 import { namesOn } from '../../shared/paths-on-brick.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
@@ -35,9 +37,11 @@ export class DisperseHealer implements Healer {
   readonly daemon: HealDaemon | undefined
   readonly redundancy: Redundancy
   readonly #set: DisperseSet
+  readonly #admission: Admission
   readonly #memory = new HealMemory()
 
-  constructor(set: DisperseSet) {
+  constructor(set: DisperseSet, admission: Admission) {
+    this.#admission = admission
     const memory = this.#memory
     this.#set = set
     this.redundancy = disperseRedundancy(set)
@@ -80,6 +84,10 @@ export class DisperseHealer implements Healer {
   }
 
   info({ paths = true }: HealInfoWanted = {}): Promise<readonly BrickHealInfo[]> {
+    return this.#admission.withCatchingUp(() => this.#indexed(paths))
+  }
+
+  #indexed(paths: boolean): Promise<readonly BrickHealInfo[]> {
     const set = this.#set
     const described = new Map<Gfid, Promise<HealEntry | undefined>>()
     return Promise.all(
@@ -117,7 +125,10 @@ export class DisperseHealer implements Healer {
     const others = set.up & ~only(index)
     if (!set.hasQuorum(others)) return failure(Errno.ENOTCONN)
     const { root } = set.self.inodes
-    return failuresIn(await set.addTo(others, HEAL_CTX, root, () => ({ dirty: Change.DATA })))[0]
+    const [failed] = failuresIn(
+      await set.addTo(others, HEAL_CTX, root, () => ({ dirty: Change.DATA })),
+    )
+    return failed ?? failuresIn(await syncBricks(set, others, root))[0]
   }
 
   #describe(gfid: Gfid, paths: boolean): Promise<HealEntry | undefined> {

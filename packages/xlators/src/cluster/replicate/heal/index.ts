@@ -5,6 +5,7 @@
 
 import { type Failure, type Gfid, parseBoolean } from '@ashlar/core'
 import { RepairWatch } from '../../check/repair-watch.ts'
+import type { Admission } from '../../shared/catch-up/admission.ts'
 import type { Redundancy } from '../../shared/heal/redundancy.ts'
 import { HealDaemon } from '../../shared/heal/daemon.ts'
 import type {
@@ -54,18 +55,20 @@ export interface SetHealer extends Healer {
   dump(): Readonly<Record<string, unknown>>
 }
 
-export function createHealer(set: ReplicaSet): SetHealer {
-  return new SelfHeal(set)
+export function createHealer(set: ReplicaSet, admission?: Admission): SetHealer {
+  return new SelfHeal(set, admission)
 }
 
 class SelfHeal implements SetHealer {
   readonly redundancy: Redundancy
   readonly #set: ReplicaSet
+  readonly #admission: Admission | undefined
   readonly #memory = new HealMemory()
   readonly #daemon: HealDaemon
   readonly #background: HealQueue<Gfid, HealResult>
 
-  constructor(set: ReplicaSet) {
+  constructor(set: ReplicaSet, admission: Admission | undefined) {
+    this.#admission = admission
     this.#set = set
     this.redundancy = replicaRedundancy(set)
     const watch = new RepairWatch(this.redundancy)
@@ -181,7 +184,8 @@ class SelfHeal implements SetHealer {
   }
 
   info(wanted: HealInfoWanted = {}): Promise<readonly BrickHealInfo[]> {
-    return healInfo(this.#set, this.#memory, wanted)
+    const read = (): Promise<BrickHealInfo[]> => healInfo(this.#set, this.#memory, wanted)
+    return this.#admission?.withCatchingUp(read) ?? read()
   }
 
   counts(): Promise<readonly (number | undefined)[]> {

@@ -17,6 +17,7 @@ import {
   type Step,
   type WriteReply,
 } from '@ashlar/core'
+import type { ChildMask } from '../../shared/child-mask.ts'
 import { internalCtx } from '../../shared/child-set.ts'
 import type { RangeClaim } from '../../shared/claims.ts'
 import type { ReadSelector } from '../read-selector.ts'
@@ -42,6 +43,11 @@ export class DataTransactions {
   /** The file's eager lock, if this client has created one. */
   lockOf(inode: Inode): EagerLock | undefined {
     return this.#locks.get(inode)
+  }
+
+  /** Blames the bricks whose fsync has failed on the bricks `synced`; returns those that recorded it. */
+  blameUnsynced(inode: Inode, failed: ChildMask, synced: ChildMask): Promise<ChildMask> {
+    return this.#obtain(inode).blameUnsynced(failed, synced)
   }
 
   #obtain(inode: Inode): EagerLock {

@@ -522,7 +522,9 @@ export class EagerLock {
     }
     if (!counts) return this.#quorumError(done, whole)
     if (failed !== NO_CHILDREN) {
-      const recorded = await this.#blame(failed, done)
+      let recorded = await this.#blame(failed, done)
+      // The blame for a synchronous write must be as durable as the write.
+      if (!operation.unstable) recorded = succeeded(await this.#fsync(recorded))
       if (!set.hasQuorum(recorded)) {
         this.#releaseSoon = true
         return NO_QUORUM
@@ -669,7 +671,11 @@ export class EagerLock {
     const { synced, gone } = await this.#flush(members)
     // A deleted file needs no blame; the post-op lets its bricks drop it from the index.
     if (gone) return members
-    const failed = without(members, synced)
+    return this.blameUnsynced(without(members, synced), synced)
+  }
+
+  /** Returns the bricks that recorded the blame: none if `synced` has no good replica. Needs no lock. */
+  async blameUnsynced(failed: ChildMask, synced: ChildMask): Promise<ChildMask> {
     if (!(await this.#selector.hadGoodReplica(this.#owner, this.#inode, 'data', synced)))
       return NO_CHILDREN
     const recorded = await this.#blame(failed, synced)
@@ -680,16 +686,21 @@ export class EagerLock {
   /** Returns the bricks that have synced the file. `gone`: it is deleted on all others, if any. */
   async #flush(members: ChildMask): Promise<{ synced: ChildMask; gone: boolean }> {
     const set = this.#set
-    const open = this.#openFd
-    const fd = open?.ref() ?? set.self.anonymousFd(this.#inode, 0)
-    const xdata = internalFop(new Dict().setInt(SYNC_BATCHED, 1))
-    const replies = await set.onAll(members & set.dataBricks, child =>
-      child.fsync(this.#owner, { fd, datasync: true, xdata }),
-    )
-    fd.unref()
+    const replies = await this.#fsync(members & set.dataBricks)
     const synced = succeeded(replies) | (members & ~set.dataBricks)
     const failed = indices(without(members, synced))
     return { synced, gone: failed.every(index => isGone(replies[index])) }
+  }
+
+  async #fsync(bricks: ChildMask): Promise<(Reply<'fsync'> | undefined)[]> {
+    const set = this.#set
+    const fd = this.#openFd?.ref() ?? set.self.anonymousFd(this.#inode, 0)
+    const xdata = internalFop(new Dict().setInt(SYNC_BATCHED, 1))
+    const replies = await set.onAll(bricks, child =>
+      child.fsync(this.#owner, { fd, datasync: true, xdata }),
+    )
+    fd.unref()
+    return replies
   }
 
   /** An unlinked file is reachable only through an open fd. */

@@ -1,0 +1,114 @@
+/** After real power failures, an empty `heal info` means that the bricks agree and have all synced changes. */
+
+import { diskPoolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { describe, expect, test } from 'vitest'
+
+const TYPES = {
+  replica: 'replica 3',
+  arbiter: 'replica 3 arbiter 1',
+  disperse: 'disperse 3 redundancy 1',
+}
+const VOLUMES = Object.keys(TYPES)
+const TEST_MS = 400_000
+
+/** Three servers with one volume of each type. */
+async function form(pool: TestPool) {
+  const servers = (await pool.form(3)) as [TestServer, TestServer, TestServer]
+  for (const [name, type] of Object.entries(TYPES)) {
+    await servers[0].gluster(`volume create ${name} ${type} server{1,2,3}:/data/${name} force`)
+    await servers[0].gluster(`volume start ${name}`)
+  }
+  return servers
+}
+
+async function healed(server: TestServer) {
+  for (const name of VOLUMES) await server.healed(name)
+}
+
+async function newClient(pool: TestPool) {
+  const client = await pool.client('replica', { from: 'server3' })
+  await client.sh('umount /mnt')
+  for (const name of VOLUMES) await client.mount(name, { at: `/mnt/${name}`, from: 'server3' })
+  return client
+}
+
+function inEach(machine: TestServer, parent: string, script: string) {
+  return machine.sh(
+    `set -e; for v in ${VOLUMES.join(' ')}; do for d in d1 d2 d3 d4; do (mkdir -p ${parent}/$v/$d; cd ${parent}/$v/$d; ${script}); done; done`,
+  )
+}
+
+const treeOf = (machine: TestServer, parent: string) =>
+  machine.sh(`cd ${parent}; find */d? -printf '%p %m\\n' | sort`)
+
+describe.skipIf(diskPoolSkipReason() !== undefined)('power failures', { timeout: TEST_MS }, () => {
+  test.each(['xfs', 'ext4', 'btrfs'] as const)(
+    'of one server lose no name and no heal on %s',
+    async fileSystem => {
+      await using pool = await TestPool.create({ fileSystem })
+      const [one, two] = await form(pool)
+      let client = await newClient(pool)
+      const cutAndCompare = async () => {
+        const expected = await treeOf(one, '/data')
+        await pool.pullPlug(two)
+        await two.boot()
+        await healed(one)
+        client = await newClient(pool)
+        expect(await treeOf(two, '/data')).toBe(expected)
+        expect(await treeOf(client, '/mnt')).toBe(expected)
+      }
+      await inEach(
+        client,
+        '/mnt',
+        'for f in old gone mode config config.new; do echo $f > $f; done; sync *',
+      )
+      await until(
+        'the post-ops, which sync the disks, have run',
+        30_000,
+        async () =>
+          (await two.sh("find /data/*/.glusterfs/indices/{dirty,xattrop} -name '????????-*'")) ===
+          '',
+      )
+      await two.flush()
+      // The syncs of disperse would also store the changes of the other volumes, so it goes first.
+      for (const name of VOLUMES.toReversed()) {
+        await client.sh(
+          `set -e; for d in /mnt/${name}/d?; do cd $d; mv old new; mv config.new config; rm gone; mkdir sub; chmod 600 mode; [ ${name} != disperse ] || sync . mode sub; done`,
+        )
+      }
+      await cutAndCompare()
+      expect(await client.sh('cat /mnt/*/d?/config | uniq')).toBe('config.new\n')
+
+      await two.shutDown()
+      await inEach(client, '/mnt', 'mkdir missed; ln -s missed link; chmod 700 .; sync .')
+      await two.boot()
+      await healed(one)
+      await cutAndCompare()
+    },
+  )
+
+  test.each(['conv=fdatasync', 'oflag=dsync'])(
+    'keep the blame for a degraded write with %s',
+    async how => {
+      await using pool = await TestPool.create({ fileSystem: 'ext4' })
+      const [one, two, three] = await form(pool)
+      let client = await newClient(pool)
+      await inEach(client, '/mnt', 'printf "old%4093s" "" > f; sync f .')
+      // One volume at a time, since one commit of the disk would store the blame of all.
+      for (const name of VOLUMES) {
+        await one.shutDown()
+        await Promise.all([two.flush(), three.flush()])
+        await client.sh(
+          `set -e; for f in /mnt/${name}/d?/f; do printf new | dd of=$f conv=notrunc ${how} status=none; done`,
+        )
+        await pool.pullPlug(two, three, client)
+        await Promise.all([one, two, three].map(server => server.boot()))
+        await healed(one)
+        client = await newClient(pool)
+        expect(await client.sh(`head -qc3 /mnt/${name}/d?/f`)).toBe('new'.repeat(4))
+        if (name !== 'disperse')
+          expect(await one.sh(`head -qc3 /data/${name}/d?/f`)).toBe('new'.repeat(4))
+      }
+    },
+  )
+})

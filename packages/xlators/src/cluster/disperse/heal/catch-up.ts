@@ -1,0 +1,68 @@
+/**
+ * Marks a recently changed inode after a power failure. Versions and majorities reveal most lost
+ * changes, so the inode only has to enter the heal index. They do not reveal the lost writes of a
+ * client that died with the brick: that fragment is marked as being rebuilt.
+ */
+
+import {
+  type Failure,
+  type Inode,
+  inodeLoc,
+  type LookupReply,
+  S_IFREG,
+  Xattrop,
+} from '@ashlar/core'
+import type { CatchUpRules, Lookups } from '../../shared/catch-up/comparison.ts'
+import type { Doubt } from '../../shared/catch-up/doubts.ts'
+import { groupBy, has, NO_CHILDREN, only } from '../../shared/child-mask.ts'
+import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
+import { HEAL_CTX } from '../../shared/heal/context.ts'
+import { failuresIn, isGone, succeeded } from '../../shared/replies.ts'
+import { resolve } from '../combine.ts'
+import type { DisperseSet } from '../disperse-set.ts'
+import { decodeState, encodeDelta, requestState } from '../format.ts'
+import { Change } from '../inode-lock.ts'
+import { attributesKey } from './survey.ts'
+
+export function catchUpRules(set: DisperseSet): CatchUpRules {
+  return {
+    peers: set.children.map(({ name }) => name),
+    request: () => requestState().setInt(LIST_XATTRS, 1),
+    mark: (inode, lookups, doubts) => mark(set, inode, lookups, doubts),
+  }
+}
+
+async function mark(
+  set: DisperseSet,
+  inode: Inode,
+  lookups: Lookups,
+  doubts: readonly Doubt[],
+): Promise<Failure | undefined> {
+  const present = succeeded(lookups)
+  const states = lookups.map(reply =>
+    reply?.ok === true
+      ? decodeState(reply.xdata, reply.stat.isRegular ? reply.stat.size : undefined)
+      : undefined,
+  )
+  const doubted = doubts.reduce((bricks, { brick }) => bricks | only(brick), NO_CHILDREN)
+  const intact = resolve(
+    set,
+    states.map((state, index) => (has(doubted, index) ? undefined : state)),
+  )
+  const good = resolve(set, states)?.good ?? NO_CHILDREN
+  const torn = inode.type === S_IFREG && intact?.suspect === true ? doubted & good : NO_CHILDREN
+  const same = groupBy(present, index => attributesKey(lookups[index] as LookupReply)).length === 1
+  if (torn === NO_CHILDREN && same && good === present && failuresIn(lookups).length === 0)
+    return undefined
+  // The rest of a deleted inode is left to the heal of its directory.
+  if (!set.hasQuorum(present)) return undefined
+  const listed = await set.addTo(present, HEAL_CTX, inode, () => ({ dirty: Change.METADATA }))
+  // Set, not added: two clients may do this at the same time.
+  const outdated = await set.onAll(torn, (child, index) => {
+    const dict = encodeDelta({ version: states[index]?.version, healing: 1 })
+    return child.xattrop(HEAL_CTX, { loc: inodeLoc(inode), op: Xattrop.GET_AND_SET, dict })
+  })
+  return failuresIn(succeeded(listed) === NO_CHILDREN ? listed : outdated).find(
+    each => !isGone(each),
+  )
+}

@@ -1,0 +1,116 @@
+/**
+ * Marks a recently changed inode after a power failure. A witness with a good replica blames the
+ * doubted brick, as if that had been down. Between equals the inode only becomes dirty, so that
+ * the heal merges directories and deletes nothing.
+ */
+
+import { Dict, type Failure, type Inode, inodeLoc, Xattrop } from '@ashlar/core'
+import { ChangeKind, type Counters, encodeCounters, isZero } from '../../../afr-changelog.ts'
+import type { CatchUpRules } from '../../shared/catch-up/comparison.ts'
+import type { Doubt } from '../../shared/catch-up/doubts.ts'
+import { type ChildMask, has, indices, NO_CHILDREN, only } from '../../shared/child-mask.ts'
+import { HEAL_CTX } from '../../shared/heal/context.ts'
+import { failuresIn, isGone, succeeded } from '../../shared/replies.ts'
+import type { ReplicaSet } from '../replica-set.ts'
+import { attributesDiffer, requestXattrs } from './metadata.ts'
+import { unblamed } from './partial.ts'
+import {
+  isReplica,
+  logsOf,
+  marked,
+  parseReplica,
+  present,
+  type Replicas,
+  statOf,
+} from './replicas.ts'
+import { mtimeOf } from './split-brain.ts'
+
+export function catchUpRules(set: ReplicaSet): CatchUpRules {
+  return {
+    peers: set.pendingKeys,
+    request: () => set.requestChangelog(requestXattrs()),
+    async mark(inode, lookups, doubts) {
+      const replicas = lookups.map(reply => parseReplica(set, reply))
+      for (const doubt of doubts) {
+        const { brick, witnesses } = doubt
+        const blame = blameOf(set, replicas, doubt)
+        const failed =
+          (await raise(
+            set,
+            inode,
+            witnesses & present(replicas),
+            set.pendingKeys[brick] as string,
+            blame,
+          )) ?? (await raise(set, inode, only(brick), set.dirtyKey, dirtOf(set, replicas, doubt)))
+        if (failed !== undefined) return failed
+      }
+      return undefined
+    },
+  }
+}
+
+/** The counters for which the witnesses blame the brick. Without a good witness that would be a split-brain. */
+function blameOf(set: ReplicaSet, replicas: Replicas, { brick, witnesses }: Doubt): Counters {
+  const good = (kind: ChangeKind): number[] => indices(witnesses & unblamed(replicas, kind))
+  const lacks = !isReplica(replicas[brick])
+  const metadata = good(ChangeKind.METADATA).some(
+    other =>
+      lacks ||
+      attributesDiffer(replicas, only(brick) | only(other)) ||
+      mtimesDiffer(set, replicas, brick, other),
+  )
+  const entries = good(ChangeKind.ENTRY).some(other => statOf(replicas, other).isDirectory)
+  // The lost names are in no granular index. A directory's data counter requests a full heal.
+  if (entries) return [Number(set.options['granular-entry-heal']), Number(metadata), 1]
+  const data = good(ChangeKind.DATA).some(other => {
+    const { isRegular, size } = statOf(replicas, other)
+    if (!isRegular || other === set.arbiter || has(marked(replicas), other)) return false
+    if (lacks || brick === set.arbiter) return lacks
+    // A writer clears the dirty mark only after every brick has synced.
+    return (
+      logsOf(replicas)[other]?.dirty[ChangeKind.DATA] !== 0 || statOf(replicas, brick).size < size
+    )
+  })
+  return [Number(data), Number(metadata), 0]
+}
+
+function dirtOf(set: ReplicaSet, replicas: Replicas, { brick, equals }: Doubt): Counters {
+  const others = equals & present(replicas)
+  const own = replicas[brick]
+  if (others === NO_CHILDREN || !isReplica(own)) return [0, 0, 0]
+  const data =
+    own.stat.isRegular && indices(others).some(other => mtimesDiffer(set, replicas, brick, other))
+  const metadata = attributesDiffer(replicas, others | only(brick))
+  return [Number(data), Number(metadata), Number(own.stat.isDirectory)]
+}
+
+/** An arbiter does not store the times of writes. */
+function mtimesDiffer(
+  { arbiter }: ReplicaSet,
+  replicas: Replicas,
+  one: number,
+  other: number,
+): boolean {
+  if (one === arbiter || other === arbiter) return false
+  return mtimeOf(statOf(replicas, one)) !== mtimeOf(statOf(replicas, other))
+}
+
+/** Fails only if none of `bricks` could record the counters. */
+async function raise(
+  set: ReplicaSet,
+  inode: Inode,
+  bricks: ChildMask,
+  key: string,
+  counters: Counters,
+): Promise<Failure | undefined> {
+  if (isZero(counters)) return undefined
+  const args = {
+    loc: inodeLoc(inode),
+    op: Xattrop.ADD_ARRAY,
+    dict: new Dict().setBytes(key, encodeCounters(counters)),
+  }
+  const replies = await set.onAll(bricks, child => child.xattrop(HEAL_CTX, args))
+  return succeeded(replies) === NO_CHILDREN
+    ? failuresIn(replies).find(each => !isGone(each))
+    : undefined
+}

@@ -1,0 +1,85 @@
+/**
+ * An application's fsync and fsyncdir. A brick that misses a sync can lose changes in which it took
+ * part, and for which no brick blames it. The others record that durably before the sync returns.
+ */
+
+import {
+  type Ctx,
+  Dict,
+  Errno,
+  type Failure,
+  type FopArgs,
+  type Reply,
+  type Subvolume,
+  SYNC_WITHOUT,
+} from '@ashlar/core'
+import { setPeers } from '../../../catch-up-protocol.ts'
+import { type ChildMask, has, NO_CHILDREN, without } from '../../shared/child-mask.ts'
+import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../../shared/replies.ts'
+import type { ReadSelector } from '../read-selector.ts'
+import type { ReplicaSet } from '../replica-set.ts'
+import type { DataTransactions } from './data.ts'
+import { judge } from './outcome.ts'
+
+/** The errors of a failed writeback. Linux reports one only once, so the post-op's fsync would succeed. */
+const WRITEBACK_ERRORS: ReadonlySet<Errno> = new Set([Errno.EIO, Errno.ENOSPC, Errno.EDQUOT])
+
+export class Syncs {
+  readonly #set: ReplicaSet
+  readonly #selector: ReadSelector
+  readonly #data: DataTransactions
+
+  constructor(set: ReplicaSet, selector: ReadSelector, data: DataTransactions) {
+    this.#set = set
+    this.#selector = selector
+    this.#data = data
+  }
+
+  async fsync(ctx: Ctx, args: FopArgs['fsync'], members = this.#set.up): Promise<Reply<'fsync'>> {
+    const set = this.#set
+    const { inode } = args.fd
+    if (!set.hasQuorum(members)) return NO_QUORUM
+    const synced = this.#data.lockOf(inode)?.syncing()
+    const replies = await this.#send(members, args, (child, request) => child.fsync(ctx, request))
+    const judged = judge(replies, members)
+    if (judged.kind === 'refused') return judged.failure
+    const { done, failed } = judged
+    if (!set.hasQuorum(done)) return judged.failure ?? NO_QUORUM
+    const data = done & set.dataBricks
+    if (data === NO_CHILDREN) return NO_QUORUM
+    if (failed !== NO_CHILDREN) {
+      const lossy = whose(replies, failed, reply => !reply.ok && WRITEBACK_ERRORS.has(reply.errno))
+      const rest = lossy === NO_CHILDREN ? done : await this.#data.blameUnsynced(inode, lossy, done)
+      return set.hasQuorum(rest) ? this.fsync(ctx, args, rest) : (judged.failure ?? NO_QUORUM)
+    }
+    if (members === set.up) synced?.()
+    const good = data & (this.#selector.known(inode)?.data ?? data)
+    return replies[this.#selector.choose(good || data, inode, ctx)] as Reply<'fsync'>
+  }
+
+  async fsyncdir(
+    ctx: Ctx,
+    args: FopArgs['fsyncdir'],
+    members = this.#set.up,
+  ): Promise<Reply<'fsyncdir'>> {
+    const replies = await this.#send(members, args, (child, request) =>
+      child.fsyncdir(ctx, request),
+    )
+    const done = succeeded(replies)
+    if (!this.#set.hasQuorum(done)) return worstOf(failuresIn(replies))
+    return done === members ? { ok: true } : this.fsyncdir(ctx, args, done)
+  }
+
+  #send<R>(
+    members: ChildMask,
+    args: FopArgs['fsync'],
+    call: (child: Subvolume, args: FopArgs['fsync']) => Promise<R | Failure>,
+  ): Promise<(R | Failure | undefined)[]> {
+    const set = this.#set
+    const down = without(set.all, set.up)
+    if (down === NO_CHILDREN) return set.onAll(members, child => call(child, args))
+    const keys = set.pendingKeys.filter((_, index) => has(down, index))
+    const xdata = setPeers(args.xdata?.clone() ?? new Dict(), SYNC_WITHOUT, keys)
+    return set.onAll(members, child => call(child, { ...args, xdata }))
+  }
+}

@@ -1,0 +1,157 @@
+/** Bricks that return to an earlier state, as after a power failure. e2e/power-heals.long.test.ts has real disks. */
+
+import { execFileSync } from 'node:child_process'
+import { existsSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { Errno, failure, SetAttr } from '@ashlar/core'
+import { BrickSet, errnoOf, faultInjector, faultInjectorOf, good, until } from '@ashlar/testkit'
+import { afterEach, expect, it } from 'vitest'
+import { CatchUpCall } from '../../../catch-up-protocol.ts'
+import { disperse } from '../../disperse/index.ts'
+import { replicate } from '../../replicate/index.ts'
+import { healerOf } from '../heal/healer.ts'
+
+const WAIT_MS = 20_000
+const OPTIONS = { 'granular-entry-heal': 'on', 'read-subvolume-index': '0' }
+let bricks: BrickSet
+afterEach(() => bricks.stop())
+
+const isBehind = (index: number) => existsSync(`${bricks.roots[index]}/.glusterfs/behind`)
+const namesOn = (index: number) => readdirSync(`${bricks.roots[index]}/d`).sort()
+const injector = (index: number) =>
+  faultInjectorOf(bricks.brick(index).graph.xlator('testing-fault-injector'))!
+
+/** Saves the state to which `losePower` returns, after a quiet time. */
+function commit(index: number) {
+  const saved = `${bricks.roots[index]}.saved`
+  execFileSync('cp', ['-a', bricks.roots[index]!, saved])
+  for (const list of ['unsynced-names', 'recently-changed'])
+    rmSync(`${saved}/.glusterfs/indices/${list}`, { recursive: true, force: true })
+}
+
+function losePower(index: number) {
+  const root = bricks.roots[index]!
+  return bricks.restart(index, () => {
+    rmSync(root, { recursive: true })
+    renameSync(`${root}.saved`, root)
+    writeFileSync(`${root}/.glusterfs/running`, 'an earlier boot')
+  })
+}
+
+async function join(
+  top: Parameters<BrickSet['join']>[0] = replicate,
+  options: Record<string, string> = OPTIONS,
+) {
+  const graph = await bricks.join(top, options)
+  const healer = healerOf(graph.top)!
+  const up = () => healer.bricks.map(brick => brick.up)
+  const allUp = () =>
+    until('all bricks are up', WAIT_MS, () => !up().includes(false) && ![0, 1, 2].some(isBehind))
+  return { ...graph, healer, up, allUp }
+}
+
+/** All bricks get changes that brick 0 has not committed. */
+async function change() {
+  bricks = await BrickSet.start({ count: 3, layers: () => [faultInjector] })
+  await bricks.mkdir('/d')
+  for (const name of ['old', 'gone', 'mode']) await bricks.write(`/d/${name}`, name)
+  commit(0)
+  const client = await join()
+  good(await client.volume.rename('/d/old', '/d/new'))
+  good(await client.volume.unlink('/d/gone'))
+  good(await client.volume.setattr('/d/mode', SetAttr.MODE, { mode: 0o600 }))
+  return client
+}
+
+it('does not read from a brick that has lost changes, and heals it', async () => {
+  await change()
+  await losePower(0)
+  const { volume, healer, allUp } = await join()
+  await allUp()
+  expect((await volume.list('/d')).map(({ name }) => name)).not.toContain('gone')
+  expect((await volume.stat('/d/mode')).mode & 0o777).toBe(0o600)
+  expect(await healer.healPending!()).toBe(0)
+  expect([0, 1, 2].map(namesOn)).toEqual(Array(3).fill(['mode', 'new']))
+  expect(statSync(`${bricks.roots[0]}/d/mode`).mode & 0o777).toBe(0o600)
+})
+
+it('keeps the brick out and in heal info until the blame is stored, also after a clean restart', async () => {
+  await change()
+  await losePower(0)
+  await bricks.restart(0)
+  for (const index of [1, 2])
+    injector(index).interfere(fop => (fop === 'xattrop' ? failure(Errno.ENOSPC) : undefined))
+  const { healer, up, allUp } = await join()
+  await until('heal info names the cause', WAIT_MS, async () =>
+    /catching up.*No space/.test(JSON.stringify((await healer.info())[0])),
+  )
+  expect(up()).toEqual([false, true, true])
+  injector(1).interfere(undefined)
+  await allUp()
+})
+
+it.each([
+  ['merges a directory after a blackout', false, ['gone', 'mode', 'new', 'old']],
+  ['keeps changes that were synced without the brick that failed first', true, ['mode', 'new']],
+])('%s', async (_, syncs, names) => {
+  const client = await change()
+  if (syncs) {
+    await client.cut(0)
+    const { volume } = client
+    const fd = await volume.open('/d', 0)
+    good(await volume.top.fsyncdir(volume.ctx, { fd, datasync: false }))
+    fd.unref()
+  }
+  await bricks.leave()
+  for (const index of [1, 2]) commit(index)
+  for (const index of [0, 1, 2]) await losePower(index)
+  const { healer, allUp } = await join()
+  await allUp()
+  expect(await healer.healPending!()).toBe(0)
+  expect([0, 1, 2].map(namesOn)).toEqual([names, names, names])
+  for (const root of bricks.roots) expect(statSync(`${root}/d/mode`).mode & 0o777).toBe(0o600)
+})
+
+it('does not blame the only good replica', async () => {
+  await change()
+  await losePower(0)
+  for (const stale of [1, 2]) await bricks.blame(0, '/d', stale, [0, 0, 1])
+  await (await join()).allUp()
+  expect(bricks.xattr(1, '/d', 'trusted.afr.gv0-client-0')?.readInt32BE(8) ?? 0).toBe(0)
+})
+
+it.each([
+  ['replica', replicate, OPTIONS],
+  ['fragment', disperse, { redundancy: '1' }],
+])(
+  'does not read a %s that lost the writes of a client which died with it',
+  async (_, top, options) => {
+    bricks = await BrickSet.start({ count: 3 })
+    await (await join(top, options)).volume.write('/f', 'o'.repeat(4096))
+    await bricks.leave()
+    commit(0)
+    const writer = await join(top, options)
+    const fd = await writer.volume.open('/f')
+    for (let offset = 0; offset < 4096; offset += 1024)
+      good(
+        await writer.volume.top.writev(writer.volume.ctx, {
+          fd,
+          data: Buffer.alloc(1024, 'n'),
+          offset,
+          flags: 0,
+        }),
+      )
+    await Promise.all([0, 1, 2].map(index => writer.cut(index)))
+    await losePower(0)
+    const { volume, allUp } = await join(top, options)
+    await allUp()
+    expect(await volume.read('/f')).toBe('n'.repeat(4096))
+  },
+)
+
+it('shows the history only to root', async () => {
+  bricks = await BrickSet.start({ count: 1 })
+  const { top, ctx } = bricks.brick(0)
+  expect(errnoOf(await top.ipc({ ...ctx, uid: 1000 }, { op: CatchUpCall.HISTORY }))).toBe(
+    Errno.EPERM,
+  )
+})
