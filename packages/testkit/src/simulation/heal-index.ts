@@ -38,6 +38,9 @@ import {
   type DirtyList,
   type GfidList,
   TornFiles,
+  UNSYNCED_KEPT_MS,
+  WatchList,
+  withPowerSafety,
 } from '@ashlar/xlators'
 import { isZero } from './counters.ts'
 import type { Disk } from './disk.ts'
@@ -50,6 +53,11 @@ const ENTRY_DELETE = 'glusterfs.xattrop-entry-delete'
 const DIRTY_PREFIX = 'trusted.afr.dirty'
 const PENDING_PREFIX = 'trusted.afr.'
 const DISPERSE_DIRTY = 'trusted.ec.dirty'
+const WATCHED = new WatchList({
+  pending: [PENDING_PREFIX],
+  dirty: [DIRTY_PREFIX],
+  pending64: [DISPERSE_DIRTY],
+})
 const ENTRY_BYTES = 48
 
 type View =
@@ -61,7 +69,18 @@ export function healIndex(disk: Disk): AnyXlatorDefinition {
   return defineXlator({
     type: 'testing/heal-index',
     options: {},
-    create: self => makeIndex(self, disk),
+    create: self =>
+      withPowerSafety(makeIndex(self, disk), {
+        self,
+        medium: disk.history,
+        flag: disk,
+        isHealed: () => disk.pending.size === 0,
+        roleOf: key => WATCHED.roleOf(key),
+        syncIndex: async () => {
+          disk.commit()
+          return 0
+        },
+      }),
   })
 }
 
@@ -129,15 +148,21 @@ function makeIndex(self: XlatorSelf, disk: Disk): Xlator {
     clock: self.env.clock,
     keptMs: CHANGED_KEPT_MS,
   })
-  const names = new ChangingNames(dirtyList, [changed])
+  const unsynced = new RecentChanges({
+    list: listOf(disk.unsynced),
+    clock: self.env.clock,
+    keptMs: UNSYNCED_KEPT_MS,
+  })
+  const names = new ChangingNames(dirtyList, [changed, unsynced])
   const torn = new TornFiles(listOf(disk.torn))
   const changing = new ChangingFiles(dirtyList, torn)
   return {
     async start() {
       torn.recover(disk.dirty, disk.rebooted)
+      const lost = unsynced.takeOver().filter(() => disk.rebooted)
       disk.rebooted = false
       await changing.recover([...disk.dirty], self.child)
-      await names.recover(changed.takeOver(), self.child)
+      await names.recover(new Set([...changed.takeOver(), ...lost]), self.child)
     },
     stop: () => changed.stop(),
     clientGone(client) {

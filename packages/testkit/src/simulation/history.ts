@@ -53,15 +53,16 @@ export class History {
     this.#now = now
   }
 
-  /** All bricks lose power: a change of data that no fsync has covered may be lost. */
+  /** All bricks lose power: a change that no fsync has covered may be lost. */
   losePower(): void {
     const fsyncs = this.operations.filter(
       ({ text, errno }) => text.startsWith('fsync ') && errno === 0,
     )
     for (const operation of this.operations) {
-      const { file, ended } = operation
-      const flushed = fsyncs.some(each => each.file === file && each.started >= ended)
-      if (file !== undefined && !flushed) operation.unsure = true
+      const { text, writes, ended } = operation
+      const files = text.startsWith('create ') ? [...writes.values()] : [operation.file]
+      const flushed = fsyncs.some(each => files.includes(each.file) && each.started >= ended)
+      if (!flushed) operation.unsure = true
     }
   }
 

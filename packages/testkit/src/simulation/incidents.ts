@@ -169,9 +169,11 @@ export class Incidents {
    * flight.
    */
   #blackOut(): void {
+    const power = this.#cluster.plan.shape === 'power-cut'
+    if (power) this.#allLosePower()
     this.#endClients(true)
     for (const index of this.#cluster.bricks.keys())
-      this.#stop(index, false, this.#rng.between(100, BLACKOUT_MS))
+      this.#stop(index, power, this.#rng.between(100, BLACKOUT_MS))
   }
 
   /** The clients lose power together with all bricks of a disperse set, or with the fallible ones. */

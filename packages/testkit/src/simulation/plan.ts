@@ -15,7 +15,8 @@ export const SHAPES = ['replica-2', 'replica-2-quorum', 'replica-3', 'arbiter', 
  * - `degraded`: replica 3 or arbiter; a brick that has missed changes, or is empty, must be healed
  *   while another is down. The heal source then goes down, and the absent brick returns.
  * - `blackout`: replica 3 or arbiter; all bricks and clients are killed at the same moment.
- * - `server`: replica 3; a machine with one brick and the clients loses power.
+ * - `power-cut`: the same, and the bricks lose power.
+ * - `server`: replica 3 or arbiter; a machine with one brick and the clients loses power.
  * - `striped`: a stripe of two or three replica sets. `striped-distributed`: two such stripes.
  * - `dispersed`: one or two disperse sets, in each of which as many bricks fail as the redundancy
  *   allows.
@@ -32,6 +33,7 @@ export const ASKED_SHAPES = [
   'returned',
   'degraded',
   'blackout',
+  'power-cut',
   'server',
   'striped',
   'striped-distributed',
@@ -117,6 +119,7 @@ const SET_SIZES: Readonly<Record<Exclude<Shape, `dispersed${string}`>, number>> 
   returned: 3,
   degraded: 3,
   blackout: 3,
+  'power-cut': 3,
   server: 3,
   striped: 3,
   'striped-distributed': 3,
@@ -126,6 +129,7 @@ const SET_SIZES: Readonly<Record<Exclude<Shape, `dispersed${string}`>, number>> 
 /** Kinds of which the seed does not choose the troubles. */
 const OWN_TROUBLES: Partial<Record<Shape, readonly Trouble[]>> = {
   blackout: [],
+  'power-cut': [],
   crowd: ['kill'],
   degraded: [],
   server: ['power'],
@@ -146,7 +150,7 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
   const quorum = shape !== 'replica-2'
   const crowded = shape === 'crowd'
   const replaced = shape === 'replaced'
-  const blackout = shape === 'blackout'
+  const blackout = shape === 'blackout' || shape === 'power-cut'
   const staged = replaced || blackout || shape === 'returned' || shape === 'degraded'
   const granular = rng.chance(0.7)
   const options: Record<string, string> = {
@@ -166,15 +170,20 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
   const stripe = shape.startsWith('striped')
     ? { count: rng.chance(0.8) ? 2 : 3, coalesce: rng.chance(0.7) }
     : undefined
-  const arbiter = shape === 'arbiter' || ((staged || stripe !== undefined) && rng.chance(0.4))
+  const arbiter =
+    shape === 'arbiter' ||
+    ((staged || shape === 'server' || stripe !== undefined) && rng.chance(0.4))
   if (arbiter) options['arbiter-count'] = '1'
-  // A write that half of four bricks have is acknowledged: one of those may not lose it.
-  const sturdy = shape === 'replica-3' || shape === 'replica-5' || (shape === 'striped' && !arbiter)
+  // Half of an even set can acknowledge a write, and none of that half may then lose it.
+  const sturdy = setSize % 2 === 1 && !staged
   const possible = TROUBLES.filter(each => each !== 'power' || sturdy)
   const usual = OWN_TROUBLES[shape] ?? possible.filter(() => rng.chance(0.45))
   const chosen = wishes.troubles ?? usual
   // Both together are for `server`.
-  const troubles = chosen.filter(each => each !== 'client' || !chosen.includes('power'))
+  // Beside an arbiter, any fault of the other data brick leaves the only copy of unsynced writes.
+  const troubles = chosen.filter(
+    each => !chosen.includes('power') || (arbiter ? each === 'power' : each !== 'client'),
+  )
   return {
     seed,
     shape,

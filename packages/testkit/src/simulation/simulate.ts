@@ -27,8 +27,6 @@ const LOOKS_MAX = 60
 /** See `Run.#slackMs`: one second, plus the time for a reply. */
 const SLACK_MS = 1100
 const INFO_MS = 60_000
-/** Polls before a full heal is requested. */
-const FULL_AFTER = 40
 
 export interface Simulation {
   readonly plan: Plan
@@ -184,13 +182,6 @@ class Run {
     for (let look = 0; look < LOOKS_MAX; look++) {
       await timeline.run(timeline.now + LOOK_MS)
       if (this.#differences().length === 0 && heldLocks(this.#cluster).length === 0) return
-      if (look === FULL_AFTER) {
-        this.#history.note('--- full heal')
-        if (this.#plan.blackout)
-          this.#problems.push('without a full heal the copies stay different')
-        for (const found of this.#differences()) this.#history.note(`  ${found}`)
-        for (const healer of this.#cluster.healers) healer.healFull()
-      }
     }
   }
 
@@ -200,9 +191,15 @@ class Run {
     problems.push(...heldLocks(this.#cluster))
     const differing = this.#differences()
     if (this.#plan.disperse?.crashes === true) problems.push(...this.#undecodable())
-    if (!this.#promises || this.#onlyPartlyDeleted(differing))
-      problems.push(...(await this.#untold(differing)))
-    else if (differing.length > 0) problems.push(...differing)
+    const excused = this.#partlyDeleted(differing)
+    if (!this.#promises) problems.push(...(await this.#untold(differing)))
+    else if (excused.length > 0) {
+      const isExcused = (problem: string): boolean => excused.some(gfid => problem.includes(gfid))
+      problems.push(
+        ...(await this.#untold(differing)),
+        ...this.#checkState().filter(problem => !isExcused(problem)),
+      )
+    } else if (differing.length > 0) problems.push(...differing)
     else problems.push(...this.#checkState())
     if (problems.length > 0) this.#history.note(`--- wrong: ${problems.join('\n')}`)
   }
@@ -210,14 +207,16 @@ class Run {
   /**
    * A deletion that a crash interrupts removes some fragments. If other bricks are outdated by a
    * failure as well, too few remain, and the file stays in `heal info` until it is deleted again.
+   * Returns the gfids of such files if nothing else differs.
    */
-  #onlyPartlyDeleted(differing: readonly string[]): boolean {
-    if (this.#plan.disperse?.crashes !== true || !this.#bricksFail) return false
+  #partlyDeleted(differing: readonly string[]): string[] {
+    if (this.#plan.disperse?.crashes !== true || !this.#bricksFail) return []
     const interrupted = this.#history.operations.flatMap(({ errno, removes }) =>
       errno === UNKNOWN && removes !== undefined ? [removes] : [],
     )
     const files = differing.filter(line => !line.endsWith('in the heal index'))
-    return files.length > 0 && files.every(line => interrupted.some(gfid => line.includes(gfid)))
+    if (!files.every(line => interrupted.some(gfid => line.includes(gfid)))) return []
+    return interrupted.filter(gfid => files.some(line => line.includes(gfid)))
   }
 
   get #bricksFail(): boolean {

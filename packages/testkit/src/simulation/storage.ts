@@ -28,6 +28,7 @@ import {
   type Reply,
   RMDIR_GFID,
   SetAttr,
+  SYNC_WHOLE_BRICK,
   UNLINK_GFID,
   UNLINK_LAST,
   UNLINK_NO_LINKTO,
@@ -146,10 +147,13 @@ class Storage {
         if (!('ok' in file)) this.#disk.resizing(file, args.offset)
         return this.#base.ftruncate(ctx, args)
       },
-      fsync: (ctx, args) => {
-        const file = this.#disk.store.ofFd(args.fd)
-        if (!('ok' in file)) this.#disk.synced(file)
-        return this.#base.fsync(ctx, args)
+      fsync: async (ctx, args) => {
+        const xdata = this.#sync(args)
+        return { ...(await this.#base.fsync(ctx, args)), xdata }
+      },
+      fsyncdir: async (ctx, args) => {
+        const xdata = this.#sync({ ...args, datasync: false })
+        return { ...(await this.#base.fsyncdir(ctx, args)), xdata }
       },
       setattr: async (ctx, args) => {
         if (isProtected(this.#disk.store.find(args.loc), args)) return failure(Errno.EBUSY)
@@ -164,6 +168,17 @@ class Storage {
       rchecksum: async (_ctx, args) => this.#rchecksum(args),
     }
     return { ...this.#troubled({ ...this.#base, ...own }), release: fd => this.#release(fd) }
+  }
+
+  /** Returns the reply's xdata. */
+  #sync({ fd, datasync, xdata }: FopArgs['fsync']): Dict | undefined {
+    if (xdata?.has(SYNC_WHOLE_BRICK) === true) {
+      this.#disk.syncAll()
+      return new Dict().setInt(SYNC_WHOLE_BRICK, 1)
+    }
+    const file = this.#disk.store.ofFd(fd)
+    if (!('ok' in file)) this.#disk.synced(file, datasync)
+    return undefined
   }
 
   #opened<R extends { readonly ok: boolean }>(fd: Fd, reply: R): R {
@@ -393,7 +408,7 @@ class Storage {
       : data
     this.#disk.writing(file, appends ? file.pages.size : args.offset, some)
     const reply = await this.#base.writev(ctx, { ...args, data: some })
-    if (((args.fd.flags | args.flags) & OpenFlag.DSYNC) !== 0) this.#disk.synced(file)
+    if (((args.fd.flags | args.flags) & OpenFlag.DSYNC) !== 0) this.#disk.synced(file, true)
     return partly ? failure(Errno.EIO) : reply
   }
 
