@@ -29,6 +29,7 @@ export * from './loop-disk.ts'
 export * from './scratch.ts'
 export { SimulatedNetwork } from './simulation/network.ts'
 export { Timeline } from './simulation/timeline.ts'
+export { torture, tortureSkipReason } from './torture/run.ts'
 export * from './volume-graphs.ts'
 
 export * from './tree-churn.ts'

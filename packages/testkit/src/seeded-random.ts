@@ -59,6 +59,11 @@ export class SeededRandom implements Random {
     return of[this.integer(of.length)] as T
   }
 
+  shuffled<T>(of: readonly T[]): T[] {
+    const rest = [...of]
+    return of.map(() => rest.splice(this.integer(rest.length), 1)[0] as T)
+  }
+
   /** A random key, with probability proportional to its weight. */
   weighted<K extends string>(weights: Readonly<Record<K, number>>): K {
     const entries = Object.entries(weights) as [K, number][]

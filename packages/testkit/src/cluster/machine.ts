@@ -4,7 +4,7 @@
  * Needs root, overlayfs and iproute2.
  */
 
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -117,6 +117,11 @@ export class Machine implements AsyncDisposable {
   /** As `run`; rejects when it fails. */
   succeed(program: string, words: readonly string[], options?: RunOptions): Promise<string> {
     return succeed('nsenter', this.#entering(program, words), options)
+  }
+
+  /** Starts a program in the machine, with pipes for its standard streams. */
+  spawn(program: string, words: readonly string[]): ChildProcessWithoutNullStreams {
+    return spawn('nsenter', this.#entering(program, words))
   }
 
   /** Runs a script of bash, from the checkout, which stops at the first failure. */

@@ -1,0 +1,199 @@
+/** The faults. Each stays within what the volume promises to survive. */
+
+import { closeSync, existsSync, fsyncSync, openSync, statSync, writeSync } from 'node:fs'
+import { lgetxattr } from '@ashlar/sys'
+import { ServerDisk } from '../cluster/server-disk.ts'
+import type { TestServer } from '../cluster/test-pool.ts'
+import { brickDifferences, pathOn } from './bricks.ts'
+import { eventually } from './broken-promise.ts'
+import { type Rig, type Scene, SECONDARY_SERVER } from './rig.ts'
+import type { Brick } from './site.ts'
+import { ARCHIVED } from './workloads/files.ts'
+
+export interface Fault {
+  readonly weight: number
+  readonly applies?: (rig: Rig) => boolean
+  /** The fault takes the victim's bricks away, so calls may fail on a volume without redundancy. */
+  readonly isOutage?: true
+  /** A reboot ends the fault, so a blackout can follow in place of `end`. */
+  readonly endsAtBoot?: true
+  /** The pool does not notice the fault, so an operation can run before `end`. */
+  readonly isSilent?: true
+  begin(scene: Scene): Promise<unknown>
+  end(scene: Scene): Promise<unknown>
+}
+
+const NOTICE_MS_MAX = 40_000
+
+const isRedundant = ({ site }: Rig): boolean => site.type.isRedundant
+const boot = ({ rig }: Scene): Promise<void> => rig.bootAll()
+
+/** Without a synced undo log, a dispersed volume has a write hole at a power failure. */
+export function survivesBlackout({ site }: Rig): boolean {
+  return site.type.dataCount === undefined || site.features.has('synced-undo-log')
+}
+
+/** pkill runs in the server's own pid namespace. */
+function signalAll(server: TestServer, signal: string, program: string): Promise<string> {
+  return server.sh(`pkill -${signal} -x ${program}`)
+}
+
+/** Drops the victim's packets that match an nftables rule. */
+function partition(hook: 'input' | 'output', match: (scene: Scene) => string): Fault {
+  const chain = `type filter hook ${hook} priority 0`
+  return {
+    weight: 1,
+    isOutage: true,
+    endsAtBoot: true,
+    begin: scene =>
+      scene.victim.sh(`nft 'table ip cut { chain cut { ${chain}; ${match(scene)} drop; }; }'`),
+    end: ({ victim }) => victim.sh('nft delete table ip cut'),
+  }
+}
+
+/** Overwrites some bytes of the archived files on one data brick, once all bricks have signed them. */
+async function rot({ site, victim }: Scene): Promise<void> {
+  const bricks = (await site.bricks()).filter(brick => !brick.isArbiter)
+  const filesOf = (brick: Brick): string[] =>
+    ARCHIVED.map(path => pathOn(brick, path)).filter(
+      path => existsSync(path) && statSync(path).size > 0,
+    )
+  await eventually('files at rest are signed', async () =>
+    bricks
+      .flatMap(filesOf)
+      .filter(path => typeof lgetxattr(path, 'trusted.bit-rot.signature') === 'number'),
+  )
+  for (const path of bricks
+    .filter(brick => brick.server === victim)
+    .slice(0, 1)
+    .flatMap(filesOf)) {
+    const fd = openSync(path, 'r+')
+    writeSync(fd, 'rotten', 1000)
+    fsyncSync(fd)
+    closeSync(fd)
+  }
+}
+
+export const FAULTS = {
+  'power-one': {
+    weight: 4,
+    isOutage: true,
+    endsAtBoot: true,
+    async begin({ rig, victim }) {
+      await rig.pool.pullPlug(victim)
+    },
+    end: boot,
+  },
+  'power-all': {
+    weight: 2,
+    applies: survivesBlackout,
+    async begin({ rig, site }) {
+      rig.expectLoss()
+      await rig.pool.pullPlug(...[...site.servers, ...rig.hosts].filter(each => each.isOn))
+    },
+    end: boot,
+  },
+  'power-client': {
+    weight: 1,
+    async begin({ rig, random }) {
+      const client = random.pick(rig.clients)
+      rig.expectLoss([client])
+      await rig.pool.pullPlug(client.host)
+    },
+    // The end of the round restarts the client.
+    end: ({ rig }) => rig.load.stop(),
+  },
+  'power-secondary': {
+    weight: 2,
+    applies: ({ session }) =>
+      session !== undefined && session.secondary.type.dataCount === undefined,
+    begin: ({ rig }) => rig.pool.pullPlug(rig.pool.server(SECONDARY_SERVER)),
+    async end({ rig }) {
+      await rig.pool.server(SECONDARY_SERVER).boot()
+      await rig.session?.secondary.healed()
+    },
+  },
+  reboot: {
+    weight: 3,
+    isOutage: true,
+    endsAtBoot: true,
+    begin: ({ victim }) => victim.shutDown(),
+    end: boot,
+  },
+  partition: {
+    weight: 1,
+    isOutage: true,
+    endsAtBoot: true,
+    begin: ({ victim }) => victim.setConnected(false),
+    end: ({ victim }) => victim.setConnected(true),
+  },
+  'partition-inbound': partition('input', () => 'iifname eth0'),
+  'partition-outbound': partition('output', () => 'oifname eth0'),
+  'partition-client': partition(
+    'input',
+    ({ rig, random }) => `ip saddr ${random.pick(rig.hosts).address}`,
+  ),
+  'kill-bricks': {
+    weight: 2,
+    isOutage: true,
+    endsAtBoot: true,
+    applies: isRedundant,
+    begin: ({ victim }) => signalAll(victim, 'KILL', 'glusterfsd'),
+    end: ({ site }) => site.gluster('volume start VOL force'),
+  },
+  'hang-bricks': {
+    weight: 1,
+    isOutage: true,
+    endsAtBoot: true,
+    applies: isRedundant,
+    begin: ({ victim }) => signalAll(victim, 'STOP', 'glusterfsd'),
+    end: ({ victim }) => signalAll(victim, 'CONT', 'glusterfsd'),
+  },
+  'kill-glusterd': {
+    weight: 1,
+    endsAtBoot: true,
+    begin: ({ victim }) => victim.stopGlusterd('KILL'),
+    end: ({ victim }) => victim.startGlusterd(),
+  },
+  'frozen-disk': {
+    weight: 1,
+    isOutage: true,
+    begin: ({ victim }) => victim.dataDisk.freeze(),
+    async end({ site, victim }) {
+      await victim.dataDisk.thaw()
+      // The health check may have ended the brick.
+      await site.gluster('volume start VOL force')
+    },
+  },
+  'full-disk': {
+    weight: 1,
+    applies: isRedundant,
+    begin: ({ victim }) =>
+      victim.sh(`mkdir /data/filler
+        for size in 256M 16M 1M 64K; do while fallocate -l $size /data/filler/$((++n)); do :; done; done`),
+    end: ({ victim }) => victim.sh('rm -r /data/filler; sync -f /data'),
+  },
+  'dead-disk': {
+    weight: 2,
+    applies: isRedundant,
+    begin: ({ victim }) => ServerDisk.fail(victim.dataDisk),
+    async end({ site, victim }) {
+      const isNoticed = async (): Promise<string[]> =>
+        (await site.first.online(site.volume)).includes(false) ? [] : ['all bricks are online']
+      await eventually('a brick on a dead disk goes offline', isNoticed, NOTICE_MS_MAX)
+      await victim.powerOff()
+      await victim.boot()
+    },
+  },
+  rot: {
+    weight: 4,
+    isSilent: true,
+    applies: rig => isRedundant(rig) && rig.site.features.has('bitrot'),
+    begin: rot,
+    async end({ rig, site }) {
+      await rig.load.stop()
+      await site.gluster('volume bitrot VOL scrub ondemand')
+      await eventually('a scrub repairs rot', () => brickDifferences(site))
+    },
+  },
+} as const satisfies Record<string, Fault>

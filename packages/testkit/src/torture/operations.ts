@@ -1,0 +1,187 @@
+/** The operator's commands. The clients keep working unless the manual says to stop them. */
+
+import { explain, requireNone } from './broken-promise.ts'
+import { compareSnapshot } from './checks.ts'
+import { MOUNT } from './client.ts'
+import { enable, type Feature, optionFeatures } from './features.ts'
+import type { GeoSession } from './geo-session.ts'
+import { Load } from './load.ts'
+import type { Rig, Scene, Snapshot } from './rig.ts'
+import type { Brick } from './site.ts'
+import { numbers } from './workloads/workload.ts'
+
+export interface Operation {
+  readonly weight: number
+  readonly applies?: (rig: Rig) => boolean
+  run(scene: Scene): Promise<unknown>
+}
+
+const SNAPSHOTS_MAX = 2
+/** More than the 64 KiB of names that Linux can list. */
+const LONG_XATTR_NAMES = numbers(280).map(n => `user.${n}`.padEnd(250, 'x'))
+
+async function takeSnapshot({ rig, site }: Scene): Promise<Snapshot> {
+  if (rig.snapshots.length === SNAPSHOTS_MAX)
+    await site.gluster(`snapshot delete ${rig.snapshots.pop()?.name}`)
+  const [name, beganMs] = [rig.uniqueName('snapshot'), performance.now()]
+  await site.gluster(`snapshot create ${name} VOL no-timestamp`)
+  // A snapshot looks like a power failure at some moment of the command.
+  const snapshot = { name, expected: rig.history.expectation(beganMs, true), isRestorable: true }
+  await site.gluster(`snapshot activate ${name}`)
+  rig.snapshots.push(snapshot)
+  return snapshot
+}
+
+async function someSnapshot(scene: Scene): Promise<Snapshot> {
+  const snapshot =
+    scene.rig.snapshots.find(each => each.isRestorable) ?? (await takeSnapshot(scene))
+  await scene.rig.load.work()
+  return snapshot
+}
+
+/** Snapshots stay behind in a brick that leaves the volume. */
+async function deleteSnapshots({ rig, site }: Scene): Promise<void> {
+  const { snapshots } = await site.first.get<{ snapshots: unknown[] }>('/snapshots')
+  if (snapshots.length > 0) await site.gluster('snapshot delete all')
+  rig.snapshots = []
+}
+
+async function brickOfVictim({ site, victim, random }: Scene): Promise<Brick> {
+  const bricks = await site.bricks()
+  const own = bricks.filter(brick => brick.server === victim)
+  return random.pick(own.length > 0 ? own : bricks)
+}
+
+/** A migration skips locked files and renamed directories. The manual's remedy is a second run. */
+async function migrate({ rig }: Scene, commands: () => Promise<unknown>): Promise<void> {
+  await commands().catch(async error => {
+    rig.options.log(`again, with the clients at rest, after: ${explain(error)}`)
+    await rig.load.stop()
+    await commands()
+  })
+}
+
+async function addSet({ rig, site }: Scene): Promise<void> {
+  await site.gluster(`volume add-brick VOL ${site.newSets(1)} force`)
+  for (const snapshot of rig.snapshots) snapshot.isRestorable = false
+}
+
+export const OPERATIONS = {
+  grow: {
+    weight: 3,
+    async run(scene) {
+      await addSet(scene)
+      await migrate(scene, () => scene.site.gluster('--wait volume rebalance VOL start force'))
+    },
+  },
+  shrink: {
+    weight: 2,
+    async run(scene) {
+      const { rig, site } = scene
+      const [set = [], ...others] = await site.sets()
+      if (others.length === 0) await addSet(scene)
+      await deleteSnapshots(scene)
+      const command = `volume remove-brick VOL ${set.map(brick => brick.name).join(' ')}`
+      await migrate(scene, async () => {
+        await site.gluster(`--wait ${command} start`)
+        await site.gluster(`${command} commit`)
+      })
+      rig.backup?.discard()
+    },
+  },
+  move: {
+    weight: 2,
+    async run(scene) {
+      const { site } = scene
+      if (!site.type.isRedundant) await deleteSnapshots(scene)
+      const { name, server } = await brickOfVictim(scene)
+      const command = `volume replace-brick VOL ${name} ${site.newBrick(server)}`
+      await site.gluster(`--wait ${command} start force`)
+      await site.gluster(`${command} commit`)
+    },
+  },
+  replace: {
+    weight: 3,
+    applies: ({ site }) => site.type.isRedundant,
+    async run(scene) {
+      const { name, server } = await brickOfVictim(scene)
+      await scene.site.gluster(
+        `volume replace-brick VOL ${name} ${scene.site.newBrick(server)} commit force`,
+      )
+    },
+  },
+  snapshot: { weight: 3, run: takeSnapshot },
+  restore: {
+    weight: 2,
+    async run(scene) {
+      const { rig, site } = scene
+      const { name, expected } = await someSnapshot(scene)
+      await rig.load.stop()
+      await Promise.all(rig.hosts.map(host => host.powerOff()))
+      await site.gluster('volume stop VOL force')
+      await site.gluster(`snapshot restore ${name}`)
+      await site.gluster('volume start VOL')
+      rig.history.reset(expected)
+      // The actors' state belongs to the discarded volume.
+      rig.load = new Load([])
+      rig.expectLoss()
+    },
+  },
+  clone: {
+    weight: 1,
+    async run(scene) {
+      const { rig, site } = scene
+      const [snapshot, clone] = [await someSnapshot(scene), rig.uniqueName('clone')]
+      await site.gluster(`snapshot clone ${clone} ${snapshot.name}`)
+      await site.gluster(`volume start ${clone}`)
+      requireNone('a clone equals its snapshot', await compareSnapshot(rig, snapshot, clone))
+      await site.gluster(`volume stop ${clone}`)
+      await site.gluster(`volume delete ${clone}`)
+    },
+  },
+  failover: {
+    weight: 3,
+    applies: ({ session }) => session !== undefined,
+    async run({ rig }) {
+      let session = rig.session as GeoSession
+      for (const site of [session.secondary, session.primary]) {
+        await rig.load.stop()
+        session = await session.failOver()
+        await rig.remount(site)
+        await rig.load.work()
+        await session.failBack()
+      }
+    },
+  },
+  'rolling-restart': {
+    weight: 1,
+    applies: ({ site }) => site.type.isRedundant,
+    run: ({ site }) => site.gluster('--wait pool restart all'),
+  },
+  'switch-option': {
+    weight: 2,
+    async run({ rig, site, random }) {
+      const features = await optionFeatures(site)
+      const unused = Object.entries(features).filter(
+        ([name]) => rig.options.allows(name) && !site.features.has(name),
+      )
+      const name = random.weighted(
+        Object.fromEntries(unused.map(([key, { chance }]) => [key, chance])),
+      )
+      rig.options.log(`switch ${name}`)
+      await enable(site, rig, name, features[name] as Feature)
+    },
+  },
+  /** A user adds xattrs to a file until the volume refuses them. */
+  'flood-xattrs': {
+    weight: 1,
+    async run({ rig }) {
+      const path = `${MOUNT}/archive/${rig.uniqueName('flooded')}`
+      await rig.observer.call('create', path, { stamp: 'flooded', bytes: 100 })
+      await rig.observer.call('setXattrs', path, LONG_XATTR_NAMES, 'x').catch(error => {
+        // ENOSPC or E2BIG.
+        if (!/errno (28|7)$/.test(explain(error))) throw error
+      })
+    },
+  },
+} as const satisfies Record<string, Operation>

@@ -1,0 +1,168 @@
+/** A round: the clients work through a fault or an operation, a power failure may follow, and the checks run. */
+
+import { setTimeout as pause } from 'node:timers/promises'
+import { SeededRandom } from '../seeded-random.ts'
+import { runChecks } from './checks.ts'
+import { type Fault, FAULTS, survivesBlackout } from './faults.ts'
+import { exactly } from './history.ts'
+import { Load } from './load.ts'
+import { type Operation, OPERATIONS } from './operations.ts'
+import type { Rig, Scene } from './rig.ts'
+import { WORKLOADS } from './workloads/index.ts'
+
+/** Longer than the ping timeout. A fault that blocks the clients for longer is ended all the same. */
+const FAULT_MS_MAX = 16_000
+/** Long enough for delayed post-ops, and shorter than the 5 s after which ext4 commits its journal. */
+const REST_MS = 3000
+
+type Named<Row> = Row & { readonly name: string }
+
+/** Draws a row by its weight. Each row has its own random stream, so a new row changes few schedules. */
+function draw<Row extends Fault | Operation>(
+  rig: Rig,
+  stream: string,
+  table: Readonly<Record<string, Row>>,
+): Named<Row> | undefined {
+  const { seed, allows } = rig.options
+  return Object.entries(table)
+    .filter(([name, row]) => allows(name) && row.applies?.(rig) !== false)
+    .map(([name, row]) => ({
+      ...row,
+      name,
+      rank: new SeededRandom(seed, `${stream} ${name}`).between(0, 1) ** (1 / row.weight),
+    }))
+    .toSorted((one, other) => other.rank - one.rank)[0]
+}
+
+async function begin(scene: Scene, fault: Named<Fault>): Promise<void> {
+  scene.rig.options.log(`fault ${fault.name}`)
+  if (fault.isOutage && !scene.site.type.isRedundant) scene.rig.expectLoss()
+  await fault.begin(scene)
+}
+
+/** The victim or all servers lose power, and boot again. */
+export async function aftershock(scene: Scene, stream: string): Promise<void> {
+  const { 'power-one': one, 'power-all': all } = FAULTS
+  const fault = draw<Fault>(scene.rig, `${stream} aftershock`, {
+    'power-one': one,
+    'power-all': all,
+  })
+  if (fault === undefined) return
+  await begin(scene, fault)
+  await fault.end(scene)
+}
+
+async function operate(scene: Scene, stream: string): Promise<void> {
+  const operation = draw<Operation>(scene.rig, stream, OPERATIONS)
+  if (operation === undefined) return
+  scene.rig.options.log(`operation ${operation.name}`)
+  await operation.run(scene)
+}
+
+async function endure(
+  scene: Scene,
+  stream: string,
+  fault: Named<Fault>,
+  isQuiet: boolean,
+): Promise<void> {
+  const { rig, random } = scene
+  const [restsBefore, worksDuring, endsInBlackout] = [0.5, 0.7, 0.25].map(each =>
+    random.chance(each),
+  )
+  if (isQuiet && restsBefore) {
+    await rig.load.stop()
+    await pause(REST_MS)
+  }
+  await begin(scene, fault)
+  if (!isQuiet || worksDuring) await rig.load.work(FAULT_MS_MAX)
+  if (fault.isSilent) await operate(scene, stream)
+  if (isQuiet) rig.load.halt()
+  if (
+    endsInBlackout &&
+    fault.endsAtBoot &&
+    survivesBlackout(rig) &&
+    rig.options.allows('power-all')
+  ) {
+    await begin(scene, { ...FAULTS['power-all'], name: 'power-all' })
+    await rig.bootAll()
+  } else {
+    rig.options.log(`end of ${fault.name}`)
+    await fault.end(scene)
+  }
+}
+
+async function loadOf(rig: Rig, stream: string, isQuiet: boolean): Promise<Load> {
+  const { seed, allows, log } = rig.options
+  const random = new SeededRandom(seed, `${stream} load`)
+  const syncMethod = random.pick(['fsync', 'fdatasync', 'O_DSYNC'] as const)
+  const only = random.weighted({ tree: 4, blocks: 2, saves: 2, appends: 1 })
+  log(isQuiet ? `only ${only}, with ${syncMethod}` : `all workloads, with ${syncMethod}`)
+  const {
+    history,
+    clients,
+    verified: { facts },
+  } = rig
+  const common = {
+    history,
+    clients,
+    facts,
+    syncMethod,
+    isQuiet,
+    newStamp: () => rig.uniqueName('w'),
+  }
+  const actors = Object.entries(WORKLOADS)
+    .filter(([name]) => allows(name) && (!isQuiet || name === only))
+    .map(([name, workload]) =>
+      workload.actors({ ...common, random: new SeededRandom(seed, `${stream} ${name}`) }),
+    )
+  return new Load((await Promise.all(actors)).flat())
+}
+
+/** Waits for the volume to recover, checks it, and makes the checked state durable. */
+export async function verify(rig: Rig): Promise<void> {
+  const { site } = rig
+  await rig.load.stop()
+  await site.healed()
+  await rig.remount(
+    site,
+    rig.clients.filter(client => client.mayFail),
+  )
+  await site.settled()
+  rig.options.log('checks')
+  await runChecks(rig)
+  await site.healed()
+  await Promise.all(site.servers.map(server => server.flush()))
+  rig.history.reset(exactly(rig.verified.facts))
+}
+
+export function sceneOf(rig: Rig, stream: string): Scene {
+  const random = new SeededRandom(rig.options.seed, stream)
+  const victim = random.pick(rig.site.servers)
+  rig.options.log(`-- ${stream}, against ${victim.name}`)
+  return { rig, site: rig.site, victim, random }
+}
+
+export async function playRound(rig: Rig, number: number): Promise<void> {
+  const stream = `round ${number}`
+  const scene = sceneOf(rig, stream)
+  const { random, site } = scene
+  const isQuiet = random.chance(0.55)
+  const shock = random.weighted({ never: 5, immediately: 2, afterHeal: 3 })
+  const fault = random.chance(0.6) ? draw<Fault>(rig, stream, FAULTS) : undefined
+  rig.load = await loadOf(rig, stream, isQuiet)
+  await rig.load.work()
+  if (fault === undefined) await operate(scene, stream)
+  else await endure(scene, stream, fault, isQuiet)
+  // Until the heal after a loss, the victim may have the only good replica.
+  if (shock === 'afterHeal' || (shock === 'immediately' && rig.history.isLossy)) {
+    await rig.load.stop()
+    await site.healed()
+    rig.options.log('healed')
+  }
+  if (shock !== 'never') {
+    await site.connected(rig.hosts.filter(host => host.isOn))
+    await aftershock(scene, stream)
+  }
+  if (!isQuiet && !rig.history.isLossy) await rig.load.work()
+  await verify(rig)
+}

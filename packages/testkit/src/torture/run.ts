@@ -1,0 +1,123 @@
+/** One run of the torture test. The seed determines the schedule, but not the timing. */
+
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { programObstacle, skipReason } from '../cluster/requirements.ts'
+import { diskPoolSkipReason, TestPool } from '../cluster/test-pool.ts'
+import { SeededRandom } from '../seeded-random.ts'
+import { BrokenPromise, explain } from './broken-promise.ts'
+import { MOUNT } from './client.ts'
+import { FAULTS } from './faults.ts'
+import { createVolume, enableFeatures, FEATURES } from './features.ts'
+import { exactly, type Facts } from './history.ts'
+import { OPERATIONS } from './operations.ts'
+import { Rig } from './rig.ts'
+import { aftershock, playRound, sceneOf, verify } from './round.ts'
+import { VOLUME_TYPES } from './site.ts'
+import { WORKLOADS } from './workloads/index.ts'
+
+const FILE_SYSTEMS = ['xfs', 'ext4', 'btrfs'] as const
+
+/** The names that `TortureOptions.without` takes, beside the keys of volume options. */
+export const INGREDIENTS: Readonly<Record<string, readonly string[]>> = {
+  'file systems': FILE_SYSTEMS,
+  'volume types': Object.keys(VOLUME_TYPES),
+  features: [...Object.keys(FEATURES), 'multiplex'],
+  workloads: Object.keys(WORKLOADS),
+  faults: Object.keys(FAULTS),
+  operations: Object.keys(OPERATIONS),
+}
+
+export interface TortureOptions {
+  readonly seed: number
+  readonly rounds: number
+  /** No further round begins after this time of `performance.now()`. */
+  readonly deadlineMs?: number
+  readonly without?: readonly string[]
+  /** The `bin` directory of another build. */
+  readonly programs?: string | undefined
+  /** Receives each line of the schedule as it happens. */
+  readonly print?: (line: string) => void
+}
+
+export interface TortureOutcome {
+  readonly schedule: readonly string[]
+  /** The first broken promise, and the directory of the logs. */
+  readonly failure?: string
+}
+
+export function tortureSkipReason(): string | undefined {
+  return diskPoolSkipReason() ?? skipReason('torture', programObstacle('nft', 'sqlite3', 'pkill'))
+}
+
+async function prepare(rig: Rig): Promise<void> {
+  const { site, observer } = rig
+  const scene = sceneOf(rig, 'set-up')
+  await createVolume(site, rig)
+  if (scene.random.chance(0.15)) {
+    await aftershock(scene, 'set-up')
+    await site.settled()
+  }
+  await enableFeatures(site, rig)
+  await rig.remount()
+  const facts: Facts = {}
+  for (const [name, workload] of Object.entries(WORKLOADS)) {
+    await observer.call('mkdir', `${MOUNT}/${name}`)
+    Object.assign(facts, await workload.prepare(observer))
+  }
+  rig.history.reset(exactly(facts))
+  await verify(rig)
+}
+
+/** Saves the logs, and returns the report. */
+function recordFailure(rig: Rig, error: unknown, schedule: readonly string[]): string {
+  const { seed, directory } = rig.options
+  const broken =
+    rig.load.failure ??
+    (error instanceof BrokenPromise
+      ? error
+      : new BrokenPromise('every step succeeds', [explain(error)]))
+  const report = `Seed ${seed} failed. ${broken.message}\nLogs: ${directory}`
+  writeFileSync(join(directory, 'schedule.log'), [...schedule, report, ''].join('\n'))
+  for (const { name, disk } of [
+    ...rig.site.servers,
+    ...(rig.session?.secondary.servers ?? []),
+    ...rig.hosts,
+  ])
+    cpSync(join(disk, 'log'), join(directory, name), { recursive: true })
+  return report
+}
+
+export async function torture(options: TortureOptions): Promise<TortureOutcome> {
+  const { seed, rounds, deadlineMs = Infinity, without = [], programs, print } = options
+  const schedule: string[] = []
+  const log = (text: string): void => {
+    const line = `${new Date().toISOString().slice(11, 21)} ${text}`
+    schedule.push(line)
+    print?.(line)
+  }
+  const allows = (name: string): boolean => !without.includes(name)
+  const random = new SeededRandom(seed, 'volume')
+  const fileSystem = random.shuffled(FILE_SYSTEMS).find(allows)
+  const [typeName, type] =
+    random.shuffled(Object.entries(VOLUME_TYPES)).find(([name]) => allows(name)) ?? []
+  if (fileSystem === undefined || type === undefined)
+    throw new Error('no file system or no volume type is left')
+  log(`== seed ${seed}: ${typeName} on ${fileSystem}`)
+  await using pool = await TestPool.create({ fileSystem, programs })
+  const directory = mkdtempSync(join(tmpdir(), `ashlar-torture-${seed}-`))
+  const rig = new Rig(pool, type, { seed, directory, allows, log })
+  try {
+    await prepare(rig)
+    for (let round = 1; round <= rounds; round++) {
+      await playRound(rig, round)
+      if (performance.now() > deadlineMs) break
+    }
+  } catch (error) {
+    rig.load.halt()
+    return { schedule, failure: recordFailure(rig, error, schedule) }
+  }
+  rmSync(directory, { recursive: true })
+  return { schedule }
+}
