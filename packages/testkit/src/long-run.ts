@@ -4,6 +4,8 @@
  */
 
 const IS_LONG_RUN = process.env['ASHLAR_LONG'] === '1'
+/** CI runs the long cases of quick files at the quick sizes. */
+const HAS_ALL_CASES = IS_LONG_RUN || process.env['ASHLAR_LONG'] === 'cases'
 
 /** Returns `quick` in `npm test` and `full` in `npm run test:long`. */
 export function sized<T>(quick: T, full: T): T {
@@ -11,14 +13,14 @@ export function sized<T>(quick: T, full: T): T {
 }
 
 /**
- * Returns `cases` in `npm run test:long` and none otherwise: `test.each([fast, ...longCases(slow)])`.
+ * Returns `cases` in a long run and none in `npm test`: `test.each([fast, ...longCases(slow)])`.
  * scripts/count-tests.mjs counts the omitted tests as skipped.
  */
 export function longCases<T>(...cases: T[]): T[] {
-  return sized([], cases)
+  return HAS_ALL_CASES ? cases : []
 }
 
-/** Skips a test or suite except in `npm run test:long`: `longOnly(test)('title', …)`. */
+/** Skips a test or suite in `npm test`: `longOnly(test)('title', …)`. */
 export function longOnly<Define>(define: Define & { readonly skip: Define }): Define {
-  return sized<Define>(define.skip, define)
+  return HAS_ALL_CASES ? define : define.skip
 }

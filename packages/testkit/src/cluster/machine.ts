@@ -57,8 +57,8 @@ rm -rf ${root}/var/lib/glusterd
   echo "127.0.0.1 localhost"
   echo "127.0.1.1 $(hostname) ${MACHINE_HOSTS.join(' ')}"
 } > ${root}/etc/hosts
-# Its first process takes in the orphans, as an init does.
-exec chroot ${root} bash -c 'echo ready; while :; do sleep 3600; done'
+# Its first process takes in the orphans, as an init does. It exits when the test's process has died.
+exec chroot ${root} bash -c 'echo ready; until cat; do :; done'
 `
 }
 
@@ -79,7 +79,7 @@ export class Machine implements AsyncDisposable {
     const child = spawn(
       'unshare',
       ['--mount', '--net', '--pid', '--fork', '--kill-child', 'bash', '-ec', setup(root)],
-      { stdio: ['ignore', 'pipe', 'pipe'] },
+      { stdio: ['pipe', 'pipe', 'pipe'] },
     )
     let out = ''
     let err = ''

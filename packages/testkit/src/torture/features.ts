@@ -1,9 +1,9 @@
 /**
- * Chooses and enables the features of a volume. Every on/off option that glusterd lists is a candidate, so
+ * Chooses and enables the features of a volume. Every on/off option of the product is a candidate, so
  * a new option takes part unless `FIXED_OPTIONS` excludes it. Features with commands of their own have a row.
  */
 
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SeededRandom } from '../seeded-random.ts'
 import { Backup } from './backup.ts'
@@ -103,26 +103,40 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
   },
 }
 
-/** A feature for each on/off option, which sets the opposite of its default. */
-export async function optionFeatures(site: Site): Promise<Record<string, Feature>> {
-  const options = await site.first.get<{ key: string; default: string | null }[]>('/option-help')
+/**
+ * A feature for each on/off option, which sets the opposite of its default. The reference is generated from
+ * glusterd's table, and unlike `volume set help` it has exactly the options that take effect.
+ */
+export function optionFeatures(): Record<string, Feature> {
+  const reference = readFileSync(new URL('../../../../docs/options.md', import.meta.url), 'utf8')
   const features: Record<string, Feature> = {}
-  for (const { key, default: value } of options) {
-    const isOn = ON.test(value ?? '')
-    if (!isOn && !OFF.test(value ?? '')) continue
+  for (const [, key = '', value = ''] of reference.matchAll(/^\| `(\S+)` \| `(\w+)` \|/gm)) {
+    const isOn = ON.test(value)
+    if (!isOn && !OFF.test(value)) continue
     if (Object.values(FIXED_OPTIONS).some(pattern => pattern.test(key))) continue
     features[key] = {
       chance: /^(features|storage)\./.test(key) ? (isOn ? 0.12 : 0.25) : 0.04,
-      command: () => site.gluster(`volume set VOL ${key} ${isOn ? 'off' : 'on'}`),
+      command: site => site.gluster(`volume set VOL ${key} ${isOn ? 'off' : 'on'}`),
     }
   }
   return features
+}
+
+/** A refusal names the volume type or an enabled feature. Any other error is a fault. */
+function namesConflict(site: Site, error: unknown): boolean {
+  const features = [...site.features].map(name =>
+    name.replace(/^\w+\./, '').replace(/^worm.*/, 'worm'),
+  )
+  const words = ['stripe', 'disperse', 'replicate', 'distribute', ...features]
+  // The cause is the command's output, without its arguments.
+  return new RegExp(`\\b(${words.join('|')})`, 'i').test(explain((error as Error).cause ?? error))
 }
 
 export async function enable(site: Site, rig: Rig, name: string, feature: Feature): Promise<void> {
   try {
     await feature.command(site, rig)
   } catch (error) {
+    if (!namesConflict(site, error)) throw error
     rig.options.log(`${site.volume} refuses ${name}: ${explain(error)}`)
     return
   }
@@ -137,7 +151,8 @@ export async function createVolume(site: Site, { options }: Rig): Promise<void> 
   if (site.servers.length > 1) await site.first.settled(site.servers.length, site.servers.length)
   if (
     options.allows('multiplex') &&
-    new SeededRandom(options.seed, `${site.volume} multiplex`).chance(0.4)
+    (options.features?.includes('multiplex') ??
+      new SeededRandom(options.seed, `${site.volume} multiplex`).chance(0.4))
   ) {
     await site.gluster('volume set all cluster.brick-multiplex on')
     site.features.add('multiplex')
@@ -149,15 +164,15 @@ export async function createVolume(site: Site, { options }: Rig): Promise<void> 
 
 /** Each feature has its own random stream, so a new one leaves a seed's other choices unchanged. */
 export async function enableFeatures(site: Site, rig: Rig): Promise<void> {
-  const { seed, allows, log } = rig.options
-  const chosen = Object.entries({ ...FEATURES, ...(await optionFeatures(site)) }).flatMap(
-    ([name, feature]) => {
-      const random = new SeededRandom(seed, `${site.volume} ${name}`)
-      const isChosen =
-        random.chance(feature.chance) && allows(name) && feature.applies?.(site, rig) !== false
-      return isChosen ? [{ name, feature, order: random.between(0, 1) }] : []
-    },
-  )
+  const { seed, allows, features, log } = rig.options
+  const chosen = Object.entries({ ...FEATURES, ...optionFeatures() }).flatMap(([name, feature]) => {
+    const random = new SeededRandom(seed, `${site.volume} ${name}`)
+    const isChosen =
+      (features?.includes(name) ?? random.chance(feature.chance)) &&
+      allows(name) &&
+      feature.applies?.(site, rig) !== false
+    return isChosen ? [{ name, feature, order: random.between(0, 1) }] : []
+  })
   for (const { name, feature } of chosen.toSorted((one, other) => one.order - other.order))
     await enable(site, rig, name, feature)
   log(

@@ -5,15 +5,27 @@ import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { explain } from './broken-promise.ts'
-import { INGREDIENTS, torture, type TortureOptions, tortureSkipReason } from './run.ts'
+import { optionFeatures } from './features.ts'
+import {
+  INGREDIENTS,
+  ROUNDS_DEFAULT,
+  torture,
+  type TortureOptions,
+  tortureSkipReason,
+} from './run.ts'
 
 const FRESH_SEEDS = 1_000_000
 const USAGE = `Usage: npm run torture -- [OPTION …]
-  --seed N        the first seed; default: a random one
-  --minutes M     go on with the next seeds for this long; default: one seed
-  --rounds N      rounds of each seed; default: 8
-  --programs DIR  the bin directory of another build
-  --without LIST  leave out these volume options, or any of the following, separated by commas
+  --seed N            the first seed; default: a random one
+  --minutes M         go on with the next seeds for this long; default: one seed
+  --rounds N          rounds of each seed; default: ${ROUNDS_DEFAULT}
+  --programs DIR      the bin directory of another build
+  --without LIST      leave out these volume options, or any of the names below
+To narrow a failure down, replace the seed's choices:
+  --type NAME, --file-system NAME
+  --features LIST     features, and volume options to switch from their default
+  --steps LIST        a fault or an operation for each round
+A LIST is separated by commas. The names are:
 ${Object.entries(INGREDIENTS)
   .map(([kind, names]) => `    ${kind}: ${names.join(' ')}`)
   .join('\n')}`
@@ -28,6 +40,16 @@ function wholeNumber(flag: string, text: string): number {
   return Number(text)
 }
 
+/** Splits a list of ingredients of these kinds. The features include the volume options. */
+function names(flag: string, list: string | undefined, ...kinds: string[]): string[] | undefined {
+  const known = kinds.flatMap(kind => INGREDIENTS[kind] ?? [])
+  if (kinds.includes('features')) known.push(...Object.keys(optionFeatures()))
+  const given = list?.split(',').filter(Boolean)
+  const unknown = given?.find(name => !known.includes(name))
+  if (unknown !== undefined) throw new Error(`--${flag}: "${unknown}" is unknown; see --help`)
+  return given
+}
+
 /** Returns undefined for `--help`. */
 function parse(): TortureOptions | undefined {
   const text = { type: 'string' } as const
@@ -38,25 +60,28 @@ function parse(): TortureOptions | undefined {
       rounds: text,
       programs: text,
       without: text,
+      type: text,
+      'file-system': text,
+      features: text,
+      steps: text,
       help: { type: 'boolean' },
     },
   })
   if (values.help === true) return undefined
-  const without = values.without?.split(',') ?? []
-  const unknown = without.find(
-    name => !name.includes('.') && !Object.values(INGREDIENTS).flat().includes(name),
-  )
-  if (unknown !== undefined) throw new Error(`--without: "${unknown}" is unknown; see --help`)
   const programs = values.programs === undefined ? undefined : resolve(values.programs)
   if (programs !== undefined && !existsSync(`${programs}/glusterd`))
     throw new Error(`--programs: ${programs} has no glusterd`)
   return {
     seed: wholeNumber('seed', values.seed ?? String(randomInt(1, FRESH_SEEDS))),
-    rounds: wholeNumber('rounds', values.rounds ?? '8'),
+    rounds: wholeNumber('rounds', values.rounds ?? String(ROUNDS_DEFAULT)),
     ...(values.minutes === undefined
       ? {}
       : { deadlineMs: wholeNumber('minutes', values.minutes) * 60_000 }),
-    without,
+    without: names('without', values.without, ...Object.keys(INGREDIENTS)) ?? [],
+    type: names('type', values.type, 'volume types')?.join(),
+    fileSystem: names('file-system', values['file-system'], 'file systems')?.join(),
+    features: names('features', values.features, 'features'),
+    steps: names('steps', values.steps, 'faults', 'operations'),
     programs,
     print,
   }
@@ -65,13 +90,20 @@ function parse(): TortureOptions | undefined {
 async function runSeeds(options: TortureOptions): Promise<number> {
   if (tortureSkipReason() !== undefined) return 2
   const failed: number[] = []
-  let { seed } = options
+  let { seed, deadlineMs = 0 } = options
+  const interrupted = new Promise<never>((_, reject) => {
+    for (const signal of ['SIGINT', 'SIGTERM'])
+      process.once(signal, () => {
+        deadlineMs = 0
+        reject(new Error(`interrupted by ${signal}`))
+      })
+  })
   do {
-    const { failure } = await torture({ ...options, seed })
+    const { failure } = await torture({ ...options, seed, interrupted })
     print(`${failure ?? `Seed ${seed} passed.`}\n`)
     if (failure !== undefined) failed.push(seed)
     seed++
-  } while (performance.now() < (options.deadlineMs ?? 0))
+  } while (performance.now() < deadlineMs)
   print(
     `${seed - options.seed - failed.length} passed, ${failed.length} failed ${failed.join(' ')}`.trim(),
   )
@@ -86,3 +118,5 @@ try {
   process.stderr.write(`torture: ${explain(error)}\n`)
   process.exitCode = 2
 }
+// An interrupted run may still be polling.
+process.exit()

@@ -161,7 +161,7 @@ export const OPERATIONS = {
   'switch-option': {
     weight: 2,
     async run({ rig, site, random }) {
-      const features = await optionFeatures(site)
+      const features = optionFeatures()
       const unused = Object.entries(features).filter(
         ([name]) => rig.options.allows(name) && !site.features.has(name),
       )

@@ -28,6 +28,8 @@ export interface RigOptions {
   readonly directory: string
   /** Whether the run may use the fault, operation, workload, feature or option of this name. */
   readonly allows: (name: string) => boolean
+  /** Replaces the seed's choice of features and options. */
+  readonly features: readonly string[] | undefined
   /** Adds a line to the printed schedule. */
   readonly log: (line: string) => void
 }

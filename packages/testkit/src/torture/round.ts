@@ -142,6 +142,26 @@ export function sceneOf(rig: Rig, stream: string): Scene {
   return { rig, site: rig.site, victim, random }
 }
 
+/** One fault or operation under all workloads, without a further power failure. */
+export async function playStep(rig: Rig, number: number, name: string): Promise<void> {
+  const scene = sceneOf(rig, `round ${number}`)
+  const steps: Record<string, Fault | Operation> = { ...FAULTS, ...OPERATIONS }
+  const step = steps[name]
+  if (step === undefined || step.applies?.(rig) === false)
+    throw new Error(`${name} does not apply to this volume`)
+  rig.load = await loadOf(rig, `round ${number}`, false)
+  await rig.load.work()
+  if ('run' in step) {
+    rig.options.log(`operation ${name}`)
+    await step.run(scene)
+  } else {
+    await begin(scene, { ...step, name })
+    await rig.load.work(FAULT_MS_MAX)
+    await step.end(scene)
+  }
+  await verify(rig)
+}
+
 export async function playRound(rig: Rig, number: number): Promise<void> {
   const stream = `round ${number}`
   const scene = sceneOf(rig, stream)

@@ -13,10 +13,11 @@ import { createVolume, enableFeatures, FEATURES } from './features.ts'
 import { exactly, type Facts } from './history.ts'
 import { OPERATIONS } from './operations.ts'
 import { Rig } from './rig.ts'
-import { aftershock, playRound, sceneOf, verify } from './round.ts'
+import { aftershock, playRound, playStep, sceneOf, verify } from './round.ts'
 import { VOLUME_TYPES } from './site.ts'
 import { WORKLOADS } from './workloads/index.ts'
 
+export const ROUNDS_DEFAULT = 8
 const FILE_SYSTEMS = ['xfs', 'ext4', 'btrfs'] as const
 
 /** The names that `TortureOptions.without` takes, beside the keys of volume options. */
@@ -31,12 +32,19 @@ export const INGREDIENTS: Readonly<Record<string, readonly string[]>> = {
 
 export interface TortureOptions {
   readonly seed: number
-  readonly rounds: number
+  readonly rounds?: number | undefined
   /** No further round begins after this time of `performance.now()`. */
   readonly deadlineMs?: number
   readonly without?: readonly string[]
+  /** These replace the seed's choices. `steps` names the fault or the operation of each round. */
+  readonly fileSystem?: string | undefined
+  readonly type?: string | undefined
+  readonly features?: readonly string[] | undefined
+  readonly steps?: readonly string[] | undefined
   /** The `bin` directory of another build. */
   readonly programs?: string | undefined
+  /** Its rejection fails the run, which then thaws its disks and removes its machines. */
+  readonly interrupted?: Promise<never>
   /** Receives each line of the schedule as it happens. */
   readonly print?: (line: string) => void
 }
@@ -51,11 +59,11 @@ export function tortureSkipReason(): string | undefined {
   return diskPoolSkipReason() ?? skipReason('torture', programObstacle('nft', 'sqlite3', 'pkill'))
 }
 
-async function prepare(rig: Rig): Promise<void> {
+async function prepare(rig: Rig, mayLosePower: boolean): Promise<void> {
   const { site, observer } = rig
   const scene = sceneOf(rig, 'set-up')
   await createVolume(site, rig)
-  if (scene.random.chance(0.15)) {
+  if (mayLosePower && scene.random.chance(0.15)) {
     await aftershock(scene, 'set-up')
     await site.settled()
   }
@@ -90,7 +98,9 @@ function recordFailure(rig: Rig, error: unknown, schedule: readonly string[]): s
 }
 
 export async function torture(options: TortureOptions): Promise<TortureOutcome> {
-  const { seed, rounds, deadlineMs = Infinity, without = [], programs, print } = options
+  const { seed, deadlineMs = Infinity, without = [], features, steps, programs, print } = options
+  const rounds = steps?.length ?? options.rounds ?? ROUNDS_DEFAULT
+  const { interrupted } = options
   const schedule: string[] = []
   const log = (text: string): void => {
     const line = `${new Date().toISOString().slice(11, 21)} ${text}`
@@ -98,22 +108,27 @@ export async function torture(options: TortureOptions): Promise<TortureOutcome> 
     print?.(line)
   }
   const allows = (name: string): boolean => !without.includes(name)
+  const fits = (name: string, wanted = name): boolean => name === wanted && allows(name)
   const random = new SeededRandom(seed, 'volume')
-  const fileSystem = random.shuffled(FILE_SYSTEMS).find(allows)
+  const fileSystem = random.shuffled(FILE_SYSTEMS).find(name => fits(name, options.fileSystem))
   const [typeName, type] =
-    random.shuffled(Object.entries(VOLUME_TYPES)).find(([name]) => allows(name)) ?? []
+    random.shuffled(Object.entries(VOLUME_TYPES)).find(([name]) => fits(name, options.type)) ?? []
   if (fileSystem === undefined || type === undefined)
     throw new Error('no file system or no volume type is left')
   log(`== seed ${seed}: ${typeName} on ${fileSystem}`)
   await using pool = await TestPool.create({ fileSystem, programs })
   const directory = mkdtempSync(join(tmpdir(), `ashlar-torture-${seed}-`))
-  const rig = new Rig(pool, type, { seed, directory, allows, log })
-  try {
-    await prepare(rig)
+  const rig = new Rig(pool, type, { seed, directory, allows, features, log })
+  const play = async (): Promise<void> => {
+    await prepare(rig, steps === undefined)
     for (let round = 1; round <= rounds; round++) {
-      await playRound(rig, round)
+      const step = steps?.[round - 1]
+      await (step === undefined ? playRound(rig, round) : playStep(rig, round, step))
       if (performance.now() > deadlineMs) break
     }
+  }
+  try {
+    await Promise.race([play(), ...(interrupted === undefined ? [] : [interrupted])])
   } catch (error) {
     rig.load.halt()
     return { schedule, failure: recordFailure(rig, error, schedule) }

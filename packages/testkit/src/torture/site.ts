@@ -64,7 +64,7 @@ export class Site {
   async gluster(words: string): Promise<string> {
     const line = words.replace(/(?<= )VOL(?= |$)/, this.volume)
     const { status, out, err } = await this.first.attempt(line.replace(/ +/g, ' '))
-    if (status !== 0) throw new Error(`gluster ${line}: ${`${out}${err}`.trim()}`)
+    if (status !== 0) throw new Error(`gluster ${line}`, { cause: `${out}${err}`.trim() })
     return out
   }
 
