@@ -212,8 +212,9 @@ describe.skipIf(obstacle !== undefined)('geo-replication', { timeout: 3 * WAIT_M
     await whileChanging(async () => {
       await near.command('volume', 'add-brick', 'gv0', ...bricks, 'force')
       // A directory that is renamed meanwhile can count as a failure, which sets the exit status.
-      const { out } = await near.gluster('volume', 'rebalance', 'gv0', 'start', '--wait')
+      const { out, err } = await near.gluster('volume', 'rebalance', 'gv0', 'start', '--wait')
       expect(out).toMatch(/localhost .* completed/)
+      expect(err).not.toMatch(/^failed: (?!.*the directory is not on all subvolumes)/m)
     })
     await expectEqual()
   })

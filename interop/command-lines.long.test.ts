@@ -1,21 +1,19 @@
 // Wrong command lines, given to both kinds of `gluster`: the same words come back, on the same of the
 // two outputs, with the same exit status. What differs on purpose is in docs/differences.md.
 import { readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import { Machine } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { type Kind, obstacle, PROGRAMS } from './servers.ts'
 
-const FILE = fileURLToPath(new URL('fixtures/command-lines.txt', import.meta.url))
-const LINES = readFileSync(FILE, 'utf8')
-  .split('\n')
-  .filter(line => line !== '' && !line.startsWith('#'))
 const ALL_MS_MAX = 400_000
 const LINE_SECONDS_MAX = 30
 const MARK = '=== '
 
 /** What each line says and how it ends: standard error with `! ` in front. */
-async function answers(kind: Kind): Promise<Map<string, string>> {
+async function answers(kind: Kind, file = 'command-lines.txt'): Promise<Map<string, string>> {
+  const lines = readFileSync(new URL(`fixtures/${file}`, import.meta.url), 'utf8')
+    .split('\n')
+    .filter(line => line !== '' && !line.startsWith('#'))
   await using machine = await Machine.start()
   const gluster = `${PROGRAMS[kind]}/gluster --mode=script`
   const b = (...names: readonly string[]): string =>
@@ -33,12 +31,12 @@ while IFS= read -r line; do
   status=0
   timeout ${LINE_SECONDS_MAX} ${gluster} $line >/run/out 2>/run/err </dev/null || status=$?
   echo "${MARK}$line"; cat /run/out; sed 's/^/! /' /run/err; echo "status $status"
-done < interop/fixtures/command-lines.txt`,
+done < interop/fixtures/${file}`,
     { timeoutMs: ALL_MS_MAX },
   )
   const said = out.split(MARK).slice(1)
-  expect(said).toHaveLength(LINES.length)
-  return new Map(LINES.map((line, i) => [line, plain(said[i] as string)]))
+  expect(said).toHaveLength(lines.length)
+  return new Map(lines.map((line, i) => [line, plain(said[i] as string)]))
 }
 
 /** Without UUIDs, the highest op-version, and what only Ashlar has: notices, options and actions. */
@@ -56,8 +54,13 @@ describe.skipIf(obstacle !== undefined)('wrong command lines', () => {
     'get the same error messages',
     async () => {
       const [ours, theirs] = await Promise.all([answers('ours'), answers('glusterfs')])
-      for (const line of LINES) expect.soft(ours.get(line)).toBe(theirs.get(line))
+      for (const line of theirs.keys()) expect.soft(ours.get(line)).toBe(theirs.get(line))
     },
     ALL_MS_MAX,
   )
+
+  test("get Ashlar's own results where it differs on purpose", async () => {
+    const results = [...(await answers('ours', 'own-command-lines.txt')).values()]
+    await expect(results.join('\n')).toMatchFileSnapshot('fixtures/own-command-lines.out')
+  })
 })
