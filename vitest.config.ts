@@ -127,6 +127,7 @@ export default defineConfig({
           // Loading the sources once for each file would triple the time of a mere listing.
           isolate: process.env['ASHLAR_LISTING'] !== '1',
           testTimeout: 180_000,
+          hookTimeout: 180_000,
           sequence: { groupOrder: 2 },
         },
       },

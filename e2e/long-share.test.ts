@@ -1,13 +1,19 @@
 /** How CI chooses its share of the long tests, and counts the others. */
 
-import { readdirSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { LONG_COSTS, PART_SECONDS_MAX } from '../scripts/long-costs.mjs'
-import { budgetAfter, namedParts, partsOf, shareOf } from '../scripts/long-share.mjs'
+import { CASES_COSTS, LONG_COSTS, PART_SECONDS_MAX } from '../scripts/long-costs.mjs'
+import {
+  budgetAfter,
+  FILES_WITH_CASES,
+  FIXED_FILE,
+  isLongFile,
+  namedParts,
+  partsOf,
+  SHARE_SECONDS_MIN,
+  shareOf,
+  testFiles,
+} from '../scripts/long-share.mjs'
 import { Tally } from '../scripts/test-tally.mjs'
-
-const ROOT = join(import.meta.dirname, '..')
 
 /** The names in a commit's share, if each part takes `slowness` times its recorded cost. */
 function share(commit: string, budget: number, slowness = 1) {
@@ -21,17 +27,15 @@ function share(commit: string, budget: number, slowness = 1) {
 }
 
 test('scripts/long-costs.mjs has a row for every long file, and no other', () => {
-  const packages = readdirSync(join(ROOT, 'packages')).map(name => `packages/${name}/src`)
-  const files = ['e2e', 'interop', ...packages]
-    .flatMap(folder =>
-      readdirSync(join(ROOT, folder), { recursive: true }).map(file => join(folder, file)),
-    )
-    .filter(file => file.endsWith('.long.test.ts'))
+  const files = testFiles().filter(isLongFile)
+  expect(FILES_WITH_CASES).toEqual(expect.arrayContaining(Object.keys(CASES_COSTS)))
   expect(Object.keys(LONG_COSTS).toSorted()).toEqual(files.toSorted())
 })
 
 test('successive commits reach every part, each within its budget', () => {
-  const shares = Array.from({ length: 1000 }, (_, n) => share(`commit ${n}`, PART_SECONDS_MAX))
+  const budget = LONG_COSTS[FIXED_FILE] + PART_SECONDS_MAX
+  expect(budget).toBeLessThanOrEqual(SHARE_SECONDS_MIN)
+  const shares = Array.from({ length: 2000 }, (_, n) => share(`commit ${n}`, budget))
   expect(shares.filter(({ left }) => left < 0)).toEqual([])
   const reached = new Set(shares.flatMap(({ names }) => names))
   expect(reached).toEqual(new Set(namedParts('all').map(({ name }) => name)))
@@ -41,7 +45,11 @@ test('a commit always gets the same share, which shrinks after slow steps', () =
   const { names } = share('commit', budgetAfter(300))
   expect(share('commit', budgetAfter(300)).names).toEqual(names)
   expect(share('commit', budgetAfter(300), 3).names.length).toBeLessThan(names.length)
-  expect(share('commit', budgetAfter(850)).names).toEqual([])
+})
+
+test('a slow run still has ten minutes for its share, and the fixed fault tests', () => {
+  expect(budgetAfter(5000)).toBe(600)
+  expect(share('commit', budgetAfter(5000), 10).names).toEqual([FIXED_FILE])
 })
 
 test('the rest of a file is every test that no other part matches', () => {

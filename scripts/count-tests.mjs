@@ -1,13 +1,20 @@
 // Usage: count-tests.mjs [--elapsed SECONDS] [SCRIPT …]
-// Runs the given npm test scripts, and then the commit's share of the long tests in the time that is left.
+// Runs the given npm test scripts, and then the commit's share of the long tests.
 // Ends with "N passed, N failed, N skipped", where skipped includes every long test that was left out.
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { budgetAfter, namedParts, partsOf, shareOf } from './long-share.mjs'
+import {
+  budgetAfter,
+  FILES_WITH_CASES,
+  isLongFile,
+  namedParts,
+  partsOf,
+  shareOf,
+} from './long-share.mjs'
 import { Tally } from './test-tally.mjs'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
@@ -26,7 +33,6 @@ const override = process.env.ASHLAR_LONG_SHARE
 
 const tally = new Tally()
 const print = text => process.stdout.write(`${text}\n`)
-const secondsLeft = () => budgetAfter(Number(values.elapsed) + process.uptime())
 const column = seconds => `${seconds.toFixed(0).padStart(5)} s`
 
 function fail(message) {
@@ -64,16 +70,9 @@ function run(title, [command, ...args], { env = {}, quiet = false } = {}) {
 
 /** Loads the long files and those with `longCases` without running a test, so that their tests count. */
 function listLongTests() {
-  const packages = readdirSync(join(ROOT, 'packages')).map(name => `packages/${name}/src`)
-  const withLongCases = ['e2e', 'interop', ...packages]
-    .flatMap(folder =>
-      readdirSync(join(ROOT, folder), { recursive: true }).map(file => join(folder, file)),
-    )
-    .filter(file => file.endsWith('.test.ts'))
-    .filter(file => readFileSync(join(ROOT, file), 'utf8').includes('longCases'))
   const files = run(
     'list of the long tests',
-    [VITEST, 'run', '-t', MATCHES_NOTHING, '.long.test.ts', ...withLongCases],
+    [VITEST, 'run', '-t', MATCHES_NOTHING, '.long.test.ts', ...FILES_WITH_CASES],
     // The tools of files that never run in CI are not required.
     { env: { ASHLAR_LONG: '1', ASHLAR_LISTING: '1', ASHLAR_INTEROP: '' }, quiet: true },
   )
@@ -94,12 +93,16 @@ function commit() {
 }
 
 function runShare() {
+  const end = process.uptime() + budgetAfter(Number(values.elapsed) + process.uptime())
+  const secondsLeft = () => end - process.uptime()
   if (override === undefined) print(`\nBudget for long tests: ${secondsLeft().toFixed(0)} s`)
   const lines = []
   for (const { file, name, pattern, seconds } of override ?? shareOf(commit(), secondsLeft)) {
     const started = process.uptime()
     const titles = pattern === undefined ? [] : ['-t', pattern]
-    run(name, [VITEST, 'run', '--project', 'long', file, ...titles], { env: { ASHLAR_LONG: '1' } })
+    run(name, [VITEST, 'run', file, ...titles], {
+      env: { ASHLAR_LONG: isLongFile(file) ? '1' : 'cases' },
+    })
     lines.push(`${column(process.uptime() - started)}  ${name}, recorded: ${seconds ?? 'none'}`)
   }
   print(`\nShare of the long tests:\n${lines.join('\n') || '  none'}`)

@@ -4,7 +4,7 @@
 // share. A part is a regular expression for test titles. `rest` is every test that no other part matches.
 
 /** No budget is likely to hold a larger part. */
-export const PART_SECONDS_MAX = 150
+export const PART_SECONDS_MAX = 240
 
 const IN_EVERY_RUN = 'every CI run has it'
 
@@ -18,6 +18,7 @@ export const LONG_COSTS = {
   'e2e/glusterfind.long.test.ts': 40,
   'e2e/integrity.long.test.ts': { 'is repaired or reported': 90, rest: 60 },
   'e2e/kernel-cache.long.test.ts': { 'every change is seen': 130, 'changes are seen': 100, rest: 90 },
+  'e2e/known-issues.long.test.ts': 40,
   'e2e/manageiq.long.test.ts': 55,
   'e2e/manual.long.test.ts': 120,
   'e2e/multiplex.long.test.ts': 50,
@@ -46,6 +47,7 @@ export const LONG_COSTS = {
   'e2e/power-heals.long.test.ts': { 'on xfs': 60, 'on ext4': 60, 'on btrfs': 60, 'fdatasync': 70, rest: 70 },
   'e2e/power.long.test.ts': 60,
   'e2e/prometheus.long.test.ts': '.ci/run does not install Prometheus',
+  'e2e/protection.long.test.ts': 120,
   'e2e/provisioning.long.test.ts': 80,
   'e2e/rebalance.long.test.ts': {
     'shrinks a (distributed|replicated)': 140,
@@ -70,6 +72,7 @@ export const LONG_COSTS = {
   'e2e/snapshots.long.test.ts': { 'of the type (distribute|replicate|disperse|stripe|sharded) ': 80, 'of the type \\w+-': 120, 'running database|lacks are healed': 130, rest: 80 },
   'e2e/striped.long.test.ts': 100,
   'e2e/system-packages.long.test.ts': 'it bootstraps Debian, with tools that .ci/run does not install',
+  'e2e/torture.long.test.ts': 300,
   'e2e/upgrade.long.test.ts': 'it builds the previous release from git history, in about 300 s',
   'interop/ansible.long.test.ts': '.ci/run does not install Ansible',
   'interop/bitrot.long.test.ts': 50,
@@ -79,4 +82,21 @@ export const LONG_COSTS = {
   'interop/quota.long.test.ts': { 'goes from GlusterFS': 60, 'has limits on type': 150, rest: 130 },
   'interop/rebalance.long.test.ts': 110,
   'interop/shard.long.test.ts': { 'goes from GlusterFS': 50, rest: 90 },
+}
+
+/** A quick file with `longOnly` or `longCases` tests is a part too. This is its cost unless it has a row. */
+export const CASES_SECONDS_DEFAULT = 60
+
+/** Estimates. Such a file runs whole, because its tests share a cluster. */
+export const CASES_COSTS = {
+  'e2e/pool.test.ts': 120,
+  'e2e/posix.test.ts': 150,
+  'e2e/quick-start.test.ts': 150,
+  'e2e/replicated.test.ts': 120,
+  'e2e/server-state.test.ts': 150,
+  'interop/adoption.test.ts': 120,
+  'interop/mounts.test.ts': 150,
+  'interop/programs.test.ts': 120,
+  'interop/replicate.test.ts': 240,
+  'packages/testkit/src/simulation/simulate.test.ts': 150,
 }

@@ -1,19 +1,54 @@
 // Chooses the share of the long tests for one CI run.
 import { createHash } from 'node:crypto'
-import { LONG_COSTS } from './long-costs.mjs'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { CASES_COSTS, CASES_SECONDS_DEFAULT, LONG_COSTS } from './long-costs.mjs'
 
-/** CI ends a run after 15 minutes. */
-export const RUN_SECONDS_MAX = 900
+const ROOT = fileURLToPath(new URL('..', import.meta.url))
+
+/** A CI run has 25 minutes. */
+export const RUN_SECONDS_MAX = 1500
 /** Kept free for the checkout, and for a part that takes longer than recorded. */
-export const RESERVE_SECONDS = 75
+export const RESERVE_SECONDS = 180
+/** The share gets this time however long the earlier steps have taken. */
+export const SHARE_SECONDS_MIN = 600
+/** The fault tests with which every share begins. */
+export const FIXED_FILE = 'e2e/torture.long.test.ts'
 
-/** The seconds left for the share, `elapsed` seconds after the run has started. */
+/** The seconds for a share that begins `elapsed` seconds after the start of the run. */
 export function budgetAfter(elapsed) {
-  return Math.max(0, RUN_SECONDS_MAX - RESERVE_SECONDS - elapsed)
+  return Math.max(SHARE_SECONDS_MIN, RUN_SECONDS_MAX - RESERVE_SECONDS - elapsed)
+}
+
+export function isLongFile(file) {
+  return file.endsWith('.long.test.ts')
+}
+
+export function testFiles() {
+  const packages = readdirSync(join(ROOT, 'packages')).map(name => `packages/${name}/src`)
+  return ['e2e', 'interop', ...packages]
+    .flatMap(folder =>
+      readdirSync(join(ROOT, folder), { recursive: true }).map(file => join(folder, file)),
+    )
+    .filter(file => file.endsWith('.test.ts'))
+}
+
+/** The quick files with tests that `npm test` leaves out. */
+export const FILES_WITH_CASES = testFiles().filter(
+  file =>
+    !isLongFile(file) && /\blong(Only|Cases)[(<]/.test(readFileSync(join(ROOT, file), 'utf8')),
+)
+
+const COSTS = {
+  ...LONG_COSTS,
+  ...Object.fromEntries(
+    FILES_WITH_CASES.map(file => [file, CASES_COSTS[file] ?? CASES_SECONDS_DEFAULT]),
+  ),
 }
 
 /** All parts of all files. A part has `seconds`, or the `reason` why no share has it. */
-export function partsOf(costs = LONG_COSTS) {
+export function partsOf(costs = COSTS) {
   const part = (file, name, pattern, cost) => ({
     file,
     name,
@@ -32,12 +67,14 @@ export function partsOf(costs = LONG_COSTS) {
 }
 
 /**
- * Yields parts in an order that depends on the commit, each if it fits `secondsLeft()` at that moment.
- * Every part comes first for some commits, so small parts cannot crowd out a large one.
+ * Yields the fixed part, and then others in an order that depends on the commit, each if it fits
+ * `secondsLeft()` at that moment. Every part comes first for some commits, so small parts cannot
+ * crowd out a large one.
  */
 export function* shareOf(commit, secondsLeft, parts = partsOf()) {
   const rank = ({ name }) => createHash('sha256').update(`${commit} ${name}`).digest('hex')
-  const eligible = parts.filter(part => part.seconds !== undefined)
+  yield* parts.filter(part => part.file === FIXED_FILE)
+  const eligible = parts.filter(part => part.seconds !== undefined && part.file !== FIXED_FILE)
   const ranked = eligible.map(part => ({ part, key: rank(part) }))
   for (const { part } of ranked.toSorted((one, other) => (one.key < other.key ? -1 : 1)))
     if (part.seconds <= secondsLeft()) yield part
@@ -50,7 +87,7 @@ export function namedParts(value, parts = partsOf()) {
   return value.split(',').flatMap(file => {
     const named = parts.filter(part => part.file === file.trim())
     if (named.length === 0)
-      throw new Error(`ASHLAR_LONG_SHARE: "${file}" is not a file of scripts/long-costs.mjs`)
+      throw new Error(`ASHLAR_LONG_SHARE: "${file}" is not a file with long tests`)
     return named
   })
 }
