@@ -13,8 +13,8 @@ import { isAlive, type Outcome, run, type RunOptions, succeed } from './processe
 import { until } from './until.ts'
 
 const CHECKOUT = fileURLToPath(new URL('../../../..', import.meta.url)).replace(/\/$/, '')
-const START_MS_MAX = 20_000
-const END_MS_MAX = 20_000
+const START_MS_MAX = 60_000
+const END_MS_MAX = 60_000
 
 /** Names of the machine: itself, and others that its daemons may be called by. */
 export const MACHINE_HOSTS = ['server1', 'server2'] as const
@@ -35,21 +35,26 @@ function setup(root: string): string {
 mount --make-rprivate /
 ${DROP_INHERITED_MOUNTS}
 mount -t tmpfs -o mode=755 tmpfs ${root}
-for entry in /*; do
-  if [ -L "$entry" ]; then cp -a "$entry" ${root}/; continue; fi
-  [ -d "$entry" ] || continue
-  [ "$entry" = /data ] && continue
-  mkdir -p "${root}$entry"
-  mount --rbind "$entry" "${root}$entry"
-done
-mkdir -p ${root}/data ${root}/.copies
-mount -t tmpfs -o mode=755 tmpfs ${root}/data
-for folder in /usr/sbin /usr/local/sbin /var/lib /var/log /etc /mnt; do
-  copy=${root}/.copies$folder
-  mkdir -p $copy/upper $copy/work
-  mount -t overlay overlay -o lowerdir=$folder,upperdir=$copy/upper,workdir=$copy/work ${root}$folder
-done
-mount -t tmpfs -o mode=755 tmpfs ${root}/run
+# One table for all mounts: a process for each takes many seconds on a loaded host.
+links=() folders=(${root}/data)
+{
+  for entry in /*; do
+    if [ -L "$entry" ]; then links+=("$entry"); continue; fi
+    [ -d "$entry" ] && [ "$entry" != /data ] || continue
+    folders+=("${root}$entry")
+    echo "$entry ${root}$entry none rbind"
+  done
+  for folder in /usr/sbin /usr/local/sbin /var/lib /var/log /etc /mnt; do
+    copy=${root}/.copies$folder
+    folders+=($copy/upper $copy/work)
+    echo "machine ${root}$folder overlay lowerdir=$folder,upperdir=$copy/upper,workdir=$copy/work"
+  done
+  echo "tmpfs ${root}/data tmpfs mode=755"
+  echo "machine ${root}/run tmpfs mode=755"
+} > ${root}/.fstab
+mkdir -p "\${folders[@]}"
+[ -z "$links" ] || cp -a "\${links[@]}" ${root}/
+mount --all --fstab ${root}/.fstab
 mount -t proc proc ${root}/proc
 ip link set lo up
 rm -rf ${root}/var/lib/glusterd
