@@ -12,6 +12,7 @@ const PAGES = [
   'first-steps',
   ...[...TABLE.matchAll(/\(docs\/([\w-]+)\.md/g)].map(match => match[1]),
 ]
+const OFF_SITE = PAGES.indexOf('geo-replication')
 
 /** Blocks that cannot run here. The tests of the packages and of TLS have them. */
 const OMITTED = /apt install|\/usr\/lib\/ssl|server\.ssl on/
@@ -56,7 +57,6 @@ describe.skipIf(diskPoolSkipReason() !== undefined)(
     let primary: TestServer
     let secondary: TestServer
     let invitation = ''
-    let copied: string
 
     beforeAll(async () => {
       pool = await TestPool.create({ fileSystem: 'xfs' })
@@ -97,10 +97,10 @@ describe.skipIf(diskPoolSkipReason() !== undefined)(
       await primary.gluster('volume geo-replication gv0 server4::gv1 stop')
       await secondary.gluster('volume geo-replication gv1 promote')
       await secondary.mount('gv1', { from: 'server4' })
-      copied = await secondary.sh('cat /mnt/projects/plan.txt 2>&1 || true')
+      expect(await secondary.sh('cat /mnt/projects/plan.txt')).toBe('draft\n')
     }
 
-    test.each(PAGES)('the commands of %s succeed', async page => {
+    async function follow(page: string): Promise<void> {
       const blocks = blocksOf(page, 'sh').filter(block => !OMITTED.test(block))
       expect(blocks).not.toEqual([])
       for (const block of blocks) {
@@ -111,16 +111,24 @@ describe.skipIf(diskPoolSkipReason() !== undefined)(
         }
       }
       expect(await primary.sh('cat /mnt/gv0/projects/plan.txt')).toBe('draft\n')
-    })
+    }
 
-    describe('known issue: with features.uss on, the readers of the journal find no files', () => {
+    test.each(PAGES.slice(0, OFF_SITE))('the commands of %s succeed', follow)
+
+    describe('known issue: features.uss breaks glusterfind and geo-replication', () => {
       let listed: string
       beforeAll(async () => {
-        listed = await primary.sh('cat /run/full-list')
+        listed = await primary.sh('glusterfind query --full gv0 /run/all; cat /run/all')
       })
-      test.fails('the secondary has the files', () => expect(copied).toBe('draft\n'))
-      test.fails('a full backup lists the files', () =>
-        expect(listed).toContain('NEW projects/plan.txt'))
+      // With the fix, the remaining pages must work with the option on.
+      afterAll(() => primary.gluster('volume set gv0 features.uss off'))
+      test.fails('a full list has the files', () => expect(listed).toContain('projects/plan.txt'))
+    })
+
+    test.each(PAGES.slice(OFF_SITE))('the commands of %s succeed', follow)
+
+    test('the full backup has listed the files', async () => {
+      expect(await primary.sh('cat /run/full-list')).toContain('NEW projects/plan.txt')
     })
   },
 )

@@ -122,7 +122,7 @@ export function optionFeatures(): Record<string, Feature> {
   return features
 }
 
-/** A refusal names the volume type or an enabled feature. Any other error is a fault. */
+/** A command's refusal names the volume type or an enabled feature. Any other error is a fault. */
 function namesConflict(site: Site, error: unknown): boolean {
   const features = [...site.features].map(name =>
     name.replace(/^\w+\./, '').replace(/^worm.*/, 'worm'),
@@ -136,7 +136,7 @@ export async function enable(site: Site, rig: Rig, name: string, feature: Featur
   try {
     await feature.command(site, rig)
   } catch (error) {
-    if (!namesConflict(site, error)) throw error
+    if (!explain(error).includes('volume set: failed') && !namesConflict(site, error)) throw error
     rig.options.log(`${site.volume} refuses ${name}: ${explain(error)}`)
     return
   }

@@ -6,7 +6,8 @@ import type { Actor } from './workloads/workload.ts'
 
 /** Leaves the servers enough CPU time to reply to pings. */
 const STEP_PAUSE_MS = 100
-const PROGRESS_STEPS = 6
+const PROGRESS_STEPS = 12
+const PROGRESS_STEPS_MIN = 2
 
 export class Load {
   /** The steps of each actor. An actor leaves after a failed call, since its state is then unknown. */
@@ -33,8 +34,10 @@ export class Load {
   async work(ms = Infinity): Promise<void> {
     this.start()
     const [before, deadline] = [new Map(this.#steps), performance.now() + ms]
+    // The actors share the steps, so that a round with all workloads is not much longer.
+    const wanted = Math.max(PROGRESS_STEPS_MIN, PROGRESS_STEPS / before.size)
     const isBehind = ([actor, steps]: [Actor, number]): boolean =>
-      steps < (before.get(actor) ?? 0) + PROGRESS_STEPS
+      steps < (before.get(actor) ?? 0) + wanted
     while (this.#isRunning && [...this.#steps].some(isBehind) && performance.now() < deadline)
       await pause(STEP_PAUSE_MS)
     if (this.#failure !== undefined) throw this.#failure
