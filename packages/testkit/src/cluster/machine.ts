@@ -16,6 +16,9 @@ const CHECKOUT = fileURLToPath(new URL('../../../..', import.meta.url)).replace(
 const START_MS_MAX = 60_000
 const END_MS_MAX = 60_000
 
+/** Node's pipes are sockets, so bash may take itself for a remote shell and run the user's .bashrc. */
+export const BASH_FLAGS = ['--norc', '-ec'] as const
+
 /** Names of the machine: itself, and others that its daemons may be called by. */
 export const MACHINE_HOSTS = ['server1', 'server2'] as const
 
@@ -63,7 +66,7 @@ rm -rf ${root}/var/lib/glusterd
   echo "127.0.1.1 $(hostname) ${MACHINE_HOSTS.join(' ')}"
 } > ${root}/etc/hosts
 # Its first process takes in the orphans, as an init does. It exits when the test's process has died.
-exec chroot ${root} bash -c 'echo ready; until cat; do :; done'
+exec chroot ${root} bash --norc -c 'echo ready; until cat; do :; done'
 `
 }
 
@@ -83,7 +86,7 @@ export class Machine implements AsyncDisposable {
     const root = mkdtempSync(join(tmpdir(), 'ashlar-machine-'))
     const child = spawn(
       'unshare',
-      ['--mount', '--net', '--pid', '--fork', '--kill-child', 'bash', '-ec', setup(root)],
+      ['--mount', '--net', '--pid', '--fork', '--kill-child', 'bash', ...BASH_FLAGS, setup(root)],
       { stdio: ['pipe', 'pipe', 'pipe'] },
     )
     let out = ''
@@ -131,7 +134,7 @@ export class Machine implements AsyncDisposable {
 
   /** Runs a script of bash, from the checkout, which stops at the first failure. */
   script(text: string, options?: RunOptions): Promise<string> {
-    return this.succeed('bash', ['-ec', `cd ${CHECKOUT}\n${text}`], options)
+    return this.succeed('bash', [...BASH_FLAGS, `cd ${CHECKOUT}\n${text}`], options)
   }
 
   #entering(program: string, words: readonly string[]): string[] {

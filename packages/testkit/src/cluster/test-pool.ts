@@ -12,7 +12,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import type { FileSystem } from '../loop-disk.ts'
 import { BIN } from './cluster.ts'
-import { Machine, machineObstacle } from './machine.ts'
+import { BASH_FLAGS, Machine, machineObstacle } from './machine.ts'
 import { type Outcome, succeed } from './processes.ts'
 import { RELEASE_BIN } from './release.ts'
 import { programObstacle, skipReason } from './requirements.ts'
@@ -271,7 +271,14 @@ export class TestServer {
   }
 
   async #onBridge(script: string): Promise<void> {
-    await succeed('nsenter', ['-t', String(this.#bridge.pid), '--net', 'bash', '-ec', script])
+    await succeed('nsenter', [
+      '-t',
+      String(this.#bridge.pid),
+      '--net',
+      'bash',
+      ...BASH_FLAGS,
+      script,
+    ])
   }
 }
 
