@@ -284,7 +284,13 @@ function mountPoint(path: string): string {
   const mount = mountOf(at)
   if (mount?.type === 'btrfs') return mount.path
   while (!existsSync(at)) at = dirname(at)
-  const { dev } = lstatSync(at)
-  while (at !== dirname(at) && lstatSync(dirname(at)).dev === dev) at = dirname(at)
-  return at
+  try {
+    const { dev } = lstatSync(at)
+    while (at !== dirname(at) && lstatSync(dirname(at)).dev === dev) at = dirname(at)
+    return at
+  } catch (error) {
+    // A failed disk must not fail the commands for its volume, such as the one that replaces it.
+    if (mount === undefined) throw error
+    return mount.path
+  }
 }
