@@ -13,7 +13,6 @@ import {
   failure,
   type Failure,
   type FopArgs,
-  type FopName,
   type Gfid,
   inodeLoc,
   internalFop,
@@ -389,14 +388,4 @@ export async function opendir(
   return lease === undefined
     ? { ok: true }
     : { ok: true, xdata: new Dict().setString(NAMES_LEASE, lease) }
-}
-
-/** Runs a fop on every subvolume that is up, and succeeds if it does on any. */
-export async function onAnySubvolume<F extends FopName>(
-  volume: Distribution,
-  call: (child: Subvolume) => Promise<Reply<F>>,
-): Promise<Reply<F>> {
-  const replies: Reply<F>[] = await Promise.all(volume.upChildren().map(child => call(child)))
-  const good = replies.find(reply => reply.ok)
-  return good ?? worstFailure(replies.filter((reply): reply is Reply<F> & Failure => !reply.ok))
 }

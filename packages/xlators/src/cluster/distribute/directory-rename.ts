@@ -66,6 +66,12 @@ export class DirectoryRename {
     return worstFailure(failures)
   }
 
+  /** Rolls back if a step between the renames has failed, and returns that failure. */
+  async rollBackAfter(failed: Failure | undefined): Promise<Failure | undefined> {
+    if (failed !== undefined) await this.#rollBack()
+    return failed
+  }
+
   /**
    * Creates the directory on subvolumes that lacked it; the next lookup heals its layout. Returns
    * the merged reply, with the attributes of `leading`.

@@ -28,6 +28,7 @@ import { isFailure, locate } from './locate.ts'
 import { namespaceLocks } from './locks.ts'
 import { lookup, refreshLayout, repairName } from './lookup.ts'
 import { onFile } from './migration.ts'
+import { syncName } from './sync.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 /**
@@ -217,7 +218,8 @@ function linkOn(
       const link = { loc, gfid: oldloc.gfid, on: hashed, to: cached, owner: ctx }
       const failed = await makeLinkto(volume, ctx, link)
       if (failed !== undefined) return failed
-      const reply = await cached.link(ctx, args)
+      // If a power failure took the linkto file alone, lookups would miss the new name.
+      const reply = (await syncName(volume, ctx, hashed, newloc)) ?? (await cached.link(ctx, args))
       // After an unknown outcome the link may exist, and needs its linkto file.
       if (!reply.ok && reply.errno !== Errno.EEXIST && !isOutcomeUnknown(reply))
         await removeLinkto(ctx, newloc, hashed)

@@ -24,7 +24,7 @@ import {
   type Xlator,
 } from '@ashlar/core'
 import { asDirectory } from './directory-stats.ts'
-import { changeDirectory, mkdir, onAnySubvolume, opendir, statDirectory } from './directories.ts'
+import { changeDirectory, mkdir, opendir, statDirectory } from './directories.ts'
 import { create, link, mknod, symlink } from './entries.ts'
 import * as file from './file-fops.ts'
 import { readdir, readdirp } from './listing.ts'
@@ -38,6 +38,7 @@ import { rmdir } from './remove-directory.ts'
 import { unlink } from './remove-file.ts'
 import { rename } from './rename.ts'
 import { statfs } from './statfs.ts'
+import { fsyncdir } from './sync.ts'
 import { Distribution, type Self, worstFailure } from './volume.ts'
 import { fremovexattr, fsetxattr, readXattrs, removexattr, setxattr } from './xattrs.ts'
 
@@ -199,8 +200,8 @@ class Distribute implements Xlator {
     return opendir(this.#volume, ctx, args)
   }
 
-  async fsyncdir(ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {
-    return onAnySubvolume<'fsyncdir'>(this.#volume, child => child.fsyncdir(ctx, args))
+  fsyncdir(ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {
+    return fsyncdir(this.#volume, ctx, args)
   }
 
   access(ctx: Ctx, args: FopArgs['access']): Promise<Reply<'access'>> {

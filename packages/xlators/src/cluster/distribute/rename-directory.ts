@@ -28,6 +28,7 @@ import { confirmCommitHash, lookup, refreshLayout } from './lookup.ts'
 import { STALE_PLACES, stalePlaces } from './rename-check.ts'
 import { healDirectoryLater } from './rename-recovery.ts'
 import { DirectoryRename } from './directory-rename.ts'
+import { syncName } from './sync.ts'
 import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
@@ -160,12 +161,18 @@ async function renameChecked(
     }
     const copies = new DirectoryRename(ctx, args, sourceHashed)
     const others = volume.children.filter(child => child !== targetHashed)
+    // Lookups trust the hashed subvolumes. If a power failure undid the rename on only one of the two,
+    // the directory would have no name, or both.
+    const sync = async (on: Subvolume): Promise<Failure | undefined> =>
+      sourceHashed === targetHashed ? undefined : syncName(volume, ctx, on, newloc)
+    const renameHashed = async (): Promise<Failure | undefined> =>
+      (await copies.rename([targetHashed])) ?? copies.rollBackAfter(await sync(targetHashed))
     // In this order the hashed subvolume has a directory under the target name whenever any other
     // has one.
     const refused = replaces
-      ? ((await copies.rename(others)) ?? (await copies.rename([targetHashed])))
-      : ((await copies.rename([targetHashed])) ?? (await copies.rename(others)))
-    reply = refused ?? (await copies.finish(targetHashed))
+      ? ((await copies.rename(others)) ?? (await renameHashed()))
+      : ((await renameHashed()) ?? (await copies.rename(others)))
+    reply = refused ?? (await sync(sourceHashed)) ?? (await copies.finish(targetHashed))
   } finally {
     locks.release()
   }

@@ -8,6 +8,9 @@
  *   SC = DC     rename on SC, linkto file on DH
  *   no target   linkto file on DH, rename on SC
  *   otherwise   link the target name on SC, rename a linkto file over it on DH, unlink the old name
+ *
+ * A step is synced before a step on another subvolume depends on it. Otherwise a power failure of one
+ * server could leave the name with neither file, or with both. A rename within one subvolume syncs nothing.
  */
 
 import {
@@ -45,6 +48,7 @@ import { renameDirectory } from './rename-directory.ts'
 import { rollBackLink, rollBackRename } from './rename-undo.ts'
 import { tidy } from './directory-rename.ts'
 import { type FailedUnlink, failedUnlink, recoverLater } from './rename-recovery.ts'
+import { syncName } from './sync.ts'
 import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
@@ -215,11 +219,12 @@ async function renameLocked(
     if (isOutcomeUnknown(linked)) recoverLater(volume, ctx, args, places)
     return linked
   }
-  const moved = await moveLinkto(volume, ctx, args, places)
+  const unsynced = await syncName(volume, ctx, sourceCached, args.newloc)
+  const moved = unsynced ?? (await moveLinkto(volume, ctx, args, places))
   if (moved?.ok === false) {
     // After an unknown outcome the old target may be gone, and this link is then the only file with
     // the name.
-    if (isOutcomeUnknown(moved)) recoverLater(volume, ctx, args, places)
+    if (unsynced === undefined && isOutcomeUnknown(moved)) recoverLater(volume, ctx, args, places)
     else {
       const undone = await sourceCached.unlink(root, { loc: args.newloc, xflags: 0 })
       if (!undone.ok) recoverLater(volume, ctx, args, places)
@@ -227,6 +232,8 @@ async function renameLocked(
     if (targetHashed !== sourceHashed) await removeLinkto(ctx, args.oldloc, targetHashed)
     return moved
   }
+  const uncommitted = await syncOrRecover(volume, ctx, args, places, [targetHashed, args.newloc])
+  if (uncommitted !== undefined) return uncommitted
   const removed = await sourceCached.unlink(ctx, {
     loc: args.oldloc,
     xflags: 0,
@@ -243,6 +250,16 @@ async function renameLocked(
     if (!undone) recoverLater(volume, ctx, args, places)
     return problem.failure
   }
+  // An old name that came back would be a hard link, through which its next writer changes the target.
+  const unfinished = await syncOrRecover(
+    volume,
+    ctx,
+    args,
+    places,
+    [sourceCached, args.oldloc],
+    [separateTarget(places), args.newloc],
+  )
+  if (unfinished !== undefined) return unfinished
   await dropSourceLinkto(ctx, args, places)
   if (removed.ok) linked.stat.nlink -= 1
   volume.states.set(args.oldloc.inode, { cached: sourceCached })
@@ -278,12 +295,20 @@ async function renameBehindLinkto(
     ...(places.owner === undefined ? {} : { owner: places.owner }),
   })
   if (failed !== undefined) return failed.errno === Errno.EEXIST ? undefined : failed
+  const unsynced = await syncName(volume, ctx, targetHashed, args.newloc)
+  if (unsynced !== undefined) {
+    await removeLinkto(ctx, args.newloc, targetHashed)
+    return unsynced
+  }
   const reply =
     sourceHashed === sourceCached
       ? await locks.finish<'rename'>(ctx, sourceCached, { fop: 'rename', args })
       : await sourceCached.rename(ctx, args)
   if (reply.ok) {
-    if (sourceHashed !== sourceCached) await removeLinkto(ctx, args.oldloc, sourceHashed)
+    if (sourceHashed === sourceCached) return tidy(reply)
+    const uncommitted = await syncName(volume, ctx, sourceCached, args.newloc)
+    if (uncommitted !== undefined) return uncommitted
+    await removeLinkto(ctx, args.oldloc, sourceHashed)
   } else if (!isOutcomeUnknown(reply)) {
     // After an unknown outcome the file may have the target name, and needs its linkto file.
     await removeLinkto(ctx, args.newloc, targetHashed)
@@ -352,6 +377,8 @@ async function renameInPlace(
     if (isOutcomeUnknown(reply)) recoverLater(volume, ctx, args, places)
     return reply
   }
+  const uncommitted = await syncOrRecover(volume, ctx, args, places, [sourceCached, args.newloc])
+  if (uncommitted !== undefined) return uncommitted
   const root = internalCtx(ctx)
   const refused = await dropTarget(root, args, places)
   if (refused !== undefined) {
@@ -359,11 +386,37 @@ async function renameInPlace(
     if (!undone) recoverLater(volume, ctx, args, places)
     return refused.failure
   }
-  await Promise.all([
+  const [unfinished] = await Promise.all([
+    syncOrRecover(volume, ctx, args, places, [separateTarget(places), args.newloc]),
     targetHashed === sourceCached ? undefined : replaceLinkto(volume, root, args, places, reply),
     sourceHashed === targetHashed ? undefined : dropSourceLinkto(ctx, args, places),
   ])
-  return tidy(reply)
+  return unfinished ?? tidy(reply)
+}
+
+/** Syncs names in parallel. After a failure the rename's outcome is unknown. */
+async function syncOrRecover(
+  volume: Distribution,
+  ctx: Ctx,
+  args: RenameArgs,
+  places: Places,
+  ...names: (readonly [Subvolume | undefined, Loc])[]
+): Promise<Failure | undefined> {
+  const results = await Promise.all(
+    names.map(async ([on, name]) => on && syncName(volume, ctx, on, name)),
+  )
+  const failed = results.find(result => result !== undefined)
+  if (failed !== undefined) recoverLater(volume, ctx, args, places)
+  return failed
+}
+
+/** The old target's cached subvolume, unless a rename replaces the file there. */
+function separateTarget({
+  sourceCached,
+  targetCached,
+  targetHashed,
+}: Places): Subvolume | undefined {
+  return targetCached === targetHashed || targetCached === sourceCached ? undefined : targetCached
 }
 
 /**
@@ -403,9 +456,8 @@ async function dropTarget(
   { newloc }: RenameArgs,
   places: Places,
 ): Promise<FailedUnlink | undefined> {
-  const { sourceCached, targetCached, targetHashed } = places
-  if (targetCached === undefined || targetCached === targetHashed || targetCached === sourceCached)
-    return undefined
+  const targetCached = separateTarget(places)
+  if (targetCached === undefined) return undefined
   const removed = await targetCached.unlink(ctx, { loc: newloc, xflags: 0 })
   return failedUnlink(ctx, targetCached, newloc, removed)
 }

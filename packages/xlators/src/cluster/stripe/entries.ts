@@ -26,6 +26,7 @@ import {
   type Subvolume,
   UNLINK_GFID,
 } from '@ashlar/core'
+import { syncEntries } from '../../barriers.ts'
 import { mergeStats } from './attributes.ts'
 import { onPieces, stripedFile } from './fan-out.ts'
 import { withNames } from './locks.ts'
@@ -326,6 +327,11 @@ export function rename(
     const reply = await set.first.rename(ctx, args)
     if (!reply.ok) return reply
     const { gfid, isRegular } = from.object
+    // If a power failure undid the rename on the first child, the old target would lack its pieces.
+    if (to.object?.isRegular === true && newloc.parent !== undefined) {
+      const unsynced = await syncEntries(set.self, asRoot(ctx), set.first, newloc.parent)
+      if (unsynced !== undefined) return unsynced
+    }
     // A rename between two links of one file changes nothing.
     if (gfid !== to.object?.gfid)
       await Promise.all(set.rest.map(child => followRename(set, ctx, child, from, to)))

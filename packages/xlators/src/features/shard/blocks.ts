@@ -20,6 +20,7 @@ import {
   OpenFlag,
   S_IFREG,
 } from '@ashlar/core'
+import { syncEntries } from '../../barriers.ts'
 import { listDirectory } from '../../crawl/listing.ts'
 import { hold, isFailure, isGone, untilFailure } from './calls.ts'
 import { InternalDirectory } from './directory.ts'
@@ -127,6 +128,13 @@ export class Blocks {
       if (failed !== undefined) return failed
     }
     return undefined
+  }
+
+  /** Makes the deletions of blocks durable. */
+  async sync(ctx: Ctx): Promise<Failure | undefined> {
+    const directory = await this.directory.find(ctx)
+    if (directory === undefined || isFailure(directory)) return directory
+    return syncEntries(this.#self, ctx, this.#self.child, directory)
   }
 
   clear(): void {

@@ -24,6 +24,7 @@ import {
   S_IFREG,
   type Timer,
 } from '@ashlar/core'
+import { syncBricks } from '../../barriers.ts'
 import { listDirectory } from '../../crawl/listing.ts'
 import type { Blocks } from './blocks.ts'
 import { hold, isFailure, isGone } from './calls.ts'
@@ -122,7 +123,16 @@ export class Removals {
     const loc = inodeLoc(directory)
     for await (const page of listDirectory({ self, child: self.child, ctx, loc })) {
       if (isFailure(page)) return false
+      const removed: Gfid[] = []
       for (const base of page.flatMap(({ name }) => parseGfid(name) ?? [])) {
+        if (this.#stopped) return false
+        if (await this.#isDeleted(ctx, base)) removed.push(base)
+        else complete = false
+      }
+      // A power failure can bring a file back until its removal is synced, so it is then looked up again.
+      if (removed.length > 0 && (await syncBricks(self, ctx, self.child)) !== undefined)
+        return false
+      for (const base of removed) {
         if (this.#stopped) return false
         const deleted =
           (await this.#isDeleted(ctx, base)) && (await this.#delete(ctx, directory, base))

@@ -90,7 +90,7 @@ export class ShardedFile {
   /** The blocks that have changed since the last fsync. */
   readonly unsynced = new Set<number>()
   readonly syncs = new Mutex()
-  /** Counts this client's changes of the size, and those that an fsync has covered. */
+  /** Counts the changes of the size, and those that an fsync has covered. */
   resizes = 0
   syncedResizes = 0
   /** As last read from the base file or stored on it. */
@@ -145,6 +145,8 @@ export class ShardedFile {
     }
     if (ticket < this.#sizeTicket || this.lock.protectsSize) return
     this.#sizeTicket = ticket
+    // Another client may not have synced the size that covers this client's writes.
+    if (xattrs.size !== this.size) this.resizes += 1
     this.size = xattrs.size
     this.#sectors = xattrs.sectors
   }

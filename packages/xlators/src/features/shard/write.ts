@@ -110,9 +110,11 @@ export function truncate(io: WriteIo, size: number): Promise<Reply<'truncate'>> 
     if (!reply.ok) return reply
     file.allocated(reply.poststat.blocks - reply.prestat.blocks)
     noteChange(io, 0, reply)
+    const cutsBlocks = size < file.size && file.size > file.blockSize
     const failed =
       (size < file.size ? await cut(io, size, file.size) : await coverUnlinked(io, size)) ??
-      (await file.resize(io, size))
+      (await file.resize(io, size)) ??
+      (cutsBlocks ? await syncSize(io) : undefined)
     return failed ?? changeReply(io, prestat)
   }
   return file.gate.run(true, () => file.locked(io, resize))
@@ -138,6 +140,14 @@ export async function fsync(io: FdIo, args: FopArgs['fsync']): Promise<Reply<'fs
     if (failed !== undefined) for (const index of indices) file.unsynced.add(index)
     return failed ?? (base.ok ? changeReply(io, prestat) : base)
   })
+}
+
+/** If a power failure brought the old size back, the data that was cut off would read as zeros. */
+async function syncSize(io: Io): Promise<Failure | undefined> {
+  const fd = io.fd?.ref() ?? io.self.anonymousFd(io.file.inode, OpenFlag.RDWR)
+  const reply = await syncBase({ ...io, ctx: asRoot(io.ctx) }, { fd, datasync: false })
+  fd.unref()
+  return reply.ok ? undefined : reply
 }
 
 /** fdatasync need not store xattrs, so a changed size takes a full fsync. */
@@ -240,7 +250,10 @@ async function cut(io: WriteIo, size: number, end: number): Promise<Failure | un
   const base = file.inode.gfid
   const from = blockCount(size, file.blockSize)
   const run = { base, from, to: blockCount(end, file.blockSize) }
-  const failed = await blocks.remove(ctx, run, sectors => file.allocated(-sectors))
+  // A block that a power failure brought back would show its old data when the file grows.
+  const failed =
+    (await blocks.remove(ctx, run, sectors => file.allocated(-sectors))) ??
+    (run.to > from ? await blocks.sync(ctx) : undefined)
   const index = from - 1
   const offset = size - index * file.blockSize
   if (failed !== undefined || offset === file.blockSize) return failed

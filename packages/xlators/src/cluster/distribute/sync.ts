@@ -1,0 +1,48 @@
+/** Makes entries durable: for the caller's fsyncdir, and between the steps of a rename or link. */
+
+import {
+  type Ctx,
+  type Failure,
+  type FopArgs,
+  type Loc,
+  type Reply,
+  type Subvolume,
+  SYNC_WHOLE_BRICK,
+} from '@ashlar/core'
+import { syncEntries } from '../../barriers.ts'
+import { type Distribution, internalCtx, isGone, worstFailure } from './volume.ts'
+
+/** Fails if any subvolume that is up and has the directory fails: its entries may be lost. */
+export async function fsyncdir(
+  volume: Distribution,
+  ctx: Ctx,
+  args: FopArgs['fsyncdir'],
+): Promise<Reply<'fsyncdir'>> {
+  const children =
+    args.xdata?.has(SYNC_WHOLE_BRICK) === true ? volume.children : volume.upChildren()
+  const replies = await Promise.all(children.map(child => child.fsyncdir(ctx, args)))
+  const failures = replies.filter(reply => !reply.ok)
+  return (
+    failures.find(each => !isGone(each)) ??
+    replies.find(reply => reply.ok) ??
+    worstFailure(failures)
+  )
+}
+
+/** Makes the creation, removal or rename of `name` durable on one subvolume. */
+export async function syncName(
+  volume: Distribution,
+  ctx: Ctx,
+  on: Subvolume,
+  name: Loc,
+): Promise<Failure | undefined> {
+  const { self } = volume
+  const failed = await syncEntries(
+    self,
+    internalCtx(ctx),
+    on,
+    name.parent ?? self.inodes.obtain(name.pargfid),
+  )
+  // Another client may have removed the directory that this name has left.
+  return failed === undefined || isGone(failed) ? undefined : failed
+}
