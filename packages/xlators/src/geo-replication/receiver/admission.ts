@@ -17,6 +17,7 @@ import {
   type Reply,
   ROOT_GFID,
 } from '@ashlar/core'
+import { syncBricks } from '../../barriers.ts'
 import { listDirectory } from '../../crawl/listing.ts'
 import {
   type ArgsOf,
@@ -57,6 +58,11 @@ export class Admission implements Commands {
   readonly #internal = new Set<Gfid>()
   /** The secondary's bricks are down. Later updates must not run, or a file could get a gap. */
   #broken: FopError | undefined
+  /**
+   * The secondary may have unsynced changes that this receiver does not track, as from an earlier one
+   * that was killed. The worker finds them complete and sends nothing, so the next commit syncs the bricks.
+   */
+  #untracked = true
 
   /** Takes over the reference of `root`. */
   constructor({ random }: Env, volume: GfidVolume, root: Found) {
@@ -159,8 +165,10 @@ export class Admission implements Commands {
         if (object === undefined) throw new FopError(Errno.ESTALE, 'the file is missing')
         await update(this.#volume, object, args)
         if (object.stat.isDirectory) this.#namespace.changed.add(object.gfid)
+        else if (!object.stat.isRegular) this.#untracked = true
         return undefined
       } catch (error) {
+        this.#untracked = true
         if (error instanceof FopError && error.errno === Errno.ENOTCONN) this.#broken = error
         throw error
       }
@@ -175,6 +183,7 @@ export class Admission implements Commands {
   async commit(state: Buffer): Promise<undefined> {
     refuseUnless(state.length <= STATE_BYTES_MAX, 'a state of this size')
     await this.#syncDirectories()
+    if (this.#untracked) await this.#syncBricks()
     const { top } = this.#volume
     const args = { loc: this.#root.loc, dict: new Dict().setBytes(GEO_STATE_KEY, state), flags: 0 }
     succeeded(await top.setxattr(GEO_CTX, args), 'store the progress')
@@ -190,7 +199,21 @@ export class Admission implements Commands {
   async #syncDirectories(): Promise<void> {
     const directories = [...this.#namespace.changed]
     this.#namespace.changed.clear()
-    await forEachConcurrently(directories, ENTRIES_AT_ONCE, gfid => this.#sync(gfid))
+    await forEachConcurrently(directories, ENTRIES_AT_ONCE, gfid => this.#sync(gfid)).catch(
+      (error: unknown) => {
+        this.#untracked = true
+        throw error
+      },
+    )
+  }
+
+  async #syncBricks(): Promise<void> {
+    const { graph, top } = this.#volume
+    this.#untracked = false
+    const failed = await syncBricks(graph, GEO_CTX, top)
+    if (failed === undefined) return
+    this.#untracked = true
+    succeeded(failed, 'sync the bricks')
   }
 
   async #sync(gfid: Gfid): Promise<void> {
