@@ -256,7 +256,7 @@ describe('round trips', () => {
         'COMPOUND(INODELK ENTRYLK INODELK ENTRYLK RENAME)' +
           ' > RENAME | COMPOUND(INODELK ENTRYLK INODELK ENTRYLK)',
         'COMPOUND(INODELK ENTRYLK LOOKUP), COMPOUND(INODELK ENTRYLK LOOKUP)' +
-          ' > RENAME > RENAME | COMPOUND(INODELK ENTRYLK), COMPOUND(INODELK ENTRYLK)',
+          ' > RENAME > FSYNCDIR > RENAME > FSYNCDIR | COMPOUND(INODELK ENTRYLK), COMPOUND(INODELK ENTRYLK)',
       ],
     }),
   )('%s, to bricks that support compounds', async (name, ways) => {
@@ -281,6 +281,8 @@ describe('round trips', () => {
           ' > RENAME | ENTRYLK, ENTRYLK, INODELK, INODELK, INODELK',
       ],
       'rename of a directory': [
+        'ENTRYLK, ENTRYLK, INODELK, INODELK > LOOKUP, LOOKUP > RENAME > FSYNCDIR' +
+          ' > RENAME > FSYNCDIR | ENTRYLK, ENTRYLK, INODELK, INODELK',
         'ENTRYLK, ENTRYLK, INODELK, INODELK > LOOKUP, LOOKUP > RENAME' +
           ' > RENAME | ENTRYLK, ENTRYLK, INODELK, INODELK',
       ],

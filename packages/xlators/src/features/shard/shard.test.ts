@@ -382,6 +382,39 @@ describe('a sharded file', () => {
     expect(synced.get(fd.inode.gfid), 'the size is an xattr').toBe(false)
   })
 
+  it('syncs a size that another client has set, but only once', async () => {
+    await newFile((await connect()).volume, '/f', 2 * BLOCK)
+    const { volume, faults } = await connect()
+    const fd = await volume.open('/f')
+    const datasyncs: boolean[] = []
+    for (const fault of faults) {
+      fault.interfere((fop, args) => {
+        if (fop === 'fsync') datasyncs.push((args as FopArgs['fsync']).datasync)
+        return undefined
+      })
+    }
+    const write = { fd, data: Buffer.from('y'), offset: BLOCK, flags: OpenFlag.DSYNC }
+    for (let n = 0; n < 2; n++) good(await volume.top.writev(volume.ctx, write))
+    expect(datasyncs).toEqual([false])
+  })
+
+  it('keeps the blocks of a removed file until every subvolume has synced', async () => {
+    const { volume, faults } = await connect()
+    const fd = await newFile(volume, '/f', 2 * BLOCK)
+    fd.unref()
+    let attempts = 0
+    faults[1]?.interfere(fop => {
+      if (fop !== 'fsyncdir') return undefined
+      attempts += 1
+      return failure(Errno.EIO)
+    })
+    good(await volume.unlink('/f'))
+    await until('a second sweep', WAIT_MS, () => attempts > 1)
+    expect(storedBlocks()).toEqual([1])
+    faults[1]?.interfere(undefined)
+    await swept()
+  })
+
   it('leaves no block beyond its size after a failed write', async () => {
     const { volume, faults } = await connect()
     const fd = await newFile(volume, '/f', BLOCK + 1)
