@@ -119,6 +119,9 @@ class Link {
         name: 'gfapi',
         volfileId: options.volume,
         volfileServer: () => this.#source.host,
+        volfileOutdated: () => {
+          if (!this.#host.isSwitching) this.#source.tryNextServer?.()
+        },
       }),
       ...(options.xlatorOptions === undefined ? {} : { xlatorOptions: options.xlatorOptions }),
       onEvent: (event, graph) => this.#event(event, graph),

@@ -215,6 +215,8 @@ export interface ProcessInfo {
   readonly newestVolfile?: (() => Promise<string | undefined>) | undefined
   /** The host from which the process currently fetches its volfile. */
   readonly volfileServer?: (() => string | undefined) | undefined
+  /** Called, repeatedly, while a brick finds this process's volfile older than its own. */
+  readonly volfileOutdated?: () => void
   /** Starts a further client graph in this process, and resolves when it is up. */
   readonly openClient?: ((volfileId: string) => Promise<OpenedClient>) | undefined
 }

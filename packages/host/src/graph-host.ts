@@ -54,6 +54,11 @@ export class GraphHost {
     return this.#graph
   }
 
+  /** A graph with a newer volfile is about to take over. */
+  get isSwitching(): boolean {
+    return this.#next !== undefined
+  }
+
   /** Why the latest volfile is not in effect; undefined if it is. */
   get rejection(): string | undefined {
     return this.#rejection

@@ -74,6 +74,9 @@ export class MountProcess {
         name: options.processName ?? 'fuse',
         volfileId: options.volfileId,
         volfileServer: () => this.#source.host,
+        volfileOutdated: () => {
+          if (!this.#host.isSwitching) this.#source.tryNextServer?.()
+        },
         watchesChanges: allowsLongCaching(options.bridge),
         ...(options.subdirectory === undefined ? {} : { subdirectory: options.subdirectory }),
       }),

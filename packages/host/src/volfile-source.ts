@@ -29,6 +29,8 @@ const SECURE_ACCESS_HINT =
   'If the server has /var/lib/glusterd/secure-access, this client needs it too'
 /** A server that accepts the connection and stays silent for this long is left for the next one. */
 const PING_TIMEOUT_MS = 20_000
+/** A server has this long to deliver a newer volfile, and a new volfile this long to take effect. */
+const NEXT_SERVER_MS = 3000
 
 /** In the xdata of GETSPEC: the caller is a server's own process, and uses the server's certificate. */
 export const SERVER_PROCESS_KEY = 'ashlar.server-process'
@@ -47,6 +49,8 @@ export interface VolfileSource {
   readonly host?: string | undefined
   start(listener: VolfileListener): void
   stop(): void
+  /** The volfile is outdated, so the server in use may be cut off from its pool. */
+  tryNextServer?(): void
 }
 
 /** A file, read once. */
@@ -98,6 +102,7 @@ export class ServerVolfileSource implements VolfileSource {
   #disconnectReported = false
   #fetching = false
   #fetchAgain = false
+  #staysUntil = 0
 
   constructor(options: ServerSourceOptions) {
     this.#options = options
@@ -145,6 +150,14 @@ export class ServerVolfileSource implements VolfileSource {
 
   stop(): void {
     this.#client.stop()
+  }
+
+  tryNextServer(): void {
+    const now = this.#options.env.clock.monotonic()
+    if (now < this.#staysUntil) return
+    this.#staysUntil = now + NEXT_SERVER_MS
+    this.#served = false
+    this.#client.reconnect('now')
   }
 
   /** Fetches the current volfile, passing it to the listener first. Undefined if that fails. */
@@ -246,6 +259,8 @@ export class ServerVolfileSource implements VolfileSource {
     // A brick registers its port with the glusterd of its own server, and must not use another.
     if (brickName === undefined) this.#servers.learn(reply.xdata)
     if (reply.spec === this.#text) return true
+    if (this.#text !== undefined)
+      this.#staysUntil = this.#options.env.clock.monotonic() + NEXT_SERVER_MS
     this.#text = reply.spec
     this.#listener?.volfile(reply.spec)
     return true

@@ -83,6 +83,8 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
 
   function callback(program: number, procedure: number, reader: Reader): void {
     if (program !== callbackProgram.number) return
+    if (procedure === callbackProgram.procedures.FETCHSPEC.num)
+      self.graph.process.volfileOutdated?.()
     const event = eventOf(procedure, reader)
     if (event === undefined) return
     if (event.kind === 'child-up') peer.childUp()

@@ -1,6 +1,7 @@
 /** Options of protocol/client. All volfile options are also sent to the brick in SETVOLUME. */
 
 import { defineOptions } from '@ashlar/core'
+import { brickGenerationOptions } from '../brick-generation.ts'
 import { healGenerationOptions } from '../heal-generation.ts'
 import { keepaliveOptions } from '../keepalive.ts'
 import { tlsOptions } from '../tls.ts'
@@ -21,6 +22,7 @@ export const clientOptions = defineOptions({
   ...keepaliveOptions,
   ...tlsOptions,
   ...healGenerationOptions,
+  ...brickGenerationOptions,
   // Off by default: the ping timeout detects a dead brick sooner.
   'transport.tcp-user-timeout': { ...keepaliveOptions['transport.tcp-user-timeout'], default: '0' },
   'ping-timeout': {

@@ -9,7 +9,7 @@
 
 import {
   type Address,
-  type Dict,
+  Dict,
   Errno,
   GLUSTERD_PORT,
   onBug,
@@ -34,6 +34,7 @@ import {
   type Reader,
 } from '@ashlar/wire'
 import { BEHIND } from '../../catch-up-protocol.ts'
+import { ANNOUNCED_GENERATION, BRICK_GENERATION, OUTDATED_CLIENT } from '../brick-generation.ts'
 import { keepaliveOf } from '../keepalive.ts'
 import { tlsOf } from '../tls.ts'
 import type { ClientOptions } from './options.ts'
@@ -93,10 +94,15 @@ export class Peer {
   /** The current connection is waiting for its first reply. */
   #silent = false
   #tlsFailures = 0
+  /** `HOST:/PATH` for which the current connection or attempt was made. */
+  #target: string
+  /** The brick generation that this connection has last sent. */
+  #sentGeneration = 0
 
   constructor(self: XlatorSelf<ClientOptions>, events: PeerEvents) {
     this.#self = self
     this.#events = events
+    this.#target = this.#brick
     this.rpc = new RpcClient({
       env: self.env,
       name: self.name,
@@ -134,6 +140,33 @@ export class Peer {
     this.rpc.setPingTimeout(this.#self.options['ping-timeout'] * 1000)
     this.rpc.keepaliveChanged()
     if (this.rpc.connected && this.#lacksTls) this.#later('TLS is required now')
+    if (this.#target !== this.#brick) {
+      // The old brick may still run, and would acknowledge writes that the new one lacks.
+      this.#target = this.#brick
+      this.#brickPort = undefined
+      this.rpc.settled()
+      this.#later('the brick has been replaced')
+    }
+    this.#sendGeneration()
+  }
+
+  get #brick(): string {
+    const { options } = this.#self
+    return `${options['remote-host']}:${options['remote-subvolume']}`
+  }
+
+  /** Reports a new volfile without reconnecting, which would drop the locks and fail the fops in flight. */
+  #sendGeneration(): void {
+    const generation = this.#self.options[BRICK_GENERATION]
+    if (!this.#admitted || !this.#compounds || generation === this.#sentGeneration) return
+    this.#sentGeneration = generation
+    const dict = new Dict().setUint(ANNOUNCED_GENERATION, generation)
+    this.rpc.cast(
+      handshakeProgram,
+      handshakeProgram.procedures.SETVOLUME,
+      { dict },
+      BRICK_CREDENTIAL,
+    )
   }
 
   get #wantsTls(): boolean {
@@ -197,7 +230,7 @@ export class Peer {
   #tlsFailed(reason: string): void {
     if (++this.#tlsFailures !== TLS_FAILURES_MAX) return
     const { options, env } = this.#self
-    const brick = `${options['remote-host']}:${options['remote-subvolume']}`
+    const brick = this.#brick
     env.log.warning('no TLS connection to the brick', { brick, reason })
     const lacking =
       options['transport.socket.ssl-pool-authority'] &&
@@ -267,6 +300,7 @@ export class Peer {
   async #setvolume(current: () => boolean): Promise<void> {
     const { SETVOLUME } = handshakeProgram.procedures
     const dict = setvolumeRequest(this.#self, this.#handshakes++)
+    this.#sentGeneration = this.#self.options[BRICK_GENERATION]
     const answer = await this.rpc.call(handshakeProgram, SETVOLUME, { dict }, BRICK_CREDENTIAL)
     if (!current()) return
     if (isFailure(answer)) return this.#later('no reply to SETVOLUME')
@@ -283,6 +317,7 @@ export class Peer {
     if (!current()) return
     this.rpc.settled()
     this.#admitted = true
+    this.#sendGeneration()
     if (childUp === 0) this.#reportDown()
     else this.childUp()
   }
@@ -300,6 +335,7 @@ export class Peer {
   #rejected(errno: Errno, dict: Dict | undefined): void {
     const reason = dict?.getString('ERROR') ?? ''
     this.#self.env.log.warning('the brick rejected this client', { reason, errno })
+    if (reason === OUTDATED_CLIENT) this.#self.graph.process.volfileOutdated?.()
     if (errno === Errno.EACCES && !this.#refusedOnce) {
       this.#refusedOnce = true
       return this.#later(reason)

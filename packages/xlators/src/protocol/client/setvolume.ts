@@ -5,6 +5,7 @@
 
 import { Dict, type XlatorSelf } from '@ashlar/core'
 import { fopProgram } from '@ashlar/wire'
+import { ANNOUNCED_GENERATION, BRICK_GENERATION } from '../brick-generation.ts'
 import { HEAL_GENERATION } from '../heal-generation.ts'
 import type { ClientOptions } from './options.ts'
 
@@ -25,6 +26,7 @@ export function setvolumeRequest(self: XlatorSelf<ClientOptions>, reconnects: nu
     .setString('process-uuid', connectionId(self, id, reconnects))
     .setInt('fops-version', fopProgram.number)
     .setUint('ashlar-client', 1)
+    .setUint(ANNOUNCED_GENERATION, self.options[BRICK_GENERATION])
   if (volumeId !== undefined) dict.setString('volume-id', volumeId)
   if (process.subdirectory !== undefined) dict.setString('subdir-mount', process.subdirectory)
   if (process.name === 'glustershd') dict.setString(HEAL_GENERATION, '0')

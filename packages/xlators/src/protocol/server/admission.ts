@@ -17,11 +17,13 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { fopProgram } from '@ashlar/wire'
+import { ANNOUNCED_GENERATION } from '../brick-generation.ts'
 import { healGenerationOf, isOutdatedHealer, OUTDATED_HEALER } from '../heal-generation.ts'
 import { type AuthSettings, hasPassword, refusal } from './authentication.ts'
 import type { Brick } from './brick.ts'
 import { EntryLoc, InodeLoc } from './brick-loc.ts'
 import type { FilesShare } from './fd-table.ts'
+import type { Fence } from './fence.ts'
 import type { ServerOptions } from './options.ts'
 import { certificateRefusal, isReadOnly } from './secure-volume.ts'
 import { Session } from './session.ts'
@@ -35,6 +37,7 @@ export interface AdmissionSettings extends AuthSettings {
   readonly bricks: ReadonlyMap<string, Brick>
   readonly volumeId: string | undefined
   readonly healGeneration: number
+  readonly fence: Fence
   /** False while the brick's own stack is down. */
   readonly childUp: (brick: Subvolume) => boolean
   /** The limit on open files, shared by all clients. */
@@ -118,7 +121,9 @@ export async function admit(
     files: settings.files,
   })
   session.readOnly = isReadOnly(certificate, settings.options)
-  return { session, brick }
+  session.brickGeneration = asked.getNumber(ANNOUNCED_GENERATION)
+  const fenced = settings.fence.refusal(session)
+  return fenced === undefined ? { session, brick } : refuse(Errno.EAGAIN, fenced)
 }
 
 function refuse(errno: Errno, reason: string): Refused {

@@ -1,6 +1,7 @@
 /** Options of protocol/server. Per-brick keys (`auth.addr.<brick>.allow` …) are read as texts. */
 
 import { defineOptions } from '@ashlar/core'
+import { brickGenerationOptions } from '../brick-generation.ts'
 import { healGenerationOptions } from '../heal-generation.ts'
 import { keepaliveOptions } from '../keepalive.ts'
 import { tlsOptions } from '../tls.ts'
@@ -18,6 +19,7 @@ export const serverOptions = defineOptions({
   ...keepaliveOptions,
   ...tlsOptions,
   ...healGenerationOptions,
+  ...brickGenerationOptions,
   'read-write-clients': {
     kind: 'string',
     doc: 'Fingerprints of the certificates that may use a secure volume, separated by commas.',

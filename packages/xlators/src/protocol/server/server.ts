@@ -41,6 +41,7 @@ import {
 } from '@ashlar/wire'
 import { BEHIND } from '../../catch-up-protocol.ts'
 import { type Throttle, throttleOf } from '../../crawl/throttle.ts'
+import { ANNOUNCED_GENERATION, BRICK_GENERATION } from '../brick-generation.ts'
 import { keepaliveOf } from '../keepalive.ts'
 import { tlsOf } from '../tls.ts'
 import { admit, type AdmissionSettings, setvolumeReply } from './admission.ts'
@@ -50,6 +51,7 @@ import { Brick } from './brick.ts'
 import { Callers } from './callers.ts'
 import { mayWait, runCompound } from './compound.ts'
 import { FilesShare } from './fd-table.ts'
+import { Fence } from './fence.ts'
 import { handlerOf } from './fops.ts'
 import { HostMatcher } from './host-matcher.ts'
 import type { ServerOptions } from './options.ts'
@@ -117,6 +119,7 @@ export class Server implements Xlator {
   /** Incremented by each reconfiguration: the rules can change while a name is being resolved. */
   #rulesVersion = 0
   readonly #callers: Callers
+  readonly #fence: Fence
   readonly #throttle: Throttle
   readonly #defaultLruLimit: number
   #address: Address | undefined
@@ -126,6 +129,11 @@ export class Server implements Xlator {
     this.#bricks = new Map(self.children.map(child => [child.name, new Brick(self, child)]))
     this.#hosts = new HostMatcher(self.env)
     this.#callers = new Callers(self.env, self.options)
+    this.#fence = new Fence(
+      self.env.clock,
+      () => self.options[BRICK_GENERATION],
+      () => Array.from(this.#clients.values(), ({ session }) => session),
+    )
     this.#throttle = throttleOf(self)
     this.#defaultLruLimit = self.inodes.lruLimit
     this.#applyLruLimit()
@@ -171,6 +179,7 @@ export class Server implements Xlator {
   }
 
   async stop(): Promise<void> {
+    this.#fence.stop()
     await this.#rpc.close()
   }
 
@@ -180,6 +189,7 @@ export class Server implements Xlator {
     this.#rpc.keepaliveChanged()
     this.#rulesVersion += 1
     this.#dropCleartext()
+    this.#fence.enforce()
     for (const client of this.#clients.values()) {
       this.#dropOutdatedHealer(client)
       this.#checkCertificate(client)
@@ -454,6 +464,14 @@ export class Server implements Xlator {
     const { connection } = call
     const { dict } = call.args as RequestOf<typeof H.SETVOLUME>
     const { env, graph } = this.#self
+    const admitted = connection.session as Client | undefined
+    const generation = dict?.size === 1 ? dict.getNumber(ANNOUNCED_GENERATION) : undefined
+    if (admitted !== undefined && generation !== undefined) {
+      admitted.session.brickGeneration = generation
+      call.reply({ ret: 0, errno: 0, dict: undefined })
+      this.#fence.enforce()
+      return
+    }
     if (dict === undefined || connection.session !== undefined) {
       call.reply({ ret: -1, errno: Errno.EINVAL, dict: undefined })
       return
@@ -490,6 +508,7 @@ export class Server implements Xlator {
     if (this.#behind.has(result.brick.child.name)) reply.setInt(BEHIND, 1)
     call.reply({ ret: 0, errno: 0, dict: reply })
     if (version === this.#rulesVersion) return
+    this.#fence.enforce()
     this.#dropOutdatedHealer(result)
     this.#checkCertificate(result)
     this.#authenticateAgain(result)
@@ -506,6 +525,7 @@ export class Server implements Xlator {
       bricks: this.#bricks,
       volumeId: graph.volumeId,
       healGeneration: options[HEAL_GENERATION],
+      fence: this.#fence,
       childUp: brick => !this.#down.has(brick.name),
       files: this.#files,
     }

@@ -50,6 +50,8 @@ export class Session {
   readonly outsider: boolean
   /** The client has read-only credentials, or the brick is a snapshot. */
   readOnly = false
+  /** Of the client's volfile. Undefined for GlusterFS's clients, and for Ashlar's up to 0.2.0. */
+  brickGeneration: number | undefined
   /** Disconnects the client when its credentials expire. */
   expiry: Timer | undefined
   /** The name that the client claims for its credentials. It is not verified, and grants nothing. */
