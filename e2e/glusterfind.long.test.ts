@@ -72,6 +72,14 @@ test.skipIf(obstacle !== undefined)(
     expect(await find('list')).toMatch(
       /^SESSION {19}VOLUME.*\n-{75}\nnightly {19}gv0 {23}\d{4}-\d\d-\d\d \d\d:/,
     )
+
+    const passing = [5, 6].map(n => `${cluster.host}:${cluster.brickPath('gv0', n)}`).join(' ')
+    await gluster(`volume add-brick gv0 ${passing} force`)
+    await gluster(`volume remove-brick gv0 ${passing} force`)
+    expect((await attempt(`pre nightly gv0 ${list}`)).err).toContain('has been removed')
+    await backUp(' --full')
+    await backUp()
+
     await find('delete nightly gv0')
     await until('the bricks stop recording', 30_000, () =>
       [1, 4].every(n => !existsSync(`${cluster.brickPath('gv0', n)}/.glusterfs/journal`)),

@@ -1,9 +1,9 @@
 // A server changes hands: the daemon, the volume's definition and the bricks of one kind are served
 // by the other, and back.
-import { longCases } from '@ashlar/testkit'
+import { longCases, longOnly } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { OPERATIONS } from './operations.ts'
-import { type Kind, obstacle, Site, TREE } from './servers.ts'
+import { HOST, type Kind, obstacle, Site, TREE, VOLUME } from './servers.ts'
 
 const OTHER: Readonly<Record<Kind, Kind>> = { ours: 'glusterfs', glusterfs: 'ours' }
 const MOUNT = '/mnt/volume'
@@ -51,4 +51,18 @@ describe.skipIf(obstacle !== undefined)('a server is handed over', () => {
       await site.in(MOUNT, 'rm -r *; test -z "$(ls -A)"')
     },
   )
+
+  longOnly(test)('with a brick that was reset, and one that GlusterFS renumbers', async () => {
+    await using site = await Site.start('ours', 3)
+    const [one, two] = [`${HOST}:/data/brick1`, `${HOST}:/data/brick2`]
+    await site.gluster(`volume reset-brick ${VOLUME} ${two} start`)
+    await site.gluster(`volume reset-brick ${VOLUME} ${two} ${two} commit force`)
+    await site.handOver('glusterfs')
+    await site.gluster(`volume remove-brick ${VOLUME} ${one} force`)
+    await site.gluster(`volume add-brick ${VOLUME} ${one} force`)
+    await site.handOver('ours')
+    await site.gluster(`volume stop ${VOLUME}`)
+    await site.in('/data', 'mv brick1 x; mv brick2 brick1; mv x brick2')
+    await expect(site.gluster(`volume start ${VOLUME}`)).rejects.toThrow(`belongs at ${one}`)
+  })
 })

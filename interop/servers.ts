@@ -33,7 +33,7 @@ if (obstacle !== undefined) process.stderr.write(`no interop in this test: ${obs
 
 /** The volume of all tests here. */
 export const VOLUME = 'gv0'
-const HOST = 'server1'
+export const HOST = 'server1'
 
 /** A server of either kind in a machine, with one volume. */
 export class Site implements AsyncDisposable {

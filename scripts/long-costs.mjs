@@ -11,6 +11,7 @@ const IN_EVERY_RUN = 'every CI run has it'
 // biome-ignore format: one line for each file or part
 export const LONG_COSTS = {
   'e2e/api.long.test.ts': 60,
+  'e2e/brick-place.long.test.ts': { 'wrong place': 40, rest: 80 },
   'e2e/console.long.test.ts': 95,
   'e2e/diagnostics.long.test.ts': 45,
   'e2e/events.long.test.ts': 70,
@@ -45,6 +46,7 @@ export const LONG_COSTS = {
     rest: 50,
   },
   'e2e/power-heals.long.test.ts': { 'on xfs': 60, 'on ext4': 60, 'on btrfs': 60, 'fdatasync': 70, rest: 70 },
+  'e2e/power-entries.long.test.ts': { 'on xfs': 70, rest: 70 },
   'e2e/power.long.test.ts': 60,
   'e2e/prometheus.long.test.ts': '.ci/run does not install Prometheus',
   'e2e/protection.long.test.ts': 120,

@@ -61,6 +61,13 @@ export * from './geo-replication/worker/status.ts'
 export { Link as GeoLink } from './geo-replication/worker/link.ts'
 export { GeoWorker } from './geo-replication/worker/worker.ts'
 export { BrickError } from './storage/posix/index.ts'
+export {
+  PLACE_FILE,
+  placeFileOf,
+  type PlaceRecord,
+  readPlace,
+  writePlace,
+} from './storage/posix/place.ts'
 export { quotaOptions } from './storage/quota/options.ts'
 export * from './storage/quota/protocol.ts'
 export * from './storage/snapshot/index.ts'

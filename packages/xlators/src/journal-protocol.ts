@@ -32,6 +32,8 @@ export interface JournalCommands {
   /** Sets the cursor to the present. */
   subscribe: [OfConsumer, JournalCursor | null]
   unsubscribe: [OfConsumer, true]
+  /** Changes when the brick's directory is filled from scratch; empty if it has none. Needs no cursor. */
+  incarnation: [OfConsumer, string]
   /** Returns some of the records from `position` to `limit`. The cursor does not move. */
   read: [At & { readonly limit: number }, { readonly next: number } | null]
   /** Frees the records before `position`. */

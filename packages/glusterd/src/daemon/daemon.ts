@@ -29,6 +29,7 @@ import { type HealProgram, ProcessHealProgram } from '../services/heal-program.t
 import { Supervisor } from '../services/supervisor.ts'
 import { LocalState } from '../store/local-state.ts'
 import { plainAddress } from '../system/addresses.ts'
+import { createDirectory } from '../system/files.ts'
 import { Hooks } from '../system/hooks.ts'
 import { type Launcher, ProcessLauncher } from '../system/launcher.ts'
 import { managementTls } from '../system/settings-file.ts'
@@ -84,9 +85,8 @@ export class Glusterd {
     const { env } = options
     const settings = await withResolvedBindAddress(options.settings)
     const tls = managementTls(settings.workDirectory, env.network)
-    for (const directory of [settings.workDirectory, settings.runDirectory]) {
-      mkdirSync(directory, { recursive: true })
-    }
+    createDirectory(settings.workDirectory)
+    mkdirSync(settings.runDirectory, { recursive: true })
     mkdirSync(join(settings.logDirectory, 'bricks'), { recursive: true })
     const nameSocket = await loadSocketNamer()
     const state = new LocalState(settings.workDirectory, env)

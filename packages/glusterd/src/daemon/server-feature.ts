@@ -11,8 +11,9 @@ import { MAX_OP_VERSION } from '../model/changes/options.ts'
 import { transportTls, usesTls } from '../model/volgen/tls.ts'
 import { handle } from '../pool/transport/procedure.ts'
 import { Claims } from '../services/bricks/claims.ts'
+import { requirePlace } from '../services/bricks/place.ts'
 import { findVolfile } from '../store/volfile-id.ts'
-import { verifyBrick } from '../system/brick-directory.ts'
+import { syncBrick, verifyBrick } from '../system/brick-directory.ts'
 import { realPathOf } from '../system/brick-location.ts'
 import { Hooks } from '../system/hooks.ts'
 import { unsupportedReason } from '../model/support/unsupported.ts'
@@ -51,7 +52,7 @@ export function serverFeature(
       },
     },
     procedures: [
-      handle(PREPARE, async ({ position, claim, verify, tls, hook }, caller) => {
+      handle(PREPARE, async ({ position, claim, verify, sync, tls, hook }, caller) => {
         await context.catchUp(position, caller)
         if (tls !== undefined) checkLocalTls(tls, pool.env.network)
         const growing = claim === undefined ? undefined : state.volume(claim.volume)
@@ -59,8 +60,20 @@ export function serverFeature(
           checkLocalTls(transportTls(growing.options), pool.env.network)
         if (verify !== undefined) {
           const volume = context.find(verify.volume)
-          for (const { hostname: host, path } of state.localBricks(volume)) {
-            verifyBrick({ host, path }, volume, verify.force)
+          for (const brick of state.localBricks(volume)) {
+            verifyBrick({ host: brick.hostname, path: brick.path }, volume, verify.force)
+            // With force the other bricks start, and this one fails at its own start.
+            if (!verify.force) requirePlace(volume, brick)
+          }
+        }
+        if (sync !== undefined) {
+          const volume = context.find(sync.volume)
+          for (const brick of state.localBricks(volume)) {
+            if (
+              sync.bricks.includes(brick.id) &&
+              (await context.bricks.state(volume, brick)).online
+            )
+              await syncBrick({ host: brick.hostname, path: brick.path })
           }
         }
         if (hook !== undefined) await hooks.pre(hook.operation, hook.volume, hook.words)

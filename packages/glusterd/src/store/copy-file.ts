@@ -5,13 +5,14 @@
  * stays exactly that of GlusterFS.
  */
 
-import { mkdirSync, readdirSync, rmSync } from 'node:fs'
+import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import * as z from 'zod'
 import type { Definition } from '../model/definition/definition.ts'
 import { type Epoch, epochSchema } from '../model/definition/epoch.ts'
 import {
   commitFile,
+  createDirectory,
   readIfPresent,
   StoreError,
   syncDirectory,
@@ -42,7 +43,7 @@ export class CopyFile {
     this.directory = join(workDirectory, 'pool')
     this.#file = join(this.directory, 'state.json')
     this.#marker = join(this.directory, 'mirrored')
-    mkdirSync(this.directory, { recursive: true, mode: 0o700 })
+    createDirectory(this.directory, 0o700)
   }
 
   /** Returns undefined when there is no file. Throws StoreError. */

@@ -7,11 +7,22 @@ import { existsSync, lstatSync, mkdirSync, readdirSync, rmdirSync, rmSync } from
 import { dirname, join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import { gfidToBytes, parseGfid, gfidFromBytes, gfidText } from '@ashlar/core'
-import { lgetxattr, lremovexattr, lsetxattr, statvfs } from '@ashlar/sys'
+import {
+  AT_FDCWD,
+  close,
+  lgetxattr,
+  lremovexattr,
+  lsetxattr,
+  O,
+  openat,
+  statvfs,
+  syncfsAsync,
+} from '@ashlar/sys'
 import { createBrickDirectory } from '@ashlar/xlators'
 import * as z from 'zod'
 import { contains, locate, realPathOf } from './brick-location.ts'
 import { errnoText } from './errno-text.ts'
+import { syncDirectory } from './files.ts'
 import { mountOf } from './filesystem.ts'
 
 export interface BrickDirectory {
@@ -194,6 +205,11 @@ export function claimBrick(brick: BrickDirectory, volumeId: string): void {
   if (result < 0) {
     throw invalid(`Failed to set extended attributes ${VOLUME_ID}, reason: ${errnoText(result)}`)
   }
+  createHandles(brick)
+}
+
+/** Creates `.glusterfs` unless it exists. */
+export function createHandles(brick: BrickDirectory): void {
   const handles = join(brick.path, '.glusterfs')
   if (existsSync(handles)) return
   try {
@@ -205,6 +221,20 @@ export function claimBrick(brick: BrickDirectory, volumeId: string): void {
         `Reason : ${errnoText(error)} `,
     )
   }
+}
+
+/** Makes the directory, its volume id and its `.glusterfs` survive a power failure. */
+export function syncBrickDirectory(path: string): void {
+  syncDirectory(path)
+  if (mountPoint(path) !== realPathOf(path)) syncDirectory(dirname(path))
+}
+
+/** Makes everything on the brick's file system durable. Throws ManagementError. */
+export async function syncBrick({ host, path }: BrickDirectory): Promise<void> {
+  const fd = openat(AT_FDCWD, path, O.RDONLY | O.DIRECTORY | O.CLOEXEC)
+  const result = fd < 0 ? fd : await syncfsAsync(fd)
+  if (fd >= 0) close(fd)
+  if (result < 0) throw invalid(`Brick ${host}:${path} cannot be synced: ${errnoText(result)}`)
 }
 
 function setVolumeId(path: string, volumeId: string): number {

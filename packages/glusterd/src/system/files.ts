@@ -6,13 +6,14 @@
 import {
   closeSync,
   fsyncSync,
+  mkdirSync,
   openSync,
   readFileSync,
   renameSync,
   rmSync,
   writeFileSync,
 } from 'node:fs'
-import { dirname } from 'node:path'
+import { dirname, resolve } from 'node:path'
 
 /** Stored state is damaged or cannot be written. The message names the file. */
 export class StoreError extends Error {
@@ -62,4 +63,12 @@ export function syncDirectory(directory: string): void {
   } finally {
     closeSync(fd)
   }
+}
+
+/** Creates a directory and its parents so that they survive a power failure. */
+export function createDirectory(directory: string, mode?: number): void {
+  const path = resolve(directory)
+  const first = mkdirSync(path, { recursive: true, mode })
+  if (first === undefined) return
+  for (let at = path; at.length >= first.length; at = dirname(at)) syncDirectory(dirname(at))
 }

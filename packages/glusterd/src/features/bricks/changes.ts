@@ -13,6 +13,7 @@ import {
 } from '@ashlar/contract'
 import { updateOpVersions } from '../../model/changes/op-version.ts'
 import { checkSnapshotLoss } from '../../model/definition/snapshot-loss.ts'
+import { withReset } from '../../model/volume/brick-versions.ts'
 import { canHeal } from '../../model/volume/healing.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import {
@@ -92,7 +93,8 @@ export class BrickChanges {
       const applied = await context.apply({ volume: name })
       context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')
       if (request.step === 'start') return context.view(down, applied)
-      return this.#exchange(context.find(name), { ...brick, offline: false })
+      const current = context.find(name)
+      return this.#exchange(current, withReset({ ...brick, offline: false }, current.version + 1))
     })
   }
 

@@ -3,6 +3,7 @@
 import type { RemoveBricksRequest, VolumeWithJob } from '@ashlar/contract'
 import { updateOpVersions } from '../../model/changes/op-version.ts'
 import { movementOf } from '../../model/definition/definition.ts'
+import { withRemovedJournals } from '../../model/definition/find.ts'
 import { checkSnapshotLoss } from '../../model/definition/snapshot-loss.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import {
@@ -13,7 +14,7 @@ import {
   stopDrain,
 } from '../rebalance/drain.ts'
 import type { CommandContext } from '../shared/command-context.ts'
-import { commitJob, requireNoConflict } from '../shared/jobs.ts'
+import { requireNoConflict, withJobChange } from '../shared/jobs.ts'
 import { findBrick } from '../shared/placement.ts'
 import type { HookCall } from '../shared/procedures.ts'
 import { namedBricks, shrunkVolume } from './shape-change.ts'
@@ -65,8 +66,15 @@ async function dropBricks(
   const remedy = request.step === 'force' ? undefined : "use 'force' in place of 'commit'"
   const losses = checkSnapshotLoss(context.pool.state.definition, volume, next, remedy)
   const hook: HookCall = { operation: 'remove-brick', volume: name, words: [] }
-  await context.prepare({ hook })
-  await commitJob(context, { volume, next, replaced, activity: 'drop-bricks' })
+  // The remaining bricks take over data, directories and layouts that the removed ones have durably.
+  const takesOver = request.step === 'commit' || next.replicaCount < volume.replicaCount
+  const sync = takesOver ? { volume: name, bricks: next.bricks.map(({ id }) => id) } : undefined
+  await context.prepare({ hook, sync })
+  await context.pool.store.update(definition => {
+    context.requireIdle(definition, name)
+    const change = { volume, next, replaced, activity: 'drop-bricks' } as const
+    return withRemovedJournals(withJobChange(context, definition, change), volume, next)
+  })
   const applied = await context.apply({ volume: name, hook })
   context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')
   return context.view(next, { warnings: [...losses, ...applied.warnings] })

@@ -3,16 +3,13 @@
 import {
   FIND_SESSIONS_MAX,
   type FindSessionChange,
-  findSessionView,
   type FindSessionView,
   ManagementError,
 } from '@ashlar/contract'
 import { gfidText } from '@ashlar/core'
 import { FIND_CONSUMER } from '@ashlar/xlators'
-import * as z from 'zod'
 import { type Definition, volumesOf } from '../../model/definition/definition.ts'
-import { Format } from '../../model/definition/format.ts'
-import { Section } from '../../model/definition/section.ts'
+import { FIND_SESSIONS, type FindRecord } from '../../model/definition/find.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import { Periodic } from '../../system/periodic.ts'
 import type { CommandContext } from '../shared/command-context.ts'
@@ -22,23 +19,12 @@ import { JournalConsumers } from '../shared/journal-consumers.ts'
 /** Reaches a brick that was down when a session was deleted. */
 const RELEASE_MS = 10_000
 
-const sessionRecord = findSessionView.omit({ volume: true })
-type Session = z.infer<typeof sessionRecord>
-
-/** By volume id. The key outlives the volume's last session, so that its bricks are told. */
-const SESSIONS = new Section(
-  'find-sessions',
-  z.record(z.string(), z.array(sessionRecord)),
-  {},
-  Format.FEATURES,
-)
-
 export function findFeature(context: CommandContext): Feature {
   const { env, state, store } = context.pool
   const consumers = new JournalConsumers(context, FIND_CONSUMER)
   const followed = (): [Volume, string[]][] =>
     state.volumes().flatMap(volume => {
-      const ids = SESSIONS.read(state.definition)[volume.id]?.map(({ id }) => id)
+      const ids = FIND_SESSIONS.read(state.definition)[volume.id]?.map(({ id }) => id)
       return ids === undefined ? [] : [[volume, ids]]
     })
   const release = new Periodic(
@@ -54,30 +40,34 @@ export function findFeature(context: CommandContext): Feature {
   /** `plan` returns the volume's next sessions, and the one for the reply. */
   const change = (
     name: string,
-    plan: (sessions: Session[], volume: Volume) => [Session[], Session],
+    plan: (sessions: FindRecord[], volume: Volume) => [FindRecord[], FindRecord],
   ) =>
     context.change(async (): Promise<FindSessionView> => {
-      let result!: Session
+      let result!: FindRecord
       await store.update(definition => {
         const volume = context.find(name)
         const [sessions, session] = plan(sessionsOf(definition, volume), volume)
         result = session
         const ids = volumesOf(definition).map(({ id }) => id)
-        const kept = Object.entries(SESSIONS.read(definition)).filter(([id]) => ids.includes(id))
-        return SESSIONS.write(definition, { ...Object.fromEntries(kept), [volume.id]: sessions })
+        const kept = Object.entries(FIND_SESSIONS.read(definition)).filter(([id]) =>
+          ids.includes(id),
+        )
+        return FIND_SESSIONS.write(definition, {
+          ...Object.fromEntries(kept),
+          [volume.id]: sessions,
+        })
       })
       await context.apply()
-      return { ...result, volume: name }
+      return viewOf(result, name)
     })
   return {
     routes: {
       listFindSessions: () =>
-        state.volumes().flatMap(volume =>
-          sessionsOf(state.definition, volume).map(session => ({
-            ...session,
-            volume: volume.name,
-          })),
-        ),
+        state
+          .volumes()
+          .flatMap(volume =>
+            sessionsOf(state.definition, volume).map(session => viewOf(session, volume.name)),
+          ),
       createFindSession: ({ name, body }) =>
         change(name, (sessions, volume) => {
           if (sessions.some(each => each.name === body.name))
@@ -117,30 +107,45 @@ export function findFeature(context: CommandContext): Feature {
   }
 }
 
-function sessionsOf(definition: Definition, volume: Volume): Session[] {
-  return SESSIONS.read(definition)[volume.id] ?? []
+function viewOf({ removed: _, ...session }: FindRecord, volume: string): FindSessionView {
+  return { ...session, volume }
 }
 
-function named(sessions: readonly Session[], name: string): Session {
+function sessionsOf(definition: Definition, volume: Volume): FindRecord[] {
+  return FIND_SESSIONS.read(definition)[volume.id] ?? []
+}
+
+function named(sessions: readonly FindRecord[], name: string): FindRecord {
   const session = sessions.find(each => each.name === name)
   if (session !== undefined) return session
   throw new ManagementError('FIND_SESSION_NOT_FOUND', `Invalid session ${name}`)
 }
 
 function updated(
-  session: Session,
+  session: FindRecord,
   volume: Volume,
   { serial, pending, commit }: FindSessionChange,
-): Session {
+): FindRecord {
   if (serial !== session.serial)
     throw new ManagementError(
       'BUSY',
       `Another glusterfind has used session ${session.name} meanwhile`,
     )
-  if (!commit) return { ...session, pending }
+  if (!commit) return { ...session, pending, removed: undefined }
   // A brick that was removed after the `pre` may have had later records, which the next list must report.
   const bricks = [
-    ...new Set([...volume.bricks.map(({ id }) => id), ...Object.keys(pending.positions)]),
+    ...new Set([
+      ...volume.bricks.map(({ id }) => id),
+      ...Object.keys(pending.positions),
+      ...(session.pending === null ? [] : (session.removed ?? [])),
+    ]),
   ]
-  return { ...session, time: pending.time, serial: serial + 1, bricks, pending: null }
+  return {
+    ...session,
+    time: pending.time,
+    serial: serial + 1,
+    bricks,
+    pending: null,
+    removed: undefined,
+  }
 }

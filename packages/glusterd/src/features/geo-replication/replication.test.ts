@@ -14,6 +14,7 @@ import {
   S_IFREG,
   SHARD_DIRECTORY_GFID,
   SpecialPid,
+  SYNC_WHOLE_BRICK,
   systemRandom,
 } from '@ashlar/core'
 import {
@@ -32,9 +33,10 @@ import {
   geoVolfile,
   GeoWorker,
   type WorkerSettings,
+  writePlace,
   xlators,
 } from '@ashlar/xlators'
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterEach, describe, expect, test, vi } from 'vitest'
 import { brickVolfile } from '../../model/volgen/brick.ts'
 import { clientVolfile } from '../../model/volgen/client.ts'
 import { newVolume } from '../volumes/shape.ts'
@@ -77,6 +79,23 @@ async function serve(type: Type, readOnly = false) {
   return {
     graphs,
     connect: () => graphs.connect(text(), readOnly ? SpecialPid.GSYNCD : undefined),
+    /** As `reset-brick` with a new disk does. It stops all clients. */
+    async emptyLastBrick() {
+      await graphs.stopGraphs()
+      const { id: brick, peer: server, hostname: host, path } = graphs.bricks[count - 1]
+      for (const name of fs.readdirSync(path)) fs.rmSync(`${path}/${name}`, { recursive: true })
+      fs.mkdirSync(`${path}/.glusterfs`)
+      writePlace(path, {
+        volume: volume.id,
+        brick,
+        server,
+        host,
+        path,
+        reset: 2,
+        incarnation: 'new',
+      })
+      await start()
+    },
     /** As `remove-brick force` does. It stops all clients. */
     async removeLastBrick() {
       await graphs.stopGraphs()
@@ -99,7 +118,7 @@ async function listen(site: Awaited<ReturnType<typeof serve>>) {
     host: string
     port: number
   }
-  return { ...site, env, address, receiver }
+  return { ...site, env, graph, address, receiver }
 }
 
 async function pair(from: Type, to: Type, wishes: Partial<WorkerSettings> = {}) {
@@ -227,20 +246,35 @@ describe('a session', { timeout: WAIT_MS }, () => {
     expect(good(await secondary.getxattr('/ping', name)).dict.getBytes(name)).toEqual(netRaw)
   })
 
-  test('sends again the files that the secondary has lost with a brick', async () => {
+  test('syncs what an earlier receiver has left in the page cache, but not in every round', async () => {
     const session = await pair('single', 'distributed')
-    const { primary, target } = session
-    for (let n = 0; n < 20; n++) await write(primary, `/${n}`, 0, random(10))
+    using fsyncdir = vi.spyOn(session.target.graph.top, 'fsyncdir')
     await session.start()
     await session.sync()
-    await target.receiver.stop()
-    await target.removeLastBrick()
-    const secondary = await target.connect()
-    expect((await secondary.names('/')).length).toBeLessThan(20)
-    await session.start({ addresses: [(await listen(target)).address] })
+    await write(session.primary, '/file', 0, random(10))
     await session.sync()
-    expect(await describeTree(secondary)).toEqual(await describeTree(primary))
+    expect(
+      fsyncdir.mock.calls.filter(([, { xdata }]) => xdata?.has(SYNC_WHOLE_BRICK)),
+    ).toHaveLength(1)
   })
+
+  test.each(['removeLastBrick', 'emptyLastBrick'] as const)(
+    'sends again the files that the secondary has lost: %s',
+    async lose => {
+      const session = await pair('single', 'distributed')
+      const { primary, target } = session
+      for (let n = 0; n < 20; n++) await write(primary, `/${n}`, 0, random(10))
+      await session.start()
+      await session.sync()
+      await target.receiver.stop()
+      await target[lose]()
+      const secondary = await target.connect()
+      expect((await secondary.names('/')).length).toBeLessThan(20)
+      await session.start({ addresses: [(await listen(target)).address] })
+      await session.sync()
+      expect(await describeTree(secondary)).toEqual(await describeTree(primary))
+    },
+  )
 
   test('without cursors sends only the differences, and deletes what the primary lacks', async () => {
     const session = await pair('distributed', 'single')

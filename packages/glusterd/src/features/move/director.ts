@@ -7,6 +7,7 @@ import { type JobProgress, ManagementError } from '@ashlar/contract'
 import type { MoveReport, MoveRequest } from '@ashlar/xlators'
 import { type Move, moveOf, movesOf } from '../../model/definition/move.ts'
 import { serverTls } from '../../model/volgen/tls.ts'
+import { brickGeneration } from '../../model/volume/brick-versions.ts'
 import { brickName, setWidth } from '../../model/volume/volume.ts'
 import type { BrickSpec } from '../../services/bricks/spec.ts'
 import { callBrick } from '../../system/brick-call.ts'
@@ -144,6 +145,7 @@ export class MoveDirector {
         'remote-host': destination.hostname,
         'remote-port': String(settings.port),
         'remote-subvolume': destination.path,
+        'brick-generation': String(brickGeneration(volume)),
         username: volume.username,
         password: volume.password,
         ...serverTls(volume, state.securityOf(volume)),

@@ -17,6 +17,7 @@ import {
 } from '../../model/definition/definition.ts'
 import { inMaintenance } from '../../model/definition/maintenance.ts'
 import { incomingBricks } from '../../model/definition/wanted-bricks.ts'
+import { brickGeneration, withBrickGeneration } from '../../model/volume/brick-versions.ts'
 import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
 import { pendingVolfileId } from '../../store/volfile-id.ts'
 import { type Applied, type CommandContext, notConnected } from './command-context.ts'
@@ -117,7 +118,10 @@ async function complete(
     if (oldFiles !== undefined) notices.push(oldFilesNotice(brick, oldFiles))
     return { ...brick, ...place }
   })
-  let pending: Volume = { ...request.pending, bricks }
+  let pending = withBrickGeneration(
+    { ...request.pending, bricks },
+    brickGeneration(request.pending),
+  )
   const advance = (phase: Operation['phase'], pauseHeal: boolean): Promise<Applied> =>
     commitStep(context, operation, definition =>
       withOperation(definition, { ...operation, pending, phase, pauseHeal }),
@@ -139,7 +143,8 @@ async function complete(
       if (pauseHeal && unconfirmed.length > 0) {
         // The daemons of unreachable servers cannot be paused, so the bricks must reject them.
         const healGeneration = (pending.healGeneration ?? 0) + 1
-        pending = { ...pending, healGeneration }
+        // From the last commit on, they also reject mounts that have an older volfile.
+        pending = withBrickGeneration({ ...pending, healGeneration }, pending.version)
         await commitStep(context, operation, definition =>
           withVolume(definition, { ...context.find(name), healGeneration }),
         )

@@ -25,6 +25,8 @@ export const PREPARE = procedure('prepare', {
       .optional(),
     /** Check that the local bricks of this volume can be started. */
     verify: z.object({ volume: z.string(), force: z.boolean() }).optional(),
+    /** Sync the file systems of the running local bricks that have these ids. */
+    sync: z.object({ volume: z.string(), bricks: z.array(z.string()) }).optional(),
     /** Check the server's TLS files against these options of the transport. */
     tls: z.record(z.string(), z.string()).optional(),
     hook: hook.optional(),

@@ -8,7 +8,8 @@ import {
   snapshotRecords,
   snapshotVolume,
 } from '../../model/definition/snapshot.ts'
-import type { Brick } from '../../model/volume/volume.ts'
+import type { Brick, Volume } from '../../model/volume/volume.ts'
+import { requirePlace } from '../../services/bricks/place.ts'
 import { snapshotBrickVolfileId } from '../../store/snapshot-volfiles.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { type AttachedInstance, AttachedService } from './attached-service.ts'
@@ -16,6 +17,7 @@ import { type AttachedInstance, AttachedService } from './attached-service.ts'
 export interface SnapshotBrickInstance extends AttachedInstance {
   /** Its path is the snapshot's directory. */
   readonly brick: Brick
+  readonly origin: Volume
 }
 
 export class SnapshotBricks extends AttachedService<SnapshotBrickInstance> {
@@ -37,8 +39,17 @@ export class SnapshotBricks extends AttachedService<SnapshotBrickInstance> {
       const place = { volume: origin.name, host: brick.hostname, path: brick.path }
       return Object.assign(this.instance(id, place, snapshotBrickVolfileId(snapshot, index)), {
         brick,
+        origin,
       })
     })
+  }
+
+  /** Another brick's disk has a snapshot with the same id, but with that brick's files. */
+  override async start(instance: SnapshotBrickInstance): Promise<void> {
+    const { origin, brick } = instance
+    const live = origin.bricks.find(({ id }) => id === brick.id)
+    if (live !== undefined) requirePlace(origin, live)
+    await super.start(instance)
   }
 
   protected wantedBy(definition: Definition): SnapshotBrickInstance[] {

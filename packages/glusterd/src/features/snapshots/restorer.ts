@@ -10,6 +10,7 @@ import {
   withRestore,
 } from '../../model/definition/restore.ts'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
+import { requirePlace } from '../../services/bricks/place.ts'
 import { Periodic } from '../../system/periodic.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { blameOf } from './blame.ts'
@@ -91,10 +92,14 @@ export class Restorer {
     await forEachConcurrently(own, PARALLEL_TASKS, async brick => {
       const id = restore.lacking.includes(brick.id) ? null : restore.snapshot
       const blame = blameOf(volume, brick, restore.lacking)
-      await this.#tasks.run({ kind: 'restore', brickPath: brick.path, id, blame }, signal).then(
-        () => done.push(brick),
-        (error: Error) => (failure ??= error.message),
-      )
+      try {
+        // A restore resumes after a reboot, which may have mounted another disk.
+        requirePlace(volume, brick)
+        await this.#tasks.run({ kind: 'restore', brickPath: brick.path, id, blame }, signal)
+        done.push(brick)
+      } catch (error) {
+        failure ??= (error as Error).message
+      }
     })
     if (this.#stopped) return
     let ended = false

@@ -3,6 +3,7 @@
  */
 
 import { parseBoolean } from '@ashlar/core'
+import { brickGeneration } from '../volume/brick-versions.ts'
 import { isArbiter, type Brick, translatorPrefix, type Volume } from '../volume/volume.ts'
 import { GraphDraft, type NodeDraft } from './draft.ts'
 import { setBrickLogFile, setIoStats } from './io-stats.ts'
@@ -81,7 +82,10 @@ export function brickVolfile(volume: Volume, index: number, place: BrickPlace): 
     .set('volume-id', volume.id)
   setIoStats(stats, 'brick', options)
   setBrickLogFile(stats, options, brick)
-  setServer(graph.over('protocol/server', `${name}-server`), volume, brick.path)
+  const server = graph.over('protocol/server', `${name}-server`)
+  setServer(server, volume, brick.path)
+  const generation = brickGeneration(volume)
+  if (generation > 0) server.set('brick-generation', generation)
   graph.applyTable(options)
   return graph.print()
 }

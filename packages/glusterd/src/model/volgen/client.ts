@@ -3,6 +3,7 @@
  * translators, then performance translators as the volume's options say.
  */
 
+import { brickGeneration } from '../volume/brick-versions.ts'
 import { inSets } from '../volume/topology.ts'
 import {
   isStriped,
@@ -140,8 +141,11 @@ export function sendGids(graph: GraphDraft): void {
 }
 
 export function addClients(graph: GraphDraft, volume: Volume, trust: Trust): void {
+  const generation = brickGeneration(volume)
   for (const brick of volume.bricks) {
-    addClient(graph, volume, { name: brick.id, host: brick.hostname, subvolume: brick.path, trust })
+    const target = { name: brick.id, host: brick.hostname, subvolume: brick.path, trust }
+    const client = addClient(graph, volume, target)
+    if (generation > 0) client.set('brick-generation', generation)
   }
 }
 

@@ -9,7 +9,8 @@ import { existsSync, rmSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
-import { type Clock, type Env, type Log, Mutex } from '@ashlar/core'
+import { type Env, Mutex } from '@ashlar/core'
+import { placeFileOf } from '@ashlar/xlators'
 import * as z from 'zod'
 import type { Definition, Operation } from '../../model/definition/definition.ts'
 import { isClone } from '../../model/definition/snapshot-loss.ts'
@@ -38,6 +39,7 @@ import {
 } from './move-directory.ts'
 import { OfflineBricks } from './offline-bricks.ts'
 import { hasOldFiles, oldFilesDirectory, putBack, setAside } from './old-files.ts'
+import { adoptPlace, assignPlace, refuseOtherBrick, requirePlace } from './place.ts'
 
 /** Ends well before the coordinator stops waiting for the claim. */
 const TREE_CHECK_MS_MAX = 60_000
@@ -60,6 +62,8 @@ const journalSchema = z.array(
     volumeId: z.string(),
     path: z.string(),
     before: directoryState,
+    /** The text of the directory's earlier record of its place. */
+    place: z.string().optional(),
     /** Where the directory's old files are set aside. */
     oldFiles: z.string().optional(),
     /** The directory did not exist, and a clone of a snapshot is built in its place. */
@@ -75,8 +79,7 @@ type Claim = z.infer<typeof journalSchema>[number]
 export class Claims {
   readonly #state: LocalState
   readonly #settings: Settings
-  readonly #log: Log
-  readonly #clock: Clock
+  readonly #env: Env
   readonly #file: string
   readonly #offline: OfflineBricks
   /** An operation can be undone while its claim still moves files. */
@@ -84,12 +87,11 @@ export class Claims {
   #claims: readonly Claim[]
 
   /** Throws StoreError when the journal is damaged. */
-  constructor(state: LocalState, settings: Settings, { log, clock }: Env) {
+  constructor(state: LocalState, settings: Settings, env: Env) {
     this.#state = state
     this.#settings = settings
-    this.#log = log
-    this.#clock = clock
-    this.#offline = new OfflineBricks(join(state.copyFile.directory, 'offline.json'), log)
+    this.#env = env
+    this.#offline = new OfflineBricks(join(state.copyFile.directory, 'offline.json'), env.log)
     this.#file = join(state.copyFile.directory, 'claims.json')
     try {
       this.#claims = journalSchema.parse(JSON.parse(readIfPresent(this.#file) ?? '[]'))
@@ -122,7 +124,7 @@ export class Claims {
         pending,
         bricks.filter(brick => !unchanged.includes(brick)),
       )
-    const { sec, nsec } = this.#clock.wall()
+    const { sec, nsec } = this.#env.clock.wall()
     const now = new Date(sec * 1000 + nsec / 1e6)
     const claims = bricks.map((brick): Claim => {
       const { id, hostname: host, path } = brick
@@ -132,9 +134,11 @@ export class Claims {
         volumeId: pending.id,
         path,
         before: inspectDirectory(path),
+        place: existsSync(placeFileOf(path)) ? readIfPresent(placeFileOf(path)) : undefined,
       }
       const isHealed = !move && !unchanged.includes(brick) && joinsSet(current, pending)
       if (isHealed && hasOldFiles(path)) return { ...claim, oldFiles: oldFilesDirectory(path, now) }
+      if (current !== undefined && claim.place !== undefined) refuseOtherBrick(current, brick)
       const source = current?.bricks.find(old => old.id === id)
       if (!move || source === undefined) return claim
       const root = inspectDestination({ host, path })
@@ -156,15 +160,19 @@ export class Claims {
         oldFiles: claims[n]?.oldFiles,
       }
     })
+    for (const claim of claims) await this.#setAside(claim)
+    for (const brick of bricks) assignPlace(this.#env, pending, brick, !unchanged.includes(brick))
     // The claim has changed the fingerprint, and the command may be repeated after a failure.
     for (const { path } of unchanged) this.#offline.record(path)
-    for (const claim of claims) await this.#setAside(claim)
     return claimed
   }
 
   #claimForClone({ id: operation, pending }: Operation, bricks: readonly Brick[]): Claimed {
     const claims = bricks.map(({ hostname: host, path }): Claim => {
-      requireCloneSite({ host, path }, path.slice(0, -`-${pending.name}`.length))
+      const origin = path.slice(0, -`-${pending.name}`.length)
+      requireCloneSite({ host, path }, origin)
+      const source = this.#brickAt(origin)
+      if (source !== undefined) requirePlace(...source)
       const before = inspectDirectory(path)
       return { operation, volume: pending.name, volumeId: pending.id, path, before, clone: true }
     })
@@ -176,8 +184,8 @@ export class Claims {
   }
 
   async #unchanged(bricks: readonly Brick[]): Promise<Brick[]> {
-    const deadline = this.#clock.monotonic() + TREE_CHECK_MS_MAX
-    const timeIsUp = (): boolean => this.#clock.monotonic() > deadline
+    const deadline = this.#env.clock.monotonic() + TREE_CHECK_MS_MAX
+    const timeIsUp = (): boolean => this.#env.clock.monotonic() > deadline
     const found = await Promise.all(
       bricks.map(({ path }) => this.#offline.isUnchanged(path, timeIsUp)),
     )
@@ -194,7 +202,7 @@ export class Claims {
         `The old files in ${path} cannot be set aside: ${(error as Error).message}. Use an empty directory.`,
       )
     }
-    this.#log.warning('the old files of a new brick are set aside', { path, oldFiles })
+    this.#env.log.warning('the old files of a new brick are set aside', { path, oldFiles })
   }
 
   /** Call before bricks are stopped. */
@@ -222,13 +230,19 @@ export class Claims {
       const isBrick = this.#becameBrick(claim)
       try {
         if (claim.oldFiles !== undefined) await putBack(claim.path, claim.oldFiles, isBrick)
+        const clone = isBrick && claim.clone === true ? this.#brickAt(claim.path) : undefined
+        if (clone !== undefined) adoptPlace(this.#env, ...clone)
         if (isBrick) continue
         if (claim.clone === true) await rm(claim.path, { recursive: true, force: true })
         if (this.#holdsAbortedCopy(claim)) await discardCopy(claim.path, claim.move?.root ?? null)
+        restorePlace(claim)
         restoreDirectory(claim.path, claim.before)
       } catch (error) {
         const reason = (error as Error).message
-        this.#log.warning('cannot restore an unused brick directory', { path: claim.path, reason })
+        this.#env.log.warning('cannot restore an unused brick directory', {
+          path: claim.path,
+          reason,
+        })
       }
     }
     this.#claims = this.#claims.filter(claim => !over.includes(claim))
@@ -242,6 +256,14 @@ export class Claims {
     const isSource = (brick: Brick): boolean =>
       brick.peer === move.sourcePeer && brick.path === move.sourcePath
     return isIncoming(path) || bricks.some(isSource)
+  }
+
+  #brickAt(path: string): [Volume, Brick] | undefined {
+    for (const volume of this.#state.volumes()) {
+      const brick = this.#state.localBricks(volume).find(each => each.path === path)
+      if (brick !== undefined) return [volume, brick]
+    }
+    return undefined
   }
 
   #volumeWithId(id: string): Volume | undefined {
@@ -280,6 +302,13 @@ export class Claims {
     }
     this.#claims = claims
   }
+}
+
+function restorePlace({ path, place }: Claim): void {
+  const file = placeFileOf(path)
+  if (!existsSync(file)) return
+  if (place === undefined) rmSync(file)
+  else if (readIfPresent(file) !== place) commitFile(file, place)
 }
 
 /** True if the incoming bricks join sets that hold data, rather than forming new sets. */

@@ -9,7 +9,7 @@ import { existsSync, lstatSync, readdirSync } from 'node:fs'
 import { mkdir, open, readdir, rename, rm, rmdir } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { lgetxattr, llistxattr, lremovexattr, lsetxattr } from '@ashlar/sys'
-import { SNAPSHOTS_DIRECTORY } from '@ashlar/xlators'
+import { PLACE_FILE, SNAPSHOTS_DIRECTORY } from '@ashlar/xlators'
 import { OLD_FILES, own } from '../../system/brick-directory.ts'
 import { errnoText } from '../../system/errno-text.ts'
 
@@ -79,7 +79,10 @@ function hasEntries(path: string): boolean {
 
 function hasHandles(path: string): boolean {
   const handles = join(path, HANDLES)
-  return existsSync(handles) && readdirSync(handles).some(name => !STAYING.includes(name))
+  return (
+    existsSync(handles) &&
+    readdirSync(handles).some(name => name !== PLACE_FILE && !STAYING.includes(name))
+  )
 }
 
 function stateXattrs(path: string): string[] {

@@ -22,6 +22,7 @@ import { BrickLauncher } from './brick-launcher.ts'
 import { Claims } from './claims.ts'
 import { awaitClientsGone } from './linger.ts'
 import { processGroup } from './multiplexing.ts'
+import { adoptPlace } from './place.ts'
 import type { Portmap } from './portmap.ts'
 import { type BrickSpec, brickSpec } from './spec.ts'
 
@@ -147,7 +148,9 @@ export class BrickService implements Service<WantedBrick> {
     const { state } = this.#deps.pool
     const specOf = (): BrickSpec => this.spec(volume, brick)
     const group = processGroup(state.definition.options, mountOf(brick.realPath || brick.path))
-    if (launcher.running(specOf()) === undefined) await this.launcher.launch(specOf, group)
+    const isDown = launcher.running(specOf()) === undefined
+    if (isDown || (await this.#hasDirectory(brick))) adoptPlace(this.#deps.pool.env, volume, brick)
+    if (isDown) await this.launcher.launch(specOf, group)
     else await this.launcher.signedIn(specOf())
     state.setPort(brick.path, portmap.port(brick.path) ?? state.port(brick.path))
     if (await this.#hasDirectory(brick)) return

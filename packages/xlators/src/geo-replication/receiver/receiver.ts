@@ -14,6 +14,7 @@ import {
 } from '@ashlar/core'
 import { type IncomingCall, RpcServer, type ServerConnection } from '@ashlar/transport'
 import { WireError } from '@ashlar/wire'
+import { remoteJournals } from '../../storage/journal/remote.ts'
 import {
   type ArgsOf,
   COMMAND_NAMES,
@@ -27,6 +28,7 @@ import {
   unpack,
 } from '../protocol.ts'
 import { FopError, GfidVolume } from '../volume.ts'
+import { layoutsOf } from '../worker/layout.ts'
 import { Admission, busy } from './admission.ts'
 
 /** A silent worker must not keep out the one that replaces it. */
@@ -47,6 +49,8 @@ interface Peer {
   timer: Timer
   worker?: string
   admission?: Admission
+  /** The digest that the worker got at its admission. */
+  bricks?: string
 }
 
 export class Receiver {
@@ -132,6 +136,9 @@ export class Receiver {
     if (admission === undefined) throw new WireError('the worker has not been admitted')
     return await this.#running.run(async () => {
       if (!peer.connection.open) throw new FopError(Errno.ENOTCONN, 'the worker has disconnected')
+      // The worker reconnects after this error, and then compares the volumes.
+      if (name === 'commit' && (await bricksDigest(this.#volume.graph)) !== peer.bricks)
+        throw new FopError(Errno.ENOTCONN, 'a brick of the secondary has been emptied')
       const result = await admission[name](unpack(name, 'args', body) as never)
       return pack(name, 'result', result, name === 'list')
     })
@@ -144,6 +151,7 @@ export class Receiver {
     if (earlier?.connection.open === true && earlier.worker !== worker) throw busy()
     earlier?.connection.close('the worker has reconnected')
     await this.#dismiss(earlier)
+    const bricks = await bricksDigest(this.#volume.graph)
     const root = await this.#volume.find(ROOT_GFID)
     if (root === undefined) throw new FopError(Errno.ENOTCONN, 'cannot look up the root')
     const admission = new Admission(this.#env, this.#volume, root)
@@ -151,9 +159,9 @@ export class Receiver {
       await admission.close()
       throw error
     })
-    this.#admitted = Object.assign(peer, { worker, admission })
+    this.#admitted = Object.assign(peer, { worker, admission, bricks })
     this.#env.log.info('a worker is admitted', { worker })
-    return { state, bricks: bricksDigest(this.#volume.graph) }
+    return { state, bricks }
   }
 
   async #dismiss(peer: Peer | undefined): Promise<void> {
@@ -164,9 +172,25 @@ export class Receiver {
   }
 }
 
-function bricksDigest({ volfile }: Graph): string {
+/** Covers the incarnation of each brick without redundancy: no heal refills such a brick. */
+async function bricksDigest(graph: Graph): Promise<string> {
+  const { volfile } = graph
+  const layouts = layoutsOf(volfile)
+  const single = remoteJournals(graph, 'geo:receiver').filter(
+    ({ name }) => layouts.get(name)?.set === name,
+  )
+  const incarnations = await Promise.all(
+    single.map(async journal => {
+      const reply = await journal.incarnation()
+      if (!reply.ok && reply.errno === Errno.ENOTCONN)
+        throw new FopError(reply.errno, `brick ${journal.brick} is down`)
+      return reply.ok ? reply.id : ''
+    }),
+  )
   const bricks = volfile.nodes
     .filter(({ type }) => type === 'protocol/client')
     .map(({ name, options }) => [name, options.get('remote-host'), options.get('remote-subvolume')])
-  return createHash('sha256').update(JSON.stringify(bricks)).digest('hex')
+  return createHash('sha256')
+    .update(JSON.stringify(bricks) + incarnations.join(''))
+    .digest('hex')
 }

@@ -21,6 +21,8 @@ import {
   type JournalCommands,
   type JournalCursor,
 } from '../../journal-protocol.ts'
+import { attempt } from '../posix/custody.ts'
+import { readPlace } from '../posix/place.ts'
 import type { Journal } from './journal.ts'
 import { encodeRecord } from './records.ts'
 import { storageOf } from '../local-storage.ts'
@@ -44,8 +46,11 @@ export const changelog = defineXlator({
   type: 'features/changelog',
   options: {},
   create(self: XlatorSelf): Xlator {
-    const journal = storageOf(self)?.journal
-    if (journal === undefined) return {}
+    const storage = storageOf(self)
+    if (storage === undefined) return {}
+    const { journal, brick } = storage
+    const place = attempt(() => readPlace(brick.root))
+    const incarnation = typeof place === 'object' ? place.incarnation : ''
     const control: ChangelogControl = {
       'retain-consumers'({ consumers, ids, subscribe }) {
         for (const name of journal.consumers) {
@@ -60,16 +65,22 @@ export const changelog = defineXlator({
     return {
       control,
       ipc: async (ctx, args) =>
-        args.op === IPC_JOURNAL ? serveJournal(journal, args) : self.child.ipc(ctx, args),
+        args.op === IPC_JOURNAL
+          ? serveJournal(journal, args, incarnation)
+          : self.child.ipc(ctx, args),
     }
   },
 })
 
-export function serveJournal(journal: Journal, { xdata }: FopArgs['ipc']): Reply<'ipc'> {
+export function serveJournal(
+  journal: Journal,
+  { xdata }: FopArgs['ipc'],
+  incarnation = '',
+): Reply<'ipc'> {
   const request = parseRequest(xdata)
   if (request === undefined) return failure(Errno.EINVAL)
   const reply = new Dict()
-  const result = execute(journal, request, reply)
+  const result = request.name === 'incarnation' ? incarnation : execute(journal, request, reply)
   if (result === undefined) return failure(Errno.EOPNOTSUPP)
   return { ok: true, xdata: reply.setBytes(JOURNAL_RESULT, Buffer.from(JSON.stringify(result))) }
 }

@@ -53,6 +53,10 @@ export class RemoteJournal {
     return this.#call('subscribe', {}, cursor => cursor)
   }
 
+  incarnation(): Promise<Result<{ id: string }>> {
+    return this.#call('incarnation', {}, id => ({ id }))
+  }
+
   unsubscribe(): Promise<Result<object>> {
     return this.#call('unsubscribe', {}, () => ({}))
   }

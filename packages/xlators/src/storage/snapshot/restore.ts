@@ -16,6 +16,7 @@ import { LocalMirror } from '../mirror/local-mirror.ts'
 import { sendUndoLog } from '../mirror/undo-log.ts'
 import { CUSTODY_FILE, writeDurably } from '../posix/custody.ts'
 import { GFID_KEY } from '../posix/handles.ts'
+import { PLACE_FILE, renewIncarnation } from '../posix/place.ts'
 import { createTree, openTree, RESTORE_MARKER, VOLUME_ID_KEY } from '../posix/setup.ts'
 import type { Tree } from '../posix/tree.ts'
 import { invalidateCheckpoint } from '../quota/checkpoint.ts'
@@ -36,6 +37,8 @@ const PROGRESS_INTERVAL_MS = 100
 /** The default of storage.reserve. */
 const RESERVE_SHARE = 0.01
 const LOST_AND_FOUND = 'lost+found'
+/** The parts of `.glusterfs` that do not depend on the brick's files. */
+const KEPT = [...OTHER_DATA, PLACE_FILE]
 
 export interface MirrorJob {
   readonly env: Env
@@ -57,7 +60,7 @@ export async function restoreSnapshot(job: MirrorJob): Promise<void> {
   const snapshot = requireSnapshot(job)
   await withMarker(env, brickPath, async () => {
     const stamp = storedStamp(brickPath)
-    await clearState(brickPath, [...OTHER_DATA, 'sidecar', 'incoming', 'quota.json', 'bitrot'])
+    await clearState(brickPath, [...KEPT, 'sidecar', 'incoming', 'quota.json', 'bitrot'])
     await mirror(job, snapshot, brickPath, { requireRoom: () => {}, stamp })
     // Another custody makes bitrot detection doubt the signatures, which may be of any origin.
     const custody = gfidText(env.random.uuid())
@@ -108,7 +111,7 @@ export async function emptyBrick(env: Env, brickPath: string): Promise<void> {
         if (name !== '.glusterfs' && !own) await removeTree(path)
       }
       for (const name of readdirSync(`${brickPath}/.glusterfs`)) {
-        const stays = OTHER_DATA.includes(name) || `.glusterfs/${name}` === RESTORE_MARKER
+        const stays = KEPT.includes(name) || `.glusterfs/${name}` === RESTORE_MARKER
         if (!stays) await removeTree(`${brickPath}/.glusterfs/${name}`)
       }
       for (const name of must(tree.xattrs.list(brickPath), 'list xattrs')) {
@@ -166,6 +169,7 @@ async function withMarker(env: Env, root: string, action: () => Promise<void>): 
       // It is empty, so that it needs no block on a full disk.
       writeDurably(`${root}/${RESTORE_MARKER}`, '')
       await action()
+      renewIncarnation(root, env.random)
       await syncTree(tree)
       rmSync(`${root}/${RESTORE_MARKER}`)
       await syncTree(tree)

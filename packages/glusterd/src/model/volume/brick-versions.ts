@@ -1,0 +1,41 @@
+/**
+ * The versions of a volume at which its bricks were exchanged. They are extra lines of the bricks'
+ * files, which every release of Ashlar preserves. GlusterFS drops them, and they then count as 0.
+ */
+
+import type { Brick, Volume } from './volume.ts'
+
+const RESET = 'ashlar-reset'
+const GENERATION = 'ashlar-brick-generation'
+
+/** A directory whose record is older has not been part of the volume since that `reset-brick`. */
+export function lastReset(brick: Brick): number {
+  return versionIn(brick, RESET)
+}
+
+export function withReset(brick: Brick, version: number): Brick {
+  return withVersion(brick, RESET, version)
+}
+
+/** Bricks reject a client whose volfile has a lower number. */
+export function brickGeneration({ bricks }: Volume): number {
+  return bricks.reduce((highest, brick) => Math.max(highest, versionIn(brick, GENERATION)), 0)
+}
+
+/** Every brick carries the number, so that it survives the removal of any. */
+export function withBrickGeneration(volume: Volume, generation: number): Volume {
+  if (generation === 0) return volume
+  return {
+    ...volume,
+    bricks: volume.bricks.map(brick => withVersion(brick, GENERATION, generation)),
+  }
+}
+
+function versionIn({ extra }: Brick, key: string): number {
+  return Number(extra.find(([name]) => name === key)?.[1]) || 0
+}
+
+function withVersion(brick: Brick, key: string, version: number): Brick {
+  const others = brick.extra.filter(([name]) => name !== key)
+  return { ...brick, extra: [...others, [key, String(version)]] }
+}
