@@ -1,6 +1,6 @@
 /** When a brick hears that a file is closed. */
 
-import { Errno, failure, type Step } from '@ashlar/core'
+import { Errno, failure, LockCommand, LockType, type Step } from '@ashlar/core'
 import {
   countedNetwork,
   good,
@@ -74,4 +74,39 @@ test.each([
   resume()
   expect(good(await reply).replies.map(({ ok }) => ok)).toEqual(outcomes)
   await until('the release', WAIT_MS, () => brick.clients()[0]?.fds === 0)
+})
+
+test('a flush that is replayed after a reconnect does not use the number of a released fd', async () => {
+  const brick = await SocketBrick.start({ layers: [memoryStorage, locks, faultInjector] })
+  onTestFinished(() => brick.stop())
+  const volume = await brick.mount()
+  const { top, ctx } = volume
+  await volume.write('/f', 'text')
+  const fd = await volume.open('/f')
+  const flock = {
+    type: LockType.WRLCK,
+    whence: 0,
+    start: 0n,
+    len: 0n,
+    pid: 1,
+    lkOwner: ctx.lkOwner,
+  }
+  good(await top.lk(ctx, { fd, command: LockCommand.SETLK, flock }))
+  const afterClose: string[] = []
+  faultInjectorOf(brick.volume.graph.xlator('/b'))?.interfere(async fop => {
+    if (fd.references === 0) afterClose.push(fop)
+    else if (fop === 'lk') {
+      // The client has reopened the file, and is reacquiring its lock.
+      await top.flush(ctx, { fd })
+      fd.unref()
+    }
+    return undefined
+  })
+  brick.disconnectAll()
+  await until(
+    'the reconnect',
+    WAIT_MS,
+    async () => fd.references === 0 && (await volume.lookup('/')).ok,
+  )
+  expect(afterClose).toContain('flush')
 })

@@ -100,9 +100,11 @@ export function fdFops(link: Link): FdFops {
       // On an Ashlar brick, flush only releases the owner's locks.
       if (link.peer.compounds && !link.fds.mayHoldLocks(fd)) return { ok: true }
       link.fds.closedBy(fd, ctx.lkOwner)
-      const ask = () => link.call(P.FLUSH, ctx, { gfid: fd.inode.gfid, fd: number, xdata })
-      link.changesLocks(ask)
-      const reply = await ask()
+      const ask = (through: number) =>
+        link.call(P.FLUSH, ctx, { gfid: fd.inode.gfid, fd: through, xdata })
+      // By the replay the fd may be released, and its number may belong to another file.
+      link.changesLocks(() => ask(link.fds.numberOf(fd)))
+      const reply = await ask(number)
       return 'ok' in reply ? reply : { ok: true, xdata: reply.xdata }
     },
 

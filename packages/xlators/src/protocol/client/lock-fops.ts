@@ -101,10 +101,10 @@ export function lockFops(link: Link): LockFops {
       if (typeof number !== 'number') return number
       link.fds.markLocking(fd)
       const { gfid } = fd.inode
-      const ask = (lock: Flock, how: number) =>
+      const ask = (lock: Flock, how: number, through = number) =>
         link.call(P.LK, ctx, {
           gfid,
-          fd: number,
+          fd: through,
           command: how,
           type: lock.type,
           flock: lock,
@@ -113,7 +113,7 @@ export function lockFops(link: Link): LockFops {
       if (changes && flock.type === LockType.UNLCK) {
         // Record the unlock first, so that a reconnect does not reacquire the lock.
         link.fds.locked(fd, { ...flock, lkOwner: ctx.lkOwner })
-        link.changesLocks(() => ask(flock, command))
+        link.changesLocks(() => ask(flock, command, link.fds.numberOf(fd)))
         const reply = await ask(flock, command)
         return 'ok' in reply ? reply : { ok: true, xdata: reply.xdata, flock: reply.flock }
       }
