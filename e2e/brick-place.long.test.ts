@@ -46,6 +46,10 @@ describe.skipIf(obstacle !== undefined)('a disk in the wrong place', { timeout: 
     await expect(run('volume start ec')).rejects.toThrow(reason)
     const { out, err } = await cluster.gluster('volume', 'start', 'ec', 'force')
     expect(out + err).toContain('belongs at')
+    expect(await run('volume status ec detail')).toContain(reason)
+    await until('the health', WAIT_MS, async () =>
+      (await cluster.gluster('pool', 'health')).out.includes(reason),
+    )
     expect([1, 4].map(n => cluster.brickPid('ec', n))).toEqual([undefined, undefined])
     expect(await readFile(`${(await cluster.mount('ec')).path}/file`, 'utf8')).toBe(TEXT)
     swap(one, other)

@@ -46,6 +46,8 @@ export const brickStatus = z.object({
   /** Null when it is not running. */
   port: z.number().int().nullable(),
   pid: z.number().int().nullable(),
+  /** Why an offline brick did not start. */
+  startFailure: z.string().optional(),
   filesystem: brickFilesystem.optional(),
   // The requested detail, if the brick is online and replies.
   clients: z.array(brickClient).optional(),

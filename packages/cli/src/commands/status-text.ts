@@ -72,6 +72,7 @@ export function detailLines({ volume, bricks }: VolumeProcesses): string[] {
         row('TCP Port', brick.online ? String(brick.port) : 'N/A'),
         row('RDMA Port', brick.online ? '0' : 'N/A'),
         row('Online', brick.online ? 'Y' : 'N'),
+        ...(brick.startFailure === undefined ? [] : [row('Start Failure', brick.startFailure)]),
         row('Pid', brick.pid === null ? 'N/A' : String(brick.pid)),
         row('File System', known(filesystem?.type)),
         row('Device', known(filesystem?.device)),

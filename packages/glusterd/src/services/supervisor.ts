@@ -102,6 +102,13 @@ export class Supervisor {
       .map(brickFailureOf)
   }
 
+  /** Why the last start of a local brick has failed, if it has. */
+  startFailure(volume: string, path: string): string | undefined {
+    return this.brickFailures(volume).find(
+      each => each.path === path && each.code === 'BRICK_START_FAILED',
+    )?.message
+  }
+
   failure(id: string): Failure | undefined {
     return this.#others.find(({ failures }) => failures.has(id))?.failures.get(id)
   }

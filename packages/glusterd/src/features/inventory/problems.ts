@@ -155,12 +155,12 @@ function statusProblem(text: string): HealthProblem {
   return { code: 'POOL_QUORUM_LOST', severity: 'critical', reason, remedy: POOL_STATUS }
 }
 
-export function brickDown(volume: Volume, brick: Brick): HealthProblem {
+export function brickDown(volume: Volume, brick: Brick, startFailure = ''): HealthProblem {
   const cause = brick.offline === true ? 'was stopped by reset-brick' : 'is not running'
   return {
     code: 'BRICK_DOWN',
     severity: 'critical',
-    reason: `Brick ${brickName(brick)} of volume ${volume.name} ${cause}.`,
+    reason: `Brick ${brickName(brick)} of volume ${volume.name} ${cause}. ${startFailure}`.trim(),
     remedy: `gluster volume start ${quoted(volume.name)} force`,
     action: action('Restart brick', volume, 'start', { force: true }),
     ...subject(volume, brick),

@@ -19,6 +19,7 @@ const brickReport = z.object({
   online: z.boolean(),
   pid: z.number().int().nullable(),
   port: z.number().int().nullable(),
+  startFailure: z.string().optional(),
   pendingHeals: z.number().int().nullable(),
   splitBrains: z.number().int(),
   /** It runs, but does not reply. Absent in the report of an earlier release. */

@@ -64,6 +64,7 @@ export class Surveyor {
         diskFailure: online ? undefined : readDiskFailure(bricks.spec(volume, brick).socket),
         pid: online || hung ? (pid ?? null) : null,
         port: online ? port : null,
+        startFailure: online ? undefined : supervisor.startFailure(volume.name, brick.path),
       }
       return [brick.path, { ...process, ...(measured?.heals.get(brick.path) ?? NO_HEALS) }]
     }

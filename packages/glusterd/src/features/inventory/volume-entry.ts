@@ -167,7 +167,7 @@ function offlineProblem(
   if (report?.directories[brick.path]?.missing === true) return problem.brickMissing(volume, brick)
   const byQuorum =
     report?.serverQuorumLost === true && usesServerQuorum(volume) && brick.offline !== true
-  if (!byQuorum) return problem.brickDown(volume, brick)
+  if (!byQuorum) return problem.brickDown(volume, brick, report?.bricks[brick.path]?.startFailure)
   return problem.causedBy(serverOutage(survey), problem.brickWithoutQuorum(volume, brick))
 }
 

@@ -50,12 +50,13 @@ export async function localProcesses(
 
 /** The detail is left out if the brick does not reply. */
 async function brickStatus(
-  { bricks, pool }: CommandContext,
+  { bricks, pool, supervisor }: CommandContext,
   volume: Volume,
   brick: Brick,
   detail: StatusDetail | undefined,
 ): Promise<BrickStatusView> {
   const { online, port, pid } = await bricks.state(volume, brick)
+  const startFailure = online ? undefined : supervisor.startFailure(volume.name, brick.path)
   const view: BrickStatusView = {
     host: brick.hostname,
     path: brick.path,
@@ -63,6 +64,7 @@ async function brickStatus(
     online,
     port: online ? (port ?? null) : null,
     pid: online ? (pid ?? null) : null,
+    ...(startFailure !== undefined && { startFailure }),
   }
   if (detail === 'filesystem') {
     const filesystem = brickFilesystem(brick.path)
