@@ -29,7 +29,14 @@ export class VolumeGraphs {
   /** The server's working directory and UUID. */
   readonly place = { workDirectory: mkdtempSync(`${scratchParent()}/ashlar-graphs-`), peer: 'peer' }
   /** For the volume's definition. */
-  readonly bricks: { hostname: string; path: string; id: string; peer: string; fsid: string }[]
+  readonly bricks: {
+    hostname: string
+    path: string
+    id: string
+    peer: string
+    fsid: string
+    extra: []
+  }[]
   readonly brickGraphs: TestVolume[] = []
   readonly #clients: TestVolume[] = []
   /** The protocol/client translators of all clients. */
@@ -45,6 +52,7 @@ export class VolumeGraphs {
       id: `gv0-client-${i}`,
       peer,
       fsid: '1',
+      extra: [],
     }))
   }
 

@@ -34,7 +34,12 @@ const inSchema = (key: string) =>
   rowsOf(key).some(row => xlators.get(row.xlator)?.options[row.option] !== undefined)
 
 function volume(options: Record<string, string> = {}) {
-  const bricks = [0, 1].map(n => ({ id: `v-client-${n}`, hostname: 'server1', path: `/b${n}` }))
+  const bricks = [0, 1].map(n => ({
+    id: `v-client-${n}`,
+    hostname: 'server1',
+    path: `/b${n}`,
+    extra: [],
+  }))
   const counts = { replicaCount: 2, arbiterCount: 0, quotaVersion: 0 }
   const ids = { name: 'v', id: 'id', username: 'u', password: 'p', transport: 'tcp' }
   const state = { kind: 'replicate', status: 'created', options: new Map(Object.entries(options)) }
