@@ -32,7 +32,7 @@ export async function healEntries(
     }
   }
   // The old name of a renamed file can be removed only once the new name exists: two rounds.
-  for (const round of [() => differing, () => [...failures.keys()]]) {
+  for (const round of [() => differing, () => [...failures.keys(), ...job.names.asides]]) {
     const names = round()
     for (let at = 0; at < names.length; at += BATCH_NAMES) {
       if (job.stopped()) return STOPPED

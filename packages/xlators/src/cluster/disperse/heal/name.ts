@@ -42,6 +42,8 @@ const DEFERRED = failure(Errno.EAGAIN)
 export class NameHealer {
   /** Some brick was changed. */
   progress = false
+  /** The temporary names that this healer has created, and that must be healed too. */
+  readonly asides = new Set<string>()
   readonly #set: DisperseSet
 
   constructor(set: DisperseSet) {
@@ -72,6 +74,7 @@ export class NameHealer {
         const aside = this.#entry(parent, `.heal-${gfidText(found.stat.gfid)}`)
         const moved = await this.#rename(child, parent, name, found.stat, aside)
         if (moved !== undefined) return moved
+        this.asides.add(aside.name)
       } else if (failed !== undefined) return failed
       failed = (await this.#create(child, parent, name, source, sources)) ?? failed
       return failed
