@@ -46,6 +46,8 @@ export class BatchSync {
   readonly #clock: Clock
   readonly #syncfs: Flush
   #waiting: Waiting[] = []
+  #lastWhole = Promise.resolve(0)
+  #nextWhole: Promise<number> | undefined
   #running = false
   #gatherMs = 0
   #restUntil = Number.NEGATIVE_INFINITY
@@ -65,8 +67,18 @@ export class BatchSync {
     })
   }
 
-  /** Runs syncfs now. 0, or −EIO if some file may not be on disk; but see `reportsErrors`. */
-  async whole(): Promise<number> {
+  /** Runs syncfs. 0, or −EIO if some file may not be on disk; but see `reportsErrors`. */
+  whole(): Promise<number> {
+    // A running call may miss the caller's changes. The callers that arrive meanwhile share the next.
+    this.#nextWhole ??= this.#lastWhole.then(() => {
+      this.#nextWhole = undefined
+      return this.#syncAll()
+    })
+    this.#lastWhole = this.#nextWhole
+    return this.#nextWhole
+  }
+
+  async #syncAll(): Promise<number> {
     const clock = this.#clock
     if (clock.monotonic() < this.#distrustUntil) return -Errno.EIO
     if ((await this.#syncfs().catch(() => -Errno.EIO)) < 0)
