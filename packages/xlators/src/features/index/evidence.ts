@@ -9,6 +9,7 @@ import {
   type Ctx,
   type Dict,
   EntrylkType,
+  errnoText,
   failure,
   type Failure,
   type FopArgs,
@@ -22,6 +23,7 @@ import {
   SYNC_BATCHED,
   SYNC_WITHOUT,
   targetOf,
+  type Timer,
   valueBytes,
   type XlatorSelf,
 } from '@ashlar/core'
@@ -51,15 +53,18 @@ class Progress {
 }
 
 export interface EvidenceDeps {
-  readonly self: Pick<XlatorSelf, 'child' | 'contextKey'>
+  readonly self: Pick<XlatorSelf, 'child' | 'contextKey' | 'env'>
   readonly history: History
   readonly roleOf: (key: string) => CounterRole
-  /** Syncs the pending index, or the granular index of `directory`. 0 or −errno. */
+  /** Syncs the pending and the dirty index, or the granular index of `directory`. 0 or −errno. */
   readonly syncIndex: (directory?: Inode) => Promise<number>
 }
 
 /** Replicate locks in the domain of its translator's name. Disperse locks for reads too. */
 const REPLICATE_DOMAIN = /replicate-\d+$/
+
+/** How long overwritten data can be in the cache while the file's dirty mark is not on the disk. */
+const MARK_UNSYNCED_MS = 100
 
 export class Evidence {
   readonly #deps: EvidenceDeps
@@ -69,9 +74,11 @@ export class Evidence {
   readonly #counters: ContextKey<Progress>
   /** True while an inode's dirty mark may not be on the disk; undefined if it has had none. */
   readonly #marked: ContextKey<boolean>
-  /** Of the pending index and the held history. */
+  /** Of the heal index and the held history. */
   readonly #lists = new Progress()
   readonly #syncing = new Mutex()
+  readonly #overwritten = new Set<Inode>()
+  #timer: Timer | undefined
 
   constructor(deps: EvidenceDeps) {
     this.#deps = deps
@@ -118,13 +125,14 @@ export class Evidence {
 
   writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
     const { fd } = args
+    const marked = this.#marked.get(fd.inode)
     // A lock that is in constant use can be older than the history.
-    if (this.#marked.get(fd.inode) !== undefined && !isHealer(ctx)) this.#history.add(fd.inode.gfid)
-    if (
-      ((args.flags | fd.flags) & OpenFlag.DSYNC) === 0 ||
-      this.#counters.get(fd.inode)?.isSynced !== false
-    )
-      return this.#child.writev(ctx, args)
+    if (marked !== undefined && !isHealer(ctx)) this.#history.add(fd.inode.gfid)
+    if (((args.flags | fd.flags) & OpenFlag.DSYNC) === 0) {
+      const written = this.#child.writev(ctx, args)
+      return marked === true ? written.then(reply => this.#written(args, reply)) : written
+    }
+    if (this.#counters.get(fd.inode)?.isSynced !== false) return this.#child.writev(ctx, args)
     // The blame goes first: the write must not be on the disk without it.
     return this.fsync(ctx, { fd, datasync: false }).then(synced =>
       synced.ok ? this.#child.writev(ctx, args) : synced,
@@ -137,6 +145,36 @@ export class Evidence {
 
   fsyncdir(ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {
     return this.#sync(args, request => this.#child.fsyncdir(ctx, request))
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+  }
+
+  /**
+   * The kernel can write overwritten blocks back before it commits the dirty mark, and a blackout
+   * would then leave replicas that differ unnoticed. Appended blocks count only with that commit.
+   */
+  #written({ fd, offset }: FopArgs['writev'], reply: Reply<'writev'>): Reply<'writev'> {
+    if (!reply.ok || offset >= reply.prestat.size) return reply
+    this.#overwritten.add(fd.inode)
+    this.#timer ??= this.#deps.self.env.clock.after(MARK_UNSYNCED_MS, () => void this.#syncMarks())
+    return reply
+  }
+
+  async #syncMarks(): Promise<void> {
+    const inodes = [...this.#overwritten].filter(inode => this.#marked.get(inode) === true)
+    this.#overwritten.clear()
+    this.#timer = undefined
+    if (inodes.length === 0) return
+    for (const inode of inodes) this.#marked.set(inode, false)
+    // Later syncs of files wait for this one, and repeat it if it fails.
+    this.#lists.changes += 1
+    const result = await this.#syncLists()
+    if (result < 0)
+      this.#deps.self.env.log.warning('the heal index cannot be synced', {
+        error: errnoText(-result),
+      })
   }
 
   async #sync<R extends { readonly ok: boolean }>(

@@ -92,13 +92,10 @@ export class IndexStore {
     return this.#dirtyCount
   }
 
-  /** Syncs the pending index, or the granular index of `directory`. 0 or −errno. */
+  /** Syncs the pending and the dirty index, or the granular index of `directory`. 0 or −errno. */
   sync(directory?: Inode): Promise<number> {
-    return syncPaths([
-      directory === undefined
-        ? this.pending.path
-        : `${this.entryChanges.path}/${gfidText(directory.gfid)}`,
-    ])
+    if (directory === undefined) return syncPaths([this.pending.path, this.dirty.path])
+    return syncPaths([`${this.entryChanges.path}/${gfidText(directory.gfid)}`])
   }
 
   /** Adds the inode to the indices of these kinds. */

@@ -35,6 +35,7 @@ export function withPowerSafety(index: Xlator, deps: PowerSafetyDeps): Xlator {
       return start?.()
     },
     stop() {
+      evidence.stop()
       history.close()
       return stop?.()
     },
