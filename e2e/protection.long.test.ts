@@ -118,7 +118,7 @@ describe.skipIf(diskPoolSkipReason() !== undefined)(
     describe('known issue: features.uss breaks glusterfind and geo-replication', () => {
       let listed: string
       beforeAll(async () => {
-        listed = await primary.sh('glusterfind query --full gv0 /run/all; cat /run/all')
+        listed = await primary.sh('glusterfind query --full gv0 /run/all && cat /run/all || true')
       })
       // With the fix, the remaining pages must work with the option on.
       afterAll(() => primary.gluster('volume set gv0 features.uss off'))

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import {
+  DROP_INHERITED_MOUNTS,
   etcdSkipReason,
   isMounted,
   longOnly,
@@ -339,6 +340,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     // A user who may open /dev/fuse: in a mount namespace, so that nobody else gets that right.
     const script = `
 mount --make-rprivate /
+${DROP_INHERITED_MOUNTS}
 mount --bind ${device} /dev/fuse
 exec setpriv --reuid=${NOBODY} --regid=${NOBODY} --clear-groups bash -c '
   set -e

@@ -43,6 +43,26 @@ async function snapshotsAtRest(servers: readonly TestServer[]) {
 }
 
 describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 }, () => {
+  // The other tests use replica 2, whose first brick is a quorum by itself.
+  test('are taken on a quorum of replica 3, and not on its first brick alone', async () => {
+    await using pool = await TestPool.create()
+    const [server] = await pool.form(1)
+    await server.gluster('volume create gv0 replica 3 server1:/data/b{1,2,3} force')
+    await server.gluster('volume start gv0')
+    const createWithout = async (n: number) => {
+      await server.sh(`kill -9 $(cat /run/gluster/vols/gv0/*-b${n}.pid)`)
+      await until('the brick is down', WAIT_MS, async () => !(await server.online('gv0'))[n - 1])
+      return server.attempt(`snapshot create without${n} gv0 no-timestamp`)
+    }
+    expect(await createWithout(3)).toMatchObject({ status: 0 })
+    const holders = 'ls /data/b?/.glusterfs/snapshots/*/.glusterfs/snapshot.json | cut -d/ -f3'
+    expect(await server.sh(holders)).toBe('b1\nb2\n')
+    expect(await createWithout(2)).toMatchObject({
+      status: 1,
+      err: expect.stringContaining('too few bricks took part'),
+    })
+  })
+
   test.each([1, 2])('survive a crash of glusterd on server%i during create', async victim => {
     await using pool = await TestPool.create()
     const servers = await setUp(pool)

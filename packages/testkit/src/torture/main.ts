@@ -98,6 +98,8 @@ async function runSeeds(options: TortureOptions): Promise<number> {
         reject(new Error(`interrupted by ${signal}`))
       })
   })
+  // The signal can arrive before a run waits for it.
+  interrupted.catch(() => undefined)
   do {
     const { failure } = await torture({ ...options, seed, interrupted })
     print(`${failure ?? `Seed ${seed} passed.`}\n`)
