@@ -1,6 +1,6 @@
 /**
  * Keeps a brick's disk from being served in the place of another. The design is in
- * xlators/src/storage/posix/README.md.
+ * packages/xlators/src/storage/posix/README.md.
  */
 
 import { ManagementError } from '@ashlar/contract'
