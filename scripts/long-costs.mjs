@@ -14,6 +14,7 @@ export const LONG_COSTS = {
   'e2e/brick-place.long.test.ts': { 'wrong place': 40, rest: 80 },
   'e2e/console.long.test.ts': 95,
   'e2e/diagnostics.long.test.ts': 45,
+  'e2e/empty-brick.long.test.ts': 30,
   'e2e/events.long.test.ts': 70,
   'e2e/geo-replication.long.test.ts': { 'survives': 80, rest: 110 },
   'e2e/glusterfind.long.test.ts': 40,

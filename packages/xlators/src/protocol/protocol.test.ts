@@ -26,6 +26,7 @@ import { good, memoryStorage, SocketBrick, until } from '@ashlar/testkit'
 import { isFailure, RpcClient } from '@ashlar/transport'
 import { fopProgram } from '@ashlar/wire'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { CatchUpCall } from '../catch-up-protocol.ts'
 import { locks } from '../features/locks/index.ts'
 import type { Server } from './server/index.ts'
 
@@ -390,6 +391,13 @@ describe('admission', () => {
     expect(found.stat.gfid).toBe(inside.inode.gfid)
     expect(found.postparent.gfid).toBe(graph.inodes.root.gfid)
     inside.unref()
+  })
+
+  test("a subdirectory's client cannot read the history of the whole brick", async () => {
+    await makeDirectory((await brick.mount()).graph, 'confined')
+    const { graph } = await brick.mount({ subdirectory: '/confined' })
+    const reply = await graph.top.ipc({ ...ctx, uid: 0 }, { op: CatchUpCall.HISTORY })
+    expect(reply).toMatchObject({ ok: false, errno: Errno.EPERM })
   })
 })
 

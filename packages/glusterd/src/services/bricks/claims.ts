@@ -205,6 +205,18 @@ export class Claims {
     this.#env.log.warning('the old files of a new brick are set aside', { path, oldFiles })
   }
 
+  /** True while a command adds this brick of `pending` to a set, from which self-heal will fill it. */
+  joinsSet(pending: Volume, { path }: Brick): boolean {
+    const state = this.#state
+    const operation = state.definition.operations.get(pending.name)
+    const claim = this.#claims.find(each => each.path === path && each.operation === operation?.id)
+    return (
+      claim !== undefined &&
+      claim.move === undefined &&
+      joinsSet(state.volume(pending.name), pending)
+    )
+  }
+
   /** Call before bricks are stopped. */
   followOffline(): void {
     const state = this.#state

@@ -113,6 +113,6 @@ function isAt({ server, host, path }: PlaceRecord, brick: Brick): boolean {
   return path === brick.path && (server === brick.peer || host === brick.hostname)
 }
 
-function hasId({ path }: Brick, volumeId: string): boolean {
+export function hasId({ path }: Brick, volumeId: string): boolean {
   return inspectDirectory(path).volumeId === volumeId.replaceAll('-', '')
 }

@@ -22,6 +22,7 @@ import { BrickLauncher } from './brick-launcher.ts'
 import { Claims } from './claims.ts'
 import { awaitClientsGone } from './linger.ts'
 import { processGroup } from './multiplexing.ts'
+import { markIfEmpty } from './empty-brick.ts'
 import { adoptPlace } from './place.ts'
 import type { Portmap } from './portmap.ts'
 import { type BrickSpec, brickSpec } from './spec.ts'
@@ -149,6 +150,13 @@ export class BrickService implements Service<WantedBrick> {
     const specOf = (): BrickSpec => this.spec(volume, brick)
     const group = processGroup(state.definition.options, mountOf(brick.realPath || brick.path))
     const isDown = launcher.running(specOf()) === undefined
+    if (isDown)
+      await markIfEmpty(
+        this.#deps.pool.env,
+        volume,
+        brick,
+        this.#deps.claims.joinsSet(volume, brick),
+      )
     if (isDown || (await this.#hasDirectory(brick))) adoptPlace(this.#deps.pool.env, volume, brick)
     if (isDown) await this.launcher.launch(specOf, group)
     else await this.launcher.signedIn(specOf())

@@ -148,6 +148,17 @@ it.each([
   },
 )
 
+it('serves no empty file from a new replica whose source fails during the heal', async () => {
+  bricks = await BrickSet.start({ count: 2 })
+  await bricks.write('/f', 'text', [0])
+  for (const index of [0, 1]) await bricks.blame(index, '/', 1, [1, 1, 1])
+  const client = await join()
+  client.faultInjector(0).interfere(fop => (fop === 'readv' ? failure(Errno.ENOTCONN) : undefined))
+  expect(await client.healer.healPending!()).toBe(1)
+  await client.cut(0)
+  await expect(client.volume.read('/f')).rejects.toThrow(`errno ${Errno.EIO}`)
+})
+
 it('shows the history only to root', async () => {
   bricks = await BrickSet.start({ count: 1 })
   const { top, ctx } = bricks.brick(0)
