@@ -24,6 +24,6 @@ describe.skipIf(tortureSkipReason() !== undefined)(
     test('btrfs: a snapshot is taken and restored', () =>
       expectPromisesKept({ ...plain, fileSystem: 'btrfs', steps: ['restore'] }))
 
-    test.each([12, 2])('seed %i', seed => expectPromisesKept({ seed, rounds: 2 }))
+    test.each([12, 104])('seed %i', seed => expectPromisesKept({ seed, rounds: 2 }))
   },
 )

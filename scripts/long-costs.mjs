@@ -50,7 +50,7 @@ export const LONG_COSTS = {
   'e2e/power-entries.long.test.ts': { 'on xfs': 70, rest: 70 },
   'e2e/power.long.test.ts': 60,
   'e2e/prometheus.long.test.ts': '.ci/run does not install Prometheus',
-  'e2e/protection.long.test.ts': 120,
+  'e2e/protection.long.test.ts': 100,
   'e2e/provisioning.long.test.ts': 80,
   'e2e/rebalance.long.test.ts': {
     'shrinks a (distributed|replicated)': 140,
