@@ -188,9 +188,15 @@ export class DataCopy {
     const fd = this.#writer
     // If the file system cannot punch holes, write the zeros.
     if (hole && (await child.discard(ctx, { fd, offset, length: data.length })).ok) return undefined
-    const reply = await child.writev(ctx, { fd, data, offset, flags: 0 })
-    if (!reply.ok) return reply.errno
-    return reply.written < data.length ? Errno.ENOSPC : undefined
+    // Only the write after a short one shows whether the disk is full or has a bad sector.
+    for (let done = 0; done < data.length; ) {
+      const rest = { fd, data: data.subarray(done), offset: offset + done, flags: 0 }
+      const reply = await child.writev(ctx, rest)
+      if (!reply.ok) return reply.errno
+      if (reply.written === 0) return Errno.ENOSPC
+      done += reply.written
+    }
+    return undefined
   }
 
   /** The sinks on which this range differs from the source. */
