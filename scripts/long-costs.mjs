@@ -16,6 +16,7 @@ export const LONG_COSTS = {
   'e2e/diagnostics.long.test.ts': 45,
   'e2e/empty-brick.long.test.ts': 30,
   'e2e/events.long.test.ts': 70,
+  'e2e/failing-disk.long.test.ts': { 'that dies|that loses': 90, rest: 110 },
   'e2e/geo-replication.long.test.ts': { 'survives': 80, rest: 110 },
   'e2e/glusterfind.long.test.ts': 40,
   'e2e/integrity.long.test.ts': { 'is repaired or reported': 90, rest: 60 },
