@@ -10,6 +10,8 @@ export const INSPECTION_REQUEST = 'inspection.request'
 export const INSPECTION_RESULT = 'inspection.result'
 /** In a lookup's reply: the file has failed its signature, and cannot be read on this brick. */
 export const BAD_INODE = 'glusterfs.bad-inode'
+/** The xattr of a signed file. storage/bitrot/format.ts has its format. */
+export const SIGNATURE_KEY = 'trusted.bit-rot.signature'
 /** In a heal's readv: no other brick has the data, so read it even if it fails a foreign signature. */
 export const READ_SUSPECT = 'ashlar.read-suspect'
 /** In an rchecksum: read the disk. After a failed writeback, Linux keeps the lost page as clean. */

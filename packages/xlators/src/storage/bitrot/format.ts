@@ -4,12 +4,13 @@
  * the host's byte order, which is little-endian wherever Ashlar runs.
  */
 
+import { SIGNATURE_KEY } from '../../inspection.ts'
 import type { Subject, XattrSpace } from '../posix/xattr-space.ts'
 
 /** The version (8 bytes), then a time in seconds and microseconds (4 bytes each, big-endian). */
 export const VERSION_KEY = 'trusted.bit-rot.version'
 /** The type (1 byte), the signed version (8 bytes), and the SHA-256. */
-export const SIGNATURE_KEY = 'trusted.bit-rot.signature'
+export { SIGNATURE_KEY }
 export const BAD_FILE_KEY = 'trusted.bit-rot.bad-file'
 export const BAD_FILE_VALUE: Buffer = Buffer.from('1\0')
 

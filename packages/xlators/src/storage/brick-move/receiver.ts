@@ -7,6 +7,9 @@
 import { rmSync } from 'node:fs'
 import { Dict, Errno, failure, type FopArgs, haltOnAssertion, type Reply } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { BAD_FILE_KEY } from '../bitrot/format.ts'
+import { listDamaged } from '../bitrot/marks.ts'
+import { checkName } from '../disk.ts'
 import { type Begun, type Handlers, SessionError } from '../mirror/commands.ts'
 import { Destination } from '../mirror/destination.ts'
 import type { Brick } from '../posix/brick.ts'
@@ -59,7 +62,12 @@ export class Receiver {
     return { ok: true, xdata: new Dict().setBytes(RESULT_KEY, Buffer.from(JSON.stringify(result))) }
   }
 
-  readonly #sessionHandlers: Pick<Handlers, 'begin' | 'checkpoint' | 'seal' | 'sync'> = {
+  readonly #sessionHandlers: Pick<Handlers, 'begin' | 'checkpoint' | 'seal' | 'sync' | 'update'> = {
+    update: (update, data) => {
+      if (update.attributes?.xattrs.some(([name]) => name === BAD_FILE_KEY) === true)
+        listDamaged(this.#brick, checkName(update.gfid), this.#brick.self.env.random)
+      return this.#destination.handlers.update(update, data)
+    },
     sync: () => this.#sync(),
     begin: ({ now, resumes }) => {
       const begun = this.#begin(now, resumes === true)

@@ -4,8 +4,6 @@ import { rmSync } from 'node:fs'
 import { Errno, isBrickEntry, type Random } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { LinkDirectory } from '../../features/index/link-directory.ts'
-import { BAD_FILE_KEY } from '../bitrot/format.ts'
-import { listDamaged } from '../bitrot/marks.ts'
 import {
   checkName,
   checksumOf,
@@ -116,8 +114,6 @@ export class Destination {
       })
     }
     if (attributes !== undefined) writeAttributes(this.#tree, object, attributes)
-    if (attributes?.xattrs.some(([name]) => name === BAD_FILE_KEY) === true)
-      listDamaged(this.#tree, gfid, this.#random)
     return true
   }
 
