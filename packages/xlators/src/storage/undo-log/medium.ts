@@ -36,6 +36,7 @@ export class FileMedium implements Medium {
   readonly #directory: string
   /** Negative until the file exists. */
   #fd: number
+  #entrySynced = false
 
   constructor(root: string) {
     this.#directory = `${root}/${UNDO_LOG_DIRECTORY}`
@@ -71,7 +72,10 @@ export class FileMedium implements Medium {
   }
 
   async sync(): Promise<Failure | undefined> {
-    return this.#fd < 0 ? undefined : failed(await sys.fdatasyncAsync(this.#fd))
+    if (this.#fd < 0) return undefined
+    return failed(
+      (await sys.fdatasyncAsync(this.#fd)) || (this.#entrySynced ? 0 : await this.#syncEntry()),
+    )
   }
 
   async syncBrick(): Promise<Failure | undefined> {
@@ -94,8 +98,14 @@ export class FileMedium implements Medium {
     if (this.#fd < 0) return
     // Optional: not every file system can preallocate.
     sys.fallocate(this.#fd, 0, 0, PREALLOCATED_BYTES)
+  }
+
+  async #syncEntry(): Promise<number> {
     const directory = sys.openat(sys.AT_FDCWD, this.#directory, sys.O.RDONLY | sys.O.CLOEXEC)
-    if (directory < 0) return
-    void sys.fsyncAsync(directory).then(() => sys.close(directory))
+    if (directory < 0) return directory
+    const result = await sys.fsyncAsync(directory)
+    sys.close(directory)
+    this.#entrySynced = result === 0
+    return result
   }
 }
