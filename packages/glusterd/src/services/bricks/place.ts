@@ -1,6 +1,6 @@
 /**
  * Keeps a brick's disk from being served in the place of another. The design is in
- * packages/xlators/src/storage/posix/README.md.
+ * the README of storage/posix.
  */
 
 import { ManagementError } from '@ashlar/contract'
