@@ -7,6 +7,7 @@ import { Errno, type Gfid, type Inode, S_IFDIR, S_IFREG } from '@ashlar/core'
 import { type ChildMask, first, has, NO_CHILDREN, only, where } from '../../shared/child-mask.ts'
 import type { Losses } from '../../shared/child-set.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
+import { setOrphanAside } from '../../shared/heal/orphans.ts'
 import { syncBricks, syncInode } from '../../shared/heal/sync.ts'
 import { namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
 import { failuresIn, succeeded } from '../../shared/replies.ts'
@@ -43,6 +44,8 @@ export function healInode(set: DisperseSet, gfid: Gfid, request: HealRequest): P
   return set.withInode(gfid, 0, async inode => {
     const found = await survey(set, inode)
     if (found.kind === 'gone') return { kind: 'gone' }
+    const isOrphan = found.missing !== NO_CHILDREN && found.stat?.nlink === 0
+    if (isOrphan && (await setOrphanAside(set, gfid))) return { kind: 'healed' }
     if (found.stat !== undefined) inode.table.link(inode, found.stat)
     const undamaged = found.kind !== 'damaged'
     if (undamaged && !(request.thorough && inode.isDirectory)) return { kind: found.kind }

@@ -14,6 +14,7 @@ import {
   S_IFDIR,
 } from '@ashlar/core'
 import { indices, only } from '../../shared/child-mask.ts'
+import { setOrphanAside } from '../../shared/heal/orphans.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Replicas, isAbsent, isReplica, lookupReplicas, present } from './replicas.ts'
 import { CLEAN, HEALED, HealJob, type Outcome, unhealed } from './job.ts'
@@ -23,6 +24,7 @@ import { pathOf } from './paths.ts'
 
 /** Returns `clean` if all bricks already have every name of the path. */
 export async function healMissingReplica(set: ReplicaSet, gfid: Gfid): Promise<Outcome> {
+  if (await setOrphanAside(set, gfid)) return HEALED
   const job = new HealJob(set, gfid)
   try {
     for (const index of indices(present(await lookupReplicas(job)))) {

@@ -6,6 +6,7 @@ import { Errno, failure, SetAttr } from '@ashlar/core'
 import { BrickSet, errnoOf, faultInjector, faultInjectorOf, good, until } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
 import { CatchUpCall } from '../../../catch-up-protocol.ts'
+import { xlators } from '../../../index.ts'
 import { disperse } from '../../disperse/index.ts'
 import { replicate } from '../../replicate/index.ts'
 import { healerOf } from '../heal/healer.ts'
@@ -157,6 +158,22 @@ it('serves no empty file from a new replica whose source fails during the heal',
   expect(await client.healer.healPending!()).toBe(1)
   await client.cut(0)
   await expect(client.volume.read('/f')).rejects.toThrow(`errno ${Errno.EIO}`)
+})
+
+it.each([
+  ['replica', replicate, OPTIONS],
+  ['fragment', disperse, { redundancy: '1' }],
+])('sets aside an indexed %s of which only the handle has survived', async (_, top, options) => {
+  bricks = await BrickSet.start({ count: 3, layers: () => [xlators.get('features/bitrot-stub')!] })
+  const client = await join(top, options)
+  await client.cut(2)
+  await client.volume.write('/f', 'text')
+  await bricks.leave()
+  rmSync(`${bricks.roots[0]}/f`)
+  good(await bricks.brick(1).unlink('/f'))
+  await join(top, { ...options, 'iam-self-heal-daemon': 'on' })
+  await until('the index is empty', WAIT_MS, () => bricks.indices(0).xattrop.length === 0)
+  expect(readdirSync(`${bricks.roots[0]}/.glusterfs/set-aside`)).toHaveLength(1)
 })
 
 it('shows the history only to root', async () => {
