@@ -176,7 +176,16 @@ export function resolve(geometry: Geometry, states: States): Resolved | undefine
   // An interrupted size update. Fragments grow before it and shrink after it, so the smaller size
   // is valid.
   else if ((good & dirty) === NO_CHILDREN) return undefined
-  const fileSize = Math.min(...indices(good).map(index => of(index).size))
+  let fileSize = Math.min(...indices(good).map(index => of(index).size))
+  // A blackout can keep the size of an unsynced append without its data. The file then ends where
+  // enough fragments do. A brick that is down could still have more.
+  const allSeen = size(complete | healing) === count
+  if (allSeen && indices(good).every(index => of(index).dirty[0] !== 0)) {
+    const lengths = indices(good).map(index => of(index).fragmentBytes ?? Number.MAX_SAFE_INTEGER)
+    const stored = lengths.sort((a, b) => b - a)[dataCount - 1] as number
+    if (stored < fragmentBytes(geometry, fileSize))
+      fileSize = (stored - (stored % CHUNK_BYTES)) * dataCount
+  }
 
   const expected = fragmentBytes(geometry, fileSize)
   const whole = where(count, i => has(good, i) && (of(i).fragmentBytes ?? expected) >= expected)

@@ -1,7 +1,15 @@
 /** Bricks that return to an earlier state, as after a power failure. e2e/power-heals.long.test.ts has real disks. */
 
 import { execFileSync } from 'node:child_process'
-import { existsSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { Errno, failure, SetAttr } from '@ashlar/core'
 import { BrickSet, errnoOf, faultInjector, faultInjectorOf, good, until } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
@@ -174,6 +182,24 @@ it.each([
   await join(top, { ...options, 'iam-self-heal-daemon': 'on' })
   await until('the index is empty', WAIT_MS, () => bricks.indices(0).xattrop.length === 0)
   expect(readdirSync(`${bricks.roots[0]}/.glusterfs/set-aside`)).toHaveLength(1)
+})
+
+it('ends a dispersed file with its fragments if a blackout has kept only the size of an append', async () => {
+  bricks = await BrickSet.start({ count: 3 })
+  const writer = await join(disperse, { redundancy: '1', 'eager-lock-timeout': '60' })
+  await writer.volume.write('/f', 's'.repeat(1024) + 'u'.repeat(2048))
+  await Promise.all([0, 1, 2].map(index => writer.cut(index)))
+  for (const index of [0, 1]) truncateSync(`${bricks.roots[index]}/f`, 512)
+  for (const index of [0, 1, 2]) {
+    await bricks.restart(index, () => commit(index))
+    await losePower(index)
+  }
+  const { volume, allUp } = await join(disperse, { redundancy: '1', 'iam-self-heal-daemon': 'on' })
+  await allUp()
+  await until('all is healed', WAIT_MS, () =>
+    [0, 1, 2].every(index => bricks.indices(index).xattrop.length === 0),
+  )
+  expect(await volume.read('/f')).toBe('s'.repeat(1024))
 })
 
 it('shows the history only to root', async () => {
