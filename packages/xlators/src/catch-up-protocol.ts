@@ -10,7 +10,7 @@ import type { Dict } from '@ashlar/core'
 export const BEHIND = 'ashlar-behind'
 
 export const CatchUpCall = {
-  /** Returns `BEHIND`, `COMPARED` and `OUTLIVED`. */
+  /** Returns `BEHIND`, `START`, `COMPARED` and `OUTLIVED`. */
   STANDING: 0x43550001,
   /** Reserves the comparison for the caller, for a few seconds. EAGAIN: another client has it. */
   CLAIM: 0x43550002,
@@ -21,7 +21,9 @@ export const CatchUpCall = {
 } as const
 
 export const CatchUpKey = {
-  /** The bricks with which this one has been compared since it started. */
+  /** Identifies this start of the brick. */
+  START: 'start',
+  /** The bricks with which this one has been compared since it started, and their `START`s. */
   COMPARED: 'compared',
   COMPLETE: 'complete',
   /** The bricks without which this one has lately changed or synced something. */
@@ -32,7 +34,7 @@ export const CatchUpKey = {
 } as const
 
 /** Most names in a list. A set has at most 31 bricks. */
-export const PEERS_MAX = 64
+export const PEERS_MAX = 128
 
 /** These calls reveal the gfids of the whole volume, or change the brick's state. */
 export function needsFullAccess(op: number): boolean {

@@ -6,6 +6,7 @@ import {
   Errno,
   failure,
   type FopArgs,
+  gfidText,
   type Reply,
   type XlatorSelf,
 } from '@ashlar/core'
@@ -32,11 +33,13 @@ export class Standing {
   readonly #history: History
   /** Not stored: after a restart the comparisons are repeated. */
   readonly #compared = new Set<string>()
+  readonly #start: string
   #claim: { readonly client: string; readonly until: number } | undefined
 
   constructor(self: Self, flag: BehindFlag, history: History) {
     this.#self = self
     this.#flag = flag
+    this.#start = flag.behind ? gfidText(self.env.random.uuid()) : ''
     this.#history = history
   }
 
@@ -65,7 +68,9 @@ export class Standing {
   }
 
   #report(): Reply<'ipc'> {
-    const xdata = new Dict().setInt(BEHIND, Number(this.#flag.behind))
+    const xdata = new Dict()
+      .setInt(BEHIND, Number(this.#flag.behind))
+      .setString(CatchUpKey.START, this.#start)
     setPeers(xdata, CatchUpKey.COMPARED, this.#compared)
     return { ok: true, xdata: setPeers(xdata, CatchUpKey.OUTLIVED, this.#history.absent) }
   }
@@ -93,8 +98,9 @@ export class Standing {
 
   #advance(xdata: Dict | undefined): Reply<'ipc'> {
     this.#claim = undefined
-    for (const peer of peersIn(xdata, CatchUpKey.COMPARED))
-      if (this.#compared.size < PEERS_MAX) this.#compared.add(peer)
+    for (const peer of peersIn(xdata, CatchUpKey.COMPARED)) this.#compared.add(peer)
+    for (const oldest of this.#compared)
+      if (this.#compared.size > PEERS_MAX) this.#compared.delete(oldest)
     if (this.#flag.behind && xdata?.has(CatchUpKey.COMPLETE) === true) {
       this.#flag.caughtUp()
       this.#self.env.log.info('the changes that this brick may have lost are marked for healing')

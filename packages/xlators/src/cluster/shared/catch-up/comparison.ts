@@ -56,6 +56,8 @@ export class Comparison {
   readonly #members: ChildMask
   readonly #isVoid: () => boolean
   readonly #seen = new Set<Gfid>()
+  /** Of the members that are behind. */
+  readonly #starts: string[] = []
   #standings: readonly (BrickStanding | undefined)[] = []
   /** The members that keep a history. GlusterFS's bricks and those of Ashlar 0.2.0 do not. */
   #recording: ChildMask = NO_CHILDREN
@@ -89,7 +91,14 @@ export class Comparison {
         const names = peersIn(reply?.xdata, key)
         return where(set.count, other => names.includes(this.#rules.peers[other] as string))
       }
-      const behind = flag(index) === 1 ? without(set.all, named(CatchUpKey.COMPARED)) : NO_CHILDREN
+      // Equals learn of their comparison one after another, and the first must not become a witness.
+      const start = reply?.xdata?.getString(CatchUpKey.START) ?? ''
+      const informed = where(set.count, other =>
+        peersIn(replies[other]?.xdata, CatchUpKey.COMPARED).includes(start),
+      )
+      if (flag(index) === 1) this.#starts.push(start)
+      const behind =
+        flag(index) === 1 ? without(set.all, named(CatchUpKey.COMPARED) | informed) : NO_CHILDREN
       return reply && { behind, outlived: named(CatchUpKey.OUTLIVED) }
     })
     this.doubts = indices(this.#members)
@@ -125,7 +134,7 @@ export class Comparison {
     const names = indices(without(this.#members, only(doubt.brick))).map(
       index => this.#rules.peers[index] as string,
     )
-    const xdata = setPeers(new Dict(), CatchUpKey.COMPARED, names)
+    const xdata = setPeers(new Dict(), CatchUpKey.COMPARED, [...names, ...this.#starts])
     if (this.#completes(doubt)) xdata.setInt(CatchUpKey.COMPLETE, 1)
     return this.#call(doubt.brick, CatchUpCall.COMPARED, xdata)
   }
