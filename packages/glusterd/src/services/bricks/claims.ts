@@ -38,7 +38,7 @@ import {
   rootAttributes,
 } from './move-directory.ts'
 import { OfflineBricks } from './offline-bricks.ts'
-import { hasOldFiles, oldFilesDirectory, putBack, setAside } from './old-files.ts'
+import { hasEntries, hasOldFiles, oldFilesDirectory, putBack, setAside } from './old-files.ts'
 import { adoptPlace, assignPlace, refuseOtherBrick, requirePlace } from './place.ts'
 
 /** Ends well before the coordinator stops waiting for the claim. */
@@ -340,7 +340,9 @@ async function refuseLastCopies(
     const isReset = current.bricks.some(
       ({ id, peer, path }) => id === brick.id && peer === brick.peer && path === brick.path,
     )
-    const entries = isReset ? ((await countPendingHeals(brick.path)) ?? 0) : 0
+    // An empty brick lists its own root.
+    const hasFiles = isReset && hasOldFiles(brick.path) && hasEntries(brick.path)
+    const entries = hasFiles ? ((await countPendingHeals(brick.path)) ?? 0) : 0
     if (entries === 0) continue
     throw new ManagementError(
       'BRICK_INVALID',

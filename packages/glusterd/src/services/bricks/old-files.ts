@@ -70,7 +70,7 @@ export async function putBack(path: string, aside: string, isBrick: boolean): Pr
 }
 
 /** A new file system's empty `lost+found` does not count. */
-function hasEntries(path: string): boolean {
+export function hasEntries(path: string): boolean {
   return readdirSync(path, { withFileTypes: true }).some(entry => {
     if (entry.name !== LOST_AND_FOUND || !entry.isDirectory()) return entry.name !== HANDLES
     return readdirSync(join(path, entry.name)).length > 0
