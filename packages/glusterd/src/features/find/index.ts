@@ -107,7 +107,8 @@ export function findFeature(context: CommandContext): Feature {
   }
 }
 
-function viewOf({ removed: _, ...session }: FindRecord, volume: string): FindSessionView {
+function viewOf(record: FindRecord, volume: string): FindSessionView {
+  const { removed: _removed, ...session } = record
   return { ...session, volume }
 }
 

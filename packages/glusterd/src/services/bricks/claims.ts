@@ -137,7 +137,8 @@ export class Claims {
         place: existsSync(placeFileOf(path)) ? readIfPresent(placeFileOf(path)) : undefined,
       }
       const isHealed = !move && !unchanged.includes(brick) && joinsSet(current, pending)
-      if (isHealed && hasOldFiles(path)) return { ...claim, oldFiles: oldFilesDirectory(path, now) }
+      if (isHealed && hasOldFiles(path, id))
+        return { ...claim, oldFiles: oldFilesDirectory(path, now) }
       if (current !== undefined && claim.place !== undefined) refuseOtherBrick(current, brick)
       const source = current?.bricks.find(old => old.id === id)
       if (!move || source === undefined) return claim

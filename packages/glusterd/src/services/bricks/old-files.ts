@@ -28,9 +28,11 @@ export function oldFilesDirectory(path: string, date: Date): string {
   return join(path, OLD_FILES, date.toISOString().replaceAll(/[-:]/g, ''))
 }
 
-export function hasOldFiles(path: string): boolean {
+/** The blame of the brick `id` does not count: an empty brick has that on its own root. */
+export function hasOldFiles(path: string, id?: string): boolean {
   if (lstatSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return false
-  return hasEntries(path) || hasHandles(path) || stateXattrs(path).length > 0
+  if (hasEntries(path) || hasHandles(path)) return true
+  return stateXattrs(path).some(name => id === undefined || name !== own(`trusted.afr.${id}`))
 }
 
 /** Empties the brick directory into `aside`. After a failure or a crash, `putBack` undoes that. */
