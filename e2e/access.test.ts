@@ -22,7 +22,7 @@ let cluster: Cluster
 /** Runs a shell script in a directory; returns its exit status and standard error. */
 async function sh(uid: number, directory: string, script: string, groups = '--clear-groups') {
   const identity = [`--reuid=${uid}`, `--regid=${uid}`, groups]
-  const words = [...identity, 'bash', '-ec', `cd '${directory}'; ${script}`]
+  const words = [...identity, 'bash', '--norc', '-ec', `cd '${directory}'; ${script}`]
   const { status, err } = await run('setpriv', words, { timeoutMs: 30_000 })
   return { status, err }
 }
