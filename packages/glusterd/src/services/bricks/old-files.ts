@@ -16,6 +16,8 @@ import { errnoText } from '../../system/errno-text.ts'
 const HANDLES = '.glusterfs'
 /** The entries of `.glusterfs` that stay in place. Snapshots do not depend on the brick's files. */
 const STAYING = [basename(OLD_FILES), basename(SNAPSHOTS_DIRECTORY)]
+/** The entries that glusterd creates before a brick's first start. */
+const PREPARED = [PLACE_FILE, 'indices']
 const LOST_AND_FOUND = 'lost+found'
 /** Suffix of the destination while files are moved in or out. */
 const PARTIAL = '.partial'
@@ -83,7 +85,7 @@ function hasHandles(path: string): boolean {
   const handles = join(path, HANDLES)
   return (
     existsSync(handles) &&
-    readdirSync(handles).some(name => name !== PLACE_FILE && !STAYING.includes(name))
+    readdirSync(handles).some(name => ![...PREPARED, ...STAYING].includes(name))
   )
 }
 
