@@ -24,6 +24,7 @@ import { type ChildMask, first, has, NO_CHILDREN, only } from '../shared/child-m
 import {
   failuresIn,
   isBrickFault,
+  isGone,
   NO_QUORUM,
   succeeded,
   whose,
@@ -156,7 +157,9 @@ export class Files {
         return index
       }
     }
-    return failure(Errno.EIO)
+    // After add-brick the whole set can lack the directory, and distribute then skips the set.
+    const fresh = await this.#selector.refresh(ctx, fd.inode)
+    return 'ok' in fresh && isGone(fresh) ? fresh : failure(Errno.EIO)
   }
 
   /** Lets another brick take over a listing that restarts at offset 0. */
