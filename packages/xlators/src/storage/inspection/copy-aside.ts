@@ -26,9 +26,13 @@ export async function copyAside(brick: Brick, gfid: Gfid): Promise<string | null
   try {
     must(sys.ftruncate(target, size), 'set the size of a file')
     const copy = { source: reader.fd, target, step: (): void => {} }
+    const probe = Buffer.allocUnsafe(Math.min(size, STEP_BYTES))
     for (let start = 0; start < size; start += STEP_BYTES) {
       const end = Math.min(size, start + STEP_BYTES)
-      await copyRange(copy, [start, end]).catch(() => salvage(copy, start, end))
+      // A reflink would succeed, and share the bad sector with the copy.
+      if (isUnreadable(await sys.preadFully(reader.fd, probe, start)))
+        await salvage(copy, start, end)
+      else await copyRange(copy, [start, end])
     }
     for (const path of [kept, home, dirname(home)]) await syncPath(brick, path)
     return kept
