@@ -76,6 +76,7 @@ export const LONG_COSTS = {
   'e2e/snapshots.long.test.ts': { 'of the type (distribute|replicate|disperse|stripe|sharded) ': 80, 'of the type \\w+-': 120, 'running database|lacks are healed': 130, rest: 80 },
   'e2e/striped.long.test.ts': 100,
   'e2e/system-packages.long.test.ts': 'it bootstraps Debian, with tools that .ci/run does not install',
+  'e2e/torture-seeds.long.test.ts': 200,
   'e2e/torture.long.test.ts': 300,
   'e2e/upgrade.long.test.ts': 'it builds the previous release from git history, in about 300 s',
   'interop/ansible.long.test.ts': '.ci/run does not install Ansible',

@@ -610,3 +610,15 @@ test('an entry operation does not lock a file that is given as the parent', asyn
   failFops([0, 1, 2], Errno.EIO, 'inodelk', 'rename')
   expect(errnoOf(await volume.rename(oldloc, newloc))).toBe(Errno.ENOTDIR)
 })
+
+test('a free name is ENOENT, not ESTALE, while one brick lacks its directory', async () => {
+  await start(2, 1)
+  await cut(0)
+  good(await volume.mkdir('/d'))
+  options['read-policy'] = 'round-robin'
+  await rejoin()
+  const loc = await volume.entry('/d/free')
+  // More than the queries that go to all bricks after a difference.
+  for (let i = 0; i < 80; i++)
+    expect(await volume.top.lookup(volume.ctx, { loc })).toMatchObject({ errno: Errno.ENOENT })
+})

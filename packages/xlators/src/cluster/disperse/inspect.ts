@@ -56,7 +56,9 @@ function isUnanimous(set: DisperseSet, replies: Replies<StatReply>, bricks: Chil
     return [gfid, mode, uid, gid, nlink, times, version, size, healing].join()
   })
   if (agreeing !== bricks) return false
-  return !reply.ok || !decodeState(reply.xdata).healing
+  // A brick that lacks the parent returns ESTALE, which must not stand for the others' ENOENT.
+  if (!reply.ok) return replies.every(each => each?.ok !== false || each.errno === reply.errno)
+  return !decodeState(reply.xdata).healing
 }
 
 export class Inspector {
