@@ -467,7 +467,9 @@ export class Server implements Xlator {
     const admitted = connection.session as Client | undefined
     const generation = dict?.size === 1 ? dict.getNumber(ANNOUNCED_GENERATION) : undefined
     if (admitted !== undefined && generation !== undefined) {
-      admitted.session.brickGeneration = generation
+      // A client that could lower its generation could keep the self-heal daemons out.
+      const { session } = admitted
+      if (generation > (session.brickGeneration ?? generation)) session.brickGeneration = generation
       call.reply({ ret: 0, errno: 0, dict: undefined })
       this.#fence.enforce()
       return
