@@ -80,7 +80,6 @@ export class BatchSync {
 
   async #syncAll(): Promise<number> {
     const clock = this.#clock
-    if (clock.monotonic() < this.#distrustUntil) return -Errno.EIO
     if ((await this.#syncfs().catch(() => -Errno.EIO)) < 0)
       this.#distrustUntil = clock.monotonic() + DISTRUST_MS
     return clock.monotonic() < this.#distrustUntil ? -Errno.EIO : 0
@@ -105,7 +104,7 @@ export class BatchSync {
   /** Tries one syncfs for the batch. False: each file still needs its own fsync. */
   async #together(files: number): Promise<boolean> {
     const start = this.#clock.monotonic()
-    if (files < WHOLE_FROM || start < this.#restUntil) return false
+    if (files < WHOLE_FROM || start < Math.max(this.#restUntil, this.#distrustUntil)) return false
     const result = await this.whole()
     const took = this.#clock.monotonic() - start
     if (took > files * FILE_MS_MAX) this.#restUntil = start + took * REST_FACTOR

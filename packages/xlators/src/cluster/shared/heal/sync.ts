@@ -34,7 +34,7 @@ export function syncInode(
 /**
  * Makes everything on the bricks durable. A directory's own fsync does not cover the gfids and
  * handles of its new entries, so `directory` is only the fallback, for GlusterFS's bricks and for
- * a disk that has just failed to write some file.
+ * a disk that has lately failed to write some file's data. That one flushes everything, but reports EIO.
  */
 export function syncBricks(
   set: ChildSet,
