@@ -18,6 +18,8 @@ export const CatchUpCall = {
   HISTORY: 0x43550003,
   /** Adds to `COMPARED`. With `COMPLETE` the brick has caught up. */
   COMPARED: 0x43550004,
+  /** Removes bricks from `OUTLIVED`, because they take part in changes again. */
+  RETURNED: 0x43550005,
 } as const
 
 export const CatchUpKey = {
@@ -38,7 +40,7 @@ export const PEERS_MAX = 128
 
 /** These calls reveal the gfids of the whole volume, or change the brick's state. */
 export function needsFullAccess(op: number): boolean {
-  return op === CatchUpCall.CLAIM || op === CatchUpCall.HISTORY || op === CatchUpCall.COMPARED
+  return op >= CatchUpCall.CLAIM && op <= CatchUpCall.RETURNED
 }
 
 /** A brick's name becomes part of a file name. */

@@ -54,7 +54,7 @@ import { claimLocks } from '../shared/lock-info.ts'
 import { failuresIn, worstOf } from '../shared/replies.ts'
 import { ReadSelector, statKind } from './read-selector.ts'
 import { Files } from './files.ts'
-import { catchUpRules } from './heal/catch-up.ts'
+import { announceReturn, catchUpRules } from './heal/catch-up.ts'
 import { createHealer, type SetHealer } from './heal/index.ts'
 import type { InodeState } from './inode-state.ts'
 import * as listing from './listing.ts'
@@ -696,6 +696,8 @@ class Replicate implements HealingXlator {
     set.gained(from.index)
     if (!set.hasQuorum(before) && set.hasQuorum(set.up)) set.env.log.info('quorum is met')
     this.healer.brickUp(from.index)
+    if (set.losses[from.index] !== 0)
+      announceReturn(set, from.index).catch(onBug(set.env, "announcing a brick's return"))
     this.#selector.locate(from.index).catch(onBug(set.env, 'checking whether a brick is local'))
     set.report(from, set.up !== NO_CHILDREN, before === NO_CHILDREN ? 'child-up' : undefined)
   }

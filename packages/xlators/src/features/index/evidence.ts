@@ -128,11 +128,11 @@ export class Evidence {
     const marked = this.#marked.get(fd.inode)
     // A lock that is in constant use can be older than the history.
     if (marked !== undefined && !isHealer(ctx)) this.#history.add(fd.inode.gfid)
-    if (((args.flags | fd.flags) & OpenFlag.DSYNC) === 0) {
+    const synchronous = ((args.flags | fd.flags) & OpenFlag.DSYNC) !== 0
+    if (!synchronous || this.#counters.get(fd.inode)?.isSynced !== false) {
       const written = this.#child.writev(ctx, args)
       return marked === true ? written.then(reply => this.#written(args, reply)) : written
     }
-    if (this.#counters.get(fd.inode)?.isSynced !== false) return this.#child.writev(ctx, args)
     // The blame goes first: the write must not be on the disk without it.
     return this.fsync(ctx, { fd, datasync: false }).then(synced =>
       synced.ok ? this.#child.writev(ctx, args) : synced,

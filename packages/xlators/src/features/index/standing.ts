@@ -62,6 +62,9 @@ export class Standing {
         return this.#page(args.xdata?.getNumber(CatchUpKey.SEGMENT) ?? 0)
       case CatchUpCall.COMPARED:
         return this.#advance(args.xdata)
+      case CatchUpCall.RETURNED:
+        for (const peer of peersIn(args.xdata, CatchUpKey.OUTLIVED)) this.#history.returned(peer)
+        return { ok: true }
       default:
         return this.#self.child.ipc(ctx, args)
     }

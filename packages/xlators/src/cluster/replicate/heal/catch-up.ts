@@ -6,9 +6,10 @@
 
 import { Dict, type Failure, type Inode, inodeLoc, Xattrop } from '@ashlar/core'
 import { ChangeKind, type Counters, encodeCounters, isZero } from '../../../afr-changelog.ts'
+import { CatchUpCall, CatchUpKey, setPeers } from '../../../catch-up-protocol.ts'
 import type { CatchUpRules } from '../../shared/catch-up/comparison.ts'
 import type { Doubt } from '../../shared/catch-up/doubts.ts'
-import { type ChildMask, has, indices, NO_CHILDREN, only } from '../../shared/child-mask.ts'
+import { type ChildMask, has, indices, NO_CHILDREN, only, where } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { failuresIn, isGone, succeeded } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
@@ -47,6 +48,15 @@ export function catchUpRules(set: ReplicaSet): CatchUpRules {
       return undefined
     },
   }
+}
+
+/** Call when a brick is up again. No heal notifies the others of that if it has missed only syncs. */
+export async function announceReturn(set: ReplicaSet, index: number): Promise<void> {
+  const xdata = setPeers(new Dict(), CatchUpKey.OUTLIVED, [set.pendingKeys[index] as string])
+  const others = where(set.count, other => other !== index && set.supports(other, 'compounds'))
+  await set.onAll(others & set.up, child =>
+    child.ipc(HEAL_CTX, { op: CatchUpCall.RETURNED, xdata }),
+  )
 }
 
 /** The counters for which the witnesses blame the brick. Without a good witness that would be a split-brain. */

@@ -76,9 +76,9 @@ export class Syncs {
     call: (child: Subvolume, args: FopArgs['fsync']) => Promise<R | Failure>,
   ): Promise<(R | Failure | undefined)[]> {
     const set = this.#set
-    const down = without(set.all, set.up)
-    if (down === NO_CHILDREN) return set.onAll(members, child => call(child, args))
-    const keys = set.pendingKeys.filter((_, index) => has(down, index))
+    const absent = without(set.all, members)
+    if (absent === NO_CHILDREN) return set.onAll(members, child => call(child, args))
+    const keys = set.pendingKeys.filter((_, index) => has(absent, index))
     const xdata = setPeers(args.xdata?.clone() ?? new Dict(), SYNC_WITHOUT, keys)
     return set.onAll(members, child => call(child, { ...args, xdata }))
   }

@@ -131,7 +131,7 @@ export class Admission {
     const disconnects = this.#disconnects
     const isVoid = (): boolean => this.#stopped || disconnects !== this.#disconnects
     const comparison = new Comparison(set, this.#rules, members, isVoid)
-    const unread = await comparison.survey()
+    const unread = await comparison.survey(this.#behind)
     if (unread !== undefined || isVoid()) return unread
     // The doubts say nothing of a brick that has come up meanwhile.
     if (without(set.up, members) !== NO_CHILDREN) return undefined

@@ -22,7 +22,10 @@ import { healerOf } from '../heal/healer.ts'
 const WAIT_MS = 20_000
 const OPTIONS = { 'granular-entry-heal': 'on', 'read-subvolume-index': '0' }
 let bricks: BrickSet
-afterEach(() => bricks.stop())
+afterEach(async () => {
+  await bricks.stop()
+  for (const root of bricks.roots) rmSync(`${root}.saved`, { recursive: true, force: true })
+})
 
 const isBehind = (index: number) => existsSync(`${bricks.roots[index]}/.glusterfs/behind`)
 const namesOn = (index: number) => readdirSync(`${bricks.roots[index]}/d`).sort()
@@ -83,20 +86,23 @@ it('does not read from a brick that has lost changes, and heals it', async () =>
   expect(statSync(`${bricks.roots[0]}/d/mode`).mode & 0o777).toBe(0o600)
 })
 
-it('keeps the brick out and in heal info until the blame is stored, also after a clean restart', async () => {
-  await change()
-  await losePower(0)
-  await bricks.restart(0)
-  for (const index of [1, 2])
-    injector(index).interfere(fop => (fop === 'xattrop' ? failure(Errno.ENOSPC) : undefined))
-  const { healer, up, allUp } = await join()
-  await until('heal info names the cause', WAIT_MS, async () =>
-    /catching up.*No space/.test(JSON.stringify((await healer.info())[0])),
-  )
-  expect(up()).toEqual([false, true, true])
-  injector(1).interfere(undefined)
-  await allUp()
-})
+it.each(['xattrop', 'lookup'])(
+  'keeps the brick out and in heal info while %s fails, also after a clean restart',
+  async failing => {
+    await change()
+    await losePower(0)
+    await bricks.restart(0)
+    for (const index of [1, 2])
+      injector(index).interfere(fop => (fop === failing ? failure(Errno.ENOSPC) : undefined))
+    const { healer, up, allUp } = await join()
+    await until('heal info names the cause', WAIT_MS, async () =>
+      /catching up.*No space/.test(JSON.stringify((await healer.info())[0])),
+    )
+    expect(up()).toEqual([false, true, true])
+    injector(1).interfere(undefined)
+    await allUp()
+  },
+)
 
 it.each([
   ['merges a directory after a blackout', false, ['gone', 'mode', 'new', 'old']],
@@ -118,6 +124,20 @@ it.each([
   expect(await healer.healPending!()).toBe(0)
   expect([0, 1, 2].map(namesOn)).toEqual([names, names, names])
   for (const root of bricks.roots) expect(statSync(`${root}/d/mode`).mode & 0o777).toBe(0o600)
+})
+
+it('ends the absence of a brick that has missed only a sync, so that the next one holds the history', async () => {
+  const client = await change()
+  const { volume } = client
+  const isAbsent = () =>
+    existsSync(`${bricks.roots[1]}/.glusterfs/history/absent.trusted.afr.gv0-client-0`)
+  await client.cut(0)
+  const fd = await volume.open('/d', 0)
+  good(await volume.top.fsyncdir(volume.ctx, { fd, datasync: false }))
+  fd.unref()
+  expect(isAbsent()).toBe(true)
+  await client.reconnect(0)
+  await until('the absence has ended', WAIT_MS, () => !isAbsent())
 })
 
 it('does not blame the only good replica', async () => {

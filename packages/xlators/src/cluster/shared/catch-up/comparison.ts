@@ -26,7 +26,7 @@ import { type ChildMask, first, indices, NO_CHILDREN, only, where, without } fro
 import type { ChildSet } from '../child-set.ts'
 import { HEAL_CTX } from '../heal/context.ts'
 import { syncBricks } from '../heal/sync.ts'
-import { failuresIn, succeeded } from '../replies.ts'
+import { failuresIn, isGone, succeeded, whose } from '../replies.ts'
 import { type BrickStanding, type Doubt, doubtOf } from './doubts.ts'
 
 /** Inodes that are looked up together, and the number of such groups in flight. */
@@ -77,8 +77,8 @@ export class Comparison {
     )
   }
 
-  /** Reads the members' standings, and sets `doubts`. */
-  async survey(): Promise<Failure | undefined> {
+  /** Reads the members' standings, and sets `doubts`. `flagged` were behind at their handshake. */
+  async survey(flagged: ChildMask): Promise<Failure | undefined> {
     const set = this.#set
     const replies = await set.onAll(this.#members, (_, index) =>
       this.#call(index, CatchUpCall.STANDING),
@@ -86,6 +86,7 @@ export class Comparison {
     if (this.#isVoid() || isDisconnect(replies)) return failure(Errno.ENOTCONN)
     const flag = (index: number): number | undefined => replies[index]?.xdata?.getNumber(BEHIND)
     this.#recording = where(set.count, index => flag(index) !== undefined)
+    if (without(flagged, this.#recording) !== NO_CHILDREN) return failure(Errno.EIO)
     this.#standings = replies.map((reply, index) => {
       const named = (key: string): ChildMask => {
         const names = peersIn(reply?.xdata, key)
@@ -201,6 +202,13 @@ export class Comparison {
         inodes.map(async (inode, k) => {
           const lookups = byBrick.map(replies => replies?.[k]) as Lookups
           if (isDisconnect(lookups)) return failure(Errno.ENOTCONN)
+          const unread = whose(lookups, set.all, reply => !reply.ok && !isGone(reply))
+          if (
+            due.some(
+              ({ witnesses }) => witnesses !== NO_CHILDREN && (witnesses & unread) === witnesses,
+            )
+          )
+            return lookups[first(unread)] as Failure
           const found = lookups[first(succeeded(lookups))] as LookupReply | undefined
           if (found === undefined) return undefined
           inode.type ||= found.stat.type
