@@ -33,7 +33,7 @@ export function oldFilesDirectory(path: string, date: Date): string {
 /** The blame of the brick `id` does not count: an empty brick has that on its own root. */
 export function hasOldFiles(path: string, id?: string): boolean {
   if (lstatSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return false
-  if (hasEntries(path) || hasHandles(path)) return true
+  if (hasEntries(path) || hasHandles(path, PREPARED)) return true
   return stateXattrs(path).some(name => id === undefined || name !== own(`trusted.afr.${id}`))
 }
 
@@ -81,11 +81,11 @@ export function hasEntries(path: string): boolean {
   })
 }
 
-function hasHandles(path: string): boolean {
+function hasHandles(path: string, ignored: readonly string[] = [PLACE_FILE]): boolean {
   const handles = join(path, HANDLES)
   return (
     existsSync(handles) &&
-    readdirSync(handles).some(name => ![...PREPARED, ...STAYING].includes(name))
+    readdirSync(handles).some(name => ![...ignored, ...STAYING].includes(name))
   )
 }
 
