@@ -92,8 +92,13 @@ it.each(['xattrop', 'lookup'])(
     await change()
     await losePower(0)
     await bricks.restart(0)
+    // The handshake's own lookup of the root has no xdata.
     for (const index of [1, 2])
-      injector(index).interfere(fop => (fop === failing ? failure(Errno.ENOSPC) : undefined))
+      injector(index).interfere((fop, { xdata }) =>
+        fop === failing && (fop !== 'lookup' || xdata?.has('list-xattr'))
+          ? failure(Errno.ENOSPC)
+          : undefined,
+      )
     const { healer, up, allUp } = await join()
     await until('heal info names the cause', WAIT_MS, async () =>
       /catching up.*No space/.test(JSON.stringify((await healer.info())[0])),
