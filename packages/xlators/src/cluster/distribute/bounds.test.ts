@@ -67,7 +67,10 @@ it('an upcall registration reaches every replica, and again after a reconnect', 
   const client = await mount('replicate', 2)
   const seen: number[] = []
   for (const [i, each] of faultInjectors.entries())
-    each.interfere(fop => void (fop === 'ipc' && seen.push(i)))
+    each.interfere(
+      (fop, args) =>
+        void (fop === 'ipc' && (args as { op: number }).op === IPC_UPCALL && seen.push(i)),
+    )
   await client.top.ipc(client.ctx, { op: IPC_UPCALL })
   expect(new Set(seen)).toEqual(new Set([0, 1]))
   bricks[1]!.disconnectAll()
