@@ -106,6 +106,7 @@ export class Graph {
       watchedLeaves: new Map(),
       volumeId: volumeIdOf(options.volfile) ?? options.volumeId,
       process: options.process,
+      definition: type => definitionOf(options, { type, name: type }),
       healSubdirectory: () => this.#healSubdirectory(options),
       separateClient: (name, role) => this.#separateClient(options, name, role),
     }
@@ -230,12 +231,7 @@ export class Graph {
     const nodes: Node[] = []
     let slots = 0
     for (const source of options.volfile.nodes) {
-      const definition = options.definitions.get(source.type)
-      if (definition === undefined)
-        throw new VolfileError(
-          0,
-          `no translator of type '${source.type}' (volume '${source.name}')`,
-        )
+      const definition = definitionOf(options, source)
       const children = source.subvolumes.map(name => byName.get(name) as Node)
       const edges = children.map((child, index) => makeEdge(child, index))
       for (const child of children) requireAllFops(child)
@@ -289,6 +285,15 @@ export class Graph {
       else this.#notifyParents(parent, event)
     }
   }
+}
+
+function definitionOf(
+  { definitions }: GraphOptions,
+  { type, name }: Pick<VolfileNode, 'type' | 'name'>,
+): AnyXlatorDefinition {
+  const definition = definitions.get(type)
+  if (definition !== undefined) return definition
+  throw new VolfileError(0, `no translator of type '${type}' (volume '${name}')`)
 }
 
 /**

@@ -183,6 +183,8 @@ export interface GraphInfo {
   readonly volumeId: string | undefined
   /** Facts of the process that translators report: its uuid, name, host, volfile id, subdirectory mount. */
   readonly process: ProcessInfo
+  /** A translator of the process, for use outside the volfile. Throws if it has none of this type. */
+  definition(type: string): XlatorDefinition
   /** Creates the mounted subdirectory on bricks that lack it. Returns false if that is not possible. */
   healSubdirectory(): Promise<boolean>
   /**

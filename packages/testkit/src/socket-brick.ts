@@ -179,6 +179,6 @@ function graphOf(
   ])
   return {
     volfile: volumes.flat().join('\n'),
-    definitions: stack.map(each => each.definition),
+    definitions: [CLIENT, ...stack.map(each => each.definition)],
   }
 }

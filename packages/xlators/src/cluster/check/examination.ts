@@ -25,7 +25,7 @@ import { inspectBrick } from '../shared/heal/inspect-brick.ts'
 import type { Redundancy } from '../shared/heal/redundancy.ts'
 import { entrylk, inodelk } from '../shared/lock-forwarding.ts'
 import { failuresIn, isGone } from '../shared/replies.ts'
-import type { Finding } from './job.ts'
+import type { Finding } from './finding.ts'
 
 /** A brick is down or has failed, or the check is stopped. The step can be repeated later. */
 export class Interrupted extends Error {

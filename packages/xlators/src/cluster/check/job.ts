@@ -1,37 +1,13 @@
 /** What a check process is given, and what it reports and saves. */
 
+import type { Finding } from './finding.ts'
+
 export interface CheckJob {
   readonly repair: boolean
   /** This server's sets, by their position in the volume. A brick without redundancy is a set. */
   readonly sets: readonly number[]
   /** Consecutive sets that form one stripe; 1 without striping. */
   readonly stripeWidth: number
-}
-
-export type FindingKind =
-  | 'missing'
-  | 'extra'
-  | 'identity'
-  | 'attributes'
-  | 'data'
-  | 'outdated'
-  | 'handle'
-  | 'orphan'
-  | 'linkto'
-  | 'piece'
-  | 'shard'
-
-export interface Finding {
-  readonly kind: FindingKind
-  /** `<gfid:…>` if no brick knows a path. */
-  readonly path: string
-  /** The damaged bricks. If that is unknown, all that were compared. */
-  readonly bricks: readonly string[]
-  readonly cause: string
-  /** `found`: a repair would fix it. `unrepaired`: it cannot, or has failed. */
-  readonly outcome: 'found' | 'repaired' | 'unrepaired'
-  /** Why it is not repaired, or where the repair has kept data. */
-  readonly note?: string | undefined
 }
 
 export interface CheckCounts {

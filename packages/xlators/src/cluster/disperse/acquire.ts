@@ -27,14 +27,14 @@ import { isGone } from '../shared/replies.ts'
 import { type States, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import {
-  CONFIG_KEY,
+  EC_CONFIG_KEY,
   decodeState,
-  difference,
+  pairDifference,
   encodeDelta,
   FRAGMENT_BYTES_KEY,
-  isZero,
+  isZeroPair,
   type Pair,
-  ZERO,
+  ZERO_PAIR,
 } from './format.ts'
 import { UndoSession } from './undo/session.ts'
 
@@ -81,8 +81,8 @@ export function unlockSteps(
   { mark, version, xdata }: Parting,
 ): { readonly update: Step | undefined; readonly unlock: Extract<Step, { fop: 'inodelk' }> } {
   const release = { ...lockStep(set.name, ctx, inode, 'unlock'), ctx }
-  if (isZero(mark) && xdata === undefined) return { update: undefined, unlock: release }
-  const delta = encodeDelta({ version, dirty: difference(ZERO, mark) })
+  if (isZeroPair(mark) && xdata === undefined) return { update: undefined, unlock: release }
+  const delta = encodeDelta({ version, dirty: pairDifference(ZERO_PAIR, mark) })
   return { update: { ...set.xattropStep(inode, delta, xdata), ctx }, unlock: release }
 }
 
@@ -118,9 +118,9 @@ export class StateRequest {
     this.#mark = mark
     this.#undo = new UndoSession(set.env.random)
     this.#action = mark[0] === 0 ? SessionAction.QUERY : SessionAction.BEGIN
-    this.dict = encodeDelta({ version: ZERO, dirty: mark })
+    this.dict = encodeDelta({ version: ZERO_PAIR, dirty: mark })
     if (type === S_IFDIR) return
-    this.dict.merge(encodeDelta({ size: 0 })).setBytes(CONFIG_KEY, NO_CONFIG)
+    this.dict.merge(encodeDelta({ size: 0 })).setBytes(EC_CONFIG_KEY, NO_CONFIG)
     this.xdata = this.#undo.request(this.#action, type === S_IFREG ? REQUEST_LENGTH : undefined)
   }
 
@@ -137,7 +137,7 @@ export class StateRequest {
       if (!has(held, index) || reply?.ok !== true || !fitsGeometry(set, this.#type, reply.dict))
         return undefined
       const state = decodeState(reply.dict, reply.xdata?.getNumber(FRAGMENT_BYTES_KEY))
-      return { ...state, dirty: difference(state.dirty, this.#mark) }
+      return { ...state, dirty: pairDifference(state.dirty, this.#mark) }
     })
     this.#undo.observe(this.#action, replies)
     return { ok: true, locked, states, failure: errorOf(set, replies), undo: this.#undo }
@@ -163,7 +163,7 @@ export async function acquire(
     replies[index] = undefined
     locked &= ~only(index)
     if (how === 'unlock') {
-      const parting = marked ? { mark, xdata: request.ending() } : { mark: ZERO }
+      const parting = marked ? { mark, xdata: request.ending() } : { mark: ZERO_PAIR }
       await unlock(set, child, ctx, inode, parting)
       return { ok: true }
     }
@@ -188,7 +188,7 @@ export async function acquire(
 }
 
 function fitsGeometry(set: DisperseSet, type: number, xattrs: Dict): boolean {
-  const config = xattrs.getBytes(CONFIG_KEY) ?? NO_CONFIG
+  const config = xattrs.getBytes(EC_CONFIG_KEY) ?? NO_CONFIG
   return config.equals(set.config) || (type !== S_IFREG && config.equals(NO_CONFIG))
 }
 

@@ -13,8 +13,8 @@ import {
   where,
 } from '../shared/child-mask.ts'
 import { failuresIn, isGone } from '../shared/replies.ts'
-import { CHUNK_BYTES } from './code/kernel.ts'
-import { difference, type FragmentState, isZero, type Pair } from './format.ts'
+import { CHUNK_BYTES } from './format.ts'
+import { pairDifference, type FragmentState, isZeroPair, type Pair } from './format.ts'
 
 export { groupBy }
 
@@ -126,7 +126,7 @@ function interruptedStep(
     for (const older of groups) {
       const good = newer | older
       if (size(good) < dataCount) continue
-      const [data, metadata] = difference(versionOf(newer), versionOf(older))
+      const [data, metadata] = pairDifference(versionOf(newer), versionOf(older))
       const step = versionStep(versionOf(older), good)
       if (metadata === step && (data === 0 || data === step)) return { good, newer }
     }
@@ -140,7 +140,7 @@ export function resolve(geometry: Geometry, states: States): Resolved | undefine
   const of = (index: number): FragmentState => states[index] as FragmentState
   const healing = where(count, index => states[index]?.healing === true)
   const complete = where(count, index => states[index]?.healing === false)
-  const dirty = where(count, index => states[index] !== undefined && !isZero(of(index).dirty))
+  const dirty = where(count, index => states[index] !== undefined && !isZeroPair(of(index).dirty))
 
   const versions = groupBy(complete, index => of(index).version.join())
   let good = versions[0] ?? NO_CHILDREN
@@ -158,7 +158,7 @@ export function resolve(geometry: Geometry, states: States): Resolved | undefine
     // An interrupted version update. Nothing is acknowledged until an update has reached a quorum,
     // so the bricks with the preceding version have lost nothing. This holds only if every brick is
     // seen, and none is an empty replacement, which has version 0 and is not dirty.
-    if (indices(complete & ~dirty).some(index => isZero(of(index).version))) return undefined
+    if (indices(complete & ~dirty).some(index => isZeroPair(of(index).version))) return undefined
     versions.sort((a, b) => versionOf(b)[0] - versionOf(a)[0] || versionOf(b)[1] - versionOf(a)[1])
     newest = first(versions[0] as ChildMask)
     good = NO_CHILDREN
@@ -166,7 +166,7 @@ export function resolve(geometry: Geometry, states: States): Resolved | undefine
     // An interrupted unlock, which adds 1 and clears the mark after every brick has synced.
     const latest = versions[0] as ChildMask
     const isUnlock = indices(good & ~latest).every(index =>
-      difference(of(newest).version, of(index).version).every(step => step === 0 || step === 1),
+      pairDifference(of(newest).version, of(index).version).every(step => step === 0 || step === 1),
     )
     if ((good & ~dirty & ~(isUnlock ? latest : NO_CHILDREN)) !== NO_CHILDREN) return undefined
   }

@@ -10,13 +10,15 @@
  */
 
 import { Dict } from '@ashlar/core'
-import { CHUNK_BYTES } from './code/kernel.ts'
+
+/** One fragment's share of a stripe. */
+export const CHUNK_BYTES = 512
 
 const PREFIX = 'trusted.ec.'
-export const VERSION_KEY = `${PREFIX}version`
-export const DIRTY_KEY = `${PREFIX}dirty`
-export const SIZE_KEY = `${PREFIX}size`
-export const CONFIG_KEY = `${PREFIX}config`
+export const EC_VERSION_KEY = `${PREFIX}version`
+export const EC_DIRTY_KEY = `${PREFIX}dirty`
+export const EC_SIZE_KEY = `${PREFIX}size`
+export const EC_CONFIG_KEY = `${PREFIX}config`
 /** xdata key that requests the length of the brick's file. */
 export const FRAGMENT_BYTES_KEY = 'get-size'
 
@@ -25,7 +27,7 @@ const WORD_BITS = 8
 
 /** A counter of data changes (entries, for a directory) and one of metadata changes. */
 export type Pair = readonly [data: number, metadata: number]
-export const ZERO: Pair = [0, 0]
+export const ZERO_PAIR: Pair = [0, 0]
 
 export interface FragmentState {
   /** Without the healing bit. */
@@ -46,14 +48,14 @@ export interface Delta {
   readonly size?: number | undefined
 }
 
-export function isReserved(name: string): boolean {
+export function isEcXattr(name: string): boolean {
   return name.startsWith(PREFIX)
 }
 
 /** A copy of `dict` without the xattrs of disperse. */
-export function withoutReserved(dict: Dict): Dict {
+export function withoutEcXattrs(dict: Dict): Dict {
   const rest = new Dict()
-  for (const [key, value] of dict) if (!isReserved(key)) rest.set(key, value)
+  for (const [key, value] of dict) if (!isEcXattr(key)) rest.set(key, value)
   return rest
 }
 
@@ -76,26 +78,26 @@ function word(bytes: Buffer | undefined, index: number): bigint {
 /** The operand of an xattrop. */
 export function encodeDelta({ version, healing = 0, dirty, size }: Delta): Dict {
   const dict = new Dict()
-  if (dirty !== undefined) dict.setBytes(DIRTY_KEY, words(BigInt(dirty[0]), BigInt(dirty[1])))
-  if (size !== undefined) dict.setBytes(SIZE_KEY, words(BigInt(size)))
+  if (dirty !== undefined) dict.setBytes(EC_DIRTY_KEY, words(BigInt(dirty[0]), BigInt(dirty[1])))
+  if (size !== undefined) dict.setBytes(EC_SIZE_KEY, words(BigInt(size)))
   if (version !== undefined) {
     const data = BigInt(version[0]) + BigInt(healing) * HEALING_BIT
-    dict.setBytes(VERSION_KEY, words(data, BigInt(version[1])))
+    dict.setBytes(EC_VERSION_KEY, words(data, BigInt(version[1])))
   }
   return dict
 }
 
 /** Reads the result of an xattrop, or the xdata of a lookup. A missing xattr counts as zero. */
 export function decodeState(xattrs: Dict | undefined, fragmentBytes?: number): FragmentState {
-  const version = xattrs?.getBytes(VERSION_KEY)
-  const dirty = xattrs?.getBytes(DIRTY_KEY)
+  const version = xattrs?.getBytes(EC_VERSION_KEY)
+  const dirty = xattrs?.getBytes(EC_DIRTY_KEY)
   const data = word(version, 0)
   return {
     // GlusterFS 3.6 stored a single version.
     version: [Number(data & ~HEALING_BIT), Number(word(version, version?.length === 8 ? 0 : 1))],
     dirty: [Number(word(dirty, 0)), Number(word(dirty, 1))],
     healing: (data & HEALING_BIT) !== 0n,
-    size: Number(word(xattrs?.getBytes(SIZE_KEY), 0)),
+    size: Number(word(xattrs?.getBytes(EC_SIZE_KEY), 0)),
     fragmentBytes,
   }
 }
@@ -103,21 +105,21 @@ export function decodeState(xattrs: Dict | undefined, fragmentBytes?: number): F
 /** A copy of `xdata` that also requests the state, for a lookup or stat. */
 export function requestState(xdata?: Dict): Dict {
   const dict = xdata?.clone() ?? new Dict()
-  return dict.setUint(VERSION_KEY, 0).setUint(SIZE_KEY, 0).setUint(DIRTY_KEY, 0)
+  return dict.setUint(EC_VERSION_KEY, 0).setUint(EC_SIZE_KEY, 0).setUint(EC_DIRTY_KEY, 0)
 }
 
 /** A copy of `xdata` with the xattrs of a new directory, or of a new file if `config` is given. */
 export function withInitialState(xdata: Dict | undefined, config?: Buffer): Dict {
-  const dict = (xdata?.clone() ?? new Dict()).setBytes(VERSION_KEY, words(0n, 0n))
+  const dict = (xdata?.clone() ?? new Dict()).setBytes(EC_VERSION_KEY, words(0n, 0n))
   return config === undefined
     ? dict
-    : dict.setBytes(SIZE_KEY, words(0n)).setBytes(CONFIG_KEY, config)
+    : dict.setBytes(EC_SIZE_KEY, words(0n)).setBytes(EC_CONFIG_KEY, config)
 }
 
-export function difference(to: Pair, from: Pair): Pair {
+export function pairDifference(to: Pair, from: Pair): Pair {
   return [to[0] - from[0], to[1] - from[1]]
 }
 
-export function isZero(pair: Pair): boolean {
+export function isZeroPair(pair: Pair): boolean {
   return pair[0] === 0 && pair[1] === 0
 }

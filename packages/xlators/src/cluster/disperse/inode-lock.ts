@@ -29,11 +29,18 @@ import { isGone, succeeded } from '../shared/replies.ts'
 import { type Acquired, acquire, type Parting, unlock, unlockSteps } from './acquire.ts'
 import { fragmentBytes, type Resolved, resolve, type States, versionStep, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
-import { type Delta, difference, type FragmentState, isZero, type Pair, ZERO } from './format.ts'
+import {
+  type Delta,
+  pairDifference,
+  type FragmentState,
+  isZeroPair,
+  type Pair,
+  ZERO_PAIR,
+} from './format.ts'
 import type { UndoSession } from './undo/session.ts'
 
 /** The counters that an operation affects. Entry operations are data changes of the directory. */
-export const Change = { NONE: ZERO, DATA: [1, 1], METADATA: [0, 1] } as const
+export const Change = { NONE: ZERO_PAIR, DATA: [1, 1], METADATA: [0, 1] } as const
 export type Change = Pair
 
 const NO_STRIPES: ReadonlySet<number> = new Set()
@@ -93,7 +100,7 @@ export class InodeLock {
     if (lock !== undefined) return lock
     const xdata = acquired.undo.ending()
     await set.onAll(acquired.locked, (child, index) => {
-      const mark = acquired.states[index] === undefined ? ZERO : change
+      const mark = acquired.states[index] === undefined ? ZERO_PAIR : change
       return unlock(set, child, ctx, inode, { mark, xdata })
     })
     return acquired.failure
@@ -137,7 +144,7 @@ export class InodeLock {
     this.#mark = mark
     this.#level = indices(this.good).every(index => {
       const { version, size } = this.#skew(index)
-      return isZero(version) && size === 0
+      return isZeroPair(version) && size === 0
     })
   }
 
@@ -196,7 +203,7 @@ export class InodeLock {
       await this.level()
       const dirty: Pair = [change[0] & ~this.#mark[0], change[1] & ~this.#mark[1]]
       const xdata = begins() ? this.undo.request(SessionAction.REPLACE) : undefined
-      if (!isZero(dirty) || xdata !== undefined) {
+      if (!isZeroPair(dirty) || xdata !== undefined) {
         const replies = await this.#add(this.members, () => ({ dirty }), xdata)
         if (xdata !== undefined) this.undo.observe(SessionAction.REPLACE, replies)
         this.#mark = [this.#mark[0] | dirty[0], this.#mark[1] | dirty[1]]
@@ -276,9 +283,9 @@ export class InodeLock {
     const unversioned = this.#changes > 0 && this.#versioned === '' && this.#flushable
     const version = unversioned ? this.#mark : undefined
     const xdata = this.#keepDirty ? undefined : this.undo.ending()
-    const parting = clean ? { mark: this.#mark, version, xdata } : { mark: ZERO, xdata }
+    const parting = clean ? { mark: this.#mark, version, xdata } : { mark: ZERO_PAIR, xdata }
     const { ctx, inode, members } = this
-    const partingOf = (member: boolean): Parting => (member ? parting : { mark: ZERO })
+    const partingOf = (member: boolean): Parting => (member ? parting : { mark: ZERO_PAIR })
     if (!batched || !set.supportCompounds(this.#locked)) {
       await set.onAll(this.#locked, (child, index) =>
         unlock(set, child, ctx, inode, partingOf(has(members, index))),
@@ -318,7 +325,10 @@ export class InodeLock {
 
   #skew(index: number): { version: Pair; size: number } {
     const { version, size } = this.states[index] as FragmentState
-    return { version: difference(this.initial.version, version), size: this.initial.size - size }
+    return {
+      version: pairDifference(this.initial.version, version),
+      size: this.initial.size - size,
+    }
   }
 
   /** Repeats until no further brick has failed. Each round drops a brick or ends the loop. */

@@ -23,7 +23,7 @@ import {
 import { type ChildMask, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
 import { type Replies, type Resolved, resolve, typical, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
-import { decodeState, requestState, withoutReserved } from './format.ts'
+import { decodeState, requestState, withoutEcXattrs } from './format.ts'
 import { Change } from './inode-lock.ts'
 import { READ_ALL, type Transactions } from './transactions.ts'
 
@@ -200,7 +200,7 @@ export class Inspector {
     { good, size }: Pick<Resolved, 'good' | 'size'>,
   ): R {
     const reply = replies[typical(good, index => (replies[index] as R).stat)] as R
-    const xdata = reply.xdata && withoutReserved(reply.xdata)
+    const xdata = reply.xdata && withoutEcXattrs(reply.xdata)
     return { ...reply, stat: this.#set.fileStat(reply.stat, size), xdata }
   }
 }

@@ -27,7 +27,7 @@ import { ListingProgress } from '../shared/listing-progress.ts'
 import { isBrickFault } from '../shared/replies.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
-import { decodeState, SIZE_KEY, withoutReserved } from './format.ts'
+import { decodeState, EC_SIZE_KEY, withoutEcXattrs } from './format.ts'
 import type { Inspector } from './inspect.ts'
 import type { Transactions } from './transactions.ts'
 
@@ -92,7 +92,7 @@ export class Listings {
   /** The listing brick may have a stale fragment of any entry, unless nothing awaits healing. */
   async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
     const set = this.#set
-    const xdata = (args.xdata?.clone() ?? new Dict()).setUint(SIZE_KEY, 0)
+    const xdata = (args.xdata?.clone() ?? new Dict()).setUint(EC_SIZE_KEY, 0)
     const inSync = await this.#inSync(ctx)
     const reply = await this.#list(ctx, args, (index, offset) =>
       set.child(index).readdirp(ctx, { ...args, offset, xdata }),
@@ -100,8 +100,8 @@ export class Listings {
     if (!reply.ok) return reply
     const entries = reply.entries.map((entry): DirentPlus => {
       const { stat } = entry
-      const dict = entry.dict && withoutReserved(entry.dict)
-      if (inSync && (!stat.isRegular || entry.dict?.has(SIZE_KEY) === true))
+      const dict = entry.dict && withoutEcXattrs(entry.dict)
+      if (inSync && (!stat.isRegular || entry.dict?.has(EC_SIZE_KEY) === true))
         return { ...entry, stat: set.fileStat(stat, decodeState(entry.dict).size), dict }
       // Distribute recognizes linkto files by their mode.
       return { ...entry, stat: EMPTY_IATT, mode: stat.isEmpty ? entry.mode : stat.mode, dict }

@@ -18,7 +18,7 @@ import { mergeLockInfo } from '../shared/lock-info.ts'
 import { failuresIn, worstOf } from '../shared/replies.ts'
 import { type Success, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
-import { isReserved, withoutReserved } from './format.ts'
+import { isEcXattr, withoutEcXattrs } from './format.ts'
 import { Change } from './inode-lock.ts'
 import { type Call, EVERYTHING, READ_ALL, type Transactions } from './transactions.ts'
 
@@ -29,7 +29,7 @@ const CLEAR_LOCKS_PREFIX = 'glusterfs.clrlk'
 
 /** Equal for bricks that agree on the xattrs that belong to the volume. */
 export function xattrsKey(dict: Dict | undefined): string {
-  const names = [...(dict?.keys() ?? [])].filter(name => isComparedXattr(name) && !isReserved(name))
+  const names = [...(dict?.keys() ?? [])].filter(name => isComparedXattr(name) && !isEcXattr(name))
   return JSON.stringify(names.sort().map(name => [name, dict?.getBytes(name)?.toString('latin1')]))
 }
 
@@ -59,7 +59,7 @@ export class MetadataFops {
     names: Iterable<string>,
     call: Call<R>,
   ): Promise<R | Failure> {
-    if ([...names].some(isReserved)) return Promise.resolve(failure(Errno.EPERM))
+    if ([...names].some(isEcXattr)) return Promise.resolve(failure(Errno.EPERM))
     return this.#transactions.run(ctx, inode, Change.METADATA, EVERYTHING, lock =>
       this.#transactions.apply([lock], call),
     )
@@ -72,12 +72,12 @@ export class MetadataFops {
     call: Call<DictReply>,
   ): Promise<Reply<'getxattr'>> {
     const set = this.#set
-    if (isReserved(name)) return failure(Errno.ENODATA)
+    if (isEcXattr(name)) return failure(Errno.ENODATA)
     if (name === LOCK_INFO) return mergeLockInfo(await set.onAll(set.up, call))
     if (PATHINFO.has(name) || name === NODE_UUIDS || name.startsWith(CLEAR_LOCKS_PREFIX))
       return this.#fromAll(name, call)
     const reply = await this.query(ctx, inode, call, ({ dict }) => xattrsKey(dict))
-    return reply.ok ? { ...reply, dict: withoutReserved(reply.dict) } : reply
+    return reply.ok ? { ...reply, dict: withoutEcXattrs(reply.dict) } : reply
   }
 
   /** Any majority includes a good brick, so its reply is valid without the lock. */

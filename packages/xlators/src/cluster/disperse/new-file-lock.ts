@@ -23,7 +23,7 @@ import { internalCtx } from '../shared/child-set.ts'
 import { succeeded } from '../shared/replies.ts'
 import { lockStep, StateRequest, unlock } from './acquire.ts'
 import type { DisperseSet } from './disperse-set.ts'
-import { ZERO } from './format.ts'
+import { ZERO_PAIR } from './format.ts'
 import { Change, InodeLock } from './inode-lock.ts'
 
 const OPTIONAL = new Dict().setInt(LOCK_OPTIONAL, 1)
@@ -82,7 +82,7 @@ export class NewFileLock {
   async abandon(): Promise<void> {
     const marked = { mark: Change.DATA, xdata: this.#request.ending() }
     await this.#set.onAll(this.#locked, (child, index) => {
-      const parting = this.#replies[index]?.ok === true ? marked : { mark: ZERO }
+      const parting = this.#replies[index]?.ok === true ? marked : { mark: ZERO_PAIR }
       return unlock(this.#set, child, this.#ctx, this.#inode, parting)
     })
   }

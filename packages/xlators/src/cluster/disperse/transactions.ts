@@ -19,7 +19,7 @@ import { isBrickFault } from '../shared/replies.ts'
 import { groupReplies, type Replies, type Success, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { EagerLock, type Extent } from './eager-lock.ts'
-import { isZero } from './format.ts'
+import { isZeroPair } from './format.ts'
 import type { Change, InodeLock } from './inode-lock.ts'
 import type { NewFileLock } from './new-file-lock.ts'
 import { takeLock } from './undo/recovery.ts'
@@ -120,7 +120,7 @@ export class Transactions {
       const claim = await eager.claims.claim(typeof extent === 'function' ? extent(lock) : extent)
       try {
         if (lock.recoverable) return undefined
-        if (isZero(change)) return await body(lock)
+        if (isZeroPair(change)) return await body(lock)
         const refused = await lock.prepare(change)
         if (refused !== undefined) return refused
         const reply = await body(lock)

@@ -5,7 +5,12 @@
 
 import { type Dict, OpenFlag, Xattrop } from '@ashlar/core'
 import { type AnyProcedure, fopProgram } from '@ashlar/wire'
-import { CONFIG_KEY, DIRTY_KEY, SIZE_KEY, VERSION_KEY } from '../../cluster/disperse/format.ts'
+import {
+  EC_CONFIG_KEY,
+  EC_DIRTY_KEY,
+  EC_SIZE_KEY,
+  EC_VERSION_KEY,
+} from '../../cluster/disperse/format.ts'
 import { actionOf, SessionAction } from '../../undo-protocol.ts'
 
 const P = fopProgram.procedures
@@ -20,7 +25,12 @@ const WRITING_FLAGS = OpenFlag.ACCMODE | OpenFlag.TRUNC | OpenFlag.CREAT
 /** A getxattr of such a name removes other clients' locks. */
 const CLEAR_LOCKS_PREFIX = 'glusterfs.clrlk'
 /** Adding zero to another counter can remove a file from the heal index. */
-const FRAGMENT_KEYS: ReadonlySet<string> = new Set([VERSION_KEY, SIZE_KEY, DIRTY_KEY, CONFIG_KEY])
+const FRAGMENT_KEYS: ReadonlySet<string> = new Set([
+  EC_VERSION_KEY,
+  EC_SIZE_KEY,
+  EC_DIRTY_KEY,
+  EC_CONFIG_KEY,
+])
 /** An xattrop with such an xdata key changes the granular entry index, whatever it adds. */
 const ENTRY_INDEX_PREFIX = 'glusterfs.xattrop-entry-'
 

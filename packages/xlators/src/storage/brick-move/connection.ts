@@ -13,8 +13,6 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { makeClient } from '../../protocol/client/client.ts'
-import { type ClientOptions, clientOptions } from '../../protocol/client/options.ts'
 import { type Send, SessionError } from '../mirror/commands.ts'
 import type { Self } from '../posix/brick.ts'
 import {
@@ -38,17 +36,18 @@ export class Connection {
     this.#secret = secret
     const name = `${self.name}-move`
     const texts = new Map(Object.entries(destination))
-    this.client = makeClient({
+    const { type, options, create } = self.graph.definition('protocol/client')
+    this.client = create({
       ...self,
       name,
-      type: 'protocol/client',
-      options: parseOptions(clientOptions, texts),
+      type,
+      options: parseOptions(options, texts),
       texts,
       graph: { ...self.graph, leaves: [name] },
       notify: ({ kind }) => {
         if (kind === 'child-up' || kind === 'child-down') this.up = kind === 'child-up'
       },
-    } as XlatorSelf<ClientOptions>)
+    } as XlatorSelf)
     void this.client.start?.()
   }
 

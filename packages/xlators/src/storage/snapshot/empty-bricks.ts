@@ -3,7 +3,7 @@
 import { type Env, gfidText, ROOT_GFID } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { decodeCounters, encodeCounters } from '../../afr-changelog.ts'
-import { DIRTY_KEY } from '../../cluster/disperse/format.ts'
+import { EC_DIRTY_KEY } from '../../cluster/disperse/format.ts'
 import { LinkDirectory } from '../../features/index/link-directory.ts'
 import { must } from '../disk.ts'
 import { openTree } from '../posix/setup.ts'
@@ -43,7 +43,7 @@ export async function markForEmptyBricks(
     })
     must(index.add(gfidText(ROOT_GFID)), 'add to a heal index')
     if (empty.kind === 'disperse') {
-      update(DIRTY_KEY, (stored = Buffer.alloc(16)) => {
+      update(EC_DIRTY_KEY, (stored = Buffer.alloc(16)) => {
         if (stored.readBigUInt64BE(0) === 0n) stored.writeBigUInt64BE(1n, 0)
         return stored
       })

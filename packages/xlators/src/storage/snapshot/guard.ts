@@ -10,7 +10,7 @@ import {
   gfidText,
   type PlainFop,
 } from '@ashlar/core'
-import { DIRTY_KEY } from '../../cluster/disperse/format.ts'
+import { EC_DIRTY_KEY } from '../../cluster/disperse/format.ts'
 import type { LockDrain } from '../../snapshot-hooks.ts'
 import type { ChangeGuard } from '../gate.ts'
 import type { Brick } from '../posix/brick.ts'
@@ -92,6 +92,6 @@ export class Guard implements ChangeGuard {
 /** A client does that on the bricks that grant its lock, even while others have parked it. */
 function onlyMarksDirty(dict: Dict): boolean {
   return [...dict.keys()].every(
-    key => key === DIRTY_KEY || dict.getBytes(key)?.every(byte => byte === 0) === true,
+    key => key === EC_DIRTY_KEY || dict.getBytes(key)?.every(byte => byte === 0) === true,
   )
 }

@@ -23,8 +23,8 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { CHUNK_BYTES } from '../../cluster/disperse/code/kernel.ts'
-import { decodeState, DIRTY_KEY, FRAGMENT_BYTES_KEY } from '../../cluster/disperse/format.ts'
+import { CHUNK_BYTES } from '../../cluster/disperse/format.ts'
+import { decodeState, EC_DIRTY_KEY, FRAGMENT_BYTES_KEY } from '../../cluster/disperse/format.ts'
 import {
   actionOf,
   type ChangeTag,
@@ -126,7 +126,7 @@ class UndoLog {
     args: A,
     run: (args: A) => Promise<Reply<'xattrop'>>,
   ): Promise<Reply<'xattrop'>> {
-    return args.dict.has(DIRTY_KEY) ? this.#followMark(inode, args, run) : run(args)
+    return args.dict.has(EC_DIRTY_KEY) ? this.#followMark(inode, args, run) : run(args)
   }
 
   writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {

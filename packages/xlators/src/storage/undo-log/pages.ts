@@ -2,7 +2,7 @@
 
 import { crc32 } from 'node:zlib'
 import type { Failure, Reply } from '@ashlar/core'
-import { CHUNK_BYTES } from '../../cluster/disperse/code/kernel.ts'
+import { CHUNK_BYTES } from '../../cluster/disperse/format.ts'
 import {
   encodePage,
   NO_SESSION,

@@ -4,13 +4,13 @@
  * `a·x + b·y + c·z = ((x·a/b + y)·b/c + z)·c`.
  */
 
+import { CHUNK_BYTES } from '../format.ts'
 import { divide, type Matrix } from './field.ts'
 import { type Code, compile, type Memory, op } from './wasm.ts'
 import { PLANES, xorProgram } from './xor-program.ts'
 
-const PLANE_BYTES = 64
+const PLANE_BYTES = CHUNK_BYTES / PLANES
 const VECTOR_BYTES = 16
-export const CHUNK_BYTES = PLANES * PLANE_BYTES
 
 /** Distances in bytes. */
 export interface Strides {

@@ -4,7 +4,7 @@
  */
 
 import type { Codec, Fragments } from './codec.ts'
-import { CHUNK_BYTES } from './kernel.ts'
+import { CHUNK_BYTES } from '../format.ts'
 
 /** Combinations of bricks tried for one stripe. Each needs a kernel of its own. */
 const COMBINATIONS_MAX = 200

@@ -11,10 +11,10 @@ import { READ_SUSPECT } from '../../../inspection.ts'
 import { type ChildMask, indices, NO_CHILDREN, where } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { verifySource } from '../../shared/heal/inspect-brick.ts'
-import { CHUNK_BYTES } from '../code/kernel.ts'
+import { CHUNK_BYTES } from '../format.ts'
 import { fragmentBytes } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { ZERO } from '../format.ts'
+import { ZERO_PAIR } from '../format.ts'
 import { BATCHED, Change, type InodeLock } from '../inode-lock.ts'
 import { readStripes, writeStripes } from '../stripes.ts'
 import {
@@ -64,7 +64,7 @@ export async function prepareSinks(
 ): Promise<Unhealed | undefined> {
   const { ctx, inode, states } = lock
   const marks = await set.addTo(sinks & ~lock.healing, ctx, inode, () => ({
-    version: ZERO,
+    version: ZERO_PAIR,
     healing: 1,
   }))
   const unmarked = firstFailure(set, marks, 'mark its fragment')

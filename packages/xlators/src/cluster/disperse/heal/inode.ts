@@ -13,7 +13,7 @@ import { namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
 import { failuresIn, succeeded } from '../../shared/replies.ts'
 import { lockStep } from '../acquire.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { difference, type FragmentState, ZERO } from '../format.ts'
+import { pairDifference, type FragmentState, ZERO_PAIR } from '../format.ts'
 import { Change, type InodeLock } from '../inode-lock.ts'
 import { dataSinks, prepareSinks, rebuild } from './data.ts'
 import { healEntries } from './entry.ts'
@@ -185,7 +185,7 @@ class InodeHeal {
     if (unhealedMetadata !== undefined) return unhealedMetadata
     if (!end.intact) return DISCONNECTED
     const promoted = await set.addTo(current & ~end.good, end.ctx, inode, index => ({
-      version: difference(target.version, now(index).version),
+      version: pairDifference(target.version, now(index).version),
       healing: now(index).healing ? -1 : 0,
       size: inode.type === S_IFREG ? target.size - now(index).size : undefined,
     }))
@@ -196,7 +196,7 @@ class InodeHeal {
     if (unsynced !== undefined) return unsynced
     if (current !== set.all) return this.#incomplete(current)
     const cleaned = await set.addTo(set.all, end.ctx, inode, index => ({
-      dirty: difference(ZERO, before(index).dirty),
+      dirty: pairDifference(ZERO_PAIR, before(index).dirty),
     }))
     return firstFailure(set, cleaned, 'clear the dirty mark')
   }

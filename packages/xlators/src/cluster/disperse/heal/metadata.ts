@@ -17,7 +17,7 @@ import { LIST_XATTRS, sameTimes, sharedXattrs, xattrChange } from '../../shared/
 import { untouched } from '../../shared/heal/context.ts'
 import { groupBy } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { withoutReserved } from '../format.ts'
+import { withoutEcXattrs } from '../format.ts'
 import type { InodeLock } from '../inode-lock.ts'
 import { firstFailure, type Unhealed, unhealed } from './outcome.ts'
 import { attributesKey } from './survey.ts'
@@ -26,7 +26,7 @@ const TIMES = SetAttr.ATIME | SetAttr.MTIME | SetAttr.CTIME
 
 /** The xattrs that all bricks have in common, from a lookup with LIST_XATTRS. */
 export function volumeXattrs({ xdata }: LookupReply): Map<string, Buffer> {
-  return sharedXattrs({ xdata: xdata && withoutReserved(xdata) })
+  return sharedXattrs({ xdata: xdata && withoutEcXattrs(xdata) })
 }
 
 /** Good bricks differ only by an unacknowledged change, so the most common attributes win. */

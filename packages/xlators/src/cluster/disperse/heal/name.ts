@@ -30,7 +30,7 @@ import { isWithin, namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
 import { isGone, succeeded, whose } from '../../shared/replies.ts'
 import { groupReplies, type Replies } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { isZero, withInitialState } from '../format.ts'
+import { isZeroPair, withInitialState } from '../format.ts'
 import { Change, type InodeLock } from '../inode-lock.ts'
 import { volumeXattrs } from './metadata.ts'
 import { DISCONNECTED, firstFailure, type Unhealed, unhealed } from './outcome.ts'
@@ -94,7 +94,7 @@ export class NameHealer {
       // Empty replacements are no evidence of a deletion, however many there are.
       const blank = indices(largest).every(index => {
         const state = lock.states[index]
-        return state !== undefined && isZero(state.version) && isZero(state.dirty)
+        return state !== undefined && isZeroPair(state.version) && isZeroPair(state.dirty)
       })
       return blank && !exists(largest) && groups.length > 1 ? undefined : largest
     }

@@ -17,7 +17,7 @@ import { failuresIn } from '../../shared/replies.ts'
 import { decodeVerified } from '../code/verify.ts'
 import { fragmentBytes, resolve } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { decodeState, isZero, requestState, ZERO } from '../format.ts'
+import { decodeState, isZeroPair, requestState, ZERO_PAIR } from '../format.ts'
 import { healInode } from './inode.ts'
 import { NameHealer } from './name.ts'
 import { locked } from './outcome.ts'
@@ -47,7 +47,7 @@ export function disperseRedundancy(set: DisperseSet): Redundancy {
     request: () => requestState(),
     standing(replies) {
       const states = replies.map(({ xdata }) => decodeState(xdata))
-      if (states.some(({ dirty }) => !isZero(dirty))) return 'pending'
+      if (states.some(({ dirty }) => !isZeroPair(dirty))) return 'pending'
       return without(set.all, resolve(set, states)?.good ?? NO_CHILDREN)
     },
     outliers(windows, members, replies) {
@@ -69,7 +69,10 @@ export function disperseRedundancy(set: DisperseSet): Redundancy {
     // Self-heal compares attributes by itself, and takes the most common ones.
     async blame(ctx, inode, aspect, bricks) {
       const rebuilt = aspect === 'data' ? bricks : NO_CHILDREN
-      const flagged = await set.addTo(rebuilt, ctx, inode, () => ({ version: ZERO, healing: 1 }))
+      const flagged = await set.addTo(rebuilt, ctx, inode, () => ({
+        version: ZERO_PAIR,
+        healing: 1,
+      }))
       const failed = failuresIn(flagged)[0]
       if (failed !== undefined) return failed
       return failuresIn(await set.addTo(set.all, ctx, inode, () => ({ dirty: LASTING_MARK })))[0]

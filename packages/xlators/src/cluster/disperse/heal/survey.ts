@@ -8,7 +8,7 @@ import { isGone, succeeded, whose } from '../../shared/replies.ts'
 import { groupBy, resolve } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { COUNT_REPLY, COUNT_REQUEST } from '../eager-lock.ts'
-import { decodeState, isZero, requestState } from '../format.ts'
+import { decodeState, isZeroPair, requestState } from '../format.ts'
 import { xattrsKey } from '../metadata.ts'
 import { locked } from './outcome.ts'
 
@@ -55,7 +55,7 @@ export async function survey(set: DisperseSet, inode: Inode): Promise<Survey> {
   }
   if (good !== set.all) return { kind: 'damaged', ...result }
   const identical = groupBy(present, index => attributesKey(found(index))).length === 1
-  const clean = identical && states.every(state => state !== undefined && isZero(state.dirty))
+  const clean = identical && states.every(state => state !== undefined && isZeroPair(state.dirty))
   return { kind: clean ? 'clean' : 'damaged', ...result }
 }
 
@@ -73,14 +73,14 @@ async function kindInUse(
   const versions = new Set(states.map(({ version }) => version.join()))
   if (versions.size > 1 || states.some(({ healing }) => healing)) return undefined
   const held = replies
-    .filter(({ xdata }) => !isZero(decodeState(xdata).dirty))
+    .filter(({ xdata }) => !isZeroPair(decodeState(xdata).dirty))
     .map(({ xdata }) => xdata?.getNumber(MARK_HELD))
   if (held.length === 0 || held.includes(0)) return undefined
   if (!held.includes(undefined)) return 'busy'
   // A GlusterFS brick does not tell a writer's lock from a reader's. A writer clears its mark
   // before it hands over the lock.
   const clean = await locked(set, inode, async ({ good, states }) =>
-    states.every(state => good === set.all && state !== undefined && isZero(state.dirty)),
+    states.every(state => good === set.all && state !== undefined && isZeroPair(state.dirty)),
   )
   return clean === true ? 'busy' : 'damaged'
 }

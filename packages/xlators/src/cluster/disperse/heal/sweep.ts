@@ -18,7 +18,7 @@ import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { IndexKind, IndexView } from '../../shared/heal/index-view.ts'
 import type { HealMemory } from '../../shared/heal/memory.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { decodeState, isZero, requestState, ZERO } from '../format.ts'
+import { decodeState, isZeroPair, requestState, ZERO_PAIR } from '../format.ts'
 import { healInode, type Outcome } from './inode.ts'
 
 /** Passes over the index in one sweep. A new directory tree needs one for each level. */
@@ -69,9 +69,9 @@ function isTransient({ set, brick }: Sweep, gfid: Gfid): Promise<boolean> {
     const reply = await set.child(brick).lookup(HEAL_CTX, { loc: inodeLoc(inode), xdata })
     if (!reply.ok) return false
     const { dirty } = decodeState(reply.xdata)
-    if (!isZero(dirty)) return reply.xdata?.getNumber(MARK_HELD) === 1
+    if (!isZeroPair(dirty)) return reply.xdata?.getNumber(MARK_HELD) === 1
     // An xattrop that leaves the dirty counters at zero removes the index entry.
-    await set.addTo(only(brick), HEAL_CTX, inode, () => ({ dirty: ZERO }))
+    await set.addTo(only(brick), HEAL_CTX, inode, () => ({ dirty: ZERO_PAIR }))
     return true
   })
 }

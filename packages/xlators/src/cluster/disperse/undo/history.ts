@@ -11,7 +11,7 @@ import {
   type UndoPage,
   type UndoRecord,
 } from '../../../undo-protocol.ts'
-import { CHUNK_BYTES } from '../code/kernel.ts'
+import { CHUNK_BYTES } from '../format.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import type { InodeLock } from '../inode-lock.ts'
 import type { ChunkWrite, Witness } from './choose.ts'

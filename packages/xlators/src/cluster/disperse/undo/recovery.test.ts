@@ -5,7 +5,7 @@ import { BrickSet, errnoOf, good, SeededRandom, type SetGraph, until } from '@as
 import { afterEach, describe, expect, test } from 'vitest'
 import { UNDO_KEY } from '../../../undo-protocol.ts'
 import { healerOf } from '../../shared/heal/healer.ts'
-import { decodeState, encodeDelta, VERSION_KEY } from '../format.ts'
+import { decodeState, encodeDelta, EC_VERSION_KEY } from '../format.ts'
 import { disperse } from '../index.ts'
 
 const MiB = 1024 * 1024
@@ -235,7 +235,7 @@ test('a file with k fragments survives a crash while its version is being raised
     return updates > 0 ? failure(Errno.ENOTCONN) : undefined
   })
   expect(errnoOf(await write(rng.bytes(100), 2100))).not.toBe(0)
-  expect(bricks.xattr(0, '/f', VERSION_KEY)).not.toEqual(bricks.xattr(1, '/f', VERSION_KEY))
+  expect(bricks.xattr(0, '/f', EC_VERSION_KEY)).not.toEqual(bricks.xattr(1, '/f', EC_VERSION_KEY))
   await heal()
   await join(0)
   await expectContent()
@@ -287,10 +287,10 @@ describe('a client that sends no numbers', () => {
     sendNoTags()
     await overwrite(100, 2100)
     await join()
-    const version = bricks.xattr(1, '/f', VERSION_KEY)
+    const version = bricks.xattr(1, '/f', EC_VERSION_KEY)
     await expectContent()
     await bricks.leave()
-    expect(bricks.xattr(1, '/f', VERSION_KEY)).toEqual(version)
+    expect(bricks.xattr(1, '/f', EC_VERSION_KEY)).toEqual(version)
     expect(usage(1).undoLogBytes).toBe(0)
   })
 })

@@ -17,7 +17,7 @@ import {
 import { RecordKind, withTag } from '../../../undo-protocol.ts'
 import { has, indices, NO_CHILDREN, only, size } from '../../shared/child-mask.ts'
 import { untouched } from '../../shared/heal/context.ts'
-import { CHUNK_BYTES } from '../code/kernel.ts'
+import { CHUNK_BYTES } from '../format.ts'
 import { fragmentBytes } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change, InodeLock } from '../inode-lock.ts'
