@@ -1,6 +1,6 @@
 // The commonest operations on three copies, in one process with their bricks: `node shapes.mjs ROUNDS`.
 import { BrickSet } from '@ashlar/testkit'
-import { xlators } from '@ashlar/xlators'
+import { xlators } from '@ashlar/host'
 
 const bricks = await BrickSet.start({ count: 3 })
 const { volume } = await bricks.join(xlators.get('cluster/replicate'), {

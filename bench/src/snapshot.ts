@@ -19,7 +19,7 @@ import {
   purgeSnapshots,
   type SnapshotBrick,
   takeSnapshot,
-} from '@ashlar/xlators'
+} from '@ashlar/brick'
 import { countOf, namesOf } from './arguments.ts'
 
 const MiB = 1024 * 1024

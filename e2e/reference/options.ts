@@ -1,7 +1,7 @@
 /** The option reference, from glusterd's table of keys and the translators' option schemas. */
 
 import type { OptionSpec } from '@ashlar/core'
-import { xlators } from '@ashlar/xlators'
+import { xlators } from '@ashlar/host'
 import { OPTION_DOCS } from '../../packages/glusterd/src/model/options/docs.ts'
 import type { OptionRow } from '../../packages/glusterd/src/model/options/row.ts'
 import { type Support, supportOf } from '../../packages/glusterd/src/model/options/support.ts'

@@ -137,7 +137,7 @@ export interface Xlator extends Partial<Fops> {
   mayServeStaleData?(): boolean
   /** A brick's client (`Ctx.client`) has disconnected: drop its locks and registrations. */
   clientGone?(client: string): void
-  /** Handlers for the process and glusterd, by name. xlators/src/controls.ts has their types. */
+  /** Handlers for the process and glusterd, by name. host/src/controls.ts has their types. */
   readonly control?: object
   /** State for a statedump. */
   dump?(): Readonly<Record<string, unknown>>

@@ -3,7 +3,7 @@
  * brick's control socket. A request's `kind` is the handler's name, and selects the translator.
  */
 
-import type { XlatorControls } from '@ashlar/xlators'
+import type { XlatorControls } from './controls.ts'
 import type { ProcessControl } from './brick-diagnostics.ts'
 
 type Handlers = ProcessControl &

@@ -12,7 +12,7 @@ import {
   parseGfid,
   ROOT_CTX,
 } from '@ashlar/core'
-import { controlOf } from '@ashlar/xlators'
+import { controlOf } from './controls.ts'
 import { type LogFile, logFiles } from './log-file.ts'
 import { writeStatedump } from './statedump.ts'
 

@@ -9,7 +9,8 @@ import { Dict, type Env, Errno, haltOnAssertion, type TcpAddress, type Timer } f
 import { mountOf } from '@ashlar/sys'
 import { RpcServer } from '@ashlar/transport'
 import { brickProgram } from '@ashlar/wire'
-import { claimBrickDirectory, controlOf } from '@ashlar/xlators'
+import { claimBrickDirectory } from '@ashlar/brick'
+import { controlOf } from './controls.ts'
 import { listenForControl } from './control-socket.ts'
 import {
   CONTROL_ENVELOPE,

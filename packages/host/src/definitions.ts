@@ -3,8 +3,14 @@
  * becomes a pass-through, with a warning. A volfile that needs a missing translator is rejected.
  */
 
+import { brickXlators } from '@ashlar/brick'
 import { type AnyXlatorDefinition, type Log, type Volfile } from '@ashlar/core'
-import { isPassive, passThrough, xlators } from '@ashlar/xlators'
+import { clientXlators, isPassive, passThrough } from '@ashlar/xlators'
+
+/** All translators, by type. */
+export const xlators: ReadonlyMap<string, AnyXlatorDefinition> = new Map(
+  [...brickXlators, ...clientXlators].map(definition => [definition.type, definition]),
+)
 
 /** A volfile that must not be served or mounted, with the reason. */
 export class UnsupportedVolumeError extends Error {

@@ -8,7 +8,7 @@ import {
   GeoWorker,
   type WorkerSettings,
   type WorkerStatus,
-} from '@ashlar/xlators'
+} from '@ashlar/services'
 import { listenForControl } from './control-socket.ts'
 import type { JobProgram } from './job-process.ts'
 import { tunnelNetwork, type TunnelSettings } from './tunnel.ts'

@@ -17,7 +17,7 @@ import {
 } from '@ashlar/core'
 import { type IncomingCall, RpcServer } from '@ashlar/transport'
 import { brickProgram } from '@ashlar/wire'
-import { pendingCall } from '@ashlar/xlators'
+import { pendingCall } from '@ashlar/brick'
 import { listenForControl } from './control-socket.ts'
 import { healOperation } from './heal-operations.ts'
 import { HealVolume } from './heal-volume.ts'

@@ -7,6 +7,7 @@
 export * from './brick-control.ts'
 export * from './brick-diagnostics.ts'
 export * from './brick-process.ts'
+export * from './controls.ts'
 export * from './daemonize.ts'
 export * from './definitions.ts'
 export { type DiskFailure, readDiskFailure } from './disk-failure.ts'

@@ -3,15 +3,13 @@
 import { parseVolfile, printVolfile, SpecialPid } from '@ashlar/core'
 import {
   type CheckCheckpoint,
-  type CheckJob,
-  type Checkpoint,
   checkerOf,
+  type CheckJob,
   checkTop,
   checkVolfile,
-  type RebalanceJob,
-  rebalancerOf,
-  xlators,
-} from '@ashlar/xlators'
+} from '@ashlar/services'
+import { type Checkpoint, type RebalanceJob, rebalancerOf } from '@ashlar/xlators'
+import { xlators } from './definitions.ts'
 import { geoReceiver, geoWorker } from './geo-programs.ts'
 import type { JobProgram } from './job-process.ts'
 

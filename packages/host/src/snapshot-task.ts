@@ -13,7 +13,7 @@ import {
   purgeSnapshots,
   restoreSnapshot,
   type SnapshotUsage,
-} from '@ashlar/xlators'
+} from '@ashlar/brick'
 
 /** The first argument of `glusterfs` for such a process. The second is its log file. */
 export const SNAPSHOT_TASK_FLAG = '--snapshot-task'

@@ -6,7 +6,8 @@
 import { mkdir, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Env, FOP_NAMES, type Graph, type Timer } from '@ashlar/core'
-import { controlOf, glusterName, type PeriodReport } from '@ashlar/xlators'
+import { controlOf } from './controls.ts'
+import { glusterName, type PeriodReport } from '@ashlar/xlators'
 import { WORK_DIRECTORY } from './process-environment.ts'
 
 /** Block sizes are reported as powers of two, up to 1 GiB. */

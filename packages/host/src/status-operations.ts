@@ -21,7 +21,7 @@ import {
   S_IFSOCK,
 } from '@ashlar/core'
 import { allocatorStatistics } from '@ashlar/sys'
-import type { PendingCall, ServedClient } from '@ashlar/xlators'
+import type { PendingCall, ServedClient } from '@ashlar/brick'
 
 /** Values of the request's key `cmd` (rpc/xdr/src/cli1-xdr.x `gf_cli_status_type`). */
 export const StatusCommand = {

@@ -22,7 +22,7 @@ import {
 import * as sys from '@ashlar/sys'
 import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
-import { xlators } from '@ashlar/xlators'
+import { xlators } from '@ashlar/host'
 import { cutNetwork } from './cut-network.ts'
 import { type FaultInjector, faultInjector, faultInjectorOf } from './fault-injector.ts'
 import { until } from './cluster/until.ts'

@@ -14,7 +14,7 @@ import {
 } from '@ashlar/core'
 import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
-import { xlators } from '@ashlar/xlators'
+import { xlators } from '@ashlar/host'
 import { until } from './cluster/until.ts'
 import { good, TestVolume, type TestVolumeOptions } from './test-volume.ts'
 

@@ -7,6 +7,7 @@ import { describe, expect, it } from 'vitest'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url)).replace(/\/$/, '')
 
+const BASE = ['formats', 'transport', 'sys', 'wire', 'core']
 /** What each package may import: the floors of ARCHITECTURE.md, from the ground up. */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   core: [],
@@ -15,23 +16,15 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   wire: ['core'],
   sys: ['core'],
   transport: ['wire', 'core'],
-  xlators: ['transport', 'sys', 'wire', 'core'],
+  formats: ['core'],
+  brick: BASE,
+  xlators: ['formats', 'transport', 'wire', 'core'],
   fuse: ['sys', 'core'],
-  host: ['xlators', 'fuse', 'transport', 'sys', 'wire', 'core'],
-  client: ['host', 'xlators', 'transport', 'sys', 'wire', 'core'],
-  glusterd: ['contract', 'host', 'xlators', 'transport', 'wire', 'sys', 'core'],
-  cli: [
-    'contract',
-    'glusterd',
-    'client',
-    'host',
-    'transport',
-    'wire',
-    'xlators',
-    'sys',
-    'core',
-    'fuse',
-  ],
+  services: ['xlators', 'formats', 'transport', 'wire', 'core'],
+  host: ['services', 'brick', 'xlators', 'fuse', ...BASE],
+  client: ['host', ...BASE],
+  glusterd: ['contract', 'host', 'services', 'brick', 'xlators', ...BASE],
+  cli: ['contract', 'glusterd', 'client', 'host', 'services', 'xlators', 'fuse', ...BASE],
 }
 
 /** The folders of glusterd, from the bottom up. Each imports only those before it. */
@@ -211,6 +204,15 @@ describe('tidy', () => {
       }),
     )
     expect(findings).toEqual([])
+  })
+
+  it('has no package with more than a third of the source', () => {
+    const linesOf = (files: readonly Source[]) =>
+      files.reduce((sum, each) => sum + each.lines.length, 0)
+    const large = Object.keys(MAY_IMPORT).filter(
+      name => linesOf(shipped.filter(source => source.package === name)) > linesOf(shipped) / 3,
+    )
+    expect(large).toEqual([])
   })
 
   it('keeps relative imports inside a package', () => {

@@ -11,7 +11,7 @@ import {
   SpecialPid,
 } from '@ashlar/core'
 import { ToolGraph } from '@ashlar/host'
-import { Cursors, type Finder, geoVolfile, listByCrawl, listChanges } from '@ashlar/xlators'
+import { Cursors, type Finder, geoVolfile, listByCrawl, listChanges } from '@ashlar/services'
 import type { ApiClient } from '../api-client.ts'
 import type { FindArguments } from './arguments.ts'
 import { writeList } from './output.ts'

@@ -3,7 +3,7 @@
 import { mkdir, open, rename, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { encodeName } from '@ashlar/core'
-import type { FindLine } from '@ashlar/xlators'
+import type { FindLine } from '@ashlar/services'
 import type { FindFlags } from './arguments.ts'
 
 const LINES_PER_WRITE = 1024

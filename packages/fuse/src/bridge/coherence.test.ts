@@ -24,7 +24,7 @@ import {
   TestVolume,
   Timeline,
 } from '@ashlar/testkit'
-import { xlators } from '@ashlar/xlators'
+import { xlators } from '@ashlar/host'
 import { describe, expect, test, vi } from 'vitest'
 import { FuseDevice, type RequestHandler } from '../device.ts'
 import { EXPIRE_ONLY, Fopen, Init, Init2, Notify, Opcode } from '../protocol/constants.ts'

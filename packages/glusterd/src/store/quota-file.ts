@@ -6,7 +6,7 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { GFID_BYTES, gfidFromBytes, gfidText } from '@ashlar/core'
-import { LIMIT_KINDS, type LimitRecord } from '@ashlar/xlators'
+import { LIMIT_KINDS, type LimitRecord } from '@ashlar/brick'
 import type { Volume, VolumeQuota } from '../model/volume/volume.ts'
 import { replaceFile, StoreError, syncDirectory, updateFile } from '../system/files.ts'
 import { readKeyFile } from './key-file.ts'

@@ -18,7 +18,7 @@ import {
   statvfs,
   syncfsAsync,
 } from '@ashlar/sys'
-import { createBrickDirectory } from '@ashlar/xlators'
+import { createBrickDirectory } from '@ashlar/brick'
 import * as z from 'zod'
 import { contains, locate, realPathOf } from './brick-location.ts'
 import { errnoText } from './errno-text.ts'

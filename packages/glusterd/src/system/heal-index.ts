@@ -2,7 +2,7 @@
 
 import { access, opendir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { BEHIND_FILE } from '@ashlar/xlators'
+import { BEHIND_FILE } from '@ashlar/brick'
 
 const INDEX_ENTRIES_MAX = 10_000
 const INDICES = '.glusterfs/indices'

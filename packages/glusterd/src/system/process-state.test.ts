@@ -18,7 +18,7 @@ import {
   type StatusSource,
 } from '@ashlar/host'
 import { dictS, Reader, Writer } from '@ashlar/wire'
-import type { PendingCall, ServedClient } from '@ashlar/xlators'
+import type { PendingCall, ServedClient } from '@ashlar/brick'
 import { describe, expect, it } from 'vitest'
 import {
   type ProcessDetail,

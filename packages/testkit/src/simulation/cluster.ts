@@ -4,7 +4,8 @@
  */
 
 import { gfidText } from '@ashlar/core'
-import { healerOf, type Healer, xlators } from '@ashlar/xlators'
+import { type Healer, healerOf } from '@ashlar/xlators'
+import { xlators } from '@ashlar/host'
 import { TestVolume } from '../test-volume.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import { Disk } from './disk.ts'

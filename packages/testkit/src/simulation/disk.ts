@@ -8,7 +8,7 @@
  */
 
 import { type Clock, type Env, Errno, type Gfid } from '@ashlar/core'
-import type { HistoryMedium } from '@ashlar/xlators'
+import type { HistoryMedium } from '@ashlar/brick'
 import { checkpointOf, type MemoryFile } from '../memory/memory-file.ts'
 import { MemoryStore } from '../memory/memory-store.ts'
 import type { SeededRandom } from '../seeded-random.ts'

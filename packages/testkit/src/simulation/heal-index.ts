@@ -31,17 +31,17 @@ import {
 } from '@ashlar/core'
 import {
   CHANGED_KEPT_MS,
-  RecentChanges,
   changesAttributes,
   ChangingFiles,
   ChangingNames,
   type DirtyList,
   type GfidList,
+  RecentChanges,
   TornFiles,
   UNSYNCED_KEPT_MS,
   WatchList,
   withPowerSafety,
-} from '@ashlar/xlators'
+} from '@ashlar/brick'
 import { isZero } from './counters.ts'
 import type { Disk } from './disk.ts'
 

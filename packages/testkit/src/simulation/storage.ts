@@ -36,7 +36,7 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { withUndoLog } from '@ashlar/xlators'
+import { withUndoLog } from '@ashlar/brick'
 import { memoryFops } from '../memory/index.ts'
 import type { MemoryFile } from '../memory/memory-file.ts'
 import { type Disk, SECTOR_BYTES } from './disk.ts'

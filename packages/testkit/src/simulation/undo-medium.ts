@@ -1,7 +1,7 @@
 /** SimulatedMedium: the undo log on a simulated disk. A power failure loses any unsynced sectors. */
 
 import { type Clock, delay } from '@ashlar/core'
-import type { UndoMedium } from '@ashlar/xlators'
+import type { UndoMedium } from '@ashlar/brick'
 import type { SeededRandom } from '../seeded-random.ts'
 
 const SECTOR_BYTES = 512

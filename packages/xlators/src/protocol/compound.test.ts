@@ -1,5 +1,6 @@
 /** Compounds between a client and a brick over a real socket, and without: the same, in more records. */
 
+import { locks } from '@ashlar/brick'
 import {
   type Ctx,
   Dict,
@@ -22,7 +23,6 @@ import {
 import { countedNetwork, memoryStorage, SocketBrick, type TestVolume, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { locks } from '../features/locks/index.ts'
 import { Peer } from './client/peer.ts'
 
 const WAIT_MS = 8000

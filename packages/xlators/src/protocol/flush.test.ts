@@ -1,5 +1,6 @@
 /** Which closes of files a brick is told of: those by which locks may end. */
 
+import { locks } from '@ashlar/brick'
 import { type Ctx, Dict, type Fd, LockCommand, LockType, OpenFlag } from '@ashlar/core'
 import {
   countedNetwork,
@@ -11,7 +12,6 @@ import {
 } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { locks } from '../features/locks/index.ts'
 import { Peer } from './client/peer.ts'
 
 const UP_MS = 8000

@@ -1,5 +1,6 @@
 /** Leases on the names of directories between two clients and a brick, over real sockets. */
 
+import { upcall } from '@ashlar/brick'
 import { Errno, type Stream } from '@ashlar/core'
 import {
   type CountedNetwork,
@@ -15,7 +16,6 @@ import {
 } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { upcall } from '../features/upcall/index.ts'
 import { mdCache } from '../performance/md-cache/index.ts'
 
 const UP_MS = 8000

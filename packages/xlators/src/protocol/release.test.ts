@@ -1,5 +1,6 @@
 /** When a brick hears that a file is closed. */
 
+import { locks } from '@ashlar/brick'
 import { Errno, failure, LockCommand, LockType, type Step } from '@ashlar/core'
 import {
   countedNetwork,
@@ -12,7 +13,6 @@ import {
 } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
-import { locks } from '../features/locks/index.ts'
 import { Peer } from './client/peer.ts'
 
 const WAIT_MS = 5000

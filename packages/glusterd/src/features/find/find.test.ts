@@ -10,7 +10,7 @@ import {
   TreeChurn,
   VolumeGraphs,
 } from '@ashlar/testkit'
-import { Cursors, type FindLine, geoVolfile, listChanges } from '@ashlar/xlators'
+import { Cursors, type FindLine, geoVolfile, listChanges } from '@ashlar/services'
 import { afterEach, expect, test } from 'vitest'
 import { brickVolfile } from '../../model/volgen/brick.ts'
 import { clientVolfile } from '../../model/volgen/client.ts'

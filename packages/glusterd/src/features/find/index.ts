@@ -7,7 +7,7 @@ import {
   ManagementError,
 } from '@ashlar/contract'
 import { gfidText } from '@ashlar/core'
-import { FIND_CONSUMER } from '@ashlar/xlators'
+import { FIND_CONSUMER } from '@ashlar/services'
 import { type Definition, volumesOf } from '../../model/definition/definition.ts'
 import { FIND_SESSIONS, type FindRecord } from '../../model/definition/find.ts'
 import type { Volume } from '../../model/volume/volume.ts'

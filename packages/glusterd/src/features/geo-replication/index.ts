@@ -1,6 +1,6 @@
 /** Geo-replication: sessions on a primary, and receivers on a secondary (docs/geo-replication.md). */
 
-import { GEO_CONSUMER } from '@ashlar/xlators'
+import { GEO_CONSUMER } from '@ashlar/services'
 import { GEO_SESSIONS, sessionsOf } from '../../model/definition/geo-replication.ts'
 import { handle } from '../../pool/transport/procedure.ts'
 import { Periodic } from '../../system/periodic.ts'

@@ -1,6 +1,6 @@
 /** The calls between servers for geo-replication. */
 
-import type { WorkerStatus } from '@ashlar/xlators'
+import type { WorkerStatus } from '@ashlar/services'
 import * as z from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 

@@ -27,15 +27,9 @@ import {
   until,
   VolumeGraphs,
 } from '@ashlar/testkit'
-import {
-  GeoLink,
-  GeoReceiver,
-  geoVolfile,
-  GeoWorker,
-  type WorkerSettings,
-  writePlace,
-  xlators,
-} from '@ashlar/xlators'
+import { GeoLink, GeoReceiver, geoVolfile, GeoWorker, type WorkerSettings } from '@ashlar/services'
+import { writePlace } from '@ashlar/brick'
+import { xlators } from '@ashlar/host'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { brickVolfile } from '../../model/volgen/brick.ts'
 import { clientVolfile } from '../../model/volgen/client.ts'

@@ -9,7 +9,7 @@ import {
   SNAPSHOT_NAME_LENGTH_MAX,
 } from '@ashlar/contract'
 import { ROOT_GFID } from '@ashlar/core'
-import { isReplicatedName } from '@ashlar/xlators'
+import { isReplicatedName } from '@ashlar/services'
 import { withOptions } from '../../model/changes/with-options.ts'
 import { type Definition, withVolume } from '../../model/definition/definition.ts'
 import {

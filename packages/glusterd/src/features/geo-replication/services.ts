@@ -10,7 +10,7 @@ import {
   type GeoReceiverJob,
   type GeoWorkerJob,
 } from '@ashlar/host'
-import { INITIAL_STATUS, type WorkerStatus } from '@ashlar/xlators'
+import { INITIAL_STATUS, type WorkerStatus } from '@ashlar/services'
 import * as z from 'zod'
 import {
   GEO_SESSIONS,

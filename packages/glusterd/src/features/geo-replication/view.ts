@@ -3,7 +3,7 @@
 import { unescape } from 'node:querystring'
 import type { GeoSession, GeoStatus } from '@ashlar/contract'
 import { TUNNEL_REFUSED } from '@ashlar/host'
-import { INITIAL_STATUS, type WorkerFault, type WorkerStatus } from '@ashlar/xlators'
+import { INITIAL_STATUS, type WorkerFault, type WorkerStatus } from '@ashlar/services'
 import {
   secondsOf,
   type Session,

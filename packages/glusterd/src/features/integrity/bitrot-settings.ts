@@ -6,7 +6,7 @@ import {
   bitrotSettings,
   ManagementError,
 } from '@ashlar/contract'
-import type { BitrotSettings } from '@ashlar/xlators'
+import type { BitrotSettings } from '@ashlar/brick'
 import { isOn } from '../../model/volgen/switches.ts'
 import { canHeal, healIsEnabled } from '../../model/volume/healing.ts'
 import type { Volume } from '../../model/volume/volume.ts'

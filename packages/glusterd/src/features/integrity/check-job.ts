@@ -8,7 +8,7 @@ import {
   jobProgress,
 } from '@ashlar/contract'
 import { CHECK_PROCESS } from '@ashlar/host'
-import type { CheckJob } from '@ashlar/xlators'
+import type { CheckJob } from '@ashlar/services'
 import * as z from 'zod'
 import type { Job } from '../../model/definition/job.ts'
 import { stripeWidth, type Volume } from '../../model/volume/volume.ts'

@@ -5,7 +5,7 @@
 
 import type { BrickScrub, HealthProblem } from '@ashlar/contract'
 import { delay } from '@ashlar/core'
-import type { BitrotReport } from '@ashlar/xlators'
+import type { BitrotReport } from '@ashlar/brick'
 import { canHeal } from '../../model/volume/healing.ts'
 import { type Brick, brickName, isArbiter, type Volume } from '../../model/volume/volume.ts'
 import { callBrick } from '../../system/brick-call.ts'

@@ -4,7 +4,7 @@
  */
 
 import { type JobProgress, ManagementError } from '@ashlar/contract'
-import type { MoveReport, MoveRequest } from '@ashlar/xlators'
+import type { MoveReport, MoveRequest } from '@ashlar/brick'
 import { type Move, moveOf, movesOf } from '../../model/definition/move.ts'
 import { serverTls } from '../../model/volgen/tls.ts'
 import { brickGeneration } from '../../model/volume/brick-versions.ts'

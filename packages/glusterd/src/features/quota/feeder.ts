@@ -4,7 +4,7 @@
  */
 
 import { delay, onBug } from '@ashlar/core'
-import type { Demand, TotalsRequest } from '@ashlar/xlators'
+import type { Demand, TotalsRequest } from '@ashlar/brick'
 import { hasQuota } from '../../model/changes/quota.ts'
 import { type Brick, isArbiter, type Volume } from '../../model/volume/volume.ts'
 import { callBrick } from '../../system/brick-call.ts'

@@ -9,7 +9,7 @@ import type {
   QuotaLimitKind,
   QuotaLimitView,
 } from '@ashlar/contract'
-import { LIMIT_KINDS } from '@ashlar/xlators'
+import { LIMIT_KINDS } from '@ashlar/brick'
 import { quotaSettingsOf } from '../../model/changes/quota.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import { type Occurrence, occurrence } from '../events/catalog.ts'

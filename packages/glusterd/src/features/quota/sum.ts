@@ -13,7 +13,7 @@ import {
   type Total,
   type Usage,
   type UsageReport,
-} from '@ashlar/xlators'
+} from '@ashlar/brick'
 import { inSets } from '../../model/volume/topology.ts'
 import { isArbiter, setWidth, stripeWidth, type Volume } from '../../model/volume/volume.ts'
 

@@ -2,7 +2,7 @@
 
 import { delay } from '@ashlar/core'
 import type { ControlRequest, ControlResult } from '@ashlar/host'
-import type { LimitRecord, UsageReport } from '@ashlar/xlators'
+import type { LimitRecord, UsageReport } from '@ashlar/brick'
 import { hasQuota, limitsOf } from '../../model/changes/quota.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import {

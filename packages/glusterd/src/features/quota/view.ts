@@ -1,7 +1,7 @@
 /** A sum as the API shows it. */
 
 import type { QuotaDirectory, QuotaLimitView, QuotaView } from '@ashlar/contract'
-import { amountOf, type LimitKind } from '@ashlar/xlators'
+import { amountOf, type LimitKind } from '@ashlar/brick'
 import { limitsOf, quotaSettingsOf } from '../../model/changes/quota.ts'
 import { brickName, type Volume } from '../../model/volume/volume.ts'
 import type { Sum } from './summer.ts'

@@ -4,15 +4,9 @@ import { constants, type Stats } from 'node:fs'
 import { lstat, open, opendir, stat, statfs } from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
-import { type Clock, hasLinktoMode } from '@ashlar/core'
+import { type Clock, Crawler, hasLinktoMode, type Subdirectory, type Visit } from '@ashlar/core'
 import { lgetxattr } from '@ashlar/sys'
-import {
-  Crawler,
-  SHARD_BLOCK_SIZE_KEY,
-  SHARD_DIRECTORY,
-  type Subdirectory,
-  type Visit,
-} from '@ashlar/xlators'
+import { SHARD_BLOCK_SIZE_KEY, SHARD_DIRECTORY } from '@ashlar/formats'
 import type { ReplyOf } from '../../pool/transport/procedure.ts'
 import { BRICK_SPACE, LEFTOVERS } from './procedures.ts'
 

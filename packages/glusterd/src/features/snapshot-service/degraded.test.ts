@@ -10,10 +10,11 @@ import {
   systemClock,
   systemRandom,
 } from '@ashlar/core'
-import { runSnapshotTask } from '@ashlar/host'
+import { controlOf, runSnapshotTask } from '@ashlar/host'
 import { lsetxattr } from '@ashlar/sys'
 import { good, type TestVolume, until, VolumeGraphs } from '@ashlar/testkit'
-import { controlOf, healerOf, snapshotPath, takeSnapshot } from '@ashlar/xlators'
+import { healerOf } from '@ashlar/xlators'
+import { snapshotPath, takeSnapshot } from '@ashlar/brick'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { brickVolfile } from '../../model/volgen/brick.ts'
 import { clientVolfile, healVolfile } from '../../model/volgen/client.ts'

@@ -12,7 +12,7 @@ import {
 import { socketCalls } from '@ashlar/sys'
 import { errnoOf, fopsCompliance, good, TestVolume, until, VolumeGraphs } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
-import { xlators } from '@ashlar/xlators'
+import { xlators } from '@ashlar/host'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { brickVolfile } from '../../model/volgen/brick.ts'
 import { clientVolfile } from '../../model/volgen/client.ts'

@@ -1,6 +1,6 @@
 /** What a restored or cloned brick must record about the bricks of its set that lack the snapshot. */
 
-import type { EmptyBricks } from '@ashlar/xlators'
+import type { EmptyBricks } from '@ashlar/brick'
 import { inSets } from '../../model/volume/topology.ts'
 import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
 

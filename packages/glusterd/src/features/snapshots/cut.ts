@@ -1,7 +1,7 @@
 /** Has the bricks of a volume, on all servers, take one snapshot. */
 
 import { ManagementError } from '@ashlar/contract'
-import { type SnapshotBrick, type SnapshotReport, takeSnapshot } from '@ashlar/xlators'
+import { type SnapshotBrick, type SnapshotReport, takeSnapshot } from '@ashlar/brick'
 import type { Snapshot } from '../../model/definition/snapshot.ts'
 import { inSets, isAvailable } from '../../model/volume/topology.ts'
 import { brickName, isArbiter, setWidth } from '../../model/volume/volume.ts'

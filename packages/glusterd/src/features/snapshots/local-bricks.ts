@@ -3,7 +3,7 @@
 import { access } from 'node:fs/promises'
 import { ManagementError } from '@ashlar/contract'
 import { forEachConcurrently } from '@ashlar/core'
-import { createBrickDirectory, snapshotPath, type SnapshotReport } from '@ashlar/xlators'
+import { createBrickDirectory, snapshotPath, type SnapshotReport } from '@ashlar/brick'
 import {
   holdsSnapshot,
   liveBrick,

@@ -2,7 +2,7 @@
 
 import { statfs } from 'node:fs/promises'
 import type { HealthProblem } from '@ashlar/contract'
-import { listSnapshots, snapshotPath } from '@ashlar/xlators'
+import { listSnapshots, snapshotPath } from '@ashlar/brick'
 import { pendingBricks, restoreOf } from '../../model/definition/restore.ts'
 import {
   liveBrick,

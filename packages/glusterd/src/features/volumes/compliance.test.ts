@@ -2,7 +2,7 @@
 
 import { type AnyXlatorDefinition, type Env, FOP_NAMES, systemRandom } from '@ashlar/core'
 import { fopsCompliance, longCases, type TestVolume, VolumeGraphs } from '@ashlar/testkit'
-import { controlOf, xlators } from '@ashlar/xlators'
+import { controlOf, xlators } from '@ashlar/host'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { withRootLimit } from '../../model/changes/quota.ts'
 import { brickVolfile } from '../../model/volgen/brick.ts'

@@ -17,7 +17,8 @@ import {
   until,
   VolumeGraphs,
 } from '@ashlar/testkit'
-import { controlOf, restoreSnapshot, takeSnapshot, xlators } from '@ashlar/xlators'
+import { controlOf, xlators } from '@ashlar/host'
+import { restoreSnapshot, takeSnapshot } from '@ashlar/brick'
 import { expect, it, onTestFinished } from 'vitest'
 import { brickVolfile } from '../../model/volgen/brick.ts'
 import { clientVolfile } from '../../model/volgen/client.ts'

@@ -22,13 +22,8 @@ import {
 } from '@ashlar/core'
 import { lgetxattr, lremovexattr } from '@ashlar/sys'
 import { errnoOf, good, type TestVolume, until, VolumeGraphs } from '@ashlar/testkit'
-import {
-  checkerOf,
-  checkTop,
-  checkVolfile,
-  type HealingXlator,
-  rebalancerOf,
-} from '@ashlar/xlators'
+import { checkerOf, checkTop, checkVolfile } from '@ashlar/services'
+import { type HealingXlator, rebalancerOf } from '@ashlar/xlators'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { brickVolfile } from '../../model/volgen/brick.ts'
 import { clientVolfile, rebalanceVolfile } from '../../model/volgen/client.ts'

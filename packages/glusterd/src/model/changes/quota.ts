@@ -7,7 +7,7 @@ import {
   type QuotaSettingsView,
 } from '@ashlar/contract'
 import { gfidText, parseOptions, ROOT_GFID } from '@ashlar/core'
-import { type Limit, type LimitKind, type LimitRecord, quotaOptions } from '@ashlar/xlators'
+import { type Limit, type LimitKind, type LimitRecord, quotaOptions } from '@ashlar/brick'
 import { isOn } from '../volgen/switches.ts'
 import { changed, type Volume } from '../volume/volume.ts'
 import { withOptions } from './with-options.ts'

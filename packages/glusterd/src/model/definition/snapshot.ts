@@ -4,7 +4,7 @@
  */
 
 import { snapshotMethod } from '@ashlar/contract'
-import { snapshotPath } from '@ashlar/xlators'
+import { snapshotPath } from '@ashlar/brick'
 import * as z from 'zod'
 import { type Brick, VOLUME_KIND_CODE, type Volume, type VolumeKind } from '../volume/volume.ts'
 import type { Definition } from './definition.ts'

@@ -3,7 +3,7 @@
  */
 
 import type { OptionSchema, OptionSpec } from '@ashlar/core'
-import { xlators } from '@ashlar/xlators'
+import { xlators } from '@ashlar/host'
 
 /** Types of values, as libglusterfs/src/options.c checks them. */
 export type ValueKind =

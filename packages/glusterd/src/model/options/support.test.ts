@@ -1,7 +1,6 @@
 // Keeps the classification of options true against the translators that exist.
 import { optionProblem, parseOptions, parseVolfile, silentLog, type OptionSpec } from '@ashlar/core'
-import { definitionsFor } from '@ashlar/host'
-import { xlators } from '@ashlar/xlators'
+import { definitionsFor, xlators } from '@ashlar/host'
 import { describe, expect, it } from 'vitest'
 import { volumeVolfiles } from '../volgen/files.ts'
 import type { Volume } from '../volume/volume.ts'

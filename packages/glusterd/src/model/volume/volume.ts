@@ -3,7 +3,7 @@
  * status, `volume info`) is derived from this.
  */
 
-import type { LimitRecord } from '@ashlar/xlators'
+import type { LimitRecord } from '@ashlar/brick'
 
 export type VolumeStatus = 'created' | 'started' | 'stopped'
 export type TransportKind = 'tcp' | 'rdma' | 'tcp,rdma'

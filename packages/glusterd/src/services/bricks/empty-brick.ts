@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Env } from '@ashlar/core'
-import { markForEmptyBricks } from '@ashlar/xlators'
+import { markForEmptyBricks } from '@ashlar/brick'
 import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
 import { createHandles } from '../../system/brick-directory.ts'
 import { hasId } from './place.ts'

@@ -8,7 +8,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import { lgetxattr, llistxattr, lremovexattr, lsetxattr } from '@ashlar/sys'
-import { INCOMING_MARKER } from '@ashlar/xlators'
+import { INCOMING_MARKER } from '@ashlar/brick'
 import * as z from 'zod'
 import type { BrickDirectory } from '../../system/brick-directory.ts'
 

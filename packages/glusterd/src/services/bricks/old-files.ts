@@ -9,7 +9,7 @@ import { existsSync, lstatSync, readdirSync } from 'node:fs'
 import { mkdir, open, readdir, rename, rm, rmdir } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { lgetxattr, llistxattr, lremovexattr, lsetxattr } from '@ashlar/sys'
-import { PLACE_FILE, SNAPSHOTS_DIRECTORY } from '@ashlar/xlators'
+import { PLACE_FILE, SNAPSHOTS_DIRECTORY } from '@ashlar/brick'
 import { OLD_FILES, own } from '../../system/brick-directory.ts'
 import { errnoText } from '../../system/errno-text.ts'
 

@@ -5,7 +5,7 @@
 
 import { ManagementError } from '@ashlar/contract'
 import { type Env, gfidText } from '@ashlar/core'
-import { placeFileOf, type PlaceRecord, readPlace, writePlace } from '@ashlar/xlators'
+import { placeFileOf, type PlaceRecord, readPlace, writePlace } from '@ashlar/brick'
 import { lastReset } from '../../model/volume/brick-versions.ts'
 import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
 import {

@@ -9,14 +9,8 @@ import {
   type PlainFop,
   type Xlator,
 } from '@ashlar/core'
-import {
-  type BrickView,
-  IPC_JOURNAL,
-  itemsIn,
-  Journal,
-  type JournalStore,
-  serveJournal,
-} from '@ashlar/xlators'
+import { type BrickView, itemsIn, Journal, type JournalStore, serveJournal } from '@ashlar/brick'
+import { IPC_JOURNAL } from '@ashlar/formats'
 import type { Disk } from '../disk.ts'
 
 type AnyFop = (ctx: Ctx, args: never) => Promise<unknown>

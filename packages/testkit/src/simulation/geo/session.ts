@@ -5,13 +5,8 @@
 
 import { createHash } from 'node:crypto'
 import { delay } from '@ashlar/core'
-import {
-  GeoReceiver,
-  GeoWorker,
-  type Rebalancer,
-  rebalancerOf,
-  type WorkerSettings,
-} from '@ashlar/xlators'
+import { GeoReceiver, GeoWorker, type WorkerSettings } from '@ashlar/services'
+import { type Rebalancer, rebalancerOf } from '@ashlar/xlators'
 import { SeededRandom } from '../../seeded-random.ts'
 import { describeTree, TreeChurn } from '../../tree-churn.ts'
 import { SimulatedHosts } from '../hosts.ts'

@@ -7,7 +7,8 @@ import {
   parseVolfile,
   printVolfile,
 } from '@ashlar/core'
-import { geoVolfile, xlators } from '@ashlar/xlators'
+import { geoVolfile } from '@ashlar/services'
+import { xlators } from '@ashlar/host'
 import { SeededRandom } from '../../seeded-random.ts'
 import { TestVolume } from '../../test-volume.ts'
 import { type Host, type SimulatedHosts } from '../hosts.ts'

@@ -20,22 +20,22 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
-import { SessionAction } from '../../undo-protocol.ts'
+import {
+  decodeState,
+  EC_CONFIG_KEY,
+  encodeDelta,
+  FRAGMENT_BYTES_KEY,
+  isZeroPair,
+  type Pair,
+  pairDifference,
+  SessionAction,
+  ZERO_PAIR,
+} from '@ashlar/formats'
 import { type ChildMask, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
 import { type LockHow, lockAll } from '../shared/lock-forwarding.ts'
 import { isGone } from '../shared/replies.ts'
 import { type States, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
-import {
-  EC_CONFIG_KEY,
-  decodeState,
-  pairDifference,
-  encodeDelta,
-  FRAGMENT_BYTES_KEY,
-  isZeroPair,
-  type Pair,
-  ZERO_PAIR,
-} from './format.ts'
 import { UndoSession } from './undo/session.ts'
 
 const NO_CONFIG = Buffer.alloc(8)

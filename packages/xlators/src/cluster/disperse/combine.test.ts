@@ -1,7 +1,7 @@
 import { Errno, failure } from '@ashlar/core'
+import type { FragmentState } from '@ashlar/formats'
 import { expect, test } from 'vitest'
 import { resolve, vote } from './combine.ts'
-import type { FragmentState } from './format.ts'
 
 const GEOMETRY = { count: 6, dataCount: 4 }
 

@@ -3,6 +3,13 @@
 import { crc32 } from 'node:zlib'
 import { Errno, type Failure, failure, type Iatt } from '@ashlar/core'
 import {
+  CHUNK_BYTES,
+  type FragmentState,
+  isZeroPair,
+  type Pair,
+  pairDifference,
+} from '@ashlar/formats'
+import {
   type ChildMask,
   first,
   groupBy,
@@ -13,8 +20,6 @@ import {
   where,
 } from '../shared/child-mask.ts'
 import { failuresIn, isGone } from '../shared/replies.ts'
-import { CHUNK_BYTES } from './format.ts'
-import { pairDifference, type FragmentState, isZeroPair, type Pair } from './format.ts'
 
 export { groupBy }
 

@@ -20,11 +20,11 @@ import {
   Xattrop,
   type XlatorSelf,
 } from '@ashlar/core'
+import { type Delta, encodeConfig, encodeDelta } from '@ashlar/formats'
 import { type ChildMask, indices, size } from '../shared/child-mask.ts'
 import { ChildSet } from '../shared/child-set.ts'
 import { PostOpBatch } from '../shared/post-op-batch.ts'
 import { Codec, DATA_BRICKS_MAX } from './code/codec.ts'
-import { type Delta, encodeConfig, encodeDelta } from './format.ts'
 import type { DisperseOptions } from './options.ts'
 
 export type Self = XlatorSelf<DisperseOptions>

@@ -25,10 +25,10 @@ import {
   S_IFREG,
   type StatReply,
 } from '@ashlar/core'
+import { withInitialState } from '@ashlar/formats'
 import { has, indices } from '../shared/child-mask.ts'
 import type { Success } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
-import { withInitialState } from './format.ts'
 import { Change, type InodeLock } from './inode-lock.ts'
 import type { Inspector } from './inspect.ts'
 import { NewFileLock } from './new-file-lock.ts'

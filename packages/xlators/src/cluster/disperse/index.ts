@@ -32,7 +32,7 @@ import {
   type Subvolume,
   UNLINK_GFID,
 } from '@ashlar/core'
-import { confineExtensions } from '../../extensions/index.ts'
+import { confineExtensions } from '../../confine-extensions.ts'
 import { Admission } from '../shared/catch-up/admission.ts'
 import type { HealingXlator } from '../shared/heal/healer.ts'
 import * as forward from '../shared/lock-forwarding.ts'

@@ -22,21 +22,21 @@ import {
   S_IFREG,
   SYNC_BATCHED,
 } from '@ashlar/core'
-import { SessionAction } from '../../undo-protocol.ts'
+import {
+  type Delta,
+  type FragmentState,
+  isZeroPair,
+  type Pair,
+  pairDifference,
+  SessionAction,
+  ZERO_PAIR,
+} from '@ashlar/formats'
 import { type ChildMask, has, indices, NO_CHILDREN, where } from '../shared/child-mask.ts'
 import type { Losses } from '../shared/child-set.ts'
 import { isGone, succeeded } from '../shared/replies.ts'
 import { type Acquired, acquire, type Parting, unlock, unlockSteps } from './acquire.ts'
 import { fragmentBytes, type Resolved, resolve, type States, versionStep, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
-import {
-  type Delta,
-  pairDifference,
-  type FragmentState,
-  isZeroPair,
-  type Pair,
-  ZERO_PAIR,
-} from './format.ts'
 import type { UndoSession } from './undo/session.ts'
 
 /** The counters that an operation affects. Entry operations are data changes of the directory. */

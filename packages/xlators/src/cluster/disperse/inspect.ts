@@ -20,10 +20,10 @@ import {
   S_IFDIR,
   type StatReply,
 } from '@ashlar/core'
+import { decodeState, requestState, withoutEcXattrs } from '@ashlar/formats'
 import { type ChildMask, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
 import { type Replies, type Resolved, resolve, typical, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
-import { decodeState, requestState, withoutEcXattrs } from './format.ts'
 import { Change } from './inode-lock.ts'
 import { READ_ALL, type Transactions } from './transactions.ts'
 

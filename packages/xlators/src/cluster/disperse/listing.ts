@@ -20,6 +20,7 @@ import {
   NAMES_LEASE,
   type Reply,
 } from '@ashlar/core'
+import { decodeState, EC_SIZE_KEY, withoutEcXattrs } from '@ashlar/formats'
 import { type ChildMask, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
 import { internalCtx } from '../shared/child-set.ts'
 import { IndexView } from '../shared/heal/index-view.ts'
@@ -27,7 +28,6 @@ import { ListingProgress } from '../shared/listing-progress.ts'
 import { isBrickFault } from '../shared/replies.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
-import { decodeState, EC_SIZE_KEY, withoutEcXattrs } from './format.ts'
 import type { Inspector } from './inspect.ts'
 import type { Transactions } from './transactions.ts'
 

@@ -13,12 +13,12 @@ import {
   type Reply,
   isComparedXattr,
 } from '@ashlar/core'
+import { isEcXattr, withoutEcXattrs } from '@ashlar/formats'
 import { NO_CHILDREN } from '../shared/child-mask.ts'
 import { mergeLockInfo } from '../shared/lock-info.ts'
 import { failuresIn, worstOf } from '../shared/replies.ts'
 import { type Success, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
-import { isEcXattr, withoutEcXattrs } from './format.ts'
 import { Change } from './inode-lock.ts'
 import { type Call, EVERYTHING, READ_ALL, type Transactions } from './transactions.ts'
 

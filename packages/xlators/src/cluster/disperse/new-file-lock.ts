@@ -18,12 +18,12 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
+import { ZERO_PAIR } from '@ashlar/formats'
 import { NO_CHILDREN, only } from '../shared/child-mask.ts'
 import { internalCtx } from '../shared/child-set.ts'
 import { succeeded } from '../shared/replies.ts'
 import { lockStep, StateRequest, unlock } from './acquire.ts'
 import type { DisperseSet } from './disperse-set.ts'
-import { ZERO_PAIR } from './format.ts'
 import { Change, InodeLock } from './inode-lock.ts'
 
 const OPTIONAL = new Dict().setInt(LOCK_OPTIONAL, 1)

@@ -1,5 +1,6 @@
 /** The round trips that a caller waits for on 4+2, and the messages, counted on real sockets. */
 
+import { upcall } from '@ashlar/brick'
 import {
   type Clock,
   Dict,
@@ -22,7 +23,6 @@ import {
 } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { afterEach, expect, test, vi } from 'vitest'
-import { upcall } from '../../features/upcall/index.ts'
 import { Peer } from '../../protocol/client/peer.ts'
 import { disperse } from './index.ts'
 

@@ -12,6 +12,7 @@ import {
   S_IFREG,
   type Subvolume,
 } from '@ashlar/core'
+import { isZeroPair } from '@ashlar/formats'
 import type { ChildMask } from '../shared/child-mask.ts'
 import { internalCtx } from '../shared/child-set.ts'
 import { IdleSweep } from '../shared/idle-sweep.ts'
@@ -19,7 +20,6 @@ import { isBrickFault } from '../shared/replies.ts'
 import { groupReplies, type Replies, type Success, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { EagerLock, type Extent } from './eager-lock.ts'
-import { isZeroPair } from './format.ts'
 import type { Change, InodeLock } from './inode-lock.ts'
 import type { NewFileLock } from './new-file-lock.ts'
 import { takeLock } from './undo/recovery.ts'

@@ -15,9 +15,9 @@ import {
   SetAttr,
   type Subvolume,
 } from '@ashlar/core'
+import { markedPhase } from '@ashlar/formats'
 import { lookupXdata } from './directory-view.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
-import { markedPhase } from './migration-marks.ts'
 import { type Distribution, internalCtx, isGone, NO_TIMES } from './volume.ts'
 
 /**

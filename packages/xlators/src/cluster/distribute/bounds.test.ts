@@ -1,7 +1,9 @@
 /** Distribute over replica sets of real bricks: lock timeouts, retry bounds, and a brick added under a subdirectory mount. */
 
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { locks, posix } from '@ashlar/brick'
 import { Errno, failure, gfidText, IPC_UPCALL, systemRandom } from '@ashlar/core'
+import { xlators } from '@ashlar/host'
 import { socketCalls } from '@ashlar/sys'
 import {
   errnoOf,
@@ -15,9 +17,6 @@ import {
 } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { expect, it, onTestFinished } from 'vitest'
-import { locks } from '../../features/locks/index.ts'
-import { xlators } from '../../index.ts'
-import { posix } from '../../storage/posix/index.ts'
 
 async function setUp() {
   const home = mkdtempSync(`${scratchParent()}/ashlar-bounds-`)

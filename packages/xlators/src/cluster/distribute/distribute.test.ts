@@ -12,6 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { mkdtemp } from 'node:fs/promises'
+import { locks, posix } from '@ashlar/brick'
 import {
   ALL_CAPABILITIES,
   defineXlator,
@@ -46,8 +47,6 @@ import {
   until,
 } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { locks } from '../../features/locks/index.ts'
-import { posix } from '../../storage/posix/index.ts'
 import { distribute } from './index.ts'
 
 const LAYOUT_KEY = 'trusted.glusterfs.dht'

@@ -25,9 +25,9 @@ import {
   takesLock,
   type WriteThenSetattr,
 } from '@ashlar/core'
+import { markedPhase } from '@ashlar/formats'
 import { isFailure, locate } from './locate.ts'
 import { onFile } from './migration.ts'
-import { markedPhase } from './migration-marks.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
 /** Makes the destination brick fail the migrator's later writes, which could carry older data. */

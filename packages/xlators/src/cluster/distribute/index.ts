@@ -23,6 +23,7 @@ import {
   type Subvolume,
   type Xlator,
 } from '@ashlar/core'
+import { markedPhase } from '@ashlar/formats'
 import { asDirectory } from './directory-stats.ts'
 import { changeDirectory, mkdir, opendir, statDirectory } from './directories.ts'
 import { create, link, mknod, symlink } from './entries.ts'
@@ -31,7 +32,6 @@ import { readdir, readdirp } from './listing.ts'
 import { isFailure, locate } from './locate.ts'
 import { lookup, refreshLayout } from './lookup.ts'
 import { onFile } from './migration.ts'
-import { markedPhase } from './migration-marks.ts'
 import { distributeOptions } from './options.ts'
 import { MIGRATE_DATA, RequestedMigrations } from './rebalance/requested.ts'
 import { rmdir } from './remove-directory.ts'

@@ -15,20 +15,20 @@ import {
   type DirentPlus,
   EMPTY_IATT,
   Errno,
-  failure,
   type Failure,
+  failure,
   type FopArgs,
   NAMES_LEASE,
   type ReaddirpReply,
   type Reply,
   type Subvolume,
+  WHOLE_LISTING,
 } from '@ashlar/core'
-import { WHOLE_LISTING } from '../../crawl/listing.ts'
+import { hideMarks } from '@ashlar/formats'
 import { asDirectory } from './directory-stats.ts'
 import { MDS_BYTES } from './directory-view.ts'
 import { isLinktoEntry, LINKTO_BYTES_MAX } from './linkto.ts'
 import type { RequestPage } from './listing-prefetch.ts'
-import { hideMarks } from './migration-marks.ts'
 import { type Distribution, isGone } from './volume.ts'
 
 const DT_DIR = 4

@@ -1,4 +1,5 @@
 import { mkdtemp, rm } from 'node:fs/promises'
+import { locks, posix } from '@ashlar/brick'
 import { defineXlator, Errno, failure, Iatt, inodeLoc, ROOT_CTX, SetAttr } from '@ashlar/core'
 import {
   breakableLink,
@@ -9,8 +10,6 @@ import {
   TestVolume,
 } from '@ashlar/testkit'
 import { expect, it, onTestFinished } from 'vitest'
-import { locks } from '../../features/locks/index.ts'
-import { posix } from '../../storage/posix/index.ts'
 import { distribute } from './index.ts'
 
 /** As GlusterFS's bricks: what has lost its last name is reached by descriptors alone. */

@@ -35,6 +35,7 @@ import {
   SHARD_DIRECTORY_GFID,
   type Subvolume,
 } from '@ashlar/core'
+import { hideMarks, markedPhase } from '@ashlar/formats'
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
 import { type ChildReply, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
 import { finishReplacing, healDirectory } from './heal.ts'
@@ -42,7 +43,6 @@ import { printRange } from './layout.ts'
 import { rangeLookup } from './layout-check.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
 import { dropStaleLinks, type Found, repairLinkto } from './linkto-repair.ts'
-import { hideMarks, markedPhase } from './migration-marks.ts'
 import { healNewSubdirectories } from './subdirectories.ts'
 import {
   COMMIT_HASH_MS_MAX,

@@ -2,6 +2,7 @@
 
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
+import { locks, posix } from '@ashlar/brick'
 import {
   Dict,
   entryLoc,
@@ -19,13 +20,11 @@ import {
   SetAttr,
   stepsOf,
 } from '@ashlar/core'
+import { xlators } from '@ashlar/host'
 import { socketCalls } from '@ashlar/sys'
 import { errnoOf, good, SocketBrick, TestVolume, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { expect, it, onTestFinished } from 'vitest'
-import { locks } from '../../features/locks/index.ts'
-import { xlators } from '../../index.ts'
-import { posix } from '../../storage/posix/index.ts'
 import { NameHash } from './hash.ts'
 
 const WHOLE = { whence: 0, start: 0n, len: 0n, pid: 1, lkOwner: 'owner', type: LockType.WRLCK }

@@ -25,13 +25,13 @@ import {
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
+import { hideMarks, markedPhase, type MigrationPhase } from '@ashlar/formats'
 import { finishAbandoned } from './abandoned-migration.ts'
 import { lookupXdata } from './directory-view.ts'
 import { acquire, type HeldLocks } from './held-locks.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { migrateLock } from './locks.ts'
-import { hideMarks, markedPhase, type MigrationPhase } from './migration-marks.ts'
 import { type Distribution, internalCtx, isGone } from './volume.ts'
 
 /** Attempts of one fop on a file that keeps moving; then EBUSY. */

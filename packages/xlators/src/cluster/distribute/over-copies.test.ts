@@ -1,6 +1,7 @@
 /** A distributed-replicated volume in one process: two sets of two copies each. */
 
 import { mkdtemp, rm } from 'node:fs/promises'
+import { xlators } from '@ashlar/host'
 import {
   breakableLink,
   good,
@@ -10,7 +11,6 @@ import {
   TestVolume,
 } from '@ashlar/testkit'
 import { expect, it, onTestFinished } from 'vitest'
-import { xlators } from '../../index.ts'
 
 const BRICKS = 4
 const FILES = 24

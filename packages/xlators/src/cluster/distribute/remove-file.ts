@@ -19,14 +19,13 @@ import {
   UNLINK_LAST,
   UNLINK_NO_LINKTO,
 } from '@ashlar/core'
-import { RETURN_REMOVED_IATT } from '../../removed-iatt.ts'
+import { markedPhase, RETURN_REMOVED_IATT } from '@ashlar/formats'
 import { parentLoc } from './directories.ts'
 import { acquire } from './held-locks.ts'
 import { removeLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { migrateLock, namespaceLocks } from './locks.ts'
 import { repairName } from './lookup.ts'
-import { markedPhase } from './migration-marks.ts'
 import { releaseWithTimeout } from './lock-timeout.ts'
 import { tidyParents } from './remove-directory.ts'
 import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'

@@ -2,6 +2,7 @@
 
 import { existsSync, rmSync, statSync } from 'node:fs'
 import { mkdtemp } from 'node:fs/promises'
+import { locks, posix } from '@ashlar/brick'
 import { defineXlator, Errno, failure } from '@ashlar/core'
 import {
   breakableLink,
@@ -13,8 +14,6 @@ import {
   TestVolume,
 } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { locks } from '../../features/locks/index.ts'
-import { posix } from '../../storage/posix/index.ts'
 import { distribute } from './index.ts'
 
 const BRICKS = 3

@@ -1,18 +1,15 @@
 /** How many round trips an operation of a distributed volume takes, over real sockets. */
 
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { accessControl, locks, posix, type Server, server } from '@ashlar/brick'
 import { inodeLoc, OpenFlag, systemClock, type TcpAddress } from '@ashlar/core'
 import { countedNetwork, good, scratchParent, TestVolume, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { accessControl } from '../../features/access-control/index.ts'
-import { locks } from '../../features/locks/index.ts'
 import { client } from '../../protocol/client/index.ts'
 import { Peer } from '../../protocol/client/peer.ts'
-import { type Server, server } from '../../protocol/server/index.ts'
 import { openBehind } from '../../performance/open-behind/index.ts'
 import { quickRead } from '../../performance/quick-read/index.ts'
-import { posix } from '../../storage/posix/index.ts'
 import { distribute } from './index.ts'
 
 const BRICKS = 2

@@ -8,10 +8,10 @@ import {
   Dict,
   type DirentPlus,
   type Failure,
+  listDirectory,
   type Loc,
   type Subvolume,
 } from '@ashlar/core'
-import { listDirectory } from '../../crawl/listing.ts'
 import { LINKTO_BYTES_MAX } from './linkto.ts'
 import type { Distribution } from './volume.ts'
 

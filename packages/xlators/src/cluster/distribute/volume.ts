@@ -19,7 +19,7 @@ import {
   type Subvolume,
   type XlatorSelf,
 } from '@ashlar/core'
-import { onBehalfOf } from '../../delegation.ts'
+import { onBehalfOf } from '@ashlar/formats'
 import { AbsentNames } from './absent-names.ts'
 import { FreeSpace } from './free-space.ts'
 import { NameHash } from './hash.ts'

@@ -1,12 +1,7 @@
 /** The direction of heals, case by case: what bricks say of each other, and who is right. */
 
+import { type BrickChangelog, ChangeKind, type Counters, ZERO_COUNTERS } from '@ashlar/formats'
 import { describe, expect, it } from 'vitest'
-import {
-  type BrickChangelog,
-  ChangeKind,
-  type Counters,
-  ZERO_COUNTERS,
-} from '../../afr-changelog.ts'
 import { has, indices, size } from '../shared/child-mask.ts'
 import { accusedBy, findDirection, majority } from './direction.ts'
 

@@ -4,7 +4,7 @@
  * Source: xlators/cluster/afr/src/afr-self-heal-common.c (`afr_selfheal_find_direction`).
  */
 
-import { type BrickChangelog, ChangeKind, pendingOf } from '../../afr-changelog.ts'
+import { type BrickChangelog, ChangeKind, pendingOf } from '@ashlar/formats'
 import {
   type ChildMask,
   has,

@@ -1,9 +1,9 @@
 /** What a client believes of copies while all heal indices are empty. */
 
 import { type Clock, Dict, systemClock } from '@ashlar/core'
+import { ChangeKind, countersOf, encodeCounters } from '@ashlar/formats'
 import { BrickSet, good, until } from '@ashlar/testkit'
 import { afterEach, expect, test } from 'vitest'
-import { ChangeKind, countersOf, encodeCounters } from '../../afr-changelog.ts'
 import { replicate } from './index.ts'
 
 let bricks: BrickSet

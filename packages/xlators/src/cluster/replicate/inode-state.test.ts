@@ -1,6 +1,6 @@
 import { Iatt, S_IFDIR, S_IFREG } from '@ashlar/core'
+import { type BrickChangelog, type Counters, ZERO_COUNTERS } from '@ashlar/formats'
 import { describe, expect, it } from 'vitest'
-import { type BrickChangelog, type Counters, ZERO_COUNTERS } from '../../afr-changelog.ts'
 import { type ReplicaReply, interpret } from './inode-state.ts'
 
 type Blame = Readonly<Record<number, Counters>>

@@ -4,7 +4,7 @@
  */
 
 import type { Iatt } from '@ashlar/core'
-import { type BrickChangelog, ChangeKind, isClean } from '../../afr-changelog.ts'
+import { type BrickChangelog, ChangeKind, isClean } from '@ashlar/formats'
 import {
   type ChildMask,
   first,

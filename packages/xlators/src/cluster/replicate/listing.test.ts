@@ -1,7 +1,7 @@
+import { arbiter } from '@ashlar/brick'
 import { type DirentPlus, Errno, OpenFlag, type Reply } from '@ashlar/core'
 import { BrickSet, errnoOf, good, type SetGraph } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { arbiter } from '../../features/arbiter/index.ts'
 import { replicate } from './index.ts'
 
 let bricks: BrickSet

@@ -22,8 +22,7 @@ import {
   NULL_GFID,
   type Reply,
 } from '@ashlar/core'
-import { ChangeKind } from '../../afr-changelog.ts'
-import { LOOKUP_CONTENT } from '../../extensions/registry.ts'
+import { ChangeKind, LOOKUP_CONTENT } from '@ashlar/formats'
 import {
   type ChildMask,
   first,

@@ -1,9 +1,9 @@
 /** Whether a client of a replicated volume may rely on the names that one brick has listed. */
 
+import { upcall } from '@ashlar/brick'
 import { Dict, Errno, failure, NAMES_LEASE, systemClock } from '@ashlar/core'
 import { BrickSet, FakeClock, good, type SetGraph, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { upcall } from '../../features/upcall/index.ts'
 import { replicate } from './index.ts'
 
 const MS_MAX = 8000

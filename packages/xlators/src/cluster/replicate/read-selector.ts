@@ -29,8 +29,7 @@ import {
   valueText,
   writeGfid,
 } from '@ashlar/core'
-import { BAD_INODE } from '../../inspection.ts'
-import { SHARD_FILE_SIZE_KEY } from '../../features/shard/format.ts'
+import { BAD_INODE, SHARD_FILE_SIZE_KEY } from '@ashlar/formats'
 import {
   type ChildMask,
   first,

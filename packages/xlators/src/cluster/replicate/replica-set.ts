@@ -1,7 +1,7 @@
 /** ReplicaSet: the bricks of one replica set, their changelog keys, the arbiter and the quorum. */
 
 import { Dict, type OptionValues, type Subvolume, type XlatorSelf } from '@ashlar/core'
-import { type BrickChangelog, CHANGELOG_BYTES, readChangelog } from '../../afr-changelog.ts'
+import { type BrickChangelog, CHANGELOG_BYTES, readChangelog } from '@ashlar/formats'
 import { type ChildMask, has, only, size, without } from '../shared/child-mask.ts'
 import { ChildSet } from '../shared/child-set.ts'
 import { IdleSweep } from '../shared/idle-sweep.ts'

@@ -2,10 +2,10 @@
 
 import { readFileSync, statSync } from 'node:fs'
 import { Errno, failure, Iatt, LockCommand, LockType, SetAttr, stepsOf } from '@ashlar/core'
+import { METADATA_START } from '@ashlar/formats'
 import { BrickSet, countedNetwork, errnoOf, good, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { afterEach, expect, test, vi } from 'vitest'
-import { METADATA_START } from '../../afr-changelog.ts'
 import { Peer } from '../../protocol/client/peer.ts'
 import { replicate } from './index.ts'
 

@@ -14,7 +14,7 @@ import {
   type Subvolume,
   type XlatorSelf,
 } from '@ashlar/core'
-import { onBehalfOf } from '../../delegation.ts'
+import { onBehalfOf } from '@ashlar/formats'
 import {
   allChildren,
   type ChildMask,

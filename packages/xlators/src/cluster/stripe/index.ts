@@ -24,7 +24,7 @@ import {
   UNLINK_NO_LINKTO,
   type Xlator,
 } from '@ashlar/core'
-import { confineExtensions } from '../../extensions/index.ts'
+import { confineExtensions } from '../../confine-extensions.ts'
 import * as entries from './entries.ts'
 import { pathlessLoc } from './fan-out.ts'
 import * as inode from './inode-fops.ts'

@@ -1,7 +1,7 @@
 import { Errno, parseVolfile, ROOT_CTX, silentLog, type LogLevel } from '@ashlar/core'
+import { controlOf } from '@ashlar/host'
 import { errnoOf, good, memoryStorage, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { controlOf } from '../../controls.ts'
 import { IoStats, ioStats } from './index.ts'
 import type { PeriodReport } from './statistics.ts'
 

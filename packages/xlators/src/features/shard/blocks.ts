@@ -8,23 +8,23 @@ import {
   Dict,
   entryLoc,
   Errno,
-  type Failure,
   failure,
+  type Failure,
   type Fd,
   type Gfid,
   GfidSource,
   type Iatt,
   type Inode,
   inodeLoc,
+  listDirectory,
   type Loc,
   OpenFlag,
   S_IFREG,
 } from '@ashlar/core'
+import { blockName, parseBlockName, SHARD_DIRECTORY, SHARD_DIRECTORY_GFID } from '@ashlar/formats'
 import { syncEntries } from '../../barriers.ts'
-import { listDirectory } from '../../crawl/listing.ts'
 import { hold, isFailure, isGone, untilFailure } from './calls.ts'
 import { InternalDirectory } from './directory.ts'
-import { blockName, parseBlockName, SHARD_DIRECTORY, SHARD_DIRECTORY_GFID } from './format.ts'
 import type { Self } from './options.ts'
 
 /** Attempts on a block that other clients keep replacing; then ESTALE. */

@@ -1,7 +1,7 @@
 /** Helpers for the fops that features/shard sends on its own behalf. */
 
 import { type Ctx, Errno, type Failure, type Iatt, type Inode, type InodeTable } from '@ashlar/core'
-import { onBehalfOf } from '../../delegation.ts'
+import { onBehalfOf } from '@ashlar/formats'
 
 /** Root, on behalf of the caller. It has no signal: an interrupt must not leave half a change. */
 export function asRoot(ctx: Ctx): Ctx {

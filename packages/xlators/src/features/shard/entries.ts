@@ -11,9 +11,9 @@ import {
   type Loc,
   NULL_GFID,
 } from '@ashlar/core'
+import { type ShardXattrs, withShardXattrs } from '@ashlar/formats'
 import { asRoot, hold, isFailure } from './calls.ts'
 import type { Files } from './files.ts'
-import { type ShardXattrs, withShardXattrs } from './format.ts'
 import type { Removals } from './removals.ts'
 import { requestingXattrs } from './sharded-file.ts'
 

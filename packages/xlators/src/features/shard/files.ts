@@ -12,8 +12,8 @@ import {
   type Inode,
   S_IFREG,
 } from '@ashlar/core'
+import { decodeShardXattrs, SHARD_BLOCK_SIZE_KEY, SHARD_FILE_SIZE_KEY } from '@ashlar/formats'
 import { isFailure } from './calls.ts'
-import { decodeShardXattrs, SHARD_BLOCK_SIZE_KEY, SHARD_FILE_SIZE_KEY } from './format.ts'
 import type { Self } from './options.ts'
 import {
   type Caller,

@@ -39,18 +39,18 @@ import {
   WatchFlags,
   type Xlator,
 } from '@ashlar/core'
-import { confineExtensions } from '../../extensions/index.ts'
-import { Allocation } from './allocation.ts'
-import { Blocks } from './blocks.ts'
-import { hold, isFailure, isGone } from './calls.ts'
-import { createSharded, removing } from './entries.ts'
-import { Files } from './files.ts'
 import {
   parseBlockName,
   SHARD_DIRECTORY,
   SHARD_DIRECTORY_GFID,
   SHARD_XATTR_PREFIX,
-} from './format.ts'
+} from '@ashlar/formats'
+import { confineExtensions } from '../../confine-extensions.ts'
+import { Allocation } from './allocation.ts'
+import { Blocks } from './blocks.ts'
+import { hold, isFailure, isGone } from './calls.ts'
+import { createSharded, removing } from './entries.ts'
+import { Files } from './files.ts'
 import { type Self, shardOptions } from './options.ts'
 import { readv, seek } from './read.ts'
 import { Removals } from './removals.ts'

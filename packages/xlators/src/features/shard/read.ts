@@ -12,9 +12,9 @@ import {
   type Reply,
   Seek,
 } from '@ashlar/core'
+import { piecesOf } from '@ashlar/formats'
 import type { Blocks } from './blocks.ts'
 import { asRoot, isFailure } from './calls.ts'
-import { piecesOf } from './format.ts'
 import type { Self } from './options.ts'
 import type { Caller, ShardedFile } from './sharded-file.ts'
 

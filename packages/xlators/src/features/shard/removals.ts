@@ -6,9 +6,9 @@
 import {
   type Ctx,
   Dict,
-  entryLoc,
   EntrylkCommand,
   EntrylkType,
+  entryLoc,
   Errno,
   type Failure,
   type Gfid,
@@ -16,6 +16,7 @@ import {
   type Inode,
   inodeLoc,
   internalFop,
+  listDirectory,
   type Loc,
   type LookupReply,
   onBug,
@@ -24,11 +25,6 @@ import {
   S_IFREG,
   type Timer,
 } from '@ashlar/core'
-import { syncBricks } from '../../barriers.ts'
-import { listDirectory } from '../../crawl/listing.ts'
-import type { Blocks } from './blocks.ts'
-import { hold, isFailure, isGone } from './calls.ts'
-import { InternalDirectory } from './directory.ts'
 import {
   blockCount,
   decodeShardXattrs,
@@ -36,7 +32,11 @@ import {
   SHARD_MARKER_DIRECTORY_GFID,
   type ShardXattrs,
   withShardXattrs,
-} from './format.ts'
+} from '@ashlar/formats'
+import { syncBricks } from '../../barriers.ts'
+import type { Blocks } from './blocks.ts'
+import { hold, isFailure, isGone } from './calls.ts'
+import { InternalDirectory } from './directory.ts'
 import type { Self } from './options.ts'
 import { requestingXattrs } from './sharded-file.ts'
 import { newLockOwner } from './size-lock.ts'

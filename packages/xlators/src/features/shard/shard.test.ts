@@ -20,6 +20,16 @@ import {
   type TcpAddress,
   type Xlator,
 } from '@ashlar/core'
+import {
+  blockName,
+  decodeShardXattrs,
+  encodeFileSize,
+  parseBlockName,
+  SHARD_BLOCK_SIZE_KEY,
+  SHARD_FILE_SIZE_KEY,
+  withShardXattrs,
+} from '@ashlar/formats'
+import { xlators } from '@ashlar/host'
 import { socketCalls } from '@ashlar/sys'
 import {
   BrickSet,
@@ -35,16 +45,6 @@ import {
 } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { afterEach, describe, expect, it } from 'vitest'
-import { xlators } from '../../index.ts'
-import {
-  blockName,
-  decodeShardXattrs,
-  encodeFileSize,
-  parseBlockName,
-  SHARD_BLOCK_SIZE_KEY,
-  SHARD_FILE_SIZE_KEY,
-  withShardXattrs,
-} from './format.ts'
 import { shard } from './index.ts'
 import { shardOptions } from './options.ts'
 

@@ -18,7 +18,6 @@ import {
   SetAttr,
   type Timer,
 } from '@ashlar/core'
-import { asRoot } from './calls.ts'
 import {
   BLOCK_SIZE_BYTES,
   decodeShardXattrs,
@@ -27,7 +26,8 @@ import {
   SHARD_BLOCK_SIZE_KEY,
   SHARD_FILE_SIZE_KEY,
   type ShardXattrs,
-} from './format.ts'
+} from '@ashlar/formats'
+import { asRoot } from './calls.ts'
 import { Gate } from './gate.ts'
 import type { Self } from './options.ts'
 import { SizeLock, type Tenure } from './size-lock.ts'

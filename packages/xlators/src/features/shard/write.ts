@@ -19,9 +19,9 @@ import {
   OpenFlag,
   type Reply,
 } from '@ashlar/core'
+import { blockCount, type Piece, piecesOf } from '@ashlar/formats'
 import type { Allocation } from './allocation.ts'
 import { asRoot, isFailure, untilFailure } from './calls.ts'
-import { blockCount, type Piece, piecesOf } from './format.ts'
 import { type Io, onBlock } from './read.ts'
 import type { Removals } from './removals.ts'
 import type { Tenure } from './size-lock.ts'

@@ -28,7 +28,7 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { LOOKUP_CONTENT } from '../../extensions/registry.ts'
+import { LOOKUP_CONTENT } from '@ashlar/formats'
 import { contentChanges } from '../content-changes.ts'
 import { passingAttributes } from '../passing-attributes.ts'
 import { ListedContents } from './listed-contents.ts'

@@ -20,9 +20,9 @@ import {
   SpecialPid,
   type XlatorSelf,
 } from '@ashlar/core'
+import { delegatorOf } from '@ashlar/formats'
 import { NOT_CONNECTED } from '@ashlar/transport'
 import { type Credential, fopProgram, type Procedure } from '@ashlar/wire'
-import { delegatorOf } from '../../delegation.ts'
 import { credentialOf } from './caller.ts'
 import type { Collected } from './compound.ts'
 import type { Cookies } from './cookies.ts'

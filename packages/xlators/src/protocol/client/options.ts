@@ -1,10 +1,12 @@
 /** Options of protocol/client. All volfile options are also sent to the brick in SETVOLUME. */
 
 import { defineOptions } from '@ashlar/core'
-import { brickGenerationOptions } from '../brick-generation.ts'
-import { healGenerationOptions } from '../heal-generation.ts'
-import { keepaliveOptions } from '../keepalive.ts'
-import { tlsOptions } from '../tls.ts'
+import {
+  brickGenerationOptions,
+  healGenerationOptions,
+  keepaliveOptions,
+  tlsOptions,
+} from '@ashlar/formats'
 
 export const clientOptions = defineOptions({
   'remote-host': { kind: 'string', doc: 'Host of the brick.' },

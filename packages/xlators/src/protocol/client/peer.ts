@@ -19,6 +19,14 @@ import {
   type TlsSettings,
   type XlatorSelf,
 } from '@ashlar/core'
+import {
+  ANNOUNCED_GENERATION,
+  BEHIND,
+  BRICK_GENERATION,
+  keepaliveOf,
+  OUTDATED_CLIENT,
+  tlsOf,
+} from '@ashlar/formats'
 import { isFailure, RpcClient } from '@ashlar/transport'
 import {
   AuthFlavor,
@@ -33,10 +41,6 @@ import {
   portmapProgram,
   type Reader,
 } from '@ashlar/wire'
-import { BEHIND } from '../../catch-up-protocol.ts'
-import { ANNOUNCED_GENERATION, BRICK_GENERATION, OUTDATED_CLIENT } from '../brick-generation.ts'
-import { keepaliveOf } from '../keepalive.ts'
-import { tlsOf } from '../tls.ts'
 import type { ClientOptions } from './options.ts'
 import { setvolumeRequest } from './setvolume.ts'
 

@@ -13,7 +13,7 @@ import {
   LockType,
   OpenFlag,
 } from '@ashlar/core'
-import { onBehalfOf } from '../../delegation.ts'
+import { onBehalfOf } from '@ashlar/formats'
 
 /** The number of an anonymous fd: the brick uses the gfid (`GF_ANON_FD_NO`). */
 export const FD_ANONYMOUS = -2

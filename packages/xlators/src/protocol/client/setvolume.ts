@@ -4,9 +4,8 @@
  */
 
 import { Dict, type XlatorSelf } from '@ashlar/core'
+import { ANNOUNCED_GENERATION, BRICK_GENERATION, HEAL_GENERATION } from '@ashlar/formats'
 import { fopProgram } from '@ashlar/wire'
-import { ANNOUNCED_GENERATION, BRICK_GENERATION } from '../brick-generation.ts'
-import { HEAL_GENERATION } from '../heal-generation.ts'
 import type { ClientOptions } from './options.ts'
 
 /** The GlusterFS release and op-version that the client announces. */

@@ -4,10 +4,10 @@
  */
 
 import { assert } from '@ashlar/core'
+import { CHUNK_BYTES } from '@ashlar/formats'
 import { LRUCache } from 'lru-cache'
 import { encodingRow, invert } from './field.ts'
 import { generateKernel, type RowKernel } from './kernel.ts'
-import { CHUNK_BYTES } from '../format.ts'
 import { createMemory, type Memory } from './wasm.ts'
 
 export const DATA_BRICKS_MAX = 16

@@ -4,7 +4,7 @@
  * `a·x + b·y + c·z = ((x·a/b + y)·b/c + z)·c`.
  */
 
-import { CHUNK_BYTES } from '../format.ts'
+import { CHUNK_BYTES } from '@ashlar/formats'
 import { divide, type Matrix } from './field.ts'
 import { type Code, compile, type Memory, op } from './wasm.ts'
 import { PLANES, xorProgram } from './xor-program.ts'

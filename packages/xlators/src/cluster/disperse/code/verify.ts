@@ -3,8 +3,8 @@
  * which detects a stripe that an interrupted write changed on only some bricks.
  */
 
+import { CHUNK_BYTES } from '@ashlar/formats'
 import type { Codec, Fragments } from './codec.ts'
-import { CHUNK_BYTES } from '../format.ts'
 
 /** Combinations of bricks tried for one stripe. Each needs a kernel of its own. */
 const COMBINATIONS_MAX = 200

@@ -12,6 +12,7 @@ import {
   S_IFREG,
   Xattrop,
 } from '@ashlar/core'
+import { decodeState, encodeDelta, requestState } from '@ashlar/formats'
 import type { CatchUpRules, Lookups } from '../../shared/catch-up/comparison.ts'
 import type { Doubt } from '../../shared/catch-up/doubts.ts'
 import { groupBy, has, NO_CHILDREN, only } from '../../shared/child-mask.ts'
@@ -20,7 +21,6 @@ import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { failuresIn, isGone, succeeded } from '../../shared/replies.ts'
 import { resolve } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { decodeState, encodeDelta, requestState } from '../format.ts'
 import { Change } from '../inode-lock.ts'
 import { attributesKey } from './survey.ts'
 

@@ -5,16 +5,24 @@
  * that fail. Facts: xlators/cluster/ec/src/ec-heal.c.
  */
 
-import { Dict, Errno, errnoText, type Fd, OpenFlag } from '@ashlar/core'
-import { type Extent, extentsOf, reserve, type Seeker, seekerOf } from '../../../extents.ts'
-import { READ_SUSPECT } from '../../../inspection.ts'
+import {
+  Dict,
+  Errno,
+  errnoText,
+  type Extent,
+  extentsOf,
+  type Fd,
+  OpenFlag,
+  reserve,
+  type Seeker,
+  seekerOf,
+} from '@ashlar/core'
+import { CHUNK_BYTES, READ_SUSPECT, ZERO_PAIR } from '@ashlar/formats'
 import { type ChildMask, indices, NO_CHILDREN, where } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { verifySource } from '../../shared/heal/inspect-brick.ts'
-import { CHUNK_BYTES } from '../format.ts'
 import { fragmentBytes } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { ZERO_PAIR } from '../format.ts'
 import { BATCHED, Change, type InodeLock } from '../inode-lock.ts'
 import { readStripes, writeStripes } from '../stripes.ts'
 import {

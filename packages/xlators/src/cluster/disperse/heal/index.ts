@@ -6,7 +6,7 @@ import { forEachConcurrently, Errno, type Failure, failure, type Gfid } from '@a
 import type { Admission } from '../../shared/catch-up/admission.ts'
 import { first, NO_CHILDREN, only, size } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
-import { RepairWatch } from '../../check/repair-watch.ts'
+import { RepairWatch } from '../../compare/repair-watch.ts'
 import type { Redundancy } from '../../shared/heal/redundancy.ts'
 import { HealDaemon } from '../../shared/heal/daemon.ts'
 import type {

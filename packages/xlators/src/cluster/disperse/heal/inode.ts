@@ -4,6 +4,7 @@
  */
 
 import { Errno, type Gfid, type Inode, S_IFDIR, S_IFREG } from '@ashlar/core'
+import { type FragmentState, pairDifference, ZERO_PAIR } from '@ashlar/formats'
 import { type ChildMask, first, has, NO_CHILDREN, only, where } from '../../shared/child-mask.ts'
 import type { Losses } from '../../shared/child-set.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
@@ -13,7 +14,6 @@ import { namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
 import { failuresIn, succeeded } from '../../shared/replies.ts'
 import { lockStep } from '../acquire.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { pairDifference, type FragmentState, ZERO_PAIR } from '../format.ts'
 import { Change, type InodeLock } from '../inode-lock.ts'
 import { dataSinks, prepareSinks, rebuild } from './data.ts'
 import { healEntries } from './entry.ts'

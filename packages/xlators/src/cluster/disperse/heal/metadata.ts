@@ -12,12 +12,12 @@ import {
   SetAttr,
   type Step,
 } from '@ashlar/core'
+import { withoutEcXattrs } from '@ashlar/formats'
 import { type ChildMask, first } from '../../shared/child-mask.ts'
 import { LIST_XATTRS, sameTimes, sharedXattrs, xattrChange } from '../../shared/heal/attributes.ts'
 import { untouched } from '../../shared/heal/context.ts'
 import { groupBy } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { withoutEcXattrs } from '../format.ts'
 import type { InodeLock } from '../inode-lock.ts'
 import { firstFailure, type Unhealed, unhealed } from './outcome.ts'
 import { attributesKey } from './survey.ts'

@@ -22,6 +22,7 @@ import {
   SetAttr,
   type Subvolume,
 } from '@ashlar/core'
+import { isZeroPair, withInitialState } from '@ashlar/formats'
 import { type ChildMask, first, indices, NO_CHILDREN, size } from '../../shared/child-mask.ts'
 import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX, untouched } from '../../shared/heal/context.ts'
@@ -30,7 +31,6 @@ import { isWithin, namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
 import { isGone, succeeded, whose } from '../../shared/replies.ts'
 import { groupReplies, type Replies } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { isZeroPair, withInitialState } from '../format.ts'
 import { Change, type InodeLock } from '../inode-lock.ts'
 import { volumeXattrs } from './metadata.ts'
 import { DISCONNECTED, firstFailure, type Unhealed, unhealed } from './outcome.ts'

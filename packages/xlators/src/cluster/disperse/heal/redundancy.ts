@@ -1,7 +1,7 @@
 /** The `Redundancy` of a disperse set. */
 
 import { type LookupReply, S_IFDIR } from '@ashlar/core'
-import { BAD_INODE } from '../../../inspection.ts'
+import { BAD_INODE, decodeState, isZeroPair, requestState, ZERO_PAIR } from '@ashlar/formats'
 import {
   type ChildMask,
   groupBy,
@@ -17,7 +17,6 @@ import { failuresIn } from '../../shared/replies.ts'
 import { decodeVerified } from '../code/verify.ts'
 import { fragmentBytes, resolve } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { decodeState, isZeroPair, requestState, ZERO_PAIR } from '../format.ts'
 import { healInode } from './inode.ts'
 import { NameHealer } from './name.ts'
 import { locked } from './outcome.ts'

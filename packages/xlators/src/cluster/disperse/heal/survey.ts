@@ -1,6 +1,7 @@
 /** Decides whether an inode needs healing. On Ashlar bricks that takes no lock. */
 
 import { type Iatt, type Inode, inodeLoc, type LookupReply, MARK_HELD } from '@ashlar/core'
+import { decodeState, isZeroPair, requestState } from '@ashlar/formats'
 import { type ChildMask, first, has, NO_CHILDREN } from '../../shared/child-mask.ts'
 import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
@@ -8,7 +9,6 @@ import { isGone, succeeded, whose } from '../../shared/replies.ts'
 import { groupBy, resolve } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { COUNT_REPLY, COUNT_REQUEST } from '../eager-lock.ts'
-import { decodeState, isZeroPair, requestState } from '../format.ts'
 import { xattrsKey } from '../metadata.ts'
 import { locked } from './outcome.ts'
 

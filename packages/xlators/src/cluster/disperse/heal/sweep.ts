@@ -1,6 +1,7 @@
 /** The self-heal daemon's two passes over a brick: its heal index, or its whole tree. */
 
 import {
+  Crawler,
   forEachConcurrently,
   type Gfid,
   gfidText,
@@ -9,8 +10,10 @@ import {
   NULL_GFID,
   ROOT_GFID,
   S_IFDIR,
+  type Subdirectory,
+  type Visit,
 } from '@ashlar/core'
-import { Crawler, type Subdirectory, type Visit } from '../../../crawl/crawler.ts'
+import { decodeState, isZeroPair, requestState, ZERO_PAIR } from '@ashlar/formats'
 import { only } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { Tally } from '../../shared/heal/daemon.ts'
@@ -18,7 +21,6 @@ import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { IndexKind, IndexView } from '../../shared/heal/index-view.ts'
 import type { HealMemory } from '../../shared/heal/memory.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { decodeState, isZeroPair, requestState, ZERO_PAIR } from '../format.ts'
 import { healInode, type Outcome } from './inode.ts'
 
 /** Passes over the index in one sweep. A new directory tree needs one for each level. */

@@ -1,7 +1,7 @@
 /** Decides the content of one stripe from the bricks' fragments and undo records. Pure. */
 
+import { CHUNK_BYTES } from '@ashlar/formats'
 import type { Codec, Fragments } from '../code/codec.ts'
-import { CHUNK_BYTES } from '../format.ts'
 import { decodeVerified } from '../code/verify.ts'
 
 /** Combinations of current and previous chunks tried for one stripe: all, up to 12 data bricks. */

@@ -3,6 +3,7 @@
 import { Dict, Errno, type Failure, failure, type Fd } from '@ashlar/core'
 import {
   type ChangeTag,
+  CHUNK_BYTES,
   decodePage,
   NO_SESSION,
   PAGE_BYTES,
@@ -10,8 +11,7 @@ import {
   UNDO_KEY,
   type UndoPage,
   type UndoRecord,
-} from '../../../undo-protocol.ts'
-import { CHUNK_BYTES } from '../format.ts'
+} from '@ashlar/formats'
 import type { DisperseSet } from '../disperse-set.ts'
 import type { InodeLock } from '../inode-lock.ts'
 import type { ChunkWrite, Witness } from './choose.ts'

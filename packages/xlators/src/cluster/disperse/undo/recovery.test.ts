@@ -1,11 +1,10 @@
 // Real bricks. A write is torn by failing it on some connections, after which its client is cut off.
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { Errno, failure, type Fd, ROOT_CTX, Xattrop } from '@ashlar/core'
+import { decodeState, EC_VERSION_KEY, encodeDelta, UNDO_KEY } from '@ashlar/formats'
 import { BrickSet, errnoOf, good, SeededRandom, type SetGraph, until } from '@ashlar/testkit'
 import { afterEach, describe, expect, test } from 'vitest'
-import { UNDO_KEY } from '../../../undo-protocol.ts'
 import { healerOf } from '../../shared/heal/healer.ts'
-import { decodeState, encodeDelta, EC_VERSION_KEY } from '../format.ts'
 import { disperse } from '../index.ts'
 
 const MiB = 1024 * 1024

@@ -14,10 +14,9 @@ import {
   internalFop,
   OpenFlag,
 } from '@ashlar/core'
-import { RecordKind, withTag } from '../../../undo-protocol.ts'
+import { CHUNK_BYTES, RecordKind, withTag } from '@ashlar/formats'
 import { has, indices, NO_CHILDREN, only, size } from '../../shared/child-mask.ts'
 import { untouched } from '../../shared/heal/context.ts'
-import { CHUNK_BYTES } from '../format.ts'
 import { fragmentBytes } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change, InodeLock } from '../inode-lock.ts'

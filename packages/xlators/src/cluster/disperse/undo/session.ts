@@ -1,7 +1,7 @@
 /** UndoSession: numbers the changes made under one lock, for the undo logs of the bricks. */
 
 import type { Dict, Random } from '@ashlar/core'
-import { flagsOf, SessionAction, UndoFlag, withAction, withTag } from '../../../undo-protocol.ts'
+import { flagsOf, SessionAction, UndoFlag, withAction, withTag } from '@ashlar/formats'
 import { type ChildMask, NO_CHILDREN, where } from '../../shared/child-mask.ts'
 
 const SESSION_ID_MAX = 2 ** 47

@@ -8,16 +8,21 @@
  * in that case a client's repeat comes later still.
  */
 
-import { delay, Errno, failure, type Fd, type Iatt, type Subvolume } from '@ashlar/core'
 import {
+  delay,
+  Errno,
   type Extent,
   extentsIn,
   extentsOf,
+  failure,
+  type Fd,
+  type Iatt,
   isSparse,
   reserve,
   type Seeker,
   seekerOf,
-} from '../../../extents.ts'
+  type Subvolume,
+} from '@ashlar/core'
 import { ReadFence, fenceXdata } from '../../shared/read-fence.ts'
 import { MigrationError, type Move, must, stepError, throwIfStopped, together } from './steps.ts'
 

@@ -4,13 +4,13 @@ import {
   ANONYMOUS_INODE_PREFIX,
   type Ctx,
   direntType,
-  forEachConcurrently,
   entryLoc,
+  forEachConcurrently,
   type Inode,
   inodeLoc,
+  listDirectory,
   S_IFDIR,
 } from '@ashlar/core'
-import { listDirectory } from '../../../crawl/listing.ts'
 import { lookup } from '../lookup.ts'
 import { type Distribution, isGone } from '../volume.ts'
 import { MigrationError, stepError, together, unlessGone } from './steps.ts'

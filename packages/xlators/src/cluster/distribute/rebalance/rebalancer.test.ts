@@ -2,6 +2,7 @@
 
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
+import { locks, posix } from '@ashlar/brick'
 import {
   Dict,
   Errno,
@@ -22,8 +23,6 @@ import {
   TestVolume,
 } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { locks } from '../../../features/locks/index.ts'
-import { posix } from '../../../storage/posix/index.ts'
 import { rebalancerOf } from '../../rebalancer.ts'
 import { distribute } from '../index.ts'
 

@@ -6,8 +6,17 @@
  * into a directory that is already done. A pass resumes after its last finished directory.
  */
 
-import { type Ctx, type Inode, inodeLoc, ROOT_CTX, SpecialPid } from '@ashlar/core'
-import { Crawler, type CrawlPath, type LazyPath, type Visit } from '../../../crawl/crawler.ts'
+import {
+  Crawler,
+  type CrawlPath,
+  type Ctx,
+  type Inode,
+  inodeLoc,
+  type LazyPath,
+  ROOT_CTX,
+  SpecialPid,
+  type Visit,
+} from '@ashlar/core'
 import { lookup } from '../lookup.ts'
 import { type Distribution, NO_TIMES } from '../volume.ts'
 import { healSubdirectories, listSubdirectories, openDirectory } from './directories.ts'

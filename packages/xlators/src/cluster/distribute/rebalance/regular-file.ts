@@ -27,12 +27,11 @@ import {
   SetAttr,
   type Subvolume,
 } from '@ashlar/core'
-import { SHARD_FILE_SIZE_KEY } from '../../../features/shard/format.ts'
+import { markedPhase, SHARD_FILE_SIZE_KEY } from '@ashlar/formats'
 import { ReadFence, fenceXdata } from '../../shared/read-fence.ts'
 import { lookupXdata } from '../directory-view.ts'
 import { PROTECT_WRITES } from '../file-fops.ts'
 import { isLinkto, makeLinkto } from '../linkto.ts'
-import { markedPhase } from '../migration-marks.ts'
 import { awaitSize, copyData, type OpenCopies, syncSource, verifyData } from './data.ts'
 import {
   copyAcl,

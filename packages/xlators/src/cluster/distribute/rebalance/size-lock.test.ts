@@ -1,12 +1,11 @@
 /** The migration of a base file, against a client that holds the lock on its size. */
 
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { locks, posix } from '@ashlar/brick'
 import { LockCommand, LockType } from '@ashlar/core'
+import { encodeFileSize, SHARD_FILE_SIZE_KEY } from '@ashlar/formats'
 import { breakableLink, good, linkedBrick, scratchParent, TestVolume, until } from '@ashlar/testkit'
 import { expect, it, onTestFinished } from 'vitest'
-import { locks } from '../../../features/locks/index.ts'
-import { encodeFileSize, SHARD_FILE_SIZE_KEY } from '../../../features/shard/format.ts'
-import { posix } from '../../../storage/posix/index.ts'
 import { rebalancerOf } from '../../rebalancer.ts'
 import { distribute } from '../index.ts'
 

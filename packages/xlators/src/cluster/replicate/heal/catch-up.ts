@@ -5,8 +5,15 @@
  */
 
 import { Dict, type Failure, type Inode, inodeLoc, Xattrop } from '@ashlar/core'
-import { ChangeKind, type Counters, encodeCounters, isZero } from '../../../afr-changelog.ts'
-import { CatchUpCall, CatchUpKey, setPeers } from '../../../catch-up-protocol.ts'
+import {
+  CatchUpCall,
+  CatchUpKey,
+  ChangeKind,
+  type Counters,
+  encodeCounters,
+  isZero,
+  setPeers,
+} from '@ashlar/formats'
 import type { CatchUpRules } from '../../shared/catch-up/comparison.ts'
 import type { Doubt } from '../../shared/catch-up/doubts.ts'
 import { type ChildMask, has, indices, NO_CHILDREN, only, where } from '../../shared/child-mask.ts'

@@ -6,7 +6,7 @@
  */
 
 import { Dict, type Gfid, inodeLoc, parseVolfile, type Step, Xattrop } from '@ashlar/core'
-import { decodeCounters, encodeCounters, isZero, negated } from '../../../afr-changelog.ts'
+import { decodeCounters, encodeCounters, isZero, negated } from '@ashlar/formats'
 import type { ReplicaSet } from '../replica-set.ts'
 import { HealJob } from './job.ts'
 import { touchCounters } from './undo.ts'

@@ -7,13 +7,15 @@
 
 import {
   ANONYMOUS_INODE_PREFIX,
+  Crawler,
   forEachConcurrently,
   type Gfid,
   gfidText,
   ROOT_GFID,
   S_IFDIR,
+  type Subdirectory,
+  type Visit,
 } from '@ashlar/core'
-import { Crawler, type Subdirectory, type Visit } from '../../../crawl/crawler.ts'
 import type { Tally } from '../../shared/heal/daemon.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { isReplica } from './replicas.ts'

@@ -4,16 +4,22 @@
  * Source: xlators/cluster/afr/src/afr-self-heal-data.c.
  */
 
-import { Dict, Errno, type Fd, type Iatt, OpenFlag, type Step, type Subvolume } from '@ashlar/core'
 import {
+  Dict,
+  Errno,
   type Extent,
   extentsIn,
   extentsOf,
+  type Fd,
+  type Iatt,
+  OpenFlag,
   reserve,
   type Seeker,
   seekerOf,
-} from '../../../extents.ts'
-import { FROM_DISK, READ_SUSPECT } from '../../../inspection.ts'
+  type Step,
+  type Subvolume,
+} from '@ashlar/core'
+import { FROM_DISK, READ_SUSPECT } from '@ashlar/formats'
 import {
   type ChildMask,
   has,

@@ -1,10 +1,10 @@
 /** Heals of data and attributes over real bricks, set up as an outage leaves them. */
 
 import { readFileSync, statSync } from 'node:fs'
+import { arbiter } from '@ashlar/brick'
 import { Errno, failure, type Gfid, gfidText, KEEP_SIZE, SetAttr } from '@ashlar/core'
 import { BrickSet, good, type SetGraph } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
-import { arbiter } from '../../../features/arbiter/index.ts'
 import { bare, bareSet } from './fixtures/bare-set.ts'
 import { healInode } from './inode.ts'
 import { PREFETCH_BATCH, LookupPrefetcher } from './lookup-prefetcher.ts'

@@ -5,7 +5,7 @@
  */
 
 import { Errno } from '@ashlar/core'
-import { ChangeKind, pendingOf } from '../../../afr-changelog.ts'
+import { ChangeKind, pendingOf } from '@ashlar/formats'
 import {
   type ChildMask,
   first,

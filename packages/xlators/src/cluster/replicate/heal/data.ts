@@ -5,9 +5,17 @@
  * Source: xlators/cluster/afr/src/afr-self-heal-data.c.
  */
 
-import { Errno, errnoText, gfidText, type Iatt, OpenFlag, SetAttr, type Step } from '@ashlar/core'
-import { ChangeKind, countersOf, pendingOf } from '../../../afr-changelog.ts'
-import { isSparse } from '../../../extents.ts'
+import {
+  Errno,
+  errnoText,
+  gfidText,
+  type Iatt,
+  isSparse,
+  OpenFlag,
+  SetAttr,
+  type Step,
+} from '@ashlar/core'
+import { ChangeKind, countersOf, pendingOf } from '@ashlar/formats'
 import {
   type ChildMask,
   indices,

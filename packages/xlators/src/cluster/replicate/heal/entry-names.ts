@@ -4,7 +4,7 @@
  */
 
 import { Errno, errnoText, type Failure, type Gfid, isInternalEntry, NULL_GFID } from '@ashlar/core'
-import { ChangeKind } from '../../../afr-changelog.ts'
+import { ChangeKind } from '@ashlar/formats'
 import { indices, without } from '../../shared/child-mask.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { IndexView } from '../../shared/heal/index-view.ts'

@@ -4,7 +4,7 @@
  */
 
 import { type Failure, type Gfid, parseBoolean } from '@ashlar/core'
-import { RepairWatch } from '../../check/repair-watch.ts'
+import { RepairWatch } from '../../compare/repair-watch.ts'
 import type { Admission } from '../../shared/catch-up/admission.ts'
 import type { Redundancy } from '../../shared/heal/redundancy.ts'
 import { HealDaemon } from '../../shared/heal/daemon.ts'

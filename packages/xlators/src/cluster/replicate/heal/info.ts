@@ -5,7 +5,7 @@
  */
 
 import { forEachConcurrently, failure, type Failure, Errno, type Gfid } from '@ashlar/core'
-import { type BrickChangelog, ChangeKind, isZero } from '../../../afr-changelog.ts'
+import { type BrickChangelog, ChangeKind, isZero } from '@ashlar/formats'
 import { type ChildMask, NO_CHILDREN, only, size, without } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type {

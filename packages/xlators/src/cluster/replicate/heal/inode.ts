@@ -5,7 +5,7 @@
  */
 
 import { Errno, errnoText, type Gfid } from '@ashlar/core'
-import { ChangeKind } from '../../../afr-changelog.ts'
+import { ChangeKind } from '@ashlar/formats'
 import { type ChildMask, has, size } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {

@@ -5,7 +5,7 @@
  */
 
 import { Errno, failure, type Failure, ROOT_GFID, S_IFDIR } from '@ashlar/core'
-import type { Counters } from '../../../afr-changelog.ts'
+import type { Counters } from '@ashlar/formats'
 import { only, size } from '../../shared/child-mask.ts'
 import { syncBricks } from '../../shared/heal/sync.ts'
 import { failuresIn } from '../../shared/replies.ts'

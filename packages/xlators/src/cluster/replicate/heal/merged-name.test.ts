@@ -1,9 +1,9 @@
 /** What removals and renames leave that were cut off on all bricks, with no one blamed. */
 
 import { existsSync } from 'node:fs'
+import { arbiter } from '@ashlar/brick'
 import { BrickSet, good, until } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
-import { arbiter } from '../../../features/arbiter/index.ts'
 import { healerOf, type HealingXlator } from '../../shared/heal/healer.ts'
 import { replicate } from '../index.ts'
 

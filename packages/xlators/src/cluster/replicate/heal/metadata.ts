@@ -5,7 +5,7 @@
  */
 
 import { Dict, Errno, errnoText, type Iatt, SetAttr, type Step } from '@ashlar/core'
-import { ChangeKind, countersOf, METADATA_START } from '../../../afr-changelog.ts'
+import { ChangeKind, countersOf, METADATA_START } from '@ashlar/formats'
 import {
   type ChildMask,
   first,

@@ -4,7 +4,7 @@
  */
 
 import { Errno, hasLinktoMode, NULL_GFID } from '@ashlar/core'
-import { ChangeKind } from '../../../afr-changelog.ts'
+import { ChangeKind } from '@ashlar/formats'
 import {
   type ChildMask,
   first,

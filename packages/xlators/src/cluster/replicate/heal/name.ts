@@ -5,7 +5,7 @@
  */
 
 import { errnoText, failure, type Failure, type Gfid, S_IFDIR } from '@ashlar/core'
-import { ChangeKind } from '../../../afr-changelog.ts'
+import { ChangeKind } from '@ashlar/formats'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { lookupStep, directionOf, missingReplica, present, parseReplica } from './replicas.ts'

@@ -4,12 +4,22 @@
  */
 
 import {
+  Dict,
+  Errno,
+  type Fd,
+  type Iatt,
+  isOverallocated,
+  OpenFlag,
+  type Step,
+  SYNC_BATCHED,
+} from '@ashlar/core'
+import {
   addCounters,
   ChangeKind,
   decodeCounters,
   encodeCounters,
   METADATA_START,
-} from '../../../afr-changelog.ts'
+} from '@ashlar/formats'
 import {
   type ChildMask,
   has,
@@ -18,7 +28,6 @@ import {
   only,
   without,
 } from '../../shared/child-mask.ts'
-import { isOverallocated } from '../../../extents.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   lookupStep,
@@ -37,7 +46,6 @@ import { HEALED, type HealJob, type Outcome, unhealed } from './job.ts'
 import { requestXattrs, attributeSteps, planMetadata } from './metadata.ts'
 import { absentToBlame } from './partial.ts'
 import { blameAbsent, undoCounters, undoStep } from './undo.ts'
-import { Dict, Errno, type Fd, type Iatt, OpenFlag, type Step, SYNC_BATCHED } from '@ashlar/core'
 
 /** True if a lookup without locks suggests that the fast path applies. */
 export function maybeNewFile(set: ReplicaSet, replicas: Replicas): boolean {

@@ -2,9 +2,9 @@
 
 import { existsSync, statSync } from 'node:fs'
 import { Errno, gfidText, ROOT_GFID, SetAttr } from '@ashlar/core'
+import { type Counters, decodeCounters } from '@ashlar/formats'
 import { BrickSet, errnoOf, good, type SetGraph } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { type Counters, decodeCounters } from '../../../afr-changelog.ts'
 import { HealMemory } from '../../shared/heal/memory.ts'
 import { replicate } from '../index.ts'
 import { crawl } from './crawl.ts'

@@ -7,7 +7,7 @@
  */
 
 import { Errno } from '@ashlar/core'
-import { ChangeKind } from '../../../afr-changelog.ts'
+import { ChangeKind } from '@ashlar/formats'
 import {
   type ChildMask,
   has,

@@ -16,13 +16,8 @@ import {
   systemClock,
   systemRandom,
 } from '@ashlar/core'
+import { type BrickChangelog, ChangeKind, type Counters, ZERO_COUNTERS } from '@ashlar/formats'
 import { describe, expect, it } from 'vitest'
-import {
-  type BrickChangelog,
-  ChangeKind,
-  type Counters,
-  ZERO_COUNTERS,
-} from '../../../afr-changelog.ts'
 import { indices } from '../../shared/child-mask.ts'
 import { replicateOptions } from '../options.ts'
 import { ReplicaSet } from '../replica-set.ts'

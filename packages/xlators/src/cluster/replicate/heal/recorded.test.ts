@@ -4,10 +4,10 @@
  */
 
 import { readFileSync } from 'node:fs'
+import { arbiter } from '@ashlar/brick'
 import { defineXlator, Dict, type Gfid, gfidText, SetAttr } from '@ashlar/core'
 import { BrickSet, good, type TestVolume, until } from '@ashlar/testkit'
 import { afterEach, describe, expect, it } from 'vitest'
-import { arbiter } from '../../../features/arbiter/index.ts'
 import { only } from '../../shared/child-mask.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { replicateOptions } from '../options.ts'

@@ -24,7 +24,7 @@ import {
   S_IFMT,
   type Subvolume,
 } from '@ashlar/core'
-import { ChangeKind, type Counters, encodeCounters } from '../../../afr-changelog.ts'
+import { ChangeKind, type Counters, encodeCounters } from '@ashlar/formats'
 import { type ChildMask, has, NO_CHILDREN, only, where, without } from '../../shared/child-mask.ts'
 import { untouched } from '../../shared/heal/context.ts'
 import { syncInode } from '../../shared/heal/sync.ts'

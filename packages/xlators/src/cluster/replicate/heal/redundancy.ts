@@ -1,7 +1,7 @@
 /** The `Redundancy` of a replica set. */
 
 import { Dict, type LookupReply } from '@ashlar/core'
-import { ChangeKind, countersOf, isClean } from '../../../afr-changelog.ts'
+import { ChangeKind, countersOf, isClean } from '@ashlar/formats'
 import { groupBy, NO_CHILDREN, size, without } from '../../shared/child-mask.ts'
 import type { Redundancy } from '../../shared/heal/redundancy.ts'
 import { failuresIn } from '../../shared/replies.ts'

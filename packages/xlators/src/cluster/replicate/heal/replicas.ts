@@ -15,8 +15,7 @@ import {
   runEach,
   type Step,
 } from '@ashlar/core'
-import type { BrickChangelog, ChangeKind } from '../../../afr-changelog.ts'
-import { BAD_INODE } from '../../../inspection.ts'
+import { BAD_INODE, type BrickChangelog, type ChangeKind } from '@ashlar/formats'
 import { type ChildMask, has, indices, where } from '../../shared/child-mask.ts'
 import { type Direction, findDirection } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'

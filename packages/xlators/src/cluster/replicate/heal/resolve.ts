@@ -12,7 +12,7 @@ import {
   gfidText,
   parseGfid,
 } from '@ashlar/core'
-import { ChangeKind } from '../../../afr-changelog.ts'
+import { ChangeKind } from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { Resolution, Resolved, ResolveStage } from '../../shared/heal/healer.ts'
 import { IndexKind, IndexView } from '../../shared/heal/index-view.ts'

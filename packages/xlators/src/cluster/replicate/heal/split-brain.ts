@@ -5,7 +5,7 @@
  */
 
 import { Errno, type Iatt, type Reply } from '@ashlar/core'
-import { ChangeKind } from '../../../afr-changelog.ts'
+import { ChangeKind } from '@ashlar/formats'
 import { type ChildMask, has, indices, where } from '../../shared/child-mask.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import type { ReplicaSet } from '../replica-set.ts'

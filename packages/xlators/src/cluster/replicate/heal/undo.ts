@@ -14,7 +14,7 @@ import {
   type Step,
   Xattrop,
 } from '@ashlar/core'
-import { ChangeKind, type Counters, countersOf, encodeCounters } from '../../../afr-changelog.ts'
+import { ChangeKind, type Counters, countersOf, encodeCounters } from '@ashlar/formats'
 import { type ChildMask, has, NO_CHILDREN, only, where } from '../../shared/child-mask.ts'
 import { syncInode } from '../../shared/heal/sync.ts'
 import { failuresIn } from '../../shared/replies.ts'

@@ -10,7 +10,7 @@ import {
   encodeCounters,
   isZero,
   ZERO_COUNTERS,
-} from '../../../afr-changelog.ts'
+} from '@ashlar/formats'
 import { type ChildMask, indices, NO_CHILDREN } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 

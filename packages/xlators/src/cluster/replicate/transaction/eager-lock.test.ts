@@ -1,7 +1,7 @@
 import { Errno, failure, LockCommand, LockType, SetAttr } from '@ashlar/core'
+import { decodeCounters, METADATA_START } from '@ashlar/formats'
 import { BrickSet, errnoOf, good, type SetGraph, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { decodeCounters, METADATA_START } from '../../../afr-changelog.ts'
 import { replicate } from '../index.ts'
 
 const LEFT_MS = 8000

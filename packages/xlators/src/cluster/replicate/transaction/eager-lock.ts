@@ -34,7 +34,7 @@ import {
   countersOf,
   negated,
   ZERO_COUNTERS,
-} from '../../../afr-changelog.ts'
+} from '@ashlar/formats'
 import {
   type ChildMask,
   has,

@@ -19,7 +19,7 @@ import {
   type Reply,
   type Step,
 } from '@ashlar/core'
-import { ChangeKind, countersOf, negated, ZERO_COUNTERS } from '../../../afr-changelog.ts'
+import { ChangeKind, countersOf, negated, ZERO_COUNTERS } from '@ashlar/formats'
 import { type ChildMask, indices, NO_CHILDREN, only } from '../../shared/child-mask.ts'
 import { internalCtx } from '../../shared/child-set.ts'
 import type { ReplicaSet } from '../replica-set.ts'

@@ -10,9 +10,9 @@ import {
   OpenFlag,
   type Reply,
 } from '@ashlar/core'
+import { decodeCounters } from '@ashlar/formats'
 import { BrickSet, errnoOf, good, type SetGraph, until, within } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { decodeCounters } from '../../../afr-changelog.ts'
 import { replicate } from '../index.ts'
 
 const DOMAIN = 'gv0-replicate-0'

@@ -23,7 +23,7 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
-import { ChangeKind } from '../../../afr-changelog.ts'
+import { ChangeKind } from '@ashlar/formats'
 import {
   type ChildMask,
   has,

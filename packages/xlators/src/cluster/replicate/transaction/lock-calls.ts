@@ -26,7 +26,7 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
-import { METADATA_START } from '../../../afr-changelog.ts'
+import { METADATA_START } from '@ashlar/formats'
 import {
   type ChildMask,
   has,

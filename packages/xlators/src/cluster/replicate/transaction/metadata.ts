@@ -24,7 +24,7 @@ import {
   countersOf,
   negated,
   ZERO_COUNTERS,
-} from '../../../afr-changelog.ts'
+} from '@ashlar/formats'
 import { type ChildMask, has, NO_CHILDREN, size, without } from '../../shared/child-mask.ts'
 import { internalCtx } from '../../shared/child-set.ts'
 import { NO_QUORUM, succeeded } from '../../shared/replies.ts'

@@ -1,7 +1,7 @@
 import { Dict, Errno, failure, Iatt, inodeLoc, OpenFlag, SetAttr, XattrFlag } from '@ashlar/core'
+import { ChangeKind, decodeCounters } from '@ashlar/formats'
 import { BrickSet, errnoOf, good, type SetGraph } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { ChangeKind, decodeCounters } from '../../../afr-changelog.ts'
 import { replicate } from '../index.ts'
 
 type Counters = readonly [number, number, number]

@@ -13,7 +13,7 @@ import {
   type Subvolume,
   SYNC_WITHOUT,
 } from '@ashlar/core'
-import { setPeers } from '../../../catch-up-protocol.ts'
+import { setPeers } from '@ashlar/formats'
 import { type ChildMask, has, NO_CHILDREN, without } from '../../shared/child-mask.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'

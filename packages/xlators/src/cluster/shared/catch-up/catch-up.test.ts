@@ -11,10 +11,10 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { Errno, failure, SetAttr } from '@ashlar/core'
+import { CatchUpCall } from '@ashlar/formats'
+import { xlators } from '@ashlar/host'
 import { BrickSet, errnoOf, faultInjector, faultInjectorOf, good, until } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
-import { CatchUpCall } from '../../../catch-up-protocol.ts'
-import { xlators } from '../../../index.ts'
 import { disperse } from '../../disperse/index.ts'
 import { replicate } from '../../replicate/index.ts'
 import { healerOf } from '../heal/healer.ts'

@@ -21,7 +21,7 @@ import {
   runEach,
   type Step,
 } from '@ashlar/core'
-import { BEHIND, CatchUpCall, CatchUpKey, peersIn, setPeers } from '../../../catch-up-protocol.ts'
+import { BEHIND, CatchUpCall, CatchUpKey, peersIn, setPeers } from '@ashlar/formats'
 import { type ChildMask, first, indices, NO_CHILDREN, only, where, without } from '../child-mask.ts'
 import type { ChildSet } from '../child-set.ts'
 import { HEAL_CTX } from '../heal/context.ts'

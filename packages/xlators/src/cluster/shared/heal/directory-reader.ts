@@ -1,7 +1,13 @@
 /** Reads a whole directory from one brick of a set. */
 
-import { type Failure, type Inode, inodeLoc } from '@ashlar/core'
-import { listDirectory, type Listing, type Page } from '../../../crawl/listing.ts'
+import {
+  type Failure,
+  type Inode,
+  inodeLoc,
+  listDirectory,
+  type Listing,
+  type Page,
+} from '@ashlar/core'
 import type { ChildSet } from '../child-set.ts'
 
 export interface Reading extends Omit<Listing, 'self' | 'loc'> {

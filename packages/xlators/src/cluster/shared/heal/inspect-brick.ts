@@ -8,7 +8,7 @@ import {
   type InspectionResult,
   type Inspections,
   IPC_INSPECTION,
-} from '../../../inspection.ts'
+} from '@ashlar/formats'
 import { HEAL_CTX } from './context.ts'
 
 /** Fails with EOPNOTSUPP on a brick of GlusterFS or of an earlier release. */

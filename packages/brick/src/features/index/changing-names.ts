@@ -1,0 +1,94 @@
+/**
+ * ChangingNames: directories in which clients hold entry locks for a change
+ * (core/changing-lock.ts).
+ *
+ * With the optimistic changelog, entry operations have no pre-op while all replicas take part. A
+ * client that disconnects may have changed only some bricks, so its directories are marked dirty
+ * and self-heal compares them. The same happens after the brick was killed, since all replicas and
+ * clients may have been.
+ */
+
+import {
+  type Ctx,
+  EntrylkCommand,
+  EntrylkType,
+  type FopArgs,
+  type Gfid,
+  inodeLoc,
+  LOCK_CHANGES,
+  LockType,
+  ROOT_CTX,
+  type Subvolume,
+} from '@ashlar/core'
+import { ChangeKind, countersOf, METADATA_START } from '@ashlar/formats'
+import type { RecentChanges } from './recent-changes.ts'
+import { addDirty, type DirtyList } from './dirty-list.ts'
+
+/** Domains of locks that are not replicate's (xlators/cluster/dht/src/dht-common.h). */
+const DISTRIBUTE_DOMAINS = 'dht.'
+const NAMES = countersOf(ChangeKind.ENTRY, 1)
+const ATTRIBUTES = countersOf(ChangeKind.METADATA, 1)
+
+export class ChangingNames {
+  readonly #list: DirtyList
+  readonly #lists: readonly RecentChanges[]
+  /** By client: its locks, and the directories they are in. */
+  readonly #locks = new Map<string, Map<string, Gfid>>()
+
+  /** `lists` persist the directories for the next start. */
+  constructor(list: DirtyList, lists: readonly RecentChanges[]) {
+    this.#list = list
+    this.#lists = lists
+  }
+
+  /** At start: marks as dirty the inodes that were being changed when the brick was killed. */
+  async recover(changed: Iterable<Gfid>, child: Subvolume): Promise<void> {
+    for (const gfid of changed) {
+      const inode = this.#list.inodes.obtain(gfid)
+      const found = await child.lookup(ROOT_CTX, { loc: inodeLoc(inode) })
+      if (!found.ok) continue
+      await addDirty(this.#list, inode, ATTRIBUTES)
+      if (found.stat.isDirectory) await addDirty(this.#list, inode, NAMES)
+    }
+  }
+
+  /** Call after an entrylk was granted or released. */
+  locked(ctx: Ctx, args: FopArgs['entrylk']): void {
+    const { loc, name, command } = args
+    const { gfid } = loc.inode
+    const lock = `${gfid}${ctx.lkOwner}/${name ?? ''}`
+    const locks = this.#locks.get(ctx.client)
+    if (command === EntrylkCommand.UNLOCK) {
+      if (locks?.delete(lock) !== true) return
+      if (locks.size === 0) this.#locks.delete(ctx.client)
+      for (const list of this.#lists) list.end(gfid)
+    } else if (isForChange(ctx, args) && locks?.has(lock) !== true) {
+      if (locks === undefined) this.#locks.set(ctx.client, new Map([[lock, gfid]]))
+      else locks.set(lock, gfid)
+      for (const list of this.#lists) list.begin(gfid)
+    }
+  }
+
+  /** Marks as dirty the directories in which a disconnected client held entry locks. */
+  clientGone(client: string): void {
+    const directories = [...(this.#locks.get(client)?.values() ?? [])]
+    this.#locks.delete(client)
+    for (const gfid of new Set(directories))
+      void addDirty(this.#list, this.#list.inodes.obtain(gfid), NAMES)
+    for (const list of this.#lists) for (const gfid of directories) list.end(gfid)
+  }
+}
+
+/**
+ * True if the lock is for a change. GlusterFS clients send no LOCK_CHANGES, but apart from heals
+ * and distribute they take entry locks for nothing else.
+ */
+function isForChange(ctx: Ctx, { domain, type, xdata }: FopArgs['entrylk']): boolean {
+  if (xdata?.has(LOCK_CHANGES) === true) return true
+  return ctx.pid >= 0 && type === EntrylkType.WRLCK && !domain.startsWith(DISTRIBUTE_DOMAINS)
+}
+
+/** True for the inodelk of a client's metadata transaction. */
+export function changesAttributes(ctx: Ctx, { flock }: FopArgs['inodelk']): boolean {
+  return ctx.pid >= 0 && flock.type === LockType.WRLCK && flock.start === METADATA_START
+}

@@ -1,0 +1,223 @@
+/**
+ * Evidence: keeps a brick's record of what the rest of its set may lack. It feeds the history from
+ * locks and counters, and makes each sync of an inode cover the inode's blame. On ext4 fdatasync
+ * stores no xattrs, and on btrfs even fsync does not store the heal index.
+ */
+
+import {
+  type ContextKey,
+  type Ctx,
+  type Dict,
+  EntrylkType,
+  errnoText,
+  failure,
+  type Failure,
+  type FopArgs,
+  type Inode,
+  LockType,
+  Mutex,
+  OpenFlag,
+  type Reply,
+  SpecialPid,
+  type Subvolume,
+  SYNC_BATCHED,
+  SYNC_WITHOUT,
+  targetOf,
+  type Timer,
+  valueBytes,
+  type XlatorSelf,
+} from '@ashlar/core'
+import { decodeCounters, peersIn } from '@ashlar/formats'
+import { countersIn } from './held-marks.ts'
+import type { History } from './history.ts'
+import type { CounterRole } from './watch-list.ts'
+
+/** Counts changes, and how many of them a sync has covered. */
+class Progress {
+  changes = 0
+  #synced = 0
+
+  get isSynced(): boolean {
+    return this.#synced === this.changes
+  }
+
+  covers(changes: number): boolean {
+    return this.#synced >= changes
+  }
+
+  /** `changes` is the count from before the sync. */
+  synced(changes: number): void {
+    this.#synced = Math.max(this.#synced, changes)
+  }
+}
+
+export interface EvidenceDeps {
+  readonly self: Pick<XlatorSelf, 'child' | 'contextKey' | 'env'>
+  readonly history: History
+  readonly roleOf: (key: string) => CounterRole
+  /** Syncs the pending and the dirty index, or the granular index of `directory`. 0 or −errno. */
+  readonly syncIndex: (directory?: Inode) => Promise<number>
+}
+
+/** Replicate locks in the domain of its translator's name. Disperse locks for reads too. */
+const REPLICATE_DOMAIN = /replicate-\d+$/
+
+/** How long overwritten data can be in the cache while the file's dirty mark is not on the disk. */
+const MARK_UNSYNCED_MS = 100
+
+export class Evidence {
+  readonly #deps: EvidenceDeps
+  readonly #child: Subvolume
+  readonly #history: History
+  /** Of an inode's blame, version and size. */
+  readonly #counters: ContextKey<Progress>
+  /** True while an inode's dirty mark may not be on the disk; undefined if it has had none. */
+  readonly #marked: ContextKey<boolean>
+  /** Of the heal index and the held history. */
+  readonly #lists = new Progress()
+  readonly #syncing = new Mutex()
+  readonly #overwritten = new Set<Inode>()
+  #timer: Timer | undefined
+
+  constructor(deps: EvidenceDeps) {
+    this.#deps = deps
+    this.#child = deps.self.child
+    this.#history = deps.history
+    this.#counters = deps.self.contextKey<Progress>()
+    this.#marked = deps.self.contextKey<boolean>()
+  }
+
+  lockingInode(ctx: Ctx, args: FopArgs['inodelk' | 'finodelk']): void {
+    if (args.flock.type !== LockType.WRLCK || !isTransaction(ctx, args.domain)) return
+    const inode = targetOf(args)
+    this.#history.add(inode.gfid)
+    this.#marked.set(inode, true)
+  }
+
+  /** The unlock counts too, because a client can hold the lock for many changes. */
+  lockingEntry(ctx: Ctx, args: FopArgs['entrylk']): void {
+    if (args.type === EntrylkType.WRLCK && isTransaction(ctx, args.domain))
+      this.#history.add(args.loc.inode.gfid)
+  }
+
+  /** Call after an xattrop has added `added`, with the result `stored`. */
+  counted(ctx: Ctx, inode: Inode, added: Dict, stored: Dict): void {
+    const healer = isHealer(ctx)
+    for (const [key, value] of added) {
+      if (valueBytes(value)?.some(byte => byte !== 0) !== true) continue
+      const role = this.#deps.roleOf(key)
+      if (role === 'dirty' || role === 'mark') this.#marked.set(inode, true)
+      else this.#counters.obtain(inode, () => new Progress()).changes += 1
+      if (role === undefined) continue
+      if (!healer) this.#history.add(inode.gfid)
+      if (role === 'dirty') continue
+      const amounts = role === 'mark' ? countersIn(added, key) : decodeCounters(added.getBytes(key))
+      if (amounts.some(amount => amount < 0)) {
+        if (healer) this.#history.returned(key)
+      } else if (healer) this.#lists.changes += 1
+      else if (role === 'blame' || countersIn(stored, key).some(count => count > 1n)) {
+        this.#history.missed(key)
+        this.#lists.changes += 1
+      }
+    }
+  }
+
+  writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
+    const { fd } = args
+    const marked = this.#marked.get(fd.inode)
+    // A lock that is in constant use can be older than the history.
+    if (marked !== undefined && !isHealer(ctx)) this.#history.add(fd.inode.gfid)
+    const synchronous = ((args.flags | fd.flags) & OpenFlag.DSYNC) !== 0
+    if (!synchronous || this.#counters.get(fd.inode)?.isSynced !== false) {
+      const written = this.#child.writev(ctx, args)
+      return marked === true ? written.then(reply => this.#written(args, reply)) : written
+    }
+    // The blame goes first: the write must not be on the disk without it.
+    return this.fsync(ctx, { fd, datasync: false }).then(synced =>
+      synced.ok ? this.#child.writev(ctx, args) : synced,
+    )
+  }
+
+  fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
+    return this.#sync(args, request => this.#child.fsync(ctx, request))
+  }
+
+  fsyncdir(ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {
+    return this.#sync(args, request => this.#child.fsyncdir(ctx, request))
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+  }
+
+  /**
+   * The kernel can write overwritten blocks back before it commits the dirty mark, and a blackout
+   * would then leave replicas that differ unnoticed. Appended blocks count only with that commit.
+   */
+  #written({ fd, offset }: FopArgs['writev'], reply: Reply<'writev'>): Reply<'writev'> {
+    if (!reply.ok || offset >= reply.prestat.size) return reply
+    this.#overwritten.add(fd.inode)
+    this.#timer ??= this.#deps.self.env.clock.after(MARK_UNSYNCED_MS, () => void this.#syncMarks())
+    return reply
+  }
+
+  async #syncMarks(): Promise<void> {
+    const inodes = [...this.#overwritten].filter(inode => this.#marked.get(inode) === true)
+    this.#overwritten.clear()
+    this.#timer = undefined
+    if (inodes.length === 0) return
+    for (const inode of inodes) this.#marked.set(inode, false)
+    // Later syncs of files wait for this one, and repeat it if it fails.
+    this.#lists.changes += 1
+    const result = await this.#syncLists()
+    if (result < 0)
+      this.#deps.self.env.log.warning('the heal index cannot be synced', {
+        error: errnoText(-result),
+      })
+  }
+
+  async #sync<R extends { readonly ok: boolean }>(
+    args: FopArgs['fsync'],
+    call: (args: FopArgs['fsync']) => Promise<R>,
+  ): Promise<R | Failure> {
+    const { inode } = args.fd
+    for (const peer of peersIn(args.xdata, SYNC_WITHOUT))
+      if (this.#history.missed(peer)) this.#lists.changes += 1
+    const counters = this.#counters.get(inode)
+    const changes = counters?.changes ?? 0
+    const blames = counters?.isSynced === false
+    // The sync of a post-op need not store a mark that is about to be removed.
+    const marked = this.#marked.get(inode) === true && args.xdata?.has(SYNC_BATCHED) !== true
+    if (marked) this.#marked.set(inode, false)
+    const reply = await call(
+      args.datasync && (blames || marked) ? { ...args, datasync: false } : args,
+    )
+    if (!reply.ok) return reply
+    let result = this.#lists.isSynced ? 0 : await this.#syncLists()
+    if (result === 0 && blames && inode.isDirectory) result = await this.#deps.syncIndex(inode)
+    if (result < 0) return failure(-result)
+    counters?.synced(changes)
+    return reply
+  }
+
+  /** Concurrent callers share one sync. */
+  #syncLists(): Promise<number> {
+    const wanted = this.#lists.changes
+    return this.#syncing.run(async () => {
+      if (this.#lists.covers(wanted)) return 0
+      const { changes } = this.#lists
+      const result = (await this.#history.sync()) || (await this.#deps.syncIndex())
+      if (result === 0) this.#lists.synced(changes)
+      return result
+    })
+  }
+}
+
+/** A heal syncs its own changes, and blames no brick that is down. */
+function isHealer({ pid }: Ctx): boolean {
+  return pid === SpecialPid.SELF_HEALD || pid === SpecialPid.GLFS_HEAL
+}
+
+function isTransaction(ctx: Ctx, domain: string): boolean {
+  return !isHealer(ctx) && REPLICATE_DOMAIN.test(domain)
+}

@@ -1,0 +1,123 @@
+/**
+ * @packageDocumentation
+ * The brick's engine: its storage, the translators above it, and its server.
+ */
+
+import type { AnyXlatorDefinition } from '@ashlar/core'
+import { accessControl, posixAcl } from './features/access-control/index.ts'
+import { arbiter } from './features/arbiter/index.ts'
+import { barrier } from './features/barrier/index.ts'
+import { index } from './features/index/index.ts'
+import { locks } from './features/locks/index.ts'
+import { readOnly } from './features/read-only/index.ts'
+import { upcall } from './features/upcall/index.ts'
+import { worm } from './features/worm/index.ts'
+import { server } from './server/index.ts'
+import { bitrotStub } from './storage/bitrot/index.ts'
+import { movablePosix } from './storage/brick-move/index.ts'
+import { changelog } from './storage/journal/changelog.ts'
+import { quota } from './storage/quota/index.ts'
+
+export const brickXlators: readonly AnyXlatorDefinition[] = [
+  accessControl,
+  posixAcl,
+  arbiter,
+  barrier,
+  bitrotStub,
+  changelog,
+  index,
+  locks,
+  movablePosix,
+  quota,
+  readOnly,
+  server,
+  upcall,
+  worm,
+]
+
+export { accessControl } from './features/access-control/index.ts'
+export { arbiter } from './features/arbiter/index.ts'
+export { ChangingFiles } from './features/index/changing-files.ts'
+export { changesAttributes, ChangingNames } from './features/index/changing-names.ts'
+export type { DirtyList } from './features/index/dirty-list.ts'
+export type { HistoryMedium } from './features/index/history.ts'
+export { withPowerSafety } from './features/index/power-safety.ts'
+export {
+  CHANGED_KEPT_MS,
+  type GfidList,
+  RecentChanges,
+  UNSYNCED_KEPT_MS,
+} from './features/index/recent-changes.ts'
+export { TornFiles } from './features/index/torn-files.ts'
+export { WatchList } from './features/index/watch-list.ts'
+export { locks } from './features/locks/index.ts'
+export { upcall } from './features/upcall/index.ts'
+export { server, Server } from './server/index.ts'
+export {
+  type PendingCall,
+  pendingCall,
+  type ServedClient,
+  type ServerControl,
+} from './server/serving.ts'
+export { BitrotControl } from './storage/bitrot/control.ts'
+export { SIGNATURE_KEY, VERSION_KEY } from './storage/bitrot/format.ts'
+export { bitrotStub } from './storage/bitrot/index.ts'
+export type { BitrotReport, BitrotSettings } from './storage/bitrot/protocol.ts'
+export { claimBrickDirectory } from './storage/brick-claim.ts'
+export type { PosixControl } from './storage/brick-move/index.ts'
+export {
+  INCOMING_MARKER,
+  type MoveReport,
+  type MoveRequest,
+} from './storage/brick-move/protocol.ts'
+export { type ChangelogControl, serveJournal } from './storage/journal/changelog.ts'
+export { type BrickView, itemsIn } from './storage/journal/items.ts'
+export { Journal } from './storage/journal/journal.ts'
+export type { JournalStore } from './storage/journal/store.ts'
+export { BEHIND_FILE } from './storage/posix/custody.ts'
+export { posix } from './storage/posix/index.ts'
+export {
+  PLACE_FILE,
+  placeFileOf,
+  type PlaceRecord,
+  readPlace,
+  writePlace,
+} from './storage/posix/place.ts'
+export { QuotaControl } from './storage/quota/control.ts'
+export { quotaOptions } from './storage/quota/options.ts'
+export {
+  addUsage,
+  amountOf,
+  type Demand,
+  largerUsage,
+  type Limit,
+  LIMIT_KINDS,
+  type LimitKind,
+  type LimitRecord,
+  noUsage,
+  type QuotaSettings,
+  type Total,
+  type TotalsRequest,
+  type Usage,
+  type UsageReport,
+} from './storage/quota/protocol.ts'
+export { type SnapshotBrick, takeSnapshot } from './storage/snapshot/coordinator.ts'
+export { type EmptyBricks, markForEmptyBricks } from './storage/snapshot/empty-bricks.ts'
+export {
+  createBrickDirectory,
+  deleteSnapshot,
+  dropSpare,
+  listSnapshots,
+  purgeSnapshots,
+} from './storage/snapshot/layout.ts'
+export { measureSnapshot } from './storage/snapshot/space.ts'
+export {
+  snapshotPath,
+  type SnapshotReport,
+  SNAPSHOTS_DIRECTORY,
+  type SnapshotUsage,
+} from './storage/snapshot/protocol.ts'
+export { cloneSnapshot, emptyBrick, restoreSnapshot } from './storage/snapshot/restore.ts'
+export { findRetainedFile } from './storage/snapshot/retention.ts'
+export { withUndoLog } from './storage/undo-log/index.ts'
+export type { Medium as UndoMedium } from './storage/undo-log/medium.ts'

@@ -1,0 +1,191 @@
+/**
+ * Session: one admitted client of a brick, with its identity, open files and root directory.
+ */
+
+import { setMaxListeners } from 'node:events'
+import {
+  type Ctx,
+  type Fd,
+  type Gfid,
+  type Iatt,
+  type OpTime,
+  type Priority,
+  ROOT_GFID,
+  SpecialPid,
+  type Timer,
+} from '@ashlar/core'
+import type { Identity } from '@ashlar/formats'
+import type { ServerConnection } from '@ashlar/transport'
+import type { Credential } from '@ashlar/wire'
+import type { Applicant } from './authentication.ts'
+import { FdTable, type FilesShare } from './fd-table.ts'
+import { ReadBudget } from './read-budget.ts'
+
+const BACKGROUND_PROCESSES: ReadonlyMap<string, Priority> = new Map([
+  ['rebalance', 'rebalance'],
+  ['glustershd', 'heal'],
+])
+
+export class Session {
+  readonly connection: ServerConnection
+  /** The client's `process-uuid`: `Ctx.client` of everything it does. */
+  readonly client: string
+  /** Its credentials and address, which are checked again when the auth rules change. */
+  readonly applicant: Applicant
+  readonly fds: FdTable
+  readonly reads = new ReadBudget()
+  /** Gfid of the directory that the client sees as root; undefined: the volume's own root. */
+  readonly rootGfid: Gfid | undefined
+  /** From SETVOLUME, for `volume status clients`. */
+  readonly processName: string
+  /** Of all requests of a background process, some of which have no special pid. */
+  readonly #priority: Priority | undefined
+  readonly version: string
+  readonly opVersion: number
+  /** False for GlusterFS's clients, and for Ashlar's before 0.2.0, which did not say so. */
+  readonly isAshlar: boolean
+  /** The client presented the volume's user name and password. */
+  readonly trusted: boolean
+  /** The volume has a password, and the client lacks it. */
+  readonly outsider: boolean
+  /** The client has read-only credentials, or the brick is a snapshot. */
+  readOnly = false
+  /** Of the client's volfile. Undefined for GlusterFS's clients, and for Ashlar's up to 0.2.0. */
+  brickGeneration: number | undefined
+  /** Disconnects the client when its credentials expire. */
+  expiry: Timer | undefined
+  /** The name that the client claims for its credentials. It is not verified, and grants nothing. */
+  readonly announcedName: string | undefined
+  /** Number of pending lock requests. */
+  waiting = 0
+  /** Length of those requests together. */
+  waitingBytes = 0
+  /** Aborted on disconnect, which cancels the client's blocked requests. */
+  readonly #gone = new AbortController()
+  readonly #signal = this.#gone.signal
+  #closed = false
+  /** Number of running fops, excluding lock requests. */
+  #running = 0
+  #idleActions: (() => void)[] = []
+
+  constructor(options: {
+    connection: ServerConnection
+    client: string
+    applicant: Applicant
+    rootGfid: Gfid | undefined
+    processName: string
+    announcedName: string | undefined
+    version: string
+    opVersion: number
+    isAshlar: boolean
+    trusted: boolean
+    outsider: boolean
+    files: FilesShare
+  }) {
+    this.connection = options.connection
+    this.client = options.client
+    this.applicant = options.applicant
+    this.rootGfid = options.rootGfid
+    this.processName = options.processName
+    this.#priority = BACKGROUND_PROCESSES.get(options.processName)
+    this.announcedName = options.announcedName
+    this.version = options.version
+    this.opVersion = options.opVersion
+    this.isAshlar = options.isAshlar
+    this.trusted = options.trusted
+    this.outsider = options.outsider
+    this.fds = new FdTable(options.files)
+    // Every pending call may add a listener.
+    setMaxListeners(0, this.#gone.signal)
+  }
+
+  get closed(): boolean {
+    return this.#closed
+  }
+
+  /** Marks the client as disconnected. */
+  close(): void {
+    this.reads.end()
+    this.expiry?.cancel()
+    this.#closed = true
+    this.#gone.abort()
+  }
+
+  /** Counts a running fop. `ended` must follow. */
+  begun(): void {
+    this.#running += 1
+  }
+
+  ended(): void {
+    this.#running -= 1
+    if (this.#running > 0 || this.#idleActions.length === 0) return
+    const actions = this.#idleActions
+    this.#idleActions = []
+    for (const action of actions) action()
+  }
+
+  /** Runs `action` when no fop of the session is running, immediately if none is. */
+  whenIdle(action: () => void): void {
+    if (this.#running === 0) action()
+    else this.#idleActions.push(action)
+  }
+
+  /** An outsider's requests must not use up the share of heals and rebalance. */
+  priorityOf({ pid }: Credential): Priority {
+    if (this.outsider) return 'client'
+    return this.#priority ?? priorityOf(pid)
+  }
+
+  /** The context of a request, which runs as `identity`. */
+  ctx(credential: Credential, { uid, gid, groups }: Identity): Ctx {
+    const { pid, sec, nsec, flags } = credential
+    const time: OpTime | undefined =
+      this.readOnly || (flags === 0 && sec === 0 && nsec === 0) ? undefined : { flags, sec, nsec }
+    return {
+      uid,
+      gid,
+      groups,
+      // A negative pid bypasses read-only and the disk reserve: an outsider cannot claim one.
+      pid: pid < 0 && this.outsider ? 0 : pid,
+      lkOwner: credential.lkOwner,
+      client: this.client,
+      time,
+      signal: this.#signal,
+      priority: this.priorityOf(credential),
+      lazy: false,
+    }
+  }
+
+  /** Maps a client's gfid to the brick's. They differ for the root of a subdirectory mount. */
+  inward(gfid: Gfid): Gfid {
+    return this.rootGfid !== undefined && gfid === ROOT_GFID ? this.rootGfid : gfid
+  }
+
+  /** Maps a brick's gfid to the client's. */
+  outwardGfid(gfid: Gfid): Gfid {
+    return gfid === this.rootGfid ? ROOT_GFID : gfid
+  }
+
+  /** Attributes of the brick as the client sees them. */
+  outward(stat: Iatt): Iatt {
+    if (this.rootGfid === undefined || stat.gfid !== this.rootGfid) return stat
+    const shown = stat.clone()
+    shown.gfid = ROOT_GFID
+    shown.ino = undefined
+    return shown
+  }
+
+  /** Adds the fd to the table. Undefined if the table is full or the client has disconnected. */
+  keep(fd: Fd): number | undefined {
+    const number = this.closed ? undefined : this.fds.add(fd)
+    if (number === undefined) fd.unref()
+    else fd.bind()
+    return number
+  }
+}
+
+function priorityOf(pid: number): Priority {
+  if (pid >= 0 || pid === SpecialPid.GSYNCD) return 'client'
+  if (pid === SpecialPid.DEFRAG) return 'rebalance'
+  return pid === SpecialPid.NO_ROOT_SQUASH || pid === SpecialPid.SET_UTIME ? 'client' : 'heal'
+}

@@ -1,0 +1,147 @@
+/**
+ * features/bitrot-stub: invalidates signatures before a change, and keeps clients away from marked
+ * files. It also hosts the brick's signer, scrubber and inspector (README.md beside this file).
+ * Facts: xlators/features/bit-rot/src/stub/bit-rot-stub.c.
+ */
+
+import {
+  callFop,
+  type Ctx,
+  defineOptions,
+  defineXlator,
+  Errno,
+  type FopArgs,
+  type Gfid,
+  type Inode,
+  NULL_GFID,
+  OpenFlag,
+  type PlainFop,
+  type Reply,
+  SpecialPid,
+  type Xlator,
+  type XlatorSelf,
+} from '@ashlar/core'
+import { IPC_INSPECTION, READ_SUSPECT } from '@ashlar/formats'
+import { storageOf } from '../local-storage.ts'
+import { openTree } from '../posix/setup.ts'
+import { BitrotControl } from './control.ts'
+import { CopyGuard, isCopier } from './copy-guard.ts'
+import { Inspector } from './inspector.ts'
+import { markedFiles } from './marks.ts'
+import { openBitrot } from './parts.ts'
+import { DAMAGED, readGuard } from './read-guard.ts'
+
+const options = defineOptions({
+  bitrot: { kind: 'bool', default: 'off', doc: 'Sign and scrub the files of the brick.' },
+  'snapshot-directory': {
+    kind: 'string',
+    doc: 'The brick, if it is a snapshot that is served read-only.',
+  },
+})
+
+/** A snapshot is neither signed nor scrubbed, so its marked files are those of the cut. */
+function createForSnapshot(self: XlatorSelf<typeof options>, directory: string): Xlator {
+  const tree = openTree(directory)
+  try {
+    const marked = markedFiles(tree)
+    const guards = (): boolean => self.options.bitrot
+    return marked.size === 0
+      ? {}
+      : readGuard(self.child, guards, gfid => guards() && marked.has(gfid))
+  } finally {
+    tree.close()
+  }
+}
+
+function create(self: XlatorSelf<typeof options>): Xlator {
+  const snapshot = self.options['snapshot-directory']
+  if (snapshot !== undefined) return createForSnapshot(self, snapshot)
+  const storage = storageOf(self)
+  if (storage === undefined) return {}
+  const { child } = self
+  const parts = openBitrot(storage)
+  const { brick, state, signatures, quarantine } = parts
+  const control = new BitrotControl(parts, () => self.options.bitrot)
+  const inspector = new Inspector(parts, () => self.options.bitrot)
+  const guards = (): boolean => self.options.bitrot && !quarantine.isEmpty
+  const isMarked = (gfid: Gfid): boolean => guards() && quarantine.isMarked(gfid)
+
+  const copyGuard = new CopyGuard(parts)
+  const guarded = readGuard(child, guards, isMarked)
+  const verifies = (ctx: Ctx, { gfid }: Inode): boolean =>
+    self.options.bitrot && isCopier(ctx) && !isMarked(gfid)
+  storage.verify = async gfid => void (self.options.bitrot && (await copyGuard.verify(gfid)))
+
+  async function verifiedRead(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
+    const refusal = await copyGuard.admit(args.fd.inode)
+    const waived = refusal?.errno === Errno.EBADMSG && args.xdata?.has(READ_SUSPECT) === true
+    return refusal === undefined || waived ? guarded.readv(ctx, args) : refusal
+  }
+
+  /**
+   * A migration opens all replicas before it locks any data. Verifying them now holds up no client,
+   * and keeps the migration from taking the size of a damaged replica.
+   */
+  function open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
+    const { inode } = args.loc
+    if ((args.flags & OpenFlag.TRUNC) !== 0) return change('open', ctx, args, inode)
+    if (!verifies(ctx, inode) || ctx.pid !== SpecialPid.DEFRAG) return child.open(ctx, args)
+    return copyGuard.admit(inode).then(() => child.open(ctx, args))
+  }
+
+  /** Only a heal may write to a marked file. */
+  function change<F extends PlainFop>(
+    fop: F,
+    ctx: Ctx,
+    args: FopArgs[F],
+    inode: Inode | undefined,
+  ): Promise<Reply<F>> {
+    if (inode === undefined || !(state.exists || self.options.bitrot))
+      return callFop(child, fop, ctx, args)
+    if (ctx.pid !== SpecialPid.SELF_HEALD && isMarked(inode.gfid)) return DAMAGED
+    return signatures.change(inode, () => callFop(child, fop, ctx, args))
+  }
+
+  /** The existing file that a create would truncate. */
+  function truncatedBy({ loc, flags }: FopArgs['create']): Inode | undefined {
+    if ((flags & OpenFlag.TRUNC) === 0 || !(state.exists || self.options.bitrot)) return undefined
+    const entry = brick.entry(loc)
+    const gfid = typeof entry === 'number' ? NULL_GFID : brick.storedGfid(entry)
+    return gfid === NULL_GFID ? undefined : self.inodes.obtain(gfid)
+  }
+
+  const reconfigure = (): void => {
+    if (!self.options.bitrot) control.disable()
+  }
+  return {
+    control,
+    ...guarded,
+    readv: (ctx, args) =>
+      verifies(ctx, args.fd.inode) ? verifiedRead(ctx, args) : guarded.readv(ctx, args),
+    // The empty write of rebalance's read fence must not invalidate the signature.
+    writev: (ctx, args) =>
+      change('writev', ctx, args, args.data.length === 0 ? undefined : args.fd.inode),
+    truncate: (ctx, args) => change('truncate', ctx, args, args.loc.inode),
+    ftruncate: (ctx, args) => change('ftruncate', ctx, args, args.fd.inode),
+    fallocate: (ctx, args) => change('fallocate', ctx, args, args.fd.inode),
+    discard: (ctx, args) => change('discard', ctx, args, args.fd.inode),
+    zerofill: (ctx, args) => change('zerofill', ctx, args, args.fd.inode),
+    create: (ctx, args) => change('create', ctx, args, truncatedBy(args)),
+    open,
+    copy_file_range: (ctx, args) =>
+      isMarked(args.source.inode.gfid)
+        ? DAMAGED
+        : change('copy_file_range', ctx, args, args.target.inode),
+    ipc: (ctx, args) => (args.op === IPC_INSPECTION ? inspector.ipc(args) : child.ipc(ctx, args)),
+    release: fd => signatures.released(fd),
+    start: reconfigure,
+    reconfigure,
+    stop() {
+      inspector.stop()
+      copyGuard.stop()
+      return control.stop()
+    },
+  }
+}
+
+export const bitrotStub = defineXlator({ type: 'features/bitrot-stub', options, create })

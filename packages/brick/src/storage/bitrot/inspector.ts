@@ -1,0 +1,98 @@
+/** Inspector: runs the commands of inspection.ts on the brick's disk. */
+
+import {
+  Dict,
+  Errno,
+  failure,
+  type FopArgs,
+  gfidText,
+  haltOnAssertion,
+  type Reply,
+} from '@ashlar/core'
+import {
+  INSPECTION_REQUEST,
+  INSPECTION_RESULT,
+  type InspectionName,
+  type InspectionResult,
+  type Inspections,
+  type Verification,
+} from '@ashlar/formats'
+import { gfidFrom, must, pathOf } from '../disk.ts'
+import { copyAside } from '../inspection/copy-aside.ts'
+import { digestWindow } from '../inspection/digest.ts'
+import { linkHandle, viewEntries } from '../inspection/entries.ts'
+import { setAside, setOrphanAside } from '../inspection/set-aside.ts'
+import { recentPage, scanPage } from '../inspection/summaries.ts'
+import type { BitrotParts } from './parts.ts'
+
+type Handlers = {
+  readonly [N in InspectionName]: (
+    args: Inspections[N][0],
+  ) => Inspections[N][1] | Promise<Inspections[N][1]>
+}
+
+export class Inspector {
+  readonly #parts: BitrotParts
+  readonly #handlers: Handlers
+  #stopped = false
+
+  constructor(parts: BitrotParts, enabled: () => boolean) {
+    const { brick, signatures, quarantine } = parts
+    const stopped = (): boolean => this.#stopped
+    const done: (result: unknown) => true = () => true
+    /** No changelog records these repairs, so one that a power failure undid would not be repeated. */
+    const durably = async <R>(result: R): Promise<R> => {
+      must(await brick.syncAll(), 'sync the file system')
+      return result
+    }
+    this.#parts = parts
+    this.#handlers = {
+      scan: args => scanPage(brick, args, gfid => quarantine.has(gfid)),
+      recent: args => recentPage(brick, args),
+      entries: ({ directory, names }) => viewEntries(brick, gfidFrom(directory), names),
+      digest: ({ gfid, ...window }) => digestWindow(brick, gfidFrom(gfid), window),
+      verify: async args => {
+        const gfid = gfidFrom(args.gfid)
+        const judge = ({ verdict }: Verification): void => {
+          if (verdict === 'good') quarantine.acquit(gfid)
+        }
+        const found = await signatures.verify(gfid, { hashUnsigned: true, stopped, judge })
+        return found ?? { verdict: 'unsigned' }
+      },
+      path: ({ gfid }) => pathOf(brick, gfidFrom(gfid)) ?? null,
+      needs: () => ({
+        damaged: enabled() ? quarantine.due().map(gfidText) : [],
+        uncheckedSince: brick.custody.uncheckedSince ?? null,
+      }),
+      checked: () => done(brick.custody.checked()),
+      release: ({ gfid, repaired }) => {
+        quarantine.release(gfidFrom(gfid), repaired)
+        return done(signatures.requestSigning(gfidFrom(gfid)))
+      },
+      unrepaired: ({ gfid, reason }) => done(quarantine.unrepaired(gfidFrom(gfid), reason)),
+      linkHandle: place => durably(done(linkHandle(parts, place))),
+      setAside: async args => durably(await setAside(parts, args)),
+      setOrphanAside: ({ gfid }) => durably(setOrphanAside(parts, gfidFrom(gfid))),
+      copyAside: ({ gfid }) => copyAside(brick, gfidFrom(gfid)),
+    }
+  }
+
+  stop(): void {
+    this.#stopped = true
+  }
+
+  async ipc({ xdata }: FopArgs['ipc']): Promise<Reply<'ipc'>> {
+    let result: InspectionResult
+    try {
+      const text = xdata?.getBytes(INSPECTION_REQUEST)?.toString() ?? ''
+      const { name, args } = JSON.parse(text) as { name: InspectionName; args: never }
+      if (!Object.hasOwn(this.#handlers, name)) return failure(Errno.EOPNOTSUPP)
+      result = { value: await this.#handlers[name](args) }
+    } catch (error) {
+      haltOnAssertion(this.#parts.brick.self.env, error)
+      result = { error: (error as Error).message }
+    }
+    const bytes = Buffer.from(JSON.stringify(result))
+    return { ok: true, xdata: new Dict().setBytes(INSPECTION_RESULT, bytes) }
+  }
+}

@@ -1,0 +1,251 @@
+/** Space: fallocate, discard, zerofill, seek, copy_file_range, and checksums of ranges. */
+
+import { createHash } from 'node:crypto'
+import {
+  type Ctx,
+  Dict,
+  encodeRanges,
+  Errno,
+  failure,
+  type FopArgs,
+  type Inode,
+  MdataFlag,
+  type Reply,
+  RESERVED_RANGES,
+  Seek,
+} from '@ashlar/core'
+import { FROM_DISK } from '@ashlar/formats'
+import * as sys from '@ashlar/sys'
+import { fdPath } from '../disk.ts'
+import { ALIGN_BYTES } from '../file-reader.ts'
+import type { Brick } from './brick.ts'
+import { isReserveReached } from './create.ts'
+import { isBeyond, within } from './extent.ts'
+import { guardOverwrite } from './overwrite-guard.ts'
+
+const DATA_TOUCH = MdataFlag.MTIME | MdataFlag.CTIME
+const ZEROS_BYTES = 128 * 1024
+/** Longest range of one checksum; heals request at most a mebibyte. */
+const CHECKSUM_BYTES_MAX = 64 * 1024 * 1024
+
+/** Runs a change of a file's allocation on a worker thread. */
+async function changeSpace(
+  brick: Brick,
+  ctx: Ctx,
+  { fd, offset, length, xdata }: FopArgs['discard'],
+  change: (descriptor: number) => Promise<number>,
+): Promise<Reply<'fallocate'>> {
+  if (isBeyond(offset, length)) return failure(Errno.EFBIG)
+  const borrowed = brick.borrowWritable(fd, false)
+  if (typeof borrowed === 'number') return failure(-borrowed)
+  try {
+    const { inode } = fd
+    const path = brick.handles.path(inode.gfid)
+    let result = sys.fstat(borrowed.fd, brick.stat)
+    if (result < 0) return failure(-result)
+    const prestat = brick.iatt(inode, path)
+    const refused = guardOverwrite(brick, inode, xdata)
+    if (refused !== undefined) return refused
+    result = await change(borrowed.fd)
+    if (result < 0) return failure(-result)
+    sys.fstat(borrowed.fd, brick.stat)
+    brick.touch(ctx, inode, path, DATA_TOUCH)
+    return { ok: true, prestat, poststat: brick.iatt(inode, path) }
+  } finally {
+    borrowed.done()
+  }
+}
+
+export async function fallocate(
+  brick: Brick,
+  ctx: Ctx,
+  args: FopArgs['fallocate'],
+): Promise<Reply<'fallocate'>> {
+  if (isReserveReached(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
+  return changeSpace(brick, ctx, args, fd =>
+    sys.fallocateAsync(fd, args.flags, args.offset, args.length),
+  )
+}
+
+export function discard(
+  brick: Brick,
+  ctx: Ctx,
+  args: FopArgs['discard'],
+): Promise<Reply<'discard'>> {
+  const mode = sys.FALLOC_FL_PUNCH_HOLE | sys.FALLOC_FL_KEEP_SIZE
+  return changeSpace(brick, ctx, args, fd => sys.fallocateAsync(fd, mode, args.offset, args.length))
+}
+
+/** Zeros a range; the file grows to hold it. */
+export async function zerofill(
+  brick: Brick,
+  ctx: Ctx,
+  args: FopArgs['zerofill'],
+): Promise<Reply<'zerofill'>> {
+  if (isReserveReached(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
+  const obstacle = (): Errno | undefined =>
+    ctx.signal?.aborted === true
+      ? Errno.ENOTCONN
+      : isReserveReached(brick, ctx, args.xdata)
+        ? Errno.ENOSPC
+        : undefined
+  return changeSpace(brick, ctx, args, async fd => {
+    const result = await sys.fallocateAsync(fd, sys.FALLOC_FL_ZERO_RANGE, args.offset, args.length)
+    return result === -Errno.EOPNOTSUPP ? writeZeros(fd, args, obstacle) : result
+  })
+}
+
+/**
+ * Fallback for file systems without ZERO_RANGE. Stops when the disk is full or the client
+ * disconnects.
+ */
+async function writeZeros(
+  fd: number,
+  { offset, length }: { readonly offset: number; readonly length: number },
+  obstacle: () => Errno | undefined,
+): Promise<number> {
+  const zeros = Buffer.alloc(Math.min(length, ZEROS_BYTES))
+  for (let done = 0; done < length; ) {
+    const errno = obstacle()
+    if (errno !== undefined) return -errno
+    const written = await sys.pwriteAsync(
+      fd,
+      zeros.subarray(0, Math.min(zeros.length, length - done)),
+      offset + done,
+    )
+    if (written <= 0) return written < 0 ? written : -Errno.ENOSPC
+    done += written
+  }
+  return 0
+}
+
+export function seek(brick: Brick, _ctx: Ctx, args: FopArgs['seek']): Reply<'seek'> {
+  if (isBeyond(args.offset)) return failure(Errno.ENXIO)
+  const borrowed = brick.borrow(args.fd, sys.O.RDONLY)
+  if (typeof borrowed === 'number') return failure(-borrowed)
+  try {
+    return seekIn(borrowed.fd, args)
+  } finally {
+    borrowed.done()
+  }
+}
+
+/** A seek on an open descriptor. */
+export function seekIn(fd: number, args: Omit<FopArgs['seek'], 'fd'>): Reply<'seek'> {
+  const map = args.xdata?.has(RESERVED_RANGES) === true && sys.unwrittenRanges(fd, args.offset)
+  if (typeof map === 'object')
+    return { ok: true, offset: map.next, xdata: encodeRanges(map.ranges) }
+  const offset = sys.lseek(fd, args.offset, args.what === Seek.DATA ? sys.SEEK_DATA : sys.SEEK_HOLE)
+  if (offset < 0) return failure(-offset)
+  // On a directory, lseek may return 2^63 − 1.
+  return isBeyond(offset) ? failure(Errno.EOVERFLOW) : { ok: true, offset }
+}
+
+export async function copyFileRange(
+  brick: Brick,
+  ctx: Ctx,
+  args: FopArgs['copy_file_range'],
+): Promise<Reply<'copy_file_range'>> {
+  if (isReserveReached(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
+  const farthest = Math.max(args.sourceOffset, args.targetOffset)
+  if (isBeyond(farthest)) return failure(Errno.EFBIG)
+  const source = brick.borrow(args.source, sys.O.RDONLY)
+  if (typeof source === 'number') return failure(-source)
+  const target = brick.borrowWritable(args.target, false)
+  if (typeof target === 'number') {
+    source.done()
+    return failure(-target)
+  }
+  try {
+    const before = attributes(brick, args.target.inode, target.fd)
+    const copied = await sys.copyFileRangeAsync({
+      source: source.fd,
+      sourceOffset: args.sourceOffset,
+      target: target.fd,
+      targetOffset: args.targetOffset,
+      length: within(farthest, args.length).length,
+    })
+    if (copied < 0) return failure(-copied)
+    sys.fstat(target.fd, brick.stat)
+    brick.touch(ctx, args.target.inode, brick.handles.path(args.target.inode.gfid), DATA_TOUCH)
+    const poststat = brick.iatt(args.target.inode, brick.handles.path(args.target.inode.gfid))
+    return {
+      ok: true,
+      copied,
+      stat: attributes(brick, args.source.inode, source.fd),
+      prestat: before,
+      poststat,
+    }
+  } finally {
+    source.done()
+    target.done()
+  }
+}
+
+function attributes(brick: Brick, inode: Inode, fd: number): ReturnType<Brick['iatt']> {
+  sys.fstat(fd, brick.stat)
+  return brick.iatt(inode, brick.handles.path(inode.gfid))
+}
+
+/** Weak and strong checksums of a range, which a diff heal compares. */
+export async function rchecksum(
+  brick: Brick,
+  _ctx: Ctx,
+  args: FopArgs['rchecksum'],
+): Promise<Reply<'rchecksum'>> {
+  const borrowed = brick.borrow(args.fd, sys.O.RDONLY)
+  if (typeof borrowed === 'number') return failure(-borrowed)
+  try {
+    if (args.length > CHECKSUM_BYTES_MAX || isBeyond(args.offset, args.length))
+      return failure(Errno.EINVAL)
+    const read = args.xdata?.has(FROM_DISK) === true ? readStored : readCached
+    const data = await read(borrowed.fd, args.offset, args.length)
+    if (typeof data === 'number') return failure(-data)
+    const fips = brick.self.options['fips-mode-rchecksum']
+    const strong = Buffer.alloc(32)
+    createHash(fips ? 'sha256' : 'md5')
+      .update(data)
+      .digest()
+      .copy(strong)
+    const xdata = new Dict()
+    if (fips) xdata.setInt('fips-mode-rchecksum', 1)
+    if (args.xdata?.has('check-zero-filled') === true)
+      xdata.setUint('buf-has-zeroes', data.every(byte => byte === 0) ? 1 : 0)
+    return { ok: true, flags: fips ? 1 : 0, weak: weakChecksum(data), strong, xdata }
+  } finally {
+    borrowed.done()
+  }
+}
+
+async function readCached(fd: number, offset: number, length: number): Promise<Buffer | number> {
+  const buffer = Buffer.alloc(length)
+  const count = await sys.preadFully(fd, buffer, offset)
+  return count < 0 ? count : buffer.subarray(0, count)
+}
+
+/** Reads the disk, and evicts the cached pages, which may differ from it. Eviction alone can skip pages. */
+export async function readStored(
+  fd: number,
+  offset: number,
+  length: number,
+): Promise<Buffer | number> {
+  sys.dropCachedPages(fd, offset, length)
+  const direct = sys.openat(sys.AT_FDCWD, fdPath(fd), sys.O.RDONLY | sys.O.DIRECT | sys.O.CLOEXEC)
+  if (direct < 0) return readCached(fd, offset, length)
+  const buffer = sys.alignedBuffer(Math.ceil(length / ALIGN_BYTES) * ALIGN_BYTES, ALIGN_BYTES)
+  const count = await sys.preadAsync(direct, buffer, offset)
+  sys.close(direct)
+  if (count === -Errno.EINVAL) return readCached(fd, offset, length)
+  return count < 0 ? count : buffer.subarray(0, Math.min(count, length))
+}
+
+/** rsync's rolling sum over signed bytes: two 16-bit halves. */
+export function weakChecksum(data: Buffer): number {
+  let low = 0
+  let high = 0
+  for (let i = 0; i < data.length; i++) {
+    low = (low + data.readInt8(i)) | 0
+    high = (high + low) | 0
+  }
+  return ((low & 0xffff) + (high << 16)) >>> 0
+}

@@ -1,0 +1,207 @@
+/**
+ * unlink and rmdir. A file is deleted with its last link, unless it is open: then it stays in
+ * `.glusterfs/unlink` until the last descriptor is closed. Facts: posix-entry-ops.c.
+ */
+
+import {
+  type Ctx,
+  Dict,
+  Errno,
+  failure,
+  type FopArgs,
+  type Gfid,
+  gfidText,
+  hasLinktoMode,
+  type Inode,
+  isBrickEntry,
+  LINKTO_KEY,
+  MdataFlag,
+  NULL_GFID,
+  type Reply,
+  RMDIR_GFID,
+  S_IFDIR,
+  S_IFMT,
+  reportDeletedGfid,
+  UNLINK_GFID,
+  UNLINK_LAST,
+  UNLINK_NO_LINKTO,
+} from '@ashlar/core'
+import { RETURN_REMOVED_IATT } from '@ashlar/formats'
+import * as sys from '@ashlar/sys'
+import type { Brick, Entry } from './brick.ts'
+import { eraseName } from './names-record.ts'
+import type { Place } from './xattr-space.ts'
+
+const REMOVE_TOUCH = MdataFlag.CTIME | MdataFlag.PAR_CTIME | MdataFlag.PAR_MTIME
+/** The rmdir flag that removes a whole tree. */
+const RECURSIVE = 1
+const S_ISVTX = 0o1000
+/** Unlink xdata of GlusterFS's features/shard: return the file's allocated sectors. */
+const BLOCK_COUNT = 'gf_get_file_block_count'
+
+export function unlink(brick: Brick, ctx: Ctx, args: FopArgs['unlink']): Reply<'unlink'> {
+  const entry = brick.entry(args.loc)
+  if (typeof entry === 'number') return failure(-entry)
+  const preparent = brick.directoryIatt(entry.parent)
+  const result = sys.statat(entry.directoryFd, entry.name, brick.stat)
+  if (result < 0) return failure(-result)
+  if ((brick.stat.mode & S_IFMT) === S_IFDIR) return failure(Errno.EISDIR)
+  const gfid = brick.storedGfid(entry)
+  const inode = gfid === NULL_GFID ? undefined : brick.self.inodes.obtain(gfid)
+  if (
+    args.xdata?.has('dont-unlink-for-open-fd') === true &&
+    inode !== undefined &&
+    brick.state(inode).openFds > 0
+  ) {
+    return failure(Errno.EBUSY)
+  }
+  if (args.xdata?.has('unlink-only-if-dht-linkto-file') === true && !isLinkto(brick, entry))
+    return failure(Errno.EBUSY)
+  if (args.xdata?.has(UNLINK_NO_LINKTO) === true && isLinkto(brick, entry))
+    return failure(Errno.ENOENT)
+  if ((args.xdata?.getGfid(UNLINK_GFID) ?? gfid) !== gfid) return failure(Errno.ENOENT)
+
+  const links = brick.stat.nlink - 1
+  if (args.xdata?.has(UNLINK_LAST) === true && links > 1) return failure(Errno.EMLINK)
+  const sectors = brick.stat.blocks
+  const sticky = (brick.stat.mode & S_ISVTX) !== 0 && args.xdata?.has(RETURN_REMOVED_IATT) === true
+  const before = sticky && inode !== undefined ? brick.iatt(inode, entry) : undefined
+  const removed =
+    inode === undefined
+      ? sys.unlinkat(entry.directoryFd, entry.name)
+      : dropName(brick, ctx, entry, inode, links)
+  if (removed < 0) return failure(-removed)
+  brick.touchParent(ctx, entry.parent, REMOVE_TOUCH)
+  let xdata =
+    args.xdata?.has('get-link-count') === true
+      ? new Dict().setUint('get-link-count', links)
+      : undefined
+  if (before !== undefined) xdata = (xdata ?? new Dict()).setIatt(RETURN_REMOVED_IATT, before)
+  if (args.xdata?.has(BLOCK_COUNT) === true)
+    xdata = (xdata ?? new Dict()).setUint(BLOCK_COUNT, sectors)
+  const gone = links <= 1 ? inode?.gfid : undefined
+  return {
+    ok: true,
+    preparent,
+    postparent: brick.directoryIatt(entry.parent),
+    xdata: reportDeletedGfid(args.xdata, gone, xdata),
+  }
+}
+
+function isLinkto(brick: Brick, entry: Entry): boolean {
+  return hasLinktoMode(brick.stat) && typeof brick.xattrs.get(entry, LINKTO_KEY) !== 'number'
+}
+
+/** Removes one of an inode's `links` hard links; its attributes are in `stat`. 0 or −errno. */
+function dropName(brick: Brick, ctx: Ctx, entry: Entry, inode: Inode, links: number): number {
+  if (links > 1) {
+    const handle = brick.handles.path(inode.gfid)
+    brick.touch(ctx, inode, handle, REMOVE_TOUCH)
+    const result = sys.unlinkat(entry.directoryFd, entry.name)
+    if (result === 0) eraseName(brick, handle, { parent: entry.parent, name: entry.name })
+    return result
+  }
+  // The times remain visible only through an open fd.
+  if (brick.state(inode).openFds > 0) brick.touch(ctx, inode, entry, REMOVE_TOUCH)
+  // The entry is removed first. A crash in between, or a failed unlink, then at worst leaks a
+  // handle and its space. An entry without a handle would be unreachable by gfid until its next
+  // lookup.
+  const result = sys.unlinkat(entry.directoryFd, entry.name)
+  if (result < 0) return result
+  retireHandle(brick, inode)
+  return 0
+}
+
+/**
+ * After the last link is removed: deletes the handle, or moves it to `unlink/` while the file is
+ * open.
+ */
+export function retireHandle(brick: Brick, inode: Inode): void {
+  const state = brick.state(inode)
+  if (state.openFds > 0) {
+    sys.renameat2(
+      sys.AT_FDCWD,
+      brick.handles.path(inode.gfid),
+      sys.AT_FDCWD,
+      brick.handles.unlinkedPath(inode.gfid),
+    )
+    state.unlinked = true
+    return
+  }
+  const handle = brick.handles.path(inode.gfid)
+  brick.xattrs.forget(handle)
+  freeingLater(brick, atPath(handle), () => brick.handles.unlink(inode.gfid))
+  brick.forgetTimes(inode)
+}
+
+/** The last descriptor of an unlinked file is closed. */
+export function releaseUnlinked(brick: Brick, inode: Inode): void {
+  brick.forgetTimes(inode)
+  const path = brick.handles.unlinkedPath(inode.gfid)
+  brick.xattrs.forget(path)
+  freeingLater(brick, atPath(path), () => sys.unlinkat(sys.AT_FDCWD, path))
+}
+
+function atPath(path: string): Place {
+  return { directoryFd: sys.AT_FDCWD, name: path }
+}
+
+/**
+ * Removes an object's last link now, and frees its space on a worker thread. When space is short it
+ * is freed immediately, since a client may be waiting for it.
+ */
+function freeingLater(brick: Brick, last: Place, remove: () => number): number {
+  const held = brick.reserveReached
+    ? -1
+    : sys.openat(last.directoryFd, last.name, sys.O.PATH | sys.O.NOFOLLOW | sys.O.CLOEXEC)
+  const removed = remove()
+  if (held >= 0) brick.removed.free(held)
+  return removed
+}
+
+export function rmdir(brick: Brick, ctx: Ctx, args: FopArgs['rmdir']): Reply<'rmdir'> {
+  if (isBrickEntry(args.loc.pargfid, args.loc.name)) return failure(Errno.EPERM)
+  const entry = brick.entry(args.loc)
+  if (typeof entry === 'number') return failure(-entry)
+  const preparent = brick.directoryIatt(entry.parent)
+  const result = sys.statat(entry.directoryFd, entry.name, brick.stat)
+  if (result < 0) return failure(-result)
+  if ((brick.stat.mode & S_IFMT) !== S_IFDIR) return failure(Errno.ENOTDIR)
+  const gfid = brick.storedGfid(entry)
+  if ((args.xdata?.getGfid(RMDIR_GFID) ?? gfid) !== gfid) return failure(Errno.ESTALE)
+  brick.handles.dropDirectory(gfid)
+  const removed =
+    (args.xflags & RECURSIVE) !== 0
+      ? toLandfill(brick, entry)
+      : freeingLater(brick, entry, () =>
+          sys.unlinkat(entry.directoryFd, entry.name, sys.AT_REMOVEDIR),
+        )
+  if (removed < 0) return failure(removed === -Errno.EEXIST ? Errno.ENOTEMPTY : -removed)
+  if (gfid !== NULL_GFID) forgetDirectory(brick, gfid, entry)
+  brick.touchParent(ctx, entry.parent, REMOVE_TOUCH)
+  return {
+    ok: true,
+    preparent,
+    postparent: brick.directoryIatt(entry.parent),
+    xdata: reportDeletedGfid(args.xdata, gfid === NULL_GFID ? undefined : gfid),
+  }
+}
+
+/** Removes the handle of a deleted directory, if it points to this entry. */
+export function forgetDirectory(brick: Brick, gfid: Gfid, entry: Entry): void {
+  brick.handles.dropDirectory(gfid)
+  if (brick.handles.leadsTo(gfid, entry.parent, entry.name)) brick.handles.unlink(gfid)
+  const inode = brick.self.inodes.find(gfid)
+  if (inode !== undefined) brick.forgetTimes(inode)
+}
+
+/**
+ * Moves a tree to the landfill, to be deleted later. Its directories may be recreated elsewhere
+ * with the same gfids, so the cached descriptors of the old ones must not be used any more.
+ */
+function toLandfill(brick: Brick, entry: Entry): number {
+  const target = `${brick.root}/.glusterfs/landfill/${gfidText(brick.self.env.random.uuid())}`
+  const moved = sys.renameat2(entry.directoryFd, entry.name, sys.AT_FDCWD, target)
+  if (moved === 0) brick.handles.dropAllDirectories()
+  return moved
+}

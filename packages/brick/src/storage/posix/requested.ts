@@ -1,0 +1,116 @@
+/**
+ * Answers the queries in a request's xdata: xattrs by name or pattern, and a few special keys.
+ * Facts: posix-helpers.c.
+ */
+
+import {
+  Dict,
+  globRegExp,
+  type Gfid,
+  type Iatt,
+  type Inode,
+  INTERNAL_FOP,
+  LISTED_CONTENT,
+  xattrRules,
+} from '@ashlar/core'
+import { LOOKUP_CONTENT } from '@ashlar/formats'
+import type { Brick } from './brick.ts'
+import type { Place } from './xattr-space.ts'
+
+/** Keys that are meant for other translators, or for the fop itself. */
+const IGNORED = new Set([
+  'gfid-req',
+  INTERNAL_FOP,
+  'glusterfs.entrylk-count',
+  'glusterfs.inodelk-count',
+  'glusterfs.posixlk-count',
+  'glusterfs.parent-entrylk',
+  'glusterfs.inodelk-dom-count',
+  'glusterfs.multi-dom-lk-cnt-req',
+  'gfidless-lookup',
+  'unlinked-lookup',
+  'list-xattr',
+  'link-count',
+  'umask',
+  'mode',
+  'gf_request_link_count',
+  LOOKUP_CONTENT,
+  LISTED_CONTENT,
+])
+
+/** By the mode, GlusterFS's distribute sees that the xattrop of a sharded file has met a migration. */
+const MODE_REQUEST = 'dht-get-mode-in-xattr'
+
+/** Distribute's xattrs of directories: a file has none. */
+const OF_DIRECTORIES = new Set(['trusted.glusterfs.dht', 'trusted.glusterfs.dht.mds'])
+
+function isAbsent(key: string, { isDirectory }: Iatt): boolean {
+  return !isDirectory && OF_DIRECTORIES.has(key)
+}
+
+export interface Asked {
+  readonly inode: Inode | undefined
+  readonly gfid: Gfid
+  /** For xattr calls. */
+  readonly subject: string | Place
+  readonly stat: Iatt
+}
+
+/** Builds the reply's xdata; undefined if there is nothing to return. */
+export function answer(brick: Brick, xdata: Dict | undefined, asked: Asked): Dict | undefined {
+  if (xdata === undefined || xdata.size === 0) return undefined
+  const reply = new Dict()
+  let names: ReadonlySet<string> | undefined
+  let patterns = 0
+  for (const key of xdata.keys()) {
+    if (IGNORED.has(key) || key.startsWith('glusterfs.inodelk-dom-prefix:')) continue
+    if (isAbsent(key, asked.stat)) continue
+    if (key === 'glusterfs.open-fd-count' || key === 'glusterfs.open-active-fd-count') {
+      reply.setUint(key, openFds(brick, asked.inode))
+    } else if (key === MODE_REQUEST) {
+      if (asked.stat.isRegular) reply.setInt(key, asked.stat.mode)
+    } else if (key === 'get-size') {
+      reply.setUint(key, asked.stat.size)
+    } else {
+      names ??= xattrNames(brick, asked.subject)
+      if (GLOB.test(key) && ++patterns > PATTERNS_MAX) continue
+      for (const name of matching(names, key)) addXattr(brick, reply, asked.subject, name)
+    }
+  }
+  if (xdata.has('list-xattr')) {
+    names ??= xattrNames(brick, asked.subject)
+    for (const name of names)
+      if (!xattrRules(name).hidden) addXattr(brick, reply, asked.subject, name)
+  }
+  return reply.size === 0 ? undefined : reply
+}
+
+function openFds(brick: Brick, inode: Inode | undefined): number {
+  return inode === undefined ? 0 : (brick.inodes.get(inode)?.openFds ?? 0)
+}
+
+function xattrNames(brick: Brick, subject: string | Place): ReadonlySet<string> {
+  const names = brick.xattrs.list(subject)
+  return new Set(typeof names === 'number' ? [] : names)
+}
+
+const GLOB = /[*?[]/
+/** Most patterns that one request may use. Clients send a few; thousands would take too long. */
+const PATTERNS_MAX = 64
+/** Caches the last pattern: self-heal sends the same one for every file. */
+let last = { key: '', pattern: globRegExp('') }
+
+/** The xattr names that a key selects, exactly or as a pattern. */
+function matching(names: ReadonlySet<string>, key: string): readonly string[] {
+  if (!GLOB.test(key)) return names.has(key) ? [key] : []
+  if (last.key !== key) last = { key, pattern: globRegExp(key) }
+  const { pattern } = last
+  return [...names].filter(name => pattern.test(name) && !xattrRules(name).hidden)
+}
+
+/** Takes `name` literally, even if it looks like a pattern. */
+function addXattr(brick: Brick, reply: Dict, subject: string | Place, name: string): void {
+  if (reply.has(name)) return
+  const value = brick.xattrs.get(subject, name)
+  if (typeof value !== 'number') reply.setBytes(name, value)
+}

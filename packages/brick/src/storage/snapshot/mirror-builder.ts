@@ -1,0 +1,179 @@
+/** MirrorBuilder: a snapshot as a mirror of the brick, with reflinks or as a full copy. */
+
+import { existsSync, mkdirSync, readdirSync } from 'node:fs'
+import type { FopArgs, PlainFop } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
+import { throttleOf } from '../../throttle.ts'
+import { snapshotHooksOf } from '../../snapshot-hooks.ts'
+import { copyMarkedList } from '../bitrot/marks.ts'
+import { must, statOf } from '../disk.ts'
+import { itemsOf } from '../journal/items.ts'
+import { ChangeFeed } from '../mirror/change-feed.ts'
+import { INDEX_KINDS } from '../mirror/commands.ts'
+import { type EarlierMirror, LocalMirror } from '../mirror/local-mirror.ts'
+import { sendUndoLog } from '../mirror/undo-log.ts'
+import { createTree } from '../posix/setup.ts'
+import type { Tree } from '../posix/tree.ts'
+import { clearState, dropOtherFiles, markSynced, syncTree } from './brick-state.ts'
+import type { Builder, BuilderDeps } from './builder.ts'
+import { DeferredData } from './deferred-data.ts'
+import { moveTree, readRecord, setVolumeId, sparePath, writeRecord } from './layout.ts'
+import { estimateSnapshot } from './space.ts'
+
+export const SNAPSHOT_CONSUMER = 'snapshot'
+/** File times come from a coarser clock than the brick's. */
+const CLOCK_MARGIN_S = 2
+/** The time that one `catchUp` may spend on deferred data. A cut waits for it. */
+const DATA_MS_MAX = 30
+
+export class MirrorBuilder implements Builder {
+  readonly #deps: BuilderDeps
+  readonly #method: 'reflink' | 'copy'
+  readonly #recycles: boolean
+  /** Entries of the heal indices that have changed, as `KIND/FOLDER/NAME`. */
+  readonly #indexChanges = new Set<string>()
+  #target: Tree | undefined
+  #mirror!: LocalMirror
+  /** Undefined during the first round, which copies the data itself. */
+  #deferred: DeferredData | undefined
+  #since = 0
+  /** The running copy of deferred data after the cut. */
+  #copying: Promise<void> | undefined
+
+  constructor(deps: BuilderDeps, method: 'reflink' | 'copy', recycles: boolean) {
+    this.#deps = deps
+    this.#method = method
+    this.#recycles = recycles
+  }
+
+  get files(): number {
+    return (this.#mirror as LocalMirror | undefined)?.session.files ?? 0
+  }
+
+  get bytes(): number {
+    return (this.#mirror as LocalMirror | undefined)?.session.bytes ?? 0
+  }
+
+  async prepare(): Promise<void> {
+    const { brick, journal } = this.#deps
+    const { env } = brick.self
+    const { target, earlier } = await this.#openTarget()
+    // A reflink of dirty data flushes it while the brick's writes to the file are locked out.
+    await syncTree(brick)
+    const step = (bytes: number): void => this.#deps.step(this.#method === 'copy' ? bytes : 0)
+    const mirror = new LocalMirror({
+      env,
+      source: brick,
+      target,
+      feed: new ChangeFeed(journal, SNAPSHOT_CONSUMER),
+      throttle: this.#method === 'copy' ? throttleOf(brick.self) : undefined,
+      earlier,
+      step,
+      willRead: gfid => brick.storeTimesOf(gfid),
+      defer: change => this.#deferred?.add(change) === true,
+    })
+    this.#mirror = mirror
+    this.#since = env.clock.wall().sec - CLOCK_MARGIN_S
+    await mirror.session.begin()
+    brick.storeAllTimes()
+    await mirror.session.round()
+    this.#deferred = new DeferredData(brick, mirror, step)
+    snapshotHooksOf(brick.self).indexChanged = (kind, folder, name) => {
+      if (INDEX_KINDS.includes(kind)) this.#indexChanges.add(`${kind}/${folder}/${name}`)
+    }
+    await mirror.session.copyIndices()
+  }
+
+  async catchUp(): Promise<void> {
+    const { clock } = this.#deps.brick.self.env
+    const deadline = clock.monotonic() + DATA_MS_MAX
+    while (this.#deferred?.isLarge === true && clock.monotonic() < deadline)
+      await this.#deferred.copyNext()
+    await this.#mirror.session.round()
+    this.#copyIndexChanges()
+  }
+
+  async cut(): Promise<void> {
+    const { brick, journal } = this.#deps
+    const mirror = this.#mirror
+    mirror.hurried = true
+    await mirror.session.drain()
+    this.#copyIndexChanges()
+    snapshotHooksOf(brick.self).indexChanged = undefined
+    copyMarkedList(brick, this.#target as Tree, brick.self.env.random)
+    if (this.#deps.hasUndoRecords()) await sendUndoLog(brick.root, mirror.send)
+    journal.unsubscribe(SNAPSHOT_CONSUMER)
+    ;(this.#deferred as DeferredData).isCut = true
+  }
+
+  protect(fop: PlainFop, args: FopArgs[PlainFop]): Promise<unknown> | undefined {
+    const deferred = this.#deferred
+    if (deferred === undefined || deferred.isEmpty) return undefined
+    // This removes a whole tree, whose files are deleted later without a fop.
+    if (fop === 'rmdir' && (args as FopArgs['rmdir']).xflags !== 0) return this.#copyDeferred()
+    return deferred.protect(itemsOf(this.#deps.brick, fop, args))
+  }
+
+  async finish(): Promise<void> {
+    const target = this.#target as Tree
+    await this.#copyDeferred()
+    await this.#mirror.finish()
+    await markSynced(target, this.#deps.brick.self.env.random)
+    writeRecord(target.root, { method: this.#method, since: this.#since })
+    await syncTree(target)
+  }
+
+  async close(): Promise<void> {
+    const { brick, journal } = this.#deps
+    snapshotHooksOf(brick.self).indexChanged = undefined
+    journal.unsubscribe(SNAPSHOT_CONSUMER)
+    await this.#copying?.catch(() => undefined)
+    await this.#deferred?.close()
+    this.#target?.close()
+  }
+
+  #copyDeferred(): Promise<void> {
+    return (this.#copying ??= (async () => {
+      // The brick may already have deleted the files of a tree that waits for the purge.
+      await this.#mirror.purge()
+      while (this.#deferred?.isEmpty === false) {
+        await this.#mirror.pace()
+        await this.#deferred.copyNext()
+      }
+    })())
+  }
+
+  async #openTarget(): Promise<{ target: Tree; earlier: EarlierMirror | undefined }> {
+    const { brick, path, volumeId, step } = this.#deps
+    const earlier = this.#recycles ? readRecord(sparePath(brick.root)) : undefined
+    let hasOrphans = false
+    if (earlier === undefined) {
+      step(this.#method === 'copy' ? (await estimateSnapshot(brick.root)).bytes : 0)
+      mkdirSync(path, 0o700)
+    } else {
+      moveTree(sparePath(brick.root), path)
+      const landfill = `${path}/.glusterfs/landfill`
+      hasOrphans = existsSync(landfill) && readdirSync(landfill).length > 0
+      await clearState(path, ['sidecar'])
+    }
+    const target = createTree(path)
+    this.#target = target
+    setVolumeId(target, volumeId)
+    if (hasOrphans) await dropOtherFiles(brick, target, () => step(0))
+    return { target, earlier }
+  }
+
+  #copyIndexChanges(): void {
+    const home = `${this.#deps.brick.root}/.glusterfs/indices`
+    for (const entry of this.#indexChanges) {
+      const [kind = '', folder = '', name = ''] = entry.split('/')
+      const index = this.#mirror.destination.index(kind)
+      if (statOf(sys.AT_FDCWD, `${home}/${entry}`) !== undefined) {
+        must(index.add(name, folder), 'add to a heal index')
+      } else if (index.remove(name, folder) === 0 && folder !== '') {
+        sys.unlinkat(sys.AT_FDCWD, `${index.path}/${folder}`, sys.AT_REMOVEDIR)
+      }
+    }
+    this.#indexChanges.clear()
+  }
+}

@@ -1,0 +1,325 @@
+/**
+ * The undo log: before a brick overwrites part of a dispersed file's fragment, it saves the previous
+ * bytes (README.md beside this file). It is a layer inside storage/posix and has no node in the
+ * volfile, which must remain loadable by GlusterFS. It is idle until disperse marks a file dirty.
+ */
+
+import { crc32 } from 'node:zlib'
+import {
+  type ChangeReply,
+  type Ctx,
+  Dict,
+  Errno,
+  errnoText,
+  type Failure,
+  type Fd,
+  type FopArgs,
+  type Fops,
+  type Inode,
+  OpenFlag,
+  type Reply,
+  ROOT_CTX,
+  type Timer,
+  type Xlator,
+  type XlatorSelf,
+} from '@ashlar/core'
+import {
+  actionOf,
+  type ChangeTag,
+  CHUNK_BYTES,
+  decodeState,
+  EC_DIRTY_KEY,
+  FRAGMENT_BYTES_KEY,
+  NO_SESSION,
+  RecordKind,
+  SessionAction,
+  tagOf,
+  UNDO_KEY,
+  UndoFlag,
+} from '@ashlar/formats'
+import { type Change, type FileLog, type LoggedChange, Logs } from './logs.ts'
+import type { Medium } from './medium.ts'
+import { checkWrites, NO_CHECKSUM, pageOf } from './pages.ts'
+
+/** A longer write gets several records. */
+const RECORD_BYTES_MAX = 256 * 1024
+const ZEROS = Buffer.alloc(RECORD_BYTES_MAX)
+const EMPTY = Buffer.alloc(0)
+/** The logs of deleted files are looked for this often. No heal would end them. */
+const SWEEP_MS = 60_000
+
+export interface UndoLogDeps {
+  readonly self: Pick<XlatorSelf, 'env' | 'inodes' | 'anonymousFd'>
+  readonly medium: Medium
+  /** `on`, `sync` or `off`. */
+  readonly mode: () => string
+}
+
+/** Returns `storage` with the log before its data fops. */
+export function withUndoLog(storage: Xlator, deps: UndoLogDeps): Xlator {
+  const below = storage as Fops
+  const log = new UndoLog(below, deps)
+  const { DISCARD, ZEROFILL, TRUNCATE } = RecordKind
+  return {
+    ...storage,
+    xattrop: (ctx, args) => log.xattrop(args.loc.inode, args, own => below.xattrop(ctx, own)),
+    fxattrop: (ctx, args) => log.xattrop(args.fd.inode, args, own => below.fxattrop(ctx, own)),
+    readv: (ctx, args) =>
+      args.xdata?.has(UNDO_KEY) === true ? log.page(args) : below.readv(ctx, args),
+    writev: (ctx, args) => log.writev(ctx, args),
+    discard: (ctx, args) =>
+      log.intend(DISCARD, args.fd.inode, args, () => below.discard(ctx, args)),
+    zerofill: (ctx, args) =>
+      log.intend(ZEROFILL, args.fd.inode, args, () => below.zerofill(ctx, args)),
+    truncate: (ctx, args) =>
+      log.intend(TRUNCATE, args.loc.inode, args, () => below.truncate(ctx, args)),
+    ftruncate: (ctx, args) =>
+      log.intend(TRUNCATE, args.fd.inode, args, () => below.ftruncate(ctx, args)),
+    async start() {
+      await log.start()
+      return storage.start?.()
+    },
+    async stop() {
+      await log.stop()
+      return storage.stop?.()
+    },
+    dump: () => ({ ...storage.dump?.(), ...log.dump() }),
+  }
+}
+
+interface Xattrop {
+  readonly dict: Dict
+  readonly xdata?: Dict | undefined
+}
+
+class UndoLog {
+  readonly #below: Fops
+  readonly #deps: UndoLogDeps
+  readonly #logs: Logs
+  #sweep: Timer | undefined
+  #stopped = false
+
+  constructor(below: Fops, deps: UndoLogDeps) {
+    this.#below = below
+    this.#deps = deps
+    this.#logs = new Logs(deps.medium, deps.self.env)
+  }
+
+  async start(): Promise<void> {
+    this.#report('read', await this.#logs.load())
+    this.#armSweep()
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true
+    this.#sweep?.cancel()
+    if (this.#logs.files.size > 0) this.#report('flush', await this.#logs.slots.markStopped())
+    this.#deps.medium.close()
+  }
+
+  dump(): Record<string, number> {
+    const { files, slots } = this.#logs
+    const undoLogRecords = [...files.values()].reduce((sum, { changes }) => sum + changes.length, 0)
+    return { undoLogFiles: files.size, undoLogBytes: slots.bytes, undoLogRecords }
+  }
+
+  xattrop<A extends Xattrop>(
+    inode: Inode,
+    args: A,
+    run: (args: A) => Promise<Reply<'xattrop'>>,
+  ): Promise<Reply<'xattrop'>> {
+    return args.dict.has(EC_DIRTY_KEY) ? this.#followMark(inode, args, run) : run(args)
+  }
+
+  writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
+    const file = this.#logs.files.get(args.fd.inode.gfid)
+    if (file !== undefined) return this.#write(ctx, args, file)
+    const writing = this.#below.writev(ctx, args)
+    // The file's log was evicted. The writer's next lock begins a new one.
+    return args.xdata?.has(UNDO_KEY) === true ? writing.then(recalling) : writing
+  }
+
+  /** Logs a change that has no previous content: recovery repeats it, or ignores it. */
+  intend(
+    kind: number,
+    inode: Inode,
+    args: { readonly offset: number; readonly length?: number; readonly xdata?: Dict | undefined },
+    run: () => Promise<ChangeReply | Failure>,
+  ): Promise<ChangeReply | Failure> {
+    const file = this.#logs.files.get(inode.gfid)
+    if (file === undefined) return run()
+    const change = { kind, offset: args.offset, length: args.length ?? 0, checksum: 0 }
+    return this.#logged(file, tagOf(args.xdata), [[change, EMPTY]], run)
+  }
+
+  async page({ fd, offset }: FopArgs['readv']): Promise<Reply<'readv'>> {
+    const { slots, files } = this.#logs
+    const reply = await this.#below.fstat(ROOT_CTX, { fd })
+    if (!reply.ok) return reply
+    const file = files.get(fd.inode.gfid)
+    const failed = file && (await checkWrites(slots, file, (at, size) => this.#read(fd, at, size)))
+    const data = failed ?? pageOf(slots, files.get(fd.inode.gfid), offset)
+    return 'ok' in data ? data : { ok: true, data, stat: reply.stat, eof: false }
+  }
+
+  /** Begins and ends a file's log with its dirty mark, and as the client's session requests. */
+  async #followMark<A extends Xattrop>(
+    inode: Inode,
+    args: A,
+    run: (args: A) => Promise<Reply<'xattrop'>>,
+  ): Promise<Reply<'xattrop'>> {
+    const logs = this.#logs
+    const request = actionOf(args.xdata)
+    const { session = NO_SESSION, action = SessionAction.QUERY } = request ?? {}
+    const reply = await run(request === undefined ? args : { ...args, xdata: without(args.xdata) })
+    const mode = this.#deps.mode()
+    const [added] = decodeState(args.dict).dirty
+    const state = reply.ok ? decodeState(reply.dict) : undefined
+    // A fragment that is being rebuilt is never a source.
+    const wanted = state !== undefined && state.dirty[0] !== 0 && !state.healing && mode !== 'off'
+    const begins = action === SessionAction.BEGIN || action === SessionAction.REPLACE
+
+    let file = logs.files.get(inode.gfid)
+    if (file !== undefined) {
+      const obsolete = state !== undefined && (!wanted || state.dirty[0] === added)
+      const ends =
+        action === SessionAction.DISCARD ||
+        action === SessionAction.REPLACE ||
+        (action === SessionAction.END && file.session === session) ||
+        (begins && file.anchor === undefined)
+      if (obsolete || ends) await logs.end(file)
+    }
+    if (!reply.ok) return reply
+    if (wanted && (begins || added > 0) && !inode.isDirectory && !logs.files.has(inode.gfid)) {
+      const size = reply.xdata?.getNumber(FRAGMENT_BYTES_KEY)
+      this.#report('write', await this.#begin(inode, begins ? session : NO_SESSION, size))
+    }
+    if (request === undefined || mode === 'off') return reply
+
+    file = logs.files.get(inode.gfid)
+    let flags: number = UndoFlag.ENABLED
+    if (file?.session === session) flags |= UndoFlag.OPEN | (file.synced ? UndoFlag.SYNCED : 0)
+    else if (file?.anchor !== undefined) {
+      flags |= UndoFlag.ABANDONED
+      if (file.changes.length > 0) flags |= UndoFlag.RECORDS
+      if (file.session !== NO_SESSION) flags |= UndoFlag.INTERRUPTED
+    }
+    return { ...reply, xdata: (reply.xdata ?? new Dict()).setInt(UNDO_KEY, flags) }
+  }
+
+  async #begin(inode: Inode, session: number, size?: number): Promise<Failure | undefined> {
+    const { self, medium, mode } = this.#deps
+    const file = this.#logs.begin(inode.gfid, session, mode() === 'sync')
+    if ('ok' in file) return file
+    file.knownSize = size
+    this.#armSweep()
+    if (!file.synced || session === NO_SESSION) return undefined
+    // Recovery falls back to the present content, and runs only if the dirty mark has survived.
+    const fd = self.anonymousFd(inode, OpenFlag.RDWR)
+    const synced = await this.#below.fsync(ROOT_CTX, { fd, datasync: false })
+    const failed = synced.ok ? await medium.sync() : synced
+    if (failed !== undefined) await this.#logs.end(file)
+    return failed
+  }
+
+  async #write(ctx: Ctx, args: FopArgs['writev'], file: FileLog): Promise<Reply<'writev'>> {
+    const { fd, data, offset } = args
+    if (offset % CHUNK_BYTES !== 0 || data.length % CHUNK_BYTES !== 0) {
+      // Disperse never sends this, so the file is being changed in a way that cannot be undone.
+      await this.#logs.end(file)
+      return this.#below.writev(ctx, args)
+    }
+    const dataEnd = Math.max(file.knownSize ?? Number.POSITIVE_INFINITY, file.writtenEnd)
+    file.writtenEnd = Math.max(file.writtenEnd, offset + data.length)
+    const changes: [Change, Buffer][] = []
+    const releases: (() => void)[] = []
+    for (let at = 0; at < data.length; at += RECORD_BYTES_MAX) {
+      const part = data.subarray(at, at + RECORD_BYTES_MAX)
+      const { length } = part
+      const appends = offset + at >= dataEnd
+      let previous: Buffer = EMPTY
+      if (!appends) {
+        const read = await this.#read(fd, offset + at, length)
+        if (!read.ok) return read
+        file.knownSize ??= read.stat.size
+        if (read.data.compare(ZEROS, 0, read.data.length) !== 0) previous = read.data
+        if (read.done !== undefined) releases.push(read.done)
+      }
+      const checksum = appends && !file.synced ? NO_CHECKSUM : crc32(part)
+      changes.push([{ kind: RecordKind.WRITE, offset: offset + at, length, checksum }, previous])
+    }
+    const write = (): Promise<Reply<'writev'>> => {
+      for (const release of releases) release()
+      return this.#below.writev(ctx, args)
+    }
+    return this.#logged(file, tagOf(args.xdata), changes, write, data.length)
+  }
+
+  /** Runs a change once its records are stored. If they cannot be stored, the change fails. */
+  async #logged<R extends ChangeReply & { readonly written?: number }>(
+    file: FileLog,
+    tag: ChangeTag | undefined,
+    changes: readonly (readonly [Change, previous: Buffer])[],
+    run: () => Promise<R | Failure>,
+    bytes?: number,
+  ): Promise<R | Failure> {
+    const logs = this.#logs
+    const records: LoggedChange[] = []
+    for (const [change, previous] of changes) {
+      const record = logs.append(file, tag, change, previous)
+      if (record !== undefined && 'ok' in record) return record
+      if (record !== undefined) records.push(record)
+    }
+    const committing = records[0] && logs.commit(file, records[0])
+    const failed = committing && (await committing)
+    if (failed !== undefined) return failed
+    const reply = await run()
+    for (const record of records) record.intact = reply.ok && reply.written === bytes
+    return tag !== undefined && logs.isLarge(file) ? recalling(reply) : reply
+  }
+
+  #read(fd: Fd, offset: number, size: number): Promise<Reply<'readv'>> {
+    const writeOnly = (fd.flags & OpenFlag.ACCMODE) === OpenFlag.WRONLY
+    const readable = writeOnly ? this.#deps.self.anonymousFd(fd.inode, OpenFlag.RDWR) : fd
+    return this.#below.readv(ROOT_CTX, { fd: readable, offset, size, flags: 0 })
+  }
+
+  #armSweep(): void {
+    if (this.#sweep !== undefined || this.#stopped || this.#logs.files.size === 0) return
+    this.#sweep = this.#deps.self.env.clock.after(SWEEP_MS, () => void this.#endDeleted())
+  }
+
+  async #endDeleted(): Promise<void> {
+    const { self } = this.#deps
+    const { inodes } = self
+    for (const file of [...this.#logs.files.values()]) {
+      const inode = inodes.ref(inodes.link(inodes.create(), { gfid: file.gfid, type: 0 }))
+      const fd = self.anonymousFd(inode, OpenFlag.RDONLY)
+      const reply = await this.#below.fstat(ROOT_CTX, { fd })
+      inodes.unref(inode)
+      if (this.#stopped) return
+      if (!reply.ok && (reply.errno === Errno.ESTALE || reply.errno === Errno.ENOENT))
+        await this.#logs.end(file)
+    }
+    this.#sweep = undefined
+    this.#armSweep()
+  }
+
+  #report(action: string, failed: Failure | undefined): void {
+    const { log } = this.#deps.self.env
+    if (failed !== undefined)
+      log.error(`cannot ${action} the undo log`, { error: errnoText(failed.errno) })
+  }
+}
+
+/** storage/posix would take the key for the name of an xattr to return. */
+function without(xdata: Dict | undefined): Dict | undefined {
+  const rest = xdata?.clone()
+  rest?.delete(UNDO_KEY)
+  return rest
+}
+
+function recalling<R extends ChangeReply>(reply: R | Failure): R | Failure {
+  if (!reply.ok) return reply
+  return { ...reply, xdata: (reply.xdata ?? new Dict()).setInt(UNDO_KEY, UndoFlag.RECALL) }
+}

@@ -1,0 +1,252 @@
+/**
+ * Logs: the undo records of a brick by file, and the rules by which they expire.
+ *
+ * A file's log begins with an anchor slot, and its records are valid only while the anchor exists. One
+ * write therefore deletes the whole log: after a crash it is complete or absent, never partial.
+ */
+
+import { type Env, errnoText, type Failure, type Gfid, gfidText } from '@ashlar/core'
+import { type ChangeTag, NO_SESSION, RecordKind } from '@ashlar/formats'
+import type { Medium } from './medium.ts'
+import { type Entry, LOG_BYTES_MAX, type Slot, Slots } from './slots.ts'
+
+/** Kinds of slot besides those of `RecordKind`. */
+const ANCHOR = 16
+const SYNCED_ANCHOR = 17
+const EMPTY = Buffer.alloc(0)
+
+/** Files that have a log. */
+const FILES_MAX = 16_384
+/** Above these limits for one file, its lock is recalled. Without a session, old records expire. */
+const FILE_BYTES_MAX = LOG_BYTES_MAX / 4
+const FILE_RECORDS_MAX = 8192
+/** While more than half of the log is used, a file with this much is recalled too. */
+const CROWDED_FILE_BYTES = 256 * 1024
+
+export interface LoggedChange {
+  readonly slot: Slot
+  /** See `UndoRecord.intact`. Undefined for a record of the previous process, until it is checked. */
+  intact: boolean | undefined
+}
+
+export type Change = Pick<Entry, 'kind' | 'offset' | 'length' | 'checksum'>
+
+export class FileLog {
+  readonly gfid: Gfid
+  readonly synced: boolean
+  /** The session of which every change is logged. A change from elsewhere resets it. */
+  session: number
+  /** Undefined until a log without a session gets its first record. */
+  anchor: Slot | undefined
+  expired = 0
+  /** Oldest first. */
+  changes: LoggedChange[] = []
+  /** The bytes of the fragment that the writes among `changes` cover. */
+  bytes = 0
+  /** The fragment's length at some time since the log began. */
+  knownSize: number | undefined
+  /** The end of the furthest write since the log began. */
+  writtenEnd = 0
+
+  constructor(gfid: Gfid, session: number, synced: boolean) {
+    this.gfid = gfid
+    this.session = session
+    this.synced = synced
+  }
+}
+
+function coveredBytes({ kind, length }: Change): number {
+  return kind === RecordKind.WRITE ? length : 0
+}
+
+export class Logs {
+  readonly files = new Map<Gfid, FileLog>()
+  readonly slots: Slots
+  readonly #medium: Medium
+  readonly #env: Env
+
+  constructor(medium: Medium, env: Env) {
+    this.#medium = medium
+    this.#env = env
+    this.slots = new Slots(medium, env.random)
+  }
+
+  /** Restores the logs of the previous process. After a reboot, only synced ones are complete. */
+  async load(): Promise<Failure | undefined> {
+    const loaded = this.slots.load()
+    if ('ok' in loaded) return loaded
+    const unwanted: Slot[] = []
+    for (const [gfid, slot] of loaded.slots) {
+      const file = this.files.get(gfid)
+      if (slot.kind === ANCHOR && loaded.rebooted) unwanted.push(slot)
+      else if (slot.kind === ANCHOR || slot.kind === SYNCED_ANCHOR) {
+        if (file?.anchor !== undefined) unwanted.push(file.anchor)
+        const next = new FileLog(gfid, slot.session, slot.kind === SYNCED_ANCHOR)
+        next.anchor = slot
+        this.files.set(gfid, next)
+      } else if (file?.anchor?.serial === slot.anchor) {
+        file.changes.push({ slot, intact: undefined })
+        file.session = slot.session
+        file.expired = slot.expired
+      }
+    }
+    for (const file of this.files.values()) {
+      file.changes = file.changes.filter(({ slot }) => !hasExpired(file, slot))
+      this.slots.keep(file.anchor as Slot)
+      for (const { slot } of file.changes) {
+        this.slots.keep(slot)
+        file.bytes += coveredBytes(slot)
+      }
+    }
+    const failures = unwanted.map(slot => this.slots.erase(slot))
+    return failures.find(Boolean) ?? this.slots.markRunning()
+  }
+
+  /** Starts the log of a file that has none. */
+  begin(gfid: Gfid, session: number, synced: boolean): FileLog | Failure {
+    if (this.files.size >= FILES_MAX) this.#evict(this.files.values().next().value as FileLog)
+    const file = new FileLog(gfid, session, synced)
+    this.files.set(gfid, file)
+    const failed = session === NO_SESSION ? undefined : this.#anchor(file)
+    if (failed !== undefined) this.files.delete(gfid)
+    return failed ?? file
+  }
+
+  isLive(file: FileLog): boolean {
+    return this.files.get(file.gfid) === file
+  }
+
+  /**
+   * Records a change. The caller then calls `commit`, before it changes the fragment. Undefined if the
+   * file's log has been deleted.
+   */
+  append(
+    file: FileLog,
+    tag: ChangeTag | undefined,
+    change: Change,
+    previous: Buffer,
+  ): LoggedChange | Failure | undefined {
+    if (!this.isLive(file)) return undefined
+    const failed = file.anchor === undefined ? this.#anchor(file) : undefined
+    if (failed !== undefined) return failed
+    const own = tag?.session === file.session && file.session !== NO_SESSION ? tag : undefined
+    const expired = Math.max(file.expired, (file.synced ? own?.flushed : own?.acknowledged) ?? 0)
+    const session = own?.session ?? NO_SESSION
+    const anchor = file.anchor?.serial ?? 0
+    const fields = { anchor, session, expired, number: own?.number ?? 0, ...change }
+    const slot = this.#add(file, fields, previous)
+    if (slot === undefined || 'ok' in slot) return slot
+    const logged = { slot, intact: false }
+    file.changes.push(logged)
+    file.bytes += coveredBytes(change)
+    file.session = session
+    return logged
+  }
+
+  /** Syncs the new records if the log requires it, and only then frees those that they supersede. */
+  commit(file: FileLog, { slot }: LoggedChange): Promise<Failure | undefined> | undefined {
+    if (!file.synced) {
+      this.#expire(file, slot.expired)
+      return undefined
+    }
+    return this.#medium.sync().then(failed => {
+      if (failed === undefined) this.#expire(file, slot.expired)
+      return failed
+    })
+  }
+
+  /** True if the writer should flush the file and release its lock, which ends the log. */
+  isLarge(file: FileLog): boolean {
+    const crowded = this.slots.bytes > LOG_BYTES_MAX / 2 && file.bytes > CROWDED_FILE_BYTES
+    return crowded || exceedsLimits(file)
+  }
+
+  /** Deletes a file's log. Resolves when a synced log cannot return after a power failure. */
+  async end(file: FileLog): Promise<void> {
+    if (!this.#remove(file)) return
+    if (file.synced) this.#report(await this.#medium.sync())
+    this.#free(file)
+  }
+
+  #anchor(file: FileLog): Failure | undefined {
+    const kind = file.synced ? SYNCED_ANCHOR : ANCHOR
+    const { session } = file
+    const fields = { anchor: 0, session, expired: 0, number: 0, kind, ...NO_RANGE }
+    const slot = this.#add(file, fields, EMPTY)
+    if (slot !== undefined && 'ok' in slot) return slot
+    file.anchor = slot
+    return undefined
+  }
+
+  /** Makes room at the expense of the largest logs. Undefined if `file`'s own was deleted. */
+  #add(
+    file: FileLog,
+    fields: Omit<Entry, 'serial' | 'stored'>,
+    content: Buffer,
+  ): Slot | Failure | undefined {
+    while (this.isLive(file)) {
+      const slot = this.slots.add(file.gfid, fields, content)
+      if (slot !== undefined) return slot
+      this.#evict([...this.files.values()].reduce((a, b) => (b.bytes > a.bytes ? b : a)))
+    }
+    return undefined
+  }
+
+  #evict(file: FileLog): void {
+    if (!this.#remove(file)) return
+    if (file.changes.length > 0)
+      this.#env.log.warning('the undo log is full: a file loses its records', {
+        gfid: gfidText(file.gfid),
+      })
+    this.#free(file)
+  }
+
+  /** Returns false if the log has no slots to free. */
+  #remove(file: FileLog): boolean {
+    if (!this.isLive(file)) return false
+    this.files.delete(file.gfid)
+    if (file.anchor !== undefined) this.#report(this.slots.erase(file.anchor))
+    return file.anchor !== undefined
+  }
+
+  #free(file: FileLog): void {
+    for (const { slot } of file.changes) this.slots.free(slot)
+    this.slots.free(file.anchor as Slot)
+    file.changes = []
+  }
+
+  #expire(file: FileLog, expired: number): void {
+    if (!this.isLive(file)) return
+    const release = (slot: Slot): void => {
+      this.slots.free(slot)
+      file.bytes -= coveredBytes(slot)
+    }
+    if (expired > file.expired) {
+      file.expired = expired
+      const changes = file.changes
+      file.changes = []
+      for (const change of changes) {
+        if (hasExpired(file, change.slot)) release(change.slot)
+        else file.changes.push(change)
+      }
+    }
+    // Without numbers, only the newest writes can be in flight.
+    while (file.session === NO_SESSION && exceedsLimits(file))
+      release((file.changes.shift() as LoggedChange).slot)
+  }
+
+  #report(failed: Failure | undefined): void {
+    if (failed !== undefined)
+      this.#env.log.error('cannot write the undo log', { error: errnoText(failed.errno) })
+  }
+}
+
+const NO_RANGE = { offset: 0, length: 0, checksum: 0 } as const
+
+function hasExpired(file: FileLog, { number }: Slot): boolean {
+  return number !== 0 && number <= file.expired
+}
+
+function exceedsLimits(file: FileLog): boolean {
+  return file.bytes > FILE_BYTES_MAX || file.changes.length > FILE_RECORDS_MAX
+}

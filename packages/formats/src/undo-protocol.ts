@@ -1,0 +1,155 @@
+/**
+ * The messages between cluster/disperse and a brick's undo log (the README of storage/undo-log). All
+ * are carried by one xdata key, which GlusterFS and earlier releases ignore.
+ */
+
+import { Dict } from '@ashlar/core'
+
+export const UNDO_KEY = 'ashlar.undo'
+
+/** The session of changes that carry no numbers, such as those of GlusterFS's clients. */
+export const NO_SESSION = 0
+/** The most that a reply to a read of the log holds. */
+export const PAGE_BYTES = 1024 * 1024
+
+/** What an xattrop requests. A session lasts as long as a client's lock on the file. */
+export const SessionAction = {
+  QUERY: 0,
+  /** Starts the session, unless the brick has the log of another. */
+  BEGIN: 1,
+  /** Starts the session in place of any other. */
+  REPLACE: 2,
+  /** Deletes the file's log if it is this session's. */
+  END: 3,
+  /** Deletes the file's log, whichever session wrote it. */
+  DISCARD: 4,
+} as const
+export type SessionAction = (typeof SessionAction)[keyof typeof SessionAction]
+
+/** Bits of a reply. A brick without a log returns no key. */
+export const UndoFlag = {
+  ENABLED: 1,
+  /** The brick logs the changes of the requesting session. */
+  OPEN: 2,
+  /** Records are synced before the change, and expire only when the file has been flushed. */
+  SYNCED: 4,
+  /** The file has a log that another session has left. */
+  ABANDONED: 8,
+  /** That log has records. */
+  RECORDS: 16,
+  /** That log has a session, so its writer has been interrupted. */
+  INTERRUPTED: 32,
+  /** In the reply to a change: the log needs room, so the client should release its lock. */
+  RECALL: 64,
+} as const
+
+/** Identifies a change. Numbers start at 1, and rise in the order in which changes are sent. */
+export interface ChangeTag {
+  readonly session: number
+  readonly number: number
+  /** All changes up to this one are on every brick that has not been outdated. */
+  readonly acknowledged: number
+  /** All changes up to this one are also on the disks of those bricks. */
+  readonly flushed: number
+}
+
+export const RecordKind = { WRITE: 0, DISCARD: 1, ZEROFILL: 2, TRUNCATE: 3 } as const
+
+/** A change of a fragment. Only a write has previous content; the others are intents. */
+export interface UndoRecord {
+  readonly kind: number
+  /** 0 if the change had no tag. */
+  readonly number: number
+  readonly offset: number
+  readonly length: number
+  /** The fragment has received all of the write, and has not lost it in a power failure. */
+  readonly intact: boolean
+  /** The range before the write. If it is shorter than `length`, the rest was zero. */
+  readonly previous: Buffer
+}
+
+/** The reply to a readv with `UNDO_KEY`, whose offset is the index of the first record. */
+export interface UndoPage {
+  /** The session of which the brick has logged every change, or NO_SESSION. */
+  readonly session: number
+  /** The records of the changes up to this one have expired. */
+  readonly expired: number
+  /** Oldest first. Empty after the last. */
+  readonly records: readonly UndoRecord[]
+}
+
+const NUMBER_BYTES = 8
+const PAGE_NUMBERS = 2
+const RECORD_NUMBERS = 6
+/** The bytes of a page before its first record, and those of a record before its content. */
+export const PAGE_HEADER_BYTES = PAGE_NUMBERS * NUMBER_BYTES
+export const RECORD_HEADER_BYTES = RECORD_NUMBERS * NUMBER_BYTES
+
+/** Big-endian doubles, which hold every offset exactly. */
+export function encodeNumbers(numbers: readonly number[]): Buffer {
+  const bytes = Buffer.allocUnsafe(numbers.length * NUMBER_BYTES)
+  for (let i = 0; i < numbers.length; i++)
+    bytes.writeDoubleBE(numbers[i] as number, i * NUMBER_BYTES)
+  return bytes
+}
+
+/** Undefined unless `bytes` starts with `count` integers that are not negative. */
+export function decodeNumbers(bytes: Buffer | undefined, count: number): number[] | undefined {
+  if (bytes === undefined || bytes.length < count * NUMBER_BYTES) return undefined
+  const numbers: number[] = []
+  for (let i = 0; i < count; i++) numbers.push(bytes.readDoubleBE(i * NUMBER_BYTES))
+  return numbers.every(each => Number.isSafeInteger(each) && each >= 0) ? numbers : undefined
+}
+
+function withNumbers(xdata: Dict | undefined, numbers: readonly number[]): Dict {
+  return (xdata?.clone() ?? new Dict()).setBytes(UNDO_KEY, encodeNumbers(numbers))
+}
+
+export function withAction(xdata: Dict | undefined, session: number, action: SessionAction): Dict {
+  return withNumbers(xdata, [session, action])
+}
+
+export function actionOf(xdata: Dict | undefined): { session: number; action: number } | undefined {
+  const [session, action = 0] = decodeNumbers(xdata?.getBytes(UNDO_KEY), 2) ?? []
+  return session === undefined ? undefined : { session, action }
+}
+
+export function withTag(xdata: Dict | undefined, tag: ChangeTag): Dict {
+  return withNumbers(xdata, [tag.session, tag.number, tag.acknowledged, tag.flushed])
+}
+
+export function tagOf(xdata: Dict | undefined): ChangeTag | undefined {
+  const [session, number = 0, acknowledged = 0, flushed = 0] =
+    decodeNumbers(xdata?.getBytes(UNDO_KEY), 4) ?? []
+  const valid = session !== undefined && flushed <= acknowledged && acknowledged < number
+  return valid ? { session, number, acknowledged, flushed } : undefined
+}
+
+export function flagsOf(reply: { readonly xdata?: Dict | undefined } | undefined): number {
+  return reply?.xdata?.getNumber(UNDO_KEY) ?? 0
+}
+
+export function encodePage({ session, expired, records }: UndoPage): Buffer {
+  const parts = records.flatMap(({ kind, number, offset, length, intact, previous }) => [
+    encodeNumbers([kind, number, offset, length, Number(intact), previous.length]),
+    previous,
+  ])
+  return Buffer.concat([encodeNumbers([session, expired]), ...parts])
+}
+
+/** Undefined if `bytes` is malformed. */
+export function decodePage(bytes: Buffer): UndoPage | undefined {
+  const [session, expired = 0] = decodeNumbers(bytes, PAGE_NUMBERS) ?? []
+  if (session === undefined) return undefined
+  const records: UndoRecord[] = []
+  for (let at = PAGE_HEADER_BYTES; at < bytes.length; ) {
+    const [kind, number = 0, offset = 0, length = 0, intact = 0, stored = 0] =
+      decodeNumbers(bytes.subarray(at), RECORD_NUMBERS) ?? []
+    at += RECORD_HEADER_BYTES + stored
+    if (kind === undefined || stored > length || at > bytes.length) return undefined
+    if (kind === RecordKind.WRITE && length > PAGE_BYTES) return undefined
+    const previous = bytes.subarray(at - stored, at)
+    records.push({ kind, number, offset, length, intact: intact === 1, previous })
+  }
+  return { session, expired, records }
+}

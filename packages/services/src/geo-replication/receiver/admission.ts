@@ -1,0 +1,259 @@
+/** Admission: the commands of one admitted worker, from its `hello` to its disconnect. */
+
+import {
+  type Ctx,
+  Dict,
+  type Env,
+  Errno,
+  forEachConcurrently,
+  GEO_STATE_KEY,
+  type Gfid,
+  gfidText,
+  isInternalEntry,
+  KeyedMutex,
+  listDirectory,
+  LockCommand,
+  LockType,
+  OpenFlag,
+  type Reply,
+  ROOT_GFID,
+} from '@ashlar/core'
+import { syncBricks } from '@ashlar/xlators'
+import {
+  type ArgsOf,
+  type CommandName,
+  digestsOf,
+  ENTRIES_MAX,
+  type Listed,
+  Outcome,
+  type ResultOf,
+  STATE_BYTES_MAX,
+} from '../protocol.ts'
+import { isReservedGfid } from '../rules.ts'
+import { FopError, type Found, GEO_CTX, type GfidVolume, succeeded } from '../volume.ts'
+import { update } from './contents.ts'
+import { Namespace } from './namespace.ts'
+import { checkDigests, checkEntry, checkUpdate, refuseUnless } from './validation.ts'
+
+const LOCK_DOMAIN = 'geo-replication'
+const LISTINGS_MAX = 256
+/** A reply has at least this many entries, or ends the listing. */
+const LISTED_MIN = 1024
+const ENTRIES_AT_ONCE = 16
+/** Changed directories that are remembered for the next sync. */
+const UNSYNCED_MAX = 4096
+
+type Commands = {
+  readonly [N in Exclude<CommandName, 'hello'>]: (args: ArgsOf<N>) => Promise<ResultOf<N>>
+}
+
+export class Admission implements Commands {
+  readonly #volume: GfidVolume
+  readonly #root: Found
+  readonly #namespace: Namespace
+  readonly #lockCtx: Ctx
+  readonly #updates = new KeyedMutex<Gfid>()
+  readonly #listings = new Map<number, AsyncGenerator<Listed[], void>>()
+  /** The root's directories that belong to self-heal. */
+  readonly #internal = new Set<Gfid>()
+  /** The secondary's bricks are down. Later updates must not run, or a file could get a gap. */
+  #broken: FopError | undefined
+  /**
+   * The secondary may have unsynced changes that this receiver does not track, as from an earlier one
+   * that was killed. The worker finds them complete and sends nothing, so the next commit syncs the bricks.
+   */
+  #untracked = true
+
+  /** Takes over the reference of `root`. */
+  constructor({ random }: Env, volume: GfidVolume, root: Found) {
+    this.#volume = volume
+    this.#root = root
+    this.#namespace = new Namespace(volume, random)
+    this.#lockCtx = { ...GEO_CTX, lkOwner: gfidText(random.uuid()) }
+  }
+
+  /** Returns the stored state. The lock excludes the receivers of the other servers. */
+  async open(): Promise<Buffer> {
+    const { graph, top } = this.#volume
+    const { loc } = this.#root
+    const locked = await this.#lock(LockType.WRLCK)
+    if (!locked.ok && locked.errno === Errno.EAGAIN) throw busy()
+    succeeded(locked, 'lock the volume')
+    await this.#namespace.open(this.#root)
+    for await (const page of listDirectory({ self: graph, child: top, ctx: GEO_CTX, loc })) {
+      for (const { name } of 'ok' in page ? [] : page.filter(each => isInternalEntry(each.name))) {
+        using found = await this.#volume.child(this.#root, name)
+        if (found !== undefined) this.#internal.add(found.gfid)
+      }
+    }
+    return await this.#volume.storedState(this.#root)
+  }
+
+  /** Call when no command is running. */
+  async close(): Promise<void> {
+    for (const listing of this.#listings.values()) await listing.return()
+    await this.#lock(LockType.UNLCK)
+    this.#namespace.close()
+    this.#root[Symbol.dispose]()
+  }
+
+  async ping(): Promise<undefined> {}
+
+  async stat(gfid: Gfid): Promise<ResultOf<'stat'>> {
+    using found = await this.#find(gfid)
+    return found && { stamp: found.stat, xattrs: await this.#volume.xattrs(found) }
+  }
+
+  async list({ id, directory }: ArgsOf<'list'>): Promise<ResultOf<'list'>> {
+    let listing = this.#listings.get(id)
+    if (listing === undefined) {
+      refuseUnless(this.#listings.size < LISTINGS_MAX, 'a further listing')
+      const found = await this.#findDirectory(directory)
+      if (found === undefined) return undefined
+      listing = this.#pages(found)
+    }
+    this.#listings.delete(id)
+    const entries: Listed[] = []
+    while (entries.length < LISTED_MIN) {
+      const { done, value } = await listing.next()
+      if (done === true) return { entries, more: 0 }
+      entries.push(...value)
+    }
+    this.#listings.set(id, listing)
+    return { entries, more: 1 }
+  }
+
+  async place({ directory, entries }: ArgsOf<'place'>): Promise<ResultOf<'place'>> {
+    refuseUnless(entries.length <= ENTRIES_MAX, 'this number of entries')
+    using found = await this.#findDirectory(directory)
+    if (found === undefined) return undefined
+    const results = entries.map(() => ({ outcome: Outcome.FAILED as number, errno: 0 }))
+    await forEachConcurrently(entries, ENTRIES_AT_ONCE, async (entry, at) => {
+      try {
+        checkEntry(directory, entry)
+        const gfid = entry.object?.gfid
+        const staging = this.#namespace.stagingGfid
+        const internal = gfid !== undefined && (this.#internal.has(gfid) || gfid === staging)
+        refuseUnless(!internal && (gfid === undefined || directory !== staging), 'a reserved gfid')
+        results[at] = { outcome: await this.#namespace.place(found, entry), errno: 0 }
+      } catch (error) {
+        if (!(error instanceof FopError)) throw error
+        results[at] = { outcome: Outcome.FAILED, errno: error.errno }
+      }
+    })
+    if (this.#namespace.changed.size > UNSYNCED_MAX) await this.#syncDirectories()
+    return results
+  }
+
+  async digests(args: ArgsOf<'digests'>): Promise<ResultOf<'digests'>> {
+    checkDigests(args)
+    using file = await this.#find(args.gfid)
+    if (file?.stat.isRegular !== true) throw new FopError(Errno.ESTALE, 'the file is missing')
+    const digests: Buffer[] = []
+    for (const { offset, length } of args.ranges)
+      digests.push(digestsOf(await this.#volume.read(file, offset, length), args.blockBytes))
+    return digests
+  }
+
+  update(args: ArgsOf<'update'>): Promise<undefined> {
+    return this.#updates.run(args.gfid, async () => {
+      checkUpdate(args)
+      refuseUnless(args.gfid !== this.#namespace.stagingGfid, 'a reserved gfid')
+      if (this.#broken !== undefined) throw this.#broken
+      try {
+        using object = await this.#find(args.gfid)
+        if (object === undefined) throw new FopError(Errno.ESTALE, 'the file is missing')
+        await update(this.#volume, object, args)
+        if (object.stat.isDirectory) this.#namespace.changed.add(object.gfid)
+        else if (!object.stat.isRegular) this.#untracked = true
+        return undefined
+      } catch (error) {
+        this.#untracked = true
+        if (error instanceof FopError && error.errno === Errno.ENOTCONN) this.#broken = error
+        throw error
+      }
+    })
+  }
+
+  async staging(): Promise<ResultOf<'staging'>> {
+    await this.#namespace.tidy(this.#root)
+    return this.#namespace.stagingGfid
+  }
+
+  async commit(state: Buffer): Promise<undefined> {
+    refuseUnless(state.length <= STATE_BYTES_MAX, 'a state of this size')
+    await this.#syncDirectories()
+    if (this.#untracked) await this.#syncBricks()
+    const { top } = this.#volume
+    const args = { loc: this.#root.loc, dict: new Dict().setBytes(GEO_STATE_KEY, state), flags: 0 }
+    succeeded(await top.setxattr(GEO_CTX, args), 'store the progress')
+    await this.#sync(ROOT_GFID)
+  }
+
+  async *#pages(directory: Found): AsyncGenerator<Listed[], void> {
+    using _held = directory
+    for await (const page of this.#volume.list(directory))
+      yield page.map(({ name, stat }) => ({ name, gfid: stat.gfid, stamp: stat }))
+  }
+
+  async #syncDirectories(): Promise<void> {
+    const directories = [...this.#namespace.changed]
+    this.#namespace.changed.clear()
+    await forEachConcurrently(directories, ENTRIES_AT_ONCE, gfid => this.#sync(gfid)).catch(
+      (error: unknown) => {
+        this.#untracked = true
+        throw error
+      },
+    )
+  }
+
+  async #syncBricks(): Promise<void> {
+    const { graph, top } = this.#volume
+    this.#untracked = false
+    const failed = await syncBricks(graph, GEO_CTX, top)
+    if (failed === undefined) return
+    this.#untracked = true
+    succeeded(failed, 'sync the bricks')
+  }
+
+  async #sync(gfid: Gfid): Promise<void> {
+    const { graph, top } = this.#volume
+    using directory = await this.#volume.find(gfid)
+    if (directory === undefined) return
+    const fd = graph.openFd(directory.inode, { flags: OpenFlag.DIRECTORY, pid: GEO_CTX.pid })
+    try {
+      succeeded(await top.opendir(GEO_CTX, { loc: directory.loc, fd }), 'open a directory')
+      succeeded(await top.fsyncdir(GEO_CTX, { fd: fd.bind(), datasync: false }), 'sync a directory')
+    } finally {
+      fd.unref()
+    }
+  }
+
+  async #find(gfid: Gfid): Promise<Found | undefined> {
+    const reserved = gfid !== ROOT_GFID && (isReservedGfid(gfid) || this.#internal.has(gfid))
+    refuseUnless(!reserved, 'a reserved gfid')
+    return await this.#volume.find(gfid)
+  }
+
+  /** A symbolic link is no directory, so no entry can be created behind it. */
+  async #findDirectory(gfid: Gfid): Promise<Found | undefined> {
+    const found = await this.#find(gfid)
+    if (found === undefined || found.stat.isDirectory) return found
+    found[Symbol.dispose]()
+    throw new FopError(Errno.ENOTDIR, 'the parent is not a directory')
+  }
+
+  #lock(type: number): Promise<Reply<'inodelk'>> {
+    const { pid, lkOwner } = this.#lockCtx
+    return this.#volume.top.inodelk(this.#lockCtx, {
+      loc: this.#root.loc,
+      domain: LOCK_DOMAIN,
+      command: LockCommand.SETLK,
+      flock: { type, whence: 0, start: 0n, len: 0n, pid, lkOwner },
+    })
+  }
+}
+
+export function busy(): FopError {
+  return new FopError(Errno.EBUSY, 'another worker is sending to the volume')
+}

@@ -1,0 +1,101 @@
+/**
+ * RemoteJournal: one consumer's view of one brick's journal, through a client graph that has the
+ * volume's password. A brick that is down fails every call with ENOTCONN.
+ */
+
+import {
+  Dict,
+  Errno,
+  type Failure,
+  failure,
+  type Graph,
+  ROOT_CTX,
+  type Subvolume,
+  type VolfileNode,
+} from '@ashlar/core'
+import {
+  decodeRecords,
+  IPC_JOURNAL,
+  JOURNAL_RECORDS,
+  JOURNAL_REQUEST,
+  JOURNAL_RESULT,
+  type JournalCommands,
+  type JournalCursor,
+  type JournalRecord,
+} from '@ashlar/formats'
+
+type Place = Pick<JournalCursor, 'journal' | 'position'>
+/** ESTALE: the consumer has no cursor, or the cursor is past the position. */
+type Result<T> = (T & { readonly ok: true }) | Failure
+
+export class RemoteJournal {
+  /** The brick's protocol/client. */
+  readonly client: Pick<Subvolume, 'ipc' | 'lookup' | 'getxattr'>
+  /** The name of that translator, which is the brick's id. */
+  readonly name: string
+  /** `HOST:/PATH`. */
+  readonly brick: string
+  readonly #consumer: string
+
+  /** `consumer` has the form `KIND:ID`. */
+  constructor(graph: Graph, { name, options }: VolfileNode, consumer: string) {
+    this.client = graph.xlator(name) as RemoteJournal['client']
+    this.name = name
+    this.brick = `${options.get('remote-host')}:${options.get('remote-subvolume')}`
+    this.#consumer = consumer
+  }
+
+  /** After ESTALE the consumer has missed changes: it must subscribe, and then read everything. */
+  cursor(): Promise<Result<JournalCursor>> {
+    return this.#call('cursor', {}, cursor => cursor)
+  }
+
+  subscribe(): Promise<Result<JournalCursor>> {
+    return this.#call('subscribe', {}, cursor => cursor)
+  }
+
+  incarnation(): Promise<Result<{ id: string }>> {
+    return this.#call('incarnation', {}, id => ({ id }))
+  }
+
+  unsubscribe(): Promise<Result<object>> {
+    return this.#call('unsubscribe', {}, () => ({}))
+  }
+
+  /** Returns up to about 256 KiB of the records before `limit`. */
+  read(
+    { journal, position }: Place,
+    limit: number,
+  ): Promise<Result<{ records: JournalRecord[]; next: number }>> {
+    return this.#call('read', { journal, position, limit }, ({ next }, xdata) => ({
+      records: decodeRecords(xdata?.getBytes(JOURNAL_RECORDS) ?? Buffer.alloc(0)).records,
+      next,
+    }))
+  }
+
+  advance({ journal, position }: Place, note: string): Promise<Result<object>> {
+    return this.#call('advance', { journal, position, note }, () => ({}))
+  }
+
+  async #call<N extends keyof JournalCommands, T>(
+    name: N,
+    args: Omit<JournalCommands[N][0], 'consumer'>,
+    convert: (value: NonNullable<JournalCommands[N][1]>, xdata: Dict | undefined) => T,
+  ): Promise<Result<T>> {
+    const request = Buffer.from(JSON.stringify({ name, consumer: this.#consumer, ...args }))
+    const xdata = new Dict().setBytes(JOURNAL_REQUEST, request)
+    const reply = await this.client.ipc(ROOT_CTX, { op: IPC_JOURNAL, xdata })
+    if (!reply.ok) return reply
+    const text = reply.xdata?.getBytes(JOURNAL_RESULT)?.toString()
+    if (text === undefined) return failure(Errno.EOPNOTSUPP)
+    const value = JSON.parse(text) as JournalCommands[N][1]
+    return value === null ? failure(Errno.ESTALE) : { ok: true, ...convert(value, reply.xdata) }
+  }
+}
+
+/** The journals of all bricks of the graph, in the order of the volfile. */
+export function remoteJournals(graph: Graph, consumer: string): RemoteJournal[] {
+  return graph.volfile.nodes
+    .filter(({ type }) => type === 'protocol/client')
+    .map(node => new RemoteJournal(graph, node, consumer))
+}
