@@ -1,16 +1,16 @@
-/** Every route, parameter and field of the previous release's OpenAPI document remains. */
+/** Every route, parameter and field of the released HTTP APIs remains, and every name of the library. */
 
 import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import { gunzipSync } from 'node:zlib'
-import { Cluster, succeed } from '@ashlar/testkit'
-import { expect, test } from 'vitest'
+import { Cluster, run, succeed } from '@ashlar/testkit'
+import { beforeAll, describe, expect, test } from 'vitest'
 
 type Json = { paths: unknown; components: { schemas: Record<string, unknown> } }
 
-// As commit e88d98c0 served it. Never regenerate it.
-const released: Json = JSON.parse(
-  gunzipSync(readFileSync(new URL('fixtures/openapi-2.json.gz', import.meta.url))).toString(),
-)
+const CHECKOUT = fileURLToPath(new URL('..', import.meta.url))
+// As commits e88d98c0 and 6a1399bd (release 0.2.0) served them. Never regenerate them.
+const DOCUMENTS = ['openapi-2.json.gz', 'openapi-4.json.gz']
 const PROSE = new Set(['summary', 'description'])
 
 /** The facts of a document, one line each, with references resolved. */
@@ -32,28 +32,54 @@ function factsOf(document: Json): Set<string> {
   return facts
 }
 
-test("the previous release's API remains, and its requests need nothing new", async () => {
-  await using cluster = await Cluster.start('localhost')
-  const socket = cluster.env['ASHLAR_API_SOCKET'] as string
-  const text = await succeed('curl', [
-    '-sf',
-    '--unix-socket',
-    socket,
-    'http://localhost/v1/openapi.json',
-  ])
-  const [before, now] = [factsOf(released), factsOf(JSON.parse(text))]
-  expect(before.size).toBeGreaterThan(5_000)
-  expect([...before].filter(fact => !now.has(fact))).toEqual([])
-
-  // A member can become required only within an object that the release did not have.
-  const places = new Set([...before].map(fact => fact.replace(/ type = object$/, '')))
-  const demands = [...now].filter(fact => {
-    const [, member] = /^(.* requestBody .*) required\[\] = /.exec(fact) ?? []
-    const [, operation] = /^(.*) parameters\[\w+\] required = true/.exec(fact) ?? []
-    const existed =
-      places.has(member ?? '') ||
-      [...(operation ? before : [])].some(each => each.startsWith(`${operation} `))
-    return existed && !before.has(fact)
+describe('the HTTP API', () => {
+  let now: Set<string>
+  beforeAll(async () => {
+    await using cluster = await Cluster.start('localhost')
+    const socket = cluster.env['ASHLAR_API_SOCKET'] as string
+    const text = await succeed('curl', [
+      '-sf',
+      '--unix-socket',
+      socket,
+      'http://localhost/v1/openapi.json',
+    ])
+    now = factsOf(JSON.parse(text))
   })
-  expect(demands).toEqual([])
+
+  test.each(DOCUMENTS)('has all of %s, and its requests need nothing new', name => {
+    const released = gunzipSync(readFileSync(new URL(`fixtures/${name}`, import.meta.url)))
+    const before = factsOf(JSON.parse(released.toString()))
+    expect(before.size).toBeGreaterThan(5_000)
+    expect([...before].filter(fact => !now.has(fact))).toEqual([])
+
+    // A member can become required only within an object that the release did not have.
+    const places = new Set([...before].map(fact => fact.replace(/ type = object$/, '')))
+    const demands = [...now].filter(fact => {
+      const [, member] = /^(.* requestBody .*) required\[\] = /.exec(fact) ?? []
+      const [, operation] = /^(.*) parameters\[\w+\] required = true/.exec(fact) ?? []
+      const existed =
+        places.has(member ?? '') ||
+        [...(operation ? before : [])].some(each => each.startsWith(`${operation} `))
+      return existed && !before.has(fact)
+    })
+    expect(demands).toEqual([])
+  })
+})
+
+describe('the built library', () => {
+  test('exports the values of release 0.2.0', async () => {
+    const program = `import { AbortError, connect, ConnectError, constants, Dir, Directory, Dirent, File,
+      FileHandle, FsError, Session, Stats, Volume } from 'ashlar'`
+    const outcome = await run(process.execPath, ['--input-type=module', '-e', program], {
+      cwd: CHECKOUT,
+    })
+    expect(outcome).toMatchObject({ status: 0, err: '' })
+  })
+
+  test('declares the types, methods and options of release 0.2.0', async () => {
+    const flags = '--ignoreConfig --noEmit --strict --skipLibCheck --module nodenext --lib esnext'
+    const words = [...flags.split(' '), 'e2e/fixtures/library-0.2.0.ts']
+    const outcome = await run(`${CHECKOUT}node_modules/.bin/tsc`, words, { cwd: CHECKOUT })
+    expect(outcome).toMatchObject({ status: 0, out: '' })
+  })
 })
