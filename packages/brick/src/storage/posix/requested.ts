@@ -89,9 +89,15 @@ function openFds(brick: Brick, inode: Inode | undefined): number {
   return inode === undefined ? 0 : (brick.inodes.get(inode)?.openFds ?? 0)
 }
 
+/**
+ * Linux cannot list more than 64 KiB of names, which a file's owner can exceed. Changelogs, sizes and
+ * ACLs must not appear absent then, so xattrs are still read by their exact names.
+ */
+const UNLISTED: ReadonlySet<string> = new Set()
+
 function xattrNames(brick: Brick, subject: string | Place): ReadonlySet<string> {
   const names = brick.xattrs.list(subject)
-  return new Set(typeof names === 'number' ? [] : names)
+  return typeof names === 'number' ? UNLISTED : new Set(names)
 }
 
 const GLOB = /[*?[]/
@@ -102,7 +108,7 @@ let last = { key: '', pattern: globRegExp('') }
 
 /** The xattr names that a key selects, exactly or as a pattern. */
 function matching(names: ReadonlySet<string>, key: string): readonly string[] {
-  if (!GLOB.test(key)) return names.has(key) ? [key] : []
+  if (!GLOB.test(key)) return names === UNLISTED || names.has(key) ? [key] : []
   if (last.key !== key) last = { key, pattern: globRegExp(key) }
   const { pattern } = last
   return [...names].filter(name => pattern.test(name) && !xattrRules(name).hidden)

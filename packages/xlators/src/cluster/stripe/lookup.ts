@@ -18,12 +18,11 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { mergeStats } from './attributes.ts'
-import { isPieceXattr, PIECE_XATTRS, readLabel } from './piece-xattrs.ts'
+import { isPieceXattr, readLabel, requestLabel } from './piece-xattrs.ts'
 import { ACL_KEYS, createDirectories, repairPermissions, samePermissions } from './repair.ts'
 import { asRoot, gfidOf, isAbsent, type Pieces, type StripeSet } from './stripe-set.ts'
 
-const OWN_KEYS = [PIECE_XATTRS, ...ACL_KEYS]
-const OWN_REQUEST = Dict.from(Object.fromEntries(OWN_KEYS.map(key => [key, 0])))
+const ACL_REQUEST = Dict.from(Object.fromEntries(ACL_KEYS.map(key => [key, 0])))
 
 export async function lookup(
   set: StripeSet,
@@ -31,8 +30,9 @@ export async function lookup(
   args: FopArgs['lookup'],
 ): Promise<Reply<'lookup'>> {
   const { loc } = args
-  const xdata = OWN_REQUEST.clone().merge(args.xdata)
-  const pending = set.rest.map(child => child.lookup(ctx, { loc, xdata: OWN_REQUEST }))
+  const own = requestLabel(ACL_REQUEST.clone(), set.self.name)
+  const xdata = own.clone().merge(args.xdata)
+  const pending = set.rest.map(child => child.lookup(ctx, { loc, xdata: own }))
   const [found, ...named] = await Promise.all([set.first.lookup(ctx, { loc, xdata }), ...pending])
   if (!found.ok) return found
   if (!found.stat.isRegular && !found.stat.isDirectory) return withoutOwnKeys(found, args.xdata)
@@ -42,7 +42,7 @@ export async function lookup(
     named.map(async (reply, i) => {
       const settled = reply.ok ? reply.stat.gfid === byGfid.gfid : reply.errno === Errno.ENOTCONN
       const child = set.rest[i] as Subvolume
-      return settled ? reply : child.lookup(asRoot(ctx), { loc: byGfid, xdata: OWN_REQUEST })
+      return settled ? reply : child.lookup(asRoot(ctx), { loc: byGfid, xdata: own })
     }),
   )
   if (others.some(reply => reply.ok && !samePermissions(found, reply)))

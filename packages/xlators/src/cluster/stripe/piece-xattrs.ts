@@ -8,6 +8,7 @@ import type { Geometry } from './geometry.ts'
 
 /** Requests the xattrs under any translator name, because that name contains the volume's. */
 export const PIECE_XATTRS = 'trusted.*.stripe-*'
+const FIELDS = ['size', 'count', 'index', 'coalesce']
 const KEY = /^trusted\.(.+)\.stripe-(size|count|index|coalesce)$/
 
 export interface PieceLabel extends Geometry {
@@ -16,6 +17,12 @@ export interface PieceLabel extends Geometry {
 
 export function isPieceXattr(key: string): boolean {
   return KEY.test(key)
+}
+
+/** Also requests the xattrs by name: no pattern matches on a file with more xattrs than Linux can list. */
+export function requestLabel(xdata: Dict, translator: string): Dict {
+  for (const field of FIELDS) xdata.setInt(`trusted.${translator}.stripe-${field}`, 0)
+  return xdata.setInt(PIECE_XATTRS, 0)
 }
 
 /** Adds the xattrs to the xdata of a create or mknod; the brick stores them with the new file. */
