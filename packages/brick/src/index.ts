@@ -14,7 +14,7 @@ import { upcall } from './features/upcall/index.ts'
 import { worm } from './features/worm/index.ts'
 import { server } from './server/index.ts'
 import { bitrotStub } from './storage/bitrot/index.ts'
-import { movablePosix } from './storage/brick-move/index.ts'
+import { brickStorage } from './storage/index.ts'
 import { changelog } from './storage/journal/changelog.ts'
 import { quota } from './storage/quota/index.ts'
 
@@ -27,7 +27,7 @@ export const brickXlators: readonly AnyXlatorDefinition[] = [
   changelog,
   index,
   locks,
-  movablePosix,
+  brickStorage,
   quota,
   readOnly,
   server,
@@ -64,7 +64,7 @@ export { SIGNATURE_KEY, VERSION_KEY } from './storage/bitrot/format.ts'
 export { bitrotStub } from './storage/bitrot/index.ts'
 export type { BitrotReport, BitrotSettings } from './storage/bitrot/protocol.ts'
 export { claimBrickDirectory } from './storage/brick-claim.ts'
-export type { PosixControl } from './storage/brick-move/index.ts'
+export type { PosixControl } from './storage/index.ts'
 export {
   INCOMING_MARKER,
   type MoveReport,

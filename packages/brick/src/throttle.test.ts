@@ -1,7 +1,8 @@
 import { SpecialPid } from '@ashlar/core'
 import { good, memoryStorage, SocketBrick } from '@ashlar/testkit'
 import { expect, it, vi } from 'vitest'
-import { Throttle, throttleOf } from './throttle.ts'
+import { BrickServices } from './services.ts'
+import { Throttle } from './throttle.ts'
 
 it('spaces the reads of background work only while clients are active', () => {
   let now = 1000
@@ -34,7 +35,7 @@ it.each([
     const client = await brick.mount()
     await client.write('/f', 'data')
     const fd = await client.open('/f')
-    const throttle = throttleOf({ inodes: brick.volume.graph.inodes, env: brick.volume.env })
+    const { throttle } = brick.volume.graph.services(BrickServices)
     const turn = vi.spyOn(throttle, 'turn')
     good(await client.top.readv({ ...client.ctx, pid }, { fd, offset: 0, size: 4, flags: 0 }))
     expect(turn.mock.calls).toEqual(throttled ? [[4]] : [])

@@ -4,7 +4,7 @@
  * serves no client does not delay them.
  */
 
-import { type Clock, delay, type InodeTable, type XlatorSelf } from '@ashlar/core'
+import { type Clock, delay } from '@ashlar/core'
 
 /** Clients count as active for this long after a request of theirs was noticed. */
 const ACTIVE_MS = 200
@@ -35,13 +35,4 @@ export class Throttle {
     this.#nextReadAt = at + Math.max(READ_MS_MIN, bytes / BYTES_PER_MS)
     return at === now ? Promise.resolve() : delay(this.#clock, at - now)
   }
-}
-
-const throttles = new WeakMap<InodeTable, Throttle>()
-
-/** The throttle that all translators of a brick share. */
-export function throttleOf({ inodes, env }: Pick<XlatorSelf, 'inodes' | 'env'>): Throttle {
-  const throttle = throttles.get(inodes) ?? new Throttle(env.clock)
-  throttles.set(inodes, throttle)
-  return throttle
 }

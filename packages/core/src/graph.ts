@@ -79,6 +79,7 @@ export class Graph {
   readonly #onEvent: ((event: GraphEvent) => void) | undefined
   readonly #releasers: readonly ((fd: Fd) => void)[]
   readonly #env: Env
+  readonly #services = new Map<unknown, unknown>()
   #volfile: Volfile
   #started = false
   /** The heal in progress, shared by all bricks that reject the mount. */
@@ -169,6 +170,12 @@ export class Graph {
   /** The translator of that name, for the host's management calls. */
   xlator(name: string): Xlator | undefined {
     return this.#nodes.find(node => node.source.name === name)?.xlator
+  }
+
+  /** The instance that translators with these `services` were given. */
+  services<T>(Services: new (env: Env) => T): T {
+    if (!this.#services.has(Services)) this.#services.set(Services, new Services(this.#env))
+    return this.#services.get(Services) as T
   }
 
   /** Every translator with its type, leaves first. */
@@ -268,6 +275,7 @@ export class Graph {
       }
       node.xlator = definition.create(
         Object.defineProperty(self, 'child', FIRST_CHILD) as XlatorSelf,
+        definition.services && this.services(definition.services),
       )
       byName.set(source.name, node)
       nodes.push(node)

@@ -228,7 +228,7 @@ export interface OpenedClient {
   close(): Promise<void>
 }
 
-export interface XlatorDefinition<S extends OptionSchema = OptionSchema> {
+export interface XlatorDefinition<S extends OptionSchema = OptionSchema, T = void> {
   /** `cluster/distribute`. */
   readonly type: string
   readonly options: S
@@ -239,16 +239,20 @@ export interface XlatorDefinition<S extends OptionSchema = OptionSchema> {
    * must implement or decline every fop: an omitted one would act on one replica or fragment.
    */
   readonly defaultsToFirstChild?: boolean
+  /** A graph creates one instance of this class, for all of its translators that name it. */
+  readonly services?: new (
+    env: Env,
+  ) => T
   /** Throws if the configuration is invalid. */
-  readonly create: (self: XlatorSelf<S>) => Xlator
+  readonly create: (self: XlatorSelf<S>, services: T) => Xlator
 }
 
-export function defineXlator<const S extends OptionSchema>(
-  definition: XlatorDefinition<S>,
-): XlatorDefinition<S> {
+export function defineXlator<const S extends OptionSchema, T = void>(
+  definition: XlatorDefinition<S, T>,
+): XlatorDefinition<S, T> {
   return definition
 }
 
 /** A definition whatever its options are, for registries. */
 // biome-ignore lint/suspicious/noExplicitAny: the schema's type is the definition's own business
-export type AnyXlatorDefinition = XlatorDefinition<any> // oxlint-disable-line typescript/no-explicit-any
+export type AnyXlatorDefinition = XlatorDefinition<any, any> // oxlint-disable-line typescript/no-explicit-any

@@ -1,6 +1,6 @@
 /**
  * The ipc calls by which a client compares a brick that has lost its cache with the rest of its set.
- * the README of features/index has the design. A brick does not know its set, so clients name the other
+ * The README of features/index has the design. A brick does not know its set, so clients name the other
  * bricks: replicate by their changelog keys, disperse by their translators.
  */
 

@@ -109,7 +109,7 @@ export class ToolGraph {
     }
     return all.set(client.type, {
       ...client,
-      create: self => client.create(this.#observed(self)),
+      create: self => client.create(this.#observed(self), undefined),
     })
   }
 

@@ -6,6 +6,7 @@ import {
   type Clock,
   parseVolfile,
   systemClock,
+  type XlatorDefinition,
   type XlatorSelf,
 } from '@ashlar/core'
 import { geteuid, lsetxattr, socketCalls, XATTR_CREATE } from '@ashlar/sys'
@@ -117,7 +118,7 @@ export class VolumeGraphs {
   #start(volfile: string, brick: boolean, clientPid?: number): Promise<TestVolume> {
     const { clock = systemClock, definitions: own = [] } = this.#options
     const skipped = parseVolfile(volfile).nodes.filter(isPassive)
-    const client = xlators.get('protocol/client') as AnyXlatorDefinition
+    const client = xlators.get('protocol/client') as XlatorDefinition
     const recorded: AnyXlatorDefinition = {
       ...client,
       create: self => {

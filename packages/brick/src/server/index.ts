@@ -4,6 +4,7 @@
  */
 
 import { defineXlator } from '@ashlar/core'
+import { BrickServices } from '../services.ts'
 import { serverOptions } from './options.ts'
 import { Server } from './server.ts'
 
@@ -13,5 +14,6 @@ export { Server } from './server.ts'
 export const server = defineXlator({
   type: 'protocol/server',
   options: serverOptions,
-  create: self => new Server(self),
+  services: BrickServices,
+  create: (self, { throttle }) => new Server(self, throttle),
 })

@@ -49,7 +49,7 @@ import {
   handshakeProgram,
   type RequestOf,
 } from '@ashlar/wire'
-import { type Throttle, throttleOf } from '../throttle.ts'
+import type { Throttle } from '../throttle.ts'
 import { admit, type AdmissionSettings, setvolumeReply } from './admission.ts'
 import { refusal } from './authentication.ts'
 import { Brick } from './brick.ts'
@@ -129,7 +129,7 @@ export class Server implements Xlator {
   readonly #defaultLruLimit: number
   #address: Address | undefined
 
-  constructor(self: XlatorSelf<ServerOptions>) {
+  constructor(self: XlatorSelf<ServerOptions>, throttle: Throttle) {
     this.#self = self
     this.#bricks = new Map(self.children.map(child => [child.name, new Brick(self, child)]))
     this.#hosts = new HostMatcher(self.env)
@@ -139,7 +139,7 @@ export class Server implements Xlator {
       () => self.options[BRICK_GENERATION],
       () => Array.from(this.#clients.values(), ({ session }) => session),
     )
-    this.#throttle = throttleOf(self)
+    this.#throttle = throttle
     this.#defaultLruLimit = self.inodes.lruLimit
     this.#applyLruLimit()
     const limit = self.options['rpc.outstanding-rpc-limit']

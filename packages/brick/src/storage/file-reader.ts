@@ -2,7 +2,6 @@
 
 import { Errno, type Gfid } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { throttleOf } from '../throttle.ts'
 import { isMissing, isUnreadable, must, statOf, withAccess } from './disk.ts'
 import { type Brick, isRegular } from './posix/brick.ts'
 
@@ -52,7 +51,7 @@ export class FileReader {
       const buffer = (buffers[slot] ??=
         idleBuffers.pop() ?? sys.alignedBuffer(CHUNK_BYTES, ALIGN_BYTES))
       const length = Math.min(CHUNK_BYTES, last - offset)
-      await throttleOf(this.#brick.self).turn(length)
+      await this.#brick.throttle.turn(length)
       const aligned = buffer.subarray(0, Math.ceil(length / ALIGN_BYTES) * ALIGN_BYTES)
       const count = await sys.preadAsync(this.fd, aligned, offset)
       return count < 0 ? count : buffer.subarray(0, Math.min(count, length))

@@ -19,7 +19,6 @@ import {
 } from '@ashlar/core'
 import { itemsAfter, itemsOf } from './journal/items.ts'
 import type { Journal } from './journal/journal.ts'
-import type { LocalStorage } from './local-storage.ts'
 import type { Brick } from './posix/brick.ts'
 
 type AnyFop = (ctx: Ctx, args: never) => Promise<Reply<FopName>>
@@ -48,7 +47,7 @@ export class Gate {
   #closed = false
   #onDrained: (() => void) | undefined
 
-  constructor({ brick, journal }: LocalStorage) {
+  constructor(brick: Brick, journal: Journal) {
     this.#brick = brick
     this.#journal = journal
   }

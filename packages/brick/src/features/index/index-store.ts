@@ -15,7 +15,7 @@ import {
   type Random,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import type { SnapshotHooks } from '../../snapshot-hooks.ts'
+import type { Hooks } from '../../services.ts'
 import type { GfidList } from './recent-changes.ts'
 import type { Listed } from './dirty-list.ts'
 import { LinkDirectory, syncPaths } from './link-directory.ts'
@@ -47,7 +47,7 @@ export class IndexStore {
     random: Random
     log: Log
     indexed: ContextKey<Indexed>
-    hooks: SnapshotHooks
+    hooks: Hooks
   }) {
     const { base, random, hooks } = options
     // Only root can use a directory without search permission.

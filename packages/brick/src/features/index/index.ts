@@ -38,7 +38,7 @@ import {
 } from '@ashlar/core'
 import { ChangeKind, countersOf, decodeCounters, encodeCounters } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
-import { snapshotHooksOf } from '../../snapshot-hooks.ts'
+import { BrickServices, type LocalStorage } from '../../services.ts'
 import { CHANGED_KEPT_MS, RecentChanges, UNSYNCED_KEPT_MS } from './recent-changes.ts'
 import { ChangingFiles } from './changing-files.ts'
 import { changesAttributes, ChangingNames } from './changing-names.ts'
@@ -74,6 +74,7 @@ const options = defineOptions({
   },
 })
 
+type Brick = LocalStorage['brick']
 type Self = XlatorSelf<typeof options>
 
 const LINK_COUNT_KEY = 'link-count'
@@ -97,6 +98,7 @@ class Index implements Xlator {
   readonly #self: Self
   readonly #child: Subvolume
   readonly #store: IndexStore
+  readonly #brick: Brick | undefined
   readonly #views: Views
   readonly #queues: ContextKey<InodeQueue>
   /** Unlinked files that are still open. Writes to them are indexed like any other. */
@@ -111,8 +113,9 @@ class Index implements Xlator {
   readonly #unsynced: RecentChanges
   #watch: WatchList
 
-  constructor(self: Self, base: string) {
+  constructor(self: Self, base: string, services: BrickServices) {
     this.#self = self
+    this.#brick = services.storage?.brick
     this.#child = self.child
     const { random, log } = self.env
     this.#store = new IndexStore({
@@ -120,7 +123,7 @@ class Index implements Xlator {
       random,
       log,
       indexed: self.contextKey<Indexed>(),
-      hooks: snapshotHooksOf(self),
+      hooks: services.hooks,
     })
     this.#queues = self.contextKey<InodeQueue>()
     this.#views = new Views({
@@ -158,7 +161,7 @@ class Index implements Xlator {
 
   /** Adds the history and the syncs. A snapshot, which never changes, needs neither. */
   assembled(): Xlator {
-    const brick = snapshotHooksOf(this.#self).disk
+    const brick = this.#brick
     if (brick === undefined) return this
     return withPowerSafety(this, {
       self: this.#self,
@@ -175,9 +178,7 @@ class Index implements Xlator {
     if (this.#watch.isEmpty) return
     const unsynced = this.#unsynced.takeOver()
     const boot = parseGfid(sys.bootId()) ?? NULL_GFID
-    const rebooted =
-      !unsynced.includes(boot) ||
-      snapshotHooksOf(this.#self).disk?.custody.lastStop === 'power-failure'
+    const rebooted = !unsynced.includes(boot) || this.#brick?.custody.lastStop === 'power-failure'
     const dirty = new Set(this.#store.dirtyGfids())
     this.#torn.recover(dirty, rebooted)
     await this.#changing.recover(dirty, this.#child)
@@ -559,9 +560,10 @@ function watchList(self: Self): WatchList {
 export const index = defineXlator({
   type: 'features/index',
   options,
-  create: (self: Self): Xlator => {
+  services: BrickServices,
+  create: (self: Self, services): Xlator => {
     const base = self.options['index-base']
     // A graph without a local brick has no index.
-    return base === undefined ? {} : new Index(self, base.replace(/\/+$/, '')).assembled()
+    return base === undefined ? {} : new Index(self, base.replace(/\/+$/, ''), services).assembled()
   },
 })

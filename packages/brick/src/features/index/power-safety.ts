@@ -1,10 +1,9 @@
 /** Adds `History`, `Evidence` and `Standing` to a heal index. The simulator's index gets them too. */
 
 import { type Fops, targetOf, type Xlator, type XlatorSelf } from '@ashlar/core'
-import type { BehindFlag } from '../../snapshot-hooks.ts'
 import { Evidence, type EvidenceDeps } from './evidence.ts'
 import { History, type HistoryMedium } from './history.ts'
-import { Standing } from './standing.ts'
+import { type BehindFlag, Standing } from './standing.ts'
 
 export interface PowerSafetyDeps extends Pick<EvidenceDeps, 'roleOf' | 'syncIndex'> {
   readonly self: Omit<XlatorSelf, 'options'>

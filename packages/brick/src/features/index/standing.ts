@@ -19,8 +19,13 @@ import {
   peersIn,
   setPeers,
 } from '@ashlar/formats'
-import type { BehindFlag } from '../../snapshot-hooks.ts'
 import type { History } from './history.ts'
+
+/** The part of `Custody` that records a lost cache. */
+export interface BehindFlag {
+  readonly behind: boolean
+  caughtUp(): void
+}
 
 /** A client renews its claim with each segment that it compares. */
 const CLAIM_MS = 5000

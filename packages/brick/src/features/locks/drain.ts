@@ -4,7 +4,7 @@
  */
 
 import type { Clock, Gfid, Inode } from '@ashlar/core'
-import type { LockDrain } from '../../snapshot-hooks.ts'
+import type { LockDrain } from '../../services.ts'
 import type { InodeLocks } from './inode-locks.ts'
 import type { RangeLock } from './range-locks.ts'
 

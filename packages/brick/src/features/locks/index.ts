@@ -41,7 +41,7 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import { METADATA_START } from '@ashlar/formats'
-import { snapshotHooksOf } from '../../snapshot-hooks.ts'
+import { BrickServices, type Hooks } from '../../services.ts'
 import { clearLocks, parseClearLocks } from './clear-locks.ts'
 import { ClientLocks } from './client-locks.ts'
 import { addCounts, requestsCounts, withoutCounts } from './counts.ts'
@@ -131,7 +131,7 @@ class Locks implements Xlator {
   readonly #notified = new WeakMap<Holder, number>()
   readonly #drain: Drain
 
-  constructor(self: Self) {
+  constructor(self: Self, hooks: Hooks) {
     this.#self = self
     this.#child = self.child
     this.#key = self.contextKey<InodeLocks>()
@@ -147,7 +147,7 @@ class Locks implements Xlator {
       },
       recall: (inode, domain, lock) => self.notify(contentionEvent(inode, domain, lock, undefined)),
     })
-    snapshotHooksOf(self).locks = this.#drain
+    hooks.locks = this.#drain
   }
 
   inodelk(ctx: Ctx, args: FopArgs['inodelk']): Promise<Reply<'inodelk'>> {
@@ -579,5 +579,6 @@ function describe(lock: PosixLock): Flock {
 export const locks = defineXlator({
   type: 'features/locks',
   options,
-  create: self => new Locks(self),
+  services: BrickServices,
+  create: (self, { hooks }) => new Locks(self, hooks),
 })

@@ -26,7 +26,7 @@ import {
 import { errnoOf, good, memoryStorage, TestVolume, until, within } from '@ashlar/testkit'
 import { parseDict, serialiseDict } from '@ashlar/wire'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { snapshotHooksOf } from '../../snapshot-hooks.ts'
+import { BrickServices } from '../../services.ts'
 import { CLIENT_LOCKS_MAX, ClientLocks } from './client-locks.ts'
 import { LOCKS_SHOWN_MAX } from './dump.ts'
 import { locks } from './index.ts'
@@ -192,7 +192,7 @@ describe('inodelks', () => {
   it('of disperse wait for a snapshot, unless they are optional', async () => {
     const domain = 'gv0-disperse-0'
     const xdata = new Dict().setInt(LOCK_OPTIONAL, 1)
-    const drain = snapshotHooksOf(volume.graph).locks!
+    const drain = volume.graph.services(BrickServices).hooks.locks!
     drain.watch()
     drain.park()
     const parked = inodelk(by('a'), LockType.RDLCK, { domain })

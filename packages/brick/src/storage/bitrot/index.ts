@@ -22,7 +22,7 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import { IPC_INSPECTION, READ_SUSPECT } from '@ashlar/formats'
-import { storageOf } from '../local-storage.ts'
+import { BrickServices } from '../../services.ts'
 import { openTree } from '../posix/setup.ts'
 import { BitrotControl } from './control.ts'
 import { CopyGuard, isCopier } from './copy-guard.ts'
@@ -53,10 +53,9 @@ function createForSnapshot(self: XlatorSelf<typeof options>, directory: string):
   }
 }
 
-function create(self: XlatorSelf<typeof options>): Xlator {
+function create(self: XlatorSelf<typeof options>, { storage }: BrickServices): Xlator {
   const snapshot = self.options['snapshot-directory']
   if (snapshot !== undefined) return createForSnapshot(self, snapshot)
-  const storage = storageOf(self)
   if (storage === undefined) return {}
   const { child } = self
   const parts = openBitrot(storage)
@@ -70,7 +69,7 @@ function create(self: XlatorSelf<typeof options>): Xlator {
   const guarded = readGuard(child, guards, isMarked)
   const verifies = (ctx: Ctx, { gfid }: Inode): boolean =>
     self.options.bitrot && isCopier(ctx) && !isMarked(gfid)
-  storage.verify = async gfid => void (self.options.bitrot && (await copyGuard.verify(gfid)))
+  storage.hooks.verify = async gfid => void (self.options.bitrot && (await copyGuard.verify(gfid)))
 
   async function verifiedRead(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
     const refusal = await copyGuard.admit(args.fd.inode)
@@ -144,4 +143,9 @@ function create(self: XlatorSelf<typeof options>): Xlator {
   }
 }
 
-export const bitrotStub = defineXlator({ type: 'features/bitrot-stub', options, create })
+export const bitrotStub = defineXlator({
+  type: 'features/bitrot-stub',
+  options,
+  services: BrickServices,
+  create,
+})

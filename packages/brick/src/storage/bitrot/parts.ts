@@ -1,6 +1,6 @@
 /** What the signer, the scrubber and the translator of one brick share. */
 
-import type { LocalStorage } from '../local-storage.ts'
+import type { LocalStorage } from '../../services.ts'
 import { Quarantine } from './quarantine.ts'
 import { Signatures } from './signatures.ts'
 import { BitrotState } from './state.ts'

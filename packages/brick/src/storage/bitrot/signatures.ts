@@ -17,9 +17,9 @@ import {
 } from '@ashlar/core'
 import type { Verification } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
+import type { LocalStorage } from '../../services.ts'
 import { must, withAccess } from '../disk.ts'
 import { FileReader } from '../file-reader.ts'
-import type { LocalStorage } from '../local-storage.ts'
 import {
   BAD_FILE_KEY,
   encodeSignature,

@@ -16,7 +16,7 @@ import {
   until,
 } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { movablePosix } from './index.ts'
+import { brickStorage } from '../index.ts'
 import { COMMAND_KEY, INCOMING_MARKER, IPC_BRICK_MOVE } from './protocol.ts'
 
 const WAIT_MS = 20_000
@@ -28,7 +28,7 @@ describe('a brick move', () => {
   let generation: number
   const serve = (name: string, port = 0) =>
     SocketBrick.start({
-      layers: [[movablePosix, { directory: `${home}/${name}` }]],
+      layers: [[brickStorage, { directory: `${home}/${name}` }]],
       options: { 'transport.socket.listen-port': `${port}` },
     })
   const request = (brick: SocketBrick, action, position = ++generation) =>

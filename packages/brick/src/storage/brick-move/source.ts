@@ -4,9 +4,8 @@
  */
 
 import { assert, type Clock, delay, haltOnAssertion, Mutex } from '@ashlar/core'
-import { throttleOf } from '../../throttle.ts'
+import type { LocalStorage } from '../../services.ts'
 import type { Gate } from '../gate.ts'
-import type { LocalStorage } from '../local-storage.ts'
 import { ChangeFeed } from '../mirror/change-feed.ts'
 import { type Send, SessionError } from '../mirror/commands.ts'
 import { copyObject } from '../mirror/object-copy.ts'
@@ -51,12 +50,12 @@ export class Source {
   #ended = false
   #forwarding = false
 
-  constructor(storage: LocalStorage, gate: Gate, request: MoveRequest) {
+  constructor(storage: LocalStorage, request: MoveRequest) {
     const { brick } = storage
     this.#storage = storage
     this.secret = request.secret
     this.#brick = brick
-    this.#gate = gate
+    this.#gate = storage.gate
     this.#clock = brick.self.env.clock
     this.#request = request
     this.#connection = new Connection(brick.self, request)
@@ -224,12 +223,12 @@ export class Source {
       env: brick.self.env,
       tree: brick,
       feed: new ChangeFeed(this.#storage.journal, MOVE_CONSUMER),
-      throttle: throttleOf(brick.self),
+      throttle: brick.throttle,
       send: checked,
       copy: async copy => {
         // In the first crawl. The mark of a damaged file is copied with it, and so is its repair.
         if (copy.throttle !== undefined && copy.change.from === 0)
-          await this.#storage.verify?.(copy.gfid)
+          await this.#storage.hooks.verify?.(copy.gfid)
         brick.storeTimesOf(copy.gfid)
         return copyObject(brick, checked, copy)
       },

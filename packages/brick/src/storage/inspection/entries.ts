@@ -14,6 +14,7 @@ import {
 } from '@ashlar/core'
 import { type EntryView, NAMES_MAX, type Place } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
+import type { LocalStorage } from '../../services.ts'
 import {
   checkName,
   directoryFd,
@@ -25,7 +26,6 @@ import {
   statOf,
   withAccess,
 } from '../disk.ts'
-import type { LocalStorage } from '../local-storage.ts'
 import type { Brick } from '../posix/brick.ts'
 import type { Subject } from '../posix/xattr-space.ts'
 import { moveHandleAside } from './aside-directory.ts'

@@ -13,7 +13,6 @@ import {
 } from '@ashlar/core'
 import { type Inspections, SMALL_FILE_BYTES, type Summary } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
-import { throttleOf } from '../../throttle.ts'
 import {
   directoryFd,
   fdPath,
@@ -56,7 +55,7 @@ export async function recentPage(
   brick: Brick,
   { after, since }: Inspections['recent'][0],
 ): Promise<Inspections['recent'][1]> {
-  await throttleOf(brick.self).turn(0)
+  await brick.throttle.turn(0)
   const page = await handlesAfter(brick, after === null ? undefined : gfidFrom(after))
   const recent = page.filter(gfid => (locate(brick, gfid)?.stat.ctime ?? 0) >= since)
   return { gfids: recent.map(gfidText), last: lastOf(page) }
@@ -116,7 +115,7 @@ async function entriesOf(
   let brokenEntry: true | undefined
   for (const page of pagesOf(brick, fdPath(directoryFd(brick, directory) ?? -1))) {
     for (const name of page) {
-      if (++count % ENTRIES_PER_TURN === 0) await throttleOf(brick.self).turn(0).then(setImmediate)
+      if (++count % ENTRIES_PER_TURN === 0) await brick.throttle.turn(0).then(setImmediate)
       const view = viewEntry(brick, directory, name)
       if (view === null) continue
       if (view.handle !== 'ok') brokenEntry = true

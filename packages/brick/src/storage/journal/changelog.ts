@@ -11,7 +11,6 @@ import {
   type FopArgs,
   type Reply,
   type Xlator,
-  type XlatorSelf,
 } from '@ashlar/core'
 import {
   encodeRecord,
@@ -22,10 +21,10 @@ import {
   type JournalCommands,
   type JournalCursor,
 } from '@ashlar/formats'
+import { BrickServices } from '../../services.ts'
 import { attempt } from '../posix/custody.ts'
 import { readPlace } from '../posix/place.ts'
 import type { Journal } from './journal.ts'
-import { storageOf } from '../local-storage.ts'
 
 /** A remote consumer is named `KIND:ID`, which keeps it from the cursors of the brick's own. */
 const CONSUMER = /^[a-z-]{1,32}:.{1,255}$/s
@@ -45,8 +44,8 @@ export interface ChangelogControl {
 export const changelog = defineXlator({
   type: 'features/changelog',
   options: {},
-  create(self: XlatorSelf): Xlator {
-    const storage = storageOf(self)
+  services: BrickServices,
+  create(self, { storage }): Xlator {
     if (storage === undefined) return {}
     const { journal, brick } = storage
     const place = attempt(() => readPlace(brick.root))

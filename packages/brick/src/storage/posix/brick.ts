@@ -25,7 +25,9 @@ import {
   S_IFREG,
   type XlatorSelf,
 } from '@ashlar/core'
+import { EC_CONFIG_KEY } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
+import type { Throttle } from '../../throttle.ts'
 import { BatchSync } from './batch-sync.ts'
 import { ChangingName } from './changing-name.ts'
 import { Custody } from './custody.ts'
@@ -48,9 +50,6 @@ import { RemovedFiles } from './removed-files.ts'
 import { Tree } from './tree.ts'
 import { UnstoredTimes } from './unstored-times.ts'
 import type { Place, Subject } from './xattr-space.ts'
-
-/** Present on every fragment of a dispersed file. */
-const FRAGMENT_KEY = 'trusted.ec.config'
 
 export type Self = XlatorSelf<typeof posixOptions>
 
@@ -119,12 +118,14 @@ export class Brick extends Tree {
   readonly changing: ChangingName
   readonly custody: Custody
   readonly syncs: BatchSync
+  readonly throttle: Throttle
   readonly #unstored: UnstoredTimes
   #flushTimer: { cancel(): void } | undefined
 
-  constructor(self: Self, opened: OpenedBrick) {
+  constructor(self: Self, opened: OpenedBrick, throttle: Throttle) {
     super(opened)
     this.self = self
+    this.throttle = throttle
     this.syncs = new BatchSync(self.env.clock, () => super.syncAll())
     this.readOnly = opened.readOnly
     this.openFlags = sys.O.CLOEXEC | (opened.readOnly ? sys.O.NOATIME : 0)
@@ -281,7 +282,7 @@ export class Brick extends Tree {
   }
 
   isFragment(subject: Subject): boolean {
-    return typeof this.xattrs.get(subject, FRAGMENT_KEY) !== 'number'
+    return typeof this.xattrs.get(subject, EC_CONFIG_KEY) !== 'number'
   }
 
   applyTouch(inode: Inode, subject: Subject, touch: Touch): void {

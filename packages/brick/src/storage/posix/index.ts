@@ -21,7 +21,8 @@ import {
   type Xlator,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { withUndoLog } from '../undo-log/index.ts'
+import { Throttle } from '../../throttle.ts'
+import { type LoggedStorage, withUndoLog } from '../undo-log/index.ts'
 import { FileMedium } from '../undo-log/medium.ts'
 import * as allocate from './allocate.ts'
 import { AtomicUpdates } from './atomic-update.ts'
@@ -58,16 +59,15 @@ function bind<F extends FopName>(
 }
 
 /** Throws BrickError. */
-export function openPosixBrick(self: Self): Brick {
+export function openPosixBrick(self: Self, throttle: Throttle): Brick {
   const root = self.options.directory
   if (root === undefined)
     throw new BrickError('storage/posix has no directory: set its option "directory"')
   const { 'volume-id': volumeId, 'read-only': readOnly } = self.options
-  return new Brick(self, openBrick(root.replace(/\/+$/, '') || '/', volumeId, readOnly))
+  return new Brick(self, openBrick(root.replace(/\/+$/, '') || '/', volumeId, readOnly), throttle)
 }
 
-export function createPosix(self: Self, brick: Brick = openPosixBrick(self)): Xlator {
-  if (brick.readOnly) return readOnlyStorage(self, brick)
+export function writableStorage(self: Self, brick: Brick): LoggedStorage {
   const medium = new FileMedium(brick.root)
   return withUndoLog(storageOf(self, brick), { self, medium, mode: () => self.options['undo-log'] })
 }
@@ -160,8 +160,12 @@ function storageOf(self: Self, brick: Brick): Xlator {
   }
 }
 
+/** The fops alone. ../index.ts adds what a running brick needs. */
 export const posix = defineXlator({
   type: 'storage/posix',
   options: posixOptions,
-  create: createPosix,
+  create(self) {
+    const brick = openPosixBrick(self, new Throttle(self.env.clock))
+    return brick.readOnly ? readOnlyStorage(self, brick) : writableStorage(self, brick)
+  },
 })

@@ -20,7 +20,7 @@ import {
   SetAttr,
   type Xlator,
 } from '@ashlar/core'
-import { storageOf } from '../local-storage.ts'
+import { BrickServices } from '../../services.ts'
 import { BrickQuota } from './brick-quota.ts'
 import { removeCheckpoint } from './checkpoint.ts'
 import { QuotaControl } from './control.ts'
@@ -44,8 +44,8 @@ function removedKeys({ name, xdata }: Omit<FopArgs['removexattr'], 'loc'>): Iter
   return name === '' ? (xdata?.keys() ?? []) : [name]
 }
 
-function create(self: Self): Xlator {
-  const brick = storageOf(self)?.brick
+function create(self: Self, { storage }: BrickServices): Xlator {
+  const brick = storage?.brick
   if (brick === undefined) return {}
   const { child } = self
   const key = self.contextKey<TrackedFile>()
@@ -211,4 +211,9 @@ function copied(
   return Math.max(0, Math.min(length, size - sourceOffset))
 }
 
-export const quota = defineXlator({ type: 'features/quota', options: quotaOptions, create })
+export const quota = defineXlator({
+  type: 'features/quota',
+  options: quotaOptions,
+  services: BrickServices,
+  create,
+})

@@ -15,7 +15,7 @@ import {
 import { controlOf, xlators } from '@ashlar/host'
 import { errnoOf, good, scratchParent, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { storageOf } from '../local-storage.ts'
+import { BrickServices } from '../../services.ts'
 import type { QuotaControl } from './control.ts'
 import {
   addUsage,
@@ -140,7 +140,9 @@ async function mkdirs(...paths: string[]): Promise<void> {
 }
 
 function xattr(path: string, name: string): string | undefined {
-  const value = storageOf(brick.graph)?.brick.xattrs.get(home + path, PREFIX + name)
+  const value = brick.graph
+    .services(BrickServices)
+    .storage?.brick.xattrs.get(home + path, PREFIX + name)
   return typeof value === 'object' ? value.toString('hex') : undefined
 }
 

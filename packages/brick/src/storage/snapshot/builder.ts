@@ -1,7 +1,7 @@
 /** Builder: creates a snapshot's tree by one method. `taking.ts` calls one step at a time. */
 
 import type { FopArgs, PlainFop } from '@ashlar/core'
-import type { LocalStorage } from '../local-storage.ts'
+import type { LocalStorage } from '../../services.ts'
 
 export interface BuilderDeps extends LocalStorage {
   /** Where the tree is built. */

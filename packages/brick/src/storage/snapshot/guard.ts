@@ -11,7 +11,7 @@ import {
   type PlainFop,
 } from '@ashlar/core'
 import { EC_DIRTY_KEY } from '@ashlar/formats'
-import type { LockDrain } from '../../snapshot-hooks.ts'
+import type { LockDrain } from '../../services.ts'
 import type { ChangeGuard } from '../gate.ts'
 import type { Brick } from '../posix/brick.ts'
 

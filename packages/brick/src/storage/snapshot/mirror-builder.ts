@@ -3,8 +3,6 @@
 import { existsSync, mkdirSync, readdirSync } from 'node:fs'
 import type { FopArgs, PlainFop } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { throttleOf } from '../../throttle.ts'
-import { snapshotHooksOf } from '../../snapshot-hooks.ts'
 import { copyMarkedList } from '../bitrot/marks.ts'
 import { must, statOf } from '../disk.ts'
 import { itemsOf } from '../journal/items.ts'
@@ -66,7 +64,7 @@ export class MirrorBuilder implements Builder {
       source: brick,
       target,
       feed: new ChangeFeed(journal, SNAPSHOT_CONSUMER),
-      throttle: this.#method === 'copy' ? throttleOf(brick.self) : undefined,
+      throttle: this.#method === 'copy' ? brick.throttle : undefined,
       earlier,
       step,
       willRead: gfid => brick.storeTimesOf(gfid),
@@ -78,7 +76,7 @@ export class MirrorBuilder implements Builder {
     brick.storeAllTimes()
     await mirror.session.round()
     this.#deferred = new DeferredData(brick, mirror, step)
-    snapshotHooksOf(brick.self).indexChanged = (kind, folder, name) => {
+    this.#deps.hooks.indexChanged = (kind, folder, name) => {
       if (INDEX_KINDS.includes(kind)) this.#indexChanges.add(`${kind}/${folder}/${name}`)
     }
     await mirror.session.copyIndices()
@@ -99,7 +97,7 @@ export class MirrorBuilder implements Builder {
     mirror.hurried = true
     await mirror.session.drain()
     this.#copyIndexChanges()
-    snapshotHooksOf(brick.self).indexChanged = undefined
+    this.#deps.hooks.indexChanged = undefined
     copyMarkedList(brick, this.#target as Tree, brick.self.env.random)
     if (this.#deps.hasUndoRecords()) await sendUndoLog(brick.root, mirror.send)
     journal.unsubscribe(SNAPSHOT_CONSUMER)
@@ -124,8 +122,8 @@ export class MirrorBuilder implements Builder {
   }
 
   async close(): Promise<void> {
-    const { brick, journal } = this.#deps
-    snapshotHooksOf(brick.self).indexChanged = undefined
+    const { hooks, journal } = this.#deps
+    hooks.indexChanged = undefined
     journal.unsubscribe(SNAPSHOT_CONSUMER)
     await this.#copying?.catch(() => undefined)
     await this.#deferred?.close()

@@ -13,7 +13,7 @@ import { controlOf } from '@ashlar/host'
 import { brickContents, good, scratchParent, sized, SocketBrick } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { worm } from '../../features/worm/index.ts'
-import { movablePosix } from '../brick-move/index.ts'
+import { brickStorage } from '../index.ts'
 import { Journal } from '../journal/journal.ts'
 import type { Brick } from '../posix/brick.ts'
 import { Custody } from '../posix/custody.ts'
@@ -45,7 +45,7 @@ let home: string
 let brickPath: string
 
 const serve = (directory = brickPath, ...layers) =>
-  SocketBrick.start({ layers: [[movablePosix, { directory }], ...layers] })
+  SocketBrick.start({ layers: [[brickStorage, { directory }], ...layers] })
 
 /** A stopped brick that differs from its snapshot in every way. Returns the snapshot's contents. */
 async function changedBrick(): Promise<unknown> {

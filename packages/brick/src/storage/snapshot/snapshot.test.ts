@@ -32,7 +32,7 @@ import {
 } from '@ashlar/testkit'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { index } from '../../features/index/index.ts'
-import { movablePosix } from '../brick-move/index.ts'
+import { brickStorage } from '../index.ts'
 import { openTree, VOLUME_ID_KEY } from '../posix/setup.ts'
 import { takeSnapshot } from './coordinator.ts'
 import { createBrickDirectory, deleteSnapshot, listSnapshots, purgeSnapshots } from './layout.ts'
@@ -59,7 +59,7 @@ async function serve(options = {}, clock = systemClock): Promise<void> {
   }
   brick = await SocketBrick.start({
     layers: [
-      [movablePosix, { directory: root, ...options }],
+      [brickStorage, { directory: root, ...options }],
       [index, watched],
     ],
     env: { clock },

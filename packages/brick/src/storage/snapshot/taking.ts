@@ -1,10 +1,8 @@
 /** Taking: one snapshot on one running brick, from its preparation until it is complete or has failed. */
 
 import { type Clock, delay, haltOnAssertion, Mutex, type Timer } from '@ashlar/core'
-import { type LockDrain, snapshotHooksOf } from '../../snapshot-hooks.ts'
+import type { LocalStorage, LockDrain } from '../../services.ts'
 import { gfidFrom } from '../disk.ts'
-import type { Gate } from '../gate.ts'
-import type { LocalStorage } from '../local-storage.ts'
 import { reservedBytes } from '../posix/housekeeping.ts'
 import { BtrfsBuilder } from './btrfs-builder.ts'
 import type { Builder } from './builder.ts'
@@ -35,7 +33,6 @@ const THROTTLE_MS_MAX = 128
 const SPACE_INTERVAL_MS = 10
 
 export interface TakingDeps extends LocalStorage {
-  readonly gate: Gate
   hasUndoRecords(): boolean
 }
 
@@ -73,7 +70,7 @@ export class Taking {
       this.#method === 'btrfs'
         ? new BtrfsBuilder(building)
         : new MirrorBuilder(building, this.#method, recycles)
-    this.#locks = snapshotHooksOf(brick.self).locks
+    this.#locks = deps.hooks.locks
     this.#locks?.watch()
     this.#guard = new Guard(brick, this.#locks)
     gate.guard = this.#guard

@@ -55,13 +55,19 @@ export interface UndoLogDeps {
   readonly mode: () => string
 }
 
+export interface LoggedStorage extends Xlator {
+  /** True if the log has records that a recovery needs. */
+  readonly hasUndoRecords: () => boolean
+}
+
 /** Returns `storage` with the log before its data fops. */
-export function withUndoLog(storage: Xlator, deps: UndoLogDeps): Xlator {
+export function withUndoLog(storage: Xlator, deps: UndoLogDeps): LoggedStorage {
   const below = storage as Fops
   const log = new UndoLog(below, deps)
   const { DISCARD, ZEROFILL, TRUNCATE } = RecordKind
   return {
     ...storage,
+    hasUndoRecords: () => log.records > 0,
     xattrop: (ctx, args) => log.xattrop(args.loc.inode, args, own => below.xattrop(ctx, own)),
     fxattrop: (ctx, args) => log.xattrop(args.fd.inode, args, own => below.fxattrop(ctx, own)),
     readv: (ctx, args) =>
@@ -117,10 +123,13 @@ class UndoLog {
     this.#deps.medium.close()
   }
 
+  get records(): number {
+    return [...this.#logs.files.values()].reduce((sum, { changes }) => sum + changes.length, 0)
+  }
+
   dump(): Record<string, number> {
     const { files, slots } = this.#logs
-    const undoLogRecords = [...files.values()].reduce((sum, { changes }) => sum + changes.length, 0)
-    return { undoLogFiles: files.size, undoLogBytes: slots.bytes, undoLogRecords }
+    return { undoLogFiles: files.size, undoLogBytes: slots.bytes, undoLogRecords: this.records }
   }
 
   xattrop<A extends Xattrop>(

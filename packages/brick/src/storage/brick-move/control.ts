@@ -1,24 +1,9 @@
-/**
- * storage/posix with its journal, its snapshots, and the ability to move its brick while it is in use
- * (README.md beside this file). It is no translator of its own, because a running brick cannot change
- * its topology and its volfile must remain loadable by GlusterFS.
- */
+/** MoveControl: moves the brick while it is in use (README.md beside this file). */
 
-import {
-  defineXlator,
-  Errno,
-  failure,
-  type FopArgs,
-  type Reply,
-  type Timer,
-  type Xlator,
-} from '@ashlar/core'
-import { Gate } from '../gate.ts'
-import { Journal } from '../journal/journal.ts'
-import { type LocalStorage, shareStorage } from '../local-storage.ts'
-import { createPosix, openPosixBrick, posix } from '../posix/index.ts'
-import { SnapshotControl } from '../snapshot/control.ts'
-import { IPC_BRICK_MOVE, type MoveReport, type MoveRequest } from './protocol.ts'
+import { Errno, failure, type FopArgs, type Reply, type Timer } from '@ashlar/core'
+import type { LocalStorage } from '../../services.ts'
+import type { Gate } from '../gate.ts'
+import type { MoveReport, MoveRequest } from './protocol.ts'
 import { Receiver } from './receiver.ts'
 import { MOVE_CONSUMER, Source } from './source.ts'
 
@@ -45,9 +30,9 @@ export class MoveControl {
   #receiver: Receiver | undefined
   #last: MoveRequest | undefined
 
-  constructor(storage: LocalStorage, gate: Gate) {
+  constructor(storage: LocalStorage) {
     this.#storage = storage
-    this.#gate = gate
+    this.#gate = storage.gate
     this.#expiry = storage.brick.self.env.clock.after(UNCLAIMED_MS_MAX, () => {
       if (this.#source === undefined) storage.journal.unsubscribe(MOVE_CONSUMER)
     })
@@ -106,47 +91,8 @@ export class MoveControl {
     if (source === undefined || action === 'end') {
       this.stop()
       this.#gate.open()
-      if (action !== 'end') this.#source = new Source(this.#storage, this.#gate, request)
+      if (action !== 'end') this.#source = new Source(this.#storage, request)
     } else if (newer) source.resume()
     if (this.#source !== undefined) this.#source.paused = action === 'pause'
   }
 }
-
-export type PosixControl = MoveControl & Pick<SnapshotControl, 'snapshot'>
-
-export const movablePosix = defineXlator({
-  ...posix,
-  create(self): Xlator {
-    if (self.options['read-only']) return createPosix(self)
-    const brick = openPosixBrick(self)
-    const inner = createPosix(self, brick)
-    const storage = { brick, journal: new Journal(self.env, brick.root, brick.custody) }
-    shareStorage(storage)
-    const gate = new Gate(storage)
-    const hasUndoRecords = (): boolean => inner.dump?.()['undoLogRecords'] !== 0
-    const snapshots = new SnapshotControl({ ...storage, gate, hasUndoRecords })
-    const control: PosixControl = Object.assign(new MoveControl(storage, gate), {
-      snapshot: snapshots.snapshot.bind(snapshots),
-    })
-    return {
-      ...inner,
-      control,
-      ...gate.wrap(inner),
-      ipc: async (ctx, args) =>
-        args.op === IPC_BRICK_MOVE || inner.ipc === undefined
-          ? control.ipc(args)
-          : inner.ipc(ctx, args),
-      release(fd) {
-        gate.release(fd)
-        inner.release?.(fd)
-      },
-      async stop() {
-        const drained = gate.close()
-        control.stop()
-        await Promise.all([snapshots.stop(), drained])
-        storage.journal.close()
-        return inner.stop?.()
-      },
-    }
-  },
-})

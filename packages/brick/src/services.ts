@@ -1,0 +1,68 @@
+/**
+ * BrickServices: owns what the translators of one brick share. The graph creates it, and passes it to
+ * their `create`, from the bottom up.
+ */
+
+import { assert, type Env, type Gfid } from '@ashlar/core'
+import { Gate } from './storage/gate.ts'
+import { Journal } from './storage/journal/journal.ts'
+import type { Brick } from './storage/posix/brick.ts'
+import { Throttle } from './throttle.ts'
+
+export interface LocalStorage {
+  /** The tree. Its `syncs` makes every syncfs call, so that none hides an error from another. */
+  readonly brick: Brick
+  readonly journal: Journal
+  readonly gate: Gate
+  readonly hooks: Hooks
+}
+
+/** By these, snapshots and moves reach the translators above storage/posix. */
+export interface Hooks {
+  /** Set by features/locks. */
+  locks?: LockDrain
+  /** Set by features/bitrot-stub: puts a file that fails its signature into quarantine. */
+  verify?: (gfid: Gfid) => Promise<void>
+  /** Called by features/index when an entry of a heal index is added or removed. */
+  indexChanged?: ((kind: string, folder: string, name: string) => void) | undefined
+}
+
+/** Parks new disperse locks, and finds the granted ones that have changes under them. */
+export interface LockDrain {
+  /** Starts to tell unused locks from used ones. A lock that was requested earlier counts as used. */
+  watch(): void
+  /** Call when a change of the inode, or of an entry in it, begins. */
+  changed(gfid: Gfid): void
+  park(): void
+  /** Sends contention upcalls to the holders. */
+  recall(): void
+  /** True if a client may be in the middle of a transaction. */
+  isBusy(): boolean
+  /** Passes the parked requests on. */
+  resume(): void
+  /** Also ends `watch`. */
+  end(): void
+}
+
+export class BrickServices {
+  readonly throttle: Throttle
+  readonly hooks: Hooks = {}
+  #storage: LocalStorage | undefined
+
+  constructor(env: Env) {
+    this.throttle = new Throttle(env.clock)
+  }
+
+  /** Undefined for a snapshot, which never changes, and in a graph without storage/posix. */
+  get storage(): LocalStorage | undefined {
+    return this.#storage
+  }
+
+  /** If a volfile has several storage/posix, each translator gets the last one before it. */
+  open(brick: Brick): LocalStorage {
+    assert(!brick.readOnly, 'a snapshot has no journal')
+    const journal = new Journal(brick.self.env, brick.root, brick.custody)
+    this.#storage = { brick, journal, gate: new Gate(brick, journal), hooks: this.hooks }
+    return this.#storage
+  }
+}
