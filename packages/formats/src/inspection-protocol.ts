@@ -4,10 +4,14 @@
  * in text form.
  */
 
-/** The `ipc` op: "CHEK" in ASCII. */
-export const IPC_INSPECTION = 0x4348454b
-export const INSPECTION_REQUEST = 'inspection.request'
-export const INSPECTION_RESULT = 'inspection.result'
+import * as z from 'zod/mini'
+import { commandResult, JsonCall } from './json-call.ts'
+
+export const inspectionCall = new JsonCall(
+  'CHEK',
+  { key: 'inspection.request', schema: z.object({ name: z.string(), args: z.unknown() }) },
+  { key: 'inspection.result', schema: commandResult },
+)
 /** In a lookup's reply: the file has failed its signature, and cannot be read on this brick. */
 export const BAD_INODE = 'glusterfs.bad-inode'
 /** The xattr of a signed file. storage/bitrot/format.ts has its format. */
@@ -119,7 +123,6 @@ export interface Inspections {
 }
 
 export type InspectionName = keyof Inspections
-export type InspectionResult = { readonly value: unknown } | { readonly error: string }
 
 /** The share of a brick's handles up to `gfid`, from 0 to 1. Gfids are random, so they are spread evenly. */
 export function shareUpTo(gfid: string): number {

@@ -3,25 +3,47 @@
  * `ipc` fops, and only a client with the volume's password may send them.
  */
 
-/** The `ipc` op: "JRNL" in ASCII. */
-export const IPC_JOURNAL = 0x4a524e4c
-export const JOURNAL_REQUEST = 'journal.request'
-export const JOURNAL_RESULT = 'journal.result'
+import * as z from 'zod/mini'
+import { JsonCall } from './json-call.ts'
+
+const NOTE_LENGTH_MAX = 1024
+
+const request = z.object({
+  name: z.string(),
+  /** A remote consumer is named `KIND:ID`, which keeps it from the cursors of the brick's own. */
+  consumer: z.string().check(z.regex(/^[a-z-]{1,32}:.{1,255}$/s)),
+  journal: z.optional(z.string()),
+  position: z.optional(z.int()),
+  limit: z.optional(z.int()),
+  note: z.optional(z.string().check(z.maxLength(NOTE_LENGTH_MAX))),
+})
+export type JournalRequest = z.infer<typeof request>
+
 /** In the reply to `read`: the records, encoded as on the disk. */
 export const JOURNAL_RECORDS = 'journal.records'
 
 /** Where a consumer is in one brick's journal. */
-export interface JournalCursor {
+const cursor = z.object({
   /** The journal's id. Positions mean something only together with it. */
-  readonly journal: string
-  readonly position: number
+  journal: z.string(),
+  position: z.int(),
   /** Every change before this position is complete, and can be read. */
-  readonly limit: number
+  limit: z.int(),
   /** The consumer's text from its last `advance`. Null after `subscribe`. */
-  readonly note: string | null
+  note: z.nullable(z.string()),
   /** The time of the record at the cursor, in ms since 1970. Null if there is none. */
-  readonly oldest: number | null
-}
+  oldest: z.nullable(z.number()),
+})
+export type JournalCursor = Readonly<z.infer<typeof cursor>>
+
+const result = z.union([cursor, z.object({ next: z.int() }), z.string(), z.literal([true, null])])
+export type JournalResult = z.infer<typeof result>
+
+export const journalCall = new JsonCall(
+  'JRNL',
+  { key: 'journal.request', schema: request },
+  { key: 'journal.result', schema: result },
+)
 
 type OfConsumer = { readonly consumer: string }
 type At = OfConsumer & { readonly journal: string; readonly position: number }

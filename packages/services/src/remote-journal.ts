@@ -4,7 +4,7 @@
  */
 
 import {
-  Dict,
+  type Dict,
   Errno,
   type Failure,
   failure,
@@ -15,10 +15,8 @@ import {
 } from '@ashlar/core'
 import {
   decodeRecords,
-  IPC_JOURNAL,
   JOURNAL_RECORDS,
-  JOURNAL_REQUEST,
-  JOURNAL_RESULT,
+  journalCall,
   type JournalCommands,
   type JournalCursor,
   type JournalRecord,
@@ -82,13 +80,10 @@ export class RemoteJournal {
     args: Omit<JournalCommands[N][0], 'consumer'>,
     convert: (value: NonNullable<JournalCommands[N][1]>, xdata: Dict | undefined) => T,
   ): Promise<Result<T>> {
-    const request = Buffer.from(JSON.stringify({ name, consumer: this.#consumer, ...args }))
-    const xdata = new Dict().setBytes(JOURNAL_REQUEST, request)
-    const reply = await this.client.ipc(ROOT_CTX, { op: IPC_JOURNAL, xdata })
+    const request = { name, consumer: this.#consumer, ...args }
+    const reply = await journalCall.send(this.client, ROOT_CTX, request)
     if (!reply.ok) return reply
-    const text = reply.xdata?.getBytes(JOURNAL_RESULT)?.toString()
-    if (text === undefined) return failure(Errno.EOPNOTSUPP)
-    const value = JSON.parse(text) as JournalCommands[N][1]
+    const value = reply.result as JournalCommands[N][1]
     return value === null ? failure(Errno.ESTALE) : { ok: true, ...convert(value, reply.xdata) }
   }
 }

@@ -18,7 +18,7 @@ import {
   type Reply,
   ROOT_GFID,
 } from '@ashlar/core'
-import { IPC_INSPECTION, IPC_JOURNAL, needsFullAccess } from '@ashlar/formats'
+import { inspectionCall, journalCall, needsFullAccess } from '@ashlar/formats'
 import { type AnyProcedure, fopProgram, type Procedure } from '@ashlar/wire'
 import { type Brick, openFlagsFromWire } from './brick.ts'
 import { contentLeft, withContentUpTo } from './contents.ts'
@@ -548,7 +548,7 @@ on(P.COPY_FILE_RANGE, ({ brick, session, ctx, args }) =>
   ),
 )
 on(P.IPC, async ({ brick, session, ctx, args: { op, xdata } }) =>
-  ((op === IPC_INSPECTION || op === IPC_JOURNAL) && session.outsider) ||
+  ((op === inspectionCall.op || op === journalCall.op) && session.outsider) ||
   (needsFullAccess(op) && (session.readOnly || session.rootGfid !== undefined))
     ? failure(Errno.EPERM)
     : replies.common(await brick.child.ipc(ctx, { op, xdata })),

@@ -7,7 +7,7 @@
 import { defineXlator, Errno, failure, type Xlator } from '@ashlar/core'
 import { BrickServices } from '../services.ts'
 import { MoveControl } from './brick-move/control.ts'
-import { IPC_BRICK_MOVE } from './brick-move/protocol.ts'
+import { moveCall } from './brick-move/protocol.ts'
 import { openPosixBrick, posix, writableStorage } from './posix/index.ts'
 import { SnapshotControl } from './snapshot/control.ts'
 
@@ -30,7 +30,7 @@ export const brickStorage = defineXlator({
       control,
       ...gate.wrap(inner),
       ipc: async (_, args) =>
-        args.op === IPC_BRICK_MOVE ? control.ipc(args) : failure(Errno.EOPNOTSUPP),
+        args.op === moveCall.op ? control.ipc(args) : failure(Errno.EOPNOTSUPP),
       release(fd) {
         gate.release(fd)
         inner.release?.(fd)

@@ -21,7 +21,7 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { IPC_INSPECTION, READ_SUSPECT } from '@ashlar/formats'
+import { inspectionCall, READ_SUSPECT } from '@ashlar/formats'
 import { BrickServices } from '../../services.ts'
 import { openTree } from '../posix/setup.ts'
 import { BitrotControl } from './control.ts'
@@ -131,7 +131,8 @@ function create(self: XlatorSelf<typeof options>, { storage }: BrickServices): X
       isMarked(args.source.inode.gfid)
         ? DAMAGED
         : change('copy_file_range', ctx, args, args.target.inode),
-    ipc: (ctx, args) => (args.op === IPC_INSPECTION ? inspector.ipc(args) : child.ipc(ctx, args)),
+    ipc: (ctx, args) =>
+      args.op === inspectionCall.op ? inspector.ipc(args) : child.ipc(ctx, args),
     release: fd => signatures.released(fd),
     start: reconfigure,
     reconfigure,

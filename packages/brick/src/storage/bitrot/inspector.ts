@@ -1,19 +1,9 @@
-/** Inspector: runs the commands of inspection.ts on the brick's disk. */
+/** Inspector: runs the `Inspections` on the brick's disk. */
 
+import { Errno, failure, type FopArgs, gfidText, haltOnAssertion, type Reply } from '@ashlar/core'
 import {
-  Dict,
-  Errno,
-  failure,
-  type FopArgs,
-  gfidText,
-  haltOnAssertion,
-  type Reply,
-} from '@ashlar/core'
-import {
-  INSPECTION_REQUEST,
-  INSPECTION_RESULT,
+  inspectionCall,
   type InspectionName,
-  type InspectionResult,
   type Inspections,
   type Verification,
 } from '@ashlar/formats'
@@ -82,17 +72,15 @@ export class Inspector {
   }
 
   async ipc({ xdata }: FopArgs['ipc']): Promise<Reply<'ipc'>> {
-    let result: InspectionResult
+    const request = inspectionCall.requestIn(xdata)
+    if (request === undefined) return failure(Errno.EINVAL)
+    if (!Object.hasOwn(this.#handlers, request.name)) return failure(Errno.EOPNOTSUPP)
     try {
-      const text = xdata?.getBytes(INSPECTION_REQUEST)?.toString() ?? ''
-      const { name, args } = JSON.parse(text) as { name: InspectionName; args: never }
-      if (!Object.hasOwn(this.#handlers, name)) return failure(Errno.EOPNOTSUPP)
-      result = { value: await this.#handlers[name](args) }
+      const handler = this.#handlers[request.name as InspectionName]
+      return inspectionCall.reply({ value: await handler(request.args as never) })
     } catch (error) {
       haltOnAssertion(this.#parts.brick.self.env, error)
-      result = { error: (error as Error).message }
+      return inspectionCall.reply({ error: (error as Error).message })
     }
-    const bytes = Buffer.from(JSON.stringify(result))
-    return { ok: true, xdata: new Dict().setBytes(INSPECTION_RESULT, bytes) }
   }
 }

@@ -17,7 +17,7 @@ import {
 } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { brickStorage } from '../index.ts'
-import { COMMAND_KEY, INCOMING_MARKER, IPC_BRICK_MOVE } from './protocol.ts'
+import { INCOMING_MARKER } from './protocol.ts'
 
 const WAIT_MS = 20_000
 
@@ -250,8 +250,8 @@ describe('a brick move', () => {
 
   test('rejects commands without the secret', async () => {
     const command = JSON.stringify({ secret: 'other', session: '', name: 'begin', args: {} })
-    const xdata = new Dict().setBytes(COMMAND_KEY, Buffer.from(command))
-    const send = () => target.volume.top.ipc(ROOT_CTX, { op: IPC_BRICK_MOVE, xdata })
+    const xdata = new Dict().setBytes('brick-move.command', Buffer.from(command))
+    const send = () => target.volume.top.ipc(ROOT_CTX, { op: 0x4d4f5645, xdata })
     expect(errnoOf(await send())).toBe(Errno.EOPNOTSUPP)
     await request(target, 'receive')
     expect(errnoOf(await send())).toBe(Errno.EPERM)

@@ -5,8 +5,8 @@
 
 import {
   Dict,
-  Errno,
   errnoText,
+  type Fops,
   gfidText,
   parseOptions,
   ROOT_CTX,
@@ -15,15 +15,7 @@ import {
 } from '@ashlar/core'
 import { type Send, SessionError } from '../mirror/commands.ts'
 import type { Self } from '../posix/brick.ts'
-import {
-  type Command,
-  COMMAND_KEY,
-  type CommandResult,
-  DATA_KEY,
-  IPC_BRICK_MOVE,
-  type MoveRequest,
-  RESULT_KEY,
-} from './protocol.ts'
+import { DATA_KEY, moveCall, type MoveRequest } from './protocol.ts'
 
 export class Connection {
   readonly client: Xlator
@@ -60,18 +52,15 @@ export class Connection {
   session(): Send {
     const session = gfidText(this.#self.env.random.uuid())
     return async (name, args, data) => {
-      const command: Command = { secret: this.#secret, session, name, args }
-      const xdata = new Dict().setBytes(COMMAND_KEY, Buffer.from(JSON.stringify(command)))
-      if (data !== undefined) xdata.setBytes(DATA_KEY, data)
-      const reply = await this.client.ipc?.(ROOT_CTX, { op: IPC_BRICK_MOVE, xdata })
-      if (reply?.ok !== true) {
-        const reason = errnoText(reply?.errno ?? Errno.EIO)
-        throw new SessionError(`the destination brick is not available: ${reason}`)
-      }
-      const result = JSON.parse(String(reply.xdata?.getBytes(RESULT_KEY))) as CommandResult
+      const command = { secret: this.#secret, session, name, args }
+      const xdata = data && new Dict().setBytes(DATA_KEY, data)
+      const reply = await moveCall.send(this.client as Fops, ROOT_CTX, command, xdata)
+      if (!reply.ok)
+        throw new SessionError(`the destination brick is not available: ${errnoText(reply.errno)}`)
+      const { result } = reply
       if ('value' in result) return result.value as never
       const message = `destination brick: ${result.error}`
-      throw result.transient ? new SessionError(message) : new Error(message)
+      throw result.transient === true ? new SessionError(message) : new Error(message)
     }
   }
 }

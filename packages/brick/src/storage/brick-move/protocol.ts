@@ -3,7 +3,8 @@
  * source sends to the destination in `ipc` fops. Both are JSON.
  */
 
-import type { CommandName, Commands } from '../mirror/commands.ts'
+import { commandResult, JsonCall } from '@ashlar/formats'
+import * as z from 'zod/mini'
 
 /** Below the destination's root. It exists while the directory holds nothing but a partial copy. */
 export const INCOMING_MARKER = '.glusterfs/incoming.json'
@@ -37,20 +38,16 @@ export interface MoveReport {
   readonly error: string | null
 }
 
-/** The `ipc` op: "MOVE" in ASCII. GlusterFS uses 0 to 2. */
-export const IPC_BRICK_MOVE = 0x4d4f5645
-export const COMMAND_KEY = 'brick-move.command'
+const command = z.object({
+  secret: z.string(),
+  session: z.string(),
+  name: z.string(),
+  args: z.unknown(),
+})
+
+export const moveCall = new JsonCall(
+  'MOVE',
+  { key: 'brick-move.command', schema: command },
+  { key: 'brick-move.result', schema: commandResult },
+)
 export const DATA_KEY = 'brick-move.data'
-export const RESULT_KEY = 'brick-move.result'
-
-export interface Command<N extends CommandName = CommandName> {
-  readonly secret: string
-  readonly session: string
-  readonly name: N
-  readonly args: Commands[N][0]
-}
-
-/** `transient`: the source starts a new session instead of failing the move. */
-export type CommandResult =
-  | { readonly value: unknown }
-  | { readonly error: string; readonly transient: boolean }

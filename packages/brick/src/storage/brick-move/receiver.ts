@@ -5,7 +5,8 @@
  */
 
 import { rmSync } from 'node:fs'
-import { Dict, Errno, failure, type FopArgs, haltOnAssertion, type Reply } from '@ashlar/core'
+import { Errno, failure, type FopArgs, haltOnAssertion, type Reply } from '@ashlar/core'
+import type { CommandResult } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { BAD_FILE_KEY } from '../bitrot/format.ts'
 import { listDamaged } from '../bitrot/marks.ts'
@@ -14,14 +15,7 @@ import { type Begun, type Handlers, SessionError } from '../mirror/commands.ts'
 import { Destination } from '../mirror/destination.ts'
 import type { Brick } from '../posix/brick.ts'
 import { readText, writeDurably } from '../posix/custody.ts'
-import {
-  type Command,
-  COMMAND_KEY,
-  type CommandResult,
-  DATA_KEY,
-  INCOMING_MARKER,
-  RESULT_KEY,
-} from './protocol.ts'
+import { DATA_KEY, INCOMING_MARKER, moveCall } from './protocol.ts'
 
 /** File times come from a coarser clock than the source's `now`. */
 const CLOCK_MARGIN_S = 2
@@ -46,20 +40,20 @@ export class Receiver {
   }
 
   async ipc({ xdata }: FopArgs['ipc']): Promise<Reply<'ipc'>> {
-    const command = parseCommand(xdata?.getBytes(COMMAND_KEY))
+    const command = moveCall.requestIn(xdata)
     if (command?.secret !== this.secret) return failure(Errno.EPERM)
     if (!Object.hasOwn(this.#handlers, command.name)) return failure(Errno.EINVAL)
     let result: CommandResult
     try {
       if (command.name === 'begin') this.#session = command.session
       if (command.session !== this.#session) throw new SessionError('it has restarted')
-      const handler = this.#handlers[command.name]
+      const handler = this.#handlers[command.name as keyof Handlers]
       result = { value: await handler(command.args as never, xdata?.getBytes(DATA_KEY)) }
     } catch (error) {
       haltOnAssertion(this.#brick.self.env, error)
       result = { error: (error as Error).message, transient: error instanceof SessionError }
     }
-    return { ok: true, xdata: new Dict().setBytes(RESULT_KEY, Buffer.from(JSON.stringify(result))) }
+    return moveCall.reply(result)
   }
 
   readonly #sessionHandlers: Pick<Handlers, 'begin' | 'checkpoint' | 'seal' | 'sync' | 'update'> = {
@@ -123,13 +117,5 @@ export class Receiver {
   #saveMarker(marker: Marker): void {
     this.#marker = marker
     writeDurably(`${this.#brick.root}/${INCOMING_MARKER}`, JSON.stringify(marker))
-  }
-}
-
-function parseCommand(bytes: Buffer | undefined): Command | undefined {
-  try {
-    return JSON.parse(bytes?.toString() ?? '') as Command
-  } catch {
-    return undefined
   }
 }

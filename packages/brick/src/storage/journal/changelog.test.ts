@@ -9,7 +9,6 @@ import {
   systemClock,
   systemRandom,
 } from '@ashlar/core'
-import { IPC_JOURNAL, JOURNAL_REQUEST } from '@ashlar/formats'
 import { RemoteJournal } from '@ashlar/services'
 import { errnoOf, good, scratchParent } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, test } from 'vitest'
@@ -65,7 +64,7 @@ test('a remote consumer reads from its cursor, which keeps its note across a res
 test("malformed requests and the brick's own consumers are refused", async () => {
   expect(errnoOf(await remote('move').unsubscribe())).toBe(Errno.EINVAL)
   for (const text of ['', 'null', '{"name":"read","consumer":"a:b","position":"x"}']) {
-    const xdata = new Dict().setBytes(JOURNAL_REQUEST, Buffer.from(text))
-    expect(errnoOf(serveJournal(journal, { op: IPC_JOURNAL, xdata }))).toBe(Errno.EINVAL)
+    const xdata = new Dict().setBytes('journal.request', Buffer.from(text))
+    expect(errnoOf(serveJournal(journal, { op: 0x4a524e4c, xdata }))).toBe(Errno.EINVAL)
   }
 })

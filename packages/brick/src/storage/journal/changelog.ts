@@ -14,23 +14,16 @@ import {
 } from '@ashlar/core'
 import {
   encodeRecord,
-  IPC_JOURNAL,
   JOURNAL_RECORDS,
-  JOURNAL_REQUEST,
-  JOURNAL_RESULT,
-  type JournalCommands,
+  journalCall,
   type JournalCursor,
+  type JournalRequest,
+  type JournalResult,
 } from '@ashlar/formats'
 import { BrickServices } from '../../services.ts'
 import { attempt } from '../posix/custody.ts'
 import { readPlace } from '../posix/place.ts'
 import type { Journal } from './journal.ts'
-
-/** A remote consumer is named `KIND:ID`, which keeps it from the cursors of the brick's own. */
-const CONSUMER = /^[a-z-]{1,32}:.{1,255}$/s
-const NOTE_LENGTH_MAX = 1024
-
-type Request = JournalCommands['read'][0] & JournalCommands['advance'][0] & { name: string }
 
 export interface ChangelogControl {
   /** Unsubscribes the consumers `KIND:ID` whose id is not listed. With `subscribe`, the listed ones get a cursor. */
@@ -64,7 +57,7 @@ export const changelog = defineXlator({
     return {
       control,
       ipc: async (ctx, args) =>
-        args.op === IPC_JOURNAL
+        args.op === journalCall.op
           ? serveJournal(journal, args, incarnation)
           : self.child.ipc(ctx, args),
     }
@@ -76,32 +69,19 @@ export function serveJournal(
   { xdata }: FopArgs['ipc'],
   incarnation = '',
 ): Reply<'ipc'> {
-  const request = parseRequest(xdata)
+  const request = journalCall.requestIn(xdata)
   if (request === undefined) return failure(Errno.EINVAL)
   const reply = new Dict()
   const result = request.name === 'incarnation' ? incarnation : execute(journal, request, reply)
-  if (result === undefined) return failure(Errno.EOPNOTSUPP)
-  return { ok: true, xdata: reply.setBytes(JOURNAL_RESULT, Buffer.from(JSON.stringify(result))) }
+  return result === undefined ? failure(Errno.EOPNOTSUPP) : journalCall.reply(result, reply)
 }
 
-function parseRequest(xdata: Dict | undefined): Request | undefined {
-  try {
-    const request = JSON.parse(xdata?.getBytes(JOURNAL_REQUEST)?.toString() ?? '') as Request
-    const { consumer, position = 0, limit = 0, note = '' } = request as Partial<Request>
-    const valid =
-      typeof consumer === 'string' &&
-      CONSUMER.test(consumer) &&
-      [position, limit].every(Number.isSafeInteger) &&
-      typeof note === 'string' &&
-      note.length <= NOTE_LENGTH_MAX
-    return valid ? { ...request, position, limit, note } : undefined
-  } catch {
-    return undefined
-  }
-}
-
-function execute(journal: Journal, request: Request, reply: Dict): unknown {
-  const { consumer, position, limit } = request
+function execute(
+  journal: Journal,
+  request: JournalRequest,
+  reply: Dict,
+): JournalResult | undefined {
+  const { consumer, position = 0, limit = 0, note = '' } = request
   const cursor = journal.cursor(consumer) ?? Number.POSITIVE_INFINITY
   const valid = request.journal === journal.id && cursor <= position && position <= journal.end
   switch (request.name) {
@@ -114,7 +94,7 @@ function execute(journal: Journal, request: Request, reply: Dict): unknown {
       journal.unsubscribe(consumer)
       return true
     case 'advance':
-      if (valid) journal.advance(consumer, position, request.note)
+      if (valid) journal.advance(consumer, position, note)
       return valid ? true : null
     case 'read': {
       const page = valid

@@ -10,7 +10,7 @@ import {
   type Xlator,
 } from '@ashlar/core'
 import { type BrickView, itemsIn, Journal, type JournalStore, serveJournal } from '@ashlar/brick'
-import { IPC_JOURNAL } from '@ashlar/formats'
+import { journalCall } from '@ashlar/formats'
 import type { Disk } from '../disk.ts'
 
 type AnyFop = (ctx: Ctx, args: never) => Promise<unknown>
@@ -100,7 +100,7 @@ export function simulatedJournal(
       return {
         ...Object.fromEntries(fops.map(fop => [fop, recorded(fop)])),
         ipc: async (ctx, args) =>
-          args.op === IPC_JOURNAL ? serveJournal(journal, args) : self.child.ipc(ctx, args),
+          args.op === journalCall.op ? serveJournal(journal, args) : self.child.ipc(ctx, args),
       }
     },
   })

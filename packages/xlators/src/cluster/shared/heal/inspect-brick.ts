@@ -1,13 +1,11 @@
 /** The requests by which heals and checks have a brick inspect its own disk. */
 
-import { Dict, Errno, type Failure, failure, type Fd, type Subvolume } from '@ashlar/core'
+import type { Failure, Fd, Subvolume } from '@ashlar/core'
 import {
-  INSPECTION_REQUEST,
-  INSPECTION_RESULT,
+  type CommandResult,
+  inspectionCall,
   type InspectionName,
-  type InspectionResult,
   type Inspections,
-  IPC_INSPECTION,
 } from '@ashlar/formats'
 import { HEAL_CTX } from './context.ts'
 
@@ -16,12 +14,9 @@ export async function inspectBrick<N extends InspectionName>(
   brick: Subvolume,
   name: N,
   args: Inspections[N][0],
-): Promise<InspectionResult | Failure> {
-  const xdata = new Dict().setBytes(INSPECTION_REQUEST, Buffer.from(JSON.stringify({ name, args })))
-  const reply = await brick.ipc(HEAL_CTX, { op: IPC_INSPECTION, xdata })
-  if (!reply.ok) return reply
-  const text = reply.xdata?.getBytes(INSPECTION_RESULT)?.toString()
-  return text === undefined ? failure(Errno.EOPNOTSUPP) : (JSON.parse(text) as InspectionResult)
+): Promise<CommandResult | Failure> {
+  const reply = await inspectionCall.send(brick, HEAL_CTX, { name, args })
+  return reply.ok ? reply.result : reply
 }
 
 /**
