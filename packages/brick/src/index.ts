@@ -76,13 +76,7 @@ export { Journal } from './storage/journal/journal.ts'
 export type { JournalStore } from './storage/journal/store.ts'
 export { BEHIND_FILE } from './storage/posix/custody.ts'
 export { posix } from './storage/posix/index.ts'
-export {
-  PLACE_FILE,
-  placeFileOf,
-  type PlaceRecord,
-  readPlace,
-  writePlace,
-} from './storage/posix/place.ts'
+export { placeFile, type PlaceRecord, readPlace } from './storage/posix/place.ts'
 export { QuotaControl } from './storage/quota/control.ts'
 export { quotaOptions } from './storage/quota/options.ts'
 export {
@@ -119,5 +113,6 @@ export {
 } from './storage/snapshot/protocol.ts'
 export { cloneSnapshot, emptyBrick, restoreSnapshot } from './storage/snapshot/restore.ts'
 export { findRetainedFile } from './storage/snapshot/retention.ts'
+export { entryFates, xattrFates } from './storage/state-table.ts'
 export { withUndoLog } from './storage/undo-log/index.ts'
 export type { Medium as UndoMedium } from './storage/undo-log/medium.ts'

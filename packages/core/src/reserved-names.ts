@@ -12,6 +12,9 @@ export const SHARD_DIRECTORY_GFID = parseGfid('be318638-e8a0-4c6d-977d-7a937aa84
 /** On a secondary of geo-replication: holds objects between the two halves of a rename. */
 export const STAGING_DIRECTORY = '.geo-replication-staging'
 
+/** The file system's own directory, which has no gfid, if the brick is a mount point. */
+export const LOST_AND_FOUND = 'lost+found'
+
 /** True for the brick's own directory. No client sees it, and a brick move does not copy it. */
 export function isBrickEntry(parent: Gfid, name: string): boolean {
   return parent === ROOT_GFID && name === '.glusterfs'

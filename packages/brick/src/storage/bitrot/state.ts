@@ -1,10 +1,13 @@
 /** BitrotState: what the signer and the scrubber remember across restarts, in `.glusterfs/bitrot`. */
 
-import { mkdirSync } from 'node:fs'
+import { existsSync, mkdirSync } from 'node:fs'
+import type { Log } from '@ashlar/core'
+import * as z from 'zod/mini'
 import type { Brick } from '../posix/brick.ts'
-import { attempt, CUSTODY_FILE, readText, writeAtomically, writeDurably } from '../posix/custody.ts'
+import { attempt, CUSTODY_FILE, readText } from '../posix/custody.ts'
+import { StateFile } from '../state-file.ts'
 import { stampAt } from './format.ts'
-import type { BitrotReport, ScrubCounts } from './protocol.ts'
+import type { ScrubCounts } from './protocol.ts'
 
 export const NO_COUNTS: ScrubCounts = {
   files: 0,
@@ -15,33 +18,35 @@ export const NO_COUNTS: ScrubCounts = {
   seconds: 0,
 }
 
-interface Stored {
-  custody: string
+const number = z.number()
+/** The checkpoint of a crawl that is under way: the last gfid, or '' at the start. */
+const crawl = z.union([z.guid(), z.literal(['', null])])
+const schema = z.object({
+  custody: z.string(),
   /** The stamp of the files that were signed under this custody. */
-  stamp: string
-  /** The checkpoints of the crawls that are under way: the last gfid, or '' at the start. */
-  signing: string | null
-  scrubbing: string | null
+  stamp: z.string(),
+  signing: crawl,
+  scrubbing: crawl,
   /** When the last scrub began, or bitrot detection was enabled. */
-  scheduledFrom: number | null
-  counts: { -readonly [K in keyof ScrubCounts]: number }
-  last: BitrotReport['last']
-  repairs: BitrotReport['repairs']
-}
+  scheduledFrom: z.nullable(number),
+  counts: z.record(z.enum(Object.keys(NO_COUNTS) as (keyof ScrubCounts)[]), number),
+  last: z.nullable(z.object({ ended: number, seconds: number })),
+  repairs: z.array(z.object({ gfid: z.string(), path: z.nullable(z.string()), number })),
+})
+const file = new StateFile('.glusterfs/bitrot/state.json', schema)
 
 export class BitrotState {
   /** The brick may hold signatures, so changes must raise versions even while detection is off. */
   exists: boolean
-  readonly data: Stored
+  readonly data: z.infer<typeof schema>
   readonly directory: string
   readonly #brick: Brick
 
   constructor(brick: Brick) {
     this.#brick = brick
     this.directory = `${brick.root}/.glusterfs/bitrot`
-    const text = readText(`${this.directory}/state.json`)
-    this.exists = text !== undefined
-    this.data = {
+    this.exists = existsSync(file.path(brick.root))
+    this.data = file.readIfUsable(brick.root, brick.self.env.log) ?? {
       custody: '',
       stamp: '',
       signing: '',
@@ -50,7 +55,6 @@ export class BitrotState {
       counts: { ...NO_COUNTS },
       last: null,
       repairs: [],
-      ...parsed(text),
     }
   }
 
@@ -65,7 +69,7 @@ export class BitrotState {
     const custody = this.#brick.custody.claim()
     const claimed = { custody, stamp: stampAt(this.#brick.self.env.clock.wall()) }
     mkdirSync(this.directory, { mode: 0o700, recursive: true })
-    writeDurably(`${this.directory}/state.json`, JSON.stringify({ ...this.data, ...claimed }))
+    file.write(this.#brick.root, { ...this.data, ...claimed }, true)
     Object.assign(this.data, claimed)
     this.exists = true
   }
@@ -73,20 +77,12 @@ export class BitrotState {
   /** A state that is lost only repeats work, and makes the signatures count as foreign. */
   save(): void {
     if (!this.exists) return
-    attempt(() => writeAtomically(`${this.directory}/state.json`, JSON.stringify(this.data)))
+    attempt(() => file.write(this.#brick.root, this.data, false))
   }
 }
 
 /** The `stamp` of a brick that no process serves. */
-export function storedStamp(root: string): string | undefined {
-  const { custody, stamp } = parsed(readText(`${root}/.glusterfs/bitrot/state.json`))
+export function storedStamp(root: string, log: Log): string | undefined {
+  const { custody, stamp } = file.readIfUsable(root, log) ?? {}
   return custody === readText(`${root}/.glusterfs/unlink/${CUSTODY_FILE}`) ? stamp : undefined
-}
-
-function parsed(text: string | undefined): Partial<Stored> {
-  try {
-    return JSON.parse(text ?? '') as Partial<Stored>
-  } catch {
-    return {}
-  }
 }

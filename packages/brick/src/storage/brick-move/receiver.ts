@@ -8,19 +8,25 @@ import { rmSync } from 'node:fs'
 import { Errno, failure, type FopArgs, haltOnAssertion, type Reply } from '@ashlar/core'
 import type { CommandResult } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
+import * as z from 'zod/mini'
 import { BAD_FILE_KEY } from '../bitrot/format.ts'
 import { listDamaged } from '../bitrot/marks.ts'
 import { checkName } from '../disk.ts'
-import { type Begun, type Handlers, SessionError } from '../mirror/commands.ts'
+import { type Begun, checkpointSchema, type Handlers, SessionError } from '../mirror/commands.ts'
 import { Destination } from '../mirror/destination.ts'
 import type { Brick } from '../posix/brick.ts'
-import { readText, writeDurably } from '../posix/custody.ts'
+import { writeDurably } from '../posix/custody.ts'
+import { StateFile } from '../state-file.ts'
 import { DATA_KEY, INCOMING_MARKER, moveCall } from './protocol.ts'
 
 /** File times come from a coarser clock than the source's `now`. */
 const CLOCK_MARGIN_S = 2
 
-type Marker = Partial<Begun> & { readonly boot?: string }
+const markerSchema = z.partial(
+  z.object({ boot: z.string(), since: z.number(), checkpoint: checkpointSchema }),
+)
+type Marker = z.infer<typeof markerSchema>
+const markerFile = new StateFile(INCOMING_MARKER, markerSchema)
 
 export class Receiver {
   readonly secret: string
@@ -98,16 +104,11 @@ export class Receiver {
   /** After a reboot a file may have the right size and mtime but not its data: no stamp is trusted. */
   #begin(now: number, resumes: boolean): Begun {
     const boot = sys.bootId()
-    let since = 0
-    let checkpoint: Begun['checkpoint']
-    try {
-      const marker = JSON.parse(readText(`${this.#brick.root}/${INCOMING_MARKER}`) ?? '') as Marker
-      if (marker.boot === boot) since = marker.since ?? 0
-      else if (marker.boot === undefined) since = now - CLOCK_MARGIN_S
-      if (resumes) checkpoint = marker.checkpoint
-    } catch {
-      // An earlier session was sealed, or the marker is torn.
-    }
+    // There is none if an earlier session was sealed.
+    const marker = markerFile.readIfUsable(this.#brick.root, this.#brick.self.env.log)
+    let since = marker?.boot === boot ? (marker.since ?? 0) : 0
+    if (marker !== undefined && marker.boot === undefined) since = now - CLOCK_MARGIN_S
+    const checkpoint = resumes ? marker?.checkpoint : undefined
     this.#saveMarker({ boot, since, checkpoint })
     this.#destination.namespace.open()
     this.#brick.handles.dropAllDirectories()
@@ -116,6 +117,6 @@ export class Receiver {
 
   #saveMarker(marker: Marker): void {
     this.#marker = marker
-    writeDurably(`${this.#brick.root}/${INCOMING_MARKER}`, JSON.stringify(marker))
+    markerFile.write(this.#brick.root, marker, true)
   }
 }

@@ -8,6 +8,7 @@ import {
   isBrickEntry,
   isInternalEntry,
   LINKTO_KEY,
+  LOST_AND_FOUND,
   NULL_GFID,
   ROOT_GFID,
   S_IFMT,
@@ -36,7 +37,7 @@ const target = Buffer.alloc(TARGET_BYTES_MAX)
 /** True for an entry that one brick of a set may have alone. */
 export function isLocalEntry(parent: Gfid, name: string): boolean {
   if (parent !== ROOT_GFID) return false
-  return isBrickEntry(parent, name) || isInternalEntry(name) || name === 'lost+found'
+  return isBrickEntry(parent, name) || isInternalEntry(name) || name === LOST_AND_FOUND
 }
 
 /** Resolves the handle again: the cached descriptor survives a removal or a rename on the brick. */

@@ -12,7 +12,7 @@ import {
   RECORD_BYTES_MAX,
 } from '@ashlar/formats'
 import { attempt, type Custody } from '../posix/custody.ts'
-import { diskStore, type JournalStore } from './store.ts'
+import { cursorsFile, diskStore, type JournalStore } from './store.ts'
 
 export interface JournalLimits {
   /** A consumer that is further behind loses its cursor. */
@@ -31,14 +31,6 @@ const READ_BYTES = 256 * 1024
 export interface Batch {
   readonly start: number
   running: number
-}
-
-interface State {
-  readonly id: string
-  readonly custody: string | undefined
-  readonly end: number
-  readonly cursors: Readonly<Record<string, number>>
-  readonly notes?: Readonly<Record<string, string>>
 }
 
 type JournalCustody = Pick<Custody, 'id' | 'lastStop' | 'claim'>
@@ -203,14 +195,17 @@ export class Journal {
   #load(text: string): string | undefined {
     if (this.#custody.lastStop === 'power-failure') return 'the server went down'
     try {
-      const state = JSON.parse(text) as State
+      const state = cursorsFile.parse(text)
       if (state.custody === undefined || state.custody !== this.#custody.id)
         return 'another program has served the brick'
       const segments = this.#segments
       segments.end = state.end
       segments.load()
       const cursors = Object.entries(state.cursors)
-      if (segments.end < state.end || cursors.some(([, position]) => position < segments.start))
+      if (
+        segments.end < state.end ||
+        cursors.some(([, at]) => at < segments.start || at > segments.end)
+      )
         return 'records are missing'
       this.#custody.claim()
       this.#claimed = true
@@ -265,8 +260,8 @@ export class Journal {
     const { end, unwritten } = this.#segments
     const cursors = Object.fromEntries(this.#cursors)
     const notes = Object.fromEntries(this.#notes)
-    const state: State = { id: this.#id, custody: this.#custody.id, end, cursors, notes }
-    this.#saved = unwritten === 0 && this.#store.writeState(JSON.stringify(state), flush)
+    const state = { id: this.#id, custody: this.#custody.id, end, cursors, notes }
+    this.#saved = unwritten === 0 && this.#store.writeState(cursorsFile.print(state), flush)
     return this.#saved
   }
 

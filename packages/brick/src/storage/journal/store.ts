@@ -1,8 +1,21 @@
 /** JournalStore: where a journal's records and cursors are kept. The simulator has its own. */
 
 import { mkdirSync, rmSync } from 'node:fs'
+import * as z from 'zod/mini'
 import { attempt, readText, writeAtomically } from '../posix/custody.ts'
+import { StateFile } from '../state-file.ts'
 import { Segments } from './segments.ts'
+
+export const cursorsFile = new StateFile(
+  '.glusterfs/journal/state.json',
+  z.object({
+    id: z.string(),
+    custody: z.optional(z.string()),
+    end: z.int(),
+    cursors: z.record(z.string(), z.int()),
+    notes: z.optional(z.record(z.string(), z.string())),
+  }),
+)
 
 export interface JournalStore {
   readonly segments: Pick<Segments, keyof Segments>
@@ -18,7 +31,7 @@ export interface JournalStore {
 /** `.glusterfs/journal` of the brick `root`. */
 export function diskStore(root: string, segmentBytes: number): JournalStore {
   const directory = `${root}/.glusterfs/journal`
-  const stateFile = `${directory}/state.json`
+  const stateFile = cursorsFile.path(root)
   return {
     segments: new Segments(directory, segmentBytes),
     create: () => attempt(() => void mkdirSync(directory, { mode: 0o700, recursive: true })),

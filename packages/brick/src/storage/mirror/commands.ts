@@ -1,5 +1,7 @@
 /** The commands by which a mirror changes its destination. A brick move sends them as JSON. Gfids are in text form. */
 
+import * as z from 'zod/mini'
+
 export interface Attributes {
   readonly mode: number
   readonly uid: number
@@ -44,17 +46,18 @@ export interface Update {
   readonly attributes?: Attributes | undefined
 }
 
-export interface Checkpoint {
+export const checkpointSchema = z.object({
   /** The id of the source's journal, and the position up to which it was replayed. */
-  readonly journal: string
-  readonly position: number
+  journal: z.string(),
+  position: z.int(),
   /** The last finished directory of the first crawl, or `done`. */
-  readonly crawled: readonly string[] | null | 'done'
+  crawled: z.union([z.readonly(z.array(z.string())), z.literal(['done', null])]),
   /** The roots of other trees that are still to be crawled. */
-  readonly trees: readonly string[]
-  readonly files: number
-  readonly bytes: number
-}
+  trees: z.array(z.string()),
+  files: z.number(),
+  bytes: z.number(),
+})
+export type Checkpoint = Readonly<z.infer<typeof checkpointSchema>>
 
 export interface Begun {
   /** Files whose ctime is before this second may be compared by stamp. */

@@ -1,7 +1,7 @@
 /** LocalMirror: a session whose destination is a directory on the source's file system. */
 
 import { setImmediate } from 'node:timers/promises'
-import { type Env, type Gfid, gfidText, ROOT_GFID } from '@ashlar/core'
+import { type Env, type Gfid, gfidText, LOST_AND_FOUND, ROOT_GFID } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Throttle } from '../../throttle.ts'
 import { gfidFrom, locate, must, openFile, statOf } from '../disk.ts'
@@ -140,7 +140,7 @@ export class LocalMirror {
     const parent = gfidFrom(directory)
     const kept = entries.map(
       // A file system's own directory is no part of the volume.
-      ({ name, object }) => parent === ROOT_GFID && name === 'lost+found' && object === undefined,
+      ({ name, object }) => parent === ROOT_GFID && name === LOST_AND_FOUND && object === undefined,
     )
     const untouched = entries.map(({ object }) => {
       if (earlier === undefined || object === undefined) return false

@@ -12,6 +12,7 @@ import {
   type Gfid,
   gfidText,
   isBrickEntry,
+  LOST_AND_FOUND,
   NULL_GFID,
   ROOT_GFID,
   type Subdirectory,
@@ -344,7 +345,7 @@ export class Session {
     const path = (): string => `${handles.pathOf(parent)?.replace(/\/$/, '')}/${name}`
     const gfid = this.#tree.storedGfid({ directoryFd: fd, name })
     if (gfid === NULL_GFID) {
-      if (parent === ROOT_GFID && name === 'lost+found') return { name }
+      if (parent === ROOT_GFID && name === LOST_AND_FOUND) return { name }
       if (this.#feed === undefined) {
         // A btrfs snapshot can hold such a file, and nothing can repair it there.
         this.#deps.env.log.warning('a file without a gfid is not copied', { path: path() })

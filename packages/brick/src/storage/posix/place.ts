@@ -1,51 +1,35 @@
 /** The record of where a brick directory belongs in its volume (README.md, "Its place"). */
 
-import { readFileSync } from 'node:fs'
 import { gfidText, type Random } from '@ashlar/core'
-import { writeDurably } from './custody.ts'
+import * as z from 'zod/mini'
+import { StateFile, StateFileError } from '../state-file.ts'
 
-/** In `.glusterfs`. */
-export const PLACE_FILE = 'place.json'
+const schema = z.object({
+  volume: z.string(),
+  brick: z.string(),
+  server: z.string(),
+  host: z.string(),
+  path: z.string(),
+  reset: z.int(),
+  incarnation: z.string(),
+})
+export type PlaceRecord = Readonly<z.infer<typeof schema>>
 
-export interface PlaceRecord {
-  readonly volume: string
-  readonly brick: string
-  readonly server: string
-  readonly host: string
-  readonly path: string
-  readonly reset: number
-  readonly incarnation: string
-}
+export const placeFile = new StateFile<PlaceRecord>('.glusterfs/place.json', schema)
 
-export function placeFileOf(root: string): string {
-  return `${root}/.glusterfs/${PLACE_FILE}`
-}
-
-/** Undefined if the directory has no record. Throws the error of a disk that cannot be read. */
-export function readPlace(root: string): PlaceRecord | 'damaged' | undefined {
+/** A string is the reason why the record is unusable. Throws the error of a disk that cannot be read. */
+export function readPlace(root: string): PlaceRecord | string | undefined {
   try {
-    const record = { ...(JSON.parse(readFileSync(placeFileOf(root), 'utf8')) as PlaceRecord) }
-    const { volume, brick, server, host, path, incarnation, reset } = record
-    const texts = [volume, brick, server, host, path, incarnation]
-    return texts.every(each => typeof each === 'string') && Number.isInteger(reset)
-      ? record
-      : 'damaged'
+    return placeFile.read(root)
   } catch (error) {
-    if (error instanceof SyntaxError) return 'damaged'
-    const { code } = error as NodeJS.ErrnoException
-    if (code === 'ENOENT' || code === 'ENOTDIR') return undefined
+    if (error instanceof StateFileError) return error.message
     throw error
   }
-}
-
-/** The record is durable when this returns. Throws. */
-export function writePlace(root: string, record: PlaceRecord): void {
-  writeDurably(placeFileOf(root), `${JSON.stringify(record)}\n`)
 }
 
 /** For a directory that keeps its place, but whose contents have been replaced. Throws. */
 export function renewIncarnation(root: string, random: Random): void {
   const record = readPlace(root)
   if (typeof record === 'object')
-    writePlace(root, { ...record, incarnation: gfidText(random.uuid()) })
+    placeFile.write(root, { ...record, incarnation: gfidText(random.uuid()) }, true)
 }

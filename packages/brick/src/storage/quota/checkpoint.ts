@@ -1,62 +1,51 @@
 /** The checkpoint of a brick's accounts, `.glusterfs/quota.json`. */
 
 import { rmSync } from 'node:fs'
+import type { Log } from '@ashlar/core'
+import * as z from 'zod/mini'
 import type { Brick } from '../posix/brick.ts'
-import { attempt, readText, writeAtomically, writeDurably } from '../posix/custody.ts'
-import type { LimitRecord, QuotaSettings, Usage } from './protocol.ts'
+import { attempt } from '../posix/custody.ts'
+import { StateFile } from '../state-file.ts'
+import { LIMIT_KINDS } from './protocol.ts'
 
-export interface SavedAccount {
-  readonly gfid: string
-  readonly limits: readonly LimitRecord[]
-  readonly usage: Usage
-  readonly elsewhere: Usage
-  /** Written at a clean stop, after a complete scan. */
-  readonly exact: boolean
-}
+const gfid = z.guid()
+const usage = z.object({ bytes: z.number(), files: z.number(), directories: z.number() })
+const limit = z.nullable(z.object({ hard: z.number(), softPercent: z.nullable(z.number()) }))
+const limits = z.array(z.object({ gfid, kind: z.enum(LIMIT_KINDS), serial: z.number(), limit }))
+const schema = z.object({
+  custody: z.optional(z.string()),
+  settings: z.object({ version: z.number(), sets: z.number(), scale: z.number() }),
+  /** `exact`: written at a clean stop, after a complete scan. */
+  accounts: z.array(z.object({ gfid, limits, usage, elsewhere: usage, exact: z.boolean() })),
+})
+export type Checkpoint = z.infer<typeof schema>
 
-export interface Checkpoint {
-  readonly settings: QuotaSettings
-  readonly accounts: readonly SavedAccount[]
-}
-
-function pathOf({ root }: Pick<Brick, 'root'>): string {
-  return `${root}/.glusterfs/quota.json`
-}
+const file = new StateFile('.glusterfs/quota.json', schema)
 
 /** `foreign`: another program has served the brick since. Undefined if there is no usable file. */
 export function readCheckpoint(brick: Brick): (Checkpoint & { foreign: boolean }) | undefined {
-  try {
-    const saved = JSON.parse(readText(pathOf(brick)) ?? '') as Checkpoint & { custody: string }
-    const { settings, accounts, custody } = saved
-    return { settings, accounts: [...accounts], foreign: custody !== brick.custody.id }
-  } catch {
-    return undefined
-  }
+  const saved = file.readIfUsable(brick.root, brick.self.env.log)
+  return saved && { ...saved, foreign: saved.custody !== brick.custody.id }
 }
 
 /** On a full disk the old file is removed instead, because it may claim to be exact. */
 export function writeCheckpoint(brick: Brick, checkpoint: Checkpoint, durably: boolean): void {
   const written = attempt(() => {
     const custody = durably ? brick.custody.claim() : brick.custody.id
-    const write = durably ? writeDurably : writeAtomically
-    write(pathOf(brick), JSON.stringify({ custody, ...checkpoint }))
+    file.write(brick.root, { custody, ...checkpoint }, durably)
     return true
   })
   if (written === undefined && durably) removeCheckpoint(brick)
 }
 
 export function removeCheckpoint(brick: Brick): void {
-  attempt(() => rmSync(pathOf(brick), { force: true }))
+  attempt(() => rmSync(file.path(brick.root), { force: true }))
 }
 
 /** For a stopped brick whose files were replaced: keeps the limits, and has the usage counted again. */
-export function invalidateCheckpoint(root: string, custody: string): void {
-  const path = pathOf({ root })
-  try {
-    const { settings, accounts } = JSON.parse(readText(path) ?? '') as Checkpoint
-    const inexact = accounts.map(account => ({ ...account, exact: false }))
-    writeDurably(path, JSON.stringify({ custody, settings, accounts: inexact }))
-  } catch {
-    rmSync(path, { force: true })
-  }
+export function invalidateCheckpoint(root: string, custody: string, log: Log): void {
+  const saved = file.readIfUsable(root, log)
+  for (const account of saved?.accounts ?? []) account.exact = false
+  const written = saved && attempt(() => (file.write(root, { ...saved, custody }, true), true))
+  if (written === undefined) rmSync(file.path(root), { force: true })
 }

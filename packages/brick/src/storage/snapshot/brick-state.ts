@@ -8,24 +8,21 @@ import { LinkDirectory } from '../../features/index/link-directory.ts'
 import { directoryFd, isDirectoryGfid, must, statOf } from '../disk.ts'
 import { handlesAfter } from '../handle-crawl.ts'
 import { isRegular } from '../posix/brick.ts'
-import { RESTORE_MARKER } from '../posix/setup.ts'
 import type { Tree } from '../posix/tree.ts'
+import { entryFates, type Fate, type Operation } from '../state-table.ts'
 import { UNDO_LOG_NAME } from '../undo-log/medium.ts'
 import { removeTree } from './remove-tree.ts'
 
-const HANDLE_DIRECTORY = /^[0-9a-f]{2}$/
-/** The parts of `.glusterfs` that describe the files, beside the handles. */
-export const CONTENT: readonly string[] = ['sidecar', 'landfill', 'indices', 'unlink', 'quarantine']
-/** The parts that hold other copies of a user's data. */
-export const OTHER_DATA: readonly string[] = ['snapshots', 'old-files', 'set-aside']
-
-/** Deletes all entries of `.glusterfs` but the handles, the restore marker and those in `kept`. */
-export async function clearState(root: string, kept: readonly string[]): Promise<void> {
+/** Deletes the entries of `.glusterfs`, except those whose fate in the operation is among `spared`. */
+export async function clearState(
+  root: string,
+  operation: Operation,
+  spared: readonly Fate[],
+): Promise<void> {
   const home = `${root}/.glusterfs`
-  for (const name of readdirSync(home)) {
-    const stays = HANDLE_DIRECTORY.test(name) || `.glusterfs/${name}` === RESTORE_MARKER
-    if (!stays && !kept.includes(name)) await removeTree(`${home}/${name}`)
-  }
+  for (const name of readdirSync(home))
+    if (!spared.includes(entryFates(name)?.[operation] ?? 'dropped'))
+      await removeTree(`${home}/${name}`)
   if (!existsSync(`${home}/unlink`)) return
   for (const name of readdirSync(`${home}/unlink`))
     if (name !== UNDO_LOG_NAME) await removeTree(`${home}/unlink/${name}`)

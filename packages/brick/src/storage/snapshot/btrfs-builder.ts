@@ -4,7 +4,7 @@ import * as sys from '@ashlar/sys'
 import { must } from '../disk.ts'
 import { removeUndoLog, sealUndoLog } from '../mirror/undo-log.ts'
 import { openTree } from '../posix/setup.ts'
-import { clearState, CONTENT, markSynced, syncTree } from './brick-state.ts'
+import { clearState, markSynced, syncTree } from './brick-state.ts'
 import type { Builder, BuilderDeps } from './builder.ts'
 import { setVolumeId, writeRecord } from './layout.ts'
 
@@ -47,7 +47,7 @@ export class BtrfsBuilder implements Builder {
     const tree = openTree(path)
     try {
       setVolumeId(tree, volumeId)
-      await clearState(path, CONTENT)
+      await clearState(path, 'snapshot', ['mirrored', 'copied'])
       if (this.#hasUndoRecords) sealUndoLog(path)
       else removeUndoLog(path)
       await markSynced(tree, brick.self.env.random)

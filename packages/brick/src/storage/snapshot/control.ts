@@ -54,7 +54,7 @@ export class SnapshotControl {
     if (taking !== undefined && taking.phase !== 'done') return taking.report(request.directories)
     const path = completePath(this.#deps.brick.root, id)
     const { files = 0, bytes = 0 } = taking?.report() ?? {}
-    const method = readRecord(path)?.method ?? null
+    const method = readRecord(path, this.#deps.brick.self.env.log)?.method ?? null
     return { phase: existsSync(path) ? 'done' : 'unknown', method, files, bytes, error: null }
   }
 

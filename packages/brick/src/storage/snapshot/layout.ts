@@ -7,13 +7,14 @@
 
 import { existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
-import { Errno, gfidText, gfidToBytes, parseGfid } from '@ashlar/core'
+import { Errno, gfidText, gfidToBytes, type Log, parseGfid } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import * as z from 'zod/mini'
 import { gfidFrom, must, statOf } from '../disk.ts'
 import type { EarlierMirror } from '../mirror/local-mirror.ts'
-import { readText, writeAtomically } from '../posix/custody.ts'
 import { RESTORE_MARKER, VOLUME_ID_KEY } from '../posix/setup.ts'
 import type { Tree } from '../posix/tree.ts'
+import { StateFile } from '../state-file.ts'
 import {
   type SnapshotListing,
   type SnapshotMethod,
@@ -26,7 +27,10 @@ const PARTIAL = '.partial'
 const SPARE = 'spare'
 const DELETED = 'deleted'
 /** In a snapshot. It is written last, so its ctime is later than that of every file. */
-const RECORD_FILE = '.glusterfs/snapshot.json'
+const recordFile = new StateFile<SnapshotRecord>(
+  '.glusterfs/snapshot.json',
+  z.object({ method: z.enum(['btrfs', 'reflink', 'copy']), since: z.number() }),
+)
 
 export interface SnapshotRecord {
   readonly method: SnapshotMethod
@@ -150,15 +154,11 @@ export function setVolumeId(tree: Tree, volumeId: string): void {
 }
 
 export function writeRecord(root: string, record: SnapshotRecord): void {
-  writeAtomically(`${root}/${RECORD_FILE}`, JSON.stringify(record))
+  recordFile.write(root, record, false)
 }
 
-export function readRecord(root: string): (SnapshotRecord & EarlierMirror) | undefined {
-  const path = `${root}/${RECORD_FILE}`
-  const completed = statOf(sys.AT_FDCWD, path)
-  try {
-    return completed && { ...(JSON.parse(readText(path) ?? '') as SnapshotRecord), completed }
-  } catch {
-    return undefined
-  }
+export function readRecord(root: string, log: Log): (SnapshotRecord & EarlierMirror) | undefined {
+  const completed = statOf(sys.AT_FDCWD, recordFile.path(root))
+  const record = recordFile.readIfUsable(root, log)
+  return completed && record && { ...record, completed }
 }

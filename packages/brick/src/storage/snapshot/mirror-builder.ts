@@ -143,7 +143,9 @@ export class MirrorBuilder implements Builder {
 
   async #openTarget(): Promise<{ target: Tree; earlier: EarlierMirror | undefined }> {
     const { brick, path, volumeId, step } = this.#deps
-    const earlier = this.#recycles ? readRecord(sparePath(brick.root)) : undefined
+    const earlier = this.#recycles
+      ? readRecord(sparePath(brick.root), brick.self.env.log)
+      : undefined
     let hasOrphans = false
     if (earlier === undefined) {
       step(this.#method === 'copy' ? (await estimateSnapshot(brick.root)).bytes : 0)
@@ -152,7 +154,7 @@ export class MirrorBuilder implements Builder {
       moveTree(sparePath(brick.root), path)
       const landfill = `${path}/.glusterfs/landfill`
       hasOrphans = existsSync(landfill) && readdirSync(landfill).length > 0
-      await clearState(path, ['sidecar'])
+      await clearState(path, 'snapshot', ['mirrored'])
     }
     const target = createTree(path)
     this.#target = target

@@ -18,6 +18,7 @@ import { Journal } from '../journal/journal.ts'
 import type { Brick } from '../posix/brick.ts'
 import { Custody } from '../posix/custody.ts'
 import { readCheckpoint, writeCheckpoint } from '../quota/checkpoint.ts'
+import { entryFates } from '../state-table.ts'
 import { takeSnapshot } from './coordinator.ts'
 import { markForEmptyBricks } from './empty-bricks.ts'
 import { listSnapshots } from './layout.ts'
@@ -188,4 +189,17 @@ test('finds the files that WORM retains, or would commit at their next use', asy
   await brick.stop()
   expect(await findRetainedFile(env, brickPath)).toBe('/file')
   expect(await findRetainedFile(at(200), brickPath, 180)).toBeUndefined()
+})
+
+test('a restore keeps the entries that the table of state keeps, and no others', async () => {
+  await changedBrick()
+  const state = `${brickPath}/.glusterfs`
+  expect(fs.readdirSync(state).filter(name => entryFates(name) === undefined)).toEqual([])
+  const names = ['bitrot', 'history', 'indices', 'journal', 'old-files', 'set-aside', 'unknown']
+  for (const name of names) fs.mkdirSync(`${state}/${name}/trace`, { recursive: true })
+  const left = () => names.filter(name => fs.existsSync(`${state}/${name}/trace`))
+  await restoreSnapshot({ env, brickPath, id })
+  expect(left()).toEqual(['bitrot', 'old-files', 'set-aside'])
+  await emptyBrick(env, brickPath)
+  expect(left()).toEqual(['old-files', 'set-aside'])
 })

@@ -5,7 +5,15 @@
 
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { type Env, GFID_BYTES, gfidFromBytes, gfidText, ROOT_GFID, type Statfs } from '@ashlar/core'
+import {
+  type Env,
+  GFID_BYTES,
+  gfidFromBytes,
+  gfidText,
+  LOST_AND_FOUND,
+  ROOT_GFID,
+  type Statfs,
+} from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { copyMarkedList } from '../bitrot/marks.ts'
 import { verifyRestored } from '../bitrot/restored-files.ts'
@@ -16,18 +24,12 @@ import { LocalMirror } from '../mirror/local-mirror.ts'
 import { sendUndoLog } from '../mirror/undo-log.ts'
 import { CUSTODY_FILE, writeDurably } from '../posix/custody.ts'
 import { GFID_KEY } from '../posix/handles.ts'
-import { PLACE_FILE, renewIncarnation } from '../posix/place.ts'
+import { renewIncarnation } from '../posix/place.ts'
 import { createTree, openTree, RESTORE_MARKER, VOLUME_ID_KEY } from '../posix/setup.ts'
 import type { Tree } from '../posix/tree.ts'
 import { invalidateCheckpoint } from '../quota/checkpoint.ts'
-import {
-  clearState,
-  CONTENT,
-  dropOtherFiles,
-  markSynced,
-  OTHER_DATA,
-  syncTree,
-} from './brick-state.ts'
+import { type Fate, xattrFates } from '../state-table.ts'
+import { clearState, dropOtherFiles, markSynced, syncTree } from './brick-state.ts'
 import { checkUuid, completePath, createBrickDirectory, setVolumeId } from './layout.ts'
 import type { MirrorProgress } from './protocol.ts'
 import { removeTree } from './remove-tree.ts'
@@ -36,9 +38,6 @@ import { estimateSnapshot, methodOf, requireSpace } from './space.ts'
 const PROGRESS_INTERVAL_MS = 100
 /** The default of storage.reserve. */
 const RESERVE_SHARE = 0.01
-const LOST_AND_FOUND = 'lost+found'
-/** The parts of `.glusterfs` that do not depend on the brick's files. */
-const KEPT = [...OTHER_DATA, PLACE_FILE]
 
 export interface MirrorJob {
   readonly env: Env
@@ -59,13 +58,13 @@ export async function restoreSnapshot(job: MirrorJob): Promise<void> {
   const { env, brickPath } = job
   const snapshot = requireSnapshot(job)
   await withMarker(env, brickPath, async () => {
-    const stamp = storedStamp(brickPath)
-    await clearState(brickPath, [...KEPT, 'sidecar', 'incoming', 'quota.json', 'bitrot'])
+    const stamp = storedStamp(brickPath, env.log)
+    await clearState(brickPath, 'restore', ['kept', 'doubted', 'mirrored'])
     await mirror(job, snapshot, brickPath, { requireRoom: () => {}, stamp })
     // Another custody makes bitrot detection doubt the signatures, which may be of any origin.
     const custody = gfidText(env.random.uuid())
     writeDurably(`${brickPath}/.glusterfs/unlink/${CUSTODY_FILE}`, custody)
-    invalidateCheckpoint(brickPath, custody)
+    invalidateCheckpoint(brickPath, custody, env.log)
   })
 }
 
@@ -89,7 +88,8 @@ export async function cloneSnapshot(job: CloneJob): Promise<void> {
   const isSubvolumeClone = volumeIdOf(target) === volumeIdOf(snapshot)
   const shares = methodOf(snapshot) !== 'copy'
   await withMarker(env, target, async () => {
-    await clearState(target, isSubvolumeClone ? CONTENT : ['sidecar', 'incoming'])
+    const present: Fate[] = isSubvolumeClone ? ['copied'] : []
+    await clearState(target, 'clone', ['kept', 'mirrored', ...present])
     if (!isSubvolumeClone)
       await mirror(job, snapshot, target, {
         requireRoom: bytes => requireSpace(target, shares ? 0 : bytes, reserveOf),
@@ -110,12 +110,9 @@ export async function emptyBrick(env: Env, brickPath: string): Promise<void> {
         const own = name === LOST_AND_FOUND && typeof tree.xattrs.get(path, GFID_KEY) === 'number'
         if (name !== '.glusterfs' && !own) await removeTree(path)
       }
-      for (const name of readdirSync(`${brickPath}/.glusterfs`)) {
-        const stays = KEPT.includes(name) || `.glusterfs/${name}` === RESTORE_MARKER
-        if (!stays) await removeTree(`${brickPath}/.glusterfs/${name}`)
-      }
+      await clearState(brickPath, 'restore', ['kept'])
       for (const name of must(tree.xattrs.list(brickPath), 'list xattrs')) {
-        if (name !== VOLUME_ID_KEY && name !== GFID_KEY && !name.startsWith('security.'))
+        if (xattrFates(name)?.reset !== 'kept' && !name.startsWith('security.'))
           must(tree.xattrs.remove(brickPath, name), `remove the xattr ${name}`)
       }
     }),

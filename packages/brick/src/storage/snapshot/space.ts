@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
-import type { Gfid, Statfs } from '@ashlar/core'
+import { type Gfid, silentLog, type Statfs } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { must, statOf } from '../disk.ts'
 import { handlesAfter } from '../handle-crawl.ts'
@@ -74,7 +74,8 @@ export async function measureSnapshot(
 ): Promise<SnapshotUsage | undefined> {
   const root = completePath(brickPath, id)
   if (!existsSync(root)) return undefined
-  const method = readRecord(root)?.method ?? methodOf(root)
+  // The brick process reports a damaged record.
+  const method = readRecord(root, silentLog)?.method ?? methodOf(root)
   const { files, bytes, exact } = await sample(root, USAGE_SAMPLE, (path, { mode, blocks }) => {
     if (method === 'copy' || !isRegular(mode) || blocks === 0) return blocks * SECTOR_BYTES
     const fd = sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.NOFOLLOW | sys.O.CLOEXEC)

@@ -10,7 +10,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import { type Env, Mutex } from '@ashlar/core'
-import { placeFileOf } from '@ashlar/brick'
+import { placeFile } from '@ashlar/brick'
 import * as z from 'zod'
 import type { Definition, Operation } from '../../model/definition/definition.ts'
 import { isClone } from '../../model/definition/snapshot-loss.ts'
@@ -134,7 +134,7 @@ export class Claims {
         volumeId: pending.id,
         path,
         before: inspectDirectory(path),
-        place: existsSync(placeFileOf(path)) ? readIfPresent(placeFileOf(path)) : undefined,
+        place: existsSync(placeFile.path(path)) ? readIfPresent(placeFile.path(path)) : undefined,
       }
       const isHealed = !move && !unchanged.includes(brick) && joinsSet(current, pending)
       if (isHealed && hasOldFiles(path, id))
@@ -318,7 +318,7 @@ export class Claims {
 }
 
 function restorePlace({ path, place }: Claim): void {
-  const file = placeFileOf(path)
+  const file = placeFile.path(path)
   if (!existsSync(file)) return
   if (place === undefined) rmSync(file)
   else if (readIfPresent(file) !== place) commitFile(file, place)

@@ -7,12 +7,11 @@ import { chmodSync, chownSync, existsSync, lstatSync, readdirSync, writeFileSync
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
+import { LOST_AND_FOUND } from '@ashlar/core'
 import { lgetxattr, llistxattr, lremovexattr, lsetxattr } from '@ashlar/sys'
 import { INCOMING_MARKER } from '@ashlar/brick'
 import * as z from 'zod'
 import type { BrickDirectory } from '../../system/brick-directory.ts'
-
-const LOST_AND_FOUND = 'lost+found'
 
 /** The attributes that the copy overwrites. The xattrs are in hexadecimal. */
 export const rootAttributes = z.object({

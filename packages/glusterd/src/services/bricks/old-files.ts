@@ -8,22 +8,18 @@
 import { existsSync, lstatSync, readdirSync } from 'node:fs'
 import { mkdir, open, readdir, rename, rm, rmdir } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import { LOST_AND_FOUND } from '@ashlar/core'
 import { lgetxattr, llistxattr, lremovexattr, lsetxattr } from '@ashlar/sys'
-import { PLACE_FILE, SNAPSHOTS_DIRECTORY } from '@ashlar/brick'
+import { entryFates, placeFile, xattrFates } from '@ashlar/brick'
 import { OLD_FILES, own } from '../../system/brick-directory.ts'
 import { errnoText } from '../../system/errno-text.ts'
 
 const HANDLES = '.glusterfs'
-/** The entries of `.glusterfs` that stay in place. Snapshots do not depend on the brick's files. */
-const STAYING = [basename(OLD_FILES), basename(SNAPSHOTS_DIRECTORY)]
+const PLACE_FILE = basename(placeFile.name)
 /** The entries that glusterd creates before a brick's first start. */
 const PREPARED = [PLACE_FILE, 'indices']
-const LOST_AND_FOUND = 'lost+found'
 /** Suffix of the destination while files are moved in or out. */
 const PARTIAL = '.partial'
-/** The root's xattrs that describe its former place in a volume. */
-const STATE_PREFIXES = ['trusted.afr.', 'trusted.ec.', 'trusted.glusterfs.', 'trusted.ashlar.']
-const VOLUME_ID = 'trusted.glusterfs.volume-id'
 
 /** Where the old files of the brick directory `path` go at the time `date`. */
 export function oldFilesDirectory(path: string, date: Date): string {
@@ -42,8 +38,8 @@ export async function setAside(path: string, aside: string): Promise<void> {
   const partial = aside + PARTIAL
   await mkdir(join(partial, HANDLES), { recursive: true, mode: 0o700 })
   moveXattrs(path, partial)
-  await moveEntries(join(path, HANDLES), join(partial, HANDLES), STAYING)
-  await moveEntries(path, partial, [HANDLES])
+  await moveEntries(join(path, HANDLES), join(partial, HANDLES), stays)
+  await moveEntries(path, partial, name => name === HANDLES)
   await rename(partial, aside)
   for (const directory of [dirname(aside), join(path, HANDLES), path]) await sync(directory)
 }
@@ -58,15 +54,15 @@ export async function putBack(path: string, aside: string, isBrick: boolean): Pr
   if (existsSync(aside)) {
     if (hasEntries(path) || (isBrick && hasHandles(path))) return
     for (const name of await readdir(handles)) {
-      if (!STAYING.includes(name)) await rm(join(handles, name), { recursive: true })
+      if (!stays(name)) await rm(join(handles, name), { recursive: true })
     }
     await rename(aside, partial)
   }
   if (!existsSync(partial)) return
   moveXattrs(partial, path)
-  await moveEntries(partial, path, [HANDLES])
+  await moveEntries(partial, path, name => name === HANDLES)
   if (existsSync(join(partial, HANDLES))) {
-    await moveEntries(join(partial, HANDLES), handles, STAYING)
+    await moveEntries(join(partial, HANDLES), handles, stays)
     await rmdir(join(partial, HANDLES))
   }
   await rmdir(partial)
@@ -85,14 +81,19 @@ function hasHandles(path: string, ignored: readonly string[] = [PLACE_FILE]): bo
   const handles = join(path, HANDLES)
   return (
     existsSync(handles) &&
-    readdirSync(handles).some(name => ![...ignored, ...STAYING].includes(name))
+    readdirSync(handles).some(name => !ignored.includes(name) && !stays(name))
   )
 }
 
+function stays(entry: string): boolean {
+  return entryFates(entry)?.reset === 'kept'
+}
+
+/** The root's xattrs that describe its former place in a volume. */
 function stateXattrs(path: string): string[] {
   const names = llistxattr(path)
   return (typeof names === 'number' ? [] : names).filter(
-    name => name !== own(VOLUME_ID) && STATE_PREFIXES.some(each => name.startsWith(own(each))),
+    name => name.startsWith(own('')) && xattrFates(name.slice(own('').length))?.reset === 'dropped',
   )
 }
 
@@ -106,12 +107,15 @@ function moveXattrs(from: string, to: string): void {
 }
 
 /** Names are handled as bytes, since they need not be UTF-8. */
-async function moveEntries(from: string, to: string, except: readonly string[]): Promise<void> {
+async function moveEntries(
+  from: string,
+  to: string,
+  except: (name: string) => boolean,
+): Promise<void> {
   const within = (directory: string, name: Buffer): Buffer =>
     Buffer.concat([Buffer.from(`${directory}/`), name])
   for (const name of await readdir(from, 'buffer')) {
-    if (!except.includes(name.toString('latin1')))
-      await rename(within(from, name), within(to, name))
+    if (!except(name.toString('latin1'))) await rename(within(from, name), within(to, name))
   }
 }
 

@@ -5,7 +5,7 @@
 
 import { ManagementError } from '@ashlar/contract'
 import { type Env, gfidText } from '@ashlar/core'
-import { placeFileOf, type PlaceRecord, readPlace, writePlace } from '@ashlar/brick'
+import { placeFile, type PlaceRecord, readPlace } from '@ashlar/brick'
 import { lastReset } from '../../model/volume/brick-versions.ts'
 import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
 import {
@@ -23,10 +23,10 @@ export interface Misplacement {
 export function misplacement(volume: Volume, brick: Brick): Misplacement | undefined {
   const record = readPlace(brick.path)
   const name = brickName(brick)
-  if (record === 'damaged') {
+  if (typeof record === 'string') {
     return {
-      reason: `The record of the place of brick ${name} is damaged.`,
-      remedy: `Check that the right disk is mounted, and delete ${placeFileOf(brick.path)}.`,
+      reason: `The place of brick ${name} is unknown, because ${record}.`,
+      remedy: `Check that the right disk is mounted, and delete ${placeFile.path(brick.path)}.`,
     }
   }
   // GlusterFS leaves the record behind when it gives the directory to a new volume.
@@ -75,15 +75,8 @@ export function assignPlace({ random }: Env, volume: Volume, brick: Brick, refil
     const old = refilled ? undefined : readPlace(path)
     const incarnation = typeof old === 'object' ? old.incarnation : gfidText(random.uuid())
     createHandles({ host, path })
-    writePlace(path, {
-      volume: volume.id,
-      brick: id,
-      server,
-      host,
-      path,
-      reset: lastReset(brick),
-      incarnation,
-    })
+    const record = { volume: volume.id, brick: id, server, host, path, incarnation }
+    placeFile.write(path, { ...record, reset: lastReset(brick) }, true)
     syncBrickDirectory(path)
   } catch (error) {
     const message = `Brick ${brickName(brick)} cannot be written: ${(error as Error).message}`
