@@ -24,3 +24,11 @@ export function isBrickEntry(parent: Gfid, name: string): boolean {
 export function isInternalEntry(name: string): boolean {
   return name === '.landfill' || name.startsWith(ANONYMOUS_INODE_PREFIX)
 }
+
+/**
+ * True for a directory in which ENOENT must be certain. A missing block reads as zeros, and a write
+ * creates it again.
+ */
+export function needsCertainAbsence(directory: Gfid): boolean {
+  return directory === SHARD_DIRECTORY_GFID
+}

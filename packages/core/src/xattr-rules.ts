@@ -3,6 +3,8 @@
  * Facts: afr-self-heal-common.c, dht-selfheal.c and posix-helpers.c.
  */
 
+import type { Dict } from './dict.ts'
+
 export interface XattrRules {
   /** Self-heal makes it equal on the bricks of a replica or disperse set. */
   readonly healed: boolean
@@ -12,6 +14,8 @@ export interface XattrRules {
   readonly healedFromMds: boolean
   /** Rebalance copies it with a file: it describes the file, and not the file's place. */
   readonly migrated: boolean
+  /** A translator takes the file's size from it, so a stale value cuts the file. */
+  readonly describesData: boolean
   /** A brick omits it from listings and from the matches of a pattern. */
   readonly hidden: boolean
   /**
@@ -26,6 +30,7 @@ const ORDINARY: XattrRules = {
   mayDiffer: false,
   healedFromMds: false,
   migrated: true,
+  describesData: false,
   hidden: false,
   writer: 'permitted',
 }
@@ -51,6 +56,7 @@ const BY_NAME: ReadonlyMap<string, XattrRules> = new Map([
   ['trusted.glusterfs.dht', LAYOUT],
   ['trusted.glusterfs.dht.mds', LAYOUT],
   ['trusted.glusterfs.dht.commithash', LAYOUT],
+  ['trusted.glusterfs.shard.file-size', { ...ORDINARY, describesData: true, writer: 'any-client' }],
   ['trusted.glusterfs.quota.limit-set', { ...PER_BRICK, healedFromMds: true }],
   ['trusted.glusterfs.quota.limit-objects', { ...PER_BRICK, healedFromMds: true }],
   // A request to distribute. Release 0.1.0 stored it, and a copy of the file must not repeat it.
@@ -97,4 +103,11 @@ export function xattrRules(name: string): XattrRules {
 export function isComparedXattr(name: string): boolean {
   const { healed, mayDiffer } = xattrRules(name)
   return healed && !mayDiffer
+}
+
+const DATA_XATTRS = [...BY_NAME.keys()].filter(name => xattrRules(name).describesData)
+
+/** True if the xattrs, or those that an xdata requests, include one that describes the data. */
+export function hasDataXattr(dict: Pick<Dict, 'has'> | undefined): boolean {
+  return dict !== undefined && DATA_XATTRS.some(name => dict.has(name))
 }

@@ -7,7 +7,7 @@
  * as that user. This grants nothing new: a client can send any uid but 0 in the first place.
  */
 
-import type { Ctx } from '@ashlar/core'
+import { type Ctx, isUserPid, type ProcessInfo, SpecialPid } from '@ashlar/core'
 
 /** `(gid_t) -1`: no file or process has this group. */
 const MARKER = 0xffff_ffff
@@ -35,4 +35,9 @@ export function squashedGroups(groups: readonly number[]): readonly number[] {
 /** On a brick: true if protocol/server replaced the caller's uid. */
 export function isSquashed(ctx: Identity): boolean {
   return ctx.uid !== 0 && ctx.groups[0] === MARKER
+}
+
+/** In geo-replication's graph, the translators' own fops must also reach a read-only secondary. */
+export function pidOnWire({ clientPid }: ProcessInfo, { pid }: Ctx): number {
+  return clientPid === SpecialPid.GSYNCD && isUserPid(pid) ? clientPid : pid
 }

@@ -9,7 +9,8 @@
  * Facts: xlators/cluster/ec/src/ec-common.c, ec-helpers.c.
  */
 
-import { Dict } from '@ashlar/core'
+import { Dict, Xattrop } from '@ashlar/core'
+import { actionOf, SessionAction } from './undo-protocol.ts'
 
 /** One fragment's share of a stripe. */
 export const CHUNK_BYTES = 512
@@ -100,6 +101,21 @@ export function decodeState(xattrs: Dict | undefined, fragmentBytes?: number): F
     size: Number(word(xattrs?.getBytes(EC_SIZE_KEY), 0)),
     fragmentBytes,
   }
+}
+
+/**
+ * True for the xattrop by which disperse reads the state: it adds zero, and leaves the undo log alone.
+ * Adding zero to another counter can remove a file from the heal index.
+ */
+export function onlyReadsState(op?: number, dict?: Dict, xdata?: Dict): boolean {
+  const own = [EC_VERSION_KEY, EC_SIZE_KEY, EC_DIRTY_KEY, EC_CONFIG_KEY]
+  return (
+    op === Xattrop.ADD_ARRAY64 &&
+    (actionOf(xdata)?.action ?? SessionAction.QUERY) === SessionAction.QUERY &&
+    [...(dict?.keys() ?? [])].every(
+      key => own.includes(key) && dict?.getBytes(key)?.every(byte => byte === 0),
+    )
+  )
 }
 
 /** A copy of `xdata` that also requests the state, for a lookup or stat. */

@@ -215,6 +215,14 @@ describe('tidy', () => {
     expect(large).toEqual([])
   })
 
+  it('keeps shard and WORM out of the layers below them', () => {
+    const below = /\/src\/(cluster\/(replicate|distribute)|protocol|server|storage\/posix)\//
+    const findings = shipped
+      .filter(({ path }) => below.test(path))
+      .filter(({ lines }) => lines.some(line => !isComment(line) && /shard|worm/i.test(line)))
+    expect(findings.map(({ path }) => path)).toEqual([])
+  })
+
   it('keeps relative imports inside a package', () => {
     const findings = sources.flatMap(source =>
       importsOf(source)

@@ -18,14 +18,13 @@ import {
   type Reply,
   ROOT_GFID,
 } from '@ashlar/core'
-import { inspectionCall, journalCall, needsFullAccess } from '@ashlar/formats'
+import { inspectionCall, journalCall, mustReopen, needsFullAccess } from '@ashlar/formats'
 import { type AnyProcedure, fopProgram, type Procedure } from '@ashlar/wire'
 import { type Brick, openFlagsFromWire } from './brick.ts'
 import { contentLeft, withContentUpTo } from './contents.ts'
 import { onlyReads } from './read-only-client.ts'
 import * as replies from './replies.ts'
 import type { Session } from './session.ts'
-import { mustReopen } from './unopened-writes.ts'
 
 export interface Request<Q> {
   readonly brick: Brick

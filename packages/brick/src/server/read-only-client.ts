@@ -3,15 +3,8 @@
  * check trusts no pid and rejects changelog updates, and it rejects every procedure that it does not list.
  */
 
-import { type Dict, OpenFlag, Xattrop } from '@ashlar/core'
-import {
-  actionOf,
-  EC_CONFIG_KEY,
-  EC_DIRTY_KEY,
-  EC_SIZE_KEY,
-  EC_VERSION_KEY,
-  SessionAction,
-} from '@ashlar/formats'
+import { type Dict, OpenFlag } from '@ashlar/core'
+import { onlyReadsState } from '@ashlar/formats'
 import { type AnyProcedure, fopProgram } from '@ashlar/wire'
 
 const P = fopProgram.procedures
@@ -25,13 +18,6 @@ const READING: ReadonlySet<unknown> = new Set([
 const WRITING_FLAGS = OpenFlag.ACCMODE | OpenFlag.TRUNC | OpenFlag.CREAT
 /** A getxattr of such a name removes other clients' locks. */
 const CLEAR_LOCKS_PREFIX = 'glusterfs.clrlk'
-/** Adding zero to another counter can remove a file from the heal index. */
-const FRAGMENT_KEYS: ReadonlySet<string> = new Set([
-  EC_VERSION_KEY,
-  EC_SIZE_KEY,
-  EC_DIRTY_KEY,
-  EC_CONFIG_KEY,
-])
 /** An xattrop with such an xdata key changes the granular entry index, whatever it adds. */
 const ENTRY_INDEX_PREFIX = 'glusterfs.xattrop-entry-'
 
@@ -52,24 +38,12 @@ export function onlyReads(row: AnyProcedure, args: Arguments): boolean {
       return args.name?.startsWith(CLEAR_LOCKS_PREFIX) !== true
     case P.XATTROP:
     case P.FXATTROP:
-      return readsFragmentState(args) && keepsEntryIndex(args) && keepsUndoLog(args)
+      return onlyReadsState(args.op, args.dict, args.xdata) && keepsEntryIndex(args)
     default:
       return READING.has(row)
   }
 }
 
-/** Disperse reads a file's size and version by adding zero to them. */
-function readsFragmentState({ op, dict }: Arguments): boolean {
-  if (op !== Xattrop.ADD_ARRAY64) return false
-  return [...(dict?.keys() ?? [])].every(
-    key => FRAGMENT_KEYS.has(key) && dict?.getBytes(key)?.every(byte => byte === 0),
-  )
-}
-
 function keepsEntryIndex({ xdata }: Arguments): boolean {
   return ![...(xdata?.keys() ?? [])].some(key => key.startsWith(ENTRY_INDEX_PREFIX))
-}
-
-function keepsUndoLog({ xdata }: Arguments): boolean {
-  return (actionOf(xdata)?.action ?? SessionAction.QUERY) === SessionAction.QUERY
 }

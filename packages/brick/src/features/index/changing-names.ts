@@ -20,12 +20,10 @@ import {
   ROOT_CTX,
   type Subvolume,
 } from '@ashlar/core'
-import { ChangeKind, countersOf, METADATA_START } from '@ashlar/formats'
+import { ChangeKind, countersOf, isDistributeDomain, METADATA_START } from '@ashlar/formats'
 import type { RecentChanges } from './recent-changes.ts'
 import { addDirty, type DirtyList } from './dirty-list.ts'
 
-/** Domains of locks that are not replicate's (xlators/cluster/dht/src/dht-common.h). */
-const DISTRIBUTE_DOMAINS = 'dht.'
 const NAMES = countersOf(ChangeKind.ENTRY, 1)
 const ATTRIBUTES = countersOf(ChangeKind.METADATA, 1)
 
@@ -85,7 +83,7 @@ export class ChangingNames {
  */
 function isForChange(ctx: Ctx, { domain, type, xdata }: FopArgs['entrylk']): boolean {
   if (xdata?.has(LOCK_CHANGES) === true) return true
-  return ctx.pid >= 0 && type === EntrylkType.WRLCK && !domain.startsWith(DISTRIBUTE_DOMAINS)
+  return ctx.pid >= 0 && type === EntrylkType.WRLCK && !isDistributeDomain(domain)
 }
 
 /** True for the inodelk of a client's metadata transaction. */

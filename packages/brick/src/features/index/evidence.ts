@@ -27,7 +27,7 @@ import {
   valueBytes,
   type XlatorSelf,
 } from '@ashlar/core'
-import { decodeCounters, peersIn } from '@ashlar/formats'
+import { decodeCounters, isReplicateDomain, peersIn } from '@ashlar/formats'
 import { countersIn } from './held-marks.ts'
 import type { History } from './history.ts'
 import type { CounterRole } from './watch-list.ts'
@@ -58,9 +58,6 @@ export interface EvidenceDeps {
   /** Syncs the pending and the dirty index, or the granular index of `directory`. 0 or −errno. */
   readonly syncIndex: (directory?: Inode) => Promise<number>
 }
-
-/** Replicate locks in the domain of its translator's name. Disperse locks for reads too. */
-const REPLICATE_DOMAIN = /replicate-\d+$/
 
 /** How long overwritten data can be in the cache while the file's dirty mark is not on the disk. */
 const MARK_UNSYNCED_MS = 100
@@ -218,6 +215,7 @@ function isHealer({ pid }: Ctx): boolean {
   return pid === SpecialPid.SELF_HEALD || pid === SpecialPid.GLFS_HEAL
 }
 
+/** Disperse's locks do not count: it takes them for reads too. */
 function isTransaction(ctx: Ctx, domain: string): boolean {
-  return !isHealer(ctx) && REPLICATE_DOMAIN.test(domain)
+  return !isHealer(ctx) && isReplicateDomain(domain)
 }

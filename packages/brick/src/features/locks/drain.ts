@@ -4,12 +4,11 @@
  */
 
 import type { Clock, Gfid, Inode } from '@ashlar/core'
+import { isDisperseDomain } from '@ashlar/formats'
 import type { LockDrain } from '../../services.ts'
 import type { InodeLocks } from './inode-locks.ts'
 import type { RangeLock } from './range-locks.ts'
 
-/** Disperse locks in the domain of its translator's name. */
-const DISPERSE_DOMAIN = /-disperse-\d+$/
 /** A client can ignore an upcall that arrives before it has its lock on all bricks. */
 const RECALL_INTERVAL_MS = 100
 /** A rename keeps one directory locked while it waits for the other, whose lock is parked. */
@@ -53,7 +52,7 @@ export class Drain implements LockDrain {
 
   /** Returns undefined unless the request is parked. Resolves with false if its client has disconnected. */
   admit(domain: string, lock: RangeLock): Promise<boolean> | undefined {
-    if (!DISPERSE_DOMAIN.test(domain)) return undefined
+    if (!isDisperseDomain(domain)) return undefined
     this.#changedAt.set(lock, null)
     const parked = this.#parked
     return parked && new Promise(go => parked.push({ client: lock.client, go }))
@@ -116,6 +115,6 @@ export class Drain implements LockDrain {
 
 function* grantedOn({ ranges }: InodeLocks): Generator<[domain: string, lock: RangeLock]> {
   for (const [domain, { granted }] of ranges) {
-    if (DISPERSE_DOMAIN.test(domain)) for (const lock of granted) yield [domain, lock]
+    if (isDisperseDomain(domain)) for (const lock of granted) yield [domain, lock]
   }
 }

@@ -1,6 +1,7 @@
 /** InodeLocks: all locks on one inode, by kind and domain. */
 
 import { assert, type Ctx, type Inode } from '@ashlar/core'
+import { isDistributeDomain } from '@ashlar/formats'
 import type { ClientLocks } from './client-locks.ts'
 import { ENTRY_RULES, type EntryLock } from './entry-locks.ts'
 import { LockDomain } from './lock-domain.ts'
@@ -94,14 +95,14 @@ export class InodeLocks {
 
   #notifyHolders({ client, contention }: Removal): void {
     for (const [domain, locks] of this.ranges) {
-      if (isOfDistribute(domain)) continue
+      if (isDistributeDomain(domain)) continue
       for (const lock of locks.granted) if (blocksRemoval(lock, client)) contention(lock, domain)
     }
   }
 
   #lockedByOthers(client: string): boolean {
     for (const [domain, locks] of this.ranges) {
-      if (isOfDistribute(domain)) continue
+      if (isDistributeDomain(domain)) continue
       if (locks.granted.some(lock => blocksRemoval(lock, client))) return true
     }
     return false
@@ -117,11 +118,6 @@ export class InodeLocks {
     })
     this.settle()
   }
-}
-
-/** Domains of cluster/distribute: `dht.layout.heal`, `dht.file.migrate`. */
-function isOfDistribute(domain: string): boolean {
-  return domain.startsWith('dht.')
 }
 
 function blocksRemoval(lock: Holder, client: string): boolean {

@@ -3,23 +3,23 @@
 import { setImmediate } from 'node:timers/promises'
 import {
   type Ctx,
+  Dict,
   type Dirent,
   type DirentPlus,
   direntType,
-  Dict,
   EMPTY_IATT,
   Errno,
-  type Failure,
   failure,
+  type Failure,
   type FopArgs,
   gfidInode,
+  hasDataXattr,
   type Iatt,
   isBrickEntry,
   NULL_GFID,
   type ReaddirpReply,
   type Reply,
 } from '@ashlar/core'
-import { SHARD_FILE_SIZE_KEY } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { type Brick, buildIatt, type FdState } from './brick.ts'
 import { CONTENT_BYTES_MAX, isListed, TURN_MS, withContents } from './content.ts'
@@ -223,7 +223,7 @@ export class Listing {
     // GlusterFS's features/shard cannot read a file whose entry came without a dict.
     const dict =
       answer(brick, args.xdata, { inode, gfid, subject: place, stat }) ??
-      (args.xdata?.has(SHARD_FILE_SIZE_KEY) === true ? new Dict() : undefined)
+      (hasDataXattr(args.xdata) ? new Dict() : undefined)
     return {
       name: entry.name,
       ino: gfidInode(gfid),

@@ -26,13 +26,13 @@ import {
   type Failure,
   type FopArgs,
   type Iatt,
-  inodeLoc,
   type Inode,
+  inodeLoc,
   type Loc,
   type LookupReply,
+  needsCertainAbsence,
   NULL_GFID,
   type Reply,
-  SHARD_DIRECTORY_GFID,
   type Subvolume,
 } from '@ashlar/core'
 import { hideMarks, markedPhase } from '@ashlar/formats'
@@ -128,8 +128,7 @@ async function lookupFresh(
  * current.
  */
 function mayBeElsewhere(volume: Distribution, loc: Loc): boolean {
-  // A missing block reads as zeros, and a write creates it again, so its absence must be certain.
-  if (loc.pargfid === SHARD_DIRECTORY_GFID) return true
+  if (needsCertainAbsence(loc.pargfid)) return true
   const options = volume.self.options
   if (options['lookup-optimize']) {
     const layout = loc.parent === undefined ? undefined : volume.states.get(loc.parent)?.layout

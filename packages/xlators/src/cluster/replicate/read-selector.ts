@@ -20,6 +20,7 @@ import {
   type Fd,
   type Gfid,
   GFID_BYTES,
+  hasDataXattr,
   type Inode,
   inodeLoc,
   type LookupReply,
@@ -29,7 +30,7 @@ import {
   valueText,
   writeGfid,
 } from '@ashlar/core'
-import { BAD_INODE, SHARD_FILE_SIZE_KEY } from '@ashlar/formats'
+import { BAD_INODE } from '@ashlar/formats'
 import {
   type ChildMask,
   first,
@@ -75,11 +76,10 @@ export type ReadKind = 'data' | 'metadata'
 
 /**
  * Which replica serves a stat when none is good for both data and metadata. A file's size must
- * match the data that reads return. That of a sharded file is an xattr, and features/shard would
- * cut the file to a stale one.
+ * match the data that reads return. Where the size is an xattr, a stale one would cut the file.
  */
 export function statKind({ isDirectory }: Inode, xdata?: Dict): ReadKind | 'size-xattr' {
-  if (!isDirectory && xdata?.has(SHARD_FILE_SIZE_KEY) === true) return 'size-xattr'
+  if (!isDirectory && hasDataXattr(xdata)) return 'size-xattr'
   return isDirectory ? 'metadata' : 'data'
 }
 

@@ -13,14 +13,13 @@ import {
   type Fd,
   type Gfid,
   gfidText,
-  isUserPid,
   type Loc,
   NULL_GFID,
   OpenFlag,
   SpecialPid,
   type XlatorSelf,
 } from '@ashlar/core'
-import { delegatorOf } from '@ashlar/formats'
+import { delegatorOf, pidOnWire } from '@ashlar/formats'
 import { NOT_CONNECTED } from '@ashlar/transport'
 import { type Credential, fopProgram, type Procedure } from '@ashlar/wire'
 import { credentialOf } from './caller.ts'
@@ -123,9 +122,8 @@ export class Link {
 
   credential(ctx: Ctx, fop = ''): Credential {
     const credential = credentialOf(ctx, this.self.options['send-gids'])
-    // The translators' own fops, such as shard's removals, must also reach a read-only secondary.
-    if (this.self.graph.process.clientPid === SpecialPid.GSYNCD && isUserPid(ctx.pid))
-      return { ...credential, pid: SpecialPid.GSYNCD }
+    const pid = pidOnWire(this.self.graph.process, ctx)
+    if (pid !== ctx.pid) return { ...credential, pid }
     if (this.peer.compounds || ctx.pid < 0 || !HOUSEKEEPING.has(fop)) return credential
     return delegatorOf(ctx) === undefined
       ? credential

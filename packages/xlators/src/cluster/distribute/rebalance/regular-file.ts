@@ -16,6 +16,7 @@ import {
   Dict,
   Errno,
   type Fd,
+  hasDataXattr,
   hasLinktoMode,
   type Iatt,
   inodeLoc,
@@ -27,7 +28,7 @@ import {
   SetAttr,
   type Subvolume,
 } from '@ashlar/core'
-import { markedPhase, SHARD_FILE_SIZE_KEY } from '@ashlar/formats'
+import { markedPhase } from '@ashlar/formats'
 import { ReadFence, fenceXdata } from '../../shared/read-fence.ts'
 import { lookupXdata } from '../directory-view.ts'
 import { PROTECT_WRITES } from '../file-fops.ts'
@@ -92,7 +93,7 @@ export async function migrateRegular(move: Move, names: Names, stat: Iatt): Prom
       // A replica that has missed a write of the copy holds zeros there.
       const everywhere = fenceXdata(ReadFence.ALL_READS)
       const { poststat: there } = await sync(move, destination, copy.destinationFd, everywhere)
-      if (xattrs.source.has(SHARD_FILE_SIZE_KEY)) allowResizes = await excludeResizes(move)
+      if (hasDataXattr(xattrs.source)) allowResizes = await excludeResizes(move)
       await excludeLocks(copy)
       const now = (await must('stat', source.fstat(move.ctx, { fd: copy.sourceFd }))).stat
       if (there.nlink > names.length) await dropStaleLinks(move)

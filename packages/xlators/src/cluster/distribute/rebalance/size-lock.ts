@@ -1,15 +1,16 @@
 /**
- * The size lock of a sharded file during its migration. An inodelk does not migrate, so without this
+ * The lock of a migrating file whose size is an xattr. An inodelk does not migrate, so without this
  * one client could hold the lock on the source while another gets it on the destination.
  */
 
 import { inodeLoc, LockCommand, LockType, type Reply } from '@ashlar/core'
+import { sizeDomainOf } from '@ashlar/formats'
 import { MigrationError, type Move, stepError } from './steps.ts'
 
 /** The holder may itself be waiting for the migration lock, to unlink the file. */
 const WAIT_MS_MAX = 3000
 
-/** Takes the lock of features/shard on the source. Returns a function that releases it. */
+/** Takes the lock on the source. Returns a function that releases it. */
 export async function excludeResizes({
   volume,
   ctx,
@@ -17,7 +18,7 @@ export async function excludeResizes({
   inode,
 }: Move): Promise<() => Promise<unknown>> {
   const { name, env } = volume.self
-  const domain = name.replace(/-dht$/, '-shard')
+  const domain = sizeDomainOf(name)
   const inodelk = (command: number, type: number): Promise<Reply<'inodelk'>> => {
     const flock = { type, whence: 0, start: 0n, len: 0n, pid: ctx.pid, lkOwner: ctx.lkOwner }
     return source.inodelk(ctx, { loc: inodeLoc(inode), domain, command, flock })

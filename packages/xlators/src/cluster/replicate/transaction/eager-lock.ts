@@ -65,6 +65,7 @@ import {
 } from './lock-calls.ts'
 import { type ChangelogUpdate, changelogStep } from './changelog-update.ts'
 import { judge, CONTENT_ERRORS } from './outcome.ts'
+import { isRefusal } from './refusal.ts'
 import { callStep } from './steps.ts'
 
 /** Longest time that a lock in constant use is held, in case no brick reports contention. */
@@ -537,8 +538,7 @@ export class EagerLock {
   }
 
   /**
-   * A brick that has missed a WORM commit accepts a change that the good replicas fail with EROFS.
-   * Blames such bricks, or self-heal could copy the change into the retained file. Returns true if
+   * Blames the stale bricks that have accepted a change which a good one refuses. Returns true if
    * the fop must fail. A brick whose disk has become read-only cannot record the blame.
    */
   async #overrule(
@@ -547,7 +547,7 @@ export class EagerLock {
     replies: readonly ({ readonly ok: true } | Failure | undefined)[],
   ): Promise<boolean> {
     const set = this.#set
-    const refusing = whose(replies, set.all, reply => !reply.ok && reply.errno === Errno.EROFS)
+    const refusing = whose(replies, set.all, isRefusal)
     if (done === NO_CHILDREN || refusing === NO_CHILDREN) return false
     const state = await this.#selector.refresh(ctx, this.#inode)
     if ('ok' in state || (refusing & state.data & state.metadata) === NO_CHILDREN) return false

@@ -45,6 +45,7 @@ import { intoItself } from './into-itself.ts'
 import { gfidLoc } from './lock-calls.ts'
 import { changelogsOf } from './changelog-update.ts'
 import { judge, CONTENT_ERRORS, undecided } from './outcome.ts'
+import { isRefusal } from './refusal.ts'
 import { callStep } from './steps.ts'
 import { isVetoed } from './veto.ts'
 
@@ -62,7 +63,7 @@ export interface EntryOperation<R extends EntryFopReply> extends RepliedChange<R
   readonly removes?: Loc | undefined
   /** The directory that an rmdir or rename removes if it is empty. It is locked against creates. */
   readonly empties?: Inode | undefined
-  /** The inodes that lose a name. WORM forbids that for a retained file. */
+  /** The inodes that lose a name. Their metadata can make a brick refuse that. */
   readonly unlinks?: readonly Inode[] | undefined
 }
 
@@ -251,7 +252,7 @@ export class EntryTransactions {
         who,
         async (child, index) => barred[index] ?? unable[index] ?? ask(child, index),
       )
-    const replies = await this.#askUnlessRetained(ctx, operation, judges, askAble)
+    const replies = await this.#askUnlessRefused(ctx, operation, judges, askAble)
     const changelogs = operation.changes.map((_, k) => changelogsOf(set, answers, k))
     const able = where(unable.length, index => has(members, index) && unable[index] === undefined)
     const recorded = changelogs.map(logs => reporters(logs) | able)
@@ -268,11 +269,8 @@ export class EntryTransactions {
     return { members, absent, generation, hasPreOp, recorded, replies: all }
   }
 
-  /**
-   * A brick that has missed a file's WORM commit would remove the name that the others protect, and
-   * self-heal could follow it. So replicas with stale metadata get the fop last, and not after EROFS.
-   */
-  async #askUnlessRetained<R extends EntryFopReply>(
+  /** A removal cannot be rolled back, so stale replicas get it last, and not after a refusal. */
+  async #askUnlessRefused<R extends EntryFopReply>(
     ctx: Ctx,
     { unlinks = [] }: EntryOperation<R>,
     members: ChildMask,
@@ -287,9 +285,9 @@ export class EntryTransactions {
     }
     if (stale === NO_CHILDREN || stale === members) return ask(members)
     const replies = await ask(without(members, stale))
-    const refusal = failuresIn(replies).find(({ errno }) => errno === Errno.EROFS)
-    const retained = refusal !== undefined && succeeded(replies) === NO_CHILDREN
-    const others = retained ? [] : await ask(stale)
+    const refusal = failuresIn(replies).find(isRefusal)
+    const refused = refusal !== undefined && succeeded(replies) === NO_CHILDREN
+    const others = refused ? [] : await ask(stale)
     return this.#set.children.map((_, index) =>
       has(stale, index) ? (others[index] ?? refusal) : replies[index],
     )

@@ -1,6 +1,7 @@
 import { Dict, type Fd, type Fops, INTERNAL_FOP, LINKTO_KEY, ROOT_CTX } from '@ashlar/core'
-import { SHARD_BLOCK_SIZE_KEY, UPDATE_ATOMIC } from '@ashlar/formats'
 import { expect, test } from 'vitest'
+import { UPDATE_ATOMIC } from './extensions.ts'
+import { SHARD_BLOCK_SIZE_KEY } from './shard.ts'
 import { mustReopen } from './unopened-writes.ts'
 
 const MIGRATING = { mode: 0o103644, xattrs: [LINKTO_KEY], key: 'other', pid: 1 }

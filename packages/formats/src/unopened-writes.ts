@@ -9,7 +9,9 @@
  */
 
 import { type Ctx, type Fops, isInternal, LINKTO_KEY, type OnFd, ROOT_CTX } from '@ashlar/core'
-import { markedPhase, SHARD_BLOCK_SIZE_KEY, UPDATE_ATOMIC } from '@ashlar/formats'
+import { UPDATE_ATOMIC } from './extensions.ts'
+import { markedPhase } from './migration-marks.ts'
+import { SHARD_BLOCK_SIZE_KEY } from './shard.ts'
 
 /** In the xdata of every write of GlusterFS's replicate, which opens such an fd by itself. */
 const REPLICATED_WRITE = 'glusterfs.write-is-append'
