@@ -1,6 +1,6 @@
 /** Places: the entries that objects have now. A brick's paths are only hints, and are looked up. */
 
-import { forEachConcurrently, type Gfid, type Iatt, ROOT_GFID } from '@ashlar/core'
+import { Crawler, forEachConcurrently, type Gfid, type Iatt, ROOT_GFID } from '@ashlar/core'
 import { isReplicatedName, isReservedGfid } from '../geo-replication/rules.ts'
 import { FopError, GEO_CTX, type GfidVolume, isGone } from '../geo-replication/volume.ts'
 
@@ -57,18 +57,23 @@ export class Places {
   }
 
   /** Visits every entry of the volume, parents first, with the entries that lead to it. */
-  async crawl(
-    visit: (chain: readonly Place[], stat: Iatt) => void | Promise<void>,
-    parent: Gfid = ROOT_GFID,
-    above: readonly Place[] = [],
-  ): Promise<void> {
-    for (const { name, stat } of await this.children(parent)) {
-      const chain = [...above, { parent, name }]
-      await visit(chain, stat)
-      // Renames during the crawl can show a directory inside itself.
-      if (stat.isDirectory && !chain.some(each => each.parent === stat.gfid))
-        await this.crawl(visit, stat.gfid, chain)
-    }
+  crawl(visit: (chain: readonly Place[], stat: Iatt) => void | Promise<void>): Promise<void> {
+    // Files are leaves of the crawl, so that all entries of a directory come in the order of names.
+    const crawler = new Crawler<{ readonly chain: readonly Place[]; readonly stat?: Iatt }>({
+      visit: async ({ chain, stat }) => {
+        if (stat !== undefined) await visit(chain, stat)
+        const parent = stat?.gfid ?? ROOT_GFID
+        // Renames during the crawl can show a directory inside itself.
+        if (stat?.isDirectory === false || chain.some(each => each.parent === parent))
+          return undefined
+        const subdirectories = (await this.children(parent)).map(
+          ({ name, ...child }) =>
+            [name, { ...child, chain: [...chain, { parent, name }] }] as const,
+        )
+        return { subdirectories }
+      },
+    })
+    return crawler.run({ chain: [] })
   }
 
   /** Sorted by name. None if the directory is gone. */

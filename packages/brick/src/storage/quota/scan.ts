@@ -69,6 +69,7 @@ export class Scan {
     for (const page of pagesOf(this.#brick, this.#brick.handles.directoryPath(fd, gfid))) {
       for (let at = 0; at < page.length; at += SLICE_ENTRIES) {
         this.#inspect(gfid, page.slice(at, at + SLICE_ENTRIES))
+        if (page.length - at >= SLICE_ENTRIES) await this.#brick.throttle.turn(0)
         await setImmediate()
         if (this.cancelled) return
       }
