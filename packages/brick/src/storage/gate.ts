@@ -138,7 +138,7 @@ export class Gate {
     } finally {
       this.changing -= 1
       if (this.changing === 0) this.#onDrained?.()
-      if (batch !== undefined) batch.running -= 1
+      if (batch !== undefined) journal.finish(batch)
       else if (journal.active) journal.add(itemsAfter(this.#brick, fop, args), ctx.priority)
     }
   }

@@ -4,7 +4,7 @@
  * unreadable and no other brick has it.
  */
 
-import { type Gfid, gfidText, parseGfid } from '@ashlar/core'
+import { assert, type Gfid, gfidText, parseGfid } from '@ashlar/core'
 import type { Verification } from '@ashlar/formats'
 import type { LinkDirectory } from '../../features/index/link-directory.ts'
 import type { LocalStorage } from '../../services.ts'
@@ -76,6 +76,7 @@ export class Quarantine {
   /** Call in the tick of the verdict on a signed file. Throws if a mark cannot be changed. */
   judge(gfid: Gfid, { verdict, foreign, hash }: Verification): void {
     if (verdict === 'good') return this.acquit(gfid)
+    assert(verdict === 'bad', 'only a file that fails a signature is marked')
     if (this.isMarked(gfid)) return
     const { brick } = this.#storage
     const { compared } = this

@@ -5,10 +5,11 @@
 
 import { createHash } from 'node:crypto'
 import {
+  assert,
   type ContextKey,
   Errno,
-  type Failure,
   failure,
+  type Failure,
   type Fd,
   type Gfid,
   hasLinktoMode,
@@ -108,6 +109,7 @@ export class Signatures {
       must(await sys.fdatasyncAsync(reader.fd), 'sync a file')
       const hash = await hashOf(reader, () => watch.changed || stopped())
       if (watch.changed || stopped() || hash === undefined) return
+      assert(!this.#isChanging(gfid), 'a file that is changing gets no signature')
       const inode = brick.self.inodes.find(gfid)
       if (inode !== undefined) this.#files.obtain(inode, unknownFile).unsigned = false
       const path = brick.handles.path(gfid)
@@ -147,6 +149,7 @@ export class Signatures {
       if (aborted() || reader.stat.nlink === 0) return unsigned
       const bytes = reader.stat.size
       if (signed === undefined) return { ...UNSIGNED, hash, bytes }
+      assert(!this.#isChanging(gfid), 'a file that is changing gets no verdict')
       const own = this.#state.stamp
       const verdict = hash === signed ? 'good' : 'bad'
       if (verdict === 'bad') reader.evict()

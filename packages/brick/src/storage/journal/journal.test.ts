@@ -90,7 +90,7 @@ describe('the journal', () => {
     expect(unread('a')).toEqual([])
     add(1, 2)
     expect(unread('a')).toEqual([])
-    batch.running -= 1
+    journal.finish(batch)
     expect(unread('a')).toEqual([1, 1, 2])
   })
 

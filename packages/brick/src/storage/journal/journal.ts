@@ -3,7 +3,7 @@
  * (README.md beside this file).
  */
 
-import { type Env, gfidText, type Priority } from '@ashlar/core'
+import { assert, type Env, gfidText, type Priority } from '@ashlar/core'
 import {
   decodeRecords,
   encodeRecord,
@@ -132,6 +132,7 @@ export class Journal {
 
   /** The consumer will not read before `position` again, not even after a restart. */
   advance(consumer: string, position: number, note?: string): void {
+    assert(position <= this.end, 'a cursor stays within the journal')
     const cursor = this.#cursors.get(consumer)
     if (cursor === undefined || (position <= cursor && note === this.#notes.get(consumer))) return
     this.#cursors.set(consumer, Math.max(cursor, position))
@@ -139,7 +140,7 @@ export class Journal {
     this.#cursorsChanged()
   }
 
-  /** Records a change before it is made. The caller lowers `running` when its fop has finished. */
+  /** Records a change before it is made. The caller passes the batch to `finish` after its fop. */
   begin(items: readonly Item[], origin: Priority): Batch {
     if (this.#seen.size >= BATCH_ITEMS_MAX) this.closed()
     const batch = this.#batch
@@ -148,9 +149,14 @@ export class Journal {
     return batch
   }
 
+  finish(batch: Batch): void {
+    assert(batch.running > 0, 'a change finishes once')
+    batch.running -= 1
+  }
+
   /** Records a change that is complete. */
   add(items: readonly Item[], origin: Priority): void {
-    this.begin(items, origin).running -= 1
+    this.finish(this.begin(items, origin))
   }
 
   /** Ends the current batch, and returns the position before which every change is complete. */
@@ -174,6 +180,7 @@ export class Journal {
     position: number,
     limit: number,
   ): { records: JournalRecord[]; next: number } | undefined {
+    assert(limit <= this.end, 'a consumer reads only what is recorded')
     if (position < (this.#cursors.get(consumer) ?? Number.POSITIVE_INFINITY)) return undefined
     if (position >= limit) return { records: [], next: position }
     const wanted = Math.min(limit - position, READ_BYTES + RECORD_BYTES_MAX)
@@ -229,6 +236,8 @@ export class Journal {
     if (segments.unwritten > 0 && this.#saved) this.#forgetState()
     if (this.backlog > this.#limits.bytes) this.#dropConsumers(this.#limits.bytes)
     else if (segments.unwritten > this.#limits.memoryBytes) this.#dropConsumers(0)
+    assert(segments.unwritten === 0 || !this.#saved, 'no stored cursor relies on records in memory')
+    assert(this.backlog <= this.#limits.bytes, 'a consumer that is too far behind has no cursor')
   }
 
   #dropConsumers(backlogMax: number): void {

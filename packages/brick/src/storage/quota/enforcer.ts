@@ -3,7 +3,7 @@
  * elsewhere. It gets new totals when it has used its share of the room, and before it refuses a fop.
  */
 
-import { delay, type Gfid, gfidText, Mutex } from '@ashlar/core'
+import { assert, delay, type Gfid, gfidText, Mutex } from '@ashlar/core'
 import type { Account } from './account.ts'
 import type { Accounts } from './accounts.ts'
 import type { Tracked } from './ledger.ts'
@@ -66,7 +66,14 @@ export class Enforcer {
   }
 
   release(accounts: readonly Account[], growth: Usage): void {
-    for (const { reserved } of accounts) addUsage(reserved, growth, -1)
+    for (const { reserved } of accounts) {
+      addUsage(reserved, growth, -1)
+      // Not the bytes: a client can send lengths whose sum loses precision.
+      assert(
+        reserved.files >= 0 && reserved.directories >= 0,
+        'a fop releases only what it has reserved',
+      )
+    }
   }
 
   /**

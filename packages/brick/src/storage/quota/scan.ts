@@ -5,7 +5,7 @@
  */
 
 import { setImmediate } from 'node:timers/promises'
-import { type Gfid, NULL_GFID, isBrickEntry, isInternalEntry, ROOT_GFID } from '@ashlar/core'
+import { type Gfid, isBrickEntry, isInternalEntry, NULL_GFID, ROOT_GFID } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { directoryFd, isDirectory, isMissing, must, pagesOf } from '../disk.ts'
 import type { Brick } from '../posix/brick.ts'

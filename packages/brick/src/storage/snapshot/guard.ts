@@ -23,6 +23,8 @@ type Args = FopArgs[PlainFop]
 export class Guard implements ChangeGuard {
   /** Added to each reply while the copy has to catch up with the writers. */
   throttleMs = 0
+  /** The number of changes that it has let through. */
+  passed = 0
   /** Set after the cut. Returning a promise delays the fop; it must not reject. */
   protect: ((fop: PlainFop, args: Args) => Promise<unknown> | undefined) | undefined
   /** The directories that were renamed, oldest first. */
@@ -42,6 +44,7 @@ export class Guard implements ChangeGuard {
     const held = this.#held
     if (held !== undefined)
       return new Promise(resolve => held.push(() => resolve(this.around(fop, args, run))))
+    this.passed += 1
     if (this.protect !== undefined) return this.protect(fop, args)?.then(run) ?? run()
     this.#note(change)
     const { throttleMs } = this

@@ -1,7 +1,7 @@
 /** MirrorBuilder: a snapshot as a mirror of the brick, with reflinks or as a full copy. */
 
 import { existsSync, mkdirSync, readdirSync } from 'node:fs'
-import type { FopArgs, PlainFop } from '@ashlar/core'
+import { assert, type FopArgs, type PlainFop } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { copyMarkedList } from '../bitrot/marks.ts'
 import { must, statOf } from '../disk.ts'
@@ -113,6 +113,7 @@ export class MirrorBuilder implements Builder {
   }
 
   async finish(): Promise<void> {
+    assert(this.#deferred?.isCut, 'a snapshot is cut before it is completed')
     const target = this.#target as Tree
     await this.#copyDeferred()
     await this.#mirror.finish()

@@ -1,6 +1,6 @@
 /** Taking: one snapshot on one running brick, from its preparation until it is complete or has failed. */
 
-import { type Clock, delay, haltOnAssertion, Mutex, type Timer } from '@ashlar/core'
+import { assert, type Clock, delay, haltOnAssertion, Mutex, type Timer } from '@ashlar/core'
 import type { LocalStorage, LockDrain } from '../../services.ts'
 import { gfidFrom } from '../disk.ts'
 import { reservedBytes } from '../posix/housekeeping.ts'
@@ -60,6 +60,7 @@ export class Taking {
 
   constructor(deps: TakingDeps, id: string, volumeId: string, recycles: boolean) {
     const { brick, gate } = deps
+    assert(gate.guard === undefined, 'a brick takes one snapshot at a time')
     this.id = id
     this.#deps = deps
     this.#clock = brick.self.env.clock
@@ -122,8 +123,10 @@ export class Taking {
       this.#cutting = true
       try {
         await this.#awaitChanges()
+        const { passed } = this.#guard
         await this.#builder.cut()
         this.#require('held')
+        assert(this.#guard.passed === passed, 'no change runs during a cut')
       } catch (error) {
         this.fail(error)
         throw error

@@ -6,6 +6,7 @@
 
 import { crc32 } from 'node:zlib'
 import {
+  assert,
   type ChangeReply,
   type Ctx,
   Dict,
@@ -279,6 +280,10 @@ class UndoLog {
       if (record !== undefined && 'ok' in record) return record
       if (record !== undefined) records.push(record)
     }
+    assert(
+      records.length === changes.length || !logs.isLive(file),
+      'a log has all of a change before it runs',
+    )
     const committing = records[0] && logs.commit(file, records[0])
     const failed = committing && (await committing)
     if (failed !== undefined) return failed

@@ -5,7 +5,7 @@
  * write therefore deletes the whole log: after a crash it is complete or absent, never partial.
  */
 
-import { type Env, errnoText, type Failure, type Gfid, gfidText } from '@ashlar/core'
+import { assert, type Env, errnoText, type Failure, type Gfid, gfidText } from '@ashlar/core'
 import { type ChangeTag, NO_SESSION, RecordKind } from '@ashlar/formats'
 import type { Medium } from './medium.ts'
 import { type Entry, LOG_BYTES_MAX, type Slot, Slots } from './slots.ts'
@@ -104,6 +104,7 @@ export class Logs {
 
   /** Starts the log of a file that has none. */
   begin(gfid: Gfid, session: number, synced: boolean): FileLog | Failure {
+    assert(!this.files.has(gfid), 'a file has one log')
     if (this.files.size >= FILES_MAX) this.#evict(this.files.values().next().value as FileLog)
     const file = new FileLog(gfid, session, synced)
     this.files.set(gfid, file)
@@ -136,6 +137,7 @@ export class Logs {
     const fields = { anchor, session, expired, number: own?.number ?? 0, ...change }
     const slot = this.#add(file, fields, previous)
     if (slot === undefined || 'ok' in slot) return slot
+    assert(file.anchor?.serial === anchor, 'a record has an anchor')
     const logged = { slot, intact: false }
     file.changes.push(logged)
     file.bytes += coveredBytes(change)
@@ -210,6 +212,7 @@ export class Logs {
   }
 
   #free(file: FileLog): void {
+    assert(!this.isLive(file), 'a log is complete or absent')
     for (const { slot } of file.changes) this.slots.free(slot)
     this.slots.free(file.anchor as Slot)
     file.changes = []

@@ -92,7 +92,7 @@ export function simulatedJournal(
           const items = itemsIn(view, fop, args)
           const batch = journal.active ? journal.begin(items, ctx.priority) : undefined
           const reply = await (self.child[fop] as AnyFop)(ctx, args)
-          if (batch !== undefined) batch.running -= 1
+          if (batch !== undefined) journal.finish(batch)
           else if (journal.active) journal.add(items, ctx.priority)
           return reply
         }

@@ -1,11 +1,12 @@
 /** ShardedFile: a client's cached attributes of one sharded file, and their updates on the base file. */
 
 import {
+  assert,
   type Ctx,
   Dict,
   Errno,
-  type Failure,
   failure,
+  type Failure,
   type Fd,
   Iatt,
   type Inode,
@@ -254,6 +255,7 @@ export class ShardedFile {
 
   /** Sets the xattr instead of adding to it, so that a retry or a migration can repeat the update. */
   async #store({ ctx, fd }: Caller, size: number): Promise<Failure | undefined> {
+    assert(this.lock.protectsSize, 'the size changes only under the size lock')
     const { self, tickets } = this.#deps
     const added = this.#addedSectors
     const sectors = size === 0 ? 0 : this.sectors

@@ -4,6 +4,7 @@
  */
 
 import {
+  assert,
   type Ctx,
   type Failure,
   type Inode,
@@ -120,6 +121,7 @@ export class SizeLock {
   }
 
   #unlock(holding: Holding): void {
+    assert(this.#holding === holding && holding.users === 0, 'the size lock outlasts its users')
     holding.timer?.cancel()
     holding.current = false
     const unlocked = holding.granted
