@@ -35,7 +35,7 @@ export function pathOn(brick: Brick, path: string): string {
   return brick.server.machine.path(`${brick.path}/${path}`)
 }
 
-function entriesOf(brick: Brick): Tree {
+export function entriesOf(brick: Brick): Tree {
   return scanTree(pathOn(brick, ''), { contentOf: () => '', skip: /^\.glusterfs/ })
 }
 

@@ -5,11 +5,13 @@ import { BrokenPromise, eventually, explain, requireNone } from './broken-promis
 import { exactly, violations } from './history.ts'
 import type { Rig, Snapshot } from './rig.ts'
 import { factsOf } from './scan.ts'
+import { stateWithoutRow } from './state-rows.ts'
 import { observeAll } from './workloads/index.ts'
 
 /** Clients delete shards and store the sizes of dispersed files in the background. */
 const BACKGROUND_MS_MAX = 10_000
 const BRICKS_AGREE = 'the bricks agree when health is ok and heal info is empty'
+const STATE_HAS_ROWS = "the table of a brick's state has every entry and internal xattr"
 
 /** Compares a snapshot or its clone with the model. Later reads must return the same facts. */
 export async function compareSnapshot(
@@ -29,6 +31,13 @@ export async function compareSnapshot(
 const CHECKS: Readonly<Record<string, (rig: Rig) => Promise<string[]>>> = {
   async [BRICKS_AGREE]({ site }) {
     await eventually(BRICKS_AGREE, () => brickDifferences(site), BACKGROUND_MS_MAX)
+    return []
+  },
+
+  async [STATE_HAS_ROWS]({ site }) {
+    const findings = async (): Promise<string[]> =>
+      (await site.sets()).flat().flatMap(stateWithoutRow)
+    await eventually(STATE_HAS_ROWS, findings, BACKGROUND_MS_MAX)
     return []
   },
 

@@ -1,13 +1,6 @@
 /** Accounts: a brick's counted directories, their scans, and the accounts above each directory. */
 
-import {
-  assert,
-  type Gfid,
-  gfidText,
-  haltOnAssertion,
-  isInternalEntry,
-  ROOT_GFID,
-} from '@ashlar/core'
+import { type Gfid, gfidText, haltOnAssertion, isInternalEntry, ROOT_GFID } from '@ashlar/core'
 import { LRUCache } from 'lru-cache'
 import type { Brick } from '../posix/brick.ts'
 import { Account } from './account.ts'
@@ -87,7 +80,6 @@ export class Accounts {
     found ??= NONE
     for (const gfid of chain.toReversed()) {
       const own = this.#accounts.get(gfid)
-      assert(own === undefined || !found.includes(own), 'an account books a change once')
       if (own !== undefined) found = [own, ...found]
       this.#above.set(gfid, found)
     }

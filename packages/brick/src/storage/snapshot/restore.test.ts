@@ -18,6 +18,7 @@ import { Journal } from '../journal/journal.ts'
 import type { Brick } from '../posix/brick.ts'
 import { Custody } from '../posix/custody.ts'
 import { readCheckpoint, writeCheckpoint } from '../quota/checkpoint.ts'
+import { noUsage } from '../quota/protocol.ts'
 import { entryFates } from '../state-table.ts'
 import { takeSnapshot } from './coordinator.ts'
 import { markForEmptyBricks } from './empty-bricks.ts'
@@ -141,13 +142,17 @@ test('a restore invalidates the journal cursors and the quota counts, but not th
   const journal = new Journal(env, brickPath, tree.custody)
   journal.subscribe('consumer')
   journal.close()
-  const account = { gfid: gfidText(ROOT_GFID), limits: [{ kind: 'bytes' }], exact: true }
-  writeCheckpoint(tree, { settings: {}, accounts: [account] } as never, true)
+  const gfid = gfidText(ROOT_GFID)
+  const limits = [
+    { gfid, kind: 'bytes', serial: 1, limit: { hard: 9, softPercent: null } } as const,
+  ]
+  const account = { gfid, limits, usage: noUsage(), elsewhere: noUsage(), exact: true }
+  writeCheckpoint(tree, { settings: { version: 1, sets: 1, scale: 1 }, accounts: [account] }, true)
   await restoreSnapshot({ env, brickPath, id })
   const custody = new Custody(brickPath, env.random)
   expect(custody.id).not.toBe(tree.custody.id)
   expect(new Journal(env, brickPath, custody).cursor('consumer')).toBeUndefined()
-  expect(readCheckpoint({ root: brickPath, custody } as Brick)).toMatchObject({
+  expect(readCheckpoint({ root: brickPath, custody, self: { env } } as Brick)).toMatchObject({
     foreign: false,
     accounts: [{ ...account, exact: false }],
   })
