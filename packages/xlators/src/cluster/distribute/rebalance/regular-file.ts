@@ -1,5 +1,5 @@
 /**
- * Moves a regular file in GlusterFS's two phases (../migration-marks.ts), under its migration lock:
+ * Moves a regular file in GlusterFS's two phases (formats/migration-marks.ts), under its migration lock:
  *
  *   1. Create the destination as a linkto file, and mark the source (phase 1).
  *   2. Copy and verify the data and xattrs. Sync both files.
