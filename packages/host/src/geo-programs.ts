@@ -1,14 +1,8 @@
 /** The two processes of geo-replication, as programs of a JobProcess. */
 
 import { rmSync } from 'node:fs'
-import { delay, type Graph, parseVolfile, printVolfile, SpecialPid } from '@ashlar/core'
-import {
-  GeoReceiver,
-  geoVolfile,
-  GeoWorker,
-  type WorkerSettings,
-  type WorkerStatus,
-} from '@ashlar/services'
+import { delay, type Graph, SpecialPid } from '@ashlar/core'
+import { GeoReceiver, GeoWorker, type WorkerSettings, type WorkerStatus } from '@ashlar/services'
 import { listenForControl } from './control-socket.ts'
 import type { JobProgram } from './job-process.ts'
 import { tunnelNetwork, type TunnelSettings } from './tunnel.ts'
@@ -35,10 +29,7 @@ export interface GeoReceiverJob {
 /** Such a process ends only by being stopped. Its state file says `running`. */
 const ENDLESS = { state: 'stopped' } as const
 
-const common = {
-  clientPid: SpecialPid.GSYNCD,
-  volfile: (text: string) => printVolfile(geoVolfile(parseVolfile(text))),
-}
+const common = { clientPid: SpecialPid.GSYNCD, graph: 'uncached' } as const
 
 export const geoWorker: JobProgram = {
   ...common,

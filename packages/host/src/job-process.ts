@@ -12,7 +12,7 @@ import { listenForControl } from './control-socket.ts'
 import { GraphHost, type GraphHostOptions } from './graph-host.ts'
 import { processInfo } from './process-environment.ts'
 import { addRejection } from './rejections.ts'
-import { ServerVolfileSource } from './volfile-source.ts'
+import { ServerVolfileSource, type ServiceGraph } from './volfile-source.ts'
 
 /** The `--xlator-option` that names the job file. */
 export function jobFileOption(processName: string): string {
@@ -37,8 +37,7 @@ export interface JobWorker {
 export interface JobProgram {
   readonly name: string
   readonly clientPid: number
-  /** Derives the graph from the volfile that glusterd serves. */
-  readonly volfile?: (text: string) => string
+  readonly graph?: ServiceGraph
   readonly definitions?: GraphHostOptions['definitions']
   /** Throws if the graph cannot run the job. */
   worker(graph: Graph, job: never, checkpoint: never, process: JobSurroundings): JobWorker
@@ -116,6 +115,7 @@ export class JobProcess {
       env,
       servers: volfileServers,
       volfileId,
+      graph: program.graph,
       serverProcess: true,
     })
   }
@@ -128,7 +128,7 @@ export class JobProcess {
   async start(): Promise<void> {
     await new Promise<void>((resolve, reject) => {
       this.#source.start({
-        volfile: text => void this.#apply(text).then(resolve, reject),
+        volfile: text => void this.#host.apply(text).then(resolve, reject),
         failed: (reason, final) => {
           this.#env.log.warning('no volfile', { reason })
           if (final) reject(new Error(reason))
@@ -176,10 +176,6 @@ export class JobProcess {
       return call.refuse(AcceptStatus.PROC_UNAVAIL)
     const output = addRejection(new Dict(), '', this.#host.rejection)
     call.reply({ ret: 0, errno: 0, output, errstr: '' })
-  }
-
-  async #apply(text: string): Promise<void> {
-    await this.#host.apply(this.#program.volfile?.(text) ?? text)
   }
 
   #reread(): ReturnType<JobSurroundings['reread']> {

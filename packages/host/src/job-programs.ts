@@ -1,13 +1,7 @@
 /** The kinds of work that a JobProcess runs, by `--process-name`. */
 
-import { parseVolfile, printVolfile, SpecialPid } from '@ashlar/core'
-import {
-  type CheckCheckpoint,
-  checkerOf,
-  type CheckJob,
-  checkTop,
-  checkVolfile,
-} from '@ashlar/services'
+import { SpecialPid } from '@ashlar/core'
+import { type CheckCheckpoint, checkerOf, type CheckJob, checkTop } from '@ashlar/services'
 import { type Checkpoint, type RebalanceJob, rebalancerOf } from '@ashlar/xlators'
 import { xlators } from './definitions.ts'
 import { geoReceiver, geoWorker } from './geo-programs.ts'
@@ -29,7 +23,7 @@ const rebalance: JobProgram = {
 const check: JobProgram = {
   name: CHECK_PROCESS,
   clientPid: SpecialPid.SELF_HEALD,
-  volfile: text => printVolfile(checkVolfile(parseVolfile(text))),
+  graph: 'check',
   definitions: () => new Map(xlators).set(checkTop.type, checkTop),
   worker: (graph, job: CheckJob, checkpoint: CheckCheckpoint | undefined) =>
     checkerOf(graph, job, checkpoint),

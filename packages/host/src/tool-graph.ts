@@ -16,7 +16,7 @@ import { definitionsFor } from './definitions.ts'
 import { GraphHost } from './graph-host.ts'
 import { processInfo } from './process-environment.ts'
 
-import { ServerVolfileSource } from './volfile-source.ts'
+import { ServerVolfileSource, type ServiceGraph } from './volfile-source.ts'
 
 /** How long to wait for a brick that neither accepts nor refuses the connection. */
 const CONNECT_MS_DEFAULT = 10_000
@@ -33,13 +33,11 @@ export interface Tool {
   readonly name: string
   readonly clientPid: number
   readonly xlatorOptions?: readonly string[]
-  /** Derives the graph from the volfile that glusterd serves. */
-  readonly volfile?: (text: string) => string
+  readonly graph?: ServiceGraph
 }
 
 export class ToolGraph {
   readonly #options: ToolGraphOptions
-  readonly #tool: Tool
   readonly #host: GraphHost
   readonly #source: ServerVolfileSource
   /** The protocol/client translators that have reported neither up nor down yet. */
@@ -48,7 +46,6 @@ export class ToolGraph {
 
   constructor(options: ToolGraphOptions, tool: Tool) {
     this.#options = options
-    this.#tool = tool
     const { env, volume, volfileServers } = options
     const { name, clientPid, xlatorOptions = [] } = tool
     this.#host = new GraphHost({
@@ -61,6 +58,7 @@ export class ToolGraph {
       env,
       servers: volfileServers,
       volfileId: volume,
+      graph: tool.graph,
       serverProcess: true,
     })
   }
@@ -80,7 +78,7 @@ export class ToolGraph {
       this.#source.start({
         volfile: text => {
           timer.cancel()
-          this.#host.apply(this.#tool.volfile?.(text) ?? text).then(resolve, reject)
+          this.#host.apply(text).then(resolve, reject)
         },
         failed: (reason, final) => {
           env.log.warning('no volfile', { reason })

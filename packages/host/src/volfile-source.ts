@@ -73,6 +73,8 @@ export class FileVolfileSource implements VolfileSource {
   stop(): void {}
 }
 
+export type ServiceGraph = 'uncached' | 'check'
+
 export interface ServerSourceOptions {
   readonly env: Env
   /** Tried in this order, repeatedly. Clients also try the pool members that a server lists. */
@@ -81,6 +83,8 @@ export interface ServerSourceOptions {
   readonly attempts?: number | undefined
   /** `VOLUME` for clients, `VOLUME.HOST.PATH` for bricks. */
   readonly volfileId: string
+  /** Requests a service's graph of that volume. A glusterd that lacks it replies ENOENT. */
+  readonly graph?: ServiceGraph | undefined
   readonly brickName?: string | undefined
   /** For a process that glusterd runs with the volfile of a mount. See SERVER_PROCESS_KEY. */
   readonly serverProcess?: boolean
@@ -226,7 +230,8 @@ export class ServerVolfileSource implements VolfileSource {
 
   /** Sends GETSPEC. Returns true if `#text` is now current. */
   async #fetch(): Promise<boolean> {
-    const { volfileId, brickName } = this.#options
+    const { volfileId, graph, brickName } = this.#options
+    const key = graph === undefined ? volfileId : `+${graph}/${volfileId}`
     const xdata = new Dict()
       .setInt('min-op-version', OP_VERSION_MIN)
       .setInt('max-op-version', OP_VERSION_MAX)
@@ -234,7 +239,7 @@ export class ServerVolfileSource implements VolfileSource {
     if (this.#options.serverProcess === true) xdata.setInt(SERVER_PROCESS_KEY, 1)
     const reply = await this.#client.call(handshakeProgram, handshakeProgram.procedures.GETSPEC, {
       flags: 1,
-      key: volfileId,
+      key,
       xdata,
     })
     if (isFailure(reply)) return false // `disconnected` has reported the failure.
@@ -245,7 +250,7 @@ export class ServerVolfileSource implements VolfileSource {
         ? 'there is no such volume, or it is not started'
         : (reply.xdata?.getString(REFUSAL_KEY) ?? errnoText(reply.errno))
       this.#listener?.failed(
-        `no volfile for '${volfileId}' from ${this.#serverText()}: ${why}`,
+        `no volfile for '${key}' from ${this.#serverText()}: ${why}`,
         this.#text === undefined,
         reply.errno,
       )

@@ -3,14 +3,13 @@
  * Programs that only use a client graph: geo-replication, glusterfind and the check.
  */
 
-export { checkerOf, checkTop, checkVolfile } from './check/index.ts'
+export { checkerOf, checkTop } from './check/index.ts'
 export type { CheckCheckpoint, CheckJob } from './check/job.ts'
 export { Cursors, FIND_CONSUMER } from './find/cursors.ts'
 export { type Finder, listByCrawl, listChanges } from './find/finder.ts'
 export type { FindLine } from './find/replay.ts'
 export { Receiver as GeoReceiver } from './geo-replication/receiver/receiver.ts'
 export { isReplicatedName } from './geo-replication/rules.ts'
-export { geoVolfile } from './geo-replication/volume.ts'
 export { Link as GeoLink } from './geo-replication/worker/link.ts'
 export {
   GEO_CONSUMER,

@@ -2,16 +2,9 @@
 
 import { resolve } from 'node:path'
 import type { FindSessionView, VolumeView } from '@ashlar/contract'
-import {
-  type Env,
-  GLUSTERD_PORT,
-  type Graph,
-  parseVolfile,
-  printVolfile,
-  SpecialPid,
-} from '@ashlar/core'
+import { type Env, GLUSTERD_PORT, type Graph, SpecialPid } from '@ashlar/core'
 import { ToolGraph } from '@ashlar/host'
-import { Cursors, type Finder, geoVolfile, listByCrawl, listChanges } from '@ashlar/services'
+import { Cursors, type Finder, listByCrawl, listChanges } from '@ashlar/services'
 import type { ApiClient } from '../api-client.ts'
 import type { FindArguments } from './arguments.ts'
 import { writeList } from './output.ts'
@@ -166,11 +159,7 @@ async function withGraph(
   }))
   const tool = new ToolGraph(
     { env, volume: name, volfileServers },
-    {
-      name: 'glusterfind',
-      clientPid: SpecialPid.GSYNCD,
-      volfile: text => printVolfile(geoVolfile(parseVolfile(text))),
-    },
+    { name: 'glusterfind', clientPid: SpecialPid.GSYNCD, graph: 'uncached' },
   )
   try {
     await tool.start()

@@ -3,6 +3,9 @@
  */
 
 import { pendingVolume } from '../model/definition/move.ts'
+import { checkGraph, uncachedGraph } from '../model/volgen/client.ts'
+import { forSnapshot } from '../model/volgen/snapshot.ts'
+import { withSecurity } from '../model/volgen/tls.ts'
 import type { LocalState } from './local-state.ts'
 import { findSnapshotVolfile, isSnapshotVolfileId } from './snapshot-volfiles.ts'
 import type { Volume } from '../model/volume/volume.ts'
@@ -23,7 +26,9 @@ const VOLFILE_ID_BYTES_MAX = 254
 const SNAPSHOT_ID_BYTES_MAX = 1024
 
 export function isTooLong(id: string): boolean {
-  return id.length > (/^\/*snaps\//.test(id) ? SNAPSHOT_ID_BYTES_MAX : VOLFILE_ID_BYTES_MAX)
+  return (
+    id.length > (/^\/*(\+\w+\/+)?snaps\//.test(id) ? SNAPSHOT_ID_BYTES_MAX : VOLFILE_ID_BYTES_MAX)
+  )
 }
 
 const DAEMON_FILES: Readonly<Record<string, (volume: string) => string>> = {
@@ -35,6 +40,8 @@ const DAEMON_FILES: Readonly<Record<string, (volume: string) => string>> = {
 const DAEMON_ID = /^(shd|rebalance|gfproxyd|gfproxy-client|client_per_brick)\/(.+)$/
 /** Not a valid volume name, so it cannot be mistaken for a subdirectory mount. */
 const PENDING = '+pending/'
+/** The graph of a service, and the id with which a client mounts the volume or snapshot. */
+const SERVICE_ID = /^\+(uncached|check)\/(.+)$/
 
 /** Id of the client volfile of a volume as its running operation will publish it. */
 export function pendingVolfileId(volume: string): string {
@@ -62,6 +69,7 @@ export function findVolfile(
     const volume = key.slice(PENDING.length)
     return pending(state, volume, `trusted-${volume}.tcp-fuse.vol`, 'daemon')
   }
+  if (SERVICE_ID.test(key)) return serviceVolfile(state, key)
   // A brick's id is VOL.HOST.PATH-WITH-DASHES.
   const [volume = ''] = key.split('.')
   return (
@@ -69,6 +77,17 @@ export function findVolfile(
     pending(state, volume, `${key}.vol`, 'brick') ??
     clientVolfile(state, key, 'trusted-')
   )
+}
+
+/** Rendered on request: `vols/` holds only the files that GlusterFS writes. */
+function serviceVolfile(state: LocalState, key: string): FoundVolfile | undefined {
+  const [, kind, mountId = ''] = SERVICE_ID.exec(key) ?? []
+  const mount = findVolfile(state, mountId, false)
+  if (mount === undefined) return undefined
+  const volume = withSecurity(mount.volume, state.securityOf(mount.origin ?? mount.volume))
+  const graph = kind === 'check' ? checkGraph(volume) : uncachedGraph(volume)
+  const text = (mount.origin === undefined ? graph : forSnapshot(graph)).print()
+  return { ...mount, text, internal: true }
 }
 
 /** `VOL`, `VOL.tcp`, `VOL/subdirectory`. */

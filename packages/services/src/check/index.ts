@@ -1,24 +1,10 @@
-/** The graph of a check: the sets of a client's volfile, below a translator that only holds them. */
+/** The graph of a check: the volume's sets, below a translator that only holds them. */
 
-import {
-  defineXlator,
-  type Graph,
-  isSnapdClient,
-  type Volfile,
-  type VolfileNode,
-  type Xlator,
-  type XlatorSelf,
-} from '@ashlar/core'
+import { defineXlator, type Graph, type Xlator, type XlatorSelf } from '@ashlar/core'
 import { healerOf } from '@ashlar/xlators'
 import { Checker } from './checker.ts'
 import type { CheckCheckpoint, CheckJob } from './job.ts'
 import { loneBrick } from './lone-brick.ts'
-
-const SET_TYPES: ReadonlySet<string> = new Set([
-  'protocol/client',
-  'cluster/replicate',
-  'cluster/disperse',
-])
 
 interface Top extends Xlator {
   readonly self: XlatorSelf
@@ -31,15 +17,7 @@ export const checkTop = defineXlator({
   create: (self): Top => ({ self }),
 })
 
-export function checkVolfile({ nodes }: Volfile): Volfile {
-  const kept = nodes.filter(node => SET_TYPES.has(node.type) && !isSnapdClient(node))
-  const members = new Set(kept.flatMap(({ subvolumes }) => subvolumes))
-  const subvolumes = kept.map(({ name }) => name).filter(name => !members.has(name))
-  const top: VolfileNode = { name: 'check', type: checkTop.type, options: new Map(), subvolumes }
-  return { nodes: [...kept, top] }
-}
-
-/** `graph` was built from `checkVolfile`. */
+/** `graph` is volgen's `checkGraph`. */
 export function checkerOf(graph: Graph, job: CheckJob, checkpoint?: CheckCheckpoint): Checker {
   const { self } = graph.xlator('check') as Top
   const sets = self.children.map(

@@ -10,7 +10,7 @@ import { LOOKUPS_AT_ONCE, Places } from './places.ts'
 import { type CurrentEntry, Replay, type WriteLine } from './replay.ts'
 
 export interface Finder {
-  /** Built from `geoVolfile`. */
+  /** Volgen's `uncachedGraph`. */
   readonly graph: Graph
   readonly clock: Clock
   /** The volume's `storage.gfid2path-separator`. */

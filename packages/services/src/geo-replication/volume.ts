@@ -23,7 +23,6 @@ import {
   SpecialPid,
   type Subvolume,
   valueBytes,
-  type Volfile,
   WHOLE_LISTING,
 } from '@ashlar/core'
 import { untouched } from '@ashlar/xlators'
@@ -34,7 +33,6 @@ import { isReplicatedName, isReplicatedXattr, isReservedGfid } from './rules.ts'
 export const GEO_CTX: Ctx = { ...ROOT_CTX, pid: SpecialPid.GSYNCD, time: untouched() }
 
 const READ_BYTES_MAX = 1024 * 1024
-const KEPT_TYPES = /^(protocol\/client|cluster\/.*|features\/(shard|utime))$/
 
 /** A failed fop, here or on the other side. */
 export class FopError extends Error {
@@ -55,20 +53,6 @@ export function succeeded<R extends { ok: true }>(reply: R | Failure, activity: 
 
 export function isGone({ errno }: { readonly errno: Errno }): boolean {
   return errno === Errno.ENOENT || errno === Errno.ESTALE
-}
-
-/** A client's volfile without the translators above the cluster's, which cache. */
-export function geoVolfile({ nodes }: Volfile): Volfile {
-  const skipped = new Map<string, string>()
-  const kept = nodes.flatMap(node => {
-    const subvolumes = node.subvolumes.map(name => skipped.get(name) ?? name)
-    if (!KEPT_TYPES.test(node.type)) return skipped.set(node.name, subvolumes[0] as string) && []
-    const options = new Map(node.options)
-    // One brick's reply can miss for a second that the brick has been blamed.
-    if (node.type === 'cluster/replicate') options.set('lookup-all-bricks', 'on')
-    return [{ ...node, options, subvolumes }]
-  })
-  return { nodes: kept }
 }
 
 /** The result of a lookup. Its inode stays in the table until it is disposed. */

@@ -1,6 +1,6 @@
 /** The lists of glusterfind, replayed on a copy, for the graphs that glusterd generates. */
 
-import { type Env, parseVolfile, printVolfile, systemClock, systemRandom } from '@ashlar/core'
+import { type Env, systemClock, systemRandom } from '@ashlar/core'
 import {
   describeTree,
   good,
@@ -10,10 +10,10 @@ import {
   TreeChurn,
   VolumeGraphs,
 } from '@ashlar/testkit'
-import { Cursors, type FindLine, geoVolfile, listChanges } from '@ashlar/services'
+import { Cursors, type FindLine, listChanges } from '@ashlar/services'
 import { afterEach, expect, test } from 'vitest'
 import { brickVolfile } from '../../model/volgen/brick.ts'
-import { clientVolfile } from '../../model/volgen/client.ts'
+import { uncachedGraph } from '../../model/volgen/client.ts'
 import { newVolume } from '../volumes/shape.ts'
 
 /** For each path: the gfid, and what a backup stores of the object. */
@@ -62,7 +62,7 @@ async function start(count: number, shape: object = {}, options: object = {}) {
   const settings = Object.entries({ 'performance.write-behind': 'off', ...options })
   const volume = { ...created, options: new Map([...created.options, ...settings]) }
   await graphs.serve(volume.id, index => brickVolfile(volume, index, graphs.place))
-  const uncached = printVolfile(geoVolfile(parseVolfile(clientVolfile(volume, 'trusted'))))
+  const uncached = uncachedGraph(volume).print()
   const [client, { graph }] = [await graphs.connect(uncached), await graphs.connect(uncached)]
   const session = { id: 'session', serial: 0, bricks: graphs.bricks.map(({ id }) => id) }
   /** `pre`. Its result has the lines, and `post`. */

@@ -6,8 +6,6 @@ import {
   type Env,
   Errno,
   type Gfid,
-  parseVolfile,
-  printVolfile,
   ROOT_GFID,
   S_IFDIR,
   S_IFLNK,
@@ -27,12 +25,12 @@ import {
   until,
   VolumeGraphs,
 } from '@ashlar/testkit'
-import { GeoLink, GeoReceiver, geoVolfile, GeoWorker, type WorkerSettings } from '@ashlar/services'
+import { GeoLink, GeoReceiver, GeoWorker, type WorkerSettings } from '@ashlar/services'
 import { writePlace } from '@ashlar/brick'
 import { xlators } from '@ashlar/host'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { brickVolfile } from '../../model/volgen/brick.ts'
-import { clientVolfile } from '../../model/volgen/client.ts'
+import { uncachedGraph } from '../../model/volgen/client.ts'
 import { newVolume } from '../volumes/shape.ts'
 
 const KiB = 1024
@@ -68,7 +66,7 @@ async function serve(type: Type, readOnly = false) {
   if (readOnly) volume.options.set('features.read-only', 'on')
   if (type === 'sharded') volume.options.set('features.shard', 'on')
   const start = () => graphs.serve(volume.id, index => brickVolfile(volume, index, graphs.place))
-  const text = () => printVolfile(geoVolfile(parseVolfile(clientVolfile(volume, 'trusted'))))
+  const text = () => uncachedGraph(volume).print()
   await start()
   return {
     graphs,

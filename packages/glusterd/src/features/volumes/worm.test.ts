@@ -12,8 +12,6 @@ import {
   LockCommand,
   LockType,
   OpenFlag,
-  parseVolfile,
-  printVolfile,
   SetAttr,
   SpecialPid,
   systemClock,
@@ -22,11 +20,11 @@ import {
 } from '@ashlar/core'
 import { lgetxattr, lremovexattr } from '@ashlar/sys'
 import { errnoOf, good, type TestVolume, until, VolumeGraphs } from '@ashlar/testkit'
-import { checkerOf, checkTop, checkVolfile } from '@ashlar/services'
+import { checkerOf, checkTop } from '@ashlar/services'
 import { type HealingXlator, rebalancerOf } from '@ashlar/xlators'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { brickVolfile } from '../../model/volgen/brick.ts'
-import { clientVolfile, rebalanceVolfile } from '../../model/volgen/client.ts'
+import { checkGraph, clientVolfile, rebalanceVolfile } from '../../model/volgen/client.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import { newVolume } from './shape.ts'
 
@@ -333,8 +331,7 @@ describe.each(
 
 describe('the daemons', () => {
   async function check(): Promise<unknown[]> {
-    const volfile = checkVolfile(parseVolfile(clientVolfile(volume, 'trusted')))
-    const { graph } = await graphs.connect(printVolfile(volfile))
+    const { graph } = await graphs.connect(checkGraph(volume).print())
     const checker = checkerOf(graph, { repair: true, sets: [0], stripeWidth: 1 })
     await checker.run()
     expect(checker.progress.state).toBe('completed')

@@ -93,6 +93,32 @@ export function rebalanceVolfile(volume: Volume): string {
   return graph.print()
 }
 
+/** The graph of geo-replication and glusterfind: whole files, without caches or the snapshot daemon. */
+export function uncachedGraph(volume: Volume): GraphDraft {
+  const graph = new GraphDraft()
+  addClients(graph, volume, 'trusted')
+  addCluster(graph, volume, 'plain')
+  addShardAndUtime(graph, volume)
+  graph.applyTable(volume.options)
+  // One brick's reply can miss for a second that the brick has been blamed.
+  for (const node of graph.nodes)
+    if (node.type === 'cluster/replicate') node.set('lookup-all-bricks', 'on')
+  sendGids(graph)
+  return graph
+}
+
+/** The graph of `volume check`: the sets, or the bricks of a volume without redundancy. */
+export function checkGraph(volume: Volume): GraphDraft {
+  const graph = new GraphDraft()
+  addClients(graph, volume, 'trusted')
+  const sets = addSets(graph, volume)
+  const children = (sets.length > 0 ? sets : graph.nodes).map(({ name }) => name)
+  graph.add('cluster/check', 'check', children)
+  graph.applyTable(volume.options)
+  sendGids(graph)
+  return graph
+}
+
 /** What the self-heal daemon loads; undefined for volumes that cannot heal. */
 export function healVolfile(volume: Volume): string | undefined {
   if (setWidth(volume) === 1) return undefined
@@ -240,13 +266,18 @@ function distributeType(options: ReadonlyMap<string, string>): string {
 export function addFeatures(graph: GraphDraft, volume: Volume): void {
   const { name, options } = volume
   if (isOn(options, 'features.cloudsync')) graph.over('features/cloudsync', `${name}-cloudsync`)
+  addShardAndUtime(graph, volume)
+  if (isOn(options, 'network.compression')) {
+    graph.over('features/cdc', `${name}-cdc`).set('mode', 'client')
+  }
+}
+
+function addShardAndUtime(graph: GraphDraft, volume: Volume): void {
+  const { name, options } = volume
   // The name is a lock domain, which rebalance derives from the name of distribute.
   if (isOn(options, 'features.shard'))
     graph.over('features/shard', `${translatorPrefix(volume)}-shard`)
   if (isOn(options, 'features.ctime')) graph.over('features/utime', `${name}-utime`)
-  if (isOn(options, 'network.compression')) {
-    graph.over('features/cdc', `${name}-cdc`).set('mode', 'client')
-  }
 }
 
 export function addPerformance(

@@ -77,14 +77,19 @@ export function snapshotClientVolfile(volume: Volume, trust: Trust, cached = tru
   setIoStats(graph.over('debug/io-stats', volume.name), 'client', volume.options)
   graph.applyTable(volume.options)
   readOnly.set('read-only', 'on')
+  sendGids(graph)
+  return forSnapshot(graph).print()
+}
+
+/** Adapts a client's graph to the read-only bricks of an active snapshot. */
+export function forSnapshot(graph: GraphDraft): GraphDraft {
   for (const node of graph.nodes) {
     if (node.type !== 'cluster/replicate') continue
     for (const kind of ['data', 'metadata', 'entry']) node.set(`${kind}-self-heal`, 'off')
     // Settled replicas are equal, and a replaced brick never gets the snapshot: one replica must do.
     node.set('quorum-type', 'none')
   }
-  sendGids(graph)
-  return graph.print()
+  return graph
 }
 
 /** The snapshot daemon admits the same clients as the volume's bricks. `views` are volfile ids. */

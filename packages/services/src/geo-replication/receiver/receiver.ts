@@ -62,7 +62,7 @@ export class Receiver {
   readonly #running = new Semaphore(RUNNING_MAX)
   #admitted: Peer | undefined
 
-  /** `graph` was built from `geoVolfile`. */
+  /** `graph` is volgen's `uncachedGraph`. */
   constructor(env: Env, graph: Graph) {
     this.#env = env
     this.#volume = new GfidVolume(graph)

@@ -34,7 +34,7 @@ export class GeoWorker {
   /** Since when there have been failures. */
   #failingSince: number | undefined
 
-  /** `graph` was built from `geoVolfile`. `earlier` is the last status of this server's previous worker. */
+  /** `graph` is volgen's `uncachedGraph`. `earlier` is the last status of this server's previous worker. */
   constructor(env: Env, graph: Graph, settings: () => WorkerSettings, earlier?: WorkerStatus) {
     this.#env = env
     this.#volume = new GfidVolume(graph)

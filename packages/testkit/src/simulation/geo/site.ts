@@ -1,13 +1,6 @@
 /** Site: one of the two volumes of a simulated session, and the processes that use it. */
 
-import {
-  type AnyXlatorDefinition,
-  type Env,
-  gfidText,
-  parseVolfile,
-  printVolfile,
-} from '@ashlar/core'
-import { geoVolfile } from '@ashlar/services'
+import { type AnyXlatorDefinition, type Env, gfidText } from '@ashlar/core'
 import { xlators } from '@ashlar/host'
 import { SeededRandom } from '../../seeded-random.ts'
 import { TestVolume } from '../../test-volume.ts'
@@ -132,12 +125,11 @@ export class Site {
   ): Promise<SiteProcess & { env: Env }> {
     const host = this.#hosts.add(`${this.name}-${name}`)
     const env = this.#hosts.boot(host)
-    const text = this.#layers(role).map(layerText).join('\n')
     const volume = await TestVolume.start({
       env,
       uuid: gfidText(env.random.uuid()),
       definitions: [...xlators.values(), SMALL_SHARDS],
-      volfile: role === 'geo' ? printVolfile(geoVolfile(parseVolfile(text))) : text,
+      volfile: this.#layers(role).map(layerText).join('\n'),
     })
     volume.ctx = { ...volume.ctx, lkOwner: host.name }
     return { host, volume, env }
@@ -169,6 +161,7 @@ export class Site {
         distribute: {},
         replicate: {
           ...healing,
+          ...(role === 'geo' && { 'lookup-all-bricks': 'on' }),
           'afr-pending-xattr': subvolumes.join(','),
           'volume-id': gfidText(new SeededRandom(0, name).uuid()),
         },
