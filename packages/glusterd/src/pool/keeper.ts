@@ -1,6 +1,6 @@
 /**
  * Keeper: the background duties that finish or undo what commands have left. Every server looks
- * after its own etcd member and its own operations. The connected member with the lowest UUID also
+ * after its own etcd member and its own operations. The pool's leader (`leader.ts`) also
  * changes the voters, completes detaches and expires what a dead server left behind. Every step is
  * derived from stored state and is fenced by etcd, so two keepers at a time do no harm.
  */
@@ -19,6 +19,7 @@ import type { PoolContext } from './context.ts'
 import type { CopySync } from './copy-sync.ts'
 import type { EtcdCluster, Member } from './etcd/cluster.ts'
 import { nextVoterStep, type VoterStep } from './etcd/voters.ts'
+import { leads } from './leader.ts'
 import { JOIN_MS_MAX } from './probe.ts'
 import type { Takeover } from './takeover.ts'
 
@@ -95,13 +96,13 @@ export class Keeper {
     await links.settled()
     await store.poll()
     await this.#deps.admission.confirm()
-    await this.undoAbandoned(this.#isKeeper())
+    await this.undoAbandoned(leads(this.#pool, 'pool'))
     const { epoch } = state
     if (epoch === undefined) return
     const { cluster } = await store.connection(epoch)
     const members = (await cluster?.members(state.definition.peers.values())) ?? []
     if (cluster !== undefined) await etcd.follow(epoch.id, members, cluster)
-    if (!this.#isKeeper() || state.epoch?.id !== epoch.id) return
+    if (!leads(this.#pool, 'pool') || state.epoch?.id !== epoch.id) return
     await this.#expireJoining()
     const step = cluster === undefined ? undefined : this.#nextStep(members)
     // A detach is complete only when the remaining voters no longer need that server or each other.
@@ -129,12 +130,6 @@ export class Keeper {
   #isRemoved(): boolean {
     const { epoch, definition, serverId } = this.#pool.state
     return epoch !== undefined && !definition.peers.has(serverId)
-  }
-
-  #isKeeper(): boolean {
-    const { state, links } = this.#pool
-    if (state.definition.peers.get(state.serverId)?.state !== PeerState.MEMBER) return false
-    return !links.members().some(link => link.responsive && link.peer.uuid < state.serverId)
   }
 
   /**

@@ -15,6 +15,7 @@ import { CopySync } from './copy-sync.ts'
 import { EtcdSupervisor } from './etcd/supervisor.ts'
 import { Hosts } from './hosts.ts'
 import { Keeper } from './keeper.ts'
+import { leads, type Scope } from './leader.ts'
 import type { PeerLink } from './peer-link.ts'
 import { PeerLinks } from './peer-links.ts'
 import { PoolStore } from './pool-store.ts'
@@ -139,6 +140,10 @@ export class Pool implements PoolContext {
 
   recover(force: boolean): Promise<void> {
     return recover(this, this, force)
+  }
+
+  leads(scope: Scope): boolean {
+    return leads(this, scope)
   }
 
   /** The name of a server for messages. */

@@ -20,7 +20,6 @@ import {
   type Session,
   sessionsOf,
 } from '../../model/definition/geo-replication.ts'
-import { inMaintenance } from '../../model/definition/maintenance.ts'
 import type { Snapshot } from '../../model/definition/snapshot.ts'
 import { isOn } from '../../model/volgen/switches.ts'
 import { serversOf, type Volume } from '../../model/volume/volume.ts'
@@ -63,15 +62,12 @@ export class WorkerService implements Service<Worker> {
     this.#processes = new JobProcesses(context, GEO_WORKER_PROCESS, 'geo-workers')
   }
 
-  /** The first reachable server of a volume runs its workers. If two do, the receiver admits one. */
+  /** The leader of a volume's bricks runs its workers. If two do, the receiver admits one. */
   assigned(): { session: Session; volume: Volume }[] {
-    const { state, links } = this.#context.pool
-    const available = (server: string): boolean =>
-      links.isConnected(server) && !inMaintenance(state.definition, server)
+    const { state } = this.#context.pool
     return state
       .volumes()
-      .filter(volume => volume.status === 'started')
-      .filter(volume => serversOf(volume.bricks).find(available) === state.serverId)
+      .filter(volume => volume.status === 'started' && this.#context.pool.leads(volume.bricks))
       .flatMap(volume => sessionsOf(state.definition, volume).map(session => ({ session, volume })))
       .filter(({ session }) => session.state === 'started')
   }

@@ -1,6 +1,6 @@
 /**
- * Monitor: health problems, metrics and events from the latest sums. Only the server of a volume's
- * first running brick reports them, so that a pool has each once.
+ * Monitor: health problems, metrics and events from the latest sums. Only the leader of a volume's
+ * running bricks reports them, so that a pool has each once.
  */
 
 import type {
@@ -99,7 +99,7 @@ export class Monitor {
 
   #limitsOf(volume: Volume): Limited[] {
     const sum = isEnforced(volume) ? this.#summer.last(volume) : undefined
-    if (sum?.replied[0]?.peer !== this.#context.pool.state.serverId) return []
+    if (sum === undefined || !this.#context.pool.leads(sum.replied)) return []
     return quotaView(volume, sum).directories.flatMap(directory =>
       LIMIT_KINDS.flatMap(kind => {
         const limit = directory.limits[kind]

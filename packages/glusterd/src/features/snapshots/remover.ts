@@ -25,7 +25,7 @@ import {
   snapshotViewOf,
 } from './lookup.ts'
 import { POLL_REPLY_MS_MAX, SNAPSHOT_FREE } from './procedures.ts'
-import { about, leads } from './servers.ts'
+import { about } from './servers.ts'
 
 const INTERVAL_MS = 5_000
 
@@ -83,7 +83,7 @@ export class Remover {
       const error = 'the glusterd that was creating it has stopped'
       if (undone && found) this.#record([snapshotEvent('SNAPSHOT_CREATE_FAILED', found, { error })])
     }
-    if (!leads(this.#context)) return
+    if (!this.#context.pool.leads('pool')) return
     for (const snapshot of snapshotRecords(state.definition))
       if (snapshot.state === 'deleting') await this.#free(snapshot)
   }

@@ -21,7 +21,6 @@ import type { CommandContext } from '../shared/command-context.ts'
 import type { Creator } from './creator.ts'
 import { allowanceOf, settingsOf } from './limits.ts'
 import { findVolume, type RecordEvents, snapshotEvent } from './lookup.ts'
-import { leads } from './servers.ts'
 
 const INTERVAL_MS = 5_000
 /** After a failed attempt. */
@@ -111,7 +110,7 @@ export class Scheduler {
   async #run(): Promise<void> {
     const { env, state, links } = this.#context.pool
     await links.settled()
-    if (!leads(this.#context)) return
+    if (!this.#context.pool.leads('pool')) return
     for (const volume of state.volumes()) {
       const schedule = scheduleOf(state.definition, volume.id)
       if (schedule === undefined) continue

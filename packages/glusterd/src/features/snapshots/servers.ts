@@ -75,12 +75,3 @@ export function about(
 ): Pick<RequestOf<typeof SNAPSHOT_INSPECT>, 'position' | 'snapshot'> {
   return { position: pool.state.position, snapshot: id }
 }
-
-/** True on the connected server with the lowest UUID. Two at a time do no harm. */
-export function leads({ pool }: CommandContext): boolean {
-  const { links, state } = pool
-  return (
-    !state.frozen &&
-    !links.members().some(link => link.responsive && link.peer.uuid < state.serverId)
-  )
-}

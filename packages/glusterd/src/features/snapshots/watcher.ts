@@ -19,7 +19,6 @@ import { isoTime } from '../access/iso-time.ts'
 import { quoted } from '../inventory/problems.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import type { Figure } from '../shared/feature.ts'
-import { leads } from './servers.ts'
 import type { Tasks } from './tasks.ts'
 
 const INTERVAL_MS = 30_000
@@ -55,7 +54,7 @@ export class Watcher {
 
   /** One server reports what follows from the definition, so that a pool has each problem once. */
   problems(): HealthProblem[] {
-    const volumes = leads(this.#context) ? this.#context.pool.state.volumes() : []
+    const volumes = this.#context.pool.leads('pool') ? this.#context.pool.state.volumes() : []
     const ofVolumes = volumes.flatMap(volume =>
       [this.#restoring(volume), this.#missed(volume), this.#incomplete(volume)].flatMap(problem =>
         problem === undefined ? [] : [{ ...problem, volume: volume.name }],
@@ -66,7 +65,7 @@ export class Watcher {
 
   figures(): Figure[] {
     const { state } = this.#context.pool
-    return (leads(this.#context) ? state.volumes() : []).flatMap(volume => {
+    return (this.#context.pool.leads('pool') ? state.volumes() : []).flatMap(volume => {
       const ready = snapshotsOf(state.definition, volume).filter(each => each.state === 'ready')
       const newest = ready.at(-1)
       if (newest === undefined) return []

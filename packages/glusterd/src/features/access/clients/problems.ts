@@ -23,9 +23,10 @@ export function certificateProblems(pool: Pool, { failure }: ServerCredentials):
   ]
 }
 
-/** Every server knows the clients. Only the connected one with the lowest UUID reports them. */
-function clientProblems({ env, state, links }: Pool): HealthProblem[] {
-  if (links.members().some(link => link.connected && link.peer.uuid < state.serverId)) return []
+/** Every server knows the clients. Only the leader reports them. */
+function clientProblems(pool: Pool): HealthProblem[] {
+  const { env, state } = pool
+  if (!pool.leads('pool')) return []
   return state.clientAccess.clients.flatMap(({ name, expires }): HealthProblem[] => {
     const notice = expiryAt(env.clock, `The certificate of client ${name}`, new Date(expires))
     if (notice === undefined) return []
