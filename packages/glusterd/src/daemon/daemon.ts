@@ -110,6 +110,7 @@ export class Glusterd {
     })
     const hooks = new Hooks(settings, env)
     const features = createFeatures(context, { claims, hooks }, options.onAlarm)
+    context.features.push(...features)
     for (const feature of features) {
       for (const service of feature.services ?? []) supervisor.add(service)
       for (const kind of feature.jobKinds ?? []) context.jobs.add(kind)

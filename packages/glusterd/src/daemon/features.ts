@@ -27,6 +27,7 @@ import { quotaFeature } from '../features/quota/index.ts'
 import { rebalanceFeature } from '../features/rebalance/index.ts'
 import { CommandContext } from '../features/shared/command-context.ts'
 import type { Feature } from '../features/shared/feature.ts'
+import { shardingFeature } from '../features/sharding/index.ts'
 import { snapshotServiceFeature } from '../features/snapshot-service/index.ts'
 import { snapshotsFeature } from '../features/snapshots/index.ts'
 import { volumesFeature } from '../features/volumes/index.ts'
@@ -43,10 +44,10 @@ export function createFeatures(
   const inventory = new Inventory(context)
   const revocations = new CarriedRevocations(context.pool.state)
   const snapshots = snapshotsFeature(context, occurrences => events.journal.record(occurrences))
-  const features: readonly Feature[] = [
-    serverFeature(context, local, () => features),
+  return [
+    serverFeature(context, local),
     accessFeature(context, revocations, (gate, https) =>
-      buildApi(context.pool.env, features, gate, https),
+      buildApi(context.pool.env, context.features, gate, https),
     ),
     clientsFeature(context, revocations),
     peersFeature(context),
@@ -63,6 +64,7 @@ export function createFeatures(
       occurrences => events.journal.record(occurrences),
       snapshots.commands.create,
     ),
+    shardingFeature(context),
     jobsFeature(context, events.journal),
     rebalanceFeature(context),
     moveFeature(context),
@@ -70,9 +72,8 @@ export function createFeatures(
     findFeature(context),
     diagnosticsFeature(context),
     eventsFeature(context, events, onAlarm),
-    inventoryFeature(inventory, new Surveyor(context, healer, () => features)),
+    inventoryFeature(inventory, new Surveyor(context, healer)),
     metricsFeature(context, inventory),
     provisioningFeature(context, inventory),
   ]
-  return features
 }

@@ -23,11 +23,7 @@ export interface LocalParts {
   readonly hooks: Hooks
 }
 
-export function serverFeature(
-  context: CommandContext,
-  { claims, hooks }: LocalParts,
-  features: () => readonly Feature[],
-): Feature {
+export function serverFeature(context: CommandContext, { claims, hooks }: LocalParts): Feature {
   const { pool, supervisor } = context
   const { settings, state } = pool
   return {
@@ -86,7 +82,7 @@ export function serverFeature(
         const { volume, hook } = request
         await context.catchUp(request.position, caller)
         await supervisor.run(request.restart === true ? volume : undefined)
-        for (const feature of features()) await feature.applied?.(request)
+        for (const feature of context.features) await feature.applied?.(request)
         if (hook !== undefined) hooks.post(hook.operation, hook.volume, hook.words)
         const names =
           request.allFailures === true ? [...state.definition.volumes.keys()] : [volume ?? '']

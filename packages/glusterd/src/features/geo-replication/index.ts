@@ -16,6 +16,7 @@ import { Secondaries, type TakeSnapshot } from './secondaries.ts'
 import { ReceiverService, WorkerService } from './services.ts'
 import { Sessions } from './sessions.ts'
 import { Shipper } from './shipper.ts'
+import { vetoes } from './vetoes.ts'
 
 const WATCH_MS = 2000
 
@@ -65,6 +66,7 @@ export function geoReplicationFeature(
       })),
     ],
     services: [workers, receivers],
+    ...vetoes(context.pool),
     problems: () => monitor.problems(),
     figures: () => monitor.figures(),
     hooks: app => relay.install(app),

@@ -15,7 +15,6 @@ import { crawlsOf } from '../heal/crawls.ts'
 import { healRequest } from '../heal/request.ts'
 import { HealService } from '../heal/service.ts'
 import { CommandContext } from '../shared/command-context.ts'
-import type { Feature } from '../shared/feature.ts'
 import { filesystemOf, holdsBrick, measureFilesystem } from './disks.ts'
 import type { BrickReport, Fault, FilesystemReport, ServerReport } from './procedures.ts'
 import { MarkCheck } from './storage-mark.ts'
@@ -33,15 +32,13 @@ const NO_HEALS: Heals = { pendingHeals: null, splitBrains: 0 }
 export class Surveyor {
   readonly #context: CommandContext
   readonly #healer: HealService
-  readonly #features: () => readonly Feature[]
   readonly #measured: Latest<Disks & { heals: Map<string, Heals> }>
   readonly #marks = new MarkCheck()
   /** glusterd reads the file only at its start. */
   readonly #secureAccess: boolean
   #lastDisks = NO_DISKS
 
-  constructor(context: CommandContext, healer: HealService, features: () => readonly Feature[]) {
-    this.#features = features
+  constructor(context: CommandContext, healer: HealService) {
     this.#context = context
     this.#healer = healer
     this.#secureAccess = context.pool.env.network.secureAccess?.() !== undefined
@@ -75,8 +72,8 @@ export class Surveyor {
     return {
       version: VERSION,
       faults,
-      problems: this.#features().flatMap(feature => feature.problems?.() ?? []),
-      figures: this.#features().flatMap(feature => feature.figures?.() ?? []),
+      problems: this.#context.features.flatMap(feature => feature.problems?.() ?? []),
+      figures: this.#context.features.flatMap(feature => feature.figures?.() ?? []),
       outdated: {
         glusterd: installedBuild() !== RUNNING_BUILD,
         others: supervisor

@@ -10,16 +10,14 @@ import {
   changedOptions,
   checkPoolOption,
   MAX_OP_VERSION,
+  needsFeaturesFormat,
   NEW_POOL_OP_VERSION,
   resetOptions,
 } from '../../model/changes/options.ts'
 import { withOptions } from '../../model/changes/with-options.ts'
 import { type Definition, withFormat } from '../../model/definition/definition.ts'
 import { Format } from '../../model/definition/format.ts'
-import { requireReadOnlySecondary } from '../../model/definition/geo-replication.ts'
 import { completeKey, isUserKey, rowsOf, suggestion } from '../../model/options/lookup.ts'
-import { usesTls } from '../../model/volgen/tls.ts'
-import { usesWorm } from '../../model/support/retention.ts'
 import { ADDRESS_FAMILY, type Volume } from '../../model/volume/volume.ts'
 import { QUORUM_RATIO, QUORUM_TYPE } from '../../pool/server-quorum.ts'
 import type { LocalState } from '../../store/local-state.ts'
@@ -27,7 +25,6 @@ import { CommandContext } from '../shared/command-context.ts'
 import type { HookCall } from '../shared/procedures.ts'
 import { changedTls } from '../shared/tls.ts'
 import { allOptionViews, optionView, poolOptionViews } from '../shared/view.ts'
-import { requireNoShardedFiles, usesSharding } from './sharding.ts'
 
 export class OptionCommands {
   readonly #context: CommandContext
@@ -47,18 +44,9 @@ export class OptionCommands {
       const tls = changedTls(context.find(name), options)
       const words = settings.map(({ key, value }) => `${completeKey(key) ?? key}=${value}`)
       const hook: HookCall = { operation: 'set', volume: name, words: ['-o', ...words] }
-      requireReadOnlySecondary(this.#state.definition, context.find(name), options)
-      await requireNoShardedFiles(context, context.find(name), options)
+      await context.vetoOptions(name, options)
       await context.prepare({ tls, hook })
-      // An earlier release would serve cleartext, and migrate a sharded file without its size.
-      // It would also ignore a synced undo log, and cannot enforce WORM.
-      const syncsUndoLog = options.get('disperse.undo-log') === 'sync'
-      if (
-        (tls !== undefined && usesTls(options)) ||
-        usesSharding(options) ||
-        syncsUndoLog ||
-        usesWorm(options)
-      )
+      if (needsFeaturesFormat(options, tls !== undefined))
         await context.pool.store.update(definition => withFormat(definition, Format.FEATURES))
       const volume = await context.updateVolume(name, current => {
         const next = plan(current)
@@ -78,8 +66,7 @@ export class OptionCommands {
         const tls = changedTls(context.find(name), planned)
         const words = ['--version=1', '--volume-op=reset']
         const hook: HookCall = { operation: 'reset', volume: name, words }
-        requireReadOnlySecondary(this.#state.definition, context.find(name), planned)
-        await requireNoShardedFiles(context, context.find(name), planned)
+        await context.vetoOptions(name, planned)
         await context.prepare({ tls, hook })
         await context.updateVolume(name, volume => {
           const { options } = resetOptions(volume, key, force)

@@ -7,7 +7,6 @@ import { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
 import { OptionCommands } from './commands.ts'
 import { readGroup } from './groups.ts'
-import { shardedFileHandler } from './sharding.ts'
 
 export function optionsFeature(context: CommandContext): Feature {
   const commands = new OptionCommands(context)
@@ -45,6 +44,5 @@ export function optionsFeature(context: CommandContext): Feature {
       listOptionHelp: () => optionHelp(),
       getOptionGroup: ({ name }) => readGroup(context.pool.settings.workDirectory, name),
     },
-    procedures: [shardedFileHandler(context)],
   }
 }

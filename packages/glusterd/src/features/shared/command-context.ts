@@ -22,6 +22,7 @@ import type { HealProgram } from '../../services/heal-program.ts'
 import { Supervisor } from '../../services/supervisor.ts'
 import type { Launcher } from '../../system/launcher.ts'
 import type { SocketNamer } from '../../system/socket-name.ts'
+import type { Feature, VolumeCommand } from './feature.ts'
 import { JobTable } from './job-kind.ts'
 import { APPLY, PREPARE } from './procedures.ts'
 import { volumeView } from './view.ts'
@@ -66,6 +67,8 @@ export class CommandContext implements CommandDeps {
   readonly healProgram: HealProgram
   readonly servedKinds: ReadonlySet<VolumeKind>
   readonly jobs = new JobTable()
+  /** In the order of their vetoes. */
+  readonly features: Feature[] = []
   readonly #mutex = new Mutex()
 
   constructor(deps: CommandDeps) {
@@ -134,6 +137,14 @@ export class CommandContext implements CommandDeps {
       'BUSY',
       `Another transaction is in progress for ${name}. Please try again after some time.`,
     )
+  }
+
+  veto(command: VolumeCommand, volume: Volume, force: boolean): void {
+    for (const feature of this.features) feature.veto?.(command, volume, force)
+  }
+
+  async vetoOptions(name: string, next: Volume['options']): Promise<void> {
+    for (const feature of this.features) await feature.vetoOptions?.(this.find(name), next)
   }
 
   /** Commits what `plan` makes of the volume. It runs again if another change comes first. */

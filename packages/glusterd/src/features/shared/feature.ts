@@ -2,6 +2,8 @@
 
 import type { HealthProblem } from '@ashlar/contract'
 import type { FastifyInstance } from 'fastify'
+import type { Definition } from '../../model/definition/definition.ts'
+import type { Volume } from '../../model/volume/volume.ts'
 import type { Handler, RequestOf } from '../../pool/transport/procedure.ts'
 import type { Service } from '../../services/service.ts'
 import type { Routes } from './http.ts'
@@ -16,6 +18,8 @@ export interface Figure {
   readonly value: number
 }
 
+export type VolumeCommand = 'start' | 'stop' | 'delete'
+
 export interface Feature {
   /** The handlers of the contract's operations, by id. */
   readonly routes: Routes
@@ -23,6 +27,16 @@ export interface Feature {
   readonly procedures?: readonly Handler[]
   readonly services?: readonly Service[]
   readonly jobKinds?: readonly JobKind[]
+  /** Throws if the feature excludes the command. It may run again within the commit. */
+  veto?(command: VolumeCommand, volume: Volume, force: boolean): void
+  /** Throws or rejects if the feature excludes the options that `volume set` or `reset` would leave. */
+  vetoOptions?(volume: Volume, next: Volume['options']): void | Promise<void>
+  /** Plans one commit of `volume delete`, which repeats it until `done`. Throws to refuse. */
+  dropRecords?(
+    from: Definition,
+    volume: Volume,
+    force: boolean,
+  ): { rest: Definition; done: boolean }
   /** What is wrong on this server, for health. A problem that names a volume belongs to that volume. */
   problems?(): HealthProblem[]
   /** This server's samples. Every server's scrape includes them. */

@@ -1,7 +1,9 @@
 /** Snapshots: their commands and schedules, restores and clones (README.md beside this file). */
 
-import type { SnapshotConfig } from '@ashlar/contract'
+import { ManagementError, type SnapshotConfig } from '@ashlar/contract'
 import type { Position } from '../../model/definition/epoch.ts'
+import { restoreOf } from '../../model/definition/restore.ts'
+import { withoutSnapshotsOf } from '../../model/definition/snapshot-loss.ts'
 import { type Caller, handle } from '../../pool/transport/procedure.ts'
 import { occurrence } from '../events/catalog.ts'
 import type { CommandContext } from '../shared/command-context.ts'
@@ -112,6 +114,13 @@ export function snapshotsFeature(context: CommandContext, record: RecordEvents):
         caughtUp(async request => ({ done: await local.clone(request) })),
       ),
     ],
+    veto(command, volume, force) {
+      const restore = restoreOf(context.pool.state.definition, volume)
+      if (command !== 'start' || force || restore === undefined) return
+      const message = `Volume ${volume.name} is being restored. 'gluster health' shows on which servers.`
+      throw new ManagementError('BUSY', message)
+    },
+    dropRecords: withoutSnapshotsOf,
     problems: () => watcher.problems(),
     figures: () => watcher.figures(),
     provide: () => local.stopUndoneClones(),

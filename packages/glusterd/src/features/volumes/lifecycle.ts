@@ -3,12 +3,8 @@
  */
 
 import { type CreateVolumeRequest, ManagementError, type VolumeView } from '@ashlar/contract'
-import { withoutVolume } from '../../model/definition/definition.ts'
-import { requireNoSession } from '../../model/definition/geo-replication.ts'
+import { type Definition, withoutVolume } from '../../model/definition/definition.ts'
 import { inMaintenance } from '../../model/definition/maintenance.ts'
-import { restoreOf } from '../../model/definition/restore.ts'
-import { snapshotsOf } from '../../model/definition/snapshot.ts'
-import { withoutSnapshotsOf } from '../../model/definition/snapshot-loss.ts'
 import { transportTls, usesTls } from '../../model/volgen/tls.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import {
@@ -78,17 +74,8 @@ export function deleteVolume(
 ): Promise<VolumeView> {
   return context.change(async () => {
     const { links, state, store } = context.pool
-    const deletable = (): Volume => {
-      const volume = context.find(name)
-      requireNoSession(context.pool.state.definition, volume, 'delete')
-      if (volume.status !== 'started') return volume
-      throw new ManagementError(
-        'VOLUME_STARTED',
-        `Volume ${name} has been started.Volume needs to be stopped before deletion.`,
-      )
-    }
-    const volume = deletable()
-    withoutSnapshotsOf(state.definition, volume, force)
+    const volume = context.find(name)
+    planDeletion(context, state.definition, volume, force)
     await links.check()
     if (links.members().some(link => !link.connected)) {
       throw new ManagementError('PEER_UNREACHABLE', 'Some of the peers are down')
@@ -98,12 +85,31 @@ export function deleteVolume(
     while (state.volume(name)?.id === volume.id) {
       await store.update(definition => {
         context.requireIdle(definition, name)
-        const rest = withoutSnapshotsOf(definition, deletable(), force)
-        return snapshotsOf(rest, volume).length > 0 ? rest : withoutVolume(rest, name)
+        return planDeletion(context, definition, context.find(name), force)
       })
     }
     return context.view(volume, await context.apply({ hook }))
   })
+}
+
+/** The next commit of `volume delete`. The volume leaves with the last of the features' records. */
+function planDeletion(
+  context: CommandContext,
+  definition: Definition,
+  volume: Volume,
+  force: boolean,
+): Definition {
+  context.veto('delete', volume, force)
+  if (volume.status === 'started') {
+    const message = `Volume ${volume.name} has been started.Volume needs to be stopped before deletion.`
+    throw new ManagementError('VOLUME_STARTED', message)
+  }
+  let [rest, done] = [definition, true]
+  for (const feature of context.features) {
+    const step = feature.dropRecords?.(rest, volume, force)
+    if (step !== undefined) [rest, done] = [step.rest, done && step.done]
+  }
+  return done ? withoutVolume(rest, volume.name) : rest
 }
 
 /** With `force` on a started volume nothing changes in the definition, so no quorum is needed. */
@@ -139,7 +145,7 @@ export function stopVolume(
       return { operation: 'stop', volume: name, words }
     }
     stopped(context.find(name))
-    if (!force) requireNoSession(context.pool.state.definition, context.find(name), 'stop')
+    context.veto('stop', context.find(name), force)
     const busy = `rebalance session is in progress for the volume '${name}'`
     await requireNoConflict(context, context.find(name), 'stop', busy)
     await context.prepare({ hook: hook(1) })
@@ -159,10 +165,7 @@ async function start(context: CommandContext, name: string, force: boolean): Pro
     if (volume.status === 'started' && !force) {
       throw new ManagementError('VOLUME_STARTED', `Volume ${name} already started`)
     }
-    if (restoreOf(context.pool.state.definition, volume) !== undefined && !force) {
-      const message = `Volume ${name} is being restored. 'gluster health' shows on which servers.`
-      throw new ManagementError('BUSY', message)
-    }
+    context.veto('start', volume, force)
     const bricks = volume.bricks.map(brick => ({ ...brick, offline: false }))
     // GlusterFS does not raise the version here either; a higher one would break a hand-back.
     if (volume.status === 'started') return { ...volume, bricks }

@@ -12,7 +12,8 @@ import { type OptionRow, schemaOf } from '../options/row.ts'
 import { RULES } from '../options/rules.ts'
 import { missingFeature, supportOf } from '../options/support.ts'
 import { isOn } from '../volgen/switches.ts'
-import { wormConflict } from '../support/retention.ts'
+import { usesTls } from '../volgen/tls.ts'
+import { usesWorm, wormConflict } from '../support/retention.ts'
 import { valueProblem } from '../options/values.ts'
 import { DEEM_STATFS, hasQuota } from './quota.ts'
 
@@ -315,4 +316,14 @@ function poolValueProblem(key: string, value: string): string | undefined {
     )
   }
   return undefined
+}
+
+/**
+ * An earlier release would serve cleartext, and migrate a sharded file without its size. It would
+ * also ignore a synced undo log, and cannot enforce WORM.
+ */
+export function needsFeaturesFormat(options: Volume['options'], tlsChanges: boolean): boolean {
+  if (tlsChanges && usesTls(options)) return true
+  const syncsUndoLog = options.get('disperse.undo-log') === 'sync'
+  return isOn(options, 'features.shard') || syncsUndoLog || usesWorm(options)
 }

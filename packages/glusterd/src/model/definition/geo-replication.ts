@@ -1,7 +1,6 @@
 /** The sessions of geo-replication and the secondaries in this pool. Both refer to volumes by id. */
 
-import { geoSecondary, geoSessionState, ManagementError } from '@ashlar/contract'
-import { parseBoolean } from '@ashlar/core'
+import { geoSecondary, geoSessionState } from '@ashlar/contract'
 import * as z from 'zod'
 import type { Volume } from '../volume/volume.ts'
 import type { Definition } from './definition.ts'
@@ -84,34 +83,4 @@ export function secondsOf({ created }: Snapshot): number {
 
 export function secondaryOf(definition: Definition, { id }: Volume): Secondary | undefined {
   return GEO_SECONDARIES.read(definition).find(({ volumeId }) => volumeId === id)
-}
-
-/** With GlusterFS's messages. A stopped session does not hinder `stop`. */
-export function requireNoSession(
-  definition: Definition,
-  volume: Volume,
-  verb: 'stop' | 'delete',
-): void {
-  const hinders = ({ state }: Session): boolean =>
-    verb === 'delete' || state === 'started' || state === 'paused'
-  if (!sessionsOf(definition, volume).some(hinders)) return
-  const message =
-    verb === 'stop'
-      ? `geo-replication sessions are active for the volume ${volume.name}.\nStop geo-replication sessions involved in this volume. Use 'volume geo-replication status' command for more info.`
-      : `geo-replication sessions exist for the volume ${volume.name}. Delete them first.`
-  throw new ManagementError('GEO_REPLICATION_REFUSED', message)
-}
-
-/** A client's change of a secondary would never be noticed, and so never be undone. */
-export function requireReadOnlySecondary(
-  definition: Definition,
-  volume: Volume,
-  options: ReadonlyMap<string, string>,
-): void {
-  const readOnly = parseBoolean(options.get(READ_ONLY_OPTION) ?? 'off') === true
-  if (readOnly || secondaryOf(definition, volume)?.state !== 'receiving') return
-  throw new ManagementError(
-    'OPTION_REFUSED',
-    `Volume ${volume.name} is a secondary, and stays read-only until 'volume geo-replication ${volume.name} promote'`,
-  )
 }

@@ -66,7 +66,7 @@ export function withoutSnapshotsOf(
   definition: Definition,
   volume: Volume,
   force: boolean,
-): Definition {
+): { rest: Definition; done: boolean } {
   const snapshots = snapshotsOf(definition, volume)
   if (snapshots.length > 0 && !force) {
     throw snapshotRefused(
@@ -74,8 +74,9 @@ export function withoutSnapshotsOf(
         'Delete them first, or use force to delete them with the volume.',
     )
   }
-  const rest = withSchedule(withoutRestore(definition, volume), volume.id, undefined)
-  return snapshots.slice(0, DELETIONS_MAX).reduce(withSnapshotDeleted, rest)
+  const unscheduled = withSchedule(withoutRestore(definition, volume), volume.id, undefined)
+  const rest = snapshots.slice(0, DELETIONS_MAX).reduce(withSnapshotDeleted, unscheduled)
+  return { rest, done: snapshotsOf(rest, volume).length === 0 }
 }
 
 /** Throws BUSY while a restore or a clone reads the snapshot. */

@@ -7,6 +7,7 @@ import type { Brick, Volume } from '../../model/volume/volume.ts'
 import { handle, procedure } from '../../pool/transport/procedure.ts'
 import { findShardedFile } from '../rebalance/brick-contents.ts'
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
+import type { Feature } from '../shared/feature.ts'
 
 /** Ends before the CLI's two minutes. */
 const SCAN_MS_MAX = 100_000
@@ -17,24 +18,25 @@ const SHARDED_FILE = procedure('shardedFile', {
   reply: z.object({ path: z.string().optional() }),
 })
 
-export function usesSharding(options: Volume['options']): boolean {
-  return isOn(options, 'features.shard')
-}
-
-export function shardedFileHandler(context: CommandContext): ReturnType<typeof handle> {
-  return handle(SHARDED_FILE, async ({ volume }) => {
+export function shardingFeature(context: CommandContext): Feature {
+  const search = handle(SHARDED_FILE, async ({ volume }) => {
     const bricks = context.pool.state.localBricks(context.find(volume))
     return { path: await findShardedFile(bricks.map(({ path }) => path)) }
   })
+  return {
+    routes: {},
+    procedures: [search],
+    vetoOptions: (volume, next) => requireNoShardedFiles(context, volume, next),
+  }
 }
 
 /** Rejects if `next` switches sharding off, unless every brick is known to have no sharded file. */
-export async function requireNoShardedFiles(
+async function requireNoShardedFiles(
   context: CommandContext,
   volume: Volume,
   next: Volume['options'],
 ): Promise<void> {
-  if (!usesSharding(volume.options) || usesSharding(next)) return
+  if (!isOn(volume.options, 'features.shard') || isOn(next, 'features.shard')) return
   const servers = [...new Set(volume.bricks.map(({ peer }) => peer))]
   const request = { volume: volume.name }
   const outcomes = await context.callAll(servers, SHARDED_FILE, () => request, SCAN_MS_MAX)

@@ -1,0 +1,37 @@
+/** The commands that a session excludes, with GlusterFS's messages, and the options that a secondary does. */
+
+import { ManagementError } from '@ashlar/contract'
+import { parseBoolean } from '@ashlar/core'
+import {
+  READ_ONLY_OPTION,
+  secondaryOf,
+  sessionsOf,
+} from '../../model/definition/geo-replication.ts'
+import type { Pool } from '../../pool/pool.ts'
+import type { Feature } from '../shared/feature.ts'
+import { refused } from './secondaries.ts'
+
+export function vetoes(pool: Pool): Pick<Feature, 'veto' | 'vetoOptions'> {
+  return {
+    veto(command, volume, force) {
+      const { name } = volume
+      const sessions = sessionsOf(pool.state.definition, volume)
+      if (command === 'delete' && sessions.length > 0)
+        throw refused(`geo-replication sessions exist for the volume ${name}. Delete them first.`)
+      const active = sessions.some(({ state }) => state === 'started' || state === 'paused')
+      if (command !== 'stop' || force || !active) return
+      throw refused(
+        `geo-replication sessions are active for the volume ${name}.\nStop geo-replication sessions involved in this volume. Use 'volume geo-replication status' command for more info.`,
+      )
+    },
+    // A client's change of a secondary would never be noticed, and so never be undone.
+    vetoOptions(volume, next) {
+      const readOnly = parseBoolean(next.get(READ_ONLY_OPTION) ?? 'off') === true
+      if (readOnly || secondaryOf(pool.state.definition, volume)?.state !== 'receiving') return
+      throw new ManagementError(
+        'OPTION_REFUSED',
+        `Volume ${volume.name} is a secondary, and stays read-only until 'volume geo-replication ${volume.name} promote'`,
+      )
+    },
+  }
+}
