@@ -32,3 +32,10 @@ export function isInternalEntry(name: string): boolean {
 export function needsCertainAbsence(directory: Gfid): boolean {
   return directory === SHARD_DIRECTORY_GFID
 }
+
+/** True for an entry that a brick, a translator or a service creates for itself. */
+export function isReservedEntry(parent: Gfid, name: string): boolean {
+  if (parent !== ROOT_GFID) return false
+  if (name === SHARD_DIRECTORY || name === STAGING_DIRECTORY) return true
+  return isBrickEntry(parent, name) || isInternalEntry(name)
+}

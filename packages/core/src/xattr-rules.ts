@@ -18,6 +18,8 @@ export interface XattrRules {
   readonly describesData: boolean
   /** A brick omits it from listings and from the matches of a pattern. */
   readonly hidden: boolean
+  /** Treated as a user's, but a translator or brick may act on it. Geo-replication omits it. */
+  readonly interpreted?: true
   /**
    * `permitted`: the callers that its namespace and the file's permissions allow. `any-client`: also
    * a squashed root, since every client maintains it. `brick`: setxattr and removexattr fail with EPERM.
@@ -73,6 +75,8 @@ const BY_NAME: ReadonlyMap<string, XattrRules> = new Map([
 
 /** For all other names, the first matching prefix or pattern applies. */
 const BY_PREFIX: readonly (readonly [string | RegExp, XattrRules])[] = [
+  // The form of `trusted.*` on a brick without root.
+  ['user.trusted.', { ...FROM_MDS, interpreted: true }],
   ['user.', FROM_MDS],
   ['security.', ORDINARY],
   ['system.', ORDINARY],
@@ -88,6 +92,10 @@ const BY_PREFIX: readonly (readonly [string | RegExp, XattrRules])[] = [
   ['trusted.glusterfs.shard.', { ...ORDINARY, writer: 'any-client' }],
   ['trusted.glusterfs.', PER_SUBVOLUME],
   [/^trusted\..*\.stripe-/, PER_SUBVOLUME],
+  [
+    /^trusted\.(gfid|distribute\.|io-stats-dump|(add|replace)-brick|SGI_|glusterfs)/,
+    { ...ORDINARY, interpreted: true },
+  ],
   ['trusted.', ORDINARY],
 ]
 
