@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto'
 import {
   type Address,
+  assert,
   type Env,
   Errno,
   type Graph,
@@ -135,7 +136,8 @@ export class Receiver {
     const { admission } = peer
     if (admission === undefined) throw new WireError('the worker has not been admitted')
     return await this.#running.run(async () => {
-      if (!peer.connection.open) throw new FopError(Errno.ENOTCONN, 'the worker has disconnected')
+      if (!peer.connection.open || peer !== this.#admitted)
+        throw new FopError(Errno.ENOTCONN, 'the worker has disconnected')
       // The worker reconnects after this error, and then compares the volumes.
       if (name === 'commit' && (await bricksDigest(this.#volume.graph)) !== peer.bricks)
         throw new FopError(Errno.ENOTCONN, 'a brick of the secondary has been emptied')
@@ -159,6 +161,7 @@ export class Receiver {
       await admission.close()
       throw error
     })
+    assert(this.#admitted === undefined, 'two workers are admitted')
     this.#admitted = Object.assign(peer, { worker, admission, bricks })
     this.#env.log.info('a worker is admitted', { worker })
     return { state, bricks }

@@ -1,6 +1,6 @@
 /** Feed: the journals of all bricks of the primary, as portions of changes in the volume's terms. */
 
-import { Errno, type Graph, SHARD_DIRECTORY_GFID } from '@ashlar/core'
+import { assert, Errno, type Graph, SHARD_DIRECTORY_GFID } from '@ashlar/core'
 import type { JournalCursor, JournalRecord } from '@ashlar/formats'
 import { type RemoteJournal, remoteJournals } from '../../remote-journal.ts'
 import type { Changes } from './changes.ts'
@@ -85,11 +85,15 @@ export class Feed {
     return times.length === 0 ? undefined : Math.min(...times)
   }
 
-  /** The serial of the commit with which each cursor was advanced; null after a subscription. */
+  /** The serial of the commit with which each cursor was advanced; null if it is new or damaged. */
   get serials(): (number | null)[] {
-    return this.#sources.flatMap(({ cursor }) =>
-      cursor === undefined ? [] : [cursor.note === null ? null : Number(cursor.note)],
-    )
+    return this.#sources
+      .flatMap(({ cursor }) => (cursor === undefined ? [] : Number(cursor.note ?? Number.NaN)))
+      .map(serial => (Number.isFinite(serial) ? serial : null))
+  }
+
+  get newestSerial(): number {
+    return Math.max(0, ...this.serials.map(serial => serial ?? 0))
   }
 
   /** The next records may have been replicated in part. */
@@ -141,6 +145,7 @@ export class Feed {
 
   /** Frees the records that were read. The secondary has stored the commit `serial`. */
   async advance(serial: number): Promise<void> {
+    assert(serial >= this.newestSerial, "a cursor's serial goes back")
     await Promise.all(
       this.#sources.map(async source => {
         const { cursor, position, journal } = source

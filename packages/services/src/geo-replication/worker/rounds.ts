@@ -5,7 +5,7 @@
  */
 
 import { createHash } from 'node:crypto'
-import { type Env, ROOT_GFID, STAGING_DIRECTORY } from '@ashlar/core'
+import { assert, type Env, ROOT_GFID, STAGING_DIRECTORY } from '@ashlar/core'
 import type { GfidVolume } from '../volume.ts'
 import { Changes } from './changes.ts'
 import { Failures, parseSubject, subjectText } from './failures.ts'
@@ -136,7 +136,7 @@ export class Rounds {
     const source = this.#deps.settings().snapshot?.id ?? feed.bricks.join(' ')
     const both = `${source} ${this.#secondaryBricks}`
     const bricks = createHash('sha256').update(both).digest('hex').slice(0, 16)
-    const { serials } = feed
+    const { serials, newestSerial } = feed
     const forgotten =
       failures.overflowed && state.comparison === null && env.clock.monotonic() >= this.#recompareAt
     const reason =
@@ -146,7 +146,7 @@ export class Rounds {
           ? 'a volume has other bricks'
           : serials.includes(null)
             ? 'a journal has missed changes'
-            : serials.some(serial => (serial ?? 0) > state.serial)
+            : newestSerial > state.serial
               ? 'the secondary has gone back in time'
               : forgotten
                 ? 'too many files have failed'
@@ -156,7 +156,7 @@ export class Rounds {
     failures.overflowed = false
     this.#recompareAt = env.clock.monotonic() + RECOMPARE_MS
     state.bricks = bricks
-    state.serial = Math.max(state.serial, ...serials.map(serial => serial ?? 0))
+    state.serial = Math.max(state.serial, newestSerial)
     const since = state.comparison?.since ?? state.syncedAt ?? now
     state.comparison = { after: null, crawled: false, since }
   }
@@ -164,7 +164,8 @@ export class Rounds {
   async #compareSlice(): Promise<void> {
     const { clock } = this.#deps.env
     const { failures, state } = this
-    const comparison = state.comparison as NonNullable<SessionState['comparison']>
+    const { comparison } = state
+    assert(comparison !== null && !this.#deps.feed.hasUnread, 'a crawl overtakes the journals')
     // Until this commit, a new cursor restarts the comparison.
     await this.#commit(true)
     const [endsAt, disconnects] = [clock.monotonic() + SLICE_MS, failures.disconnects]
@@ -176,6 +177,7 @@ export class Rounds {
   /** The staging directory changes the root's times, so the root comes last. */
   async #purge(drained: boolean): Promise<void> {
     const { failures, mirror } = this
+    assert(!drained || this.state.comparison?.crawled !== false, 'staged objects age in a crawl')
     const complete = drained && failures.isEmpty
     const rounds = (this.#stagedRounds ?? 0) + Number(complete)
     const purge = (): Promise<boolean> => mirror.purge(complete && rounds > STAGED_ROUNDS_MAX)
@@ -186,6 +188,7 @@ export class Rounds {
 
   #complete(began: number, checkpoint: string | undefined): void {
     const { state } = this
+    assert(state.comparison === null && !this.#deps.feed.hasUnread, 'an unfinished round completes')
     state.syncedAt = began
     if (!this.failures.isEmpty) return
     state.trustedBefore = began - CLOCK_SKEW_S

@@ -1,6 +1,7 @@
 /** Transfer: sends the ranges of one file, in chunks that are in flight together. */
 
 import {
+  assert,
   type Extent,
   extentsIn,
   extentsOf,
@@ -81,6 +82,7 @@ export class Transfer {
 
   async #start(chunk: Chunk, attributes: Attributes | undefined): Promise<void> {
     if (this.#error !== undefined) return await this.#finish()
+    assert(attributes === undefined || this.#inFlight.size === 0, 'attributes overtake the data')
     const bytes = bytesOf(chunk)
     await this.#window.acquire(bytes)
     const read = this.#read(chunk)
