@@ -33,6 +33,10 @@ test.skipIf(obstacle !== undefined)(
       / Active +Changelog Crawl .* Yes .*\n\nLag: \d+ s\n/,
     )
     await expect(cluster.command('volume', 'stop', 'gv0')).rejects.toThrow(/sessions are active/)
+    await expect(cluster.command('volume', 'delete', 'gv0')).rejects.toThrow(/sessions exist/)
+    await expect(cluster.command('volume', 'set', 'gv1', 'read-only', 'off')).rejects.toThrow(
+      /gv1 is a secondary/,
+    )
 
     await cluster.command('volume', 'geo-replication', 'gv1', 'promote')
     await until('gv1 is writable', WAIT_MS, () =>

@@ -210,7 +210,7 @@ describe('glusterd', () => {
     await daemon.adopted
     const client = await house.client()
     const reason = /rep3 has a thin arbiter.*split-brain/
-    for (const key of ['rep3', 'rep3/sub', 'shd/rep3', 'gfproxyd/rep3']) {
+    for (const key of ['rep3', 'rep3/sub', 'shd/rep3', 'gfproxyd/rep3', '+uncached/rep3']) {
       const args = { flags: 0, key, xdata: VERSIONS }
       const reply = await client.call(handshakeProgram, handshakeProgram.procedures.GETSPEC, args)
       expect(reply).toMatchObject({ ret: -1, spec: '' })
@@ -241,6 +241,36 @@ describe('glusterd', () => {
     await expect(set('features.shard')).rejects.toThrow(/WORM cannot be combined/)
     await set('features.worm')
     await expect(set('features.read-only')).rejects.toThrow('Error, Validation Failed')
+  })
+
+  it('serves graphs without caches or the snapshot daemon to services', async () => {
+    const daemon = await houseWithVolume()
+    const keys = [
+      'features.uss',
+      'features.shard',
+      'performance.readdir-ahead',
+      'performance.parallel-readdir',
+    ]
+    for (const key of keys)
+      await daemon.call('setVolumeOptions', {
+        name: 'gv0',
+        body: { options: [{ key, value: 'on' }] },
+      })
+    const client = await house.client()
+    const typesOf = async (key: string) => {
+      const args = { flags: 0, key, xdata: VERSIONS }
+      const { spec } = await client.call(
+        handshakeProgram,
+        handshakeProgram.procedures.GETSPEC,
+        args,
+      )
+      expect(spec).not.toContain('snapd')
+      return [...new Set(spec.match(/(?<= type \w+\/).*/g))]
+    }
+    expect(await typesOf('+uncached/gv0')).toEqual(['client', 'distribute', 'shard', 'utime'])
+    expect(await typesOf('+check/gv0')).toEqual(['client', 'check'])
+    for (const key of ['+uncached/none', '+check/+check/gv0', '+uncached//snaps/none/gv0'])
+      expect(await typesOf(key)).toEqual([])
   })
 
   it('serves volfiles, with credentials for this server only, and ports of bricks', async () => {
