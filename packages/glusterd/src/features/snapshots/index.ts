@@ -125,7 +125,10 @@ export function snapshotsFeature(context: CommandContext, record: RecordEvents):
     figures: () => watcher.figures(),
     provide: () => local.stopUndoneClones(),
     follow: async () => wake(),
-    start: wake,
+    start() {
+      // The scheduler waits for `follow`: after a reboot, a due snapshot would find the bricks down.
+      for (const duty of duties) if (duty !== scheduler) duty.wake()
+    },
     async stop() {
       const stopped = duties.map(duty => duty.stop())
       creator.stop()
