@@ -74,6 +74,7 @@ export const LONG_COSTS = {
   'e2e/snapshot-crashes.long.test.ts': { 'during create$': 140, 'during delete': 80, 'during restore': 120, 'during clone': 120, rest: 90 },
   'e2e/snapshot-directory.long.test.ts': 70,
   'e2e/snapshots.long.test.ts': { 'of the type (distribute|replicate|disperse|stripe|sharded) ': 80, 'of the type \\w+-': 120, 'running database|lacks are healed': 130, rest: 80 },
+  'e2e/stored-features.long.test.ts': 70,
   'e2e/striped.long.test.ts': 100,
   'e2e/system-packages.long.test.ts': 'it bootstraps Debian, with tools that .ci/run does not install',
   'e2e/torture-seeds.long.test.ts': 200,
