@@ -121,6 +121,9 @@ export class BrickQuota {
       account.elsewhere = elsewhere
       for (const record of limits) account.limits.set(record.kind, record)
       if (saved.foreign) this.#adopt(account)
+      else if (saved.restored === true)
+        for (const { kind, limit } of limits)
+          if (limit !== null) this.#write(account, kind, encodeLimit(limit))
       account.exact = exact && !saved.foreign
       if (!account.exact) this.accounts.recount(account)
     }

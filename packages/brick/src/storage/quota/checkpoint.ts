@@ -14,6 +14,8 @@ const limit = z.nullable(z.object({ hard: z.number(), softPercent: z.nullable(z.
 const limits = z.array(z.object({ gfid, kind: z.enum(LIMIT_KINDS), serial: z.number(), limit }))
 const schema = z.object({
   custody: z.optional(z.string()),
+  /** A restore has replaced the limits' xattrs with those of its snapshot. */
+  restored: z.optional(z.boolean()),
   settings: z.object({ version: z.number(), sets: z.number(), scale: z.number() }),
   /** `exact`: written at a clean stop, after a complete scan. */
   accounts: z.array(z.object({ gfid, limits, usage, elsewhere: usage, exact: z.boolean() })),
@@ -46,6 +48,7 @@ export function removeCheckpoint(brick: Brick): void {
 export function invalidateCheckpoint(root: string, custody: string, log: Log): void {
   const saved = file.readIfUsable(root, log)
   for (const account of saved?.accounts ?? []) account.exact = false
-  const written = saved && attempt(() => (file.write(root, { ...saved, custody }, true), true))
+  const written =
+    saved && attempt(() => (file.write(root, { ...saved, custody, restored: true }, true), true))
   if (written === undefined) rmSync(file.path(root), { force: true })
 }

@@ -10,13 +10,16 @@ import {
   OpenFlag,
   parseVolfile,
   SetAttr,
+  silentLog,
   SpecialPid,
 } from '@ashlar/core'
 import { controlOf, xlators } from '@ashlar/host'
 import { errnoOf, good, scratchParent, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { BrickServices } from '../../services.ts'
+import { invalidateCheckpoint } from './checkpoint.ts'
 import type { QuotaControl } from './control.ts'
+import { encodeLimit } from './format.ts'
 import {
   addUsage,
   type LimitKind,
@@ -251,6 +254,22 @@ describe('counting', () => {
 })
 
 describe('a limit', () => {
+  test('keeps its value when a restore brings back an earlier xattr', async () => {
+    await limit('/a', 64 * KIB)
+    const { xattrs, custody } = brick.graph.services(BrickServices).storage!.brick
+    await stop()
+    xattrs.set(
+      `${home}/a`,
+      `${PREFIX}limit-set.1`,
+      encodeLimit({ hard: KIB, softPercent: null }),
+      0,
+    )
+    invalidateCheckpoint(home, custody.id!, silentLog)
+    await start()
+    expect((await report())[0]?.limits).toEqual(limits)
+    expect(await put('/a/f', 32)).toBe(0)
+  })
+
   test('refuses growth, and allows overwriting, deleting and healing', async () => {
     await limit('/a', 64 * KIB)
     await limit('/a/sub', 1 << 30)
