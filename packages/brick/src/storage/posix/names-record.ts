@@ -7,6 +7,7 @@ import { decodeName, type Gfid, gfidText, writeLatin1, writeName } from '@ashlar
 import xxhash from 'xxhash-wasm'
 import type { Brick } from './brick.ts'
 import type { Tree } from './tree.ts'
+import { hasRoomFor } from './xattr-room.ts'
 import { NAME_RECORD_PREFIX as PREFIX, type Subject } from './xattr-space.ts'
 
 /** Links past this many are not recorded. */
@@ -37,6 +38,7 @@ export function recordName(
   link: { parent: Gfid; name: string; links: number },
 ): void {
   const options = brick.self.options
+  if (link.links > 2 && !hasRoomFor(brick.xattrs, file, PREFIX)) return
   if (options.gfid2path && link.links <= RECORDED_LINKS_MAX) {
     const text = recordText(link.parent, link.name)
     brick.xattrs.set(file, recordKey(text), text, 0)

@@ -10,6 +10,7 @@ import {
   failure,
   type FopArgs,
   type Inode,
+  isUserPid,
   MdataFlag,
   parseGfid,
   type Reply,
@@ -21,6 +22,7 @@ import type { Brick, ObjectPath } from './brick.ts'
 import { xattrBytes } from './create.ts'
 import { MDATA_KEY } from './mdata.ts'
 import { recordedNames } from './names-record.ts'
+import { hasRoomFor, isOfUser } from './xattr-room.ts'
 
 const REAL_FILENAME = 'glusterfs.get_real_filename:'
 const MDATA_REQUEST = 'set-ctime-mdata'
@@ -164,6 +166,8 @@ function write(brick: Brick, ctx: Ctx, inode: Inode, dict: Dict, flags: number):
     if (xattrRules(key).writer === 'brick') return failure(Errno.EPERM)
     const bytes = xattrBytes(value)
     if (bytes === undefined) return failure(Errno.EINVAL)
+    if (isUserPid(ctx.pid) && isOfUser(key) && !hasRoomFor(brick.xattrs, object.path, key))
+      return failure(Errno.ENOSPC)
     if (key === MDATA_KEY) brick.state(inode).mdata = undefined
     const result = brick.xattrs.set(
       object.path,
