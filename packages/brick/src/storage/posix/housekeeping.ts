@@ -4,11 +4,11 @@
  */
 
 import { constants } from 'node:fs'
-import { open, readdir, rm } from 'node:fs/promises'
-import { Errno, errnoText, type Gfid, NULL_GFID, type Statfs, type Timer } from '@ashlar/core'
+import { open } from 'node:fs/promises'
+import { Errno, errnoText, type Statfs, type Timer } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick } from './brick.ts'
-import { eraseName } from './names-record.ts'
+import { emptyLandfill } from './landfill.ts'
 
 const SPACE_MS = 5000
 const LANDFILL_MS = 10_000
@@ -26,7 +26,7 @@ const SHORTAGES: ReadonlySet<number> = new Set([
 export class Housekeeping {
   readonly #brick: Brick
   readonly #timers = new Set<Timer>()
-  #stopped = false
+  readonly #stopped = new AbortController()
   /** The last health check failed. */
   #failed = false
   /** Monotonic. */
@@ -39,24 +39,29 @@ export class Housekeeping {
   start(): void {
     this.#checkSpace()
     this.#every(SPACE_MS, () => this.#checkSpace())
-    this.#every(LANDFILL_MS, () => this.#clearLandfill())
+    this.#every(LANDFILL_MS, () => emptyLandfill(this.#brick, this.#stopped.signal))
     this.#checkedAt = this.#brick.self.env.clock.monotonic()
     this.#every(RECHECK_MS, () => this.#checkHealth())
   }
 
   stop(): void {
-    this.#stopped = true
+    this.#stopped.abort()
     for (const timer of this.#timers) timer.cancel()
     this.#timers.clear()
   }
 
-  #every(ms: number, action: () => void | Promise<void>): void {
+  /** An error is logged once, however often it repeats. */
+  #every(ms: number, action: () => void | Promise<void>, lastError?: string): void {
     const timer = this.#brick.self.env.clock.after(ms, () => {
       this.#timers.delete(timer)
-      if (this.#stopped) return
+      if (this.#stopped.signal.aborted) return
       Promise.resolve(action()).then(
         () => this.#every(ms, action),
-        () => this.#every(ms, action),
+        ({ message }: Error) => {
+          if (message !== lastError)
+            this.#brick.self.env.log.error('a periodic task has failed', { reason: message })
+          this.#every(ms, action, message)
+        },
       )
     })
     this.#timers.add(timer)
@@ -69,51 +74,6 @@ export class Housekeeping {
         statfs.bavail * statfs.frsize < reservedBytes(this.#brick, statfs)
   }
 
-  async #clearLandfill(): Promise<void> {
-    const path = `${this.#brick.root}/.glusterfs/landfill`
-    for (const name of await readdir(path)) {
-      await this.#dropHandles(`${path}/${name}`)
-      await rm(`${path}/${name}`, { recursive: true, force: true })
-    }
-  }
-
-  /** Removes the gfid handles of a deleted tree, except for files with another hard link. */
-  async #dropHandles(directory: string): Promise<void> {
-    const { handles } = this.#brick
-    const parent = this.#brick.storedGfid(directory)
-    for (const entry of await readdir(directory, { withFileTypes: true })) {
-      const path = `${directory}/${entry.name}`
-      const gfid = this.#brick.storedGfid(path)
-      if (entry.isDirectory()) {
-        await this.#dropHandles(path)
-        const handle = handles.readDirectoryHandle(gfid)
-        if (typeof handle === 'number' || handle.parent !== parent || handle.name !== entry.name)
-          continue
-        // The directory may have been recreated elsewhere, and the handle then leads there.
-        if (handles.directory(gfid) >= 0) continue
-        handles.unlink(gfid)
-      } else if (gfid !== NULL_GFID) {
-        const stat = new sys.Stat()
-        const found = sys.statat(sys.AT_FDCWD, handles.path(gfid), stat)
-        // Two links are this entry and the handle, so there is no other.
-        if (found === 0 && stat.nlink === 2) handles.unlink(gfid)
-        else if (found === 0) this.#forgetName(gfid, parent, entry.name)
-        sys.unlinkat(sys.AT_FDCWD, path)
-      }
-    }
-  }
-
-  /**
-   * Removes this link's gfid2path xattr from a file with other links, unless the link has been
-   * recreated.
-   */
-  #forgetName(gfid: Gfid, parent: Gfid, name: string): void {
-    const { handles } = this.#brick
-    const directory = handles.directory(parent)
-    if (directory >= 0 && sys.statat(directory, name, new sys.Stat()) === 0) return
-    eraseName(this.#brick, handles.path(gfid), { parent, name })
-  }
-
   /** Takes the brick down while its disk fails a small write, so that clients use other replicas. */
   async #checkHealth(): Promise<void> {
     const { self, root } = this.#brick
@@ -123,7 +83,7 @@ export class Housekeeping {
     if (!due && !this.#failed) return
     this.#checkedAt = clock.monotonic()
     const errno = await this.#writeTime()
-    if (this.#stopped) return
+    if (this.#stopped.signal.aborted) return
     if (errno === undefined) {
       if (!this.#failed) return
       this.#failed = false

@@ -3,7 +3,7 @@
 import { existsSync, rmSync } from 'node:fs'
 import { mkdtemp, readdir } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { Dict, Errno, type Gfid, gfidText, inodeLoc } from '@ashlar/core'
+import { decodeName, Dict, Errno, type Gfid, gfidText, inodeLoc } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { errnoOf, FakeClock, good, TestVolume, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
@@ -86,4 +86,21 @@ it('a directory whose handle is lost gets it back when it is looked up', async (
   rmSync(`${root}/.glusterfs/${text.slice(0, 2)}/${text.slice(2, 4)}/${text}`)
   good(await volume.lookup('/directory'))
   expect(handle(gfid)).toBe(true)
+})
+
+const ODD = decodeName(Buffer.from('caf\xe9', 'latin1'))
+
+it.each([
+  ['names that are not UTF-8', [ODD, ODD]],
+  ['paths longer than PATH_MAX', Array.from({ length: 20 }, () => 'd'.repeat(250))],
+])('frees a tree with %s', async (_title, names) => {
+  let path = ''
+  for (const name of ['tree', ...names]) good(await volume.mkdir((path += `/${name}`)))
+  const objects = [await volume.stat(path), await volume.write(`${path}/${ODD}`, 'data')]
+  good(await volume.rmdir('/tree', 1))
+  clock.advance(10_000)
+  await until('the landfill is empty', 10_000, async () => {
+    return (await readdir(`${root}/.glusterfs/landfill`)).length === 0
+  })
+  expect(objects.map(stat => handle(stat.gfid))).toEqual([false, false])
 })

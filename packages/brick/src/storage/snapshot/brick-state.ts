@@ -9,9 +9,9 @@ import { directoryFd, isDirectoryGfid, must, statOf } from '../disk.ts'
 import { handlesAfter } from '../handle-crawl.ts'
 import { isRegular } from '../posix/brick.ts'
 import type { Tree } from '../posix/tree.ts'
+import { removeTree } from '../remove-tree.ts'
 import { entryFates, type Fate, type Operation } from '../state-table.ts'
 import { UNDO_LOG_NAME } from '../undo-log/medium.ts'
-import { removeTree } from './remove-tree.ts'
 
 /** Deletes the entries of `.glusterfs`, except those whose fate in the operation is among `spared`. */
 export async function clearState(

@@ -14,6 +14,7 @@ import { gfidFrom, must, statOf } from '../disk.ts'
 import type { EarlierMirror } from '../mirror/local-mirror.ts'
 import { RESTORE_MARKER, VOLUME_ID_KEY } from '../posix/setup.ts'
 import type { Tree } from '../posix/tree.ts'
+import { removeTree } from '../remove-tree.ts'
 import { StateFile } from '../state-file.ts'
 import {
   type SnapshotListing,
@@ -21,7 +22,6 @@ import {
   snapshotPath,
   SNAPSHOTS_DIRECTORY,
 } from './protocol.ts'
-import { removeTree } from './remove-tree.ts'
 
 const PARTIAL = '.partial'
 const SPARE = 'spare'

@@ -28,11 +28,11 @@ import { renewIncarnation } from '../posix/place.ts'
 import { createTree, openTree, RESTORE_MARKER, VOLUME_ID_KEY } from '../posix/setup.ts'
 import type { Tree } from '../posix/tree.ts'
 import { invalidateCheckpoint } from '../quota/checkpoint.ts'
+import { removeTree } from '../remove-tree.ts'
 import { type Fate, xattrFates } from '../state-table.ts'
 import { clearState, dropOtherFiles, markSynced, syncTree } from './brick-state.ts'
 import { checkUuid, completePath, createBrickDirectory, setVolumeId } from './layout.ts'
 import type { MirrorProgress } from './protocol.ts'
-import { removeTree } from './remove-tree.ts'
 import { estimateSnapshot, methodOf, requireSpace } from './space.ts'
 
 const PROGRESS_INTERVAL_MS = 100

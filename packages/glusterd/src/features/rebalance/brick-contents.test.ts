@@ -1,6 +1,7 @@
 import * as fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { execFileSync } from 'node:child_process'
+import { decodeName } from '@ashlar/core'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { leftoverFiles } from './brick-contents.ts'
 
@@ -36,4 +37,11 @@ test('finds a file by its handle if it has no visible name', async () => {
   expect(await leftoverFiles([brick])).toEqual({ files: [], more: false })
   fs.linkSync(`${brick}/.glusterfs/ab/cd/abcd`, `${brick}/.glusterfs/hidden`)
   expect(await leftoverFiles([brick])).toEqual({ files: ['<gfid:abcd>'], more: false })
+})
+
+test('finds a file below names that are not UTF-8', async () => {
+  const bytes = (path: string) => Buffer.from(path, 'latin1')
+  fs.mkdirSync(bytes(`${brick}/caf\xe9`))
+  fs.writeFileSync(bytes(`${brick}/caf\xe9/\xff`), '')
+  expect((await leftoverFiles([brick])).files).toEqual([decodeName(bytes('/caf\xe9/\xff'))])
 })

@@ -4,7 +4,15 @@ import { constants, type Stats } from 'node:fs'
 import { lstat, open, opendir, stat, statfs } from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
-import { type Clock, Crawler, hasLinktoMode, type Subdirectory, type Visit } from '@ashlar/core'
+import {
+  type Clock,
+  Crawler,
+  decodeName,
+  encodeName,
+  hasLinktoMode,
+  type Subdirectory,
+  type Visit,
+} from '@ashlar/core'
 import { lgetxattr } from '@ashlar/sys'
 import { SHARD_BLOCK_SIZE_KEY, SHARD_DIRECTORY } from '@ashlar/formats'
 import type { ReplyOf } from '../../pool/transport/procedure.ts'
@@ -128,16 +136,20 @@ async function walk(
     path: () => readonly string[],
   ): Promise<Visit<string> | undefined> => {
     // Entries are reached through the open directory, because their paths can exceed PATH_MAX.
-    const directory = await open(at, constants.O_DIRECTORY).catch(unlessDeleted)
+    const directory = await open(encodeName(at), constants.O_DIRECTORY).catch(unlessDeleted)
     if (directory === undefined) return undefined
     const here = `/proc/self/fd/${directory.fd}`
     const subdirectories: Subdirectory<string>[] = []
     try {
-      for await (const entry of (await opendir(here).catch(unlessDeleted)) ?? []) {
-        const { name } = entry
+      // latin1 keeps the bytes of names that are not UTF-8.
+      const entries = await opendir(here, { encoding: 'latin1' }).catch(unlessDeleted)
+      for await (const entry of entries ?? []) {
+        const name = decodeName(Buffer.from(entry.name, 'latin1'))
         if (at === top && !admits(name)) continue
         const place = `${here}/${name}`
-        const stats = entry.isDirectory() ? undefined : await lstat(place).catch(unlessDeleted)
+        const stats = entry.isDirectory()
+          ? undefined
+          : await lstat(encodeName(place)).catch(unlessDeleted)
         if (entry.isDirectory() || stats?.isDirectory() === true) subdirectories.push([name, place])
         else if (stats !== undefined)
           stopped = !onFile({ path: `/${[...path(), name].join('/')}`, place, stats })
