@@ -192,11 +192,14 @@ describe.skipIf(obstacle !== undefined)('geo-replication', { timeout: 3 * WAIT_M
   })
 
   test('sends snapshots, and the secondary takes the same', async () => {
+    await near.command('snapshot', 'create', 'older', 'gv0', 'no-timestamp')
     await session.run('config', 'snapshots', 'on')
     await whileChanging(() => near.command('snapshot', 'create', 'exact', 'gv0', 'no-timestamp'))
     await until("the secondary's snapshot", WAIT_MS, () =>
       far.command('snapshot', 'activate', 'gv1-exact'),
     )
+    // It would have taken the secondary back in time.
+    expect(await far.command('snapshot', 'list')).not.toContain('older')
     await session.run('config', '!snapshots')
     await near.command('snapshot', 'activate', 'exact')
     const [own, theirs] = await Promise.all([

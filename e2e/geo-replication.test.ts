@@ -37,6 +37,9 @@ test.skipIf(obstacle !== undefined)(
     await expect(cluster.command('volume', 'set', 'gv1', 'read-only', 'off')).rejects.toThrow(
       /gv1 is a secondary/,
     )
+    await expect(
+      cluster.command('volume', 'set', 'gv0', 'features.shard', 'on', 'storage.gfid2path', 'off'),
+    ).rejects.toThrow(/needs storage.gfid2path/)
 
     await cluster.command('volume', 'geo-replication', 'gv1', 'promote')
     await until('gv1 is writable', WAIT_MS, () =>

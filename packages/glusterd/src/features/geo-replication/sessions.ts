@@ -14,7 +14,6 @@ import { gfidText, parseBoolean } from '@ashlar/core'
 import { withVolume } from '../../model/definition/definition.ts'
 import { GEO_SESSIONS, secondaryOf, type Session } from '../../model/definition/geo-replication.ts'
 import { scheduleOf } from '../../model/definition/snapshot-schedule.ts'
-import { isOn } from '../../model/volgen/switches.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import { type EventName, type Occurrence, occurrence } from '../events/catalog.ts'
 import type { CommandContext } from '../shared/command-context.ts'
@@ -22,7 +21,8 @@ import { noticesFor, settingOf, withSetting } from './config.ts'
 import { foreignSessions, withoutForeign } from './foreign.ts'
 import { callSecondary, parseInvitation, parseSecondary } from './pairing.ts'
 import { refused } from './secondaries.ts'
-import { withoutShipment } from './shipper.ts'
+import { shipmentOf, withoutShipment } from './shipper.ts'
+import { hasUntracedBlocks, UNTRACED_BLOCKS } from './vetoes.ts'
 import { collectReports, foreignView, sessionView } from './view.ts'
 
 const NO_SHIPMENT = { sent: null, sending: null }
@@ -185,13 +185,7 @@ export class Sessions {
       throw refused(
         `Volume ${name} is a secondary. Run 'gluster volume geo-replication ${name} promote' first.`,
       )
-    if (
-      isOn(volume.options, 'features.shard') &&
-      parseBoolean(volume.options.get('storage.gfid2path') ?? 'on') === false
-    )
-      throw refused(
-        'A sharded volume needs storage.gfid2path on, by which a block is traced to its file.',
-      )
+    if (hasUntracedBlocks(volume.options)) throw refused(UNTRACED_BLOCKS)
     if (failback) requireStarted(volume)
     const request: GeoAttachRequest = { primary: { name, id: volume.id }, force, failback }
     const reply = await callSecondary(
@@ -280,7 +274,10 @@ export class Sessions {
         const others = all.filter(each => each !== earlier)
         const planned = plan(earlier, volume, others)
         const ships = settingOf(planned, 'snapshots') && planned.id === earlier?.id
-        const session = ships ? planned : { ...planned, shipment: NO_SHIPMENT }
+        const session = {
+          ...planned,
+          shipment: ships ? shipmentOf(definition, earlier) : NO_SHIPMENT,
+        }
         const base =
           ships || earlier === undefined ? definition : withoutShipment(definition, earlier)
         const next = GEO_SESSIONS.write(base, [...others, session])

@@ -99,6 +99,16 @@ export class Shipper {
   }
 }
 
+/**
+ * Where a session goes on with `snapshots on`. One that has copied the live volume skips the existing
+ * snapshots, which would take the secondary back in time.
+ */
+export function shipmentOf(definition: Definition, session: Session): Session['shipment'] {
+  const hasRun = session.state !== 'paired' && session.state !== 'created'
+  if (!hasRun || settingOf(session, 'snapshots')) return session.shipment
+  return { sent: snapshotRecords(definition).at(-1)?.serial ?? null, sending: null }
+}
+
 /** Deactivates the snapshot that the session was sending, if it was activated only for that. */
 export function withoutShipment(
   definition: Definition,

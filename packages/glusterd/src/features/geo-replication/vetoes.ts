@@ -1,4 +1,4 @@
-/** The commands that a session excludes, with GlusterFS's messages, and the options that a secondary does. */
+/** The commands that a session excludes, with GlusterFS's messages, and the options that either side does. */
 
 import { ManagementError } from '@ashlar/contract'
 import { parseBoolean } from '@ashlar/core'
@@ -7,9 +7,20 @@ import {
   secondaryOf,
   sessionsOf,
 } from '../../model/definition/geo-replication.ts'
+import { isOn } from '../../model/volgen/switches.ts'
 import type { Pool } from '../../pool/pool.ts'
 import type { Feature } from '../shared/feature.ts'
 import { refused } from './secondaries.ts'
+
+export const UNTRACED_BLOCKS =
+  'A sharded volume needs storage.gfid2path on, by which a block is traced to its file.'
+
+export function hasUntracedBlocks(options: ReadonlyMap<string, string>): boolean {
+  return (
+    isOn(options, 'features.shard') &&
+    parseBoolean(options.get('storage.gfid2path') ?? 'on') === false
+  )
+}
 
 export function vetoes(pool: Pool): Pick<Feature, 'veto' | 'vetoOptions'> {
   return {
@@ -24,8 +35,14 @@ export function vetoes(pool: Pool): Pick<Feature, 'veto' | 'vetoOptions'> {
         `geo-replication sessions are active for the volume ${name}.\nStop geo-replication sessions involved in this volume. Use 'volume geo-replication status' command for more info.`,
       )
     },
-    // A client's change of a secondary would never be noticed, and so never be undone.
     vetoOptions(volume, next) {
+      const isPrimary = sessionsOf(pool.state.definition, volume).length > 0
+      if (isPrimary && hasUntracedBlocks(next) && !hasUntracedBlocks(volume.options))
+        throw new ManagementError(
+          'OPTION_REFUSED',
+          `Volume ${volume.name} is geo-replicated. ${UNTRACED_BLOCKS}`,
+        )
+      // A client's change of a secondary would never be noticed, and so never be undone.
       const readOnly = parseBoolean(next.get(READ_ONLY_OPTION) ?? 'off') === true
       if (readOnly || secondaryOf(pool.state.definition, volume)?.state !== 'receiving') return
       throw new ManagementError(
