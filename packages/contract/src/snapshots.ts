@@ -124,6 +124,8 @@ export const snapshotSchedule = z.object({
   next: z.string(),
   /** Why the latest attempt failed; null if it succeeded. */
   failure: z.string().nullable(),
+  /** In the reply to a change: the existing snapshots that the new counts do not keep. */
+  deletes: z.array(z.string()).optional(),
   warnings,
 })
 export type SnapshotSchedule = z.infer<typeof snapshotSchedule>
@@ -134,7 +136,10 @@ export const activateSnapshotRequest = z.object({ force: z.boolean().default(fal
 
 export const cloneSnapshotRequest = z.object({ name: z.string().max(256) })
 
-export const snapshotScheduleRequest = z.object({ keep: snapshotRetention })
+export const snapshotScheduleRequest = z.object({
+  keep: snapshotRetention,
+  dryRun: z.boolean().optional(),
+})
 
 export const SNAPSHOT_OPERATIONS = tagged('snapshots', {
   listSnapshots: {
@@ -219,7 +224,8 @@ export const SNAPSHOT_OPERATIONS = tagged('snapshots', {
   setSnapshotSchedule: {
     method: 'POST',
     path: '/v1/volumes/:name/snapshot-schedule',
-    summary: "Replaces the volume's schedule. Scheduled snapshots beyond the counts are deleted.",
+    summary:
+      "Replaces the volume's schedule. Scheduled snapshots beyond the counts are deleted; `dryRun` only names them.",
     body: snapshotScheduleRequest,
     reply: snapshotSchedule,
   },

@@ -11,6 +11,7 @@ import {
 import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { report, table } from '../management/output.ts'
+import { confirm } from '../terminal.ts'
 import { cliOutput, element } from '../xml.ts'
 import { type Output, reportSnapshot } from './output.ts'
 
@@ -82,11 +83,30 @@ export const snapshotSchedule: Command = async input => {
   const keep: SnapshotRetention = Object.fromEntries(
     counts.map(([period, count]) => [period, parseCount(period, count, SNAPSHOTS_MAX)]),
   )
+  if (!(await acceptsDeletions(input, name, keep))) return 0
   const schedule = api.call('setSnapshotSchedule', { name, body: { keep } })
   return reportSchedule(input, 'schedule', schedule, set => [
     `snapshot schedule: ${name}: success`,
     ...scheduleLines([set]),
+    ...(set.deletes ?? []).map(each => `Deleting the snapshot ${each}`),
   ])
+}
+
+/** Release 0.2.0 did not ask, so a script that has no input, or reads a document, goes on. */
+async function acceptsDeletions(
+  { api, options, terminal }: CommandInput,
+  name: string,
+  keep: SnapshotRetention,
+): Promise<boolean> {
+  if (options.script || options.format !== 'text') return true
+  // The change itself then fails too, and reports the reason.
+  const preview = await api
+    .call('setSnapshotSchedule', { name, body: { keep, dryRun: true } })
+    .catch(() => undefined)
+  const deletes = preview?.deletes ?? []
+  if (deletes.length === 0) return true
+  terminal.out(['The new schedule replaces the present one, and deletes:', ...deletes].join('\n  '))
+  return confirm(terminal, 'Do you want to continue?', true)
 }
 
 export const volumeBarrier: Command = async input => {

@@ -61,16 +61,18 @@ export class Scheduler {
     })
   }
 
+  /** The reply that `set` would give, without its warnings. */
+  preview(name: string, keep: SnapshotRetention): SnapshotSchedule {
+    const volume = findVolume(this.#context, name)
+    return this.#changed(this.#plan(this.#context.pool.state.definition, volume, keep), volume)
+  }
+
   set(name: string, keep: SnapshotRetention): Promise<SnapshotSchedule> {
     const context = this.#context
     return context.change(async () => {
-      const { env, store } = context.pool
-      const after = await store.update(definition => {
-        const volume = findVolume(context, name)
-        requireRoom(definition, volume, keep)
-        const { last } = scheduleOf(definition, volume.id) ?? {}
-        return withSchedule(definition, volume.id, { keep, since: isoTime(env.clock), last })
-      })
+      const after = await context.pool.store.update(definition =>
+        this.#plan(definition, findVolume(context, name), keep),
+      )
       const volume = findVolume(context, name)
       if (this.#busyUntil.get(volume.id) !== Infinity) this.#busyUntil.delete(volume.id)
       const text = Object.entries(keep).flat().join(' ')
@@ -82,7 +84,7 @@ export class Scheduler {
         warnings.push(
           `To let users restore files from .snaps: gluster volume set ${name} features.uss on`,
         )
-      const view = this.#view(volume, scheduleOf(after, volume.id) as Schedule)
+      const view = this.#changed(after, volume)
       return warnings.length === 0 ? view : { ...view, warnings }
     })
   }
@@ -99,6 +101,21 @@ export class Scheduler {
       await context.apply()
       return view
     })
+  }
+
+  #plan(definition: Definition, volume: Volume, keep: SnapshotRetention): Definition {
+    requireRoom(definition, volume, keep)
+    const { last } = scheduleOf(definition, volume.id) ?? {}
+    return withSchedule(definition, volume.id, {
+      keep,
+      since: isoTime(this.#context.pool.env.clock),
+      last,
+    })
+  }
+
+  #changed(after: Definition, volume: Volume): SnapshotSchedule {
+    const deletes = expiredOf(after, volume).map(({ name }) => name)
+    return { ...this.#view(volume, scheduleOf(after, volume.id) as Schedule), deletes }
   }
 
   #view(volume: Volume, schedule: Schedule): SnapshotSchedule {
@@ -162,12 +179,10 @@ export class Scheduler {
 
   async #expire(origin: Volume): Promise<void> {
     const { state, store } = this.#context.pool
-    const expiredIn = (definition: Definition): Snapshot[] => {
-      const keep = scheduleOf(definition, origin.id)?.keep
-      const ready = snapshotsOf(definition, origin).filter(each => each.state === 'ready')
-      const expired = keep === undefined ? [] : expiredSnapshots(keep, ready)
-      return expired.filter(each => useOf(definition, each) === undefined).slice(0, DELETIONS_MAX)
-    }
+    const expiredIn = (definition: Definition): Snapshot[] =>
+      expiredOf(definition, origin)
+        .filter(each => useOf(definition, each) === undefined)
+        .slice(0, DELETIONS_MAX)
     let expired = expiredIn(state.definition)
     if (expired.length === 0) return
     await store.update(definition => {
@@ -183,6 +198,12 @@ export class Scheduler {
   #now(): number {
     return Date.parse(isoTime(this.#context.pool.env.clock))
   }
+}
+
+function expiredOf(definition: Definition, origin: Volume): Snapshot[] {
+  const keep = scheduleOf(definition, origin.id)?.keep
+  const ready = snapshotsOf(definition, origin).filter(each => each.state === 'ready')
+  return keep === undefined ? [] : expiredSnapshots(keep, ready)
 }
 
 /** A new snapshot is taken before the oldest expires, so the counts must stay below the hard limit. */

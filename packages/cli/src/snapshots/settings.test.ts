@@ -1,0 +1,28 @@
+import { expect, test } from 'vitest'
+import { snapshotSchedule } from './settings.ts'
+
+test.each([
+  ['the operator declines', {}, 'n', ['old'], false],
+  ['the operator agrees', {}, 'y', ['old'], true],
+  ['nothing is deleted', {}, 'n', [], true],
+  ['there is no input', {}, undefined, ['old'], true],
+  ['it runs in script mode', { script: true }, 'n', ['old'], true],
+])('a change of a schedule when %s', async (_title, options, answer, deletes, changes) => {
+  let [output, changed] = ['', false]
+  const print = (text: string) => (output += text)
+  const call = async (_id, { body }) => {
+    changed ||= body.dryRun !== true
+    return { volume: 'gv0', keep: body.keep, last: null, next: '', failure: null, deletes }
+  }
+  const terminal = { print, out: print, readLine: () => answer }
+  const words = ['gv0', 'weekly', '4']
+  expect(
+    await snapshotSchedule({
+      words,
+      options: { format: 'text', ...options },
+      terminal,
+      api: { call },
+    } as never),
+  ).toBe(0)
+  expect([changed, output.includes('old')]).toEqual([changes, deletes.length > 0])
+})
