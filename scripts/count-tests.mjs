@@ -13,13 +13,10 @@ import {
   isLongFile,
   namedParts,
   partsOf,
-  RUN_SECONDS_MAX,
   shareOf,
 } from './long-share.mjs'
 import { Tally } from './test-tally.mjs'
 
-/** By this much a part can exceed its recorded cost. */
-const OVERRUN_SECONDS = 90
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const VITEST = join(ROOT, 'node_modules/.bin/vitest')
 const SLOWEST_FILES = 10
@@ -97,9 +94,7 @@ function commit() {
 
 function runShare() {
   const end = process.uptime() + budgetAfter(Number(values.elapsed) + process.uptime())
-  // The fixed part always runs. No other part may carry a very slow run past its limit.
-  const limit = RUN_SECONDS_MAX - OVERRUN_SECONDS - Number(values.elapsed)
-  const secondsLeft = () => Math.min(end, limit) - process.uptime()
+  const secondsLeft = () => end - process.uptime()
   if (override === undefined) print(`\nBudget for long tests: ${secondsLeft().toFixed(0)} s`)
   const lines = []
   for (const { file, name, pattern, seconds } of override ?? shareOf(commit(), secondsLeft)) {
