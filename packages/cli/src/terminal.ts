@@ -62,17 +62,10 @@ function readStandardLine(): string | undefined {
   }
 }
 
-/**
- * Asks a yes/no question as GlusterFS's CLI does; anything but a clear yes is a no. `withoutInput` is
- * the answer at the end of the input.
- */
-export function confirm(terminal: Terminal, question: string, withoutInput = false): boolean {
+/** Asks a yes/no question as GlusterFS's CLI does; anything but a clear yes is a no. */
+export function confirm(terminal: Terminal, question: string): boolean {
   terminal.print(`${question} (y/n) `)
   const line = terminal.readLine()
-  if (line === undefined && withoutInput) {
-    terminal.print('y\n')
-    return true
-  }
   if (line === undefined) terminal.print('gluster cli read error\n')
   const word = line?.trim().toLowerCase()
   if (word === 'y' || word === 'yes') return true

@@ -136,10 +136,7 @@ export const activateSnapshotRequest = z.object({ force: z.boolean().default(fal
 
 export const cloneSnapshotRequest = z.object({ name: z.string().max(256) })
 
-export const snapshotScheduleRequest = z.object({
-  keep: snapshotRetention,
-  dryRun: z.boolean().optional(),
-})
+export const snapshotScheduleRequest = z.object({ keep: snapshotRetention })
 
 export const SNAPSHOT_OPERATIONS = tagged('snapshots', {
   listSnapshots: {
@@ -224,8 +221,15 @@ export const SNAPSHOT_OPERATIONS = tagged('snapshots', {
   setSnapshotSchedule: {
     method: 'POST',
     path: '/v1/volumes/:name/snapshot-schedule',
-    summary:
-      "Replaces the volume's schedule. Scheduled snapshots beyond the counts are deleted; `dryRun` only names them.",
+    summary: "Replaces the volume's schedule. Scheduled snapshots beyond the counts are deleted.",
+    body: snapshotScheduleRequest,
+    reply: snapshotSchedule,
+  },
+  planSnapshotSchedule: {
+    method: 'POST',
+    path: '/v1/volumes/:name/snapshot-schedule/plan',
+    summary: 'Previews a schedule, and the snapshots that it would delete.',
+    audited: false,
     body: snapshotScheduleRequest,
     reply: snapshotSchedule,
   },

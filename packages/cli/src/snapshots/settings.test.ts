@@ -1,5 +1,8 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { canAnswer } from './can-answer.ts'
 import { snapshotSchedule } from './settings.ts'
+
+vi.mock('./can-answer.ts')
 
 test.each([
   ['the operator declines', {}, 'n', ['old'], false],
@@ -8,10 +11,11 @@ test.each([
   ['there is no input', {}, undefined, ['old'], true],
   ['it runs in script mode', { script: true }, 'n', ['old'], true],
 ])('a change of a schedule when %s', async (_title, options, answer, deletes, changes) => {
+  vi.mocked(canAnswer).mockResolvedValue(answer !== undefined)
   let [output, changed] = ['', false]
   const print = (text: string) => (output += text)
-  const call = async (_id, { body }) => {
-    changed ||= body.dryRun !== true
+  const call = async (id, { body }) => {
+    changed ||= id === 'setSnapshotSchedule'
     return { volume: 'gv0', keep: body.keep, last: null, next: '', failure: null, deletes }
   }
   const terminal = { print, out: print, readLine: () => answer }

@@ -13,6 +13,7 @@ import { reporting, show, SUCCESS } from '../failure.ts'
 import { report, table } from '../management/output.ts'
 import { confirm } from '../terminal.ts'
 import { cliOutput, element } from '../xml.ts'
+import { canAnswer } from './can-answer.ts'
 import { type Output, reportSnapshot } from './output.ts'
 
 const HARD = 'snap-max-hard-limit'
@@ -92,21 +93,20 @@ export const snapshotSchedule: Command = async input => {
   ])
 }
 
-/** Release 0.2.0 did not ask, so a script that has no input, or reads a document, goes on. */
 async function acceptsDeletions(
   { api, options, terminal }: CommandInput,
   name: string,
   keep: SnapshotRetention,
 ): Promise<boolean> {
-  if (options.script || options.format !== 'text') return true
-  // The change itself then fails too, and reports the reason.
+  if (options.script || options.format !== 'text' || !(await canAnswer())) return true
+  // A server of 0.2.0 has no preview. After another error, the change fails too and reports it.
   const preview = await api
-    .call('setSnapshotSchedule', { name, body: { keep, dryRun: true } })
+    .call('planSnapshotSchedule', { name, body: { keep } })
     .catch(() => undefined)
   const deletes = preview?.deletes ?? []
   if (deletes.length === 0) return true
   terminal.out(['The new schedule replaces the present one, and deletes:', ...deletes].join('\n  '))
-  return confirm(terminal, 'Do you want to continue?', true)
+  return confirm(terminal, 'Do you want to continue?')
 }
 
 export const volumeBarrier: Command = async input => {

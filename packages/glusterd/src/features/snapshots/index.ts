@@ -86,8 +86,8 @@ export function snapshotsFeature(context: CommandContext, record: RecordEvents):
           return config(volume)
         }),
       listSnapshotSchedules: ({ query }) => scheduler.list(volumesNamed(context, query.volume)),
-      setSnapshotSchedule: ({ name, body }) =>
-        body.dryRun === true ? scheduler.preview(name, body.keep) : scheduler.set(name, body.keep),
+      setSnapshotSchedule: ({ name, body }) => scheduler.set(name, body.keep),
+      planSnapshotSchedule: ({ name, body }) => scheduler.preview(name, body.keep),
       deleteSnapshotSchedule: ({ name }) => scheduler.delete(name),
     },
     procedures: [
