@@ -26,7 +26,7 @@ import {
   VolumeGraphs,
 } from '@ashlar/testkit'
 import { GeoLink, GeoReceiver, GeoWorker, type WorkerSettings } from '@ashlar/services'
-import { writePlace } from '@ashlar/brick'
+import { placeFile } from '@ashlar/brick'
 import { xlators } from '@ashlar/host'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { brickVolfile } from '../../model/volgen/brick.ts'
@@ -77,15 +77,19 @@ async function serve(type: Type, readOnly = false) {
       const { id: brick, peer: server, hostname: host, path } = graphs.bricks[count - 1]
       for (const name of fs.readdirSync(path)) fs.rmSync(`${path}/${name}`, { recursive: true })
       fs.mkdirSync(`${path}/.glusterfs`)
-      writePlace(path, {
-        volume: volume.id,
-        brick,
-        server,
-        host,
+      placeFile.write(
         path,
-        reset: 2,
-        incarnation: 'new',
-      })
+        {
+          volume: volume.id,
+          brick,
+          server,
+          host,
+          path,
+          reset: 2,
+          incarnation: 'new',
+        },
+        true,
+      )
       await start()
     },
     /** As `remove-brick force` does. It stops all clients. */

@@ -21,7 +21,7 @@ import { noticesFor, settingOf, withSetting } from './config.ts'
 import { foreignSessions, withoutForeign } from './foreign.ts'
 import { callSecondary, parseInvitation, parseSecondary } from './pairing.ts'
 import { refused } from './secondaries.ts'
-import { shipmentOf, withoutShipment } from './shipper.ts'
+import { passedSerial, withoutShipment } from './shipper.ts'
 import { hasUntracedBlocks, UNTRACED_BLOCKS } from './vetoes.ts'
 import { collectReports, foreignView, sessionView } from './view.ts'
 
@@ -274,9 +274,11 @@ export class Sessions {
         const others = all.filter(each => each !== earlier)
         const planned = plan(earlier, volume, others)
         const ships = settingOf(planned, 'snapshots') && planned.id === earlier?.id
+        const sameSecondary = earlier?.pairing.volumeId === planned.pairing.volumeId
+        const sent = sameSecondary ? passedSerial(definition, earlier) : null
         const session = {
           ...planned,
-          shipment: ships ? shipmentOf(definition, earlier) : NO_SHIPMENT,
+          shipment: { sent, sending: ships ? planned.shipment.sending : null },
         }
         const base =
           ships || earlier === undefined ? definition : withoutShipment(definition, earlier)

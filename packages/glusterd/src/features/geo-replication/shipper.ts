@@ -100,13 +100,14 @@ export class Shipper {
 }
 
 /**
- * Where a session goes on with `snapshots on`. One that has copied the live volume skips the existing
- * snapshots, which would take the secondary back in time.
+ * The serial up to which snapshots would take the secondary back in time. It outlasts the session's
+ * id and settings. A session that has copied the live volume is ahead of all existing snapshots.
  */
-export function shipmentOf(definition: Definition, session: Session): Session['shipment'] {
-  const hasRun = session.state !== 'paired' && session.state !== 'created'
-  if (!hasRun || settingOf(session, 'snapshots')) return session.shipment
-  return { sent: snapshotRecords(definition).at(-1)?.serial ?? null, sending: null }
+export function passedSerial(definition: Definition, session: Session): number | null {
+  const { state, shipment } = session
+  if (state === 'paired' || state === 'created' || settingOf(session, 'snapshots'))
+    return shipment.sent
+  return snapshotRecords(definition).at(-1)?.serial ?? shipment.sent
 }
 
 /** Deactivates the snapshot that the session was sending, if it was activated only for that. */
