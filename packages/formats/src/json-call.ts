@@ -1,4 +1,7 @@
-/** JsonCall: a request and its result as JSON in an `ipc` fop. Each side validates what it receives. */
+/**
+ * JsonCall: a request and its result as JSON in an `ipc` fop. Each side checks what it receives
+ * against a schema. Where that leaves a command's arguments open, its handler must check them.
+ */
 
 import { type Ctx, Dict, Errno, type Failure, failure, type Fops, type Reply } from '@ashlar/core'
 import * as z from 'zod/mini'

@@ -246,8 +246,9 @@ export class ServerVolfileSource implements VolfileSource {
     if (reply.ret < 0) {
       // glusterd returns ENOENT for both a stopped and a missing volume.
       const missing = reply.errno === Errno.ENOENT && brickName === undefined
+      const outdated = key.startsWith('+') ? ', or glusterd was not restarted after an upgrade' : ''
       const why = missing
-        ? 'there is no such volume, or it is not started'
+        ? `there is no such volume, or it is not started${outdated}`
         : (reply.xdata?.getString(REFUSAL_KEY) ?? errnoText(reply.errno))
       this.#listener?.failed(
         `no volfile for '${key}' from ${this.#serverText()}: ${why}`,

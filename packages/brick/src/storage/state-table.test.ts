@@ -26,10 +26,17 @@ test('every entry of .glusterfs that the source names has a row', () => {
 test('every internal xattr that the source names has a row', () => {
   const names = namesOf(/['`](trusted\.[\w.-]+)/g)
   expect(names.length).toBeGreaterThan(20)
-  // A namespace, and two requests that are not stored.
+  // Namespaces, and requests and probes that are not stored.
   expect(names.filter(name => xattrFates(name) === undefined).sort()).toEqual([
     'trusted.ashlar.',
     'trusted.distribute.migrate-data',
+    'trusted.glusterfs.',
+    'trusted.glusterfs.list-node-uuids',
+    'trusted.glusterfs.lockinfo',
+    'trusted.glusterfs.node-uuid',
+    'trusted.glusterfs.pathinfo',
+    'trusted.glusterfs.protect.writes',
+    'trusted.glusterfs.test',
     'trusted.io-stats-dump',
   ])
 })

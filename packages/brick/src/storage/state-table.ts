@@ -1,6 +1,7 @@
 /**
  * The table of a brick's state: each entry of `.glusterfs` and each internal xattr, with its fate when
- * the brick is copied or replaced. docs/brick-format.md has their contents.
+ * the brick is copied or replaced. docs/brick-format.md has their contents. The table decides what
+ * an operation deletes. A mirror needs code for each entry that is `copied`.
  */
 
 /**
@@ -80,8 +81,15 @@ export const STATE_XATTRS: Readonly<Record<string, Fates>> = {
   'trusted.ashlar.migration.*': MIRRORED,
   'trusted.ashlar.geo-replication': MIRRORED,
   'trusted.ashlar.storage-id': MIRRORED,
-  // Times, layouts, linktos, shards and quota, and whatever else GlusterFS has stored.
-  'trusted.glusterfs.*': MIRRORED,
+  'trusted.glusterfs.mdata': MIRRORED,
+  'trusted.glusterfs.dht': MIRRORED,
+  'trusted.glusterfs.dht.*': MIRRORED,
+  'trusted.glusterfs.shard.*': MIRRORED,
+  // The brick writes them again from `quota.json`.
+  'trusted.glusterfs.quota.limit-*': { ...MIRRORED, restore: 'kept' },
+  'trusted.glusterfs.quota.*': MIRRORED,
+  // GlusterFS's geo-replication.
+  'trusted.glusterfs.*time': MIRRORED,
 }
 
 function finderOf(table: Readonly<Record<string, Fates>>): (name: string) => Fates | undefined {
@@ -94,5 +102,5 @@ function finderOf(table: Readonly<Record<string, Fates>>): (name: string) => Fat
 
 /** Undefined for an entry of another program, which every operation drops. */
 export const entryFates = finderOf(STATE_ENTRIES)
-/** Undefined for a user's xattr. */
+/** Undefined for an xattr of a user or of another program, which follows its file. */
 export const xattrFates = finderOf(STATE_XATTRS)

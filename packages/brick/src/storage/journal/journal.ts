@@ -60,8 +60,7 @@ export class Journal {
     this.#limits = limits
     this.#store = typeof place === 'string' ? diskStore(place, limits.segmentBytes) : place
     this.#segments = this.#store.segments
-    const text = this.#store.readState()
-    const obstacle = text === undefined ? undefined : this.#load(text)
+    const obstacle = this.#load()
     if (obstacle !== undefined) env.log.warning('the journal starts again', { reason: obstacle })
     this.#batch = { start: this.#segments.end, running: 0 }
     this.#cursorsChanged()
@@ -199,9 +198,11 @@ export class Journal {
   }
 
   /** Returns why the cursors are lost, if they are. */
-  #load(text: string): string | undefined {
-    if (this.#custody.lastStop === 'power-failure') return 'the server went down'
+  #load(): string | undefined {
     try {
+      const text = this.#store.readState()
+      if (text === undefined) return undefined
+      if (this.#custody.lastStop === 'power-failure') return 'the server went down'
       const state = cursorsFile.parse(text)
       if (state.custody === undefined || state.custody !== this.#custody.id)
         return 'another program has served the brick'

@@ -1,8 +1,8 @@
 /** JournalStore: where a journal's records and cursors are kept. The simulator has its own. */
 
-import { mkdirSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
 import * as z from 'zod/mini'
-import { attempt, readText, writeAtomically } from '../posix/custody.ts'
+import { attempt, writeAtomically } from '../posix/custody.ts'
 import { StateFile } from '../state-file.ts'
 import { Segments } from './segments.ts'
 
@@ -22,6 +22,7 @@ export interface JournalStore {
   /** Runs before the first record. */
   create(): void
   destroy(): void
+  /** Throws the error of the disk. */
   readState(): string | undefined
   /** Returns false if the state was not written. */
   writeState(text: string, flush: boolean): boolean
@@ -36,7 +37,7 @@ export function diskStore(root: string, segmentBytes: number): JournalStore {
     segments: new Segments(directory, segmentBytes),
     create: () => attempt(() => void mkdirSync(directory, { mode: 0o700, recursive: true })),
     destroy: () => attempt(() => rmSync(directory, { recursive: true, force: true })),
-    readState: () => readText(stateFile),
+    readState: () => (existsSync(stateFile) ? readFileSync(stateFile, 'utf8') : undefined),
     writeState: (text, flush) =>
       attempt(() => (writeAtomically(stateFile, text, flush), true)) === true,
     forgetState: () => attempt(() => rmSync(stateFile)),

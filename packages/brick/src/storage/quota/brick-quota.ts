@@ -1,6 +1,6 @@
 /** BrickQuota: the state of a brick while quota is enabled, and glusterd's requests to it. */
 
-import { type ContextKey, type Gfid, gfidText, ROOT_GFID } from '@ashlar/core'
+import { type ContextKey, Errno, errnoText, type Gfid, gfidText, ROOT_GFID } from '@ashlar/core'
 import { gfidFrom, isDirectoryGfid } from '../disk.ts'
 import type { Brick } from '../posix/brick.ts'
 import type { Account } from './account.ts'
@@ -182,8 +182,13 @@ export class BrickQuota {
     const path = directoryPath(this.brick, gfid)
     const key = storedKey(LIMIT_KEYS[kind], this.enforcer.settings.version)
     if (path === undefined) return
-    if (value === undefined) this.brick.xattrs.remove(path, key)
-    else this.brick.xattrs.set(path, key, value, 0)
+    const { xattrs, self } = this.brick
+    const result = value === undefined ? xattrs.remove(path, key) : xattrs.set(path, key, value, 0)
+    if (result < 0 && result !== -Errno.ENODATA)
+      self.env.log.error('cannot store a quota limit', {
+        gfid: gfidText(gfid),
+        error: errnoText(-result),
+      })
   }
 
   #directoryReport(account: Account): UsageReport | undefined {

@@ -10,7 +10,8 @@ import { LIMIT_KINDS } from './protocol.ts'
 
 const gfid = z.guid()
 const usage = z.object({ bytes: z.number(), files: z.number(), directories: z.number() })
-const limit = z.nullable(z.object({ hard: z.number(), softPercent: z.nullable(z.number()) }))
+const whole = z.number().check(z.refine(Number.isInteger))
+const limit = z.nullable(z.object({ hard: whole, softPercent: z.nullable(whole) }))
 const limits = z.array(z.object({ gfid, kind: z.enum(LIMIT_KINDS), serial: z.number(), limit }))
 const schema = z.object({
   custody: z.optional(z.string()),

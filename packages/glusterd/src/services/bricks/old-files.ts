@@ -92,9 +92,12 @@ function stays(entry: string): boolean {
 /** The root's xattrs that describe its former place in a volume. */
 function stateXattrs(path: string): string[] {
   const names = llistxattr(path)
-  return (typeof names === 'number' ? [] : names).filter(
-    name => name.startsWith(own('')) && xattrFates(name.slice(own('').length))?.reset === 'dropped',
-  )
+  return (typeof names === 'number' ? [] : names).filter(stored => {
+    const name = stored.startsWith(own('')) ? stored.slice(own('').length) : ''
+    const fates = xattrFates(name)
+    // GlusterFS has translators that Ashlar lacks.
+    return fates === undefined ? name.startsWith('trusted.glusterfs.') : fates.reset === 'dropped'
+  })
 }
 
 function moveXattrs(from: string, to: string): void {
