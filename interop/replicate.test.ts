@@ -97,7 +97,7 @@ const BEFORE = `
 for name in keep meta gone data mv hl xa trunc; do
   for i in 1 2 3 4 5 6 7 8 9 10; do echo "$name content"; done > $name
 done
-mkdir d; echo sub > d/sub; setfattr -n user.k -v v1 xa; sync
+mkdir d; echo sub > d/sub; setfattr -n user.k -v v1 xa; sync -f .
 `
 const OUTAGE = `
 printf CHANGED | dd of=data bs=1 seek=5 conv=notrunc status=none

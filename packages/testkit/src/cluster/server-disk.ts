@@ -1,6 +1,7 @@
 /** ServerDisk: an image file that a Machine mounts through a loop device, and that can lose power. */
 
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
+import { release } from 'node:os'
 import { createImage, type FileSystem } from '../loop-disk.ts'
 import type { Machine } from './machine.ts'
 import { succeed } from './processes.ts'
@@ -12,6 +13,10 @@ const DETACH_MS_MAX = 60_000
 const SHUTDOWN_IOCTL = 0x8004587d
 /** XFS_FSOP_GOING_FLAGS_NOLOGFLUSH: write neither the log nor the data. */
 const NO_LOG_FLUSH = 2
+
+export function canLosePower(fileSystem: FileSystem): boolean {
+  return fileSystem !== 'btrfs' || release().localeCompare('6.19', 'en', { numeric: true }) >= 0
+}
 
 export class ServerDisk {
   /** While the server is off, renaming images swaps disks, and deleting one installs a new disk. */
@@ -35,13 +40,22 @@ export class ServerDisk {
       sysopen($root, $path, 0) && ioctl($root, ${SHUTDOWN_IOCTL}, $flags) || $!{EIO} || die "$path: $!";
     }`
     await Promise.all(disks.map(disk => disk.thaw()))
-    await succeed('perl', ['-e', script, ...disks.map(disk => disk.path)])
+    await succeed('perl', ['-e', script, ...disks.map(disk => disk.#mountedPath)])
   }
 
   /** The mount point as the test's process reaches it. */
   get path(): string {
     if (this.#machine === undefined) throw new Error(`${this.image} is not mounted`)
     return this.#machine.path(this.mountPoint)
+  }
+
+  /** Below the mount is a directory of the host, whose file system must never be stopped or frozen. */
+  get #mountedPath(): string {
+    const { path, mountPoint, image } = this
+    const mounts = readFileSync(`/proc/${this.#machine?.pid}/mounts`, 'utf8').split('\n')
+    const top = mounts.findLast(line => line.split(' ')[1] === mountPoint)
+    if (top?.startsWith('/dev/loop') !== true) throw new Error(`${image} is not mounted`)
+    return path
   }
 
   async mountIn(machine: Machine): Promise<void> {
@@ -62,7 +76,7 @@ export class ServerDisk {
 
   /** Blocks every change until `thaw`. */
   async freeze(): Promise<void> {
-    await succeed('fsfreeze', ['--freeze', this.path])
+    await succeed('fsfreeze', ['--freeze', this.#mountedPath])
     this.#isFrozen = true
   }
 

@@ -5,7 +5,7 @@
  */
 
 import { randomUUID } from 'node:crypto'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -64,7 +64,8 @@ export function poolSkipReason(): string | undefined {
 /** As `poolSkipReason`, for a pool with loop disks. */
 export function diskPoolSkipReason(): string | undefined {
   const tools = ['mkfs.xfs', 'mkfs.ext4', 'mkfs.btrfs', 'losetup', 'fsfreeze', 'perl']
-  return poolSkipReason() ?? skipReason('loop disks', programObstacle(...tools))
+  const device = existsSync('/dev/loop-control') ? undefined : 'there are no loop devices'
+  return poolSkipReason() ?? skipReason('loop disks', device ?? programObstacle(...tools))
 }
 
 export class TestServer {
