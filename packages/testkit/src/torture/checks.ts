@@ -4,7 +4,7 @@ import { brickDifferences } from './bricks.ts'
 import { BrokenPromise, eventually, explain, requireNone } from './broken-promise.ts'
 import { exactly, violations } from './history.ts'
 import type { Rig, Snapshot } from './rig.ts'
-import { factsOf } from './scan.ts'
+import { factsOf, inodeFacts } from './scan.ts'
 import { stateWithoutRow } from './state-rows.ts'
 import { observeAll } from './workloads/index.ts'
 
@@ -71,7 +71,7 @@ const CHECKS: Readonly<Record<string, (rig: Rig) => Promise<string[]>>> = {
     const tree = await observer.withMount(secondary, secondary.volume, root =>
       observer.call('scanDigests', root),
     )
-    return violations(exactly(factsOf(verified.tree)), factsOf(tree))
+    return [factsOf, inodeFacts].flatMap(of => violations(exactly(of(verified.tree)), of(tree)))
   },
 }
 

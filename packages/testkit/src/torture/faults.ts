@@ -15,6 +15,8 @@ export interface Fault {
   readonly applies?: (rig: Rig) => boolean
   /** The fault takes the victim's bricks away, so calls may fail on a volume without redundancy. */
   readonly isOutage?: true
+  /** With redundancy, the fault lasts until every actor has taken its steps. */
+  readonly needsProgress?: true
   /** A reboot ends the fault, so a blackout can follow in place of `end`. */
   readonly endsAtBoot?: true
   /** The pool does not notice the fault, so an operation can run before `end`. */
@@ -63,10 +65,10 @@ async function rot({ site, victim }: Scene): Promise<void> {
       .flatMap(filesOf)
       .filter(path => typeof lgetxattr(path, 'trusted.bit-rot.signature') === 'number'),
   )
-  for (const path of bricks
-    .filter(brick => brick.server === victim)
-    .slice(0, 1)
-    .flatMap(filesOf)) {
+  const holders = bricks.filter(brick => filesOf(brick).length > 0)
+  for (const path of filesOf(
+    holders.find(brick => brick.server === victim) ?? (holders[0] as Brick),
+  )) {
     const fd = openSync(path, 'r+')
     writeSync(fd, 'rotten', 1000)
     fsyncSync(fd)
@@ -76,6 +78,7 @@ async function rot({ site, victim }: Scene): Promise<void> {
 
 export const FAULTS = {
   'power-one': {
+    needsProgress: true,
     weight: 4,
     isOutage: true,
     endsAtBoot: true,

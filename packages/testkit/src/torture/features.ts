@@ -58,7 +58,7 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
   'synced-undo-log': {
     chance: 0.7,
     applies: site => site.type.dataCount !== undefined,
-    command: site => site.gluster('volume set VOL disperse.undo-log sync'),
+    command: site => site.gluster('--json volume set VOL disperse.undo-log sync'),
   },
   secure: {
     chance: 0.25,
@@ -116,11 +116,13 @@ export function optionFeatures(): Record<string, Feature> {
     if (Object.values(FIXED_OPTIONS).some(pattern => pattern.test(key))) continue
     features[key] = {
       chance: /^(features|storage)\./.test(key) ? (isOn ? 0.12 : 0.25) : 0.04,
-      command: site => site.gluster(`volume set VOL ${key} ${isOn ? 'off' : 'on'}`),
+      command: site => site.gluster(`--json volume set VOL ${key} ${isOn ? 'off' : 'on'}`),
     }
   }
   return features
 }
+
+const OPTION_REFUSAL = /"code":"(OPTION_\w+|NOT_AVAILABLE)"/
 
 /** A command's refusal names the volume type or an enabled feature. Any other error is a fault. */
 function namesConflict(site: Site, error: unknown): boolean {
@@ -136,7 +138,7 @@ export async function enable(site: Site, rig: Rig, name: string, feature: Featur
   try {
     await feature.command(site, rig)
   } catch (error) {
-    if (!explain(error).includes('volume set: failed') && !namesConflict(site, error)) throw error
+    if (!OPTION_REFUSAL.test(explain(error)) && !namesConflict(site, error)) throw error
     rig.options.log(`${site.volume} refuses ${name}: ${explain(error)}`)
     return
   }

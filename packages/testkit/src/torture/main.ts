@@ -92,8 +92,8 @@ async function runSeeds(options: TortureOptions): Promise<number> {
   const failed: number[] = []
   let { seed, deadlineMs = 0 } = options
   const interrupted = new Promise<never>((_, reject) => {
-    for (const signal of ['SIGINT', 'SIGTERM'])
-      process.once(signal, () => {
+    for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
+      process.on(signal, () => {
         deadlineMs = 0
         reject(new Error(`interrupted by ${signal}`))
       })

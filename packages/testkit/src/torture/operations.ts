@@ -55,6 +55,8 @@ async function brickOfVictim({ site, victim, random }: Scene): Promise<Brick> {
 /** A migration skips locked files and renamed directories. The manual's remedy is a second run. */
 async function migrate({ rig }: Scene, commands: () => Promise<unknown>): Promise<void> {
   await commands().catch(async error => {
+    // A job that has failed or hangs is not excused.
+    if (!/\bcompleted\b| commit: /.test(explain(error))) throw error
     rig.options.log(`again, with the clients at rest, after: ${explain(error)}`)
     await rig.load.stop()
     await commands()
@@ -77,7 +79,7 @@ export const OPERATIONS = {
   shrink: {
     weight: 2,
     async run(scene) {
-      const { rig, site } = scene
+      const { site } = scene
       const [set = [], ...others] = await site.sets()
       if (others.length === 0) await addSet(scene)
       await deleteSnapshots(scene)
@@ -86,7 +88,6 @@ export const OPERATIONS = {
         await site.gluster(`--wait ${command} start`)
         await site.gluster(`${command} commit`)
       })
-      rig.backup?.discard()
     },
   },
   move: {

@@ -40,6 +40,10 @@ async function begin(scene: Scene, fault: Named<Fault>): Promise<void> {
   await fault.begin(scene)
 }
 
+function workDuring({ rig, site }: Scene, fault: Fault): Promise<void> {
+  return rig.load.work(fault.needsProgress && site.type.isRedundant ? Infinity : FAULT_MS_MAX)
+}
+
 /** The victim or all servers lose power, and boot again. */
 export async function aftershock(scene: Scene, stream: string): Promise<void> {
   const { 'power-one': one, 'power-all': all } = FAULTS
@@ -74,7 +78,7 @@ async function endure(
     await pause(REST_MS)
   }
   await begin(scene, fault)
-  if (!isQuiet || worksDuring) await rig.load.work(FAULT_MS_MAX)
+  if (!isQuiet || worksDuring) await workDuring(scene, fault)
   if (fault.isSilent) await operate(scene, stream)
   if (isQuiet) rig.load.halt()
   if (
@@ -156,7 +160,7 @@ export async function playStep(rig: Rig, number: number, name: string): Promise<
     await step.run(scene)
   } else {
     await begin(scene, { ...step, name })
-    await rig.load.work(FAULT_MS_MAX)
+    await workDuring(scene, step)
     await step.end(scene)
   }
   await verify(rig)

@@ -81,3 +81,16 @@ export function factsOf(tree: Tree): Facts {
     ]),
   )
 }
+
+/**
+ * For each content of a file, the number of inodes that have it. No rename changes that, so it reveals
+ * a file that is lost under both names, and a hard link that has become a copy.
+ */
+export function inodeFacts(tree: Tree): Facts {
+  const inodes = new Map<string, Set<string>>()
+  for (const { kind, content, inode } of Object.values(tree))
+    if (kind === 'file') inodes.set(content, (inodes.get(content) ?? new Set<string>()).add(inode))
+  return Object.fromEntries(
+    [...inodes].map(([content, { size }]) => [`inodes with ${content}`, `${size}`]),
+  )
+}

@@ -5,10 +5,11 @@
 
 import { dirname } from 'node:path'
 import { decodeName } from '@ashlar/core'
+import { TORN, ZEROS } from '../agent/stamps.ts'
 import { requireNone } from '../broken-promise.ts'
 import { type Client, MOUNT } from '../client.ts'
 import { ABSENT, ANY, exactly, type Facts, violations, type Write } from '../history.ts'
-import { describeXattrs, type Entry, type Tree } from '../scan.ts'
+import { describeXattrs, type Entry, inodeFacts, type Tree } from '../scan.ts'
 import { type Actor, numbers, type RoundContext, type Workload } from './workload.ts'
 
 const DIRECTORIES = numbers(12).map(n => `d${n}`)
@@ -26,6 +27,14 @@ function newEntry(kind: Entry['kind'], stamp: string): Entry {
 }
 
 function treeFacts(tree: Tree): Facts {
+  // An interrupted create leaves a file without a stamp.
+  const stamped = Object.entries(tree).filter(
+    ([, { content }]) => content !== TORN && content !== ZEROS,
+  )
+  return { ...entryFacts(tree), ...inodeFacts(Object.fromEntries(stamped)) }
+}
+
+function entryFacts(tree: Tree): Facts {
   return Object.fromEntries(
     Object.entries(tree).flatMap(([path, { kind, content, mode, xattrs }]) => [
       [`tree/${path}`, `${kind} ${content}`.trim()],
@@ -228,7 +237,7 @@ export const tree: Workload = {
         )
         requireNone(
           'an old mount shows the same tree as a new mount',
-          violations(exactly(Object.fromEntries(verified)), treeFacts(own)),
+          violations(exactly(Object.fromEntries(verified)), entryFacts(own)),
         )
         return new TreeActor(client, context, tops, own)
       }),
