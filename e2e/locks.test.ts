@@ -295,7 +295,7 @@ describe
       )
   }
 
-  test('are held on the new graph, and after a reconnect', async () => {
+  longOnly(test)('are held on the new graph, and after a reconnect', async () => {
     const paths = KINDS.map(kind => join(mounts[0].path, `held-${kind}`))
     const holder = start(HOLD, ...paths)
     expect(await holder.says()).toBe('held')

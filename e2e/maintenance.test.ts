@@ -1,11 +1,11 @@
 /** `peer maintenance` and `pool restart` on two servers. */
 
-import { poolSkipReason, TestPool, type TestServer } from '@ashlar/testkit'
+import { longOnly, poolSkipReason, TestPool, type TestServer } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { damagedFiles, startWriter } from './writer.ts'
 
 describe.skipIf(poolSkipReason() !== undefined)('planned outages', () => {
-  test('a writer notices neither a maintenance nor a restart of the pool', async () => {
+  longOnly(test)('a writer notices neither a maintenance nor a restart of the pool', async () => {
     await using pool = await TestPool.create()
     const [one, two] = (await pool.form(2)) as [TestServer, TestServer]
     await one.sh(`gluster --mode=script volume create gv0 replica 2 server{1,2}:/data/gv0 force

@@ -12,7 +12,6 @@ const PAGES = [
   'first-steps',
   ...[...TABLE.matchAll(/\(docs\/([\w-]+)\.md/g)].map(match => match[1]),
 ]
-const OFF_SITE = PAGES.indexOf('geo-replication')
 
 /** Blocks that cannot run here. The tests of the packages and of TLS have them. */
 const OMITTED = /apt install|\/usr\/lib\/ssl|server\.ssl on/
@@ -113,19 +112,7 @@ describe.skipIf(diskPoolSkipReason() !== undefined)(
       expect(await primary.sh('cat /mnt/gv0/projects/plan.txt')).toBe('draft\n')
     }
 
-    test.each(PAGES.slice(0, OFF_SITE))('the commands of %s succeed', follow)
-
-    describe('known issue: features.uss breaks glusterfind and geo-replication', () => {
-      let listed: string
-      beforeAll(async () => {
-        listed = await primary.sh('glusterfind query --full gv0 /run/all && cat /run/all || true')
-      })
-      // With the fix, the remaining pages must work with the option on.
-      afterAll(() => primary.gluster('volume set gv0 features.uss off'))
-      test.fails('a full list has the files', () => expect(listed).toContain('projects/plan.txt'))
-    })
-
-    test.each(PAGES.slice(OFF_SITE))('the commands of %s succeed', follow)
+    test.each(PAGES)('the commands of %s succeed', follow)
 
     test('the full backup has listed the files', async () => {
       expect(await primary.sh('cat /run/full-list')).toContain('NEW projects/plan.txt')

@@ -78,7 +78,7 @@ export const LONG_COSTS = {
   'e2e/striped.long.test.ts': 100,
   'e2e/system-packages.long.test.ts': 'it bootstraps Debian, with tools that .ci/run does not install',
   'e2e/torture-seeds.long.test.ts': 200,
-  'e2e/torture.long.test.ts': 300,
+  'e2e/torture.long.test.ts': 350,
   'e2e/upgrade.long.test.ts': 'it builds the previous release from git history, in about 300 s',
   'interop/ansible.long.test.ts': '.ci/run does not install Ansible',
   'interop/bitrot.long.test.ts': 50,
