@@ -1,9 +1,10 @@
 /** What heals take out of the tree of a brick that may let removals wait. */
 
 import { existsSync, readdirSync } from 'node:fs'
-import { EntrylkCommand, type FopArgs } from '@ashlar/core'
+import { Dict, EntrylkCommand, type FopArgs } from '@ashlar/core'
 import { BrickSet, good } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { anonymousDirectoryOf } from './anonymous-inode.ts'
 import { bare, bareSet } from './fixtures/bare-set.ts'
 import { healInode } from './inode.ts'
 
@@ -43,3 +44,23 @@ it('unlinks nothing on a GlusterFS brick while a directory is locked', async () 
   expect(existsSync(aside)).toBe(true)
   expect(readdirSync(aside)).toEqual([])
 })
+
+it.each([[[1]], [[0, 1, 2]]])(
+  'clears the changelog of the anonymous directory of bricks %j, and copies nothing',
+  async holders => {
+    await bricks.join(bare, { 'volume-id': VOLUME_ID, 'use-anonymous-inode': 'on' })
+    const { name, gfid } = anonymousDirectoryOf(bareSet())!
+    for (const index of holders)
+      good(await bricks.brick(index).mkdir(`/${name}`, 0o755, new Dict().setGfid('gfid-req', gfid)))
+    await bricks.write(`/${name}/parked`, 'content', [1])
+    for (const accused of ['dirty', 0] as const)
+      await bricks.blame(1, `/${name}`, accused, [0, 1, 1])
+    expect(await healInode(bareSet(), gfid)).toEqual({ kind: 'healed' })
+    expect(bricks.indices(1)).toMatchObject({ xattrop: [], dirty: [] })
+    expect(bricks.roots.map(root => existsSync(`${root}/${name}/parked`))).toEqual([
+      false,
+      true,
+      false,
+    ])
+  },
+)

@@ -5,10 +5,19 @@
  * which: a new brick is in the volfile before any client blames it.
  */
 
-import { Dict, type Gfid, inodeLoc, parseVolfile, type Step, Xattrop } from '@ashlar/core'
+import {
+  Dict,
+  errnoText,
+  type Gfid,
+  inodeLoc,
+  parseVolfile,
+  type Step,
+  Xattrop,
+} from '@ashlar/core'
 import { decodeCounters, encodeCounters, isZero, negated } from '@ashlar/formats'
+import { failuresIn, isGone } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { HealJob } from './job.ts'
+import { HEALED, HealJob, type Outcome, unhealed } from './job.ts'
 import { touchCounters } from './undo.ts'
 
 const PREFIX = 'trusted.afr.'
@@ -38,6 +47,20 @@ export async function clearIndex(set: ReplicaSet, gfid: Gfid): Promise<boolean> 
   } finally {
     job.end()
   }
+}
+
+/** Sets all counters of an inode to zero without a heal. It is idempotent, and so needs no lock. */
+export async function resetChangelog({ set, ctx, loc, members }: HealJob): Promise<Outcome> {
+  const dict = new Dict()
+  for (const key of [...set.pendingKeys, set.dirtyKey])
+    dict.setBytes(key, encodeCounters([0, 0, 0]))
+  const replies = await set.onAll(members, async child => {
+    const reset = await child.xattrop(ctx, { loc, op: Xattrop.GET_AND_SET, dict })
+    // The index follows the counters in the reply, which were the old ones.
+    return reset.ok ? child.xattrop(ctx, { loc, op: Xattrop.ADD_ARRAY, dict }) : reset
+  })
+  const failed = failuresIn(replies).find(each => !isGone(each))
+  return failed === undefined ? HEALED : unhealed(failed.errno, errnoText(failed.errno))
 }
 
 /** A brick's pending counters for bricks that are not in the set. */

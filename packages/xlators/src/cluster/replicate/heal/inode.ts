@@ -8,6 +8,8 @@ import { Errno, errnoText, type Gfid } from '@ashlar/core'
 import { ChangeKind } from '@ashlar/formats'
 import { type ChildMask, has, size } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
+import { anonymousDirectoryOf } from './anonymous-inode.ts'
+import { resetChangelog } from './clear-index.ts'
 import {
   type Replicas,
   isAbsent,
@@ -120,6 +122,8 @@ async function healJob(
   if (!isAny(needs)) return isAny(needsOf(set, replicas)) ? waitsForAbsent(set, job.members) : CLEAN
   if (isInTransaction(job, replicas))
     return prefetched === undefined ? { kind: 'busy' } : healJob(job, wanted, undefined)
+  // Each brick has its own anonymous inode directory, or none: a heal would merge them, or never end.
+  if (job.inode.gfid === anonymousDirectoryOf(set)?.gfid) return resetChangelog(job)
   const both = needs.data && needs.metadata && wanted.data && wanted.metadata
   if (both && maybeNewFile(set, replicas)) {
     const outcome = await healNewFile(job)
