@@ -28,6 +28,7 @@ import {
   UNLINK_NO_LINKTO,
   WATCH_KEY,
   WATCH_RULES_KEY,
+  WHOLE_LISTING,
   WITHOUT_LOCKED,
 } from '@ashlar/core'
 import { FROM_DISK, READ_SUSPECT } from './inspection-protocol.ts'
@@ -79,6 +80,7 @@ export const EXTENSIONS: ReadonlyMap<string, Extension> = new Map([
   [ONLY_GRANTED, { crosses: true, reason: 'each brick migrates its own locks' }],
   [WATCH_KEY, { crosses: true, reason: 'it is part of upcalls only, and names an entry' }],
   [WATCH_RULES_KEY, { crosses: true, reason: 'protocol/client consumes it' }],
+  [WHOLE_LISTING, { crosses: true, reason: 'it must pass shard, and distribute consumes it' }],
   [OBJECT_GONE, { crosses: true, reason: 'it never leaves a brick' }],
 ])
 

@@ -38,3 +38,9 @@ test.each([
   expect([...reply.entries[0].dict.keys()]).toEqual(passing)
   expect([...xdata.keys()]).toEqual(KEYS)
 })
+
+test('the request for a whole listing passes, or a backup would miss a subvolume that is down', async () => {
+  const xlator = confineExtensions(new Recorder(), [])
+  await xlator.readdirp(ROOT_CTX, { xdata: new Dict().setInt(core.WHOLE_LISTING, 1) })
+  expect(xlator.seen).toEqual([core.WHOLE_LISTING])
+})
