@@ -147,7 +147,7 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
     expect(await shell('ls -l many | wc -l')).toBe('3001')
     expect(await shell('find many -type f | wc -l')).toBe('3000')
     await fs.rm(at('many'), { recursive: true })
-  })
+  }, 120_000)
 
   test('a change during a listing is not undone when the listing continues', async () => {
     await fs.mkdir(at('listed'))

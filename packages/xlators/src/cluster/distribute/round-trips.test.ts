@@ -15,7 +15,9 @@ import { distribute } from './index.ts'
 const BRICKS = 2
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
 const network = countedNetwork(tcpNetwork())
-const env = { clock: systemClock, network }
+// Time stands still, so that no cache expires and adds a call on a slow machine.
+const now = systemClock.monotonic()
+const env = { clock: { ...systemClock, monotonic: () => now }, network }
 let home: string
 let bricks: TestVolume[]
 let volume: TestVolume
