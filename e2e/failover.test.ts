@@ -29,7 +29,7 @@ const HEALED_MS_MAX = 20_000
 const FILES = sized(60, 300)
 const FILE_BYTES = 64 * 1024
 
-describe.skipIf(obstacle !== undefined)('the loss of one brick of three', () => {
+longOnly(describe.skipIf(obstacle !== undefined))('the loss of one brick of three', () => {
   let cluster: Cluster
   let mount: Mount
   const at = (name: string): string => `${mount.path}/${name}`
@@ -87,7 +87,7 @@ describe.skipIf(obstacle !== undefined)('the loss of one brick of three', () => 
     },
   )
 
-  longOnly(test)('a brick hangs: writes wait for the ping-timeout that was set last', async () => {
+  test('a brick hangs: writes wait for the ping-timeout that was set last', async () => {
     const heard = async (): Promise<number> =>
       (await fs.readFile(mount.log, 'utf8')).split('options changed').length
     const before = await heard()

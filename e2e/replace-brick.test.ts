@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { blocksOf } from './manual.ts'
 import { startChurn } from './churn.ts'
 
-describe.skipIf(poolSkipReason() !== undefined)('replace-brick in stages', () => {
+longOnly(describe.skipIf(poolSkipReason() !== undefined))('replace-brick in stages', () => {
   let pool: TestPool
   let one: TestServer
   let two: TestServer
@@ -45,7 +45,7 @@ describe.skipIf(poolSkipReason() !== undefined)('replace-brick in stages', () =>
     await one.sh('umount /mnt/a')
   })
 
-  longOnly(test)('pauses, aborts and commits on a replicated volume', async () => {
+  test('pauses, aborts and commits on a replicated volume', async () => {
     await one.gluster('volume create r replica 2 server1:/data/brick1/r server2:/data/brick1/r')
     await one.gluster('volume start r')
     await mount('r')

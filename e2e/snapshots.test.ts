@@ -1,11 +1,11 @@
 // The life of one snapshot, with real processes. Types, pools and crashes are in snapshots.long.test.ts.
 import { existsSync, readdirSync } from 'node:fs'
 import { open, readFile, rm, writeFile } from 'node:fs/promises'
-import { Cluster } from '@ashlar/testkit'
+import { Cluster, longOnly } from '@ashlar/testkit'
 import { expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
-test.skipIf(obstacle !== undefined)(
+longOnly(test.skipIf(obstacle !== undefined))(
   'a snapshot brings deleted files back',
   { timeout: 90_000 },
   async () => {

@@ -2,13 +2,13 @@
 // of them before nor one that has just been made.
 import { spawnSync } from 'node:child_process'
 import * as fs from 'node:fs/promises'
-import { Cluster, isAlive, type Mount, signal, until } from '@ashlar/testkit'
+import { Cluster, isAlive, longOnly, type Mount, signal, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
 const NOTICED_MS_MAX = 20_000
 
-describe.skipIf(obstacle !== undefined)('two partitioned replicas', () => {
+longOnly(describe.skipIf(obstacle !== undefined))('two partitioned replicas', () => {
   let cluster: Cluster
   let mount: Mount
   const at = (name: string): string => `${mount.path}/${name}`

@@ -5,7 +5,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import * as fs from 'node:fs/promises'
 import type { VolumeProcesses } from '@ashlar/contract'
-import { Cluster, type Mount, run, signal, until, skipReason } from '@ashlar/testkit'
+import { Cluster, longOnly, type Mount, run, signal, skipReason, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
@@ -35,7 +35,7 @@ sys.stdin.read()
 
 type State = VolumeProcesses['bricks'][number]
 
-describe.skipIf(missing !== undefined)('a replica 2 volume in use', () => {
+longOnly(describe.skipIf(missing !== undefined))('a replica 2 volume in use', () => {
   let cluster: Cluster
   let mount: Mount
   let file: string

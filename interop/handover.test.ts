@@ -1,6 +1,6 @@
 // A server changes hands: the daemon, the volume's definition and the bricks of one kind are served
 // by the other, and back.
-import { longCases, longOnly } from '@ashlar/testkit'
+import { longOnly } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { OPERATIONS } from './operations.ts'
 import { HOST, type Kind, obstacle, Site, TREE, VOLUME } from './servers.ts'
@@ -20,39 +20,36 @@ for brick in /data/brick*; do
     sed 's/^\\(trusted.glusterfs.dht=0x\\)00000001/\\100000000/'
 done`
 
-describe.skipIf(obstacle !== undefined)('a server is handed over', () => {
-  test.each(['glusterfs', ...longCases('ours' as const)] as const)(
-    'from %s and back',
-    async first => {
-      await using site = await Site.start(first, 3)
-      const second = OTHER[first]
+longOnly(describe.skipIf(obstacle !== undefined))('a server is handed over', () => {
+  test.each(['glusterfs', 'ours'] as const)('from %s and back', async first => {
+    await using site = await Site.start(first, 3)
+    const second = OTHER[first]
 
-      await site.mount(first, MOUNT)
-      for (const [i, { does }] of OPERATIONS.entries())
-        await site.in(MOUNT, `mkdir ${i}; cd ${i}; ${does}`)
-      const before = await site.in(MOUNT, TREE)
-      const bricks = await site.in('/', BRICK_XATTRS)
-      await site.unmount(MOUNT)
+    await site.mount(first, MOUNT)
+    for (const [i, { does }] of OPERATIONS.entries())
+      await site.in(MOUNT, `mkdir ${i}; cd ${i}; ${does}`)
+    const before = await site.in(MOUNT, TREE)
+    const bricks = await site.in('/', BRICK_XATTRS)
+    await site.unmount(MOUNT)
 
-      await site.handOver(second)
-      await site.mount(second, MOUNT)
-      expect(await site.in(MOUNT, TREE)).toBe(before)
-      expect(await site.in('/', BRICK_XATTRS)).toBe(bricks)
-      await site.in(
-        MOUNT,
-        'mkdir more; for i in $(seq 20); do echo $i > more/$i; done; mv 0 zero; rm -r 1',
-      )
-      const changed = await site.in(MOUNT, TREE)
-      await site.unmount(MOUNT)
+    await site.handOver(second)
+    await site.mount(second, MOUNT)
+    expect(await site.in(MOUNT, TREE)).toBe(before)
+    expect(await site.in('/', BRICK_XATTRS)).toBe(bricks)
+    await site.in(
+      MOUNT,
+      'mkdir more; for i in $(seq 20); do echo $i > more/$i; done; mv 0 zero; rm -r 1',
+    )
+    const changed = await site.in(MOUNT, TREE)
+    await site.unmount(MOUNT)
 
-      await site.handOver(first)
-      await site.mount(first, MOUNT)
-      expect(await site.in(MOUNT, TREE)).toBe(changed)
-      await site.in(MOUNT, 'rm -r *; test -z "$(ls -A)"')
-    },
-  )
+    await site.handOver(first)
+    await site.mount(first, MOUNT)
+    expect(await site.in(MOUNT, TREE)).toBe(changed)
+    await site.in(MOUNT, 'rm -r *; test -z "$(ls -A)"')
+  })
 
-  longOnly(test)('with a brick that was reset, and one that GlusterFS renumbers', async () => {
+  test('with a brick that was reset, and one that GlusterFS renumbers', async () => {
     await using site = await Site.start('ours', 3)
     const [one, two] = [`${HOST}:/data/brick1`, `${HOST}:/data/brick2`]
     await site.gluster(`volume reset-brick ${VOLUME} ${two} start`)

@@ -6,9 +6,9 @@ import { type Kind, obstacle, Site, TREE, VOLUME } from './servers.ts'
 
 const SITES: readonly { readonly server: Kind; readonly bricks: number }[] = [
   { server: 'ours', bricks: 2 },
-  { server: 'glusterfs', bricks: 2 },
   ...longCases(
     { server: 'glusterfs', bricks: 1 } as const,
+    { server: 'glusterfs', bricks: 2 } as const,
     { server: 'glusterfs', bricks: 3 } as const,
   ),
 ]
