@@ -3,7 +3,7 @@
  * that only the assertion can be the expected failure. With the fix, drop `.fails` and the tolerance.
  */
 
-import { existsSync, linkSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import * as fs from 'node:fs/promises'
 import { flockAsync, LOCK_EX } from '@ashlar/sys'
 import { Cluster } from '@ashlar/testkit'
@@ -65,21 +65,5 @@ describe.skipIf(obstacle !== undefined)('known issue:', () => {
       counts = [(await fs.stat(`${path}/linked`)).nlink, (await fs.stat(`${path}/new`)).nlink]
     })
     test.fails('another mount counts the links', () => expect(counts).toEqual([2, 1]))
-  })
-
-  // The test kit's `describeTree` skips such an entry. Each brick gets one, since any may serve the listing.
-  describe('a heal of a disperse set can leave an entry .heal-GFID on one brick', () => {
-    let names: string[]
-    beforeAll(async () => {
-      await cluster.volume('parked', 3, {}, ['disperse', '3'])
-      await cluster.command('volume', 'heal', 'parked', 'disable')
-      const mount = await cluster.mount('parked')
-      await fs.writeFile(`${mount.path}/file`, 'data')
-      await mount.unmount()
-      for (const path of [1, 2, 3].map(n => cluster.brickPath('parked', n)))
-        linkSync(`${path}/file`, `${path}/.heal-${crypto.randomUUID()}`)
-      names = await fs.readdir((await cluster.mount('parked')).path)
-    })
-    test.fails('a listing omits the entry', () => expect(names).toEqual(['file']))
   })
 })

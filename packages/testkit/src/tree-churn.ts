@@ -151,8 +151,6 @@ export class TreeChurn {
 export async function describeTree(volume: TestVolume, path = '', entry?: Loc): Promise<string[]> {
   const { top, ctx, graph } = volume
   const found = await volume.lookup(entry ?? '/')
-  // A listing of a disperse set can show an entry that a heal has parked on one brick.
-  if (errnoOf(found) === Errno.ENOENT && entry?.name.startsWith('.heal-') === true) return []
   const { stat } = good(found)
   const inode = graph.inodes.find(stat.gfid) as Inode
   const loc = inodeLoc(inode)

@@ -33,8 +33,6 @@ export interface Operation {
   unsure: boolean
   /** The gfid of the open file that it has read, written, truncated or synced. */
   file?: string
-  /** The gfid of the file whose entry it removes or replaces. */
-  removes?: string
   /** Its client lacked a brick when it began or ended. */
   degraded?: boolean
 }

@@ -97,25 +97,21 @@ describe('known issue:', () => {
     test.fails('a read returns the write or fails', () =>
       expect([OLD + NEW, 'failed']).toContain(read))
   })
+})
 
-  // `#partlyDeleted` in simulate.ts excuses such a file.
-  describe('a dispersed file can remain if a crash interrupts its deletion while a brick is outdated', () => {
-    let found: string[]
-    beforeAll(async () => {
-      const { cluster, client, write, startBricks, differences } = await start(DISPERSED)
-      cluster.stopBrick(2, false)
-      await write(NEW)
-      await cluster.timeline.run(cluster.timeline.now + SETTLE_MS)
-      // All processes die when the unlink has reached one brick.
-      const hasFile = (index: number) => cluster.brick(index).disk.store.root.entries.has('f')
-      void client.volume.unlink('/f')
-      await cluster.timeline.run(cluster.timeline.now + SETTLE_MS, () => !BRICKS.every(hasFile))
-      cluster.stopClient(client, true)
-      for (const index of BRICKS) cluster.stopBrick(index, false)
-      expect(BRICKS.filter(hasFile)).toHaveLength(2)
-      await startBricks(BRICKS)
-      found = differences()
-    })
-    test.fails('self-heal completes or undoes the deletion', () => expect(found).toEqual([]))
-  })
+test('self-heal completes a deletion on disperse that a crash interrupts while a brick is outdated', async () => {
+  const { cluster, client, write, startBricks, differences } = await start(DISPERSED)
+  cluster.stopBrick(2, false)
+  await write(NEW)
+  await cluster.timeline.run(cluster.timeline.now + SETTLE_MS)
+  // All processes die when the unlink has reached one brick.
+  const hasFile = (index: number) => cluster.brick(index).disk.store.root.entries.has('f')
+  void client.volume.unlink('/f')
+  await cluster.timeline.run(cluster.timeline.now + SETTLE_MS, () => !BRICKS.every(hasFile))
+  cluster.stopClient(client, true)
+  for (const index of BRICKS) cluster.stopBrick(index, false)
+  expect(BRICKS.filter(hasFile)).toHaveLength(2)
+  await startBricks(BRICKS)
+  expect(differences()).toEqual([])
+  expect(BRICKS.filter(hasFile)).toEqual([])
 })

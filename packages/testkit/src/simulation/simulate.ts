@@ -9,7 +9,7 @@ import { type SimulatedClient, SimulatedCluster } from './cluster.ts'
 import { heldLocks, treeOf } from './copies.ts'
 import { DegradedSet } from './degraded-set.ts'
 import { SeededRandom } from '../seeded-random.ts'
-import { blockRegister, condensed, History, nameRegister, UNKNOWN, valuesOf } from './history.ts'
+import { blockRegister, condensed, History, nameRegister, valuesOf } from './history.ts'
 import { Incidents } from './incidents.ts'
 import { Migrations } from './migrations.ts'
 import { makePlan, type Plan, type PlanWishes, planText } from './plan.ts'
@@ -191,32 +191,10 @@ class Run {
     problems.push(...heldLocks(this.#cluster))
     const differing = this.#differences()
     if (this.#plan.disperse?.crashes === true) problems.push(...this.#undecodable())
-    const excused = this.#partlyDeleted(differing)
     if (!this.#promises) problems.push(...(await this.#untold(differing)))
-    else if (excused.length > 0) {
-      const isExcused = (problem: string): boolean => excused.some(gfid => problem.includes(gfid))
-      problems.push(
-        ...(await this.#untold(differing)),
-        ...this.#checkState().filter(problem => !isExcused(problem)),
-      )
-    } else if (differing.length > 0) problems.push(...differing)
+    else if (differing.length > 0) problems.push(...differing)
     else problems.push(...this.#checkState())
     if (problems.length > 0) this.#history.note(`--- wrong: ${problems.join('\n')}`)
-  }
-
-  /**
-   * A deletion that a crash interrupts removes some fragments. If other bricks are outdated by a
-   * failure as well, too few remain, and the file stays in `heal info` until it is deleted again.
-   * Returns the gfids of such files if nothing else differs.
-   */
-  #partlyDeleted(differing: readonly string[]): string[] {
-    if (this.#plan.disperse?.crashes !== true || !this.#bricksFail) return []
-    const interrupted = this.#history.operations.flatMap(({ errno, removes }) =>
-      errno === UNKNOWN && removes !== undefined ? [removes] : [],
-    )
-    const files = differing.filter(line => !line.endsWith('in the heal index'))
-    if (!files.every(line => interrupted.some(gfid => line.includes(gfid)))) return []
-    return interrupted.filter(gfid => files.some(line => line.includes(gfid)))
   }
 
   get #bricksFail(): boolean {

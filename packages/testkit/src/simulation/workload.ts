@@ -318,7 +318,6 @@ export class Workload {
     if (source !== target) {
       operation.writes.set(source, EMPTY)
       operation.writes.set(target, gfid)
-      operation.removes = gfidText(newloc.inode.gfid)
     }
     const reply = await this.#volume.rename(oldloc, newloc)
     if (reply.ok && gfidText(reply.stat.gfid) !== gfid)
@@ -347,7 +346,6 @@ export class Workload {
     await this.#visit(path)
     const loc = await this.#volume.present(path)
     operation.writes.set(registerOf(loc), EMPTY)
-    operation.removes = gfidText(loc.inode.gfid)
     this.#end(operation, errnoOf(await this.#volume.unlink(loc)))
   }
 

@@ -1,4 +1,12 @@
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  linkSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import {
   defineXlator,
   Errno,
@@ -338,6 +346,47 @@ test('a rename that reached half of the bricks loses no file', async () => {
   await heal()
   expect(tree(0)).toEqual(tree(5))
   expect(await volume.read(`/${tree(0)[0]}`)).toBe('content')
+})
+
+/** Only bricks 0 and 1 of 2+1 have current fragments of `/f`. */
+async function degradeFile(): Promise<void> {
+  await start(2, 1)
+  await volume.write('/f', 'old')
+  await volume.write('/other', 'other')
+  await rejoin()
+  await cut(2)
+  const fd = await volume.open('/f')
+  good(await write(fd, Buffer.from('new')))
+  fd.unref()
+  await rejoin()
+}
+
+test('an interrupted rename over a degraded file is completed', async () => {
+  await degradeFile()
+  failFops([1, 2], Errno.ENOTCONN, 'rename')
+  expect(errnoOf(await volume.rename('/other', '/f'))).not.toBe(0)
+  await rejoin()
+  await heal()
+  expect(await volume.read('/f')).toBe('other')
+  expect(tree(0)).toEqual(tree(2))
+})
+
+test('an unreadable file that no client has deleted keeps its fragments', async () => {
+  await degradeFile()
+  good(await bricks.brick(0).unlink('/f'))
+  healerOf((await startDaemon()).top)!.healIndex()
+  await until('the entry is back', 10_000, () => tree(0).includes('f'))
+  expect(tree(1)).toContain('f')
+})
+
+test('a listing omits the temporary names of self-heal, but not a user’s of that form', async () => {
+  await start(2, 1)
+  const own = `.heal-${crypto.randomUUID()}`
+  await volume.write(`/${own}`, 'data')
+  // Each brick gets one, since any may serve the listing.
+  for (const root of bricks.roots)
+    linkSync(`${root}/${own}`, `${root}/.heal-${crypto.randomUUID()}`)
+  expect(await volume.names('/')).toEqual([own])
 })
 
 test('a full heal compares the entries of a directory that a client is changing', async () => {

@@ -10,6 +10,7 @@ import {
   type Dirent,
   type DirentPlus,
   EMPTY_IATT,
+  entryLoc,
   Errno,
   type Failure,
   failure,
@@ -25,10 +26,11 @@ import { type ChildMask, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
 import { internalCtx } from '../shared/child-set.ts'
 import { IndexView } from '../shared/heal/index-view.ts'
 import { ListingProgress } from '../shared/listing-progress.ts'
-import { isBrickFault } from '../shared/replies.ts'
+import { isBrickFault, isGone } from '../shared/replies.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import type { Inspector } from './inspect.ts'
+import { mayBeParked } from './parked-name.ts'
 import type { Transactions } from './transactions.ts'
 
 interface OpenDirectory {
@@ -149,7 +151,9 @@ export class Listings {
       state.brick = brick
       const reply = await read(brick, offset)
       if (reply.ok) {
-        const entries = state.progress.record(reply.entries)
+        let entries = state.progress.record(reply.entries)
+        if (entries.some(({ name }) => mayBeParked(name)))
+          entries = await this.#withoutParked(ctx, args.fd, entries)
         const last = reply.entries.at(-1)
         if (entries.length > 0 || reply.eof || last === undefined) return { ...reply, entries }
         if (last.offset === offset) return failure(Errno.EIO)
@@ -160,6 +164,21 @@ export class Listings {
       failed |= only(brick)
       if (!restart(offset === 0n ? state.progress : state.progress.takeOver(offset))) return reply
     }
+  }
+
+  /** Omits the temporary names of self-heal, which only a minority of the bricks has. */
+  async #withoutParked<E extends Dirent>(caller: Ctx, fd: Fd, entries: readonly E[]): Promise<E[]> {
+    const ctx = internalCtx(caller, '')
+    const shown: E[] = []
+    for (const entry of entries) {
+      if (mayBeParked(entry.name)) {
+        const loc = entryLoc(fd.inode, entry.name, fd.inode.table.create())
+        const found = await this.#inspector.lookup(ctx, { loc })
+        if (!found.ok && isGone(found)) continue
+      }
+      shown.push(entry)
+    }
+    return shown
   }
 
   async #choose(ctx: Ctx, fd: Fd, excluded: ChildMask): Promise<number | Failure> {

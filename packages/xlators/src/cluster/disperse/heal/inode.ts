@@ -14,7 +14,7 @@ import { namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
 import { failuresIn, succeeded } from '../../shared/replies.ts'
 import { lockStep } from '../acquire.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { Change, type InodeLock } from '../inode-lock.ts'
+import type { InodeLock } from '../inode-lock.ts'
 import { dataSinks, prepareSinks, rebuild } from './data.ts'
 import { healEntries } from './entry.ts'
 import { healMetadata } from './metadata.ts'
@@ -117,13 +117,7 @@ class InodeHeal {
     const place = await placeByNames(child, HEAL_CTX, this.#inode, names)
     if ('ok' in place) return this.#incomplete(present)
     return set.withInode(place.parent, S_IFDIR, parent =>
-      locked(set, parent, async lock => {
-        const failed = await this.#names.heal(lock, place.name)
-        // Only a heal of the parent removes a temporary name.
-        if (this.#names.asides.size > 0)
-          await set.addTo(lock.present, lock.ctx, parent, () => ({ dirty: Change.METADATA }))
-        return failed
-      }),
+      locked(set, parent, lock => this.#names.heal(lock, place.name)),
     )
   }
 

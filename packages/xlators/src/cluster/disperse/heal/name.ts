@@ -10,6 +10,7 @@ import {
   Errno,
   type Failure,
   failure,
+  type Gfid,
   gfidText,
   type Iatt,
   type Inode,
@@ -32,8 +33,10 @@ import { isGone, succeeded, whose } from '../../shared/replies.ts'
 import { groupReplies, type Replies } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change, type InodeLock } from '../inode-lock.ts'
+import { parkedName } from '../parked-name.ts'
 import { volumeXattrs } from './metadata.ts'
 import { DISCONNECTED, firstFailure, type Unhealed, unhealed } from './outcome.ts'
+import { removedBy } from './removal.ts'
 
 const TARGET_BYTES_MAX = 4096
 /** The object was renamed, and the heal of its new parent must claim it first. */
@@ -45,6 +48,8 @@ export class NameHealer {
   /** The temporary names that this healer has created, and that must be healed too. */
   readonly asides = new Set<string>()
   readonly #set: DisperseSet
+  /** The inodes whose interrupted removal this healer completes. */
+  readonly #removed = new Set<Gfid>()
 
   constructor(set: DisperseSet) {
     this.#set = set
@@ -60,7 +65,7 @@ export class NameHealer {
     const errors = replies.map(reply => (reply?.ok === false && !isGone(reply) ? reply : undefined))
     const unread = firstFailure(set, errors, `look up ${name}`)
     if (unread !== undefined) return unread
-    const sources = await this.#decide(lock, replies)
+    const sources = await this.#decide(lock, name, replies)
     if (sources === undefined)
       return unhealed(Errno.EIO, `the bricks do not show whether ${name} should exist`)
     if (!lock.intact) return DISCONNECTED
@@ -71,7 +76,10 @@ export class NameHealer {
         found?.ok === true ? await this.#remove(child, parent, name, found.stat) : undefined
       if (source?.ok !== true) return failed
       if (failed === DEFERRED && found?.ok === true) {
-        const aside = this.#entry(parent, `.heal-${gfidText(found.stat.gfid)}`)
+        const aside = this.#entry(parent, parkedName(found.stat.gfid))
+        // Only a heal of the parent removes the temporary name, so the parent enters the index first.
+        const marks = await set.addTo(present, lock.ctx, parent, () => ({ dirty: Change.METADATA }))
+        if (marks[index]?.ok === false) return marks[index]
         const moved = await this.#rename(child, parent, name, found.stat, aside)
         if (moved !== undefined) return moved
         this.asides.add(aside.name)
@@ -85,7 +93,32 @@ export class NameHealer {
   }
 
   /** The bricks whose entry, or lack of one, is right. NO_CHILDREN: the entry must be removed. */
-  async #decide(lock: InodeLock, replies: Replies<LookupReply>): Promise<ChildMask | undefined> {
+  async #decide(
+    lock: InodeLock,
+    name: string,
+    replies: Replies<LookupReply>,
+  ): Promise<ChildMask | undefined> {
+    const set = this.#set
+    const elected = await this.#elect(lock, replies)
+    const entry = elected === undefined ? undefined : replies[first(elected)]
+    if (elected === undefined || entry?.ok !== true) return elected
+    const removers = await removedBy(set, lock, elected, entry.stat)
+    if (removers === undefined) return undefined
+    if (removers === NO_CHILDREN) return elected
+    const { gfid } = entry.stat
+    set.env.log.warning('completing an interrupted removal', { name, gfid: gfidText(gfid) })
+    this.#removed.add(gfid)
+    // A rename has given the name to another inode.
+    for (const group of groupReplies(replies, removers, ({ stat }) => stat.gfid)) {
+      const successor = replies[first(group)]
+      if (successor?.ok !== true || !(await this.#mayExist(successor.stat))) continue
+      return whose(replies, set.all, reply => reply.ok && reply.stat.gfid === successor.stat.gfid)
+    }
+    return NO_CHILDREN
+  }
+
+  /** Decides by the entries alone, without the state of their fragments. */
+  async #elect(lock: InodeLock, replies: Replies<LookupReply>): Promise<ChildMask | undefined> {
     const set = this.#set
     const groups = groupReplies(replies, lock.present, ({ stat }) => stat.gfid)
     const exists = (group: ChildMask): boolean => replies[first(group)]?.ok === true
@@ -107,9 +140,10 @@ export class NameHealer {
     return groups.find(group => !exists(group)) ?? NO_CHILDREN
   }
 
-  /** False only if more bricks lack the inode than the redundancy covers. */
+  /** False only if the inode is being removed, or more bricks lack it than the redundancy covers. */
   #mayExist({ gfid, type }: Iatt): Promise<boolean> {
     const set = this.#set
+    if (this.#removed.has(gfid)) return Promise.resolve(false)
     return set.withInode(gfid, type, async inode => {
       const replies = await set.onAll(set.up, child =>
         child.lookup(HEAL_CTX, { loc: inodeLoc(inode) }),
