@@ -43,29 +43,39 @@ describe.skipIf(obstacle !== undefined)('rebalance and remove-brick', { timeout:
     expect((await gluster('volume status gv0 tasks')).out).toMatch(/Task +: Rebalance/)
   })
 
-  longOnly(test)('does not commit a drain that has left a locked file, and names it', async () => {
-    const name = readdirSync(cluster.brickPath('gv0', 1) + '/b').find(n => n.startsWith('large'))
-    const locker = `import fcntl, sys; f = open(sys.argv[1], 'r+'); fcntl.lockf(f, fcntl.LOCK_EX)
+  longOnly(test)(
+    'does not commit a drain that has left a hung client’s locked file, and names it',
+    async () => {
+      const name = readdirSync(cluster.brickPath('gv0', 1) + '/b').find(n => n.startsWith('large'))
+      const locker = `import fcntl, sys; f = open(sys.argv[1], 'r+'); fcntl.lockf(f, fcntl.LOCK_EX)
 print(flush=True); sys.stdin.read()`
-    const holder = spawn('python3', ['-c', locker, `${mount}/b/${name}`])
-    await once(holder.stdout, 'data')
-    const drain = `volume remove-brick gv0 ${brick(1)}`
-    try {
-      const started = await gluster(`--wait ${drain} start`)
-      expect(started.err).toBe(`skipped: "/b/${name}": a client holds a POSIX lock on it\n`)
-      expect(started.status).toBe(1)
-      const refused = await gluster(`${drain} commit`)
-      expect(refused.err).toContain(`still on the bricks:\n  "/b/${name}"\n`)
-    } finally {
-      holder.stdin.end()
-      await once(holder, 'exit')
-    }
-    expect(await job(`${drain} start`)).toMatchObject({ state: 'completed', files: 1, skipped: 0 })
-    expect(await dataFiles(1)).toBe('')
-    expect((await gluster(`${drain} commit`)).out).toMatch(/^volume remove-brick commit: success/)
-    const fresh = await cluster.mount('gv0', { words: ['--acl'] })
-    expect(await sh(fresh.path, DESCRIBE_TREE)).toBe(before)
-  })
+      const hung = await cluster.mount('gv0')
+      const holder = spawn('python3', ['-c', locker, `${hung.path}/b/${name}`])
+      await once(holder.stdout, 'data')
+      const drain = `volume remove-brick gv0 ${brick(1)}`
+      process.kill(hung.pid!, 'SIGSTOP')
+      try {
+        const started = await gluster(`--wait ${drain} start`)
+        expect(started.err).toBe(`skipped: "/b/${name}": a client has not moved its POSIX lock\n`)
+        expect(started.status).toBe(1)
+        const refused = await gluster(`${drain} commit`)
+        expect(refused.err).toContain(`still on the bricks:\n  "/b/${name}"\n`)
+      } finally {
+        process.kill(hung.pid!, 'SIGCONT')
+        holder.stdin.end()
+        await once(holder, 'exit')
+      }
+      expect(await job(`${drain} start`)).toMatchObject({
+        state: 'completed',
+        files: 1,
+        skipped: 0,
+      })
+      expect(await dataFiles(1)).toBe('')
+      expect((await gluster(`${drain} commit`)).out).toMatch(/^volume remove-brick commit: success/)
+      const fresh = await cluster.mount('gv0', { words: ['--acl'] })
+      expect(await sh(fresh.path, DESCRIBE_TREE)).toBe(before)
+    },
+  )
 
   test('refuses to drain onto bricks without room', async () => {
     await cluster.command('volume', 'set', 'gv0', 'cluster.min-free-disk', '100%')

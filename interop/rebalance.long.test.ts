@@ -86,3 +86,32 @@ describe.skipIf(obstacle !== undefined)("GlusterFS's client", () => {
     expect(await site.machine.succeed('python3', ['-c', MIGRATED_TWICE])).toMatch(/^[1-9]\d* 0\n$/)
   })
 })
+
+/** Prints the errnos of: a migration under GlusterFS's lock, one under Ashlar's, and a rival's lock. */
+const LOCKED = `
+import fcntl, os
+hashed = lambda name: os.getxattr('/mnt/ours', f'dht.file.hashed-subvol.{name}')
+name = next(f'g{i}' for i in range(99) if hashed(f'g{i}') != hashed('f'))
+ours = os.open('/mnt/ours/f', os.O_CREAT | os.O_RDWR)
+os.rename('/mnt/ours/f', f'/mnt/ours/{name}')
+theirs = os.open(f'/mnt/theirs/{name}', os.O_RDWR)
+def errno(call, *args):
+    try: return call(*args) or 0
+    except OSError as error: return error.errno
+migrate = lambda: errno(os.setxattr, ours, 'trusted.distribute.migrate-data', b'force')
+fcntl.lockf(theirs, fcntl.LOCK_EX)
+skipped = migrate()
+fcntl.lockf(theirs, fcntl.LOCK_UN)
+fcntl.lockf(ours, fcntl.LOCK_EX)
+print(skipped, migrate(), errno(fcntl.lockf, theirs, fcntl.LOCK_EX | fcntl.LOCK_NB))
+`
+
+describe.skipIf(obstacle !== undefined)('a locked file', () => {
+  test('stays for a GlusterFS holder, and excludes a GlusterFS rival after it has moved', async () => {
+    await using site = await Site.start('ours', 2)
+    await site.mount('ours', '/mnt/ours')
+    await site.mount('glusterfs', '/mnt/theirs')
+    // EBUSY, success, EAGAIN.
+    expect(await site.machine.succeed('python3', ['-c', LOCKED])).toBe('16 0 11\n')
+  })
+})

@@ -132,8 +132,7 @@ describe.skipIf(obstacle !== undefined)('a sharded volume', () => {
       await using site = await shardedSite('ours', 2, '')
       const format = `qemu-img create -q -f qcow2 ${MOUNT}/disk 256M; truncate -s 256M ${EXPECTED}/disk`
       await site.in('/', format)
-      // Rebalance leaves a file with POSIX locks in place.
-      const image = `driver=qcow2,file.filename=${MOUNT}/disk,file.locking=off`
+      const image = `driver=qcow2,file.filename=${MOUNT}/disk,file.locking=on`
       // One qemu-io keeps the image open. Its commands are replayed on a local raw image afterwards.
       const writing = site.in(
         '/run',

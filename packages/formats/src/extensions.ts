@@ -32,6 +32,7 @@ import {
   WITHOUT_LOCKED,
 } from '@ashlar/core'
 import { FROM_DISK, READ_SUSPECT } from './inspection-protocol.ts'
+import { LOCK_COPIED, LOCK_FREEZE, LOCK_MOVABLE, LOCK_MOVED } from './lock-transfer.ts'
 import { UNDO_KEY } from './undo-protocol.ts'
 
 const PREFIX = 'ashlar.'
@@ -49,6 +50,7 @@ export interface Extension {
 
 const CONTENT = { crosses: false, reason: 'a brick returns its piece as the whole content' }
 const CHANGELOG = { crosses: false, reason: "it concerns replicate's changelog" }
+const OWN_LOCKS = { crosses: true, reason: 'each brick migrates its own locks' }
 const CONDITION = {
   crosses: false,
   reason: 'each brick decides alone, so some pieces could change and others not',
@@ -77,7 +79,11 @@ export const EXTENSIONS: ReadonlyMap<string, Extension> = new Map([
   [KEEP_MARKS, { crosses: true, reason: 'after a refusal the change is repeated on all pieces' }],
   [SYNC_WHOLE_BRICK, { crosses: true, reason: 'each brick flushes itself' }],
   [LOCK_OPTIONAL, { crosses: true, reason: 'any lock that does not wait can fail with EAGAIN' }],
-  [ONLY_GRANTED, { crosses: true, reason: 'each brick migrates its own locks' }],
+  [ONLY_GRANTED, OWN_LOCKS],
+  [LOCK_MOVABLE, OWN_LOCKS],
+  [LOCK_FREEZE, OWN_LOCKS],
+  [LOCK_COPIED, OWN_LOCKS],
+  [LOCK_MOVED, OWN_LOCKS],
   [WATCH_KEY, { crosses: true, reason: 'it is part of upcalls only, and names an entry' }],
   [WATCH_RULES_KEY, { crosses: true, reason: 'protocol/client consumes it' }],
   [WHOLE_LISTING, { crosses: true, reason: 'it must pass shard, and distribute consumes it' }],

@@ -52,7 +52,14 @@ import {
   parseAclText,
   printAclText,
 } from './acl-text.ts'
-import { createsLinkto, isLinkto, LAYOUT_KEY, LINKTO_KEY, onlyClearsSetId } from './squashed.ts'
+import {
+  createsLinkto,
+  isLinkto,
+  LAYOUT_KEY,
+  LINKTO_KEY,
+  onlyClearsSetId,
+  ownsMigrationTarget,
+} from './squashed.ts'
 
 const READ = 4
 const WRITE = 2
@@ -218,7 +225,8 @@ class AccessControl implements Xlator {
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
     if (!isRoot(ctx)) {
       const refused = await this.#check(ctx, args.loc.inode, wantedBy(args.flags))
-      if (refused !== undefined) return refused
+      if (refused !== undefined && !ownsMigrationTarget(ctx, await this.#guarded(args.loc.inode)))
+        return refused
     }
     return this.#child.open(ctx, args)
   }

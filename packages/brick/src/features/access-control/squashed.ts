@@ -1,10 +1,19 @@
 /**
  * Exceptions for squashed callers. A client outside the pool must maintain distribute's layouts and
  * linkto files, and clear set-id bits, but a squashing brick cannot give it root's rights. These
- * predicates recognize those requests by their form. None of them exposes or changes file data.
+ * predicates recognize those requests by their form. None of them exposes or changes another user's data.
  */
 
-import { type Dict, type FopArgs, type Iatt, S_IFREG, SetAttr } from '@ashlar/core'
+import {
+  type Ctx,
+  type Dict,
+  type Failure,
+  type FopArgs,
+  type Iatt,
+  S_IFREG,
+  SetAttr,
+} from '@ashlar/core'
+import { isSquashed } from '@ashlar/formats'
 import type { Guarded } from './acl.ts'
 
 export const LAYOUT_KEY = 'trusted.glusterfs.dht'
@@ -31,4 +40,10 @@ export function onlyClearsSetId(from: Guarded, to: Iatt, valid: number): boolean
   const changed = (from.mode ^ to.mode) & PERMISSION_BITS
   const clears = changed !== 0 && (changed & ~SET_ID_BITS) === 0 && (to.mode & changed) === 0
   return valid === SetAttr.MODE && clears
+}
+
+/** A lock's holder opens the destination of a migration before that has a mode. Its owner could chmod it. */
+export function ownsMigrationTarget(ctx: Ctx, file: Guarded | Failure): boolean {
+  if ('errno' in file || !isSquashed(ctx)) return false
+  return file.uid === ctx.uid && (file.mode & PERMISSION_BITS) === LINKTO_MODE
 }

@@ -40,7 +40,14 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { METADATA_START } from '@ashlar/formats'
+import {
+  LOCK_COPIED,
+  LOCK_FREEZE,
+  LOCK_MOVABLE,
+  LOCK_MOVED,
+  LOCK_TRANSFER_DOMAIN,
+  METADATA_START,
+} from '@ashlar/formats'
 import { BrickServices, type Hooks } from '../../services.ts'
 import { clearLocks, parseClearLocks } from './clear-locks.ts'
 import { ClientLocks } from './client-locks.ts'
@@ -130,6 +137,8 @@ class Locks implements Xlator {
   /** When each lock's holder was last notified of contention. A reacquired lock starts afresh. */
   readonly #notified = new WeakMap<Holder, number>()
   readonly #drain: Drain
+  /** The fds of files that have migrated with their locks. A lock here would exclude no holder. */
+  readonly #leftBehind = new WeakSet<Fd>()
 
   constructor(self: Self, hooks: Hooks) {
     this.#self = self
@@ -235,7 +244,7 @@ class Locks implements Xlator {
   }
 
   async lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
-    const { flock, fd } = args
+    const { flock, fd, xdata } = args
     const range = normalise(flock)
     if (range === undefined || ctx.lkOwner === '') return failure(Errno.EINVAL)
     const locks = this.#obtain(fd.inode)
@@ -246,10 +255,13 @@ class Locks implements Xlator {
       caller: ctx.pid,
       write: flock.type === LockType.WRLCK,
       fd: fd.serial,
+      movable: xdata?.has(LOCK_MOVABLE) === true,
     }
     const echo: Flock = { ...flock, lkOwner: ctx.lkOwner }
     if (args.command === LockCommand.GETLK) {
-      const held = locks.posix.conflict(lock)
+      const copiedTo = xdata?.getString(LOCK_COPIED)
+      if (copiedTo !== undefined) locks.posix.copied(lock, copiedTo)
+      const held = lock.movable === true ? locks.posix.immovable : locks.posix.conflict(lock)
       return {
         ok: true,
         flock: held === undefined ? { ...echo, type: LockType.UNLCK } : describe(held),
@@ -260,16 +272,37 @@ class Locks implements Xlator {
     }
     if (args.command !== LockCommand.SETLK && args.command !== LockCommand.SETLKW)
       return failure(Errno.EOPNOTSUPP)
+    const destination = ctx.pid < 0 ? xdata?.getString(LOCK_FREEZE) : undefined
+    if (destination !== undefined) {
+      // A replica set unlocks after one brick's EAGAIN. That must not end the freeze on the others.
+      const done = flock.type === LockType.UNLCK || this.#freeze(locks, lock, destination)
+      return done ? { ok: true, flock: echo } : failure(Errno.EAGAIN)
+    }
     if (flock.type === LockType.UNLCK) {
+      if (ctx.pid < 0 && xdata?.has(LOCK_MOVED) === true) {
+        for (const open of fd.inode.fds) this.#leftBehind.add(open)
+        locks.posix.refuse(({ movable }) => movable !== true, Errno.EREMOTE)
+      }
       locks.posix.unlock(lock)
       this.#settle(locks)
       return { ok: true, flock: echo }
     }
+    // After EREMOTE, distribute repeats the request on the file's new subvolume.
+    if (lock.movable !== true && this.#leftBehind.has(fd)) return failure(Errno.EREMOTE)
     const refusal = this.#clients.refusal(ctx.client)
     if (refusal !== undefined) return failure(refusal)
     const outcome = locks.posix.acquire(lock, args.command === LockCommand.SETLKW)
     const result = await this.#finish(locks, outcome)
     return result.ok ? { ok: true, flock: echo } : result
+  }
+
+  /** Returns true if the destination has all locks. Otherwise notifies the holders of the others. */
+  #freeze(locks: InodeLocks, migrator: PosixLock, destination: string): boolean {
+    const uncopied = locks.posix.freeze(migrator, destination)
+    this.#settle(locks)
+    for (const holder of new Map(uncopied?.map(lock => [lock.client, lock])).values())
+      this.#self.notify(contentionEvent(locks.inode, LOCK_TRANSFER_DOMAIN, holder, undefined))
+    return uncopied?.length === 0
   }
 
   /** POSIX: closing any descriptor of a file drops the owner's locks on it. */

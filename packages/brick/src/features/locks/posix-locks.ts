@@ -16,6 +16,8 @@ export interface PosixLock extends Holder {
   readonly fd: number
   /** The requesting process, which may differ from `pid`: the kernel reports a thread id. */
   readonly caller: number
+  /** Its client takes it along when the file migrates. */
+  readonly movable?: boolean
 }
 
 /** The connection and fd to which locks are migrated. */
@@ -26,6 +28,16 @@ export interface MigrationTarget {
 
 interface Waiting extends Waiter {
   readonly lock: PosixLock
+  /** For a request that has arrived during a freeze: whether it blocks afterwards. */
+  readonly parked?: { readonly wait: boolean }
+}
+
+/** No lock is granted while a migration commits (formats/src/lock-transfer.ts). */
+interface Freeze {
+  readonly migrator: PosixLock
+  readonly destination: string
+  /** The ranges that their holders have not confirmed on the destination. */
+  uncopied: readonly PosixLock[]
 }
 
 function overlaps(one: PosixLock, other: { start: bigint; end: bigint }): boolean {
@@ -49,6 +61,7 @@ export class PosixLocks {
   readonly #clients: ClientLocks
   #granted: PosixLock[] = []
   #waiting: Waiting[] = []
+  #freeze: Freeze | undefined
   /** The lists as they were last counted in `#clients`. */
   #countedGranted = this.#granted
   #countedWaiting = this.#waiting
@@ -58,7 +71,7 @@ export class PosixLocks {
   }
 
   get empty(): boolean {
-    return this.#granted.length === 0 && this.#waiting.length === 0
+    return this.count === 0 && this.#freeze === undefined
   }
 
   get count(): number {
@@ -74,6 +87,33 @@ export class PosixLocks {
     return this.#waiting.map(({ lock }) => lock)
   }
 
+  /** A granted or blocked lock that would stay behind if the file migrated. */
+  get immovable(): PosixLock | undefined {
+    return [...this.#granted, ...this.blocked].find(lock => lock.movable !== true)
+  }
+
+  /**
+   * Starts or continues a freeze. Returns the locks that are not on the destination yet, or undefined
+   * if the file cannot migrate.
+   */
+  freeze(migrator: PosixLock, destination: string): readonly PosixLock[] | undefined {
+    if (this.immovable !== undefined) return undefined
+    const freeze = (this.#freeze ??= { migrator, destination, uncopied: this.#granted })
+    if (freeze.migrator.owner !== migrator.owner) return undefined
+    return freeze.uncopied.filter(range =>
+      this.#granted.some(held => held.owner === range.owner && overlaps(held, range)),
+    )
+  }
+
+  /** The owner holds `lock` on the destination too. */
+  copied(lock: PosixLock, destination: string): void {
+    const freeze = this.#freeze
+    if (freeze?.destination !== destination) return
+    freeze.uncopied = freeze.uncopied.flatMap(range =>
+      range.owner === lock.owner && range.write === lock.write ? subtract(range, lock) : [range],
+    )
+  }
+
   /** The first lock that would keep `lock` from being granted. */
   conflict(lock: PosixLock): PosixLock | undefined {
     return this.#granted.find(held => conflicts(held, lock))
@@ -82,6 +122,13 @@ export class PosixLocks {
   /** Fails with ENOLCK at `LOCKS_MAX`. */
   acquire(lock: PosixLock, wait: boolean): Promise<Outcome> | Outcome {
     if (this.count >= LOCKS_MAX) return Errno.ENOLCK
+    if (this.#freeze !== undefined) {
+      // Other clients do not check afterwards whether the file has moved.
+      if (!wait && lock.movable !== true) return Errno.EAGAIN
+      return new Promise(settle => {
+        this.#waiting = [...this.#waiting, { lock, settle, parked: { wait } }]
+      })
+    }
     if (this.conflict(lock) === undefined) return this.#grantAtOnce(lock)
     if (!wait) return Errno.EAGAIN
     // Release the owner's own locks in the range first, or two upgrading owners would deadlock.
@@ -98,7 +145,10 @@ export class PosixLocks {
   /** Call after any change: updates the clients' lock counts. */
   settle(): void {
     if (this.#granted === this.#countedGranted && this.#waiting === this.#countedWaiting) return
-    assert(this.#granted.length > 0 || this.empty, 'a POSIX lock is blocked without a holder')
+    assert(
+      this.#granted.length > 0 || this.empty || this.#freeze !== undefined,
+      'a POSIX lock is blocked without a holder',
+    )
     this.#count(this.#countedGranted, this.#countedWaiting, -1)
     this.#count(this.#granted, this.#waiting, 1)
     this.#countedGranted = this.#granted
@@ -107,6 +157,7 @@ export class PosixLocks {
 
   unlock(range: PosixLock): void {
     this.#cut(range)
+    if (this.#freeze?.migrator.owner === range.owner) this.#thaw()
     this.#grantWaiting()
   }
 
@@ -119,6 +170,7 @@ export class PosixLocks {
     this.#granted = this.#granted.filter(lock => !matches(lock))
     const granted = before - this.#granted.length
     const blocked = this.refuse(matches, errno)
+    if (this.#freeze !== undefined && matches(this.#freeze.migrator)) this.#thaw()
     this.#grantWaiting()
     return { blocked, granted }
   }
@@ -147,6 +199,7 @@ export class PosixLocks {
     const moved = (lock: PosixLock): PosixLock =>
       lock.fd === fd ? { ...lock, ...heir, owner: ownerOf(heir.client, lock.lkOwner) } : lock
     this.#granted = this.#granted.map(moved)
+    if (this.#freeze !== undefined) this.#freeze.uncopied = this.#granted
     if (waiting) this.#waiting = this.#waiting.map(each => ({ ...each, lock: moved(each.lock) }))
     // A request that was blocked by the same process's lock may now be grantable.
     this.#grantWaiting()
@@ -158,6 +211,16 @@ export class PosixLocks {
     this.#waiting = this.#waiting.filter(waiting => !matches(waiting.lock))
     for (const waiting of refused) waiting.settle(errno)
     return refused.length
+  }
+
+  #thaw(): void {
+    const requests = this.#waiting
+    this.#freeze = undefined
+    this.#waiting = requests.filter(({ parked }) => parked === undefined)
+    this.#grantWaiting()
+    for (const { lock, settle, parked } of requests) {
+      if (parked !== undefined) void Promise.resolve(this.acquire(lock, parked.wait)).then(settle)
+    }
   }
 
   #count(granted: readonly PosixLock[], waiting: readonly Waiting[], by: number): void {
@@ -198,7 +261,7 @@ export class PosixLocks {
   }
 
   #grantWaiting(): void {
-    for (let again = true; again; ) {
+    for (let again = this.#freeze === undefined; again; ) {
       again = false
       for (const waiting of this.#waiting) {
         if (this.conflict(waiting.lock) !== undefined) continue

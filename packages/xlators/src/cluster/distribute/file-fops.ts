@@ -28,6 +28,7 @@ import {
 import { markedPhase } from '@ashlar/formats'
 import { isFailure, locate } from './locate.ts'
 import { onFile } from './migration.ts'
+import { MOVABLE } from './open-files.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
 /** Makes the destination brick fail the migrator's later writes, which could carry older data. */
@@ -233,18 +234,21 @@ export async function lk(
   const { fd, command, flock } = args
   const unlocks = command !== LockCommand.GETLK && flock.type === LockType.UNLCK
   const held = { ...flock, lkOwner: ctx.lkOwner }
-  if (unlocks) volume.files.granted(fd, held)
+  if (unlocks) volume.files.granted(ctx, fd, held)
+  const xdata = args.xdata?.clone().merge(MOVABLE) ?? MOVABLE
+  const request = takesLock(args) ? { ...args, xdata } : args
   const reply = await onFile<'lk'>(volume, ctx, {
     inode: fd.inode,
     fd,
     probe: unlocks ? undefined : command === LockCommand.SETLKW ? 'after' : 'parallel',
-    call: child => child.lk(ctx, args),
+    untilCommit: true,
+    call: child => child.lk(ctx, request),
     undo: async source => {
       const unlock = { ...flock, type: LockType.UNLCK }
       if (takesLock(args)) await source.lk(ctx, { fd, command: LockCommand.SETLK, flock: unlock })
     },
   })
-  if (reply.ok && takesLock(args)) volume.files.granted(fd, held)
+  if (reply.ok && takesLock(args)) volume.files.granted(ctx, fd, held)
   return reply
 }
 

@@ -16,6 +16,7 @@ import {
   type GraphEvent,
   type Inode,
   inodeLoc,
+  LOCK_INFO,
   MODIFYING_FOPS,
   type Reply,
   ROOT_CTX,
@@ -23,13 +24,14 @@ import {
   type Subvolume,
   type Xlator,
 } from '@ashlar/core'
-import { markedPhase } from '@ashlar/formats'
+import { LOCK_TRANSFER_DOMAIN, markedPhase } from '@ashlar/formats'
 import { asDirectory } from './directory-stats.ts'
 import { changeDirectory, mkdir, opendir, statDirectory } from './directories.ts'
 import { create, link, mknod, symlink } from './entries.ts'
 import * as file from './file-fops.ts'
 import { readdir, readdirp } from './listing.ts'
 import { isFailure, locate } from './locate.ts'
+import { LockTransfers } from './lock-transfers.ts'
 import { lookup, refreshLayout } from './lookup.ts'
 import { onFile } from './migration.ts'
 import { distributeOptions } from './options.ts'
@@ -45,12 +47,14 @@ import { fremovexattr, fsetxattr, readXattrs, removexattr, setxattr } from './xa
 class Distribute implements Xlator {
   readonly #volume: Distribution
   readonly #migrations: RequestedMigrations
+  readonly #transfers: LockTransfers
   readonly #reported: boolean[]
   #announced = false
 
   constructor(self: Self) {
     this.#volume = new Distribution(self)
     this.#migrations = new RequestedMigrations(this.#volume, distributionOf)
+    this.#transfers = new LockTransfers(this.#volume)
     this.#reported = self.children.map(() => false)
     for (const fop of MODIFYING_FOPS) this.#countChanges(fop)
   }
@@ -186,6 +190,14 @@ class Distribute implements Xlator {
   }
 
   fgetxattr(ctx: Ctx, args: FopArgs['fgetxattr']): Promise<Reply<'fgetxattr'>> {
+    if (args.name !== LOCK_INFO) return this.#readXattrsOfFd(ctx, args)
+    return this.#transfers.after(args.fd.inode, () => {
+      this.#volume.files.surrendered(args.fd)
+      return this.#readXattrsOfFd(ctx, args)
+    })
+  }
+
+  #readXattrsOfFd(ctx: Ctx, args: FopArgs['fgetxattr']): Promise<Reply<'fgetxattr'>> {
     return readXattrs(
       this.#volume,
       ctx,
@@ -246,8 +258,10 @@ class Distribute implements Xlator {
   }
 
   flush(ctx: Ctx, args: FopArgs['flush']): Promise<Reply<'flush'>> {
-    this.#volume.files.flushed(args.fd, ctx.lkOwner)
-    return this.#onFd<'flush'>(ctx, args.fd, child => child.flush(ctx, args))
+    return this.#transfers.after(args.fd.inode, () => {
+      this.#volume.files.flushed(args.fd, ctx.lkOwner)
+      return this.#onFd<'flush'>(ctx, args.fd, child => child.flush(ctx, args))
+    })
   }
 
   fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
@@ -263,7 +277,7 @@ class Distribute implements Xlator {
   }
 
   lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
-    return file.lk(this.#volume, ctx, args)
+    return this.#transfers.after(args.fd.inode, () => file.lk(this.#volume, ctx, args))
   }
 
   finodelk(ctx: Ctx, args: FopArgs['finodelk']): Promise<Reply<'finodelk'>> {
@@ -328,6 +342,10 @@ class Distribute implements Xlator {
         volume.outages += 1
         if (event.kind === 'child-down') volume.childUp[from.index] = false
         this.#report(from, volume.firstUp() === undefined ? 'child-down' : 'some-descendent-down')
+        return
+      case 'inodelk-contention':
+        if (event.domain === LOCK_TRANSFER_DOMAIN) this.#transfers.requested(event.gfid, from)
+        else volume.self.notify(event)
         return
       case 'cache-invalidation': {
         const inode = volume.self.inodes.find(event.change.gfid)

@@ -18,8 +18,10 @@ import {
   LockType,
   OpenFlag,
   SetAttr,
+  SpecialPid,
   stepsOf,
 } from '@ashlar/core'
+import { LOCK_FREEZE } from '@ashlar/formats'
 import { xlators } from '@ashlar/host'
 import { socketCalls } from '@ashlar/sys'
 import { errnoOf, good, SocketBrick, TestVolume, until } from '@ashlar/testkit'
@@ -96,6 +98,7 @@ async function setUp(flags: number = OpenFlag.RDWR) {
       good(await destination().top.removexattr(destination().ctx, { loc, name: LINKTO_KEY }))
       await migrateLock(LockType.UNLCK)
     },
+    die: () => migrateLock(LockType.UNLCK),
     async finish() {
       good(await source().unlink('/f'))
       from = 1 - from
@@ -304,5 +307,41 @@ it.each(['rename', 'link'] as const)(
       range => hash >= range.readUInt32BE(8) && hash <= range.readUInt32BE(12),
     )
     good(await direct[hashed]!.lookup('/g'))
+  },
+)
+
+it.each(['before', 'after'])(
+  'keeps a lock where the file is if the migrator dies %s its commit',
+  async when => {
+    const { client, fd, migrator, direct, first, second } = await setUp()
+    const lock = async (on: TestVolume, through: Fd, command: number, xdata?: Dict) =>
+      on.top.lk(
+        { ...on.ctx, lkOwner: WHOLE.lkOwner, pid: xdata ? SpecialPid.DEFRAG : 1 },
+        { fd: through, command, flock: WHOLE, xdata },
+      )
+    good(await lock(client, fd, LockCommand.SETLK))
+    await migrator.begin()
+    const probes = await Promise.all(direct.map(brick => brick.open('/f')))
+    const isLocked = async (n: number) =>
+      good(await lock(direct[n]!, probes[n]!, LockCommand.GETLK)).flock.type === LockType.WRLCK
+    const frozen = await direct[first]!.open('/f')
+    const freeze = () =>
+      lock(
+        direct[first]!,
+        frozen,
+        LockCommand.SETLK,
+        new Dict().setString(LOCK_FREEZE, `c${second}`),
+      )
+    expect(errnoOf(await freeze())).toBe(Errno.EAGAIN)
+    await until('the lock is confirmed', 8000, async () => (await freeze()).ok)
+    expect([await isLocked(first), await isLocked(second)]).toEqual([true, true])
+    if (when === 'after') good(await direct[second]!.setattr('/f', SetAttr.MODE, { mode: 0o644 }))
+    frozen.unref()
+    await migrator.die()
+    const [kept, left] = when === 'after' ? [second, first] : [first, second]
+    await until('one lock is released', 8000, async () => !(await isLocked(left)))
+    expect(await isLocked(kept)).toBe(true)
+    expect((await direct[left]!.stat('/f')).mode & 0o7777).toBe(0o1000)
+    good(await lock(client, fd, LockCommand.SETLK))
   },
 )

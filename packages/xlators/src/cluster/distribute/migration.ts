@@ -57,6 +57,8 @@ export interface FileFop<F extends FopName> {
   ): Promise<{ readonly ok: true } | Failure>
   /** Cannot be repeated on the destination: waits for the migration to end and runs again. */
   readonly exclusive?: boolean
+  /** Is not repeated, so its result on the source is void once the migration has committed. */
+  readonly untilCommit?: boolean
   /** Reverts the effect on the source before the fop runs again. */
   undo?(source: Subvolume, reply: FopReplies[F]): Promise<unknown>
 }
@@ -177,6 +179,18 @@ async function attemptOn<F extends FopName>(
   }
   const state = volume.states.get(inode)
   if (state?.cached === child) state.migrating = true
+  if (fop.untilCommit === true) {
+    const copy = await lookupOn(volume, ctx, inode, destination)
+    if (copy.ok && !isLinkto(volume, copy.stat, copy.xdata)) {
+      // First, because a migrator that resumes would wait for this lock's confirmation.
+      if (reply.ok) await fop.undo?.(child, reply as FopReplies[F])
+      const next = await awaitOutcome(volume, ctx, { inode, source: child, destination })
+      return 'ok' in next ? next : { retryOn: next, waits: false }
+    }
+    // The parallel probe may be older than the reply.
+    const now = copy.ok ? undefined : await probe(ctx, fop, child)
+    if (now?.ok === true && markedPhase(now.stat) === 'moved') return retryOn(destination)
+  }
   if (!reply.ok) return reply
   // Marks that are still there under the lock were left by a migrator that crashed.
   if (fop.exclusive === true && !locked) return retryOn(child, true)
@@ -187,6 +201,35 @@ async function attemptOn<F extends FopName>(
   })
   for (const each of attributesOf(reply)) if (each !== undefined) hideMarks(each)
   return failed ?? reply
+}
+
+/**
+ * Waits until the migrator has ended, and returns the subvolume that has the file then. `ended` runs
+ * before another migration can begin.
+ */
+export async function awaitOutcome(
+  volume: Distribution,
+  ctx: Ctx,
+  { inode, source, destination }: { inode: Inode; source: Subvolume; destination: Subvolume },
+  ended?: () => Promise<void>,
+): Promise<Subvolume | Failure> {
+  const lock = await acquire(volume, ctx, [migrateLock(source, inodeLoc(inode), true)])
+  try {
+    await ended?.()
+    const found = await lookupOn(volume, ctx, inode, source)
+    if (found.ok && isLinkto(volume, found.stat, found.xdata)) return destination
+    if (found.ok)
+      return lock.ok
+        ? ((await finishAbandoned(volume, ctx, { inode, source }, found)) ?? source)
+        : lock
+    const copy = await lookupOn(volume, ctx, inode, destination)
+    if (copy.ok && copy.xdata?.has(volume.linktoKey) !== true) return destination
+    if (!isGone(found)) return found
+    if (copy.ok) return isLinkto(volume, copy.stat, copy.xdata) ? source : destination
+    return isGone(copy) ? source : copy
+  } finally {
+    if (lock.ok) lock.release()
+  }
 }
 
 /** Until then the destination may lack another client's append, whose place this one would take. */
@@ -266,7 +309,7 @@ function lookupOn(
  * The subvolume to which a marked file migrates. undefined if it does not migrate: a user set the
  * bits, or the migration was aborted. Never cached, because the next migration may go elsewhere.
  */
-async function destinationOf(
+export async function destinationOf(
   volume: Distribution,
   ctx: Ctx,
   { fd, inode }: Pick<FileFop<FopName>, 'fd' | 'inode'>,

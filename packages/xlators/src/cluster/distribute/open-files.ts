@@ -3,6 +3,7 @@
 import {
   type ContextKey,
   type Ctx,
+  Dict,
   Errno,
   type Failure,
   type Fd,
@@ -14,12 +15,30 @@ import {
   LockType,
   type Log,
   OpenFlag,
+  type Reply,
   ROOT_CTX,
   type Subvolume,
 } from '@ashlar/core'
+import { LOCK_MOVABLE, onBehalfOf } from '@ashlar/formats'
 
 /** Flags that would change the file if it were opened with them again. */
 const ONCE_ONLY = OpenFlag.CREAT | OpenFlag.EXCL | OpenFlag.TRUNC
+
+export const MOVABLE = new Dict().setInt(LOCK_MOVABLE, 1)
+
+/** Sends a request for a recorded lock as its owner. */
+export function lockAsOwner(
+  on: Subvolume,
+  fd: Fd,
+  flock: Flock,
+  command: number = LockCommand.SETLK,
+  xdata = MOVABLE,
+): Promise<Reply<'lk'>> {
+  return on.lk(
+    { ...ROOT_CTX, pid: flock.pid, lkOwner: flock.lkOwner },
+    { fd, command, flock, xdata },
+  )
+}
 
 export interface OpenFile {
   /** undefined once the fd is known to lead to a stub. */
@@ -27,6 +46,10 @@ export interface OpenFile {
   /** The reopen in progress, shared by concurrent fops. */
   reopening: Promise<Failure | undefined> | undefined
   locks: HeldLocks | undefined
+  /** The caller of the last lock request. */
+  locker?: Ctx
+  /** The destination of a migration, on which the fd is open too. A second open would drop its locks. */
+  ahead?: Subvolume | undefined
 }
 
 export class OpenFiles {
@@ -73,11 +96,12 @@ export class OpenFiles {
   }
 
   /** Records a granted lock or unlock. A POSIX lock belongs to its owner and the file, not to one fd. */
-  granted(fd: Fd, flock: Flock): void {
+  granted(ctx: Ctx, fd: Fd, flock: Flock): void {
     const unlock = { ...flock, type: LockType.UNLCK }
     for (const other of fd.inode.fds) this.#key.get(other)?.locks?.granted(unlock)
     const file = this.#key.get(fd)
     if (file === undefined) return
+    file.locker = ctx
     file.locks ??= new HeldLocks()
     file.locks.granted(flock)
   }
@@ -87,23 +111,57 @@ export class OpenFiles {
     for (const other of fd.inode.fds) this.#key.get(other)?.locks?.closed(lkOwner)
   }
 
+  /** The next graph takes over the fd's locks. */
+  surrendered(fd: Fd): void {
+    const file = this.#key.get(fd)
+    if (file !== undefined) file.locks = undefined
+  }
+
+  locksOf(fd: Fd): Flock[] {
+    return this.#key.get(fd)?.locks?.locks() ?? []
+  }
+
+  /** Opens a locked fd on the destination of a migration that has not committed yet. */
+  async openAhead(fd: Fd, destination: Subvolume): Promise<Failure | undefined> {
+    const file = this.#key.get(fd)
+    while (file?.reopening !== undefined) await file.reopening
+    if (file === undefined || file.ahead === destination || file.on === destination)
+      return undefined
+    file.reopening = openOn(file.locker ?? ROOT_CTX, fd, destination).then(failed => {
+      file.reopening = undefined
+      if (failed === undefined) file.ahead = destination
+      return failed
+    })
+    return file.reopening
+  }
+
+  /** The migration has ended. The next one may create another file on that destination. */
+  forgetAhead(fd: Fd): void {
+    const file = this.#key.get(fd)
+    if (file !== undefined) file.ahead = undefined
+  }
+
   async #open(ctx: Ctx, fd: Fd, file: OpenFile, child: Subvolume): Promise<Failure | undefined> {
-    const args = { loc: inodeLoc(fd.inode), fd, flags: fd.flags & ~ONCE_ONLY }
-    // As root, because the mode may have changed since the open; as the caller where root is squashed.
-    let reply = await child.open(ROOT_CTX, args)
-    if (!reply.ok && reply.errno === Errno.EACCES) reply = await child.open(ctx, args)
-    if (!reply.ok) return reply
-    for (const flock of file.locks?.locks() ?? []) {
-      const owner = { ...ROOT_CTX, pid: flock.pid, lkOwner: flock.lkOwner }
-      const locked = await child.lk(owner, { fd, command: LockCommand.SETLK, flock })
-      // Rebalance moves a locked file only with lock-migration, which takes the lock along itself.
+    const failed = file.ahead === child ? undefined : await openOn(ctx, fd, child)
+    if (failed !== undefined) return failed
+    for (const flock of this.locksOf(fd)) {
+      const locked = await lockAsOwner(child, fd, flock)
+      // GlusterFS's lock-migration takes the lock along itself.
       if (!locked.ok)
         this.#log.warning('a lock could not be taken on the destination of a migrated file', {
-          path: args.loc.path,
+          path: fd.inode.path(),
           errno: locked.errno,
         })
     }
     file.on = child
     return undefined
   }
+}
+
+async function openOn(ctx: Ctx, fd: Fd, child: Subvolume): Promise<Failure | undefined> {
+  const args = { loc: inodeLoc(fd.inode), fd, flags: fd.flags & ~ONCE_ONLY }
+  // As root, because the mode may have changed since the open; as the caller where root is squashed.
+  let reply = await child.open({ ...ROOT_CTX, groups: onBehalfOf(ctx) }, args)
+  if (!reply.ok && reply.errno === Errno.EACCES) reply = await child.open(ctx, args)
+  return reply.ok ? undefined : reply
 }

@@ -48,14 +48,21 @@ async function change(
   if (state.cached !== undefined) {
     // An ACL sets permission bits, which the destination of a migration must not have yet.
     const exclusive = keys.includes(ACCESS_ACL)
+    const claimsLocks = keys.includes(LOCK_INFO)
     const repeat = async (destination: Subvolume, caller: Ctx): Promise<Reply<'setxattr'>> => {
-      if (exclusive) return { ok: true }
+      if (exclusive || claimsLocks) return { ok: true }
       if (values !== undefined) return destination.setxattr(caller, { loc, dict: values, flags: 0 })
       const reply = await destination.removexattr(caller, { loc, name: keys[0] as string })
       return !reply.ok && reply.errno === Errno.ENODATA ? { ok: true } : reply
     }
-    const probe = keys.includes(LOCK_INFO) ? undefined : 'after'
-    return onFile<'setxattr'>(volume, ctx, { inode: loc.inode, fd, probe, exclusive, call, repeat })
+    return onFile<'setxattr'>(volume, ctx, {
+      inode: loc.inode,
+      fd,
+      probe: 'after',
+      exclusive,
+      call,
+      repeat,
+    })
   }
   if (!keys.some(key => xattrRules(key).healedFromMds)) return onAllSubvolumes(volume, call)
   // The root has no MDS counter that could record a missed change.

@@ -6,6 +6,7 @@
 
 import {
   delay,
+  Dict,
   Errno,
   type Fd,
   type FopArgs,
@@ -15,6 +16,7 @@ import {
   NULL_GFID,
   OpenFlag,
 } from '@ashlar/core'
+import { LOCK_MOVABLE } from '@ashlar/formats'
 import { isFailure } from '@ashlar/transport'
 import { fopProgram } from '@ashlar/wire'
 import { type Link, openFlagsToWire } from './link.ts'
@@ -132,7 +134,7 @@ async function lockAgain(
         command: LockCommand.SETLK,
         type: flock.type,
         flock,
-        xdata: undefined,
+        xdata: new Dict().setInt(LOCK_MOVABLE, 1),
       },
       credential,
     )

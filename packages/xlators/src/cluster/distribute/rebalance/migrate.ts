@@ -20,9 +20,10 @@ import { acquire } from '../held-locks.ts'
 import { isLinkto, linktoTarget } from '../linkto.ts'
 import { entryLock, migrateLock } from '../locks.ts'
 import { type Distribution, newInodeLoc } from '../volume.ts'
+import { requireMovableLocks } from './posix-locks.ts'
 import { migrateRegular, recoverRegular, removeStub } from './regular-file.ts'
 import { migrateSpecial } from './special-file.ts'
-import { ArrivingError, lockedError, MigrationError, type Move, unlessGone } from './steps.ts'
+import { ArrivingError, MigrationError, type Move, unlessGone } from './steps.ts'
 
 const POSIX_LOCK_COUNT = 'glusterfs.posixlk-count'
 
@@ -118,7 +119,7 @@ async function migrateLocked(
   if (found === undefined || isLinkto(volume, found.stat, found.xdata)) return undefined
   const move = to(request.destinationFor(found))
   if (move.destination === source) return undefined
-  if ((found.xdata?.getNumber(POSIX_LOCK_COUNT) ?? 0) > 0) throw lockedError()
+  if ((found.xdata?.getNumber(POSIX_LOCK_COUNT) ?? 0) > 0) await requireMovableLocks(move)
   await requireAllNames(move, names, found.stat.nlink)
   if (!found.stat.isRegular) return migrateSpecial(move, names, found.stat)
   return migrateRegular(move, names, found.stat)

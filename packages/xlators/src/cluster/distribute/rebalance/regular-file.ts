@@ -2,7 +2,7 @@
  * Moves a regular file in GlusterFS's two phases (formats/migration-marks.ts), under its migration lock:
  *
  *   1. Create the destination as a linkto file, and mark the source (phase 1).
- *   2. Copy and verify the data and xattrs. Sync both files.
+ *   2. Copy and verify the data and xattrs. Sync both files. Let clients copy their POSIX locks.
  *   3. Flag the destination as verified. This is the commit point.
  *   4. Give the destination its mode, and sync it. GlusterFS clients may now write to it alone.
  *   5. Turn the source into a stub (phase 2) and sync it. Clean the destination, and unlink the stub.
@@ -14,7 +14,6 @@
 import {
   COPYING_BITS,
   Dict,
-  Errno,
   type Fd,
   hasDataXattr,
   hasLinktoMode,
@@ -22,8 +21,6 @@ import {
   inodeLoc,
   LINKTO_MODE,
   type Loc,
-  LockCommand,
-  LockType,
   OpenFlag,
   SetAttr,
   type Subvolume,
@@ -44,12 +41,12 @@ import {
   TIMES,
   withPermissions,
 } from './metadata.ts'
+import { freezeLocks, redirectLocks } from './posix-locks.ts'
 import { excludeResizes } from './size-lock.ts'
 import { dropStaleLinks } from './stale-links.ts'
 import { claimName, dropDeletedNames, hasName, linkNames, removeName } from './names.ts'
 import {
   ArrivingError,
-  lockedError,
   MigrationError,
   type Move,
   must,
@@ -94,7 +91,7 @@ export async function migrateRegular(move: Move, names: Names, stat: Iatt): Prom
       const everywhere = fenceXdata(ReadFence.ALL_READS)
       const { poststat: there } = await sync(move, destination, copy.destinationFd, everywhere)
       if (hasDataXattr(xattrs.source)) allowResizes = await excludeResizes(move)
-      await excludeLocks(copy)
+      const locked = await freezeLocks(move, copy.sourceFd)
       const now = (await must('stat', source.fstat(move.ctx, { fd: copy.sourceFd }))).stat
       if (there.nlink > names.length) await dropStaleLinks(move)
       requireUndisturbed(marked, now, names.length, there.nlink)
@@ -104,6 +101,7 @@ export async function migrateRegular(move: Move, names: Names, stat: Iatt): Prom
       await setXattrs(move, destination, new Dict().setString(VERIFIED_KEY, '1'))
       const original = withPermissions(now, stat.mode & PERMISSION_BITS)
       await complete(copy, names, { stat: original, xattrs: xattrs.source })
+      if (locked) await redirectLocks(move, copy.sourceFd)
       return now.size
     })
   } catch (error) {
@@ -141,8 +139,10 @@ export async function recoverRegular(move: Move, names: Names): Promise<boolean>
   const xattrs = await listXattrs(move, source)
   const original = { stat: withPermissions(stat, originalPermissions(stat, xattrs)), xattrs }
   await withOpenCopies(move, async open => {
+    const locked = await freezeLocks(move, open.sourceFd)
     // A client may have changed the times of a copy that is in use.
     await complete(open, names, original, !inUse)
+    if (locked) await redirectLocks(move, open.sourceFd)
   })
   return true
 }
@@ -188,7 +188,7 @@ async function withOpenCopies<T>(move: Move, use: (copy: Copy) => Promise<T>): P
     await together([open(move.source, sourceFd), open(move.destination, destinationFd)])
     return await use({ ...move, sourceFd, destinationFd })
   } finally {
-    // Closing the source releases the lock of `excludeLocks`.
+    // Closing the source ends the freeze of its locks.
     sourceFd.unref()
     destinationFd.unref()
   }
@@ -236,14 +236,6 @@ async function mark(move: Move, stat: Iatt): Promise<Iatt> {
   if (late) await setXattrs(move, source, linkto)
   const { size, blocks } = before.isEmpty ? stat : before
   return Object.assign(marked, { size, blocks })
-}
-
-/** A client that locks the source from now on waits, and then finds the stub. */
-async function excludeLocks({ ctx, source, sourceFd: fd }: Copy): Promise<void> {
-  const { pid, lkOwner } = ctx
-  const flock = { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid, lkOwner }
-  const reply = await source.lk(ctx, { fd, command: LockCommand.SETLK, flock })
-  if (!reply.ok) throw reply.errno === Errno.EAGAIN ? lockedError() : stepError('locking', reply)
 }
 
 /** GlusterFS's clients change the mode, owner and links without waiting for the migration lock. */

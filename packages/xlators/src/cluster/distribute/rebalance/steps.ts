@@ -99,11 +99,6 @@ export function throwIfStopped({ signal }: Pick<Move, 'signal'>): void {
   if (signal.aborted) throw new MigrationError('retry', 'the job was stopped')
 }
 
-/** POSIX locks live in the brick process, and do not move with the file. */
-export function lockedError(): MigrationError {
-  return new MigrationError('skipped', 'a client holds a POSIX lock on it')
-}
-
 /** The file's previous migration is committed, but its source is not a stub yet. */
 export class ArrivingError extends MigrationError {
   readonly from: Subvolume
