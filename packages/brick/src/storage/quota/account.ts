@@ -17,6 +17,8 @@ export class Account {
   /** The last scan's result and all changes since. Until a scan has ended it is an estimate. */
   counted: Usage = noUsage()
   exact = false
+  /** Objects that the last scan has left out. */
+  unreadable = 0
   scan: Scan | undefined
   /** The tree may share inodes with other trees, so its usage cannot simply be added to theirs. */
   hasLinks = true

@@ -173,6 +173,7 @@ export class Accounts {
       await running.run(() => {
         account.counted = running.usage
         account.hasLinks = running.hasLinks
+        account.unreadable = running.unreadable
         account.exact = true
         account.scan = undefined
       })

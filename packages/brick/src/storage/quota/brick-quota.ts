@@ -23,6 +23,7 @@ import {
   type UsageReport,
 } from './protocol.ts'
 import { Totals } from './totals.ts'
+import { WriteOrder } from './write-order.ts'
 
 const CHECKPOINT_MS = 30_000
 /** An account without limits is closed when it has not been requested for this long. */
@@ -34,6 +35,7 @@ export class BrickQuota {
   readonly accounts: Accounts
   readonly enforcer: Enforcer
   readonly handBack: HandBack
+  readonly writeOrder: WriteOrder
   readonly #totals: Totals
   #savedAt = 0
   /** The next request must write the checkpoint: a limit has changed. */
@@ -44,6 +46,7 @@ export class BrickQuota {
     this.handBack = new HandBack(brick)
     this.ledger = new Ledger(brick, this.handBack, key)
     this.accounts = this.ledger.accounts
+    this.writeOrder = new WriteOrder(self.env.clock)
     this.#totals = new Totals(self.env)
     this.enforcer = new Enforcer(self, this.accounts, this.#totals)
     this.#restore()
@@ -124,7 +127,7 @@ export class BrickQuota {
       else if (saved.restored === true)
         for (const { kind, limit } of limits)
           if (limit !== null) this.#write(account, kind, encodeLimit(limit))
-      account.exact = exact && !saved.foreign
+      account.exact = exact && !saved.foreign && saved.countsReserved === true
       if (!account.exact) this.accounts.recount(account)
     }
   }
@@ -202,6 +205,7 @@ export class BrickQuota {
       parents: typeof handle === 'number' ? [] : [gfidText(handle.parent)],
       usage: account.usage,
       counting: !account.exact,
+      ...(account.unreadable > 0 && { unreadable: account.unreadable }),
       limits: [...account.limits.values()],
     }
   }
@@ -225,12 +229,13 @@ export class BrickQuota {
     const limited = this.accounts.all().filter(({ limits }) => limits.size > 0)
     const checkpoint: Checkpoint = {
       settings: this.enforcer.settings,
-      accounts: limited.map(({ gfid, limits, usage, elsewhere, exact }) => ({
+      countsReserved: true,
+      accounts: limited.map(({ gfid, limits, usage, elsewhere, exact, unreadable }) => ({
         gfid: gfidText(gfid),
         limits: [...limits.values()],
         usage,
         elsewhere,
-        exact: clean && exact,
+        exact: clean && exact && unreadable === 0,
       })),
     }
     writeCheckpoint(this.brick, checkpoint, durably)

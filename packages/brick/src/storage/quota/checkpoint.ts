@@ -17,6 +17,8 @@ const schema = z.object({
   custody: z.optional(z.string()),
   /** A restore has replaced the limits' xattrs with those of its snapshot. */
   restored: z.optional(z.boolean()),
+  /** Absent from release 0.2.0, whose counters omit the space reserved beyond the end of files. */
+  countsReserved: z.optional(z.boolean()),
   settings: z.object({ version: z.number(), sets: z.number(), scale: z.number() }),
   /** `exact`: written at a clean stop, after a complete scan. */
   accounts: z.array(z.object({ gfid, limits, usage, elsewhere: usage, exact: z.boolean() })),

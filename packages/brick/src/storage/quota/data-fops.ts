@@ -12,6 +12,7 @@ import {
 import * as sys from '@ashlar/sys'
 import type { BrickQuota } from './brick-quota.ts'
 import { type TrackedFile, wholeBlocks } from './ledger.ts'
+import { bytesWithin, reservedRanges } from './reserved.ts'
 
 export const OVER_QUOTA = failure(Errno.EDQUOT)
 /** The offset of an append. */
@@ -27,6 +28,7 @@ export async function changeData<R extends DataReply>(
   offset: number,
   length: number,
   call: () => Promise<R>,
+  isWrite = false,
 ): Promise<R | Failure> {
   const { ledger, enforcer, handBack } = quota
   const file = ledger.file(inode)
@@ -40,11 +42,16 @@ export async function changeData<R extends DataReply>(
     files: 0,
     directories: 0,
   }
-  const admitted = growth.bytes === 0 || enforcer.admit(accounts, growth)
+  const admit = (): boolean | Promise<boolean> => enforcer.admit(accounts, growth)
+  const ordered = isWrite && offset !== AT_END && offset + length > file.size
+  const admitted =
+    growth.bytes === 0 ||
+    (ordered ? quota.writeOrder.decide(file, ctx.client, offset, admit) : admit())
   if (admitted !== true && !(await admitted)) return OVER_QUOTA
   try {
     const reply = await call()
     const stat = reply.ok ? reply.poststat : undefined
+    if (!isWrite) file.reserved = undefined
     // An arbiter replies with empty attributes.
     ledger.changed(file, stat?.isEmpty === false && stat.size >= file.size ? stat : undefined)
     return reply
@@ -58,8 +65,15 @@ function growthOf(quota: BrickQuota, file: TrackedFile, offset: number, length: 
   const end = wholeBlocks(offset + length)
   const start = Math.max(0, wholeBlocks(offset + 1) - wholeBlocks(1))
   const size = wholeBlocks(file.size)
-  const beyond = Math.max(0, end - Math.max(start, size))
-  const holes = Math.min(size - file.usage.bytes, Math.min(end, size) - start)
+  // The holes of a sparse file hide its reserved space from the block count.
+  if (file.usage.bytes < size)
+    file.reserved ??= reservedRanges(quota.brick.handles.path(file.gfid), size, 0)
+  const from = Math.max(start, size)
+  const beyond = Math.max(0, end - from) - bytesWithin(file.reserved, from, end)
+  const holes = Math.min(
+    size + bytesWithin(file.reserved, size) - file.usage.bytes,
+    Math.min(end, size) - start,
+  )
   if (holes <= 0) return beyond
   return nextHole(quota, file, offset) >= Math.min(offset + length, file.size)
     ? beyond

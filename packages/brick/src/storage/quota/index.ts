@@ -142,6 +142,7 @@ function create(self: Self, { storage }: BrickServices): Xlator {
             isAppend(args) ? AT_END : args.offset,
             args.data.length,
             () => child.writev(ctx, args),
+            true,
           )
         : child.writev(ctx, args),
     fallocate: (ctx, args) =>

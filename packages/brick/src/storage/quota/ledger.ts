@@ -5,6 +5,7 @@
  */
 
 import {
+  type ByteRange,
   type ContextKey,
   type Gfid,
   hasLinktoMode,
@@ -13,14 +14,17 @@ import {
   type Loc,
   NULL_GFID,
   parseGfid,
+  S_IFMT,
+  S_IFREG,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { gfidFrom, isDirectory, placesOf } from '../disk.ts'
 import type { Brick } from '../posix/brick.ts'
-import type { Subject } from '../posix/xattr-space.ts'
+import type { Place } from '../posix/xattr-space.ts'
 import { Accounts } from './accounts.ts'
 import type { HandBack } from './hand-back.ts'
 import { noUsage, type Usage } from './protocol.ts'
+import { bytesWithin, reservedRanges } from './reserved.ts'
 import { ONE_DIRECTORY } from './scan.ts'
 
 const BLOCK_BYTES = 4096
@@ -34,6 +38,8 @@ export interface TrackedFile {
   parents: readonly Gfid[]
   size: number
   usage: Usage
+  /** Preallocated beyond the size. Undefined until it is needed, and after any change but a write. */
+  reserved: readonly ByteRange[] | undefined
 }
 
 export interface TrackedDirectory {
@@ -104,7 +110,10 @@ export class Ledger {
 
   forget(inode: Inode): void {
     const file = this.#key.get(inode)
-    if (file !== undefined && this.#files.get(file.ino) === file) this.#files.delete(file.ino)
+    if (file === undefined || this.#files.get(file.ino) !== file) return
+    // XFS adds to a preallocated file without a fop. The next tracking starts from the disk's state.
+    if (file.reserved !== undefined) this.changed(file)
+    this.#files.delete(file.ino)
   }
 
   /** Books the object that a fop has created. */
@@ -120,9 +129,10 @@ export class Ledger {
   /** Books a change of a file's data or mode. Without `attributes` the disk is read. */
   changed(file: TrackedFile, attributes?: Attributes): void {
     if (attributes === undefined && !this.#restat(file)) return
+    if (attributes === undefined) file.reserved = undefined
     const stat = attributes ?? this.#stat
     file.size = stat.size
-    this.#book(file, file.parents, this.#usageOf(this.#brick.handles.path(file.gfid), stat))
+    this.#book(file, file.parents, this.#usageOf(this.#brick.handles.path(file.gfid), stat, file))
   }
 
   /** Books a file's new entry in `to`, and the removal of its entry in `from`. */
@@ -178,21 +188,37 @@ export class Ledger {
   #track(inode: Inode, stat: sys.Stat, parents: readonly Gfid[]): TrackedFile {
     const { gfid } = inode
     const { ino, size } = stat
-    const usage = this.#usageOf(this.#brick.handles.path(gfid), stat)
-    const file: TrackedFile = { kind: 'file', gfid, ino, parents, size, usage }
+    const file: TrackedFile = {
+      kind: 'file',
+      gfid,
+      ino,
+      parents,
+      size,
+      usage: noUsage(),
+      reserved: undefined,
+    }
+    file.usage = this.#usageOf(this.#brick.handles.path(gfid), stat, file)
     this.#key.set(inode, file)
     this.#files.set(ino, file)
     return file
   }
 
   /**
-   * Blocks beyond the size do not count, as in GlusterFS. They hold xattrs or XFS's speculative
-   * preallocation, and change without a fop.
+   * Blocks beyond the size count only if fallocate has reserved them. The others hold xattrs or XFS's
+   * speculative preallocation, and change without a fop.
    */
-  #usageOf(subject: Subject, stat: Attributes): Usage {
+  #usageOf(subject: Place | string, stat: Attributes, file?: TrackedFile): Usage {
     if (hasLinktoMode(stat) && typeof this.#brick.xattrs.get(subject, LINKTO_KEY) !== 'number')
       return noUsage()
-    return { bytes: Math.min(stat.blocks * 512, wholeBlocks(stat.size)), files: 1, directories: 0 }
+    const allocated = stat.blocks * 512
+    let most = wholeBlocks(stat.size)
+    // Most files on ext4 have one block of xattrs, which is not worth reading the extent map for.
+    if (allocated > most + BLOCK_BYTES && (stat.mode & S_IFMT) === S_IFREG) {
+      const reserved = file?.reserved ?? reservedRanges(subject, most, allocated - most)
+      if (file !== undefined) file.reserved = reserved
+      most += bytesWithin(reserved, most)
+    }
+    return { bytes: Math.min(allocated, most), files: 1, directories: 0 }
   }
 
   /** From the gfid2path xattrs, or from the pgfid xattrs if those are incomplete. */

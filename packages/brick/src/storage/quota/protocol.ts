@@ -56,6 +56,8 @@ export interface UsageReport {
   readonly usage: Usage
   /** A scan is running, so the usage is an estimate. */
   readonly counting: boolean
+  /** Objects that the last scan could not read, and has not counted. */
+  readonly unreadable?: number | undefined
   readonly limits: readonly LimitRecord[]
 }
 

@@ -2,10 +2,12 @@
 import { lstatSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
 import {
+  decodeName,
   Dict,
   Errno,
   gfidText,
   IGNORE_DEEM_STATFS,
+  KEEP_SIZE,
   LINKTO_KEY,
   OpenFlag,
   parseVolfile,
@@ -15,7 +17,7 @@ import {
 } from '@ashlar/core'
 import { controlOf, xlators } from '@ashlar/host'
 import { errnoOf, good, scratchParent, TestVolume } from '@ashlar/testkit'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { BrickServices } from '../../services.ts'
 import { invalidateCheckpoint } from './checkpoint.ts'
 import type { QuotaControl } from './control.ts'
@@ -222,6 +224,23 @@ describe('counting', () => {
     expect((await usage('/a'))?.bytes).toBe(3 * data.length)
   })
 
+  test('goes on after an unreadable directory, and takes names as bytes', async () => {
+    const odd = decodeName(Buffer.from([0x66, 0xff]))
+    await mkdirs(`/b/${odd}`)
+    await put(`/b/${odd}/${odd}`, 8)
+    const { handles } = brick.graph.services(BrickServices).storage!.brick
+    const [{ gfid }, open] = [await brick.inode('/a'), handles.directory.bind(handles)]
+    const failing = vi
+      .spyOn(handles, 'directory')
+      .mockImplementation(each => (each === gfid ? -Errno.EIO : open(each)))
+    await limit('/', 1 << 30)
+    expect(await report()).toMatchObject([
+      { counting: false, unreadable: 1, usage: { bytes: 8 * KIB } },
+    ])
+    failing.mockRestore()
+    expect((await report({ recount: [limits[0]!.gfid] }))[0]).not.toHaveProperty('unreadable')
+  })
+
   test('counts a migrating file when it stops being a linkto file', async () => {
     await limit('/a', 1 << 30)
     good(await brick.mknod('/a/f', 0o101000, brick.fresh().setString(LINKTO_KEY, 'other')))
@@ -288,6 +307,43 @@ describe('a limit', () => {
     const allocate = async (length: number) =>
       errnoOf(await brick.top.fallocate(ctx, { fd, flags: 0, offset: 0, length }))
     expect([await allocate(128 * KIB), await allocate(64 * KIB)]).toEqual([Errno.EDQUOT, 0])
+    fd.unref()
+  })
+
+  test('counts space reserved beyond the end, which can then be written', async () => {
+    await limit('/a', 64 * KIB)
+    const { fd } = await brick.create('/a/f')
+    const reserve = async (offset: number) =>
+      errnoOf(
+        await brick.top.fallocate(brick.ctx, { fd, flags: KEEP_SIZE, offset, length: 64 * KIB }),
+      )
+    expect([await reserve(0), await reserve(0), await reserve(64 * KIB)]).toEqual([
+      0,
+      0,
+      Errno.EDQUOT,
+    ])
+    fd.unref()
+    await stop()
+    await start()
+    await report({ recount: limits.map(({ gfid }) => gfid) })
+    expect((await usage('/a'))?.bytes).toBe(64 * KIB)
+    expect([await put('/a/f', 60), await put('/a/f', 4, 60)]).toEqual([0, 0])
+    expect((await usage('/a'))?.bytes).toBe(64 * KIB)
+    good(await brick.unlink('/a/f'))
+    expect((await usage('/a'))?.bytes).toBe(0)
+  })
+
+  test('refuses the writes behind a refused one, until that is repeated', async () => {
+    await limit('/a', 64 * KIB)
+    await put('/a/other', 32)
+    const { fd } = await brick.create('/a/f')
+    const write = async (kib: number, at: number) =>
+      errnoOf(await brick.writeFd(fd, 'x'.repeat(kib * KIB), at * KIB))
+    const all = () => Promise.all([write(8, 0), write(48, 8), write(4, 56)])
+    expect(await all()).toEqual([0, Errno.EDQUOT, Errno.EDQUOT])
+    expect(lstatSync(`${home}/a/f`).size).toBe(8 * KIB)
+    good(await brick.unlink('/a/other'))
+    expect(await all()).toEqual([0, 0, 0])
     fd.unref()
   })
 

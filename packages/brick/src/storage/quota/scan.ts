@@ -5,15 +5,26 @@
  */
 
 import { setImmediate } from 'node:timers/promises'
-import { type Gfid, isBrickEntry, isInternalEntry, NULL_GFID, ROOT_GFID } from '@ashlar/core'
+import {
+  errnoText,
+  type Gfid,
+  gfidText,
+  haltOnAssertion,
+  isBrickEntry,
+  isInternalEntry,
+  NULL_GFID,
+  ROOT_GFID,
+} from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { directoryFd, isDirectory, isMissing, must, pagesOf } from '../disk.ts'
+import { directoryFd, isDirectory, isMissing, pagesOf } from '../disk.ts'
 import type { Brick } from '../posix/brick.ts'
 import type { Place } from '../posix/xattr-space.ts'
 import { addUsage, noUsage, type Usage } from './protocol.ts'
 
 /** Entries that are inspected before the brick serves its clients again. */
 const SLICE_ENTRIES = 128
+/** Unreadable objects that one scan names in the log. */
+const LOGGED_MAX = 100
 /** Inode numbers in one word of the bitmap; a word must be a small integer. */
 const WORD_BITS = 30
 
@@ -26,6 +37,8 @@ export class Scan {
   readonly usage: Usage = noUsage()
   hasLinks = false
   cancelled = false
+  /** Files and directories that the disk has failed to return. */
+  unreadable = 0
   readonly #brick: Brick
   readonly #usageOf: UsageOf
   readonly #queue: Gfid[] = []
@@ -53,13 +66,22 @@ export class Scan {
     if (gfid !== NULL_GFID) this.#queue.push(gfid)
   }
 
-  /** Calls `finished` in the tick in which the usage is complete. Rejects if the disk fails. */
+  /** Calls `finished` in the tick in which the usage is complete. */
   async run(finished: () => void): Promise<void> {
     while (!this.cancelled) {
       const next = this.#queue.pop()
       if (next === undefined) return finished()
-      await this.#list(next)
+      await this.#list(next).catch((error: unknown) => {
+        haltOnAssertion(this.#brick.self.env, error)
+        this.#skip(next, '.', (error as Error).message)
+      })
     }
+  }
+
+  #skip(parent: Gfid, name: string, reason: string): void {
+    if (++this.unreadable > LOGGED_MAX) return
+    const directory = this.#brick.handles.pathOf(parent) ?? gfidText(parent)
+    this.#brick.self.env.log.error('quota cannot count an object', { directory, name, reason })
   }
 
   async #list(gfid: Gfid): Promise<void> {
@@ -84,9 +106,9 @@ export class Scan {
       if (fd === undefined) return
       const result = sys.statat(fd, name, stat)
       if (isMissing(result)) continue
-      must(result, `stat ${name}`)
       const place = { directoryFd: fd, name }
-      if (isDirectory(stat.mode)) this.include(stat.ino, this.#brick.storedGfid(place))
+      if (result < 0) this.#skip(parent, name, errnoText(-result))
+      else if (isDirectory(stat.mode)) this.include(stat.ino, this.#brick.storedGfid(place))
       else if (!this.#mark(stat.ino, true)) {
         // One link is the gfid handle.
         this.hasLinks ||= stat.nlink > 2

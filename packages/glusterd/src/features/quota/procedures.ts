@@ -10,6 +10,7 @@ const usageReport = z.object({
   parents: z.array(z.string()).readonly(),
   usage: z.object({ bytes: z.number(), files: z.number(), directories: z.number() }),
   counting: z.boolean(),
+  unreadable: z.number().optional(),
   limits: z.array(limitRecord).readonly(),
 })
 

@@ -68,6 +68,7 @@ function sumOne(volume: Volume, row: readonly (UsageReport | undefined)[]): Summ
     ...(present[0] as UsageReport),
     parents: [...new Set(present.flatMap(({ parents }) => parents))],
     counting: present.some(({ counting }) => counting),
+    unreadable: present.reduce((sum, { unreadable = 0 }) => sum + unreadable, 0),
     limits: new Map(records.toSorted((a, b) => a.serial - b.serial).map(each => [each.kind, each])),
     usage,
     sets,

@@ -46,6 +46,11 @@ export function quotaView(
     ...directories
       .filter(({ counting }) => counting)
       .map(({ path }) => `${path} is still being counted, so its usage is an estimate.`),
+    ...directories
+      .filter(({ gfid }) => (sum?.objects.get(gfid)?.unreadable ?? 0) > 0)
+      .map(
+        ({ path }) => `${path} has objects that a brick cannot read and count. Its log names them.`,
+      ),
   ]
   return { volume: volume.name, ...settings, directories, ...(warnings.length > 0 && { warnings }) }
 }

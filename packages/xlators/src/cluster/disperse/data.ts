@@ -98,7 +98,13 @@ export class DataFops {
     const appends = isAppend(args)
     if (!appends && args.offset + data.length > FILE_BYTES_MAX) return tooLarge()
     const alone = appends || !this.#set.options['parallel-writes']
-    const extent = alone ? EVERYTHING : this.#extent(args.offset, data.length, true)
+    const own = alone ? EVERYTHING : this.#extent(args.offset, data.length, true)
+    // A partial stripe is read first. A write that overtook this one at the end of the file would
+    // leave a hole if this one then failed with EDQUOT.
+    const extent = ({ size }: InodeLock): Extent =>
+      own.end - own.start > data.length && args.offset + data.length > size
+        ? { ...own, end: EVERYTHING.end }
+        : own
     return this.#change(ctx, fd.inode, extent, async lock => {
       const offset = appends ? lock.size : args.offset
       const { members } = lock
@@ -268,11 +274,12 @@ export class DataFops {
   #change<R extends ChangeReply>(
     ctx: Ctx,
     inode: Inode,
-    extent: Extent,
+    extent: Extent | ((lock: InodeLock) => Extent),
     body: (lock: InodeLock) => Promise<R | Failure>,
   ): Promise<R | Failure> {
     let claimed = extent
-    const claim = (lock: InodeLock): Extent => (claimed = lock.untrimmed ? EVERYTHING : extent)
+    const claim = (lock: InodeLock): Extent =>
+      (claimed = lock.untrimmed ? EVERYTHING : typeof extent === 'function' ? extent(lock) : extent)
     return this.#transactions.run(ctx, inode, Change.DATA, claim, async lock => {
       if (lock.untrimmed && claimed === EVERYTHING) {
         const failed = await this.#trim(ctx, lock)
