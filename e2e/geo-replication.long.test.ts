@@ -214,10 +214,7 @@ describe.skipIf(obstacle !== undefined)('geo-replication', { timeout: 3 * WAIT_M
     const bricks = [4, 5, 6].map(n => `${near.host}:${near.brickPath('gv0', n)}`)
     await whileChanging(async () => {
       await near.command('volume', 'add-brick', 'gv0', ...bricks, 'force')
-      // A directory that is renamed meanwhile can count as a failure, which sets the exit status.
-      const { out, err } = await near.gluster('volume', 'rebalance', 'gv0', 'start', '--wait')
-      expect(out).toMatch(/localhost .* completed/)
-      expect(err).not.toMatch(/^failed: (?!.*the directory is not on all subvolumes)/m)
+      await near.command('volume', 'rebalance', 'gv0', 'start', '--wait')
     })
     await expectEqual()
   })

@@ -222,7 +222,12 @@ describe.skipIf((obstacle ?? poolSkipReason()) !== undefined)(
       const path = await mount(ours, volume, 'one')
       await ours.sh(`mkdir ${path}/d{1..12}; umount ${path}`)
       await first.sh(`mkdir /data/${volume}-1; mount -t tmpfs tmpfs /data/${volume}-1`)
-      await first.gluster(`volume add-brick ${volume} server1:/data/${volume}-1 force`)
+      await first.gluster(`volume stop ${volume}`)
+      const added = await first.attempt(
+        `volume add-brick ${volume} server1:/data/${volume}-1 force`,
+      )
+      expect(added.err).toContain('The new bricks lack directories: the volume is stopped.')
+      await first.gluster(`volume start ${volume}`)
       await first.sh(
         `mount -o remount,nr_inodes=$(df --output=iused /data/${volume}-1 | tail -1 | xargs) /data/${volume}-1`,
       )

@@ -1,6 +1,6 @@
 /**
  * The entry point behind bin/glfsheal: lists a volume's pending heals, resolves split-brains and
- * marks new bricks as empty. It prints text, or JSON for glusterd.
+ * prepares new bricks. It prints text, or JSON for glusterd.
  */
 
 import { parseArgs } from 'node:util'
@@ -22,6 +22,7 @@ const USAGE = `Usage: glfsheal VOLUME [info | info-summary | split-brain-info]
        glfsheal VOLUME source-brick HOST:BRICK [FILE]
        glfsheal VOLUME mark-empty BRICK-ID ...
        glfsheal VOLUME heal-pending
+       glfsheal VOLUME create-directories OLD-SUBVOLUME-COUNT [PATH ...]
 
       --json                     print JSON
       --no-paths                 name files by their gfids, which is quicker
@@ -106,6 +107,7 @@ const VERBS: Readonly<Record<string, readonly [number, number]>> = {
   'source-brick': [1, 2],
   'mark-empty': [1, Infinity],
   'heal-pending': [0, 0],
+  'create-directories': [1, Infinity],
 }
 
 function questionOf(positionals: readonly string[]): Omit<Question, 'json' | 'paths'> {
@@ -130,6 +132,11 @@ async function answer(session: HealSession, question: Question): Promise<number>
     case 'mark-empty': {
       const failed = await session.markEmpty(words)
       if (failed !== undefined) throw new Error(errnoText(failed.errno))
+      return say(json ? '{}\n' : '')
+    }
+    case 'create-directories': {
+      const problem = await session.createDirectories(Number(first), words.slice(1))
+      if (problem !== undefined) throw new Error(problem)
       return say(json ? '{}\n' : '')
     }
     case 'heal-pending': {

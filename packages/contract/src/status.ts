@@ -30,6 +30,8 @@ export const brickClient = z.object({
   bytesWritten: z.number(),
   opVersion: z.number(),
   name: z.string(),
+  /** The directory that it has mounted, unless that is the whole volume. */
+  subdirectory: z.string().optional(),
   /** The connection uses TLS. Absent from servers of earlier releases. */
   encrypted: z.boolean().optional(),
   /** The name in the client's verified certificate. */

@@ -9,6 +9,7 @@ import {
   type Healer,
   type HealInfoWanted,
   healerOf,
+  newSubvolumesOf,
   type Resolution,
   type Resolved,
 } from '@ashlar/xlators'
@@ -17,6 +18,10 @@ import { ToolGraph, type ToolGraphOptions } from './tool-graph.ts'
 
 /** Pid in the calls of such a session (libglusterfs glusterfs.h, GF_CLIENT_PID_GLFS_HEAL). */
 export const HEAL_SESSION_PID = -7
+
+/** add-brick waits for both steps, and the command line for two minutes. */
+const PATHS_MS_MAX = 20_000
+const DIRECTORIES_MS_MAX = 60_000
 
 /** Disables client-side heals, so that inspecting a file does not change it. */
 const QUIET_OPTIONS = [
@@ -106,6 +111,19 @@ export class HealSession extends ToolGraph {
       if (failed !== undefined) return failed
     }
     return undefined
+  }
+
+  /**
+   * Creates `paths`, or else all directories, on the subvolumes after the first `before`. Returns the
+   * reason if some are still missing.
+   */
+  createDirectories(before: number, paths: readonly string[]): Promise<string | undefined> {
+    const added = this.graph && newSubvolumesOf(this.graph, before)
+    if (added === undefined)
+      throw new HealSessionError('the number of old subvolumes does not fit the volume')
+    return paths.length > 0
+      ? added.createPaths(paths, PATHS_MS_MAX)
+      : added.createAll(DIRECTORIES_MS_MAX)
   }
 
   get #healers(): Healer[] {

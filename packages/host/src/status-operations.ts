@@ -90,7 +90,8 @@ function writeMemory(output: Dict): void {
 
 function writeClients(output: Dict, clients: Iterable<ServedClient>): void {
   let count = 0
-  for (const { hostname, name, certificateName, opVersion, bytesRead, bytesWritten } of clients) {
+  for (const { subdirectory = '', ...client } of clients) {
+    const { hostname, name, certificateName, opVersion, bytesRead, bytesWritten } = client
     const key = `client${count++}`
     output
       .setString(`${key}.hostname`, hostname)
@@ -98,6 +99,7 @@ function writeClients(output: Dict, clients: Iterable<ServedClient>): void {
       .setUint(`${key}.byteswrite`, bytesWritten)
       .setUint(`${key}.opversion`, opVersion)
       .setString(`${key}.name`, name)
+    if (subdirectory !== '') output.setString(`${key}.subdirectory`, subdirectory)
     if (certificateName !== undefined) output.setString(`${key}.certificate`, certificateName)
   }
   output.setInt('clientcount', count)

@@ -63,7 +63,7 @@ export type {
   RebalanceProgress,
 } from './cluster/distribute/rebalance/job.ts'
 export { Rebalancer } from './cluster/distribute/rebalance/rebalancer.ts'
-export { rebalancerOf } from './cluster/rebalancer.ts'
+export { newSubvolumesOf, rebalancerOf } from './cluster/rebalancer.ts'
 export { replicate } from './cluster/replicate/index.ts'
 export {
   type ChildMask,

@@ -29,6 +29,8 @@ export interface ServedClient {
   readonly announcedName?: string | undefined
   /** It has presented the volume's password. */
   readonly trusted?: boolean
+  /** The directory that it has mounted; '' for the whole volume. */
+  readonly subdirectory?: string
   readonly opVersion: number
   /** Bytes received from and sent to the client on this connection. */
   readonly bytesRead: number
@@ -67,6 +69,7 @@ export function servedClient(session: Session): ServedClient {
     certificateName: connection.certificate?.name,
     announcedName,
     trusted,
+    subdirectory: session.applicant.subdirectory,
     opVersion,
     bytesRead: bytesReceived,
     bytesWritten: bytesSent,

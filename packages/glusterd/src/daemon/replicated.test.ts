@@ -485,7 +485,9 @@ describe('bricks of a replicated volume', () => {
       body: { bricks: [house.place('c1'), house.place('c2')], force: true },
     })
     expect((await house.bricks('one')).slice(4)).toEqual(['6 c1', '7 c2'])
-    expect(house.questions.asked).toHaveLength(1)
+    expect(house.questions.asked.slice(1)).toEqual([
+      { kind: 'create-directories', before: 2, paths: [] },
+    ])
     await daemon.call('removeBricks', {
       name: 'one',
       body: {

@@ -17,6 +17,12 @@ export type HealRequest =
   | { readonly kind: 'source-brick'; readonly brick: string; readonly file: string | undefined }
   /** Heals what the indices of a replicated volume list, and waits. */
   | { readonly kind: 'heal-pending' }
+  /** On the subvolumes after the first `before`. Without `paths`: all directories. */
+  | {
+      readonly kind: 'create-directories'
+      readonly before: number
+      readonly paths: readonly string[]
+    }
   /** Makes the other replicas blame these bricks, which are empty. */
   | { readonly kind: 'mark-empty'; readonly bricks: readonly string[] }
 
@@ -94,6 +100,8 @@ function questionWords(question: HealRequest): string[] {
       return question.paths ? ['info'] : ['info', '--no-paths']
     case 'heal-pending':
       return [question.kind]
+    case 'create-directories':
+      return [question.kind, String(question.before), ...question.paths]
     case 'mark-empty':
       return ['mark-empty', ...question.bricks]
     case 'source-brick':

@@ -102,6 +102,7 @@ function clientsIn(answer: Answer): BrickClient[] {
     bytesWritten: answer.number(`client${n}.byteswrite`),
     opVersion: answer.number(`client${n}.opversion`),
     name: answer.text(`client${n}.name`),
+    subdirectory: answer.optionalText(`client${n}.subdirectory`) ?? undefined,
     encrypted: answer.has(`client${n}.certificate`),
     certificateName: answer.optionalText(`client${n}.certificate`) ?? undefined,
   }))

@@ -52,17 +52,6 @@ async function brickOfVictim({ site, victim, random }: Scene): Promise<Brick> {
   return random.pick(own.length > 0 ? own : bricks)
 }
 
-/** A migration skips locked files and renamed directories. The manual's remedy is a second run. */
-async function migrate({ rig }: Scene, commands: () => Promise<unknown>): Promise<void> {
-  await commands().catch(async error => {
-    // A job that has failed or hangs is not excused.
-    if (!/\bcompleted\b| commit: /.test(explain(error))) throw error
-    rig.options.log(`again, with the clients at rest, after: ${explain(error)}`)
-    await rig.load.stop()
-    await commands()
-  })
-}
-
 async function addSet({ rig, site }: Scene): Promise<void> {
   await site.gluster(`volume add-brick VOL ${site.newSets(1)} force`)
   for (const snapshot of rig.snapshots) snapshot.isRestorable = false
@@ -73,7 +62,7 @@ export const OPERATIONS = {
     weight: 3,
     async run(scene) {
       await addSet(scene)
-      await migrate(scene, () => scene.site.gluster('--wait volume rebalance VOL start force'))
+      await scene.site.gluster('--wait volume rebalance VOL start force')
     },
   },
   shrink: {
@@ -84,10 +73,8 @@ export const OPERATIONS = {
       if (others.length === 0) await addSet(scene)
       await deleteSnapshots(scene)
       const command = `volume remove-brick VOL ${set.map(brick => brick.name).join(' ')}`
-      await migrate(scene, async () => {
-        await site.gluster(`--wait ${command} start`)
-        await site.gluster(`${command} commit`)
-      })
+      await site.gluster(`--wait ${command} start`)
+      await site.gluster(`${command} commit`)
     },
   },
   move: {

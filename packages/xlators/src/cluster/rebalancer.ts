@@ -3,8 +3,27 @@
 import type { Graph } from '@ashlar/core'
 import { distributionOf } from './distribute/index.ts'
 import type { Checkpoint, RebalanceJob } from './distribute/rebalance/job.ts'
+import { NewSubvolumes } from './distribute/rebalance/new-subvolumes.ts'
 import { Rebalancer } from './distribute/rebalance/rebalancer.ts'
 import { uncertainSetsOf } from './distribute/rebalance/retry.ts'
+import type { Distribution } from './distribute/volume.ts'
+
+function distributionIn(graph: Graph): Distribution | undefined {
+  return [...graph.xlators()]
+    .map(({ xlator }) => distributionOf(xlator))
+    .find(each => each !== undefined)
+}
+
+/** Returns undefined unless the graph distributes over more than the `before` old subvolumes. */
+export function newSubvolumesOf(graph: Graph, before: number): NewSubvolumes | undefined {
+  const volume = distributionIn(graph)
+  const valid =
+    volume !== undefined &&
+    Number.isInteger(before) &&
+    before > 0 &&
+    before < volume.children.length
+  return valid ? new NewSubvolumes(volume, before) : undefined
+}
 
 /** Returns undefined if the graph has no cluster/distribute. */
 export function rebalancerOf(
@@ -12,8 +31,7 @@ export function rebalancerOf(
   job: RebalanceJob,
   checkpoint?: Checkpoint,
 ): Rebalancer | undefined {
-  const nodes = [...graph.xlators()]
-  const volume = nodes.map(({ xlator }) => distributionOf(xlator)).find(each => each !== undefined)
+  const volume = distributionIn(graph)
   const uncertainSets = (): string[] => uncertainSetsOf(graph)
   return volume && new Rebalancer({ volume, job, uncertainSets }, checkpoint)
 }

@@ -31,7 +31,15 @@ import { runOperation } from '../shared/operation.ts'
 import { findBrick, placeBricks, refuseOneServer } from '../shared/placement.ts'
 import type { HookCall } from '../shared/procedures.ts'
 import { volumeProcesses } from '../shared/status.ts'
+import { NewDirectories } from './new-directories.ts'
 import { grownShape } from './shape-change.ts'
+
+interface Added {
+  readonly volume: Volume
+  readonly warnings: readonly string[]
+  /** Undefined for new replicas, which self-heal fills. */
+  readonly directories: NewDirectories | undefined
+}
 
 export class BrickChanges {
   readonly #context: CommandContext
@@ -41,8 +49,13 @@ export class BrickChanges {
   }
 
   /** Adds whole sets, or more replicas to each set. */
-  add(name: string, request: AddBricksRequest): Promise<VolumeView> {
-    return this.#context.change(() => this.#add(name, request))
+  async add(name: string, request: AddBricksRequest): Promise<VolumeView> {
+    const { volume, warnings, directories } = await this.#context.change(() =>
+      this.#add(name, request),
+    )
+    // Other commands need not wait for this.
+    const missing = (await directories?.createRest()) ?? []
+    return this.#context.view(volume, { warnings: [...warnings, ...missing] })
   }
 
   /** An empty directory takes a brick's place and is healed from the others. */
@@ -141,7 +154,7 @@ export class BrickChanges {
     return this.#context.view(volume, { warnings: [...losses, ...applied.warnings] })
   }
 
-  async #add(name: string, request: AddBricksRequest): Promise<VolumeView> {
+  async #add(name: string, request: AddBricksRequest): Promise<Added> {
     const context = this.#context
     const { force = false } = request
     const current = context.find(name, `Unable to get volinfo for volume name ${name}`)
@@ -173,14 +186,16 @@ export class BrickChanges {
     updateOpVersions(pending)
     const words = ['--version=1', '--volume-op=add-brick']
     const hook: HookCall = { operation: 'add-brick', volume: name, words }
+    const directories = replicas ? undefined : new NewDirectories(context, current)
     const { volume, applied } = await runOperation(context, {
       current,
       pending,
       force,
       replicas,
       hook,
+      beforePublishing: async () => directories?.createMounted(),
     })
-    return context.view(volume, applied)
+    return { volume, warnings: applied.warnings, directories }
   }
 
   async #checkAllUp(volume: Volume): Promise<void> {

@@ -89,6 +89,10 @@ export async function brickSpace(
     // One of the links is the gfid handle.
     bytesUsed += (stats.blocks * SECTOR_BYTES) / Math.max(1, stats.nlink - 1)
     return clock.monotonic() <= deadline
+  }).catch((error: NodeJS.ErrnoException) => {
+    // One unreadable object must not keep the others on the brick. The job and the commit report it.
+    if (error.errno === undefined) throw error
+    return false
   })
   return { ...space, bytesUsed: complete ? bytesUsed : (blocks - bfree) * bsize }
 }

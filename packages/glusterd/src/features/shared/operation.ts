@@ -31,6 +31,8 @@ export interface BrickOperation {
   /** The new bricks join replica sets that hold data. */
   readonly replicas: boolean
   readonly hook?: HookCall
+  /** Runs when the new bricks of a started volume are up, before clients learn of them. */
+  readonly beforePublishing?: () => Promise<void>
 }
 
 export function runOperation(
@@ -160,6 +162,7 @@ async function complete(
     context.throwFailures(ofIncoming, 'BRICK_START_FAILED')
     const silent = required.find(({ peer }) => unconfirmed.includes(peer))
     if (silent !== undefined) throw notConnected(silent)
+    await request.beforePublishing?.()
   }
   await commitStep(context, operation, definition =>
     withVolume(withoutOperation(definition, name), pending),

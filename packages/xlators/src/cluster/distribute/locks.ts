@@ -12,6 +12,7 @@
 
 import {
   type Ctx,
+  encodeName,
   EntrylkCommand,
   EntrylkType,
   type Loc,
@@ -89,7 +90,7 @@ export function namespaceOrder(
     Buffer.concat([
       Buffer.from(`${each.on.name}\0`),
       Buffer.from(each.loc.gfid, 'latin1'),
-      Buffer.from(each.name),
+      encodeName(each.name),
     ])
   return Buffer.compare(key(one), key(other))
 }

@@ -3,41 +3,70 @@
 import {
   ANONYMOUS_INODE_PREFIX,
   type Ctx,
+  type Dirent,
   direntType,
   entryLoc,
   forEachConcurrently,
+  type Gfid,
   type Inode,
   inodeLoc,
   listDirectory,
   S_IFDIR,
+  type Subvolume,
 } from '@ashlar/core'
+import { directoryNames } from '../../shared/paths-on-brick.ts'
 import { lookup } from '../lookup.ts'
-import { type Distribution, isGone } from '../volume.ts'
+import { type Distribution, isGone, namelessLoc } from '../volume.ts'
 import { MigrationError, stepError, together, unlessGone } from './steps.ts'
 
 const CONCURRENT_LOOKUPS = 8
+/** Listings of a directory whose entries are renamed before their gfids are known. */
+const LISTINGS_MAX = 5
 const TYPE_UNKNOWN = 0
 const TYPE_DIRECTORY = direntType(S_IFDIR)
 
-/** The names of the subdirectories on any subvolume. */
+export interface ListedDirectory {
+  readonly name: string
+  /** Undefined if its lookup has failed. Opening it then reports the error. */
+  readonly gfid: Gfid | undefined
+}
+
+/** The subdirectories on any subvolume. */
 export async function listSubdirectories(
   volume: Distribution,
   ctx: Ctx,
   directory: Inode,
-): Promise<string[]> {
-  const names = new Set<string>()
+): Promise<ListedDirectory[]> {
+  const found = new Map<string, ListedDirectory>()
+  const seen = new Set<string>()
+  let renamed = true
+  const identify = async (child: Subvolume, { name, type }: Dirent): Promise<void> => {
+    if ((type !== TYPE_DIRECTORY && type !== TYPE_UNKNOWN) || seen.has(name)) return
+    if (directory.isRoot && name.startsWith(ANONYMOUS_INODE_PREFIX)) return
+    seen.add(name)
+    const loc = entryLoc(directory, name, volume.self.inodes.create())
+    const reply = await child.lookup(ctx, { loc })
+    if (isGone(reply)) {
+      renamed = true
+      seen.delete(name)
+    }
+    if (!reply.ok) found.set(name, { name, gfid: undefined })
+    else if (reply.stat.isDirectory) found.set(name, { name, gfid: reply.stat.gfid })
+  }
   const listing = { self: volume.self, ctx, loc: inodeLoc(directory) }
-  await together(
-    volume.children.map(async child => {
-      for await (const page of listDirectory({ child, ...listing })) {
-        if ('ok' in page && isGone(page)) return
-        if ('ok' in page) throw stepError('readdir', page)
-        for (const { name, type } of page)
-          if (type === TYPE_DIRECTORY || type === TYPE_UNKNOWN) names.add(name)
-      }
-    }),
-  )
-  return [...names].filter(name => !directory.isRoot || !name.startsWith(ANONYMOUS_INODE_PREFIX))
+  for (let round = 0; renamed && round < LISTINGS_MAX; round++) {
+    renamed = false
+    await together(
+      volume.children.map(async child => {
+        for await (const page of listDirectory({ child, ...listing })) {
+          if ('ok' in page && isGone(page)) return
+          if ('ok' in page) throw stepError('readdir', page)
+          await forEachConcurrently(page, CONCURRENT_LOOKUPS, entry => identify(child, entry))
+        }
+      }),
+    )
+  }
+  return [...found.values()]
 }
 
 /**
@@ -48,27 +77,57 @@ export async function healSubdirectories(
   volume: Distribution,
   ctx: Ctx,
   directory: Inode,
-  names: readonly string[],
+  listed: readonly ListedDirectory[],
 ): Promise<void> {
-  await forEachConcurrently(names, CONCURRENT_LOOKUPS, async name => {
+  await forEachConcurrently(listed, CONCURRENT_LOOKUPS, async ({ name }) => {
     await lookup(volume, ctx, { loc: entryLoc(directory, name, volume.self.inodes.create()) })
   })
 }
 
-/** Returns a referenced inode with a current layout, or undefined if there is no such directory. */
+/** Returns a referenced inode with a current layout, also after a rename; undefined if it was deleted. */
 export async function openDirectory(
   volume: Distribution,
   ctx: Ctx,
   parent: Inode,
-  name: string,
+  { name, gfid }: ListedDirectory,
 ): Promise<Inode | undefined> {
   const { inodes } = volume.self
   const loc = entryLoc(parent, name, inodes.create())
   const found = await unlessGone('lookup', lookup(volume, ctx, { loc }))
-  if (found?.stat.isDirectory !== true) return undefined
-  const anomalies = volume.states.get(loc.inode)?.layout?.anomalies()
-  if (anomalies === undefined || anomalies.missing + anomalies.down + anomalies.misc > 0) {
-    throw new MigrationError('retry', 'the directory is not on all subvolumes')
+  const wanted = gfid ?? (found?.stat.isDirectory === true ? found.stat.gfid : undefined)
+  if (wanted === undefined) return undefined
+  if (found?.stat.gfid === wanted && isEverywhere(volume, loc.inode))
+    return inodes.ref(inodes.link(loc.inode, found.stat, parent, name))
+  for (const last of [false, true]) {
+    const nameless = namelessLoc(inodeLoc(inodes.create()), wanted)
+    const current = await unlessGone('lookup', lookup(volume, ctx, { loc: nameless }))
+    if (current === undefined) return undefined
+    const directory = inodes.ref(inodes.link(nameless.inode, current.stat))
+    if (isEverywhere(volume, directory)) return directory
+    if (!last) await healByPath(volume, ctx, directory)
+    inodes.unref(directory)
   }
-  return inodes.ref(inodes.link(loc.inode, found.stat, parent, name))
+  throw new MigrationError('retry', 'the directory is not on all subvolumes')
+}
+
+function isEverywhere(volume: Distribution, directory: Inode): boolean {
+  const anomalies = volume.states.get(directory)?.layout?.anomalies()
+  return anomalies !== undefined && anomalies.missing + anomalies.down + anomalies.misc === 0
+}
+
+/** Only a lookup by name creates a missing directory, and its new ancestors may be missing too. */
+async function healByPath(volume: Distribution, ctx: Ctx, directory: Inode): Promise<void> {
+  const { inodes } = volume.self
+  let names: readonly string[] | undefined
+  for (const child of volume.children) names ??= await directoryNames(child, ctx, directory)
+  let parent = inodes.root
+  for (const name of names ?? []) {
+    const loc = entryLoc(parent, name, inodes.create())
+    const found = await lookup(volume, ctx, { loc })
+    if (!found.ok || !found.stat.isDirectory) break
+    const next = inodes.ref(inodes.link(loc.inode, found.stat, parent, name))
+    inodes.unref(parent)
+    parent = next
+  }
+  inodes.unref(parent)
 }

@@ -53,6 +53,8 @@ export class FileMover {
   bytes = 0
   /** Copied so far by the migrations in flight. */
   bytesInFlight = 0
+  /** The latest ctime of a directory on a drained subvolume, in seconds. */
+  lastEntryChange = 0
   readonly #deps: FileMoverDeps
   readonly #slots: MigrationSlots
   /** Each candidate holds a reference on its directory. */
@@ -124,6 +126,10 @@ export class FileMover {
     requireStable()
     const child = volume.children[share.subvolume] as Subvolume
     if (job.kind === 'remove-brick') {
+      const found = await unlessGone('stat', child.stat(ctx, { loc: inodeLoc(directory) }))
+      if (found === undefined) return
+      const { ctime, ctimeNsec } = found.stat
+      this.lastEntryChange = Math.max(this.lastEntryChange, ctime + ctimeNsec / 1e9)
       if (isInShare(directory.gfid, share)) await handOverDirectory(volume, ctx, directory, child)
     } else if (reachable && scanned !== undefined) {
       await settleLayout(volume, ctx, directory, { child, scanned })

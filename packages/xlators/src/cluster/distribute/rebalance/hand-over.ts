@@ -16,7 +16,7 @@ import { type Distribution, isGone } from '../volume.ts'
 import { userKeys } from './metadata.ts'
 import { stepError, unlessGone } from './steps.ts'
 
-const TIMES = SetAttr.MTIME | SetAttr.CTIME
+export const TIMES = SetAttr.MTIME | SetAttr.CTIME
 
 export async function handOverDirectory(
   volume: Distribution,
@@ -70,6 +70,6 @@ async function handOverTimes(
   }
 }
 
-function isLater(one: Iatt, other: Iatt): boolean {
+export function isLater(one: Iatt, other: Iatt): boolean {
   return one.mtime > other.mtime || (one.mtime === other.mtime && one.mtimeNsec > other.mtimeNsec)
 }

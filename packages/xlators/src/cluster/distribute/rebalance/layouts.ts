@@ -18,7 +18,7 @@ import { lookupAgain, writeLayout } from '../heal.ts'
 import { acquire } from '../held-locks.ts'
 import { COMMIT_HASH_INVALID, keepOverlap, type Layout, planLayout, type Range } from '../layout.ts'
 import { layoutWriteLocks } from '../locks.ts'
-import { COMMIT_HASH_MS_MAX, type Distribution } from '../volume.ts'
+import { COMMIT_HASH_MS_MAX, type Distribution, isGone } from '../volume.ts'
 import { MigrationError, must, together, unlessGone } from './steps.ts'
 
 /** A range within this fraction of the ring of its planned size is not worth moving files for. */
@@ -127,6 +127,8 @@ async function underLayoutLock<T>(
   try {
     const view = await lookupAgain(volume, ctx, loc, directory)
     if (view === undefined || view.stats.includes(undefined)) {
+      const replies = await together(volume.children.map(child => child.lookup(ctx, { loc })))
+      if (replies.every(isGone)) return undefined
       throw new MigrationError('retry', 'the directory is not on all subvolumes')
     }
     return await work(view.layout)

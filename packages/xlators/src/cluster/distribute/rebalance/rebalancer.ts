@@ -19,7 +19,12 @@ import {
 } from '@ashlar/core'
 import { lookup } from '../lookup.ts'
 import { type Distribution, NO_TIMES } from '../volume.ts'
-import { healSubdirectories, listSubdirectories, openDirectory } from './directories.ts'
+import {
+  healSubdirectories,
+  type ListedDirectory,
+  listSubdirectories,
+  openDirectory,
+} from './directories.ts'
 import { FileMover } from './files.ts'
 import type { Checkpoint, RebalanceJob, RebalanceProgress, Tally } from './job.ts'
 import { awaitClients, fixedLayout, fixLayout, setCommitHash } from './layouts.ts'
@@ -34,6 +39,9 @@ export const REBALANCE_CTX: Ctx = {
   time: NO_TIMES,
 }
 const PASSES_MAX = 100
+/** While clients change entries, a drain ends after this many passes, or seconds, without a migration. */
+const IDLE_PASSES_MAX = 8
+const IDLE_SECONDS_MAX = 30
 /** For the estimate: a file costs about as much time as this many bytes of data. */
 const FILE_COST_BYTES = 1024 * 1024
 
@@ -165,7 +173,9 @@ export class Rebalancer {
   async #runPasses(): Promise<void> {
     const { kind } = this.#job
     const { root } = this.#volume.self.inodes
+    let lastMove = { pass: this.#pass, seconds: this.#seconds }
     for (;;) {
+      const began = this.#volume.self.env.clock.wall()
       if (this.#pass > 0) this.#baseline ??= { at: this.#seconds, work: this.#work }
       const resumed = this.#crawler.checkpoint !== null
       const moved = this.#mover.files
@@ -174,7 +184,14 @@ export class Rebalancer {
         return root
       })
       this.#mover.flushLinks(this.#tally)
-      const drained = !resumed && this.#mover.files === moved
+      const idle = !resumed && this.#mover.files === moved
+      if (!idle) lastMove = { pass: this.#pass, seconds: this.#seconds }
+      // A rename can hide a file from a whole pass.
+      const doubtful =
+        this.#mover.lastEntryChange >= began.sec + began.nsec / 1e9 &&
+        this.#pass - lastMove.pass < IDLE_PASSES_MAX &&
+        this.#seconds - lastMove.seconds < IDLE_SECONDS_MAX
+      const drained = idle && !doubtful
       const last = { 'fix-layout': 0, rebalance: 1, 'remove-brick': drained ? 1 : PASSES_MAX }[kind]
       if (this.#pass >= last) return
       // The next pass meets the same problems again, unless they are gone.
@@ -203,34 +220,42 @@ export class Rebalancer {
 
   async #visit(open: Open, path: LazyPath, done: boolean): Promise<Visit<Open> | undefined> {
     const volume = this.#volume
-    const opened = await this.#retrier.run(async requireStable => {
-      const directory = await open()
-      if (directory === undefined) return undefined
-      try {
-        const names = await listSubdirectories(volume, REBALANCE_CTX, directory)
+    const { inodes } = volume.self
+    let opened: { readonly directory: Inode; readonly listed: ListedDirectory[] } | undefined
+    const close = (): void => {
+      if (opened !== undefined) inodes.unref(opened.directory)
+      opened = undefined
+    }
+    const failed = await this.#retrier
+      .run(async requireStable => {
+        close()
+        const directory = await open()
+        if (directory === undefined) return undefined
+        opened = { directory, listed: [] }
+        opened = { directory, listed: await listSubdirectories(volume, REBALANCE_CTX, directory) }
         requireStable()
-        if (!done) await this.#fixLayout(directory, names)
-        return { directory, names }
-      } catch (error) {
-        volume.self.inodes.unref(directory)
+        if (!done) await this.#fixLayout(directory, opened.listed)
+        return undefined
+      })
+      .catch((error: unknown) => {
+        close()
         throw error
-      }
-    })
-    if (opened === undefined) return undefined
-    if (opened instanceof MigrationError)
-      return { subdirectories: [], ...this.#start(path, () => Promise.resolve(opened)) }
-    const { directory, names } = opened
+      })
+    const report = failed && this.#start(path, () => Promise.resolve(failed))
+    if (opened === undefined) return report && { subdirectories: [], ...report }
+    const { directory, listed } = opened
     return {
-      subdirectories: names.map(name => [
-        name,
-        () => openDirectory(volume, REBALANCE_CTX, directory, name),
+      // A directory that fails does not exclude those below it.
+      subdirectories: listed.map(each => [
+        each.name,
+        () => openDirectory(volume, REBALANCE_CTX, directory, each),
       ]),
-      leave: () => volume.self.inodes.unref(directory),
-      ...(done ? {} : this.#start(path, tally => this.#processFiles(directory, tally))),
+      leave: close,
+      ...(report ?? (done ? {} : this.#start(path, tally => this.#processFiles(directory, tally)))),
     }
   }
 
-  async #fixLayout(directory: Inode, subdirectories: readonly string[]): Promise<void> {
+  async #fixLayout(directory: Inode, subdirectories: readonly ListedDirectory[]): Promise<void> {
     const volume = this.#volume
     const layout = volume.states.get(directory)?.layout
     if (layout !== undefined && fixedLayout(volume, directory, layout) === layout) return
