@@ -25,6 +25,7 @@ import { peersFeature } from '../features/peers/index.ts'
 import { provisioningFeature } from '../features/provisioning/index.ts'
 import { quotaFeature } from '../features/quota/index.ts'
 import { rebalanceFeature } from '../features/rebalance/index.ts'
+import { retentionFeature } from '../features/retention/index.ts'
 import { CommandContext } from '../features/shared/command-context.ts'
 import type { Feature } from '../features/shared/feature.ts'
 import { shardingFeature } from '../features/sharding/index.ts'
@@ -54,6 +55,7 @@ export function createFeatures(
     volumesFeature(context),
     bricksFeature(context),
     optionsFeature(context),
+    retentionFeature(context),
     snapshotServiceFeature(context),
     healFeature(context, healer),
     integrityFeature(context, occurrences => events.journal.record(occurrences)),

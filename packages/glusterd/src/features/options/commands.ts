@@ -44,7 +44,7 @@ export class OptionCommands {
       const tls = changedTls(context.find(name), options)
       const words = settings.map(({ key, value }) => `${completeKey(key) ?? key}=${value}`)
       const hook: HookCall = { operation: 'set', volume: name, words: ['-o', ...words] }
-      await context.vetoOptions(name, options)
+      await context.checkOptions(name, options)
       await context.prepare({ tls, hook })
       if (needsFeaturesFormat(options, tls !== undefined))
         await context.pool.store.update(definition => withFormat(definition, Format.FEATURES))
@@ -52,6 +52,7 @@ export class OptionCommands {
         const next = plan(current)
         // Another server may have started the volume meanwhile.
         changedTls(current, next.options)
+        context.vetoOptions(current, next.options)
         return next
       })
       return context.view(volume, await context.apply({ hook }))
@@ -66,11 +67,12 @@ export class OptionCommands {
         const tls = changedTls(context.find(name), planned)
         const words = ['--version=1', '--volume-op=reset']
         const hook: HookCall = { operation: 'reset', volume: name, words }
-        await context.vetoOptions(name, planned)
+        await context.checkOptions(name, planned)
         await context.prepare({ tls, hook })
         await context.updateVolume(name, volume => {
           const { options } = resetOptions(volume, key, force)
           changedTls(volume, options)
+          context.vetoOptions(volume, options)
           // The default of this option is the server's own setting.
           if (options.get(ADDRESS_FAMILY) !== volume.options.get(ADDRESS_FAMILY)) {
             options.set(ADDRESS_FAMILY, context.pool.settings.addressFamily)

@@ -26,7 +26,7 @@ export function shardingFeature(context: CommandContext): Feature {
   return {
     routes: {},
     procedures: [search],
-    vetoOptions: (volume, next) => requireNoShardedFiles(context, volume, next),
+    checkOptions: (volume, next) => requireNoShardedFiles(context, volume, next),
   }
 }
 

@@ -143,8 +143,13 @@ export class CommandContext implements CommandDeps {
     for (const feature of this.features) feature.veto?.(command, volume, force)
   }
 
-  async vetoOptions(name: string, next: Volume['options']): Promise<void> {
-    for (const feature of this.features) await feature.vetoOptions?.(this.find(name), next)
+  vetoOptions(volume: Volume, next: Volume['options']): void {
+    for (const feature of this.features) feature.vetoOptions?.(volume, next)
+  }
+
+  async checkOptions(name: string, next: Volume['options']): Promise<void> {
+    this.vetoOptions(this.find(name), next)
+    for (const feature of this.features) await feature.checkOptions?.(this.find(name), next)
   }
 
   /** Commits what `plan` makes of the volume. It runs again if another change comes first. */

@@ -29,8 +29,10 @@ export interface Feature {
   readonly jobKinds?: readonly JobKind[]
   /** Throws if the feature excludes the command. It may run again within the commit. */
   veto?(command: VolumeCommand, volume: Volume, force: boolean): void
-  /** Throws or rejects if the feature excludes the options that `volume set` or `reset` would leave. */
-  vetoOptions?(volume: Volume, next: Volume['options']): void | Promise<void>
+  /** The same for the options that `volume set` or `reset` would leave. */
+  vetoOptions?(volume: Volume, next: Volume['options']): void
+  /** Rejects if the bricks' contents exclude those options. It runs once, before the commit. */
+  checkOptions?(volume: Volume, next: Volume['options']): Promise<void>
   /** Plans one commit of `volume delete`, which repeats it until `done`. Throws to refuse. */
   dropRecords?(
     from: Definition,

@@ -13,7 +13,7 @@ import { RULES } from '../options/rules.ts'
 import { missingFeature, supportOf } from '../options/support.ts'
 import { isOn } from '../volgen/switches.ts'
 import { usesTls } from '../volgen/tls.ts'
-import { usesWorm, wormConflict } from '../support/retention.ts'
+import { usesWorm } from '../support/retention.ts'
 import { valueProblem } from '../options/values.ts'
 import { DEEM_STATFS, hasQuota } from './quota.ts'
 
@@ -91,20 +91,7 @@ export function changedOptions(
   }
   checkValues(volume, options, rows)
   for (const [{ key }, value] of rows) refuseMissingFeature(key, value)
-  refuseWormConflict(volume, { ...volume, options })
   return options
-}
-
-/** A volume that was taken over with a conflict can still be changed. */
-function refuseWormConflict(before: Volume, after: Volume): void {
-  const conflict = wormConflict(after)
-  if (conflict !== undefined && wormConflict(before) === undefined)
-    throw new ManagementError('OPTION_REFUSED', conflict)
-  const both = ({ options }: Volume): boolean =>
-    isOn(options, 'features.worm') && isOn(options, 'features.read-only')
-  // GlusterFS's message.
-  if (both(after) && !both(before))
-    throw new ManagementError('OPTION_INVALID', 'Error, Validation Failed')
 }
 
 function refuseMissingFeature(key: string, value: string): void {
