@@ -46,9 +46,12 @@ const UNKNOWN: XattrRules = { ...ORDINARY, healed: false }
 
 /** On the root of a secondary: the progress of geo-replication. */
 export const GEO_STATE_KEY = 'trusted.ashlar.geo-replication'
+/** On a file of a WORM secondary: geo-replication may still change it. Its removal seals the file. */
+export const UNSEALED_KEY = 'trusted.ashlar.unsealed'
 
 const BY_NAME: ReadonlyMap<string, XattrRules> = new Map([
   [GEO_STATE_KEY, { ...PER_SUBVOLUME, healedFromMds: true }],
+  [UNSEALED_KEY, { ...ORDINARY, interpreted: true }],
   ['trusted.gfid', IDENTITY],
   ['trusted.glusterfs.volume-id', IDENTITY],
   [

@@ -2,7 +2,13 @@
 
 import { rmSync } from 'node:fs'
 import { delay, type Graph, SpecialPid } from '@ashlar/core'
-import { GeoReceiver, GeoWorker, type WorkerSettings, type WorkerStatus } from '@ashlar/services'
+import {
+  GeoReceiver,
+  GeoWorker,
+  type GeoWorm,
+  type WorkerSettings,
+  type WorkerStatus,
+} from '@ashlar/services'
 import { listenForControl } from './control-socket.ts'
 import type { JobProgram } from './job-process.ts'
 import { tunnelNetwork, type TunnelSettings } from './tunnel.ts'
@@ -24,6 +30,7 @@ export interface GeoWorkerJob {
 export interface GeoReceiverJob {
   /** glusterd relays the workers' connections to this unix socket. */
   readonly socket: string
+  readonly worm?: GeoWorm | undefined
 }
 
 /** Such a process ends only by being stopped. Its state file says `running`. */
@@ -61,8 +68,8 @@ export const geoWorker: JobProgram = {
 export const geoReceiver: JobProgram = {
   ...common,
   name: GEO_RECEIVER_PROCESS,
-  worker(graph, { socket }: GeoReceiverJob, _checkpoint, { env }) {
-    const receiver = new GeoReceiver(env, graph)
+  worker(graph, { socket, worm }: GeoReceiverJob, _checkpoint, { env }) {
+    const receiver = new GeoReceiver(env, graph, worm)
     let stop = (): void => {}
     const stopped = new Promise<void>(resolve => (stop = resolve))
     return {

@@ -3,7 +3,7 @@
 import { mkdir, open, rename, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { encodeName } from '@ashlar/core'
-import type { FindLine } from '@ashlar/services'
+import { type FindLine, IncompleteList } from '@ashlar/services'
 import type { FindFlags } from './arguments.ts'
 
 const LINES_PER_WRITE = 1024
@@ -29,6 +29,13 @@ export async function writeList(
     await flush()
     await handle.sync()
     await rename(partial, file)
+  } catch (error) {
+    if (!(error instanceof IncompleteList)) throw error
+    await flush()
+    await rename(partial, `${file}.incomplete`)
+    throw new Error(`${error.message}\nThe other entries are listed in ${file}.incomplete`, {
+      cause: error,
+    })
   } finally {
     await handle.close()
     await rm(partial, { force: true })

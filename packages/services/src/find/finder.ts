@@ -9,6 +9,11 @@ import { History } from './history.ts'
 import { LOOKUPS_AT_ONCE, Places } from './places.ts'
 import { type CurrentEntry, Replay, type WriteLine } from './replay.ts'
 
+const NAMED_FAILURES_MAX = 20
+
+/** All lines have been written but those of the entries that the message names. */
+export class IncompleteList extends FindError {}
+
 export interface Finder {
   /** Volgen's `uncachedGraph`. */
   readonly graph: Graph
@@ -46,6 +51,7 @@ export async function listChanges(
     gfid === ROOT_GFID ? ['.'] : places.of(gfid).flatMap(place => replay.keptPath(place) ?? []),
   )
   for (const path of paths.sort()) await write({ tag: 'MODIFY', path })
+  requireComplete(places)
 }
 
 /** Every entry as NEW; or as MODIFY those whose ctime is in a range of seconds. */
@@ -53,9 +59,17 @@ export async function listByCrawl(
   { graph, separator, write }: Finder,
   range?: { readonly since: number; readonly end: number },
 ): Promise<void> {
-  await new Places(new GfidVolume(graph), separator).crawl(async (chain, { ctime }) => {
+  const places = new Places(new GfidVolume(graph), separator)
+  await places.crawl(async (chain, { ctime }) => {
     const path = chain.map(({ name }) => name).join('/')
     if (range === undefined) await write({ tag: 'NEW', path })
     else if (ctime >= range.since && ctime <= range.end) await write({ tag: 'MODIFY', path })
   })
+  requireComplete(places)
+}
+
+function requireComplete({ failures }: Places): void {
+  if (failures.size === 0) return
+  const named = [...failures].slice(0, NAMED_FAILURES_MAX).map(each => each.join(': '))
+  throw new IncompleteList([`Entries that cannot be read: ${failures.size}`, ...named].join('\n'))
 }

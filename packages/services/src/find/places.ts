@@ -2,7 +2,13 @@
 
 import { Crawler, forEachConcurrently, type Gfid, type Iatt, ROOT_GFID } from '@ashlar/core'
 import { isReplicatedName, isReservedGfid } from '../geo-replication/rules.ts'
-import { FopError, GEO_CTX, type GfidVolume, isGone } from '../geo-replication/volume.ts'
+import {
+  type Child,
+  FopError,
+  GEO_CTX,
+  type GfidVolume,
+  isGone,
+} from '../geo-replication/volume.ts'
 
 export const LOOKUPS_AT_ONCE = 32
 const GFID_TO_PATH = 'glusterfs.gfidtopath'
@@ -14,12 +20,9 @@ export interface Place {
   readonly name: string
 }
 
-export interface Child {
-  readonly name: string
-  readonly stat: Iatt
-}
-
 export class Places {
+  /** The errors of the entries and directories that listings have left out, by path. */
+  readonly failures = new Map<string, string>()
   readonly #volume: GfidVolume
   readonly #separator: string
   /** By gfid. It has the ancestors of every object that it has. */
@@ -66,7 +69,8 @@ export class Places {
         // Renames during the crawl can show a directory inside itself.
         if (stat?.isDirectory === false || chain.some(each => each.parent === parent))
           return undefined
-        const subdirectories = (await this.children(parent)).map(
+        const path = chain.map(({ name }) => name).join('/')
+        const subdirectories = (await this.children(parent, path)).map(
           ({ name, ...child }) =>
             [name, { ...child, chain: [...chain, { parent, name }] }] as const,
         )
@@ -77,14 +81,18 @@ export class Places {
   }
 
   /** Sorted by name. None if the directory is gone. */
-  async children(gfid: Gfid): Promise<Child[]> {
-    using directory = await this.#volume.find(gfid)
+  async children(gfid: Gfid, path: string): Promise<Child[]> {
+    const fail = (name: string, { message }: Error): void =>
+      void this.failures.set(path === '' ? name : `${path}/${name}`, message)
     const children = new Map<string, Child>()
     try {
-      for await (const page of directory === undefined ? [] : this.#volume.list(directory))
+      using directory = await this.#volume.find(gfid)
+      for await (const page of directory === undefined ? [] : this.#volume.list(directory, fail))
         for (const child of page) children.set(child.name, child)
     } catch (error) {
-      if (!(error instanceof FopError && isGone(error))) throw error
+      if (!(error instanceof FopError)) throw error
+      // The root is never deleted.
+      if (!isGone(error) || gfid === ROOT_GFID) this.failures.set(path || '.', error.message)
     }
     return [...children.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
   }

@@ -121,7 +121,7 @@ export class Replay {
     this.#created.add(gfid)
     this.#moved.set(gfid, place)
     for (const slot of this.#slotsIn.get(gfid) ?? []) this.#vacate(slot)
-    for (const { name, stat } of await this.#places.children(gfid)) {
+    for (const { name, stat } of await this.#places.children(gfid, path)) {
       const child = { parent: gfid, name }
       if (!this.#slots.has(keyOf(child))) await this.#create(child, stat, `${path}/${name}`)
     }

@@ -70,21 +70,28 @@ const entry = struct({
   deleted: optional(gfid),
 })
 const listed = struct({ name: text, gfid, stamp })
+/** The WORM settings of a secondary. `wholeVolume` is 1 under `features.worm`. */
+const worm = struct({ wholeVolume: uint, autoCommitSeconds: uhyper })
 
 /** An Iatt has all its members. */
 export type Stamp = ValueOf<typeof stamp>
 export type Attributes = ValueOf<typeof attributes>
 export type Piece = ValueOf<typeof piece>
 export type Entry = ValueOf<typeof entry>
+export type Worm = ValueOf<typeof worm>
 export type Listed = ValueOf<typeof listed>
 
 /** An absent result means that the secondary has no object with the gfid. */
 const COMMANDS = {
   /** Locks the volume against other workers. Returns the state of the last `commit`, and a digest of the bricks. */
-  hello: { args: struct({ worker: text }), result: struct({ state: opaque, bricks: text }) },
+  hello: {
+    args: struct({ worker: text }),
+    result: struct({ state: opaque, bricks: text, worm: trailing(worm) }),
+  },
   ping: { args: nothing, result: nothing },
+  /** The xattrs of an unsealed file include UNSEALED_KEY. */
   stat: { args: gfid, result: optional(attributes) },
-  /** Returns the next page of the listing `id`. */
+  /** Returns the next page of the listing `id`. An entry that needs the worker's attention has the ctime 0. */
   list: {
     args: struct({ id: uint, directory: gfid }),
     result: optional(struct({ entries: list(listed), more: uint })),
@@ -111,6 +118,19 @@ const COMMANDS = {
   staging: { args: nothing, result: optional(gfid) },
   /** Syncs all earlier changes, and then stores the worker's state. */
   commit: { args: opaque, result: nothing },
+  /** Hands a file over to WORM. Returns 0 instead if the file does not have `links` entries yet. */
+  seal: { args: struct({ gfid, links: uint }), result: uint },
+}
+
+/** A last member that release 0.2.0 neither sends nor reads. */
+function trailing<T>(codec: Codec<T>): Codec<T | undefined> {
+  return {
+    encode(writer, value) {
+      if (value !== undefined) codec.encode(writer, value)
+    },
+    decode: reader => (reader.remaining === 0 ? undefined : codec.decode(reader)),
+    zero: undefined,
+  }
 }
 
 export type CommandName = keyof typeof COMMANDS

@@ -55,6 +55,22 @@ export function isGone({ errno }: { readonly errno: Errno }): boolean {
   return errno === Errno.ENOENT || errno === Errno.ESTALE
 }
 
+/** True if WORM has rejected the change. */
+export function isRetention(error: unknown): boolean {
+  return error instanceof FopError && error.errno === Errno.EROFS
+}
+
+/** The xdata that requests xattrs. */
+export function requesting(keys: readonly string[]): Dict | undefined {
+  return keys.length === 0 ? undefined : keys.reduce((dict, key) => dict.setInt(key, 0), new Dict())
+}
+
+export interface Child {
+  readonly name: string
+  readonly stat: Iatt
+  readonly dict: Dict | undefined
+}
+
 /** The result of a lookup. Its inode stays in the table until it is disposed. */
 export class Found implements Disposable {
   readonly inode: Inode
@@ -111,8 +127,8 @@ export class GfidVolume {
     return found !== undefined
   }
 
-  async child(directory: Found, name: string): Promise<Found | undefined> {
-    const found = await this.#lookup(directory.entry(name))
+  async child(directory: Found, name: string, xdata?: Dict): Promise<Found | undefined> {
+    const found = await this.#lookup(directory.entry(name), xdata)
     if (found === undefined) this.graph.inodes.unlink(directory.inode, name)
     return found
   }
@@ -125,22 +141,36 @@ export class GfidVolume {
     return new Found(inode, stat, xdata)
   }
 
-  /** Yields the replicated entries with their attributes. An entry can appear more than once. */
-  async *list(directory: Found): AsyncGenerator<{ name: string; stat: Iatt }[], void> {
+  /**
+   * Yields the replicated entries with their attributes and the xattrs `keys`. An entry can appear
+   * more than once. One whose lookup fails goes to `failed`, and the listing continues.
+   */
+  async *list(
+    directory: Found,
+    failed: (name: string, error: FopError) => void,
+    keys: readonly string[] = [],
+  ): AsyncGenerator<Child[], void> {
     const pages = listDirectory({
       self: this.graph,
       child: this.top,
       ctx: GEO_CTX,
       loc: directory.loc,
       plus: true,
-      xdata: new Dict().setInt(WHOLE_LISTING, 1),
+      xdata: (requesting(keys) ?? new Dict()).setInt(WHOLE_LISTING, 1),
     })
     const complete = async ({
       name,
       stat = EMPTY_IATT,
-    }: Partial<DirentPlus> & { name: string }) => {
-      using found = stat.isEmpty ? await this.child(directory, name) : undefined
-      return { name, stat: found?.stat ?? stat }
+      dict,
+    }: Partial<DirentPlus> & { name: string }): Promise<Child> => {
+      try {
+        using found = stat.isEmpty ? await this.child(directory, name, requesting(keys)) : undefined
+        return { name, stat: found?.stat ?? stat, dict: found?.xdata ?? dict }
+      } catch (error) {
+        if (!(error instanceof FopError) || error.errno === Errno.ENOTCONN) throw error
+        failed(name, error)
+        return { name, stat, dict }
+      }
     }
     for await (const page of pages) {
       if ('ok' in page) return void succeeded(page, 'list the directory')

@@ -18,6 +18,8 @@ import {
   Mutex,
   ROOT_CTX,
   SetAttr,
+  SpecialPid,
+  UNSEALED_KEY,
 } from '@ashlar/core'
 import {
   hasFlag,
@@ -48,6 +50,8 @@ export interface WormFile {
   readonly startTime: number | undefined
   /** Undefined before the commit. */
   readonly state: RetentionState | undefined
+  /** Geo-replication has created the file, and has neither sealed nor committed it. */
+  readonly unsealed: boolean
 }
 
 /** The state of an inode in memory. */
@@ -81,7 +85,7 @@ export class Files {
 
   /** Undefined if the inode has no name any more. */
   async read(inode: Inode): Promise<WormFile | Failure | undefined> {
-    const wanted = new Dict().setInt(LINKTO_KEY, 0)
+    const wanted = new Dict().setInt(LINKTO_KEY, 0).setInt(UNSEALED_KEY, 0)
     for (const key of WORM_KEYS) wanted.setInt(key, 0)
     const reply = await this.#self.child.lookup(ROOT_CTX, { loc: inodeLoc(inode), xdata: wanted })
     if (!reply.ok) return isMissing(reply) ? undefined : reply
@@ -90,7 +94,8 @@ export class Files {
     const managed = stat.isRegular && !linkto && xdata.has(WORM_FILE_KEY)
     const state = managed ? xdata.getBytes(STATE_KEY) : undefined
     const startTime = managed ? parseStartTime(xdata.getBytes(START_TIME_KEY)) : undefined
-    return { ok: true, inode, stat, linkto, startTime, state: state && parseState(state) }
+    const unsealed = state === undefined && xdata.has(UNSEALED_KEY)
+    return { ok: true, inode, stat, linkto, unsealed, startTime, state: state && parseState(state) }
   }
 
   /** Reads the file, and commits it or ends its retention if that is due. Needs the inode's mutex. */
@@ -98,6 +103,8 @@ export class Files {
     const { options, env } = this.#self
     const file = await this.read(inode)
     if (!file?.ok || file.startTime === undefined || !options['worm-file-level']) return file
+    // Its times are the primary's, so it would count as idle while its data is still arriving.
+    if (file.unsealed && isReceiver(ctx)) return file
     const { stat, state } = file
     const { creator, awaitsAtimeUntil } = this.activity(inode)
     if (state === undefined) {
@@ -113,11 +120,11 @@ export class Files {
     return over && expires ? this.#expire(file, state) : file
   }
 
-  /** Starts the default retention, unless the file has a longer one. */
-  async commit(ctx: Ctx, file: WormFile): Promise<WormFile | Failure> {
+  /** Retains the file for the default period or until the second `until`, unless it is retained for longer. */
+  async commit(ctx: Ctx, file: WormFile, until?: number): Promise<WormFile | Failure> {
     const { options } = this.#self
     const now = this.timeOf(ctx)
-    const end = Math.min(now + options['default-retention-period'], END_SECONDS_MAX)
+    const end = Math.min(until ?? now + options['default-retention-period'], END_SECONDS_MAX)
     const retained = hasFlag(file.state, StateFlag.RETAINED)
     if (retained && file.stat.atime >= end) return file
     const mode = options['retention-mode'] === 'relax' ? 0 : StateFlag.ENTERPRISE
@@ -169,6 +176,11 @@ export class Files {
 /** Leaves the ctime alone, which would otherwise differ between replicas. */
 function ownCtx(stat: Iatt): Ctx {
   return { ...ROOT_CTX, time: { flags: 0, sec: Math.max(1, stat.ctime), nsec: stat.ctimeNsec } }
+}
+
+/** The receiver of geo-replication. Unlike self-heal it obeys another pool, so it is not exempt. */
+export function isReceiver({ pid }: Ctx): boolean {
+  return pid === SpecialPid.GSYNCD
 }
 
 export function isMissing({ errno }: Failure): boolean {

@@ -3,13 +3,12 @@
  * retention is the file's atime. Facts: xlators/features/read-only/src/worm-helper.c.
  */
 
-/** The time of the file's creation, in seconds. */
-export const START_TIME_KEY = 'trusted.start_time'
-/** Present on every file that was created under file-level WORM. Other files are never committed. */
-export const WORM_FILE_KEY = 'trusted.worm_file'
-/** `FLAGS/RETENTION/AUTOCOMMIT`; present from the commit on. */
-export const STATE_KEY = 'trusted.reten_state'
-export const WORM_KEYS: readonly string[] = [START_TIME_KEY, WORM_FILE_KEY, STATE_KEY]
+export {
+  RETENTION_KEY as STATE_KEY,
+  START_TIME_KEY,
+  WORM_FILE_KEY,
+  WORM_KEYS,
+} from '@ashlar/formats'
 
 export const StateFlag = { WORM: 1, RETAINED: 2, LEGAL_HOLD: 4, ENTERPRISE: 8 } as const
 

@@ -22,12 +22,13 @@ import {
   S_IFMT,
   S_IFREG,
   SetAttr,
+  UNSEALED_KEY,
 } from '@ashlar/core'
-import { type Files, isMissing, type WormFile } from './files.ts'
+import { type Files, isMissing, isReceiver, type WormFile } from './files.ts'
 import { START_TIME_KEY, STATE_KEY, WORM_FILE_KEY } from './format.ts'
 import type { Run } from './healing.ts'
 import type { Self } from './options.ts'
-import { type Action, allows, isRetained, onlyChangelogs } from './rules.ts'
+import { type Action, allows, allowsReceiver, isRetained, onlyChangelogs } from './rules.ts'
 
 export const DATA: Action = { kind: 'data' }
 export const RELINK: Action = { kind: 'relink' }
@@ -113,7 +114,7 @@ export class Guard {
     creating: boolean,
   ): Promise<WormFile | Failure | undefined> {
     const file = await this.#files.evaluate(ctx, inode)
-    if (!file?.ok) return file
+    if (!file?.ok || (isReceiver(ctx) && allowsReceiver(file, action))) return file
     return allows(this.#self.options, file, action, creating) ? file : REFUSED
   }
 
@@ -222,7 +223,8 @@ export class Guard {
   /** The brick stores these keys together with the new file, so no crash leaves it unprotected. */
   #stamped(ctx: Ctx, given: Dict | undefined, manages = true): Dict {
     const xdata = given?.clone() ?? new Dict()
-    for (const key of [START_TIME_KEY, WORM_FILE_KEY, STATE_KEY]) xdata.delete(key)
+    for (const key of [START_TIME_KEY, WORM_FILE_KEY, STATE_KEY, UNSEALED_KEY]) xdata.delete(key)
+    if (manages && isReceiver(ctx)) xdata.setString(UNSEALED_KEY, '1')
     if (!manages || !this.#self.options['worm-file-level']) return xdata
     return xdata
       .setString(START_TIME_KEY, String(this.#files.timeOf(ctx)))

@@ -21,10 +21,11 @@ import {
   SpecialPid,
   type Xlator,
 } from '@ashlar/core'
-import { Files } from './files.ts'
+import { Files, isReceiver } from './files.ts'
 import { DATA, FILE_TIMES, Guard, keepingTimes, RELINK } from './guard.ts'
 import { healChange, type Run } from './healing.ts'
 import { options, type Self } from './options.ts'
+import { Receiving } from './receiving.ts'
 
 /**
  * The daemons that copy and delete replicas. protocol/server accepts these pids only from a client
@@ -41,6 +42,7 @@ function create(self: Self): Xlator {
   const { child, inodes } = self
   const files = new Files(self)
   const guard = new Guard(self, files)
+  const receiving = new Receiving(self, files)
   const closing = new Set<Promise<unknown>>()
   let stopped = false
   const enabled = (): boolean => self.options.worm || self.options['worm-file-level']
@@ -115,7 +117,8 @@ function create(self: Self): Xlator {
       const change = enabled() ? changesOf(fop, args) : undefined
       if (change === undefined || ctx.pid === SpecialPid.DEFRAG) return run(ctx, args)
       if (EXEMPT_PIDS.has(ctx.pid)) return healChange(files, ctx, args, change, run)
-      return guard.change(fop, ctx, args, change, run)
+      const received = isReceiver(ctx) ? receiving.change(fop, ctx, args, change, run) : undefined
+      return received ?? guard.change(fop, ctx, args, change, run)
     }
   }
   const reportRule = (): void => {

@@ -8,6 +8,7 @@ import {
   type OptionValues,
   S_IFREG,
   SetAttr,
+  UNSEALED_KEY,
   xattrRules,
 } from '@ashlar/core'
 import type { WormFile } from './files.ts'
@@ -30,7 +31,7 @@ export function allows(
   action: Action,
   creating: boolean,
 ): boolean {
-  if (xattrsOf(action).some(name => WORM_KEYS.includes(name))) return false
+  if (changesProtection(action)) return false
   if (file.linkto) return true
   const sealed = settings.worm && !creating
   const committed = settings['worm-file-level'] && file.state !== undefined
@@ -50,6 +51,17 @@ export function allows(
     case 'counters':
       return !file.stat.isRegular || onlyChangelogs(action.dict)
   }
+}
+
+/** What the receiver of geo-replication may do besides. A new directory can inherit ACLs that it must lose. */
+export function allowsReceiver(file: WormFile, action: Action): boolean {
+  if (changesProtection(action)) return false
+  if (file.unsealed) return true
+  return action.kind === 'removed-xattrs' && !file.stat.isRegular && action.names.every(isUsers)
+}
+
+function changesProtection(action: Action): boolean {
+  return xattrsOf(action).some(name => name === UNSEALED_KEY || WORM_KEYS.includes(name))
 }
 
 export function isRetained({ state }: WormFile): boolean {

@@ -1,6 +1,6 @@
 /** The lists of glusterfind, replayed on a copy, for the graphs that glusterd generates. */
 
-import { type Env, systemClock, systemRandom } from '@ashlar/core'
+import { type Env, Errno, failure, systemClock, systemRandom } from '@ashlar/core'
 import {
   describeTree,
   good,
@@ -10,8 +10,8 @@ import {
   TreeChurn,
   VolumeGraphs,
 } from '@ashlar/testkit'
-import { Cursors, type FindLine, listChanges } from '@ashlar/services'
-import { afterEach, expect, test } from 'vitest'
+import { Cursors, type FindLine, listByCrawl, listChanges } from '@ashlar/services'
+import { afterEach, expect, test, vi } from 'vitest'
 import { brickVolfile } from '../../model/volgen/brick.ts'
 import { uncachedGraph } from '../../model/volgen/client.ts'
 import { newVolume } from '../volumes/shape.ts'
@@ -136,31 +136,34 @@ test('a renamed tree takes one line, rotated logs stay renames, and a read is no
   ])
 })
 
-test('a write to a later block modifies the sharded file', async () => {
-  const { client, texts } = await start(
-    2,
-    {},
-    { 'features.shard': 'on', 'features.shard-block-size': '4MB' },
-  )
-  const write = async () => {
-    const fd = await client.open('/image')
-    good(
-      await client.top.writev(client.ctx, {
-        fd,
-        data: Buffer.from('x'),
-        offset: 2 ** 23,
-        flags: 0,
-      }),
+test.each(['on', 'off'])(
+  'a write to a later block modifies the sharded file: gfid2path %s',
+  async traced => {
+    const { client, texts } = await start(
+      2,
+      {},
+      { 'features.shard': 'on', 'features.shard-block-size': '4MB', 'storage.gfid2path': traced },
     )
-    good(await client.top.flush(client.ctx, { fd }))
-    fd.unref()
-  }
-  await client.write('/image', 'data')
-  await write()
-  expect((await texts()).filter(line => line !== 'MODIFY .')).toEqual(['NEW image'])
-  await write()
-  expect(await texts()).toEqual(['MODIFY image'])
-})
+    const write = async () => {
+      const fd = await client.open('/image')
+      good(
+        await client.top.writev(client.ctx, {
+          fd,
+          data: Buffer.from('x'),
+          offset: 2 ** 23,
+          flags: 0,
+        }),
+      )
+      good(await client.top.flush(client.ctx, { fd }))
+      fd.unref()
+    }
+    await client.write('/image', 'data')
+    await write()
+    expect((await texts()).filter(line => line !== 'MODIFY .')).toEqual(['NEW image'])
+    await write()
+    expect(await texts()).toEqual(['MODIFY image'])
+  },
+)
 
 test('one replica may lose its cursor, but a gap on two gives no list', async () => {
   const { client, list, texts } = await start(3, { replica: 3 })
@@ -188,4 +191,22 @@ test('a brick that was removed with its records gives no list', async () => {
   await client.write('/a', 'data')
   session.bricks.push('gv0-client-1')
   await expect(list()).rejects.toThrow(/has been removed.*pre --full/)
+})
+
+test('a crawl passes a directory that cannot be read, and then fails with its path', async () => {
+  const { client } = await start(1)
+  for (const path of ['/bad', '/good', '/good/inner']) good(await client.mkdir(path))
+  const { graph } = client
+  const [{ opendir }, bad] = [graph.top, await client.stat('/bad')]
+  using _opendir = vi
+    .spyOn(graph.top, 'opendir')
+    .mockImplementation(async (ctx, args) =>
+      args.loc.gfid === bad.gfid ? failure(Errno.EIO) : opendir(ctx, args),
+    )
+  const paths: string[] = []
+  const write = ({ path }: FindLine) => void paths.push(path)
+  await expect(listByCrawl({ graph, clock: systemClock, separator: ':', write })).rejects.toThrow(
+    /^bad: cannot list/m,
+  )
+  expect(paths).toEqual(['bad', 'good', 'good/inner'])
 })

@@ -3,20 +3,27 @@
 import * as fs from 'node:fs'
 import {
   type AnyXlatorDefinition,
+  decodeName,
+  EMPTY_IATT,
   type Env,
   Errno,
+  failure,
+  GEO_STATE_KEY,
   type Gfid,
   ROOT_GFID,
   S_IFDIR,
   S_IFLNK,
   S_IFREG,
+  SetAttr,
   SHARD_DIRECTORY_GFID,
   SpecialPid,
   SYNC_WHOLE_BRICK,
   systemRandom,
+  UNSEALED_KEY,
 } from '@ashlar/core'
 import {
   describeTree,
+  errnoOf,
   good,
   longCases,
   SeededRandom,
@@ -32,6 +39,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest'
 import { brickVolfile } from '../../model/volgen/brick.ts'
 import { uncachedGraph } from '../../model/volgen/client.ts'
 import { newVolume } from '../volumes/shape.ts'
+import { wormOf } from './services.ts'
 
 const KiB = 1024
 const WAIT_MS = 60_000
@@ -49,6 +57,7 @@ const TYPES = {
   sharded: [2, {}],
 } as const
 type Type = keyof typeof TYPES
+type Options = Record<string, string>
 
 const cleanUps: (() => unknown)[] = []
 afterEach(async () => {
@@ -56,7 +65,7 @@ afterEach(async () => {
 })
 
 /** `connect` returns a client without caches, which can write to a read-only volume. */
-async function serve(type: Type, readOnly = false) {
+async function serve(type: Type, readOnly = false, options: Options = {}) {
   const [count, counts] = TYPES[type]
   const graphs = new VolumeGraphs(count, { definitions: [SMALL_BLOCKS] })
   cleanUps.push(() => graphs.stop())
@@ -65,11 +74,13 @@ async function serve(type: Type, readOnly = false) {
   } as Env)
   if (readOnly) volume.options.set('features.read-only', 'on')
   if (type === 'sharded') volume.options.set('features.shard', 'on')
+  for (const [key, value] of Object.entries(options)) volume.options.set(key, value)
   const start = () => graphs.serve(volume.id, index => brickVolfile(volume, index, graphs.place))
   const text = () => uncachedGraph(volume).print()
   await start()
   return {
     graphs,
+    volume,
     connect: () => graphs.connect(text(), readOnly ? SpecialPid.GSYNCD : undefined),
     /** As `reset-brick` with a new disk does. It stops all clients. */
     async emptyLastBrick() {
@@ -102,13 +113,13 @@ async function serve(type: Type, readOnly = false) {
   }
 }
 
-async function receive(type: Type) {
-  return await listen(await serve(type, true))
+async function receive(type: Type, options?: Options) {
+  return await listen(await serve(type, true, options))
 }
 
 async function listen(site: Awaited<ReturnType<typeof serve>>) {
   const { env, graph } = await site.connect()
-  const receiver = new GeoReceiver(env, graph)
+  const receiver = new GeoReceiver(env, graph, wormOf(site.volume))
   cleanUps.push(() => receiver.stop())
   const address = (await receiver.listen({ host: '127.0.0.1', port: 0 })) as {
     host: string
@@ -117,8 +128,13 @@ async function listen(site: Awaited<ReturnType<typeof serve>>) {
   return { ...site, env, graph, address, receiver }
 }
 
-async function pair(from: Type, to: Type, wishes: Partial<WorkerSettings> = {}) {
-  const [source, target] = [await serve(from), await receive(to)]
+async function pair(
+  from: Type,
+  to: Type,
+  wishes: Partial<WorkerSettings> = {},
+  options: { from?: Options; to?: Options } = {},
+) {
+  const [source, target] = [await serve(from, false, options.from), await receive(to, options.to)]
   const [primary, secondary, { env, graph }] = [
     await source.connect(),
     await target.connect(),
@@ -142,6 +158,7 @@ async function pair(from: Type, to: Type, wishes: Partial<WorkerSettings> = {}) 
     primary,
     secondary,
     target,
+    graph,
     worker: undefined as unknown as GeoWorker,
     /** Starts a worker in place of the present one. */
     async start(change: Partial<WorkerSettings> = {}) {
@@ -165,6 +182,16 @@ async function pair(from: Type, to: Type, wishes: Partial<WorkerSettings> = {}) 
         throw new Error(JSON.stringify(status))
       })
       return session.worker.status.sentBytes - before
+    },
+    /** Waits until exactly these paths keep a checkpoint from completing. */
+    async expectFailures(...paths: string[]) {
+      session.checkpoint()
+      await expect
+        .poll(() => session.worker.status.failures.map(({ path }) => path).sort(), {
+          timeout: WAIT_MS / 2,
+        })
+        .toEqual(paths)
+      expect(session.worker.status.checkpoint?.id).not.toBe(String(checkpoints))
     },
     async expectEqual() {
       expect(await describeTree(secondary)).toEqual(await describeTree(primary))
@@ -325,6 +352,55 @@ describe('a session', { timeout: WAIT_MS }, () => {
     await until('the blocks are deleted', WAIT_MS, () => left('/.shard').length === 0)
   })
 
+  test('copies the files and blocks that were created without storage.gfid2path', async () => {
+    const session = await pair('sharded', 'single', {}, { from: { 'storage.gfid2path': 'off' } })
+    await write(session.primary, '/image', 0, random(700 * KiB))
+    await session.start()
+    await session.sync()
+    await write(session.primary, '/image', 300 * KiB, random(10))
+    await session.sync()
+    await session.expectEqual()
+  })
+
+  test('repairs what release 0.2.0 has damaged, also behind equal attributes', async () => {
+    const session = await pair('sharded', 'single')
+    const { primary, secondary } = session
+    for (const path of ['/image', '/saved', '/lost'])
+      await write(primary, path, 0, random(300 * KiB))
+    await session.start()
+    await session.sync()
+    for (const path of ['/saved', '/lost']) good(await secondary.unlink(path))
+    good(await secondary.mkdir('/saved'))
+    fs.writeFileSync(`${session.target.graphs.bricks[0].path}/image`, 'stale', { flag: 'r+' })
+    const stored = good(await secondary.getxattr('/', GEO_STATE_KEY)).dict.getBytes(GEO_STATE_KEY)
+    const state = { ...JSON.parse(String(stored)), unsealed: undefined, trustedBefore: 2 ** 32 }
+    good(await secondary.setxattr('/', { [GEO_STATE_KEY]: Buffer.from(JSON.stringify(state)) }))
+    await session.start()
+    await session.sync()
+    await session.expectEqual()
+  })
+
+  test('copies the rest of a directory, with names that are not UTF-8, if one lookup fails', async () => {
+    const session = await pair('single', 'single')
+    const { primary, secondary, graph } = session
+    const odd = `/${decodeName(Buffer.from('caf\xe9', 'latin1'))}`
+    good(await primary.mkdir(odd))
+    for (const path of ['/bad', odd + odd]) await primary.write(path, 'data')
+    const { lookup, readdirp } = graph.top
+    using _lookup = vi
+      .spyOn(graph.top, 'lookup')
+      .mockImplementation(async (ctx, args) =>
+        args.loc.name === 'bad' ? failure(Errno.EIO) : lookup(ctx, args),
+      )
+    using _readdirp = vi.spyOn(graph.top, 'readdirp').mockImplementation(async (ctx, args) => {
+      const reply = good(await readdirp(ctx, args))
+      return { ...reply, entries: reply.entries.map(each => ({ ...each, stat: EMPTY_IATT })) }
+    })
+    await session.start()
+    await session.expectFailures('/bad')
+    expect(await secondary.read(odd + odd)).toBe('data')
+  })
+
   test('with ignore-deletes keeps deleted files, but follows renames', async () => {
     const session = await pair('single', 'single', { ignoreDeletes: true })
     const { primary, secondary } = session
@@ -335,6 +411,122 @@ describe('a session', { timeout: WAIT_MS }, () => {
     good(await primary.rename('/old', '/new'))
     await session.sync()
     expect(await secondary.names('/')).toEqual(['deleted', 'new'])
+  })
+})
+
+describe('a WORM secondary', { timeout: WAIT_MS }, () => {
+  const DAY = 86_400
+  const MODES = {
+    volume: { 'features.worm': 'on' },
+    files: { 'features.worm-file-level': 'on', 'features.default-retention-period': String(DAY) },
+  }
+  const CASES = [
+    ['volume', 'single'],
+    ['files', 'single'],
+    ...longCases(
+      ...['distributed', 'replicated', 'dispersed'].flatMap(type => [
+        ['volume', type],
+        ['files', type],
+      ]),
+    ),
+  ] as [keyof typeof MODES, Type][]
+  const commit = async (volume: TestVolume, path: string) =>
+    good(await volume.setattr(path, SetAttr.MODE, { mode: 0o444 }))
+  const isSealed = async (volume: TestVolume, path: string) =>
+    errnoOf(await volume.getxattr(path, UNSEALED_KEY)) === Errno.ENODATA
+  /** A brick learns of a close asynchronously. */
+  const sealed = (session: Awaited<ReturnType<typeof pair>>, path: string) =>
+    until(`${path} is sealed`, WAIT_MS / 2, () =>
+      session.sync().then(() => isSealed(session.secondary, path)),
+    )
+
+  test.each(CASES)(
+    'follows an archive, and seals a file once it is final: %s, %s',
+    async (mode, type) => {
+      const options = { ...MODES[mode], 'features.auto-commit-period': '0' }
+      const session = await pair(type, type, {}, { from: options, to: options })
+      const { primary, secondary } = session
+      const { fd } = await primary.create('/log')
+      await session.start()
+      for (const offset of [0, 900 * KiB, 5]) {
+        good(await primary.top.writev(primary.ctx, { fd, data: random(KiB), offset, flags: 0 }))
+        await session.sync()
+        expect(await isSealed(secondary, '/log')).toBe(false)
+      }
+      // No record leads the next worker to the file.
+      await session.start()
+      fd.unref()
+      await sealed(session, '/log')
+      // A comparison sends the holes again.
+      await session.start({ session: 'two', distrust: true })
+      await session.sync()
+      await session.expectEqual()
+    },
+  )
+
+  test.each(CASES)('keeps its files whatever the primary does: %s, %s', async (mode, type) => {
+    const session = await pair('single', type, { intervalMs: 200 }, { to: MODES[mode] })
+    const { primary, secondary } = session
+    const paths = ['/cut', '/deleted', '/renamed', '/replaced', '/tree/file', '/written']
+    good(await primary.mkdir('/tree'))
+    for (const path of paths) await primary.write(path, 'record').then(() => commit(primary, path))
+    await session.start()
+    for (const path of paths) await sealed(session, path)
+    good(await primary.top.truncate(primary.ctx, { loc: await primary.loc('/cut'), offset: 1 }))
+    await write(primary, '/written', 0, Buffer.from('change'))
+    for (const path of ['/deleted', '/replaced', '/tree/file']) good(await primary.unlink(path))
+    good(await primary.rmdir('/tree'))
+    good(await primary.rename('/renamed', '/elsewhere'))
+    for (const path of ['/replaced', '/new']) await primary.write(path, 'change')
+    await session.expectFailures(
+      '/cut',
+      '/deleted',
+      '/elsewhere',
+      '/renamed',
+      '/replaced',
+      '/tree',
+      '/written',
+    )
+    await until('the new file', WAIT_MS, async () => (await secondary.read('/new')) === 'change')
+    for (const path of paths) expect(await secondary.read(path)).toBe('record')
+    expect(errnoOf(await secondary.setxattr('/cut', { [UNSEALED_KEY]: Buffer.from('1') }))).toBe(
+      Errno.EROFS,
+    )
+  })
+
+  test('takes the last name of a file, and a longer retention but no shorter one', async () => {
+    const session = await pair('single', 'distributed', {}, { from: MODES.files, to: MODES.files })
+    const { primary, secondary } = session
+    await primary.write('/draft', 'record')
+    await session.start()
+    await session.sync()
+    good(await primary.rename('/draft', '/report'))
+    await commit(primary, '/report')
+    await session.sync()
+    expect(errnoOf(await secondary.unlink('/report'))).toBe(Errno.EROFS)
+    const { atime, mtime } = await primary.stat('/report')
+    for (const end of [atime + DAY, mtime]) {
+      good(await primary.setattr('/report', SetAttr.ATIME, { atime: end }))
+      await session.sync()
+      expect((await secondary.stat('/report')).atime).toBe(atime + DAY)
+    }
+    await session.expectEqual()
+  })
+
+  test('deletes and replaces files after their retention', async () => {
+    const to = { ...MODES.files, 'features.default-retention-period': '0' }
+    const session = await pair('single', 'distributed', {}, { to })
+    const { primary } = session
+    const paths = ['/tree/file', '/replaced']
+    good(await primary.mkdir('/tree'))
+    for (const path of paths) await primary.write(path, 'record').then(() => commit(primary, path))
+    await session.start()
+    for (const path of paths) await sealed(session, path)
+    for (const path of paths) good(await primary.unlink(path))
+    good(await primary.rmdir('/tree'))
+    await primary.write('/replaced', 'other')
+    await session.sync()
+    await session.expectEqual()
   })
 })
 

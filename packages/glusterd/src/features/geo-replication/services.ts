@@ -21,6 +21,7 @@ import {
   sessionsOf,
 } from '../../model/definition/geo-replication.ts'
 import type { Snapshot } from '../../model/definition/snapshot.ts'
+import { autoCommitSeconds, usesWorm } from '../../model/support/retention.ts'
 import { isOn } from '../../model/volgen/switches.ts'
 import { serversOf, type Volume } from '../../model/volume/volume.ts'
 import type { Instance, PassSteps, Service } from '../../services/service.ts'
@@ -47,6 +48,12 @@ function versionOf({ name, bricks, options, replicaCount }: Volume, more: unknow
     .update(JSON.stringify([shape, switches, more]))
     .digest('hex')
     .slice(0, 12)
+}
+
+export function wormOf({ options }: Volume): GeoReceiverJob['worm'] {
+  if (!usesWorm(options)) return undefined
+  const wholeVolume = Number(isOn(options, 'features.worm'))
+  return { wholeVolume, autoCommitSeconds: autoCommitSeconds(options) }
 }
 
 export class WorkerService implements Service<Worker> {
@@ -198,7 +205,11 @@ export class ReceiverService implements Service<Wanted<object>> {
       .map(volume => {
         const names = { volume: volume.name, volfileId: volume.name }
         return {
-          ...this.#processes.instance(volume.id, `${volume.id}-${versionOf(volume)}`, names),
+          ...this.#processes.instance(
+            volume.id,
+            `${volume.id}-${versionOf(volume, wormOf(volume))}`,
+            names,
+          ),
           volume,
         }
       })
@@ -209,7 +220,7 @@ export class ReceiverService implements Service<Wanted<object>> {
   }
 
   async start({ volume, spec }: Wanted<object>): Promise<void> {
-    const job: GeoReceiverJob = { socket: this.#socket(volume) }
+    const job: GeoReceiverJob = { socket: this.#socket(volume), worm: wormOf(volume) }
     this.#processes.writeJob(volume.id, volume.id, job)
     await this.#context.launcher.launch(spec)
   }

@@ -12,17 +12,23 @@ export function usesWorm(options: Volume['options']): boolean {
   return WORM_SWITCHES.some(key => isOn(options, key))
 }
 
+function valueOf(options: Volume['options'], key: string): string {
+  const [row] = rowsOf(key)
+  return options.get(key) ?? row?.mapDefault ?? row?.default ?? ''
+}
+
+export function autoCommitSeconds(options: Volume['options']): number {
+  return Number(valueOf(options, 'features.auto-commit-period'))
+}
+
 /** Undefined if WORM is off. */
 export function retentionOf({ options }: Volume): Retention | undefined {
   if (!usesWorm(options)) return undefined
-  const value = (key: string): string => {
-    const [row] = rowsOf(key)
-    return options.get(key) ?? row?.mapDefault ?? row?.default ?? ''
-  }
+  const value = (key: string): string => valueOf(options, key)
   const files: Retention['files'] = {
     mode: value('features.retention-mode') === 'relax' ? 'relax' : 'enterprise',
     periodSeconds: Number(value('features.default-retention-period')),
-    autoCommitSeconds: Number(value('features.auto-commit-period')),
+    autoCommitSeconds: autoCommitSeconds(options),
     deletable: parseBoolean(value('features.worm-files-deletable')) === true,
   }
   return {

@@ -1,8 +1,10 @@
 /** Admission: the commands of one admitted worker, from its `hello` to its disconnect. */
 
 import {
+  type Clock,
   type Ctx,
   Dict,
+  EMPTY_IATT,
   type Env,
   Errno,
   forEachConcurrently,
@@ -14,10 +16,14 @@ import {
   listDirectory,
   LockCommand,
   LockType,
+  Mutex,
+  NULL_GFID,
   OpenFlag,
   type Reply,
   ROOT_GFID,
+  UNSEALED_KEY,
 } from '@ashlar/core'
+import { WORM_KEYS } from '@ashlar/formats'
 import { syncBricks } from '@ashlar/xlators'
 import {
   type ArgsOf,
@@ -30,9 +36,10 @@ import {
   STATE_BYTES_MAX,
 } from '../protocol.ts'
 import { isReservedGfid } from '../rules.ts'
-import { FopError, type Found, GEO_CTX, type GfidVolume, succeeded } from '../volume.ts'
+import { FopError, type Found, GEO_CTX, type GfidVolume, requesting, succeeded } from '../volume.ts'
 import { update } from './contents.ts'
 import { Namespace } from './namespace.ts'
+import { seal } from './retention.ts'
 import { checkDigests, checkEntry, checkUpdate, refuseUnless } from './validation.ts'
 
 const LOCK_DOMAIN = 'geo-replication'
@@ -49,10 +56,15 @@ type Commands = {
 
 export class Admission implements Commands {
   readonly #volume: GfidVolume
+  readonly #clock: Clock
+  readonly #hasWorm: boolean
+  /** The xattrs that lookups and listings request. */
+  readonly #keys: readonly string[]
   readonly #root: Found
   readonly #namespace: Namespace
   readonly #lockCtx: Ctx
   readonly #updates = new KeyedMutex<Gfid>()
+  readonly #syncs = new Mutex()
   readonly #listings = new Map<number, AsyncGenerator<Listed[], void>>()
   /** The root's directories that belong to self-heal. */
   readonly #internal = new Set<Gfid>()
@@ -65,11 +77,14 @@ export class Admission implements Commands {
   #untracked = true
 
   /** Takes over the reference of `root`. */
-  constructor({ random }: Env, volume: GfidVolume, root: Found) {
+  constructor(env: Env, volume: GfidVolume, root: Found, hasWorm: boolean) {
+    this.#clock = env.clock
+    this.#hasWorm = hasWorm
+    this.#keys = hasWorm ? [UNSEALED_KEY] : []
     this.#volume = volume
     this.#root = root
-    this.#namespace = new Namespace(volume, random)
-    this.#lockCtx = { ...GEO_CTX, lkOwner: gfidText(random.uuid()) }
+    this.#namespace = new Namespace(volume, env, hasWorm)
+    this.#lockCtx = { ...GEO_CTX, lkOwner: gfidText(env.random.uuid()) }
   }
 
   /** Returns the stored state. The lock excludes the receivers of the other servers. */
@@ -101,7 +116,10 @@ export class Admission implements Commands {
 
   async stat(gfid: Gfid): Promise<ResultOf<'stat'>> {
     using found = await this.#find(gfid)
-    return found && { stamp: found.stat, xattrs: await this.#volume.xattrs(found) }
+    if (found === undefined) return undefined
+    const xattrs = [...(await this.#volume.xattrs(found))]
+    if (this.#isUnsealed(found.xdata)) xattrs.push({ name: UNSEALED_KEY, value: Buffer.alloc(0) })
+    return { stamp: found.stat, xattrs }
   }
 
   async list({ id, directory }: ArgsOf<'list'>): Promise<ResultOf<'list'>> {
@@ -163,7 +181,7 @@ export class Admission implements Commands {
       try {
         using object = await this.#find(args.gfid)
         if (object === undefined) throw new FopError(Errno.ESTALE, 'the file is missing')
-        await update(this.#volume, object, args)
+        await update(this.#volume, object, args, this.#hasWorm ? WORM_KEYS : [])
         if (object.stat.isDirectory) this.#namespace.changed.add(object.gfid)
         else if (!object.stat.isRegular) this.#untracked = true
         return undefined
@@ -172,6 +190,18 @@ export class Admission implements Commands {
         if (error instanceof FopError && error.errno === Errno.ENOTCONN) this.#broken = error
         throw error
       }
+    })
+  }
+
+  seal({ gfid, links }: ArgsOf<'seal'>): Promise<ResultOf<'seal'>> {
+    return this.#updates.run(gfid, async () => {
+      using file = await this.#find(gfid)
+      if (file === undefined || !this.#isUnsealed(file.xdata)) return 1
+      if (file.stat.nlink !== links || (await this.#namespace.isStaged(gfid))) return 0
+      // A rename that a power failure undoes could not be repeated.
+      await this.#syncs.run(() => this.#syncDirectories())
+      await seal(this.#volume, this.#clock, file)
+      return 1
     })
   }
 
@@ -192,8 +222,21 @@ export class Admission implements Commands {
 
   async *#pages(directory: Found): AsyncGenerator<Listed[], void> {
     using _held = directory
-    for await (const page of this.#volume.list(directory))
-      yield page.map(({ name, stat }) => ({ name, gfid: stat.gfid, stamp: stat }))
+    // The worker places or removes such an entry, and so gets its error.
+    const failed: Listed[] = []
+    const fail = (name: string): void =>
+      void failed.push({ name, gfid: NULL_GFID, stamp: EMPTY_IATT })
+    for await (const page of this.#volume.list(directory, fail, this.#keys)) {
+      const listed = page.map(({ name, stat, dict }): Listed => {
+        const stamp = this.#isUnsealed(dict) ? Object.assign(stat.clone(), { ctime: 0 }) : stat
+        return { name, gfid: stat.gfid, stamp }
+      })
+      yield [...listed, ...failed.splice(0)]
+    }
+  }
+
+  #isUnsealed(xattrs: Dict | undefined): boolean {
+    return this.#hasWorm && xattrs?.has(UNSEALED_KEY) === true
   }
 
   async #syncDirectories(): Promise<void> {
@@ -232,7 +275,7 @@ export class Admission implements Commands {
   async #find(gfid: Gfid): Promise<Found | undefined> {
     const reserved = gfid !== ROOT_GFID && (isReservedGfid(gfid) || this.#internal.has(gfid))
     refuseUnless(!reserved, 'a reserved gfid')
-    return await this.#volume.find(gfid)
+    return await this.#volume.find(gfid, requesting(this.#keys))
   }
 
   /** A symbolic link is no directory, so no entry can be created behind it. */

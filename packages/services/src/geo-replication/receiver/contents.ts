@@ -2,31 +2,47 @@
 
 import { type Ctx, Dict, Errno, type Fd, Iatt, OpenFlag, reserve, SetAttr } from '@ashlar/core'
 import { type ArgsOf, type Attributes, type Piece, PieceKind } from '../protocol.ts'
-import { FopError, type Found, GEO_CTX, type GfidVolume, succeeded } from '../volume.ts'
+import {
+  FopError,
+  type Found,
+  GEO_CTX,
+  type GfidVolume,
+  isRetention,
+  succeeded,
+} from '../volume.ts'
+import { hasPiece } from './retention.ts'
 
 /** A write sets the times, so that a file whose update is interrupted does not look complete. */
 const WRITE_CTX: Ctx = { ...GEO_CTX, time: undefined }
 const OWNER = SetAttr.UID | SetAttr.GID
 const TIMES = SetAttr.ATIME | SetAttr.MTIME | SetAttr.CTIME
 
+/** `ownXattrs` are the secondary's own, and are neither set nor removed. */
 export async function update(
   volume: GfidVolume,
   object: Found,
   { pieces, attributes }: ArgsOf<'update'>,
+  ownXattrs: readonly string[],
 ): Promise<void> {
   if (!object.stat.isRegular) {
     if (pieces.length > 0) throw new FopError(Errno.EINVAL, 'only a regular file has data')
-    if (attributes !== undefined) await setAttributes(volume, object, attributes)
+    if (attributes !== undefined) await setAttributes(volume, object, attributes, ownXattrs)
     return
   }
   await volume.withFd(object, OpenFlag.RDWR, async fd => {
     const { top } = volume
     let { size } = object.stat
-    for (const piece of pieces) size = await writePiece(volume, fd, piece, size)
+    for (const piece of pieces) {
+      try {
+        size = await writePiece(volume, fd, piece, size)
+      } catch (error) {
+        if (!isRetention(error) || !(await hasPiece(volume, object, fd, piece))) throw error
+      }
+    }
     if (attributes === undefined) return
     const offset = attributes.stamp.size
     if (size !== offset) succeeded(await top.ftruncate(WRITE_CTX, { fd, offset }), 'set the size')
-    await setAttributes(volume, object, attributes)
+    await setAttributes(volume, object, attributes, ownXattrs)
     succeeded(await top.fsync(GEO_CTX, { fd, datasync: false }), 'sync the file')
   })
 }
@@ -66,6 +82,7 @@ async function setAttributes(
   volume: GfidVolume,
   object: Found,
   { stamp, xattrs }: Attributes,
+  ownXattrs: readonly string[],
 ): Promise<void> {
   const { top } = volume
   const { loc } = object
@@ -75,7 +92,10 @@ async function setAttributes(
     succeeded(await top.setattr(GEO_CTX, { loc, stat, valid }), 'set the attributes')
   await setattr(OWNER | modeAndTimes)
   const present = new Map((await volume.xattrs(object)).map(({ name, value }) => [name, value]))
-  const differing = xattrs.filter(({ name, value }) => present.get(name)?.equals(value) !== true)
+  const differing = xattrs.filter(
+    ({ name, value }) => !ownXattrs.includes(name) && present.get(name)?.equals(value) !== true,
+  )
+  for (const name of ownXattrs) present.delete(name)
   for (const { name } of xattrs) present.delete(name)
   for (const name of present.keys())
     succeeded(await top.removexattr(GEO_CTX, { loc, name }), `remove the xattr ${name}`)

@@ -6,12 +6,12 @@
 
 import {
   Dict,
+  type Env,
   Errno,
   type Gfid,
   gfidText,
   KeyedMutex,
   Mutex,
-  type Random,
   ROOT_GFID,
   S_IFDIR,
   S_IFLNK,
@@ -20,7 +20,15 @@ import {
 } from '@ashlar/core'
 import { directoryNames, placeByNames } from '@ashlar/xlators'
 import { type Entry, Outcome } from '../protocol.ts'
-import { FopError, type Found, GEO_CTX, type GfidVolume, succeeded } from '../volume.ts'
+import {
+  FopError,
+  type Found,
+  GEO_CTX,
+  type GfidVolume,
+  isRetention,
+  succeeded,
+} from '../volume.ts'
+import { holdsRetainedFile } from './retention.ts'
 
 type EntryObject = NonNullable<Entry['object']>
 
@@ -28,7 +36,8 @@ export class Namespace {
   /** Directories whose entries have changed since they were synced. */
   readonly changed = new Set<Gfid>()
   readonly #volume: GfidVolume
-  readonly #random: Random
+  readonly #env: Env
+  readonly #hasWorm: boolean
   /** Lock order: an entry, then one object, then `#moves`, then `#stagingMutex`. */
   readonly #entries = new KeyedMutex<string>()
   readonly #objects = new KeyedMutex<Gfid>()
@@ -37,9 +46,10 @@ export class Namespace {
   readonly #stagingMutex = new Mutex()
   #staging: Found | undefined
 
-  constructor(volume: GfidVolume, random: Random) {
+  constructor(volume: GfidVolume, env: Env, hasWorm: boolean) {
     this.#volume = volume
-    this.#random = random
+    this.#env = env
+    this.#hasWorm = hasWorm
   }
 
   get stagingGfid(): Gfid | undefined {
@@ -73,12 +83,25 @@ export class Namespace {
         if (present !== undefined && object !== undefined) requireType(present, object)
         return Outcome.UNCHANGED
       }
+      if (present !== undefined && object === undefined) await this.#requireUnretained(present)
       this.changed.add(directory.gfid)
       if (present !== undefined)
         await this.#objects.run(present.gfid, () => this.#evict(directory, name, deleted))
       if (object === undefined) return Outcome.REMOVED
       return await this.#objects.run(object.gfid, () => this.#attach(directory, name, object))
     })
+  }
+
+  async isStaged(gfid: Gfid): Promise<boolean> {
+    using staged = this.#staging && (await this.#volume.child(this.#staging, gfidText(gfid)))
+    return staged !== undefined
+  }
+
+  /** File-level WORM lets a directory be staged, which would take its retained files from their paths. */
+  async #requireUnretained({ gfid, stat }: Found): Promise<void> {
+    if (!this.#hasWorm || !stat.isDirectory) return
+    if (await holdsRetainedFile(this.#volume, this.#env.clock, gfid))
+      throw new FopError(Errno.EROFS, 'WORM retains a file in the directory')
   }
 
   async #attach(directory: Found, name: string, object: EntryObject): Promise<number> {
@@ -131,7 +154,12 @@ export class Namespace {
     if (file === undefined) return
     if (!file.stat.isDirectory) {
       if (file.gfid === deleted || file.stat.nlink > 1) await this.#unlink(directory, name, file)
-      else await this.#stage(directory, name, file)
+      else
+        await this.#stage(directory, name, file).catch((error: unknown) => {
+          if (!isRetention(error)) throw error
+          // After its retention a file can be deleted, but still not renamed.
+          return this.#unlink(directory, name, file)
+        })
       return
     }
     await this.#moves.run(async () => {
@@ -144,7 +172,7 @@ export class Namespace {
     if (directory.gfid === this.stagingGfid) return
     const staging = await this.#stagingMutex.run(async () => {
       using root = this.#staging ? undefined : await this.#volume.find(ROOT_GFID)
-      const created = { gfid: this.#random.uuid(), mode: S_IFDIR, rdev: 0, target: '' }
+      const created = { gfid: this.#env.random.uuid(), mode: S_IFDIR, rdev: 0, target: '' }
       return (this.#staging ??= await this.#create(root as Found, STAGING_DIRECTORY, created))
     })
     await this.#rename(object, [directory, name], [staging, gfidText(object.gfid)])

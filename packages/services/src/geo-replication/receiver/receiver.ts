@@ -27,6 +27,7 @@ import {
   PAGE_BYTES,
   type ResultOf,
   unpack,
+  type Worm,
 } from '../protocol.ts'
 import { FopError, GfidVolume } from '../volume.ts'
 import { layoutsOf } from '../worker/layout.ts'
@@ -57,6 +58,7 @@ interface Peer {
 export class Receiver {
   readonly #env: Env
   readonly #volume: GfidVolume
+  readonly #worm: Worm | undefined
   readonly #server: RpcServer
   /** Admits and dismisses workers. */
   readonly #door = new Mutex()
@@ -64,7 +66,8 @@ export class Receiver {
   #admitted: Peer | undefined
 
   /** `graph` is volgen's `uncachedGraph`. */
-  constructor(env: Env, graph: Graph) {
+  constructor(env: Env, graph: Graph, worm?: Worm) {
+    this.#worm = worm
     this.#env = env
     this.#volume = new GfidVolume(graph)
     this.#server = new RpcServer({
@@ -156,7 +159,7 @@ export class Receiver {
     const bricks = await bricksDigest(this.#volume.graph)
     const root = await this.#volume.find(ROOT_GFID)
     if (root === undefined) throw new FopError(Errno.ENOTCONN, 'cannot look up the root')
-    const admission = new Admission(this.#env, this.#volume, root)
+    const admission = new Admission(this.#env, this.#volume, root, this.#worm !== undefined)
     const state = await admission.open().catch(async (error: unknown) => {
       await admission.close()
       throw error
@@ -164,7 +167,7 @@ export class Receiver {
     assert(this.#admitted === undefined, 'two workers are admitted')
     this.#admitted = Object.assign(peer, { worker, admission, bricks })
     this.#env.log.info('a worker is admitted', { worker })
-    return { state, bricks }
+    return { state, bricks, worm: this.#worm }
   }
 
   async #dismiss(peer: Peer | undefined): Promise<void> {

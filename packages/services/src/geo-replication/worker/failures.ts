@@ -44,6 +44,11 @@ export class Failures {
     return this.#items.size + this.#retried.size === 0 && !this.overflowed
   }
 
+  /** Also true if the subject may be among the failures that found no room. */
+  has(subject: Subject): boolean {
+    return this.#items.has(subjectText(subject)) || this.#items.size >= FAILURES_MAX
+  }
+
   /** Runs `work`, and records the subject if a fop fails. */
   async attempt<T>(subject: Subject, work: () => Promise<T>): Promise<T | undefined> {
     try {

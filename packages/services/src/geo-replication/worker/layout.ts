@@ -22,10 +22,11 @@ import {
   toFile,
 } from '@ashlar/xlators'
 import type { RemoteJournal } from '../../remote-journal.ts'
-import { GEO_CTX, GfidVolume, succeeded } from '../volume.ts'
+import { FopError, GEO_CTX, GfidVolume, succeeded } from '../volume.ts'
 import { type Changes, ObjectChange } from './changes.ts'
 import type { Failures } from './failures.ts'
 import { clip, type Range, type Ranges } from './ranges.ts'
+import { traceBlocks } from './untraced.ts'
 
 /** Sending a range of up to this size is cheaper than comparing it. */
 const SMALL_RANGE_BYTES = 128 * 1024
@@ -150,15 +151,24 @@ async function mapShards(volume: GfidVolume, changes: Changes, failures: Failure
     if (block !== undefined && previous !== NULL_GFID)
       addBlock(block.base, block.index, Object.assign(new ObjectChange(), { whole: true }))
   }
+  const untraced = new Map<Gfid, ObjectChange>()
   await forEachConcurrently([...changes.objects], LOOKUPS_AT_ONCE, async ([gfid, change]) => {
     changes.objects.delete(gfid)
     await failures.attempt({ gfid }, async () => {
       const block = await blockOf(volume, gfid)
+      if (block === 'untraced') return void untraced.set(gfid, change)
       if (block === undefined || block.index === 0) changes.object(gfid).whole ||= change.whole
       if (block === undefined) changes.objects.set(gfid, change)
       else addBlock(block.base, block.index, change)
     })
   })
+  const traced = await traceBlocks(volume, [...untraced.keys()])
+  for (const [at, [gfid, change]] of [...untraced].entries()) {
+    const block = traced[at]
+    if (block instanceof FopError) failures.add({ gfid }, block.message)
+    else if (block === undefined) changes.objects.set(gfid, change)
+    else addBlock(block.base, block.index, change)
+  }
   await forEachConcurrently([...blocks], LOOKUPS_AT_ONCE, async ([gfid, parts]) => {
     await failures.attempt({ gfid }, async () => {
       using base = await volume.find(gfid, requestingXattrs(undefined))
@@ -175,13 +185,13 @@ async function mapShards(volume: GfidVolume, changes: Changes, failures: Failure
   })
 }
 
-/** Undefined unless the object is a block or a base file. */
+/** Undefined unless the object is a block or a base file. `untraced`: its brick has no path for it. */
 async function blockOf(volume: GfidVolume, gfid: Gfid) {
   using found = await volume.find(gfid, requestingXattrs(undefined))
   if (found?.stat.isRegular !== true) return undefined
   if (decodeShardXattrs(found.xdata) !== undefined) return { base: gfid, index: 0 }
   const reply = await volume.top.getxattr(GEO_CTX, { loc: found.loc, name: GFID_TO_PATH })
-  if (!reply.ok && reply.errno === Errno.ENODATA) return undefined
+  if (!reply.ok && reply.errno === Errno.ENODATA) return 'untraced'
   const path = succeeded(reply, 'find the path').dict.getString(GFID_TO_PATH) ?? ''
   const prefix = `/${SHARD_DIRECTORY}/`
   return path.startsWith(prefix) ? parseBlockName(path.slice(prefix.length)) : undefined

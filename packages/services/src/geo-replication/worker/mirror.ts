@@ -16,7 +16,7 @@ import {
 } from '@ashlar/core'
 import { ENTRIES_MAX, type Entry, type Listed, Outcome } from '../protocol.ts'
 import { isReplicatedName, isReservedGfid } from '../rules.ts'
-import { type Found, GEO_CTX, succeeded } from '../volume.ts'
+import { FopError, type Found, GEO_CTX, succeeded } from '../volume.ts'
 import type { Changes } from './changes.ts'
 import { LinkError } from './link.ts'
 import { type MirrorDeps, Objects } from './objects.ts'
@@ -137,9 +137,14 @@ export class Mirror {
       await forEachConcurrently(directories, DIRECTORIES_AT_ONCE, async ({ gfid }) => {
         await this.#place(gfid, await removals((await this.#list(gfid)) ?? []))
       })
-      await this.#place(staging, entries)
+      const placed = await this.#place(staging, entries)
       const rest = new Set((await this.#list(staging))?.map(({ gfid }) => gfid))
-      if (rest.size === staged.length && staged.every(({ gfid }) => rest.has(gfid))) return false
+      if (rest.size !== staged.length || !staged.every(({ gfid }) => rest.has(gfid))) continue
+      if (!placed.some(({ errno }) => errno === Errno.EROFS)) return false
+      throw new FopError(
+        Errno.EROFS,
+        'on the secondary: WORM retains files of a replaced directory',
+      )
     }
   }
 
@@ -263,7 +268,8 @@ export class Mirror {
       using directory = await volume.find(gfid)
       if (directory === undefined) return undefined
       const entries = new Map<string, Iatt>()
-      for await (const page of volume.list(directory))
+      const fail = (name: string, error: Error): void => failures.add({ gfid, name }, error.message)
+      for await (const page of volume.list(directory, fail))
         for (const { name, stat } of page) entries.set(name, stat)
       return entries
     })

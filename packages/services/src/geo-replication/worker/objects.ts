@@ -1,6 +1,6 @@
 /** Objects: makes the data and the attributes of the secondary's objects equal to the primary's. */
 
-import { type Gfid, type Iatt, KeyedMutex, S_IFMT, Semaphore } from '@ashlar/core'
+import { type Gfid, type Iatt, KeyedMutex, S_IFMT, Semaphore, UNSEALED_KEY } from '@ashlar/core'
 import type { Attributes, Stamp } from '../protocol.ts'
 import { FopError, type Found, type GfidVolume, isGone } from '../volume.ts'
 import type { ObjectChange } from './changes.ts'
@@ -26,6 +26,8 @@ export interface MirrorDeps {
   readonly settings: () => MirrorSettings
   /** A file whose ctime is before this second has been replicated, if its attributes are equal. */
   readonly trustedBefore: () => number
+  /** Gets each file that a WORM secondary may not have sealed yet. */
+  readonly noteUnsealed: (gfid: Gfid, whole: boolean) => void
 }
 
 export interface MirrorSettings {
@@ -94,9 +96,11 @@ export class Objects {
     const theirs = work === 'created' ? undefined : await link.call('stat', gfid)
     // The object has no entry on the secondary yet. It is sent when it gets one.
     if (work !== 'created' && theirs === undefined) return
+    const whole = work === 'created' || work === 'compare' || (work !== 'attributes' && work.whole)
+    const unsealed = theirs?.xattrs.some(({ name }) => name === UNSEALED_KEY) ?? stat.isRegular
+    if (unsealed) this.#deps.noteUnsealed(gfid, whole)
     if (work === 'compare' && theirs && this.isReplicated(stat, theirs.stamp)) return
     const attributes = { stamp: stat, xattrs: await this.#xattrs(object) }
-    const whole = work === 'created' || work === 'compare' || (work !== 'attributes' && work.whole)
     const transfer = new Transfer(volume, link, this.#window, object)
     const { send, verify } = stat.isRegular
       ? this.#plan(object, theirs?.stamp.size ?? 0, whole ? undefined : work)

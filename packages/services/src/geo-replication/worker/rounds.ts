@@ -12,6 +12,7 @@ import { Failures, parseSubject, subjectText } from './failures.ts'
 import type { Feed } from './feed.ts'
 import type { Link } from './link.ts'
 import { Mirror } from './mirror.ts'
+import { Sealer, type Unsealed } from './sealer.ts'
 import { decodeState, encodeState, NEW_STATE, type SessionState } from './state.ts'
 import type { WorkerSettings } from './status.ts'
 
@@ -28,6 +29,7 @@ export interface RoundsDeps {
   readonly volume: GfidVolume
   readonly feed: Feed
   readonly link: Link
+  readonly unsealed: Unsealed
   readonly settings: () => WorkerSettings
 }
 
@@ -38,6 +40,11 @@ export class Rounds {
   /** A round of this connection has reached the end of the journals. */
   caughtUp = false
   readonly #deps: RoundsDeps
+  readonly #sealer: Sealer
+  /** The checkpoint that only waits for one more round, which seals its files. */
+  #sealingFor: string | undefined
+  /** Why the stored state calls for a comparison. */
+  #doubt: string | undefined
   #committed = ''
   #secondaryBricks = ''
   /** Complete rounds that have left staged objects; undefined if there are none. */
@@ -50,7 +57,9 @@ export class Rounds {
     this.#deps = deps
     this.failures = new Failures(deps.env.clock)
     const trustedBefore = (): number => this.state.trustedBefore
-    this.mirror = new Mirror({ ...deps, failures: this.failures, trustedBefore })
+    this.#sealer = new Sealer({ ...deps, failures: this.failures }, deps.unsealed)
+    const noteUnsealed = this.#sealer.note.bind(this.#sealer)
+    this.mirror = new Mirror({ ...deps, failures: this.failures, trustedBefore, noteUnsealed })
   }
 
   /** A checkpoint is due, and no round has begun since. */
@@ -59,12 +68,17 @@ export class Rounds {
   }
 
   async open(): Promise<void> {
-    const { link, feed, settings } = this.#deps
+    const { link, feed, settings, unsealed } = this.#deps
     const { session, worker, primary, distrust } = settings()
     feed.interrupt()
-    const { state, bricks } = await link.call('hello', { worker })
+    const { state, bricks, worm } = await link.call('hello', { worker })
     this.state = decodeState(state)
-    this.#secondaryBricks = bricks
+    this.#secondaryBricks = worm === undefined ? bricks : `${bricks} worm`
+    this.#sealer.worm = worm
+    if (worm === undefined) unsealed.files.clear()
+    if (this.state.unsealed === null) this.#doubtEarlierRelease()
+    else if (this.state.unsealed && unsealed.serial !== this.state.serial)
+      this.#doubt = 'another worker has left unsealed files'
     if (this.state.session !== session) {
       const trustedBefore = distrust ? 0 : await this.#inheritedTrust()
       this.state = { ...NEW_STATE, session, primary, trustedBefore }
@@ -82,6 +96,7 @@ export class Rounds {
     const checkpoint = this.#dueCheckpoint()
     const awaited = this.isAwaited
     this.#hastenedFor = checkpoint
+    const final = await this.#sealer.findFinal(began, this.#deps.settings().snapshot !== null)
     await feed.poll(true)
     if (awaited || feed.missing.length < this.#missing) failures.hasten()
     this.#missing = feed.missing.length
@@ -104,6 +119,11 @@ export class Rounds {
     worked ||= sliced
     if (worked || this.#stagedRounds !== undefined) await this.#purge(drained && !crawling)
 
+    if (drained && final.length > 0) {
+      mirror.objects.beginRound()
+      await this.#sealer.seal(final, mirror.objects, began)
+    }
+
     this.caughtUp ||= drained
     const purged = (this.#stagedRounds ?? Number.POSITIVE_INFINITY) > STAGED_ROUNDS_MAX
     if (drained && !crawling && purged) state.comparison = null
@@ -112,6 +132,16 @@ export class Rounds {
     // A comparison ends with the round after its crawl, and a staged object is purged after a few.
     const tidies = drained && failures.isEmpty && state.comparison !== null
     return feed.hasUnread || sliced || tidies
+  }
+
+  /**
+   * Release 0.2.0 consumed records without replicating them: under `features.uss`, and for blocks
+   * without a gfid2path xattr. A sharded file can therefore be stale although its attributes are equal.
+   */
+  #doubtEarlierRelease(): void {
+    this.#doubt = 'an earlier release may have dropped changes'
+    if (this.#deps.volume.graph.volfile.nodes.some(({ type }) => type === 'features/shard'))
+      Object.assign(this.state, { trustedBefore: 0, checkpoint: null })
   }
 
   /** A secondary that was filled by an earlier session, or is the former primary, has the older files. */
@@ -150,7 +180,8 @@ export class Rounds {
               ? 'the secondary has gone back in time'
               : forgotten
                 ? 'too many files have failed'
-                : undefined
+                : this.#doubt
+    this.#doubt = undefined
     if (reason === undefined) return
     env.log.info('comparing the volumes', { reason })
     failures.overflowed = false
@@ -193,13 +224,19 @@ export class Rounds {
     if (!this.failures.isEmpty) return
     state.trustedBefore = began - CLOCK_SKEW_S
     if (checkpoint === undefined) return
+    if (this.#deps.unsealed.files.size > 0 && this.#sealingFor !== checkpoint) {
+      this.#sealingFor = checkpoint
+      this.#hastenedFor = undefined
+      return
+    }
     state.checkpoint = { id: checkpoint, completedAt: this.#deps.env.clock.wall().sec }
   }
 
   /** An idle round that changes only the times is not stored. */
   async #commit(changed: boolean): Promise<void> {
-    const { link, feed } = this.#deps
+    const { link, feed, unsealed } = this.#deps
     const { state, failures } = this
+    state.unsealed = unsealed.files.size > 0
     state.failures = failures.overflowed ? null : failures.items.map(subjectText)
     const essence = JSON.stringify({
       ...state,
@@ -211,6 +248,7 @@ export class Rounds {
     state.serial += 1
     await link.call('commit', encodeState(state))
     this.#committed = essence
+    unsealed.serial = state.serial
     await feed.advance(state.serial)
   }
 }

@@ -24,6 +24,8 @@ export interface SessionState {
   /** `GFID` or `GFID/NAME`. Null if there are too many to store. */
   failures: readonly string[] | null
   checkpoint: { id: string; completedAt: number } | null
+  /** A WORM secondary has files that are still to be sealed. Null in a state of release 0.2.0. */
+  unsealed: boolean | null
 }
 
 export const NEW_STATE: Readonly<SessionState> = {
@@ -36,6 +38,7 @@ export const NEW_STATE: Readonly<SessionState> = {
   comparison: null,
   failures: [],
   checkpoint: null,
+  unsealed: null,
 }
 
 /** A state that is missing or damaged is that of no session. */

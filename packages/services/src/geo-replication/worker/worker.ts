@@ -7,6 +7,7 @@ import type { FailedItem } from './failures.ts'
 import { Feed } from './feed.ts'
 import { Link, LinkError } from './link.ts'
 import { Rounds } from './rounds.ts'
+import { Unsealed } from './sealer.ts'
 import {
   GEO_CONSUMER,
   INITIAL_STATUS,
@@ -28,6 +29,7 @@ export class GeoWorker {
   readonly #feed: Feed
   readonly #settings: () => WorkerSettings
   readonly #stopped = new AbortController()
+  readonly #unsealed = new Unsealed()
   readonly #status: WorkerStatus
   #link: Link | undefined
   #rounds: Rounds | undefined
@@ -108,7 +110,7 @@ export class GeoWorker {
     this.#status.node = address.host
     try {
       await link.opened
-      const rounds = new Rounds({ env, volume, feed, link, settings })
+      const rounds = new Rounds({ env, volume, feed, link, settings, unsealed: this.#unsealed })
       await rounds.open()
       this.#rounds = rounds
       this.#status.fault = this.#brickFault()
