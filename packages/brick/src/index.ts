@@ -59,11 +59,13 @@ export {
   type ServedClient,
   type ServerControl,
 } from './server/serving.ts'
+export { BrickServices } from './services.ts'
 export { BitrotControl } from './storage/bitrot/control.ts'
 export { SIGNATURE_KEY, VERSION_KEY } from './storage/bitrot/format.ts'
 export { bitrotStub } from './storage/bitrot/index.ts'
 export type { BitrotReport, BitrotSettings } from './storage/bitrot/protocol.ts'
 export { claimBrickDirectory } from './storage/brick-claim.ts'
+export { removeTree } from './storage/remove-tree.ts'
 export type { PosixControl } from './storage/index.ts'
 export {
   INCOMING_MARKER,

@@ -47,6 +47,8 @@ export interface Summary {
   readonly brokenEntry?: boolean | undefined
   /** A scrub has found that the file fails its signature. */
   readonly damaged?: boolean | undefined
+  /** Why the brick cannot read the object. The other members are then empty. */
+  readonly failure?: string | undefined
   readonly linkto?: boolean | undefined
   /** The recorded entries of a file. */
   readonly places: readonly Place[]

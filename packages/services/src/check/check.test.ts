@@ -1,6 +1,6 @@
 // Damage planted directly on real bricks, below replicate and disperse.
 import * as fs from 'node:fs'
-import { arbiter, bitrotStub, SIGNATURE_KEY, VERSION_KEY } from '@ashlar/brick'
+import { arbiter, bitrotStub, BrickServices, SIGNATURE_KEY, VERSION_KEY } from '@ashlar/brick'
 import {
   Dict,
   Errno,
@@ -25,7 +25,7 @@ import {
   until,
 } from '@ashlar/testkit'
 import { disperse, HEAL_CTX, healerOf, RepairWatch, replicate } from '@ashlar/xlators'
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterEach, describe, expect, test, vi } from 'vitest'
 import { Checker } from './checker.ts'
 import { loneBrick } from './lone-brick.ts'
 
@@ -675,4 +675,32 @@ describeAsRoot.each(['replica 2', '2+1'] as const)('a damaged brick of %s', shap
       expect(errnoOf(await read(bricks.brick(n % 2)))).toBe(Errno.EIO)
     }
   })
+})
+
+test('reports an object whose lookup fails, and checks the others', async () => {
+  const { flip, check, daemon, gfidOf } = await start('replica 3')
+  for (const path of ['/small', '/d/other']) flip(1, path, 0)
+  const child = healerOf(daemon.top)!.redundancy.set.child(0)
+  const [{ lookup }, bad] = [child, gfidOf(0, '/small')]
+  using _lookup = vi
+    .spyOn(child, 'lookup')
+    .mockImplementation(async (ctx, args) =>
+      args.loc.gfid === bad ? failure(Errno.EIO) : lookup(ctx, args),
+    )
+  expect(await check()).toEqual([
+    'data /d/other 1 found',
+    `data <gfid:${gfidText(bad)}> 012 unrepaired`,
+  ])
+})
+
+test('reports an object that a brick cannot summarize, and checks the others', async () => {
+  const { flip, check, gfidOf } = await start('replica 3')
+  flip(1, '/d/other', 0)
+  const bad = gfidText(gfidOf(0, '/small'))
+  const { xattrs } = bricks.brick(0).graph.services(BrickServices).storage!.brick
+  const list = xattrs.list.bind(xattrs)
+  using _list = vi
+    .spyOn(xattrs, 'list')
+    .mockImplementation(path => (String(path).endsWith(bad) ? -Errno.EIO : list(path)))
+  expect(await check()).toEqual(['data /d/other 1 found', `data <gfid:${bad}> 0 unrepaired`])
 })

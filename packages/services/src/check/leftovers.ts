@@ -24,6 +24,7 @@ import {
 } from '@ashlar/formats'
 import {
   type ChildMask,
+  CommandFailed,
   type Draft,
   type Examination,
   first,
@@ -36,7 +37,7 @@ import {
   succeeded,
   toGfid,
 } from '@ashlar/xlators'
-import { holdersOf, scanPage, type Summaries } from './set-check.ts'
+import { holdersOf, reportFailure, scanPage, type Summaries } from './set-check.ts'
 
 const CONFIRM_AFTER_MS = 2000
 const PARALLEL_OBJECTS = 16
@@ -70,25 +71,41 @@ export async function checkLeftovers(
   const { exam } = around
   const suspected: [Summary, Suspicion][] = []
   const errors: unknown[] = []
+  const reporting =
+    (gfid: string) =>
+    (error: unknown): Promise<void> => {
+      if (!(error instanceof CommandFailed)) throw error
+      return reportFailure(exam, gfid, exam.set.all, error.message)
+    }
   await forEachConcurrently(objects, PARALLEL_OBJECTS, async summaries => {
     const summary = summaries[first(holdersOf(summaries))] as Summary
     for (const suspicion of suspicionsOf(around, summaries, summary)) {
-      const holds = await suspicion.holds().catch((error: unknown) => void errors.push(error))
+      const holds = await suspicion
+        .holds()
+        .catch(reporting(summary.gfid))
+        .catch((error: unknown) => void errors.push(error))
       if (holds === true) suspected.push([summary, suspicion])
     }
   })
   if (errors.length > 0) throw errors[0]
   if (suspected.length > 0) await delay(exam.set.env.clock, CONFIRM_AFTER_MS)
-  for (const [{ gfid }, { holds, remedy, place, owners = [], ...draft }] of suspected) {
-    let doubtful = false
-    for (const owner of exam.repair ? owners : []) doubtful ||= await hasBrokenEntry(owner)
-    if (!(await holds())) continue
-    const path =
-      place === undefined
-        ? await exam.pathOf(toGfid(gfid), draft.bricks)
-        : `${(await exam.pathOf(toGfid(place.directory))).replace(/\/$/, '')}/${place.name}`
-    await exam.found({ ...draft, path }, doubtful ? HANDLES_FIRST : remedy)
-  }
+  for (const [{ gfid }, suspicion] of suspected)
+    await confirm(exam, gfid, suspicion).catch(reporting(gfid))
+}
+
+async function confirm(
+  exam: Examination,
+  gfid: string,
+  { holds, remedy, place, owners = [], ...draft }: Suspicion,
+): Promise<void> {
+  let doubtful = false
+  for (const owner of exam.repair ? owners : []) doubtful ||= await hasBrokenEntry(owner)
+  if (!(await holds())) return
+  const path =
+    place === undefined
+      ? await exam.pathOf(toGfid(gfid), draft.bricks)
+      : `${(await exam.pathOf(toGfid(place.directory))).replace(/\/$/, '')}/${place.name}`
+  await exam.found({ ...draft, path }, doubtful ? HANDLES_FIRST : remedy)
 }
 
 /**
@@ -99,7 +116,12 @@ async function hasBrokenEntry(exam: Examination): Promise<boolean> {
   let broken = scanned.get(exam)
   for (let after: string | null = null; broken === undefined; ) {
     const { objects, last } = await scanPage(exam, after)
-    if (objects.flat().some(summary => summary?.brokenEntry === true)) broken = true
+    if (
+      objects
+        .flat()
+        .some(summary => summary?.brokenEntry === true || summary?.failure !== undefined)
+    )
+      broken = true
     else if (last === null) broken = false
     after = last
   }
@@ -239,7 +261,7 @@ function lookupAll(exam: Examination, target: string | Place): Promise<Reply<'lo
         : entryLoc(inode, target.name, set.self.inodes.create())
     const replies = await Promise.all(set.children.map(child => child.lookup(HEAL_CTX, { loc })))
     for (const [index, reply] of replies.entries())
-      if (!reply.ok && !isGone(reply)) throw exam.interruption(reply, index)
+      if (!reply.ok && !isGone(reply)) throw exam.errorOf(reply, index)
     return replies
   })
 }

@@ -1,6 +1,6 @@
 /** Checks one page of a set's objects: compares the bricks' summaries, and inspects those that differ. */
 
-import { forEachConcurrently, gfidText, S_IFDIR, S_IFREG } from '@ashlar/core'
+import { forEachConcurrently, S_IFDIR, S_IFREG } from '@ashlar/core'
 import { SMALL_FILE_BYTES, type Summary } from '@ashlar/formats'
 import {
   checkAttributes,
@@ -60,9 +60,26 @@ export async function checkObjects(
   if (errors.length > 0) throw errors[0]
 }
 
+export async function reportFailure(
+  exam: Examination,
+  gfid: string,
+  bricks: ChildMask,
+  reason: string,
+): Promise<void> {
+  await exam.found(
+    { kind: 'data', path: `<gfid:${gfid}>`, bricks, cause: 'it cannot be inspected' },
+    reason,
+  )
+}
+
 /** An object that a brick lacks is found in its directory. */
 async function checkObject(exam: Examination, summaries: Summaries): Promise<void> {
   const { set } = exam
+  const failed = summaries.find(each => each?.failure !== undefined)
+  if (failed?.failure !== undefined) {
+    const bricks = where(set.count, index => summaries[index]?.failure !== undefined)
+    return reportFailure(exam, failed.gfid, bricks, failed.failure)
+  }
   if (holdersOf(summaries) !== set.all || summaries.every(each => each?.orphan === true)) return
   const all = summaries as readonly Summary[]
   const { gfid, type } = all[0] as Summary
@@ -81,12 +98,7 @@ async function checkObject(exam: Examination, summaries: Summaries): Promise<voi
         await checkData(exam, inode, listed)
     } catch (error) {
       if (!(error instanceof CommandFailed)) throw error
-      const draft = {
-        kind: 'data',
-        path: `<gfid:${gfidText(inode.gfid)}>`,
-        bricks: set.all,
-      } as const
-      await exam.found({ ...draft, cause: 'it cannot be inspected' }, error.message)
+      await reportFailure(exam, gfid, set.all, error.message)
     }
   })
 }

@@ -6,10 +6,11 @@ import {
   forEachConcurrently,
   type Gfid,
   gfidText,
+  haltOnAssertion,
+  isComparedXattr,
   ROOT_GFID,
   S_IFDIR,
   S_IFMT,
-  isComparedXattr,
 } from '@ashlar/core'
 import { type Inspections, SMALL_FILE_BYTES, type Summary } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
@@ -45,7 +46,9 @@ export async function scanPage(
   const page = await handlesAfter(brick, after === null ? undefined : gfidFrom(after))
   const summaries: (Summary | undefined)[] = []
   await forEachConcurrently(page, PARALLEL_OBJECTS, async (gfid, position) => {
-    const summary = await summarize(brick, gfid, fold)
+    const summary = await summarize(brick, gfid, fold).catch((error: Error) =>
+      unreadable(brick, gfid, error),
+    )
     summaries[position] = summary && isDamaged(gfid) ? { ...summary, damaged: true } : summary
   })
   return { objects: summaries.filter(summary => summary !== undefined), last: lastOf(page) }
@@ -57,7 +60,14 @@ export async function recentPage(
 ): Promise<Inspections['recent'][1]> {
   await brick.throttle.turn(0)
   const page = await handlesAfter(brick, after === null ? undefined : gfidFrom(after))
-  const recent = page.filter(gfid => (locate(brick, gfid)?.stat.ctime ?? 0) >= since)
+  const recent = page.filter(gfid => {
+    try {
+      return (locate(brick, gfid)?.stat.ctime ?? 0) >= since
+    } catch {
+      // The caller examines the object, and gets its error.
+      return true
+    }
+  })
   return { gfids: recent.map(gfidText), last: lastOf(page) }
 }
 
@@ -68,6 +78,12 @@ export function isOrphan(brick: Brick, gfid: Gfid): boolean {
   if (hasDirectory(brick, gfid)) return false
   // The directories of a deleted tree keep their handles until the landfill is emptied.
   return [...pagesOf(brick, `${brick.root}/.glusterfs/landfill`)].flat().length === 0
+}
+
+function unreadable(brick: Brick, gfid: Gfid, error: Error): Summary {
+  haltOnAssertion(brick.self.env, error)
+  const failure = error.message
+  return { gfid: gfidText(gfid), type: 0, size: 0, attributes: '', places: [], failure }
 }
 
 function lastOf(page: readonly Gfid[]): string | null {

@@ -6,11 +6,10 @@
  */
 
 import { existsSync, rmSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import { type Env, Mutex } from '@ashlar/core'
-import { placeFile } from '@ashlar/brick'
+import { placeFile, removeTree } from '@ashlar/brick'
 import * as z from 'zod'
 import type { Definition, Operation } from '../../model/definition/definition.ts'
 import { isClone } from '../../model/definition/snapshot-loss.ts'
@@ -246,7 +245,7 @@ export class Claims {
         const clone = isBrick && claim.clone === true ? this.#brickAt(claim.path) : undefined
         if (clone !== undefined) adoptPlace(this.#env, ...clone)
         if (isBrick) continue
-        if (claim.clone === true) await rm(claim.path, { recursive: true, force: true })
+        if (claim.clone === true) await removeTree(claim.path)
         if (this.#holdsAbortedCopy(claim)) await discardCopy(claim.path, claim.move?.root ?? null)
         restorePlace(claim)
         restoreDirectory(claim.path, claim.before)

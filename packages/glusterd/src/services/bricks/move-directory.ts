@@ -4,12 +4,11 @@
  */
 
 import { chmodSync, chownSync, existsSync, lstatSync, readdirSync, writeFileSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
-import { LOST_AND_FOUND } from '@ashlar/core'
+import { decodeName, LOST_AND_FOUND } from '@ashlar/core'
 import { lgetxattr, llistxattr, lremovexattr, lsetxattr } from '@ashlar/sys'
-import { INCOMING_MARKER } from '@ashlar/brick'
+import { INCOMING_MARKER, removeTree } from '@ashlar/brick'
 import * as z from 'zod'
 import type { BrickDirectory } from '../../system/brick-directory.ts'
 
@@ -53,10 +52,7 @@ export function isIncoming(path: string): boolean {
 /** Deletes a partial copy. The marker goes last, so that an interrupted deletion is resumed. */
 export async function discardCopy(path: string, before: RootAttributes | null): Promise<void> {
   const remove = (name: string): Promise<void> =>
-    rm(Buffer.concat([Buffer.from(`${path}/`), Buffer.from(name, 'latin1')]), {
-      recursive: true,
-      force: true,
-    })
+    removeTree(`${path}/${decodeName(Buffer.from(name, 'latin1'))}`)
   // latin1 keeps the bytes of names that are not UTF-8.
   for (const name of readdirSync(path, 'latin1')) {
     if (name !== '.glusterfs' && (name !== LOST_AND_FOUND || before === null)) await remove(name)

@@ -27,6 +27,14 @@ import { entrylk, inodelk } from '../shared/lock-forwarding.ts'
 import { failuresIn, isGone } from '../shared/replies.ts'
 import type { Finding } from './finding.ts'
 
+/** How file systems report a damaged inode, or one with too many xattrs. */
+const OBJECT_ERRNOS: ReadonlySet<number> = new Set([
+  Errno.EIO,
+  Errno.EUCLEAN,
+  Errno.EBADMSG,
+  Errno.E2BIG,
+])
+
 /** A brick is down or has failed, or the check is stopped. The step can be repeated later. */
 export class Interrupted extends Error {
   override name = 'Interrupted'
@@ -162,7 +170,7 @@ export class Examination {
     const args = { loc: inodeLoc(inode), xdata: redundancy.request().setInt(LIST_XATTRS, 1) }
     const found = await set.onAll(set.all, child => child.lookup(HEAL_CTX, args))
     const failed = found.findIndex(reply => reply?.ok === false && !isGone(reply))
-    if (failed >= 0) throw this.interruption(found[failed] as Failure, failed)
+    if (failed >= 0) throw this.errorOf(found[failed] as Failure, failed)
     if (failuresIn(found).length > 0) return 'absent'
     const replies = found as LookupReply[]
     inode.type ||= replies[0]?.stat.type ?? 0
@@ -199,6 +207,12 @@ export class Examination {
   brickName(index: number): string {
     const { name } = this.set.child(index)
     return this.#options.brickName?.(name) ?? name
+  }
+
+  /** For a brick's failure of a fop on one object. A damaged inode must not end the check. */
+  errorOf(failure: Failure, index: number): Error {
+    const interrupted = this.interruption(failure, index)
+    return OBJECT_ERRNOS.has(failure.errno) ? new CommandFailed(interrupted.message) : interrupted
   }
 
   interruption({ errno }: Failure, index?: number): Interrupted {

@@ -15,6 +15,7 @@ import type { ChildMask } from '../shared/child-mask.ts'
 import { HEAL_CTX } from '../shared/heal/context.ts'
 import { readDirectory } from '../shared/heal/directory-reader.ts'
 import type { Aspect } from '../shared/heal/redundancy.ts'
+import { isGone } from '../shared/replies.ts'
 import { type Examination, REPAIRED, type Remedy, unrepaired } from './examination.ts'
 
 /** The self-heal daemon may have begun the heal first. After these pauses the rest is left to it. */
@@ -60,7 +61,7 @@ export async function eachInTree(
       await action(directory)
       const subdirectories: Subdirectory<Gfid>[] = []
       const reading = { set, child: set.child(source), ctx: HEAL_CTX, directory, plus: true }
-      await readDirectory(reading, async page => {
+      const failed = await readDirectory(reading, async page => {
         for (const { name, stat } of page) {
           if (stat === undefined || stat.gfid === NULL_GFID) continue
           if (stat.isDirectory) subdirectories.push([name, stat.gfid])
@@ -68,6 +69,7 @@ export async function eachInTree(
         }
         return true
       })
+      if (failed !== undefined && !isGone(failed)) throw exam.errorOf(failed, source)
       return { subdirectories }
     })
   await new Crawler({ visit }).run(top.gfid)

@@ -3,7 +3,7 @@
  * scrub has found, and compares recent changes after all bricks have stopped uncleanly.
  */
 
-import { type Gfid, onBug, S_IFREG } from '@ashlar/core'
+import { type Gfid, gfidText, onBug, S_IFREG } from '@ashlar/core'
 import { indices, only } from '../shared/child-mask.ts'
 import type { Redundancy } from '../shared/heal/redundancy.ts'
 import { checkAttributes } from './attributes.ts'
@@ -87,7 +87,15 @@ async function afterUncleanStop(exam: Examination, index: number): Promise<void>
     const [last = null] = pages.flatMap(page => page.last ?? []).sort()
     const recent = pages.flatMap(({ gfids }) => gfids.filter(gfid => last !== null && gfid <= last))
     for (const gfid of new Set<Gfid>(recent.map(toGfid)))
-      await set.withInode(gfid, 0, inode => checkAttributes(exam, inode, { anyWins: true }))
+      await set
+        .withInode(gfid, 0, inode => checkAttributes(exam, inode, { anyWins: true }))
+        .catch((error: unknown) => {
+          if (!(error instanceof CommandFailed)) throw error
+          set.env.log.warning('an object cannot be compared', {
+            gfid: gfidText(gfid),
+            reason: error.message,
+          })
+        })
     after = last
   }
   await exam.sendAll(set.all, 'checked', {})

@@ -163,7 +163,14 @@ export class Removals {
         return reply.ok ? undefined : reply
       }),
     )
-    return failed === undefined || failed.errno === Errno.ENOENT
+    if (failed === undefined || failed.errno === Errno.ENOENT) return true
+    // Another client's sweep holds the lock, or this client may not write.
+    if (failed.errno !== Errno.EAGAIN && failed.errno !== Errno.EROFS)
+      this.#self.env.log.warning("a deleted file's blocks stay", {
+        gfid: gfidText(base),
+        errno: failed.errno,
+      })
+    return false
   }
 
   async #withMarker(

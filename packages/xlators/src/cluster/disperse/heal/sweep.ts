@@ -88,14 +88,23 @@ export function crawl(sweep: Sweep): Promise<void> {
       const reading = { set, child: set.child(brick), ctx: HEAL_CTX, directory, plus: true }
       return readDirectory(reading, async page => {
         await forEachConcurrently(page, set.options['shd-max-threads'], async ({ name, stat }) => {
-          if (stat === undefined || stat.gfid === NULL_GFID || stopped()) return
-          if (stat.isDirectory) subdirectories.push([name, stat.gfid])
+          if (stopped()) return
+          if (stat === undefined || stat.gfid === NULL_GFID) {
+            tally.failed += 1
+            set.env.log.warning('an entry cannot be crawled', { parent: gfidText(gfid), name })
+          } else if (stat.isDirectory) subdirectories.push([name, stat.gfid])
           else await heal(sweep, stat.gfid, true)
         })
         return !stopped()
       })
     })
-    if (failed !== undefined) tally.failed += 1
+    if (failed !== undefined) {
+      tally.failed += 1
+      set.env.log.warning('a directory cannot be crawled', {
+        gfid: gfidText(gfid),
+        errno: failed.errno,
+      })
+    }
     return { subdirectories }
   }
   return new Crawler({ visit, stopped }).run(ROOT_GFID)

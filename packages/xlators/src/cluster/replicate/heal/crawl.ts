@@ -18,6 +18,7 @@ import {
 } from '@ashlar/core'
 import type { Tally } from '../../shared/heal/daemon.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
+import { isGone } from '../../shared/replies.ts'
 import { isReplica } from './replicas.ts'
 import { healInode } from './inode.ts'
 import { HealJob } from './job.ts'
@@ -82,7 +83,13 @@ async function crawlName(
 ): Promise<{ gfid: Gfid; directory: boolean } | undefined> {
   let replicas = await lookupName(job, name)
   const [one] = replicas.filter(isReplica)
-  if (one === undefined) return undefined
+  if (one === undefined) {
+    if (replicas.some(each => each !== undefined && !isReplica(each) && !isGone(each))) {
+      tally.failed += 1
+      set.env.log.warning('an entry cannot be crawled', { parent: gfidText(job.inode.gfid), name })
+    }
+    return undefined
+  }
   const agreed = replicas.every(
     replica => replica === undefined || (isReplica(replica) && replica.stat.gfid === one.stat.gfid),
   )
