@@ -116,6 +116,8 @@ export const geoAttachRequest = z.object({
   force: z.boolean(),
   /** The caller is this volume's promoted secondary. */
   failback: z.boolean(),
+  /** With `failback`: the space that is used on the file systems of the caller's bricks. */
+  usedBytes: z.number().optional(),
 })
 export type GeoAttachRequest = z.infer<typeof geoAttachRequest>
 

@@ -77,7 +77,7 @@ export type JobView = z.infer<typeof jobView>
 
 /** A job as `/v1/jobs` lists it. `provision` creates a volume by size, and `grow` enlarges one. */
 export const poolJob = jobView.extend({
-  kind: z.enum([...jobKind.options, 'provision', 'grow']),
+  kind: z.enum([...jobKind.options, 'provision', 'grow', 'failback']),
   volumeId: z.string(),
   /** The ids of the volume and the bricks that the job has created. */
   created: z.object({ volumeId: z.string().optional(), brickIds: z.array(z.string()) }),

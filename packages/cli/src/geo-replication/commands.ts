@@ -5,6 +5,7 @@ import { RefusedError } from '../api-client.ts'
 import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { chooseWord, type GrammarRow } from '../grammar.ts'
+import { waitIfAsked } from '../jobs/wait.ts'
 import { cliOutput, element } from '../xml.ts'
 import { statusLines, statusXml } from './status.ts'
 
@@ -136,9 +137,19 @@ async function command(
     return 0
   const body = { action, force, resetSyncTime, ...(user !== undefined && { user }) }
   const view = await input.api.call('commandGeoSession', { name, secondary, body })
+  if (action === 'failback' && input.options.wait === true) await awaitFailback(input, name)
   const line = `${DOING[action]} geo-replication session between ${name} & ${url} has been successful`
   const warnings = [...notices, ...(view.warnings ?? [])]
   return succeed(input, { ...view, warnings }, [line], { primary: name, secondary: url })
+}
+
+async function awaitFailback(input: CommandInput, name: string): Promise<void> {
+  const jobs = await input.api.call('listJobs')
+  const started = jobs.find(({ kind, volume }) => kind === 'failback' && volume === name)
+  const job = started && (await waitIfAsked(input, started))
+  if (job?.state === 'completed') return
+  const message = `The failback has not completed. ${job?.reason ?? 'See its status.'}`
+  throw new RefusedError({ code: 'GEO_REPLICATION_REFUSED', message, exitStatus: 1 })
 }
 
 async function configure(

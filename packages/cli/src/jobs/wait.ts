@@ -1,7 +1,7 @@
 /** `--wait`: follows a job to its end, with a progress bar on a terminal. */
 
 import { setTimeout as delay } from 'node:timers/promises'
-import type { JobView } from '@ashlar/contract'
+import type { JobView, PoolJob } from '@ashlar/contract'
 import { ConnectionError } from '../api-client.ts'
 import type { CommandInput } from '../command.ts'
 import { humanSize } from '../sizes.ts'
@@ -13,8 +13,13 @@ const FAILED_POLLS_MAX = 240
 const BAR_WIDTH = 30
 const CLEAR_LINE = '\r\x1b[K'
 
+type JobOf<K> = Omit<JobView, 'kind'> & { kind: K }
+
 /** Returns the job as it has ended. Without `--wait`, returns it as it is. */
-export async function waitIfAsked(input: CommandInput, started: JobView): Promise<JobView> {
+export async function waitIfAsked<K extends PoolJob['kind']>(
+  input: CommandInput,
+  started: JobOf<K>,
+): Promise<JobOf<K>> {
   if (input.options.wait !== true) return started
   const { terminal, options, api } = input
   const draws = terminal.interactive === true && options.format === 'text'
@@ -40,9 +45,11 @@ export function exitStatusOf({ options }: CommandInput, job: JobView): number {
   return job.state === 'completed' && left === 0 ? 0 : 1
 }
 
-export function progressLine(job: JobView): string {
+export function progressLine(job: JobOf<PoolJob['kind']>): string {
   const { bytes, bytesLeft, files, filesLeft, secondsLeft } = job
   if (job.kind === 'pool-restart') return `${files} restarted. ${job.reason ?? ''}`
+  if (job.kind === 'failback')
+    return `${humanSize(bytes)} sent, ${job.failures} failing. ${job.reason ?? ''}`
   if (job.kind === 'check') {
     const left = secondsLeft === null ? '' : `, ${clock(secondsLeft)} left`
     return `${job.scanned} objects checked${left}. ${job.reason ?? ''}`

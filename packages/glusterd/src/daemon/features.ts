@@ -65,6 +65,7 @@ export function createFeatures(
       context,
       occurrences => events.journal.record(occurrences),
       snapshots.commands.create,
+      inventory,
     ),
     shardingFeature(context),
     jobsFeature(context, events.journal),

@@ -67,6 +67,14 @@ export class GeoSessionFixture {
     })
   }
 
+  /** The states of the failback jobs in the primary's pool, by volume. */
+  async failbacks(): Promise<Record<string, string>> {
+    const jobs = await this.#call<Record<'kind' | 'volume' | 'state', string>[]>('GET', '/v1/jobs')
+    return Object.fromEntries(
+      jobs.filter(({ kind }) => kind === 'failback').map(({ volume, state }) => [volume, state]),
+    )
+  }
+
   pid(process: 'worker' | 'receiver'): number | undefined {
     const { path } = (process === 'worker' ? this.primary : this.secondary).cluster
     const directory = join(path, 'run', process === 'worker' ? 'geo-replication' : 'geo-receiver')

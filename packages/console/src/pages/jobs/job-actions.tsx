@@ -48,6 +48,8 @@ function stepsOf({ kind, volume: name, bricks, replacement }: PoolJob): Steps {
 }
 
 export function JobActions({ job }: { job: PoolJob }) {
+  // The commands of its session stop and resume it.
+  if (job.kind === 'failback') return null
   const { pause, resume, commit, abort } = stepsOf(job)
   const { state, bricks } = job
   return (

@@ -15,6 +15,7 @@ const KINDS: Readonly<Record<PoolJob['kind'], string>> = {
   'fix-layout': 'Fix layout',
   'remove-brick': 'Drain bricks',
   'replace-brick': 'Move a brick',
+  failback: 'Failback',
   'pool-restart': 'Restart of the pool',
   check: 'Check',
   provision: 'Provision',

@@ -5,10 +5,12 @@ import { GEO_SESSIONS, sessionsOf } from '../../model/definition/geo-replication
 import { handle } from '../../pool/transport/procedure.ts'
 import { Periodic } from '../../system/periodic.ts'
 import type { Occurrence } from '../events/catalog.ts'
+import type { Inventory } from '../inventory/inventory.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
 import { JournalConsumers } from '../shared/journal-consumers.ts'
 import { settingOf } from './config.ts'
+import { Failbacks } from './failbacks.ts'
 import { Monitor } from './monitor.ts'
 import { GEO_FIRST_ENTRY, GEO_WORKERS } from './procedures.ts'
 import { Relay } from './relay.ts'
@@ -24,12 +26,15 @@ export function geoReplicationFeature(
   context: CommandContext,
   record: (occurrences: readonly Occurrence[]) => void,
   takeSnapshot: TakeSnapshot,
+  inventory: Inventory,
 ): Feature {
   const { env, state } = context.pool
   const workers = new WorkerService(context)
   const receivers = new ReceiverService(context)
-  const sessions = new Sessions(context, record)
-  const secondaries = new Secondaries(context, record, takeSnapshot)
+  const failbacks = new Failbacks(context, inventory)
+  context.jobs.sources.push(failbacks)
+  const sessions = new Sessions(context, record, failbacks)
+  const secondaries = new Secondaries(context, record, takeSnapshot, failbacks)
   const relay = new Relay(context, secondaries, receivers)
   const monitor = new Monitor(context, workers, record)
   const shipper = new Shipper(context, workers)
@@ -37,7 +42,7 @@ export function geoReplicationFeature(
   const watch = new Periodic(env, 'watching geo-replication', WATCH_MS, async () => {
     monitor.observe()
     shipper.advance()
-    await releaseCursors(context, consumers)
+    await Promise.all([releaseCursors(context, consumers), failbacks.follow()])
   })
   return {
     routes: {

@@ -10,12 +10,9 @@ import {
 } from '@ashlar/contract'
 import { ROOT_GFID } from '@ashlar/core'
 import { isReplicatedName } from '@ashlar/services'
-import { withOptions } from '../../model/changes/with-options.ts'
-import { type Definition, withVolume } from '../../model/definition/definition.ts'
+import type { Definition } from '../../model/definition/definition.ts'
 import {
   GEO_SECONDARIES,
-  GEO_SESSIONS,
-  READ_ONLY_OPTION,
   type Secondary,
   secondaryOf,
   sessionsOf,
@@ -28,6 +25,9 @@ import { hashOf, WITHOUT_SERVER_QUORUM } from '../access/tokens.ts'
 import { type Occurrence, occurrence } from '../events/catalog.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import type { SnapshotsFeature } from '../snapshots/index.ts'
+import { obstacleOf, spaceWarnings } from './failback-check.ts'
+import { withHold, withReadOnly } from './failback-plans.ts'
+import type { Failbacks } from './failbacks.ts'
 import { invitationText } from './pairing.ts'
 import { GEO_FIRST_ENTRY } from './procedures.ts'
 
@@ -45,12 +45,15 @@ export class Secondaries {
   readonly #context: CommandContext
   readonly #record: (occurrences: readonly Occurrence[]) => void
   readonly #takeSnapshot: TakeSnapshot
+  readonly #failbacks: Failbacks
 
   constructor(
     context: CommandContext,
     record: (occurrences: readonly Occurrence[]) => void,
     takeSnapshot: TakeSnapshot,
+    failbacks: Failbacks,
   ) {
+    this.#failbacks = failbacks
     this.#context = context
     this.#record = record
     this.#takeSnapshot = takeSnapshot
@@ -120,7 +123,11 @@ export class Secondaries {
       if (required(name, earlier).state === 'invited') throw notSecondary(name)
       return { ...required(name, earlier), state: 'promoted' }
     })
-    const view = await this.#change(name, earlier => required(name, earlier), false)
+    const view = await this.#change(
+      name,
+      earlier => required(name, earlier),
+      next => this.#withReadOnly(next, name, undefined),
+    )
     this.#record([occurrence('GEOREP_PROMOTE', name, { volume: name })])
     return view
   }
@@ -149,14 +156,13 @@ export class Secondaries {
         `Volume ${name} is the secondary of ${secondary.primary.name}. Use force to replace that primary.`,
       )
     if (!failback && !force) await this.#requireEmpty(volume)
-    const warnings = failback ? await this.#preserve(volume, request) : []
     const receive = (earlier: Secondary | undefined): Secondary => {
       // The volume may have been promoted, or invited again, during the snapshot.
       this.authenticate(authorization)
       return { ...required(name, earlier), state: 'receiving', primary }
     }
-    const view = await this.#change(name, receive, true)
-    return { ...view, warnings: [...warnings, ...(view.warnings ?? [])] }
+    if (failback) return await this.#failBack(volume, request, receive)
+    return await this.#change(name, receive, next => this.#withReadOnly(next, name, 'on'))
   }
 
   /** A repeated request finds its snapshot by the primary's `id`, because the primary can reuse a name. */
@@ -190,20 +196,35 @@ export class Secondaries {
   }
 
   /** Stops the old direction, shuts out the clients, and takes a snapshot of what is about to be overwritten. */
-  async #preserve(volume: Volume, { primary, force }: GeoAttachRequest): Promise<string[]> {
-    const context = this.#context
+  async #failBack(
+    volume: Volume,
+    request: GeoAttachRequest,
+    receive: (earlier: Secondary | undefined) => Secondary,
+  ): Promise<GeoSecondary> {
+    const failbacks = this.#failbacks
     const { name } = volume
-    const wasReadOnly = volume.options.has(READ_ONLY_OPTION)
-    await context.change(async () => {
-      await context.pool.store.update(definition => {
-        const sessions = GEO_SESSIONS.read(definition).map(each => {
-          const reversed = each.volumeId === volume.id && each.pairing.volumeId === primary.id
-          return reversed && each.state !== 'paired' ? { ...each, state: 'stopped' as const } : each
-        })
-        return this.#withReadOnly(GEO_SESSIONS.write(definition, sessions), name, true)
-      })
-      await context.apply()
-    })
+    const entry = await failbacks.survey(volume)
+    const obstacle = request.force ? undefined : await obstacleOf(this.#context, volume, entry)
+    if (obstacle !== undefined) throw noSnapshot(name, obstacle)
+    return await failbacks.run(
+      name,
+      (definition, latest, failback) => withHold(definition, latest, request.primary.id, failback),
+      async id => {
+        const notices = await failbacks.withinDeadline(this.#preserve(volume, request))
+        const view = await this.#change(name, receive, next =>
+          this.#withReadOnly(failbacks.withCompleted(next, id), name, 'on'),
+        )
+        const warnings = [
+          ...notices,
+          ...spaceWarnings(entry, request.usedBytes),
+          ...(view.warnings ?? []),
+        ]
+        return { ...view, warnings }
+      },
+    )
+  }
+
+  async #preserve({ name }: Volume, { primary, force }: GeoAttachRequest): Promise<string[]> {
     try {
       const description = `Before the failback from ${primary.name}`
       const order = {
@@ -216,10 +237,7 @@ export class Secondaries {
     } catch (error) {
       if (!(error instanceof ManagementError)) throw error
       if (force) return [`No snapshot holds the previous state of ${name}: ${error.message}`]
-      if (!wasReadOnly) await this.#change(name, earlier => required(name, earlier), false)
-      throw refused(
-        `No snapshot can be taken of ${name}: ${error.message}. Use force to overwrite it without one.`,
-      )
+      throw noSnapshot(name, error.message)
     }
   }
 
@@ -243,11 +261,11 @@ export class Secondaries {
     }
   }
 
-  /** `readOnly` also sets or removes that option. A revocation is `urgent`. */
+  /** `also` adds to the commit. A revocation is `urgent`. */
   #change(
     name: string,
     plan: (earlier: Secondary | undefined) => Secondary,
-    readOnly?: boolean,
+    also = (next: Definition): Definition => next,
     urgent = false,
   ): Promise<GeoSecondary> {
     const context = this.#context
@@ -262,7 +280,7 @@ export class Secondaries {
           ...others,
           plan(secondaryOf(definition, volume)),
         ])
-        return readOnly === undefined ? next : this.#withReadOnly(next, name, readOnly)
+        return also(next)
       })
       const { warnings } = await context.apply()
       const volume = context.find(name)
@@ -271,13 +289,9 @@ export class Secondaries {
     return context.change(change, urgent ? WITHOUT_SERVER_QUORUM : undefined)
   }
 
-  #withReadOnly(definition: Definition, name: string, on: boolean): Definition {
+  #withReadOnly(definition: Definition, name: string, value: string | undefined): Definition {
     this.#context.requireIdle(definition, name)
-    const volume = this.#context.find(name)
-    const options = new Map(volume.options)
-    if (on) options.set(READ_ONLY_OPTION, 'on')
-    else options.delete(READ_ONLY_OPTION)
-    return withVolume(definition, withOptions(volume, options))
+    return withReadOnly(definition, this.#context.find(name), value)
   }
 }
 
@@ -287,6 +301,12 @@ function viewOf({ name }: Volume, { state, primary }: Secondary): GeoSecondary {
 
 export function refused(message: string): ManagementError {
   return new ManagementError('GEO_REPLICATION_REFUSED', message)
+}
+
+function noSnapshot(name: string, reason: string): ManagementError {
+  return refused(
+    `No snapshot can be taken of ${name}: ${reason}. Use force to overwrite it without one.`,
+  )
 }
 
 function notSecondary(name: string): ManagementError {

@@ -18,6 +18,8 @@ import type { Volume } from '../../model/volume/volume.ts'
 import { type EventName, type Occurrence, occurrence } from '../events/catalog.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { noticesFor, settingOf, withSetting } from './config.ts'
+import { withFailback } from './failback-plans.ts'
+import type { Failbacks } from './failbacks.ts'
 import { foreignSessions, withoutForeign } from './foreign.ts'
 import { callSecondary, parseInvitation, parseSecondary } from './pairing.ts'
 import { refused } from './secondaries.ts'
@@ -52,8 +54,14 @@ const SWITCHES: Record<
 export class Sessions {
   readonly #context: CommandContext
   readonly #record: (occurrences: readonly Occurrence[]) => void
+  readonly #failbacks: Failbacks
 
-  constructor(context: CommandContext, record: (occurrences: readonly Occurrence[]) => void) {
+  constructor(
+    context: CommandContext,
+    record: (occurrences: readonly Occurrence[]) => void,
+    failbacks: Failbacks,
+  ) {
+    this.#failbacks = failbacks
     this.#context = context
     this.#record = record
   }
@@ -186,26 +194,35 @@ export class Sessions {
         `Volume ${name} is a secondary. Run 'gluster volume geo-replication ${name} promote' first.`,
       )
     if (hasUntracedBlocks(volume.options)) throw refused(UNTRACED_BLOCKS)
-    if (failback) requireStarted(volume)
     const request: GeoAttachRequest = { primary: { name, id: volume.id }, force, failback }
-    const reply = await callSecondary(
-      this.#context.pool.env.clock,
-      session,
-      GEO_OPERATIONS.attachGeoPrimary.path,
-      request,
-    )
-    const view = await this.#change(name, secondary, earlier => {
+    // A new id has no cursors, so the volumes are compared.
+    const id = this.#newId()
+    const plan = (earlier: Session | undefined): Session => {
       const { state, user: known } = paired(earlier)
       const next = failback ? 'started' : state === 'paired' ? 'created' : state
-      // A new id has no cursors, so the volumes are compared.
-      return {
-        ...paired(earlier),
-        id: this.#newId(),
-        user: user ?? known,
-        state: next,
-        checkpoint: null,
-      }
-    })
+      return { ...paired(earlier), id, user: user ?? known, state: next, checkpoint: null }
+    }
+    if (!failback) return await this.#attach(session, request, plan)
+    requireStarted(volume)
+    const { capacity, splitBrains = 0 } = (await this.#failbacks.survey(volume)) ?? {}
+    const view = await this.#failbacks.run(
+      name,
+      (latest, current, record) => withFailback(latest, current, { ...record, session: id }),
+      () => this.#attach(session, { ...request, usedBytes: capacity?.usedBytes }, plan),
+    )
+    if (splitBrains > 0)
+      view.warnings?.push(`Files of ${name} in split-brain, which cannot be copied: ${splitBrains}`)
+    return view
+  }
+
+  async #attach(
+    session: Session,
+    request: GeoAttachRequest,
+    plan: (earlier: Session | undefined) => Session,
+  ): Promise<GeoSession> {
+    const { clock } = this.#context.pool.env
+    const reply = await callSecondary(clock, session, GEO_OPERATIONS.attachGeoPrimary.path, request)
+    const view = await this.#change(request.primary.name, session.secondary, plan)
     const notices = geoSecondary.safeParse(reply).data?.warnings ?? []
     return { ...view, warnings: [...notices, ...(view.warnings ?? [])] }
   }

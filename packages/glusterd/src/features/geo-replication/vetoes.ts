@@ -10,6 +10,7 @@ import {
 import { isOn } from '../../model/volgen/switches.ts'
 import type { Pool } from '../../pool/pool.ts'
 import type { Feature } from '../shared/feature.ts'
+import { runningFailbacks } from './failback-plans.ts'
 import { refused } from './secondaries.ts'
 
 export const UNTRACED_BLOCKS =
@@ -44,6 +45,14 @@ export function vetoes(pool: Pool): Pick<Feature, 'veto' | 'vetoOptions'> {
         )
       // A client's change of a secondary would never be noticed, and so never be undone.
       const readOnly = parseBoolean(next.get(READ_ONLY_OPTION) ?? 'off') === true
+      const isHeld = runningFailbacks(pool.state.definition).some(
+        each => each.volumeId === volume.id && each.undo,
+      )
+      if (!readOnly && isHeld)
+        throw new ManagementError(
+          'OPTION_REFUSED',
+          `Volume ${volume.name} stays read-only during its failback`,
+        )
       if (readOnly || secondaryOf(pool.state.definition, volume)?.state !== 'receiving') return
       throw new ManagementError(
         'OPTION_REFUSED',

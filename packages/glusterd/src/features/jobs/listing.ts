@@ -19,7 +19,14 @@ export async function allJobs(context: CommandContext): Promise<PoolJob[]> {
     .sort((a, b) => (a.volume < b.volume ? -1 : 1))
     .map(job => stored(context, job))
   const records = PROVISIONED.read(definition).jobs.filter(job => !job.rebalances)
-  return [...(await Promise.all(current)), ...records.map(finished).reverse()]
+  const [ofDefinition, sourced] = await Promise.all([Promise.all(current), sourcedJobs(context)])
+  const latest = sourced.filter(
+    job =>
+      job.state === 'running' ||
+      job ===
+        sourced.findLast(({ kind, volumeId }) => kind === job.kind && volumeId === job.volumeId),
+  )
+  return [...ofDefinition, ...latest, ...records.map(finished).reverse()]
 }
 
 /** Rejects with JOB_NOT_FOUND. */
@@ -29,7 +36,15 @@ export async function jobWithId(context: CommandContext, id: string): Promise<Po
   if (job !== undefined) return stored(context, job)
   const record = PROVISIONED.read(definition).jobs.find(each => each.id === id && !each.rebalances)
   if (record !== undefined) return finished(record)
+  const sourced = (await sourcedJobs(context)).find(each => each.id === id)
+  if (sourced !== undefined) return sourced
   throw new ManagementError('JOB_NOT_FOUND', `Job ${id} does not exist`)
+}
+
+/** Oldest first. */
+async function sourcedJobs({ jobs }: CommandContext): Promise<PoolJob[]> {
+  const lists = await Promise.all(jobs.sources.map(source => source.list()))
+  return lists.flat().sort((a, b) => (a.started ?? '').localeCompare(b.started ?? ''))
 }
 
 /**

@@ -1,6 +1,12 @@
 /** JobKind: one row of the table of jobs. It says what a job excludes, and how far it has come. */
 
-import { type JobKindName, type JobProgress, type JobView, ManagementError } from '@ashlar/contract'
+import {
+  type JobKindName,
+  type JobProgress,
+  type JobView,
+  ManagementError,
+  type PoolJob,
+} from '@ashlar/contract'
 import { type Definition, jobsOf } from '../../model/definition/definition.ts'
 import type { Job } from '../../model/definition/job.ts'
 import type { Volume } from '../../model/volume/volume.ts'
@@ -23,7 +29,16 @@ export interface JobKind {
   describe?(job: Job, volume: Volume): Pick<JobView, 'bricks' | 'replacement'>
 }
 
+/** Jobs whose records are in a feature's own section, because earlier releases of the pool read them there. */
+export interface JobSource {
+  /** The running jobs of the pool, and those that have ended lately. */
+  list(): Promise<PoolJob[]>
+  /** Throws JOB_CONFLICT if one of them excludes the activity. */
+  requireNoRival(definition: Definition, volume: string, activity: Activity): void
+}
+
 export class JobTable {
+  readonly sources: JobSource[] = []
   readonly #kinds = new Map<string, JobKind>()
 
   add(kind: JobKind): void {
@@ -47,6 +62,7 @@ export class JobTable {
 
   /** Throws JOB_CONFLICT if a job that awaits its commit excludes the activity. */
   requireNonePending(definition: Definition, volume: string, activity: Activity): void {
+    for (const source of this.sources) source.requireNoRival(definition, volume, activity)
     for (const { kind } of jobsOf(definition, volume)) {
       const { untilCommitted } = this.kind(kind)
       if (untilCommitted?.excludes.includes(activity) !== true) continue

@@ -1,6 +1,6 @@
 /** The sessions of geo-replication and the secondaries in this pool. Both refer to volumes by id. */
 
-import { geoSecondary, geoSessionState } from '@ashlar/contract'
+import { geoSecondary, geoSessionState, jobState } from '@ashlar/contract'
 import * as z from 'zod'
 import type { Volume } from '../volume/volume.ts'
 import type { Definition } from './definition.ts'
@@ -52,6 +52,34 @@ const secondarySchema = z.object({
 })
 export type Secondary = z.infer<typeof secondarySchema>
 
+/** The latest failback of a volume, on either side. Times are in seconds since 1970. */
+const failbackSchema = z.object({
+  id: z.string(),
+  volumeId: z.string(),
+  /** The server that runs the command. */
+  owner: z.string(),
+  state: jobState,
+  reason: z.string().optional(),
+  started: z.number(),
+  ended: z.number().optional(),
+  /** On the promoted secondary: the id that the reversed session gets. */
+  session: z.string().optional(),
+  /** On the old primary: its option and the states of its sessions, by id, before the failback. */
+  undo: z
+    .object({
+      readOnly: z.string().optional(),
+      sessions: z.record(z.string(), sessionSchema.shape.state),
+    })
+    .optional(),
+})
+export type Failback = z.infer<typeof failbackSchema>
+
+export const GEO_FAILBACKS = new Section(
+  'geo-failbacks',
+  z.array(failbackSchema),
+  [],
+  Format.FEATURES,
+)
 export const GEO_SESSIONS = new Section('geo-sessions', z.array(sessionSchema), [], Format.FEATURES)
 export const GEO_SECONDARIES = new Section(
   'geo-secondaries',
