@@ -12,7 +12,6 @@ import {
   type VolumeView,
 } from '@ashlar/contract'
 import { updateOpVersions } from '../../model/changes/op-version.ts'
-import { checkSnapshotLoss } from '../../model/definition/snapshot-loss.ts'
 import { withReset } from '../../model/volume/brick-versions.ts'
 import { canHeal } from '../../model/volume/healing.ts'
 import { inSets } from '../../model/volume/topology.ts'
@@ -145,12 +144,7 @@ export class BrickChanges {
       force: true,
       replicas: canHeal(current),
     })
-    const losses = checkSnapshotLoss(
-      this.#context.pool.state.definition,
-      current,
-      volume,
-      undefined,
-    )
+    const losses = this.#context.vetoBricks(current, volume, undefined)
     return this.#context.view(volume, { warnings: [...losses, ...applied.warnings] })
   }
 

@@ -4,7 +4,6 @@ import type { RemoveBricksRequest, VolumeWithJob } from '@ashlar/contract'
 import { updateOpVersions } from '../../model/changes/op-version.ts'
 import { movementOf } from '../../model/definition/definition.ts'
 import { withRemovedJournals } from '../../model/definition/find.ts'
-import { checkSnapshotLoss } from '../../model/definition/snapshot-loss.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import {
   drainStatus,
@@ -31,7 +30,7 @@ export async function removeBricks(
       return dropBricks(context, volume, resolved)
     }
     const next = request.step === 'start' ? shrunkVolume(volume, resolved) : volume
-    const losses = checkSnapshotLoss(context.pool.state.definition, volume, next, undefined)
+    const losses = context.vetoBricks(volume, next, undefined)
     const step = { start: startDrain, status: drainStatus, stop: stopDrain }[request.step]
     const job = await step(context, volume, namedBricks(volume, resolved))
     return {
@@ -64,7 +63,7 @@ async function dropBricks(
     ? [job]
     : await requireNoConflict(context, volume, 'drop-bricks', REBALANCE_IN_PROGRESS)
   const remedy = request.step === 'force' ? undefined : "use 'force' in place of 'commit'"
-  const losses = checkSnapshotLoss(context.pool.state.definition, volume, next, remedy)
+  const losses = context.vetoBricks(volume, next, remedy)
   const hook: HookCall = { operation: 'remove-brick', volume: name, words: [] }
   // The remaining bricks take over data, directories and layouts that the removed ones have durably.
   const takesOver = request.step === 'commit' || next.replicaCount < volume.replicaCount

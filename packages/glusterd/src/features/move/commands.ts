@@ -13,7 +13,6 @@ import {
 } from '../../model/definition/definition.ts'
 import type { Job, MoveJob } from '../../model/definition/job.ts'
 import { type Move, moveOf } from '../../model/definition/move.ts'
-import { checkSnapshotLoss } from '../../model/definition/snapshot-loss.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import { type Brick, brickName, changed, setWidth, type Volume } from '../../model/volume/volume.ts'
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
@@ -68,7 +67,7 @@ async function start(
   const { hostname, path, peer } = placed as Brick
   const destination = { ...source, hostname, path, peer, realPath: path }
   const bricks = volume.bricks.map(each => (each === source ? destination : each))
-  checkSnapshotLoss(pool.state.definition, volume, { bricks }, force ? undefined : 'add force')
+  context.vetoBricks(volume, { bricks }, force ? undefined : 'add force')
   // The job inherits the operation's id, and with it the claim on the directory.
   const id = newJobId(pool.env)
   const plan = { id, phase: 'claiming', pending: changed(volume, { bricks }) } as const
@@ -145,7 +144,7 @@ async function commit(context: CommandContext, move: Move): Promise<VolumeWithJo
   )
 
   const remedy = job.parameters.force ? undefined : 'abort the move and start it with force'
-  const losses = checkSnapshotLoss(context.pool.state.definition, volume, pending, remedy)
+  const losses = context.vetoBricks(volume, pending, remedy)
   const id = context.pool.env.random.bytes(16).toString('hex')
   await withLockedVolume(context, volume, { id, phase: 'switching', pending }, async operation => {
     await runStep(context, operation, job, source, 'seal')

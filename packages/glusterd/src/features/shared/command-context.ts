@@ -143,6 +143,10 @@ export class CommandContext implements CommandDeps {
     for (const feature of this.features) feature.veto?.(command, volume, force)
   }
 
+  vetoBricks(volume: Volume, next: Pick<Volume, 'bricks'>, remedy: string | undefined): string[] {
+    return this.features.flatMap(feature => feature.vetoBricks?.(volume, next, remedy) ?? [])
+  }
+
   vetoOptions(volume: Volume, next: Volume['options']): void {
     for (const feature of this.features) feature.vetoOptions?.(volume, next)
   }

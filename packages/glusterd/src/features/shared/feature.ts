@@ -33,6 +33,11 @@ export interface Feature {
   vetoOptions?(volume: Volume, next: Volume['options']): void
   /** Rejects if the bricks' contents exclude those options. It runs once, before the commit. */
   checkOptions?(volume: Volume, next: Volume['options']): Promise<void>
+  /**
+   * Returns the warnings for a change of the volume's bricks to those of `next`. It may throw instead
+   * if there is a `remedy`, which a command with force does not pass.
+   */
+  vetoBricks?(volume: Volume, next: Pick<Volume, 'bricks'>, remedy: string | undefined): string[]
   /** Plans one commit of `volume delete`, which repeats it until `done`. Throws to refuse. */
   dropRecords?(
     from: Definition,

@@ -3,7 +3,7 @@
 import { ManagementError, type SnapshotConfig } from '@ashlar/contract'
 import type { Position } from '../../model/definition/epoch.ts'
 import { restoreOf } from '../../model/definition/restore.ts'
-import { withoutSnapshotsOf } from '../../model/definition/snapshot-loss.ts'
+import { checkSnapshotLoss, withoutSnapshotsOf } from '../../model/definition/snapshot-loss.ts'
 import { type Caller, handle } from '../../pool/transport/procedure.ts'
 import { occurrence } from '../events/catalog.ts'
 import type { CommandContext } from '../shared/command-context.ts'
@@ -115,6 +115,7 @@ export function snapshotsFeature(context: CommandContext, record: RecordEvents):
         caughtUp(async request => ({ done: await local.clone(request) })),
       ),
     ],
+    vetoBricks: (...change) => checkSnapshotLoss(context.pool.state.definition, ...change),
     veto(command, volume, force) {
       const restore = restoreOf(context.pool.state.definition, volume)
       if (command !== 'start' || force || restore === undefined) return
