@@ -156,10 +156,12 @@ export class ManagementServer {
     if (oldest === undefined || newest === undefined) return refuse(Errno.EINVAL)
     const needed = spec.volume.clientOpVersion
     if (!spec.internal && (oldest > needed || newest < needed)) return refuse(Errno.EOPNOTSUPP)
+    // A client tries `remote-port` in cleartext first, so glusterfind would find a brick with TLS down.
+    const usesPortmap = spec.origin !== undefined || call.args.key.startsWith('+uncached/')
     const text =
       this.#port !== GLUSTERD_PORT && !spec.brick
         ? withRemotePorts(spec.text, spec.volume, brick =>
-            brick !== undefined && spec.origin === undefined ? this.#remotePort(brick) : this.#port,
+            brick !== undefined && !usesPortmap ? this.#remotePort(brick) : this.#port,
           )
         : spec.text
     // Bricks and daemons belong to this glusterd and must not fall back to another.
