@@ -20,7 +20,7 @@ const FIXED_OPTIONS: Readonly<Record<string, RegExp>> = {
   'needs certificates or privileged ports on the clients': /\.ssl$|-insecure$/,
 }
 
-/** Short timeouts keep the rounds short. WORM commits no file during a run. */
+/** Short timeouts keep the rounds short. WORM commits and seals no file during a run, so a secondary follows every change. */
 const SETTINGS = [
   'network.ping-timeout 10',
   'server.tcp-user-timeout 10',

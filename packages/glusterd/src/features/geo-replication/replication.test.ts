@@ -494,6 +494,17 @@ describe('a WORM secondary', { timeout: WAIT_MS }, () => {
     )
   })
 
+  test.each<Type>(['sharded', ...longCases<Type>('striped')])(
+    'seals the files of a %s primary',
+    async type => {
+      const session = await pair(type, 'single', {}, { to: MODES.volume })
+      await write(session.primary, '/image', 300 * KiB, random(10))
+      await session.start()
+      await sealed(session, '/image')
+      await session.expectEqual()
+    },
+  )
+
   test('takes the last name of a file, and a longer retention but no shorter one', async () => {
     const session = await pair('single', 'distributed', {}, { from: MODES.files, to: MODES.files })
     const { primary, secondary } = session
