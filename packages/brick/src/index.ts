@@ -63,6 +63,7 @@ export { BrickServices } from './services.ts'
 export { BitrotControl } from './storage/bitrot/control.ts'
 export { SIGNATURE_KEY, VERSION_KEY } from './storage/bitrot/format.ts'
 export { bitrotStub } from './storage/bitrot/index.ts'
+export { DAMAGE_LISTS } from './storage/bitrot/marks.ts'
 export type { BitrotReport, BitrotSettings } from './storage/bitrot/protocol.ts'
 export { claimBrickDirectory } from './storage/brick-claim.ts'
 export { removeTree } from './storage/remove-tree.ts'
@@ -76,6 +77,7 @@ export { type ChangelogControl, serveJournal } from './storage/journal/changelog
 export { type BrickView, itemsIn } from './storage/journal/items.ts'
 export { Journal } from './storage/journal/journal.ts'
 export type { JournalStore } from './storage/journal/store.ts'
+export type { Omitted } from './storage/mirror/omissions.ts'
 export { BEHIND_FILE } from './storage/posix/custody.ts'
 export { posix } from './storage/posix/index.ts'
 export { placeFile, type PlaceRecord, readPlace } from './storage/posix/place.ts'
@@ -108,6 +110,8 @@ export {
 } from './storage/snapshot/layout.ts'
 export { measureSnapshot } from './storage/snapshot/space.ts'
 export {
+  type MirrorProgress,
+  type SnapshotMethod,
   snapshotPath,
   type SnapshotReport,
   SNAPSHOTS_DIRECTORY,
@@ -115,6 +119,20 @@ export {
 } from './storage/snapshot/protocol.ts'
 export { cloneSnapshot, emptyBrick, restoreSnapshot } from './storage/snapshot/restore.ts'
 export { findRetainedFile } from './storage/snapshot/retention.ts'
+export {
+  checkRestore,
+  type RestoreNeeds,
+} from './storage/snapshot/restore-check.ts'
+export {
+  isServedBy,
+  type SnapshotSet,
+  type UnhealedObject,
+  unhealedObjects,
+  type Witness,
+} from './storage/snapshot-heal/freshness.ts'
+export { rebuildSnapshot } from './storage/snapshot-heal/rebuild.ts'
+export { repairSnapshot } from './storage/snapshot-heal/repair.ts'
+export type { SnapshotHeal } from './storage/snapshot-heal/sources.ts'
 export { entryFates, xattrFates } from './storage/state-table.ts'
 export { withUndoLog } from './storage/undo-log/index.ts'
 export type { Medium as UndoMedium } from './storage/undo-log/medium.ts'

@@ -1,5 +1,6 @@
 /** The preallocated and the shared ranges of a file. Facts: linux/fiemap.h, linux/fs.h, linux/magic.h. */
 
+import { createHash } from 'node:crypto'
 import type { ByteRange } from '@ashlar/core'
 import { native } from './ffi.ts'
 import { ioctl } from './sockets.ts'
@@ -12,6 +13,7 @@ const FS_XFLAG_PREALLOC = 0x2
 const XFS_SUPER_MAGIC = 0x58465342
 const HEADER_BYTES = 32
 const EXTENT_BYTES = 56
+const EXTENT_LAST = 0x1
 const EXTENT_UNWRITTEN = 0x800
 const EXTENT_SHARED = 0x2000
 /** Extents of any kind that one call inspects. */
@@ -52,6 +54,23 @@ export function unsharedShare(fd: number): number {
     if ((map.readUInt32LE(at + 40) & EXTENT_SHARED) === 0) unshared += length
   }
   return all === 0 ? 0 : unshared / all
+}
+
+/** Equal for two files of a file system only if they have the same blocks. Undefined if that is unknown. */
+export function sharedExtentsDigest(fd: number): string | undefined {
+  const hash = createHash('sha256')
+  for (let offset = 0, count = EXTENTS_MAX; count === EXTENTS_MAX; ) {
+    const map = extentMap(fd, offset)
+    if (typeof map === 'number') return undefined
+    count = map.readUInt32LE(20)
+    for (let at = HEADER_BYTES; at < HEADER_BYTES + count * EXTENT_BYTES; at += EXTENT_BYTES) {
+      // The address of a compressed, inline or delayed extent does not identify its data.
+      if ((map.readUInt32LE(at + 40) & ~EXTENT_LAST) !== EXTENT_SHARED) return undefined
+      hash.update(map.subarray(at, at + 24))
+      offset = Number(map.readBigUInt64LE(at) + map.readBigUInt64LE(at + 16))
+    }
+  }
+  return hash.digest('hex')
 }
 
 function extentMap(fd: number, offset: number): Buffer | number {

@@ -18,7 +18,13 @@ import {
   type Reply,
   ROOT_GFID,
 } from '@ashlar/core'
-import { inspectionCall, journalCall, mustReopen, needsFullAccess } from '@ashlar/formats'
+import {
+  inspectionCall,
+  journalCall,
+  mustReopen,
+  needsFullAccess,
+  snapshotReadCall,
+} from '@ashlar/formats'
 import { type AnyProcedure, fopProgram, type Procedure } from '@ashlar/wire'
 import { type Brick, openFlagsFromWire } from './brick.ts'
 import { contentLeft, withContentUpTo } from './contents.ts'
@@ -547,7 +553,8 @@ on(P.COPY_FILE_RANGE, ({ brick, session, ctx, args }) =>
   ),
 )
 on(P.IPC, async ({ brick, session, ctx, args: { op, xdata } }) =>
-  ((op === inspectionCall.op || op === journalCall.op) && session.outsider) ||
+  ((op === inspectionCall.op || op === journalCall.op || op === snapshotReadCall.op) &&
+    session.outsider) ||
   (needsFullAccess(op) && (session.readOnly || session.rootGfid !== undefined))
     ? failure(Errno.EPERM)
     : replies.common(await brick.child.ipc(ctx, { op, xdata })),

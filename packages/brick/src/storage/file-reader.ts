@@ -2,26 +2,31 @@
 
 import { Errno, type Gfid } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import type { Throttle } from '../throttle.ts'
 import { isMissing, isUnreadable, must, statOf, withAccess } from './disk.ts'
-import { type Brick, isRegular } from './posix/brick.ts'
+import { isRegular } from './posix/brick.ts'
+import type { Tree } from './posix/tree.ts'
 
 const CHUNK_BYTES = 512 * 1024
 /** O_DIRECT needs addresses, offsets and lengths that are multiples of the disk's block size. */
 export const ALIGN_BYTES = 4096
 const IDLE_BUFFERS_MAX = 16
 
+/** A tree that a running brick serves has its throttle. */
+type Source = Tree & { readonly throttle?: Throttle }
+
 const idleBuffers: Buffer[] = []
 
 export class FileReader {
   readonly fd: number
   readonly stat = new sys.Stat()
-  readonly #brick: Brick
+  readonly #brick: Source
 
   /**
    * Undefined unless the gfid is a regular file. `direct` reads the disk, whose damage the page
    * cache would hide, wherever the file system can do that.
    */
-  static open(brick: Brick, gfid: Gfid, direct: boolean): FileReader | undefined {
+  static open(brick: Source, gfid: Gfid, direct: boolean): FileReader | undefined {
     const path = brick.handles.path(gfid)
     if (!isRegular(statOf(sys.AT_FDCWD, path)?.mode ?? 0)) return undefined
     const open = (more: number): number =>
@@ -33,7 +38,7 @@ export class FileReader {
     return isMissing(fd) ? undefined : new FileReader(brick, must(fd, `open ${path}`))
   }
 
-  private constructor(brick: Brick, fd: number) {
+  private constructor(brick: Source, fd: number) {
     this.#brick = brick
     this.fd = fd
     sys.fstat(fd, this.stat)
@@ -51,7 +56,7 @@ export class FileReader {
       const buffer = (buffers[slot] ??=
         idleBuffers.pop() ?? sys.alignedBuffer(CHUNK_BYTES, ALIGN_BYTES))
       const length = Math.min(CHUNK_BYTES, last - offset)
-      await this.#brick.throttle.turn(length)
+      await this.#brick.throttle?.turn(length)
       const aligned = buffer.subarray(0, Math.ceil(length / ALIGN_BYTES) * ALIGN_BYTES)
       const count = await sys.preadAsync(this.fd, aligned, offset)
       return count < 0 ? count : buffer.subarray(0, Math.min(count, length))

@@ -5,10 +5,12 @@
  */
 
 import { defineXlator, Errno, failure, type Xlator } from '@ashlar/core'
+import { snapshotReadCall } from '@ashlar/formats'
 import { BrickServices } from '../services.ts'
 import { MoveControl } from './brick-move/control.ts'
 import { moveCall } from './brick-move/protocol.ts'
 import { openPosixBrick, posix, writableStorage } from './posix/index.ts'
+import { SnapshotReader } from './snapshot-heal/reader.ts'
 import { SnapshotControl } from './snapshot/control.ts'
 
 export type PosixControl = MoveControl & Pick<SnapshotControl, 'snapshot'>
@@ -25,12 +27,15 @@ export const brickStorage = defineXlator({
     const control: PosixControl = Object.assign(new MoveControl(storage), {
       snapshot: snapshots.snapshot.bind(snapshots),
     })
+    const reader = new SnapshotReader(brick)
     return {
       ...inner,
       control,
       ...gate.wrap(inner),
-      ipc: async (_, args) =>
-        args.op === moveCall.op ? control.ipc(args) : failure(Errno.EOPNOTSUPP),
+      ipc: async (_, args) => {
+        if (args.op === snapshotReadCall.op) return reader.ipc(args)
+        return args.op === moveCall.op ? control.ipc(args) : failure(Errno.EOPNOTSUPP)
+      },
       release(fd) {
         gate.release(fd)
         inner.release?.(fd)

@@ -17,7 +17,7 @@ export const BAD_FILE_VALUE: Buffer = Buffer.from('1\0')
 const VERSION_BYTES = 16
 const SIGNATURE_BYTES = 41
 const TYPE_SHA256 = 1
-const FIRST_VERSION = 2n
+export const FIRST_VERSION = 2n
 
 export interface Signing {
   readonly version: bigint

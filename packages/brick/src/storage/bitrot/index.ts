@@ -26,8 +26,8 @@ import { BrickServices } from '../../services.ts'
 import { openTree } from '../posix/setup.ts'
 import { BitrotControl } from './control.ts'
 import { CopyGuard, isCopier } from './copy-guard.ts'
+import { BAD_FILE_KEY } from './format.ts'
 import { Inspector } from './inspector.ts'
-import { markedFiles } from './marks.ts'
 import { openBitrot } from './parts.ts'
 import { DAMAGED, readGuard } from './read-guard.ts'
 
@@ -39,18 +39,13 @@ const options = defineOptions({
   },
 })
 
-/** A snapshot is neither signed nor scrubbed, so its marked files are those of the cut. */
+/** Other processes mark and repair the files of a snapshot, so the marks are read from the disk. */
 function createForSnapshot(self: XlatorSelf<typeof options>, directory: string): Xlator {
   const tree = openTree(directory)
-  try {
-    const marked = markedFiles(tree)
-    const guards = (): boolean => self.options.bitrot
-    return marked.size === 0
-      ? {}
-      : readGuard(self.child, guards, gfid => guards() && marked.has(gfid))
-  } finally {
-    tree.close()
-  }
+  const guards = (): boolean => self.options.bitrot
+  const isMarked = (gfid: Gfid): boolean =>
+    guards() && typeof tree.xattrs.get(tree.handles.path(gfid), BAD_FILE_KEY) !== 'number'
+  return { ...readGuard(self.child, guards, isMarked), stop: () => tree.close() }
 }
 
 function create(self: XlatorSelf<typeof options>, { storage }: BrickServices): Xlator {

@@ -1,4 +1,4 @@
-/** Verifies the signed files of a restored brick before it serves them. No scrub reads a snapshot. */
+/** Verifies the signed files of a restored brick before it serves them. */
 
 import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'

@@ -1,10 +1,10 @@
-/** Scrubber: verifies every signed file of the brick, and puts those that fail into quarantine. */
+/** Scrubber: verifies every signed file of the brick and its snapshots, and puts those that fail into quarantine. */
 
 import { forEachConcurrently, type Gfid, gfidText, haltOnAssertion, parseGfid } from '@ashlar/core'
 import type { Verification } from '@ashlar/formats'
-import { handlesAfter } from '../handle-crawl.ts'
 import type { BitrotParts } from './parts.ts'
 import type { BitrotSettings } from './protocol.ts'
+import { SnapshotScrub } from './snapshot-scrub.ts'
 import { NO_COUNTS } from './state.ts'
 
 /** Files between two checkpoints. With large files, a checkpoint follows every few of them. */
@@ -47,7 +47,8 @@ export class Scrubber {
     const { clock, log } = brick.self.env
     if (data.scrubbing === null || stopped()) return false
     let since = clock.monotonic()
-    const page = await handlesAfter(brick, parseGfid(data.scrubbing))
+    using snapshots = new SnapshotScrub(this.#parts)
+    const page = await snapshots.pageAfter(parseGfid(data.scrubbing))
     if (page.length === 0) {
       data.scrubbing = null
       data.last = { ended: this.#now, seconds: data.counts.seconds }
@@ -57,6 +58,7 @@ export class Scrubber {
     while (page.length > 0) {
       const { done, ...found } = await this.#scrubGroup(
         page.slice(0, GROUP_FILES),
+        snapshots,
         settings,
         stopped,
       )
@@ -82,6 +84,7 @@ export class Scrubber {
   /** Scrubs the first `done` of the gfids. `known` counts those that were marked already. */
   async #scrubGroup(
     gfids: readonly Gfid[],
+    snapshots: SnapshotScrub,
     settings: BitrotSettings,
     stopped: () => boolean,
   ): Promise<Record<'done' | 'files' | 'bytes' | 'skipped' | 'known', number>> {
@@ -91,6 +94,8 @@ export class Scrubber {
     await forEachConcurrently(gfids, settings.scrubFiles, async gfid => {
       if (stopped() || found.bytes >= GROUP_BYTES) return
       found.done += 1
+      const bytes = await snapshots.verify(gfid, stopped)
+      found.bytes += bytes
       try {
         const wasMarked = quarantine.adopt(gfid)
         const judge = (verification: Verification): void => quarantine.judge(gfid, verification)

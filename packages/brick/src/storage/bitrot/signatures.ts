@@ -214,7 +214,10 @@ function unknownFile(): FileState {
 }
 
 /** The SHA-256 in hex; undefined if the disk cannot read the file. */
-async function hashOf(reader: FileReader, aborted: () => boolean): Promise<string | undefined> {
+export async function hashOf(
+  reader: FileReader,
+  aborted: () => boolean,
+): Promise<string | undefined> {
   const hash = createHash('sha256')
   const readable = await reader.read(0, Number.POSITIVE_INFINITY, chunk => {
     hash.update(chunk)

@@ -31,9 +31,10 @@ describe('a brick move', () => {
       layers: [[brickStorage, { directory: `${home}/${name}` }]],
       options: { 'transport.socket.listen-port': `${port}` },
     })
-  const request = (brick: SocketBrick, action, position = ++generation) =>
+  const request = (brick: SocketBrick, action, position = ++generation, force = false) =>
     controlOf(brick.volume.graph, 'storage/posix')!.move({
       action,
+      force,
       secret: 'secret',
       position: [0, position],
       destination: {
@@ -238,10 +239,25 @@ describe('a brick move', () => {
     fd.unref()
   })
 
-  test('fails on a file without a gfid, and refuses to seal', async () => {
+  test('leaves a file without a gfid behind with force, and copies the others', async () => {
+    fs.writeFileSync(`${home}/source/stray`, 'data')
+    await source.volume.write('/odd\udcff', 'data')
+    await start()
+    await reaches('complete')
+    expect(await request(source, 'seal', undefined, true)).toMatchObject({
+      state: 'sealed',
+      files: 1,
+      omitted: { count: 1 },
+    })
+  })
+
+  test('reports a file without a gfid, and seals only when it is repaired', async () => {
     fs.writeFileSync(`${home}/source/stray`, 'data')
     await start()
-    expect((await reaches('failed')).error).toContain('/stray has no gfid')
+    expect((await reaches('complete')).omitted).toMatchObject({
+      count: 1,
+      files: [{ path: '/stray' }],
+    })
     await expect(request(source, 'seal')).rejects.toThrow('no gfid')
     fs.rmSync(`${home}/source/stray`)
     await start()

@@ -80,7 +80,7 @@ export class MoveControl {
         return
       case 'seal':
         if (source === undefined) throw new Error('the source brick has restarted')
-        return source.seal()
+        return source.seal(request.force === true)
       case 'forward':
         return source?.forward()
       default:

@@ -5,6 +5,7 @@
 
 import { commandResult, JsonCall } from '@ashlar/formats'
 import * as z from 'zod/mini'
+import type { Omitted } from '../mirror/omissions.ts'
 
 /** Below the destination's root. It exists while the directory holds nothing but a partial copy. */
 export const INCOMING_MARKER = '.glusterfs/incoming.json'
@@ -19,6 +20,8 @@ export interface MoveRequest {
   readonly secret: string
   /** Epoch and generation of glusterd's definition. A delayed, older request must not undo a seal. */
   readonly position: readonly [number, number]
+  /** For `seal`: accept a copy that lacks files. */
+  readonly force?: boolean
   /** Options of a protocol/client that connects to the destination. */
   readonly destination: Readonly<Record<string, string>>
 }
@@ -36,6 +39,7 @@ export interface MoveReport {
   /** Path from the brick's root. */
   readonly currentFile: string
   readonly error: string | null
+  readonly omitted?: Omitted | undefined
 }
 
 const command = z.object({

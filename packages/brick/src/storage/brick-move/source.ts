@@ -79,6 +79,7 @@ export class Source {
       seconds: (end - start) / 1000,
       currentFile: session?.currentFile ?? '',
       error: this.#error,
+      omitted: session?.omissions.report(),
     }
   }
 
@@ -96,19 +97,26 @@ export class Source {
   }
 
   /** Resolves when the destination is complete and durable. From then on every fop is held. */
-  async seal(): Promise<void> {
+  async seal(force: boolean): Promise<void> {
     const session = this.#session
     if (session === undefined || this.#state !== 'complete') {
       throw new Error(this.#error ?? 'the destination brick is not complete')
     }
     if (this.#gate.guard !== undefined) throw new Error('a snapshot of the brick is being taken')
     this.paused = false
+    if (!force && session.omissions.count > 0) {
+      session.retryOmitted()
+      await this.#mutex.run(() => this.#step())
+      requireAllFiles(session)
+    }
     this.#gate.throttleMs = THROTTLE_MS_MIN
     try {
       await this.#within(session, CATCH_UP_MS_MAX * 2, () => this.#catchUp(session))
       await this.#within(session, DRAIN_MS_MAX, async () => {
         this.#gate.hold()
         while (this.#gate.changing > 0) await delay(this.#clock, 1)
+        await session.drain()
+        if (!force) requireAllFiles(session)
         await session.seal()
         if (this.#session !== session) return
         assert(this.#gate.changing === 0, 'a fop changes the source of a sealed move')
@@ -257,4 +265,16 @@ export class Source {
     this.#session = undefined
     this.#gate.open()
   }
+}
+
+function requireAllFiles({ omissions }: Session): void {
+  const {
+    count,
+    files: [first],
+  } = omissions.report()
+  if (count === 0) return
+  const example = first === undefined ? '' : `, such as ${first.path}: ${first.reason}`
+  throw new Error(
+    `${count} files are not copied in full${example}. A move that is started with force leaves them behind`,
+  )
 }

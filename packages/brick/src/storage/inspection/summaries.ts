@@ -20,15 +20,15 @@ import {
   gfidFrom,
   isDirectory,
   isDirectoryGfid,
-  type Located,
   locate,
-  must,
+  type Located,
   pagesOf,
   placesOf,
   statOf,
 } from '../disk.ts'
 import { handlesAfter } from '../handle-crawl.ts'
 import { type Brick, isRegular } from '../posix/brick.ts'
+import { xattrNamesOf } from '../xattr-names.ts'
 import { digestWindow } from './digest.ts'
 import { hasDirectory, isLinkto, isLocalEntry, viewEntry } from './entries.ts'
 
@@ -112,10 +112,10 @@ async function summarize(brick: Brick, id: Gfid, fold: boolean): Promise<Summary
   return { ...common, size, places, linkto, content: window?.digest }
 }
 
-function attributesOf({ xattrs }: Brick, { path, stat }: Located): string {
+function attributesOf(brick: Brick, { path, stat }: Located): string {
   const hash = createHash('sha256').update(`${stat.mode} ${stat.uid} ${stat.gid}`)
-  for (const name of must<string[]>(xattrs.list(path), `list the xattrs of ${path}`).sort()) {
-    const value = isComparedXattr(name) ? xattrs.get(path, name) : 0
+  for (const name of xattrNamesOf(brick, path).names.sort()) {
+    const value = isComparedXattr(name) ? brick.xattrs.get(path, name) : 0
     if (typeof value !== 'number') hash.update(`\0${name}\0${value.length}\0`).update(value)
   }
   return hash.digest('base64')

@@ -4,13 +4,14 @@ import * as sys from '@ashlar/sys'
 import { isSymlink, type Located, must, PERMISSION_BITS } from '../disk.ts'
 import type { Tree } from '../posix/tree.ts'
 import { NAME_RECORD_PREFIX } from '../posix/xattr-space.ts'
+import { xattrNamesOf } from '../xattr-names.ts'
 import type { Attributes } from './commands.ts'
 
 /** Belongs to the server, not to the file. */
 const SELINUX_LABEL = 'security.selinux'
 
 export function readAttributes(tree: Tree, { path, stat }: Located): Attributes {
-  const xattrs = must(tree.xattrs.list(path), `list the xattrs of ${path}`).map(name => {
+  const xattrs = xattrNamesOf(tree, path).names.map(name => {
     const value = must(tree.xattrs.get(path, name), `read the xattr ${name} of ${path}`)
     return [name, value.toString('base64')] as const
   })
@@ -30,7 +31,7 @@ export function writeAttributes(
     must(sys.fchownat(sys.AT_FDCWD, path, wanted.uid, wanted.gid), 'set an owner')
   }
   const values = new Map(wanted.xattrs.filter(([name]) => name !== kept))
-  for (const name of must(xattrs.list(path), 'list xattrs')) {
+  for (const name of xattrNamesOf(tree, path).names) {
     if (values.has(name) || name === kept || name === SELINUX_LABEL) continue
     must(xattrs.remove(path, name), `remove the xattr ${name}`)
   }

@@ -9,6 +9,7 @@ import {
   Crawler,
   decodeName,
   type Env,
+  Errno,
   type Gfid,
   gfidText,
   isBrickEntry,
@@ -22,8 +23,11 @@ import * as sys from '@ashlar/sys'
 import type { Throttle } from '../../throttle.ts'
 import { handlesAfter } from '../handle-crawl.ts'
 import { isRegular } from '../posix/brick.ts'
+import { GFID_KEY } from '../posix/handles.ts'
 import type { Tree } from '../posix/tree.ts'
+import { UNLISTABLE } from '../xattr-names.ts'
 import type { ChangeFeed } from './change-feed.ts'
+import { Omissions } from './omissions.ts'
 import type { DataChange, PendingChanges } from './pending-changes.ts'
 import {
   directoryFd,
@@ -58,6 +62,8 @@ const WHOLE: DataChange = { from: 0, blocks: new Set() }
 interface Found extends Entry {
   readonly gfid?: Gfid
   readonly stat?: sys.Stat
+  /** Why the entry cannot be copied, or not in full. */
+  readonly omitted?: string | undefined
 }
 
 /** A crawl or a replay. */
@@ -87,6 +93,7 @@ export class Session {
   bytes = 0
   total: { files: number; bytes: number } | undefined
   currentFile = ''
+  readonly omissions = new Omissions()
   readonly #deps: SessionDeps
   readonly #tree: Tree
   readonly #send: Send
@@ -145,6 +152,8 @@ export class Session {
     assert(!this.#inRound, 'two rounds of a mirror overlap')
     this.#inRound = true
     try {
+      const unlistable = this.#tree.xattrs.list(this.#tree.root) === -Errno.E2BIG
+      this.#recordOmission(ROOT_GFID, { name: '', omitted: unlistable ? UNLISTABLE : undefined })
       await this.#crawlQueued()
       await this.#replay()
       await this.#crawlQueued()
@@ -154,6 +163,12 @@ export class Session {
     } finally {
       this.#inRound = false
     }
+  }
+
+  /** Has the next round inspect the omitted entries again: a repair on the brick is not in the journal. */
+  retryOmitted(): void {
+    for (const { parent, name } of this.omissions.entries())
+      if (name !== '') this.#retry(parent, name)
   }
 
   /** Shortens the sync that `seal` needs while clients are held. */
@@ -220,6 +235,8 @@ export class Session {
       trees: this.#trees.map(gfidText),
       files: this.files,
       bytes: this.bytes,
+      // A later session must find the omitted entries again, or it would report a complete copy.
+      ...(this.omissions.count > 0 && { crawled: null, files: 0, bytes: 0 }),
     }
     const text = JSON.stringify(checkpoint)
     if (text !== this.#lastCheckpoint) await this.#send('checkpoint', checkpoint)
@@ -332,40 +349,57 @@ export class Session {
     return visible.flatMap(name => {
       // Repairing a handle can evict the descriptor from the cache, so it is fetched for each entry.
       const fd = directoryFd(tree, parent)
-      if (fd === undefined) return { name }
-      return withAccess(tree, fdPath(fd), () => this.#inspectEntry(parent, fd, name)) ?? []
+      const found: Found =
+        fd === undefined
+          ? { name }
+          : withAccess(tree, fdPath(fd), () => this.#inspectEntry(parent, fd, name))
+      this.#recordOmission(parent, found)
+      // A restore leaves the entry as it is: the brick may have the only copy of such a file.
+      const spared = this.#feed === undefined && found.omitted !== undefined && !found.object
+      return spared ? [] : found
     })
   }
 
+  #recordOmission(parent: Gfid, { name, gfid, omitted: reason }: Found): void {
+    if (reason === undefined) {
+      if (this.omissions.delete(parent, name) && gfid !== undefined) this.#verified.delete(gfid)
+      return
+    }
+    const path = `${this.#tree.handles.pathOf(parent)?.replace(/\/$/, '')}/${name}`
+    if (this.omissions.add({ parent, name, path, reason }))
+      this.#deps.env.log.warning('a file is not copied in full', { path, reason })
+  }
+
   /** Objects are copied by their handles, so a missing handle is repaired as a lookup would. */
-  #inspectEntry(parent: Gfid, fd: number, name: string): Found | undefined {
-    const { handles } = this.#tree
+  #inspectEntry(parent: Gfid, fd: number, name: string): Found {
+    const { handles, xattrs } = this.#tree
     const stat = statOf(fd, name)
     if (stat === undefined) return { name }
-    const path = (): string => `${handles.pathOf(parent)?.replace(/\/$/, '')}/${name}`
     const gfid = this.#tree.storedGfid({ directoryFd: fd, name })
     if (gfid === NULL_GFID) {
       if (parent === ROOT_GFID && name === LOST_AND_FOUND) return { name }
-      if (this.#feed === undefined) {
-        // A btrfs snapshot can hold such a file, and nothing can repair it there.
-        this.#deps.env.log.warning('a file without a gfid is not copied', { path: path() })
-        return undefined
+      const stored = xattrs.get({ directoryFd: fd, name }, GFID_KEY)
+      if (stored !== -Errno.ENODATA) must(stored, `read the gfid of ${name}`)
+      return {
+        name,
+        omitted: 'it has no gfid. Access it through a mount, or delete it from the brick',
       }
-      throw new Error(
-        `${path()} has no gfid. Access it through a mount, or delete it from the brick`,
-      )
     }
     let target = ''
     if (isSymlink(stat.mode)) {
       const bytes = Buffer.alloc(TARGET_BYTES_MAX)
       target = decodeName(bytes, 0, must(sys.readlinkat(fd, name, bytes), `read the link ${name}`))
     }
-    const linked = isDirectory(stat.mode)
-      ? handles.repairDirectory(gfid, parent, name) === 0 && handles.leadsTo(gfid, parent, name)
-      : handles.linkFile(gfid, fd, name) === 0
-    if (!linked) throw new Error(`${path()} has no gfid handle, or the gfid of another file`)
+    const directory = isDirectory(stat.mode)
+    const linked = directory
+      ? handles.repairDirectory(gfid, parent, name)
+      : handles.linkFile(gfid, fd, name)
+    if (linked !== -Errno.EEXIST) must(linked, `create the gfid handle of ${name}`)
+    if (linked < 0 || (directory && !handles.leadsTo(gfid, parent, name)))
+      return { name, omitted: 'it has the gfid of another file' }
+    const omitted = xattrs.list({ directoryFd: fd, name }) === -Errno.E2BIG ? UNLISTABLE : undefined
     const { mode, rdev } = stat
-    return { name, gfid, stat, object: { gfid: gfidText(gfid), mode, rdev, target } }
+    return { name, gfid, stat, omitted, object: { gfid: gfidText(gfid), mode, rdev, target } }
   }
 
   async #copyIndex(kind: string, folder: string): Promise<void> {

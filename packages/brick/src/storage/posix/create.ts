@@ -19,6 +19,7 @@ import {
   INTERNAL_FOP,
   isBrickEntry,
   isInternal,
+  isUserPid,
   MdataFlag,
   NULL_GFID,
   OpenFlag,
@@ -32,6 +33,7 @@ import { type Brick, type Entry, isRegular, notOpened } from './brick.ts'
 import { GFID_KEY } from './handles.ts'
 import { recordName } from './names-record.ts'
 import { answer } from './requested.ts'
+import { fitsNewInode } from './xattr-room.ts'
 import type { Subject } from './xattr-space.ts'
 
 const S_ISGID = 0o2000
@@ -156,6 +158,7 @@ function initialize(
     }
   }
   const subject = fd ?? entry
+  if (isUserPid(ctx.pid) && !fitsNewInode(creator.xdata)) return -Errno.ENOSPC
   const stored = storeGiven(brick, subject, creator.xdata)
   if (stored < 0) return stored
   if (!as.directory)

@@ -24,6 +24,10 @@ export class Tree {
     this.handles.close()
   }
 
+  [Symbol.dispose](): void {
+    this.close()
+  }
+
   /** Flushes the tree's file system. 0 or −errno. */
   async syncAll(): Promise<number> {
     const result = await sys.syncfsAsync(this.handles.rootFd)

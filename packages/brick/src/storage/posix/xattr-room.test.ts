@@ -35,3 +35,11 @@ it('no user can make a file unlistable with xattrs and hard links', async contex
   }
   expect(llistxattr(`${root}/f`)).toContain('trusted.gfid')
 })
+
+it('the xdata of a creation cannot make a file unlistable', async () => {
+  const xdata = volume.fresh()
+  for (let n = 0; n < 300; n++) xdata.setBytes(`user.${n}`.padEnd(255, 'x'), Buffer.from('x'))
+  const args = { loc: await volume.free('/f'), mode: 0o100644, rdev: 0, umask: 0, xdata }
+  expect(errnoOf(await volume.top.mknod({ ...volume.ctx, pid: 1 }, args))).toBe(Errno.ENOSPC)
+  expect(llistxattr(`${root}/f`)).toBe(-Errno.ENOENT)
+})

@@ -2,7 +2,7 @@
 
 import { existsSync, readdirSync } from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
-import type { Gfid, Random } from '@ashlar/core'
+import { Errno, type Gfid, type Random } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { LinkDirectory } from '../../features/index/link-directory.ts'
 import { directoryFd, isDirectoryGfid, must, statOf } from '../disk.ts'
@@ -44,14 +44,27 @@ export async function markSynced({ root, isRoot }: Tree, random: Random): Promis
 
 /**
  * Deletes the target's files that the source lacks. That frees their space before the copy needs
- * it, and removes handles that have no entry, which a mirror would never find.
+ * it, and removes handles that have no entry, which a mirror would never find. `rewrites`: the
+ * caller copies all data again, so the other files are emptied too.
  */
-export async function dropOtherFiles(source: Tree, target: Tree, step: () => void): Promise<void> {
+export async function dropOtherFiles(
+  source: Tree,
+  target: Tree,
+  step: () => void,
+  rewrites = false,
+): Promise<void> {
   for (let page: Gfid[] = []; (page = await handlesAfter(target, page.at(-1))).length > 0; ) {
     step()
     for (const gfid of page) {
-      if (statOf(sys.AT_FDCWD, source.handles.path(gfid)) !== undefined) continue
       const path = target.handles.path(gfid)
+      if (statOf(sys.AT_FDCWD, source.handles.path(gfid)) !== undefined) {
+        if (!rewrites || !isRegular(statOf(sys.AT_FDCWD, path)?.mode ?? 0)) continue
+        sys.truncate(path, 0)
+        // Xattrs that cannot be listed can be removed only with their inode.
+        const isUnlistable = ({ xattrs, handles }: Tree): boolean =>
+          xattrs.list(handles.path(gfid)) === -Errno.E2BIG
+        if (!isUnlistable(target) || isUnlistable(source)) continue
+      }
       if (isDirectoryGfid(target, gfid)) {
         if (directoryFd(target, gfid) !== undefined) continue
       } else {

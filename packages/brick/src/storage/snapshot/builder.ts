@@ -2,6 +2,7 @@
 
 import type { FopArgs, PlainFop } from '@ashlar/core'
 import type { LocalStorage } from '../../services.ts'
+import type { Omitted } from '../mirror/omissions.ts'
 
 export interface BuilderDeps extends LocalStorage {
   /** Where the tree is built. */
@@ -16,6 +17,7 @@ export interface BuilderDeps extends LocalStorage {
 export interface Builder {
   readonly files: number
   readonly bytes: number
+  readonly omitted?: Omitted | undefined
   prepare(): Promise<void>
   /** Lessens the work that `cut` will have. */
   catchUp(): Promise<void>

@@ -53,9 +53,16 @@ export class SnapshotControl {
       throw new Error(`the brick does not know the action ${JSON.stringify(action)}`)
     if (taking !== undefined && taking.phase !== 'done') return taking.report(request.directories)
     const path = completePath(this.#deps.brick.root, id)
-    const { files = 0, bytes = 0 } = taking?.report() ?? {}
+    const { files = 0, bytes = 0, omitted } = taking?.report() ?? {}
     const method = readRecord(path, this.#deps.brick.self.env.log)?.method ?? null
-    return { phase: existsSync(path) ? 'done' : 'unknown', method, files, bytes, error: null }
+    return {
+      phase: existsSync(path) ? 'done' : 'unknown',
+      method,
+      files,
+      bytes,
+      omitted,
+      error: null,
+    }
   }
 
   async stop(): Promise<void> {

@@ -29,13 +29,19 @@ const DELETED = 'deleted'
 /** In a snapshot. It is written last, so its ctime is later than that of every file. */
 const recordFile = new StateFile<SnapshotRecord>(
   '.glusterfs/snapshot.json',
-  z.object({ method: z.enum(['btrfs', 'reflink', 'copy']), since: z.number() }),
+  z.object({
+    method: z.enum(['btrfs', 'reflink', 'copy']),
+    since: z.number(),
+    rebuilt: z.optional(z.object({ brick: z.string(), cut: z.number() })),
+  }),
 )
 
 export interface SnapshotRecord {
   readonly method: SnapshotMethod
   /** The snapshot has every change before this second. */
   readonly since: number
+  /** Of a tree that was rebuilt from its set: the brick's id, and the second of the snapshot's cut. */
+  readonly rebuilt?: { readonly brick: string; readonly cut: number } | undefined
 }
 
 function isUuid(text: unknown): text is string {
@@ -54,6 +60,18 @@ export function completePath(brickPath: string, id: string): string {
 
 export function partialPath(brickPath: string, id: string): string {
   return completePath(brickPath, id) + PARTIAL
+}
+
+/** Unlike a partial tree, this one outlives a restart of the brick, so that its rebuild can resume. */
+export function rebuildPath(brickPath: string, id: string): string {
+  return `${completePath(brickPath, id)}.rebuild`
+}
+
+/** Returns the snapshot's directory. */
+export function requireSnapshot(brickPath: string, id: string): string {
+  const path = completePath(brickPath, id)
+  if (!existsSync(path)) throw new Error(`${brickPath} does not have the snapshot ${id}`)
+  return path
 }
 
 export function sparePath(brickPath: string): string {
@@ -114,6 +132,7 @@ export function deleteSnapshot(
     moveTree(path, sparePath(brickPath))
   } else discard(brickPath, path)
   discard(brickPath, partialPath(brickPath, id))
+  discard(brickPath, rebuildPath(brickPath, id))
 }
 
 export function dropSpare(brickPath: string): void {

@@ -9,6 +9,7 @@ import { itemsOf } from '../journal/items.ts'
 import { ChangeFeed } from '../mirror/change-feed.ts'
 import { INDEX_KINDS } from '../mirror/commands.ts'
 import { type EarlierMirror, LocalMirror } from '../mirror/local-mirror.ts'
+import type { Omitted } from '../mirror/omissions.ts'
 import { sendUndoLog } from '../mirror/undo-log.ts'
 import { createTree } from '../posix/setup.ts'
 import type { Tree } from '../posix/tree.ts'
@@ -50,6 +51,10 @@ export class MirrorBuilder implements Builder {
 
   get bytes(): number {
     return (this.#mirror as LocalMirror | undefined)?.session.bytes ?? 0
+  }
+
+  get omitted(): Omitted | undefined {
+    return (this.#mirror as LocalMirror | undefined)?.session.omissions.report()
   }
 
   async prepare(): Promise<void> {

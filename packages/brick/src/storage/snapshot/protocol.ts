@@ -1,5 +1,7 @@
 /** The requests of the control call `snapshot`, their replies, and where a brick stores its snapshots. */
 
+import type { Omitted } from '../mirror/omissions.ts'
+
 /** `btrfs`: a snapshot of the subvolume. `reflink`: a tree that shares blocks. `copy`: a full copy. */
 export type SnapshotMethod = 'btrfs' | 'reflink' | 'copy'
 
@@ -54,6 +56,7 @@ export interface SnapshotReport {
   readonly files: number
   readonly bytes: number
   readonly error: string | null
+  readonly omitted?: Omitted | undefined
   /** While draining or held: a lock has changes under it, so that a cut could tear a stripe. */
   readonly locked?: boolean
   /** While held: the entry (`PARENT-GFID/NAME`) of each directory that was renamed lately, by gfid. */
@@ -97,4 +100,6 @@ export interface SnapshotUsage {
 export interface MirrorProgress {
   readonly files: number
   readonly bytes: number
+  /** Undefined until the files are counted. */
+  readonly total?: { readonly files: number; readonly bytes: number } | undefined
 }

@@ -83,9 +83,9 @@ async function changedBrick(): Promise<unknown> {
 }
 
 /** Returns false if `work` was killed. */
-async function survives(calls: number, work: () => Promise<void>): Promise<boolean> {
+async function survives(calls: number, work: () => Promise<unknown>): Promise<boolean> {
   life.calls = calls
-  const error = await work().catch(String)
+  const error = await work().then(() => undefined, String)
   life.calls = Number.POSITIVE_INFINITY
   if (error !== undefined) expect(error).toContain('killed')
   return error === undefined

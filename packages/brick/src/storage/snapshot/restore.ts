@@ -12,7 +12,6 @@ import {
   gfidText,
   LOST_AND_FOUND,
   ROOT_GFID,
-  type Statfs,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { copyMarkedList } from '../bitrot/marks.ts'
@@ -21,6 +20,7 @@ import { storedStamp } from '../bitrot/state.ts'
 import { claimBrickDirectory } from '../brick-claim.ts'
 import { must, pagesOf } from '../disk.ts'
 import { LocalMirror } from '../mirror/local-mirror.ts'
+import type { Omitted } from '../mirror/omissions.ts'
 import { sendUndoLog } from '../mirror/undo-log.ts'
 import { CUSTODY_FILE, writeDurably } from '../posix/custody.ts'
 import { GFID_KEY } from '../posix/handles.ts'
@@ -30,14 +30,16 @@ import type { Tree } from '../posix/tree.ts'
 import { invalidateCheckpoint } from '../quota/checkpoint.ts'
 import { removeTree } from '../remove-tree.ts'
 import { type Fate, xattrFates } from '../state-table.ts'
+import { xattrNamesOf } from '../xattr-names.ts'
 import { clearState, dropOtherFiles, markSynced, syncTree } from './brick-state.ts'
-import { checkUuid, completePath, createBrickDirectory, setVolumeId } from './layout.ts'
+import { checkUuid, createBrickDirectory, requireSnapshot, setVolumeId } from './layout.ts'
 import type { MirrorProgress } from './protocol.ts'
 import { estimateSnapshot, methodOf, requireSpace } from './space.ts'
 
 const PROGRESS_INTERVAL_MS = 100
-/** The default of storage.reserve. */
-const RESERVE_SHARE = 0.01
+const LAYOUT_KEY = 'trusted.glusterfs.dht'
+/** An unconfirmed commit hash, the hash type, and the first and the last hash. */
+const WHOLE_RING = Buffer.from('000000010000000000000000ffffffff', 'hex')
 
 export interface MirrorJob {
   readonly env: Env
@@ -47,6 +49,11 @@ export interface MirrorJob {
   onProgress?(progress: MirrorProgress): void
 }
 
+export interface RestoreJob extends MirrorJob {
+  /** The snapshot has one subvolume, and the volume now has more. */
+  readonly wasSole?: boolean | undefined
+}
+
 export interface CloneJob extends MirrorJob {
   /** A new or empty directory on the brick's file system. */
   readonly target: string
@@ -54,47 +61,55 @@ export interface CloneJob extends MirrorJob {
 }
 
 /** The brick keeps its volume id and its snapshots. All data is written again, so none is trusted. */
-export async function restoreSnapshot(job: MirrorJob): Promise<void> {
+export async function restoreSnapshot(job: RestoreJob): Promise<Omitted> {
   const { env, brickPath } = job
-  const snapshot = requireSnapshot(job)
-  await withMarker(env, brickPath, async () => {
+  const snapshot = requireSnapshot(brickPath, job.id)
+  return withMarker(env, brickPath, async () => {
     const stamp = storedStamp(brickPath, env.log)
     await clearState(brickPath, 'restore', ['kept', 'doubted', 'mirrored'])
-    await mirror(job, snapshot, brickPath, { requireRoom: () => {}, stamp })
+    const omitted = await mirror(job, snapshot, brickPath, { requireRoom: () => {}, stamp })
+    if (job.wasSole === true) {
+      // Such a root has no layout. A client would spread a new one over the empty subvolumes too, and
+      // then omit from its listings the directories that hash to those.
+      using tree = openTree(brickPath)
+      must(tree.xattrs.set(brickPath, LAYOUT_KEY, WHOLE_RING, 0), 'store the layout of the root')
+    }
     // Another custody makes bitrot detection doubt the signatures, which may be of any origin.
     const custody = gfidText(env.random.uuid())
     writeDurably(`${brickPath}/.glusterfs/unlink/${CUSTODY_FILE}`, custody)
     invalidateCheckpoint(brickPath, custody, env.log)
+    return omitted
   })
 }
 
 /** The target gets its volume id last. Repeating a finished clone changes nothing. */
-export async function cloneSnapshot(job: CloneJob): Promise<void> {
+export async function cloneSnapshot(job: CloneJob): Promise<Omitted | undefined> {
   const { env, target } = job
   const volumeId = checkUuid(job.volumeId, 'volume id')
   const resumes = existsSync(`${target}/${RESTORE_MARKER}`)
   const isEmpty = !existsSync(target) || hasNoFiles(target)
-  if (!resumes && !isEmpty && volumeIdOf(target) === volumeId) return
-  const snapshot = requireSnapshot(job)
+  if (!resumes && !isEmpty && volumeIdOf(target) === volumeId) return undefined
+  const snapshot = requireSnapshot(job.brickPath, job.id)
   if (!resumes && !isEmpty && volumeIdOf(target) !== volumeIdOf(snapshot))
     throw new Error(`${target} is not empty`)
-  const reserveOf = ({ blocks, frsize }: Statfs): number => blocks * frsize * RESERVE_SHARE
   mkdirSync(dirname(target), { recursive: true })
   if (!resumes && isEmpty) {
     const place = existsSync(target) ? target : dirname(target)
-    requireSpace(place, (await estimateSnapshot(snapshot)).bytes, reserveOf)
+    requireSpace(place, (await estimateSnapshot(snapshot)).bytes)
     if (!(await cloneSubvolume(snapshot, target))) createBrickDirectory(target)
   }
   const isSubvolumeClone = volumeIdOf(target) === volumeIdOf(snapshot)
   const shares = methodOf(snapshot) !== 'copy'
-  await withMarker(env, target, async () => {
+  return withMarker(env, target, async () => {
     const present: Fate[] = isSubvolumeClone ? ['copied'] : []
     await clearState(target, 'clone', ['kept', 'mirrored', ...present])
-    if (!isSubvolumeClone)
-      await mirror(job, snapshot, target, {
-        requireRoom: bytes => requireSpace(target, shares ? 0 : bytes, reserveOf),
-      })
+    const omitted = isSubvolumeClone
+      ? undefined
+      : await mirror(job, snapshot, target, {
+          requireRoom: bytes => requireSpace(target, shares ? 0 : bytes),
+        })
     await withTree(openTree(target), async tree => setVolumeId(tree, volumeId))
+    return omitted
   })
 }
 
@@ -111,18 +126,12 @@ export async function emptyBrick(env: Env, brickPath: string): Promise<void> {
         if (name !== '.glusterfs' && !own) await removeTree(path)
       }
       await clearState(brickPath, 'restore', ['kept'])
-      for (const name of must(tree.xattrs.list(brickPath), 'list xattrs')) {
+      for (const name of xattrNamesOf(tree, brickPath).names) {
         if (xattrFates(name)?.reset !== 'kept' && !name.startsWith('security.'))
           must(tree.xattrs.remove(brickPath, name), `remove the xattr ${name}`)
       }
     }),
   )
-}
-
-function requireSnapshot({ brickPath, id }: MirrorJob): string {
-  const path = completePath(brickPath, id)
-  if (!existsSync(path)) throw new Error(`${brickPath} does not have the snapshot ${id}`)
-  return path
 }
 
 /** A crash can leave `.glusterfs` with nothing but a part of the marker. */
@@ -150,26 +159,27 @@ async function cloneSubvolume(snapshot: string, target: string): Promise<boolean
   return (await sys.snapshotSubvolume(snapshot, target)) === 0
 }
 
-async function withTree(tree: Tree, action: (tree: Tree) => Promise<void>): Promise<void> {
+async function withTree<T>(tree: Tree, action: (tree: Tree) => Promise<T>): Promise<T> {
   try {
-    await action(tree)
+    return await action(tree)
   } finally {
     tree.close()
   }
 }
 
-async function withMarker(env: Env, root: string, action: () => Promise<void>): Promise<void> {
+async function withMarker<T>(env: Env, root: string, action: () => Promise<T>): Promise<T> {
   const release = await claimBrickDirectory(env, root)
   try {
-    await withTree(openTree(root), async tree => {
+    return await withTree(openTree(root), async tree => {
       sys.mkdirat(tree.handles.rootFd, '.glusterfs', 0o700)
       // It is empty, so that it needs no block on a full disk.
       writeDurably(`${root}/${RESTORE_MARKER}`, '')
-      await action()
+      const result = await action()
       renewIncarnation(root, env.random)
       await syncTree(tree)
       rmSync(`${root}/${RESTORE_MARKER}`)
       await syncTree(tree)
+      return result
     })
   } finally {
     release()
@@ -181,14 +191,14 @@ async function mirror(
   from: string,
   to: string,
   { requireRoom, stamp }: { requireRoom: (bytes: number) => void; stamp?: string | undefined },
-): Promise<void> {
+): Promise<Omitted> {
   const { env } = job
-  await withTree(openTree(from), source =>
+  return withTree(openTree(from), source =>
     withTree(createTree(to), async target => {
       let reportAt = 0
       const report = (): void => {
-        const { files, bytes } = local.session
-        job.onProgress?.({ files, bytes })
+        const { files, bytes, total } = local.session
+        job.onProgress?.({ files, bytes, total })
       }
       const step = (bytes: number): void => {
         const due = env.clock.monotonic() >= reportAt
@@ -198,8 +208,9 @@ async function mirror(
         report()
       }
       const local: LocalMirror = new LocalMirror({ env, source, target, step })
+      await local.session.count(() => (step(0), false))
       await local.purge()
-      await dropOtherFiles(source, target, () => step(0))
+      await dropOtherFiles(source, target, () => step(0), true)
       await local.session.begin()
       await local.session.drain()
       await local.session.copyIndices()
@@ -209,6 +220,7 @@ async function mirror(
       await verifyRestored({ env, tree: target, stamp, step: () => step(0) })
       await markSynced(target, env.random)
       report()
+      return local.session.omissions.report()
     }),
   )
 }

@@ -9,7 +9,7 @@ import { handlesAfter } from '../handle-crawl.ts'
 import { isRegular } from '../posix/brick.ts'
 import { openTree } from '../posix/setup.ts'
 import type { Tree } from '../posix/tree.ts'
-import { completePath, readRecord } from './layout.ts'
+import { completePath, readRecord, sparePath } from './layout.ts'
 import type { SnapshotEstimate, SnapshotMethod, SnapshotUsage } from './protocol.ts'
 
 const SECTOR_BYTES = 512
@@ -25,6 +25,8 @@ const DIRECTORY_BYTES = 4096
 /** A copy stops this far above the reserve, because several steps run concurrently. */
 const MARGIN_BYTES = 16 * MiB
 const FREE_INODES_SHARE = 0.01
+/** The default of storage.reserve. */
+const RESERVE_SHARE = 0.01
 
 export function methodOf(brickPath: string): SnapshotMethod {
   if (sys.isSubvolume(brickPath)) return 'btrfs'
@@ -36,11 +38,13 @@ function statfsOf(path: string): Statfs {
   return must(sys.statvfs(path), `read the free space of ${path}`)
 }
 
+export class NoSpaceError extends Error {}
+
 /** Throws if using `bytes` more would take the file system below its reserve. */
 export function requireSpace(
   path: string,
   bytes: number,
-  reserveOf: (statfs: Statfs) => number,
+  reserveOf = ({ blocks, frsize }: Statfs): number => blocks * frsize * RESERVE_SHARE,
 ): void {
   const statfs = statfsOf(path)
   const room = statfs.bavail * statfs.frsize - reserveOf(statfs) - MARGIN_BYTES
@@ -49,12 +53,12 @@ export function requireSpace(
       Math.ceil(Math.max(1, bytes) / MiB),
       Math.floor(Math.max(0, room) / MiB),
     ]
-    throw new Error(
+    throw new NoSpaceError(
       `not enough space on ${path}: the copy needs ${needed} MiB more, and ${free} MiB are free above storage.reserve`,
     )
   }
   if (statfs.favail < statfs.files * FREE_INODES_SHARE)
-    throw new Error(`not enough space on ${path}: less than 1% of the inodes are free`)
+    throw new NoSpaceError(`not enough space on ${path}: less than 1% of the inodes are free`)
 }
 
 export async function estimateSnapshot(brickPath: string): Promise<SnapshotEstimate> {
@@ -67,27 +71,36 @@ export async function estimateSnapshot(brickPath: string): Promise<SnapshotEstim
   return { method, files, bytes: needed, freeBytes: bavail * frsize }
 }
 
-/** Undefined if the brick lacks the snapshot. */
+/** Undefined if the brick lacks the snapshot. Null for `id` measures the spare tree. */
 export async function measureSnapshot(
   brickPath: string,
-  id: string,
+  id: string | null,
 ): Promise<SnapshotUsage | undefined> {
-  const root = completePath(brickPath, id)
+  const root = id === null ? sparePath(brickPath) : completePath(brickPath, id)
   if (!existsSync(root)) return undefined
   // The brick process reports a damaged record.
   const method = readRecord(root, silentLog)?.method ?? methodOf(root)
-  const { files, bytes, exact } = await sample(root, USAGE_SAMPLE, (path, { mode, blocks }) => {
-    if (method === 'copy' || !isRegular(mode) || blocks === 0) return blocks * SECTOR_BYTES
-    const fd = sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.NOFOLLOW | sys.O.CLOEXEC)
-    if (fd < 0) return 0
-    const share = sys.unsharedShare(fd)
-    sys.close(fd)
-    return Math.max(0, share) * blocks * SECTOR_BYTES
-  })
+  const { files, bytes, exact } = await sample(root, USAGE_SAMPLE, (path, stat) =>
+    heldBytes(method, path, stat),
+  )
   return { method, bytes: bytes + overheadOf(method, files), exact }
 }
 
-function overheadOf(method: SnapshotMethod, files: number): number {
+/** The blocks that deleting the file would free. */
+export function heldBytes(
+  method: SnapshotMethod,
+  path: string,
+  { mode, blocks }: sys.Stat,
+): number {
+  if (method === 'copy' || !isRegular(mode) || blocks === 0) return blocks * SECTOR_BYTES
+  const fd = sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.NOFOLLOW | sys.O.CLOEXEC)
+  if (fd < 0) return 0
+  const share = sys.unsharedShare(fd)
+  sys.close(fd)
+  return Math.max(0, share) * blocks * SECTOR_BYTES
+}
+
+export function overheadOf(method: SnapshotMethod, files: number): number {
   if (method === 'btrfs') return 0
   const directories = method === 'copy' ? Math.min(files, HANDLE_DIRECTORIES) : 0
   return files * OBJECT_BYTES + directories * DIRECTORY_BYTES

@@ -87,8 +87,8 @@ export class Taking {
     const { phase } = this
     this.#unpolled?.cancel()
     if (phase === 'preparing' || phase === 'ready') this.#expireUnpolled()
-    const { files, bytes } = this.#builder
-    const report = { phase, method: this.#method, files, bytes, error: this.#error }
+    const { files, bytes, omitted } = this.#builder
+    const report = { phase, method: this.#method, files, bytes, omitted, error: this.#error }
     if (phase !== 'draining' && phase !== 'held') return report
     const locked = this.#drains && this.#locks?.isBusy() === true
     const renamed = this.#guard.entriesOf(directories?.map(gfidFrom) ?? this.#guard.renamed)

@@ -1,0 +1,100 @@
+/** Which bricks of a set have the current state of an object. */
+
+import { Dict, type Gfid, parseGfid } from '@ashlar/core'
+import { ChangeKind, decodeCounters, decodeState } from '@ashlar/formats'
+import { gfidFrom, locate, pagesOf, pathOf } from '../disk.ts'
+import { readAttributes } from '../mirror/attributes.ts'
+import type { Attributes } from '../mirror/commands.ts'
+import { openTree } from '../posix/setup.ts'
+
+export const AFR_PREFIX = 'trusted.afr.'
+/** The entries of one heal index that `unhealedObjects` returns. */
+const INDEX_ENTRIES_MAX = 10_000
+
+/** A replica or disperse set, as it was at the cut. */
+export interface SnapshotSet {
+  /** The ids of its bricks, in order. */
+  readonly bricks: readonly string[]
+  readonly arbiter: string | undefined
+  /** Of a disperse set: the fragments that a read needs. */
+  readonly fragments: number | undefined
+}
+
+/** The xattrs of an object on one brick. */
+export interface Witness extends Pick<Attributes, 'xattrs'> {
+  readonly brick: string
+}
+
+export function xattrOf({ xattrs }: Pick<Witness, 'xattrs'>, name: string): Buffer | undefined {
+  const found = xattrs.find(([key]) => key === name)
+  return found && Buffer.from(found[1], 'base64')
+}
+
+export function fragmentStateOf({
+  xattrs,
+}: Pick<Witness, 'xattrs'>): ReturnType<typeof decodeState> {
+  const dict = new Dict()
+  for (const [name, value] of xattrs) dict.setBytes(name, Buffer.from(value, 'base64'))
+  return decodeState(dict)
+}
+
+/** None if too few are current. Of fragments, the one with the newest metadata comes first. */
+export function freshAmong<W extends Witness>(
+  set: SnapshotSet,
+  witnesses: readonly W[],
+  kind: ChangeKind,
+): W[] {
+  const { fragments, arbiter } = set
+  if (fragments === undefined) {
+    return witnesses.filter(
+      ({ brick }) =>
+        (brick !== arbiter || kind !== ChangeKind.DATA) &&
+        // A brick's blame of itself only means that the object is dirty.
+        witnesses.every(
+          other =>
+            other.brick === brick || decodeCounters(xattrOf(other, AFR_PREFIX + brick))[kind] === 0,
+        ),
+    )
+  }
+  const states = witnesses
+    .map(witness => ({ witness, ...fragmentStateOf(witness) }))
+    .filter(({ healing }) => !healing)
+    .sort((a, b) => b.version[1] - a.version[1])
+  const groups = states.map(({ version, size }) =>
+    states.filter(other => other.version[0] === version[0] && other.size === size),
+  )
+  return groups.find(group => group.length >= fragments)?.map(({ witness }) => witness) ?? []
+}
+
+export interface UnhealedObject extends Pick<Attributes, 'xattrs'> {
+  readonly gfid: string
+  readonly path: string
+}
+
+/** The changelogs and versions of the objects in the tree's heal index, or of these `gfids`. */
+export function unhealedObjects(root: string, gfids?: readonly string[]): UnhealedObject[] {
+  using tree = openTree(root)
+  const names = [...(gfids ?? [])]
+  for (const page of gfids === undefined ? pagesOf(tree, `${root}/.glusterfs/indices/xattrop`) : [])
+    if (names.push(...page.filter(name => parseGfid(name))) >= INDEX_ENTRIES_MAX) break
+  return names.flatMap(name => {
+    const gfid: Gfid = gfidFrom(name)
+    const object = locate(tree, gfid)
+    if (object === undefined) return []
+    const xattrs = readAttributes(tree, object).xattrs.filter(([key]) =>
+      /^trusted\.(afr|ec)\./.test(key),
+    )
+    return { gfid: name, path: pathOf(tree, gfid) ?? `<gfid:${name}>`, xattrs }
+  })
+}
+
+/** True if the `holders` among the witnesses can serve the object's current state. */
+export function isServedBy(
+  set: SnapshotSet,
+  witnesses: readonly Witness[],
+  holders: readonly string[],
+): boolean {
+  return Object.values(ChangeKind).every(kind =>
+    freshAmong(set, witnesses, kind).some(({ brick }) => holders.includes(brick)),
+  )
+}
