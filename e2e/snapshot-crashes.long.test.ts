@@ -177,6 +177,23 @@ describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 
     }
   })
 
+  test('are rebuilt from another server of a secure volume', async () => {
+    await using pool = await TestPool.create()
+    const [first, second] = await setUp(pool)
+    await first.sh('umount /mnt')
+    await first.gluster('volume secure gv0 on force')
+    await first.gluster('snapshot create s gv0 no-timestamp')
+    await first.gluster('volume replace-brick gv0 server2:/data/b server2:/data/new commit force')
+    await until('the job has ended', WAIT_MS, async () =>
+      (await first.get<{ kind: string; state: string }[]>('/jobs')).some(
+        ({ kind, state }) => kind === 'snapshot-heal' && state === 'completed',
+      ),
+    )
+    await first.gluster('volume stop gv0')
+    await first.gluster('snapshot restore s')
+    expect(await second.sh('cat /data/new/d/f')).toBe('kept\n')
+  })
+
   test('are taken and deleted while a server is down', async () => {
     await using pool = await TestPool.create()
     const servers = await pool.form(3)

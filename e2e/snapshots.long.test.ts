@@ -142,6 +142,8 @@ describe.skipIf(obstacle !== undefined)('snapshots', { timeout: 300_000 }, () =>
       expect(await stderr('snapshot create s1 gv0 no-timestamp')).toContain(
         'does not have the snapshot',
       )
+      // The brick must not get the snapshot from its set.
+      await run('volume heal gv0 disable')
       await run('volume start gv0 force')
       await writeFile(`${live.path}/later`, 'later')
       await run('volume stop gv0')
@@ -149,6 +151,7 @@ describe.skipIf(obstacle !== undefined)('snapshots', { timeout: 300_000 }, () =>
       await run('snapshot restore s1')
       for (const name of ['gv0', 'copy']) {
         await run(`volume start ${name}`)
+        await run(`volume heal ${name} enable`)
         const first = cluster.brickPath('gv0', 1) + (name === 'copy' ? '-copy' : '')
         await until('the brick is healed', WAIT_MS, async () => {
           const pending = (await run(`volume heal ${name} info`)).match(/Number of entries: 0/g)
@@ -204,7 +207,7 @@ describe.skipIf(obstacle !== undefined)('snapshots', { timeout: 300_000 }, () =>
     )
     await run(`volume add-brick gv0 ${brick(3)} force`)
     await run('volume stop gv0')
-    expect(await stderr('snapshot restore s1')).toContain('Clone the snapshot instead')
+    expect(await stderr('snapshot restore s1')).toContain('added since s1 are empty')
     await run('volume rename gv0 renamed')
     await run('snapshot activate s1')
     await expectFilled((await cluster.mount('/snaps/s1/renamed')).path)
@@ -248,6 +251,7 @@ describe.skipIf(obstacle !== undefined)('snapshots', { timeout: 300_000 }, () =>
     const { cluster, run, stderr, brick } = site
     await cluster.volume('gv0', 2, {}, ['replica', '2'])
     await run('snapshot create s1 gv0 no-timestamp')
+    await run('volume heal gv0 disable')
     await run(`volume reset-brick gv0 ${brick(1)} start`)
     await rm(cluster.brickPath('gv0', 1), { recursive: true })
     await run(`volume reset-brick gv0 ${brick(1)} ${brick(1)} commit force`)

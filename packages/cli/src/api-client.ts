@@ -27,10 +27,12 @@ export class TimeoutError extends Error {
 export class RefusedError extends Error {
   override name = 'RefusedError'
   readonly body: ErrorBody
+  readonly httpStatus: number | undefined
 
-  constructor(body: ErrorBody) {
+  constructor(body: ErrorBody, httpStatus?: number) {
     super(body.message)
     this.body = body
+    this.httpStatus = httpStatus
   }
 }
 
@@ -90,7 +92,7 @@ export function apiClient(
         incoming.on('end', () => {
           const answer: unknown = JSON.parse(Buffer.concat(chunks).toString() || 'null')
           if ((incoming.statusCode ?? 500) >= 400) {
-            return reject(new RefusedError(answer as ErrorBody))
+            return reject(new RefusedError(answer as ErrorBody, incoming.statusCode))
           }
           for (const warning of (answer as { warnings?: string[] } | null)?.warnings ?? []) {
             warn(warning)

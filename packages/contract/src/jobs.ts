@@ -75,9 +75,15 @@ export const jobView = jobProgress.extend({
 })
 export type JobView = z.infer<typeof jobView>
 
+/** `snapshot-heal` rebuilds a brick's tree of a snapshot, or repairs its damaged files. */
+export const snapshotJobKind = z.enum(['snapshot', 'restore', 'clone', 'snapshot-heal'])
+export type SnapshotJobKind = z.infer<typeof snapshotJobKind>
+
 /** A job as `/v1/jobs` lists it. `provision` creates a volume by size, and `grow` enlarges one. */
 export const poolJob = jobView.extend({
-  kind: z.enum([...jobKind.options, 'provision', 'grow', 'failback']),
+  kind: z.enum([...jobKind.options, 'provision', 'grow', 'failback', ...snapshotJobKind.options]),
+  /** The name of the snapshot that the job creates, reads or heals. */
+  snapshot: z.string().optional(),
   volumeId: z.string(),
   /** The ids of the volume and the bricks that the job has created. */
   created: z.object({ volumeId: z.string().optional(), brickIds: z.array(z.string()) }),
@@ -97,7 +103,7 @@ export const JOB_OPERATIONS = tagged('jobs', {
     method: 'GET',
     path: '/v1/jobs',
     summary:
-      'The latest data movement and check of each volume, and the last 100 provisioning jobs.',
+      'The latest data movement, check and snapshot jobs of each volume, and the last 100 provisioning jobs.',
     access: 'read-only',
     reply: z.array(poolJob),
   },

@@ -1,13 +1,16 @@
 /** Snapshots: read-only points in time of a volume, their schedules, and restores and clones. */
 
 import * as z from 'zod'
+import { poolJob } from './jobs.ts'
 import { tagged } from './operation.ts'
-import { volumeView } from './volume.ts'
+import { forceQuery, volumeView } from './volume.ts'
 
 /** GlusterFS's limits. */
 export const SNAPSHOTS_MAX = 256
 export const SNAPSHOT_NAME_LENGTH_MAX = 255
 export const SNAPSHOT_DESCRIPTION_LENGTH_MAX = 1024
+
+export const SNAPSHOT_DEADLINE_SECONDS_MAX = 7 * 86_400
 
 /** `btrfs` and `reflink` share unchanged data with the brick. `copy` shares none. */
 export const snapshotMethod = z.enum(['btrfs', 'reflink', 'copy'])
@@ -18,6 +21,8 @@ export const snapshotPeriod = z.enum(['hourly', 'daily', 'weekly', 'monthly'])
 export type SnapshotPeriod = z.infer<typeof snapshotPeriod>
 
 const warnings = z.array(z.string()).optional()
+/** The job fails and is undone if it takes longer. */
+const deadlineSeconds = z.number().int().min(1).max(SNAPSHOT_DEADLINE_SECONDS_MAX).optional()
 
 export const snapshotView = z.object({
   name: z.string(),
@@ -32,8 +37,17 @@ export const snapshotView = z.object({
   state: z.enum(['creating', 'ready', 'foreign']),
   /** It can be mounted as `/snaps/NAME/VOLUME`, and shows in `.snaps`. */
   active: z.boolean(),
-  /** False if bricks have left the volume without which some of its files are lost. */
+  /** False if bricks have left the volume without which some of its files are lost, or with `omitted`. */
   complete: z.boolean(),
+  /** The files that its bricks could not include in full, with the first ten. */
+  omitted: z
+    .object({
+      count: z.number().int(),
+      files: z.array(z.object({ path: z.string(), reason: z.string() })),
+    })
+    .optional(),
+  /** Some of its bricks lack it, so it has less redundancy than its volume. */
+  degraded: z.boolean().optional(),
   /** Those that its bricks use. */
   methods: z.array(snapshotMethod),
   /** How long writers waited for it. */
@@ -73,10 +87,16 @@ export const snapshotBrickStatus = z.object({
   heldBytes: z.number().nullable(),
   /** That figure is extrapolated from a sample of the files. */
   estimated: z.boolean(),
+  /** With the newest scheduled snapshot: the space of the schedule's spare tree, if there is one. */
+  spareBytes: z.number().optional(),
 })
 export type SnapshotBrickStatus = z.infer<typeof snapshotBrickStatus>
 
-export const snapshotStatus = snapshotView.extend({ bricks: z.array(snapshotBrickStatus) })
+export const snapshotStatus = snapshotView.extend({
+  bricks: z.array(snapshotBrickStatus),
+  /** Its running jobs. */
+  jobs: z.array(poolJob).optional(),
+})
 export type SnapshotStatus = z.infer<typeof snapshotStatus>
 
 export const createSnapshotRequest = z.object({
@@ -84,10 +104,11 @@ export const createSnapshotRequest = z.object({
   /** Appends `_GMT-YYYY.MM.DD-HH.MM.SS` to the name. */
   timestamp: z.boolean().default(false),
   description: z.string().max(SNAPSHOT_DESCRIPTION_LENGTH_MAX).default(''),
-  /** Leaves out a running brick that fails, as for lack of space, if its set keeps its quorum. */
+  /** Leaves out a running brick that fails, as for lack of space, if its set keeps its quorum. Accepts omitted files. */
   force: z.boolean().default(false),
-  /** False replies before the bricks copy. A failure is then an event. */
+  /** False replies before the bricks copy. The snapshot's id is also that of its job. */
   wait: z.boolean().default(true),
+  deadlineSeconds,
 })
 export type CreateSnapshotRequest = z.output<typeof createSnapshotRequest>
 
@@ -134,7 +155,7 @@ const ofVolume = z.object({ volume: z.string().optional() })
 
 export const activateSnapshotRequest = z.object({ force: z.boolean().default(false) })
 
-export const cloneSnapshotRequest = z.object({ name: z.string().max(256) })
+export const cloneSnapshotRequest = z.object({ name: z.string().max(256), deadlineSeconds })
 
 export const snapshotScheduleRequest = z.object({ keep: snapshotRetention })
 
@@ -179,6 +200,7 @@ export const SNAPSHOT_OPERATIONS = tagged('snapshots', {
     method: 'POST',
     path: '/v1/snapshots/:snapshot/restore',
     summary: 'Returns the stopped volume to the snapshot, and discards all later changes.',
+    query: forceQuery,
     reply: volumeView,
   },
   cloneSnapshot: {

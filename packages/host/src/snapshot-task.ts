@@ -2,6 +2,7 @@
 
 import type { Env } from '@ashlar/core'
 import {
+  checkRestore,
   cloneSnapshot,
   deleteSnapshot,
   dropSpare,
@@ -10,32 +11,52 @@ import {
   findRetainedFile,
   markForEmptyBricks,
   measureSnapshot,
+  type MirrorProgress,
+  type Omitted,
   purgeSnapshots,
+  type RestoreNeeds,
   restoreSnapshot,
   type SnapshotUsage,
+  type UnhealedObject,
+  unhealedObjects,
 } from '@ashlar/brick'
+import { healSnapshot, type SnapshotHealResult, type SnapshotHealTask } from './snapshot-heal.ts'
 
 /** The first argument of `glusterfs` for such a process. The second is its log file. */
 export const SNAPSHOT_TASK_FLAG = '--snapshot-task'
 
-/** `id` is the snapshot's; null empties a brick that lacks it. `blame` names the empty bricks of the set. */
+/** `id` is the snapshot's; null empties a brick that lacks it, or measures the spare tree. `blame` names the empty bricks of the set. */
 export type SnapshotTask = { readonly brickPath: string } & Readonly<
-  | { kind: 'measure'; id: string }
+  | { kind: 'measure'; id: string | null }
+  | { kind: 'unhealed'; gfids: readonly string[] | undefined }
+  | { kind: 'check'; id: string }
+  | SnapshotHealTask
   | { kind: 'delete'; id: string; keepAsSpare: boolean }
   | { kind: 'drop-spare' }
   | { kind: 'retained'; autoCommitSeconds: number | undefined }
-  | { kind: 'restore'; id: string | null; blame: EmptyBricks | null }
+  | { kind: 'restore'; id: string | null; blame: EmptyBricks | null; wasSole?: boolean }
   | { kind: 'clone'; id: string; blame: EmptyBricks | null; target: string; volumeId: string }
 >
 
-export type SnapshotTaskResult<T extends SnapshotTask> = T extends { kind: 'measure' }
-  ? SnapshotUsage | null
-  : T extends { kind: 'retained' }
-    ? string | null
-    : null
+interface Results {
+  measure: SnapshotUsage | null
+  unhealed: UnhealedObject[]
+  check: RestoreNeeds
+  heal: SnapshotHealResult
+  delete: null
+  'drop-spare': null
+  retained: string | null
+  restore: Omitted | null
+  clone: Omitted | null
+}
+export type SnapshotTaskResult<T extends SnapshotTask> = Results[T['kind']]
 
 /** Every task can be repeated after an interruption. */
-export async function runSnapshotTask(env: Env, task: SnapshotTask): Promise<unknown> {
+export async function runSnapshotTask(
+  env: Env,
+  task: SnapshotTask,
+  onProgress: (progress: MirrorProgress) => void,
+): Promise<unknown> {
   const { brickPath } = task
   switch (task.kind) {
     case 'measure':
@@ -48,12 +69,24 @@ export async function runSnapshotTask(env: Env, task: SnapshotTask): Promise<unk
     case 'drop-spare':
       dropSpare(brickPath)
       return purgeSnapshots(brickPath)
-    case 'restore':
-      if (task.id === null) await emptyBrick(env, brickPath)
-      else await restoreSnapshot({ env, brickPath, id: task.id })
-      return task.blame && markForEmptyBricks(env, brickPath, task.blame)
-    case 'clone':
-      await cloneSnapshot({ env, ...task })
-      return task.blame && markForEmptyBricks(env, task.target, task.blame)
+    case 'unhealed':
+      return unhealedObjects(brickPath, task.gfids)
+    case 'check':
+      return checkRestore(brickPath, task.id, onProgress)
+    case 'heal':
+      return healSnapshot(env, task, onProgress)
+    case 'restore': {
+      const { id, blame, wasSole } = task
+      const omitted = await (id === null
+        ? emptyBrick(env, brickPath)
+        : restoreSnapshot({ env, brickPath, id, wasSole, onProgress }))
+      if (blame !== null) await markForEmptyBricks(env, brickPath, blame)
+      return omitted
+    }
+    case 'clone': {
+      const omitted = await cloneSnapshot({ env, ...task, onProgress })
+      if (task.blame !== null) await markForEmptyBricks(env, task.target, task.blame)
+      return omitted
+    }
   }
 }

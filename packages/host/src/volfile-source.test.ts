@@ -97,7 +97,10 @@ test('keeps using a server that replies in the second round', async () => {
   expect(asked[before]).toBe(addressText(late))
 })
 
-test('reports a stopped or missing volume as such', async () => {
+test.each([
+  ['gv0', 'volume, or it is not started'],
+  ['/snaps/s1/gv0', "snapshot, or it is not activated. See 'gluster snapshot activate'"],
+])('reports a stopped or missing volume as such: %s', async (volfileId, absence) => {
   const { env } = watched()
   const server = new RpcServer({
     env,
@@ -110,7 +113,7 @@ test('reports a stopped or missing volume as such', async () => {
   })
   cleanups.push(() => server.close())
   const address = (await server.listen({ host: '127.0.0.1', port: 0 })) as TcpAddress
-  const source = new ServerVolfileSource({ env, servers: [address], volfileId: 'gv0' })
+  const source = new ServerVolfileSource({ env, servers: [address], volfileId })
   cleanups.push(() => source.stop())
   const failure = new Promise<unknown[]>((resolve, reject) => {
     source.start({
@@ -118,6 +121,6 @@ test('reports a stopped or missing volume as such', async () => {
       failed: (...how) => resolve(how),
     })
   })
-  const reason = `no volfile for 'gv0' from ${addressText(address)}: there is no such volume, or it is not started`
+  const reason = `no volfile for '${volfileId}' from ${addressText(address)}: there is no such ${absence}`
   expect(await failure).toEqual([reason, true, Errno.ENOENT])
 })

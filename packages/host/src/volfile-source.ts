@@ -247,8 +247,11 @@ export class ServerVolfileSource implements VolfileSource {
       // glusterd returns ENOENT for both a stopped and a missing volume.
       const missing = reply.errno === Errno.ENOENT && brickName === undefined
       const outdated = key.startsWith('+') ? ', or glusterd was not restarted after an upgrade' : ''
+      const absence = /^\/?snaps\/[^/]+\//.test(key)
+        ? "there is no such snapshot, or it is not activated. See 'gluster snapshot activate'"
+        : `there is no such volume, or it is not started${outdated}`
       const why = missing
-        ? `there is no such volume, or it is not started${outdated}`
+        ? absence
         : (reply.xdata?.getString(REFUSAL_KEY) ?? errnoText(reply.errno))
       this.#listener?.failed(
         `no volfile for '${key}' from ${this.#serverText()}: ${why}`,

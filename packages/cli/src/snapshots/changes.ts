@@ -1,10 +1,11 @@
 /** `snapshot create`, `activate`, `deactivate`, `restore`, `clone` and `delete`. */
 
-import type { SnapshotView } from '@ashlar/contract'
+import { SNAPSHOT_DEADLINE_SECONDS_MAX, type SnapshotView } from '@ashlar/contract'
 import { type Command, sure, UsageError } from '../command.ts'
 import { checkName } from '../commands/create-words.ts'
 import { element } from '../xml.ts'
 import { identity, NO_SNAPSHOTS, parseSelection, reportSnapshot } from './output.ts'
+import { parseCount } from './settings.ts'
 
 export const createSnapshot: Command = async input => {
   const [name, volume, ...rest] = input.words
@@ -13,15 +14,20 @@ export const createSnapshot: Command = async input => {
   const timestamp = !take('no-timestamp')
   const description = take('description') ? rest.shift() : ''
   if (description === undefined) throw new UsageError('Please provide a description')
+  const deadlineSeconds = takeDeadline(rest)
   const force = take('force')
   if (rest.length > 0) throw new UsageError('Invalid Syntax.')
   return reportSnapshot(input, 'snapshot create', async () => {
-    const body = { name, timestamp, description, force }
+    const body = { name, timestamp, description, force, deadlineSeconds }
     const snapshot = await input.api.call('createSnapshot', { name: volume, body })
     return {
       json: { snapshot },
       xml: element('snapCreate', [identity('snapshot', snapshot)]),
-      text: [`snapshot create: success: Snap ${snapshot.name} created successfully`],
+      text: [
+        snapshot.omitted === undefined
+          ? `snapshot create: success: Snap ${snapshot.name} created successfully`
+          : `snapshot create: incomplete: Snap ${snapshot.name} lacks files`,
+      ],
     }
   })
 }
@@ -54,12 +60,13 @@ export const deactivateSnapshot: Command = async input => {
 }
 
 export const restoreSnapshot: Command = async input => {
-  const name = onlyWord(input.words)
+  const force = input.words.length === 2 && input.words[1] === 'force'
+  const name = onlyWord(force ? input.words.slice(0, 1) : input.words)
   const question = `Restoring discards every change to the volume since ${name}. Do you still want to continue?`
   if (!sure(input, question)) return 0
   return reportSnapshot(input, 'snapshot restore', async () => {
     const { snapshots } = await input.api.call('listSnapshots')
-    const volume = await input.api.call('restoreSnapshot', { snapshot: name })
+    const volume = await input.api.call('restoreSnapshot', { snapshot: name, query: { force } })
     const snapshot = snapshots.find(each => each.name === name)
     return {
       json: { volume, snapshot },
@@ -73,12 +80,15 @@ export const restoreSnapshot: Command = async input => {
 }
 
 export const cloneSnapshot: Command = async input => {
-  const [name, snapshot] = input.words
-  if (name === undefined || snapshot === undefined || input.words.length > 2)
-    throw new UsageError('')
+  const [name, snapshot, ...rest] = input.words
+  const deadlineSeconds = takeDeadline(rest)
+  if (name === undefined || snapshot === undefined || rest.length > 0) throw new UsageError('')
   checkName(name)
   return reportSnapshot(input, 'snapshot clone', async () => {
-    const volume = await input.api.call('cloneSnapshot', { snapshot, body: { name } })
+    const volume = await input.api.call('cloneSnapshot', {
+      snapshot,
+      body: { name, deadlineSeconds },
+    })
     return {
       json: { volume },
       xml: element('CloneCreate', [identity('volume', volume)]),
@@ -120,6 +130,11 @@ export const deleteSnapshots: Command = async input => {
       text: snapshots.length === 0 ? [NO_SNAPSHOTS] : removed(),
     }
   })
+}
+
+function takeDeadline(words: string[]): number | undefined {
+  if (words[0] !== 'deadline') return undefined
+  return parseCount('deadline', words.splice(0, 2)[1], SNAPSHOT_DEADLINE_SECONDS_MAX)
 }
 
 function onlyWord(words: readonly string[]): string {

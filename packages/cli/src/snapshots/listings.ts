@@ -184,13 +184,42 @@ function statusLines(snapshot: SnapshotStatus): string[] {
           : `${brick.estimated ? 'about ' : ''}${sizeText(brick.heldBytes)}`,
       ],
     ]
+    if (brick.spareBytes !== undefined) rows.push(['Spare Tree', sizeText(brick.spareBytes)])
     return ['', ...rows.map(([label, value]) => `\t${label.padEnd(17)} :   ${value}`)]
   })
   const head = [`Snap Name : ${snapshot.name}`, `Snap UUID : ${snapshot.id}`]
-  return ['', ...head, ...(remark === undefined ? [] : [`State : ${remark}`]), ...bricks, '']
+  const omitted =
+    snapshot.omitted?.files.map(({ path, reason }) => `Omitted : ${path}: ${reason}`) ?? []
+  const jobs = (snapshot.jobs ?? []).map(({ kind, files, bytes, bytesLeft, reason }) =>
+    [
+      `Job : ${kind}`,
+      `${files} files and ${sizeText(bytes)} done`,
+      bytesLeft && `${sizeText(bytesLeft)} left`,
+      reason,
+    ]
+      .filter(Boolean)
+      .join(', '),
+  )
+  return [
+    '',
+    ...head,
+    ...(remark === undefined ? [] : [`State : ${remark}`]),
+    ...omitted,
+    ...jobs,
+    ...bricks,
+    '',
+  ]
 }
 
-function statusElement({ name, id, bricks }: SnapshotStatus): XmlElement {
+function statusElement({
+  name,
+  id,
+  bricks,
+  complete,
+  degraded,
+  omitted,
+  jobs = [],
+}: SnapshotStatus): XmlElement {
   const elements = bricks.map(brick =>
     element('brick', [
       element('path', brick.brick),
@@ -202,6 +231,7 @@ function statusElement({ name, id, bricks }: SnapshotStatus): XmlElement {
       element('state', brick.state),
       element('method', brick.method ?? 'N/A'),
       element('heldBytes', brick.heldBytes ?? 'N/A'),
+      brick.spareBytes === undefined ? undefined : element('spareBytes', brick.spareBytes),
     ]),
   )
   return element('snapshot', [
@@ -209,6 +239,19 @@ function statusElement({ name, id, bricks }: SnapshotStatus): XmlElement {
     element('uuid', id),
     element('volCount', 1),
     element('volume', [element('brickCount', bricks.length), ...elements]),
+    element('complete', Number(complete)),
+    element('degraded', Number(degraded === true)),
+    ...(omitted?.files ?? []).map(({ path, reason }) =>
+      element('omitted', [element('path', path), element('reason', reason)]),
+    ),
+    ...jobs.map(job =>
+      element(
+        'job',
+        (['id', 'kind', 'files', 'bytes', 'bytesLeft'] as const).map(key =>
+          element(key, job[key] ?? 'N/A'),
+        ),
+      ),
+    ),
   ])
 }
 
@@ -218,9 +261,11 @@ function methodText({ state, method }: SnapshotBrickStatus): string {
   return state === 'unknown' ? `${text} (its server or disk does not reply)` : text
 }
 
-function remarkOf({ state, complete }: SnapshotView): string | undefined {
+function remarkOf({ state, complete, degraded, omitted }: SnapshotView): string | undefined {
   if (state !== 'ready') return STATES[state]
-  return complete ? undefined : 'Incomplete: bricks that had some of its files are gone'
+  if (omitted !== undefined) return `Incomplete: ${omitted.count} files are not included in full`
+  if (!complete) return 'Incomplete: bricks that had some of its files are gone'
+  return degraded === true ? 'Degraded: a brick lacks it until it is rebuilt' : undefined
 }
 
 function remaining({ count, effectiveHardLimit }: SnapshotAllowance): number {

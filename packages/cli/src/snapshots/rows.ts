@@ -19,15 +19,15 @@ export const SNAPSHOT_ROWS: readonly GrammarRow[] = [
   {
     words: 'snapshot create',
     pattern:
-      'snapshot create <snapname> <volname> [no-timestamp] [description <description>] [force]',
-    help: 'take a snapshot; with force, leave out a running brick that fails',
+      'snapshot create <snapname> <volname> [no-timestamp] [description <description>] [deadline <seconds>] [force]',
+    help: 'take a snapshot; with force, accept one that lacks a brick or files',
     helpClass: 'snapshot',
     timeoutSeconds: COPY_SECONDS_MAX,
     run: createSnapshot,
   },
   {
     words: 'snapshot clone',
-    pattern: 'snapshot clone <clonename> <snapname>',
+    pattern: 'snapshot clone <clonename> <snapname> [deadline <seconds>]',
     help: 'create a writable volume from a snapshot',
     helpClass: 'snapshot',
     timeoutSeconds: COPY_SECONDS_MAX,
@@ -35,8 +35,8 @@ export const SNAPSHOT_ROWS: readonly GrammarRow[] = [
   },
   {
     words: 'snapshot restore',
-    pattern: 'snapshot restore <snapname>',
-    help: 'return the stopped volume to a snapshot',
+    pattern: 'snapshot restore <snapname> [force]',
+    help: 'return the stopped volume to a snapshot; with force, despite omitted files or too little space',
     helpClass: 'snapshot',
     timeoutSeconds: COPY_SECONDS_MAX,
     run: restoreSnapshot,

@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest'
+import { RefusedError } from '../api-client.ts'
 import { canAnswer } from './can-answer.ts'
 import { snapshotSchedule } from './settings.ts'
 
@@ -29,4 +30,25 @@ test.each([
     } as never),
   ).toBe(0)
   expect([changed, output.includes('old')]).toEqual([changes, deletes.length > 0])
+})
+
+test.each([
+  [404, true],
+  [503, false],
+])('a preview that fails with %i', async (status, changes) => {
+  vi.mocked(canAnswer).mockResolvedValue(true)
+  let changed = false
+  const call = async (id, { body }) => {
+    if (id === 'planSnapshotSchedule')
+      throw new RefusedError({ message: 'no', exitStatus: 1 } as never, status)
+    changed = true
+    return { volume: 'gv0', keep: body.keep, last: null, next: '', failure: null }
+  }
+  const input = {
+    words: ['gv0', 'weekly', '4'],
+    options: { format: 'text' },
+    terminal: { out() {}, err() {} },
+    api: { call },
+  }
+  expect([await snapshotSchedule(input as never), changed]).toEqual([Number(!changes), changes])
 })

@@ -8,6 +8,7 @@ import {
   type SnapshotSchedule,
   SNAPSHOTS_MAX,
 } from '@ashlar/contract'
+import { RefusedError } from '../api-client.ts'
 import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { report, table } from '../management/output.ts'
@@ -84,8 +85,10 @@ export const snapshotSchedule: Command = async input => {
   const keep: SnapshotRetention = Object.fromEntries(
     counts.map(([period, count]) => [period, parseCount(period, count, SNAPSHOTS_MAX)]),
   )
-  if (!(await acceptsDeletions(input, name, keep))) return 0
-  const schedule = api.call('setSnapshotSchedule', { name, body: { keep } })
+  const accepted = acceptsDeletions(input, name, keep)
+  // A failed preview is reported as the command's failure.
+  if (!(await accepted.catch(() => true))) return 0
+  const schedule = accepted.then(() => api.call('setSnapshotSchedule', { name, body: { keep } }))
   return reportSchedule(input, 'schedule', schedule, set => [
     `snapshot schedule: ${name}: success`,
     ...scheduleLines([set]),
@@ -99,10 +102,13 @@ async function acceptsDeletions(
   keep: SnapshotRetention,
 ): Promise<boolean> {
   if (options.script || options.format !== 'text' || !(await canAnswer())) return true
-  // A server of 0.2.0 has no preview. After another error, the change fails too and reports it.
+  // A server of 0.2.0 has no preview.
   const preview = await api
     .call('planSnapshotSchedule', { name, body: { keep } })
-    .catch(() => undefined)
+    .catch((error: unknown) => {
+      if (error instanceof RefusedError && error.httpStatus === 404) return undefined
+      throw error
+    })
   const deletes = preview?.deletes ?? []
   if (deletes.length === 0) return true
   terminal.out(['The new schedule replaces the present one, and deletes:', ...deletes].join('\n  '))
@@ -203,7 +209,7 @@ function parsePairs(words: readonly string[], keys: readonly string[]): Map<stri
   return pairs
 }
 
-function parseCount(key: string, word: string | undefined, max: number): number {
+export function parseCount(key: string, word: string | undefined, max: number): number {
   const count = /^\d+$/.test(word ?? '') ? Number(word) : 0
   if (count >= 1 && count <= max) return count
   throw new UsageError(`Invalid ${key} ${word}. Expected range 1 - ${max}`)

@@ -1,5 +1,6 @@
 /** The checks that follow each round, when the clients rest, health is ok and `heal info` is empty. */
 
+import { until } from '../cluster/until.ts'
 import { brickDifferences } from './bricks.ts'
 import { BrokenPromise, eventually, explain, requireNone } from './broken-promise.ts'
 import { exactly, violations } from './history.ts'
@@ -12,6 +13,8 @@ import { observeAll } from './workloads/index.ts'
 const BACKGROUND_MS_MAX = 10_000
 const BRICKS_AGREE = 'the bricks agree when health is ok and heal info is empty'
 const STATE_HAS_ROWS = "the table of a brick's state has every entry and internal xattr"
+
+const REBUILD_MS_MAX = 300_000
 
 /** Compares a snapshot or its clone with the model. Later reads must return the same facts. */
 export async function compareSnapshot(
@@ -51,6 +54,12 @@ const CHECKS: Readonly<Record<string, (rig: Rig) => Promise<string[]>>> = {
   },
 
   async 'a snapshot holds the volume as it was'(rig) {
+    if (rig.snapshots.length > 0)
+      await until(
+        'new bricks have the snapshots',
+        REBUILD_MS_MAX,
+        async () => !(await rig.site.gluster('snapshot info')).includes('Degraded'),
+      )
     const findings: string[] = []
     for (const snapshot of rig.snapshots)
       findings.push(

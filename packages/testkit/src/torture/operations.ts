@@ -26,15 +26,14 @@ async function takeSnapshot({ rig, site }: Scene): Promise<Snapshot> {
   const [name, beganMs] = [rig.uniqueName('snapshot'), performance.now()]
   await site.gluster(`snapshot create ${name} VOL no-timestamp`)
   // A snapshot looks like a power failure at some moment of the command.
-  const snapshot = { name, expected: rig.history.expectation(beganMs, true), isRestorable: true }
+  const snapshot = { name, expected: rig.history.expectation(beganMs, true) }
   await site.gluster(`snapshot activate ${name}`)
   rig.snapshots.push(snapshot)
   return snapshot
 }
 
 async function someSnapshot(scene: Scene): Promise<Snapshot> {
-  const snapshot =
-    scene.rig.snapshots.find(each => each.isRestorable) ?? (await takeSnapshot(scene))
+  const snapshot = scene.rig.snapshots[0] ?? (await takeSnapshot(scene))
   await scene.rig.load.work()
   return snapshot
 }
@@ -52,9 +51,8 @@ async function brickOfVictim({ site, victim, random }: Scene): Promise<Brick> {
   return random.pick(own.length > 0 ? own : bricks)
 }
 
-async function addSet({ rig, site }: Scene): Promise<void> {
+async function addSet({ site }: Scene): Promise<void> {
   await site.gluster(`volume add-brick VOL ${site.newSets(1)} force`)
-  for (const snapshot of rig.snapshots) snapshot.isRestorable = false
 }
 
 export const OPERATIONS = {

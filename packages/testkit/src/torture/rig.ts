@@ -18,8 +18,6 @@ const CLIENT_MACHINES = [21, 22]
 export interface Snapshot {
   readonly name: string
   expected: Expectation
-  /** False once sets were added or removed. */
-  isRestorable: boolean
 }
 
 export interface RigOptions {

@@ -37,3 +37,13 @@ export function describeCheck(job: JobProgress): string {
     .filter(Boolean)
     .join(' · ')
 }
+
+export function describeCopy({ files, bytes, scanned, skipped, seconds }: JobProgress): string {
+  return [
+    scanned > 0 && `${count(scanned, 'object')} checked`,
+    `${count(files, 'file')} copied (${formatBytes(bytes)}) in ${formatDuration(seconds)}`,
+    skipped > 0 && `${skipped} omitted`,
+  ]
+    .filter(Boolean)
+    .join(' · ')
+}

@@ -6,7 +6,7 @@ import { count, formatTime } from '../../format.ts'
 import { Status, type Tone } from '../../ui/status.tsx'
 import { VolumeLink } from '../../ui/volume-link.tsx'
 import { JobActions } from './job-actions.tsx'
-import { describeCheck, describeProgress, percentDone } from './job-progress.ts'
+import { describeCheck, describeCopy, describeProgress, percentDone } from './job-progress.ts'
 
 const PROBLEMS_SHOWN_MAX = 100
 
@@ -20,6 +20,10 @@ const KINDS: Readonly<Record<PoolJob['kind'], string>> = {
   check: 'Check',
   provision: 'Provision',
   grow: 'Grow',
+  snapshot: 'Take a snapshot',
+  restore: 'Restore a snapshot',
+  clone: 'Clone a snapshot',
+  'snapshot-heal': 'Heal a snapshot',
 }
 
 const STATES: Readonly<Record<JobState, { tone: Tone; label: string }>> = {
@@ -32,10 +36,10 @@ const STATES: Readonly<Record<JobState, { tone: Tone; label: string }>> = {
 const WAITING = { tone: 'warning', label: 'Waiting' } as const
 
 /** The job runs, can be resumed, or waits for its commit. */
-export function isOpen({ state, kind, servers }: PoolJob): boolean {
+export function isOpen({ state, kind, servers, snapshot }: PoolJob): boolean {
   // Provisioning that moves no data has ended before it is listed, also if it has failed.
   if (kind === 'provision' || (kind === 'grow' && servers.length === 0)) return false
-  if (kind === 'check') return state === 'running'
+  if (snapshot !== undefined || kind === 'check') return state === 'running'
   return state !== 'completed' || kind === 'remove-brick' || kind === 'replace-brick'
 }
 
@@ -43,12 +47,17 @@ export function JobRow({ job }: { job: PoolJob }) {
   const { tone, label } = job.waiting ? WAITING : STATES[job.state]
   const newBricks = job.created.brickIds.length
   const restarts = job.kind === 'pool-restart'
+  const describe =
+    job.kind === 'check'
+      ? describeCheck
+      : job.snapshot === undefined
+        ? describeProgress
+        : describeCopy
   const details = [
+    job.snapshot,
     job.bricks.join(', '),
     newBricks > 0 && `${count(newBricks, 'brick')} created`,
-    restarts
-      ? `Processes restarted: ${job.files}`
-      : job.servers.length > 0 && (job.kind === 'check' ? describeCheck : describeProgress)(job),
+    restarts ? `Processes restarted: ${job.files}` : job.servers.length > 0 && describe(job),
     ...(restarts ? new Set(job.problems.map(({ reason }) => `Left out: ${reason}`)) : []),
     job.currentFile && `Copying ${job.currentFile}`,
     job.reason,
@@ -66,7 +75,7 @@ export function JobRow({ job }: { job: PoolJob }) {
           </Text>
         )}
         <Group gap="xs" ml="auto">
-          {isOpen(job) && <JobActions job={job} />}
+          {isOpen(job) && job.snapshot === undefined && <JobActions job={job} />}
         </Group>
       </Group>
       {isOpen(job) && !restarts && job.kind !== 'check' && job.warnings === undefined && (
@@ -84,6 +93,7 @@ export function JobRow({ job }: { job: PoolJob }) {
 
 function Bar({ job }: { job: PoolJob }) {
   const done = percentDone(job)
+  if (done === undefined && job.snapshot !== undefined) return null
   const running = job.state === 'running' && !job.waiting
   return (
     <Group gap="sm" wrap="nowrap">
@@ -101,10 +111,10 @@ function Bar({ job }: { job: PoolJob }) {
   )
 }
 
-function UnmovedFiles({ job: { problems } }: { job: PoolJob }) {
+function UnmovedFiles({ job: { problems, snapshot } }: { job: PoolJob }) {
   return (
     <Text component="details" size="xs">
-      <summary>Files that were not moved</summary>
+      <summary>Files that were not {snapshot === undefined ? 'moved' : 'copied in full'}</summary>
       <ul>
         {problems.slice(0, PROBLEMS_SHOWN_MAX).map(({ path, outcome, reason }, index) => (
           <li key={index}>

@@ -13,7 +13,10 @@ import { JobRow, isOpen } from './job-row.tsx'
 export function JobsPage() {
   const jobs = useJobs()
   return (
-    <Page title="Jobs" subtitle="Provisioning, rebalancing, and draining or moving bricks">
+    <Page
+      title="Jobs"
+      subtitle="Provisioning, rebalancing, snapshots, and draining or moving bricks"
+    >
       <Panel flush>
         <Loaded query={jobs}>{data => <JobList jobs={data} />}</Loaded>
       </Panel>

@@ -2,6 +2,7 @@
 
 import type { SnapshotPeriod, SnapshotRetention, SnapshotSchedule } from '@ashlar/contract'
 import { Group, Stack, Text, TextInput } from '@mantine/core'
+import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { call } from '../../api/client.ts'
 import { useSchedules } from '../../api/queries.ts'
@@ -68,15 +69,25 @@ function ScheduleDialog({
   const kept = Object.entries(counts).filter(([, count]) => Number(count) > 0)
   const keep = Object.fromEntries(kept.map(([period, count]) => [period, Number(count)]))
   const ends = kept.length === 0 && schedule !== undefined
+  const plan = useQuery({
+    queryKey: ['schedule-plan', name, keep],
+    queryFn: () => call('planSnapshotSchedule', { name, body: { keep } }),
+    enabled: kept.length > 0,
+    retry: false,
+  })
+  const deletes = plan.data?.deletes ?? []
+  const save = async () => {
+    const latest = await plan.refetch({ throwOnError: true })
+    if (latest.data?.deletes?.some(each => !deletes.includes(each)))
+      throw new Error('Check the snapshots that this deletes, and save again.')
+    return call('setSnapshotSchedule', { name, body: { keep } })
+  }
   return (
     <ChangeDialog
+      destructive={deletes.length > 0}
       title={`Schedule snapshots of ${name}`}
       submit={ends ? 'End the schedule' : 'Save'}
-      run={() =>
-        ends
-          ? call('deleteSnapshotSchedule', { name })
-          : call('setSnapshotSchedule', { name, body: { keep } })
-      }
+      run={() => (ends ? call('deleteSnapshotSchedule', { name }) : save())}
       done={ends ? 'The schedule has ended. Its snapshots stay.' : 'The schedule is saved.'}
     >
       <Text>
@@ -95,6 +106,9 @@ function ScheduleDialog({
           />
         ))}
       </Group>
+      {deletes.length > 0 && (
+        <Notice tone="warning">Saving deletes these snapshots: {deletes.join(', ')}</Notice>
+      )}
     </ChangeDialog>
   )
 }

@@ -66,16 +66,18 @@ function Name({ snapshot: { name, description } }: { snapshot: SnapshotView }) {
   )
 }
 
-function State({ snapshot: { state, complete, active } }: { snapshot: SnapshotView }) {
+function State({ snapshot: { state, complete, degraded, active } }: { snapshot: SnapshotView }) {
   if (state === 'foreign') return <Status tone="neutral">Left by GlusterFS</Status>
   if (state === 'creating') return <Status tone="neutral">Being created</Status>
   if (!complete) return <Status tone="warning">Lacks files</Status>
+  if (degraded) return <Status tone="warning">Less redundancy</Status>
   return active ? <Status tone="ok">Active</Status> : <Status tone="neutral">Not active</Status>
 }
 
 function Actions({ snapshot, started }: { snapshot: SnapshotView; started: boolean }) {
   const show = useShowDialog()
-  const { name, state, active, complete } = snapshot
+  const { name, state, active } = snapshot
+  const usable = snapshot.complete || snapshot.omitted !== undefined
   if (state === 'foreign') return null
   const ready = state === 'ready'
   const actions = [
@@ -84,11 +86,11 @@ function Actions({ snapshot, started }: { snapshot: SnapshotView; started: boole
       dialog: <ActivationDialog snapshot={snapshot} />,
       disabled: !ready,
     },
-    { label: 'Clone', dialog: <CloneDialog snapshot={snapshot} />, disabled: !ready || !complete },
+    { label: 'Clone', dialog: <CloneDialog snapshot={snapshot} />, disabled: !ready || !usable },
     {
       label: started ? 'Restore (stop the volume first)' : 'Restore',
       dialog: <RestoreDialog snapshot={snapshot} />,
-      disabled: !ready || !complete || started,
+      disabled: !ready || !usable || started,
     },
     { label: 'Delete', dialog: <DeleteDialog snapshot={snapshot} /> },
   ]

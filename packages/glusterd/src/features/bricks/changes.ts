@@ -30,6 +30,7 @@ import { runOperation } from '../shared/operation.ts'
 import { findBrick, placeBricks, refuseOneServer } from '../shared/placement.ts'
 import type { HookCall } from '../shared/procedures.ts'
 import { volumeProcesses } from '../shared/status.ts'
+import { refuseLastCopy } from '../snapshots/last-copy.ts'
 import { NewDirectories } from './new-directories.ts'
 import { grownShape } from './shape-change.ts'
 
@@ -77,6 +78,7 @@ export class BrickChanges {
       }
       const old = await this.#brick(volume, brick)
       await requireNoConflict(this.#context, volume, 'new-bricks', jobInProgress(name))
+      await refuseLastCopy(this.#context, volume, old)
       const request = { volume: name, firstId: 0, bricks: [replacement] }
       const [placed] = await placeBricks(request, this.#context.pool)
       // It inherits the id, under which the other bricks record what it lacks.
@@ -96,6 +98,7 @@ export class BrickChanges {
       const brick = await this.#brick(volume, request.brick)
       if (!context.pool.links.isConnected(brick.peer)) throw notConnected(brick)
       if (request.step === 'commit') await this.#checkReset(volume, brick, request)
+      else await refuseLastCopy(context, volume, brick)
       const down = await context.updateVolume(name, latest => ({
         ...latest,
         bricks: latest.bricks.map(each =>

@@ -62,6 +62,15 @@ const CATALOG = {
   ],
   SNAPSHOT_CREATED: ['info', 'Snapshot {snapshot_name} of {volume_name} was created.'],
   SNAPSHOT_CREATE_FAILED: ['warning', 'Snapshot {snapshot_name} of {volume_name} failed: {error}'],
+  SNAPSHOT_INCOMPLETE: [
+    'warning',
+    'Snapshot {snapshot_name} of {volume_name} is incomplete: {error}',
+  ],
+  SNAPSHOT_HEALED: ['info', 'Snapshot {snapshot_name} was healed on {brick}.'],
+  SNAPSHOT_HEAL_FAILED: [
+    'warning',
+    'Snapshot {snapshot_name} cannot be healed on {brick}: {error}',
+  ],
   SNAPSHOT_ACTIVATED: ['info', 'Snapshot {snapshot_name} was activated.'],
   SNAPSHOT_DEACTIVATED: ['info', 'Snapshot {snapshot_name} was deactivated.'],
   SNAPSHOT_DELETED: ['info', 'Snapshot {snapshot_name} of {volume_name} was deleted.'],

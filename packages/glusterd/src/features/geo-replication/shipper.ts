@@ -48,8 +48,9 @@ export class Shipper {
 
   async #step(session: Session): Promise<void> {
     const { definition } = this.#context.pool.state
+    // An incomplete snapshot must not complete a checkpoint.
     const ready = snapshotRecords(definition).filter(
-      each => each.volume === session.volumeId && each.state === 'ready',
+      each => each.volume === session.volumeId && each.state === 'ready' && !each.omitted,
     )
     const { sent, sending } = session.shipment
     if (sending === null) {

@@ -3,7 +3,12 @@
  * destination brick running beside the volume, and the source brick copies itself to it.
  */
 
-import { ManagementError, type MoveBrickRequest, type VolumeWithJob } from '@ashlar/contract'
+import {
+  type JobView,
+  ManagementError,
+  type MoveBrickRequest,
+  type VolumeWithJob,
+} from '@ashlar/contract'
 import {
   movementOf,
   type Operation,
@@ -18,7 +23,7 @@ import { type Brick, brickName, changed, setWidth, type Volume } from '../../mod
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
 import { newJobId } from '../shared/job-id.ts'
 import { collectProgress, commitJob, requireNoConflict, withJobChange } from '../shared/jobs.ts'
-import { commitStep, withLockedVolume } from '../shared/operation.ts'
+import { commitStep, subvolumeNotices, withLockedVolume } from '../shared/operation.ts'
 import { findBrick, placeBricks } from '../shared/placement.ts'
 import { volumeProcesses } from '../shared/status.ts'
 import { SEAL_MS_MAX } from './director.ts'
@@ -71,7 +76,7 @@ async function start(
   // The job inherits the operation's id, and with it the claim on the directory.
   const id = newJobId(pool.env)
   const plan = { id, phase: 'claiming', pending: changed(volume, { bricks }) } as const
-  await withLockedVolume(context, volume, plan, async operation => {
+  const notices = await withLockedVolume(context, volume, plan, async operation => {
     const claim = { volume: name, force, move: true }
     const [claimed] = await context.prepare({ claim }, [destination])
     const { realPath = path, mountDirectory = '' } = claimed ?? {}
@@ -90,13 +95,14 @@ async function start(
     await commitStep(context, operation, definition =>
       withJobChange(context, withoutOperation(definition, name), { volume, replaced, job }),
     )
+    return subvolumeNotices(claimed?.subvolume === true ? [destination] : [])
   })
   const { failures } = await context.apply({ volume: name })
   const own = failures.filter(failure => failure.server === peer && failure.path === path)
   const move = moveOf(pool.state.definition, name)
   if (own.length > 0 && move !== undefined) await abort(context, move)
   context.throwFailures(own, 'BRICK_START_FAILED')
-  return withProgress(context, name)
+  return withProgress(context, name, notices)
 }
 
 /** Resuming also restarts a source or destination that has died, and retries after a failure. */
@@ -129,7 +135,8 @@ async function commit(context: CommandContext, move: Move): Promise<VolumeWithJo
   const { volume, job, source, destination, pending } = move
   const { name } = volume
   requireStarted(volume)
-  const { state, reason, warnings } = await collectProgress(context, volume, job)
+  const progress = await collectProgress(context, volume, job)
+  const { state, reason, warnings } = progress
   if (state !== 'completed') {
     const paused = state === 'stopped' ? "it is paused, and 'start' resumes it" : undefined
     const why = warnings?.[0] ?? paused ?? reason ?? 'files are still being copied'
@@ -154,7 +161,9 @@ async function commit(context: CommandContext, move: Move): Promise<VolumeWithJo
     )
   })
   const { warnings: notices } = await context.apply({ volume: name, heal: true })
-  return context.view(pending, { warnings: [...losses, ...notices] })
+  // Without force the source has sealed only because those files were repaired.
+  const left = job.parameters.force ? omissionsOf(progress) : []
+  return context.view(pending, { warnings: [...left, ...losses, ...notices] })
 }
 
 async function runStep(
@@ -172,12 +181,27 @@ async function runStep(
   throw outcome?.error instanceof ManagementError ? outcome.error : notConnected(brick)
 }
 
-async function withProgress(context: CommandContext, name: string): Promise<VolumeWithJob> {
+async function withProgress(
+  context: CommandContext,
+  name: string,
+  notices: readonly string[] = [],
+): Promise<VolumeWithJob> {
   const volume = context.find(name)
   const record = movementOf(context.pool.state.definition, name)
   if (record === undefined) return context.view(volume)
   const job = await collectProgress(context, volume, record)
-  return { ...context.view(volume, { warnings: job.warnings ?? [] }), job }
+  return {
+    ...context.view(volume, {
+      warnings: [...notices, ...omissionsOf(job), ...(job.warnings ?? [])],
+    }),
+    job,
+  }
+}
+
+function omissionsOf({ problems, skipped }: JobView): string[] {
+  const named = problems.map(({ path, reason }) => `${path} is not copied in full: ${reason}.`)
+  const more = skipped - named.length
+  return more > 0 ? [...named, `The old brick's log names ${more} more such files.`] : named
 }
 
 async function requireSameBricks(

@@ -96,10 +96,10 @@ export class MoveDirector {
       bytesLeft,
       scanned: files,
       failures: 0,
-      skipped: 0,
+      skipped: report.omitted?.count ?? 0,
       seconds,
       secondsLeft: bytesLeft === null || bytes === 0 ? null : (seconds * bytesLeft) / bytes,
-      problems: [],
+      problems: report.omitted?.files.map(file => ({ ...file, outcome: 'skipped' })) ?? [],
       currentFile,
       ...(reason === undefined ? {} : { reason }),
     }
@@ -139,6 +139,7 @@ export class MoveDirector {
     const { volume, destination } = move
     const request: MoveRequest = {
       action,
+      force: move.job.parameters.force,
       secret: `${move.job.id}:${volume.password}`,
       position: [state.position.epoch, state.position.generation],
       destination: {

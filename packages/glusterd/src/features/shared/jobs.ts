@@ -47,7 +47,7 @@ export async function collectProgress(
   const warnings = outcomes
     .filter(({ reply }) => reply === undefined)
     .map(({ server }) => `${pool.nameOf(server)} is unreachable. Its progress is not included.`)
-  const total = sum(servers)
+  const total = sumProgress(servers)
   const heldUp = servers.some(({ state, reason }) => state === 'running' && reason !== undefined)
   const waiting = heldUp || (warnings.length > 0 && !job.stopped)
   return {
@@ -132,7 +132,7 @@ export function isActive(job: JobView | undefined): boolean {
   return job?.servers.some(({ state }) => state === 'running') === true
 }
 
-function sum(servers: readonly ServerJobProgress[]): JobProgress {
+export function sumProgress(servers: readonly ServerJobProgress[]): JobProgress {
   const add = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0)
   const max = (values: readonly number[]): number => Math.max(0, ...values)
   const ifKnown = (

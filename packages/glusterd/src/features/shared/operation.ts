@@ -114,9 +114,11 @@ async function complete(
   const claim = { volume: name, force }
   const required = incomingBricks(current, request.pending)
   const claimed = await context.prepare({ claim, hook }, required)
-  const notices: string[] = []
+  const notices = subvolumeNotices(
+    required.filter(brick => claimed.some(({ id, subvolume }) => id === brick.id && subvolume)),
+  )
   const bricks = request.pending.bricks.map(brick => {
-    const { oldFiles, ...place } = claimed.find(({ id }) => id === brick.id) ?? {}
+    const { oldFiles, subvolume: _, ...place } = claimed.find(({ id }) => id === brick.id) ?? {}
     if (oldFiles !== undefined) notices.push(oldFilesNotice(brick, oldFiles))
     return { ...brick, ...place }
   })
@@ -169,6 +171,14 @@ async function complete(
   )
   const applied = await context.apply({ volume: name, heal: true, hook })
   return { volume: pending, applied: { ...applied, warnings: [...notices, ...applied.warnings] } }
+}
+
+export function subvolumeNotices(bricks: readonly Brick[]): string[] {
+  if (bricks.length === 0) return []
+  return [
+    `These bricks were created as btrfs subvolumes: ${bricks.map(brickName).join(', ')}. A btrfs snapshot of their ` +
+      'parent, or a backup that stays on one file system, omits their files. Add their paths to such backups.',
+  ]
 }
 
 function oldFilesNotice(brick: Brick, directory: string): string {

@@ -15,7 +15,8 @@ export function blameOf(
 ): EmptyBricks | null {
   const set = inSets(volume.bricks, setWidth(volume)).find(each => each.includes(brick)) ?? []
   const children = set.map(({ id }) => id).filter(id => lacking.includes(id))
-  if (children.length === 0) return null
+  // A set that was added after the snapshot starts empty, as it did then.
+  if (children.length === 0 || children.length === set.length) return null
   if (volume.kind !== 'disperse') return { kind: 'replicate', children }
   return lacking.includes(brick.id) ? null : { kind: 'disperse' }
 }

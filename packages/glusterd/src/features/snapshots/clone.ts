@@ -12,56 +12,64 @@ import { snapshotVolume } from '../../model/definition/snapshot.ts'
 import { unsupportedReason } from '../../model/support/unsupported.ts'
 import { serversOf, translatorPrefix, type Volume } from '../../model/volume/volume.ts'
 import type { CommandContext } from '../shared/command-context.ts'
-import { commitStep, withLockedVolume } from '../shared/operation.ts'
+import { newJobId } from '../shared/job-id.ts'
+import { commitStep, subvolumeNotices, withLockedVolume } from '../shared/operation.ts'
 import { placeBricks } from '../shared/placement.ts'
 import type { HookCall } from '../shared/procedures.ts'
 import { requireUnusedName } from '../volumes/lifecycle.ts'
+import type { JobStep, SnapshotJobs } from './jobs.ts'
 import { findAgain, findReady, type Found, type RecordEvents, snapshotEvent } from './lookup.ts'
 import { SNAPSHOT_CLONE } from './procedures.ts'
 import { about, lackingBricks, pollServers } from './servers.ts'
+import { flawsOf } from './unhealed.ts'
 
 /** They describe what the origin is doing, and would keep the clone from being writable. */
 const UNINHERITED_OPTIONS = ['features.read-only', 'features.barrier']
 
 export async function cloneSnapshot(
   context: CommandContext,
+  jobs: SnapshotJobs,
   record: RecordEvents,
   snapshotName: string,
-  name: string,
+  { name, deadlineSeconds }: Pick<JobStep, 'deadlineSeconds'> & { readonly name: string },
 ): Promise<VolumeView> {
   const { found, lacking, plan } = await context.change(async () => {
     const source = findReady(context, snapshotName)
     requireUnusedName(context, name)
     const pending = await clonedVolume(context, source, name)
-    const id = context.pool.env.random.bytes(16).toString('hex')
+    const id = newJobId(context.pool.env)
     const operation = { id, phase: 'claiming', pending } as const
     return { found: source, lacking: await lackingBricks(context, source), plan: operation }
   })
   const hook: HookCall = { operation: 'create', volume: name, words: [] }
+  const warnings = await flawsOf(context, found, lacking)
+  const step = { ...found, id: plan.id, kind: 'clone', step: 'command', deadlineSeconds } as const
   try {
     // Other commands run during the copy. The operation reserves the name, and the claims the directories.
-    await withLockedVolume(context, undefined, plan, async operation => {
-      const { pending } = operation
-      findAgain(context.pool.state.definition, found.snapshot.id)
-      const claim = { volume: name, force: true }
-      const claimed = await context.prepare({ claim, hook }, pending.bricks)
-      const request = {
-        ...about(context, found.snapshot),
-        clone: name,
-        operation: plan.id,
-        lacking,
-      }
-      await pollServers(context, serversOf(pending.bricks), SNAPSHOT_CLONE, request)
-      const bricks = pending.bricks.map(brick => {
-        const { realPath = brick.path, mountDirectory = '' } =
-          claimed.find(({ id }) => id === brick.id) ?? {}
-        return { ...brick, realPath, mountDirectory }
-      })
-      await commitStep(context, operation, definition => {
-        const published = withVolume(withoutOperation(definition, name), { ...pending, bricks })
-        return withAccessOf(published, found.origin, pending)
-      })
-    })
+    await jobs.run(step, (_, signal) =>
+      withLockedVolume(context, undefined, plan, async operation => {
+        const { pending } = operation
+        findAgain(context.pool.state.definition, found.snapshot.id)
+        const claim = { volume: name, force: true }
+        const claimed = await context.prepare({ claim, hook }, pending.bricks)
+        const request = {
+          ...about(context, found.snapshot),
+          clone: name,
+          operation: plan.id,
+          lacking,
+        }
+        await pollServers(context, serversOf(pending.bricks), SNAPSHOT_CLONE, request, signal)
+        const bricks = pending.bricks.map(brick => {
+          const { realPath = brick.path, mountDirectory = '' } =
+            claimed.find(({ id }) => id === brick.id) ?? {}
+          return { ...brick, realPath, mountDirectory }
+        })
+        await commitStep(context, operation, definition => {
+          const published = withVolume(withoutOperation(definition, name), { ...pending, bricks })
+          return withAccessOf(published, found.origin, pending)
+        })
+      }),
+    )
   } catch (error) {
     const values = { clone_name: name, error: (error as Error).message }
     record([snapshotEvent('SNAPSHOT_CLONE_FAILED', found, values)])
@@ -71,7 +79,13 @@ export async function cloneSnapshot(
     snapshotEvent('SNAPSHOT_CLONED', found, { clone_name: name, clone_uuid: plan.pending.id }),
   ])
   const applied = await context.apply({ volume: name, hook })
-  return context.view(context.find(name), applied)
+  const subvolumes = plan.pending.bricks.filter(({ id }) => found.snapshot.methods[id] === 'btrfs')
+  warnings.push(
+    ...(await jobs.omissionsOf(plan.id)),
+    ...subvolumeNotices(subvolumes),
+    ...applied.warnings,
+  )
+  return context.view(context.find(name), { warnings })
 }
 
 /** Each brick is `PATH-NAME`, beside the origin's. The ids stay, because the files' xattrs name them. */

@@ -34,12 +34,15 @@ import type { CommandContext } from '../shared/command-context.ts'
 import { isActive, volumeJob } from '../shared/jobs.ts'
 import { cutVolume } from './cut.ts'
 import { foreignSnapshots } from './foreign.ts'
+import type { JobShare } from './job-share.ts'
+import type { SnapshotJobs } from './jobs.ts'
 import { allowanceOf, settingsOf } from './limits.ts'
 import {
   findAgain,
   findVolume,
   type Found,
   foundById,
+  omissionsText,
   type RecordEvents,
   snapshotEvent,
   snapshotViewOf,
@@ -61,10 +64,12 @@ export class Creator {
   /** The snapshots that this process is creating, by id. */
   readonly running = new Map<string, AbortController>()
   readonly #context: CommandContext
+  readonly #jobs: SnapshotJobs
   readonly #record: RecordEvents
 
-  constructor(context: CommandContext, record: RecordEvents) {
+  constructor(context: CommandContext, jobs: SnapshotJobs, record: RecordEvents) {
     this.#context = context
+    this.#jobs = jobs
     this.#record = record
     const { state } = context.pool
     state.on('change', () => {
@@ -86,7 +91,7 @@ export class Creator {
     this.running.set(id, abort)
     const begun = this.#context.change(() => this.#begin(id, volume, order))
     const completed = begun
-      .then(found => this.#completeOrUndo(found, order.force === true, abort.signal))
+      .then(found => this.#run(found, order, abort))
       .finally(() => this.running.delete(id))
     if (order.wait !== false) return completed
     // The event and the log report a failure.
@@ -152,11 +157,39 @@ export class Creator {
     )
   }
 
-  async #completeOrUndo(found: Found, force: boolean, signal: AbortSignal): Promise<SnapshotView> {
+  #run(
+    found: Found,
+    { force = false, due, deadlineSeconds }: SnapshotOrder,
+    abort: AbortController,
+  ): Promise<SnapshotView> {
+    const step = {
+      ...found,
+      id: found.snapshot.id,
+      kind: 'snapshot',
+      step: 'command',
+      deadlineSeconds,
+    } as const
+    const work = async (share: JobShare, signal: AbortSignal): Promise<SnapshotView> => {
+      const view = await this.#completeOrUndo(found, force, signal, share)
+      if (view.omitted === undefined) return view
+      const message = `Snapshot ${view.name} was created, but is incomplete. ${omissionsText(view.omitted)}`
+      // Health reports a scheduled one. Another attempt would omit the same files.
+      if (!force && due === undefined) throw new ManagementError('SNAPSHOT_FAILED', message)
+      return { ...view, warnings: [message, ...(view.warnings ?? [])] }
+    }
+    return this.#jobs.run(step, work, abort)
+  }
+
+  async #completeOrUndo(
+    found: Found,
+    force: boolean,
+    signal: AbortSignal,
+    share: JobShare,
+  ): Promise<SnapshotView> {
     const { env, store } = this.#context.pool
     const { id, name } = found.snapshot
     try {
-      return await this.#complete(found, force, signal)
+      return await this.#complete(found, force, signal, share)
     } catch (error) {
       const reason = (error as Error).message
       env.log.warning('a snapshot failed', { snapshot: name, reason })
@@ -174,11 +207,16 @@ export class Creator {
     }
   }
 
-  async #complete(begun: Found, force: boolean, signal: AbortSignal): Promise<SnapshotView> {
+  async #complete(
+    begun: Found,
+    force: boolean,
+    signal: AbortSignal,
+    share: JobShare,
+  ): Promise<SnapshotView> {
     const context = this.#context
     const { state } = context.pool
     const job = movementOf(state.definition, begun.origin.name)
-    const { warnings: notices, ...cut } = await cutVolume(context, begun, force, signal)
+    const { warnings: notices, ...cut } = await cutVolume(context, begun, force, signal, share)
     const warnings = [...notices]
     let found = await this.#advance(begun, ({ snapshot, origin }, definition) => {
       const { bricks } = snapshot.layout
@@ -195,8 +233,13 @@ export class Creator {
       )
       warnings.push(...(await settle(context, found)))
     }
+    if (signal.reason instanceof ManagementError) throw signal.reason
     found = await this.#advance(found, withReady)
     this.#record([snapshotEvent('SNAPSHOT_CREATED', found)])
+    if (cut.omitted)
+      this.#record([
+        snapshotEvent('SNAPSHOT_INCOMPLETE', found, { error: omissionsText(cut.omitted) }),
+      ])
     // The snapshot exists, whatever happens to the older ones.
     warnings.push(...(await this.#keepSoftLimit(found).catch((error: Error) => [error.message])))
     return snapshotViewOf(found, [...warnings, ...(await context.apply()).warnings])

@@ -2,16 +2,23 @@
 
 import { ManagementError } from '@ashlar/contract'
 import { type SnapshotBrick, type SnapshotReport, takeSnapshot } from '@ashlar/brick'
+import { snapshotRefused } from '../../model/definition/snapshot-loss.ts'
 import type { Snapshot } from '../../model/definition/snapshot.ts'
 import { inSets, isAvailable } from '../../model/volume/topology.ts'
 import { brickName, isArbiter, setWidth } from '../../model/volume/volume.ts'
 import type { CommandContext } from '../shared/command-context.ts'
+import type { JobShare } from './job-share.ts'
 import { BRICK_REPLY_MS_MAX } from './local-bricks.ts'
-import type { Found } from './lookup.ts'
+import { type Found, omissionsText } from './lookup.ts'
 import { SNAPSHOT_CALL } from './procedures.ts'
 import { about } from './servers.ts'
+import { STALL_MS_MAX, STALLED } from './tasks.ts'
+import { unhealedFiles } from './unhealed.ts'
 
-export interface Cut extends Pick<Snapshot, 'methods' | 'created' | 'pauseMs'> {
+/** The omitted files that a snapshot's record names. */
+const NAMED_FILES_MAX = 10
+
+export interface Cut extends Pick<Snapshot, 'methods' | 'created' | 'pauseMs' | 'omitted'> {
   readonly warnings: readonly string[]
 }
 
@@ -29,6 +36,7 @@ export async function cutVolume(
   { snapshot, origin }: Found,
   force: boolean,
   signal: AbortSignal,
+  share: JobShare,
 ): Promise<Cut> {
   const { pool } = context
   const width = setWidth(origin)
@@ -60,8 +68,11 @@ export async function cutVolume(
     return { id: brick.id, name, set: Math.floor(n / width), hasData: !isArbiter(origin, n), call }
   })
   const sets = inSets(members, width)
+  const { clock } = pool.env
+  let last = { text: '', at: clock.monotonic() }
+  let reports: [Member, SnapshotReport][] = []
   const outcome = await takeSnapshot({
-    clock: pool.env.clock,
+    clock,
     id: snapshot.id,
     volumeId: snapshot.id,
     recycle: snapshot.due !== undefined,
@@ -72,9 +83,33 @@ export async function cutVolume(
       present.some(({ hasData }) => hasData) &&
       isAvailable(origin, sets[set]?.map(member => present.includes(member)) ?? []),
     signal,
+    onProgress(latest) {
+      reports = [...latest]
+      for (const [member, report] of reports) share.reporter(member)(report)
+      const text = reports.map(([, { phase, files, bytes }]) => [phase, files, bytes]).join()
+      if (text !== last.text) last = { text, at: clock.monotonic() }
+      if (clock.monotonic() - last.at > STALL_MS_MAX) throw new Error(STALLED)
+    },
   }).catch((error: Error) => {
+    if (signal.reason instanceof ManagementError) throw signal.reason
     throw new ManagementError('SNAPSHOT_FAILED', refusal ?? error.message)
   })
+  const absent = [...outcome.dropped.keys()].map(({ id }) => id)
+  const unhealed = await unhealedFiles(context, { snapshot, origin }, absent, true)
+  if (unhealed.count > 0 && !force)
+    throw snapshotRefused(
+      `A brick is down while heals are pending. ${omissionsText(unhealed)} Start the brick, or use force.`,
+    )
+  const parts = [
+    unhealed,
+    ...reports.flatMap(([{ name }, { omitted }]) =>
+      omitted === undefined
+        ? []
+        : { ...omitted, files: omitted.files.map(file => ({ ...file, path: name + file.path })) },
+    ),
+  ]
+  for (const part of parts) share.omit(part)
+  const count = parts.reduce((sum, part) => sum + part.count, 0)
   const copies = [...outcome.taken].filter(([, method]) => method === 'copy')
   const warnings = [...outcome.dropped].map(
     ([{ name }, reason]) => `Brick ${name} does not have the snapshot: ${reason}`,
@@ -90,5 +125,8 @@ export async function cutVolume(
     created: new Date(outcome.cutAt).toISOString(),
     pauseMs: Math.round(outcome.pauseMs),
     warnings,
+    ...(count > 0 && {
+      omitted: { count, files: parts.flatMap(({ files }) => files).slice(0, NAMED_FILES_MAX) },
+    }),
   }
 }

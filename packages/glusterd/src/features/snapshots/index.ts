@@ -11,16 +11,21 @@ import type { Feature } from '../shared/feature.ts'
 import { activateSnapshot, deactivateSnapshot } from './activation.ts'
 import { cloneSnapshot } from './clone.ts'
 import { Creator } from './creator.ts'
+import { Healer } from './healer.ts'
+import { SnapshotJobs } from './jobs.ts'
 import { allowanceOf, settingsOf, withConfigChange } from './limits.ts'
 import { listSnapshots, snapshotStatus, volumesNamed } from './listing.ts'
 import { LocalBricks } from './local-bricks.ts'
 import { findVolume, type RecordEvents } from './lookup.ts'
 import {
   SNAPSHOT_CALL,
+  SNAPSHOT_CHECK,
   SNAPSHOT_CLONE,
   SNAPSHOT_FREE,
   SNAPSHOT_INSPECT,
+  SNAPSHOT_JOBS,
   SNAPSHOT_RETAINED,
+  SNAPSHOT_UNHEALED,
 } from './procedures.ts'
 import { Remover } from './remover.ts'
 import { restoreSnapshot } from './restore.ts'
@@ -36,12 +41,15 @@ export interface SnapshotsFeature extends Feature {
 
 export function snapshotsFeature(context: CommandContext, record: RecordEvents): SnapshotsFeature {
   const tasks = new Tasks(context.pool)
-  const local = new LocalBricks(context, tasks)
-  const creator = new Creator(context, record)
+  const jobs = new SnapshotJobs(context)
+  context.jobs.sources.push(jobs)
+  const healer = new Healer(context, jobs, tasks, record)
+  const local = new LocalBricks(context, jobs, tasks)
+  const creator = new Creator(context, jobs, record)
   const remover = new Remover(context, creator, record)
   const scheduler = new Scheduler(context, creator, record)
   const watcher = new Watcher(context, tasks)
-  const duties = [remover, scheduler, watcher, new Restorer(context, tasks, record)]
+  const duties = [remover, scheduler, watcher, healer, new Restorer(context, jobs, tasks, record)]
   const wake = (): void => {
     for (const duty of duties) duty.wake()
   }
@@ -63,13 +71,14 @@ export function snapshotsFeature(context: CommandContext, record: RecordEvents):
     },
     routes: {
       listSnapshots: ({ query }) => listSnapshots(context, query.volume),
-      getSnapshotStatus: ({ snapshot }) => snapshotStatus(context, snapshot),
+      getSnapshotStatus: ({ snapshot }) => snapshotStatus(context, jobs, snapshot),
       createSnapshot: ({ name, body }) => creator.create(name, body),
       activateSnapshot: ({ snapshot, body }) =>
         activateSnapshot(context, record, snapshot, body.force),
       deactivateSnapshot: ({ snapshot }) => deactivateSnapshot(context, record, snapshot),
-      restoreSnapshot: ({ snapshot }) => restoreSnapshot(context, snapshot),
-      cloneSnapshot: ({ snapshot, body }) => cloneSnapshot(context, record, snapshot, body.name),
+      restoreSnapshot: ({ snapshot, query }) =>
+        restoreSnapshot(context, jobs, snapshot, query.force),
+      cloneSnapshot: ({ snapshot, body }) => cloneSnapshot(context, jobs, record, snapshot, body),
       deleteSnapshot: ({ snapshot }) => remover.delete(snapshot),
       getSnapshotConfig: ({ query }) => config(query.volume),
       setSnapshotConfig: ({ body }) =>
@@ -114,6 +123,15 @@ export function snapshotsFeature(context: CommandContext, record: RecordEvents):
         SNAPSHOT_CLONE,
         caughtUp(async request => ({ done: await local.clone(request) })),
       ),
+      handle(
+        SNAPSHOT_CHECK,
+        caughtUp(request => local.check(request)),
+      ),
+      handle(
+        SNAPSHOT_UNHEALED,
+        caughtUp(async request => ({ objects: await local.unhealed(request) })),
+      ),
+      handle(SNAPSHOT_JOBS, () => ({ shares: jobs.own() })),
     ],
     vetoBricks: (...change) => checkSnapshotLoss(context.pool.state.definition, ...change),
     veto(command, volume, force) {
@@ -123,9 +141,14 @@ export function snapshotsFeature(context: CommandContext, record: RecordEvents):
       throw new ManagementError('BUSY', message)
     },
     dropRecords: withoutSnapshotsOf,
-    problems: () => watcher.problems(),
+    problems: () => [...watcher.problems(), ...healer.problems()],
     figures: () => watcher.figures(),
-    provide: () => local.stopUndoneClones(),
+    provide: async () =>
+      void (await Promise.all([local.stopUndoneClones(), healer.stopUnwanted()])),
+    async applied({ volume: name = '' }) {
+      const volume = context.pool.state.volume(name)
+      if (volume !== undefined) healer.retry(volume)
+    },
     follow: async () => wake(),
     start() {
       // The scheduler waits for `follow`: after a reboot, a due snapshot would find the bricks down.

@@ -5,6 +5,7 @@ import { snapshotNamed, snapshotsOf, snapshotVolume } from '../../model/definiti
 import { brickName, type Volume } from '../../model/volume/volume.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { foreignSnapshots } from './foreign.ts'
+import type { SnapshotJobs } from './jobs.ts'
 import { allowanceOf } from './limits.ts'
 import { findSnapshot, findVolume, snapshotViewOf } from './lookup.ts'
 import { inspectDirectories } from './servers.ts'
@@ -33,6 +34,7 @@ export function listSnapshots(context: CommandContext, name: string | undefined)
 
 export async function snapshotStatus(
   context: CommandContext,
+  jobs: SnapshotJobs,
   name: string,
 ): Promise<SnapshotStatus> {
   const { state, settings } = context.pool
@@ -44,7 +46,7 @@ export async function snapshotStatus(
   const { snapshot, origin } = found
   const directories = await inspectDirectories(context, found, true)
   const bricks = snapshotVolume(origin, snapshot).bricks.map((brick): SnapshotBrickStatus => {
-    const { present = null, pid = null, usage = null } = directories.get(brick.id) ?? {}
+    const { present = null, pid = null, usage = null, spareBytes } = directories.get(brick.id) ?? {}
     const isMissing = present === false || (brick.offline === true && snapshot.state === 'ready')
     return {
       brick: brickName(brick),
@@ -54,7 +56,11 @@ export async function snapshotStatus(
       pid,
       heldBytes: usage?.bytes ?? null,
       estimated: usage?.exact === false,
+      spareBytes,
     }
   })
-  return { ...snapshotViewOf(found), bricks }
+  const running = (await jobs.list()).filter(
+    job => job.snapshot === name && job.state === 'running',
+  )
+  return { ...snapshotViewOf(found), bricks, ...(running.length > 0 && { jobs: running }) }
 }

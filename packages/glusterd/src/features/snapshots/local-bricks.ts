@@ -3,7 +3,15 @@
 import { access } from 'node:fs/promises'
 import { ManagementError } from '@ashlar/contract'
 import { forEachConcurrently } from '@ashlar/core'
-import { createBrickDirectory, snapshotPath, type SnapshotReport } from '@ashlar/brick'
+import {
+  createBrickDirectory,
+  type RestoreNeeds,
+  snapshotPath,
+  type SnapshotReport,
+  type SnapshotUsage,
+  type UnhealedObject,
+} from '@ashlar/brick'
+import { snapshotRefused } from '../../model/definition/snapshot-loss.ts'
 import {
   holdsSnapshot,
   liveBrick,
@@ -11,20 +19,29 @@ import {
   type Snapshot,
   type SnapshotBrick,
   snapshotRecords,
+  snapshotsOf,
 } from '../../model/definition/snapshot.ts'
 import { scheduleOf } from '../../model/definition/snapshot-schedule.ts'
 import { retentionOf } from '../../model/support/retention.ts'
 import { brickName } from '../../model/volume/volume.ts'
-import type { RequestOf } from '../../pool/transport/procedure.ts'
+import type { ReplyOf, RequestOf } from '../../pool/transport/procedure.ts'
 import { callBrick } from '../../system/brick-call.ts'
-import { claimBrick } from '../../system/brick-directory.ts'
-import { hasIndexEntries } from '../../system/heal-index.ts'
+import { claimBrick, filesystemId } from '../../system/brick-directory.ts'
+import { countPendingHeals, hasIndexEntries } from '../../system/heal-index.ts'
 import { withTimeLimit } from '../../system/time-limit.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { isSnapshotOpen, snapshotBrickStates } from '../snapshot-service/index.ts'
 import { blameOf } from './blame.ts'
+import type { JobShare } from './job-share.ts'
+import type { SnapshotJobs } from './jobs.ts'
 import { findAgain } from './lookup.ts'
-import type { SNAPSHOT_CALL, SNAPSHOT_CLONE, SnapshotDirectory } from './procedures.ts'
+import type {
+  SNAPSHOT_CALL,
+  SNAPSHOT_CHECK,
+  SNAPSHOT_CLONE,
+  SNAPSHOT_UNHEALED,
+  SnapshotDirectory,
+} from './procedures.ts'
 import type { Tasks } from './tasks.ts'
 
 /** Longer than a brick holds its writers. */
@@ -32,14 +49,17 @@ export const BRICK_REPLY_MS_MAX = 20_000
 const DISK_MS_MAX = 5_000
 /** Each is a process. */
 export const PARALLEL_TASKS = 4
+const MiB = 1024 * 1024
 const CLONE_KEY = 'clone '
 
 export class LocalBricks {
   readonly #context: CommandContext
+  readonly #jobs: SnapshotJobs
   readonly #tasks: Tasks
 
-  constructor(context: CommandContext, tasks: Tasks) {
+  constructor(context: CommandContext, jobs: SnapshotJobs, tasks: Tasks) {
     this.#context = context
+    this.#jobs = jobs
     this.#tasks = tasks
   }
 
@@ -56,7 +76,11 @@ export class LocalBricks {
     if (origin === undefined || brick === undefined || (!ends && snapshot?.state !== 'creating'))
       throw new ManagementError('SNAPSHOT_NOT_FOUND', 'the snapshot was given up meanwhile')
     const call = { kind: 'snapshot', action, id, volumeId: id, recycle, directories } as const
-    const reply = await callBrick(pool.env, bricks.spec(origin, brick), call, BRICK_REPLY_MS_MAX)
+    const spec = bricks.spec(origin, brick)
+    // A killed brick leaves its socket behind, on which a call would wait for its whole time limit.
+    if (this.#context.launcher.running(spec) === undefined)
+      throw new ManagementError('BRICK_NOT_FOUND', 'it is down or does not reply')
+    const reply = await callBrick(pool.env, spec, call, BRICK_REPLY_MS_MAX)
     if (reply.ok) return reply.result
     if (reply.message !== undefined) throw new ManagementError('SNAPSHOT_FAILED', reply.message)
     throw new ManagementError('BRICK_NOT_FOUND', 'it is down or does not reply')
@@ -65,6 +89,8 @@ export class LocalBricks {
   inspect(id: string, measure: boolean): Promise<SnapshotDirectory[]> {
     const { snapshot, origin } = findAgain(this.#context.pool.state.definition, id)
     const holders = this.#bricksOf(snapshot).filter(brick => holdsSnapshot(origin, snapshot, brick))
+    const showsSpare =
+      snapshotsOf(this.#context.pool.state.definition, origin).findLast(({ due }) => due)?.id === id
     const served = snapshotBrickStates(this.#context, snapshot)
     return Promise.all(
       holders.map(async brick => {
@@ -72,17 +98,22 @@ export class LocalBricks {
         // A brick without `.glusterfs` may be a disk that is not mounted.
         const mounted = await this.#exists(`${brick.path}/.glusterfs`)
         const present = mounted === true ? await this.#exists(path) : null
-        const task = { kind: 'measure', brickPath: brick.path, id } as const
-        const usage =
-          measure && present === true
-            ? await this.#tasks.poll(`measure ${path}`, () => this.#tasks.run(task)).catch(() => {})
-            : undefined
+        const usageOf = async (tree: string | null): Promise<SnapshotUsage | null> => {
+          if (!measure || present !== true) return null
+          const task = { kind: 'measure', brickPath: brick.path, id: tree } as const
+          const polled = this.#tasks.poll(`measure ${brick.path} ${tree}`, () =>
+            this.#tasks.run(task),
+          )
+          return (await polled.catch(() => {}))?.value ?? null
+        }
+        const [usage, spare] = await Promise.all([usageOf(id), showsSpare ? usageOf(null) : null])
         return {
           brick: brick.id,
           present,
           pid: served.find(each => each.brick.id === brick.id && each.online)?.pid ?? null,
           unhealed: present === true && (await hasIndexEntries(path)),
-          usage: usage?.value ?? null,
+          usage,
+          spareBytes: spare?.bytes,
         }
       }),
     )
@@ -111,15 +142,53 @@ export class LocalBricks {
     return { done: reply !== undefined, ...reply?.value }
   }
 
+  async unhealed({
+    snapshot: id,
+    brick,
+    live,
+    gfids,
+  }: RequestOf<typeof SNAPSHOT_UNHEALED>): Promise<UnhealedObject[]> {
+    const { snapshot } = findAgain(this.#context.pool.state.definition, id)
+    const path = this.#bricksOf(snapshot).find(each => each.id === brick)?.path
+    if (path === undefined)
+      throw new ManagementError('BRICK_NOT_FOUND', `${brick} is on another server`)
+    const brickPath = live ? path : snapshotPath(path, id)
+    if (gfids === undefined && (await countPendingHeals(brickPath)) === 0) return []
+    return this.#tasks.run({ kind: 'unhealed', brickPath, gfids })
+  }
+
+  /** Throws if one of this server's bricks cannot be restored. */
+  async check({
+    snapshot: id,
+    job,
+    lacking,
+    force,
+  }: RequestOf<typeof SNAPSHOT_CHECK>): Promise<ReplyOf<typeof SNAPSHOT_CHECK>> {
+    const { state } = this.#context.pool
+    const found = findAgain(state.definition, id)
+    const bricks = state.localBricks(found.origin).filter(brick => !lacking.includes(brick.id))
+    const reply = await this.#tasks.poll(`check ${job}`, signal =>
+      this.#jobs.run({ ...found, id: job, kind: 'restore', step: 'check' }, async share => {
+        const needs = new Map<string, RestoreNeeds>()
+        await forEachConcurrently(bricks, PARALLEL_TASKS, async brick => {
+          const task = { kind: 'check', brickPath: brick.path, id } as const
+          needs.set(brick.path, await this.#tasks.run(task, signal, share.reporter(brick)))
+        })
+        if (!force) requireRoom(needs)
+      }),
+    )
+    return { done: reply !== undefined }
+  }
+
   /** True when this server's bricks of the clone are complete. */
   async clone(request: RequestOf<typeof SNAPSHOT_CLONE>): Promise<boolean> {
     const { state } = this.#context.pool
-    const { snapshot } = findAgain(state.definition, request.snapshot)
+    const { snapshot, origin } = findAgain(state.definition, request.snapshot)
     const operation = state.definition.operations.get(request.clone)
     if (operation?.id !== request.operation)
       throw new ManagementError('BUSY', 'the clone was undone meanwhile')
     const { pending } = operation
-    const fill = async (signal: AbortSignal): Promise<void> => {
+    const fill = async (share: JobShare, signal: AbortSignal): Promise<void> => {
       const failures: unknown[] = []
       const bricks = state.localBricks(pending)
       const empty = bricks.filter(({ id }) => request.lacking.includes(id))
@@ -141,11 +210,17 @@ export class LocalBricks {
           volumeId: pending.id,
           blame: blameOf(pending, brick, request.lacking),
         } as const
-        await this.#tasks.run(task, signal).catch(error => failures.push(error))
+        await this.#tasks.run(task, signal, share.reporter(brick)).then(
+          omitted => share.omit(omitted),
+          error => failures.push(error),
+        )
       })
       if (failures.length > 0) throw failures[0]
     }
-    return (await this.#tasks.poll(CLONE_KEY + operation.id, fill)) !== undefined
+    const step = { snapshot, origin, id: operation.id, kind: 'clone', step: 'copy' } as const
+    const start = (signal: AbortSignal): Promise<void> =>
+      this.#jobs.run(step, share => fill(share, signal))
+    return (await this.#tasks.poll(CLONE_KEY + operation.id, start)) !== undefined
   }
 
   /** Must resolve before the claims remove the directories of those clones. */
@@ -175,6 +250,8 @@ export class LocalBricks {
         await this.call({ snapshot: id, brick: brick.id, action: 'abort' }).catch(() => {})
       const keepAsSpare = isLive && recycles
       await this.#tasks.run({ kind: 'delete', brickPath: brick.path, id, keepAsSpare })
+      if (!isLive && snapshot.due !== undefined)
+        await this.#tasks.run({ kind: 'drop-spare', brickPath: brick.path })
     }
   }
 
@@ -193,5 +270,22 @@ export class LocalBricks {
       (error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? false : null),
     )
     return withTimeLimit(this.#context.pool.env.clock, DISK_MS_MAX, check, null)
+  }
+}
+
+/** `needs` is by brick path. Bricks on one file system are restored concurrently, and share its space. */
+function requireRoom(needs: ReadonlyMap<string, RestoreNeeds>): void {
+  const bricks = [...needs].map(([path, need]) => ({ ...need, path, disk: filesystemId(path) }))
+  for (const { path, disk, freeBytes, freeInodes } of bricks) {
+    const total = (unit: 'bytes' | 'inodes'): number =>
+      bricks.reduce((sum, each) => sum + (each.disk === disk ? each[unit] : 0), 0)
+    const lacksInodes = total('inodes') > (freeInodes ?? Infinity)
+    if (total('bytes') <= freeBytes && !lacksInodes) continue
+    const shortage = lacksInodes
+      ? `${total('inodes')} more inodes, and ${freeInodes} are free`
+      : `about ${Math.ceil(total('bytes') / MiB)} MiB more, and ${Math.floor(freeBytes / MiB)} MiB are free`
+    throw snapshotRefused(
+      `Not enough space on ${path}: the restore needs ${shortage}. The volume is unchanged.`,
+    )
   }
 }

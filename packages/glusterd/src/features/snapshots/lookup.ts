@@ -1,5 +1,6 @@
 /** Finds snapshots for the commands, and shows them as the API does. */
 
+import type { Omitted } from '@ashlar/brick'
 import { ManagementError, type SnapshotView } from '@ashlar/contract'
 import type { Definition } from '../../model/definition/definition.ts'
 import {
@@ -8,7 +9,11 @@ import {
   snapshotNamed,
   snapshotsOf,
 } from '../../model/definition/snapshot.ts'
-import { isComplete, snapshotRefused } from '../../model/definition/snapshot-loss.ts'
+import {
+  bricksToRebuild,
+  isComplete,
+  snapshotRefused,
+} from '../../model/definition/snapshot-loss.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import { type EventName, type Occurrence, occurrence } from '../events/catalog.ts'
 import type { CommandContext } from '../shared/command-context.ts'
@@ -72,12 +77,23 @@ export function snapshotViewOf(
     created: snapshot.created,
     state: ready ? 'ready' : 'creating',
     active: snapshot.active,
-    complete: snapshot.state === 'creating' || isComplete(origin, snapshot),
+    complete:
+      snapshot.state === 'creating' ||
+      (snapshot.omitted === undefined && isComplete(origin, snapshot)),
+    ...(snapshot.omitted && { omitted: snapshot.omitted }),
+    ...(bricksToRebuild(origin, snapshot).length > 0 && { degraded: true }),
     methods: [...new Set(Object.values(snapshot.methods))],
     pauseMs: snapshot.pauseMs ?? null,
     scheduled: snapshot.due !== undefined,
     ...(warnings.length > 0 && { warnings: [...warnings] }),
   }
+}
+
+export function omissionsText({ count, files: [first] }: Omitted): string {
+  const others = count > 1 ? ` ${count - 1} more files are affected.` : ''
+  return first === undefined
+    ? `${count} files are affected.`
+    : `${first.path}: ${first.reason}.${others}`
 }
 
 /** With GlusterFS's keys. */

@@ -1,6 +1,6 @@
 /** The pool procedures behind snapshots. Each names the snapshot by its id. */
 
-import { snapshotMethod } from '@ashlar/contract'
+import { jobProgress, snapshotJobKind, snapshotMethod } from '@ashlar/contract'
 import * as z from 'zod'
 import { positionSchema } from '../../model/definition/epoch.ts'
 import { procedure } from '../../pool/transport/procedure.ts'
@@ -31,6 +31,7 @@ export const snapshotDirectory = z.object({
   /** Its heal indices have entries. */
   unhealed: z.boolean(),
   usage: z.object({ method: snapshotMethod, bytes: z.number(), exact: z.boolean() }).nullable(),
+  spareBytes: z.number().optional(),
 })
 export type SnapshotDirectory = z.infer<typeof snapshotDirectory>
 
@@ -61,4 +62,48 @@ export const SNAPSHOT_CLONE = procedure('snapshotClone', {
     lacking: z.array(z.string()),
   }),
   reply: z.object({ done: z.boolean() }),
+})
+
+/** Starts or polls the check of the callee's bricks before the restore `job`. Rejects if one cannot be restored. */
+export const SNAPSHOT_CHECK = procedure('snapshotCheck', {
+  request: ofSnapshot.extend({ job: z.string(), lacking: z.array(z.string()), force: z.boolean() }),
+  reply: z.object({ done: z.boolean() }),
+})
+
+/** The objects in a heal index of one of the callee's bricks, or those with these `gfids`. */
+export const SNAPSHOT_UNHEALED = procedure('snapshotUnhealed', {
+  request: ofSnapshot.extend({
+    brick: z.string(),
+    /** Read the brick itself instead of its snapshot. */
+    live: z.boolean(),
+    gfids: z.array(z.string()).optional(),
+  }),
+  reply: z.object({
+    objects: z.array(
+      z.object({
+        gfid: z.string(),
+        path: z.string(),
+        xattrs: z.array(z.tuple([z.string(), z.string()]).readonly()).readonly(),
+      }),
+    ),
+  }),
+})
+
+/** The callee's shares of the jobs on snapshots. */
+export const SNAPSHOT_JOBS = procedure('snapshotJobs', {
+  request: z.object({}),
+  reply: z.object({
+    shares: z.array(
+      z.object({
+        job: z.object({
+          id: z.string(),
+          kind: snapshotJobKind,
+          volumeId: z.string(),
+          snapshot: z.string(),
+          started: z.string(),
+        }),
+        progress: jobProgress,
+      }),
+    ),
+  }),
 })

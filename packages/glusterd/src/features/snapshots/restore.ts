@@ -1,7 +1,7 @@
 /** `snapshot restore`: the checks and the commit. `restorer.ts` does each server's share. */
 
 import { ManagementError, type VolumeView } from '@ashlar/contract'
-import { delay, gfidText } from '@ashlar/core'
+import { delay } from '@ashlar/core'
 import { updateOpVersions } from '../../model/changes/op-version.ts'
 import {
   type Definition,
@@ -9,32 +9,118 @@ import {
   withoutJobs,
   withVolume,
 } from '../../model/definition/definition.ts'
-import { pendingBricks, restoreOf, withRestore } from '../../model/definition/restore.ts'
+import {
+  pendingBricks,
+  type Restore,
+  restoreOf,
+  withRestore,
+} from '../../model/definition/restore.ts'
 import { snapshotRefused } from '../../model/definition/snapshot-loss.ts'
+import { snapshotVolume } from '../../model/definition/snapshot.ts'
 import { retentionOf } from '../../model/support/retention.ts'
 import { unsupportedReason } from '../../model/support/unsupported.ts'
 import { isOn } from '../../model/volgen/switches.ts'
-import { changed, serversOf, type Volume } from '../../model/volume/volume.ts'
+import { inSets } from '../../model/volume/topology.ts'
+import {
+  type Brick,
+  changed,
+  distributeCount,
+  isArbiter,
+  serversOf,
+  setWidth,
+  stripeWidth,
+  type Volume,
+} from '../../model/volume/volume.ts'
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
+import { newJobId } from '../shared/job-id.ts'
+import type { SnapshotJobs } from './jobs.ts'
 import { findReady, type Found } from './lookup.ts'
-import { SNAPSHOT_RETAINED } from './procedures.ts'
-import { about, lackingBricks, pollServers } from './servers.ts'
+import { SNAPSHOT_CHECK, SNAPSHOT_RETAINED } from './procedures.ts'
+import { about, isOfEarlierRelease, lackingBricks, pollServers } from './servers.ts'
+import { flawsOf } from './unhealed.ts'
 
 const WATCH_MS = 100
 
-export async function restoreSnapshot(context: CommandContext, name: string): Promise<VolumeView> {
+export async function restoreSnapshot(
+  context: CommandContext,
+  jobs: SnapshotJobs,
+  name: string,
+  force: boolean,
+): Promise<VolumeView> {
   const { env, store, links } = context.pool
   await store.refresh()
   await links.check()
   const found = findReady(context, name)
-  const { origin, snapshot } = found
+  const { origin } = found
   restoredVolume(context, context.pool.state.definition, found)
   const absent = origin.bricks.find(({ peer }) => !links.isConnected(peer))
   if (absent !== undefined) throw notConnected(absent)
-  const id = gfidText(env.random.uuid())
-  await refuseRetainedFiles(context, found, id)
+  const id = newJobId(env)
+  const warnings = await jobs.run({ ...found, id, kind: 'restore', step: 'command' }, async () => {
+    await refuseRetainedFiles(context, found, id)
+    const plan = await checkRestore(context, found, id, force)
+    await commitRestore(context, found, id, plan)
+    return plan.warnings
+  })
+  await context.apply()
+  await awaitRestore(context, origin, id)
+  warnings.push(...(await jobs.omissionsOf(id)), ...(await context.apply()).warnings)
+  return context.view(context.find(origin.name), { warnings })
+}
+
+interface Plan extends Pick<Restore, 'lacking'> {
+  readonly warnings: string[]
+}
+
+/** Throws unless every brick can be restored. Other commands run meanwhile. */
+async function checkRestore(
+  context: CommandContext,
+  found: Found,
+  job: string,
+  force: boolean,
+): Promise<Plan> {
+  const { origin, snapshot } = found
+  const added = origin.bricks
+    .map(({ id }) => id)
+    .filter(id => !snapshot.layout.bricks.some(each => each.id === id))
+  const missing = await lackingBricks(context, found)
+  await context.prepare({ verify: { volume: origin.name, force: false } }, origin.bricks)
+  const warnings = await flawsOf(context, found, missing)
+  if (warnings.length > 0 && !force)
+    throw snapshotRefused(`${warnings.join(' ')} Use force to restore it regardless.`)
+  const lacking = [...missing, ...added]
+  const request = { ...about(context, snapshot), job, lacking, force }
+  const checks = serversOf(origin.bricks).map(server =>
+    pollServers(context, [server], SNAPSHOT_CHECK, request).catch((error: unknown) => {
+      if (!isOfEarlierRelease(error)) throw error
+      const outdated = `${context.pool.nameOf(server)} runs an earlier release`
+      if (added.length > 0)
+        throw snapshotRefused(`${outdated}, which cannot restore a volume that has grown.`)
+      warnings.push(`${outdated}, so its bricks were not checked beforehand.`)
+      return []
+    }),
+  )
+  await Promise.all(checks)
+  if (distributeCount(origin) === distributeCount(snapshotVolume(origin, snapshot)))
+    return { lacking, warnings }
+  warnings.push(
+    `The bricks that were added since ${snapshot.name} are empty. Start the volume, and run 'gluster volume rebalance ${origin.name} start'.`,
+  )
+  return { lacking, warnings }
+}
+
+async function commitRestore(
+  context: CommandContext,
+  found: Found,
+  id: string,
+  { lacking }: Plan,
+): Promise<void> {
+  const { store } = context.pool
+  const { origin, snapshot } = found
+  const { name } = snapshot
   await context.change(async () => {
-    const lacking = await lackingBricks(context, found)
+    if ((await lackingBricks(context, found)).some(brick => !lacking.includes(brick)))
+      throw new ManagementError('BUSY', `A brick has just lost ${name}. Please try again.`)
     await context.prepare({ verify: { volume: origin.name, force: false } }, origin.bricks)
     await store.update(definition => {
       const latest = findReady(context, name)
@@ -55,9 +141,6 @@ export async function restoreSnapshot(context: CommandContext, name: string): Pr
       })
     })
   })
-  await context.apply()
-  await awaitRestore(context, origin, id)
-  return context.view(context.find(origin.name), await context.apply())
 }
 
 /** The volume keeps its options and access rules. Throws if it cannot be restored. */
@@ -75,19 +158,14 @@ function restoredVolume(
   }
   context.requireIdle(definition, name)
   context.jobs.requireNonePending(definition, name, 'rename')
-  const { bricks, kind, subCount, arbiterCount, options } = snapshot.layout
-  const ids = (list: readonly { id: string }[]): string => list.map(({ id }) => id).join()
-  // A data brick can have the id and the path of a former arbiter, whose snapshot has only empty files.
-  const sameShape =
-    kind === origin.kind && subCount === origin.subCount && arbiterCount === origin.arbiterCount
-  if (ids(bricks) !== ids(origin.bricks) || !sameShape) {
+  if (!hasGrownFrom(origin, snapshotVolume(origin, snapshot))) {
     throw snapshotRefused(
-      `Bricks were added to or removed from ${name} since ${snapshot.name}. Clone the snapshot instead.`,
+      `Bricks were removed from ${name} since ${snapshot.name}. Clone the snapshot instead.`,
     )
   }
   if (retentionOf(origin)?.volume === true)
     throw snapshotRefused(`features.worm retains all files of ${name}. Clone the snapshot instead.`)
-  const needsShard = isOn(new Map(options), 'features.shard')
+  const needsShard = isOn(new Map(snapshot.layout.options), 'features.shard')
   const next = changed(origin, {
     restoredFromSnapshot: snapshot.id,
     options: needsShard ? new Map(origin.options).set('features.shard', 'on') : origin.options,
@@ -97,6 +175,20 @@ function restoredVolume(
   if (unsupported !== undefined) throw snapshotRefused(unsupported)
   updateOpVersions(next)
   return next
+}
+
+/** True if each earlier brick has its place and its role, and the volume has at most gained sets or replicas. */
+function hasGrownFrom(volume: Volume, earlier: Volume): boolean {
+  const sets = inSets(volume.bricks, setWidth(volume))
+  const width = setWidth(earlier)
+  const keepsPlace = ({ id }: Brick, n: number): boolean => {
+    const brick = sets[Math.floor(n / width)]?.[n % width]
+    // A data brick can have the id and the path of a former arbiter, whose snapshot has only empty files.
+    return (
+      brick?.id === id && isArbiter(volume, volume.bricks.indexOf(brick)) === isArbiter(earlier, n)
+    )
+  }
+  return stripeWidth(volume) === stripeWidth(earlier) && earlier.bricks.every(keepsPlace)
 }
 
 async function refuseRetainedFiles(

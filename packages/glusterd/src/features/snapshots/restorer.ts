@@ -9,13 +9,15 @@ import {
   withoutRestore,
   withRestore,
 } from '../../model/definition/restore.ts'
-import type { Brick, Volume } from '../../model/volume/volume.ts'
+import { snapshotVolume } from '../../model/definition/snapshot.ts'
+import { type Brick, distributeCount, type Volume } from '../../model/volume/volume.ts'
 import { requirePlace } from '../../services/bricks/place.ts'
 import { Periodic } from '../../system/periodic.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { blameOf } from './blame.ts'
+import type { SnapshotJobs } from './jobs.ts'
 import { PARALLEL_TASKS } from './local-bricks.ts'
-import { foundById, type RecordEvents, snapshotEvent } from './lookup.ts'
+import { findAgain, foundById, type RecordEvents, snapshotEvent } from './lookup.ts'
 import type { Tasks } from './tasks.ts'
 
 const INTERVAL_MS = 2_000
@@ -28,6 +30,7 @@ interface Share {
 
 export class Restorer {
   readonly #context: CommandContext
+  readonly #jobs: SnapshotJobs
   readonly #tasks: Tasks
   readonly #record: RecordEvents
   readonly #periodic: Periodic
@@ -37,8 +40,9 @@ export class Restorer {
   readonly #retryAt = new Map<string, number>()
   #stopped = false
 
-  constructor(context: CommandContext, tasks: Tasks, record: RecordEvents) {
+  constructor(context: CommandContext, jobs: SnapshotJobs, tasks: Tasks, record: RecordEvents) {
     this.#context = context
+    this.#jobs = jobs
     this.#tasks = tasks
     this.#record = record
     this.#periodic = new Periodic(context.pool.env, 'restoring snapshots', INTERVAL_MS, () =>
@@ -89,18 +93,30 @@ export class Restorer {
     const own = pendingBricks(volume, restore).filter(({ peer }) => peer === serverId)
     const done: Brick[] = []
     let failure: string | undefined
+    const job = { ...findAgain(state.definition, restore.snapshot), id: restore.id }
+    const wasSole =
+      distributeCount(snapshotVolume(volume, job.snapshot)) === 1 && distributeCount(volume) > 1
+    const share = this.#jobs.begin({ ...job, kind: 'restore', step: 'copy' })
     await forEachConcurrently(own, PARALLEL_TASKS, async brick => {
       const id = restore.lacking.includes(brick.id) ? null : restore.snapshot
       const blame = blameOf(volume, brick, restore.lacking)
       try {
         // A restore resumes after a reboot, which may have mounted another disk.
         requirePlace(volume, brick)
-        await this.#tasks.run({ kind: 'restore', brickPath: brick.path, id, blame }, signal)
+        const task = {
+          kind: 'restore',
+          brickPath: brick.path,
+          id,
+          blame,
+          wasSole,
+        } as const
+        share.omit(await this.#tasks.run(task, signal, share.reporter(brick)))
         done.push(brick)
       } catch (error) {
         failure ??= (error as Error).message
       }
     })
+    share.end(failure)
     if (this.#stopped) return
     let ended = false
     const after = await store.update((definition): Definition | undefined => {

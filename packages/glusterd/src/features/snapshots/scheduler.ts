@@ -18,6 +18,7 @@ import { Periodic } from '../../system/periodic.ts'
 import { isoTime } from '../access/iso-time.ts'
 import { occurrence } from '../events/catalog.ts'
 import type { CommandContext } from '../shared/command-context.ts'
+import { volumeProcesses } from '../shared/status.ts'
 import type { Creator } from './creator.ts'
 import { allowanceOf, settingsOf } from './limits.ts'
 import { findVolume, type RecordEvents, snapshotEvent } from './lookup.ts'
@@ -25,6 +26,8 @@ import { findVolume, type RecordEvents, snapshotEvent } from './lookup.ts'
 const INTERVAL_MS = 5_000
 /** After a failed attempt. */
 const RETRY_MS = 300_000
+/** For this long after glusterd has started, a snapshot that is due waits for the bricks of servers that boot. */
+const BOOT_MS = 300_000
 /** Leaves room for `-scheduled` and the timestamp. */
 const PREFIX_LENGTH_MAX = 200
 
@@ -35,11 +38,14 @@ export class Scheduler {
   readonly #periodic: Periodic
   /** By volume id: when the next attempt may begin (monotonic); Infinity during an attempt. */
   readonly #busyUntil = new Map<string, number>()
+  /** Wall time. */
+  readonly #startedAt: number
 
   constructor(context: CommandContext, creator: Creator, record: RecordEvents) {
     this.#context = context
     this.#creator = creator
     this.#record = record
+    this.#startedAt = this.#now()
     this.#periodic = new Periodic(context.pool.env, 'scheduled snapshots', INTERVAL_MS, () =>
       this.#run(),
     )
@@ -139,11 +145,19 @@ export class Scheduler {
         snapshotsOf(state.definition, volume).some(each => each.state !== 'ready')
       // A stopped volume does not change.
       if (due > now || isBusy || volume.status !== 'started') continue
+      if (await this.#isBooting(volume, schedule)) continue
       this.#busyUntil.set(volume.id, Infinity)
       void this.#take(volume, schedule, due).then(pauseMs =>
         this.#busyUntil.set(volume.id, env.clock.monotonic() + pauseMs),
       )
     }
+  }
+
+  async #isBooting(volume: Volume, { since }: Schedule): Promise<boolean> {
+    if (Date.parse(since) >= this.#startedAt || Math.abs(this.#now() - this.#startedAt) > BOOT_MS)
+      return false
+    const { bricks } = await volumeProcesses(this.#context, volume, {})
+    return bricks.some(({ online }) => !online)
   }
 
   /** Resolves with the pause before the next attempt. */

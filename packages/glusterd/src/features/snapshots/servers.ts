@@ -52,10 +52,12 @@ export async function pollServers<P extends Procedure>(
   servers: readonly string[],
   procedure: P,
   request: RequestOf<P>,
+  signal?: AbortSignal,
 ): Promise<ReplyOf<P>[]> {
   const replies: ReplyOf<P>[] = []
   for (let busy = servers; busy.length > 0; ) {
     const outcomes = await context.callAll(busy, procedure, () => request, POLL_REPLY_MS_MAX)
+    signal?.throwIfAborted()
     busy = outcomes.flatMap(({ server, reply, error }) => {
       if (error !== undefined) {
         const code = error instanceof ManagementError ? error.code : 'PEER_UNREACHABLE'
@@ -67,6 +69,11 @@ export async function pollServers<P extends Procedure>(
     })
   }
   return replies
+}
+
+/** True for the error of a server that lacks a procedure. */
+export function isOfEarlierRelease(error: unknown): boolean {
+  return error instanceof ManagementError && error.message.endsWith('There is no such procedure')
 }
 
 export function about(

@@ -5,7 +5,9 @@
 
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
+import type { MirrorProgress } from '@ashlar/brick'
 import { ManagementError } from '@ashlar/contract'
+import type { Timer } from '@ashlar/core'
 import { SNAPSHOT_TASK_FLAG, type SnapshotTask, type SnapshotTaskResult } from '@ashlar/host'
 import type { Pool } from '../../pool/pool.ts'
 import { withTimeLimit } from '../../system/time-limit.ts'
@@ -14,6 +16,9 @@ import { POLL_MS } from './procedures.ts'
 /** glusterd discards a result that no caller has polled within this time. */
 const RESULT_MS_MAX = 60_000
 const ERROR_LENGTH_MAX = 1000
+/** A job that makes no progress for this long fails, as on a disk that hangs. */
+export const STALL_MS_MAX = 3_600_000
+export const STALLED = 'it has made no progress for an hour'
 
 interface Work {
   readonly result: Promise<unknown>
@@ -29,8 +34,12 @@ export class Tasks {
     this.#pool = pool
   }
 
-  /** Settles when the process has ended. Rejects with SNAPSHOT_FAILED. */
-  run<T extends SnapshotTask>(task: T, signal?: AbortSignal): Promise<SnapshotTaskResult<T>> {
+  /** Settles when the process has ended, or has stalled despite `onProgress`. Rejects with SNAPSHOT_FAILED. */
+  run<T extends SnapshotTask>(
+    task: T,
+    signal?: AbortSignal,
+    onProgress?: (progress: MirrorProgress) => void,
+  ): Promise<SnapshotTaskResult<T>> {
     const { clientProgram, logDirectory } = this.#pool.settings
     const signals = signal === undefined ? [this.#stopping.signal] : [this.#stopping.signal, signal]
     if (signals.some(({ aborted }) => aborted))
@@ -39,14 +48,28 @@ export class Tasks {
     const kill = (): void => void child.kill('SIGKILL')
     for (const each of signals) each.addEventListener('abort', kill)
     let [output, errors] = ['', '']
-    child.stdout.on('data', (chunk: Buffer) => (output += chunk.toString()))
     child.stderr.on('data', (chunk: Buffer) => {
       errors = `${errors}${chunk.toString()}`.slice(-ERROR_LENGTH_MAX)
     })
     // A process that ends before it reads is reported below.
     child.stdin.on('error', () => {})
-    child.stdin.write(`${JSON.stringify(task)}\n`)
+    child.stdin.write(`${JSON.stringify({ ...task, reports: onProgress !== undefined })}\n`)
+    let stall: Timer | undefined
     return new Promise<string>((resolve, reject) => {
+      const watch = (): void => {
+        stall?.cancel()
+        stall = this.#pool.env.clock.after(STALL_MS_MAX, () => {
+          kill()
+          reject(failed(task, STALLED))
+        })
+      }
+      if (onProgress !== undefined) watch()
+      child.stdout.setEncoding('utf8').on('data', (text: string) => {
+        const lines = (output + text).split('\n')
+        output = lines.pop() ?? ''
+        for (const line of lines) onProgress?.(JSON.parse(line) as MirrorProgress)
+        if (lines.length > 0) watch()
+      })
       child.once('error', error => reject(failed(task, error.message)))
       child.once('close', (code, ended) => {
         if (code === 0) resolve(output)
@@ -55,6 +78,7 @@ export class Tasks {
     })
       .then(text => JSON.parse(text) as SnapshotTaskResult<T>)
       .finally(() => {
+        stall?.cancel()
         for (const each of signals) each.removeEventListener('abort', kill)
       })
   }

@@ -19,6 +19,7 @@ import { isoTime } from '../access/iso-time.ts'
 import { quoted } from '../inventory/problems.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import type { Figure } from '../shared/feature.ts'
+import { omissionsText } from './lookup.ts'
 import type { Tasks } from './tasks.ts'
 
 const INTERVAL_MS = 30_000
@@ -33,6 +34,8 @@ export class Watcher {
   readonly #tasks: Tasks
   readonly #periodic: Periodic
   #ofBricks: HealthProblem[] = []
+  /** The paths of the bricks that had a schedule in the last pass. */
+  #scheduled: string[] = []
   /** By volume id: since when this server has seen the volume started (wall time). */
   readonly #startedAt = new Map<string, number>()
 
@@ -97,6 +100,24 @@ export class Watcher {
         problems.push(...(await this.#check(volume, brick)))
     }
     this.#ofBricks = problems
+    this.#dropFormerSpares()
+  }
+
+  /** Also covers the bricks that have left their volume, which no later pass inspects. */
+  #dropFormerSpares(): void {
+    const { state } = this.#context.pool
+    const before = this.#scheduled
+    this.#scheduled = state
+      .volumes()
+      .filter(({ id }) => scheduleOf(state.definition, id) !== undefined)
+      .flatMap(volume => state.localBricks(volume).map(({ path }) => path))
+    // The disk of a replaced brick may hang, so the pass does not wait.
+    for (const brickPath of before.filter(path => !this.#scheduled.includes(path)))
+      this.#tasks
+        .run({ kind: 'drop-spare', brickPath })
+        .catch((error: Error) =>
+          this.#context.pool.env.log.warning('a spare tree stays', { reason: error.message }),
+        )
   }
 
   async #check(volume: Volume, brick: Brick): Promise<HealthProblem[]> {
@@ -215,15 +236,22 @@ export class Watcher {
 
   #incomplete(volume: Volume): HealthProblem | undefined {
     const incomplete = snapshotsOf(this.#context.pool.state.definition, volume).filter(
-      snapshot => snapshot.state === 'ready' && !isComplete(volume, snapshot),
+      snapshot =>
+        snapshot.state === 'ready' &&
+        (snapshot.omitted !== undefined || !isComplete(volume, snapshot)),
     )
     const [first] = incomplete
     if (first === undefined) return undefined
-    const others = incomplete.length > 1 ? ` So do ${incomplete.length - 1} more.` : ''
+    const others =
+      incomplete.length > 1 ? ` ${incomplete.length - 1} more snapshots lack files.` : ''
+    const cause =
+      first.omitted && isComplete(volume, first)
+        ? `. ${omissionsText(first.omitted)}`
+        : ', because bricks that had it are gone.'
     return {
       code: 'SNAPSHOT_INCOMPLETE',
       severity: 'warning',
-      reason: `Snapshot ${first.name} lacks files, because bricks that had it are gone.${others}`,
+      reason: `Snapshot ${first.name} lacks files${cause}${others}`,
       remedy: `gluster snapshot delete ${quoted(first.name)}`,
     }
   }

@@ -1,11 +1,18 @@
 /** What the commands that remove bricks or volumes do to snapshots, which stay in the bricks' directories. */
 
+import type { SnapshotSet } from '@ashlar/brick'
 import { ManagementError } from '@ashlar/contract'
 import { dataBricksOfSet, inSets } from '../volume/topology.ts'
-import { isArbiter, setWidth, type Volume } from '../volume/volume.ts'
+import { type Brick, isArbiter, setWidth, type Volume } from '../volume/volume.ts'
 import type { Definition } from './definition.ts'
 import { restoreOf, withoutRestore } from './restore.ts'
-import { type Snapshot, snapshotsOf, snapshotVolume, withSnapshot } from './snapshot.ts'
+import {
+  holdsSnapshot,
+  type Snapshot,
+  snapshotsOf,
+  snapshotVolume,
+  withSnapshot,
+} from './snapshot.ts'
 import { withSchedule } from './snapshot-schedule.ts'
 
 /** Snapshots that one message names. */
@@ -28,6 +35,46 @@ export function isComplete(
   )
 }
 
+/** The snapshot's set that has the brick with this id. */
+export function setOf(origin: Volume, snapshot: Snapshot, id: string): SnapshotSet {
+  const volume = snapshotVolume(origin, snapshot)
+  const ids = volume.bricks.map(brick => brick.id)
+  const bricks = inSets(ids, setWidth(volume)).find(set => set.includes(id)) ?? []
+  return {
+    bricks,
+    arbiter: bricks.find(each => isArbiter(volume, ids.indexOf(each))),
+    fragments: volume.kind === 'disperse' ? dataBricksOfSet(volume) : undefined,
+  }
+}
+
+/** The ids of the other bricks of that set which have the snapshot. None if they are too few to read it. */
+export function sourcesOf(origin: Volume, snapshot: Snapshot, id: string): string[] {
+  const { bricks, arbiter, fragments = 1 } = setOf(origin, snapshot, id)
+  const holders = snapshot.layout.bricks
+    .filter(
+      brick =>
+        brick.id !== id && bricks.includes(brick.id) && holdsSnapshot(origin, snapshot, brick),
+    )
+    .map(brick => brick.id)
+  return holders.filter(each => each !== arbiter).length >= fragments ? holders : []
+}
+
+/** The volume's bricks that lack the snapshot, and can get it from their sets. An arbiter has no room for data. */
+export function bricksToRebuild(origin: Volume, snapshot: Snapshot): Brick[] {
+  if (snapshot.state !== 'ready') return []
+  return snapshot.layout.bricks
+    .filter(
+      brick =>
+        !holdsSnapshot(origin, snapshot, brick) && sourcesOf(origin, snapshot, brick.id).length > 0,
+    )
+    .flatMap(({ id }) =>
+      origin.bricks.filter(
+        (brick, n) =>
+          brick.id === id && (!isArbiter(origin, n) || setOf(origin, snapshot, id).arbiter === id),
+      ),
+    )
+}
+
 /**
  * The warnings for a change of the volume's bricks to those of `next`. Throws SNAPSHOT_REFUSED if
  * a snapshot would lose files and there is a `remedy`, which a command with force does not pass.
@@ -48,13 +95,18 @@ export function checkSnapshotLoss(
   const thinned = affected.filter(snapshot => !lost.includes(snapshot))
   if (lost.length > 0 && remedy !== undefined) {
     throw snapshotRefused(
-      `Snapshots stay behind in the old bricks, so these would lose files: ${names(lost)}. ` +
+      `Snapshots stay behind in the old bricks, so these would lose files: ${namesOf(lost)}. ` +
         `Clone or delete them first, or ${remedy}.`,
     )
   }
+  const until = next.bricks.length === volume.bricks.length ? ' until they are rebuilt' : ''
   return [
-    ...(lost.length > 0 ? [`These snapshots lose files with the old bricks: ${names(lost)}.`] : []),
-    ...(thinned.length > 0 ? [`These snapshots lose redundancy: ${names(thinned)}.`] : []),
+    ...(lost.length > 0
+      ? [`These snapshots lose files with the old bricks: ${namesOf(lost)}.`]
+      : []),
+    ...(thinned.length > 0
+      ? [`These snapshots lose redundancy${until}: ${namesOf(thinned)}.`]
+      : []),
   ]
 }
 
@@ -70,7 +122,7 @@ export function withoutSnapshotsOf(
   const snapshots = snapshotsOf(definition, volume)
   if (snapshots.length > 0 && !force) {
     throw snapshotRefused(
-      `Volume ${volume.name} has snapshots: ${names(snapshots)}. ` +
+      `Volume ${volume.name} has snapshots: ${namesOf(snapshots)}. ` +
         'Delete them first, or use force to delete them with the volume.',
     )
   }
@@ -112,7 +164,7 @@ export function snapshotRefused(message: string): ManagementError {
   return new ManagementError('SNAPSHOT_REFUSED', message)
 }
 
-function names(snapshots: readonly Snapshot[]): string {
+export function namesOf(snapshots: readonly Snapshot[]): string {
   const named = snapshots.slice(0, NAMED_MAX).map(({ name }) => name)
   const more = snapshots.length - named.length
   return named.join(', ') + (more > 0 ? ` and ${more} more` : '')

@@ -3,7 +3,7 @@
  * limits the size of a record. Everything but the layout follows the volume's current definition.
  */
 
-import { snapshotMethod } from '@ashlar/contract'
+import { snapshotMethod, snapshotView } from '@ashlar/contract'
 import { snapshotPath } from '@ashlar/brick'
 import * as z from 'zod'
 import { type Brick, VOLUME_KIND_CODE, type Volume, type VolumeKind } from '../volume/volume.ts'
@@ -23,7 +23,7 @@ const layout = z.object({
   disperseCount: z.number().int(),
   redundancyCount: z.number().int(),
   options: z.array(z.tuple([z.string(), z.string()])),
-  /** The volume's bricks at the time, with their own paths. */
+  /** The volume's bricks at the time, with their own paths. A replacement takes its brick's place. */
   bricks: z.array(
     z.object({ id: z.string(), peer: z.string(), hostname: z.string(), path: z.string() }),
   ),
@@ -55,6 +55,7 @@ const snapshotRecord = z.object({
   methods: z.record(z.string(), snapshotMethod),
   /** The ids of the bricks that took part, and whose disks do not have it now. */
   missing: z.array(z.string()).optional(),
+  omitted: snapshotView.shape.omitted,
   /** How long the bricks held the writers. */
   pauseMs: z.number().optional(),
   /** Set if a schedule took it: when it was due. */

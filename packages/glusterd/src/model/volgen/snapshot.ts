@@ -86,7 +86,7 @@ export function forSnapshot(graph: GraphDraft): GraphDraft {
   for (const node of graph.nodes) {
     if (node.type !== 'cluster/replicate') continue
     for (const kind of ['data', 'metadata', 'entry']) node.set(`${kind}-self-heal`, 'off')
-    // Settled replicas are equal, and a replaced brick never gets the snapshot: one replica must do.
+    // Settled replicas are equal, and a replaced brick gets the snapshot only later: one replica must do.
     node.set('quorum-type', 'none')
   }
   return graph

@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import { type Env, Mutex } from '@ashlar/core'
 import { placeFile, removeTree } from '@ashlar/brick'
+import { isSubvolume } from '@ashlar/sys'
 import * as z from 'zod'
 import type { Definition, Operation } from '../../model/definition/definition.ts'
 import { isClone } from '../../model/definition/snapshot-loss.ts'
@@ -50,6 +51,8 @@ export const claimedBrick = z.object({
   mountDirectory: z.string(),
   /** Where the directory's old files have been set aside. */
   oldFiles: z.string().optional(),
+  /** The claim has created the directory as a btrfs subvolume. */
+  subvolume: z.boolean().optional(),
 })
 
 type Claimed = z.infer<typeof claimedBrick>[]
@@ -158,6 +161,7 @@ export class Claims {
         realPath,
         mountDirectory: mountDirectory(realPath),
         oldFiles: claims[n]?.oldFiles,
+        subvolume: claims[n]?.before.existed === false && isSubvolume(path),
       }
     })
     for (const claim of claims) await this.#setAside(claim)
