@@ -59,7 +59,6 @@ export {
   type ServedClient,
   type ServerControl,
 } from './server/serving.ts'
-export { BrickServices } from './services.ts'
 export { BitrotControl } from './storage/bitrot/control.ts'
 export { SIGNATURE_KEY, VERSION_KEY } from './storage/bitrot/format.ts'
 export { bitrotStub } from './storage/bitrot/index.ts'
@@ -136,3 +135,5 @@ export type { SnapshotHeal } from './storage/snapshot-heal/sources.ts'
 export { entryFates, xattrFates } from './storage/state-table.ts'
 export { withUndoLog } from './storage/undo-log/index.ts'
 export type { Medium as UndoMedium } from './storage/undo-log/medium.ts'
+export { DiskProgress } from './storage/posix/disk/progress.ts'
+export { BrickServices, type DiskControl } from './services.ts'

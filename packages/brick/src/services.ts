@@ -17,10 +17,41 @@ export interface LocalStorage {
   readonly hooks: Hooks
 }
 
-/** By these, snapshots and moves reach the translators above storage/posix. */
+/** The most urgent request that a client's locks block. `background`: of a heal or a rebalance. */
+export type LockWaiter = 'none' | 'background' | 'client'
+
+/** An object that a request uses: an inode, or with `name` an entry of it. */
+export interface Target {
+  readonly gfid: Gfid
+  readonly name?: string
+  /** The request also uses the gfid handle of the entry's object. */
+  readonly withHandle?: boolean
+  /** The request lists the directory from this offset. */
+  readonly listsFrom?: bigint
+}
+
+/** Keeps protocol/server from running a request that would block the event loop. */
+export interface DiskControl {
+  /** Requests have lately had to wait for metadata. */
+  readonly slow: boolean
+  /** Reads an object's metadata into the kernel's caches, on threads. */
+  warm(target: Target): Promise<void>
+  /** Call before a change, and wait for the result: the file system may be frozen. */
+  writable(): Promise<void> | undefined
+  /** Starts a test write, unless one is running or has just ended. */
+  test(): void
+  /** How long the running test write has waited without any progress of the disk. */
+  stalledMs(): number
+}
+
+/** By these, the parts of a brick reach each other outside the path of fops. */
 export interface Hooks {
   /** Set by features/locks. */
   locks?: LockDrain
+  /** Set by features/locks: the clients that hold or await locks of replicate or disperse. */
+  lockHolders?: () => ReadonlyMap<string, LockWaiter>
+  /** Set with the storage. */
+  disk?: DiskControl
   /** Set by features/bitrot-stub: puts a file that fails its signature into quarantine. */
   verify?: (gfid: Gfid) => Promise<void>
   /** Called by features/index when an entry of a heal index is added or removed. */
@@ -62,6 +93,7 @@ export class BrickServices {
   open(brick: Brick): LocalStorage {
     assert(!brick.readOnly, 'a snapshot has no journal')
     const journal = new Journal(brick.self.env, brick.root, brick.custody)
+    this.hooks.disk = brick.disk
     this.#storage = { brick, journal, gate: new Gate(brick, journal), hooks: this.hooks }
     return this.#storage
   }

@@ -250,6 +250,10 @@ export function writeAsync(fd: number, buffer: Buffer): Promise<number> {
   return outcomeLater(writeCall, fd, buffer, buffer.length)
 }
 
+export function lseekAsync(fd: number, offset: number, whence: number): Promise<number> {
+  return outcomeLater(lseekCall, fd, offset, whence).then(Number)
+}
+
 export function syncfsAsync(fd: number): Promise<number> {
   return outcomeLater(syncfsCall, fd)
 }

@@ -13,3 +13,5 @@ export const SYS_MKNODAT = X64 ? 259 : 33
 export const SYS_IO_SETUP = X64 ? 206 : 0
 export const SYS_IO_SUBMIT = X64 ? 209 : 2
 export const SYS_IO_GETEVENTS = X64 ? 208 : 4
+/** glibc has no wrapper. */
+export const SYS_OPENAT2 = 437

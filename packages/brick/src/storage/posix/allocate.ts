@@ -119,23 +119,30 @@ async function writeZeros(
   return 0
 }
 
-export function seek(brick: Brick, _ctx: Ctx, args: FopArgs['seek']): Reply<'seek'> {
+export async function seek(brick: Brick, _ctx: Ctx, args: FopArgs['seek']): Promise<Reply<'seek'>> {
   if (isBeyond(args.offset)) return failure(Errno.ENXIO)
   const borrowed = brick.borrow(args.fd, sys.O.RDONLY)
   if (typeof borrowed === 'number') return failure(-borrowed)
   try {
-    return seekIn(borrowed.fd, args)
+    return await seekIn(borrowed.fd, args)
   } finally {
     borrowed.done()
   }
 }
 
-/** A seek on an open descriptor. */
-export function seekIn(fd: number, args: Omit<FopArgs['seek'], 'fd'>): Reply<'seek'> {
+/** A seek on an open descriptor. It runs on a thread, because ZFS first writes the file's dirty data out. */
+export async function seekIn(
+  fd: number,
+  args: Omit<FopArgs['seek'], 'fd'>,
+): Promise<Reply<'seek'>> {
   const map = args.xdata?.has(RESERVED_RANGES) === true && sys.unwrittenRanges(fd, args.offset)
   if (typeof map === 'object')
     return { ok: true, offset: map.next, xdata: encodeRanges(map.ranges) }
-  const offset = sys.lseek(fd, args.offset, args.what === Seek.DATA ? sys.SEEK_DATA : sys.SEEK_HOLE)
+  const offset = await sys.lseekAsync(
+    fd,
+    args.offset,
+    args.what === Seek.DATA ? sys.SEEK_DATA : sys.SEEK_HOLE,
+  )
   if (offset < 0) return failure(-offset)
   // On a directory, lseek may return 2^63 − 1.
   return isBeyond(offset) ? failure(Errno.EOVERFLOW) : { ok: true, offset }

@@ -31,6 +31,7 @@ import type { Throttle } from '../../throttle.ts'
 import { BatchSync } from './batch-sync.ts'
 import { ChangingName } from './changing-name.ts'
 import { Custody } from './custody.ts'
+import { Disk } from './disk/index.ts'
 import { GFID_KEY, type OpenedBrick } from './handles.ts'
 import {
   applyTouch,
@@ -118,6 +119,7 @@ export class Brick extends Tree {
   readonly changing: ChangingName
   readonly custody: Custody
   readonly syncs: BatchSync
+  readonly disk: Disk
   readonly throttle: Throttle
   readonly #unstored: UnstoredTimes
   #flushTimer: { cancel(): void } | undefined
@@ -126,6 +128,7 @@ export class Brick extends Tree {
     super(opened)
     this.self = self
     this.throttle = throttle
+    this.disk = new Disk(this, self.env)
     this.syncs = new BatchSync(self.env.clock, () => super.syncAll())
     this.readOnly = opened.readOnly
     this.openFlags = sys.O.CLOEXEC | (opened.readOnly ? sys.O.NOATIME : 0)
@@ -371,7 +374,7 @@ export class Brick extends Tree {
     if (state.mdataDirty) return
     state.mdataDirty = true
     this.#dirty.set(inode.gfid, inode)
-    this.#flushTimer ??= this.self.env.clock.after(MDATA_DELAY_MS, () => {
+    this.#flushTimer ??= this.disk.writeClock.after(MDATA_DELAY_MS, () => {
       this.#flushTimer = undefined
       this.storeAllTimes()
     })

@@ -11,6 +11,7 @@ import {
   type DirentPlus,
   Errno,
   type FopArgs,
+  forEachConcurrently,
   type Iatt,
   LISTED_CONTENT,
   type LookupReply,
@@ -18,7 +19,7 @@ import {
 } from '@ashlar/core'
 import { LOOKUP_CONTENT } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
-import type { Brick } from './brick.ts'
+import type { Brick, Entry } from './brick.ts'
 
 /** Larger files are never included, whatever the request's limit. */
 export const CONTENT_BYTES_MAX = 1024 * 1024
@@ -27,6 +28,8 @@ export const CONTENT_BYTES_MAX = 1024 * 1024
 export const TURN_MS = 4
 /** Files that a listing reads in parallel. */
 const BATCH = 32
+/** Gfid handles that it reads from a slow disk in parallel. Other requests need threads too. */
+const HANDLES_AT_ONCE = 8
 
 /** Adds the content to a lookup's reply. The value in the request is the size limit in bytes. */
 export function withContent(
@@ -37,7 +40,10 @@ export function withContent(
 ): Reply<'lookup'> | Promise<Reply<'lookup'>> {
   const limit = reply.ok ? args.xdata?.getNumber(LOOKUP_CONTENT) : undefined
   if (!reply.ok || limit === undefined || !isWanted(ctx, reply.stat, limit)) return reply
-  const content = contentOf(openContent(brick, reply.stat), reply.stat.size)
+  // In the lookup's own section the name is safe, and a cold handle would cost further disk reads.
+  const entry = brick.entry(args.loc)
+  const fd = openContent(brick, reply.stat, typeof entry === 'number' ? undefined : entry)
+  const content = contentOf(fd, reply.stat.size)
   if (content instanceof Promise)
     return content.then(read => (read === undefined ? reply : filled(reply, read)))
   return content === undefined ? reply : filled(reply, content)
@@ -66,6 +72,12 @@ export async function withContents(
     }
     const batch = entries.slice(from, from + BATCH)
     const wanted = batch.map(({ stat }) => (isListed(ctx, xdata, stat) ? stat : undefined))
+    if (brick.disk.slow)
+      await forEachConcurrently(
+        wanted.filter(stat => stat !== undefined),
+        HANDLES_AT_ONCE,
+        ({ gfid }) => brick.disk.warm({ gfid }),
+      )
     const read = await contentsOf(brick, wanted)
     for (const [i, entry] of batch.entries()) {
       const content = read[i]
@@ -94,13 +106,17 @@ function contentsOf(
 }
 
 /**
- * Opens by gfid handle, which is safe against a concurrent rename. Negative if there is nothing to
+ * Without `entry`, opens by gfid handle, which is safe against a concurrent rename. Negative if there is nothing to
  * read.
  */
-function openContent(brick: Brick, { gfid, size }: Iatt): number {
+function openContent(brick: Brick, { gfid, size }: Iatt, entry?: Entry): number {
   if (size === 0) return -Errno.ENODATA
-  const path = brick.handles.path(gfid)
-  return sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.NOFOLLOW | brick.openFlags)
+  const path = entry?.name ?? brick.handles.path(gfid)
+  return sys.openat(
+    entry?.directoryFd ?? sys.AT_FDCWD,
+    path,
+    sys.O.RDONLY | sys.O.NOFOLLOW | brick.openFlags,
+  )
 }
 
 /** Reads and closes the result of `openContent`; undefined after an error or a short read. */

@@ -94,6 +94,11 @@ export class Handles {
     return this.#openDirectory(gfid)
   }
 
+  /** True if `directory` returns without a system call. */
+  isOpen(gfid: Gfid): boolean {
+    return gfid === ROOT_GFID || this.#directories.get(gfid) !== undefined
+  }
+
   /** Evicts the descriptor of a directory that was deleted, or whose handle has changed. */
   dropDirectory(gfid: Gfid): void {
     this.#directories.delete(gfid)

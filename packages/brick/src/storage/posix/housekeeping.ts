@@ -3,25 +3,16 @@
  * landfill directory. Facts: posix-helpers.c.
  */
 
-import { constants } from 'node:fs'
-import { open } from 'node:fs/promises'
 import { Errno, errnoText, type Statfs, type Timer } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick } from './brick.ts'
+import { testWrite } from './disk/test-write.ts'
 import { emptyLandfill } from './landfill.ts'
 
 const SPACE_MS = 5000
 const LANDFILL_MS = 10_000
 /** From a failed health check to the one that confirms it. */
 const RECHECK_MS = 2000
-/** A full disk and an exhausted process are no failures of the disk. */
-const SHORTAGES: ReadonlySet<number> = new Set([
-  Errno.ENOSPC,
-  Errno.EDQUOT,
-  Errno.EMFILE,
-  Errno.ENFILE,
-  Errno.ENOMEM,
-])
 
 export class Housekeeping {
   readonly #brick: Brick
@@ -82,7 +73,7 @@ export class Housekeeping {
     const due = intervalMs > 0 && clock.monotonic() - this.#checkedAt >= intervalMs
     if (!due && !this.#failed) return
     this.#checkedAt = clock.monotonic()
-    const errno = await this.#writeTime()
+    const errno = await testWrite(root, clock, this.#failed)
     if (this.#stopped.signal.aborted) return
     if (errno === undefined) {
       if (!this.#failed) return
@@ -96,28 +87,6 @@ export class Housekeeping {
     } else if (errno !== Errno.ENOENT) {
       // glusterd itself notices a directory that was deleted or unmounted.
       self.notify({ kind: 'disk-failed', error: errnoText(errno) })
-    }
-  }
-
-  /**
-   * Returns an errno if the disk fails. Syncing an overwrite reaches the device without a journal
-   * commit. After a failure the file gets a new block, so that one bad sector stops no brick.
-   */
-  async #writeTime(): Promise<number | undefined> {
-    const { self, root } = this.#brick
-    const flags = constants.O_WRONLY | constants.O_CREAT | (this.#failed ? constants.O_TRUNC : 0)
-    try {
-      const file = await open(`${root}/.glusterfs/health_check`, flags)
-      try {
-        await file.write(`${self.env.clock.wall().sec}`)
-        await file.datasync()
-      } finally {
-        await file.close()
-      }
-      return undefined
-    } catch (error) {
-      const errno = Math.abs((error as NodeJS.ErrnoException).errno ?? Errno.EIO)
-      return SHORTAGES.has(errno) ? undefined : errno
     }
   }
 }

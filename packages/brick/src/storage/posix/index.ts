@@ -2,6 +2,7 @@
  * storage/posix: the bottom of every brick. Stores a volume's files as ordinary files under the
  * brick directory, reachable by gfid through `.glusterfs`, in GlusterFS's format (see README.md).
  * Metadata system calls are synchronous: with a warm cache that is cheaper than a worker thread.
+ * On a slow disk, `disk/` warms the cache first.
  */
 
 import {
@@ -55,7 +56,13 @@ function bind<F extends FopName>(
   brick: Brick,
   section: Section<F>,
 ): (ctx: Ctx, args: FopArgs[F]) => Promise<Reply<F>> {
-  return async (ctx, args) => section(brick, ctx, args)
+  const { clock } = brick.self.env
+  return async (ctx, args) => {
+    const start = clock.monotonic()
+    const reply = section(brick, ctx, args)
+    brick.disk.called(start)
+    return reply
+  }
 }
 
 /** Throws BrickError. */
@@ -131,14 +138,14 @@ function storageOf(self: Self, brick: Brick): Xlator {
     seek: bind(brick, allocate.seek),
     copy_file_range: bind(brick, allocate.copyFileRange),
     rchecksum: bind(brick, allocate.rchecksum),
-    open: async (ctx, args) => data.open(ctx, args),
+    open: bind<'open'>(brick, (_, ctx, args) => data.open(ctx, args)),
     readv: (ctx, args) => data.readv(ctx, args),
     writev: atomic.wrap((ctx, args: FopArgs['writev']) => data.writev(ctx, args)),
     flush: async (ctx, args) => data.flush(ctx, args),
     fsync: (ctx, args) => data.fsync(ctx, args),
     fsyncdir: (ctx, args) => data.fsyncdir(ctx, args),
-    opendir: async (ctx, args) => listing.opendir(ctx, args),
-    readdir: async (ctx, args) => listing.readdir(ctx, args),
+    opendir: bind<'opendir'>(brick, (_, ctx, args) => listing.opendir(ctx, args)),
+    readdir: bind<'readdir'>(brick, (_, ctx, args) => listing.readdir(ctx, args)),
     readdirp: (ctx, args) => listing.readdirp(ctx, args),
     // The translators that use ipc (upcall, changelog) handle it before it gets here.
     ipc: async () => failure(Errno.EOPNOTSUPP),

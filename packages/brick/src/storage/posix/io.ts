@@ -87,7 +87,7 @@ export class DataPath {
     state.openFds = Math.max(0, state.openFds - 1)
     if (state.openFds > 0) return
     if (state.unlinked) releaseUnlinked(brick, fd.inode)
-    else brick.storeTimes(fd.inode)
+    else this.#storeWrittenTimes(fd)
   }
 
   async readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
@@ -184,7 +184,7 @@ export class DataPath {
       if (written < 0) return failure(-written)
       assert(written <= args.data.length, 'a write reports more bytes than it was given')
       if ((args.flags & (OpenFlag.DSYNC | OpenFlag.SYNC)) !== 0) {
-        const synced = await sys.fdatasyncAsync(borrowed.fd)
+        const synced = await this.#sync(borrowed, true)
         if (synced < 0) return failure(-synced)
       }
       result = sys.fstat(borrowed.fd, brick.stat)
@@ -257,8 +257,13 @@ export class DataPath {
   }
 
   flush(_ctx: Ctx, args: FopArgs['flush']): Reply<'flush'> {
-    this.#brick.storeTimes(args.fd.inode)
+    this.#storeWrittenTimes(args.fd)
     return { ok: true }
+  }
+
+  /** A close must not block on a file system that may be frozen. The brick's timer then stores the times. */
+  #storeWrittenTimes({ inode }: FopArgs['flush']['fd']): void {
+    if (!this.#brick.disk.mayBeFrozen) this.#brick.storeTimes(inode)
   }
 
   async fsync(_ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
@@ -305,8 +310,10 @@ export class DataPath {
     }
   }
 
-  #sync(borrowed: Borrowed, datasync: boolean): Promise<number> {
-    return datasync ? sys.fdatasyncAsync(borrowed.fd) : sys.fsyncAsync(borrowed.fd)
+  async #sync({ fd }: Borrowed, datasync: boolean): Promise<number> {
+    const result = await (datasync ? sys.fdatasyncAsync(fd) : sys.fsyncAsync(fd))
+    this.#brick.disk.syncs += 1
+    return result
   }
 
   #iatt(inode: Inode): Iatt {

@@ -1,5 +1,6 @@
 /** Frees the trees that heals have moved to `.glusterfs/landfill`, with their gfid handles. */
 
+import { readdir } from 'node:fs/promises'
 import { setImmediate } from 'node:timers/promises'
 import { NULL_GFID } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -11,6 +12,16 @@ import { eraseName } from './names-record.ts'
 /** If an object fails, deletes the others and then throws the first error. */
 export async function emptyLandfill(brick: Brick, signal: AbortSignal): Promise<void> {
   const home = `${brick.root}/.glusterfs/landfill`
+  // The synchronous listing would block the brick on a disk that hangs.
+  if (
+    await readdir(home).then(
+      names => names.length === 0,
+      () => false,
+    )
+  )
+    return
+  await brick.disk.writable()
+  if (signal.aborted) return
   let failure: Error | undefined
   for (const tree of [...pagesOf(brick, home)].flat()) {
     await removeTree(`${home}/${tree}`, signal, async (directoryFd, name) => {

@@ -106,6 +106,7 @@ export class Listing {
     /** Bytes of file content in the reply. */
     let content = 0
     let warm = 0
+    this.#cold ||= brick.disk.slow
     let ahead: Promise<void> | undefined
     let turn = clock.monotonic()
     for (const [i, entry] of listed.entries.entries()) {
@@ -129,6 +130,7 @@ export class Listing {
       const start = clock.monotonic()
       const plus = this.#describe(open, entry, args)
       if (!this.#cold && clock.monotonic() - start > SLOW_ENTRY_MS) this.#cold = true
+      if (this.#cold) brick.disk.called(start)
       next = entry.offset
       if (plus === undefined || (filter && plus.type === DT_DIR)) continue
       entries.push(plus)

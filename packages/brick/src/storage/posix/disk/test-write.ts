@@ -1,0 +1,39 @@
+/** A small write that shows whether a brick's disk works. */
+
+import { constants } from 'node:fs'
+import { open } from 'node:fs/promises'
+import { type Clock, Errno } from '@ashlar/core'
+
+/** A full disk and an exhausted process are no failures of the disk. */
+const SHORTAGES: ReadonlySet<number> = new Set([
+  Errno.ENOSPC,
+  Errno.EDQUOT,
+  Errno.EMFILE,
+  Errno.ENFILE,
+  Errno.ENOMEM,
+])
+
+/**
+ * Returns an errno if the disk fails. Syncing an overwrite reaches the device without a journal
+ * commit. Use `newBlock` after a failure, so that one bad sector stops no brick.
+ */
+export async function testWrite(
+  root: string,
+  clock: Clock,
+  newBlock = false,
+): Promise<number | undefined> {
+  const flags = constants.O_WRONLY | constants.O_CREAT | (newBlock ? constants.O_TRUNC : 0)
+  try {
+    const file = await open(`${root}/.glusterfs/health_check`, flags)
+    try {
+      await file.write(`${clock.wall().sec}`)
+      await file.datasync()
+    } finally {
+      await file.close()
+    }
+    return undefined
+  } catch (error) {
+    const errno = Math.abs((error as NodeJS.ErrnoException).errno ?? Errno.EIO)
+    return SHORTAGES.has(errno) ? undefined : errno
+  }
+}
