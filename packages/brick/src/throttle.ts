@@ -4,7 +4,7 @@
  * serves no client does not delay them.
  */
 
-import { type Clock, delay } from '@ashlar/core'
+import { type Clock, delay, type Priority, SpecialPid } from '@ashlar/core'
 
 /** Clients count as active for this long after a request of theirs was noticed. */
 const ACTIVE_MS = 200
@@ -35,4 +35,11 @@ export class Throttle {
     this.#nextReadAt = at + Math.max(READ_MS_MIN, bytes / BYTES_PER_MS)
     return at === now ? Promise.resolve() : delay(this.#clock, at - now)
   }
+}
+
+/** The priority of a request, by its pid. */
+export function priorityOf(pid: number): Priority {
+  if (pid >= 0 || pid === SpecialPid.GSYNCD) return 'client'
+  if (pid === SpecialPid.DEFRAG) return 'rebalance'
+  return pid === SpecialPid.NO_ROOT_SQUASH || pid === SpecialPid.SET_UTIME ? 'client' : 'heal'
 }

@@ -272,6 +272,9 @@ export class Graph {
         openFd: (inode, fd) => this.openFd(inode, fd),
         anonymousFd: (inode, flags) => this.anonymousFd(inode, flags),
         clientGone: client => this.clientGone(client),
+        clientFenced: client => {
+          for (const each of nodes) each.xlator.clientFenced?.(client)
+        },
       }
       node.xlator = definition.create(
         Object.defineProperty(self, 'child', FIRST_CHILD) as XlatorSelf,
@@ -355,6 +358,7 @@ function makeEdge(child: Node, index: number): Subvolume {
     index,
     leaves: leafNames(child),
     capabilities: bindCapabilities(child),
+    brickLink: child.xlator.brickLink,
   }
   for (const fop of FOP_NAMES) edge[fop] = bind(child, fop)
   const stepwise: Subvolume['compound'] = (ctx, { steps }) => runSteps(subvolume, ctx, steps)

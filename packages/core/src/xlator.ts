@@ -6,6 +6,7 @@
  * from `env`.
  */
 
+import type { BrickLink } from './brick-link.ts'
 import type { Capabilities } from './capabilities.ts'
 import type { ContextKey } from './context.ts'
 import type { Dict } from './dict.ts'
@@ -113,6 +114,8 @@ export interface Subvolume extends Fops {
   readonly leaves: readonly string[]
   /** The subvolume's current capabilities. They can change whenever a brick connects. */
   capabilities(): Capabilities
+  /** Set if the child is a protocol/client. */
+  readonly brickLink?: BrickLink | undefined
 }
 
 /** A translator instance. Every member is optional; an absent fop passes through. */
@@ -137,6 +140,9 @@ export interface Xlator extends Partial<Fops> {
   mayServeStaleData?(): boolean
   /** A brick's client (`Ctx.client`) has disconnected: drop its locks and registrations. */
   clientGone?(client: string): void
+  /** A brick's client loses the locks of replicate and disperse. It keeps its fds and other locks. */
+  clientFenced?(client: string): void
+  readonly brickLink?: BrickLink
   /** Handlers for the process and glusterd, by name. host/src/controls.ts has their types. */
   readonly control?: object
   /** State for a statedump. */
@@ -167,6 +173,7 @@ export interface XlatorSelf<S extends OptionSchema = OptionSchema> {
   anonymousFd(inode: Inode, flags: number): Fd
   /** Notifies every translator of the graph that a client has disconnected. */
   clientGone(client: string): void
+  clientFenced(client: string): void
 }
 
 /** What a translator may know of the graph around it. */

@@ -6,6 +6,7 @@
 export * from './afr-changelog.ts'
 export * from './catch-up-protocol.ts'
 export * from './connection/brick-generation.ts'
+export * from './connection/fencing.ts'
 export * from './connection/heal-generation.ts'
 export * from './connection/keepalive.ts'
 export * from './connection/tls.ts'

@@ -15,6 +15,11 @@ export function isDisperseDomain(domain: string): boolean {
   return /-disperse-\d+$/.test(domain)
 }
 
+/** The locks of replicate, disperse and their heals. Only these protect nothing on other sets. */
+export function isSetDomain(domain: string): boolean {
+  return /(replicate|disperse)-\d+(:self-heal|:metadata)*$/.test(domain)
+}
+
 /**
  * The domain in which clients change an xattr that describes a file's data, by the name of distribute.
  * It is no option, because the volfiles of GlusterFS and of release 0.2.0 would lack that.

@@ -14,6 +14,7 @@ import {
   type Failure,
   failure,
   type KeepaliveOptions,
+  type LinkSample,
   type Timer,
   type TlsSettings,
 } from '@ashlar/core'
@@ -110,6 +111,8 @@ class Pending {
   readonly row: Procedure<never, unknown>
   readonly resolve: (reply: never) => void
   readonly started: number
+  /** The calls of `sample` that it has outlasted. */
+  samples = 0
 
   constructor(row: Procedure<never, unknown>, resolve: (reply: never) => void, started: number) {
     this.row = row
@@ -138,6 +141,9 @@ export class RpcClient {
   #seen = 0
   #queued = 0
   #silentTicks = 0
+  #sampled = { xid: 0, activity: 0, taken: 0, queued: 0 }
+  /** Called once, at the next call that expects a reply. */
+  onNextCall: (() => void) | undefined
 
   constructor(options: RpcClientOptions) {
     this.#options = options
@@ -155,6 +161,29 @@ export class RpcClient {
   /** The address of the current connection or attempt. */
   get address(): Address | undefined {
     return this.#connection?.stream?.remote
+  }
+
+  /** Describes the time since the previous sample. Calls of `blocking` may wait for ever. */
+  sample(blocking: unknown): LinkSample {
+    const before = this.#sampled
+    const { activity = 0, bytesSent = 0, stream } = this.#connection ?? {}
+    const queued = stream?.queued ?? 0
+    const taken = bytesSent - queued
+    this.#sampled = { xid: this.#xid, activity, taken, queued }
+    let overdue: LinkSample['overdue']
+    for (const pending of this.#pending.values()) {
+      pending.samples += 1
+      if (pending.samples > 2 && overdue !== 'fop')
+        overdue = pending.row === blocking ? 'lock' : 'fop'
+    }
+    const waits = this.#pending.size > 0
+    // Only a full socket buffer that makes room proves that the peer takes data.
+    const drains = before.queued > 0 && taken > before.taken
+    return {
+      idle: !waits && this.#xid === before.xid,
+      silent: waits && activity === before.activity && !drains,
+      overdue,
+    }
   }
 
   setPingTimeout(ms: number): void {
@@ -228,6 +257,10 @@ export class RpcClient {
     }
     if (this.#tick === undefined) this.#armTick()
     this.#pending.set(xid, new Pending(row as never, answer, this.#elapsed))
+    const { onNextCall } = this
+    if (onNextCall === undefined) return
+    this.onNextCall = undefined
+    onNextCall()
   }
 
   /**

@@ -97,6 +97,8 @@ export interface RpcServerOptions {
   readonly programs: readonly ServedProgram[]
   readonly connected?: (connection: ServerConnection) => void
   readonly disconnected?: (connection: ServerConnection, reason: string) => void
+  /** Called after each read from a connection. */
+  readonly arrived?: (connection: ServerConnection) => void
   readonly connectionsMax?: number
   readonly inFlightMax?: number
   readonly recordBytesMax?: number
@@ -177,6 +179,11 @@ export class ServerConnection {
 
   get inFlight(): number {
     return this.#inFlight
+  }
+
+  /** The client's calls are not being read, because too many of them have no reply yet. */
+  get saturated(): boolean {
+    return this.#paused && this.#inFlight > this.#inFlightMax / 2
   }
 
   get rpc(): RpcConnection {
@@ -522,6 +529,7 @@ export class RpcServer {
         record: (reader, memory) => this.#record(connection, reader, memory),
         arrived: () => {
           connection.arrived()
+          this.#options.arrived?.(connection)
           this.#account(connection)
         },
         drained: () => {

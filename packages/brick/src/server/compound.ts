@@ -21,6 +21,7 @@ import {
   type CompoundReply,
   type CompoundStep,
   type CompoundStepReply,
+  type Credential,
   fopProgram,
   type FopStatus,
   opensFd,
@@ -31,6 +32,7 @@ import type { Brick } from './brick.ts'
 import type { Callers } from './callers.ts'
 import { COMPOUND_CONTENT_BYTES, contentIn, withContentUpTo } from './contents.ts'
 import { handlerOf } from './fops.ts'
+import type { Liveness } from './liveness/index.ts'
 import { structureOf } from './replies.ts'
 import type { Session } from './session.ts'
 
@@ -54,13 +56,15 @@ export interface CompoundCall {
   readonly session: Session
   /** The caller of steps that name none. */
   readonly ctx: Ctx
+  readonly credential: Credential
   readonly callers: Callers
+  readonly liveness: Liveness
   readonly steps: readonly CompoundStep[]
 }
 
 /** Runs the steps. Returns a failure only if none was run. */
 export async function runCompound(call: CompoundCall): Promise<CompoundReply | Failure> {
-  const { brick, session, ctx, callers, steps } = call
+  const { brick, session, ctx, callers, liveness, steps } = call
   const waits = mayWait(steps)
   if (waits && steps.some(({ row }) => row === P.WRITE)) return failure(Errno.EINVAL)
   const replies: CompoundStepReply[] = []
@@ -72,12 +76,15 @@ export async function runCompound(call: CompoundCall): Promise<CompoundReply | F
       const identity = callers.identify(credential, session.trusted)
       caller = session.ctx(credential, identity instanceof Promise ? await identity : identity)
     }
-    // A disconnect has released the earlier steps' locks, so no further step may run.
-    if (handler === undefined || session.closed) {
-      const problem = failure(session.closed ? Errno.ENOTCONN : Errno.EOPNOTSUPP)
+    // A disconnect or a fence has released the earlier steps' locks, so no further step may run.
+    const unlocked = session.closed || session.fenced
+    const late = liveness.mayBeLate(session, steps, replies.length)
+    if (handler === undefined || unlocked || late) {
+      const problem = failure(unlocked ? Errno.ENOTCONN : late ? Errno.EAGAIN : Errno.EOPNOTSUPP)
       replies.push({ row, reply: structureOf(row, problem) })
       break
     }
+    liveness.running(session, row, args, credential ?? call.credential)
     const resolved = resolveFds(args, step => openedBy(replies[step])) as { xdata?: Dict }
     const asked =
       row === P.LOOKUP ? { ...resolved, xdata: withContentUpTo(resolved.xdata, content) } : resolved

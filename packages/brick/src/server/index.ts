@@ -15,5 +15,5 @@ export const server = defineXlator({
   type: 'protocol/server',
   options: serverOptions,
   services: BrickServices,
-  create: (self, { throttle }) => new Server(self, throttle),
+  create: (self, services) => new Server(self, services),
 })

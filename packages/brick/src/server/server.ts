@@ -7,15 +7,16 @@ import {
   type Address,
   BrickRules,
   type Ctx,
+  type Dict,
+  type Dropout,
+  Errno,
   type Failure,
   failure,
-  Errno,
   type GraphEvent,
   type Network,
   onBug,
   ROOT_CTX,
   type Subvolume,
-  type Dict,
   WATCH_RULES_KEY,
   type Xlator,
   type XlatorSelf,
@@ -34,6 +35,7 @@ import { openFilesMax } from '@ashlar/sys'
 import {
   checkServerTls,
   type IncomingCall,
+  NOT_CONNECTED,
   RpcServer,
   type ServerConnection,
   shadowedCertificates,
@@ -47,18 +49,22 @@ import {
   type CompoundStep,
   fopProgram,
   handshakeProgram,
+  livenessProgram,
   type RequestOf,
 } from '@ashlar/wire'
+import type { BrickServices } from '../services.ts'
 import type { Throttle } from '../throttle.ts'
 import { admit, type AdmissionSettings, setvolumeReply } from './admission.ts'
 import { refusal } from './authentication.ts'
 import { Brick } from './brick.ts'
 import { Callers } from './callers.ts'
 import { mayWait, runCompound } from './compound.ts'
+import { DiskQueue } from './disk-queue.ts'
 import { FilesShare } from './fd-table.ts'
 import { Fence } from './fence.ts'
 import { handlerOf } from './fops.ts'
 import { HostMatcher } from './host-matcher.ts'
+import { Liveness } from './liveness/index.ts'
 import type { ServerOptions } from './options.ts'
 import { isFailure, structureOf } from './replies.ts'
 import { certificateRefusal, closeAtExpiry, isReadOnly } from './secure-volume.ts'
@@ -97,6 +103,9 @@ const UNTRUSTED_RECORD_BYTES_MAX = 32 * 1024
 /** The reads by which background work is throttled. */
 const THROTTLED: ReadonlySet<unknown> = new Set([P.READ, P.RCHECKSUM, P.READDIR, P.READDIRP])
 
+/** In a client's id, before the number of its earlier connections. */
+const RECONNECTS = '-RECON_NO:-'
+
 const CONNECTIONS_MAX = 16_384
 /** Shares of the open file limit. The rest is for the brick's temporary descriptors. */
 const FILES_PART = 5 / 8
@@ -125,12 +134,16 @@ export class Server implements Xlator {
   #rulesVersion = 0
   readonly #callers: Callers
   readonly #fence: Fence
+  readonly #liveness: Liveness
+  readonly #diskQueue: DiskQueue | undefined
   readonly #throttle: Throttle
   readonly #defaultLruLimit: number
   #address: Address | undefined
 
-  constructor(self: XlatorSelf<ServerOptions>, throttle: Throttle) {
+  constructor(self: XlatorSelf<ServerOptions>, { throttle, hooks }: BrickServices) {
     this.#self = self
+    this.#liveness = new Liveness(self, hooks)
+    this.#diskQueue = hooks.disk && new DiskQueue(hooks.disk)
     this.#bricks = new Map(self.children.map(child => [child.name, new Brick(self, child)]))
     this.#hosts = new HostMatcher(self.env)
     this.#callers = new Callers(self.env, self.options)
@@ -163,7 +176,15 @@ export class Server implements Xlator {
             mayWait(steps as readonly CompoundStep[]),
         })),
         { program: handshakeProgram, handle: call => this.#handshake(call) },
+        {
+          program: livenessProgram,
+          handle: call => {
+            const client = this.#clientOf(call)
+            if (client !== undefined) this.#liveness.handle(call, client.session)
+          },
+        },
       ],
+      arrived: () => this.#liveness.wake(),
       disconnected: connection => this.#disconnected(connection),
       keepalive: () => keepaliveOf(self.options),
       tls: () => tlsOf(self.options, self.env.network),
@@ -266,7 +287,9 @@ export class Server implements Xlator {
       case 'inodelk-contention':
       case 'entrylk-contention': {
         const client = event.client === undefined ? undefined : this.#clients.get(event.client)
-        if (client !== undefined) sendUpcall(client.session, event)
+        if (client === undefined) return
+        sendUpcall(client.session, event)
+        if ('domain' in event) this.#liveness.contended(client.session)
         return
       }
       case 'standing':
@@ -306,6 +329,10 @@ export class Server implements Xlator {
     for (const { session } of this.#clients.values()) yield servedClient(session)
   }
 
+  dropouts(): Dropout[] {
+    return this.#liveness.dropouts.recent()
+  }
+
   *pendingCalls(): IterableIterator<PendingCall> {
     const { name } = this.#self
     for (const { session, unanswered } of this.#rpc.connections) {
@@ -343,8 +370,10 @@ export class Server implements Xlator {
       return
     }
     const { session, brick } = client
-    const run = (ctx: Ctx): Promise<object> =>
-      handler({ brick, session, ctx, args: call.args as never })
+    const run = (ctx: Ctx): Promise<object> => {
+      this.#liveness.running(session, call.row, call.args, call.credential)
+      return handler({ brick, session, ctx, args: call.args as never })
+    }
     if (session.priorityOf(call.credential) !== 'client' && THROTTLED.has(call.row)) {
       const { size, length = size } = call.args as { size: number; length?: number }
       this.#run(call, session, false, ctx => this.#throttle.turn(length).then(() => run(ctx)))
@@ -365,9 +394,17 @@ export class Server implements Xlator {
     const client = this.#clientOf(call)
     if (client === undefined) return
     const { session, brick } = client
-    const { args: steps } = call
+    const { args: steps, credential } = call
     const run = async (ctx: Ctx): Promise<object> => {
-      const reply = await runCompound({ brick, session, ctx, callers: this.#callers, steps })
+      const reply = await runCompound({
+        brick,
+        session,
+        ctx,
+        credential,
+        callers: this.#callers,
+        liveness: this.#liveness,
+        steps,
+      })
       // The client may have disconnected while locks were being granted to it.
       if (session.closed) this.#dropLocks(session)
       return reply
@@ -390,6 +427,8 @@ export class Server implements Xlator {
     run: (ctx: Ctx) => Promise<object>,
   ): void {
     if (session.priorityOf(call.credential) === 'client') this.#throttle.clientSeen = true
+    if (session.rejects(call.row, call.args))
+      return call.reply(structureOf(call.row, NOT_CONNECTED))
     if (waits) {
       if (
         session.waiting >= WAITING_LOCKS_MAX ||
@@ -405,7 +444,13 @@ export class Server implements Xlator {
       result => {
         if (waits) this.#waited(call, session, result)
         else session.ended()
-        call.reply(structureOf(call.row, result))
+        // A fence fails blocked locks with EAGAIN, which the client would take for contention.
+        call.reply(
+          structureOf(
+            call.row,
+            waits && session.rejects(call.row, call.args) ? NOT_CONNECTED : result,
+          ),
+        )
       },
       (bug: unknown) => {
         if (waits) this.#waited(call, session, UNSUPPORTED)
@@ -416,14 +461,21 @@ export class Server implements Xlator {
   }
 
   #asCaller(
-    { credential }: IncomingCall,
+    call: IncomingCall,
     session: Session,
     run: (ctx: Ctx) => Promise<object>,
   ): Promise<object> {
+    const { credential, row, args } = call
     const identity = this.#callers.identify(credential, session.trusted)
-    if (!(identity instanceof Promise)) return run(session.ctx(credential, identity))
-    return identity.then(resolved =>
-      session.closed ? failure(Errno.ENOTCONN) : run(session.ctx(credential, resolved)),
+    const turn = this.#diskQueue?.enter(
+      session,
+      Array.isArray(args) ? (args as CompoundStep[]) : [call],
+    )
+    if (turn === undefined && !(identity instanceof Promise))
+      return run(session.ctx(credential, identity))
+    const { fences } = session
+    return Promise.all([identity, turn]).then(([resolved]) =>
+      session.rejects(row, args, fences) ? NOT_CONNECTED : run(session.ctx(credential, resolved)),
     )
   }
 
@@ -431,8 +483,10 @@ export class Server implements Xlator {
   #waited(call: IncomingCall, session: Session, result: object): void {
     session.waiting -= 1
     session.waitingBytes -= call.size
-    // The lock was granted after the client disconnected.
+    // The lock was granted after the client disconnected or was fenced.
     if (session.closed && !isFailure(result)) this.#dropLocks(session)
+    else if (session.fenced && !isFailure(result))
+      session.whenIdle(() => this.#self.clientFenced(session.client))
   }
 
   /**
@@ -497,9 +551,10 @@ export class Server implements Xlator {
     const taken = (): boolean => !connection.open || connection.session !== undefined
     const { client } = result.session
     // The same client has reconnected, so its old connection is dead: clean that up first.
-    for (let before; !taken() && (before = this.#clients.get(client)) !== undefined; ) {
+    for (let before; !taken() && (before = this.#predecessorOf(client)) !== undefined; ) {
       const { session } = before
       this.#cleanUp(before)
+      if (session.client !== client) session.connection.close('the client has reconnected')
       await new Promise<void>(done => session.whenIdle(done))
     }
     if (taken()) {
@@ -508,6 +563,7 @@ export class Server implements Xlator {
     }
     connection.session = result
     connection.trusted()
+    result.session.healSerial = this.#liveness.heals.publish()
     result.session.expiry = closeAtExpiry(connection, env.clock)
     this.#clients.set(client, result)
     env.log.info('a client is admitted', { client, brick: result.brick.child.name })
@@ -519,6 +575,16 @@ export class Server implements Xlator {
     this.#dropOutdatedHealer(result)
     this.#checkCertificate(result)
     this.#authenticateAgain(result)
+  }
+
+  /** The late requests of a connection that the client has dropped must not run after those of its next. */
+  #predecessorOf(client: string): Client | undefined {
+    const [prefix, number] = client.split(RECONNECTS)
+    const isEarlier = ({ session }: Client): boolean =>
+      session.failoverMs > 0 &&
+      session.client.startsWith(`${prefix}${RECONNECTS}`) &&
+      Number(session.client.split(RECONNECTS)[1]) < Number(number)
+    return this.#clients.get(client) ?? [...this.#clients.values()].find(isEarlier)
   }
 
   #settings(): AdmissionSettings {
@@ -548,6 +614,7 @@ export class Server implements Xlator {
     const { session, brick } = client
     if (session.closed) return
     session.close()
+    this.#liveness.forget(session)
     session.connection.session = undefined
     this.#self.env.log.info('a client has disconnected', { client: session.client })
     session.whenIdle(() => {

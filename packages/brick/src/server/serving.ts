@@ -2,7 +2,7 @@
  * What protocol/server reports to `volume status`: its clients, their open files and their calls.
  */
 
-import { addressText, type Fd } from '@ashlar/core'
+import { addressText, type Dropout, type Fd } from '@ashlar/core'
 import type { IncomingCall } from '@ashlar/transport'
 import { type CompoundStep, compoundProgram } from '@ashlar/wire'
 import type { Brick } from './brick.ts'
@@ -58,6 +58,7 @@ export interface PendingCall {
 export interface ServerControl {
   servedClients(): Iterable<ServedClient>
   pendingCalls(): Iterable<PendingCall>
+  dropouts(): Dropout[]
 }
 
 export function servedClient(session: Session): ServedClient {

@@ -11,12 +11,12 @@ import {
   type OpTime,
   type Priority,
   ROOT_GFID,
-  SpecialPid,
   type Timer,
 } from '@ashlar/core'
-import type { Identity } from '@ashlar/formats'
+import { type Identity, passesFence } from '@ashlar/formats'
 import type { ServerConnection } from '@ashlar/transport'
-import type { Credential } from '@ashlar/wire'
+import type { AnyProcedure, Credential } from '@ashlar/wire'
+import { priorityOf } from '../throttle.ts'
 import type { Applicant } from './authentication.ts'
 import { FdTable, type FilesShare } from './fd-table.ts'
 import { ReadBudget } from './read-budget.ts'
@@ -56,13 +56,22 @@ export class Session {
   expiry: Timer | undefined
   /** The name that the client claims for its credentials. It is not verified, and grants nothing. */
   readonly announcedName: string | undefined
+  /** The client's `failover-timeout`; 0 if it takes no part in the liveness program. */
+  failoverMs = 0
+  /** The last serial number of `RecentHeals` that it has confirmed. */
+  healSerial = 0
+  /** It has lost the locks of replicate or disperse, and has not acknowledged that yet. */
+  fenced = false
+  fences = 0
+  /** Its last internal lock was not that of a heal. */
+  locksForApplication = false
   /** Number of pending lock requests. */
   waiting = 0
   /** Length of those requests together. */
   waitingBytes = 0
-  /** Aborted on disconnect, which cancels the client's blocked requests. */
-  readonly #gone = new AbortController()
-  readonly #signal = this.#gone.signal
+  /** Aborted by a disconnect or a fence, which cancels the client's blocked requests. */
+  #gone = new AbortController()
+  #signal = this.#gone.signal
   #closed = false
   /** Number of running fops, excluding lock requests. */
   #running = 0
@@ -109,6 +118,26 @@ export class Session {
     this.expiry?.cancel()
     this.#closed = true
     this.#gone.abort()
+  }
+
+  fence(): void {
+    const before = this.#gone
+    this.fenced = true
+    this.fences += 1
+    this.#gone = new AbortController()
+    this.#signal = this.#gone.signal
+    setMaxListeners(0, this.#signal)
+    before.abort()
+  }
+
+  /** True if a fop must fail with ENOTCONN, because the locks that protected it are released. `fences`: at its arrival. */
+  rejects(row: AnyProcedure, args: unknown, fences = this.fences): boolean {
+    return this.#closed || ((this.fenced || fences !== this.fences) && !passesFence(row.name, args))
+  }
+
+  /** Also true for an outsider's client-side heals. */
+  isHealing({ pid }: Credential): boolean {
+    return (this.#priority ?? priorityOf(pid)) === 'heal'
   }
 
   /** Counts a running fop. `ended` must follow. */
@@ -182,10 +211,4 @@ export class Session {
     else fd.bind()
     return number
   }
-}
-
-function priorityOf(pid: number): Priority {
-  if (pid >= 0 || pid === SpecialPid.GSYNCD) return 'client'
-  if (pid === SpecialPid.DEFRAG) return 'rebalance'
-  return pid === SpecialPid.NO_ROOT_SQUASH || pid === SpecialPid.SET_UTIME ? 'client' : 'heal'
 }

@@ -16,6 +16,7 @@ import {
   NULL_GFID,
   WATCH_KEY,
 } from '@ashlar/core'
+import { isSetDomain } from '@ashlar/formats'
 import { callbackProgram, UPCALL_CACHE_INVALIDATION } from '@ashlar/wire'
 import type { Session } from './session.ts'
 
@@ -55,7 +56,7 @@ export function sendUpcall(session: Session, event: GraphEvent): void {
       sendBare(session, NULL_GFID, watchXdata(''))
       break
     case 'inodelk-contention':
-      connection.awaited()
+      shortenTimeout(session, event.domain)
       connection.callback(C.INODELK_CONTENTION, {
         gfid: session.outwardGfid(event.gfid),
         flock: event.flock ?? WHOLE_FILE,
@@ -65,7 +66,7 @@ export function sendUpcall(session: Session, event: GraphEvent): void {
       })
       break
     case 'entrylk-contention':
-      connection.awaited()
+      shortenTimeout(session, event.domain)
       connection.callback(C.ENTRYLK_CONTENTION, {
         gfid: session.outwardGfid(event.gfid),
         type: event.type ?? 1,
@@ -83,6 +84,11 @@ export function sendUpcall(session: Session, event: GraphEvent): void {
       break
     default:
   }
+}
+
+/** A disconnect would also release the applications' locks, so it is only for locks that no fence takes. */
+function shortenTimeout({ connection, failoverMs }: Session, domain: string): void {
+  if (failoverMs === 0 || !isSetDomain(domain)) connection.awaited()
 }
 
 /** Sends an extension as a cache invalidation without flags or attributes. */

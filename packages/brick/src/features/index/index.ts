@@ -145,7 +145,7 @@ class Index implements Xlator {
     }
     this.#torn = new TornFiles(this.#store.torn)
     this.#changing = new ChangingFiles(dirty, this.#torn)
-    const { clock } = self.env
+    const clock = this.#brick?.disk.writeClock ?? self.env.clock
     this.#recent = new RecentChanges({
       list: this.#store.changing,
       clock,
@@ -194,6 +194,10 @@ class Index implements Xlator {
   }
 
   clientGone(client: string): void {
+    this.clientFenced(client)
+  }
+
+  clientFenced(client: string): void {
     this.#names.clientGone(client)
     this.#changing.clientGone(client)
     this.#held.clientGone(client)

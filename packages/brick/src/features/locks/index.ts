@@ -54,6 +54,7 @@ import { ClientLocks } from './client-locks.ts'
 import { addCounts, requestsCounts, withoutCounts } from './counts.ts'
 import { Drain } from './drain.ts'
 import { dumpLocks } from './dump.ts'
+import { lockHolders } from './holders.ts'
 import { InodeLocks } from './inode-locks.ts'
 import { parseLockInfo, printLockInfo } from './lock-info.ts'
 import type { PosixLock } from './posix-locks.ts'
@@ -157,6 +158,7 @@ class Locks implements Xlator {
       recall: (inode, domain, lock) => self.notify(contentionEvent(inode, domain, lock, undefined)),
     })
     hooks.locks = this.#drain
+    hooks.lockHolders = () => lockHolders(this.#locked)
   }
 
   inodelk(ctx: Ctx, args: FopArgs['inodelk']): Promise<Reply<'inodelk'>> {
@@ -438,6 +440,14 @@ class Locks implements Xlator {
     this.#drain.clientGone(client)
     for (const locks of this.#locked) {
       locks.dropClient(client)
+      this.#settle(locks)
+    }
+  }
+
+  clientFenced(client: string): void {
+    this.#drain.clientGone(client)
+    for (const locks of this.#locked) {
+      locks.dropSetLocks(client)
       this.#settle(locks)
     }
   }

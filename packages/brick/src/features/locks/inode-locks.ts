@@ -1,7 +1,7 @@
 /** InodeLocks: all locks on one inode, by kind and domain. */
 
 import { assert, type Ctx, type Inode } from '@ashlar/core'
-import { isDistributeDomain } from '@ashlar/formats'
+import { isDistributeDomain, isSetDomain } from '@ashlar/formats'
 import type { ClientLocks } from './client-locks.ts'
 import { ENTRY_RULES, type EntryLock } from './entry-locks.ts'
 import { LockDomain } from './lock-domain.ts'
@@ -106,6 +106,30 @@ export class InodeLocks {
       if (locks.granted.some(lock => blocksRemoval(lock, client))) return true
     }
     return false
+  }
+
+  /** Calls `visit` for each lock of replicate or disperse, and again with each request that it blocks. */
+  visitSetLocks(visit: (lock: Holder, waiter?: Pick<Holder, 'client' | 'pid'>) => void): void {
+    const inDomain = <L extends Holder>(locks: LockDomain<L>): void => {
+      for (const lock of locks.granted) visit(lock)
+      for (const waiter of locks.blocked) {
+        visit(waiter)
+        for (const lock of locks.blockersOf(waiter)) visit(lock, waiter)
+      }
+    }
+    for (const [domain, locks] of this.entries) if (isSetDomain(domain)) inDomain(locks)
+    for (const [domain, locks] of this.ranges) {
+      if (!isSetDomain(domain)) continue
+      inDomain(locks)
+      for (const { client } of this.#removals)
+        for (const lock of locks.granted)
+          if (blocksRemoval(lock, client)) visit(lock, { client, pid: 0 })
+    }
+  }
+
+  dropSetLocks(client: string): void {
+    for (const [domain, locks] of [...this.ranges, ...this.entries])
+      if (isSetDomain(domain)) locks.dropClient(client)
   }
 
   dropClient(client: string): void {

@@ -88,6 +88,11 @@ export class LockDomain<L extends Holder> {
     return 0
   }
 
+  /** The granted locks that a blocked one waits for. */
+  blockersOf(lock: L): L[] {
+    return this.#granted.filter(held => this.#rules.conflicts(held, lock))
+  }
+
   /** Releases a disconnected client's locks; its blocked requests fail with EAGAIN. */
   dropClient(client: string): void {
     this.clear(lock => lock.client === client, { blocked: true, granted: true })

@@ -1,0 +1,19 @@
+/** Finds the clients whose silence would block others. */
+
+import type { LockWaiter } from '../../services.ts'
+import { priorityOf } from '../../throttle.ts'
+import type { InodeLocks } from './inode-locks.ts'
+
+/** See `Hooks.lockHolders`. */
+export function lockHolders(locked: Iterable<InodeLocks>): Map<string, LockWaiter> {
+  const holders = new Map<string, LockWaiter>()
+  for (const locks of locked) {
+    locks.visitSetLocks(({ client }, waiter) => {
+      const known = holders.get(client) ?? 'none'
+      if (waiter === undefined || waiter.client === client || known === 'client')
+        holders.set(client, known)
+      else holders.set(client, priorityOf(waiter.pid) === 'client' ? 'client' : 'background')
+    })
+  }
+  return holders
+}

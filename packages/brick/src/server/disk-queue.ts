@@ -1,0 +1,79 @@
+/**
+ * DiskQueue: delays a request until its system calls will not block the event loop. It waits here, above
+ * all translators, so that their synchronous sections stay atomic. A client's requests for one object keep their order.
+ */
+
+import { type Dict, type Gfid, NULL_GFID } from '@ashlar/core'
+import { isReplicateDomain } from '@ashlar/formats'
+import { type CompoundStep, fopProgram } from '@ashlar/wire'
+import type { DiskControl, Target } from '../services.ts'
+import { badEntry } from './brick.ts'
+import { onlyReads } from './read-only-client.ts'
+import type { Session } from './session.ts'
+
+const P = fopProgram.procedures
+
+type Request = Pick<CompoundStep, 'row' | 'args'>
+type Arguments = Partial<
+  Record<'gfid' | 'pargfid' | 'oldgfid' | 'oldpargfid' | 'newpargfid', Gfid> &
+    Record<'name' | 'oldname' | 'newname' | 'domain', string> & { offset: bigint; xdata: Dict }
+>
+
+export class DiskQueue {
+  readonly #disk: DiskControl
+  /** By client and object: the last request that waits. */
+  readonly #last = new Map<string, Promise<unknown>>()
+
+  constructor(disk: DiskControl) {
+    this.#disk = disk
+  }
+
+  /** Undefined if the steps can run now. */
+  enter(session: Session, steps: readonly Request[]): Promise<unknown> | undefined {
+    const disk = this.#disk
+    const thawed = steps.some(writes) ? disk.writable() : undefined
+    if (thawed === undefined && !disk.slow && this.#last.size === 0) return undefined
+    const targets = steps
+      .flatMap(targetsOf)
+      .map(each => ({ ...each, gfid: session.inward(each.gfid) }))
+    const keys = targets.map(({ gfid, name = '' }) => `${session.connection.id} ${gfid}${name}`)
+    const waits = [
+      thawed,
+      ...keys.map(key => this.#last.get(key)),
+      ...(disk.slow ? targets.map(target => disk.warm(target)) : []),
+    ].filter(each => each !== undefined)
+    if (waits.length === 0) return undefined
+    const turn = Promise.all(waits).finally(() => {
+      for (const key of keys) if (this.#last.get(key) === turn) this.#last.delete(key)
+    })
+    for (const key of keys) this.#last.set(key, turn)
+    return turn
+  }
+}
+
+/** The heal index records the locks of replicate. */
+function writes({ row, args }: Request): boolean {
+  const { domain } = args as Arguments
+  if (domain !== undefined) return isReplicateDomain(domain)
+  return row === P.FSYNC || row === P.FSYNCDIR || !onlyReads(row, args as object)
+}
+
+function targetsOf({ row, args }: Request): Target[] {
+  const { gfid, pargfid, name, oldgfid, oldpargfid, oldname, newpargfid, newname, offset, xdata } =
+    args as Arguments
+  const entry = (parent = NULL_GFID, entryName = ''): Target[] =>
+    badEntry(parent, entryName) === undefined
+      ? [{ gfid: parent, name: entryName, withHandle: row !== P.LOOKUP }]
+      : []
+  const inode = (id = NULL_GFID): Target[] => (id === NULL_GFID ? [] : [{ gfid: id }])
+  const named = entry(pargfid, name)
+  if (row === P.LOOKUP) return named.length > 0 ? named : inode(gfid)
+  if (row === P.READDIR || row === P.READDIRP)
+    return inode(gfid).map(each => ({ ...each, listsFrom: offset ?? 0n }))
+  return [
+    ...named,
+    ...entry(oldpargfid, oldname),
+    ...entry(newpargfid, newname),
+    ...inode(gfid ?? oldgfid ?? xdata?.getGfid('gfid-req')),
+  ]
+}
