@@ -33,8 +33,8 @@ import {
 } from '@ashlar/formats'
 import { type ChildMask, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
 import { type LockHow, lockAll } from '../shared/lock-forwarding.ts'
-import { isGone } from '../shared/replies.ts'
-import { type States, vote } from './combine.ts'
+import { failuresIn, isGone, succeeded } from '../shared/replies.ts'
+import { resolve, type States, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { UndoSession } from './undo/session.ts'
 
@@ -51,6 +51,8 @@ export interface Acquired {
   /** The error for the case that the states have no majority. */
   readonly failure: Failure
   readonly undo: UndoSession
+  /** A brick that is up was left out, because its reply was late. */
+  readonly partial?: boolean
 }
 
 export function lockStep(
@@ -144,18 +146,23 @@ export class StateRequest {
   }
 }
 
-/** Also adds `mark` to the dirty counters. Without contention all of this takes one round trip. */
+/**
+ * Also adds `mark` to the dirty counters. Without contention all of this takes one round trip. With
+ * `skipsLate`, a quorum of clean, current fragments is enough.
+ */
 export async function acquire(
   set: DisperseSet,
   ctx: Ctx,
   inode: Inode,
   mark: Pair,
+  skipsLate = false,
 ): Promise<Acquired | Failure> {
   const { losses } = set
   const request = new StateRequest(set, inode.type, mark)
   const read = set.xattropStep(inode, request.dict, request.xdata)
   const replies: (Reply<'xattrop'> | undefined)[] = set.children.map(() => undefined)
   let locked = NO_CHILDREN
+  let skipped = NO_CHILDREN
 
   const ask = async (child: Subvolume, how: LockHow): Promise<Reply<'inodelk'>> => {
     const { index } = child
@@ -170,12 +177,33 @@ export async function acquire(
     const steps = [lockStep(set.name, ctx, inode, how)]
     const reply = await child.compound(ctx, { steps: how === 'try' ? [...steps, read] : steps })
     const granted = reply.ok ? (reply.replies[0] ?? failure(Errno.EIO)) : reply
+    if (has(skipped, index)) {
+      if (granted.ok) await unlock(set, child, ctx, inode, { mark: ZERO_PAIR })
+      return granted
+    }
     if (granted.ok) locked |= only(index)
     if (!granted.ok) replies[index] = granted
     else if (reply.ok) replies[index] = reply.replies[1] as Reply<'xattrop'> | undefined
     return granted
   }
-  const result = await lockAll(set, { waits: true, ask })
+  const enough = (grants: readonly (Reply<'inodelk'> | undefined)[]): boolean => {
+    const granted = succeeded(grants)
+    if (
+      granted !== locked ||
+      failuresIn(grants).length > 0 ||
+      set.lostSince(losses) !== NO_CHILDREN
+    )
+      return false
+    const { states, undo } = new StateRequest(set, inode.type, mark).acquired(
+      locked,
+      locked,
+      replies,
+    )
+    if (undo.abandoned !== NO_CHILDREN || resolve(set, states)?.suspect !== false) return false
+    skipped = set.all & ~granted
+    return true
+  }
+  const result = await lockAll(set, { waits: true, ask, enough: skipsLate ? enough : undefined })
   if (!result.ok) return isGone(result) ? errorOf(set, replies) : result
 
   await set.onAll(locked, async (child, index) => {
@@ -184,7 +212,8 @@ export async function acquire(
       : child.fxattrop(ctx, read.args))
   })
   // A brick that has reconnected meanwhile may have released the lock.
-  return request.acquired(locked, locked & ~set.lostSince(losses), replies)
+  const acquired = request.acquired(locked, locked & ~set.lostSince(losses), replies)
+  return skipped === NO_CHILDREN ? acquired : { ...acquired, partial: true }
 }
 
 function fitsGeometry(set: DisperseSet, type: number, xattrs: Dict): boolean {

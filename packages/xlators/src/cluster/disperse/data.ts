@@ -64,7 +64,7 @@ export class DataFops {
   readv(ctx: Ctx, { fd, offset, size, flags, xdata }: FopArgs['readv']): Promise<Reply<'readv'>> {
     const set = this.#set
     const extent = this.#extent(offset, size, false)
-    return this.#transactions.run(ctx, fd.inode, Change.NONE, extent, async lock => {
+    return this.#transactions.run(ctx, fd.inode, Change.READ, extent, async lock => {
       const fileSize = lock.size
       const end = Math.min(offset + size, fileSize)
       if (end <= offset) {

@@ -76,6 +76,10 @@ export class DisperseSet extends ChildSet<Self> {
     return this.hasQuorum(members) && size(members) >= this.options['quorum-count']
   }
 
+  override suffices(members: ChildMask): boolean {
+    return this.hasWriteQuorum(members)
+  }
+
   /** The error for too few good bricks: ENOTCONN if too few are up at all, otherwise EIO. */
   get noQuorum(): Failure {
     return failure(this.hasQuorum(this.up) ? Errno.EIO : Errno.ENOTCONN)
@@ -94,7 +98,10 @@ export class DisperseSet extends ChildSet<Self> {
     const rotates = this.options['read-policy'] === 'round-robin'
     const start = (rotates ? this.#reads++ : gfid.charCodeAt(15)) % this.count
     const all = indices(members)
-    return [...all.filter(index => index >= start), ...all.filter(index => index < start)]
+    return this.late.last([
+      ...all.filter(index => index >= start),
+      ...all.filter(index => index < start),
+    ])
   }
 
   /** The attributes of a file, given those of one fragment. */

@@ -126,7 +126,12 @@ export class EagerLock implements Idle {
   }
 
   async #close(batched: boolean): Promise<void> {
-    await this.lock?.release(batched)
+    const { lock } = this
+    const released = lock?.release(batched)
+    // The next read must not wait for a late brick's unlock. The bricks order the two locks.
+    await (released !== undefined && lock?.unused === true
+      ? this.#deps.set.late.briefly(released)
+      : released)
     this.#deps.onClosed()
     this.#resolveClosed()
   }

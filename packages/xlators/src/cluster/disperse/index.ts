@@ -34,6 +34,8 @@ import {
 } from '@ashlar/core'
 import { confineExtensions } from '../../confine-extensions.ts'
 import { Admission } from '../shared/catch-up/admission.ts'
+import { Failover } from '../shared/failover/index.ts'
+import { waitForAbsentBricks } from '../shared/failover/waiting-fops.ts'
 import type { HealingXlator } from '../shared/heal/healer.ts'
 import * as forward from '../shared/lock-forwarding.ts'
 import { claimLocks } from '../shared/lock-info.ts'
@@ -42,6 +44,7 @@ import { vote } from './combine.ts'
 import { DataFops } from './data.ts'
 import { DisperseSet, type Self } from './disperse-set.ts'
 import { EntryFops } from './entries.ts'
+import { failoverRules } from './failover-rules.ts'
 import { catchUpRules } from './heal/catch-up.ts'
 import { DisperseHealer } from './heal/index.ts'
 import { Inspector } from './inspect.ts'
@@ -61,6 +64,7 @@ class Disperse implements HealingXlator {
   readonly healer: DisperseHealer
   readonly #set: DisperseSet
   readonly #admission: Admission
+  readonly #failover: Failover
   readonly #transactions: Transactions
   readonly #inspector: Inspector
   readonly #data: DataFops
@@ -85,6 +89,8 @@ class Disperse implements HealingXlator {
       up: child => this.#brickUp(child),
       down: child => this.#brickDown(child),
     })
+    this.#failover = new Failover(set, failoverRules(set))
+    waitForAbsentBricks(this, set, this.#failover)
     this.healer = new DisperseHealer(set, this.#admission)
   }
 
@@ -94,11 +100,14 @@ class Disperse implements HealingXlator {
 
   async stop(): Promise<void> {
     this.#admission.stop()
+    this.#failover.stop()
     this.healer.daemon?.stop()
     await Promise.race([this.#transactions.drain(), delay(this.#set.env.clock, STOP_MS)])
   }
 
   reconfigure(): void {
+    // The brick that is kept out may have been replaced.
+    this.#failover.absences.recall()
     this.healer.daemon?.reconfigure()
   }
 
@@ -312,10 +321,12 @@ class Disperse implements HealingXlator {
     this.#transactions.connected()
     this.healer.daemon?.brickUp()
     this.#report(from, served, undefined)
+    this.#failover.absences.brickUp(from.index)
   }
 
   #brickDown(from: Subvolume): void {
     const set = this.#set
+    this.#failover.absences.recall()
     const served = set.hasQuorum(set.up)
     set.lost(from.index)
     this.#transactions.disconnected(from.index)

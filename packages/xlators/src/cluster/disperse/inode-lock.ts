@@ -39,8 +39,11 @@ import { fragmentBytes, type Resolved, resolve, type States, versionStep, vote }
 import type { DisperseSet } from './disperse-set.ts'
 import type { UndoSession } from './undo/session.ts'
 
-/** The counters that an operation affects. Entry operations are data changes of the directory. */
-export const Change = { NONE: ZERO_PAIR, DATA: [1, 1], METADATA: [0, 1] } as const
+/**
+ * The counters that an operation affects. Entry operations are data changes of the directory. READ is
+ * NONE for an operation that can do without late bricks.
+ */
+export const Change = { NONE: ZERO_PAIR, READ: [0, 0], DATA: [1, 1], METADATA: [0, 1] } as const
 export type Change = Pair
 
 const NO_STRIPES: ReadonlySet<number> = new Set()
@@ -54,6 +57,8 @@ export class InodeLock {
   /** As read when the lock was taken. */
   readonly states: States
   readonly initial: Resolved
+  /** See `Acquired.partial`. */
+  readonly partial: boolean
   good: ChildMask
   healing: ChildMask
   /** The file's size. `record` stores it. */
@@ -94,7 +99,7 @@ export class InodeLock {
     inode: Inode,
     change: Change,
   ): Promise<InodeLock | Failure> {
-    const acquired = await acquire(set, ctx, inode, change)
+    const acquired = await acquire(set, ctx, inode, change, change === Change.READ)
     if (!acquired.ok) return acquired
     const lock = InodeLock.from(set, ctx, inode, change, acquired)
     if (lock !== undefined) return lock
@@ -123,7 +128,7 @@ export class InodeLock {
     ctx: Ctx,
     inode: Inode,
     mark: Pair,
-    { locked, states, undo }: Acquired,
+    { locked, states, undo, partial = false }: Acquired,
     resolved: Resolved,
   ) {
     this.#set = set
@@ -131,6 +136,7 @@ export class InodeLock {
     this.inode = inode
     this.states = states
     this.undo = undo
+    this.partial = partial
     this.initial = resolved
     this.good = resolved.good
     this.healing = resolved.healing
@@ -166,6 +172,11 @@ export class InodeLock {
   /** A change has been interrupted, and the next lock can recover it from the undo logs. */
   get recoverable(): boolean {
     return this.#keepDirty && this.undo.logging !== NO_CHILDREN
+  }
+
+  /** Nothing has been changed under this lock. */
+  get unused(): boolean {
+    return isZeroPair(this.#mark) && this.#changes === 0
   }
 
   /** Some fragment may be longer than the size requires. */

@@ -19,9 +19,11 @@ import {
   type Reply,
   S_IFDIR,
   type StatReply,
+  type Subvolume,
 } from '@ashlar/core'
 import { decodeState, requestState, withoutEcXattrs } from '@ashlar/formats'
 import { type ChildMask, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
+import { succeeded, whose } from '../shared/replies.ts'
 import { type Replies, type Resolved, resolve, typical, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { Change } from './inode-lock.ts'
@@ -78,7 +80,7 @@ export class Inspector {
     const ask = (bricks: ChildMask): Promise<Replies<LookupReply>> =>
       set.onAll(bricks, child => child.lookup(ctx, request))
     const key = loc.name === '' ? loc.inode.gfid : (loc.parent?.gfid ?? loc.pargfid)
-    let replies = await this.#query(key, ask)
+    let replies = await this.#query<LookupReply>(key, child => child.lookup(ctx, request))
     let verdict = vote(set, replies, set.all, gfidOf)
     if (verdict.agreeing === NO_CHILDREN && loc.name !== '') {
       const extent = { ...READ_ALL, names: [loc.name] }
@@ -159,9 +161,7 @@ export class Inspector {
     const set = this.#set
     if (!this.#transactions.holds(inode)) {
       const request = requestState(xdata)
-      const replies = await this.#query(inode.gfid, bricks =>
-        set.onAll(bricks, (_, index) => ask(index, request)),
-      )
+      const replies = await this.#query(inode.gfid, ({ index }) => ask(index, request))
       const { reply, agreeing } = vote(set, replies, set.all)
       if (!reply.ok && agreeing !== NO_CHILDREN) return reply
       const resolved = resolveReplies(set, replies, agreeing)
@@ -169,8 +169,12 @@ export class Inspector {
       if (reply.ok && resolved !== undefined && !(reply.stat.isRegular && resolved.suspect))
         return this.#merge(replies, resolved)
     }
-    return this.#transactions.run(ctx, inode, Change.NONE, ATTRIBUTES, async lock => {
-      const replies = await set.onAll(lock.good, (_, index) => ask(index, xdata))
+    return this.#transactions.run(ctx, inode, Change.READ, ATTRIBUTES, async lock => {
+      const replies = await set.late.most(
+        lock.good,
+        (_, index) => ask(index, xdata),
+        some => set.hasQuorum(succeeded(some)),
+      )
       const { reply, agreeing } = vote(set, replies, lock.good)
       return reply.ok ? this.#merge(replies, { good: agreeing, size: lock.size }) : reply
     })
@@ -179,9 +183,14 @@ export class Inspector {
   /** Queries `dataCount` bricks, and the others too unless these agree in every respect. */
   async #query<R extends StatReply>(
     gfid: Gfid,
-    ask: (bricks: ChildMask) => Promise<Replies<R>>,
+    call: (child: Subvolume) => Promise<R | Failure>,
   ): Promise<Replies<R>> {
     const set = this.#set
+    const agree = (some: Replies<R>): boolean => {
+      const replied = whose(some, set.all, () => true)
+      return set.hasQuorum(replied) && isUnanimous(set, some, replied)
+    }
+    const ask = (bricks: ChildMask): Promise<Replies<R>> => set.late.most(bricks, call, agree)
     if (set.up !== set.all) return ask(set.up)
     if (this.#fullQueries > 0) {
       this.#fullQueries -= 1
@@ -189,7 +198,7 @@ export class Inspector {
     }
     const chosen = set.readOrder(set.all, gfid).slice(0, set.dataCount)
     const majority = chosen.reduce((mask, index) => mask | only(index), NO_CHILDREN)
-    const replies = await ask(majority)
+    const replies = await set.late.most(majority, call, () => true)
     if (isUnanimous(set, replies, majority)) return replies
     this.#fullQueries = FULL_QUERIES
     return ask(set.up)

@@ -17,7 +17,7 @@ import { isEcXattr, withoutEcXattrs } from '@ashlar/formats'
 import { NO_CHILDREN } from '../shared/child-mask.ts'
 import { mergeLockInfo } from '../shared/lock-info.ts'
 import { failuresIn, worstOf } from '../shared/replies.ts'
-import { type Success, vote } from './combine.ts'
+import { type Replies, type Success, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { Change } from './inode-lock.ts'
 import { type Call, EVERYTHING, READ_ALL, type Transactions } from './transactions.ts'
@@ -89,10 +89,17 @@ export class MetadataFops {
   ): Promise<R | Failure> {
     const set = this.#set
     if (!this.#transactions.holds(inode)) {
-      const { reply, agreeing } = vote(set, await set.onAll(set.up, call), set.all, keyOf)
+      const decided = (some: Replies<R>): boolean =>
+        vote(set, some, set.all, keyOf).agreeing !== NO_CHILDREN
+      const { reply, agreeing } = vote(
+        set,
+        await set.late.most(set.up, call, decided),
+        set.all,
+        keyOf,
+      )
       if (agreeing !== NO_CHILDREN) return reply
     }
-    return this.#transactions.run(ctx, inode, Change.NONE, { ...READ_ALL, end: 0 }, lock =>
+    return this.#transactions.run(ctx, inode, Change.READ, { ...READ_ALL, end: 0 }, lock =>
       this.#transactions.fromOne(inode.gfid, lock.good, call),
     )
   }

@@ -16,6 +16,7 @@ import {
   type Reply,
 } from '@ashlar/core'
 import { type ChildMask, has, indices, NO_CHILDREN, only, size } from '../shared/child-mask.ts'
+import { whose } from '../shared/replies.ts'
 import { decodeVerified } from './code/verify.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
@@ -50,21 +51,13 @@ export async function readStripes(
   const args = { fd, offset: offset / dataCount, size: data.length / dataCount, flags, xdata }
   const candidates = set.readOrder(lock.good, lock.inode.gfid)
   const wanted = lock.suspect ? candidates.length : dataCount
-  const replies: (Reply<'readv'> | undefined)[] = set.children.map(() => undefined)
-  const read: ReadReply[] = []
-  let damaged = NO_CHILDREN
-  while (read.length < wanted && candidates.length > 0) {
-    const next = candidates.splice(0, wanted - read.length)
-    await Promise.all(
-      next.map(async index => {
-        let reply = await set.child(index).readv(ctx, args)
-        if (reply.ok && reply.data.length !== args.size) reply = failure(Errno.EIO)
-        replies[index] = reply
-        if (reply.ok) read.push(reply)
-        else damaged |= only(index)
-      }),
-    )
+  const readFrom = async (index: number): Promise<Reply<'readv'>> => {
+    const reply = await set.child(index).readv(ctx, args)
+    return reply.ok && reply.data.length !== args.size ? failure(Errno.EIO) : reply
   }
+  const replies = await set.late.some(candidates, wanted, readFrom, reply => reply.ok)
+  const read = replies.filter(reply => reply?.ok === true)
+  let damaged = whose(replies, set.all, reply => !reply.ok)
   // A brick that disconnected has lost the lock, and another client may have written to it since.
   const fragments = replies.map((reply, index) =>
     reply?.ok === true && has(lock.good, index) ? reply.data : undefined,

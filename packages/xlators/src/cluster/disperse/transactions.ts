@@ -20,7 +20,7 @@ import { isBrickFault } from '../shared/replies.ts'
 import { groupReplies, type Replies, type Success, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { EagerLock, type Extent } from './eager-lock.ts'
-import type { Change, InodeLock } from './inode-lock.ts'
+import { Change, type InodeLock } from './inode-lock.ts'
 import type { NewFileLock } from './new-file-lock.ts'
 import { takeLock } from './undo/recovery.ts'
 
@@ -96,7 +96,7 @@ export class Transactions {
     }
   }
 
-  /** Undefined if a change that this one waited for was interrupted: the next lock recovers it. */
+  /** Undefined if it needs a new lock, for example to recover an interrupted change that it waited for. */
   async #attempt<R extends Success>(
     ctx: Ctx,
     inode: Inode,
@@ -117,6 +117,11 @@ export class Transactions {
     try {
       const lock = await eager.ready
       if (!lock.ok) return lock
+      if (lock.partial && change !== Change.READ) {
+        // A change under this lock would outdate a brick that is merely late.
+        eager.retire()
+        return undefined
+      }
       const claim = await eager.claims.claim(typeof extent === 'function' ? extent(lock) : extent)
       try {
         if (lock.recoverable) return undefined
@@ -181,13 +186,17 @@ export class Transactions {
     call: Call<R>,
   ): Promise<R | Failure> {
     const set = this.#set
-    let last = set.noQuorum
+    let last: R | Failure = set.noQuorum
     if (!set.hasQuorum(good)) return last
-    for (const index of set.readOrder(good, gfid)) {
-      const reply = await call(set.child(index), index)
-      if (reply.ok || !isBrickFault(reply)) return reply
-      last = reply
-    }
+    await set.late.some(
+      set.readOrder(good, gfid),
+      1,
+      index => call(set.child(index), index),
+      reply => {
+        last = reply
+        return reply.ok || !isBrickFault(reply)
+      },
+    )
     return last
   }
 

@@ -43,7 +43,10 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
+import { Failover } from '../shared/failover/index.ts'
+import { waitForAbsentBricks } from '../shared/failover/waiting-fops.ts'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
+import { failoverRules } from './failover-rules.ts'
 import { passFence } from './read-fence.ts'
 import { Admission } from '../shared/catch-up/admission.ts'
 import { NO_CHILDREN } from '../shared/child-mask.ts'
@@ -92,6 +95,7 @@ class Replicate implements HealingXlator {
   readonly #files: Files
   readonly #syncs: Syncs
   readonly #admission: Admission
+  readonly #failover: Failover
   readonly #progress: ContextKey<ListingProgress>
   readonly #xattrs: Xattrs
   readonly #lookups: LookupDeps
@@ -119,6 +123,8 @@ class Replicate implements HealingXlator {
       up: child => this.#brickUp(child),
       down: child => this.#brickDown(child),
     })
+    this.#failover = new Failover(set, failoverRules(set, this.#selector))
+    waitForAbsentBricks(this, set, this.#failover)
     this.healer = createHealer(set, this.#admission)
     this.#lookups = {
       set,
@@ -135,12 +141,15 @@ class Replicate implements HealingXlator {
   /** Runs the delayed post-ops before the connections close, if the bricks reply in time. */
   async stop(): Promise<void> {
     this.#admission.stop()
+    this.#failover.stop()
     this.healer.stop()
     this.#choices.stop()
     await Promise.race([this.#set.idle.drain(), delay(this.#set.env.clock, STOP_MS)])
   }
 
   reconfigure(): void {
+    // The brick that is kept out may have been replaced.
+    this.#failover.absences.recall()
     this.healer.reconfigure()
   }
 
@@ -700,10 +709,12 @@ class Replicate implements HealingXlator {
       announceReturn(set, from.index).catch(onBug(set.env, "announcing a brick's return"))
     this.#selector.locate(from.index).catch(onBug(set.env, 'checking whether a brick is local'))
     set.report(from, set.up !== NO_CHILDREN, before === NO_CHILDREN ? 'child-up' : undefined)
+    this.#failover.absences.brickUp(from.index)
   }
 
   #brickDown(from: Subvolume): void {
     const set = this.#set
+    this.#failover.absences.recall()
     const before = set.up
     set.lost(from.index)
     if (set.hasQuorum(before) && !set.hasQuorum(set.up)) set.env.log.warning('quorum is not met')

@@ -29,6 +29,7 @@ import {
   has,
   indices,
   NO_CHILDREN,
+  only,
   size,
   without,
 } from '../shared/child-mask.ts'
@@ -141,8 +142,14 @@ async function lookupOne(
   if (loc.inode.isRoot || !selector.inSync.holds()) return undefined
   const { generation } = set
   const known = loc.inode.linked || loc.name === '' ? loc.inode : parentLoc(set, loc).inode
-  const reply = await set.child(selector.choose(set.dataBricks, known, ctx)).lookup(ctx, args)
-  if (set.generation !== generation) return undefined
+  const index = selector.choose(set.dataBricks, known, ctx)
+  const replies = await set.late.most(
+    only(index),
+    child => child.lookup(ctx, args),
+    () => true,
+  )
+  const reply = replies[index]
+  if (reply === undefined || set.generation !== generation) return undefined
   if (!reply.ok) return reply.errno === Errno.ENOENT && !loc.inode.linked ? reply : undefined
   if (loc.inode.linked && reply.stat.gfid !== loc.inode.gfid) return undefined
   selector.cacheAllGood(set.self.inodes.find(reply.stat.gfid) ?? loc.inode)
@@ -166,7 +173,11 @@ async function lookupAll(deps: LookupDeps, ctx: Ctx, args: FopArgs['lookup']): P
   const began = set.env.clock.monotonic()
   const asked = set.up
   const request = { loc: args.loc, xdata }
-  const replies = await set.onAll(asked, child => child.lookup(ctx, request))
+  const replies = await set.late.most(
+    asked,
+    child => child.lookup(ctx, request),
+    some => isAgreed({ replies: some }) && selector.suffice(some),
+  )
   return { generation, began, asked, replies }
 }
 
@@ -181,7 +192,7 @@ function isReplaced({ loc }: FopArgs['lookup'], { asked, replies }: Round): bool
 }
 
 /** True if no two bricks disagree on the entry's existence or gfid. */
-function isAgreed({ replies }: Round): boolean {
+function isAgreed({ replies }: Pick<Round, 'replies'>): boolean {
   let gfid: Gfid | undefined
   let absent = false
   for (const reply of replies) {

@@ -5,7 +5,7 @@
  *   state cached, no brick up or down since ───────▶ the cached good replicas
  *   else: refresh = lookup of the gfid on all ─────▶ interpret the changelogs, cache the result
  *
- * The volume's read policy picks one of the good replicas; a failed read is retried on the others.
+ * The volume's read policy picks one of the good replicas; a failed or late read goes to the others.
  */
 
 import {
@@ -40,6 +40,7 @@ import {
   only,
   without,
 } from '../shared/child-mask.ts'
+import type { Use } from '../shared/failover/index.ts'
 import { isBrickFault, NO_QUORUM, succeeded, whose } from '../shared/replies.ts'
 import { InSyncCheck } from './in-sync-check.ts'
 import { favoriteOf } from './heal/split-brain.ts'
@@ -261,8 +262,15 @@ export class ReadSelector {
     }
   }
 
-  /** Inode refresh: reads the inode's changelog from all bricks that are up. */
-  async refresh(ctx: Ctx, inode: Inode): Promise<InodeState | Failure> {
+  /** True if a read can rely on these replies to a lookup, whatever the other bricks would add. */
+  suffice(replies: readonly (Reply<'lookup'> | undefined)[]): boolean {
+    if (!this.#set.suffices(succeeded(replies))) return false
+    const { data, metadata } = this.interpret(replies)
+    return (data & metadata) !== NO_CHILDREN
+  }
+
+  /** Inode refresh: reads the inode's changelog from all bricks that are up. A read skips late ones. */
+  async refresh(ctx: Ctx, inode: Inode, use: Use = 'change'): Promise<InodeState | Failure> {
     const set = this.#set
     const { generation } = set
     const began = set.env.clock.monotonic()
@@ -270,12 +278,16 @@ export class ReadSelector {
     const xdata = this.changelogXdata(new Dict())
     const caller: Ctx = { ...ctx, uid: 0, gid: 0, groups: [] }
     const fd = openFdOf(inode)
-    const replies = await set.queryAll(set.up, async (child): Promise<Reply<'lookup'>> => {
-      if (fd === undefined) return child.lookup(caller, { loc, xdata })
-      // An unlinked file is reachable only through its open fd.
-      const reply = await child.fstat(caller, { fd, xdata })
-      return reply.ok ? { ...reply, postparent: EMPTY_IATT } : reply
-    })
+    const replies = await set.queryAll(
+      set.up,
+      async (child): Promise<Reply<'lookup'>> => {
+        if (fd === undefined) return child.lookup(caller, { loc, xdata })
+        // An unlinked file is reachable only through its open fd.
+        const reply = await child.fstat(caller, { fd, xdata })
+        return reply.ok ? { ...reply, postparent: EMPTY_IATT } : reply
+      },
+      some => use === 'read' && this.suffice(some),
+    )
     const answered = succeeded(replies)
     if (answered === NO_CHILDREN) {
       return replies.find((reply): reply is Failure => reply?.ok === false) ?? NO_QUORUM
@@ -334,10 +346,10 @@ export class ReadSelector {
   }
 
   /** The inode's state: cached if still valid, else refreshed. */
-  async state(ctx: Ctx, inode: Inode): Promise<InodeState | Failure> {
+  async state(ctx: Ctx, inode: Inode, use: Use = 'change'): Promise<InodeState | Failure> {
     const known = this.current(inode)
     if (known !== undefined) return known
-    if (!this.inSync.holds() || this.#mayBeUnlisted(inode)) return this.refresh(ctx, inode)
+    if (!this.inSync.holds() || this.#mayBeUnlisted(inode)) return this.refresh(ctx, inode, use)
     this.cacheAllGood(inode)
     return this.known(inode) as InodeState
   }
@@ -414,9 +426,10 @@ export class ReadSelector {
     return index !== undefined && has(members, index) ? index : undefined
   }
 
-  /** Picks one of `members` by the volume's read policy. */
-  choose(members: ChildMask, object: Identified, ctx: Ctx): number {
-    const { options } = this.#set
+  /** Picks one of `candidates` by the volume's read policy. */
+  choose(candidates: ChildMask, object: Identified, ctx: Ctx): number {
+    const { options, late } = this.#set
+    const members = without(candidates, late.bricks) || candidates
     const configured = this.#configuredChild()
     if (configured >= 0 && has(members, configured)) return configured
     const near = members & this.#local
@@ -473,7 +486,7 @@ export class ReadSelector {
     const set = this.#set
     if (!set.hasQuorum(set.up)) return NO_QUORUM
     const known = this.current(inode)
-    let state = known ?? (await this.state(ctx, inode))
+    let state = known ?? (await this.state(ctx, inode, 'read'))
     if ('ok' in state) return state
     let order = this.order(state, inode, ctx, kind)
     if (order.length === 0 && known !== undefined) {
@@ -483,15 +496,20 @@ export class ReadSelector {
       order = this.order(state, inode, ctx, kind)
     }
     if (order.length === 0) return NO_GOOD_REPLICA
-    let failed: R | Failure = NO_GOOD_REPLICA
-    for (const index of order) {
+    let result: R | Failure = NO_GOOD_REPLICA
+    const counted = async (index: number): Promise<R | Failure> => {
       this.#reading[index] = (this.#reading[index] as number) + 1
-      failed = await call(index)
+      const reply = await call(index)
       this.#reading[index] = (this.#reading[index] as number) - 1
-      if (failed.ok || !isBrickFault(failed)) return failed
-      this.forget(inode)
+      return reply
     }
-    return failed
+    await set.late.some(order, 1, counted, reply => {
+      result = reply
+      if (reply.ok || !isBrickFault(reply)) return true
+      this.forget(inode)
+      return false
+    })
+    return result
   }
 }
 

@@ -87,17 +87,22 @@ export class ReplicaSet extends ChildSet<Self> {
     return readChangelog(xattrs, this.pendingKeys, this.dirtyKey)
   }
 
-  /** Like `onAll`, for a small request of equal cost on every brick: records the latencies. */
+  /** Like `onAll`, for a small request of equal cost on every brick: records the latencies. See `LateReads.most`. */
   queryAll<R extends { readonly ok: boolean }>(
     members: ChildMask,
     call: (child: Subvolume) => Promise<R>,
+    enough: (replies: readonly (R | undefined)[]) => boolean = () => false,
   ): Promise<(R | undefined)[]> {
     const { clock } = this.env
     const began = clock.monotonic()
-    return this.onAll(members, async (child, index) => {
-      const reply = await call(child)
-      if (reply.ok) this.latencies.note(index, clock.monotonic() - began)
-      return reply
-    })
+    return this.late.most(
+      members,
+      async (child, index) => {
+        const reply = await call(child)
+        if (reply.ok) this.latencies.note(index, clock.monotonic() - began)
+        return reply
+      },
+      enough,
+    )
   }
 }

@@ -24,6 +24,7 @@ import {
   where,
   without,
 } from './child-mask.ts'
+import { LateReads } from './failover/late-reads.ts'
 
 /** By child: the number of disconnects so far. */
 export type Losses = readonly number[]
@@ -37,6 +38,9 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
   readonly all: ChildMask
   /** The connected children. */
   up: ChildMask = NO_CHILDREN
+  /** The children that are down, and for which fops wait (failover/absences.ts). */
+  awaited: ChildMask = NO_CHILDREN
+  readonly late: LateReads = new LateReads(this)
   /** By child, as of its last connection. */
   readonly capabilities: Capabilities[] = []
   /** Incremented when a child connects or disconnects, which invalidates cached state. */
@@ -49,6 +53,7 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
   readonly #owner = Buffer.alloc(8)
   #reported: ChildMask = NO_CHILDREN
   #announced = false
+  #downDeferred = false
 
   constructor(self: Self) {
     this.self = self
@@ -60,6 +65,11 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
 
   /** Whether an operation that succeeded on `members` is valid. */
   abstract hasQuorum(members: ChildMask): boolean
+
+  /** Whether `members` can serve while the other bricks cannot, so that leaving those out is safe. */
+  suffices(members: ChildMask): boolean {
+    return this.hasQuorum(members) && !this.hasQuorum(without(this.all, members))
+  }
 
   get name(): string {
     return this.self.name
@@ -127,11 +137,22 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
   ): void {
     this.#reported |= only(from.index)
     if (this.#announced) {
-      if (kind !== undefined) this.self.notify({ kind })
+      if (kind === undefined) return
+      // Distribute sends no fop to a subvolume that is down, so none would wait.
+      const defers = kind === 'child-down' && this.awaited !== NO_CHILDREN
+      if (kind !== 'some-descendent-down') this.#downDeferred = defers
+      this.self.notify({ kind: defers ? 'some-descendent-down' : kind })
     } else if (this.#reported === this.all) {
       this.#announced = serving
       this.self.notify({ kind: serving ? 'child-up' : 'child-down' })
     }
+  }
+
+  /** Call when a child is no longer awaited. */
+  reportDeferred(): void {
+    if (!this.#downDeferred || this.awaited !== NO_CHILDREN) return
+    this.#downDeferred = false
+    this.self.notify({ kind: 'child-down' })
   }
 
   /** Runs `action` with a reference on the inode of `gfid`. `type` 0 is unknown. */

@@ -29,6 +29,8 @@ export interface LockRequests<R> {
   readonly ask: (child: Subvolume, how: LockHow) => Promise<R | Failure>
   /** Registers the lock with a brick that did not grant it, to be taken when it reconnects. */
   readonly whenBack?: (child: Subvolume) => Promise<unknown>
+  /** See `LateReads.most`. After it has returned true, `ask` must release the locks that are granted. */
+  readonly enough?: ((replies: readonly (R | Failure | undefined)[]) => boolean) | undefined
 }
 
 /** Attempts of a lock while bricks keep connecting and disconnecting; then ENOTCONN. */
@@ -55,7 +57,11 @@ async function lockOnce<R extends { readonly ok: true }>(
   members: ChildMask,
 ): Promise<R | Failure> {
   if (!set.hasQuorum(members)) return NO_QUORUM
-  const replies = await set.onAll(members, child => requests.ask(child, 'try'))
+  const { enough } = requests
+  const attempt = (child: Subvolume): Promise<R | Failure> => requests.ask(child, 'try')
+  const replies = await (enough === undefined
+    ? set.onAll(members, attempt)
+    : set.late.most(members, attempt, enough))
   const granted = succeeded(replies)
   const failures = failuresIn(replies)
   const taken = failures.some(each => each.errno === Errno.EAGAIN)

@@ -85,6 +85,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     if (program !== callbackProgram.number) return
     if (procedure === callbackProgram.procedures.FETCHSPEC.num)
       self.graph.process.volfileOutdated?.()
+    peer.liveness.callback(procedure, reader)
     const event = eventOf(procedure, reader)
     if (event === undefined) return
     if (event.kind === 'child-up') peer.childUp()
@@ -108,6 +109,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
   return {
     ...fops,
     ...compoundFop(link, fops),
+    brickLink: peer.liveness,
 
     ipc(ctx, args) {
       if (args.op === IPC_UPCALL) registration = args
@@ -137,7 +139,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     dump: () => ({
       connected: Number(peer.ready),
       address: peer.rpc.address,
-      ready: peer.ready,
+      ready: peer.ready && !peer.liveness.fenced,
       outstanding: peer.rpc.outstanding,
       fds: link.fds.size,
       pingTimeout: options['ping-timeout'],

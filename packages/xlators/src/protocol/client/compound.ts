@@ -93,7 +93,7 @@ export function compoundFop(link: Link, plain: Pick<Fops, PlainFop>): Pick<Fops,
   return {
     async compound(ctx, { steps }) {
       if (!link.peer.compounds || steps.length < 2) return runSteps(plain, ctx, steps)
-      if (!link.peer.ready) return NOT_CONNECTED
+      if (!link.peer.ready || link.peer.liveness.fenced) return NOT_CONNECTED
       const unopened = unopenedFd(link, steps)
       if (unopened !== undefined) {
         const refused = await openLate(link, unopened)

@@ -19,7 +19,7 @@ import {
   SpecialPid,
   type XlatorSelf,
 } from '@ashlar/core'
-import { delegatorOf, pidOnWire } from '@ashlar/formats'
+import { delegatorOf, passesFence, pidOnWire } from '@ashlar/formats'
 import { NOT_CONNECTED } from '@ashlar/transport'
 import { type Credential, fopProgram, type Procedure } from '@ashlar/wire'
 import { credentialOf } from './caller.ts'
@@ -70,7 +70,8 @@ export class Link {
       const { peer, collecting } = this
       const answer = (reply: R | Failure): void =>
         resolve((reply as R).ret < 0 ? this.#failed(row.name, args, reply) : reply)
-      if (!peer.ready) resolve(NOT_CONNECTED)
+      if (!peer.ready || (peer.liveness.fenced && !passesFence(row.name, args)))
+        resolve(NOT_CONNECTED)
       else if (collecting !== undefined) collecting.add(row, ctx, args, answer)
       else
         peer.rpc.ask(

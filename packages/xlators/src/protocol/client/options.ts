@@ -35,6 +35,15 @@ export const clientOptions = defineOptions({
     doc: 'Seconds of silence after which a client disconnects from a brick.',
     details: 'It counts while calls are outstanding; 0: never.',
   },
+  'failover-timeout': {
+    kind: 'time',
+    default: '3',
+    min: 0,
+    max: 1013,
+    doc: 'Seconds of silence after which a client goes on without a brick, if the rest of its set can.',
+    details:
+      'Bricks also revoke the internal locks of a client that is silent for so long and blocks another. 0: off.',
+  },
   'frame-timeout': {
     kind: 'time',
     default: '1800',

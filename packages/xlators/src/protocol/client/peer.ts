@@ -37,10 +37,12 @@ import {
   dumpProgram,
   fopProgram,
   handshakeProgram,
+  livenessProgram,
   MANAGEMENT_CREDENTIAL,
   portmapProgram,
   type Reader,
 } from '@ashlar/wire'
+import { Liveness } from './liveness.ts'
 import type { ClientOptions } from './options.ts'
 import { setvolumeRequest } from './setvolume.ts'
 
@@ -76,6 +78,7 @@ export interface PeerEvents {
 
 export class Peer {
   readonly rpc: RpcClient
+  readonly liveness: Liveness
   readonly #self: XlatorSelf<ClientOptions>
   readonly #events: PeerEvents
   /** The port from the portmap. Valid for one attempt. */
@@ -84,6 +87,7 @@ export class Peer {
   #ready = false
   #compounds = false
   #stepsAfterWrite = false
+  #hasLiveness = false
   #admitted = false
   #behind = false
   #announced: 'up' | 'down' | undefined
@@ -123,6 +127,18 @@ export class Peer {
         ? { retryMaxMs: HEALER_RETRY_MAX_MS }
         : {}),
     })
+    this.liveness = new Liveness(self, this.rpc, {
+      drop: () => {
+        this.#connections += 1
+        this.rpc.stop()
+        this.#closed()
+      },
+      fenceChanged: () => {
+        if (!this.#ready) return
+        if (this.liveness.fenced) events.down()
+        else events.up(this.#behind)
+      },
+    })
   }
 
   /** Fops may be sent. */
@@ -151,6 +167,7 @@ export class Peer {
       this.rpc.settled()
       this.#later('the brick has been replaced')
     }
+    this.liveness.reconfigure()
     this.#sendGeneration()
   }
 
@@ -246,6 +263,7 @@ export class Peer {
 
   #closed(): void {
     this.#admitted = false
+    this.liveness.end()
     this.#events.lost()
     this.#reportDown()
   }
@@ -285,6 +303,7 @@ export class Peer {
     this.#tlsFailures = 0
     this.#compounds = has(compoundProgram)
     this.#stepsAfterWrite = has(compoundProgram2)
+    this.#hasLiveness = has(livenessProgram)
     return this.#setvolume(current)
   }
 
@@ -317,6 +336,11 @@ export class Peer {
     }
     const childUp = answer.dict?.getNumber('child_up') ?? 1
     this.#behind = answer.dict?.has(BEHIND) === true
+    if (this.#hasLiveness) {
+      const works = await this.liveness.begin()
+      if (!current()) return
+      if (!works) return this.#later('its disk makes no progress')
+    }
     await this.#events.admitted()
     if (!current()) return
     this.rpc.settled()
@@ -357,7 +381,7 @@ export class Peer {
     this.#ready = true
     this.#announced = 'up'
     this.#self.env.log.info('connected to the brick')
-    this.#events.up(this.#behind)
+    if (!this.liveness.fenced) this.#events.up(this.#behind)
   }
 
   /** Reports child-down, after a CHILD_DOWN callback. */

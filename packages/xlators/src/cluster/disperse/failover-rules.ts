@@ -1,0 +1,16 @@
+/** Whether some bricks of a disperse set can serve an inode without the others. */
+
+import { requestState } from '@ashlar/formats'
+import type { FailoverRules } from '../shared/failover/index.ts'
+import type { DisperseSet } from './disperse-set.ts'
+import { resolveReplies } from './inspect.ts'
+
+export function failoverRules(set: DisperseSet): FailoverRules {
+  return {
+    xdata: requestState(),
+    serves(replies, use) {
+      const resolved = resolveReplies(set, replies, set.all)
+      return resolved !== undefined && (use === 'read' || set.hasWriteQuorum(resolved.good))
+    },
+  }
+}
