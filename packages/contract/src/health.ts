@@ -19,6 +19,7 @@ export const problemCode = z.enum([
   'SNAPSHOT_DAEMON_DOWN',
   'BRICK_DOWN',
   'BRICK_UNREACHABLE',
+  'BRICK_UNSTABLE',
   'BRICK_FILLING',
   'BRICK_FULL',
   'QUOTA_FILLING',

@@ -11,6 +11,7 @@ type Handlers = ProcessControl &
   XlatorControls['features/changelog'] &
   Pick<XlatorControls['features/bitrot-stub'], 'bitrot'> &
   Pick<XlatorControls['features/quota'], 'quota-report' | 'quota-totals' | 'quota-locate'> &
+  Pick<XlatorControls['protocol/server'], 'dropouts'> &
   Pick<XlatorControls['storage/posix'], 'move' | 'snapshot'>
 type ArgumentsOf<H> = H extends (request: infer A) => unknown ? A : never
 
@@ -36,6 +37,7 @@ export const CONTROL_TARGETS: Readonly<Record<ControlKind, keyof XlatorControls 
   'quota-report': 'features/quota',
   'quota-totals': 'features/quota',
   'quota-locate': 'features/quota',
+  dropouts: 'protocol/server',
   move: 'storage/posix',
   snapshot: 'storage/posix',
   bitrot: 'features/bitrot-stub',

@@ -6,6 +6,7 @@ import { clientsFeature } from '../features/access/clients/index.ts'
 import { accessFeature } from '../features/access/index.ts'
 import { bricksFeature } from '../features/bricks/index.ts'
 import { diagnosticsFeature } from '../features/diagnostics/index.ts'
+import { failoverFeature } from '../features/failover/index.ts'
 import { findFeature } from '../features/find/index.ts'
 import { eventsFeature } from '../features/events/index.ts'
 import { EventService } from '../features/events/service.ts'
@@ -58,6 +59,7 @@ export function createFeatures(
     retentionFeature(context),
     snapshotServiceFeature(context),
     healFeature(context, healer),
+    failoverFeature(context, occurrences => events.journal.record(occurrences)),
     integrityFeature(context, occurrences => events.journal.record(occurrences)),
     maintenanceFeature(context, healer),
     quotaFeature(context, occurrences => events.journal.record(occurrences)),

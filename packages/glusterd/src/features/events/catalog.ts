@@ -94,6 +94,10 @@ const CATALOG = {
   BRICK_RESET_COMMIT: ['info', 'Brick {source-brick} was reset.'],
   BRICK_CONNECTED: ['info', 'Brick {peer}:{brick} is online.'],
   BRICK_DISCONNECTED: ['critical', 'Brick {peer}:{brick} is offline.'],
+  BRICK_DROPPED: [
+    'warning',
+    'A client has dropped brick {peer}:{brick} after waiting {waited} ms.',
+  ],
   BRICK_START_FAILED: ['critical', 'Brick {peer}:{brick} did not start: {error}'],
   POSIX_HEALTH_CHECK_FAILED: [
     'critical',

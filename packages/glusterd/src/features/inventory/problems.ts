@@ -174,7 +174,7 @@ export function brickHung(volume: Volume, brick: Brick, pid: number): HealthProb
     severity: 'critical',
     reason:
       `Brick ${brickName(brick)} of volume ${volume.name} runs, but does not reply. ` +
-      'Clients wait for it until their ping timeout.',
+      'Clients that need it wait until their ping timeout.',
     remedy: `${killCommand(brick.hostname, pid)} && gluster volume start ${quoted(volume.name)} force`,
     ...subject(volume, brick),
   }

@@ -409,6 +409,7 @@ const ROWS: readonly DeclaredRow[] = [
   { key: 'cluster.stripe-block-size', xlator: 'cluster/stripe', option: 'block-size', opVersion: 1, client: true, unlisted: true, rule: 'stripe-block-size' },
   { key: 'cluster.stripe-coalesce', xlator: 'cluster/stripe', option: 'coalesce', opVersion: 1, client: true, unlisted: true, rule: 'stripe' },
   { key: 'cluster.readdir-failover', xlator: 'cluster/replicate', option: 'readdir-failover', opVersion: 2, client: true, unlisted: true },
+  { key: 'network.failover-timeout', xlator: 'protocol/client', option: 'failover-timeout', opVersion: 1, unlisted: true, client: true },
   { key: 'disperse.undo-log', xlator: 'storage/posix', option: 'undo-log', opVersion: 1, unlisted: true, rule: 'disperse' },
 ]
 
