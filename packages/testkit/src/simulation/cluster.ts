@@ -20,8 +20,6 @@ import { type Layer, layerText, type VolumeModel } from './volume-model.ts'
 
 const VOLUME = 'gv0'
 const PORT = 49_152
-/** Seconds of silence after which clients give a brick up; short, so that histories are. */
-const PING_TIMEOUT_SEC = 5
 
 /** A brick: its disk, and its graph while it runs. */
 export interface SimulatedBrick extends Host {
@@ -228,7 +226,7 @@ end-volume`,
         'remote-host': brick.name,
         'remote-port': String(PORT),
         'remote-subvolume': 'index',
-        'ping-timeout': String(PING_TIMEOUT_SEC),
+        ...this.plan.timeouts,
       },
       subvolumes: [],
     }))

@@ -41,6 +41,8 @@ export interface DiskTroubles {
 }
 
 export class Disk {
+  /** Until then no change begins, and no read or write ends. */
+  hangsUntil = 0
   readonly store: MemoryStore
   readonly troubles: DiskTroubles = { full: false, eio: 0, slowMs: 0.3 }
   readonly rng: SeededRandom

@@ -166,6 +166,9 @@ function makeIndex(self: XlatorSelf, disk: Disk): Xlator {
     },
     stop: () => changed.stop(),
     clientGone(client) {
+      this.clientFenced?.(client)
+    },
+    clientFenced(client) {
       names.clientGone(client)
       changing.clientGone(client)
     },

@@ -10,6 +10,8 @@ export interface Host {
   readonly name: string
   life: number
   up: boolean
+  /** Until then the process neither runs timers nor reads its connections. */
+  pausedUntil?: number
 }
 
 export class SimulatedHosts {
@@ -27,6 +29,7 @@ export class SimulatedHosts {
       timeline: this.timeline,
       rng: new SeededRandom(seed, 'network'),
       alive: host => this.#hosts.get(host)?.up === true,
+      pausedUntil: host => this.#hosts.get(host)?.pausedUntil ?? 0,
     })
   }
 
@@ -48,6 +51,7 @@ export class SimulatedHosts {
   kill(host: Host, told: boolean): void {
     this.network.died(host.name, told)
     host.up = false
+    host.pausedUntil = 0
     host.life += 1
   }
 
@@ -55,7 +59,10 @@ export class SimulatedHosts {
   env(host: Host): Env {
     const { life } = host
     return {
-      clock: this.timeline.clock(() => host.up && host.life === life),
+      clock: this.timeline.clock(
+        () => host.up && host.life === life,
+        () => host.pausedUntil ?? 0,
+      ),
       random: new SeededRandom(this.seed, `${host.name} ${life}`),
       log: this.#log(host.name),
       network: this.network.of(host.name),

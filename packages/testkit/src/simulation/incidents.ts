@@ -133,6 +133,26 @@ export class Incidents {
         this.#note(`--- ${brick.name} is slow`)
         brick.disk.troubles.slowMs = this.#rng.between(5, 1500)
         return later(`${brick.name} is quick`, () => (brick.disk.troubles.slowMs = 0.3))
+      case 'hung-disk':
+        this.#note(`--- the disk of ${brick.name} hangs for ${Math.round(lasts)} ms`)
+        brick.disk.hangsUntil = Math.max(brick.disk.hangsUntil, timeline.now + lasts)
+        return
+      case 'paused-brick':
+      case 'paused-client': {
+        const host =
+          trouble === 'paused-brick' ? brick : this.#rng.pick([...clients, this.#cluster.healer])
+        if (!host.up) return
+        this.#note(`--- ${host.name} pauses for ${Math.round(lasts)} ms`)
+        host.pausedUntil = Math.max(host.pausedUntil ?? 0, timeline.now + lasts)
+        return
+      }
+      case 'one-way': {
+        const host = this.#rng.pick(this.#hosts())
+        const deaf = this.#rng.pick([host, brick.name])
+        this.#note(`--- between ${host} and ${brick.name}, ${deaf} receives nothing`)
+        network.set(host, brick.name, 'silent', deaf)
+        return later(`${deaf} receives again`, () => network.set(host, brick.name, 'good'))
+      }
       case 'client': {
         const alive = [...clients.keys()].filter(each => clients[each]?.up === true)
         if (alive.length > 0) this.#clientDied(this.#rng.pick(alive), this.#rng.chance(0.7))

@@ -6,6 +6,7 @@
  * - A cut link resets its connections and refuses new ones until it is repaired.
  * - A silent link buffers everything, and delivers it on recovery over the connections that are
  *   still open. An end whose peer has closed learns of that then, or from its keepalive.
+ * - A link can be silent in one direction. It then makes no new connections either.
  */
 
 import {
@@ -80,6 +81,9 @@ export class SimulatedNetwork {
   readonly #ends = new Set<End>()
   readonly #states = new Map<string, LinkState>()
   readonly #alive: (host: string) => boolean
+  readonly #pausedUntil: (host: string) => number
+  /** By link: the one end that receives nothing, if the link is silent in one direction. */
+  readonly #deaf = new Map<string, string | undefined>()
   readonly delays: Delays = { low: 0.05, high: 0.6 }
   /** Sees each transmission first. If it returns false, the bytes never leave their host. */
   filter: ((host: string, to: string, bytes: Buffer) => boolean) | undefined
@@ -89,7 +93,9 @@ export class SimulatedNetwork {
     timeline: Timeline
     rng: SeededRandom
     alive: (host: string) => boolean
+    pausedUntil?: (host: string) => number
   }) {
+    this.#pausedUntil = options.pausedUntil ?? (() => 0)
     this.#timeline = options.timeline
     this.#rng = options.rng
     this.#alive = options.alive
@@ -107,13 +113,14 @@ export class SimulatedNetwork {
     return this.#states.get(linkName(one, other)) ?? 'good'
   }
 
-  /** How two hosts reach each other from now on. */
-  set(one: string, other: string, state: LinkState): void {
+  /** How two hosts reach each other from now on. With `deaf`, a silence affects only the data for that host. */
+  set(one: string, other: string, state: LinkState, deaf?: string): void {
+    this.#deaf.set(linkName(one, other), deaf)
     this.#states.set(linkName(one, other), state)
     for (const end of [...this.#ends]) {
       if (linkName(end.host, end.peer.host) !== linkName(one, other)) continue
       if (state === 'cut') this.#reset(end, 'the link was cut')
-      else if (state === 'good') this.deliver(end)
+      else this.deliver(end)
     }
   }
 
@@ -170,7 +177,11 @@ export class SimulatedNetwork {
   deliver(end: End): void {
     while (!end.closed && !end.paused && end.arriving.length > 0) {
       const next = end.arriving[0] as End['arriving'][number]
-      if (this.state(end.host, end.peer.host) === 'silent') return
+      const deaf = this.#deaf.get(linkName(end.host, end.peer.host)) ?? end.host
+      if (this.state(end.host, end.peer.host) === 'silent' && deaf === end.host) return
+      const pausedUntil = this.#pausedUntil(end.host)
+      if (pausedUntil > Math.max(next.at, this.#timeline.now))
+        next.at = pausedUntil + this.#rng.between(0, 0.002)
       if (next.at > this.#timeline.now) {
         this.#timeline.after(next.at - this.#timeline.now, () => this.deliver(end))
         return

@@ -55,7 +55,14 @@ export const TROUBLES = [
   'slow',
   'client',
 ] as const
-export type Trouble = (typeof TROUBLES)[number]
+/** Faults that only a timeout reveals. They have their own random numbers, so that seeds keep their plans. */
+const STALLS = ['one-way', 'paused-client', 'paused-brick', 'hung-disk'] as const
+export type Trouble = (typeof TROUBLES)[number] | (typeof STALLS)[number]
+
+function stallsOf(seed: number): Trouble[] {
+  const rng = new SeededRandom(seed, 'stalls')
+  return STALLS.filter(() => rng.chance(0.3))
+}
 
 export interface StripePlan {
   /** Sets under one stripe translator. */
@@ -95,6 +102,8 @@ export interface Plan {
   readonly manner: 'calm' | 'hasty' | 'writing' | 'crowded'
   readonly replaced: boolean
   readonly blackout: boolean
+  /** Options of protocol/client. */
+  readonly timeouts: Readonly<Record<string, string>>
   /** Options of cluster/replicate or cluster/disperse. */
   readonly options: Readonly<Record<string, string>>
 }
@@ -133,6 +142,11 @@ const OWN_TROUBLES: Partial<Record<Shape, readonly Trouble[]>> = {
   crowd: ['kill'],
   degraded: [],
   server: ['power'],
+}
+
+/** Short, so that histories are. */
+function timeoutsOf(seed: number): Plan['timeouts'] {
+  return { 'ping-timeout': '5', 'failover-timeout': seed % 2 === 0 ? '1' : '3' }
 }
 
 export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
@@ -177,7 +191,10 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
   // Half of an even set can acknowledge a write, and none of that half may then lose it.
   const sturdy = setSize % 2 === 1 && !staged
   const possible = TROUBLES.filter(each => each !== 'power' || sturdy)
-  const usual = OWN_TROUBLES[shape] ?? possible.filter(() => rng.chance(0.45))
+  const usual = OWN_TROUBLES[shape] ?? [
+    ...possible.filter(() => rng.chance(0.45)),
+    ...stallsOf(seed),
+  ]
   const chosen = wishes.troubles ?? usual
   // Both together are for `server`.
   // Beside an arbiter, any fault of the other data brick leaves the only copy of unsynced writes.
@@ -206,6 +223,7 @@ export function makePlan(seed: number, wishes: PlanWishes = {}): Plan {
     manner: crowded ? 'crowded' : blackout || shape === 'server' ? 'hasty' : 'calm',
     replaced,
     blackout,
+    timeouts: timeoutsOf(seed),
     options,
   }
 }
@@ -228,7 +246,7 @@ function dispersedPlan(seed: number, shape: Shape, rng: SeededRandom, wishes: Pl
   const crashing: readonly Trouble[] = power
     ? ['power', 'power', 'client']
     : ['client', 'client', ...usual.filter(each => each === 'kill')]
-  const troubles = wishes.troubles ?? (crashes ? crashing : usual)
+  const troubles = wishes.troubles ?? (crashes ? crashing : [...usual, ...stallsOf(seed)])
   const options: Record<string, string> = { redundancy: String(redundancy), 'heal-timeout': '60' }
   if (rng.chance(0.2)) options['eager-lock'] = 'off'
   if (rng.chance(0.2)) options['other-eager-lock'] = 'off'
@@ -253,6 +271,7 @@ function dispersedPlan(seed: number, shape: Shape, rng: SeededRandom, wishes: Pl
     manner: crashes ? 'writing' : rng.chance(0.4) ? 'hasty' : 'calm',
     replaced: shape === 'dispersed' && rng.chance(0.2),
     blackout: false,
+    timeouts: timeoutsOf(seed),
     options,
   }
 }

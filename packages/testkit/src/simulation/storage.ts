@@ -36,9 +36,10 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { withUndoLog } from '@ashlar/brick'
+import { BrickServices, withUndoLog } from '@ashlar/brick'
 import { memoryFops } from '../memory/index.ts'
 import type { MemoryFile } from '../memory/memory-file.ts'
+import { diskControl } from './disk-control.ts'
 import { type Disk, SECTOR_BYTES } from './disk.ts'
 import { addCounters, addCounters64 } from './counters.ts'
 
@@ -78,7 +79,9 @@ export function simulatedStorage(disk: Disk, undoLog = 'on'): AnyXlatorDefinitio
   return defineXlator({
     type: 'testing/simulated-storage',
     options: {},
-    create: self => {
+    services: BrickServices,
+    create: (self, { hooks }) => {
+      hooks.disk = diskControl(disk, self.env.clock)
       let started = false
       const medium = disk.undoLog.open(self.env.clock, () => started)
       const storage = { ...new Storage(self, disk).fops(), start: () => void (started = true) }
@@ -243,7 +246,10 @@ class Storage {
       }
       all[name] = data
         ? async (ctx, args) => {
-            await delay(clock, rng.between(0, troubles.slowMs))
+            await delay(
+              clock,
+              Math.max(rng.between(0, troubles.slowMs), this.#disk.hangsUntil - clock.monotonic()),
+            )
             if (troubles.full && grows) return failure(Errno.ENOSPC)
             if (troubles.eio > 0 && rng.chance(troubles.eio)) return failure(Errno.EIO)
             return run(ctx, args)

@@ -56,18 +56,22 @@ export class Timeline {
     }
   }
 
-  /** The clock of a host. Its timers do not fire while `alive` returns false. */
-  clock(alive: () => boolean): Clock {
+  /** The clock of a host. Its timers do not fire while `alive` returns false, nor before `pausedUntil`. */
+  clock(alive: () => boolean, pausedUntil: () => number = () => 0): Clock {
     return {
       monotonic: () => this.now,
       wall: () => {
         const sec = Math.floor(this.now / 1000)
         return { sec: EPOCH_SEC + sec, nsec: Math.floor((this.now - sec * 1000) * 1e6) }
       },
-      after: (ms, action) =>
-        this.after(ms, () => {
-          if (alive()) action()
-        }),
+      after: (ms, action) => {
+        const fire = (): void => {
+          if (pausedUntil() > this.now) timer = this.after(pausedUntil() - this.now + 0.001, fire)
+          else if (alive()) action()
+        }
+        let timer = this.after(ms, fire)
+        return { cancel: () => timer.cancel() }
+      },
     }
   }
 

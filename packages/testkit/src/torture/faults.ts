@@ -45,6 +45,7 @@ function partition(hook: 'input' | 'output', match: (scene: Scene) => string): F
   const chain = `type filter hook ${hook} priority 0`
   return {
     weight: 1,
+    needsProgress: true,
     isOutage: true,
     endsAtBoot: true,
     begin: scene =>
@@ -117,6 +118,7 @@ export const FAULTS = {
     },
   },
   reboot: {
+    needsProgress: true,
     weight: 3,
     isOutage: true,
     endsAtBoot: true,
@@ -124,6 +126,7 @@ export const FAULTS = {
     end: boot,
   },
   partition: {
+    needsProgress: true,
     weight: 1,
     isOutage: true,
     endsAtBoot: true,
@@ -137,6 +140,7 @@ export const FAULTS = {
     ({ rig, random }) => `ip saddr ${random.pick(rig.hosts).address}`,
   ),
   'kill-bricks': {
+    needsProgress: true,
     weight: 2,
     isOutage: true,
     endsAtBoot: true,
@@ -145,6 +149,7 @@ export const FAULTS = {
     end: ({ site }) => site.gluster('volume start VOL force'),
   },
   'hang-bricks': {
+    needsProgress: true,
     weight: 1,
     isOutage: true,
     endsAtBoot: true,
@@ -159,6 +164,7 @@ export const FAULTS = {
     end: ({ victim }) => victim.startGlusterd(),
   },
   'frozen-disk': {
+    needsProgress: true,
     weight: 1,
     isOutage: true,
     begin: ({ victim }) => victim.dataDisk.freeze(),
