@@ -49,6 +49,12 @@ export class DiskQueue {
     for (const key of keys) this.#last.set(key, turn)
     return turn
   }
+
+  /** Resolves when the session's waiting requests have started. Undefined if it has none. */
+  drained({ connection }: Session): Promise<unknown> | undefined {
+    const turns = [...this.#last].filter(([key]) => key.startsWith(`${connection.id} `))
+    return turns.length === 0 ? undefined : Promise.allSettled(turns.map(([, turn]) => turn))
+  }
 }
 
 /** The heal index records the locks of replicate. */

@@ -206,7 +206,9 @@ export class Server implements Xlator {
 
   async stop(): Promise<void> {
     this.#fence.stop()
-    await this.#rpc.close()
+    const closed = this.#rpc.close()
+    for (const client of this.#clients.values()) this.#cleanUp(client)
+    await closed
   }
 
   reconfigure(): void {
@@ -606,7 +608,11 @@ export class Server implements Xlator {
 
   #disconnected(connection: ServerConnection): void {
     const client = connection.session as Client | undefined
-    if (client !== undefined) this.#cleanUp(client)
+    if (client === undefined) return
+    // A client that unmounts does not wait for its last post-ops. Dropping them would cause heals.
+    const queued = this.#diskQueue?.drained(client.session)
+    if (queued === undefined) this.#cleanUp(client)
+    else void queued.then(() => this.#self.env.clock.after(0, () => this.#cleanUp(client)))
   }
 
   /** Cleans up after a client: flushes and releases its fds, and drops its locks. */
