@@ -2,8 +2,8 @@
  * CountedNetwork: a network that records outgoing fops, so that a test can assert an operation's
  * round trips.
  *
- * A call's round is one more than that of the latest call whose reply had arrived when it was sent.
- * Concurrent calls share a round, however many bricks they go to.
+ * A call's round follows that of the last reply, and those of all replies on its own connection.
+ * Concurrent calls share a round, however many bricks they go to, and even if one brick is ahead.
  */
 
 import type { Network, StreamHandler } from '@ashlar/core'
@@ -66,14 +66,23 @@ export function countedNetwork(network: Network): CountedNetwork {
   let sent: SentCall[] = []
   let rounds = 0
 
-  const watch = (): FopWatch =>
-    watchFops(name => {
-      const call = { name, round: rounds + 1 }
+  /** The round of the last reply, and the highest one of each connection. */
+  let latest = 0
+  const reached = new Map<FopWatch, number>()
+
+  const watch = (): FopWatch => {
+    const connection: FopWatch = watchFops(name => {
+      const call = { name, round: Math.max(latest, reached.get(connection) ?? 0) + 1 }
       sent.push(call)
       return () => {
-        if (sent.includes(call)) rounds = Math.max(rounds, call.round)
+        if (!sent.includes(call)) return
+        latest = call.round
+        reached.set(connection, Math.max(latest, reached.get(connection) ?? 0))
+        rounds = Math.max(rounds, latest)
       }
     })
+    return connection
+  }
 
   return {
     connect(address, handler, options) {
@@ -104,6 +113,8 @@ export function countedNetwork(network: Network): CountedNetwork {
       const taken = sent
       sent = []
       rounds = 0
+      latest = 0
+      reached.clear()
       return taken
     },
   }

@@ -65,9 +65,11 @@ export async function workThroughStall(
       victim.sh(rivalScript(directory)).catch((error: Error) => errors.push(error.message))
     await progress()
     await (stall === 'disk' ? victim.dataDisk.freeze() : victim.setConnected(false))
-    await progress().finally(() =>
-      stall === 'disk' ? victim.dataDisk.thaw() : victim.setConnected(true),
-    )
+    try {
+      await progress()
+    } finally {
+      await (stall === 'disk' ? victim.dataDisk.thaw() : victim.setConnected(true))
+    }
     await progress()
     if (rival !== false) await Promise.all([victim.sh('touch /run/stop-rival'), rival])
   } finally {

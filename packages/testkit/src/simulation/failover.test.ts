@@ -84,7 +84,7 @@ async function start(plan: Plan) {
     finish,
     drops: () => count('and is dropped'),
     fences: () => count('loses its internal locks'),
-    async heals() {
+    heals: async () => {
       await pass(130_000)
       expect(cluster.model.differences(cluster)).toEqual([])
     },

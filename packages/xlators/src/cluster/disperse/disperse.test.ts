@@ -170,6 +170,8 @@ test('4+2 is filled without two bricks, healed, and read without two others', as
   good(await volume.mknod('/fifo', 0o010600))
   good(await volume.setattr('/d/f', SetAttr.MODE | SetAttr.UID, { mode: 0o4750, uid: 7 }))
   good(await volume.setxattr('/d/f', { 'user.k': Buffer.from('v') }))
+  // This graph has no features/utime, so each brick has stamped the write by its own clock.
+  good(await volume.setattr('/d/f', SetAttr.MTIME, { mtime: 1_700_000_000, mtimeNsec: 123 }))
   const before = await volume.stat('/d/f')
   await rejoin()
   const [info] = (await healerOf(client.top)!.info()).slice(2)
