@@ -41,8 +41,10 @@ export interface ConnectOptions {
   readonly groups?: readonly number[]
   /** Default: the umask of this process. */
   readonly umask?: number
-  /** The file from `gluster client create`. A secure volume needs it. It takes the place of `tls`. */
+  /** The file from `gluster client create`. A secure volume needs it. */
   readonly credentials?: string
+  /** Use no brick in cleartext: `connect` fails with EACCES, and later calls with ENOTCONN. */
+  readonly requireTls?: boolean
   /** PEM files that replace the machine's wherever TLS is on. They do not turn it on. */
   readonly tls?: {
     readonly certificateFile?: string
@@ -82,9 +84,10 @@ async function open(
   }
 }
 
-function environmentOf({ log = silentLog, tls, credentials }: ConnectOptions): Env {
+function environmentOf({ log = silentLog, tls, credentials, requireTls }: ConnectOptions): Env {
   try {
-    return processEnv(log, tls, credentials === undefined ? undefined : resolvePath(credentials))
+    const file = credentials === undefined ? undefined : resolvePath(credentials)
+    return processEnv(log, tls, file, requireTls)
   } catch (error) {
     if (!(error instanceof TlsError)) throw error
     throw new ConnectError(Errno.EACCES, `the credentials cannot be used: ${error.message}`)

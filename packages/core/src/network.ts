@@ -157,8 +157,10 @@ export interface Network {
   ): Promise<Listener>
   /** The settings for connections to a glusterd, with credentials or the file `secure-access`. */
   secureAccess?(): TlsSettings | undefined
-  /** The client's name in the credentials of this process, if it has any. */
-  readonly credentialsName?: string | undefined
+  /** The certificate in the credentials of this process, if it has any. */
+  credentials?(): Pick<PeerCertificate, 'name' | 'fingerprint'> | undefined
+  /** A client must not use a brick in cleartext, whatever its volfile says. */
+  readonly requiresTls?: boolean
 }
 
 /** A network on which every connect and listen fails, for graphs and tests that need none. */

@@ -34,7 +34,12 @@ export interface BrickAccess {
   /** The brick enforces the volfile that glusterd has now. */
   readonly current: boolean
   /** The connected clients, except the servers' own processes. */
-  readonly users: readonly { address: string; process: string; credentials: string | undefined }[]
+  readonly users: readonly {
+    address: string
+    process: string
+    credentials: string | undefined
+    fingerprint: string | undefined
+  }[]
 }
 
 export class BrickDiagnostics {
@@ -77,6 +82,7 @@ export class BrickDiagnostics {
         address: each.hostname,
         process: each.name,
         credentials: each.announcedName,
+        fingerprint: each.announcedFingerprint,
       }))
     return { current, users }
   }

@@ -14,8 +14,13 @@ import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
 
 /** Throws TlsError if the file of `credentials` is unusable. */
-export function processEnv(log: Log, tls?: TlsPaths, credentials?: string): Env {
-  const network = tcpNetwork(socketCalls, tls, credentials)
+export function processEnv(
+  log: Log,
+  tls?: TlsPaths,
+  credentials?: string,
+  requiresTls = false,
+): Env {
+  const network = { requiresTls, ...tcpNetwork(socketCalls, tls, credentials) }
   return { clock: systemClock, random: systemRandom(), network, log }
 }
 

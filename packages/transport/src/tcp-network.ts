@@ -29,7 +29,7 @@ import {
   type TlsSettings,
 } from '@ashlar/core'
 import { plainHost } from './hosts.ts'
-import { checkCredentials, credentialsTls } from './tls/credentials.ts'
+import { credentialsTls, followCredentials } from './tls/credentials.ts'
 import { secureAccess, withPaths } from './tls/files.ts'
 import { type AcceptEvents, connectTls, TlsAcceptor } from './tls/handshake.ts'
 
@@ -175,11 +175,11 @@ const NO_IPV6: ReadonlySet<string> = new Set(['EAFNOSUPPORT', 'EPROTONOSUPPORT',
 /**
  * Creates a network for TCP and unix sockets, with its own scratch buffer. Without `calls`, dead
  * peers are detected only by the system's default timeouts. `own` replaces the files of every
- * outgoing TLS connection. A file of `credentials` does that too, and turns on TLS to glusterd.
+ * outgoing TLS connection. A file of `credentials` is for secure volumes, and for TLS to glusterd.
  * Throws TlsError if that file is unusable.
  */
 export function tcpNetwork(calls?: SocketCalls, own: TlsPaths = {}, credentials?: string): Network {
-  const credentialsName = credentials === undefined ? undefined : checkCredentials(credentials)
+  const holder = credentials === undefined ? () => undefined : followCredentials(credentials)
   const poolTls = credentials === undefined ? undefined : credentialsTls(credentials)
   const scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   const first = scratch.subarray(0, FIRST_BYTES)
@@ -227,7 +227,10 @@ export function tcpNetwork(calls?: SocketCalls, own: TlsPaths = {}, credentials?
 
   function connect(address: Address, handler: StreamHandler, options?: ConnectOptions): Stream {
     if (options?.tls !== undefined && 'host' in address) {
-      const settings = { ...withPaths(options.tls, own), ...poolTls }
+      const settings = {
+        ...withPaths(options.tls, own),
+        ...(options.tls.poolAuthority === true && poolTls),
+      }
       return connectSecurely(address, handler, settings, options.localPort)
     }
     const socket = new Socket({
@@ -380,7 +383,7 @@ export function tcpNetwork(calls?: SocketCalls, own: TlsPaths = {}, credentials?
     })
   }
 
-  return { connect, listen, secureAccess: () => poolTls ?? secureAccess(), credentialsName }
+  return { connect, listen, secureAccess: () => poolTls ?? secureAccess(), credentials: holder }
 }
 
 /** A handler that forwards to one that may not exist yet, and has its own `closed`. */

@@ -117,6 +117,7 @@ export async function admit(
     rootGfid: root === ROOT_GFID ? undefined : root,
     processName: asked.getString('process-name') ?? '',
     announcedName: asked.getString('credentials-name'),
+    announcedFingerprint: asked.getString('credentials-fingerprint'),
     version: asked.getString('client-version') ?? '',
     opVersion: asked.getNumber('opversion') ?? 0,
     isAshlar: asked.has('ashlar-client'),

@@ -27,6 +27,8 @@ export interface ServedClient {
   readonly certificateName?: string | undefined
   /** The name that it claims for its credentials, also without TLS. */
   readonly announcedName?: string | undefined
+  /** Clients of 0.2.0 announce only the name. */
+  readonly announcedFingerprint?: string | undefined
   /** It has presented the volume's password. */
   readonly trusted?: boolean
   /** The directory that it has mounted; '' for the whole volume. */
@@ -69,6 +71,7 @@ export function servedClient(session: Session): ServedClient {
     name: processName,
     certificateName: connection.certificate?.name,
     announcedName,
+    announcedFingerprint: session.announcedFingerprint,
     trusted,
     subdirectory: session.applicant.subdirectory,
     opVersion,

@@ -56,6 +56,7 @@ export class Session {
   expiry: Timer | undefined
   /** The name that the client claims for its credentials. It is not verified, and grants nothing. */
   readonly announcedName: string | undefined
+  readonly announcedFingerprint: string | undefined
   /** The client's `failover-timeout`; 0 if it takes no part in the liveness program. */
   failoverMs = 0
   /** The last serial number of `RecentHeals` that it has confirmed. */
@@ -84,6 +85,7 @@ export class Session {
     rootGfid: Gfid | undefined
     processName: string
     announcedName: string | undefined
+    announcedFingerprint: string | undefined
     version: string
     opVersion: number
     isAshlar: boolean
@@ -98,6 +100,7 @@ export class Session {
     this.processName = options.processName
     this.#priority = BACKGROUND_PROCESSES.get(options.processName)
     this.announcedName = options.announcedName
+    this.announcedFingerprint = options.announcedFingerprint
     this.version = options.version
     this.opVersion = options.opVersion
     this.isAshlar = options.isAshlar

@@ -37,6 +37,7 @@ export interface GlusterfsArguments {
   readonly fetchAttempts: number | undefined
   readonly tls: TlsPaths
   readonly credentials: string | undefined
+  readonly requireTls: boolean
   readonly volfile: string | undefined
   readonly brickName: string | undefined
   readonly brickPort: number
@@ -73,6 +74,7 @@ const OPTIONS = {
   'volfile-max-fetch-attempts': TEXT,
   'volfile-id': TEXT,
   credentials: TEXT,
+  'require-tls': TEXT,
   'ssl-own-cert': TEXT,
   'ssl-private-key': TEXT,
   'ssl-ca-list': TEXT,
@@ -178,6 +180,7 @@ export function parseGlusterfsArguments(words: readonly string[]): GlusterfsArgu
     volfileId: values['volfile-id']?.replace(/^\//, ''),
     fetchAttempts: attemptsOf(values['volfile-max-fetch-attempts']),
     credentials: absolute(values.credentials),
+    requireTls: switchOf('require-tls', values['require-tls']) === 'on',
     tls: {
       certificateFile: absolute(values['ssl-own-cert']),
       keyFile: absolute(values['ssl-private-key']),
@@ -247,7 +250,7 @@ function mountOptions(text: string): KernelOptions {
 
 /** Flags whose value is optional in GlusterFS: alone they mean "on". */
 const OPTIONAL_VALUE =
-  /^--(enable-ino32|fopen-keep-cache|mac-compat|auto-invalidation|direct-io-mode|event-history|kernel-writeback-cache|no-root-squash|use-readdirp)$/
+  /^--(enable-ino32|fopen-keep-cache|mac-compat|auto-invalidation|direct-io-mode|event-history|kernel-writeback-cache|no-root-squash|require-tls|use-readdirp)$/
 
 /** GlusterFS's parser takes `--acl=on` for a switch, and `--enable-ino32` without a value. */
 function normalise(words: readonly string[]): string[] {

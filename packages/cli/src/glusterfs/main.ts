@@ -6,7 +6,7 @@
 import { writeFileSync } from 'node:fs'
 import { constants } from 'node:os'
 import { resolve } from 'node:path'
-import type { Env, Log, TcpAddress } from '@ashlar/core'
+import { type Env, type Log, parseBoolean, type TcpAddress } from '@ashlar/core'
 import {
   type BrickArguments,
   BrickProcess,
@@ -58,6 +58,7 @@ const USAGE = `Usage: glusterfs [options] --volfile-server=SERVER --volfile-id=V
       --volfile-max-fetch-attempts=N
                                   give up once each server was tried so often [for a minute]
       --credentials=FILE          the file from 'gluster client create', for a secure volume
+      --require-tls               use no brick in cleartext
       --ssl-own-cert=FILE, --ssl-private-key=FILE, --ssl-ca-list=FILE
                                   files for TLS instead of the machine's
       --xlator-option=TRANSLATOR.OPTION=VALUE
@@ -102,7 +103,7 @@ export async function runGlusterfs(script: string, words: readonly string[]): Pr
   const halt = (): never => process.abort()
   let env: Env
   try {
-    env = { ...processEnv(log, args.tls, args.credentials), halt }
+    env = { ...processEnv(log, args.tls, args.credentials, args.requireTls), halt }
   } catch (error) {
     if (!(error instanceof TlsError)) throw error
     log.error('the credentials cannot be used', { reason: error.message })
@@ -196,6 +197,11 @@ async function runMount(env: Env, args: GlusterfsArguments): Promise<number> {
   } catch (error) {
     return failed(env.log, 'mounting failed', error)
   }
+  if (args.credentials !== undefined && sendsCleartext(mount))
+    warn(
+      env.log,
+      `${volume} is not a secure volume: data is sent in cleartext. The option require-tls refuses that`,
+    )
   writePidFile(args.pidFile)
   // A busy mount outlives a lazy unmount, so a signal must end this process explicitly.
   let told: () => void = () => {}
@@ -217,6 +223,14 @@ async function runMount(env: Env, args: GlusterfsArguments): Promise<number> {
   removePidFile(args.pidFile)
   env.log.info('unmounted')
   return 0
+}
+
+function sendsCleartext({ graph }: MountProcess): boolean {
+  return (graph?.volfile.nodes ?? []).some(
+    ({ type, options }) =>
+      type === 'protocol/client' &&
+      parseBoolean(options.get('transport.socket.ssl-enabled') ?? '') !== true,
+  )
 }
 
 /** The arguments, in the form that the processes of a server take. */

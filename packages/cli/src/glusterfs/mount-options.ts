@@ -43,6 +43,7 @@ const VALUED = new Set([
   'pid-file',
   'process-name',
   'reader-thread-count',
+  'require-tls',
   'ssl-ca-list',
   'ssl-own-cert',
   'ssl-private-key',

@@ -52,7 +52,11 @@ export function serverFeature(context: CommandContext, { claims, hooks }: LocalP
         await context.catchUp(position, caller)
         if (tls !== undefined) checkLocalTls(tls, pool.env.network)
         const growing = claim === undefined ? undefined : state.volume(claim.volume)
-        if (growing !== undefined && usesTls(growing.options))
+        if (
+          growing !== undefined &&
+          usesTls(growing.options) &&
+          state.securityOf(growing) === undefined
+        )
           checkLocalTls(transportTls(growing.options), pool.env.network)
         if (verify !== undefined) {
           const volume = context.find(verify.volume)

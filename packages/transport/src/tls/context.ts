@@ -107,9 +107,9 @@ export class TlsContext {
     )
   }
 
-  /** The common name in the own certificate. */
-  get name(): string {
-    return commonName(this.#own)
+  /** Of the own certificate. */
+  get holder(): Pick<PeerCertificate, 'name' | 'fingerprint'> {
+    return { name: commonName(this.#own), fingerprint: this.#own.fingerprint256 }
   }
 
   /** Throws TlsError unless this machine trusts its own certificate, as a server's daemons need. */

@@ -196,7 +196,8 @@ async function start(context: CommandContext, name: string, force: boolean): Pro
   if (missing !== undefined && !force) throw notConnected(missing)
   requireEqualSwitches(before)
   // With `force`, one server's broken files must not keep the other bricks down.
-  const tls = usesTls(before.options) && !force ? transportTls(before.options) : undefined
+  const usesFiles = usesTls(before.options) && state.securityOf(before) === undefined
+  const tls = usesFiles && !force ? transportTls(before.options) : undefined
   await context.prepare({ verify: { volume: name, force }, tls, hook: hook(0) })
   const volume = isFullyStarted(before) ? before : await context.updateVolume(name, started)
   const applied = await context.apply({ volume: name, restart: before.status === 'started' })

@@ -64,6 +64,9 @@ const SUBDIRECTORY_HEAL_INTERVAL_MS = 30_000
 const CREDENTIALS_HINT =
   "it admits only clients with credentials from 'gluster client create'. Use the option credentials=FILE"
 
+const CLEARTEXT_REFUSAL =
+  "require-tls is set, but the volume is not encrypted. Run 'gluster volume secure VOLUME on'"
+
 export interface PeerEvents {
   /** SETVOLUME succeeded: reopen fds and reacquire locks. Fops may be sent when this resolves. */
   readonly admitted: () => Promise<void>
@@ -255,7 +258,7 @@ export class Peer {
     env.log.warning('no TLS connection to the brick', { brick, reason })
     const lacking =
       options['transport.socket.ssl-pool-authority'] &&
-      (env.network.credentialsName ?? options['transport.socket.ssl-own-cert']) === undefined
+      (env.network.credentials?.() ?? options['transport.socket.ssl-own-cert']) === undefined
     this.#events.refused(
       lacking ? `${CREDENTIALS_HINT} (${brick}: ${reason})` : `${brick}: ${reason}`,
     )
@@ -300,11 +303,27 @@ export class Peer {
       this.#brickPort = this.#self.options['remote-port']
       return this.#later('it has not been reached with TLS')
     }
+    if (!this.#encrypted && !this.#allowCleartext()) return
     this.#tlsFailures = 0
     this.#compounds = has(compoundProgram)
     this.#stepsAfterWrite = has(compoundProgram2)
     this.#hasLiveness = has(livenessProgram)
     return this.#setvolume(current)
+  }
+
+  /** If it is not allowed, a pending mount fails and an established one keeps retrying. */
+  #allowCleartext(): boolean {
+    const { network, log } = this.#self.env
+    const brick = this.#brick
+    if (network.requiresTls !== true) {
+      if (network.credentials?.() !== undefined)
+        log.warning('the volume is not secure: data is sent in cleartext', { brick })
+      return true
+    }
+    log.warning(CLEARTEXT_REFUSAL, { brick })
+    this.#later(CLEARTEXT_REFUSAL)
+    this.#events.refused(CLEARTEXT_REFUSAL)
+    return false
   }
 
   async #queryPortmap(current: () => boolean): Promise<void> {

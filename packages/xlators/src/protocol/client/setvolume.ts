@@ -29,8 +29,11 @@ export function setvolumeRequest(self: XlatorSelf<ClientOptions>, reconnects: nu
   if (volumeId !== undefined) dict.setString('volume-id', volumeId)
   if (process.subdirectory !== undefined) dict.setString('subdir-mount', process.subdirectory)
   if (process.name === 'glustershd') dict.setString(HEAL_GENERATION, '0')
-  const { credentialsName } = self.env.network
-  if (credentialsName !== undefined) dict.setString('credentials-name', credentialsName)
+  const credentials = self.env.network.credentials?.()
+  if (credentials !== undefined) {
+    dict.setString('credentials-name', credentials.name)
+    dict.setString('credentials-fingerprint', credentials.fingerprint)
+  }
   for (const [key, value] of self.texts) dict.setString(key, value)
   return dict
 }

@@ -15,7 +15,12 @@ const brickAccess = z.object({
   /** `outdated`: the process is of a release that does not check credentials. */
   state: z.enum(['current', 'unconfirmed', 'outdated']),
   users: z.array(
-    z.object({ address: z.string(), process: z.string(), credentials: z.string().optional() }),
+    z.object({
+      address: z.string(),
+      process: z.string(),
+      credentials: z.string().optional(),
+      fingerprint: z.string().optional(),
+    }),
   ),
 })
 type BrickAccess = z.infer<typeof brickAccess>

@@ -111,7 +111,9 @@ async function clientsToCutOff(
   context: CommandContext,
   volume: Volume,
 ): Promise<string | undefined> {
-  const admitted = clientsOf(context.pool.state.clientAccess, volume).map(({ name }) => name)
+  const admitted = clientsOf(context.pool.state.clientAccess, volume).flatMap(
+    ({ name, fingerprint }) => [name, fingerprint],
+  )
   const bricks = (await refreshBricks(context, [volume.id])).flatMap(
     ({ reply }) => reply?.bricks ?? [],
   )
@@ -122,7 +124,7 @@ async function clientsToCutOff(
   }
   const names = bricks
     .flatMap(({ users }) => users)
-    .filter(({ credentials = '' }) => !admitted.includes(credentials))
+    .filter(({ credentials = '', fingerprint = credentials }) => !admitted.includes(fingerprint))
     // A client chooses its process name, which must not send control sequences to a terminal.
     .map(
       ({ address, process }) =>
