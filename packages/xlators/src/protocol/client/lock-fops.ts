@@ -9,8 +9,11 @@ import {
   Errno,
   type Failure,
   failure,
+  type Fd,
   type Flock,
   type Fops,
+  type Gfid,
+  HeldLocks,
   LockCommand,
   LockType,
   onBug,
@@ -79,8 +82,42 @@ function nameLock<R extends object>(
   )
 }
 
+interface RequestedLock {
+  readonly gfid: Gfid
+  readonly flock: Flock
+}
+
+/**
+ * The requests that undo the late grant of a cancelled POSIX lock. Its owner may have held a read lock on the
+ * range, or have asked again, as programs do after a signal. A plain unlock would release those too.
+ */
+function unwantedParts(
+  link: Link,
+  fd: Fd,
+  late: Flock,
+  requested: ReadonlySet<RequestedLock>,
+): Flock[] {
+  const held = [...fd.inode.fds].flatMap(each => link.fds.get(each)?.locks?.locks() ?? [])
+  const asked = [...requested]
+    .filter(({ gfid }) => gfid === fd.inode.gfid)
+    .map(({ flock }) => flock)
+  const outside = (kept: readonly Flock[], type: Flock['type']): Flock[] => {
+    const parts = new HeldLocks()
+    parts.granted(late)
+    for (const flock of kept) parts.granted({ ...flock, type: LockType.UNLCK })
+    return parts.locks().map(part => ({ ...part, type }))
+  }
+  const wanted = [...held, ...asked]
+  const exclusive = wanted.filter(({ type }) => type === LockType.WRLCK)
+  const shared = wanted.some(
+    ({ type, lkOwner }) => type === LockType.RDLCK && lkOwner === late.lkOwner,
+  )
+  return [...(shared ? outside(exclusive, LockType.RDLCK) : []), ...outside(wanted, LockType.UNLCK)]
+}
+
 /** The fops of the lock family over one link. */
 export function lockFops(link: Link): LockFops {
+  const requested = new Set<RequestedLock>()
   return {
     async lk(ctx, args) {
       const { fd, command, flock, xdata } = args
@@ -117,9 +154,22 @@ export function lockFops(link: Link): LockFops {
         const reply = await ask(flock, command)
         return 'ok' in reply ? reply : { ok: true, xdata: reply.xdata, flock: reply.flock }
       }
-      const reply = await rangeLock(link, ctx, command, flock, ask)
+      const own = { ...flock, lkOwner: ctx.lkOwner }
+      const request = { gfid, flock: own }
+      if (changes) requested.add(request)
+      const reply = await interruptible(
+        link,
+        ctx,
+        command === LockCommand.SETLKW,
+        ask(flock, command),
+        () =>
+          Promise.all(
+            unwantedParts(link, fd, own, requested).map(part => ask(part, LockCommand.SETLK)),
+          ),
+      )
+      requested.delete(request)
       if ('ok' in reply) return reply
-      if (changes) link.fds.locked(fd, { ...flock, lkOwner: ctx.lkOwner })
+      if (changes) link.fds.locked(fd, own)
       return { ok: true, xdata: reply.xdata, flock: reply.flock }
     },
 
