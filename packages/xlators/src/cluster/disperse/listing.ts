@@ -25,7 +25,7 @@ import { decodeState, EC_SIZE_KEY, withoutEcXattrs } from '@ashlar/formats'
 import { type ChildMask, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
 import { internalCtx } from '../shared/child-set.ts'
 import { IndexView } from '../shared/heal/index-view.ts'
-import { ListingProgress } from '../shared/listing-progress.ts'
+import { brickOfOffset, ListingProgress } from '../shared/listing-progress.ts'
 import { isBrickFault, isGone } from '../shared/replies.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
@@ -146,7 +146,7 @@ export class Listings {
     else if (!state.progress.knows(offset) && !restart(state.progress.takeOver(offset)))
       return failure(Errno.ENOTCONN)
     for (;;) {
-      const brick = state.brick ?? (await this.#choose(ctx, args.fd, failed))
+      const brick = state.brick ?? (await this.#choose(ctx, args.fd, failed, offset))
       if (typeof brick !== 'number') return brick
       state.brick = brick
       const reply = await read(brick, offset)
@@ -181,18 +181,21 @@ export class Listings {
     return shown
   }
 
-  async #choose(ctx: Ctx, fd: Fd, excluded: ChildMask): Promise<number | Failure> {
+  async #choose(ctx: Ctx, fd: Fd, excluded: ChildMask, offset: bigint): Promise<number | Failure> {
     const set = this.#set
     const state = this.#state(fd)
     const found = await this.#inspector.goodBricks(ctx, fd.inode)
     if (!found.ok) return found
-    for (const index of set.readOrder(found.good & ~excluded, fd.inode.gfid)) {
+    const issuer = brickOfOffset(set, offset)
+    const usable = issuer === undefined ? found.good : set.up & only(issuer)
+    for (const index of set.readOrder(usable & ~excluded, fd.inode.gfid)) {
       if (has(state.opened, index)) return index
       const reply = await set.child(index).opendir(ctx, { loc: inodeLoc(fd.inode), fd })
       if (!reply.ok) continue
       state.opened |= only(index)
       return index
     }
-    return set.noQuorum
+    // After ENOTCONN distribute would omit the rest of the set.
+    return issuer === undefined ? set.noQuorum : failure(Errno.EIO)
   }
 }

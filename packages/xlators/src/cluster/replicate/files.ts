@@ -21,6 +21,7 @@ import {
   type StatfsReply,
 } from '@ashlar/core'
 import { type ChildMask, first, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
+import { brickOfOffset } from '../shared/listing-progress.ts'
 import {
   failuresIn,
   isBrickFault,
@@ -150,7 +151,12 @@ export class Files {
     if ('ok' in inodeState) return inodeState
     // An arbiter has all entries too.
     const last = set.arbiter >= 0 && !has(inodeState.accused, set.arbiter) ? [set.arbiter] : []
-    for (const index of [...this.#selector.order(inodeState, fd.inode, ctx, 'data'), ...last]) {
+    const issuer = brickOfOffset(set, offset)
+    const bricks =
+      issuer === undefined
+        ? [...this.#selector.order(inodeState, fd.inode, ctx, 'data'), ...last]
+        : [issuer]
+    for (const index of bricks) {
       if (!has(failed, index) && (await this.#openOn(ctx, fd, index))) {
         const now = this.#open.get(fd)
         if (now !== undefined) now.listing = index

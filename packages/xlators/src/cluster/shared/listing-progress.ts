@@ -4,7 +4,8 @@
  * entries.
  */
 
-import type { Dirent } from '@ashlar/core'
+import { decodeDirectoryOffset, type Dirent } from '@ashlar/core'
+import type { ChildSet } from './child-set.ts'
 
 /** Names that are remembered for one listing, about 30 MB. A longer listing cannot fail over. */
 const NAMES_MAX = 300_000
@@ -59,4 +60,16 @@ export class ListingProgress {
     }
     return this.#before === undefined ? undefined : this.#before.#upTo(offset)
   }
+}
+
+/**
+ * The brick that has issued an offset; undefined for the start of the set. A listing goes on through a new fd
+ * after a graph switch or a handover, and an offset means nothing to another brick.
+ */
+export function brickOfOffset({ self, children }: ChildSet, offset: bigint): number | undefined {
+  const { leaves } = self.graph
+  const { leaf, cookie } = decodeDirectoryOffset(offset, leaves.length)
+  const name = leaves[leaf]
+  if (cookie === 0n || name === undefined) return undefined
+  return children.find(child => child.leaves.includes(name))?.index
 }
