@@ -89,6 +89,13 @@ export function locate(tree: Tree, gfid: Gfid): Located | undefined {
   return stat === undefined ? undefined : { path, stat }
 }
 
+/** Of a file that is unlinked but open. */
+export function locateUnlinked({ handles }: Tree, gfid: Gfid): Located | undefined {
+  const path = handles.unlinkedPath(gfid)
+  const stat = statOf(sys.AT_FDCWD, path)
+  return stat === undefined ? undefined : { path, stat }
+}
+
 /** A brick that runs without root needs the owner's permission bits for the duration of `action`. */
 export function withAccess<T>(tree: Tree, path: string, action: () => T): T {
   if (tree.isRoot) return action()

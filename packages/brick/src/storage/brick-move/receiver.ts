@@ -4,7 +4,7 @@
  * glusterd restarts the brick before clients learn of it.
  */
 
-import { rmSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { Errno, failure, type FopArgs, haltOnAssertion, type Reply } from '@ashlar/core'
 import type { CommandResult } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
@@ -15,6 +15,7 @@ import { checkName } from '../disk.ts'
 import { type Begun, checkpointSchema, type Handlers, SessionError } from '../mirror/commands.ts'
 import { Destination } from '../mirror/destination.ts'
 import type { Brick } from '../posix/brick.ts'
+import { CARRIED_MARKER, unlinkedGfids } from '../posix/carried-files.ts'
 import { writeDurably } from '../posix/custody.ts'
 import { StateFile } from '../state-file.ts'
 import { DATA_KEY, INCOMING_MARKER, moveCall } from './protocol.ts'
@@ -84,6 +85,9 @@ export class Receiver {
       this.#session = undefined
       this.#destination.namespace.close()
       rmSync(`${this.#brick.root}/${INCOMING_MARKER}`, { force: true })
+      const { root } = this.#brick
+      if (unlinkedGfids(root).length > 0)
+        writeFileSync(`${root}/${CARRIED_MARKER}`, '', { mode: 0o600 })
       return this.#sync()
     },
   }
@@ -112,7 +116,13 @@ export class Receiver {
     this.#saveMarker({ boot, since, checkpoint })
     this.#destination.namespace.open()
     this.#brick.handles.dropAllDirectories()
-    return { since, checkpoint }
+    const { root, handles, xattrs } = this.#brick
+    rmSync(`${root}/${CARRIED_MARKER}`, { force: true })
+    for (const path of unlinkedGfids(root).map(gfid => handles.unlinkedPath(gfid))) {
+      xattrs.forget(path)
+      rmSync(path)
+    }
+    return { since, checkpoint, takesUnlinked: true }
   }
 
   #saveMarker(marker: Marker): void {

@@ -35,6 +35,8 @@ export type EntryResult =
 
 export interface Update {
   readonly gfid: string
+  /** It is one of the files of the command `unlinked`. */
+  readonly unlinked?: true | undefined
   /** Of a regular file. */
   readonly size?: number | undefined
   /** Offsets and lengths. */
@@ -63,6 +65,8 @@ export interface Begun {
   /** Files whose ctime is before this second may be compared by stamp. */
   readonly since: number
   readonly checkpoint?: Checkpoint | undefined
+  /** The destination of a move, from release 0.3 on, takes files that are unlinked but open. */
+  readonly takesUnlinked?: true
 }
 
 type Nothing = Record<never, never>
@@ -86,6 +90,8 @@ export interface Commands {
   ]
   /** The file has lost its last link. */
   remove: [{ readonly gfid: string }, true]
+  /** Deletes a file that is unlinked but open, and creates it empty if it `exists`. */
+  unlinked: [{ readonly gfid: string; readonly exists: boolean }, true]
   /** Deletes some of the objects that have no entry any more. Returns true if none is left. */
   purge: [Nothing, boolean]
   /** Also removes the undo log. An earlier release, which lacks `undoLog`, returns true. */

@@ -1,6 +1,6 @@
 /** Destination: runs a mirror's commands on a brick directory that no client uses. They block. */
 
-import { rmSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { Errno, isBrickEntry, type Random } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { LinkDirectory } from '../../features/index/link-directory.ts'
@@ -13,6 +13,7 @@ import {
   isUnreadable,
   locate,
   type Located,
+  locateUnlinked,
   must,
   openFile,
   pagesOf,
@@ -70,6 +71,18 @@ export class Destination {
       this.namespace.remove(gfidFrom(gfid))
       return true
     },
+    unlinked: ({ gfid, exists }) => {
+      const path = this.#tree.handles.unlinkedPath(gfidFrom(gfid))
+      this.#tree.xattrs.forget(path)
+      rmSync(path, { force: true })
+      if (!exists) return true
+      writeFileSync(path, '', { mode: 0o600 })
+      must(
+        this.#tree.storeGfid({ directoryFd: sys.AT_FDCWD, name: path }, gfidFrom(gfid)),
+        'store a gfid',
+      )
+      return true
+    },
     purge: () => this.namespace.purge(),
     clearIndices: () => this.#clearIndices(),
     undoLog: ({ offset }, data) => receiveUndoLog(this.#tree.root, offset, data),
@@ -91,7 +104,7 @@ export class Destination {
 
   #update(update: Update, data?: Buffer): true | null {
     const { gfid, size, holes = [], reserved = [], offset = 0, attributes } = update
-    const object = locate(this.#tree, gfidFrom(gfid))
+    const object = (update.unlinked ? locateUnlinked : locate)(this.#tree, gfidFrom(gfid))
     if (object === undefined) return null
     const resized = size !== undefined && size !== object.stat.size
     if (data !== undefined || reserved.length > 0) this.#requireSpace()

@@ -8,7 +8,7 @@ import { isRegular } from '../posix/brick.ts'
 import type { Tree } from '../posix/tree.ts'
 import { type DataChange, rangesOf } from './pending-changes.ts'
 import type { Send } from './commands.ts'
-import { checksumOf, locate, must, openFile } from '../disk.ts'
+import { checksumOf, locate, locateUnlinked, must, openFile } from '../disk.ts'
 import { readAttributes } from './attributes.ts'
 
 /** File data in one command. */
@@ -18,6 +18,7 @@ const RANGES_PER_COMMAND = 1024
 export interface ObjectCopy {
   readonly gfid: Gfid
   readonly change: DataChange
+  readonly unlinked?: true
   /** The destination probably has the data: send only chunks whose checksums differ. */
   readonly compare?: boolean
   readonly throttle?: Throttle | undefined
@@ -30,13 +31,15 @@ export interface ObjectCopy {
  */
 export async function copyObject(tree: Tree, send: Send, copy: ObjectCopy): Promise<void> {
   const gfid = gfidText(copy.gfid)
-  const object = locate(tree, copy.gfid)
+  const { unlinked } = copy
+  const object = (unlinked ? locateUnlinked : locate)(tree, copy.gfid)
+  if (object === undefined && unlinked) return
   if (object === undefined) return void (await send('remove', { gfid }))
   const attributes = readAttributes(tree, object)
   const { stat } = object
   const size = isRegular(stat.mode) ? stat.size : undefined
   const ranges = size === undefined ? [] : rangesOf(copy.change)
-  if (ranges.length === 0) return void (await send('update', { gfid, size, attributes }))
+  if (ranges.length === 0) return void (await send('update', { gfid, unlinked, size, attributes }))
 
   const fd = openFile(tree, object.path, sys.O.RDONLY)
   const file: Seeker = args => seekIn(fd, args)
@@ -51,7 +54,7 @@ export async function copyObject(tree: Tree, send: Send, copy: ObjectCopy): Prom
     let chunk: { offset: number; data: Buffer } | undefined
     for await (const { kind, offset, length } of changedExtents()) {
       if (chunk !== undefined || holes.length + reserved.length === RANGES_PER_COMMAND) {
-        const update = { gfid, size, holes, reserved, offset: chunk?.offset }
+        const update = { gfid, unlinked, size, holes, reserved, offset: chunk?.offset }
         if ((await send('update', update, chunk?.data)) === null) return
         ;[holes, reserved, chunk] = [[], [], undefined]
       }
@@ -68,7 +71,7 @@ export async function copyObject(tree: Tree, send: Send, copy: ObjectCopy): Prom
         (await send('checksum', { gfid, offset, length: count })) === checksumOf(data)
       if (!same) chunk = { offset, data }
     }
-    const last = { gfid, size, holes, reserved, offset: chunk?.offset, attributes }
+    const last = { gfid, unlinked, size, holes, reserved, offset: chunk?.offset, attributes }
     await send('update', last, chunk?.data)
   } finally {
     sys.close(fd)

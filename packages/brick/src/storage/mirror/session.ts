@@ -23,6 +23,7 @@ import * as sys from '@ashlar/sys'
 import type { Throttle } from '../../throttle.ts'
 import { handlesAfter } from '../handle-crawl.ts'
 import { isRegular } from '../posix/brick.ts'
+import { unlinkedGfids } from '../posix/carried-files.ts'
 import { GFID_KEY } from '../posix/handles.ts'
 import type { Tree } from '../posix/tree.ts'
 import { UNLISTABLE } from '../xattr-names.ts'
@@ -106,6 +107,8 @@ export class Session {
   readonly #unfinished = new Set<Gfid>()
   /** Directories and large files that this session has compared, or queued. */
   readonly #verified = new Set<Gfid>()
+  /** The unlinked files that the destination has; undefined if it takes none. */
+  #unlinked: Set<Gfid> | undefined
   #trustedBefore = 0
   #inRound = false
   /** Monotonic time of the next checkpoint. */
@@ -132,6 +135,7 @@ export class Session {
     const begun = await this.#send('begin', { now: clock.wall().sec, resumes: true })
     const { since, checkpoint } = typeof begun === 'number' ? { since: begun } : begun
     this.#trustedBefore = since
+    if (typeof begun !== 'number' && begun.takesUnlinked) this.#unlinked = new Set()
     if (typeof begun !== 'number') this.#checkpointAt = clock.monotonic() + CHECKPOINT_MS
     else if (this.#feed !== undefined) this.#feed.releasesAtOnce = true
     const resumed = this.#feed?.open(checkpoint) === true ? checkpoint : undefined
@@ -157,6 +161,7 @@ export class Session {
       await this.#crawlQueued()
       await this.#replay()
       await this.#crawlQueued()
+      await this.#copyUnlinked()
       await this.#checkpointIfDue()
       // With changes outstanding, a staged object may be about to get a new entry.
       while (this.drained && !(await this.#send('purge', {})));
@@ -275,11 +280,27 @@ export class Session {
   async #apply({ entries, objects }: PendingChanges): Promise<void> {
     // An object that was created again has nothing in common with the one that was compared.
     for (const [gfid, { from }] of objects) if (from === 0) this.#verified.delete(gfid)
+    const open = [...objects].filter(([gfid]) => this.#unlinked?.has(gfid))
+    await this.#copyAll(open.map(([gfid, change]) => ({ gfid, change, unlinked: true })))
     const subdirectories: Subdirectory<Gfid>[] = []
     for (const [directory, names] of entries)
       await this.#copyEntries(directory, [...names], { subdirectories, logged: objects })
     for (const [, gfid] of subdirectories) this.#trees.push(gfid)
     await this.#copyAll([...objects].map(([gfid, change]) => ({ gfid, change })))
+  }
+
+  /** Files that are unlinked but open have no entry, and their last close is not in the journal. */
+  async #copyUnlinked(): Promise<void> {
+    const copied = this.#unlinked
+    if (copied === undefined) return
+    const present = new Set(unlinkedGfids(this.#tree.root))
+    for (const gfid of [...copied, ...present]) {
+      const exists = present.has(gfid)
+      if (exists === copied.has(gfid)) continue
+      await this.#send('unlinked', { gfid: gfidText(gfid), exists })
+      if (exists) await this.#deps.copy({ gfid, change: WHOLE, unlinked: true })
+    }
+    this.#unlinked = present
   }
 
   async #copyEntries(parent: Gfid, names: readonly string[], pass: Pass): Promise<void> {

@@ -6,6 +6,7 @@
 import { Errno, errnoText, gfidText, gfidToBytes, parseGfid, ROOT_GFID } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { UNDO_LOG_NAME } from '../undo-log/medium.ts'
+import { hasCarriedFiles } from './carried-files.ts'
 import { CUSTODY_FILE } from './custody.ts'
 import { GFID_KEY, type OpenedBrick } from './handles.ts'
 import { Tree } from './tree.ts'
@@ -73,7 +74,7 @@ function setUp({ root, rootFd, xattrs, isRoot }: OpenedBrick): void {
   sys.umask(0)
   makeDirectories(root, isRoot)
   makeRootHandle(root, rootFd)
-  emptyUnlinked(root)
+  if (!hasCarriedFiles(root)) emptyUnlinked(root)
 }
 
 function checkVolumeId(xattrs: XattrSpace, root: string, volumeId: string | undefined): void {
