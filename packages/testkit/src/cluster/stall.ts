@@ -1,8 +1,9 @@
 /** A client writes, creates and reads while a server stalls. Tests check the outcome, and a benchmark the waits. */
 
 import { constants } from 'node:fs'
-import { open, writeFile } from 'node:fs/promises'
+import { type FileHandle, open, writeFile } from 'node:fs/promises'
 import { setTimeout as pause } from 'node:timers/promises'
+import { dropCachedPages } from '@ashlar/sys'
 import type { TestServer } from './test-pool.ts'
 import { until } from './until.ts'
 
@@ -34,20 +35,18 @@ export async function workThroughStall(
   )
   const root = client.machine.path(directory)
   const log = await open(`${root}/log`, constants.O_WRONLY | constants.O_CREAT | constants.O_SYNC)
-  const files = await Promise.all(
-    Array.from({ length: FILES }, (_, n) => open(`${root}/${n + 1}`, constants.O_DIRECT)),
-  )
+  const files = await Promise.all(Array.from({ length: FILES }, (_, n) => open(`${root}/${n + 1}`)))
   const loops = [
     () => log.write(BLOCK),
     (n: number) => writeFile(`${root}/new/${n}`, ''),
-    (n: number) => files[n % FILES]?.read(Buffer.alloc(BLOCK.length), 0, BLOCK.length, 128 * 1024),
+    (n: number) => readUncached(files[n % FILES] as FileHandle),
   ].map(call => ({ call, count: 0, seconds: 0 }))
   const errors: string[] = []
   const stop = new AbortController()
   const running = loops.map(async loop => {
     for (; !stop.signal.aborted; await pause(CALL_PAUSE_MS)) {
       const start = performance.now()
-      await loop.call(loop.count)?.catch((error: Error) => errors.push(error.message))
+      await loop.call(loop.count).catch((error: Error) => errors.push(error.message))
       loop.count += 1
       loop.seconds = Math.max(loop.seconds, (performance.now() - start) / 1000)
     }
@@ -78,6 +77,11 @@ export async function workThroughStall(
     await Promise.all([log, ...files].map(file => file.close()))
   }
   return { seconds: loops.map(loop => loop.seconds), errors }
+}
+
+function readUncached(file: FileHandle): Promise<unknown> {
+  dropCachedPages(file.fd)
+  return file.read(Buffer.alloc(BLOCK.length), 0, BLOCK.length, 128 * 1024)
 }
 
 /** Its own calls may fail, since it is the one that is cut off. */
