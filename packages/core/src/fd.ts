@@ -6,6 +6,9 @@
 import { assert } from './assert.ts'
 import type { Inode } from './inode.ts'
 
+/** In the xdata of a nameless lookup: succeed for a file that is unlinked but still open. */
+export const UNLINKED_LOOKUP = 'unlinked-lookup'
+
 let serial = 0
 
 export class Fd {

@@ -134,6 +134,8 @@ export interface Xlator extends Partial<Fops> {
   forget?(inode: Inode): void
   /** The last reference to the fd is gone. */
   release?(fd: Fd): void
+  /** Of protocol/client: its brick serves fops. */
+  isConnected?(): boolean
   /** Of a replica or disperse set: enough of its bricks are connected to serve files. */
   hasQuorum?(): boolean
   /** Of a replica set: the bricks that are down could have accepted writes alone. */

@@ -16,7 +16,7 @@ import * as sys from '@ashlar/sys'
 import { type MountOptions, mountDevice, realMountpoint, unmountPath } from './mount.ts'
 import { IN_HEADER_BYTES, OUT_HEADER_BYTES } from './protocol/constants.ts'
 import { printReply, printRequest } from './protocol/print.ts'
-import { write32, write64 } from './protocol/words.ts'
+import { write32, writeUnique } from './protocol/words.ts'
 
 /** Largest read and write of the kernel: 256 pages. */
 export const MAX_REQUEST_BYTES = 1 << 20
@@ -68,6 +68,7 @@ export class FuseDevice {
   #socket: Socket | undefined
   #handler: RequestHandler | undefined
   #open = true
+  #paused = false
   #trace = false
   #markClosed: () => void = () => {}
   #notifications: Promise<unknown> = Promise.resolve()
@@ -111,6 +112,17 @@ export class FuseDevice {
     this.#socket.on('close', () => this.#end(undefined))
   }
 
+  /** Leaves new requests in the kernel's queue. Replies and notifications go on. */
+  pause(): void {
+    this.#paused = true
+    this.#socket?.pause()
+  }
+
+  resume(): void {
+    this.#paused = false
+    this.#socket?.resume()
+  }
+
   /**
    * Transfers the current request's buffer to the caller until `giveBuffer`; later requests use
    * another. Call it only from that request's handler.
@@ -127,7 +139,7 @@ export class FuseDevice {
 
   /** Takes one request without waiting; false when there is none. */
   poll(): boolean {
-    if (!this.#open) return false
+    if (!this.#open || this.#paused) return false
     const length = sys.read(this.fd, this.#direct)
     if (length < IN_HEADER_BYTES) return false
     this.#deliver(this.#direct, length)
@@ -208,7 +220,7 @@ export class FuseDevice {
     return await unmountPath(this.mountpoint, options.lazy ?? false)
   }
 
-  /** Stops serving immediately; every later call on the mount fails. */
+  /** Stops serving immediately; every later call fails, unless another process has the device. */
   abort(): void {
     this.#end(undefined)
   }
@@ -265,7 +277,7 @@ function notification(code: number, body: Buffer): Buffer {
 function writeHeader(buffer: Buffer, length: number, error: number, unique: number): void {
   write32(buffer, 0, length)
   write32(buffer, 4, error)
-  write64(buffer, 8, unique)
+  writeUnique(buffer, 8, unique)
 }
 
 /** Wraps the device in a libuv pipe, which needs only poll and read. */

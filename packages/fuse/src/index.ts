@@ -6,5 +6,17 @@
 export { FuseBridge, type BridgeStatus } from './bridge/bridge.ts'
 export { allowsLongCaching, type BridgeOptions } from './bridge/options.ts'
 export { FuseDevice, type FuseDeviceOptions, mountFuse } from './device.ts'
-export { FS_SUBTYPE, MountError, type MountOptions, unmountPath } from './mount.ts'
+export { type MountedVolume, mountedVolumes, volumeAt } from './mount-table.ts'
+export {
+  cloneDevice,
+  FS_SUBTYPE,
+  MountError,
+  type MountOptions,
+  realMountpoint,
+  unmountPath,
+} from './mount.ts'
 export { printReply, printRequest } from './protocol/print.ts'
+export { beginRecovery, RECOVERY_SECONDS_MAX } from './bridge/succession/crash.ts'
+export type { Departure } from './bridge/succession/departure.ts'
+export { Ledger } from './bridge/succession/ledger.ts'
+export type { LockClaims, SavedMount } from './bridge/succession/saved-mount.ts'

@@ -51,11 +51,12 @@ export function startInBackground(
   words: readonly string[],
   errors: 'inherit' | 'ignore',
   detach: Detach = 'at-start',
+  variables: Readonly<Record<string, string>> = {},
 ): { readonly child: ChildProcess; readonly settled: Promise<Settled> } {
   const child = spawn(program, words, {
     detached: detach === 'at-start',
     stdio: ['ignore', 'ignore', errors, 'pipe'],
-    env: { ...process.env, [READY_FD_VARIABLE]: String(READY_FD) },
+    env: { ...process.env, ...variables, [READY_FD_VARIABLE]: String(READY_FD) },
   })
   const settled = new Promise<Settled>(resolve => {
     const pipe = child.stdio[READY_FD] as Readable | undefined
@@ -88,12 +89,12 @@ export function redirectErrors(file: string): void {
  * Signals readiness to the waiting parent, if any, detaches from its terminal, and redirects
  * standard error to `errorFile`.
  */
-export function signalReady(errorFile: string): void {
+export function signalReady(errorFile: string | undefined): void {
   const fd = process.env[READY_FD_VARIABLE]
   if (fd === undefined) return
   delete process.env[READY_FD_VARIABLE]
   sys.setsid() // fails harmlessly in a process that was detached at its start
-  redirectErrors(errorFile === '-' ? '/dev/null' : errorFile)
+  if (errorFile !== undefined) redirectErrors(errorFile === '-' ? '/dev/null' : errorFile)
   try {
     writeSync(Number(fd), 'ready\n')
     closeSync(Number(fd))

@@ -1,13 +1,16 @@
 /**
  * The mount process (glusterfs): a client graph under a FUSE mount. It follows the volume's changes
- * until it is unmounted.
+ * until it is unmounted or handed over (mount/README.md).
  */
 
 import type { Env, Graph, GraphEvent, TcpAddress, UnixAddress } from '@ashlar/core'
-import { allowsLongCaching, type BridgeOptions, FuseBridge, mountFuse } from '@ashlar/fuse'
+import { allowsLongCaching, type BridgeOptions, FuseBridge, Ledger, mountFuse } from '@ashlar/fuse'
 import { awaitQuorum } from './await-quorum.ts'
 import { GraphHost } from './graph-host.ts'
 import { brickOverlapping } from './local-bricks.ts'
+import { MountControl, type Served, type Succession } from './mount/control.ts'
+import type { MountStatus } from './mount/protocol.ts'
+import type { Takeover } from './mount/takeover.ts'
 import { keepProcessAlive, processInfo, WORK_DIRECTORY } from './process-environment.ts'
 import { dumpText } from './statedump.ts'
 import { StatisticsDump } from './statistics-dump.ts'
@@ -38,6 +41,9 @@ export interface MountProcessOptions {
   readonly processName?: string
   /** Timeout for the volume to come up. */
   readonly connectMs?: number
+  readonly succession: Succession
+  /** Set if the volume is mounted already. */
+  readonly takeover?: Takeover | undefined
 }
 
 /** How long a mount waits for the volume to come up. */
@@ -54,6 +60,9 @@ export class MountProcess {
   readonly #host: GraphHost
   readonly #source: VolfileSource
   #bridge: FuseBridge | undefined
+  #control: MountControl | undefined
+  /** The mount is this process's to unmount. */
+  #owned = false
   #up: Promise<void>
   #settleUp: { resolve: () => void; reject: (error: Error) => void } = {
     resolve: () => {},
@@ -93,7 +102,7 @@ export class MountProcess {
       options.volfile === undefined
         ? new ServerVolfileSource({
             env,
-            servers: options.volfileServers,
+            servers: options.takeover?.previous.servers ?? options.volfileServers,
             attempts: options.attempts,
             volfileId: options.volfileId,
           })
@@ -102,7 +111,7 @@ export class MountProcess {
 
   /** Resolves when the volume is mounted. Rejects, with nothing mounted, when it cannot be. */
   async start(): Promise<void> {
-    const { env, connectMs = CONNECT_MS_DEFAULT } = this.#options
+    const { env, takeover, connectMs = CONNECT_MS_DEFAULT } = this.#options
     let met = ''
     const timer = env.clock.after(connectMs, () =>
       this.#settleUp.reject(
@@ -122,9 +131,12 @@ export class MountProcess {
         },
       })
       await this.#up
-      if (this.#host.graph !== undefined) await awaitQuorum(env, this.#host.graph)
-      await this.#mount()
+      const handover = takeover !== undefined && takeover.previous.crashed !== true
+      if (handover) await takeover.awaitBricks(() => this.#graph())
+      else await awaitQuorum(env, this.#graph())
+      await (takeover === undefined ? this.#mount() : this.#takeOver(takeover))
     } catch (error) {
+      await takeover?.abandon((error as Error).message)
       await this.stop()
       throw error
     } finally {
@@ -139,14 +151,20 @@ export class MountProcess {
 
   /** Unmounts; a mount that is in use is detached, and its users see errors. */
   async stop(): Promise<void> {
-    const result = await this.#bridge?.unmount()
-    if (result !== undefined && result < 0) await this.#bridge?.unmount({ lazy: true })
-    this.#source.stop()
-    await this.#host.stop()
+    await this.#control?.close()
+    const bridge = this.#owned && this.handedOver === undefined ? this.#bridge : undefined
+    if (bridge !== undefined && (await bridge.unmount()) < 0) await bridge.unmount({ lazy: true })
+    await this.finish()
   }
 
-  /** Cleans up after an external unmount. */
+  /** This process's last status, once another one serves the mount. */
+  get handedOver(): MountStatus | undefined {
+    return this.#control?.ending === 'replaced' ? this.#control.status() : undefined
+  }
+
+  /** Cleans up after an external unmount, or a handover. */
   async finish(): Promise<void> {
+    await this.#control?.close()
     this.#source.stop()
     await this.#host.stop()
   }
@@ -161,14 +179,13 @@ export class MountProcess {
 
   async #mount(): Promise<void> {
     const { env, bridge, mountpoint, source, readOnly, mountFlags } = this.#options
-    const graph = this.#host.graph
-    if (graph === undefined) throw new MountError('the volume has no graph')
     const { workDirectory = WORK_DIRECTORY, mountData = [] } = this.#options
-    const brick = brickOverlapping(mountpoint, graph.volfile, workDirectory)
+    const brick = brickOverlapping(mountpoint, this.#graph().volfile, workDirectory)
     if (brick !== undefined)
       throw new MountError(
         `${mountpoint} overlaps the brick ${brick}; choose a mount point that is neither above nor inside a brick`,
       )
+    const ledger = this.#options.succession.recover ? Ledger.create() : undefined
     const device = await mountFuse({
       extra: mountData,
       source,
@@ -178,8 +195,48 @@ export class MountProcess {
       ...(mountFlags === undefined ? {} : { flags: mountFlags }),
       defaultPermissions: bridge.acl !== true,
     })
-    this.#bridge = new FuseBridge({ device, graph, env, options: bridge })
+    this.#owned = true
+    this.#bridge = new FuseBridge({ device, graph: this.#graph(), env, options: bridge, ledger })
     await Promise.race([this.#bridge.ready, this.#bridge.closed])
+    await this.#listen({ bridge: this.#bridge, device, ledger }).catch((error: Error) => {
+      if (ledger !== undefined) throw error
+      env.log.warning("without a control socket, 'ashlar remount' will not work", {
+        reason: error.message,
+      })
+    })
+  }
+
+  /** It must not touch the mount point: no process may be serving it. */
+  async #takeOver(takeover: Takeover): Promise<void> {
+    const { env, bridge: options } = this.#options
+    const device = takeover.device()
+    this.#bridge = new FuseBridge({ device, graph: this.#graph(), env, options, inherits: true })
+    const served = { bridge: this.#bridge, device, ledger: undefined }
+    await this.#listen(served)
+    await takeover.complete(served)
+    this.#owned = true
+  }
+
+  #listen(served: Served): Promise<void> {
+    const { env, succession, takeover } = this.#options
+    this.#control = new MountControl({
+      env,
+      succession,
+      served,
+      previous: takeover?.previous,
+      connections: () => ({
+        bricks: [...this.#graph().xlators()]
+          .filter(({ xlator }) => xlator.isConnected?.())
+          .map(({ name }) => name),
+        servers: this.#source.servers ?? [],
+      }),
+    })
+    return this.#control.listen()
+  }
+
+  #graph(): Graph {
+    if (this.#host.graph === undefined) throw new MountError('the volume has no graph')
+    return this.#host.graph
   }
 
   #event(event: GraphEvent, graph: Graph): void {

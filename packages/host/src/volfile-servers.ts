@@ -21,6 +21,12 @@ export class VolfileServers {
     this.#all = configured
   }
 
+  /** Starting with the current one. */
+  get all(): readonly Address[] {
+    const first = Math.max(0, this.#index)
+    return [...this.#all.slice(first), ...this.#all.slice(0, first)]
+  }
+
   get count(): number {
     return this.#all.length
   }

@@ -47,6 +47,7 @@ export interface VolfileListener {
 export interface VolfileSource {
   /** The host of the server that is in use, if there is one. */
   readonly host?: string | undefined
+  readonly servers?: readonly (TcpAddress | UnixAddress)[]
   start(listener: VolfileListener): void
   stop(): void
   /** The volfile is outdated, so the server in use may be cut off from its pool. */
@@ -140,6 +141,10 @@ export class ServerVolfileSource implements VolfileSource {
           this.#scheduleFetch()
       },
     })
+  }
+
+  get servers(): readonly (TcpAddress | UnixAddress)[] {
+    return this.#servers.all
   }
 
   get host(): string | undefined {

@@ -84,3 +84,4 @@ export const UMOUNT_NOFOLLOW = 8
 
 /** poll events. */
 export const POLLIN = 1
+export const POLLERR = 8

@@ -96,3 +96,8 @@ export function outcomeLater(call: Native, ...values: readonly Argument[]): Prom
 export function addressOf(buffer: Uint8Array): bigint {
   return koffi.address(buffer) as bigint
 }
+
+/** Native memory as a buffer, without a copy. It must stay mapped while the buffer is used. */
+export function memoryAt(address: bigint, bytes: number): Buffer {
+  return Buffer.from(koffi.view(address, bytes))
+}

@@ -6,6 +6,7 @@ import { write } from './io.ts'
 
 const socketpairCall = native('int socketpair(int, int, int, void *)')
 const recvmsgCall = native('long recvmsg(int, void *, int)')
+const sendmsgCall = native('long sendmsg(int, void *, int)')
 const pollCall = native('int poll(void *, unsigned long, int)')
 const setsockoptCall = native('int setsockopt(int, int, int, void *, unsigned int)')
 const ioctlCall = native('int ioctl(int, unsigned long, void *)')
@@ -15,6 +16,7 @@ const SOCK_STREAM = 1
 const SOCK_CLOEXEC = 0o2000000
 const SOL_SOCKET = 1
 const SCM_RIGHTS = 1
+const MSG_NOSIGNAL = 0x4000
 const MSG_CMSG_CLOEXEC = 0x40000000
 const IPPROTO_TCP = 6
 /** netinet/tcp.h. */
@@ -27,28 +29,40 @@ export function socketpair(): readonly [number, number] | number {
   return result < 0 ? result : [fds.readInt32LE(0), fds.readInt32LE(4)]
 }
 
-/** Waits for a message that carries one descriptor and returns that, or −errno. */
+/** Offsets in a `descriptorMessage`: struct msghdr of 64-bit Linux, iovec, cmsghdr, and one byte of data. */
+const At = { CONTROL_LENGTH: 40, VECTOR: 56, CONTROL: 72, DESCRIPTOR: 88, DATA: 96 } as const
+const CMSG_BYTES = 20
+
+function descriptorMessage(): Buffer {
+  const message = Buffer.alloc(At.DATA + 1)
+  const start = addressOf(message)
+  message.writeBigUInt64LE(start + BigInt(At.VECTOR), 16)
+  message.writeUInt32LE(1, 24)
+  message.writeBigUInt64LE(start + BigInt(At.CONTROL), 32)
+  message.writeUInt32LE(At.DATA - At.CONTROL, At.CONTROL_LENGTH)
+  message.writeBigUInt64LE(start + BigInt(At.DATA), At.VECTOR)
+  message.writeUInt32LE(1, At.VECTOR + 8)
+  return message
+}
+
+/** Sends one byte that carries a descriptor. */
+export function sendDescriptor(socket: number, fd: number): number {
+  const message = descriptorMessage()
+  for (const [n, word] of [CMSG_BYTES, 0, SOL_SOCKET, SCM_RIGHTS, fd].entries())
+    message.writeInt32LE(word, At.CONTROL + 4 * n)
+  return outcome(sendmsgCall(socket, message, MSG_NOSIGNAL))
+}
+
+/** Reads one byte, and returns the descriptor that it carries, or −errno. */
 export function receiveDescriptor(socket: number): number {
-  const data = Buffer.alloc(8)
-  const control = Buffer.alloc(64)
-  const vector = Buffer.alloc(16)
-  vector.writeBigUInt64LE(addressOf(data), 0)
-  vector.writeBigUInt64LE(BigInt(data.length), 8)
-  // struct msghdr of 64-bit Linux: name, its length, vector, its count, control, its length, flags.
-  const header = Buffer.alloc(56)
-  header.writeBigUInt64LE(addressOf(vector), 16)
-  header.writeBigUInt64LE(1n, 24)
-  header.writeBigUInt64LE(addressOf(control), 32)
-  header.writeBigUInt64LE(BigInt(control.length), 40)
-  const received = outcome(recvmsgCall(socket, header, MSG_CMSG_CLOEXEC))
+  const message = descriptorMessage()
+  const received = outcome(recvmsgCall(socket, message, MSG_CMSG_CLOEXEC))
   if (received < 0) return received
-  const controlLength = Number(header.readBigUInt64LE(40))
-  // struct cmsghdr: length of 20 with one descriptor, level, type, descriptor.
   const carried =
-    controlLength >= 20 &&
-    control.readInt32LE(8) === SOL_SOCKET &&
-    control.readInt32LE(12) === SCM_RIGHTS
-  return carried && data.length > 0 && vector.length > 0 ? control.readInt32LE(16) : -Errno.ENODATA
+    message.readUInt32LE(At.CONTROL_LENGTH) >= CMSG_BYTES &&
+    message.readInt32LE(At.CONTROL + 8) === SOL_SOCKET &&
+    message.readInt32LE(At.CONTROL + 12) === SCM_RIGHTS
+  return carried ? message.readInt32LE(At.DESCRIPTOR) : -Errno.ENODATA
 }
 
 /** Sets the keepalive and user timeout of a TCP socket. Returns 0 or the first −errno. */

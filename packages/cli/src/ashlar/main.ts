@@ -4,8 +4,9 @@ import { VERSION } from '@ashlar/core'
 import { processTerminal } from '../terminal.ts'
 import { DEMO_USAGE, runDemo } from './demo/demo.ts'
 import { DOCTOR_USAGE, runDoctor } from './doctor/doctor.ts'
+import { REMOUNT_USAGE, runRemount } from './remount.ts'
 
-const USAGE = `${DEMO_USAGE}\n\n${DOCTOR_USAGE}\n\nUsage: ashlar --version`
+const USAGE = `${DEMO_USAGE}\n\n${DOCTOR_USAGE}\n\n${REMOUNT_USAGE}\n\nUsage: ashlar --version`
 
 /** Resolves with the exit status. */
 export async function main([command, ...args]: readonly string[]): Promise<number> {
@@ -20,6 +21,7 @@ export async function main([command, ...args]: readonly string[]): Promise<numbe
   }
   if (command === 'demo') return runDemo(args, terminal)
   if (command === 'doctor') return runDoctor(args, terminal)
+  if (command === 'remount') return runRemount(args, terminal)
   terminal.err(command === undefined ? USAGE : `ashlar: unknown command '${command}'\n\n${USAGE}`)
   return 1
 }

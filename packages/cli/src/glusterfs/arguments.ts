@@ -24,6 +24,8 @@ import {
   splitOptions,
 } from './kernel-options.ts'
 
+const RESTARTS_DEFAULT = 10
+
 /** Invalid arguments. The message names the problem. */
 export class UsageError extends Error {
   override name = 'UsageError'
@@ -51,6 +53,8 @@ export interface GlusterfsArguments {
   readonly help: boolean
   readonly processName: string | undefined
   readonly readOnly: boolean
+  readonly recover: boolean
+  readonly restartsMax: number
   readonly kernel: KernelOptions
   /** The source that df and /proc/mounts show. */
   readonly displayName: string | undefined
@@ -98,6 +102,9 @@ const OPTIONS = {
   'xlator-option': TEXTS,
   'volume-name': TEXT,
   'read-only': FLAG,
+  recover: FLAG,
+  'recover-limit': TEXT,
+  'recover-resend': TEXT,
   acl: FLAG,
   selinux: FLAG,
   capability: FLAG,
@@ -153,7 +160,13 @@ type Values = {
 }
 
 /** Throws UsageError. `--option value` and `--option=value` are the same. */
-export function parseGlusterfsArguments(words: readonly string[]): GlusterfsArguments {
+export function parseGlusterfsArguments(
+  words: readonly string[],
+  directory = '.',
+): GlusterfsArguments {
+  // A daemon changes its working directory to `/`.
+  const absolute = (path: string | undefined): string | undefined =>
+    path === undefined || path === '-' ? path : resolve(directory, path)
   let parsed: { values: Values; positionals: string[] }
   try {
     parsed = parseArgs({
@@ -199,6 +212,8 @@ export function parseGlusterfsArguments(words: readonly string[]): GlusterfsArgu
     help: values.help === true,
     processName: values['process-name'],
     readOnly: values['read-only'] === true,
+    recover: values.recover === true,
+    restartsMax: restartsOf(values['recover-limit']),
     kernel: mountOptions(values['fuse-mountopts'] ?? ''),
     displayName: values['fs-display-name'],
     oomScoreAdjustment: oomScoreOf(values['oom-score-adj']),
@@ -277,9 +292,10 @@ const UNSUPPORTED = [
   'localtime-logging',
 ] as const
 
-/** Paths are made absolute because a daemon changes its working directory to `/`. */
-function absolute(path: string | undefined): string | undefined {
-  return path === undefined || path === '-' ? path : resolve(path)
+function restartsOf(text: string | undefined): number {
+  if (text === undefined) return RESTARTS_DEFAULT
+  if (/^[1-9]\d{0,2}$/.test(text)) return Number(text)
+  throw new UsageError(`recover-limit '${text}' is not an integer from 1 to 999`)
 }
 
 function oomScoreOf(text: string | undefined): number | undefined {
@@ -325,6 +341,7 @@ function bridgeOptions(values: Values): BridgeOptions {
     autoInvalidation: optional(values['auto-invalidation']),
     kernelWritebackCache: optional(values['kernel-writeback-cache']),
     useReaddirp: optional(values['use-readdirp']),
+    resend: values.recover && switchOf('recover-resend', values['recover-resend']) !== 'off',
     acl: values.acl,
     auxGfidMount: values['aux-gfid-mount'],
     selinux: values.selinux,

@@ -4,30 +4,27 @@
  */
 
 import { writeFileSync } from 'node:fs'
-import { constants } from 'node:os'
-import { resolve } from 'node:path'
-import { type Env, type Log, parseBoolean, type TcpAddress } from '@ashlar/core'
+import type { Env, Log, TcpAddress } from '@ashlar/core'
 import {
   type BrickArguments,
   BrickProcess,
   HealProcess,
   isBackgroundChild,
-  keepProcessAlive,
-  MountProcess,
-  processEnv,
   JOB_PROGRAMS,
   JobProcess,
   type JobProgram,
+  keepProcessAlive,
+  mountOrigin,
+  processEnv,
   removePidFile,
   runInBackground,
   SHARED_PROCESS,
   SharedProcess,
-  signalReady,
   SNAPSHOT_TASK_FLAG,
+  TlsError,
   writePidFile,
   writeStatedump,
   writeStatedumpText,
-  TlsError,
 } from '@ashlar/host'
 import { keepFreedMemory, raiseOpenFilesMax } from '@ashlar/sys'
 import { VERSION } from '@ashlar/core'
@@ -40,6 +37,8 @@ import {
   parseGlusterfsArguments,
   UsageError,
 } from './arguments.ts'
+import { detach, failed, onSignals, STATEDUMP_DIRECTORY, warn } from './lifecycle.ts'
+import { runMount } from './mount.ts'
 import { runTaskProcess } from './snapshot-task.ts'
 
 const USAGE = `Usage: glusterfs [options] --volfile-server=SERVER --volfile-id=VOLUME MOUNT-POINT
@@ -61,23 +60,23 @@ const USAGE = `Usage: glusterfs [options] --volfile-server=SERVER --volfile-id=V
       --require-tls               use no brick in cleartext
       --ssl-own-cert=FILE, --ssl-private-key=FILE, --ssl-ca-list=FILE
                                   files for TLS instead of the machine's
+      --recover                   restart the mount's process if it dies
+      --recover-limit=N           at most so often in 10 minutes [10]
       --xlator-option=TRANSLATOR.OPTION=VALUE
   -V, --version                   print the version
 `
 
-const SHUTDOWN_MS_MAX = 15_000
 /** Freed memory that malloc retains: enough for several dozen of the largest messages. */
 const KEPT_BYTES = 64 * 1024 * 1024
 /** Descriptors of a brick: one for each file that a client has open (server_init, server.c). */
 const BRICK_DESCRIPTORS = 1_048_576
-const STATEDUMP_DIRECTORY = resolve(process.env['ASHLAR_RUNDIR'] ?? '/var/run/gluster')
 
 /** Runs the program; resolves with its exit status. `script` is how to start it again. */
 export async function runGlusterfs(script: string, words: readonly string[]): Promise<number> {
   if (words[0] === SNAPSHOT_TASK_FLAG) return runTaskProcess(words[1] ?? '-')
   let args: GlusterfsArguments
   try {
-    args = parseGlusterfsArguments(words)
+    args = parseGlusterfsArguments(words, mountOrigin()?.directory)
     if (args.help) return say(process.stdout, USAGE, 0)
     if (args.version) return say(process.stdout, `glusterfs (Ashlar) ${VERSION}\n`, 0)
     checkArguments(args)
@@ -115,18 +114,13 @@ export async function runGlusterfs(script: string, words: readonly string[]): Pr
   if (args.processName === SHARED_PROCESS) return await runDaemon(env, args, sharedDaemon)
   const program = JOB_PROGRAMS.get(args.processName)
   if (program !== undefined) return await runDaemon(env, args, jobDaemon(program))
-  if (brickName === undefined) return await runMount(env, args)
+  if (brickName === undefined) return await runMount(env, args, script, words)
   return await runDaemon(env, args, brickDaemon(brickName))
 }
 
 function say(stream: NodeJS.WriteStream, text: string, status: number): number {
   stream.write(text)
   return status
-}
-
-function warn(log: Log, message: string): void {
-  log.warning(message)
-  process.stderr.write(`glusterfs: ${message}\n`)
 }
 
 function adjustOomScore(log: Log, adjustment: number | undefined): void {
@@ -136,27 +130,6 @@ function adjustOomScore(log: Log, adjustment: number | undefined): void {
   } catch (error) {
     warn(log, `oom-score-adj cannot be set: ${(error as Error).message}`)
   }
-}
-
-/** Lets the parent exit. The working directory is released so that it can be unmounted. */
-function detach(args: GlusterfsArguments): void {
-  const logFile = logFileOf(args)
-  if (isBackgroundChild()) process.chdir('/')
-  signalReady(logFile)
-}
-
-/** The source that df shows. */
-function sourceOf({
-  displayName,
-  servers,
-  volfile,
-  volfileId,
-  subdirectory,
-}: GlusterfsArguments): string {
-  const [server] = servers
-  const host = server === undefined || 'path' in server ? 'localhost' : server.host
-  const below = subdirectory?.replace(/^\/*/, '/') ?? ''
-  return displayName ?? (volfileId === undefined ? `${volfile}` : `${host}:/${volfileId}${below}`)
 }
 
 function checkArguments(args: GlusterfsArguments): void {
@@ -171,66 +144,6 @@ function checkArguments(args: GlusterfsArguments): void {
   if (isHealDaemon(args) || JOB_PROGRAMS.has(args.processName)) return
   if (args.brickName === undefined && args.mountpoint === undefined)
     throw new UsageError('name a mount point, or a brick (--brick-name)')
-}
-
-async function runMount(env: Env, args: GlusterfsArguments): Promise<number> {
-  const volume = args.volfileId ?? args.volfile ?? ''
-  const mount = new MountProcess({
-    env,
-    volfileServers: args.servers,
-    volfileId: volume,
-    attempts: args.fetchAttempts,
-    volfile: args.volfile,
-    mountpoint: args.mountpoint as string,
-    source: sourceOf(args),
-    readOnly: args.readOnly,
-    mountFlags: args.kernel.flags,
-    mountData: args.kernel.data,
-    workDirectory: process.env['ASHLAR_WORKDIR'],
-    subdirectory: args.subdirectory,
-    bridge: args.bridge,
-    xlatorOptions: args.xlatorOptions,
-    ...(args.processName === undefined ? {} : { processName: args.processName }),
-  })
-  try {
-    await mount.start()
-  } catch (error) {
-    return failed(env.log, 'mounting failed', error)
-  }
-  if (args.credentials !== undefined && sendsCleartext(mount))
-    warn(
-      env.log,
-      `${volume} is not a secure volume: data is sent in cleartext. The option require-tls refuses that`,
-    )
-  writePidFile(args.pidFile)
-  // A busy mount outlives a lazy unmount, so a signal must end this process explicitly.
-  let told: () => void = () => {}
-  const stopped = new Promise<void>(done => {
-    told = done
-  })
-  onSignals(
-    env,
-    () => mount.stop().finally(told),
-    () => writeStatedump(env, mount.graph, { directory: STATEDUMP_DIRECTORY, name: 'glusterdump' }),
-  )
-  detach(args)
-  await Promise.race([mount.ended, stopped])
-  env.clock.after(SHUTDOWN_MS_MAX, () => {
-    env.log.warning('unmounted, though bricks have not taken everything')
-    process.exit(1)
-  })
-  await mount.finish()
-  removePidFile(args.pidFile)
-  env.log.info('unmounted')
-  return 0
-}
-
-function sendsCleartext({ graph }: MountProcess): boolean {
-  return (graph?.volfile.nodes ?? []).some(
-    ({ type, options }) =>
-      type === 'protocol/client' &&
-      parseBoolean(options.get('transport.socket.ssl-enabled') ?? '') !== true,
-  )
 }
 
 /** The arguments, in the form that the processes of a server take. */
@@ -328,30 +241,3 @@ const jobDaemon = (program: JobProgram): Daemon => ({
     return { run: () => job.run(), stop: () => Promise.resolve(job.stop()), dump }
   },
 })
-
-function failed(log: Log, what: string, error: unknown): number {
-  log.critical(what, { reason: (error as Error).message })
-  process.stderr.write(`glusterfs: ${what}: ${(error as Error).message}\n`)
-  return 1
-}
-
-/** SIGTERM and SIGINT stop the process within a time limit; SIGUSR1 writes a statedump. */
-function onSignals(env: Env, stop: () => Promise<void>, dump: () => string): void {
-  let stopping = false
-  const end = (signal: NodeJS.Signals): void => {
-    if (stopping) return
-    stopping = true
-    env.log.info('stopping', { signal })
-    env.clock.after(SHUTDOWN_MS_MAX, () => process.exit(128 + constants.signals[signal]))
-    stop().catch((error: unknown) => env.log.error('stopping failed', { error: String(error) }))
-  }
-  process.on('SIGTERM', end)
-  process.on('SIGINT', end)
-  process.on('SIGUSR1', () => {
-    try {
-      env.log.info('statedump written', { path: dump() })
-    } catch (error) {
-      env.log.error('no statedump could be written', { reason: (error as Error).message })
-    }
-  })
-}

@@ -102,6 +102,7 @@ async function setMode(state: BridgeState, node: Node, mode: number): Promise<Fa
   const reply = await setAttributes(state, inode, stat, SetAttr.MODE, ROOT_CTX)
   if (!reply.ok) return reply
   node.mode = reply.poststat.isEmpty ? mode : reply.poststat.mode
+  state.nodes.record(node)
   return undefined
 }
 
@@ -166,7 +167,9 @@ export async function setattr(state: BridgeState, request: Request): Promise<voi
       const problem = await dropPrivileges(state, request, node)
       if (problem !== undefined) return state.failInode(request, problem)
     }
-    const fd = (wanted.valid & Fattr.FH) === 0 ? undefined : state.files.get(wanted.fh)?.fd
+    const byHandle = (wanted.valid & Fattr.FH) !== 0
+    const fd = byHandle ? state.fileToChange(request, wanted.fh)?.fd : undefined
+    if (byHandle && fd === undefined) return
     const reply = await truncate(state, inode, fd, wanted.size, ctx)
     if (!reply.ok) return state.failInode(request, reply)
     latest = reply.poststat
@@ -187,6 +190,7 @@ export async function setattr(state: BridgeState, request: Request): Promise<voi
     if (creator !== undefined) creator.dirty = true
     const reply = await setAttributes(state, inode, stat, valid, ctx, creator?.fd)
     if (!reply.ok) return state.failInode(request, reply)
+    if (creator !== undefined) state.files.acknowledge(creator)
     if (reply.expected !== undefined) return state.expectedAttributesReply(request, reply.expected)
     latest = reply.poststat
   }

@@ -9,16 +9,22 @@
 
 import { delay, type Env, Errno, type Graph, type GraphEvent, onBug } from '@ashlar/core'
 import type { FuseDevice } from '../device.ts'
+import { MountError } from '../mount.ts'
 import { Init, Init2, Opcode, OUT_HEADER_BYTES } from '../protocol/constants.ts'
 import { INIT_OUT } from '../protocol/table.ts'
 import { Linger } from '../linger.ts'
+import { Arrival } from './succession/arrival.ts'
+import { mayRepeat, RECOVERY_SECONDS_MAX } from './succession/crash.ts'
+import { Departure, flushFiles } from './succession/departure.ts'
+import type { Ledger } from './succession/ledger.ts'
+import type { SavedMount } from './succession/saved-mount.ts'
 import { ConnectionGuard } from './connection-guard.ts'
 import { moveToGraph } from './graph-switch.ts'
 import { CHANGING, HANDLERS } from './handlers.ts'
 import { allowsLongCaching, type BridgeOptions, completeOptions } from './options.ts'
 import { raiseReadAhead } from './read-ahead.ts'
 import { Request } from './request.ts'
-import { negotiate } from './session.ts'
+import { canResend, negotiate, type Session } from './session.ts'
 import { BridgeState } from './state.ts'
 import { FIRST_VIRTUAL_NODEID, VirtualNodes } from './virtual-nodes.ts'
 
@@ -57,12 +63,14 @@ export class FuseBridge {
   readonly ready: Promise<void>
   #markReady: () => void = () => {}
 
-  /** Starts serving immediately. */
+  /** Starts serving immediately, unless it `inherits` the mount from another process; see `arrive`. */
   constructor(options: {
     device: FuseDevice
     graph: Graph
     env: Env
     options?: BridgeOptions
+    ledger?: Ledger | undefined
+    inherits?: boolean
   }) {
     const { device, graph, env } = options
     this.#state = new BridgeState({
@@ -80,8 +88,58 @@ export class FuseBridge {
     })
     this.#linger = new Linger(env.clock, () => device.poll())
     this.#adoptTable(graph)
-    device.listen((buffer, length) => this.#receive(buffer, length))
+    this.#state.nodes.ledger = this.#state.files.ledger = options.ledger
+    if (options.inherits !== true) this.#listen()
     void device.closed.then(() => this.#abandon())
+  }
+
+  /** Syncs the open files while serving, which shortens the pause of a handover. */
+  async flush(): Promise<void> {
+    if (this.#held === undefined) await flushFiles(this.#state)
+  }
+
+  /** Stops reading requests, for a handover. Throws MountError during a graph switch or another handover. */
+  depart(): Departure {
+    if (this.#held !== undefined || this.#state.handover !== undefined)
+      throw new MountError('the mount is changing; try again')
+    return new Departure(this.#state, this.#virtual)
+  }
+
+  /** Resolves to false if requests are still running on the graph after `QUIET_MS`. */
+  quiet(): Promise<boolean> {
+    return this.#quiet(this.#current)
+  }
+
+  /** After a committed departure: sends the last replies, and closes the device without unmounting. */
+  async leave(): Promise<void> {
+    await Promise.race([this.#idle(this.#current), this.closed])
+    this.#state.device.abort()
+  }
+
+  /** Restores the tables of the previous process. `serve` follows. */
+  arrive(saved: SavedMount): Arrival {
+    this.#virtual.restore(saved.virtual)
+    this.#useSession(saved.session)
+    return new Arrival(this.#state, saved)
+  }
+
+  serve(arrival: Arrival, ledger: Ledger | undefined): void {
+    arrival.complete(ledger)
+    for (const text of arrival.saved.blocked) {
+      const message = Buffer.from(text, 'base64')
+      this.#receive(message, message.length, true)
+    }
+    this.#listen()
+    this.#guard()
+    this.#markReady()
+  }
+
+  get canResend(): boolean {
+    return canResend(this.#state.session)
+  }
+
+  #listen(): void {
+    this.#state.device.listen((buffer, length) => this.#receive(buffer, length))
   }
 
   /** Resolves when the file system is unmounted, by this or another process. */
@@ -112,7 +170,10 @@ export class FuseBridge {
    * stopped.
    */
   async switchGraph(next: Graph): Promise<void> {
-    while (this.#held !== undefined) await this.#switching
+    while (this.#held !== undefined || this.#state.handover !== undefined) {
+      if ((await this.#state.handover) === false) return
+      await this.#switching
+    }
     this.#held = []
     this.#switching = this.#switch(next)
     await this.#switching
@@ -145,12 +206,15 @@ export class FuseBridge {
    * migration. Blocked lock requests are not awaited. An open that takes longer than `QUIET_MS` (on
    * a hung brick) may lose its file.
    */
-  async #quiet(use: GraphUse): Promise<void> {
-    const { env, waiting } = this.#state
-    const until = env.clock.monotonic() + QUIET_MS
-    while (use.running > waiting.size && env.clock.monotonic() < until) {
-      await delay(env.clock, QUIET_POLL_MS)
+  async #quiet(use: GraphUse): Promise<boolean> {
+    const state = this.#state
+    const { clock } = state.env
+    const until = clock.monotonic() + QUIET_MS
+    while (use.running > state.waiting.size + state.invalidating) {
+      if (clock.monotonic() >= until) return false
+      await delay(clock, QUIET_POLL_MS)
     }
+    return true
   }
 
   /** Counts blocked lock requests against the new graph, so that the old one can stop. */
@@ -202,6 +266,8 @@ export class FuseBridge {
       else this.#state.device.replyError(request.unique, Errno.ENOSYS)
       return
     }
+    if (request.unique < 0 && !mayRepeat(request, this.#state.nodes.ledger))
+      return this.#state.device.replyError(request.unique, Errno.EIO)
     const use = this.#current
     if (CHANGING.has(request.opcode)) this.#state.changed(request.nodeid)
     const running =
@@ -250,24 +316,35 @@ export class FuseBridge {
       device.replyError(request.unique, Errno.EPROTO)
       return
     }
-    this.#state.session = negotiation.session
-    const { cache, graph } = this.#state
-    cache.enabled =
-      this.#allowsLongCaching && (negotiation.session.flags2 & Init2.HAS_EXPIRE_ONLY) !== 0
-    cache.checksAcls = (negotiation.session.flags & Init.POSIX_ACL) !== 0
-    cache.reset(graph)
+    this.#useSession(negotiation.session)
     negotiation.reply(device.scratch, OUT_HEADER_BYTES)
     device.reply(request.unique, INIT_OUT.size)
     env.log.info('FUSE session started', { minor: negotiation.session.minor })
     raiseReadAhead(device.mountpoint, options.readAheadKib)
-    const guard = new ConnectionGuard(device.mountpoint)
-    void device.closed.then(() => guard.end())
+    this.#guard()
     this.#markReady()
+  }
+
+  #useSession(session: Session): void {
+    this.#state.session = session
+    const { cache, graph, nodes } = this.#state
+    nodes.ledger?.putSession(session)
+    cache.enabled = this.#allowsLongCaching && (session.flags2 & Init2.HAS_EXPIRE_ONLY) !== 0
+    cache.checksAcls = (session.flags & Init.POSIX_ACL) !== 0
+    cache.reset(graph)
+  }
+
+  #guard(): void {
+    const { device } = this.#state
+    // A successor's reply to the resent request ends the deadlock too.
+    const guard = new ConnectionGuard(device.mountpoint, this.canResend ? RECOVERY_SECONDS_MAX : 1)
+    void device.closed.then(() => guard.end())
   }
 
   /** After the unmount: cancels blocked lock requests and closes all open files. */
   #abandon(): void {
     const { files, waiting } = this.#state
+    files.ledger = undefined
     for (const each of waiting.values()) {
       each.reason = 'interrupted'
       each.controller.abort()

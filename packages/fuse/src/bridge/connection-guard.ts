@@ -8,38 +8,49 @@
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { readFileSync } from 'node:fs'
-import { mountDeviceNumber } from './read-ahead.ts'
+import { volumeAt } from '../mount-table.ts'
 
 const CONNECTIONS = '/sys/fs/fuse/connections'
 /** The parent-death signal. Only the kernel sends it. */
 const DEATH = 'USR2'
 /**
  * Waits for this process to close the pipe or die. If a thread is still in uninterruptible sleep
- * (D) one second after the death, the connection is stuck and is aborted. Otherwise the connection
+ * (D) some seconds after the death, the connection is stuck and is aborted. Otherwise the connection
  * has closed, and its number may belong to another mount. Mounts fusectl temporarily if needed.
  */
 const SCRIPT = `
 trap '' INT TERM HUP
 killed() {
   trap '' ${DEATH}
-  sleep 1
-  grep -qs '^State:[[:space:]]*D' /proc/$PPID/task/*/status || exit
+  for _ in $(seq "$2"); do
+    sleep 1
+    grep -qs '^State:[[:space:]]*D' /proc/$PPID/task/*/status || exit
+  done
   echo 1 > "$0/$1/abort" ||
     unshare --mount sh -c 'mount -t fusectl none "$0" && echo 1 > "$0/$1/abort"' "$0" "$1"
   exit
 }
-trap 'killed "$1"' ${DEATH}
+trap 'killed "$1" "$2"' ${DEATH}
 read -r _`
 
 export class ConnectionGuard {
   readonly #shell: ChildProcess | undefined
 
   /** Best effort: without /proc or setpriv (util-linux) the mount works as well. */
-  constructor(mountpoint: string) {
-    const connection = connectionOf(mountpoint)
+  constructor(mountpoint: string, seconds: number) {
+    // The kernel names connections by the minor number of the file system's device.
+    const connection = volumeAt(mountpoint)?.device.split(':')[1]
     if (connection === undefined) return
-    const words = ['--pdeathsig', DEATH, 'sh', '-c', SCRIPT, CONNECTIONS, connection]
+    const words = [
+      '--pdeathsig',
+      DEATH,
+      'sh',
+      '-c',
+      SCRIPT,
+      CONNECTIONS,
+      connection,
+      String(seconds),
+    ]
     this.#shell = spawn('setpriv', words, {
       cwd: '/',
       env: { PATH: process.env['PATH'] },
@@ -53,15 +64,5 @@ export class ConnectionGuard {
   /** Stops the guard after the unmount. */
   end(): void {
     this.#shell?.kill('SIGKILL')
-  }
-}
-
-/** The kernel names connections by the minor number of the file system's device. */
-function connectionOf(mountpoint: string): string | undefined {
-  try {
-    const mounts = readFileSync('/proc/self/mountinfo', 'utf8')
-    return mountDeviceNumber(mounts, mountpoint)?.split(':')[1]
-  } catch {
-    return undefined
   }
 }

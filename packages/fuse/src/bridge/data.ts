@@ -13,6 +13,7 @@ import {
 import * as sys from '@ashlar/sys'
 import {
   FSYNC_FDATASYNC,
+  Opcode,
   OPEN_KILL_SUIDGID,
   OUT_HEADER_BYTES,
   READ_LOCKOWNER,
@@ -38,7 +39,7 @@ import {
 } from '../protocol/table.ts'
 import type { FuseDevice } from '../device.ts'
 import { dropPrivileges } from './attributes.ts'
-import type { OpenFile } from './files.ts'
+import { isWritable, type OpenFile } from './files.ts'
 import { unlockAll } from './locks.ts'
 import type { Node } from './nodes.ts'
 import { graphOpenFlags, graphWriteFlags, kernelOpenFlags } from './open-flags.ts'
@@ -104,7 +105,7 @@ export async function read(state: BridgeState, request: Request): Promise<void> 
 
 export async function write(state: BridgeState, request: Request): Promise<void> {
   const { fh, offset, size, writeFlags, lockOwner, flags } = request.take(WRITE_IN)
-  const file = state.file(request, fh)
+  const file = state.fileToChange(request, fh)
   if (file === undefined) return
   if (!Number.isSafeInteger(offset + size)) {
     state.fail(request, failure(Errno.EFBIG))
@@ -126,6 +127,7 @@ export async function write(state: BridgeState, request: Request): Promise<void>
     state.failInode(request, reply)
     return
   }
+  state.files.acknowledge(file)
   WRITE_OUT.encode(state.device.scratch, OUT_HEADER_BYTES, { size: reply.written })
   state.device.reply(request.unique, WRITE_OUT.size)
   // Not released after a failure: a broken connection may still be reading the buffer.
@@ -184,33 +186,52 @@ function lend(state: BridgeState, request: Request, size: number): BufferLoan | 
  */
 export async function flush(state: BridgeState, request: Request): Promise<void> {
   const { fh, lockOwner } = request.take(FLUSH_IN)
-  const file = state.file(request, fh)
+  const file = fileToSync(state, request, fh)
   if (file === undefined) return
   if (file.node.creator === fh) file.node.creator = 0
-  if (!file.dirty && !file.node.locked && file.writeError === undefined) {
-    state.ok(request)
-    return
-  }
+  const { acknowledged } = file
+  if (!file.dirty && !file.node.locked && acknowledged === file.flushed)
+    return replyWithWriteError(state, request, file, { ok: true })
   file.dirty = false
   const fd = file.fd.ref()
   const reply = await state.graph.top.flush(state.callers.ctx(request, lockOwner), { fd })
   fd.unref()
   state.files.closed(file.node, lockOwner)
+  if (file.syncing !== undefined) await file.syncing
+  if (reply.ok) state.files.markFlushed(file, acknowledged)
   replyWithWriteError(state, request, file, reply)
 }
 
-/** Replies to a flush or fsync, including any write error from before a graph switch. */
+function fileToSync(state: BridgeState, request: Request, handle: number): OpenFile | undefined {
+  const file = state.file(request, handle)
+  if (file === undefined) markLossReported(state, state.nodes.get(request.nodeid))
+  return file
+}
+
+function markLossReported({ nodes }: BridgeState, node: Node | undefined): void {
+  if (node?.lostWrites !== true) return
+  node.lostWrites = false
+  nodes.record(node)
+}
+
+/**
+ * Replies to a flush or fsync, including any write error from before a graph switch or a crash. As on
+ * a local disk, an fsync also reports the lost writes of another descriptor that has not seen the error.
+ */
 function replyWithWriteError(
   state: BridgeState,
   request: Request,
   file: OpenFile,
   reply: { ok: true } | Failure,
 ): void {
-  const { writeError } = file
+  const { node, writeError } = file
+  const lost = file.damaged || (node.lostWrites && request.opcode === Opcode.FSYNC)
+  const errno = lost ? Errno.EIO : reply.ok ? writeError : reply.errno
+  if (errno === undefined) return state.ok(request)
+  state.failInode(request, failure(errno))
   file.writeError = undefined
-  if (!reply.ok) state.failInode(request, reply)
-  else if (writeError !== undefined) state.failInode(request, failure(writeError))
-  else state.ok(request)
+  state.files.record(file)
+  if (lost) markLossReported(state, node)
 }
 
 /** Handles the last close of a file. The reply does not wait for the release on the bricks. */
@@ -219,18 +240,35 @@ export async function release(state: BridgeState, request: Request): Promise<voi
   const file = state.files.get(fh)
   if (file !== undefined && (releaseFlags & RELEASE_FLOCK_UNLOCK) !== 0)
     await unlockAll(state, request, file, lockOwner)
+  if (file !== undefined && file.acknowledged > file.flushed)
+    await flushMapped(state, request, file)
   state.files.remove(fh)
   state.ok(request)
 }
 
+/** The pages of a mapping can be written after the close. The ledger must list them until they are safe. */
+async function flushMapped(state: BridgeState, request: Request, file: OpenFile): Promise<void> {
+  // After a failed close the caller knows already, and `dirty` is not set.
+  if (!file.dirty) return
+  const fd = file.fd.ref()
+  const reply = await state.graph.top.flush(state.callers.ctx(request), { fd })
+  fd.unref()
+  if (reply.ok) return
+  file.node.lostWrites = true
+  state.nodes.record(file.node)
+}
+
 export async function fsync(state: BridgeState, request: Request): Promise<void> {
   const { fh, fsyncFlags } = request.take(FSYNC_IN)
-  const file = state.file(request, fh)
+  const file = fileToSync(state, request, fh)
   if (file === undefined) return
   const fd = file.fd.ref()
   const datasync = (fsyncFlags & FSYNC_FDATASYNC) !== 0
+  const { acknowledged } = file
   const reply = await state.graph.top.fsync(state.callers.ctx(request), { fd, datasync })
   fd.unref()
+  if (file.syncing !== undefined) await file.syncing
+  if (reply.ok) state.files.markFlushed(file, acknowledged)
   replyWithWriteError(state, request, file, reply)
 }
 
@@ -238,9 +276,9 @@ export async function fsync(state: BridgeState, request: Request): Promise<void>
 export async function syncfs(state: BridgeState, request: Request): Promise<void> {
   const ctx = state.callers.ctx(request)
   for (const file of state.files) {
-    const writable = (file.fd.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY
+    if (file.damaged) return state.fail(request, failure(Errno.EIO))
     if (file.writeError !== undefined) return state.failInode(request, failure(file.writeError))
-    if (file.reopenState !== 'open' || !writable || file.fd.references === 0) continue
+    if (file.reopenState !== 'open' || !isWritable(file.fd) || file.fd.references === 0) continue
     const fd = file.fd.ref()
     const reply = await state.graph.top.fsync(ctx, { fd, datasync: false })
     fd.unref()
@@ -251,7 +289,7 @@ export async function syncfs(state: BridgeState, request: Request): Promise<void
 
 export async function fallocate(state: BridgeState, request: Request): Promise<void> {
   const { fh, offset, length, mode } = request.take(FALLOCATE_IN)
-  const file = state.file(request, fh)
+  const file = state.fileToChange(request, fh)
   if (file === undefined) return
   if (!Number.isSafeInteger(offset + length)) {
     state.fail(request, failure(Errno.EFBIG))
@@ -372,7 +410,7 @@ async function copyFileRange(
   const wanted = request.take(COPY_FILE_RANGE_IN)
   const source = state.file(request, wanted.fhIn)
   if (source === undefined) return
-  const target = state.file(request, wanted.fhOut)
+  const target = state.fileToChange(request, wanted.fhOut)
   if (target === undefined) return
   const copied = await copy(state, request, source, target, {
     sourceOffset: wanted.offsetIn,

@@ -32,7 +32,7 @@ export class Dentries {
   readonly #deps: DentriesDeps
   readonly #checkResult: (result: number) => void
   readonly #mountPoints: MountPoints
-  readonly #expiry = new NameExpiry((directory, names) => this.#sendExpiry(directory, names))
+  readonly expiry = new NameExpiry((directory, names) => this.#sendExpiry(directory, names))
 
   constructor(deps: DentriesDeps, checkResult: (result: number) => void) {
     this.#deps = deps
@@ -42,7 +42,7 @@ export class Dentries {
 
   /** Makes the kernel look the names up again, and resolves when that is done. */
   expire(directory: Node, names: readonly string[]): Promise<void> {
-    return this.#expiry.expire(directory, names)
+    return this.expiry.expire(directory, names)
   }
 
   /** Makes the kernel forget those of the nodes that are not in use. */

@@ -26,6 +26,7 @@ import {
 import { DirectoryStream, type BatchSource } from './directory-stream.ts'
 import { DIRENT_BYTES, padded } from './dirent-layout.ts'
 import type { OpenFile } from './files.ts'
+import { translateOffset } from './listing-offsets.ts'
 import type { Node } from './nodes.ts'
 import type { Request } from './request.ts'
 import type { BridgeState } from './state.ts'
@@ -85,10 +86,13 @@ export async function readdirplus(state: BridgeState, request: Request): Promise
 const listing = Buffer.allocUnsafeSlow(MAX_REQUEST_BYTES)
 
 async function list(state: BridgeState, request: Request, plus: boolean): Promise<void> {
-  const { fh, offset, size } = request.take(READDIR_IN)
+  const { fh, offset: asked, size } = request.take(READDIR_IN)
   const file = state.file(request, fh)
   if (file === undefined) return
-  if (state.removedDirectories.has(file.node)) {
+  const { listedOn } = file
+  const offset = listedOn === undefined ? asked : translateOffset(asked, listedOn, state.graph)
+  if (offset === 'stale') return state.fail(request, failure(Errno.ESTALE))
+  if (offset === 'end' || state.removedDirectories.has(file.node)) {
     state.device.replyBytes(request.unique, listing.subarray(0, 0))
     return
   }
@@ -124,7 +128,10 @@ async function list(state: BridgeState, request: Request, plus: boolean): Promis
     state.fail(request, failure(Errno.EINVAL))
     return
   }
-  if (length > 0) stream.advance(source, index, cookie)
+  if (length > 0) {
+    stream.advance(source, index, cookie)
+    if (source.graph === state.graph) file.listedOn = undefined
+  }
   state.device.replyBytes(request.unique, listing.subarray(0, length))
 }
 

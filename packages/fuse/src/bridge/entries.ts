@@ -1,11 +1,13 @@
 /** Entry operations: lookup, create, link, rename and remove. */
 
 import {
+  type Ctx,
   Dict,
   Errno,
   exclusiveXdata,
   failure,
   type FopArgs,
+  type Iatt,
   type Inode,
   inodeLoc,
   isOutcomeUnknown,
@@ -247,19 +249,24 @@ export async function rmdir(state: BridgeState, request: Request): Promise<void>
   const { graph } = state
   const ctx = state.callers.ctx(request)
   const node = state.nodes.find(loc.inode.gfid)
-  // An open directory can still be fstat'ed after the bricks have removed it.
-  const open = node !== undefined && node.opened > 0
-  const last = open ? await graph.top.stat(ctx, { loc: inodeLoc(loc.inode) }) : undefined
+  const last =
+    node !== undefined && node.opened > 0 ? await lastAttributes(state, ctx, loc) : undefined
   const reply = await graph.top.rmdir(ctx, { loc, xflags: 0 })
   state.cache.changedHere(node)
   if (reply.ok) {
     graph.inodes.unlink(parent, name)
-    if (node !== undefined) state.markRemoved(node, last?.ok === true ? last.stat : undefined)
+    if (node !== undefined) state.markRemoved(node, last)
     state.ok(request)
   } else {
     state.fail(request, reply)
   }
   graph.inodes.unref(loc.inode)
+}
+
+/** An open directory can still be fstat'ed after the bricks have removed it. */
+async function lastAttributes(state: BridgeState, ctx: Ctx, loc: Loc): Promise<Iatt | undefined> {
+  const reply = await state.graph.top.stat(ctx, { loc: inodeLoc(loc.inode) })
+  return reply.ok ? reply.stat : undefined
 }
 
 export function rename(state: BridgeState, request: Request): Promise<void> {
@@ -337,7 +344,11 @@ async function moveTo(
 ): Promise<void> {
   const { graph } = state
   const { oldloc, newloc } = args
-  const reply = await graph.top.rename(state.callers.ctx(request), args)
+  const ctx = state.callers.ctx(request)
+  const replaced = newloc.inode.isDirectory ? state.nodes.find(newloc.inode.gfid) : undefined
+  const last = (replaced?.opened ?? 0) > 0 ? await lastAttributes(state, ctx, newloc) : undefined
+  const reply = await graph.top.rename(ctx, args)
+  if (reply.ok && replaced !== undefined && last !== undefined) state.markRemoved(replaced, last)
   const [from, to] = [oldloc, newloc].map(loc => state.nodes.find((loc.parent as Inode).gfid))
   for (const { inode } of [oldloc, newloc]) state.cache.changedHere(state.nodes.find(inode.gfid))
   state.cache.changedHere(to)

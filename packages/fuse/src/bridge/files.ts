@@ -2,8 +2,10 @@
  * Open files and directories by FUSE handle, with the locks granted through each.
  */
 
-import { type Ctx, type Errno, type Fd, type Flock, HeldLocks, LockType } from '@ashlar/core'
+import { type Ctx, Errno, type Fd, type Flock, HeldLocks, LockType, OpenFlag } from '@ashlar/core'
+import type { Ledger } from './succession/ledger.ts'
 import type { DirectoryStream } from './directory-stream.ts'
+import type { LeafOrder } from './listing-offsets.ts'
 import type { Node } from './nodes.ts'
 
 /**
@@ -22,39 +24,79 @@ export interface OpenFile {
   reopenState: ReopenState
   /** A write error from before a graph switch, until an fsync or close has reported it. */
   writeError: Errno | undefined
+  /** The bridge's own fsync. It may take a write error, so the program's fsync and close wait for it. */
+  syncing: Promise<unknown> | undefined
   /** Something was written through it since it was last flushed. */
   dirty: boolean
+  /** With `recover`: the number of acknowledged changes, and how many of them the bricks are known to have. */
+  acknowledged: number
+  flushed: number
+  /** A crash has lost writes or locks of the file. Every write, fsync and close fails. */
+  damaged: boolean
   /** The position of a directory listing. */
   stream: DirectoryStream | undefined
+  /** After a graph switch: the leaves for which the kernel's next offset is encoded. */
+  listedOn: LeafOrder | undefined
   /** The locks to reacquire after a graph switch. */
   readonly locks: HeldLocks
+}
+
+export function isWritable({ flags }: { readonly flags: number }): boolean {
+  return (flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY
 }
 
 export class FileTable {
   readonly #byHandle = new Map<number, OpenFile>()
   /** Files that have locks. */
   readonly #locking = new Map<Node, Set<OpenFile>>()
-  #next = 1
+  /** Set on a mount with `recover`. */
+  ledger: Ledger | undefined
+  nextHandle = 1
 
   get size(): number {
     return this.#byHandle.size
   }
 
-  add(node: Node, fd: Fd, opener: Ctx): OpenFile {
+  add(node: Node, fd: Fd, opener: Ctx, handle = this.nextHandle++): OpenFile {
     const file: OpenFile = {
-      handle: this.#next++,
+      handle,
       node,
       fd,
       opener,
       reopenState: 'open',
       writeError: undefined,
+      syncing: undefined,
       dirty: false,
+      acknowledged: 0,
+      flushed: 0,
+      damaged: false,
       stream: undefined,
+      listedOn: undefined,
       locks: new HeldLocks(),
     }
     this.#byHandle.set(file.handle, file)
     node.opened += 1
+    this.record(file)
     return file
+  }
+
+  /** Call it after a change of the file's state or locks, and before the reply. */
+  record(file: OpenFile): void {
+    if (this.ledger !== undefined && this.has(file)) this.ledger.putFile(file)
+  }
+
+  /** Call it before the reply to a change that write-behind may still hold. */
+  acknowledge(file: OpenFile): void {
+    if (this.ledger === undefined) return
+    file.acknowledged += 1
+    if (file.acknowledged === file.flushed + 1) this.record(file)
+  }
+
+  /** A flush or fsync has succeeded. `acknowledged` is the count from before it was sent. */
+  markFlushed(file: OpenFile, acknowledged: number): void {
+    if (acknowledged <= file.flushed) return
+    file.flushed = acknowledged
+    this.record(file)
   }
 
   /** Undefined for a handle that is not open on the graph in use. */
@@ -63,9 +105,11 @@ export class FileTable {
     return file?.reopenState === 'open' ? file : undefined
   }
 
-  /** True if the file is waiting for its brick to return. */
-  isDisconnected(handle: number): boolean {
-    return this.#byHandle.get(handle)?.reopenState === 'disconnected'
+  /** The error for a handle that `get` does not return. */
+  errorOf(handle: number): Errno {
+    const file = this.#byHandle.get(handle)
+    if (file?.damaged === true) return Errno.EIO
+    return file?.reopenState === 'disconnected' ? Errno.ENOTCONN : Errno.EBADF
   }
 
   has(file: OpenFile): boolean {
@@ -77,6 +121,7 @@ export class FileTable {
     const file = this.#byHandle.get(handle)
     if (file === undefined) return
     this.#byHandle.delete(handle)
+    this.ledger?.dropFile(handle)
     this.unlocked(file)
     file.node.opened -= 1
     file.fd.unref()
@@ -86,14 +131,15 @@ export class FileTable {
   granted(file: OpenFile, flock: Flock): void {
     if (!this.has(file)) return
     const { node } = file
+    if (flock.type !== LockType.UNLCK) {
+      // First, so that the ledger shows a lock throughout a conversion.
+      file.locks.granted(flock)
+      this.#locking.set(node, (this.#locking.get(node) ?? new Set<OpenFile>()).add(file))
+      this.record(file)
+    }
     // Locks belong to the owner and the inode, so this replaces the range on its other fds too.
     const unlock = { ...flock, type: LockType.UNLCK }
-    this.#change(node, locks => locks.granted(unlock))
-    if (flock.type === LockType.UNLCK) return
-    file.locks.granted(flock)
-    const locking = this.#locking.get(node)
-    if (locking === undefined) this.#locking.set(node, new Set([file]))
-    else locking.add(file)
+    this.#change(node, locks => locks.granted(locks === file.locks ? flock : unlock))
   }
 
   /** Closing any fd of a node releases all of the owner's locks on it. */
@@ -105,6 +151,7 @@ export class FileTable {
   unlocked(file: OpenFile): void {
     const locking = this.#locking.get(file.node)
     if (locking?.delete(file) === true && locking.size === 0) this.#locking.delete(file.node)
+    this.record(file)
   }
 
   #change(node: Node, change: (locks: HeldLocks) => void): void {

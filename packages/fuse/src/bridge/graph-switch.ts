@@ -1,7 +1,7 @@
 /**
  * Migrates open files during a graph switch. Dentries and nodes are resolved lazily; open files are
  * reopened immediately, with their locks. A file whose brick is down is reopened when the brick
- * returns. A file that was deleted or loses a lock is marked lost, so that the application cannot
+ * returns. A file that is gone or loses a lock is marked lost, so that the application cannot
  * continue as if it still held the lock.
  */
 
@@ -10,9 +10,9 @@ import {
   delay,
   Dict,
   Errno,
-  type Failure,
   failure,
-  type Fd,
+  type Failure,
+  Fd,
   type Graph,
   inodeLoc,
   LOCK_INFO,
@@ -21,7 +21,8 @@ import {
   OpenFlag,
   ROOT_CTX,
 } from '@ashlar/core'
-import type { OpenFile } from './files.ts'
+import { isWritable, type OpenFile } from './files.ts'
+import { leafOrder } from './listing-offsets.ts'
 import type { BridgeState } from './state.ts'
 
 /** Flags that would change a file that is opened again. */
@@ -57,16 +58,17 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
     waiting.controller.abort()
   }
   const left: Fd[] = []
+  const leaves = leafOrder(old)
   for (const file of state.files) {
     if (file.reopenState === 'lost') continue
     const before = file.fd
     left.push(before)
     file.stream = undefined
-    if (file.reopenState === 'open') await save(old, file)
-    const moved = await reopen(state, file, old)
+    if (file.node.inode.isDirectory) file.listedOn ??= leaves
+    if (file.reopenState === 'open') await flushWrites(state, old, file)
+    const moved = await reopenWithLocks(state, file, old)
     if ('ok' in moved) {
-      // The table gives up its reference when the kernel releases the handle.
-      file.fd = next.anonymousFd(next.inodes.root, before.flags)
+      file.fd = placeholderFd(next, before)
       settle(state, file, moved)
     } else {
       file.fd = moved
@@ -77,29 +79,43 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
   return left
 }
 
-/** Flushes pending writes through the old graph. */
-async function save(old: Graph, file: OpenFile): Promise<void> {
-  const { fd } = file
-  const writable = (fd.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY
-  if (fd.inode.isDirectory || !writable) return
+/** Stands in for a file that is not open on the graph, until the kernel releases the handle. */
+export function placeholderFd(graph: Graph, { flags, pid }: Pick<Fd, 'flags' | 'pid'>): Fd {
+  return new Fd({ inode: graph.inodes.root, flags, pid, anonymous: true })
+}
+
+/** Syncs a file's writes through the graph that it leaves. Its next fsync or close reports a failure. */
+export async function flushWrites(state: BridgeState, old: Graph, file: OpenFile): Promise<void> {
+  const syncing = Promise.all([file.syncing, sync(state, old, file)])
+  file.syncing = syncing
+  await syncing
+  if (file.syncing === syncing) file.syncing = undefined
+}
+
+async function sync(state: BridgeState, old: Graph, file: OpenFile): Promise<void> {
+  const { fd, acknowledged, dirty } = file
+  if (fd.inode.isDirectory || !(isWritable(fd) || dirty)) return
   const xdata = new Dict().setInt('last-fsync', 1)
-  const reply = await old.top.fsync(ROOT_CTX, { fd, datasync: false, xdata })
-  if (!reply.ok && file.dirty) file.writeError ??= reply.errno
+  const reply = await old.top.fsync(ROOT_CTX, { fd: fd.ref(), datasync: false, xdata })
+  fd.unref()
+  if (reply.ok) return state.files.markFlushed(file, acknowledged)
+  if (dirty || reply.errno !== Errno.ENOTCONN) file.writeError ??= reply.errno
+  state.files.record(file)
 }
 
 /** Records that a file could not be reopened on the current graph. */
-function settle(state: BridgeState, file: OpenFile, { errno }: Failure): void {
+export function settle(state: BridgeState, file: OpenFile, { errno }: Failure): void {
   file.reopenState = errno === Errno.ENOTCONN ? 'disconnected' : 'lost'
   if (file.reopenState === 'disconnected') return
   state.files.unlocked(file)
-  state.env.log.warning('an open file was lost in a graph switch', {
+  state.env.log.warning('an open file was lost', {
     path: file.node.inode.path(),
     errno,
   })
 }
 
 /** Retries disconnected files until all are reopened or the graph changes again. */
-async function reopenDisconnected(state: BridgeState, graph: Graph): Promise<void> {
+export async function reopenDisconnected(state: BridgeState, graph: Graph): Promise<void> {
   let wait = REOPEN_RETRY_MS
   for (;;) {
     const disconnected = [...state.files].filter(file => file.reopenState === 'disconnected')
@@ -107,9 +123,9 @@ async function reopenDisconnected(state: BridgeState, graph: Graph): Promise<voi
     await delay(state.env.clock, wait)
     wait = Math.min(2 * wait, REOPEN_RETRY_MAX_MS)
     for (const file of disconnected) {
-      if (state.graph !== graph) return
+      if ((await state.handover) === false || state.graph !== graph) return
       if (!state.files.has(file)) continue
-      const moved = await reopen(state, file)
+      const moved = await reopenWithLocks(state, file)
       if ('ok' in moved) {
         if (state.graph === graph) settle(state, file, moved)
       } else if (state.graph === graph && state.files.has(file)) {
@@ -122,9 +138,25 @@ async function reopenDisconnected(state: BridgeState, graph: Graph): Promise<voi
 }
 
 /** Reopens a file on the current graph, with its locks. `old` is the graph that holds them. */
-async function reopen(state: BridgeState, file: OpenFile, old?: Graph): Promise<Fd | Failure> {
+async function reopenWithLocks(
+  state: BridgeState,
+  file: OpenFile,
+  old?: Graph,
+): Promise<Fd | Failure> {
+  const fd = await reopen(state, file)
+  if ('ok' in fd || file.locks.size === 0) return fd
+  const info = old === undefined ? undefined : await readLockInfo(old, file)
+  if (Buffer.isBuffer(info)) await moveLocks(state, fd, info)
+  const problem = info !== undefined && 'ok' in info ? info : await requestLocks(state, file, fd)
+  if (problem === undefined) return fd
+  fd.unref()
+  return problem
+}
+
+export async function reopen(state: BridgeState, file: OpenFile): Promise<Fd | Failure> {
   const { graph } = state
   const before = file.fd
+  if (state.removedDirectories.has(file.node)) return graph.anonymousFd(graph.inodes.root, 0)
   const inode = await state.resolve(file.node.id)
   if ('ok' in inode) return inode
   if (state.graph !== graph) return failure(Errno.ESTALE)
@@ -142,34 +174,42 @@ async function reopen(state: BridgeState, file: OpenFile, old?: Graph): Promise<
     fd.unref()
     return reply
   }
-  fd.bind()
-  const problem = await moveLocks(state, file, fd, old)
-  if (problem === undefined) return fd
-  fd.unref()
-  return problem
+  return fd.bind()
 }
 
 /**
- * Migrates the locks to the new connections with the lockinfo xattr, then requests each again. That
- * registers them with the new graph's translators and detects any that were lost.
+ * The value with which another connection claims the file's locks; a failure if they were lost earlier.
+ * From now on `old` does not restore them after a reconnect.
  */
-async function moveLocks(
+export async function readLockInfo(
+  old: Graph,
+  { fd }: OpenFile,
+): Promise<Buffer | Failure | undefined> {
+  if (fd.anonymous) return undefined
+  const reply = await old.top.fgetxattr(ROOT_CTX, { fd, name: LOCK_INFO })
+  if (reply.ok) return reply.dict.getBytes(LOCK_INFO)
+  return reply.errno === Errno.EBADFD ? reply : undefined
+}
+
+/** Migrates the locks of `readLockInfo` to the new connections. `requestLocks` detects a failure. */
+export async function moveLocks(state: BridgeState, fd: Fd, info: Buffer): Promise<void> {
+  const dict = new Dict().setBytes(LOCK_INFO, info)
+  const xdata = new Dict().setInt(ONLY_GRANTED, 1)
+  await state.graph.top.fsetxattr(ROOT_CTX, { fd, dict, flags: 0, xdata })
+}
+
+/** Requests each lock again, which registers it with the new graph's translators. */
+export async function requestLocks(
   state: BridgeState,
   file: OpenFile,
   fd: Fd,
-  old: Graph | undefined,
 ): Promise<Failure | undefined> {
-  if (file.locks.size === 0) return undefined
   const { top } = state.graph
-  const xdata = new Dict().setInt(ONLY_GRANTED, 1)
-  const info = await old?.top.fgetxattr(ROOT_CTX, { fd: file.fd, name: LOCK_INFO })
-  if (info?.ok === true && info.dict.has(LOCK_INFO))
-    await top.fsetxattr(ROOT_CTX, { fd, dict: info.dict, flags: 0, xdata })
   for (const flock of file.locks.locks()) {
     const ctx = { ...ROOT_CTX, pid: flock.pid, lkOwner: flock.lkOwner }
     const reply = await top.lk(ctx, { fd, command: LockCommand.SETLK, flock })
     if (reply.ok) continue
-    state.env.log.warning('a lock was lost in a graph switch', {
+    state.env.log.warning('a lock was lost', {
       path: fd.inode.path(),
       errno: reply.errno,
     })

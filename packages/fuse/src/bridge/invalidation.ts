@@ -87,6 +87,7 @@ export class Invalidations {
       const directory = this.#nodes.find(parent.gfid)
       if (directory === undefined || directory.shared) continue
       directory.shared = true
+      this.#nodes.record(directory)
       const names = [...parent.children.keys()].slice(0, SHARED_NAMES_MAX)
       await this.expireNames(directory, names)
     }
@@ -101,6 +102,11 @@ export class Invalidations {
   /** Makes the kernel look the names up again, and resolves when that is done. */
   expireNames(directory: Node, names: readonly string[]): Promise<void> {
     return this.#dentries.expire(directory, names)
+  }
+
+  /** The names of `expireNames` that the kernel may still have. */
+  expiringNames(directory: Node): readonly string[] {
+    return this.#dentries.expiry.pending(directory)
   }
 
   /** Makes the kernel forget an inode, unless it is in use. */
@@ -168,7 +174,7 @@ export class Invalidations {
 }
 
 /** A negative offset spares the pages. */
-function inodeInvalidation(nodeid: number, pages: boolean): Buffer {
+export function inodeInvalidation(nodeid: number, pages: boolean): Buffer {
   const body = Buffer.allocUnsafe(INVAL_INODE_OUT.size)
   INVAL_INODE_OUT.encode(body, 0, { nodeid, offset: pages ? 0 : -1, length: 0 })
   return body

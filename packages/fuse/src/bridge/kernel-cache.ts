@@ -125,10 +125,12 @@ export class KernelCache {
 
   /** The kernel keeps the timeout of a renamed dentry, so the grant moves with it. */
   renamed(from: Node, oldName: string, to: Node, newName: string): void {
-    if (from.cache.names?.delete(oldName) !== true) return
+    const expiring = this.#invalidations.expiringNames(from).includes(oldName)
+    if (from.cache.names?.delete(oldName) !== true && !expiring) return
     const now = this.#clock.monotonic()
-    const raced = this.#recent.has(entryKey(to.gfid, newName), now)
+    const raced = expiring || this.#recent.has(entryKey(to.gfid, newName), now)
     if (!raced && !to.shared && this.#addName(to, newName, now)) return
+    this.#nodes.ledger?.names.add(to.id, newName)
     void this.#invalidations.expireNames(to, [newName])
   }
 
@@ -161,6 +163,27 @@ export class KernelCache {
   async revokeNames(directory: Node): Promise<void> {
     directory.cache.listingUntil = 0
     await this.#invalidations.expireNames(directory, directory.cache.takeNames())
+  }
+
+  /**
+   * Revokes what the previous process has granted, whose watches have ended. Its record of the files'
+   * versions is gone too, so their pages are dropped: now if they are open, and otherwise at the next open.
+   */
+  revokeInherited(names: ReadonlyMap<number, readonly string[]>): void {
+    const nodes = [...this.#nodes]
+    const invalidate = (): void => {
+      for (const node of nodes) {
+        this.#invalidations.attributesNow(node.inode)
+        if (!node.inode.isDirectory) continue
+        void this.#invalidations.expireNames(node, names.get(node.id) ?? [])
+      }
+    }
+    invalidate()
+    this.#clock.after(REPEAT_MS, invalidate)
+    for (const node of nodes) {
+      node.cache.pagesOutdated = true
+      if (node.opened > 0) this.#invalidations.data(node.inode)
+    }
   }
 
   #revokeAll(): void {
@@ -232,6 +255,7 @@ export class KernelCache {
       if (now - cache.namesSince > WATCHED_CACHE_MS) this.#revoke(parent, cache.takeNames(), false)
       return false
     }
+    if (this.#nodes.ledger?.names.add(parent.id, name) === false) return false
     this.#nameCount += cache.names.add(name).size - before
     this.#noteGrant(cache, now)
     return true

@@ -88,6 +88,7 @@ async function replyGranted(
   { file, flock }: LockRequest,
 ): Promise<void> {
   if (flock.type !== LockType.UNLCK) {
+    state.invalidating += 1
     state.cache.changedHere(file.node)
     await state.invalidations.shareDirectories(file.node)
     for (const { parent } of file.node.inode.dentries) {
@@ -95,6 +96,7 @@ async function replyGranted(
       if (directory !== undefined) await state.cache.revokeNames(directory)
     }
     await state.invalidations.dataNow(file.node)
+    state.invalidating -= 1
   }
   state.ok(request)
 }
@@ -112,7 +114,11 @@ export async function setlkw(state: BridgeState, request: Request): Promise<void
   // An unlock never blocks, even when sent as SETLKW, so a graph switch must wait for it.
   if (flock.type === LockType.UNLCK) return setNonBlocking(state, request, wanted)
   file.node.locked = true
-  const waiting: Waiting = { reason: undefined, controller: new AbortController() }
+  const waiting: Waiting = {
+    reason: undefined,
+    controller: new AbortController(),
+    message: request.message(),
+  }
   state.waiting.set(request.unique, waiting)
   let outcome = await waitForLock(state, request, wanted, waiting)
   while (outcome === 'switched') {
@@ -126,7 +132,11 @@ export async function setlkw(state: BridgeState, request: Request): Promise<void
       outcome = await waitForLock(state, request, wanted, waiting)
     }
   }
+  // A successor runs the request again. A lock granted meanwhile moves to it, or ends with this process.
+  const serving = state.handover === undefined || (await state.handover)
   state.waiting.delete(request.unique)
+  if (!serving) return
+  if (outcome === undefined && file.reopenState === 'lost') outcome = Errno.EBADF
   if (outcome === 'interrupted') state.device.replyError(request.unique, Errno.EINTR)
   else if (outcome === undefined) {
     state.files.granted(file, flock)

@@ -5,6 +5,7 @@
 
 import { readdir, readFile, readlink } from 'node:fs/promises'
 import { type Clock, decodeName } from '@ashlar/core'
+import { unescapePath } from '../mount-table.ts'
 import { FS_SUBTYPE } from '../mount.ts'
 
 /** How long one scan of /proc is used. */
@@ -53,9 +54,7 @@ export function mountPointNames(mountinfo: string): string[] {
   return mounts
     .filter(([, parent]) => ids.has(parent))
     .map(([, , , , path = '']) => {
-      const name = path
-        .slice(path.lastIndexOf('/') + 1)
-        .replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number(`0o${octal}`)))
+      const name = unescapePath(path.slice(path.lastIndexOf('/') + 1))
       return decodeName(Buffer.from(name, 'latin1'), 0, name.length)
     })
 }

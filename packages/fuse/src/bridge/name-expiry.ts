@@ -46,12 +46,19 @@ export class NameExpiry {
     return done
   }
 
+  pending(directory: Node): readonly string[] {
+    return this.#queues.get(directory)?.names ?? []
+  }
+
   async #work(): Promise<void> {
     this.#workers += 1
     for (const directory of this.#waiting) {
       this.#waiting.delete(directory)
       const { names, drained } = this.#queues.get(directory) as Queue
-      await this.#send(directory, names.splice(-WRITE_EACH_MAX))
+      const first = Math.max(0, names.length - WRITE_EACH_MAX)
+      const batch = names.slice(first)
+      await this.#send(directory, batch)
+      names.splice(first, batch.length)
       if (names.length > 0) {
         this.#waiting.add(directory)
         continue

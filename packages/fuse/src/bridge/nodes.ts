@@ -7,6 +7,8 @@
 
 import { assert, type Gfid, type Iatt, type Inode, ROOT_GFID } from '@ashlar/core'
 import { ROOT_NODEID } from '../protocol/constants.ts'
+import type { Ledger } from './succession/ledger.ts'
+import { NodeMark, type SavedNode } from './succession/saved-mount.ts'
 import { NodeCache } from './node-cache.ts'
 
 export interface Node {
@@ -36,6 +38,8 @@ export interface Node {
   createdUntil: number
   /** The handle of the open file that created it, until that is first closed; otherwise 0. */
   creator: number
+  /** A crash has lost writes to the file, and no fsync or close has reported that yet. */
+  lostWrites: boolean
   readonly cache: NodeCache
 }
 
@@ -55,7 +59,9 @@ export class NodeTable {
   readonly #byId = new Map<number, Node>()
   readonly #byGfid = new Map<Gfid, Node>()
   readonly #aliases = new Map<Gfid, Node>()
-  #next = ROOT_NODEID + 1
+  /** Set on a mount with `recover`. */
+  ledger: Ledger | undefined
+  nextId = ROOT_NODEID + 1
 
   constructor(root: Inode) {
     this.#add(ROOT_NODEID, ROOT_GFID, root, this.#byGfid)
@@ -93,15 +99,48 @@ export class NodeTable {
   #addLookup(inode: Inode, stat: Iatt, index: Map<Gfid, Node>): Node {
     assert(inode.linked, 'a node needs an identity')
     let node = index.get(inode.gfid)
-    if (node === undefined) node = this.#add(this.#next++, inode.gfid, inode, index)
+    if (node === undefined) node = this.#add(this.nextId++, inode.gfid, inode, index)
     else if (node.inode !== inode) this.rebind(node, inode)
-    node.mode = stat.mode
-    node.uid = stat.uid
-    node.gid = stat.gid
     if (node.id !== ROOT_NODEID) {
       node.lookups += 1
       inode.table.lookup(inode)
     }
+    this.setOwner(node, stat)
+    return node
+  }
+
+  setOwner(node: Node, { mode, uid, gid }: Pick<Node, 'mode' | 'uid' | 'gid'>): void {
+    node.mode = mode
+    node.uid = uid
+    node.gid = gid
+    this.record(node)
+  }
+
+  /** Call it after a change of a field of `SavedNode`, and before the reply. */
+  record(node: Node): void {
+    if (this.ledger !== undefined && this.#byId.has(node.id)) this.ledger.putNode(this.save(node))
+  }
+
+  save(node: Node): SavedNode {
+    const { id, gfid, lookups, mode, uid, gid } = node
+    const marks =
+      (this.#aliases.get(gfid) === node ? NodeMark.ALIAS : 0) |
+      (node.locked ? NodeMark.LOCKED : 0) |
+      (node.shared ? NodeMark.SHARED : 0) |
+      (node.lostWrites ? NodeMark.LOST_WRITES : 0)
+    return { id, gfid, lookups, mode, uid, gid, marks }
+  }
+
+  /** Adds a node of the previous process. `inode` stands in until the node is resolved. */
+  restore(saved: SavedNode, inode: Inode): Node {
+    const { id, gfid, marks } = saved
+    const index = (marks & NodeMark.ALIAS) === 0 ? this.#byGfid : this.#aliases
+    const node = this.#byId.get(id) ?? this.#add(id, gfid, inode, index)
+    node.lookups = saved.lookups
+    node.locked = (marks & NodeMark.LOCKED) !== 0
+    node.shared = (marks & NodeMark.SHARED) !== 0
+    node.lostWrites = (marks & NodeMark.LOST_WRITES) !== 0
+    this.setOwner(node, saved)
     return node
   }
 
@@ -120,7 +159,8 @@ export class NodeTable {
     if (node === undefined || id === ROOT_NODEID) return
     node.lookups -= count
     node.inode.table.forget(node.inode, count)
-    if (node.lookups > 0) return
+    if (node.lookups > 0) return this.record(node)
+    this.ledger?.dropNode(id)
     this.#byId.delete(id)
     if (this.#byGfid.get(node.gfid) === node) this.#byGfid.delete(node.gfid)
     else this.#aliases.delete(node.gfid)
@@ -145,6 +185,7 @@ export class NodeTable {
       shared: false,
       createdUntil: 0,
       creator: 0,
+      lostWrites: false,
       cache: new NodeCache(),
     }
     this.#byId.set(id, node)

@@ -40,6 +40,8 @@ export interface BridgeOptions {
   readonly readAheadKib?: number
   /** Busy-poll briefly for the next request (linger.ts). Lowers latency and costs CPU time. */
   readonly linger?: boolean
+  /** After a crash, have the kernel send the unfinished requests again if it can. Otherwise they fail. */
+  readonly resend?: boolean
 }
 
 export type FullBridgeOptions = Required<Omit<BridgeOptions, 'clientPid' | 'uidMapRoot'>> &
@@ -66,6 +68,7 @@ const DEFAULTS: FullBridgeOptions = {
   // Four requests of the largest size: the brick works on the next ones while one is copied out.
   readAheadKib: 4096,
   linger: true,
+  resend: false,
 }
 
 /** True if the options leave the kernel's caching to the bridge (kernel-cache.ts). */

@@ -3,7 +3,7 @@
 import { decodeName } from '@ashlar/core'
 import { IN_HEADER_BYTES } from '../protocol/constants.ts'
 import type { Struct } from '../protocol/struct.ts'
-import { readU32, readU64 } from '../protocol/words.ts'
+import { readU32, readU64, readUnique } from '../protocol/words.ts'
 
 /**
  * `buffer` belongs to the device, and the next request overwrites it: decode everything before the
@@ -11,6 +11,7 @@ import { readU32, readU64 } from '../protocol/words.ts'
  */
 export class Request {
   readonly opcode: number
+  /** Negative if an earlier process of the mount had read the request, and died. */
   readonly unique: number
   readonly nodeid: number
   readonly uid: number
@@ -30,7 +31,7 @@ export class Request {
     this.buffer = buffer
     this.end = Math.min(readU32(buffer, 0), length)
     this.opcode = readU32(buffer, 4)
-    this.unique = readU64(buffer, 8)
+    this.unique = readUnique(buffer, 8)
     this.nodeid = readU64(buffer, 16)
     this.uid = readU32(buffer, 24)
     this.gid = readU32(buffer, 28)
@@ -56,6 +57,11 @@ export class Request {
     const name = decodeName(buffer, this.#at, end)
     this.#at = end + 1
     return name
+  }
+
+  /** A copy of the whole request. */
+  message(): Buffer {
+    return Buffer.from(this.buffer.subarray(0, this.end))
   }
 
   /** A copy of the next `length` bytes. */

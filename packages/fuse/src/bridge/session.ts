@@ -15,6 +15,11 @@ export interface Session {
   readonly flags2: number
 }
 
+/** True if the kernel can send the requests of a dead process again (Linux 6.9). */
+export function canResend(session: Session | undefined): boolean {
+  return ((session?.flags2 ?? 0) & Init2.HAS_RESEND) !== 0
+}
+
 export interface Negotiation {
   readonly session: Session
   /** Body of the reply, INIT_OUT.size bytes, is written by this. */
@@ -53,10 +58,12 @@ export function negotiate(request: Request, options: FullBridgeOptions): Negotia
   const extended =
     (offer.flags & Init.INIT_EXT) !== 0 && request.at + INIT_EXT_IN.size <= request.end
   const offered2 = extended ? request.take(INIT_EXT_IN).flags2 : 0
+  const resend = options.resend ? Init2.HAS_RESEND : 0
+  const wanted2 = Init2.DIRECT_IO_ALLOW_MMAP | Init2.HAS_EXPIRE_ONLY | resend
   const session: Session = {
     minor: Math.min(offer.minor, FUSE_MINOR),
     flags: (wantedFlags(options) & offer.flags) >>> 0,
-    flags2: ((Init2.DIRECT_IO_ALLOW_MMAP | Init2.HAS_EXPIRE_ONLY) & offered2) >>> 0,
+    flags2: (wanted2 & offered2) >>> 0,
   }
   const bigRequests = (session.flags & Init.MAX_PAGES) !== 0
   return {

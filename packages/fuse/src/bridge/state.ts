@@ -5,15 +5,15 @@
 
 import {
   Dict,
-  type Env,
   encodeName,
   entryLoc,
+  type Env,
   Errno,
+  failure,
   type Failure,
   type Fd,
-  failure,
-  gfidInode,
   type Gfid,
+  gfidInode,
   GfidSource,
   type Graph,
   Iatt,
@@ -23,6 +23,7 @@ import {
   NULL_GFID,
   type Reply,
   ROOT_CTX,
+  UNLINKED_LOOKUP,
   WATCHED_CACHE_MS,
 } from '@ashlar/core'
 import type { FuseDevice } from '../device.ts'
@@ -58,6 +59,8 @@ export interface Waiting {
   reason: 'interrupted' | 'switched' | undefined
   /** A new one for each graph that it waits on. */
   controller: AbortController
+  /** The kernel's request, which a successor runs again. */
+  readonly message: Buffer
 }
 
 /** How long md-cache serves lookups of a newly created entry. */
@@ -93,6 +96,10 @@ export class BridgeState {
   moved: Promise<void> = Promise.resolve()
   /** A graph switch has happened, so the kernel may know dentries that the graph does not. */
   switched = false
+  /** Set during a handover. Resolves to true if this process serves the mount afterwards. */
+  handover: Promise<boolean> | undefined
+  /** Requests that are done on the graph and wait for the kernel, which may wait for an unread request. */
+  invalidating = 0
   /** Replies for `/.meta` or `/.gfid` after the volume has failed the lookup; false for other names. */
   virtualLookup: (request: Request, name: string) => boolean = () => false
   /** Undefined before INIT. */
@@ -168,7 +175,13 @@ export class BridgeState {
     const inode =
       node.inode.table === inodes ? node.inode : (inodes.find(node.gfid) ?? inodes.create())
     const loc = { ...inodeLoc(inode), gfid: node.gfid }
-    const reply = await top.lookup(ROOT_CTX, { loc, opening })
+    let reply = await top.lookup(ROOT_CTX, { loc, opening })
+    if (
+      !reply.ok &&
+      node.opened > 0 &&
+      (reply.errno === Errno.ENOENT || reply.errno === Errno.ESTALE)
+    )
+      reply = await top.lookup(ROOT_CTX, { loc, xdata: new Dict().setUint(UNLINKED_LOOKUP, 1) })
     if (!reply.ok) return reply
     if (reply.stat.gfid !== node.gfid) return failure(Errno.ESTALE)
     const linked = this.linkInode(loc, reply.stat)
@@ -346,10 +359,7 @@ export class BridgeState {
 
   #recordOwner(request: Request, stat: Iatt): Node | undefined {
     const node = this.nodes.get(request.nodeid)
-    if (node === undefined) return undefined
-    node.mode = stat.mode
-    node.uid = stat.uid
-    node.gid = stat.gid
+    if (node !== undefined) this.nodes.setOwner(node, stat)
     return node
   }
 
@@ -377,11 +387,16 @@ export class BridgeState {
   /** Returns the file of a handle. On failure, replies and returns undefined. */
   file(request: Request, handle: number): OpenFile | undefined {
     const file = this.files.get(handle)
-    if (file === undefined) {
-      const errno = this.files.isDisconnected(handle) ? Errno.ENOTCONN : Errno.EBADF
-      this.device.replyError(request.unique, errno)
-    }
+    if (file === undefined) this.device.replyError(request.unique, this.files.errorOf(handle))
     return file
+  }
+
+  /** Like `file`, for a request that changes the file's data. */
+  fileToChange(request: Request, handle: number): OpenFile | undefined {
+    const file = this.file(request, handle)
+    if (file?.damaged !== true) return file
+    this.device.replyError(request.unique, Errno.EIO)
+    return undefined
   }
 
   /** Attributes as the kernel shall see them: with enable-ino32 the inode number is folded. */

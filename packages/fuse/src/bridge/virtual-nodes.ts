@@ -25,6 +25,7 @@ import {
   READDIR_IN,
   RELEASE_IN,
 } from '../protocol/table.ts'
+import type { SavedVirtualNodes } from './succession/saved-mount.ts'
 import { DIRENT_BYTES, padded } from './dirent-layout.ts'
 import { metaEntry, type MetaEntry } from './meta-tree.ts'
 import type { Request } from './request.ts'
@@ -48,13 +49,28 @@ const NO_TIMEOUT = { attrValid: 0, attrValidNsec: 0 }
 export class VirtualNodes {
   readonly #state: BridgeState
   /** By node id, from the first. The graph's translators bound their number. */
-  readonly #paths: string[] = []
+  #paths: string[] = []
   /** The content of each open file as it was when it was opened. */
   readonly #contents = new Map<number, Buffer>()
   #nextHandle = 1
 
   constructor(state: BridgeState) {
     this.#state = state
+  }
+
+  save(): SavedVirtualNodes {
+    const contents = [...this.#contents].map(([fh, text]) => [fh, text.toString()] as const)
+    return { paths: this.#paths, contents, nextHandle: this.#nextHandle }
+  }
+
+  restore({ paths, contents, nextHandle }: SavedVirtualNodes): void {
+    this.#paths = [...paths]
+    for (const [fh, text] of contents) this.#contents.set(fh, Buffer.from(text))
+    this.#nextHandle = nextHandle
+  }
+
+  #record(): void {
+    this.#state.nodes.ledger?.putVirtual(this.#paths.length, this.#nextHandle)
   }
 
   /** Replies to the lookup of a name that the volume's root lacks. False if it is not virtual. */
@@ -137,6 +153,7 @@ export class VirtualNodes {
     const entry = this.#find(path)
     if (entry === undefined) return device.replyError(request.unique, Errno.ENOENT)
     const nodeid = this.#idOf(path)
+    this.#record()
     const attr = this.#attributes(nodeid, entry)
     const out = { ...NO_TIMEOUT, nodeid, generation: 0, entryValid: 0, entryValidNsec: 0, attr }
     ENTRY_OUT.encode(device.scratch, OUT_HEADER_BYTES, out)
@@ -173,6 +190,7 @@ export class VirtualNodes {
       return device.replyError(request.unique, Errno.EPERM)
     }
     const fh = this.#nextHandle++
+    this.#record()
     const isFile = typeof entry === 'function'
     if (isFile) this.#contents.set(fh, Buffer.from(entry()))
     // The size is reported as 0, so reads must bypass the page cache.

@@ -95,6 +95,7 @@ export const Init = {
 export const Init2 = {
   HAS_EXPIRE_ONLY: 1 << 3,
   DIRECT_IO_ALLOW_MMAP: 1 << 4,
+  HAS_RESEND: 1 << 7,
 } as const
 
 /** Flags of an open reply (`FOPEN_*`). */
@@ -144,6 +145,7 @@ export const Notify = {
   STORE: 4,
   RETRIEVE: 5,
   DELETE: 6,
+  RESEND: 7,
   PRUNE: 9,
 } as const
 /** The minor version that introduced `Notify.PRUNE` (Linux 6.18). */

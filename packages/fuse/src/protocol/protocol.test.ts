@@ -2,10 +2,10 @@ import { Iatt, parseGfid } from '@ashlar/core'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { completeOptions } from '../bridge/options.ts'
-import { mountDeviceNumber } from '../bridge/read-ahead.ts'
 import { parseGroups } from '../bridge/callers.ts'
 import { Request } from '../bridge/request.ts'
 import { negotiate } from '../bridge/session.ts'
+import { volumeAt } from '../mount-table.ts'
 import { Init, Opcode } from './constants.ts'
 import { printReply, printRequest } from './print.ts'
 import { big64, i64, owner64, u64 } from './struct.ts'
@@ -165,6 +165,6 @@ test('groups and device numbers are found in what /proc shows', () => {
   expect(parseGroups('')).toEqual([])
   const info =
     '36 35 0:40 / /mnt/a\\040b rw - fuse.glusterfs h:/v rw\n37 35 0:41 / /mnt rw - ext4 x rw\n'
-  expect(mountDeviceNumber(info, '/mnt/a b')).toBe('0:40')
-  expect(mountDeviceNumber(info, '/nowhere')).toBeUndefined()
+  expect(volumeAt('/mnt/a b', info)?.device).toBe('0:40')
+  expect(volumeAt('/nowhere', info)?.device).toBeUndefined()
 })

@@ -6,7 +6,16 @@
  */
 
 import { assert, gfidInode, type Iatt, readLatin1 } from '@ashlar/core'
-import { readI32, readI64, readU32, readU64, write32, write64 } from './words.ts'
+import {
+  readI32,
+  readI64,
+  readU32,
+  readU64,
+  readUnique,
+  write32,
+  write64,
+  writeUnique,
+} from './words.ts'
 
 /** One kind of field: its size and how it is read, written and printed. */
 export interface Kind<T> {
@@ -31,6 +40,8 @@ export const mode32: Kind<number> = { ...u32, print: value => `0${value.toString
 
 /** An unsigned 64-bit nodeid, handle or size. Exact up to 2^53. */
 export const u64: Kind<number> = { size: 8, read: readU64, write: write64 }
+
+export const unique64: Kind<number> = { size: 8, read: readUnique, write: writeUnique }
 
 /** A signed one: times before 1970, offsets. */
 export const i64: Kind<number> = { size: 8, read: readI64, write: write64 }

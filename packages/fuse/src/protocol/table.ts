@@ -14,11 +14,12 @@ import {
   i64,
   mode32,
   owner64,
-  type Struct,
   struct,
+  type Struct,
   u16,
   u32,
   u64,
+  unique64,
 } from './struct.ts'
 
 export const IN_HEADER = struct({
@@ -147,7 +148,7 @@ export const LK_IN = struct({
 })
 export const LK_OUT = struct({ start: big64, end: big64, type: u32, pid: u32 })
 export const ACCESS_IN = struct({ mask: u32, pad: u32 })
-export const INTERRUPT_IN = struct({ unique: u64 })
+export const INTERRUPT_IN = struct({ unique: unique64 })
 export const INIT_IN = struct({ major: u32, minor: u32, maxReadahead: u32, flags: hex32 })
 /** What kernels from 7.36 on add to INIT. */
 export const INIT_EXT_IN = struct({ flags2: hex32 })

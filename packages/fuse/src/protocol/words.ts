@@ -32,3 +32,18 @@ export function write64(buffer: Buffer, at: number, value: number): void {
   write32(buffer, at, value)
   write32(buffer, at + 4, highWord(value))
 }
+
+/** In the upper word of the id of a request that the kernel has sent again. */
+const RESENT = 1 << 31
+
+/** The id of a request. That of a resent one is negative, because a double would round bit 63. */
+export function readUnique(buffer: Buffer, at: number): number {
+  const high = readI32(buffer, at + 4)
+  const unique = longOf(high & ~RESENT, readU32(buffer, at))
+  return high < 0 ? -unique : unique
+}
+
+export function writeUnique(buffer: Buffer, at: number, unique: number): void {
+  write64(buffer, at, Math.abs(unique))
+  if (unique < 0) write32(buffer, at + 4, highWord(-unique) | RESENT)
+}

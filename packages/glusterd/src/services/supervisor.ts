@@ -5,10 +5,11 @@
 
 import { ManagementError } from '@ashlar/contract'
 import { Mutex } from '@ashlar/core'
+import { installedBuild } from '@ashlar/host'
 import type { Definition } from '../model/definition/definition.ts'
 import { Pool } from '../pool/pool.ts'
 import type { Launcher } from '../system/launcher.ts'
-import { installedBuild, runsOtherBuild } from '../system/version.ts'
+import { runsOtherBuild } from '../system/version.ts'
 import type { BrickFailure } from './bricks/failure.ts'
 import { BrickService } from './bricks/service.ts'
 import { Prober } from './prober.ts'

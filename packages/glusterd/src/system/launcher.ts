@@ -6,10 +6,10 @@
 import { mkdirSync, readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { type Env, GLUSTERD_PORT } from '@ashlar/core'
-import { startInBackground } from '@ashlar/host'
+import { installedBuild, startInBackground } from '@ashlar/host'
 import { readAttachment } from './attachment.ts'
 import type { Settings } from './settings.ts'
-import { BUILD_VARIABLE, installedBuild } from './version.ts'
+import { BUILD_VARIABLE } from './version.ts'
 
 /** A process as glusterd runs it. */
 export interface ProcessSpec {

@@ -13,7 +13,7 @@ import { text } from 'node:stream/consumers'
 import type { FileSystem } from '../loop-disk.ts'
 import { BIN } from './cluster.ts'
 import { BASH_FLAGS, Machine, machineObstacle } from './machine.ts'
-import { type Outcome, succeed } from './processes.ts'
+import { type Outcome, type RunOptions, succeed } from './processes.ts'
 import { RELEASE_BIN } from './release.ts'
 import { programObstacle, skipReason } from './requirements.ts'
 import { ServerDisk } from './server-disk.ts'
@@ -205,8 +205,8 @@ export class TestServer {
   }
 
   /** Runs a script with this server's software first on the PATH. Rejects when it fails. */
-  sh(script: string): Promise<string> {
-    return this.machine.script(`export PATH=${this.#bin}:$PATH\n${script}`)
+  sh(script: string, options?: RunOptions): Promise<string> {
+    return this.machine.script(`export PATH=${this.#bin}:$PATH\n${script}`, options)
   }
 
   /** Rejects when the command fails. */

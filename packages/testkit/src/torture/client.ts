@@ -24,6 +24,8 @@ interface Reply {
 
 export class Client {
   readonly host: TestServer
+  /** `MOUNT` has the option `recover`. */
+  readonly recovers: boolean
   /** Set by a fault under which this client's calls may fail. It ends with the next `start`. */
   mayFail = false
   readonly #historyFile: string
@@ -31,7 +33,8 @@ export class Client {
   #agent: ChildProcessWithoutNullStreams | undefined
   #serial = 0
 
-  constructor(host: TestServer, historyFile: string) {
+  constructor(host: TestServer, historyFile: string, recovers: boolean) {
+    this.recovers = recovers
     this.host = host
     this.#historyFile = historyFile
   }
@@ -91,7 +94,8 @@ export class Client {
   }
 
   async #mount({ first, credentials }: Site, source: string, root: string): Promise<void> {
-    const options = credentials === undefined ? '' : `-o credentials=${credentials}`
+    const recover = this.recovers && root === MOUNT ? '-o recover' : ''
+    const options = credentials === undefined ? recover : `${recover} -o credentials=${credentials}`
     await this.host.sh(
       `mkdir -p ${root}; mount.glusterfs ${first.name}:/${source} ${root} ${options}`,
     )

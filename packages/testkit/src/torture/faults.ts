@@ -2,10 +2,12 @@
 
 import { closeSync, existsSync, fsyncSync, openSync, statSync, writeSync } from 'node:fs'
 import { lgetxattr } from '@ashlar/sys'
+import { killMountWorker } from '../cluster/mount-worker.ts'
 import { ServerDisk } from '../cluster/server-disk.ts'
 import type { TestServer } from '../cluster/test-pool.ts'
 import { brickDifferences, pathOn } from './bricks.ts'
 import { eventually } from './broken-promise.ts'
+import { MOUNT } from './client.ts'
 import { type Rig, type Scene, SECONDARY_SERVER } from './rig.ts'
 import type { Brick } from './site.ts'
 import { ARCHIVED } from './workloads/files.ts'
@@ -105,6 +107,18 @@ export const FAULTS = {
       await rig.pool.pullPlug(client.host)
     },
     // The end of the round restarts the client.
+    end: ({ rig }) => rig.load.stop(),
+  },
+  'kill-mount': {
+    weight: 1,
+    async begin({ rig }) {
+      const clients = rig.clients.filter(client => client.recovers)
+      rig.expectLoss(clients)
+      for (const client of clients) {
+        await killMountWorker(client.host, MOUNT)
+        await client.call('list', MOUNT)
+      }
+    },
     end: ({ rig }) => rig.load.stop(),
   },
   'power-secondary': {

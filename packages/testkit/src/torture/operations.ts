@@ -63,6 +63,10 @@ export const OPERATIONS = {
       await scene.site.gluster('--wait volume rebalance VOL start force')
     },
   },
+  handover: {
+    weight: 2,
+    run: ({ rig }) => Promise.all(rig.hosts.map(host => host.sh('ashlar remount --all'))),
+  },
   shrink: {
     weight: 2,
     async run(scene) {

@@ -65,7 +65,7 @@ export class Rig {
     )
     const historyFile = join(options.directory, 'history.log')
     this.clients = CLIENT_MACHINES.map(
-      n => new Client(pool.server(n, { fileSystem: undefined }), historyFile),
+      (n, index) => new Client(pool.server(n, { fileSystem: undefined }), historyFile, index > 0),
     )
   }
 

@@ -13,6 +13,7 @@ import { checkAccess } from './access.ts'
 import { checkBrick, checkBrickDirectory } from './bricks.ts'
 import { failure, type Finding, ok, warning } from './finding.ts'
 import { checkEtcd, checkFuse, checkKernel, checkMountHelper, checkOpenFiles } from './machine.ts'
+import { checkMounts } from './mounts.ts'
 import { checkClock, checkFreePorts, checkServerPorts } from './network.ts'
 
 const API_MS_MAX = 20_000
@@ -38,6 +39,7 @@ export async function runDoctor(args: readonly string[], terminal: Terminal): Pr
     checkKernel(release()),
     checkFuse(),
     checkMountHelper(),
+    ...(await checkMounts()),
     checkOpenFiles(glusterdPid(settings)),
     ...parsed.positionals.map(checkBrickDirectory),
     ...(await checkServer(settings)),

@@ -3,14 +3,13 @@
  * read by one call at a time, so a hung disk takes one thread and only makes the figures older.
  */
 
-import { HealOperation, readDiskFailure } from '@ashlar/host'
+import { HealOperation, installedBuild, readDiskFailure, RUNNING_BUILD } from '@ashlar/host'
 import { VERSION } from '@ashlar/core'
 import { canHeal } from '../../model/volume/healing.ts'
 import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
 import { hasServerQuorum } from '../../pool/server-quorum.ts'
 import { countPendingHeals, isBehind } from '../../system/heal-index.ts'
 import { Latest } from '../../system/latest.ts'
-import { installedBuild, RUNNING_BUILD } from '../../system/version.ts'
 import { crawlsOf } from '../heal/crawls.ts'
 import { healRequest } from '../heal/request.ts'
 import { HealService } from '../heal/service.ts'

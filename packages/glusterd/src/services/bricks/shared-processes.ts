@@ -6,12 +6,18 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { Dict, type Env, Mutex } from '@ashlar/core'
-import { ATTACH_KEY, type AttachRequest, DECLINED_KEY, SHARED_PROCESS } from '@ashlar/host'
+import {
+  ATTACH_KEY,
+  type AttachRequest,
+  DECLINED_KEY,
+  installedBuild,
+  SHARED_PROCESS,
+} from '@ashlar/host'
 import { writeAttachment } from '../../system/attachment.ts'
 import { callProcess, pingProcess } from '../../system/control-call.ts'
 import type { Launcher, ProcessSpec } from '../../system/launcher.ts'
 import type { Settings } from '../../system/settings.ts'
-import { installedBuild, runsOtherBuild } from '../../system/version.ts'
+import { runsOtherBuild } from '../../system/version.ts'
 import type { BrickSpec } from './spec.ts'
 
 /** Covers the wait for the lock on the brick's directory, and the start of its graph. */

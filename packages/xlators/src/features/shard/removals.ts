@@ -24,6 +24,7 @@ import {
   ROOT_CTX,
   S_IFREG,
   type Timer,
+  UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import {
   blockCount,
@@ -44,8 +45,6 @@ import { newLockOwner } from './size-lock.ts'
 /** A sweep that has to leave a marker is repeated after this time, doubled up to `SWEEP_MS`. */
 const RETRY_MS = 250
 const SWEEP_MS = 600_000
-/** In a nameless lookup: succeed for a file that is unlinked but still open. */
-const UNLINKED_LOOKUP = 'unlinked-lookup'
 
 export class Removals {
   readonly #self: Self

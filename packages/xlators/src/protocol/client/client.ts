@@ -110,6 +110,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     ...fops,
     ...compoundFop(link, fops),
     brickLink: peer.liveness,
+    isConnected: () => peer.ready,
 
     ipc(ctx, args) {
       if (args.op === IPC_UPCALL) registration = args

@@ -1,0 +1,124 @@
+/** Arrival: the successor's side of a handover, or of a recovery. It rebuilds the bridge's tables. */
+
+import {
+  type Failure,
+  failure,
+  forEachConcurrently,
+  InodeTable,
+  ROOT_CTX,
+  S_IFMT,
+} from '@ashlar/core'
+import type { OpenFile } from '../files.ts'
+import {
+  moveLocks,
+  requestLocks,
+  placeholderFd,
+  reopen,
+  reopenDisconnected,
+  settle,
+} from '../graph-switch.ts'
+import type { BridgeState } from '../state.ts'
+import { FILES_AT_ONCE } from './departure.ts'
+import type { Ledger } from './ledger.ts'
+import type { LockClaims, SavedFile, SavedMount } from './saved-mount.ts'
+
+export class Arrival {
+  readonly saved: SavedMount
+  readonly #state: BridgeState
+  #decide: (serving: boolean) => void = () => {}
+
+  constructor(state: BridgeState, saved: SavedMount) {
+    this.saved = saved
+    this.#state = state
+    state.handover = new Promise(resolve => {
+      this.#decide = resolve
+    })
+    state.switched = true
+    // As after a graph switch, each node has an inode of another table until it is used.
+    const previous = new InodeTable({ name: 'previous', lruLimit: 0 })
+    const removed = new Set(saved.removedDirectories)
+    for (const each of saved.nodes) {
+      const inode = previous.create()
+      inode.gfid = each.gfid
+      inode.type = each.mode & S_IFMT
+      const node = state.nodes.restore(each, inode)
+      node.directIo = state.options.directIoMode === 'on'
+      if (removed.has(node.id)) state.markRemoved(node, undefined)
+    }
+    for (const file of saved.files) this.#restoreFile(file)
+    state.nodes.nextId = saved.nextNodeid
+    state.files.nextHandle = saved.nextHandle
+  }
+
+  /** Returns the handles that could not be reopened. */
+  async reopenFiles(): Promise<number[]> {
+    const state = this.#state
+    const failed: number[] = []
+    const files = [...state.files].filter(({ reopenState }) => reopenState === 'open')
+    await forEachConcurrently(files, FILES_AT_ONCE, async file => {
+      const fd = await reopen(state, file)
+      if ('ok' in fd) {
+        settle(state, file, fd)
+        failed.push(file.handle)
+      } else file.fd = fd
+    })
+    return failed
+  }
+
+  /** Returns the handles that have lost their locks. */
+  async claimLocks(claims: LockClaims): Promise<number[]> {
+    const state = this.#state
+    const failed: number[] = []
+    const info = new Map(claims)
+    // One owner's locks on a file can belong to several handles. All must move before one is requested again.
+    const files = claims.flatMap(([handle]) => state.files.get(handle) ?? [])
+    const step = (work: (file: OpenFile) => Promise<Failure | undefined>): Promise<void> =>
+      forEachConcurrently(files, FILES_AT_ONCE, async file => {
+        const problem = file.reopenState === 'open' ? await work(file) : undefined
+        if (problem === undefined) return
+        const { fd } = file
+        file.fd = placeholderFd(state.graph, fd)
+        fd.unref()
+        settle(state, file, problem)
+        if (file.reopenState === 'lost') failed.push(file.handle)
+      })
+    await step(async file => {
+      const value = info.get(file.handle) ?? ''
+      if (typeof value === 'number') return failure(value)
+      if (value !== '') await moveLocks(state, file.fd, Buffer.from(value, 'base64'))
+      return undefined
+    })
+    await step(file => requestLocks(state, file, file.fd))
+    return failed
+  }
+
+  /** The predecessor has stopped for good. */
+  complete(ledger: Ledger | undefined): void {
+    const state = this.#state
+    const { nodes, files } = state
+    nodes.ledger = files.ledger = ledger
+    for (const node of nodes) nodes.record(node)
+    for (const file of files) files.record(file)
+    for (const { handle, nodeid } of this.saved.files)
+      if (nodes.get(nodeid) === undefined) ledger?.dropFile(handle)
+    state.cache.revokeInherited(new Map(this.saved.names))
+    state.handover = undefined
+    this.#decide(true)
+    void reopenDisconnected(state, state.graph)
+  }
+
+  #restoreFile({ handle, nodeid, flags, opener, locks, ...rest }: SavedFile): void {
+    const { nodes, files, graph } = this.#state
+    const node = nodes.get(nodeid)
+    // A crash has lost the reply to its open, or its release, and the kernel has forgotten the node since.
+    if (node === undefined) return
+    const fd = placeholderFd(graph, { flags, pid: opener.pid })
+    const file = files.add(node, fd, { ...ROOT_CTX, ...opener }, handle)
+    file.reopenState = rest.reopenState
+    file.listedOn = rest.listedOn
+    file.damaged = rest.damaged
+    file.writeError = rest.writeError
+    for (const lock of locks)
+      files.granted(file, { ...lock, start: BigInt(lock.start), len: BigInt(lock.len) })
+  }
+}

@@ -1,0 +1,155 @@
+/** Departure: the predecessor's side of one handover. It ends with `cancel` or `commit`. */
+
+import { Errno, failure, forEachConcurrently, ROOT_CTX } from '@ashlar/core'
+import type { OpenFile } from '../files.ts'
+import { flushWrites, placeholderFd, readLockInfo, settle } from '../graph-switch.ts'
+import type { Session } from '../session.ts'
+import { type BridgeState, bypassingCaches } from '../state.ts'
+import type { VirtualNodes } from '../virtual-nodes.ts'
+import { MountError } from '../../mount.ts'
+import type { LockClaims, SavedFile, SavedMount } from './saved-mount.ts'
+
+/** Files that are flushed or reopened at a time. */
+export const FILES_AT_ONCE = 32
+
+export function flushFiles(state: BridgeState): Promise<void> {
+  const { files, graph } = state
+  return forEachConcurrently([...files], FILES_AT_ONCE, async file => {
+    if (state.graph === graph && files.get(file.handle) === file)
+      await flushWrites(state, graph, file)
+  })
+}
+
+export class Departure {
+  readonly #state: BridgeState
+  readonly #virtual: VirtualNodes
+  /** Files whose locks the successor may have claimed. */
+  readonly #released: OpenFile[] = []
+  #decide: (serving: boolean) => void = () => {}
+  #ended = false
+
+  /** Stops reading requests. */
+  constructor(state: BridgeState, virtual: VirtualNodes) {
+    this.#state = state
+    this.#virtual = virtual
+    state.device.pause()
+    state.handover = new Promise(resolve => {
+      this.#decide = resolve
+    })
+  }
+
+  /** Call it when no request is running on the graph. */
+  async save(): Promise<SavedMount> {
+    const state = this.#state
+    await flushFiles(state)
+    const nodes = [...state.nodes]
+    const directories = nodes.filter(({ inode }) => inode.isDirectory)
+    return {
+      session: state.session as Session,
+      nodes: nodes.map(node => state.nodes.save(node)),
+      nextNodeid: state.nodes.nextId,
+      files: Array.from(state.files, saveFile),
+      nextHandle: state.files.nextHandle,
+      names: directories.map(node => [
+        node.id,
+        [...(node.cache.names ?? []), ...state.invalidations.expiringNames(node)],
+      ]),
+      removedDirectories: directories
+        .filter(node => state.removedDirectories.has(node))
+        .map(({ id }) => id),
+      virtual: this.#virtual.save(),
+      blocked: Array.from(state.waiting.values(), ({ message }) => message.toString('base64')),
+    }
+  }
+
+  /** The paths of those files that work here. Losing the others harms no one. */
+  async usable(handles: ReadonlySet<number>): Promise<string[]> {
+    const paths: string[] = []
+    await this.#forEachOpen(async ({ handle, fd }) => {
+      if (!handles.has(handle)) return
+      const reply = await this.#state.graph.top.fstat(ROOT_CTX, {
+        fd: fd.ref(),
+        xdata: bypassingCaches(),
+      })
+      fd.unref()
+      if (reply.ok && !(reply.stat.isDirectory && reply.stat.nlink === 0))
+        paths.push(fd.inode.path())
+    })
+    return paths
+  }
+
+  pathsOf(handles: readonly number[]): string[] {
+    return handles.flatMap(handle => this.#state.files.get(handle)?.fd.inode.path() ?? [])
+  }
+
+  async releaseLocks(): Promise<LockClaims> {
+    const claims: [number, string | Errno][] = []
+    await this.#forEachOpen(async file => {
+      if (file.locks.size === 0) return
+      this.#released.push(file)
+      const fd = file.fd.ref()
+      const info = (await readLockInfo(this.#state.graph, file)) ?? Buffer.alloc(0)
+      fd.unref()
+      claims.push([file.handle, 'ok' in info ? info.errno : info.toString('base64')])
+    })
+    return claims
+  }
+
+  /**
+   * Serves on. Locks that the successor could claim may have ended with it, and a rival may have had them
+   * since, so their files are lost. Returns the paths of those.
+   */
+  cancel(): string[] {
+    if (this.#ended) return []
+    this.#ended = true
+    const state = this.#state
+    const lost = this.#released.filter(file => state.files.has(file))
+    for (const file of lost) {
+      const { fd } = file
+      file.fd = placeholderFd(state.graph, fd)
+      settle(state, file, failure(Errno.ENOLCK))
+      fd.unref()
+    }
+    state.handover = undefined
+    this.#decide(true)
+    state.device.resume()
+    return lost.map(({ node }) => node.inode.path())
+  }
+
+  /** From now on the mount is the successor's. Throws MountError after `cancel`. */
+  commit(): void {
+    if (this.#ended) throw new MountError('the handover was cancelled')
+    this.#ended = true
+    const { nodes, files, waiting } = this.#state
+    nodes.ledger = files.ledger = undefined
+    this.#decide(false)
+    for (const each of waiting.values()) {
+      each.reason = 'interrupted'
+      each.controller.abort()
+    }
+  }
+
+  #forEachOpen(work: (file: OpenFile) => Promise<void>): Promise<void> {
+    const { files } = this.#state
+    return forEachConcurrently([...files], FILES_AT_ONCE, async file => {
+      if (!this.#ended && files.get(file.handle) === file) await work(file)
+    })
+  }
+}
+
+function saveFile(file: OpenFile): SavedFile {
+  const { handle, reopenState, damaged, writeError } = file
+  const { pid, uid, gid, groups } = file.opener
+  const locks = reopenState === 'lost' ? [] : file.locks.locks()
+  return {
+    handle,
+    nodeid: file.node.id,
+    flags: file.fd.flags,
+    opener: { pid, uid, gid, groups },
+    reopenState,
+    damaged,
+    writeError,
+    listedOn: file.listedOn,
+    locks: locks.map(lock => ({ ...lock, start: String(lock.start), len: String(lock.len) })),
+  }
+}

@@ -1,0 +1,64 @@
+/**
+ * What the kernel knows of a mount, as one process leaves it to the next. A handover sends it as JSON,
+ * so every later release must read this form.
+ */
+
+import type { Errno, Flock, Gfid } from '@ashlar/core'
+import type { ReopenState } from '../files.ts'
+import type { LeafOrder } from '../listing-offsets.ts'
+import type { Session } from '../session.ts'
+
+/** The flags of `Node`. `ALIAS`: a directory's second node, below `/.gfid`. */
+export const NodeMark = { ALIAS: 1, LOCKED: 2, SHARED: 4, LOST_WRITES: 8 } as const
+
+export interface SavedNode {
+  readonly id: number
+  readonly gfid: Gfid
+  readonly lookups: number
+  readonly mode: number
+  readonly uid: number
+  readonly gid: number
+  readonly marks: number
+}
+
+export type SavedLock = Omit<Flock, 'start' | 'len'> & Readonly<Record<'start' | 'len', string>>
+
+export interface SavedFile {
+  readonly handle: number
+  readonly nodeid: number
+  readonly flags: number
+  readonly opener: {
+    readonly pid: number
+    readonly uid: number
+    readonly gid: number
+    readonly groups: readonly number[]
+  }
+  readonly reopenState: ReopenState
+  readonly damaged: boolean
+  readonly writeError?: Errno | undefined
+  readonly listedOn?: LeafOrder | undefined
+  readonly locks: readonly SavedLock[]
+}
+
+export interface SavedVirtualNodes {
+  readonly paths: readonly string[]
+  readonly contents: readonly (readonly [handle: number, text: string])[]
+  readonly nextHandle: number
+}
+
+export interface SavedMount {
+  readonly session: Session
+  readonly nodes: readonly SavedNode[]
+  readonly nextNodeid: number
+  readonly files: readonly SavedFile[]
+  readonly nextHandle: number
+  /** The names that may have a long timeout, by the nodeid of their directory. */
+  readonly names: readonly (readonly [number, readonly string[]])[]
+  readonly removedDirectories: readonly number[]
+  readonly virtual: SavedVirtualNodes
+  /** Blocked lock requests as the kernel sent them, in base64. */
+  readonly blocked: readonly string[]
+}
+
+/** By handle: the lock info in base64, which is empty if no brick has any, or an errno. */
+export type LockClaims = readonly (readonly [handle: number, info: string | Errno])[]

@@ -1,0 +1,29 @@
+/** Finds the worker of a mount, for `ashlar remount` and `ashlar doctor`. */
+
+import type { MountedVolume } from '@ashlar/fuse'
+import type { Channel } from './channel.ts'
+import type { MountStatus } from './protocol.ts'
+import { connectTo, socketDirectory, workerSockets } from './sockets.ts'
+import { STATUS_MS_MAX } from './takeover.ts'
+
+export interface MountWorker extends Disposable {
+  readonly channel: Channel
+  readonly status: MountStatus
+}
+
+/** Undefined if no process of the mount listens. Rejects if one does not reply, or belongs to another user. */
+export async function findWorker({ device, uid }: MountedVolume): Promise<MountWorker | undefined> {
+  let problem: Error | undefined
+  for (const { path } of workerSockets(socketDirectory(uid), device)) {
+    const channel = await connectTo(path, uid)
+    if (channel === undefined) continue
+    try {
+      const status = await channel.call('status', {}, STATUS_MS_MAX)
+      return { channel, status, [Symbol.dispose]: () => channel.close() }
+    } catch (error) {
+      problem = error as Error
+    }
+  }
+  if (problem !== undefined) throw problem
+  return undefined
+}
