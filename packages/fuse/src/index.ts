@@ -8,7 +8,6 @@ export { allowsLongCaching, type BridgeOptions } from './bridge/options.ts'
 export { FuseDevice, type FuseDeviceOptions, mountFuse } from './device.ts'
 export { type MountedVolume, mountedVolumes, volumeAt } from './mount-table.ts'
 export {
-  cloneDevice,
   FS_SUBTYPE,
   MountError,
   type MountOptions,

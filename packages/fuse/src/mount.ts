@@ -73,7 +73,8 @@ function mountAsRoot(options: MountOptions): number {
   } catch (error) {
     throw new MountError(`cannot mount on ${mountpoint}`, errnoOf(error))
   }
-  const fd = openDevice()
+  const fd = sys.openat(sys.AT_FDCWD, '/dev/fuse', sys.O.RDWR | sys.O.CLOEXEC | sys.O.NONBLOCK)
+  if (fd < 0) throw new MountError('cannot open /dev/fuse', -fd)
   const words = [`fd=${fd}`, `rootmode=${mode.toString(8)}`, 'user_id=0', 'group_id=0']
   if (options.allowOther !== false) words.push('allow_other')
   words.push(...mountData(options))
@@ -88,26 +89,6 @@ function mountAsRoot(options: MountOptions): number {
     sys.close(fd)
     throw new MountError(`cannot mount on ${mountpoint}`, -result)
   }
-  return fd
-}
-
-const FUSE_DEV_IOC_CLONE = 0x8004_e500
-
-/**
- * Another descriptor of the same connection. When a descriptor is closed, the kernel fails the
- * requests that were read from it, and no others. Throws MountError.
- */
-export function cloneDevice(fd: number): number {
-  const clone = openDevice()
-  const result = sys.ioctl(clone, FUSE_DEV_IOC_CLONE, Buffer.from(Uint32Array.of(fd).buffer))
-  if (result === 0) return clone
-  sys.close(clone)
-  throw new MountError('cannot clone the FUSE device', -result)
-}
-
-function openDevice(): number {
-  const fd = sys.openat(sys.AT_FDCWD, '/dev/fuse', sys.O.RDWR | sys.O.CLOEXEC | sys.O.NONBLOCK)
-  if (fd < 0) throw new MountError('cannot open /dev/fuse', -fd)
   return fd
 }
 

@@ -125,17 +125,22 @@ export class FuseBridge {
 
   serve(arrival: Arrival, ledger: Ledger | undefined): void {
     arrival.complete(ledger)
-    for (const text of arrival.saved.blocked) {
-      const message = Buffer.from(text, 'base64')
-      this.#receive(message, message.length, true)
-    }
+    const messages = arrival.saved.requests.map(text => Buffer.from(text, 'base64'))
+    const repeated = new Set(
+      messages.map(message => new Request(message, message.length, 0).unique),
+    )
+    for (const { unique } of ledger?.requests() ?? [])
+      if (!repeated.has(unique)) ledger?.dropRequest(unique)
+    for (const message of messages) this.#receive(message, message.length, true)
     this.#listen()
     this.#guard()
     this.#markReady()
   }
 
-  get canResend(): boolean {
-    return canResend(this.#state.session)
+  /** The ledger, if it has to record the requests. */
+  get #requestLedger(): Ledger | undefined {
+    const { nodes, session } = this.#state
+    return nodes.ledger === undefined || canResend(session) ? undefined : nodes.ledger
   }
 
   #listen(): void {
@@ -255,11 +260,15 @@ export class FuseBridge {
   }
 
   #receive(buffer: Buffer, length: number, copied = false): void {
-    if (this.#held !== undefined) {
-      this.#held.push(Buffer.from(buffer.subarray(0, length)))
-      return
-    }
     const request = new Request(buffer, length, this.#state.env.clock.monotonic(), copied)
+    const ledger = this.#requestLedger
+    ledger?.putRequest(request)
+    if (this.#held !== undefined) this.#held.push(request.message())
+    else if (this.#run(request) === undefined) ledger?.dropRequest(request.unique)
+  }
+
+  /** Returns undefined if the request is finished. */
+  #run(request: Request): Promise<void> | void {
     const handler = HANDLERS[request.opcode]
     if (handler === undefined) {
       if (request.opcode === Opcode.INIT) this.#initialise(request)
@@ -276,7 +285,7 @@ export class FuseBridge {
         : handler(this.#state, request)
     if (running === undefined) return
     use.running += 1
-    running.then(
+    return running.then(
       () => this.#done(request, use),
       (error: unknown) => {
         this.#crashed(request, error)
@@ -286,6 +295,7 @@ export class FuseBridge {
   }
 
   #done({ opcode, unique, nodeid }: Request, begun: GraphUse): void {
+    this.#requestLedger?.dropRequest(unique)
     if (CHANGING.has(opcode)) this.#state.changed(nodeid)
     const use = this.#carried.size === 0 ? begun : (this.#carried.get(unique) ?? begun)
     this.#carried.delete(unique)
@@ -335,9 +345,12 @@ export class FuseBridge {
   }
 
   #guard(): void {
-    const { device } = this.#state
-    // A successor's reply to the resent request ends the deadlock too.
-    const guard = new ConnectionGuard(device.mountpoint, this.canResend ? RECOVERY_SECONDS_MAX : 1)
+    const { device, nodes } = this.#state
+    // A successor's reply to the request ends the deadlock too.
+    const guard = new ConnectionGuard(
+      device.mountpoint,
+      nodes.ledger === undefined ? 1 : RECOVERY_SECONDS_MAX,
+    )
     void device.closed.then(() => guard.end())
   }
 

@@ -40,7 +40,7 @@ export interface BridgeOptions {
   readonly readAheadKib?: number
   /** Busy-poll briefly for the next request (linger.ts). Lowers latency and costs CPU time. */
   readonly linger?: boolean
-  /** After a crash, have the kernel send the unfinished requests again if it can. Otherwise they fail. */
+  /** After a crash, have the kernel send the unfinished requests again if it can. Otherwise the ledger has them. */
   readonly resend?: boolean
 }
 

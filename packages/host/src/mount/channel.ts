@@ -70,7 +70,7 @@ export class Channel {
     for (let request; (request = await this.#read<Call>()) !== undefined; ) {
       try {
         if ('descriptor' in request) {
-          handlers.descriptor(request.descriptor, fd => sys.sendDescriptor(this.#fd(), fd))
+          if (sys.sendDescriptor(this.#fd(), handlers.descriptor(request.descriptor)) < 0) break
           continue
         }
         const handler = Object.hasOwn(handlers, request.call) ? handlers[request.call] : undefined

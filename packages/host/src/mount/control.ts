@@ -2,7 +2,6 @@
 
 import { type Env, gfidText, type Timer, VERSION } from '@ashlar/core'
 import {
-  cloneDevice,
   type Departure,
   type FuseBridge,
   type FuseDevice,
@@ -11,7 +10,6 @@ import {
   type SavedMount,
   volumeAt,
 } from '@ashlar/fuse'
-import * as sys from '@ashlar/sys'
 import { RUNNING_BUILD } from '../build.ts'
 import type { Channel } from './channel.ts'
 import { exitText, type Launch } from './launch.ts'
@@ -106,7 +104,6 @@ export class MountControl {
       build: RUNNING_BUILD,
       program: succession.program,
       recovery: served.ledger === undefined ? 'off' : held,
-      resends: served.bridge.canResend,
     }
   }
 
@@ -122,7 +119,7 @@ export class MountControl {
     })
     return channel.serve({
       status: () => this.status(),
-      descriptor: (name, send) => this.#descriptor(name, send),
+      descriptor: name => this.#descriptor(name),
       watch: () => this.ending ?? new Promise(resolve => this.#watchers.set(channel, resolve)),
       remount: ({ program }) => {
         if (this.#attempt !== undefined) throw new Error('another remount is running')
@@ -140,18 +137,11 @@ export class MountControl {
     })
   }
 
-  #descriptor(name: DescriptorName, send: (fd: number) => void): void {
-    const { bridge, device, ledger } = this.#deps.served
-    if (!device.isOpen) throw new Error('the mount has ended')
-    if (name === 'ledger') {
-      if (ledger === undefined) throw new Error('the mount has no ledger')
-      return send(ledger.fd)
-    }
-    if (name === 'device' || bridge.canResend) return send(device.fd)
-    // This process's own descriptor must close with it, which fails the requests that it has read.
-    const clone = cloneDevice(device.fd)
-    send(clone)
-    sys.close(clone)
+  #descriptor(name: DescriptorName): number {
+    const { device, ledger } = this.#deps.served
+    const fd = name === 'ledger' ? ledger?.fd : device.fd
+    if (fd === undefined || !device.isOpen) throw new Error(`the mount has no ${name}`)
+    return fd
   }
 
   async #remount(program: Program): Promise<Remounted> {

@@ -32,7 +32,7 @@ export class Holder {
   #restarts: number[] = []
   #worker: Worker | undefined
   #starting: ChildProcess | undefined
-  #descriptors: { readonly spare: number; readonly ledger: number } | undefined
+  #descriptors: { readonly device: number; readonly ledger: number } | undefined
   #stopping = false
 
   constructor(env: Env, succession: Succession, restartsMax: number) {
@@ -59,7 +59,7 @@ export class Holder {
         throw new Error('the worker does not reply on its control socket')
       const { channel, status } = this.#worker
       this.#descriptors = {
-        spare: channel.descriptor('spare'),
+        device: channel.descriptor('device'),
         ledger: channel.descriptor('ledger'),
       }
       return status
@@ -141,8 +141,7 @@ export class Holder {
     const stopListening = await listenOn(socket, channel => {
       void channel.serve({
         status: () => ({ ...dead, crashed: true }),
-        descriptor: (name, send) =>
-          send(name === 'ledger' ? descriptors.ledger : descriptors.spare),
+        descriptor: name => descriptors[name],
       })
     })
     const reason = await this.#restart(dead, socket)
@@ -179,12 +178,12 @@ export class Holder {
 
   #isUnmounted({ mountpoint, device }: MountStatus): boolean {
     if (this.#descriptors === undefined) return volumeAt(mountpoint)?.device !== device
-    return sys.poll(this.#descriptors.spare, 0, 0) === sys.POLLERR
+    return sys.poll(this.#descriptors.device, 0, 0) === sys.POLLERR
   }
 
   async #unmount({ mountpoint, device }: MountStatus): Promise<number> {
     // Without a reader, a call on the mount point would wait for ever.
-    if (this.#descriptors !== undefined) sys.close(this.#descriptors.spare)
+    if (this.#descriptors !== undefined) sys.close(this.#descriptors.device)
     return volumeAt(mountpoint)?.device === device ? await unmountPath(mountpoint, true) : 0
   }
 }

@@ -24,7 +24,6 @@ export interface MountStatus {
   readonly servers: readonly Address[]
   /** The option `recover`; `unheld` if the holder has died. */
   readonly recovery: 'off' | 'on' | 'unheld'
-  readonly resends: boolean
   /** Set by a holder, which reports the last status of the dead worker. */
   readonly crashed?: true
 }
@@ -54,9 +53,8 @@ export interface Calls {
   abandon: [{ readonly reason: string }, true]
 }
 
-/** `device`: the descriptor that the worker reads. `spare`: one that only keeps the connection alive. */
-export type DescriptorName = 'device' | 'spare' | 'ledger'
+export type DescriptorName = 'device' | 'ledger'
 
 export type Handlers = {
   readonly [N in keyof Calls]?: (args: Calls[N][0]) => Calls[N][1] | Promise<Calls[N][1]>
-} & { readonly descriptor: (name: DescriptorName, send: (fd: number) => void) => void }
+} & { readonly descriptor: (name: DescriptorName) => number }

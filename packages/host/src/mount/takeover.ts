@@ -1,8 +1,7 @@
 /** Takeover: a successor's calls to its predecessor or, after a crash, to the holder. */
 
 import { delay, type Env, type Graph } from '@ashlar/core'
-import { beginRecovery, cloneDevice, FuseDevice, Ledger, type SavedMount } from '@ashlar/fuse'
-import * as sys from '@ashlar/sys'
+import { beginRecovery, FuseDevice, Ledger, type SavedMount } from '@ashlar/fuse'
 import type { Channel } from './channel.ts'
 import type { Served } from './control.ts'
 import type { MountStatus } from './protocol.ts'
@@ -55,7 +54,10 @@ export class Takeover {
   }
 
   device(): FuseDevice {
-    return this.#crash?.device ?? this.#open(this.#channel.descriptor('device'))
+    return (
+      this.#crash?.device ??
+      new FuseDevice(this.#channel.descriptor('device'), this.previous.mountpoint, this.#env.log)
+    )
   }
 
   /** Resolves when the bridge serves. */
@@ -90,14 +92,7 @@ export class Takeover {
 
   #beginRecovery(): void {
     const ledger = new Ledger(this.#channel.descriptor('ledger'))
-    const spare = this.#channel.descriptor('spare')
-    const device = this.#open(this.previous.resends ? spare : cloneDevice(spare))
-    if (device.fd !== spare) sys.close(spare)
-    this.#crash = { device, ledger, saved: ledger.afterCrash() }
-    beginRecovery(device, this.#crash.saved)
-  }
-
-  #open(fd: number): FuseDevice {
-    return new FuseDevice(fd, this.previous.mountpoint, this.#env.log)
+    const device = this.device()
+    this.#crash = { device, ledger, saved: beginRecovery(device, ledger) }
   }
 }

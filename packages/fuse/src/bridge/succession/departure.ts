@@ -58,7 +58,7 @@ export class Departure {
         .filter(node => state.removedDirectories.has(node))
         .map(({ id }) => id),
       virtual: this.#virtual.save(),
-      blocked: Array.from(state.waiting.values(), ({ message }) => message.toString('base64')),
+      requests: Array.from(state.waiting.values(), ({ message }) => message.toString('base64')),
     }
   }
 

@@ -8,6 +8,7 @@
 import type { Gfid } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { isWritable, type OpenFile } from '../files.ts'
+import { Request } from '../request.ts'
 import type { Session } from '../session.ts'
 import { MountError } from '../../mount.ts'
 import { ROOT_NODEID } from '../../protocol/constants.ts'
@@ -18,6 +19,7 @@ import { Slots } from './slots.ts'
 const FORMAT = 1
 const NODES_MAX = 4_000_000
 const FILES_MAX = 1_000_000
+const REQUESTS_MAX = 100_000
 const NAMES_BYTES = 32 * 1024 * 1024
 /** Resent requests are counted in this many cells, by their ids. */
 const RESENT_CELLS = 251
@@ -34,11 +36,14 @@ const Header = {
 } as const
 const NodeAt = { LOOKUPS: 8, MODE: 16, UID: 20, GID: 24, MARKS: 28, GFID: 32, END: 48 } as const
 const FileAt = { NODEID: 8, FLAGS: 16, PID: 20, UID: 24, GID: 28, MARKS: 32, END: 40 } as const
+/** A request that changes nothing fits, with a name of 255 bytes. */
+const RequestAt = { MESSAGE: 8, END: 320 } as const
 const FileMark = { UNFLUSHED: 1, HOLDS_LOCKS: 2, DAMAGED: 4, LOST: 8 } as const
 
 const NODES_START = 4096
 const FILES_START = NODES_START + Slots.bytesFor(NODES_MAX, NodeAt.END)
-const NAMES_START = FILES_START + Slots.bytesFor(FILES_MAX, FileAt.END)
+const REQUESTS_START = FILES_START + Slots.bytesFor(FILES_MAX, FileAt.END)
+const NAMES_START = REQUESTS_START + Slots.bytesFor(REQUESTS_MAX, RequestAt.END)
 const BYTES = NAMES_START + NAMES_BYTES
 
 export class Ledger {
@@ -47,6 +52,7 @@ export class Ledger {
   readonly #header: Float64Array
   readonly #nodes: Slots
   readonly #files: Slots
+  readonly #requests: Slots
 
   /** Throws MountError. */
   static create(): Ledger {
@@ -66,7 +72,8 @@ export class Ledger {
     if (this.#get(Header.FORMAT) > FORMAT)
       throw new MountError('a later version has made the mount')
     this.#nodes = new Slots(memory.subarray(NODES_START, FILES_START), NodeAt.END)
-    this.#files = new Slots(memory.subarray(FILES_START, NAMES_START), FileAt.END)
+    this.#files = new Slots(memory.subarray(FILES_START, REQUESTS_START), FileAt.END)
+    this.#requests = new Slots(memory.subarray(REQUESTS_START, NAMES_START), RequestAt.END)
     this.names = new NameLog(memory.subarray(NAMES_START), () => process.hrtime()[0])
   }
 
@@ -96,6 +103,28 @@ export class Ledger {
     this.#files.drop(handle)
   }
 
+  /** Requests are recorded only if the kernel cannot resend them. */
+  putRequest(request: Request): void {
+    this.#requests.put(request.unique, request, writeRequest)
+  }
+
+  dropRequest(unique: number): void {
+    this.#requests.drop(unique)
+  }
+
+  /** The highest id of a recorded request. */
+  get lastRequest(): number {
+    return this.#requests.lastId
+  }
+
+  /** The unfinished requests. Long ones are cut off. */
+  requests(): Request[] {
+    return this.#requests.map((view, at) => {
+      const message = Buffer.from(messageAt(view, at))
+      return new Request(message, message.length, 0, true)
+    })
+  }
+
   /** Returns how often the request has been resent, or less if another one has taken its cell. */
   countResend(unique: number): number {
     const at = Header.RESENT + 2 * (Math.abs(unique) % RESENT_CELLS)
@@ -112,6 +141,8 @@ export class Ledger {
   afterCrash(): SavedMount {
     if (!this.#nodes.complete || !this.#files.complete)
       throw new MountError(`the mount had more than ${NODES_MAX} inodes or ${FILES_MAX} open files`)
+    if (!this.#requests.complete)
+      throw new MountError(`more than ${REQUESTS_MAX} calls were running`)
     const records = this.#files.map(readFile)
     const nodesWith = (mark: number): Set<number> =>
       new Set(records.filter(({ marks }) => (marks & mark) !== 0).map(({ nodeid }) => nodeid))
@@ -148,13 +179,25 @@ export class Ledger {
         contents: [],
         nextHandle: this.#get(Header.VIRTUAL_HANDLE) + 1,
       },
-      blocked: [],
+      requests: [],
     }
   }
 
   #get(index: number): number {
     return this.#header[index] as number
   }
+}
+
+function messageAt(view: DataView, at: number): Uint8Array {
+  return new Uint8Array(
+    view.buffer,
+    view.byteOffset + at + RequestAt.MESSAGE,
+    RequestAt.END - RequestAt.MESSAGE,
+  )
+}
+
+function writeRequest(view: DataView, at: number, { buffer, end }: Request): void {
+  buffer.copy(messageAt(view, at), 0, 0, end)
 }
 
 function writeNode(view: DataView, at: number, node: SavedNode): void {

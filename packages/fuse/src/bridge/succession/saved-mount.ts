@@ -56,8 +56,8 @@ export interface SavedMount {
   readonly names: readonly (readonly [number, readonly string[]])[]
   readonly removedDirectories: readonly number[]
   readonly virtual: SavedVirtualNodes
-  /** Blocked lock requests as the kernel sent them, in base64. */
-  readonly blocked: readonly string[]
+  /** Requests to run again, such as blocked locks: as the kernel sent them, in base64. */
+  readonly requests: readonly string[]
 }
 
 /** By handle: the lock info in base64, which is empty if no brick has any, or an errno. */
