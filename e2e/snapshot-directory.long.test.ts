@@ -29,6 +29,8 @@ describe.skipIf(poolSkipReason() !== undefined)('a client of snapshots', () => {
     await server.gluster('volume start gv0')
     await mount('gv0', 'live', 'acl')
     await client.sh(`cd /mnt/live; mkdir -p d/e; echo old > d/e/f; ln d/e/f d/link
+      for n in opened left tenants; do mkdir -p $n/d; echo $n > $n/d/f; chmod 700 $n; done
+      mkdir -p $'open\\xff/é'; echo open > $'open\\xff/é/f'
       echo x > denied; setfacl -m u:1000:- denied; echo granted > granted; chmod 600 granted; setfacl -m u:1000:r granted`)
     await server.gluster('snapshot create s1 gv0 no-timestamp')
     await server.gluster('snapshot activate s1')
@@ -46,6 +48,21 @@ describe.skipIf(poolSkipReason() !== undefined)('a client of snapshots', () => {
       /^granted\n.*Permission denied/,
     )
     expect(await output('touch /mnt/live/.snaps/s1/new')).toContain('Read-only file system')
+  })
+
+  test('obeys the directories above, except those above a subdirectory mount', async () => {
+    await client.sh('cd /mnt/live; chmod 755 opened; mv left/d moved')
+    for (const path of ['/mnt/live/opened/d', '/mnt/live/moved']) {
+      await client.sh(`${AS_USER} cat ${path}/f; stat ${path}/.snaps/s1`)
+      expect(await output(`${AS_USER} cat ${path}/.snaps/s1/f`)).toContain('Permission denied')
+      expect(await output(`${AS_USER} ls ${path}/.snaps/s1`)).toContain('Permission denied')
+    }
+    expect(await output('cat /mnt/live/moved/.snaps/s1/f')).toBe('left\n')
+    expect(await output(`${AS_USER} cat /mnt/live/$'open\\xff/é'/.snaps/s1/f`)).toBe('open\n')
+    await mount('gv0/tenants/d', 'tenant')
+    expect(await output(`${AS_USER} cat /mnt/tenant/.snaps/s1/f; umount /mnt/tenant`)).toBe(
+      'tenants\n',
+    )
   })
 
   test('reads through a subdirectory mount and the library', async () => {

@@ -36,6 +36,7 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
+import { Ancestors } from './ancestors.ts'
 import { Listing } from './listing.ts'
 import { entryPointGfid, type Node, Nodes, type SnapshotObject, Tree } from './nodes.ts'
 import { type View, Views } from './views.ts'
@@ -73,6 +74,7 @@ interface OpenObject {
 class SnapviewServer implements Xlator {
   readonly #self: Self
   readonly #views: Views
+  readonly #ancestors: Ancestors
   readonly #nodes = new Nodes()
   readonly #opened: ContextKey<OpenObject>
   /** Of an open entry point. It stays the same until the listing starts again. */
@@ -88,6 +90,7 @@ class SnapviewServer implements Xlator {
     if (openClient === undefined) throw new Error(`${self.type} runs only in the snapshot daemon`)
     this.#self = self
     this.#views = new Views(self.env, openClient)
+    this.#ancestors = new Ancestors(this.#views)
     this.#opened = self.contextKey<OpenObject>()
     this.#listed = self.contextKey<DirentPlus[]>()
   }
@@ -106,6 +109,7 @@ class SnapviewServer implements Xlator {
     const { options, env } = this.#self
     this.#snapshots = new Map(options.snapshots.map(each => each.split('=') as [string, string]))
     this.#active = new Set(this.#snapshots.values())
+    this.#ancestors.forget()
     this.#changedAt = env.clock.wall().sec
     this.#views.keepOnly([...this.#active]).catch(onBug(env, 'closing a snapshot'))
   }
@@ -203,7 +207,13 @@ class SnapviewServer implements Xlator {
   }
 
   opendir(ctx: Ctx, { loc, fd }: FopArgs['opendir']): Promise<Reply<'opendir'>> {
-    return this.#open(ctx, loc, fd, ({ graph }, args) => graph.top.opendir(ctx, args))
+    return this.#open(
+      ctx,
+      loc,
+      fd,
+      async (view, args, tree) =>
+        (await this.#refusal(ctx, view, tree)) ?? view.graph.top.opendir(ctx, args),
+    )
   }
 
   release(fd: Fd): void {
@@ -321,6 +331,8 @@ class SnapviewServer implements Xlator {
     keys: Dict | undefined,
   ): Promise<Reply<'lookup'>> {
     return this.#onView(tree, async view => {
+      const refusal = name === '' ? undefined : await this.#refusal(ctx, view, tree)
+      if (refusal !== undefined) return refusal
       const found = await (name === ''
         ? view.lookupGfid(ctx, gfid, keys)
         : view.lookupEntry(ctx, gfid, name, keys))
@@ -328,6 +340,12 @@ class SnapviewServer implements Xlator {
       const stat = this.#nodes.show(tree, found.stat)
       return { ok: true, stat, postparent: EMPTY_IATT, xdata: aclKeys(found.xdata) }
     })
+  }
+
+  /** For each lookup and listing, because the users of a mount share the entries that lead here. */
+  async #refusal(ctx: Ctx, view: View, tree: Tree): Promise<Failure | undefined> {
+    if (ctx.uid === 0) return undefined
+    return this.#ancestors.refusal(ctx, view, tree, this.#self.options['live-volfile-id'])
   }
 
   /** ENOENT if the live directory did not exist at the time of the snapshot. */
@@ -364,7 +382,7 @@ class SnapviewServer implements Xlator {
     ctx: Ctx,
     loc: Loc,
     fd: Fd,
-    open: (view: View, args: { loc: Loc; fd: Fd }) => Promise<Reply<'open'>>,
+    open: (view: View, args: { loc: Loc; fd: Fd }, tree: Tree) => Promise<Reply<'open'>>,
   ): Promise<Reply<'open'>> {
     return this.#onNode<Reply<'open'>>(
       ctx,
@@ -372,7 +390,7 @@ class SnapviewServer implements Xlator {
       () => ({ ok: true }),
       async (view, inner, tree) => {
         const own = view.graph.openFd(inner.inode, fd)
-        const reply = await open(view, { loc: inner, fd: own })
+        const reply = await open(view, { loc: inner, fd: own }, tree)
         if (!reply.ok) {
           own.unref()
           return reply
