@@ -1,16 +1,9 @@
 /** The fops that change a file's size or blocks. Only growth is charged, so overwrites always pass. */
 
-import {
-  type Ctx,
-  Errno,
-  failure,
-  type Failure,
-  type Iatt,
-  type Inode,
-  isUserPid,
-} from '@ashlar/core'
+import { type Ctx, Errno, failure, type Failure, type Iatt, type Inode } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { BrickQuota } from './brick-quota.ts'
+import { isCharged } from './enforcer.ts'
 import { type TrackedFile, wholeBlocks } from './ledger.ts'
 import { bytesWithin, reservedRanges } from './reserved.ts'
 
@@ -35,7 +28,7 @@ export async function changeData<R extends DataReply>(
   if (file === undefined) return call()
   for (const parent of file.parents) handBack.flag(parent)
   const accounts = quota.accounts.containing(file.parents)
-  const charged = length > 0 && isUserPid(ctx.pid) && accounts.length > 0
+  const charged = length > 0 && isCharged(ctx) && accounts.length > 0
   const start = offset === AT_END ? file.size : offset
   const growth = {
     bytes: charged ? growthOf(quota, file, start, length) : 0,

@@ -3,7 +3,16 @@
  * elsewhere. It gets new totals when it has used its share of the room, and before it refuses a fop.
  */
 
-import { assert, delay, type Gfid, gfidText, Mutex } from '@ashlar/core'
+import {
+  assert,
+  type Ctx,
+  delay,
+  type Gfid,
+  gfidText,
+  isUserPid,
+  Mutex,
+  SpecialPid,
+} from '@ashlar/core'
 import type { Account } from './account.ts'
 import type { Accounts } from './accounts.ts'
 import type { Tracked } from './ledger.ts'
@@ -159,4 +168,9 @@ export class Enforcer {
     for (const { reserved } of accounts) addUsage(reserved, growth)
     return true
   }
+}
+
+/** Heals and migrations copy data that the volume has. Geo-replication brings that of another pool. */
+export function isCharged({ pid }: Ctx): boolean {
+  return isUserPid(pid) || pid === SpecialPid.GSYNCD
 }

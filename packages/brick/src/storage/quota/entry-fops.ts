@@ -6,7 +6,6 @@ import {
   type Failure,
   type FopArgs,
   hasLinktoMode,
-  isUserPid,
   LINKTO_KEY,
   type Loc,
   type OnLoc,
@@ -16,6 +15,7 @@ import { SHARD_MARKER_DIRECTORY_GFID } from '@ashlar/formats'
 import { DIRECTORY_HEAL_KEY } from '../posix/rename.ts'
 import type { BrickQuota } from './brick-quota.ts'
 import { OVER_QUOTA } from './data-fops.ts'
+import { isCharged } from './enforcer.ts'
 import type { Tracked } from './ledger.ts'
 import type { Usage } from './protocol.ts'
 import { ONE_DIRECTORY } from './scan.ts'
@@ -37,7 +37,7 @@ export async function createFile<R extends Ok>(
   const marker = loc.pargfid === SHARD_MARKER_DIRECTORY_GFID
   const linkto = xdata?.has(LINKTO_KEY) === true && hasLinktoMode({ mode: mode | S_IFREG })
   if (existing === undefined)
-    return create(quota, loc, !isUserPid(ctx.pid) || linkto || marker ? undefined : ONE_FILE, call)
+    return create(quota, loc, !isCharged(ctx) || linkto || marker ? undefined : ONE_FILE, call)
   quota.handBack.flag(loc.pargfid)
   const reply = await holding(quota, [existing], call)
   if (reply.ok && existing.kind === 'file') quota.ledger.changed(existing)
@@ -63,12 +63,7 @@ export async function mkdir<R extends Ok>(
     if (source !== undefined && source.gfid === gfid) return move(quota, source, oldloc, loc, call)
   }
   const markers = xdata?.getGfid('gfid-req') === SHARD_MARKER_DIRECTORY_GFID
-  return create(
-    quota,
-    loc,
-    !isUserPid(ctx.pid) || heals || markers ? undefined : ONE_DIRECTORY,
-    call,
-  )
+  return create(quota, loc, !isCharged(ctx) || heals || markers ? undefined : ONE_DIRECTORY, call)
 }
 
 export async function link<R extends Ok>(
@@ -79,7 +74,7 @@ export async function link<R extends Ok>(
 ): Promise<R | Failure> {
   const file = quota.ledger.file(oldloc.inode)
   if (file === undefined) return call()
-  if (isUserPid(ctx.pid) && !(await quota.enforcer.admitMove(file, file.parents, newloc.pargfid)))
+  if (isCharged(ctx) && !(await quota.enforcer.admitMove(file, file.parents, newloc.pargfid)))
     return OVER_QUOTA
   quota.handBack.flag(newloc.pargfid)
   const reply = await call()
@@ -111,7 +106,7 @@ export async function rename<R extends Ok>(
   call: Call<R>,
 ): Promise<R | Failure> {
   let source = quota.ledger.entry(oldloc)
-  if (source !== undefined && isUserPid(ctx.pid) && oldloc.pargfid !== newloc.pargfid) {
+  if (source !== undefined && isCharged(ctx) && oldloc.pargfid !== newloc.pargfid) {
     const inside = source.kind === 'file' ? source.parents : [source.parent]
     if (!(await quota.enforcer.admitMove(source, inside, newloc.pargfid))) return OVER_QUOTA
     source = quota.ledger.entry(oldloc)
