@@ -21,6 +21,7 @@ import type { EtcdCluster, Member } from './etcd/cluster.ts'
 import { nextVoterStep, type VoterStep } from './etcd/voters.ts'
 import { leads } from './leader.ts'
 import { JOIN_MS_MAX } from './probe.ts'
+import { recoverIfComplete } from './recovery.ts'
 import type { Takeover } from './takeover.ts'
 
 const INTERVAL_MS = 2_000
@@ -90,6 +91,7 @@ export class Keeper {
     state.flush()
     if (this.#isRemoved()) this.#deps.sync.leave('the pool no longer lists it')
     await this.#dissolveIfAlone()
+    if (etcd.hasLostPromotions) await recoverIfComplete(this.#pool, this.#deps)
     await etcd.keepRunning()
     if (state.frozen) return this.#deps.takeover.step()
     // A server that was restored from a backup must catch up before it commits anything.

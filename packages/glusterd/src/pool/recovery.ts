@@ -1,6 +1,7 @@
 /**
  * `pool recover`: founds a new epoch from the newest reachable copy when etcd's quorum is lost for
- * good. It is never automatic: both sides of a partition would recover, and diverge.
+ * good. It is never automatic while a server is unreachable: both sides of a partition would recover,
+ * and diverge.
  */
 
 import { ManagementError } from '@ashlar/contract'
@@ -8,6 +9,7 @@ import { PeerState } from '../model/definition/definition.ts'
 import type { PoolContext } from './context.ts'
 import type { CopySync } from './copy-sync.ts'
 import { foundEpoch } from './founding.ts'
+import { leads } from './leader.ts'
 import { RECHECK } from './procedures.ts'
 import type { Takeover } from './takeover.ts'
 
@@ -38,6 +40,21 @@ export async function recover(
   const reachable = links.all().filter(link => link.responsive)
   await Promise.allSettled(reachable.map(link => link.call(RECHECK, {}, NOTIFY_MS_MAX)))
   await links.check()
+}
+
+/** For an etcd that cannot start again. With every server's copy at hand, no acknowledged change is lost. */
+export async function recoverIfComplete(
+  pool: PoolContext,
+  deps: Parameters<typeof recover>[1],
+): Promise<void> {
+  const { links, store, env } = pool
+  const mayRecover = (): boolean =>
+    leads(pool, 'pool') &&
+    links.all().every(link => link.responsive) &&
+    store.divergence === undefined
+  if (!mayRecover() || (await hasQuorum(pool)) || !mayRecover()) return
+  env.log.warning('etcd cannot read its members after an upgrade; starting a new cluster')
+  await recover(pool, deps, true)
 }
 
 async function hasQuorum({ store }: PoolContext): Promise<boolean> {

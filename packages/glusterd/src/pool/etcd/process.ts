@@ -17,6 +17,7 @@ import { ARCHITECTURE_OVERRIDE, findEtcd, minorOf } from './program.ts'
 import * as fs from 'node:fs'
 
 const DATA_DIRECTORY_FLAG = '--data-dir='
+const OUTPUT_BYTES_MAX = 65_536
 
 export interface EtcdLaunch {
   /** Holds the data and the certificates of one member. */
@@ -38,6 +39,8 @@ export class EtcdProcess {
   readonly #state: Pick<LocalState, 'serverId'>
   readonly #pidFile: string
   #pid: number | undefined
+  /** The size of the log before the last start by this glusterd. */
+  #logOffset: number | undefined
 
   constructor(settings: Settings, env: Env, state: Pick<LocalState, 'serverId'>) {
     this.#settings = settings
@@ -58,6 +61,19 @@ export class EtcdProcess {
     return this.#pid === undefined ? undefined : this.#directoryOf(this.#pid)
   }
 
+  /** The beginning of the log of the last process, if that has exited. */
+  get exitOutput(): string {
+    const exited = this.directory === undefined && fs.existsSync(this.logFile)
+    if (!exited || this.#logOffset === undefined) return ''
+    const buffer = Buffer.alloc(OUTPUT_BYTES_MAX)
+    const log = fs.openSync(this.logFile, 'r')
+    try {
+      return buffer.toString('utf8', 0, fs.readSync(log, buffer, { position: this.#logOffset }))
+    } finally {
+      fs.closeSync(log)
+    }
+  }
+
   /** Resolves when the process exists, not when it serves requests. */
   async start(launch: EtcdLaunch): Promise<void> {
     const { runDirectory, etcdProgram } = this.#settings
@@ -72,6 +88,7 @@ export class EtcdProcess {
     fs.symlinkSync(program.path, link)
     const log = fs.openSync(this.logFile, 'a', 0o600)
     try {
+      this.#logOffset = fs.fstatSync(log).size
       const child = spawn(link, this.#flags(launch, program.version), {
         cwd: '/',
         detached: true,

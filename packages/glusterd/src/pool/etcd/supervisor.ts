@@ -65,6 +65,16 @@ export class EtcdSupervisor {
     })
   }
 
+  /**
+   * etcd 3.5.1 to 3.5.19 do not save the promotion of a learner where 3.6 reads it, and 3.6 then
+   * refuses to start (https://github.com/etcd-io/etcd/issues/19557).
+   */
+  get hasLostPromotions(): boolean {
+    const current = this.#current()
+    if (current === undefined || !hasData(current.directory)) return false
+    return this.#process.exitOutput.includes('too many learner member')
+  }
+
   /** Needs no quorum: deletes obsolete members, and restarts the current one if it has data. */
   keepRunning(): Promise<void> {
     return this.#mutex.run(async () => {
