@@ -266,7 +266,11 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     await second.startGlusterd()
     await until('it listens', WAIT_MS_MAX, async () => (await statusOn(second, valid)) === '200')
     expect(await statusOn(second, revoked)).toBe('401')
-    expect(await statusOn(first, revoked)).toBe('200')
+    await until(
+      'server1 rejects it too',
+      WAIT_MS_MAX,
+      async () => (await statusOn(first, revoked)) === '401',
+    )
 
     await first.sh('kill -CONT $(cat /run/gluster/etcd.pid)')
     await until('server1 has the revocation', WAIT_MS_MAX, async () => {

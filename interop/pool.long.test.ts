@@ -88,7 +88,10 @@ describe.skipIf((obstacle ?? poolSkipReason()) !== undefined)('pools', { timeout
     await client.sh('echo one > /mnt/f')
     await server.gluster('client revoke web1')
     await expect(client.sh('cat /mnt/f')).rejects.toThrow(/not connected|No such file/)
-    await client.sh(`umount -l /mnt || :; ${await install('reader gv0 read-only')}
+    const reader = await install('reader gv0 read-only')
+    // Its file now has only the previous authority.
+    await server.gluster('client authority replace')
+    await client.sh(`umount -l /mnt || :; ${reader}
       touch /var/lib/glusterd/secure-access; mount -t glusterfs server1:/gv0 /mnt`)
     expect(await client.sh('cat /mnt/f')).toBe('one\n')
     await expect(client.sh('rm /mnt/f')).rejects.toThrow('Read-only file system')

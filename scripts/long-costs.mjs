@@ -33,6 +33,7 @@ export const LONG_COSTS = {
   'e2e/npm-package.long.test.ts': { 'tarball': IN_EVERY_RUN, 'git URL a global': 100, rest: 100 },
   'e2e/outages.long.test.ts': { 'arbiter': 90, rest: 90 },
   'e2e/overview.long.test.ts': 50,
+  'e2e/peer-changes.long.test.ts': 80,
   'e2e/pool-crashes.long.test.ts': {
     'server1 during the first probe': 90,
     'server2 during the first probe': 70,
@@ -89,6 +90,7 @@ export const LONG_COSTS = {
   'e2e/torture-seeds.long.test.ts': 200,
   'e2e/torture.long.test.ts': 350,
   'e2e/upgrade.long.test.ts': 'it builds the previous release from git history, in about 300 s',
+  'e2e/withdrawal.long.test.ts': 180,
   'interop/ansible.long.test.ts': '.ci/run does not install Ansible',
   'interop/bitrot.long.test.ts': 50,
   'interop/command-lines.long.test.ts': 120,

@@ -50,6 +50,24 @@ export type SecureVolumeRequest = z.infer<typeof secureVolumeRequest>
 export const volumeSecurity = z.object({ name: z.string(), secure: z.boolean(), warnings })
 export type VolumeSecurity = z.infer<typeof volumeSecurity>
 
+export const renewClientRequest = createClientRequest.pick({ days: true })
+
+export const clientAuthority = z.object({
+  /** The name of the authority that issues credentials; null before its first use. */
+  current: z.string().nullable(),
+  /** The name of the authority that is still trusted until it is retired. */
+  previous: z.string().nullable(),
+  /** The clients that have no credentials of the current authority. */
+  outdatedClients: z.array(z.string()),
+  warnings,
+})
+export type ClientAuthority = z.infer<typeof clientAuthority>
+
+export const clientAuthorityRequest = z.object({
+  /** Go on although some clients could not reconnect. */
+  force: z.boolean().default(false),
+})
+
 export const CLIENT_OPERATIONS = tagged('clients', {
   secureVolume: {
     method: 'POST',
@@ -72,6 +90,34 @@ export const CLIENT_OPERATIONS = tagged('clients', {
     body: createClientRequest,
     status: 201,
     reply: createdClient,
+  },
+  renewClient: {
+    method: 'POST',
+    path: '/v1/clients/:name/renew',
+    summary: 'Issues new credentials for a client. Its connections stay open.',
+    body: renewClientRequest,
+    reply: createdClient,
+  },
+  getClientAuthority: {
+    method: 'GET',
+    path: '/v1/client-authority',
+    summary: 'The authorities of secure volumes, and the clients that need new credentials.',
+    access: 'read-only',
+    reply: clientAuthority,
+  },
+  replaceClientAuthority: {
+    method: 'POST',
+    path: '/v1/client-authority/replace',
+    summary: 'Creates a new authority. The previous one stays trusted until it is retired.',
+    body: clientAuthorityRequest,
+    reply: clientAuthority,
+  },
+  retireClientAuthority: {
+    method: 'POST',
+    path: '/v1/client-authority/retire',
+    summary: 'Ends the trust in the previous authority.',
+    body: clientAuthorityRequest,
+    reply: clientAuthority,
   },
   revokeClient: {
     method: 'DELETE',

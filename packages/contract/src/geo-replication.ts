@@ -118,8 +118,21 @@ export const geoAttachRequest = z.object({
   failback: z.boolean(),
   /** With `failback`: the space that is used on the file systems of the caller's bricks. */
   usedBytes: z.number().optional(),
+  /** The caller stores the reply's `token`. */
+  acceptsToken: z.boolean().optional(),
 })
 export type GeoAttachRequest = z.infer<typeof geoAttachRequest>
+
+export const geoAttachment = geoSecondary.extend({
+  /** Replaces the invitation's token if the caller has displaced another primary. */
+  token: z
+    .string()
+    .regex(/^\w{1,128}$/)
+    .optional(),
+  /** The secondary is a secure volume. Absent in 0.2.0. */
+  secure: z.boolean().optional(),
+})
+export type GeoAttachment = z.infer<typeof geoAttachment>
 
 /** `name` is that of the primary's snapshot, which the secondary now equals. */
 export const geoSnapshotRequest = z.object({ name: z.string().max(255), id: z.uuid() })
@@ -181,7 +194,7 @@ export const GEO_OPERATIONS = tagged('geo-replication', {
     access: 'public',
     bodyBytesMax: 4096,
     body: geoAttachRequest,
-    reply: geoSecondary,
+    reply: geoAttachment,
   },
   snapshotGeoSecondary: {
     method: 'POST',

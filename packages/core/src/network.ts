@@ -89,8 +89,8 @@ export interface PeerCertificate {
   readonly name: string
   /** SHA-256 of the certificate. */
   readonly fingerprint: string
-  /** The last second of its validity, since 1970. */
-  readonly validToSec: number
+  /** Why its open connection must end, by the present time and the accepting side's present files. */
+  readonly recheck: (settings: TlsSettings) => string | undefined
   /** Set if the pool's authority has issued it. */
   readonly poolRole: 'server' | 'client' | undefined
 }

@@ -33,6 +33,8 @@ const USER_PROCESS = /^(fuse|gfapi)/
 export interface BrickAccess {
   /** The brick enforces the volfile that glusterd has now. */
   readonly current: boolean
+  /** It verifies the certificates of open connections again. Absent in 0.2.0. */
+  readonly rechecks?: true
   /** The connected clients, except the servers' own processes. */
   readonly users: readonly {
     address: string
@@ -84,7 +86,7 @@ export class BrickDiagnostics {
         credentials: each.announcedName,
         fingerprint: each.announcedFingerprint,
       }))
-    return { current, users }
+    return { current, rechecks: true, users }
   }
 
   'locate-log'(): { file: string } {

@@ -2,14 +2,14 @@ import { parseOptions, type PeerCertificate } from '@ashlar/core'
 import { FakeClock } from '@ashlar/testkit'
 import { describe, expect, test, vi } from 'vitest'
 import { serverOptions } from './options.ts'
-import { certificateRefusal, closeAtExpiry, EXPIRY_CHECK_MS } from './secure-volume.ts'
+import { certificateRefusal, EXPIRY_CHECK_MS, watchCertificate } from './secure-volume.ts'
 
 const TLS = { 'transport.socket.ssl-enabled': 'on' }
 const SECURE = { ...TLS, 'transport.socket.ssl-pool-authority': 'on', 'read-only-clients': 'AA' }
 const listed: PeerCertificate = {
   name: 'web1',
   fingerprint: 'AA',
-  validToSec: 0,
+  recheck: () => undefined,
   poolRole: 'client',
 }
 const revoked: PeerCertificate = { ...listed, fingerprint: 'BB' }
@@ -30,15 +30,17 @@ test.each([
 describe('a connection whose certificate expires', () => {
   const LIFETIME_MS = 3 * EXPIRY_CHECK_MS
 
-  function watched(poolRole: PeerCertificate['poolRole']) {
+  function watched() {
     const clock = new FakeClock()
     const close = vi.fn<(reason: string) => void>()
-    const certificate = { ...listed, poolRole, validToSec: clock.wall().sec + LIFETIME_MS / 1000 }
-    return { clock, close, timer: closeAtExpiry({ certificate, close }, clock) }
+    const end = clock.monotonic() + LIFETIME_MS
+    const recheck = () => (clock.monotonic() > end ? 'its credentials have expired' : undefined)
+    const connection = { certificate: { ...listed, recheck }, close }
+    return { clock, close, timer: watchCertificate(connection, clock, () => ({ depth: 1 })) }
   }
 
-  test('is closed if it is a client’s', () => {
-    const { clock, close } = watched('client')
+  test('is closed', () => {
+    const { clock, close } = watched()
     clock.advance(LIFETIME_MS)
     expect(close).not.toHaveBeenCalled()
     clock.advance(EXPIRY_CHECK_MS)
@@ -46,14 +48,10 @@ describe('a connection whose certificate expires', () => {
   })
 
   test('is not watched after it has closed', () => {
-    const { clock, close, timer } = watched('client')
+    const { clock, close, timer } = watched()
     clock.advance(LIFETIME_MS)
     timer?.cancel()
     clock.advance(EXPIRY_CHECK_MS)
     expect(close).not.toHaveBeenCalled()
-  })
-
-  test('stays if it is a server’s, or has GlusterFS’s TLS', () => {
-    expect([watched('server').timer, watched(undefined).timer]).toEqual([undefined, undefined])
   })
 })

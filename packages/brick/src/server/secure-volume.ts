@@ -1,12 +1,18 @@
 /** Which certificates a secure volume admits: those of the pool's servers, and of its listed clients. */
 
-import type { Clock, OptionValues, PeerCertificate, Timer } from '@ashlar/core'
+import {
+  type Clock,
+  type OptionValues,
+  type PeerCertificate,
+  type Timer,
+  type TlsSettings,
+} from '@ashlar/core'
 import type { ServerConnection } from '@ashlar/transport'
 import type { ServerOptions } from './options.ts'
 
 type Options = OptionValues<ServerOptions>
 
-/** The expiry is polled, because the wall clock can be stepped. */
+/** Certificates are polled, because the wall clock can be stepped and files can be replaced. */
 export const EXPIRY_CHECK_MS = 10_000
 
 /** Undefined if the certificate gives no reason to refuse the connection. */
@@ -26,15 +32,18 @@ export function certificateRefusal(
   return `client ${JSON.stringify(certificate.name)} is revoked, or was not created for this volume`
 }
 
-/** Closes a client's connection when its credentials have expired. Undefined for other peers. */
-export function closeAtExpiry(
+/** Closes a connection whose certificate has expired, is revoked or has lost its authority. */
+export function watchCertificate(
   connection: Pick<ServerConnection, 'certificate' | 'close'>,
   clock: Clock,
+  tls: () => TlsSettings | undefined,
 ): Timer | undefined {
   const { certificate } = connection
-  if (certificate?.poolRole !== 'client') return undefined
+  if (certificate === undefined) return undefined
   const check = (): void => {
-    if (clock.wall().sec > certificate.validToSec) connection.close('its credentials have expired')
+    const settings = tls()
+    const problem = settings && certificate.recheck(settings)
+    if (problem !== undefined) connection.close(problem)
     else timer = clock.after(EXPIRY_CHECK_MS, check)
   }
   let timer = clock.after(EXPIRY_CHECK_MS, check)

@@ -67,7 +67,7 @@ import { HostMatcher } from './host-matcher.ts'
 import { Liveness } from './liveness/index.ts'
 import type { ServerOptions } from './options.ts'
 import { isFailure, structureOf } from './replies.ts'
-import { certificateRefusal, closeAtExpiry, isReadOnly } from './secure-volume.ts'
+import { certificateRefusal, isReadOnly, watchCertificate } from './secure-volume.ts'
 import {
   type PendingCall,
   pendingCall,
@@ -566,7 +566,9 @@ export class Server implements Xlator {
     connection.session = result
     connection.trusted()
     result.session.healSerial = this.#liveness.heals.publish()
-    result.session.expiry = closeAtExpiry(connection, env.clock)
+    result.session.expiry = watchCertificate(connection, env.clock, () =>
+      tlsOf(this.#self.options, env.network),
+    )
     this.#clients.set(client, result)
     env.log.info('a client is admitted', { client, brick: result.brick.child.name })
     const reply = setvolumeReply(graph.process.uuid, graph.volumeId)

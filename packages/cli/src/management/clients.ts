@@ -1,5 +1,6 @@
 /** `gluster volume secure` and `gluster client`. */
 
+import type { ClientAuthority } from '@ashlar/contract'
 import { type Command, UsageError } from '../command.ts'
 import type { GrammarRow } from '../grammar.ts'
 import { report, table } from './output.ts'
@@ -58,6 +59,47 @@ const revoke: Command = input => {
   ])
 }
 
+const renew: Command = input => {
+  const [name, ...rest] = input.words
+  if (name === undefined) throw new UsageError('')
+  const days = countOf(keywords(rest, { valued: ['days'] }), 'days')
+  const request = input.api.call('renewClient', { name, body: { days } })
+  return report(input, { title: 'client renew', key: 'client' }, request, ({ credentials }) => [
+    credentials.trimEnd(),
+  ])
+}
+
+const authorityStatus: Command = input => {
+  keywords(input.words, {})
+  const request = input.api.call('getClientAuthority')
+  return report(
+    input,
+    { title: 'client authority status', key: 'authority' },
+    request,
+    authorityLines,
+  )
+}
+
+function authorityStep(step: 'replace' | 'retire'): Command {
+  const title = `client authority ${step}`
+  return input => {
+    const force = keywords(input.words, { flags: ['force'] }).has('force')
+    const request = input.api.call(`${step}ClientAuthority`, { body: { force } })
+    return report(input, { title, key: 'authority' }, request, reply => [
+      `${title}: success`,
+      ...authorityLines(reply),
+    ])
+  }
+}
+
+function authorityLines({ current, previous, outdatedClients }: ClientAuthority): string[] {
+  return [
+    `Authority: ${current ?? '-'}`,
+    `Trusted until it is retired: ${previous ?? '-'}`,
+    `Clients to renew: ${outdatedClients.join(', ') || '-'}`,
+  ]
+}
+
 function row(words: string, rest: string, help: string, run: Command): GrammarRow {
   return { words, pattern: `${words} ${rest}`.trim(), help, helpClass: 'client', run }
 }
@@ -80,4 +122,23 @@ export const CLIENT_ROWS: readonly GrammarRow[] = [
   ),
   row('client list', '', 'show the clients, their volumes and their expiry', list),
   row('client revoke', '<NAME>', 'revoke the credentials of a client, and disconnect it', revoke),
+  row('client renew', '<NAME> [days <COUNT>]', 'print new credentials for a client', renew),
+  row(
+    'client authority status',
+    '',
+    'show the authority of secure volumes, and the clients to renew',
+    authorityStatus,
+  ),
+  row(
+    'client authority replace',
+    '[force]',
+    'create a new authority, and trust both',
+    authorityStep('replace'),
+  ),
+  row(
+    'client authority retire',
+    '[force]',
+    'stop trusting the previous authority',
+    authorityStep('retire'),
+  ),
 ]

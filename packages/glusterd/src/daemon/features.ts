@@ -1,7 +1,6 @@
 /** The features of this release, and the parts that several of them share. */
 
 import type { PoolEvent } from '@ashlar/contract'
-import { CarriedRevocations } from '../features/access/carried-revocations.ts'
 import { clientsFeature } from '../features/access/clients/index.ts'
 import { accessFeature } from '../features/access/index.ts'
 import { bricksFeature } from '../features/bricks/index.ts'
@@ -44,14 +43,13 @@ export function createFeatures(
   const healer = new HealService(context)
   const events = new EventService(context)
   const inventory = new Inventory(context)
-  const revocations = new CarriedRevocations(context.pool.state)
   const snapshots = snapshotsFeature(context, occurrences => events.journal.record(occurrences))
   return [
     serverFeature(context, local),
-    accessFeature(context, revocations, (gate, https) =>
+    accessFeature(context, (gate, https) =>
       buildApi(context.pool.env, context.features, gate, https),
     ),
-    clientsFeature(context, revocations),
+    clientsFeature(context),
     peersFeature(context),
     volumesFeature(context),
     bricksFeature(context),

@@ -9,6 +9,7 @@ import type { EtcdSupervisor } from './etcd/supervisor.ts'
 import type { Hosts } from './hosts.ts'
 import type { PeerLinks } from './peer-links.ts'
 import type { PoolStore } from './pool-store.ts'
+import type { Revocations } from './revocations.ts'
 import type { PoolClient } from './transport/client.ts'
 import type { ServerIdentity } from './transport/identity.ts'
 
@@ -17,6 +18,7 @@ export interface PoolContext {
   readonly settings: Settings
   readonly state: LocalState
   readonly store: PoolStore
+  readonly revocations: Revocations
   readonly hosts: Hosts
   readonly identity: ServerIdentity
   readonly client: PoolClient

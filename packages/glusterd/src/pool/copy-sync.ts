@@ -4,15 +4,23 @@
  * makes this server leave the pool when a peer reports that it was detached.
  */
 
+import { isDeepStrictEqual } from 'node:util'
 import { Mutex } from '@ashlar/core'
 import { type Definition, emptyDefinition, PeerState } from '../model/definition/definition.ts'
-import { type Epoch, hasDiverged, isAhead, type Position } from '../model/definition/epoch.ts'
+import {
+  type Epoch,
+  hasDiverged,
+  isAhead,
+  isConflict,
+  type Position,
+} from '../model/definition/epoch.ts'
 import { commitAt, isFork } from '../model/definition/lineage.ts'
+import { TOMBSTONES } from '../model/definition/tombstones.ts'
 import { deserialize, serialize } from '../store/records.ts'
 import type { PoolContext } from './context.ts'
 import { FORMAT_ANNOUNCEMENT } from './format.ts'
 import type { PeerLink } from './peer-link.ts'
-import { FETCH, PING, RECHECK } from './procedures.ts'
+import { FETCH, PING, RECHECK, REVOKE } from './procedures.ts'
 import type { Target } from './transport/client.ts'
 import { handle, type Handler, type ReplyOf } from './transport/procedure.ts'
 
@@ -23,6 +31,8 @@ export class CopySync {
   readonly onDiverged: ((next: Definition) => void)[] = []
   readonly #pool: PoolContext
   readonly #mutex = new Mutex()
+  /** The position of each rival copy whose revocations have been adopted. */
+  readonly #adopted = new WeakMap<PeerLink, Position>()
 
   constructor(pool: PoolContext) {
     this.#pool = pool
@@ -30,12 +40,13 @@ export class CopySync {
 
   readonly handlers: readonly Handler[] = [
     handle(PING, (_request, { uuid, fingerprint, address }): ReplyOf<typeof PING> => {
-      const { state, links, etcd } = this.#pool
+      const { state, links, etcd, revocations } = this.#pool
       if (uuid !== undefined) {
         links.get(uuid)?.heardFrom(address)
         return {
           standing: 'member',
           position: state.position,
+          revoked: [...revocations.pending],
           etcd: etcd.version,
           ...FORMAT_ANNOUNCEMENT,
         }
@@ -48,6 +59,11 @@ export class CopySync {
       const { epoch, definition } = this.#pool.state
       if (epoch === undefined) throw new Error('only the members of an epoch are authenticated')
       return { epoch, definition: serialize(definition) }
+    }),
+    handle(REVOKE, ({ ids }) => {
+      const { revocations } = this.#pool
+      revocations.add(ids)
+      return { saveFailure: revocations.saveFailure }
     }),
     handle(RECHECK, async () => {
       await this.#pool.links.check()
@@ -70,10 +86,23 @@ export class CopySync {
       if (links.all().every(each => each.standing === 'unknown')) this.leave('the probe was undone')
     }
     if (standing !== 'member' || position === undefined) return
-    if (isAhead(position, state.position)) return this.reach(position, link)
-    const own = commitAt(state.definition.lineage, position.generation)
-    const comparable = position.epochId === state.position.epochId && own !== undefined
-    link.forked = comparable && (position.commit ?? own) !== own
+    this.#pool.revocations.add(link.revoked)
+    if (isAhead(position, state.position)) await this.reach(position, link)
+    else {
+      const own = commitAt(state.definition.lineage, position.generation)
+      const comparable = position.epochId === state.position.epochId && own !== undefined
+      link.forked = comparable && (position.commit ?? own) !== own
+    }
+    if (link.forked || isConflict(position, state.position))
+      await this.#adoptRevocations(link, position)
+  }
+
+  /** Neither of two rival copies replaces the other until the operator chooses one. */
+  async #adoptRevocations(link: PeerLink, position: Position): Promise<void> {
+    if (isDeepStrictEqual(this.#adopted.get(link), position)) return
+    const { definition } = await link.call(FETCH, {}, FETCH_MS_MAX)
+    this.#pool.revocations.add(TOMBSTONES.read(deserialize(definition)))
+    this.#adopted.set(link, position)
   }
 
   /** Fetches the peer's copy unless the local one has reached `position`. */
@@ -107,6 +136,7 @@ export class CopySync {
     if (diverged) {
       const file = state.copyFile.keepDiverged({ definition: state.definition, epoch: state.epoch })
       env.log.error('the pool was recovered without changes that this server had', { file })
+      this.#pool.revocations.carryInto(definition)
       for (const listener of this.onDiverged) listener(definition)
     }
     state.commit({ definition, epoch })
@@ -119,6 +149,7 @@ export class CopySync {
     const { state, identity, env } = this.#pool
     state.commit({ definition: emptyDefinition(state.definition.opVersion), epoch: undefined })
     identity.discard()
+    this.#pool.revocations.clear()
     env.log.info('this server has left the pool', { reason })
   }
 }

@@ -36,6 +36,8 @@ export class PeerLink {
   /** This server's membership according to the peer's last reply. */
   standing: ReplyOf<typeof PING>['standing'] | undefined
   position: Position | undefined
+  /** The ids of its revocations that are not committed, according to its last reply. */
+  revoked: readonly string[] = []
   /** The newest format of the pool's state that it reads, according to its last reply. */
   format = 1
   /** Its copy and the local one are forks of each other. */
@@ -55,6 +57,10 @@ export class PeerLink {
   #pause = new AbortController()
   /** Aborts the calls in flight when the heartbeat fails. */
   #connection = abortable()
+  /** The address of the peer's last heartbeat. */
+  #source: string | undefined
+  /** Called when that address changes. */
+  #moved = (): void => undefined
   #stopped = false
 
   constructor(peer: Peer, deps: PeerLinkDeps) {
@@ -100,7 +106,13 @@ export class PeerLink {
   /** The peer has called from `address` with its key. */
   heardFrom(address: string): void {
     if (!this.addresses.has(address)) this.addresses = new Set([...this.addresses, address])
-    if (!this.connected) void this.check()
+    const moved = (this.#source ?? address) !== address
+    this.#source = address
+    if (moved) {
+      this.#dropIdle()
+      this.#moved()
+    }
+    if (moved || !this.connected) void this.check()
   }
 
   /** Rejects with UnreachableError at the timeout, or as soon as the heartbeat fails. */
@@ -150,6 +162,7 @@ export class PeerLink {
       await this.#ping()
     } catch (error) {
       failure = (error as Error).message
+      this.#dropIdle()
       this.#nameIndex += 1
     }
     this.#pingSentAt = undefined
@@ -170,9 +183,13 @@ export class PeerLink {
   async #ping(): Promise<void> {
     if (this.peer.fingerprint === undefined) return this.#connectToManagementPort()
     try {
-      const reply = await this.call(PING, {}, this.connected ? PING_MS_MAX : PROMPT_MS_MAX)
+      const send = () => this.call(PING, {}, this.connected ? PING_MS_MAX : PROMPT_MS_MAX)
+      const moved = new Promise<undefined>(resolve => (this.#moved = () => resolve(undefined)))
+      // A heartbeat to the old address gets no reply.
+      const reply = (await Promise.race([send(), moved])) ?? (await send())
       this.standing = reply.standing
       this.position = reply.position
+      this.revoked = reply.revoked ?? []
       this.etcdVersion = reply.etcd
       this.format = announcedFormat(reply)
     } catch (error) {
@@ -182,6 +199,11 @@ export class PeerLink {
       throw error
     }
     if (this.standing !== 'member') throw new Error('it does not know this server as a member')
+  }
+
+  #dropIdle(): void {
+    const { fingerprint } = this.peer
+    if (fingerprint !== undefined) this.#deps.client.dropIdle({ host: this.host, fingerprint })
   }
 
   /** A server that still runs GlusterFS has no pool API. */

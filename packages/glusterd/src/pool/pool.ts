@@ -21,6 +21,7 @@ import { PeerLinks } from './peer-links.ts'
 import { PoolStore } from './pool-store.ts'
 import { probe } from './probe.ts'
 import { recover } from './recovery.ts'
+import { Revocations } from './revocations.ts'
 import { Takeover } from './takeover.ts'
 import { PoolClient, UnreachableError } from './transport/client.ts'
 import { ServerIdentity } from './transport/identity.ts'
@@ -33,6 +34,7 @@ export class Pool implements PoolContext {
   readonly env: Env
   readonly settings: Settings
   readonly state: LocalState
+  readonly revocations: Revocations
   readonly hosts: Hosts
   readonly identity: ServerIdentity
   readonly client: PoolClient
@@ -55,6 +57,7 @@ export class Pool implements PoolContext {
     this.env = env
     this.settings = settings
     this.state = state
+    this.revocations = new Revocations(state)
     this.hosts = new Hosts({ clock, state, ownNames: settings.hostnames, bindAddress })
     this.identity = new ServerIdentity(state.copyFile.directory, state, clock)
     this.client = new PoolClient({

@@ -57,6 +57,8 @@ export const PING = procedure('ping', {
   reply: z.object({
     standing: z.enum(['member', 'detached', 'unknown']),
     position: positionSchema.optional(),
+    /** The ids of its revocations that are not committed. */
+    revoked: z.array(z.string()).optional(),
     etcd: z.string().optional(),
     ...formatAnnouncement.shape,
   }),
@@ -69,3 +71,9 @@ export const FETCH = procedure('fetch', {
 
 /** Makes the callee exchange heartbeats now. A detached server learns of its removal this way. */
 export const RECHECK = procedure('recheck', { request: nothing, reply: nothing })
+
+/** The callee enforces these revocations before it replies. */
+export const REVOKE = procedure('revoke', {
+  request: z.object({ ids: z.array(z.string()) }),
+  reply: z.object({ saveFailure: z.string().optional() }),
+})

@@ -12,6 +12,7 @@ import {
   CLIENT_ACCESS,
   type ClientAccess,
   clientsOf,
+  fingerprintsOf,
   isSecure,
 } from '../model/definition/client-access.ts'
 import {
@@ -35,7 +36,7 @@ import { createLayout, LayoutWriter, type RenderedVolume, writeIdentity } from '
 import { deserialize, serialize } from './records.ts'
 
 interface Events {
-  /** The definition or the epoch has changed. */
+  /** The definition, the epoch or a pending revocation has changed. */
   change: []
   /** Clients and bricks must fetch their volfiles again. */
   volfiles: []
@@ -58,7 +59,7 @@ export class LocalState extends EventEmitter<Events> {
     string,
     RenderedVolume & { readonly source: Volume; readonly security: Security | undefined }
   >()
-  #restrict = (access: ClientAccess): ClientAccess => access
+  #clientAccess = (): ClientAccess => CLIENT_ACCESS.read(this.definition)
 
   /** Reads the state and creates what is missing. Throws StoreError when the state is damaged. */
   constructor(directory: string, env: Env) {
@@ -120,9 +121,9 @@ export class LocalState extends EventEmitter<Events> {
     return this.#saved && this.#mirrored ? undefined : this.#lastFailure
   }
 
-  /** What this server enforces: the pool's record, and the restrictions that a recovery has lost. */
+  /** What this server enforces: the pool's record, and the restrictions that are not committed. */
   get clientAccess(): ClientAccess {
-    return this.#restrict(CLIENT_ACCESS.read(this.definition))
+    return this.#clientAccess()
   }
 
   /** This server's key and certificate for clients and bricks, and the pool's authority. */
@@ -130,9 +131,19 @@ export class LocalState extends EventEmitter<Events> {
     return join(this.#directory, 'server-credentials.pem')
   }
 
-  /** `restrict` adds the restrictions that the definition lacks. */
-  restrictClients(restrict: (access: ClientAccess) => ClientAccess): void {
-    this.#restrict = restrict
+  /** `restricted` includes the restrictions that the definition lacks. */
+  restrictClients(restricted: () => ClientAccess): void {
+    this.#clientAccess = restricted
+    this.#renderAccess()
+  }
+
+  /** Access has been withdrawn without a new definition. */
+  accessChanged(): void {
+    this.#renderAccess()
+    this.emit('change')
+  }
+
+  #renderAccess(): void {
     if (!this.#render()) return
     this.#mirrored = false
     this.flush()
@@ -143,7 +154,10 @@ export class LocalState extends EventEmitter<Events> {
   securityOf(volume: Volume): Security | undefined {
     const access = this.clientAccess
     if (!isSecure(access, volume)) return undefined
-    return { credentialsFile: this.credentialsFile, clients: clientsOf(access, volume) }
+    const clients = clientsOf(access, volume).flatMap(client =>
+      fingerprintsOf(client).map(fingerprint => ({ ...client, fingerprint })),
+    )
+    return { credentialsFile: this.credentialsFile, clients }
   }
 
   volume(name: string): Volume | undefined {

@@ -5,6 +5,7 @@
 
 import type { X509Certificate } from 'node:crypto'
 import { systemClock } from '@ashlar/core'
+import { isVersion1 } from './der.ts'
 
 export interface Trust {
   readonly authorities: readonly X509Certificate[]
@@ -55,7 +56,7 @@ export function chainProblem(
   return `${describe(leaf)} has more intermediate authorities than the depth of ${depth} allows`
 }
 
-function hasSigned(
+export function hasSigned(
   issuer: X509Certificate,
   subject: X509Certificate,
   authorities: readonly X509Certificate[],
@@ -63,13 +64,4 @@ function hasSigned(
   // A trusted root of X.509 version 1 has no extension that marks it as an authority.
   const entitled = issuer.ca || (authorities.includes(issuer) && isVersion1(issuer))
   return entitled && subject.checkIssued(issuer) && subject.verify(issuer.publicKey)
-}
-
-/** Version 1 omits the version, so that the serial number (tag 2) comes first (RFC 5280, 4.1). */
-function isVersion1({ raw }: X509Certificate): boolean {
-  const contentOf = (at: number): number => {
-    const length = raw.readUInt8(at + 1)
-    return at + 2 + (length < 0x80 ? 0 : length & 0x7f)
-  }
-  return raw[contentOf(contentOf(0))] === 2
 }

@@ -12,8 +12,16 @@ import {
   type SecureContextOptions,
   type TLSSocket,
 } from 'node:tls'
-import type { PeerCertificate, TlsSettings } from '@ashlar/core'
-import { chainProblem, commonName, describe, type Trust, validityProblem } from './chain.ts'
+import { type PeerCertificate, systemClock, type TlsSettings } from '@ashlar/core'
+import {
+  chainProblem,
+  commonName,
+  describe,
+  hasSigned,
+  type Trust,
+  validityProblem,
+} from './chain.ts'
+import { revokedKeys, serialKey } from './der.ts'
 import {
   readBlocks,
   readText,
@@ -49,6 +57,7 @@ export class TlsContext {
   readonly #intermediates: readonly X509Certificate[]
   readonly #trust: Trust
   readonly #poolAuthority: boolean
+  readonly #revoked: ReadonlySet<string>
 
   /** The context for the files as they are now. Throws TlsError. */
   static of(settings: TlsSettings, role: TlsRole): TlsContext {
@@ -91,6 +100,7 @@ export class TlsContext {
     this.#intermediates = chain.filter(each => each !== own)
     const authorities = readCertificates(files.authorities)
     this.#trust = { authorities, file: files.authorities, depth: settings.depth }
+    const crl = lists.flatMap(file => readBlocks(file, 'X509 CRL'))
     this.options = {
       key,
       cert: [own, ...this.#intermediates].join(''),
@@ -98,13 +108,14 @@ export class TlsContext {
       ciphers: `${TLS_13_CIPHERS}:${settings.ciphers ?? TLS_12_CIPHERS}`,
       ecdhCurve: [...new Set([settings.curve ?? CURVE, CURVE])].join(':'),
       minVersion: 'TLSv1.2',
-      ...(lists.length > 0 && { crl: lists.flatMap(file => readBlocks(file, 'X509 CRL')) }),
+      ...(lists.length > 0 && { crl }),
       ...(dhFile !== undefined && { dhparam: readText(dhFile) }),
     }
     const subject = `${files.certificate}, the ciphers, the curve or a revocation list`
     this.secureContext = explained(`OpenSSL rejects ${subject}`, () =>
       createSecureContext(this.options),
     )
+    this.#revoked = new Set(crl.flatMap(revokedKeys))
   }
 
   /** Of the own certificate. */
@@ -133,8 +144,49 @@ export class TlsContext {
     const poolRole = this.#poolAuthority ? holder : undefined
     if (role === 'connect' && poolRole === 'client')
       return { problem: `${describe(leaf)} belongs to a client, not to a server of the pool` }
-    const validToSec = Date.parse(leaf.validTo) / 1000
-    return { name: commonName(leaf), fingerprint: leaf.fingerprint256, validToSec, poolRole }
+    const recheck = TlsContext.#rechecker(leaf, intermediates, poolRole)
+    return { name: commonName(leaf), fingerprint: leaf.fingerprint256, poolRole, recheck }
+  }
+
+  /** Verifies signatures again only after a file has changed or a certificate has expired. */
+  static #rechecker(
+    leaf: X509Certificate,
+    intermediates: readonly X509Certificate[],
+    poolRole: PeerCertificate['poolRole'],
+  ): PeerCertificate['recheck'] {
+    let passed: { readonly context: TlsContext; readonly untilMs: number } | undefined
+    return settings => {
+      // Bricks admit a client by its fingerprint, which the key of a retired authority cannot forge.
+      if (poolRole === 'client') return validityProblem(leaf)
+      let context: TlsContext
+      try {
+        context = TlsContext.of(settings, 'accept')
+      } catch (error) {
+        if (!(error instanceof TlsError)) throw error
+        // The files may be half replaced. That must not disconnect every client.
+        return poolRole === 'server' ? undefined : validityProblem(leaf)
+      }
+      const now = systemClock.wall().sec * 1000
+      if (passed?.context === context && now <= passed.untilMs) return undefined
+      const problem = context.#laterProblem(leaf, intermediates)
+      const ends = [leaf, ...intermediates, ...context.#trust.authorities].map(endOf)
+      if (problem === undefined)
+        passed = { context, untilMs: Math.min(...ends.filter(end => end >= now)) }
+      return problem
+    }
+  }
+
+  /** A server of the pool has renewed its file long before the expiry, so its connections outlive that. */
+  #laterProblem(
+    leaf: X509Certificate,
+    intermediates: readonly X509Certificate[],
+  ): string | undefined {
+    const { authorities } = this.#trust
+    if (this.#poolAuthority && authorities.some(each => hasSigned(each, leaf, authorities)))
+      return undefined
+    const revoked = [leaf, ...intermediates].find(each => this.#revoked.has(serialKey(each)))
+    if (revoked !== undefined) return `${describe(revoked)} is revoked`
+    return chainProblem(leaf, intermediates, this.#trust)
   }
 }
 
@@ -145,7 +197,26 @@ export function checkServerTls(settings: TlsSettings): void {
 
 /** When the first of a file's certificates expires. Throws TlsError. */
 export function certificateEnd(file: string): Date {
-  return new Date(Math.min(...readCertificates(file).map(({ validTo }) => Date.parse(validTo))))
+  return new Date(Math.min(...readCertificates(file).map(endOf)))
+}
+
+/** When the trusted authorities above this machine's certificate expire. Throws TlsError. */
+export function authorityEnds(files: TlsFiles): { name: string; end: Date }[] {
+  const own = readCertificates(files.certificate)
+  // A renewed authority may be listed beside its old certificate.
+  const trusted = readCertificates(files.authorities).sort((a, b) => endOf(b) - endOf(a))
+  const chain = new Set(own)
+  for (const subject of chain) {
+    const issuer = trusted.find(each => hasSigned(each, subject, trusted))
+    if (issuer !== undefined) chain.add(issuer)
+  }
+  return [...chain]
+    .filter(each => !own.some(({ raw }) => raw.equals(each.raw)))
+    .map(each => ({ name: commonName(each), end: new Date(endOf(each)) }))
+}
+
+function endOf({ validTo }: X509Certificate): number {
+  return Date.parse(validTo)
 }
 
 function presentedChain(socket: TLSSocket): X509Certificate[] {

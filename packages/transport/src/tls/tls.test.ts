@@ -7,7 +7,13 @@ import { connect, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect as connectWithNode } from 'node:tls'
-import type { StreamHandler, TcpAddress, TlsSettings } from '@ashlar/core'
+import {
+  type PeerCertificate,
+  type StreamHandler,
+  systemClock,
+  type TcpAddress,
+  type TlsSettings,
+} from '@ashlar/core'
 import { programObstacle, skipReason, TestCertificates, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { tcpNetwork } from '../tcp-network.ts'
@@ -34,9 +40,11 @@ function settingsOf(name: string, more: Partial<TlsSettings> = {}): TlsSettings 
 async function serve(tls: TlsSettings | undefined) {
   const names: (string | undefined)[] = []
   const refusals: string[] = []
+  const peers: (PeerCertificate | undefined)[] = []
   const listener = await network.listen(
     { host: '127.0.0.1', port: 0 },
     stream => {
+      peers.push(stream.certificate)
       names.push(stream.certificate?.name)
       const received = (buffer: Buffer, length: number) =>
         stream.write([Buffer.from(buffer.subarray(0, length))])
@@ -46,7 +54,7 @@ async function serve(tls: TlsSettings | undefined) {
   )
   onTestFinished(() => listener.close())
   const refusal = () => until('a refusal', WAIT_MS, () => refusals[0])
-  return { address: listener.address as TcpAddress, names, refusals, refusal }
+  return { address: listener.address as TcpAddress, names, peers, refusals, refusal }
 }
 
 /** Resolves with 'echoed', or with the reason for the close. */
@@ -129,6 +137,26 @@ describe.skipIf(skipReason('TLS', programObstacle('openssl')) !== undefined)('TL
     expect(await echo(server.address, settingsOf('server'))).toBe('echoed')
     expect(await echo(server.address, settingsOf('client'))).toContain('did not accept')
     expect(await server.refusal()).toContain('CERT_REVOKED')
+  })
+
+  test('judges an open connection by the present lists, authorities and time', async () => {
+    const server = await serve(settingsOf('server'))
+    for (const name of ['client', 'near']) await echo(server.address, settingsOf(name))
+    const verdicts = (more = {}) =>
+      server.peers.map(peer => peer?.recheck(settingsOf('server', more)) ?? 'stays').join()
+    expect(verdicts()).toBe('stays,stays')
+    expect(verdicts({ keyFile: files.key('client') })).toBe('stays,stays')
+    expect(verdicts({ revocationDirectory: files.revoke('client', 'root') })).toMatch(
+      /"client" is revoked,stays$/,
+    )
+    expect(verdicts({ revocationDirectory: files.revoke('first', 'root') })).toMatch(
+      /^stays,.*"first" is revoked$/,
+    )
+    expect(verdicts({ authoritiesFile: files.pem('stranger') })).toMatch(/not signed.*not signed/)
+    const later = { sec: systemClock.wall().sec + 3 * 86_400, nsec: 0 }
+    const wall = vi.spyOn(systemClock, 'wall').mockReturnValue(later)
+    onTestFinished(() => wall.mockRestore())
+    expect(verdicts()).toMatch(/expired on.*expired on/)
   })
 
   test('never falls back to cleartext', async () => {

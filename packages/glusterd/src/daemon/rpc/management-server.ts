@@ -20,7 +20,7 @@ import {
   handshakeProgram,
   portmapProgram,
 } from '@ashlar/wire'
-import { isSecure } from '../../model/definition/client-access.ts'
+import { fingerprintsOf, isSecure } from '../../model/definition/client-access.ts'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
 import type { PeerLinks } from '../../pool/peer-links.ts'
 import type { Portmap } from '../../services/bricks/portmap.ts'
@@ -190,7 +190,7 @@ export class ManagementServer {
   #clientRefusal({ certificate }: ServerConnection, volume: Volume): string | undefined {
     if (certificate?.poolRole !== 'client') return undefined
     const { clients } = this.#deps.state.clientAccess
-    const client = clients.find(({ fingerprint }) => fingerprint === certificate.fingerprint)
+    const client = clients.find(each => fingerprintsOf(each).includes(certificate.fingerprint))
     const subject = `the credentials of client ${JSON.stringify(certificate.name)}`
     if (client === undefined) return `${subject} are revoked`
     return client.volumes.includes(volume.id)

@@ -2,10 +2,13 @@
 
 import { isIPv6 } from 'node:net'
 import { API_PORT, type ApiStatus, type EnableApiRequest, ManagementError } from '@ashlar/contract'
+import { gfidText } from '@ashlar/core'
+import { authorityId } from '../../model/definition/tombstones.ts'
 import { updateSection } from '../../pool/sections.ts'
 import { createApiAuthority, hasKeyIdentifier } from '../../pool/transport/certificates.ts'
 import type { CommandContext } from '../shared/command-context.ts'
-import { API_SETTINGS, type ApiSettings, authorityFile } from './api-settings.ts'
+import { grantedAccess, revoke } from '../shared/revoke.ts'
+import { API_SETTINGS, type ApiSettings, authorityFile, enablingId } from './api-settings.ts'
 import { API_LISTENER } from './procedures.ts'
 
 /** Covers issuing a certificate on a busy server. */
@@ -19,30 +22,32 @@ export function enableApi(context: CommandContext, request: EnableApiRequest): P
   const { pool } = context
   const { port = API_PORT, certificate, newAuthority = false } = request
   return context.change(async () => {
+    await pool.revocations.commit(pool.store)
     const before = API_SETTINGS.read(pool.state.definition)
     const needed = newAuthority || (before.authority === undefined && certificate === undefined)
     const created = needed ? await createApiAuthority(pool.env) : undefined
-    const { status, failures } = await commit(context, ({ authority }) => ({
+    const { status, failures } = await commit(context, ({ enabled, id, authority }) => ({
       enabled: true,
+      id: enabled ? id : gfidText(pool.env.random.uuid()),
       port,
       certificate,
       authority: newAuthority ? created : (authority ?? created),
     }))
-    if (failures.length === 0) return status
+    if (failures.length === 0) {
+      if (newAuthority && before.authority !== undefined)
+        await revoke(context, [authorityId(before.authority)])
+      return status
+    }
     await commit(context, () => before)
     throw new ManagementError('LISTENER_FAILED', `Nothing was changed. ${failures.join('; ')}`)
   })
 }
 
 /** Tokens and the authority stay. */
-export function disableApi(context: CommandContext): Promise<ApiStatus> {
-  return context.change(
-    async () => {
-      if (!API_SETTINGS.read(context.pool.state.definition).enabled) return apiStatus(context)
-      return (await commit(context, settings => ({ ...settings, enabled: false }))).status
-    },
-    { serverQuorum: false },
-  )
+export async function disableApi(context: CommandContext): Promise<ApiStatus> {
+  const settings = API_SETTINGS.read(await grantedAccess(context))
+  if (!settings.enabled) return apiStatus(context)
+  return (await applied(context, await revoke(context, [enablingId(settings)]))).status
 }
 
 export async function apiStatus(context: CommandContext): Promise<ApiStatus> {
@@ -61,14 +66,21 @@ async function commit(
   plan: (settings: ApiSettings) => ApiSettings,
 ): Promise<Listeners> {
   await updateSection(context.pool, API_SETTINGS, plan)
+  return applied(context, [])
+}
+
+async function applied(context: CommandContext, notices: readonly string[]): Promise<Listeners> {
   const { warnings } = await context.apply()
   const { status, failures } = await queryListeners(context)
-  return { status: { ...status, warnings: [...warnings, ...(status.warnings ?? [])] }, failures }
+  return {
+    status: { ...status, warnings: [...notices, ...warnings, ...(status.warnings ?? [])] },
+    failures,
+  }
 }
 
 async function queryListeners(context: CommandContext): Promise<Listeners> {
   const { pool } = context
-  const { enabled, port, certificate, authority } = API_SETTINGS.read(pool.state.definition)
+  const { enabled, port, certificate, authority } = API_SETTINGS.read(pool.revocations.enforced)
   const all = await context.callAll(context.servers(), API_LISTENER, () => ({}), LISTENER_MS_MAX)
   const servers = all.map(({ server: id, reply, error }) => {
     const hostname = pool.publicNameOf(id)

@@ -35,10 +35,9 @@ export class Credentials {
     this.#env = env
   }
 
-  /** Accepts exactly the tokens of this definition from now on, except for the `revoked` hashes. */
-  follow(definition: Definition, revoked: readonly string[] = []): void {
+  /** Accepts exactly the tokens of this definition from now on. */
+  follow(definition: Definition): void {
     const records = new Map(TOKENS.read(definition).map(record => [record.hash, record]))
-    for (const hash of revoked) records.delete(hash)
     for (const [hash, { caller, end }] of this.#tokens) {
       if (records.has(hash)) continue
       this.#tokens.delete(hash)

@@ -5,29 +5,27 @@ import { Periodic } from '../../system/periodic.ts'
 import { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
 import { callerOf } from '../shared/http.ts'
+import { withoutApi } from './api-settings.ts'
 import { AuditLog } from './audit-log.ts'
 import { auditRequests, poolAudit } from './audit.ts'
-import type { CarriedRevocations } from './carried-revocations.ts'
 import { apiStatus, disableApi, enableApi } from './commands.ts'
 import { ApiListener, type AppBuilder } from './listener.ts'
 import { API_LISTENER, AUDIT } from './procedures.ts'
-import { createToken, listTokens, revokeToken } from './tokens.ts'
+import { createToken, listTokens, revokeToken, withoutTokens } from './tokens.ts'
 
 const REVOCATION_RETRY_MS = 2_000
 
-export function accessFeature(
-  context: CommandContext,
-  revocations: CarriedRevocations,
-  build: AppBuilder,
-): Feature {
+export function accessFeature(context: CommandContext, build: AppBuilder): Feature {
   const { pool } = context
-  const { env, settings, state } = pool
+  const { env, settings, state, revocations } = pool
   const audit = new AuditLog(settings.logDirectory, env.log)
-  const listener = new ApiListener(pool, revocations, build)
-  const revoker = new Periodic(env, 'repeating revocations', REVOCATION_RETRY_MS, () =>
-    revocations.commit(pool.store),
-  )
-  pool.sync.onDiverged.push(next => revocations.carryInto(next))
+  const listener = new ApiListener(pool, build)
+  const revoker = new Periodic(env, 'committing revocations', REVOCATION_RETRY_MS, async () => {
+    // A server that was restored from a backup must catch up before it commits anything.
+    await pool.links.settled()
+    await revocations.commit(pool.store)
+  })
+  revocations.revokers.push(withoutTokens, withoutApi)
   return {
     routes: {
       getApiStatus: () => apiStatus(context),
@@ -69,7 +67,6 @@ export function accessFeature(
     hooks: app => auditRequests(app, pool, audit),
     start: () => {
       listener.start()
-      state.on('change', () => revoker.wake())
       revoker.wake()
     },
     stop: async () => {

@@ -14,7 +14,6 @@ import type { ReplyOf } from '../../pool/transport/procedure.ts'
 import { Periodic } from '../../system/periodic.ts'
 import type { Gate } from '../shared/http.ts'
 import { API_SETTINGS } from './api-settings.ts'
-import { CarriedRevocations } from './carried-revocations.ts'
 import { Credentials } from './credentials.ts'
 import { type ExpiryNotice, expiryOf } from './expiry.ts'
 import { NetworkGate } from './gate.ts'
@@ -44,7 +43,6 @@ interface Listening {
 
 export class ApiListener {
   readonly #pool: PoolContext
-  readonly #revocations: CarriedRevocations
   readonly #build: AppBuilder
   readonly #credentials: Credentials
   readonly #gate: Gate
@@ -53,8 +51,7 @@ export class ApiListener {
   #listening: Listening | undefined
   #stopped = false
 
-  constructor(pool: PoolContext, revocations: CarriedRevocations, build: AppBuilder) {
-    this.#revocations = revocations
+  constructor(pool: PoolContext, build: AppBuilder) {
     this.#pool = pool
     this.#build = build
     this.#credentials = new Credentials(pool.env)
@@ -66,9 +63,9 @@ export class ApiListener {
   }
 
   start(): void {
-    const { state } = this.#pool
+    const { state, revocations } = this.#pool
     const follow = (): void => {
-      this.#credentials.follow(state.definition, this.#revocations.hashes)
+      this.#credentials.follow(revocations.enforced)
       this.#periodic.wake()
     }
     state.on('change', follow)
@@ -102,7 +99,7 @@ export class ApiListener {
   }
 
   async #match(): Promise<void> {
-    const api = API_SETTINGS.read(this.#pool.state.definition)
+    const api = API_SETTINGS.read(this.#pool.revocations.enforced)
     const current = this.#listening
     if (this.#stopped) return
     if (api.authority === undefined) discardIssuedCertificate(this.#pool)

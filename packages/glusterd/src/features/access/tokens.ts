@@ -16,15 +16,15 @@ import {
 import * as z from 'zod'
 import type { CommandContext } from '../shared/command-context.ts'
 import { updateSection } from '../../pool/sections.ts'
-import { CLIENT_ACCESS } from '../../model/definition/client-access.ts'
 import type { Definition } from '../../model/definition/definition.ts'
 import { Section } from '../../model/definition/section.ts'
+import { grantedAccess, revoke } from '../shared/revoke.ts'
 import { isoTime } from './iso-time.ts'
 
 const TOKEN_BYTES = 32
 /** Lets secret scanners recognize a leaked token. */
 const TOKEN_PREFIX = 'ashlar_'
-/** A stolen token must be revocable while server quorum is lost. */
+/** A stolen token must be replaceable while server quorum is lost. */
 export const WITHOUT_SERVER_QUORUM = { serverQuorum: false }
 
 const tokenRecord = tokenView.extend({ hash: z.string() })
@@ -32,21 +32,10 @@ export type TokenRecord = z.infer<typeof tokenRecord>
 
 export const TOKENS = new Section('tokens', z.array(tokenRecord), [])
 
-/** The hashes of the latest revoked tokens and clients, oldest first. See `CarriedRevocations`. */
-export const TOMBSTONES = new Section('revoked', z.array(z.string()), [])
-export const TOMBSTONES_MAX = 1024
-
-/** Removes the tokens and clients that have these hashes, and records their tombstones. */
-export function withRevoked(definition: Definition, hashes: readonly string[]): Definition {
-  const tokens = TOKENS.read(definition).filter(({ hash }) => !hashes.includes(hash))
-  const earlier = TOMBSTONES.read(definition).filter(hash => !hashes.includes(hash))
-  const tombstones = [...earlier, ...hashes].slice(-TOMBSTONES_MAX)
-  const next = TOMBSTONES.write(TOKENS.write(definition, tokens), tombstones)
-  const access = CLIENT_ACCESS.read(definition)
-  const clients = access.clients.filter(({ fingerprint }) => !hashes.includes(fingerprint))
-  // Writing the section raises the format, which the revocation of a token must not do.
-  if (clients.length === access.clients.length) return next
-  return CLIENT_ACCESS.write(next, { ...access, clients })
+export function withoutTokens(definition: Definition, ids: readonly string[]): Definition {
+  const all = TOKENS.read(definition)
+  const rest = all.filter(({ hash }) => !ids.includes(hash))
+  return rest.length === all.length ? definition : TOKENS.write(definition, rest)
 }
 
 export function hashOf(secret: string): string {
@@ -54,7 +43,7 @@ export function hashOf(secret: string): string {
 }
 
 export function listTokens({ pool }: CommandContext): TokenView[] {
-  return TOKENS.read(pool.state.definition).map(viewOf)
+  return TOKENS.read(pool.revocations.enforced).map(viewOf)
 }
 
 export function createToken(
@@ -78,20 +67,13 @@ export function createToken(
 }
 
 /** When it resolves, the servers that the warnings do not name reject the token. */
-export function revokeToken(context: CommandContext, name: string): Promise<RevokedToken> {
-  const find = (tokens: readonly TokenRecord[]): TokenRecord => {
-    const record = tokens.find(each => each.name === name)
-    if (record !== undefined) return record
+export async function revokeToken(context: CommandContext, name: string): Promise<RevokedToken> {
+  const record = TOKENS.read(await grantedAccess(context)).find(each => each.name === name)
+  if (record === undefined)
     throw new ManagementError('TOKEN_NOT_FOUND', `Token ${JSON.stringify(name)} does not exist`)
-  }
-  return context.change(async () => {
-    const record = find(TOKENS.read(context.pool.state.definition))
-    await context.pool.store.update(definition =>
-      withRevoked(definition, [find(TOKENS.read(definition)).hash]),
-    )
-    const { warnings } = await context.apply()
-    return { ...viewOf(record), warnings: [...warnings] }
-  }, WITHOUT_SERVER_QUORUM)
+  const notices = await revoke(context, [record.hash])
+  const { warnings } = await context.apply()
+  return { ...viewOf(record), warnings: [...notices, ...warnings] }
 }
 
 function viewOf({ name, role, created }: TokenRecord): TokenView {

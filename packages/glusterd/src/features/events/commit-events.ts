@@ -122,15 +122,17 @@ function* accessEvents(before: Definition, after: Definition): Generator<Occurre
     if (secure !== isSecure(old, volume))
       yield occurrence(secure ? 'VOLUME_SECURE_ON' : 'VOLUME_SECURE_OFF', name, { name })
   }
-  const changes = [
-    ['CLIENT_REVOKE', old, now],
-    ['CLIENT_CREATE', now, old],
-  ] as const
-  for (const [event, { clients }, other] of changes) {
-    const unchanged = new Set(other.clients.map(({ fingerprint }) => fingerprint))
-    for (const { name, fingerprint } of clients)
-      if (!unchanged.has(fingerprint)) yield occurrence(event, undefined, { client: name })
+  if (old.previous?.cert !== now.previous?.cert) {
+    const step = now.previous === undefined ? 'RETIRE' : 'REPLACE'
+    yield occurrence(`CLIENT_AUTHORITY_${step}`, undefined, {})
   }
+  const remaining = new Map(old.clients.map(({ name, fingerprint }) => [name, fingerprint]))
+  for (const { name, fingerprint } of now.clients) {
+    const event = remaining.has(name) ? 'CLIENT_RENEW' : 'CLIENT_CREATE'
+    if (remaining.get(name) !== fingerprint) yield occurrence(event, undefined, { client: name })
+    remaining.delete(name)
+  }
+  for (const client of remaining.keys()) yield occurrence('CLIENT_REVOKE', undefined, { client })
 }
 
 function* jobEvents(before: Definition, after: Definition): Generator<Occurrence> {

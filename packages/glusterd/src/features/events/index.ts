@@ -11,6 +11,7 @@ import { callerOf, type Exchange } from '../shared/http.ts'
 import { EventService } from './service.ts'
 import { eventStream } from './stream.ts'
 import { addWebhook, deleteWebhook, listWebhooks, testWebhook } from './webhooks/commands.ts'
+import { withoutWebhooks } from './webhooks/webhook.ts'
 
 export function eventsFeature(
   context: CommandContext,
@@ -22,6 +23,7 @@ export function eventsFeature(
     context.pool.env.log.warning('event', { name: event.event, summary: event.summary })
     onAlarm?.(event)
   })
+  context.pool.revocations.revokers.push(withoutWebhooks)
   return {
     routes: {
       listEvents: ({ query }) => events.journal.read(query),

@@ -127,9 +127,9 @@ export class EventService {
   }
 
   #followWebhooks(): void {
-    const { env, state } = this.#pool
+    const { env, revocations } = this.#pool
     const fileOf = (id: string): string => join(this.#directory, `webhook-${id}.position`)
-    const webhooks = new Map(WEBHOOKS.read(state.definition).map(each => [each.id, each]))
+    const webhooks = new Map(WEBHOOKS.read(revocations.enforced).map(each => [each.id, each]))
     for (const [id, sender] of this.#senders) {
       if (webhooks.delete(id)) continue
       this.#senders.delete(id)

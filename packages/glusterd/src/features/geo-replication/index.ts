@@ -1,7 +1,11 @@
 /** Geo-replication: sessions on a primary, and receivers on a secondary (docs/geo-replication.md). */
 
 import { GEO_CONSUMER } from '@ashlar/services'
-import { GEO_SESSIONS, sessionsOf } from '../../model/definition/geo-replication.ts'
+import {
+  GEO_SESSIONS,
+  sessionsOf,
+  withoutInvitations,
+} from '../../model/definition/geo-replication.ts'
 import { handle } from '../../pool/transport/procedure.ts'
 import { Periodic } from '../../system/periodic.ts'
 import type { Occurrence } from '../events/catalog.ts'
@@ -33,6 +37,7 @@ export function geoReplicationFeature(
   const receivers = new ReceiverService(context)
   const failbacks = new Failbacks(context, inventory)
   context.jobs.sources.push(failbacks)
+  context.pool.revocations.revokers.push(withoutInvitations)
   const sessions = new Sessions(context, record, failbacks)
   const secondaries = new Secondaries(context, record, takeSnapshot, failbacks)
   const relay = new Relay(context, secondaries, receivers)

@@ -29,7 +29,9 @@ test("a repeated request takes no second snapshot, but a primary's reused name d
       layout: { kind: 'distribute', ...COUNTS, redundancyCount: 0, options: [], bricks: [] },
     })
   }
-  const context = { pool: { state } } as unknown as CommandContext
+  const context = {
+    pool: { state, revocations: { enforced: state.definition } },
+  } as unknown as CommandContext
   const secondaries = new Secondaries(context, () => {}, take as unknown as TakeSnapshot)
   const [first, second] = [crypto.randomUUID(), crypto.randomUUID()]
   for (const id of [first, first, second, second])

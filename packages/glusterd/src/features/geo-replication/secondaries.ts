@@ -2,6 +2,7 @@
 
 import { opendir } from 'node:fs/promises'
 import {
+  type GeoAttachment,
   type GeoAttachRequest,
   type GeoInvitation,
   type GeoSecondary,
@@ -18,12 +19,14 @@ import {
   sessionsOf,
 } from '../../model/definition/geo-replication.ts'
 import { snapshotNamed, snapshotsOf } from '../../model/definition/snapshot.ts'
+import { withTombstones } from '../../model/definition/tombstones.ts'
 import { serversOf, type Volume } from '../../model/volume/volume.ts'
 import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
 import { apiStatus } from '../access/commands.ts'
-import { hashOf, WITHOUT_SERVER_QUORUM } from '../access/tokens.ts'
+import { hashOf } from '../access/tokens.ts'
 import { type Occurrence, occurrence } from '../events/catalog.ts'
 import type { CommandContext } from '../shared/command-context.ts'
+import { grantedAccess, revoke } from '../shared/revoke.ts'
 import type { SnapshotsFeature } from '../snapshots/index.ts'
 import { obstacleOf, spaceWarnings } from './failback-check.ts'
 import { withHold, withReadOnly } from './failback-plans.ts'
@@ -69,9 +72,9 @@ export class Secondaries {
 
   /** The volume that the token in an `Authorization` header is for. Throws if there is none. */
   authenticate(authorization: string | undefined): { volume: Volume; secondary: Secondary } {
-    const { state } = this.#context.pool
+    const { state, revocations } = this.#context.pool
     const hash = hashOf(/^Bearer +(\S+)$/i.exec(authorization ?? '')?.[1] ?? '')
-    const secondary = GEO_SECONDARIES.read(state.definition).find(each => each.hash === hash)
+    const secondary = GEO_SECONDARIES.read(revocations.enforced).find(each => each.hash === hash)
     const volume = state.volumes().find(({ id }) => id === secondary?.volumeId)
     if (secondary === undefined || volume === undefined)
       throw new ManagementError('UNAUTHENTICATED', 'The invitation has been replaced or revoked')
@@ -108,13 +111,14 @@ export class Secondaries {
     return { token: invitationText({ ...pairing, hosts: hosts.slice(0, HOSTS_MAX) }) }
   }
 
-  revoke(name: string): Promise<GeoSecondary> {
-    return this.#change(
-      name,
-      earlier => ({ ...required(name, earlier), hash: null }),
-      undefined,
-      true,
-    )
+  async revoke(name: string): Promise<GeoSecondary> {
+    const context = this.#context
+    const definition = await grantedAccess(context)
+    const volume = context.find(name)
+    const secondary = required(name, secondaryOf(definition, volume))
+    const notices = secondary.hash === null ? [] : await revoke(context, [secondary.hash])
+    const { warnings } = await context.apply()
+    return { ...viewOf(volume, secondary), warnings: [...notices, ...warnings] }
   }
 
   /** The receivers have exited before any client can write. */
@@ -135,7 +139,7 @@ export class Secondaries {
   async attach(
     authorization: string | undefined,
     request: GeoAttachRequest,
-  ): Promise<GeoSecondary> {
+  ): Promise<GeoAttachment> {
     const { volume, secondary } = this.authenticate(authorization)
     const { primary, force, failback } = request
     const { name } = volume
@@ -156,13 +160,34 @@ export class Secondaries {
         `Volume ${name} is the secondary of ${secondary.primary.name}. Use force to replace that primary.`,
       )
     if (!failback && !force) await this.#requireEmpty(volume)
+    const { env, state } = this.#context.pool
+    let displaced: string | undefined
+    let token: string | undefined
     const receive = (earlier: Secondary | undefined): Secondary => {
       // The volume may have been promoted, or invited again, during the snapshot.
       this.authenticate(authorization)
-      return { ...required(name, earlier), state: 'receiving', primary }
+      const before = required(name, earlier)
+      displaced = before.primary?.id === primary.id ? undefined : before.primary?.name
+      // The displaced primary may hold the same invitation, and would overwrite this one's files.
+      const renews = displaced !== undefined && request.acceptsToken === true
+      token = renews ? env.random.bytes(TOKEN_BYTES).toString('hex') : undefined
+      return {
+        ...before,
+        hash: token === undefined ? before.hash : hashOf(token),
+        state: 'receiving',
+        primary,
+      }
     }
-    if (failback) return await this.#failBack(volume, request, receive)
-    return await this.#change(name, receive, next => this.#withReadOnly(next, name, 'on'))
+    const view = failback
+      ? await this.#failBack(volume, request, receive)
+      : await this.#change(name, receive, next => this.#withReadOnly(next, name, 'on'))
+    if (displaced !== undefined)
+      view.warnings?.push(
+        token === undefined
+          ? `If ${displaced} has the same invitation, it can still write to ${name}. Run 'invite' and 'accept' again.`
+          : `The previous primary, ${displaced}, is shut out. The invitation cannot be used again.`,
+      )
+    return { ...view, token, secure: state.securityOf(volume) !== undefined }
   }
 
   /** A repeated request finds its snapshot by the primary's `id`, because the primary can reuse a name. */
@@ -261,12 +286,11 @@ export class Secondaries {
     }
   }
 
-  /** `also` adds to the commit. A revocation is `urgent`. */
+  /** `also` adds to the commit. A replaced invitation stays revoked after a recovery. */
   #change(
     name: string,
     plan: (earlier: Secondary | undefined) => Secondary,
     also = (next: Definition): Definition => next,
-    urgent = false,
   ): Promise<GeoSecondary> {
     const context = this.#context
     const change = async (): Promise<GeoSecondary> => {
@@ -276,17 +300,17 @@ export class Secondaries {
         const others = GEO_SECONDARIES.read(definition).filter(
           ({ volumeId }) => volumeId !== volume.id && ids.has(volumeId),
         )
-        const next = GEO_SECONDARIES.write(definition, [
-          ...others,
-          plan(secondaryOf(definition, volume)),
-        ])
-        return also(next)
+        const earlier = secondaryOf(definition, volume)
+        const planned = plan(earlier)
+        const next = GEO_SECONDARIES.write(definition, [...others, planned])
+        const hash = earlier?.hash ?? null
+        return also(hash === null || hash === planned.hash ? next : withTombstones(next, [hash]))
       })
       const { warnings } = await context.apply()
       const volume = context.find(name)
       return { ...viewOf(volume, secondaryOf(after, volume) as Secondary), warnings: [...warnings] }
     }
-    return context.change(change, urgent ? WITHOUT_SERVER_QUORUM : undefined)
+    return context.change(change)
   }
 
   #withReadOnly(definition: Definition, name: string, value: string | undefined): Definition {

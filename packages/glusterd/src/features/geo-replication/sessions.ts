@@ -3,10 +3,10 @@
 import {
   GEO_OPERATIONS,
   GEO_SESSIONS_MAX,
+  geoAttachment,
   type GeoAttachRequest,
   type GeoCommand,
   type GeoConfigChange,
-  geoSecondary,
   type GeoSession,
   ManagementError,
 } from '@ashlar/contract'
@@ -194,7 +194,12 @@ export class Sessions {
         `Volume ${name} is a secondary. Run 'gluster volume geo-replication ${name} promote' first.`,
       )
     if (hasUntracedBlocks(volume.options)) throw refused(UNTRACED_BLOCKS)
-    const request: GeoAttachRequest = { primary: { name, id: volume.id }, force, failback }
+    const request: GeoAttachRequest = {
+      primary: { name, id: volume.id },
+      force,
+      failback,
+      acceptsToken: true,
+    }
     // A new id has no cursors, so the volumes are compared.
     const id = this.#newId()
     const plan = (earlier: Session | undefined): Session => {
@@ -222,8 +227,20 @@ export class Sessions {
   ): Promise<GeoSession> {
     const { clock } = this.#context.pool.env
     const reply = await callSecondary(clock, session, GEO_OPERATIONS.attachGeoPrimary.path, request)
-    const view = await this.#change(request.primary.name, session.secondary, plan)
-    const notices = geoSecondary.safeParse(reply).data?.warnings ?? []
+    const { token, secure, warnings: notices = [] } = geoAttachment.safeParse(reply).data ?? {}
+    const { name } = request.primary
+    const view = await this.#change(name, session.secondary, earlier => {
+      const planned = plan(earlier)
+      return token === undefined ? planned : { ...planned, pairing: { ...planned.pairing, token } }
+    })
+    if (
+      secure !== true &&
+      this.#context.pool.state.securityOf(this.#context.find(name)) !== undefined
+    )
+      notices.push(
+        `${name} is secure, but ${session.secondary} ${secure === false ? 'is not' : 'may not be'}: its copy of the files needs no credentials. ` +
+          `Run 'gluster volume secure ${session.pairing.volume} on' there.`,
+      )
     return { ...view, warnings: [...notices, ...(view.warnings ?? [])] }
   }
 

@@ -12,6 +12,8 @@ export const Format = {
   JOBS: 3,
   /** Adds volume features that earlier releases would ignore, such as secure volumes. */
   FEATURES: 4,
+  /** Adds a client's earlier credentials, and a second authority of secure volumes. */
+  RENEWALS: 5,
 } as const
 
 /** The newest format that this release reads. */

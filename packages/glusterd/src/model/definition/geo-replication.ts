@@ -112,3 +112,13 @@ export function secondsOf({ created }: Snapshot): number {
 export function secondaryOf(definition: Definition, { id }: Volume): Secondary | undefined {
   return GEO_SECONDARIES.read(definition).find(({ volumeId }) => volumeId === id)
 }
+
+export function withoutInvitations(definition: Definition, ids: readonly string[]): Definition {
+  const all = GEO_SECONDARIES.read(definition)
+  const isRevoked = ({ hash }: Secondary): boolean => hash !== null && ids.includes(hash)
+  if (!all.some(isRevoked)) return definition
+  return GEO_SECONDARIES.write(
+    definition,
+    all.map(each => (isRevoked(each) ? { ...each, hash: null } : each)),
+  )
+}

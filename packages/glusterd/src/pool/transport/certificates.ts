@@ -31,16 +31,22 @@ export function createClientAuthority({ clock, random }: Env): Promise<KeyPair> 
   return generate(clock, `ashlar-pool-${random.bytes(8).toString('hex')}`, { isAuthority: true })
 }
 
+/** The certificate by which the clients that trust only `old` accept the servers of `next`. */
+export async function createBridge(old: KeyPair, next: KeyPair): Promise<string> {
+  return (await import('./x509.ts')).crossSign(next.cert, old)
+}
+
 /** A new key, its certificate and the authority's. OpenSSL takes the first certificate as the own. */
 export async function issueCredentials(
   clock: Clock,
   authority: KeyPair,
   holder: { readonly name: string; readonly isClient: boolean; readonly days: number },
+  authorities = authority.cert,
 ): Promise<string> {
   const { name, isClient, days } = holder
   const profile = { issuer: authority, isClient, lifetimeMs: days * DAY_MS }
   const { key, cert } = await generate(clock, name, profile)
-  return [key, cert, authority.cert].map(block => `${block.trim()}\n`).join('')
+  return [key, cert, authorities].map(block => `${block.trim()}\n`).join('')
 }
 
 /** A certificate for `hostnames`, signed by `authority`. */

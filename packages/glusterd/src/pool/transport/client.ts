@@ -77,6 +77,12 @@ export class PoolClient {
     throw new ManagementError(code, message)
   }
 
+  /** An idle connection to an address that the server has left would make the next call time out. */
+  dropIdle({ host, fingerprint }: Target): void {
+    const idle = this.#agents.get(`${host} ${fingerprint}`)?.freeSockets ?? {}
+    for (const socket of Object.values(idle).flat()) socket?.destroy()
+  }
+
   close(): void {
     for (const agent of this.#agents.values()) agent.destroy()
     this.#agents.clear()

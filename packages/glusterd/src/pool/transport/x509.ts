@@ -44,7 +44,6 @@ export async function generateCertificate(
   const { subtle } = webcrypto
   const keys = await subtle.generateKey(ALGORITHM, true, ['sign', 'verify'])
   const parent = issuer && new x509.X509Certificate(issuer.cert)
-  const parentKey = issuer && createPrivateKey(issuer.key).export({ type: 'pkcs8', format: 'der' })
   const names = hostnames.map(value => ({ type: isIP(value) === 0 ? 'dns' : 'ip', value }) as const)
   const subject = new x509.Name([{ CN: [commonName] }])
   const certificate = await x509.X509CertificateGenerator.create({
@@ -54,9 +53,7 @@ export async function generateCertificate(
     notAfter: new Date(clock.wall().sec * 1000 + lifetimeMs),
     signingAlgorithm: ALGORITHM,
     publicKey: keys.publicKey,
-    signingKey: parentKey
-      ? await subtle.importKey('pkcs8', parentKey, ALGORITHM, false, ['sign'])
-      : keys.privateKey,
+    signingKey: issuer ? await signingKeyOf(issuer) : keys.privateKey,
     extensions: [
       new x509.BasicConstraintsExtension(isAuthority, undefined, true),
       new x509.KeyUsagesExtension(
@@ -79,4 +76,27 @@ export async function generateCertificate(
   })
   const key = KeyObject.from(keys.privateKey).export({ type: 'pkcs8', format: 'pem' })
   return { cert: `${certificate.toString('pem')}\n`, key: key.toString() }
+}
+
+/** The same subject and key, signed by `issuer`. */
+export async function crossSign(cert: string, issuer: KeyPair): Promise<string> {
+  const { subjectName, publicKey, notBefore, notAfter, extensions } = new x509.X509Certificate(cert)
+  const parent = new x509.X509Certificate(issuer.cert)
+  const identifier = await x509.AuthorityKeyIdentifierExtension.create(parent.publicKey)
+  const certificate = await x509.X509CertificateGenerator.create({
+    subject: subjectName,
+    issuer: parent.subjectName,
+    notBefore,
+    notAfter,
+    signingAlgorithm: ALGORITHM,
+    publicKey,
+    signingKey: await signingKeyOf(issuer),
+    extensions: [...extensions.filter(({ type }) => type !== identifier.type), identifier],
+  })
+  return `${certificate.toString('pem')}\n`
+}
+
+function signingKeyOf({ key }: KeyPair): Promise<webcrypto.CryptoKey> {
+  const der = createPrivateKey(key).export({ type: 'pkcs8', format: 'der' })
+  return webcrypto.subtle.importKey('pkcs8', der, ALGORITHM, false, ['sign'])
 }

@@ -9,11 +9,15 @@ import type { CommandContext, Outcome } from '../../shared/command-context.ts'
 
 /** Longer than glusterd waits for a brick. */
 const REFRESH_MS_MAX = 20_000
+/** Connected clients that one message names. */
+const NAMED_CLIENTS_MAX = 50
 
 const brickAccess = z.object({
   name: z.string(),
   /** `outdated`: the process is of a release that does not check credentials. */
   state: z.enum(['current', 'unconfirmed', 'outdated']),
+  /** It closes connections whose authority is no longer trusted, which 0.2.0 does not. */
+  rechecks: z.boolean().optional(),
   users: z.array(
     z.object({
       address: z.string(),
@@ -52,8 +56,8 @@ export function refreshLocalBricks(
       const reply = await callBrick(pool.env, spec, { kind: 'refresh-access' })
       if (!reply.ok)
         return { name, state: reply.message === undefined ? 'unconfirmed' : 'outdated', users: [] }
-      const { current, users } = reply.result
-      return { name, state: current ? 'current' : 'unconfirmed', users: [...users] }
+      const { current, rechecks, users } = reply.result
+      return { name, state: current ? 'current' : 'unconfirmed', rechecks, users: [...users] }
     }),
   )
 }
@@ -73,4 +77,20 @@ export async function enforce(context: CommandContext, volumes: string[]): Promi
     ]
   })
   return [...warnings, ...late]
+}
+
+/** For a message. Undefined if there are none. */
+export function describeUsers(users: BrickAccess['users']): string | undefined {
+  // A client chooses its process name, which must not send control sequences to a terminal.
+  const names = users.map(
+    ({ address, process }) =>
+      `${address.replace(/:\d+$/, '')} (${process.replace(/\p{Cc}/gu, '?')})`,
+  )
+  return names.length === 0 ? undefined : nameList(names)
+}
+
+export function nameList(names: readonly string[]): string {
+  const distinct = [...new Set(names)].sort()
+  const more = distinct.length - NAMED_CLIENTS_MAX
+  return distinct.slice(0, NAMED_CLIENTS_MAX).join(', ') + (more > 0 ? ` and ${more} more` : '')
 }

@@ -1,6 +1,6 @@
 /**
  * CarriedSecureVolumes: each `secure on` that this server has and the pool's epoch lacks, because
- * `pool recover` has founded the epoch from an older copy. As with CarriedRevocations, this server
+ * `pool recover` has founded the epoch from an older copy. As with Revocations, this server
  * enforces them from a file of its own until it has committed them in the new epoch.
  */
 
@@ -12,11 +12,11 @@ import {
   clientAccess,
 } from '../../../model/definition/client-access.ts'
 import { type Definition, PeerState } from '../../../model/definition/definition.ts'
+import { authorityId, TOMBSTONES } from '../../../model/definition/tombstones.ts'
 import type { PoolContext } from '../../../pool/context.ts'
 import { updateSection } from '../../../pool/sections.ts'
 import type { LocalState } from '../../../store/local-state.ts'
 import { commitFile, readIfPresent, StoreError } from '../../../system/files.ts'
-import { TOMBSTONES } from '../tokens.ts'
 
 const carriedRecord = clientAccess.omit({ clients: true })
 type Carried = Omit<ClientAccess, 'clients'>
@@ -42,7 +42,9 @@ export class CarriedSecureVolumes {
   addTo(access: ClientAccess, definition: Definition): ClientAccess {
     const lacked = lackedBy(definition, this.#carried)
     if (lacked.length === 0) return access
-    const authority = access.authority ?? this.#carried.authority
+    const own = this.#carried.authority
+    const retired = own !== undefined && TOMBSTONES.read(definition).includes(authorityId(own))
+    const authority = access.authority ?? (retired ? undefined : own)
     return { ...access, authority, secured: [...access.secured, ...lacked] }
   }
 

@@ -16,25 +16,27 @@ import {
   type ClientAccess,
   type ClientRecord,
   clientsOf,
+  fingerprintsOf,
   isSecure,
 } from '../../../model/definition/client-access.ts'
-import type { Definition } from '../../../model/definition/definition.ts'
+import { type Definition, withFormat } from '../../../model/definition/definition.ts'
+import { Format } from '../../../model/definition/format.ts'
+import { type Session, sessionsOf } from '../../../model/definition/geo-replication.ts'
 import { moveOf } from '../../../model/definition/move.ts'
+import { withTombstones } from '../../../model/definition/tombstones.ts'
 import { transportTls, usesTls } from '../../../model/volgen/tls.ts'
 import type { Volume } from '../../../model/volume/volume.ts'
 import { updateSection } from '../../../pool/sections.ts'
-import {
-  createClientAuthority,
-  issueCredentials,
-  type KeyPair,
-} from '../../../pool/transport/certificates.ts'
+import { issueCredentials } from '../../../pool/transport/certificates.ts'
 import type { CommandContext } from '../../shared/command-context.ts'
+import { grantedAccess, revoke } from '../../shared/revoke.ts'
 import { isoTime } from '../iso-time.ts'
-import { WITHOUT_SERVER_QUORUM, withRevoked } from '../tokens.ts'
-import { enforce, refreshBricks } from './bricks.ts'
+import { WITHOUT_SERVER_QUORUM } from '../tokens.ts'
+import { requireAuthority, requireSameAuthority } from './authority.ts'
+import { describeUsers, enforce, refreshBricks } from './bricks.ts'
 
-/** Connected clients that one message names. */
-const NAMED_CLIENTS_MAX = 50
+/** Replaced credentials of one client that stay valid. */
+const EARLIER_CREDENTIALS_MAX = 3
 const SWITCH_ID_BYTES = 16
 
 export function secureVolume(
@@ -49,8 +51,13 @@ export function secureVolume(
     if (changes) requireSteady(context, definition, name)
     const notices = changes && secure ? await turnOn(context, volume, force) : []
     if (changes && !secure) await turnOff(context, volume)
+    if (changes && secure) notices.push(...sessionsOf(definition, volume).map(secondaryNotice))
     return { name, secure, warnings: [...notices, ...(await enforce(context, [volume.id]))] }
   })
+}
+
+function secondaryNotice({ secondary, pairing }: Session): string {
+  return `Its secondary ${secondary} has access rules of its own. Run 'gluster volume secure ${pairing.volume} on' there too.`
 }
 
 /** Returns the notice of the clients that `force` has cut off. */
@@ -92,7 +99,7 @@ async function turnOff(context: CommandContext, volume: Volume): Promise<void> {
     const record = access.secured.find(each => each.volume === volume.id)
     if (record === undefined) return undefined
     const secured = access.secured.filter(each => each !== record)
-    return withRevoked(CLIENT_ACCESS.write(definition, { ...access, secured }), [record.id])
+    return withTombstones(CLIENT_ACCESS.write(definition, { ...access, secured }), [record.id])
   })
 }
 
@@ -111,9 +118,10 @@ async function clientsToCutOff(
   context: CommandContext,
   volume: Volume,
 ): Promise<string | undefined> {
-  const admitted = clientsOf(context.pool.state.clientAccess, volume).flatMap(
-    ({ name, fingerprint }) => [name, fingerprint],
-  )
+  const admitted = clientsOf(context.pool.state.clientAccess, volume).flatMap(client => [
+    client.name,
+    ...fingerprintsOf(client),
+  ])
   const bricks = (await refreshBricks(context, [volume.id])).flatMap(
     ({ reply }) => reply?.bricks ?? [],
   )
@@ -122,30 +130,11 @@ async function clientsToCutOff(
     const message = `Brick ${outdated.name} runs an earlier release. Run 'gluster pool restart' first.`
     throw new ManagementError('PEER_REFUSED', message)
   }
-  const names = bricks
-    .flatMap(({ users }) => users)
-    .filter(({ credentials = '', fingerprint = credentials }) => !admitted.includes(fingerprint))
-    // A client chooses its process name, which must not send control sequences to a terminal.
-    .map(
-      ({ address, process }) =>
-        `${address.replace(/:\d+$/, '')} (${process.replace(/\p{Cc}/gu, '?')})`,
-    )
-  const distinct = [...new Set(names)].sort()
-  if (distinct.length === 0) return undefined
-  const more = distinct.length - NAMED_CLIENTS_MAX
-  return distinct.slice(0, NAMED_CLIENTS_MAX).join(', ') + (more > 0 ? ` and ${more} more` : '')
-}
-
-/** The pool's authority, which its first use creates. */
-async function requireAuthority({ pool }: CommandContext): Promise<KeyPair> {
-  const known = CLIENT_ACCESS.read(pool.state.definition).authority
-  if (known !== undefined) return known
-  const created = await createClientAuthority(pool.env)
-  const { authority = created } = await updateSection(pool, CLIENT_ACCESS, access => ({
-    ...access,
-    authority: access.authority ?? created,
-  }))
-  return authority
+  return describeUsers(
+    bricks
+      .flatMap(({ users }) => users)
+      .filter(({ credentials = '', fingerprint = credentials }) => !admitted.includes(fingerprint)),
+  )
 }
 
 export function listClients({ pool: { state } }: CommandContext): ClientView[] {
@@ -160,18 +149,19 @@ export function createClient(
   const { env, state } = pool
   return context.change(async () => {
     const volumes = [...new Set(names)].map(each => context.find(each))
-    const authority = await requireAuthority(context)
-    const credentials = await issueCredentials(env.clock, authority, { name, isClient: true, days })
-    const certificate = new X509Certificate(credentials)
+    const { credentials, facts, check } = await issue(context, name, days)
+    const ids = volumes.map(({ id }) => id)
     const record: ClientRecord = {
       name,
-      fingerprint: certificate.fingerprint256,
-      volumes: volumes.map(({ id }) => id),
+      volumes: ids,
       readOnly,
       created: isoTime(env.clock),
-      expires: new Date(certificate.validTo).toISOString(),
+      ...facts,
     }
-    const access = await updateSection(pool, CLIENT_ACCESS, before => withClient(before, record))
+    const access = await updateSection(pool, CLIENT_ACCESS, before => {
+      check(before)
+      return withClient(before, record)
+    })
     const notices = volumes
       .filter(volume => !isSecure(access, volume))
       .map(
@@ -184,6 +174,59 @@ export function createClient(
   }, WITHOUT_SERVER_QUORUM)
 }
 
+/** The client's earlier credentials stay valid, so that its connections stay open. */
+export function renewClient(
+  context: CommandContext,
+  name: string,
+  days: number,
+): Promise<CreatedClient> {
+  const { state, store } = context.pool
+  return context.change(async () => {
+    findClient(state.definition, name)
+    const { credentials, facts, check } = await issue(context, name, days)
+    const after = await store.update(definition => {
+      const access = CLIENT_ACCESS.read(definition)
+      check(access)
+      const old = findClient(definition, name)
+      const earlier = fingerprintsOf(old).slice(-EARLIER_CREDENTIALS_MAX)
+      const renewed = { ...old, ...facts, earlier, outdated: undefined }
+      const clients = access.clients.map(each => (each.name === name ? renewed : each))
+      return withFormat(CLIENT_ACCESS.write(definition, { ...access, clients }), Format.RENEWALS)
+    })
+    const record = findClient(after, name)
+    return {
+      ...viewOf(after, record),
+      credentials,
+      warnings: await enforce(context, record.volumes),
+    }
+  }, WITHOUT_SERVER_QUORUM)
+}
+
+interface Issued {
+  readonly credentials: string
+  readonly facts: Pick<ClientRecord, 'fingerprint' | 'expires'>
+  /** Throws if another server has replaced the authority since. */
+  readonly check: (access: ClientAccess) => void
+}
+
+async function issue(context: CommandContext, name: string, days: number): Promise<Issued> {
+  const authority = await requireAuthority(context)
+  const holder = { name, isClient: true, days }
+  const credentials = await issueCredentials(context.pool.env.clock, authority, holder)
+  const { fingerprint256, validTo } = new X509Certificate(credentials)
+  return {
+    credentials,
+    facts: { fingerprint: fingerprint256, expires: new Date(validTo).toISOString() },
+    check: access => requireSameAuthority(access, authority),
+  }
+}
+
+function findClient(definition: Definition, name: string): ClientRecord {
+  const record = CLIENT_ACCESS.read(definition).clients.find(each => each.name === name)
+  if (record !== undefined) return record
+  throw new ManagementError('CLIENT_NOT_FOUND', `Client ${JSON.stringify(name)} does not exist`)
+}
+
 function withClient(access: ClientAccess, record: ClientRecord): ClientAccess {
   const { clients } = access
   if (clients.some(({ name }) => name === record.name))
@@ -193,23 +236,16 @@ function withClient(access: ClientAccess, record: ClientRecord): ClientAccess {
 }
 
 /** When it resolves, the bricks that the warnings do not name have disconnected the client. */
-export function revokeClient(context: CommandContext, name: string): Promise<RevokedClient> {
-  const { state, store } = context.pool
-  const find = (definition: Definition): ClientRecord => {
-    const record = CLIENT_ACCESS.read(definition).clients.find(each => each.name === name)
-    if (record !== undefined) return record
-    throw new ManagementError('CLIENT_NOT_FOUND', `Client ${JSON.stringify(name)} does not exist`)
-  }
-  return context.change(async () => {
-    const record = find(state.definition)
-    await store.update(definition => withRevoked(definition, [find(definition).fingerprint]))
-    const notices = state
-      .volumes()
-      .filter(volume => record.volumes.includes(volume.id) && !isSecure(state.clientAccess, volume))
-      .map(volume => `Volume ${volume.name} is not secure, so the client can still use it.`)
-    const warnings = [...notices, ...(await enforce(context, record.volumes))]
-    return { ...viewOf(state.definition, record), warnings }
-  }, WITHOUT_SERVER_QUORUM)
+export async function revokeClient(context: CommandContext, name: string): Promise<RevokedClient> {
+  const { state } = context.pool
+  const record = findClient(await grantedAccess(context), name)
+  const uncommitted = await revoke(context, fingerprintsOf(record))
+  const notices = state
+    .volumes()
+    .filter(volume => record.volumes.includes(volume.id) && !isSecure(state.clientAccess, volume))
+    .map(volume => `Volume ${volume.name} is not secure, so the client can still use it.`)
+  const warnings = [...uncommitted, ...notices, ...(await enforce(context, record.volumes))]
+  return { ...viewOf(state.definition, record), warnings }
 }
 
 function viewOf(definition: Definition, client: ClientRecord): ClientView {

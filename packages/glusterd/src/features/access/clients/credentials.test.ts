@@ -15,21 +15,22 @@ import {
   type TlsSettings,
 } from '@ashlar/core'
 import { checkCredentials, credentialsTls, tcpNetwork } from '@ashlar/transport'
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { CLIENT_ACCESS, isSecure } from '../../../model/definition/client-access.ts'
 import {
   type Definition,
   emptyDefinition,
   withVolume,
 } from '../../../model/definition/definition.ts'
+import { withTombstones } from '../../../model/definition/tombstones.ts'
 import {
+  createBridge,
   createClientAuthority,
   DAY_MS,
   issueCredentials,
 } from '../../../pool/transport/certificates.ts'
 import { LocalState } from '../../../store/local-state.ts'
 import { volumeFromLines } from '../../../store/volume-file.ts'
-import { withRevoked } from '../tokens.ts'
 import { CarriedSecureVolumes } from './carried-secure-volumes.ts'
 import { ServerCredentials } from './server-credentials.ts'
 
@@ -66,9 +67,10 @@ describe('a port with the pool’s TLS', () => {
     closed() {},
   }
 
+  let seen: PeerCertificate | undefined
+
   /** Resolves with the client as the server saw it, or with the client's reason for the close. */
   async function meet(server: string, client: string | undefined, usual?: TlsSettings) {
-    let seen: PeerCertificate | undefined
     const listener = await tcpNetwork().listen(
       { host: '127.0.0.1', port: 0 },
       stream => {
@@ -106,6 +108,35 @@ describe('a port with the pool’s TLS', () => {
     }
     expect(await meet(server, await issue('web1', true), machine)).toBe('client web1')
     expect(await meet(server, undefined, machine)).toMatch(/closed|ECONNRESET/)
+  })
+
+  test('serves the clients of both authorities while one replaces the other', async () => {
+    const server = join(directory, 'both.pem')
+    const both = (await createBridge(authority, foreign)) + foreign.cert + authority.cert
+    const holder = { name: 'both', isClient: false, days: 1 }
+    writeFileSync(server, await issueCredentials(systemClock, foreign, holder, both))
+    const [old, renewed] = [await issue('web1', true), await issue('web2', true, foreign)]
+    expect(await meet(server, old)).toBe('client web1')
+    expect(await meet(server, renewed)).toBe('client web2')
+    const behind = await issue('server1', false)
+    expect(await meet(behind, server)).toBe('server both')
+    expect(await meet(await issue('ahead', false, foreign), server)).toBe('server both')
+    expect(await meet(behind, renewed)).toContain('is not signed')
+  })
+
+  test('ends a client’s connection at its expiry, and a server’s with its authority', async () => {
+    const own = await issue('lasting', false, authority, daysLater(9))
+    const replaced = credentialsTls(await issue('ahead', false, foreign))
+    await meet(own, await issue('web1', true))
+    const client = seen
+    await meet(own, await issue('server1', false))
+    expect(client?.recheck(replaced)).toBeUndefined()
+    expect(seen?.recheck(replaced)).toContain('is not signed')
+    const later = daysLater(2).wall()
+    const wall = vi.spyOn(systemClock, 'wall').mockReturnValue(later)
+    onTestFinished(() => wall.mockRestore())
+    expect(client?.recheck(credentialsTls(own))).toContain('expired on')
+    expect(seen?.recheck(credentialsTls(own))).toBeUndefined()
   })
 
   test('is not accepted with a client’s certificate, or with another pool’s', async () => {
@@ -161,6 +192,6 @@ describe('a secure on that a recovery lacks', () => {
   })
 
   test('yields to a later secure off', () => {
-    expect(isSecure(enforced(withRevoked(older, ['switch'])), volume)).toBe(false)
+    expect(isSecure(enforced(withTombstones(older, ['switch'])), volume)).toBe(false)
   })
 })

@@ -1,12 +1,14 @@
-/** Health: the certificates of clients and of this server that expire within 30 days. */
+/** Health: the certificates that expire within 30 days, and an unfinished replacement of the authority. */
 
 import type { HealthProblem } from '@ashlar/contract'
-import { certificateEnd, TlsError, tlsFiles } from '@ashlar/transport'
+import { authorityEnds, certificateEnd, TlsError, tlsFiles } from '@ashlar/transport'
 import type { TlsSettings } from '@ashlar/core'
 import { isSecure } from '../../../model/definition/client-access.ts'
 import { usesTls } from '../../../model/volgen/tls.ts'
 import type { Pool } from '../../../pool/pool.ts'
 import { expiryAt } from '../expiry.ts'
+import { authorityStatus } from './authority.ts'
+import { nameList } from './bricks.ts'
 import type { ServerCredentials } from './server-credentials.ts'
 
 const code = 'CERTIFICATE_EXPIRING'
@@ -14,7 +16,7 @@ const code = 'CERTIFICATE_EXPIRING'
 export function certificateProblems(pool: Pool, { failure }: ServerCredentials): HealthProblem[] {
   const { state } = pool
   const { serverId } = state
-  const problems = [...machineProblems(pool), ...clientProblems(pool)]
+  const problems = [...machineProblems(pool), ...clientProblems(pool), ...authorityProblems(pool)]
   if (failure === undefined) return problems
   const reason = `${pool.publicNameOf(serverId)} cannot renew its certificate: ${failure}`
   return [
@@ -30,9 +32,25 @@ function clientProblems(pool: Pool): HealthProblem[] {
   return state.clientAccess.clients.flatMap(({ name, expires }): HealthProblem[] => {
     const notice = expiryAt(env.clock, `The certificate of client ${name}`, new Date(expires))
     if (notice === undefined) return []
-    const reason = `${notice.text} Create another client, replace its file, and revoke this one.`
-    return [{ code, severity: 'warning', reason, remedy: 'gluster client create NAME VOLUME' }]
+    const reason = `${notice.text} Renew it, and replace its file.`
+    return [{ code, severity: 'warning', reason, remedy: `gluster client renew ${name}` }]
   })
+}
+
+function authorityProblems(pool: Pool): HealthProblem[] {
+  const { previous, outdatedClients } = authorityStatus({ pool })
+  const [client] = outdatedClients
+  if (!pool.leads('pool') || (previous === null && client === undefined)) return []
+  const problem = { code: 'AUTHORITY_OUTDATED', severity: 'warning' } as const
+  if (client === undefined) {
+    const reason =
+      'Secure volumes still trust the previous authority. Retire it when each client has its new file.'
+    return [{ ...problem, reason, remedy: 'gluster client authority retire' }]
+  }
+  const state =
+    previous === null ? 'a retired authority, and cannot connect' : 'the previous authority'
+  const reason = `These clients have credentials of ${state}: ${nameList(outdatedClients)}.`
+  return [{ ...problem, reason, remedy: `gluster client renew ${client}` }]
 }
 
 /** The files of GlusterFS's TLS, which the pool cannot renew. */
@@ -42,13 +60,17 @@ function machineProblems(pool: Pool): HealthProblem[] {
   const settings: (TlsSettings | undefined)[] = state
     .volumes()
     .filter(volume => usesTls(volume.options) && !isSecure(clientAccess, volume))
-    .map(({ options }) => ({ certificateFile: options.get('ssl.own-cert'), depth: 0 }))
-  const files = [env.network.secureAccess?.(), ...settings].flatMap(each =>
-    each === undefined ? [] : [tlsFiles(each).certificate],
+    .map(({ options }) => ({
+      certificateFile: options.get('ssl.own-cert'),
+      authoritiesFile: options.get('ssl.ca-list'),
+      depth: 0,
+    }))
+  const ends = [env.network.secureAccess?.(), ...settings].flatMap(each =>
+    each === undefined ? [] : endsOf(each),
   )
-  return [...new Set(files)].flatMap((file): HealthProblem[] => {
-    const end = endOf(file)
-    const notice = end && expiryAt(env.clock, `The certificate ${file}`, end)
+  const distinct = new Map(ends.map(each => [each.subject, each]))
+  return [...distinct.values()].flatMap(({ subject, file, end }): HealthProblem[] => {
+    const notice = expiryAt(env.clock, subject, end)
     if (notice === undefined) return []
     const reason = `On ${pool.publicNameOf(serverId)}: ${notice.text} Replace the file; new connections use it.`
     const severity = notice.expired ? 'critical' : 'warning'
@@ -59,11 +81,24 @@ function machineProblems(pool: Pool): HealthProblem[] {
 }
 
 /** A brick reports an unusable file when it starts. */
-function endOf(file: string): Date | undefined {
+function endsOf(settings: TlsSettings): { subject: string; file: string; end: Date }[] {
+  const files = tlsFiles(settings)
+  const { certificate, authorities } = files
   try {
-    return certificateEnd(file)
+    return [
+      {
+        subject: `The certificate ${certificate}`,
+        file: certificate,
+        end: certificateEnd(certificate),
+      },
+      ...authorityEnds(files).map(({ name, end }) => ({
+        subject: `The authority ${JSON.stringify(name)} in ${authorities}`,
+        file: authorities,
+        end,
+      })),
+    ]
   } catch (error) {
-    if (error instanceof TlsError) return undefined
+    if (error instanceof TlsError) return []
     throw error
   }
 }

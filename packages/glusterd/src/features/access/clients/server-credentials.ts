@@ -5,7 +5,7 @@ import { existsSync, rmSync } from 'node:fs'
 import { Mutex } from '@ashlar/core'
 import { checkCredentials } from '@ashlar/transport'
 import type { Pool } from '../../../pool/pool.ts'
-import { DAY_MS, issueCredentials, type KeyPair } from '../../../pool/transport/certificates.ts'
+import { DAY_MS, issueCredentials } from '../../../pool/transport/certificates.ts'
 import { commitFile, readIfPresent } from '../../../system/files.ts'
 
 const LIFETIME_DAYS = 730
@@ -42,21 +42,23 @@ export class ServerCredentials {
 
   async #renew(): Promise<void> {
     const { env, state } = this.#pool
-    const { authority } = state.clientAccess
+    const { authority, previous } = state.clientAccess
     const file = state.credentialsFile
     if (authority === undefined) return existsSync(file) ? rmSync(file) : undefined
-    if (this.#endMs(authority) - env.clock.wall().sec * 1000 > RENEWAL_DAYS * DAY_MS) return
+    // A client that trusts only the previous authority follows the first issuer that it finds.
+    const authorities = [previous?.bridge, authority.cert, previous?.cert].join('')
+    if (this.#endMs(authorities) - env.clock.wall().sec * 1000 > RENEWAL_DAYS * DAY_MS) return
     const name = this.#pool.publicNameOf(state.serverId).slice(0, NAME_LENGTH_MAX)
     const holder = { name, isClient: false, days: LIFETIME_DAYS }
-    commitFile(file, await issueCredentials(env.clock, authority, holder))
+    commitFile(file, await issueCredentials(env.clock, authority, holder, authorities))
     env.log.info('issued the certificate of this server', { file })
   }
 
-  /** When the file's certificate expires; 0 if it is missing, damaged or of another authority. */
-  #endMs(authority: KeyPair): number {
+  /** When the file's certificate expires; 0 if it is missing, damaged or has other authorities. */
+  #endMs(authorities: string): number {
     const file = this.#pool.state.credentialsFile
     const text = readIfPresent(file)
-    if (text?.includes(authority.cert.trim()) !== true) return 0
+    if (text?.trim().endsWith(authorities.trim()) !== true) return 0
     if (text === this.#checked?.text) return this.#checked.endMs
     try {
       checkCredentials(file)

@@ -8,13 +8,14 @@ import {
   type WebhookView,
 } from '@ashlar/contract'
 import type { Definition } from '../../../model/definition/definition.ts'
+import { withTombstones } from '../../../model/definition/tombstones.ts'
 import { PROMPT_MS_MAX } from '../../../pool/peer-link.ts'
 import { updateSection } from '../../../pool/sections.ts'
 import type { CommandContext } from '../../shared/command-context.ts'
 import { EVENT_NAMES } from '../catalog.ts'
 import { TEST_WEBHOOK, WEBHOOK_DELIVERIES } from '../procedures.ts'
 import { POST_MS_MAX } from './post.ts'
-import { type Webhook, WEBHOOKS } from './webhook.ts'
+import { type Webhook, WEBHOOKS, withoutWebhooks } from './webhook.ts'
 
 const WEBHOOKS_MAX = 16
 
@@ -51,7 +52,9 @@ export function addWebhook(
 export function deleteWebhook(context: CommandContext, id: string): Promise<WebhookView> {
   return context.change(async () => {
     const webhook = findWebhook(context.pool.state.definition, id)
-    await updateSection(context.pool, WEBHOOKS, all => all.filter(each => each.id !== id))
+    await context.pool.store.update(definition =>
+      withTombstones(withoutWebhooks(definition, [id]), [id]),
+    )
     await context.apply()
     return view(webhook, [])
   })
@@ -61,7 +64,7 @@ export async function listWebhooks(context: CommandContext): Promise<WebhookView
   const { pool } = context
   const servers = context.servers()
   const outcomes = await context.callAll(servers, WEBHOOK_DELIVERIES, () => ({}), PROMPT_MS_MAX)
-  return WEBHOOKS.read(pool.state.definition).map(webhook =>
+  return WEBHOOKS.read(pool.revocations.enforced).map(webhook =>
     view(
       webhook,
       outcomes.flatMap(({ server, reply }) => {

@@ -1,0 +1,126 @@
+/**
+ * `client authority`: replaces the authority of secure volumes in two steps. After `replace` the
+ * servers accept the credentials of both, and present a chain that leads to both. New credentials
+ * trust only the new one. `retire` ends the old one.
+ */
+
+import { X509Certificate } from 'node:crypto'
+import { type ClientAuthority, ManagementError } from '@ashlar/contract'
+import { CLIENT_ACCESS, type ClientAccess } from '../../../model/definition/client-access.ts'
+import { withFormat } from '../../../model/definition/definition.ts'
+import { Format } from '../../../model/definition/format.ts'
+import { authorityId } from '../../../model/definition/tombstones.ts'
+import { updateSection } from '../../../pool/sections.ts'
+import {
+  createBridge,
+  createClientAuthority,
+  type KeyPair,
+} from '../../../pool/transport/certificates.ts'
+import type { CommandContext } from '../../shared/command-context.ts'
+import { grantedAccess, revoke } from '../../shared/revoke.ts'
+import { WITHOUT_SERVER_QUORUM } from '../tokens.ts'
+import { describeUsers, enforce, nameList, refreshBricks } from './bricks.ts'
+
+/** The pool's authority, which its first use creates. */
+export async function requireAuthority({ pool }: CommandContext): Promise<KeyPair> {
+  const known = CLIENT_ACCESS.read(pool.state.definition).authority
+  if (known !== undefined) return known
+  const created = await createClientAuthority(pool.env)
+  const { authority = created } = await updateSection(pool, CLIENT_ACCESS, access => ({
+    ...access,
+    authority: access.authority ?? created,
+  }))
+  return authority
+}
+
+export function requireSameAuthority({ authority }: ClientAccess, used: KeyPair): void {
+  if (authority?.cert !== used.cert)
+    throw new ManagementError('BUSY', 'The authority has been replaced meanwhile. Try again.')
+}
+
+export function authorityStatus({ pool }: Pick<CommandContext, 'pool'>): ClientAuthority {
+  const { authority, previous, clients } = pool.state.clientAccess
+  return {
+    current: nameOf(authority),
+    previous: nameOf(previous),
+    outdatedClients: clients.filter(({ outdated }) => outdated).map(({ name }) => name),
+  }
+}
+
+export function replaceAuthority(
+  context: CommandContext,
+  force: boolean,
+): Promise<ClientAuthority> {
+  const { env, state, store } = context.pool
+  return context.change(async () => {
+    const { authority: old, previous: unretired } = CLIENT_ACCESS.read(state.definition)
+    if (old === undefined) throw invalid('The pool has no authority for secure volumes yet.')
+    if (unretired !== undefined)
+      throw invalid("The authority is being replaced. Run 'gluster client authority retire' first.")
+    await requireUpgraded(context, force)
+    const authority = await createClientAuthority(env)
+    const previous = { cert: old.cert, bridge: await createBridge(old, authority) }
+    await store.update(definition => {
+      const access = CLIENT_ACCESS.read(definition)
+      requireSameAuthority(access, old)
+      const clients = access.clients.map(client => ({ ...client, outdated: true }))
+      const next = CLIENT_ACCESS.write(definition, { ...access, authority, previous, clients })
+      return withFormat(next, Format.RENEWALS)
+    })
+    return { ...authorityStatus(context), warnings: await enforce(context, []) }
+  }, WITHOUT_SERVER_QUORUM)
+}
+
+export async function retireAuthority(
+  context: CommandContext,
+  force: boolean,
+): Promise<ClientAuthority> {
+  const { previous } = CLIENT_ACCESS.read(await grantedAccess(context))
+  if (previous === undefined)
+    throw invalid("There is no previous authority. Run 'gluster client authority replace' first.")
+  const { outdatedClients } = authorityStatus(context)
+  if (outdatedClients.length > 0 && !force) {
+    throw invalid(
+      `These clients could not connect again: ${nameList(outdatedClients)}. ` +
+        "Give each a file from 'gluster client renew', revoke it, or use force.",
+    )
+  }
+  const notices = await revoke(context, [authorityId(previous)])
+  return { ...authorityStatus(context), warnings: [...notices, ...(await enforce(context, []))] }
+}
+
+/** A brick of 0.2.0 would keep a server of the retired authority connected, and such a client rejects the bridge. */
+async function requireUpgraded(context: CommandContext, force: boolean): Promise<void> {
+  const volumes = context.pool.state.volumes().map(({ id }) => id)
+  const bricks = (await refreshBricks(context, volumes)).flatMap(({ reply }) => reply?.bricks ?? [])
+  const outdated = bricks.find(
+    ({ state, rechecks }) => state !== 'unconfirmed' && rechecks !== true,
+  )
+  if (outdated !== undefined) {
+    const message = `Brick ${outdated.name} runs an earlier release. Upgrade all servers, and run 'gluster pool restart' first.`
+    throw new ManagementError('PEER_REFUSED', message)
+  }
+  const clients = describeUsers(
+    bricks
+      .flatMap(({ users }) => users)
+      .filter(
+        ({ credentials, fingerprint }) => credentials !== undefined && fingerprint === undefined,
+      ),
+  )
+  if (clients === undefined || force) return
+  throw new ManagementError(
+    'CLIENTS_CONNECTED',
+    `These clients run 0.2.0, and could not reconnect until their credentials are renewed: ${clients}. ` +
+      'Upgrade them, or use force.',
+  )
+}
+
+function nameOf(authority: { readonly cert: string } | undefined): string | null {
+  return authority === undefined
+    ? null
+    : new X509Certificate(authority.cert).subject.replace('CN=', '')
+}
+
+function invalid(message: string): ManagementError {
+  return new ManagementError('REQUEST_INVALID', message)
+}
