@@ -119,6 +119,7 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     await page.getByText('Servers that may fail1 of 3').waitFor()
     await checkAccessibility()
     await page.locator('button[type=submit]:enabled').press('Enter')
+    await page.getByLabel('Protect it').press('Space')
     await button('Create volume').press('Enter')
     await heading('photos').waitFor()
     await page.getByText('Bricks online3 of 3').waitFor()

@@ -24,7 +24,13 @@ const NAMES: readonly [RegExp, string][] = [
   [/ \/mnt$/, ' /mnt/second'],
   [/create web1 gv0 >web1/, 'create web2 gv0 >web1'],
   [/10\.0\.0\./g, '10.99.0.'],
-  [/gv0-scheduled_(\*|GMT[\d.-]+)/, '$(gluster snapshot list | grep -m1 scheduled)'],
+  // The first scheduled snapshot is older than the files.
+  [/gv0-scheduled_GMT[\d.-]+/, 'first'],
+  // `volume protect` has enabled it, and GlusterFS's command refuses a repetition.
+  [
+    /^gluster volume bitrot gv0 enable/,
+    'gluster volume bitrot gv0 disable; gluster volume bitrot gv0 enable',
+  ],
   [/glusterfs server1:\/snaps/, `glusterfs ${CREDENTIALS} server1:/snaps`],
   [/\/tmp\/list/, '/run/list'],
 ]
@@ -76,7 +82,7 @@ describe.skipIf(diskPoolSkipReason() !== undefined)(
       const printed = await (RETRIED.test(command) ? until(command, WAIT_MS, run) : run())
       if (/ invite\b/.test(command)) invitation = printed.trim().split('\n').at(-1) ?? ''
       for (const [pattern, script] of AFTER) if (pattern.test(command)) await sh(script)
-      if (command.includes('snapshot schedule'))
+      if (/snapshot schedule|^mkdir \/mnt\/gv0\/projects/.test(command))
         await until('the first snapshot', WAIT_MS, () => sh('ls /mnt/gv0/.snaps | grep scheduled'))
       if (command.includes('checkpoint now')) await checkpoint()
       if (command.includes('start gv1-drill')) await failOver()

@@ -107,7 +107,7 @@ export {
   listSnapshots,
   purgeSnapshots,
 } from './storage/snapshot/layout.ts'
-export { measureSnapshot } from './storage/snapshot/space.ts'
+export { measureSnapshot, methodOf as snapshotMethodOf } from './storage/snapshot/space.ts'
 export {
   type MirrorProgress,
   type SnapshotMethod,

@@ -32,6 +32,7 @@ import { API_ROWS } from './management/api.ts'
 import { CLIENT_ROWS } from './management/clients.ts'
 import { HEALTH_ROW } from './management/health.ts'
 import { MAINTENANCE_ROWS } from './management/maintenance.ts'
+import { PROTECTION_ROWS } from './management/protection.ts'
 import { PROVISIONING_ROWS } from './management/provisioning.ts'
 import { QUOTA_ROWS } from './quota/commands.ts'
 import { SNAPSHOT_ROWS } from './snapshots/rows.ts'
@@ -263,6 +264,7 @@ const AVAILABLE: readonly GrammarRow[] = [
   ...DIAGNOSTIC_ROWS,
   ...API_ROWS,
   ...CLIENT_ROWS,
+  ...PROTECTION_ROWS,
   ...PROVISIONING_ROWS,
   ...QUOTA_ROWS,
   ...SNAPSHOT_ROWS,

@@ -19,6 +19,7 @@ import { MAINTENANCE_OPERATIONS } from './maintenance.ts'
 import { METRIC_OPERATIONS } from './metrics.ts'
 import type { PathParameter } from './paths.ts'
 import { POOL_OPERATIONS } from './pool.ts'
+import { PROTECTION_OPERATIONS } from './protection.ts'
 import { PROVISIONING_OPERATIONS } from './provisioning.ts'
 import { QUOTA_OPERATIONS } from './quota.ts'
 import { SNAPSHOT_OPERATIONS } from './snapshots.ts'
@@ -30,6 +31,7 @@ export const OPERATIONS = {
   ...POOL_OPERATIONS,
   ...MAINTENANCE_OPERATIONS,
   ...VOLUME_OPERATIONS,
+  ...PROTECTION_OPERATIONS,
   ...STATUS_OPERATIONS,
   ...BRICK_OPERATIONS,
   ...HEAL_OPERATIONS,

@@ -16,6 +16,8 @@ import {
   purgeSnapshots,
   type RestoreNeeds,
   restoreSnapshot,
+  type SnapshotMethod,
+  snapshotMethodOf,
   type SnapshotUsage,
   type UnhealedObject,
   unhealedObjects,
@@ -33,6 +35,7 @@ export type SnapshotTask = { readonly brickPath: string } & Readonly<
   | SnapshotHealTask
   | { kind: 'delete'; id: string; keepAsSpare: boolean }
   | { kind: 'drop-spare' }
+  | { kind: 'method' }
   | { kind: 'retained'; autoCommitSeconds: number | undefined }
   | { kind: 'restore'; id: string | null; blame: EmptyBricks | null; wasSole?: boolean }
   | { kind: 'clone'; id: string; blame: EmptyBricks | null; target: string; volumeId: string }
@@ -45,6 +48,7 @@ interface Results {
   heal: SnapshotHealResult
   delete: null
   'drop-spare': null
+  method: SnapshotMethod
   retained: string | null
   restore: Omitted | null
   clone: Omitted | null
@@ -69,6 +73,8 @@ export async function runSnapshotTask(
     case 'drop-spare':
       dropSpare(brickPath)
       return purgeSnapshots(brickPath)
+    case 'method':
+      return snapshotMethodOf(brickPath)
     case 'unhealed':
       return unhealedObjects(brickPath, task.gfids)
     case 'check':

@@ -34,7 +34,7 @@ export function notifyFailure(error: Error): void {
   notifications.show({ color: 'red', title: 'Failed', message: error.message, autoClose: false })
 }
 
-function warningsOf(reply: unknown): string[] {
+export function warningsOf(reply: unknown): string[] {
   const { warnings = [], notices = [] } = (reply ?? {}) as Record<string, string[] | undefined>
   return [...warnings, ...notices]
 }

@@ -22,6 +22,7 @@ import { metricsFeature } from '../features/metrics/index.ts'
 import { moveFeature } from '../features/move/index.ts'
 import { optionsFeature } from '../features/options/index.ts'
 import { peersFeature } from '../features/peers/index.ts'
+import { protectionFeature } from '../features/protection/index.ts'
 import { provisioningFeature } from '../features/provisioning/index.ts'
 import { quotaFeature } from '../features/quota/index.ts'
 import { rebalanceFeature } from '../features/rebalance/index.ts'
@@ -76,6 +77,7 @@ export function createFeatures(
     diagnosticsFeature(context),
     eventsFeature(context, events, onAlarm),
     inventoryFeature(inventory, new Surveyor(context, healer)),
+    protectionFeature(context, inventory, occurrences => events.journal.record(occurrences)),
     metricsFeature(context, inventory),
     provisioningFeature(context, inventory),
   ]

@@ -1,5 +1,6 @@
 /** The operator's commands. The clients keep working unless the manual says to stop them. */
 
+import { until } from '../cluster/until.ts'
 import { explain, requireNone } from './broken-promise.ts'
 import { compareSnapshot } from './checks.ts'
 import { MOUNT } from './client.ts'
@@ -17,6 +18,7 @@ export interface Operation {
 }
 
 const SNAPSHOTS_MAX = 2
+const SCHEDULED_MS_MAX = 120_000
 /** More than the 64 KiB of names that Linux can list. */
 const LONG_XATTR_NAMES = numbers(280).map(n => `user.${n}`.padEnd(250, 'x'))
 
@@ -101,6 +103,29 @@ export const OPERATIONS = {
     },
   },
   snapshot: { weight: 3, run: takeSnapshot },
+  /** The schedule ends after its first snapshot, because a later one would make other operations fail as busy. */
+  protect: {
+    weight: 1,
+    applies: ({ options }) =>
+      ['bitrot', 'features.uss', 'synced-undo-log'].every(name => options.allows(name)),
+    async run({ site }) {
+      const planned = await site.gluster('volume protect VOL')
+      const repeated = await site.gluster('volume protect VOL')
+      requireNone('a repeated protect changes nothing', repeated.match(/^Change:.*/gm) ?? [])
+      if (!planned.includes('Take a snapshot')) return
+      const scheduled = await until('the first scheduled snapshot', SCHEDULED_MS_MAX, async () => {
+        const { snapshots } = await site.first.get<{
+          snapshots: { name: string; state: string }[]
+        }>('/snapshots')
+        return (
+          snapshots.find(({ name, state }) => name.includes('-scheduled') && state === 'ready')
+            ?.name ?? false
+        )
+      })
+      await site.gluster('snapshot schedule VOL off')
+      await site.gluster(`snapshot delete ${scheduled}`)
+    },
+  },
   restore: {
     weight: 2,
     async run(scene) {

@@ -7,7 +7,6 @@ import { useEvents, useJobs, usePool } from '../../api/queries.ts'
 import { ActivityPanel } from '../../charts/activity-panel.tsx'
 import { formatNumber } from '../../format.ts'
 import { Loaded } from '../../ui/loaded.tsx'
-import { Notice } from '../../ui/notice.tsx'
 import { Page } from '../../ui/page.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { BricksStat, RawSpaceStat } from '../../ui/pool-stats.tsx'
@@ -16,6 +15,7 @@ import { Stat, Stats } from '../../ui/stat.tsx'
 import { HealthStatus, Status } from '../../ui/status.tsx'
 import { EventTable } from '../events/event-table.tsx'
 import { JobRow } from '../jobs/job-row.tsx'
+import { ProtectionNotice } from '../protection/protection-status.tsx'
 import { CreateVolumeButton } from '../volumes/create-volume-button.tsx'
 import { FirstSteps } from './first-steps.tsx'
 
@@ -57,7 +57,7 @@ function Problems({ pool: { health, counts } }: { pool: InventoryPool }) {
         partial={problems.length < counts.problems}
       />
     )
-  return counts.volumes > 0 && <Notice tone="ok">Nothing needs your attention.</Notice>
+  return counts.volumes > 0 && <ProtectionNotice />
 }
 
 function Figures({ pool: { counts, capacity } }: { pool: InventoryPool }) {

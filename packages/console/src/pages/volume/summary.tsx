@@ -12,6 +12,7 @@ import { ProblemsPanel } from '../../ui/problems-panel.tsx'
 import { Stat, Stats } from '../../ui/stat.tsx'
 import { hasRedundancy } from '../../volume-types.ts'
 import { JobRow, isOpen } from '../jobs/job-row.tsx'
+import { ProtectionPanel } from '../protection/protection-panel.tsx'
 import { BricksPanel } from './bricks-panel.tsx'
 import { ClientsInUse } from './clients-in-use.tsx'
 import { RetentionPanel } from './retention-panel.tsx'
@@ -33,6 +34,7 @@ export function Summary({ volume }: { volume: InventoryVolume }) {
       )}
       {volume.retention !== undefined && <RetentionPanel retention={volume.retention} />}
       <BricksPanel volume={volume} />
+      <ProtectionPanel volume={volume} />
       <ActivityPanel volume={name} />
       {volume.status === 'started' && (
         <Panel title="Clients">

@@ -1,11 +1,11 @@
 /** All volumes. glusterd searches and pages, so the page costs the same for any number of them. */
 
-import type { HealthState, InventoryVolume } from '@ashlar/contract'
+import type { HealthState, InventoryVolume, VolumeProtection } from '@ashlar/contract'
 import { SegmentedControl } from '@mantine/core'
 import { useDebouncedValue } from '@mantine/hooks'
 import { Database, SearchX } from 'lucide-react'
 import { useState } from 'react'
-import { useVolumes } from '../../api/queries.ts'
+import { useProtection, useVolumes } from '../../api/queries.ts'
 import { count } from '../../format.ts'
 import { CapacityBar } from '../../ui/capacity-bar.tsx'
 import { type Column, DataTable, PAGE_SIZE, pageCount, Stacked } from '../../ui/data-table.tsx'
@@ -16,14 +16,19 @@ import { Panel } from '../../ui/panel.tsx'
 import { SearchInput } from '../../ui/search-input.tsx'
 import { VolumeLink } from '../../ui/volume-link.tsx'
 import { describeTopology, VOLUME_TYPES } from '../../volume-types.ts'
+import { ProtectionCell } from '../protection/protection-status.tsx'
 import { CreateVolumeButton } from './create-volume-button.tsx'
 import { BrickGlyphs, VolumeStatus } from './states.tsx'
 
 const TYPING_PAUSE_MS = 150
 
-const COLUMNS: readonly Column<InventoryVolume>[] = [
+const columnsWith = (protection: readonly VolumeProtection[] = []): Column<InventoryVolume>[] => [
   { title: 'Name', cell: volume => <VolumeLink name={volume.name} /> },
   { title: 'State', cell: volume => <VolumeStatus volume={volume} /> },
+  {
+    title: 'Protection',
+    cell: ({ id }) => <ProtectionCell of={protection.find(each => each.volumeId === id)} />,
+  },
   {
     title: 'Type',
     cell: volume => (
@@ -47,6 +52,7 @@ export function VolumesPage() {
   const [number, setNumber] = useState(1)
   const health = filter === 'all' ? undefined : filter
   const volumes = useVolumes({ search, health, offset: (number - 1) * PAGE_SIZE, limit: PAGE_SIZE })
+  const protection = useProtection()
   const total = volumes.data?.total
   // The last page has been emptied by deletions or by a change of health.
   if (total !== undefined && number > pageCount(total)) setNumber(pageCount(total))
@@ -95,7 +101,7 @@ export function VolumesPage() {
         <Loaded query={volumes}>
           {page => (
             <DataTable
-              columns={COLUMNS}
+              columns={columnsWith(protection.data)}
               rows={page.items}
               rowKey={volume => volume.id}
               paging={{ number, total: page.total, onChange: setNumber }}

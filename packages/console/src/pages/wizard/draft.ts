@@ -2,6 +2,7 @@
 
 import type { PlanRequest, Topology, VolumePlan, VolumeType } from '@ashlar/contract'
 import { call } from '../../api/client.ts'
+import { warningsOf } from '../../api/use-change.ts'
 import { parsePlaces } from '../../places.ts'
 import { type Size, sizeBytes } from '../../ui/fields.tsx'
 import { VOLUME_TYPES } from '../../volume-types.ts'
@@ -23,6 +24,9 @@ export interface Draft {
   readonly bricks: string
   readonly force: boolean
   readonly start: boolean
+  /** `volume protect`, which needs a started volume. */
+  readonly protect: boolean
+  readonly secure: boolean
 }
 
 export interface StepProps {
@@ -44,6 +48,8 @@ export const NEW_DRAFT: Draft = {
   bricks: '',
   force: false,
   start: true,
+  protect: true,
+  secure: false,
 }
 
 /** Only the counts that apply to the type: glusterd rejects the others. */
@@ -77,6 +83,20 @@ export function planRequest(draft: Draft): PlanRequest {
 }
 
 export async function createVolume(draft: Draft, plan: VolumePlan): Promise<unknown> {
+  const { name, start, protect, secure } = draft
+  const created = await createAndStart(draft, plan)
+  if (!start || !protect) return created
+  const notices = await call('protectVolume', { name, body: { secure } }).then(
+    ({ steps, warnings = [] }) => [
+      ...warnings,
+      ...steps.filter(({ action }) => action === 'omit').map(({ summary }) => summary),
+    ],
+    (error: Error) => [`${name} is not ${secure ? 'secured and ' : ''}protected: ${error.message}`],
+  )
+  return { warnings: warningsOf(created), notices }
+}
+
+async function createAndStart(draft: Draft, plan: VolumePlan): Promise<unknown> {
   const { name, start, force, limit } = draft
   if (draft.placement === 'size')
     return call('provisionVolume', {

@@ -67,6 +67,21 @@ export function WizardPage() {
                 checked={draft.start}
                 onChange={event => update({ start: event.target.checked })}
               />
+              <Checkbox
+                mt="sm"
+                label="Protect it with scrubs and hourly snapshots"
+                description="Scrubs read all files every two weeks. Snapshots keep deleted data for a week, and are left out where each would be a full copy. A dispersed volume also syncs its undo log, which slows writes."
+                disabled={!draft.start}
+                checked={draft.start && draft.protect}
+                onChange={event => update({ protect: event.target.checked })}
+              />
+              <Checkbox
+                mt="sm"
+                label="Encrypt its traffic, and admit only clients with credentials"
+                disabled={!draft.start || !draft.protect}
+                checked={draft.start && draft.protect && draft.secure}
+                onChange={event => update({ secure: event.target.checked })}
+              />
             </Stepper.Step>
           </Stepper>
           {create.error !== null && <Notice tone="critical">{create.error.message}</Notice>}

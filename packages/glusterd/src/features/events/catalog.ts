@@ -27,6 +27,7 @@ const CATALOG = {
   VOLUME_RENAME: ['info', 'Volume {previous} was renamed to {name}.'],
   VOLUME_SET: ['info', 'Options of {name} were set: {options}'],
   VOLUME_RESET: ['info', 'Options of {name} were reset: {option}'],
+  VOLUME_PROTECT: ['info', 'Protection of {name} was switched on: {steps}.'],
   VOLUME_SECURE_ON: ['info', 'Volume {name} admits only clients with credentials.'],
   VOLUME_SECURE_OFF: ['warning', 'Volume {name} no longer requires credentials.'],
   CLIENT_CREATE: ['info', 'Client {client} was created.'],
@@ -173,6 +174,11 @@ export function occurrence(
     Object.entries(values).map(([key, value]) => [key, truncated(value, VALUE_LENGTH_MAX)]),
   )
   return { event, severity, summary: truncated(summary, SUMMARY_LENGTH_MAX), volume, message }
+}
+
+/** True for the name of a warning or a critical event. */
+export function isAlarm(name: string): boolean {
+  return Object.hasOwn(CATALOG, name) && CATALOG[name as EventName][0] !== 'info'
 }
 
 function truncated(text: string, length: number): string {

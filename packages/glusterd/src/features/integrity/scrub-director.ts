@@ -25,6 +25,8 @@ const VOLFILE_PAUSE_MS = 100
 /** Of one brick, health names so many files. */
 const NAMED_FILES_MAX = 10
 
+export const SCRUB_END_FIGURE = 'ashlar_brick_scrub_end_time_seconds'
+
 interface Reported {
   readonly volume: Volume
   readonly brick: Brick
@@ -87,11 +89,7 @@ export class ScrubDirector {
           'Damaged files that were repaired.',
           repairs,
         ),
-        ...figure(
-          'ashlar_brick_scrub_end_time_seconds',
-          'End of the last scrub.',
-          report.last?.ended,
-        ),
+        ...figure(SCRUB_END_FIGURE, 'End of the last scrub.', report.last?.ended),
       ]
     })
   }
