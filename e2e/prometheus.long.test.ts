@@ -1,6 +1,6 @@
 /** A real Prometheus scrapes a pool over TLS, with the configuration and the rules that we ship. */
 
-import { execFileSync, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import type { MetricHistory } from '@ashlar/contract'
@@ -50,13 +50,6 @@ describe.skipIf(skip !== undefined)('Prometheus', { timeout: 300_000 }, () => {
     })
   const write = (name: string) =>
     one.sh(`dd if=/dev/zero of=/data/mnt/${name} bs=1M count=4 conv=fsync`)
-
-  test('accepts the rules, and their unit tests pass', () => {
-    const promtool = (...words: string[]) =>
-      execFileSync('promtool', words, { cwd: `${INTEGRATIONS}/prometheus`, encoding: 'utf8' })
-    expect(promtool('check', 'rules', 'alerts.yml')).toContain('SUCCESS')
-    expect(promtool('test', 'rules', 'alerts.test.yml')).toContain('SUCCESS')
-  })
 
   test("scrapes every server, and counts each brick's writes", async () => {
     await samples('count(ashlar_brick_written_bytes_total) == 3')

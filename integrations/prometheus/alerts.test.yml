@@ -19,10 +19,10 @@ tests:
     input_series:
       - { series: 'gluster_brick_capacity_used_bytes{brick_path="/1"}', values: 89x10 }
       - { series: 'gluster_brick_capacity_used_bytes{brick_path="/2"}', values: 95x10 }
-      - { series: 'gluster_brick_capacity_used_bytes{brick_path="/3"}', values: 99.5x10 }
-      - { series: 'gluster_brick_capacity_bytes_total{brick_path="/1"}', values: 100x10 }
-      - { series: 'gluster_brick_capacity_bytes_total{brick_path="/2"}', values: 100x10 }
-      - { series: 'gluster_brick_capacity_bytes_total{brick_path="/3"}', values: 100x10 }
+      - { series: 'gluster_brick_capacity_used_bytes{brick_path="/3"}', values: 95x10 }
+      - { series: 'gluster_brick_capacity_free_bytes{brick_path="/1"}', values: 11x10 }
+      - { series: 'gluster_brick_capacity_free_bytes{brick_path="/2"}', values: 5x10 }
+      - { series: 'gluster_brick_capacity_free_bytes{brick_path="/3"}', values: 0x10 }
     promql_expr_test:
       - expr: count by (alertname, brick_path) (ALERTS{alertstate="firing"})
         eval_time: 6m
@@ -54,3 +54,39 @@ tests:
             exp_annotations:
               summary: "Geo-replication of gv0 to far::gv1 is faulty."
               remedy: "gluster volume geo-replication gv0 far::gv1 status"
+
+  - name: maintenance silences only its own server
+    interval: 1m
+    input_series:
+      - { series: 'gluster_brick_up{hostname="a"}', values: 0x20 }
+      - { series: 'gluster_brick_up{hostname="b"}', values: 0x20 }
+      - { series: 'ashlar_server_up{hostname="a"}', values: 0x20 }
+      - { series: 'ashlar_server_maintenance{hostname="a"}', values: 1x20 }
+      - { series: 'ashlar_server_maintenance{hostname="b"}', values: 0x20 }
+      - { series: 'ashlar_pool_health', values: 1x20 }
+    promql_expr_test:
+      - expr: count by (alertname, hostname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="GlusterBrickDown",hostname="b"}', value: 1 }
+
+  - name: critical health and each failed protection fire
+    interval: 1m
+    input_series:
+      - { series: 'ashlar_pool_health', values: 2x20 }
+      - { series: 'ashlar_brick_damaged_files', values: 5x20 }
+      - { series: 'ashlar_geo_replication_failures', values: 5x20 }
+      - { series: 'ashlar_volume_problems{code="SNAPSHOT_MISSED"}', values: 1x20 }
+      - { series: 'ashlar_volume_problems{code="SCRUB_FAILING"}', values: 1x20 }
+      - { series: 'ashlar_volume_problems{code="HEAL_PENDING"}', values: 1x20 }
+      - { series: 'ashlar_pool_problems{code="CERTIFICATE_EXPIRING"}', values: 1x20 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="GlusterHealthCritical"}', value: 1 }
+          - { labels: '{alertname="GlusterFilesDamaged"}', value: 1 }
+          - { labels: '{alertname="GlusterGeoReplicationFailures"}', value: 1 }
+          - { labels: '{alertname="GlusterSnapshotMissed"}', value: 1 }
+          - { labels: '{alertname="GlusterProtectionFailing"}', value: 1 }
+          - { labels: '{alertname="GlusterCertificateExpiring"}', value: 1 }

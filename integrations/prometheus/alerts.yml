@@ -28,7 +28,9 @@ groups:
           remedy: "gluster pool status"
 
       - alert: GlusterBrickDown
-        expr: max without (instance) (gluster_brick_up) == 0
+        expr: >-
+          max without (instance) (gluster_brick_up) == 0
+          unless on (cluster, hostname) ashlar_server_maintenance == 1
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -62,10 +64,12 @@ groups:
           summary: "The heal backlog on {{ $labels.host }}:{{ $labels.brick_path }} is not shrinking."
           remedy: "gluster volume heal {{ $labels.volume }} info summary"
 
+      # As in df, the blocks that ext4 reserves for root count as neither used nor free.
       - alert: GlusterBrickFilling
         expr: >-
           max without (instance)
-          (gluster_brick_capacity_used_bytes / gluster_brick_capacity_bytes_total) >= 0.9 < 0.99
+          (gluster_brick_capacity_used_bytes
+          / (gluster_brick_capacity_used_bytes + gluster_brick_capacity_free_bytes)) >= 0.9 < 0.99
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -75,7 +79,8 @@ groups:
       - alert: GlusterBrickFull
         expr: >-
           max without (instance)
-          (gluster_brick_capacity_used_bytes / gluster_brick_capacity_bytes_total) >= 0.99
+          (gluster_brick_capacity_used_bytes
+          / (gluster_brick_capacity_used_bytes + gluster_brick_capacity_free_bytes)) >= 0.99
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -97,3 +102,53 @@ groups:
         annotations:
           summary: "{{ $labels.secondary }} is {{ $value | humanizeDuration }} behind {{ $labels.volume }}."
           remedy: "gluster volume geo-replication {{ $labels.volume }} {{ $labels.secondary }} status detail"
+
+      - alert: GlusterGeoReplicationFailures
+        expr: max without (instance) (ashlar_geo_replication_failures) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} files of {{ $labels.volume }} do not reach {{ $labels.secondary }}."
+          remedy: "gluster volume geo-replication {{ $labels.volume }} {{ $labels.secondary }} status detail"
+
+      - alert: GlusterFilesDamaged
+        expr: max without (instance) (ashlar_brick_damaged_files) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} files on {{ $labels.host }}:{{ $labels.brick_path }} fail their signatures."
+          remedy: "gluster volume bitrot {{ $labels.volume }} scrub status"
+
+      - alert: GlusterSnapshotMissed
+        expr: max without (instance) (ashlar_volume_problems{code="SNAPSHOT_MISSED"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A scheduled snapshot of {{ $labels.volume }} has failed or is overdue."
+          remedy: "gluster snapshot schedule {{ $labels.volume }}"
+
+      - alert: GlusterProtectionFailing
+        expr: >-
+          max without (instance)
+          (ashlar_volume_problems{code=~"SCRUB_FAILING|SNAPSHOT_(DAMAGED|INCOMPLETE|SPACE)"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.volume }} has the problem {{ $labels.code }}."
+          remedy: "gluster pool health"
+
+      - alert: GlusterCertificateExpiring
+        expr: max without (instance) (ashlar_pool_problems{code="CERTIFICATE_EXPIRING"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate expires soon, or has expired."
+          remedy: "gluster pool health"
+
+      - alert: GlusterHealthCritical
+        expr: min without (instance) (ashlar_pool_health) == 2
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The health of the pool is critical."
+          remedy: "gluster pool health"

@@ -27,6 +27,7 @@ export function renderScrape(scrape: Scrape): Promise<string> {
   addPool(registry, scrape)
   addVolumes(registry, scrape.volumes)
   addBricks(registry, scrape.volumes)
+  addProblems(registry, scrape)
   addMeters(registry, scrape.metered)
   addFigures(registry, scrape)
   return registry.metrics()
@@ -127,6 +128,18 @@ function addBricks(registry: Registry, volumes: readonly InventoryVolume[]): voi
     labelled(({ host }) => ({ host })),
     [['gluster_volume_heal_count', "Entries in a brick's heal index.", b => b.pendingHeals]],
   )
+}
+
+function addProblems(registry: Registry, { pool, volumes }: Scrape): void {
+  const byCode = ({ problems }: InventoryVolume['health'], labels: Labels): Labelled<number> =>
+    [...new Set(problems.map(({ code }) => code))].map(code => [
+      problems.filter(each => each.code === code).length,
+      { ...labels, code },
+    ])
+  const help = 'The problems that health lists, by code.'
+  const ofVolumes = volumes.flatMap(({ health, name }) => byCode(health, { volume: name }))
+  add(registry, byCode(pool.health, {}), [['ashlar_pool_problems', help, Number]])
+  add(registry, ofVolumes, [['ashlar_volume_problems', help, Number]])
 }
 
 function addMeters(registry: Registry, metered: readonly MeteredBrick[]): void {
