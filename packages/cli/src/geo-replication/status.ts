@@ -1,7 +1,6 @@
 /** The status of geo-replication in GlusterFS's columns and XML, with the lag and the cause of a fault. */
 
-import type { GeoOverview, GeoSecondary, GeoSession } from '@ashlar/contract'
-import { printable } from '../integrity/printable.ts'
+import { type GeoOverview, type GeoSecondary, type GeoSession, printable } from '@ashlar/contract'
 import { element, type XmlElement } from '../xml.ts'
 
 const UNKNOWN = 'N/A'

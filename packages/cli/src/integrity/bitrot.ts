@@ -4,6 +4,7 @@ import {
   type BitrotChange,
   type BitrotView,
   type BrickScrub,
+  printable,
   scrubFrequency,
   scrubThrottle,
   SIGNER_THREADS_MAX,
@@ -13,7 +14,6 @@ import { RefusedError } from '../api-client.ts'
 import { type Command, type CommandInput, UsageError } from '../command.ts'
 import { chooseWord, type GrammarRow } from '../grammar.ts'
 import { report } from '../management/output.ts'
-import { printable } from './printable.ts'
 
 const VERBS = [
   'enable',

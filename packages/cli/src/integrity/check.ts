@@ -1,11 +1,10 @@
 /** `volume check`: starts a check and waits for its findings, or reports on the latest one. */
 
-import type { CheckFinding, CheckView } from '@ashlar/contract'
+import { type CheckFinding, type CheckView, printable } from '@ashlar/contract'
 import { type Command, UsageError } from '../command.ts'
 import type { GrammarRow } from '../grammar.ts'
 import { waitIfAsked } from '../jobs/wait.ts'
 import { report } from '../management/output.ts'
-import { printable } from './printable.ts'
 
 /** As with fsck, scripts can tell repaired damage from damage that remains. */
 const ALL_REPAIRED = 2

@@ -3,6 +3,7 @@
 import {
   groupByCause,
   type InventoryPool,
+  printable,
   type ProblemGroup,
   unavailableText,
 } from '@ashlar/contract'
@@ -28,7 +29,7 @@ export function healthLines({ health, counts, capacity }: InventoryPool): string
     `Volumes: ${counts.volumesStarted} of ${counts.volumes} started`,
     `Bricks: ${counts.bricksOnline} of ${counts.bricks - bricksStopped} online${stopped}`,
     `Raw space: ${sizeText(capacity.usedBytes)} of ${sizeText(capacity.totalBytes)} used`,
-    ...groupByCause(health.problems).flatMap(groupLines),
+    ...groupByCause(health.problems).flatMap(groupLines).map(printable),
     ...(unlisted > 0 ? ['', `${unlisted} further problems are not listed.`] : []),
   ]
 }

@@ -1,10 +1,9 @@
 /** `volume protection` and `volume protect`. */
 
-import type { ProtectPlan, VolumeProtection } from '@ashlar/contract'
+import { printable, type ProtectPlan, type VolumeProtection } from '@ashlar/contract'
 import { RefusedError } from '../api-client.ts'
 import { type Command, sure, UsageError } from '../command.ts'
 import type { GrammarRow } from '../grammar.ts'
-import { printable } from '../integrity/printable.ts'
 import { report, table } from './output.ts'
 import { keywords } from './words.ts'
 

@@ -1,7 +1,6 @@
 /** The output of `volume quota … list` and `list-objects`, in GlusterFS's columns and elements. */
 
-import type { QuotaDirectory, QuotaLimitKind } from '@ashlar/contract'
-import { printable } from '../integrity/printable.ts'
+import { printable, type QuotaDirectory, type QuotaLimitKind } from '@ashlar/contract'
 import { humanSize } from '../sizes.ts'
 import { element, type XmlElement } from '../xml.ts'
 

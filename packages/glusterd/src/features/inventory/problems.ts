@@ -8,6 +8,7 @@ import {
   type HealthProblem,
   listOf,
   OPERATIONS,
+  printable,
   type ProblemCode,
   type RemedyAction,
 } from '@ashlar/contract'
@@ -340,8 +341,9 @@ export function splitBrain(volume: Volume, entries: number): HealthProblem {
   }
 }
 
-/** As one word for a POSIX shell. */
+/** As one word for a shell, without control characters. */
 export function quoted(word: string): string {
+  if (printable(word) !== word) return `$'${printable(word.replace(/['\\]/g, '\\$&'))}'`
   return /^[\w.:/@-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
 }
 

@@ -3,11 +3,12 @@
  * running bricks reports them, so that a pool has each once.
  */
 
-import type {
-  HealthProblem,
-  QuotaDirectory,
-  QuotaLimitKind,
-  QuotaLimitView,
+import {
+  type HealthProblem,
+  printable,
+  type QuotaDirectory,
+  type QuotaLimitKind,
+  type QuotaLimitView,
 } from '@ashlar/contract'
 import { LIMIT_KINDS } from '@ashlar/brick'
 import { quotaSettingsOf } from '../../model/changes/quota.ts'
@@ -82,7 +83,7 @@ export class Monitor {
   figures(): Figure[] {
     const all = this.#context.pool.state.volumes().flatMap(volume => this.#limitsOf(volume))
     return all.flatMap(({ volume, directory, kind, limit, used }) => {
-      const labels = { volume: volume.name, path: directory.path }
+      const labels = { volume: volume.name, path: labelOf(directory.path) }
       const figure = (name: string, help: string, value: number): Figure => ({
         name: `ashlar_quota_${name}_${kind}`,
         help: `${help} of a limited directory, in ${kind}.`,
@@ -124,4 +125,9 @@ function problemOf({ volume, directory: { path }, kind, limit }: Limited): Healt
     remedy: `gluster volume quota ${quoted(volume.name)} ${verb} ${quoted(path)} ${value}`,
     volume: volume.name,
   }
+}
+
+/** Prometheus needs UTF-8, and drops duplicate series. A literal `\xe9` must therefore differ from the escaped byte. */
+function labelOf(path: string): string {
+  return path.replace(/\\(?=x(5c|[89a-f][\da-f]))/g, '\\x5c').replace(/\p{Cs}/gu, printable)
 }

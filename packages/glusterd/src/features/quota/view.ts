@@ -1,6 +1,11 @@
 /** A sum as the API shows it. */
 
-import type { QuotaDirectory, QuotaLimitView, QuotaView } from '@ashlar/contract'
+import {
+  printable,
+  type QuotaDirectory,
+  type QuotaLimitView,
+  type QuotaView,
+} from '@ashlar/contract'
 import { amountOf, type LimitKind } from '@ashlar/brick'
 import { limitsOf, quotaSettingsOf } from '../../model/changes/quota.ts'
 import { brickName, type Volume } from '../../model/volume/volume.ts'
@@ -45,11 +50,12 @@ export function quotaView(
     ),
     ...directories
       .filter(({ counting }) => counting)
-      .map(({ path }) => `${path} is still being counted, so its usage is an estimate.`),
+      .map(({ path }) => `${printable(path)} is still being counted, so its usage is an estimate.`),
     ...directories
       .filter(({ gfid }) => (sum?.objects.get(gfid)?.unreadable ?? 0) > 0)
       .map(
-        ({ path }) => `${path} has objects that a brick cannot read and count. Its log names them.`,
+        ({ path }) =>
+          `${printable(path)} has objects that a brick cannot read and count. Its log names them.`,
       ),
   ]
   return { volume: volume.name, ...settings, directories, ...(warnings.length > 0 && { warnings }) }
