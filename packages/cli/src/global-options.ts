@@ -2,6 +2,8 @@
  * Global options, which may appear anywhere on the command line (cli/src/cli.c).
  */
 
+import { readDuration } from '@ashlar/contract'
+
 export interface GlobalOptions {
   readonly format: 'text' | 'xml' | 'json'
   /** Confirmation prompts are skipped, as if answered with yes. */
@@ -127,7 +129,7 @@ function applyOption(
       return undefined
     case 'timeout': {
       if (value === undefined) break
-      const seconds = Number(value)
+      const seconds = timeoutOf(value)
       if (!Number.isInteger(seconds) || seconds <= 0) {
         const text = 'timeout value should be a positive integer'
         return { text, usage: false, status: BAD_TIMEOUT }
@@ -146,4 +148,13 @@ function applyOption(
       if (WITHOUT_EFFECT.has(name)) return undefined
   }
   return { text: `unrecognized option ${word}`, usage: true }
+}
+
+/** A notation that only `Number` reads, such as `1e3`, stays valid. NaN for any other text. */
+function timeoutOf(text: string): number {
+  try {
+    return readDuration(text)
+  } catch {
+    return Number(text)
+  }
 }

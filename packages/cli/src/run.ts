@@ -2,6 +2,7 @@
  * Runs one command line and returns its exit status.
  */
 
+import { ValueError } from '@ashlar/contract'
 import { VERSION } from '@ashlar/core'
 import {
   apiClient,
@@ -123,7 +124,7 @@ async function runWords(
   try {
     return await row.run({ words: rest, options, terminal, api })
   } catch (error) {
-    if (error instanceof UsageError) {
+    if (error instanceof UsageError || error instanceof ValueError) {
       if (error.message !== '') terminal.err(error.message)
       terminal.err(`\nUsage:\n${row.pattern}\n`)
       return 1

@@ -1,15 +1,14 @@
 /** Sizes on the command line. As in GlusterFS, the units are powers of 1024 however they are spelled. */
 
+import { readSize } from '@ashlar/contract'
 import { UsageError } from './command.ts'
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
 
 /** `512MB`, `1.5T`, `10GiB`, or bytes. */
 export function parseSize(word: string): number {
-  const [, digits, prefix] = /^(\d+(?:\.\d+)?)(?:([KMGTP])(?:i?B)?|B)?$/i.exec(word) ?? []
-  const power = prefix === undefined ? 0 : 'KMGTP'.indexOf(prefix.toUpperCase()) + 1
-  const bytes = Math.round(Number(digits) * 1024 ** power)
-  if (Number.isSafeInteger(bytes) && bytes > 0) return bytes
+  const bytes = readSize(word)
+  if (bytes > 0) return bytes
   throw new UsageError(`${word} is not a size between 1 byte and 8 PiB, such as 100GB`)
 }
 

@@ -104,7 +104,7 @@ export const geoCommand = z.object({
 })
 export type GeoCommand = z.output<typeof geoCommand>
 
-/** A null value restores the default. `checkpoint` takes `now`, or seconds since 1970. */
+/** A null value restores the default. `checkpoint` takes `now`, a date, or seconds since 1970. */
 export const geoConfigChange = z.object({
   key: z.string().max(64),
   value: z.string().max(1024).nullable(),

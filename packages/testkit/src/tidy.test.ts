@@ -72,7 +72,11 @@ function importsOf(source: Source): string[] {
 }
 
 /** The only further entries of a package: the index of the contract would bring zod into the console. */
-const CONTRACT_ENTRIES = new Set(['@ashlar/contract/causes', '@ashlar/contract/paths'])
+const CONTRACT_ENTRIES = new Set([
+  '@ashlar/contract/causes',
+  '@ashlar/contract/paths',
+  '@ashlar/contract/values',
+])
 
 /** The package behind a specifier of ours, and whether it goes past the package's index. */
 function ours(specifier: string): { name: string; deep: boolean } | undefined {

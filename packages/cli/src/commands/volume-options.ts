@@ -5,6 +5,7 @@
 import type { OptionSetting, OptionValueView } from '@ashlar/contract'
 import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
 import { type FailureForm, reporting, show, SUCCESS } from '../failure.ts'
+import { joinUnits } from '../management/words.ts'
 import { cliOutput, element } from '../xml.ts'
 
 const NO = new Set(['off', 'false', 'no', '0', 'disable'])
@@ -33,7 +34,8 @@ const GET_FORM: FailureForm = {
 }
 
 export const setOptions: Command = async input => {
-  const [name, ...words] = input.words
+  const [name, ...rest] = input.words
+  const words = joinUnits(rest)
   if (name === 'help' && words.length === 0) return setHelp(input)
   if (name === 'help-xml' && words.length === 0) {
     return setHelp({ ...input, options: { ...input.options, format: 'xml' } })

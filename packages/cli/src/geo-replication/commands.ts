@@ -1,6 +1,6 @@
 /** `volume geo-replication`, with GlusterFS's verbs and messages, and Ashlar's for pairing and failover. */
 
-import type { GeoCommand, GeoSession } from '@ashlar/contract'
+import { type GeoCommand, type GeoSession, readDate, readIfValid } from '@ashlar/contract'
 import { RefusedError } from '../api-client.ts'
 import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
@@ -174,10 +174,7 @@ async function configure(
 
 /** A date is in the local time of this machine. */
 function checkpointOf(text: string): string {
-  const ms = /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d$/.test(text)
-    ? Date.parse(text.replace(' ', 'T'))
-    : Number.NaN
-  return Number.isNaN(ms) ? text : String(ms / 1000)
+  return String(readIfValid(readDate, text) ?? text)
 }
 
 async function showConfig(

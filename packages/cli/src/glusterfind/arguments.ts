@@ -1,6 +1,7 @@
 /** The command line of `glusterfind`, which is GlusterFS's. */
 
 import { parseArgs } from 'node:util'
+import { readDate } from '@ashlar/contract/values'
 
 export const USAGE = `Usage: glusterfind create SESSION VOLUME [--force] [--reset-session-time]
        glusterfind pre SESSION VOLUME FILE [--full] [--regenerate-outfile] [OPTIONS]
@@ -94,8 +95,7 @@ export function parseFindArguments(args: readonly string[]): FindArguments {
   const stray = Object.keys(flags).find(flag => flag !== 'debug' && !allowed?.includes(flag))
   if (stray !== undefined) throw new Error(`'${verb}' has no option --${stray}`)
   for (const flag of ['since-time', 'end-time'] as const)
-    if (!/^\d{1,12}$/.test(flags[flag] ?? '0'))
-      throw new Error(`--${flag} takes seconds since 1970`)
+    if (flags[flag] !== undefined) flags[flag] = String(readDate(flags[flag]))
   const timed = flags['since-time'] !== undefined
   if (
     verb === 'query' &&

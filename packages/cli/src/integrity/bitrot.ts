@@ -5,6 +5,9 @@ import {
   type BitrotView,
   type BrickScrub,
   printable,
+  readCount,
+  readDuration,
+  readIfValid,
   scrubFrequency,
   scrubThrottle,
   SIGNER_THREADS_MAX,
@@ -14,6 +17,7 @@ import { RefusedError } from '../api-client.ts'
 import { type Command, type CommandInput, UsageError } from '../command.ts'
 import { chooseWord, type GrammarRow } from '../grammar.ts'
 import { report } from '../management/output.ts'
+import { joinUnits } from '../management/words.ts'
 
 const VERBS = [
   'enable',
@@ -27,7 +31,8 @@ const VERBS = [
 const RULE = '='.repeat(57)
 
 const volumeBitrot: Command = input => {
-  const [name, word, value, ...rest] = input.words
+  const [name, word, ...values] = input.words
+  const [value, ...rest] = joinUnits(values)
   if (name === undefined || word === undefined || rest.length > 0) throw new UsageError('')
   const verb = chooseWord(VERBS, word)
   const set = (body: BitrotChange, text: string): Promise<number> =>
@@ -39,7 +44,10 @@ const volumeBitrot: Command = input => {
       if (value !== undefined) throw new UsageError('')
       return set({ enabled: verb === 'enable' }, `success bitrot ${verb}d for volume ${name}`)
     case 'signing-time':
-      return set({ signingSeconds: count(verb, value, SIGNING_SECONDS_MAX) }, 'success')
+      return set(
+        { signingSeconds: count(verb, value, SIGNING_SECONDS_MAX, readDuration) },
+        'success',
+      )
     case 'signer-threads':
       return set({ signerThreads: count(verb, value, SIGNER_THREADS_MAX) }, 'success')
     case 'scrub-throttle':
@@ -75,9 +83,10 @@ async function enabledStatus({ api }: CommandInput, name: string): Promise<Bitro
   throw new RefusedError({ code: 'BITROT_REFUSED', message, exitStatus: 1 })
 }
 
-function count(verb: string, word: string | undefined, max: number): number {
+function count(verb: string, word: string | undefined, max: number, read = readCount): number {
   if (word === undefined) throw new UsageError(`Missing ${verb} value for bitrot option`)
-  if (/^\d+$/.test(word) && Number(word) >= 1 && Number(word) <= max) return Number(word)
+  const value = readIfValid(read, word) ?? 0
+  if (value >= 1 && value <= max) return value
   throw new UsageError(`${verb} must be a number from 1 to ${max}, not ${word}`)
 }
 

@@ -1,6 +1,6 @@
 /** `gluster volume secure` and `gluster client`. */
 
-import type { ClientAuthority } from '@ashlar/contract'
+import { type ClientAuthority, readDuration } from '@ashlar/contract'
 import { type Command, UsageError } from '../command.ts'
 import type { GrammarRow } from '../grammar.ts'
 import { report, table } from './output.ts'
@@ -26,7 +26,7 @@ const create: Command = input => {
       name,
       volumes: volumes.split(','),
       readOnly: given.has('read-only'),
-      days: countOf(given, 'days'),
+      days: countOf(given, 'days', text => readDuration(text, 'd') / readDuration('1d')),
     },
   })
   return report(input, { title: 'client create', key: 'client' }, request, ({ credentials }) => [

@@ -7,7 +7,7 @@ import { type Command, type CommandInput, UsageError } from '../command.ts'
 import type { GrammarRow } from '../grammar.ts'
 import { report, table } from './output.ts'
 import { parseSize, sizeText } from '../sizes.ts'
-import { countOf, keywords } from './words.ts'
+import { countOf, joinUnits, keywords } from './words.ts'
 
 const COUNTS = ['replica', 'arbiter', 'disperse', 'redundancy', 'stripe', 'distribute']
 const NOT_A_QUOTA = 'The size guides placement and is not a quota.'
@@ -56,7 +56,7 @@ async function unregister({ api }: CommandInput, name: string): Promise<StorageV
 }
 
 const provision: Command = input => {
-  const [name = '', type, size, ...rest] = input.words
+  const [name = '', type, size, ...rest] = joinUnits(input.words)
   if (size === undefined) throw new UsageError('')
   const given = keywords(rest, { valued: COUNTS, flags: ['limit', 'dry-run'] })
   const limit = given.has('limit')
@@ -77,7 +77,7 @@ const provision: Command = input => {
 }
 
 const grow: Command = input => {
-  const [name = '', size, ...rest] = input.words
+  const [name = '', size, ...rest] = joinUnits(input.words)
   if (size === undefined) throw new UsageError('')
   const given = keywords(rest, { valued: ['distribute'], flags: ['no-rebalance'] })
   const request = input.api.call('growVolume', {

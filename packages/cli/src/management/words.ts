@@ -1,5 +1,6 @@
 /** Parses the optional arguments of the management commands. */
 
+import { isUnit, readCount, readIfValid } from '@ashlar/contract'
 import { UsageError } from '../command.ts'
 
 /** `NAME VALUE` pairs and flags, in any order. A flag has the empty string as its value. */
@@ -23,9 +24,24 @@ export function keywords(
 }
 
 /** Undefined if the keyword was not given. */
-export function countOf(given: ReadonlyMap<string, string>, keyword: string): number | undefined {
+export function countOf(
+  given: ReadonlyMap<string, string>,
+  keyword: string,
+  read = readCount,
+): number | undefined {
   const word = given.get(keyword)
   if (word === undefined) return undefined
-  if (/^\d+$/.test(word)) return Number(word)
+  const count = readIfValid(read, word)
+  if (count !== undefined) return count
   throw new UsageError(`${keyword} must be a number, not ${word}`)
+}
+
+/** Joins each number with a unit that follows as its own argument, as in `10 GB`. Pass no names. */
+export function joinUnits(words: readonly string[]): string[] {
+  const joined: string[] = []
+  for (const word of words) {
+    const follows = isUnit(word) && /^[\d.,]+$/.test(joined.at(-1) ?? '')
+    joined.push(follows ? `${joined.pop()} ${word}` : word)
+  }
+  return joined
 }

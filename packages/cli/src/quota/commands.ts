@@ -5,12 +5,15 @@ import {
   type QuotaChange,
   type QuotaLimitKind,
   type QuotaView,
+  readCount,
+  readDuration,
+  readIfValid,
 } from '@ashlar/contract'
-import { parseTime } from '@ashlar/core'
 import { RefusedError } from '../api-client.ts'
 import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
 import { type FailureForm, reporting, show, SUCCESS } from '../failure.ts'
 import { chooseWord, type GrammarRow } from '../grammar.ts'
+import { joinUnits } from '../management/words.ts'
 import { parseSize } from '../sizes.ts'
 import { cliOutput, element } from '../xml.ts'
 import { limitElement, listLines } from './list.ts'
@@ -48,11 +51,13 @@ const FAILURE: FailureForm = {
 }
 
 const volumeQuota: Command = async input => {
-  const [name, word, ...values] = input.words
+  const [name, word, ...rest] = input.words
+  const values = joinUnits(rest)
   if (name === undefined || word === undefined) throw new UsageError('')
   const verb = chooseWord(Object.keys(VERBS), word) ?? ''
   const counts = VERBS[verb]
   if (counts === undefined) throw new UsageError(`Invalid quota option : ${word}`)
+  if (verb.startsWith('limit-')) refuseSplitNumber(values.slice(1).join(' '))
   if (values.length < counts[0] || values.length > counts[1]) throw new UsageError('')
   const { api } = input
   const [first = '', value, soft] = values
@@ -71,7 +76,7 @@ const volumeQuota: Command = async input => {
     case 'limit-objects': {
       const path = absolute(first)
       if (value === undefined) throw new UsageError('Please enter the limit value to be set')
-      const hard = kind === 'bytes' ? parseSize(value.replace(/bytes$/i, '')) : objectCount(value)
+      const hard = kind === 'bytes' ? parseSize(value) : objectCount(value)
       const body = {
         path,
         kind,
@@ -94,7 +99,7 @@ const volumeQuota: Command = async input => {
     case 'default-soft-limit':
       return set({ defaultSoftPercent: percent(first) })
     default: {
-      const seconds = parseTime(first)
+      const seconds = readIfValid(readDuration, first)
       if (seconds === undefined)
         throw new UsageError(`Invalid argument ${first}. Please enter a valid string`)
       return set({ [TIMES[verb as keyof typeof TIMES]]: seconds })
@@ -188,9 +193,17 @@ function absolute(path: string): string {
   throw new UsageError('Please enter absolute path')
 }
 
+/** `100 000` would be a limit of 100, with a soft limit of 0%. */
+function refuseSplitNumber(text: string): void {
+  if (/^\d{1,3} (?!100$)\d{3}(?![\d%])/.test(text))
+    throw new UsageError(
+      `'${text}' is ambiguous: write the limit without blanks, and a soft limit with %`,
+    )
+}
+
 function objectCount(word: string): number {
-  if (/^\d+$/.test(word) && Number(word) >= 1 && Number.isSafeInteger(Number(word)))
-    return Number(word)
+  const count = readIfValid(readCount, word) ?? 0
+  if (count >= 1) return count
   throw new UsageError(`Please enter an integer value in the range 1 - ${Number.MAX_SAFE_INTEGER}`)
 }
 

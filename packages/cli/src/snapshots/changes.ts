@@ -1,6 +1,11 @@
 /** `snapshot create`, `activate`, `deactivate`, `restore`, `clone` and `delete`. */
 
-import { SNAPSHOT_DEADLINE_SECONDS_MAX, type SnapshotView } from '@ashlar/contract'
+import {
+  isUnit,
+  readDuration,
+  SNAPSHOT_DEADLINE_SECONDS_MAX,
+  type SnapshotView,
+} from '@ashlar/contract'
 import { type Command, sure, UsageError } from '../command.ts'
 import { checkName } from '../commands/create-words.ts'
 import { element } from '../xml.ts'
@@ -134,7 +139,8 @@ export const deleteSnapshots: Command = async input => {
 
 function takeDeadline(words: string[]): number | undefined {
   if (words[0] !== 'deadline') return undefined
-  return parseCount('deadline', words.splice(0, 2)[1], SNAPSHOT_DEADLINE_SECONDS_MAX)
+  const [, ...value] = words.splice(0, isUnit(words[2] ?? '') ? 3 : 2)
+  return parseCount('deadline', value.join(' '), SNAPSHOT_DEADLINE_SECONDS_MAX, readDuration)
 }
 
 function onlyWord(words: readonly string[]): string {

@@ -1,12 +1,14 @@
 /** `snapshot config`, `snapshot schedule` and `volume barrier`. */
 
 import {
+  readCount,
+  readIfValid,
   type SnapshotConfig,
   type SnapshotConfigChange,
   snapshotPeriod,
   type SnapshotRetention,
-  type SnapshotSchedule,
   SNAPSHOTS_MAX,
+  type SnapshotSchedule,
 } from '@ashlar/contract'
 import { RefusedError } from '../api-client.ts'
 import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
@@ -209,8 +211,13 @@ function parsePairs(words: readonly string[], keys: readonly string[]): Map<stri
   return pairs
 }
 
-export function parseCount(key: string, word: string | undefined, max: number): number {
-  const count = /^\d+$/.test(word ?? '') ? Number(word) : 0
+export function parseCount(
+  key: string,
+  word: string | undefined,
+  max: number,
+  read = readCount,
+): number {
+  const count = readIfValid(read, word ?? '') ?? 0
   if (count >= 1 && count <= max) return count
   throw new UsageError(`Invalid ${key} ${word}. Expected range 1 - ${max}`)
 }

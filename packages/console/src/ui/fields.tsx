@@ -1,5 +1,6 @@
 /** Form fields that several dialogs share. */
 
+import { readSize } from '@ashlar/contract/values'
 import { Checkbox, Group, NativeSelect, TextInput } from '@mantine/core'
 import { type ChangeEvent, useState } from 'react'
 
@@ -36,25 +37,24 @@ export function ForceCheckbox(props: ReturnType<typeof useCheck>) {
   )
 }
 
-const UNIT_BYTES = { MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 }
+const UNITS = ['MiB', 'GiB', 'TiB'] as const
 
 export interface Size {
   readonly amount: string
-  readonly unit: keyof typeof UNIT_BYTES
+  readonly unit: (typeof UNITS)[number]
 }
 
+/** A typed unit overrides the selected one. Throws ValueError. */
 export function sizeBytes({ amount, unit }: Size): number {
-  return Math.round(Number(amount) * UNIT_BYTES[unit])
+  return readSize(amount, unit)
 }
 
+/** A text field, because a browser's number field drops the comma of `1,5`. */
 export function SizeInput({ label, value, onChange }: { label: string } & Field<Size>) {
   return (
     <Group gap="xs" align="flex-end" wrap="nowrap">
       <TextInput
         label={label}
-        type="number"
-        min={0}
-        step="any"
         required
         data-autofocus
         flex={1}
@@ -64,7 +64,8 @@ export function SizeInput({ label, value, onChange }: { label: string } & Field<
       <NativeSelect
         aria-label="Unit"
         w={90}
-        data={Object.keys(UNIT_BYTES)}
+        data={UNITS}
+        disabled={/[a-z]/i.test(value.amount)}
         value={value.unit}
         onChange={event => onChange({ ...value, unit: event.target.value as Size['unit'] })}
       />

@@ -67,7 +67,15 @@ export function readBlocks(file: string, label: string): string[] {
   const block = new RegExp(`-----BEGIN ([A-Z ]*${label})-----[^]*?-----END \\1-----`, 'g')
   const blocks = readText(file).match(block)
   if (blocks === null) throw new TlsError(`${file} has no ${label} block in PEM format`)
-  return blocks.map(text => `${text.replaceAll('\r', '')}\n`)
+  return blocks.map(text => `${unindentedPem(text)}\n`)
+}
+
+/** OpenSSL rejects a block that is indented, as after a paste into YAML. */
+export function unindentedPem(text: string): string {
+  return text
+    .split('\n')
+    .map(line => line.trim())
+    .join('\n')
 }
 
 /** Throws TlsError if there is none, because revoked certificates would then be accepted. */

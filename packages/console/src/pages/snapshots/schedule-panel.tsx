@@ -1,6 +1,7 @@
 /** A volume's schedule of snapshots. */
 
 import type { SnapshotPeriod, SnapshotRetention, SnapshotSchedule } from '@ashlar/contract'
+import { readCount } from '@ashlar/contract/values'
 import { Group, Stack, Text, TextInput } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
@@ -66,12 +67,13 @@ function ScheduleDialog({
   const [counts, setCounts] = useState<Partial<Record<SnapshotPeriod, number | string>>>(
     schedule?.keep ?? SUGGESTED,
   )
-  const kept = Object.entries(counts).filter(([, count]) => Number(count) > 0)
-  const keep = Object.fromEntries(kept.map(([period, count]) => [period, Number(count)]))
+  const kept = Object.entries(counts).filter(([, count]) => !/^[\s0]*$/.test(String(count)))
+  const keep = () =>
+    Object.fromEntries(kept.map(([period, count]) => [period, readCount(String(count))]))
   const ends = kept.length === 0 && schedule !== undefined
   const plan = useQuery({
-    queryKey: ['schedule-plan', name, keep],
-    queryFn: () => call('planSnapshotSchedule', { name, body: { keep } }),
+    queryKey: ['schedule-plan', name, kept],
+    queryFn: async () => call('planSnapshotSchedule', { name, body: { keep: keep() } }),
     enabled: kept.length > 0,
     retry: false,
   })
@@ -80,7 +82,7 @@ function ScheduleDialog({
     const latest = await plan.refetch({ throwOnError: true })
     if (latest.data?.deletes?.some(each => !deletes.includes(each)))
       throw new Error('Check the snapshots that this deletes, and save again.')
-    return call('setSnapshotSchedule', { name, body: { keep } })
+    return call('setSnapshotSchedule', { name, body: { keep: keep() } })
   }
   return (
     <ChangeDialog
@@ -99,8 +101,7 @@ function ScheduleDialog({
           <TextInput
             key={period}
             label={label}
-            type="number"
-            min={0}
+            inputMode="numeric"
             value={counts[period] ?? ''}
             onChange={event => setCounts({ ...counts, [period]: event.target.value })}
           />

@@ -6,6 +6,7 @@ import type {
   QuotaLimitKind,
   QuotaLimitView,
 } from '@ashlar/contract'
+import { readCount } from '@ashlar/contract/values'
 import { Group, NativeSelect, Stack, Text, TextInput } from '@mantine/core'
 import { useState } from 'react'
 import { call } from '../../api/client.ts'
@@ -128,12 +129,12 @@ function LimitDialog({ name }: { name: string }) {
   const objects = useText('100000')
   const [kind, setKind] = useState<QuotaLimitKind>('bytes')
   const [size, setSize] = useState<Size>({ amount: '10', unit: 'GiB' })
-  const hard = kind === 'bytes' ? sizeBytes(size) : Number(objects.value)
+  const hard = () => (kind === 'bytes' ? sizeBytes(size) : readCount(objects.value))
   return (
     <ChangeDialog
       title="Set a limit"
       submit="Save"
-      run={() => call('setQuotaLimit', { name, body: { path: path.value, kind, hard } })}
+      run={() => call('setQuotaLimit', { name, body: { path: path.value, kind, hard: hard() } })}
       done={`${path.value} is limited.`}
     >
       <TextInput
@@ -155,7 +156,7 @@ function LimitDialog({ name }: { name: string }) {
       {kind === 'bytes' ? (
         <SizeInput label="Hard limit" value={size} onChange={setSize} />
       ) : (
-        <TextInput label="Hard limit" type="number" min={1} required {...objects} />
+        <TextInput label="Hard limit" required {...objects} />
       )}
     </ChangeDialog>
   )

@@ -70,10 +70,10 @@ export function offersArbiter({ type, replica }: Draft): boolean {
 }
 
 export function isComplete({ name, placement, size, bricks }: Draft): boolean {
-  return name !== '' && (placement === 'size' ? sizeBytes(size) > 0 : bricks.trim() !== '')
+  return name !== '' && (placement === 'size' ? size.amount : bricks).trim() !== ''
 }
 
-/** Throws if a brick is malformed. */
+/** Throws if the size or a brick is malformed. */
 export function planRequest(draft: Draft): PlanRequest {
   const placement =
     draft.placement === 'size'

@@ -13,6 +13,9 @@ import type { FastifyInstance } from 'fastify'
 import * as z from 'zod'
 import type { Feature } from '../../features/shared/feature.ts'
 import type { Exchange, Gate } from '../../features/shared/http.ts'
+import { checkFields, withWarning } from './unknown-fields.ts'
+
+const WARNING_HEADER = 'x-ashlar-warning'
 
 type AnyHandler = (input: object, exchange: Exchange) => unknown
 
@@ -41,9 +44,15 @@ export function addRoutes(app: FastifyInstance, features: readonly Feature[], ga
           response: { [status]: replySchema, '4xx': errorBody, '5xx': errorBody },
         }),
       },
+      preValidation: async (request, reply) => {
+        const warning = checkFields(operation, request)
+        if (warning !== undefined) reply.header(WARNING_HEADER, warning)
+      },
       handler: async (request, reply) => {
         const input = { ...(request.params as object), query: request.query, body: request.body }
-        return (handler as AnyHandler)(input, { request, reply: reply.code(status), gate })
+        const warning = reply.getHeader(WARNING_HEADER)
+        const result = (handler as AnyHandler)(input, { request, reply: reply.code(status), gate })
+        return typeof warning === 'string' ? withWarning(operation, await result, warning) : result
       },
     })
   }

@@ -1,14 +1,17 @@
 /** The keys of `volume geo-replication … config`. */
 
-import { ManagementError } from '@ashlar/contract'
+import { ManagementError, readDate, ValueError } from '@ashlar/contract'
 import { parseBoolean, parseSize } from '@ashlar/core'
 import type { Session } from '../../model/definition/geo-replication.ts'
+import { readOption, storedCount, storedSeconds, storedSize } from '../../model/options/typed.ts'
 
 interface Key<T> {
   readonly default: string
   /** Undefined for an invalid value. */
   readonly parse: (text: string) => T | undefined
   readonly expected: string
+  /** Rewrites a typed value for `parse`. */
+  readonly store?: (typed: string) => string
 }
 
 const flag = (initial: string): Key<boolean> => ({
@@ -17,7 +20,8 @@ const flag = (initial: string): Key<boolean> => ({
   expected: 'true or false',
 })
 
-const count = (initial: number, min: number, max: number): Key<number> => ({
+const count = (initial: number, min: number, max: number, store = storedCount): Key<number> => ({
+  store,
   default: String(initial),
   parse: text => (/^\d+$/.test(text) && +text >= min && +text <= max ? +text : undefined),
   expected: `a number from ${min} to ${max}`,
@@ -26,19 +30,23 @@ const count = (initial: number, min: number, max: number): Key<number> => ({
 /** A lower limit would starve the heartbeat. */
 const BYTES_PER_SECOND_MIN = 16 * 1024
 
+/** In 1973. A smaller number is rather a year or a time of day than seconds since 1970. */
+const CHECKPOINT_SECONDS_MIN = 100_000_000
+
 const KEYS = {
   'bandwidth-limit': {
     default: '0',
+    store: storedSize,
     parse: text => {
       const bytes = parseSize(text)
       return bytes === 0 || (bytes ?? 0) >= BYTES_PER_SECOND_MIN ? bytes : undefined
     },
     expected: 'bytes a second, such as 10MB, at least 16KB, or 0 for no limit',
   } satisfies Key<number>,
-  'change-interval': count(5, 1, 3600),
+  'change-interval': count(5, 1, 3600, storedSeconds),
   compression: flag('true'),
   'ignore-deletes': flag('false'),
-  'lag-warning': count(900, 1, 31_536_000),
+  'lag-warning': count(900, 1, 31_536_000, storedSeconds),
   snapshots: flag('false'),
   'sync-acls': flag('true'),
   'sync-jobs': count(3, 1, 32),
@@ -71,12 +79,13 @@ export function configOf({ config, checkpoint }: Session): Record<string, string
 }
 
 /** Throws for an unknown key or an invalid value. */
-export function withSetting(session: Session, name: string, value: string | null): Session {
+export function withSetting(session: Session, name: string, typed: string | null): Session {
   const key: Key<unknown> | undefined = Object.hasOwn(KEYS, name)
     ? KEYS[name as KeyName]
     : undefined
   if (key === undefined && !NO_EFFECT.has(name))
     throw new ManagementError('OPTION_UNKNOWN', `Invalid option ${name}`)
+  const value = typed === null ? null : readOption(name, () => key?.store?.(typed) ?? typed)
   if (value !== null && key !== undefined && key.parse(value) === undefined)
     throw new ManagementError(
       'OPTION_INVALID',
@@ -91,4 +100,13 @@ export function withSetting(session: Session, name: string, value: string | null
 
 export function noticesFor(name: string): string[] {
   return NO_EFFECT.has(name) ? [`${name} is stored, but has no effect in Ashlar`] : []
+}
+
+/** In seconds since 1970. Throws OPTION_INVALID. */
+export function checkpointTime(typed: string): number {
+  return readOption('checkpoint', () => {
+    const seconds = readDate(typed)
+    if (seconds >= CHECKPOINT_SECONDS_MIN) return seconds
+    throw new ValueError(`'${typed}' is ambiguous: use "now" or "Y-m-d H:M:S"`)
+  })
 }

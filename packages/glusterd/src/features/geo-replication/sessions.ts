@@ -17,7 +17,7 @@ import { scheduleOf } from '../../model/definition/snapshot-schedule.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import { type EventName, type Occurrence, occurrence } from '../events/catalog.ts'
 import type { CommandContext } from '../shared/command-context.ts'
-import { noticesFor, settingOf, withSetting } from './config.ts'
+import { checkpointTime, noticesFor, settingOf, withSetting } from './config.ts'
 import { withFailback } from './failback-plans.ts'
 import type { Failbacks } from './failbacks.ts'
 import { foreignSessions, withoutForeign } from './foreign.ts'
@@ -141,12 +141,7 @@ export class Sessions {
       const session = created(name, secondary, earlier)
       if (key !== 'checkpoint') return withSetting(session, key, value)
       if (value === null || value === '0') return { ...session, checkpoint: null }
-      if (!/^(now|\d{1,11})$/.test(value))
-        throw new ManagementError(
-          'OPTION_INVALID',
-          'Invalid checkpoint: use "now" or "Y-m-d H:M:S"',
-        )
-      const time = value === 'now' ? this.#context.pool.env.clock.wall().sec : Number(value)
+      const time = value === 'now' ? this.#context.pool.env.clock.wall().sec : checkpointTime(value)
       return { ...session, checkpoint: { id: this.#newId(), time } }
     })
     const event = value === null ? 'GEOREP_CONFIG_RESET' : 'GEOREP_CONFIG_SET'

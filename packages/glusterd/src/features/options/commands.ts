@@ -18,6 +18,7 @@ import { withOptions } from '../../model/changes/with-options.ts'
 import { type Definition, withFormat } from '../../model/definition/definition.ts'
 import { Format } from '../../model/definition/format.ts'
 import { completeKey, isUserKey, rowsOf, suggestion } from '../../model/options/lookup.ts'
+import { storedSetting } from '../../model/options/typed.ts'
 import { ADDRESS_FAMILY, type Volume } from '../../model/volume/volume.ts'
 import { QUORUM_RATIO, QUORUM_TYPE } from '../../pool/server-quorum.ts'
 import type { LocalState } from '../../store/local-state.ts'
@@ -35,7 +36,8 @@ export class OptionCommands {
     this.#state = context.pool.state
   }
 
-  set(name: string, settings: readonly OptionSetting[]): Promise<VolumeView> {
+  set(name: string, typed: readonly OptionSetting[]): Promise<VolumeView> {
+    const settings = typed.map(storedSetting)
     const context = this.#context
     const keys = settings.map(({ key }) => key)
     return context.change(async () => {
@@ -88,7 +90,7 @@ export class OptionCommands {
 
   /** Sets one option of the pool; GlusterFS takes only the first. */
   setPool(settings: readonly OptionSetting[]): Promise<void> {
-    const [setting] = settings
+    const [setting] = settings.map(storedSetting)
     return this.#changePool(setting?.key, definition => {
       if (setting === undefined) {
         throw new ManagementError('REQUEST_INVALID', 'Options not specified')
