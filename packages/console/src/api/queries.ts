@@ -56,6 +56,8 @@ export const useSnapshots = (volume: string) =>
 /** Each request has the bricks measure the snapshot. */
 export const useSnapshotStatus = (snapshot: string) =>
   usePolled(false, 'getSnapshotStatus', { snapshot })
+export const useSnapshotConfig = (volume: string) =>
+  usePolled(SLOW, 'getSnapshotConfig', { query: { volume } })
 export const useSchedules = (volume: string) =>
   usePolled(LIST, 'listSnapshotSchedules', { query: { volume } })
 export const usePoolOptions = () => usePolled(SLOW, 'listPoolOptions')

@@ -15,6 +15,7 @@ import { Notice } from '../../ui/notice.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { Status, type Tone } from '../../ui/status.tsx'
 import { SecretDialog } from '../access/secret-dialog.tsx'
+import { FailbackDialog, SettingsDialog } from './session-dialogs.tsx'
 
 const TONES: Partial<Record<GeoStatus, Tone>> = {
   Active: 'ok',
@@ -118,7 +119,9 @@ function Trouble({
   )
 }
 
-function Actions({ session: { volume: name, secondary, state } }: { session: GeoSession }) {
+function Actions({ session }: { session: GeoSession }) {
+  const { volume: name, secondary, state } = session
+  const promoted = useGeoReplication(name).data?.secondaries[0]?.state === 'promoted'
   const body = { key: 'checkpoint', value: 'now' }
   return (
     <Group gap="xs">
@@ -132,6 +135,16 @@ function Actions({ session: { volume: name, secondary, state } }: { session: Geo
           {label}
         </ChangeButton>
       ))}
+      {state !== 'paired' && state !== 'foreign' && (
+        <DialogButton size="xs" variant="default" dialog={<SettingsDialog session={session} />}>
+          Settings
+        </DialogButton>
+      )}
+      {promoted && ['paired', 'created', 'stopped'].includes(state) && (
+        <DialogButton size="xs" dialog={<FailbackDialog session={session} />}>
+          Fail back
+        </DialogButton>
+      )}
       {state === 'started' && (
         <ChangeButton
           size="xs"
@@ -171,6 +184,17 @@ function SecondaryPanel({
       </Text>
     </ChangeDialog>
   )
+  const revoke = (
+    <ChangeDialog
+      destructive
+      title={`Revoke the invitation to ${name}?`}
+      submit="Revoke"
+      run={() => call('revokeGeoInvitation', { name })}
+      done="The invitation is revoked."
+    >
+      <Text>Its primary can send no more changes, until it accepts a new invitation.</Text>
+    </ChangeDialog>
+  )
   const promote = (
     <ChangeDialog
       destructive
@@ -191,6 +215,11 @@ function SecondaryPanel({
           <DialogButton size="xs" variant="default" dialog={invite}>
             Invite a primary
           </DialogButton>
+          {secondary !== undefined && (
+            <DialogButton size="xs" variant="default" dialog={revoke}>
+              Revoke the invitation
+            </DialogButton>
+          )}
           {secondary?.state === 'receiving' && (
             <DialogButton size="xs" dialog={promote}>
               Promote

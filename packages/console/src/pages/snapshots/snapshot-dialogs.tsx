@@ -1,12 +1,12 @@
 /** Taking, activating, cloning, restoring and deleting a snapshot. */
 
 import type { SnapshotView } from '@ashlar/contract'
-import { Code, Text, TextInput } from '@mantine/core'
+import { Checkbox, Code, Text, TextInput } from '@mantine/core'
 import { useLocation } from 'wouter'
 import { call } from '../../api/client.ts'
 import { formatTime } from '../../format.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
-import { useText } from '../../ui/fields.tsx'
+import { useCheck, useText } from '../../ui/fields.tsx'
 import { volumePath } from '../../ui/volume-link.tsx'
 
 interface Props {
@@ -90,19 +90,25 @@ export function CloneDialog({ snapshot: { name } }: Props) {
 }
 
 export function RestoreDialog({ snapshot: { name, volume, created } }: Props) {
+  const force = useCheck()
   return (
     <ChangeDialog
       destructive
       title={`Restore ${volume} to ${name}?`}
       submit="Restore"
       confirmName={volume}
-      run={() => call('restoreSnapshot', { snapshot: name })}
+      run={() => call('restoreSnapshot', { snapshot: name, query: { force: force.checked } })}
       done={`${volume} is restored, and can be started.`}
     >
       <Text>
         Every change since {formatTime(created)} is discarded. The volume keeps its options and
         snapshots.
       </Text>
+      <Checkbox
+        label="Force"
+        description="Go on although the snapshot lacks files, or the space may not suffice."
+        {...force}
+      />
     </ChangeDialog>
   )
 }

@@ -15,6 +15,7 @@ import { BitrotPanel } from '../integrity/bitrot-panel.tsx'
 import { CheckPanel } from '../integrity/check-panel.tsx'
 import { VolumeOptions } from '../options/volume-options.tsx'
 import { SchedulePanel } from '../snapshots/schedule-panel.tsx'
+import { SnapshotSettingsPanel } from '../snapshots/settings-panel.tsx'
 import { SnapshotsPanel } from '../snapshots/snapshots-panel.tsx'
 import { VolumeStatus } from '../volumes/states.tsx'
 import { ConnectionsPanel } from './connections-panel.tsx'
@@ -65,6 +66,7 @@ function Sections({ volume, tab }: { volume: InventoryVolume; tab: string }) {
         <Stack>
           <SchedulePanel volume={name} />
           <SnapshotsPanel volume={volume} />
+          <SnapshotSettingsPanel volume={name} />
         </Stack>
       </Tabs.Panel>
       <Tabs.Panel value="geo-replication">
