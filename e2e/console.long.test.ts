@@ -364,6 +364,7 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     await heading('Page not found').waitFor()
     await visit('/volumes/photos')
     await page.getByText('Bricks online3 of 3').waitFor()
+    await page.getByText('No other site has the files.').waitFor()
     const controls = page.getByRole('main').getByRole('button')
     expect(await controls.count()).toBe(await button('Copy').count())
     await pool.call('DELETE', '/v1/tokens/viewer')

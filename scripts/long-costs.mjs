@@ -10,6 +10,7 @@ const IN_EVERY_RUN = 'every CI run has it'
 
 // biome-ignore format: one line for each file or part
 export const LONG_COSTS = {
+  'e2e/alert-rules.long.test.ts': '.ci/run does not install Prometheus',
   'e2e/api.long.test.ts': 60,
   'e2e/brick-place.long.test.ts': { 'wrong place': 40, rest: 80 },
   'e2e/console.long.test.ts': 95,
@@ -31,6 +32,7 @@ export const LONG_COSTS = {
   'e2e/manual.long.test.ts': 120,
   'e2e/multiplex.long.test.ts': 50,
   'e2e/npm-package.long.test.ts': { 'tarball': IN_EVERY_RUN, 'git URL a global': 100, rest: 100 },
+  'e2e/operator-input.long.test.ts': 50,
   'e2e/outages.long.test.ts': { 'arbiter': 90, rest: 90 },
   'e2e/overview.long.test.ts': 50,
   'e2e/peer-changes.long.test.ts': 80,
@@ -57,6 +59,7 @@ export const LONG_COSTS = {
   'e2e/power-entries.long.test.ts': { 'on xfs': 70, rest: 70 },
   'e2e/power.long.test.ts': 60,
   'e2e/prometheus.long.test.ts': '.ci/run does not install Prometheus',
+  'e2e/protect.long.test.ts': 70,
   'e2e/protection.long.test.ts': 100,
   'e2e/provisioning.long.test.ts': 80,
   'e2e/rebalance.long.test.ts': {
@@ -89,6 +92,7 @@ export const LONG_COSTS = {
   'e2e/system-packages.long.test.ts': 'it bootstraps Debian, with tools that .ci/run does not install',
   'e2e/torture-seeds.long.test.ts': 200,
   'e2e/torture.long.test.ts': 350,
+  'e2e/units.long.test.ts': 5,
   'e2e/upgrade.long.test.ts': 'it builds the previous release from git history, in about 300 s',
   'e2e/withdrawal.long.test.ts': 180,
   'interop/ansible.long.test.ts': '.ci/run does not install Ansible',

@@ -1,4 +1,4 @@
-/** All volumes. glusterd searches and pages, so the page costs the same for any number of them. */
+/** All volumes. glusterd searches and pages them; only their protection is read for the whole pool. */
 
 import type { HealthState, InventoryVolume, VolumeProtection } from '@ashlar/contract'
 import { SegmentedControl } from '@mantine/core'
