@@ -41,6 +41,7 @@ const AFTER: readonly [RegExp, string][] = [
     /^mkdir \/mnt\/gv0\/projects/,
     'mkdir /mnt/gv0/reports; echo text | tee report.pdf /mnt/gv0/reports/{today.txt,q3.ods}',
   ],
+  [/client renew app1/, 'gluster client renew web1 >web1.new; cat web1.new >/etc/ashlar/web1.pem'],
   [/create just-in-case/, 'umount /mnt/gv0 /mnt/second /mnt/old'],
   [
     /snapshot clone copy/,
