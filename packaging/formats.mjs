@@ -12,6 +12,8 @@ const DESCRIPTION = [
 ]
 /** The GlusterFS release that the packages stand in for. */
 const PROVIDED_VERSION = '10.3'
+/** Programs that a release of Debian's glusterfs-common has too. libgfapi needs that package's translators. */
+const DIVERTED = ['glusterfsd', 'gf_attach', 'glfsheal'].map(name => `/usr/sbin/${name}`)
 
 const run = (program, args) => execFileSync(program, args, { encoding: 'utf8', stdio: 'pipe' })
 
@@ -25,11 +27,27 @@ function nodeRequirements() {
   }
 }
 
+function debScripts() {
+  const on = (actions, body) => `case "$1" in ${actions})\n${body};;\nesac\n`
+  const divert = action =>
+    DIVERTED.map(
+      path =>
+        `dpkg-divert --quiet --package ashlar --rename --divert ${path}.glusterfs --${action} ${path}\n`,
+    ).join('')
+  return {
+    preinst: on('install|upgrade', divert('add')),
+    postinst:
+      on('configure|triggered', packagingFile('deb-log-rule.sh')) +
+      on('configure', `upgrade=$2\n${packagingFile('after-install.sh')}`),
+    prerm: on('remove', packagingFile('before-remove.sh')),
+    postrm: on('remove|abort-install|disappear', divert('remove')),
+  }
+}
+
 export function buildDeb({ root, output, release }) {
   const architecture = process.arch === 'x64' ? 'amd64' : process.arch
   const { glibc, atomic } = nodeRequirements()
-  const script = (action, name) =>
-    `#!/bin/sh\nset -e\n[ "$1" = ${action} ] || exit 0\nupgrade=$2\n${packagingFile(name)}`
+  // The suggestion of glusterfs-common keeps `apt autoremove` from taking libgfapi's translators.
   const control = `Package: ashlar
 Version: ${MANIFEST.version}-${release}
 Architecture: ${architecture}
@@ -39,9 +57,9 @@ Priority: optional
 Installed-Size: ${Number.parseInt(run('du', ['-sk', root]), 10)}
 Depends: libc6 (>= ${glibc}), libstdc++6, libgcc-s1 | libgcc1, procps${atomic ? ', libatomic1' : ''}
 Recommends: fuse3, logrotate
-Suggests: etcd-server, bash-completion
+Suggests: etcd-server, bash-completion, samba, nfs-ganesha-vfs, glusterfs-common
 Provides: glusterfs-server (= ${PROVIDED_VERSION}), glusterfs-client (= ${PROVIDED_VERSION})
-Conflicts: glusterfs-server, glusterfs-client, glusterfs-cli, glusterfs-common
+Conflicts: glusterfs-server, glusterfs-client, glusterfs-cli
 Description: ${SUMMARY}
 ${DESCRIPTION.map(line => ` ${line}\n`).join('')}`
 
@@ -49,9 +67,12 @@ ${DESCRIPTION.map(line => ` ${line}\n`).join('')}`
   fs.mkdirSync(metadata)
   fs.writeFileSync(join(metadata, 'control'), control)
   fs.writeFileSync(join(metadata, 'conffiles'), `${LOGROTATE_RULE}\n`)
-  const mode = 0o755
-  fs.writeFileSync(join(metadata, 'postinst'), script('configure', 'after-install.sh'), { mode })
-  fs.writeFileSync(join(metadata, 'prerm'), script('remove', 'before-remove.sh'), { mode })
+  fs.writeFileSync(
+    join(metadata, 'triggers'),
+    'interest-noawait /etc/logrotate.d/glusterfs-common\n',
+  )
+  for (const [name, body] of Object.entries(debScripts()))
+    fs.writeFileSync(join(metadata, name), `#!/bin/sh\nset -e\n${body}`, { mode: 0o755 })
   const file = join(output, `ashlar_${MANIFEST.version}-${release}_${architecture}.deb`)
   run('dpkg-deb', ['--root-owner-group', '-Zgzip', '-z6', '--build', root, file])
   fs.rmSync(metadata, { recursive: true })
@@ -83,7 +104,7 @@ Requires: glibc >= ${glibc}, libstdc++, libgcc, coreutils >= 8.30, procps-ng${at
 Recommends: fuse3, logrotate
 Suggests: etcd
 Provides: ${['server', 'client', 'fuse'].map(name => `glusterfs-${name} = ${PROVIDED_VERSION}`).join(', ')}
-Conflicts: glusterfs, glusterfs-server, glusterfs-fuse, glusterfs-cli
+Conflicts: glusterfs-server, glusterfs-fuse, glusterfs-cli
 
 %description
 ${DESCRIPTION.join('\n')}

@@ -56,8 +56,9 @@ export function stage(root) {
   link('gluster', '/usr/share/bash-completion/completions/ashlar')
   for (const [name, settings] of Object.entries(GROUP_PROFILES))
     write(`${PREFIX}/groups/${name}`, settings.map(pair => `${pair.join('=')}\n`).join(''))
+  // The suffix avoids a conflict with the pages in the packages that libgfapi needs.
   for (const [name, page] of manPages(CHECKOUT, MANIFEST))
-    write(`/usr/share/man/man8/${name}.8.gz`, gzipSync(page))
+    write(`/usr/share/man/man8/${name}.8ashlar.gz`, gzipSync(page))
   // The checkout's modes depend on its owner's umask.
   execFileSync('chmod', ['-R', 'u=rwX,go=rX', root])
 }
