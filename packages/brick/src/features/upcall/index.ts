@@ -235,8 +235,9 @@ class Invalidations {
     return found.ok ? this.#self.inodes.find(found.stat.gfid) : undefined
   }
 
+  /** Without PARENT_TIMES: libgfapi drops an upcall that has that flag and names no parent. */
   #directoryChanged(ctx: Ctx, directory: Inode | undefined, stat: Iatt | undefined): void {
-    this.#changed(ctx, directory, { flags: UpcallFlag.TIMES | UpcallFlag.PARENT_TIMES, stat })
+    this.#changed(ctx, directory, { flags: UpcallFlag.TIMES, stat })
   }
 
   #xattrsChanged(ctx: Ctx, inode: Inode, flags: number, dict: Dict): void {

@@ -90,8 +90,7 @@ const lastChange = (): CacheInvalidation | undefined => {
   const event = volume.events.findLast(each => each.kind === 'cache-invalidation')
   return event?.kind === 'cache-invalidation' ? event.change : undefined
 }
-const { NLINK, TIMES, SIZE, MODE, PERM, OWN, RENAME, PARENT_TIMES, XATTR, XATTR_RM, FORGET } =
-  UpcallFlag
+const { NLINK, TIMES, SIZE, MODE, PERM, OWN, RENAME, XATTR, XATTR_RM, FORGET } = UpcallFlag
 
 describe('features/upcall', () => {
   it('notifies the users of a file of a write, but not the writer', async () => {
@@ -141,7 +140,6 @@ describe('features/upcall', () => {
   it('notifies the users of a directory of changes to its entries', async () => {
     good(await volume.mkdir('/d'))
     const { gfid } = await volume.stat('/d')
-    const parent = TIMES | PARENT_TIMES
     const steps: (() => Promise<unknown>)[] = [
       () => volume.mkdir('/d/e'),
       () => volume.write('/d/f', 'x'),
@@ -154,7 +152,7 @@ describe('features/upcall', () => {
       news()
       await as('two', step)
       expect(news().filter(([client, of]) => client === 'one' && of === gfid)).toEqual([
-        ['one', gfid, parent],
+        ['one', gfid, TIMES],
       ])
     }
     news()

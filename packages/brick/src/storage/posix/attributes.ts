@@ -61,8 +61,8 @@ function change(
     const result = sys.fchownat(sys.AT_FDCWD, object.path, uid, gid)
     if (result < 0) return failure(-result)
   }
-  if ((valid & SetAttr.MODE) !== 0) {
-    if (symlink) return failure(Errno.EOPNOTSUPP)
+  // Linux cannot change a symbolic link's mode. NFS-Ganesha sets it on each new link, and needs success.
+  if ((valid & SetAttr.MODE) !== 0 && !symlink) {
     if (locksOut(brick, inode, to.mode)) return failure(Errno.EPERM)
     const result = sys.fchmodat(sys.AT_FDCWD, object.path, to.mode & PERMISSION_BITS)
     if (result < 0) return failure(-result)

@@ -17,6 +17,7 @@ import {
   XattrFlag,
   xattrRules,
 } from '@ashlar/core'
+import { REAL_FILENAME } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { Brick, ObjectPath } from './brick.ts'
 import { xattrBytes } from './create.ts'
@@ -24,7 +25,6 @@ import { MDATA_KEY } from './mdata.ts'
 import { recordedNames } from './names-record.ts'
 import { hasRoomFor, isOfUser } from './xattr-room.ts'
 
-const REAL_FILENAME = 'glusterfs.get_real_filename:'
 const MDATA_REQUEST = 'set-ctime-mdata'
 const PATHINFO = new Set(['trusted.glusterfs.pathinfo', 'glusterfs.pathinfo'])
 const NODE_UUID = new Set(['trusted.glusterfs.node-uuid', 'trusted.glusterfs.list-node-uuids'])
@@ -131,15 +131,13 @@ function realFilename(brick: Brick, object: ObjectPath, name: string): Reply<'ge
   if (fd < 0) return failure(-fd)
   try {
     const reader = new sys.DirectoryReader()
-    for (
-      let entries = reader.read(fd);
-      typeof entries !== 'number' && entries.length > 0;
-      entries = reader.read(fd)
-    ) {
+    for (;;) {
+      const entries = reader.read(fd)
+      if (typeof entries === 'number') return failure(-entries)
+      if (entries.length === 0) return failure(Errno.ENODATA)
       const match = entries.find(entry => entry.name.toLowerCase() === wanted)
       if (match !== undefined) return text(name, match.name)
     }
-    return failure(Errno.ENODATA)
   } finally {
     sys.close(fd)
   }

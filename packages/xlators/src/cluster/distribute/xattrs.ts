@@ -16,8 +16,10 @@ import {
   LOCK_INFO,
   type Reply,
   type Subvolume,
+  valueBytes,
   xattrRules,
 } from '@ashlar/core'
+import { REAL_FILENAME } from '@ashlar/formats'
 import { count } from './heal-xattrs.ts'
 import { isFailure, leaderOf, locate } from './locate.ts'
 import { onFile } from './migration.ts'
@@ -176,6 +178,7 @@ export async function readXattrs(
     const reply = await onFile<'getxattr'>(volume, ctx, { inode: loc.inode, fd, probe, call })
     return hide(volume, name, reply)
   }
+  if (name.startsWith(REAL_FILENAME)) return realFilename(volume, name, call)
   if (GATHERED.has(name) && !volume.single) return gather(volume, name, call)
   const counts = state.mds !== undefined && volume.childUp[state.mds.index] === true
   let reply: Reply<'getxattr'> = failure(Errno.ENOTCONN)
@@ -192,6 +195,26 @@ function hashedSubvolume(volume: Distribution, { inode }: Loc, key: string): Rep
   const child = inode.isDirectory && name !== '' ? volume.hashedChild(inode, name) : undefined
   if (child === undefined) return failure(Errno.ENODATA)
   return { ok: true, dict: new Dict().setString(key, child.name) }
+}
+
+/** Another spelling has another hash, so any subvolume may have the entry. Samba reads a C string. */
+async function realFilename(
+  volume: Distribution,
+  key: string,
+  call: (child: Subvolume) => Promise<Reply<'getxattr'>>,
+): Promise<Reply<'getxattr'>> {
+  const replies = await Promise.all(volume.upChildren().map(child => call(child)))
+  for (const reply of replies) {
+    const value = reply.ok ? reply.dict.get(key) : undefined
+    const name = value === undefined ? undefined : valueBytes(value)
+    if (name === undefined) continue
+    const terminated = name.at(-1) === 0 ? name : Buffer.concat([name, Buffer.alloc(1)])
+    return { ok: true, dict: new Dict().setBytes(key, terminated) }
+  }
+  // After ENODATA Samba creates the file, so a subvolume's error takes precedence.
+  const present = replies.filter(reply => !isGone(reply))
+  const failed = present.find(reply => !reply.ok && reply.errno !== Errno.ENODATA)
+  return failed ?? present[0] ?? replies[0] ?? failure(Errno.ENOTCONN)
 }
 
 /** Hides distribute's xattrs from a listing. They can still be read by name. */
