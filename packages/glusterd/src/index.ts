@@ -15,3 +15,4 @@ export { findEtcd } from './pool/etcd/program.ts'
 
 export { callBrick } from './system/brick-call.ts'
 export { stopProcesses } from './system/stop-processes.ts'
+export { inspectTakeover, type OptionObstacle } from './store/takeover-check.ts'

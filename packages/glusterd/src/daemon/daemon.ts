@@ -33,7 +33,7 @@ import { createDirectory } from '../system/files.ts'
 import { Hooks } from '../system/hooks.ts'
 import { type Launcher, ProcessLauncher } from '../system/launcher.ts'
 import { managementTls } from '../system/settings-file.ts'
-import type { Settings } from '../system/settings.ts'
+import { type Settings, volfileSocket } from '../system/settings.ts'
 import { loadSocketNamer } from '../system/socket-name.ts'
 import { buildApi, listenApi } from './api/server.ts'
 import { createFeatures } from './features.ts'
@@ -96,6 +96,8 @@ export class Glusterd {
     const server = new ManagementServer({ env, state, links: pool.links, portmap, tls })
     const address = await server.listen({ host: settings.bindAddress ?? '::', port: settings.port })
     env.log.info('listening', { address: addressText(address) })
+    const socket = volfileSocket(settings)
+    if (socket !== undefined) await server.listenLocally(socket)
     state.on('volfiles', () => server.volfilesChanged())
 
     const launcher =

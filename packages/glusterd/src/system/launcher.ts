@@ -3,13 +3,14 @@
  * so that they outlive glusterd.
  */
 
-import { mkdirSync, readFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { type Env, GLUSTERD_PORT } from '@ashlar/core'
 import { installedBuild, startInBackground } from '@ashlar/host'
 import { readAttachment } from './attachment.ts'
 import type { Settings } from './settings.ts'
 import { BUILD_VARIABLE } from './version.ts'
+import { tailOf } from './file-tail.ts'
 
 /** A process as glusterd runs it. */
 export interface ProcessSpec {
@@ -40,6 +41,8 @@ export const ETCD_PROCESS = 'glusterd-etcd'
 
 /** Timeout for a program to daemonize. */
 const LAUNCH_MS_MAX = 60_000
+/** The end of a failed process's log that is searched for the reason. */
+const REASON_BYTES_MAX = 16_384
 
 /** Runs executables with GlusterFS's arguments. */
 export class ProcessLauncher implements Launcher {
@@ -56,6 +59,7 @@ export class ProcessLauncher implements Launcher {
     for (const file of [spec.pidFile, spec.socket, spec.logFile]) {
       mkdirSync(dirname(file), { recursive: true })
     }
+    const logged = sizeOf(spec.logFile)
     process.env[BUILD_VARIABLE] = installedBuild()
     const { child, settled } = startInBackground(program, spec.words, 'ignore')
     let late = false
@@ -67,7 +71,9 @@ export class ProcessLauncher implements Launcher {
     timer.cancel()
     if (late) throw new Error(`${program} did not come up in ${LAUNCH_MS_MAX / 1000} seconds`)
     if (error !== undefined) throw error
-    if (status !== 0) throw new Error(`${program} ended with ${signal ?? `status ${status}`}`)
+    if (status === 0) return
+    const reason = await fatalReason(spec.logFile, logged)
+    throw new Error(reason ?? `${program} ended with ${signal ?? `status ${status}`}`)
   }
 
   running(spec: ProcessSpec): number | undefined {
@@ -88,6 +94,18 @@ export class ProcessLauncher implements Launcher {
   signal(pid: number, signal: NodeJS.Signals): boolean {
     return sendSignal(pid, signal)
   }
+}
+
+/** 0 for a log that cannot be inspected. The process fails by itself if it cannot write there. */
+function sizeOf(logFile: string): number {
+  return existsSync(logFile) ? statSync(logFile).size : 0
+}
+
+/** The reason in the last critical line of a log after the offset `from`. */
+async function fatalReason(logFile: string, from: number): Promise<string | undefined> {
+  const bytes = Math.min(sizeOf(logFile) - from, REASON_BYTES_MAX)
+  const tail = bytes > 0 ? await tailOf(logFile, bytes).catch(() => '') : ''
+  return [...tail.matchAll(/^\[[^\]]*\] C .*?\{reason=(.*?)\.?\}$/gm)].at(-1)?.[1]
 }
 
 /** The arguments of a live process; undefined for a zombie, whose command line is empty. */

@@ -74,16 +74,18 @@ export function settingsFromOptions(options: ReadonlyMap<string, string>): {
 } {
   let input: SettingsInput = {}
   const unknown: string[] = []
+  const refusals: string[] = []
   for (const [key, value] of options) {
     const reader = Object.hasOwn(READERS, key) ? READERS[key] : undefined
     if (reader !== undefined) input = { ...input, ...reader(value, key) }
     else if (restrictsAccess(key, value)) {
-      throw new Error(
+      refusals.push(
         `option ${key} ${value} restricts access to glusterd, and Ashlar cannot enforce it. ` +
           'Restrict the management port with a firewall, then remove the option',
       )
     } else if (!WITHOUT_EFFECT.test(key)) unknown.push(key)
   }
+  if (refusals.length > 0) throw new Error(refusals.join('\n'))
   return { input, unknown }
 }
 

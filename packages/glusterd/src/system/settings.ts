@@ -66,6 +66,12 @@ export function ownHost({ bindAddress, addressFamily }: Settings): string {
   return bindAddress ?? (addressFamily === 'inet6' ? '::1' : 'localhost')
 }
 
+/** Where libgfapi requests volfiles on a server. Only the machine's own glusterd listens there. */
+export function volfileSocket({ runDirectory, port }: Settings): string | undefined {
+  const standard = /^(\/var)?\/run\/gluster$/.test(runDirectory) && port === GLUSTERD_PORT
+  return standard ? '/var/run/glusterd.socket' : undefined
+}
+
 /** What the command line gives; absent members come from the environment, else are the defaults. */
 export type SettingsInput = { readonly [K in keyof Settings]?: Settings[K] | undefined }
 

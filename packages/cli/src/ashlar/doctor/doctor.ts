@@ -15,6 +15,7 @@ import { failure, type Finding, ok, warning } from './finding.ts'
 import { checkEtcd, checkFuse, checkKernel, checkMountHelper, checkOpenFiles } from './machine.ts'
 import { checkMounts } from './mounts.ts'
 import { checkClock, checkFreePorts, checkServerPorts } from './network.ts'
+import { checkLibgfapi, checkTakeover } from './takeover.ts'
 
 const API_MS_MAX = 20_000
 
@@ -41,6 +42,7 @@ export async function runDoctor(args: readonly string[], terminal: Terminal): Pr
     checkMountHelper(),
     ...(await checkMounts()),
     checkOpenFiles(glusterdPid(settings)),
+    ...checkLibgfapi(),
     ...parsed.positionals.map(checkBrickDirectory),
     ...(await checkServer(settings)),
   ]
@@ -62,13 +64,15 @@ async function checkServer(settings: Settings): Promise<Finding[]> {
       return [etcd, failure('glusterd', unchecked, fix)]
     }
     const fix = "On a server, run 'systemctl start glusterd' or 'glusterd'. A client needs none."
-    return [etcd, await checkFreePorts(settings), warning('glusterd', unchecked, fix)]
+    const takeover = checkTakeover(settings.workDirectory, false)
+    return [etcd, await checkFreePorts(settings), ...takeover, warning('glusterd', unchecked, fix)]
   }
   const running = ok('glusterd', `version ${server.version}, on ${settings.apiSocket}`)
   const log = `Read ${server.logDirectory}/glusterd.log`
   const unavailable = (error: Error): Finding[] => [failure('glusterd', error.message, log)]
   return [
     running,
+    ...checkTakeover(settings.workDirectory, true),
     ...(await checkVolumes(api, server).catch(unavailable)),
     ...(await checkPool(api, server, settings).catch(unavailable)),
   ]

@@ -3,6 +3,7 @@
  * notifications (xlators/mgmt/glusterd/src/glusterd-handshake.c, glusterd-pmap.c).
  */
 
+import { chmodSync, rmSync } from 'node:fs'
 import { isIPv6 } from 'node:net'
 import { type Address, Dict, type Env, Errno, GLUSTERD_PORT, type TlsSettings } from '@ashlar/core'
 import { REFUSAL_KEY, SERVER_PROCESS_KEY } from '@ashlar/host'
@@ -91,6 +92,17 @@ export class ManagementServer {
     const bound = await this.#server.listen(address)
     if ('port' in bound) this.#port = bound.port
     return bound
+  }
+
+  /** Also serves glusterd's own user on a Unix socket. TCP suffices, so a failure is only logged. */
+  async listenLocally(path: string): Promise<void> {
+    try {
+      rmSync(path, { force: true })
+      await this.#server.listen({ path })
+      chmodSync(path, 0o600)
+    } catch (error) {
+      this.#deps.env.log.warning('no socket for libgfapi', { reason: (error as Error).message })
+    }
   }
 
   close(): Promise<void> {

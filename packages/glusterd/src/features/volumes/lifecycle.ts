@@ -23,6 +23,7 @@ import type { HookCall } from '../shared/procedures.ts'
 import { requireEqualSwitches } from '../shared/tls.ts'
 import { newVolume } from './shape.ts'
 import { unsupportedReason } from '../../model/support/unsupported.ts'
+import { optionsBlockingBricks } from '../../store/takeover-check.ts'
 
 /** The name becomes part of file names and volfile ids. */
 const VOLUME_NAME = /^\w[\w-]*$/
@@ -184,7 +185,7 @@ async function start(context: CommandContext, name: string, force: boolean): Pro
       `Volume ${name} is of type ${before.kind}, which this release can define but not serve yet.`,
     )
   }
-  const unsupported = unsupportedReason(before)
+  const unsupported = unsupportedReason(before) ?? blockedByOptions(before)
   if (unsupported !== undefined) throw new ManagementError('NOT_AVAILABLE', unsupported)
   const { links, state } = context.pool
   const resting = (server: string): boolean => inMaintenance(state.definition, server)
@@ -241,4 +242,10 @@ function isFullyStarted(volume: Volume): boolean {
 
 function startedCount({ pool }: CommandContext): number {
   return pool.state.volumes().filter(volume => volume.status === 'started').length
+}
+
+function blockedByOptions(volume: Volume): string | undefined {
+  const settings = optionsBlockingBricks(volume).map(key => `${key} ${volume.options.get(key)}`)
+  if (settings.length === 0) return undefined
+  return `Ashlar's bricks do not support ${settings.join(', ')}. Run 'gluster volume reset ${volume.name} OPTION' for each.`
 }
