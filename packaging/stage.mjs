@@ -51,6 +51,9 @@ export function stage(root) {
 
   for (const unit of ['glusterd.service', 'glusterfsd.service'])
     write(`/usr/lib/systemd/system/${unit}`, packagingFile(unit))
+  const dropIns = { 'nfs-ganesha': 'nfs-ganesha.conf', smbd: 'samba.conf', smb: 'samba.conf' }
+  for (const [unit, file] of Object.entries(dropIns))
+    write(`/usr/lib/systemd/system/${unit}.service.d/ashlar.conf`, packagingFile(file))
   write(LOGROTATE_RULE, packagingFile('logrotate'))
   write('/usr/share/bash-completion/completions/gluster', bashCompletion())
   link('gluster', '/usr/share/bash-completion/completions/ashlar')

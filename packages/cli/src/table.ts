@@ -34,6 +34,7 @@ import { HEALTH_ROW } from './management/health.ts'
 import { MAINTENANCE_ROWS } from './management/maintenance.ts'
 import { PROTECTION_ROWS } from './management/protection.ts'
 import { PROVISIONING_ROWS } from './management/provisioning.ts'
+import { SHARE_ROW } from './management/shares.ts'
 import { QUOTA_ROWS } from './quota/commands.ts'
 import { SNAPSHOT_ROWS } from './snapshots/rows.ts'
 
@@ -267,6 +268,7 @@ const AVAILABLE: readonly GrammarRow[] = [
   ...PROTECTION_ROWS,
   ...PROVISIONING_ROWS,
   ...QUOTA_ROWS,
+  SHARE_ROW,
   ...SNAPSHOT_ROWS,
   GEO_REPLICATION_ROW,
   HEALTH_ROW,

@@ -119,6 +119,12 @@ export const MANAGEMENT_ERRORS = {
     exitStatus: 1,
     meaning: 'Quota is not in the state that the request needs.',
   },
+  SHARE_NOT_FOUND: { httpStatus: 404, exitStatus: 1, meaning: 'There is no such share.' },
+  SHARE_REFUSED: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning: 'The name of the share is taken, or its server lacks a package or cannot mount it.',
+  },
   SNAPSHOT_NOT_FOUND: {
     httpStatus: 404,
     exitStatus: 1,

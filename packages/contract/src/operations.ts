@@ -22,6 +22,7 @@ import { POOL_OPERATIONS } from './pool.ts'
 import { PROTECTION_OPERATIONS } from './protection.ts'
 import { PROVISIONING_OPERATIONS } from './provisioning.ts'
 import { QUOTA_OPERATIONS } from './quota.ts'
+import { SHARE_OPERATIONS } from './shares.ts'
 import { SNAPSHOT_OPERATIONS } from './snapshots.ts'
 import { SERVER_OPERATIONS, STATUS_OPERATIONS } from './status.ts'
 import { OPTION_OPERATIONS, VOLUME_OPERATIONS } from './volume.ts'
@@ -40,6 +41,7 @@ export const OPERATIONS = {
   ...QUOTA_OPERATIONS,
   ...SNAPSHOT_OPERATIONS,
   ...GEO_OPERATIONS,
+  ...SHARE_OPERATIONS,
   ...FIND_OPERATIONS,
   ...JOB_OPERATIONS,
   ...EVENT_OPERATIONS,

@@ -30,6 +30,7 @@ import { retentionFeature } from '../features/retention/index.ts'
 import { CommandContext } from '../features/shared/command-context.ts'
 import type { Feature } from '../features/shared/feature.ts'
 import { shardingFeature } from '../features/sharding/index.ts'
+import { sharesFeature } from '../features/shares/index.ts'
 import { snapshotServiceFeature } from '../features/snapshot-service/index.ts'
 import { snapshotsFeature } from '../features/snapshots/index.ts'
 import { volumesFeature } from '../features/volumes/index.ts'
@@ -74,6 +75,7 @@ export function createFeatures(
     moveFeature(context),
     snapshots,
     findFeature(context),
+    sharesFeature(context, occurrences => events.journal.record(occurrences)),
     diagnosticsFeature(context),
     eventsFeature(context, events, onAlarm),
     inventoryFeature(inventory, new Surveyor(context, healer)),

@@ -30,11 +30,11 @@ export function readIfPresent(file: string): string | undefined {
   }
 }
 
-/** Writes FILE.tmp with mode 0600, syncs it and renames it over `file`. Throws StoreError. */
-export function replaceFile(file: string, text: string | Buffer): void {
+/** Writes FILE.tmp with `mode`, syncs it and renames it over `file`. Throws StoreError. */
+export function replaceFile(file: string, text: string | Buffer, mode = 0o600): void {
   const temporary = `${file}.tmp`
   try {
-    writeFileSync(temporary, text, { mode: 0o600, flush: true })
+    writeFileSync(temporary, text, { mode, flush: true })
     renameSync(temporary, file)
   } catch (error) {
     rmSync(temporary, { force: true })

@@ -123,7 +123,15 @@ export function missingFeature(key: string, value: string): string | undefined {
 
 /** What the operator should know about settings that `volume set` has accepted. */
 export function noticesFor(settings: readonly OptionSetting[]): string[] {
-  return settings.flatMap(({ key, value }) => noticeFor(completeKey(key), value) ?? [])
+  return settings.flatMap(
+    ({ key, value }) => sambaNotice(key, value) ?? noticeFor(completeKey(key), value) ?? [],
+  )
+}
+
+/** GlusterFS's hook scripts act on these keys, and an operator may have kept the scripts. */
+function sambaNotice(key: string, value: string): string | undefined {
+  if (!/^user\.(smb|cifs)$/.test(key) || parseBoolean(value) === false) return undefined
+  return `${key} is stored for hook scripts, but shares nothing: use 'gluster volume share VOLUME smb on'`
 }
 
 function noticeFor(key: string | undefined, value: string): string | undefined {

@@ -1,0 +1,71 @@
+/** NFS-Ganesha as a gateway: its VFS module over mounts. Facts: Ganesha 4.3's src/FSAL/localfs.c. */
+
+import { existsSync } from 'node:fs'
+import { readdir, readlink } from 'node:fs/promises'
+import { sendSignal } from '../../system/launcher.ts'
+import { type Gateway, hasLibrary, type MountedShare, runningPid } from './gateway.ts'
+
+const INCLUDE_FILE = '/etc/ganesha/ashlar.conf'
+
+export const GANESHA: Gateway = {
+  title: 'NFS-Ganesha',
+  mainFile: '/etc/ganesha/ganesha.conf',
+  includeFile: INCLUDE_FILE,
+  includeLine: `%include "${INCLUDE_FILE}"`,
+  unit: () => 'nfs-ganesha',
+  missingPackages: () => [
+    ...(existsSync('/usr/bin/ganesha.nfsd') ? [] : ['nfs-ganesha']),
+    ...(hasLibrary('ganesha/libfsalvfs.so') ? [] : ['nfs-ganesha-vfs']),
+  ],
+  defines: (main, name) =>
+    [...main.matchAll(/^[^#\n]*\bPseudo\s*=\s*"?\/([\w.-]+)"?\s*;/gim)].some(
+      match => match[1] === name,
+    ),
+  render: (shares, main) => globalBlocks(main) + shares.map(exportBlock).join(''),
+  pid: () => runningPid('ganesha.nfsd', ['/run/ganesha/ganesha.pid', '/run/ganesha.pid']),
+  reload: async pid => void sendSignal(pid, 'SIGHUP'),
+  /** Ganesha keeps the root of an exported file system open. Descriptors may close during the search. */
+  async holds(pid, path) {
+    const directory = `/proc/${pid}/fd`
+    for (const fd of await readdir(directory).catch(() => []))
+      if ((await readlink(`${directory}/${fd}`).catch(() => '')) === path) return true
+    return false
+  },
+}
+
+/** Ganesha allows each of them once, and they affect all exports, so the operator's settings win. */
+function globalBlocks(main: string): string {
+  const own = main.replace(GANESHA.includeLine, '').replaceAll(/#.*/g, '')
+  if (/%(include|dir|url)|\bEXPORT\s*\{/i.test(own)) return ''
+  const core = /\bNFS_CORE_PARAM\b/i.test(own)
+    ? ''
+    : 'NFS_CORE_PARAM { Mount_Path_Pseudo = true; }\n'
+  // The bricks notify the mount of changes, but nothing notifies Ganesha's cache of listings.
+  return core + (/\b(MDCACHE|CACHEINODE)\b/i.test(own) ? '' : 'MDCACHE { Dir_Chunk = 0; }\n')
+}
+
+/**
+ * A handle includes the mount's device number, whose minor differs from mount to mount. `Major64`
+ * leaves the minor out. All FUSE mounts have the major 0, so only one export can use it.
+ */
+function exportBlock({ share, path }: MountedShare): string {
+  const clients = share.hosts.flatMap(host => {
+    if (!host.endsWith('/0')) return host
+    // Ganesha's parser rejects a prefix length of 0.
+    return host.includes(':') ? ['::/1', '8000::/1'] : ['0.0.0.0/1', '128.0.0.0/1']
+  })
+  return `
+EXPORT {
+  Export_Id = ${share.exportId};
+  Filesystem_Id = ${share.exportId}.1;
+  Path = "${path}";
+  Pseudo = "/${share.name}";
+  Access_Type = None;
+  Squash = ${share.rootSquash ? 'Root_Squash' : 'No_Root_Squash'};
+  SecType = sys;
+  Attr_Expiration_Time = 0;
+  CLIENT { Clients = ${clients.join(', ')}; Access_Type = ${share.readOnly ? 'RO' : 'RW'}; }
+  FSAL { Name = VFS;${share.lastingHandles ? ' fsid_type = Major64;' : ''} }
+}
+`
+}

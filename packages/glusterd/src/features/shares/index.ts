@@ -1,0 +1,57 @@
+/** Shares: SMB and NFS through the distribution's Samba and NFS-Ganesha, over mounts that glusterd keeps. */
+
+import { handle } from '../../pool/transport/procedure.ts'
+import { Periodic } from '../../system/periodic.ts'
+import type { Occurrence } from '../events/catalog.ts'
+import type { CommandContext } from '../shared/command-context.ts'
+import type { Feature } from '../shared/feature.ts'
+import { ShareCommands } from './commands.ts'
+import { ShareMonitor } from './monitor.ts'
+import { SHARE_CHECK, SHARE_STATE } from './procedures.ts'
+import { SHARES, shareKey } from './records.ts'
+import { ShareService } from './service.ts'
+
+const POLL_MS = 5000
+
+export function sharesFeature(
+  context: CommandContext,
+  record: (occurrences: readonly Occurrence[]) => void,
+): Feature {
+  const service = new ShareService(context)
+  const monitor = new ShareMonitor(service, record)
+  const commands = new ShareCommands(context, record)
+  const poll = new Periodic(context.pool.env, 'checking the shares', POLL_MS, () => monitor.poll())
+  return {
+    routes: {
+      listShares: ({ name, query }) => commands.list(name, query.protocol),
+      setShare: ({ name, body }) => commands.set(name, body),
+      removeShare: ({ name, body }) => commands.remove(name, body),
+    },
+    procedures: [
+      handle(SHARE_CHECK, async ({ protocol, name }) => {
+        service.check(protocol, name)
+        const { included, gateway } = service.files[protocol]
+        return { restart: !included && gateway.pid() !== undefined }
+      }),
+      handle(SHARE_STATE, async ({ key, settle }) => {
+        const instance = service.wanted().find(({ share }) => shareKey(share) === key)
+        if (instance === undefined) return { reason: 'Its server has not applied the change yet.' }
+        if (settle) await service.settled(instance)
+        const reason = (await monitor.outage(instance))?.reason
+        return { reason, mountFailure: service.mountFailures.get(instance.id) }
+      }),
+    ],
+    services: [service],
+    dropRecords(from, volume) {
+      const shares = SHARES.read(from)
+      const others = shares.filter(({ volumeId }) => volumeId !== volume.id)
+      return { rest: others.length < shares.length ? SHARES.write(from, others) : from, done: true }
+    },
+    problems: () => monitor.problems(),
+    start() {
+      service.markPending()
+      poll.wake(POLL_MS)
+    },
+    stop: () => poll.stop(),
+  }
+}

@@ -1,0 +1,80 @@
+/** ShareMonitor: whether this server's shares are online, for status, health and events. */
+
+import type { HealthProblem } from '@ashlar/contract'
+import { type Occurrence, occurrence } from '../events/catalog.ts'
+import { quoted } from '../inventory/problems.ts'
+import { eventValues, shareKey } from './records.ts'
+import type { ShareService, WantedShare } from './service.ts'
+
+/** A share is reported after this many polls in a row, so that its start raises no alarm. */
+const OFFLINE_POLLS = 3
+
+interface Outage {
+  readonly reason: string
+  readonly remedy: string
+}
+
+export class ShareMonitor {
+  readonly #service: ShareService
+  readonly #record: (occurrences: readonly Occurrence[]) => void
+  /** By share key. */
+  #offline = new Map<string, Outage & { instance: WantedShare; polls: number }>()
+
+  constructor(service: ShareService, record: (occurrences: readonly Occurrence[]) => void) {
+    this.#service = service
+    this.#record = record
+  }
+
+  /** Undefined while the share is online. */
+  async outage(instance: WantedShare): Promise<Outage | undefined> {
+    const { id, share, volume, path, spec } = instance
+    const file = this.#service.files[share.protocol]
+    const { gateway } = file
+    if (!this.#service.isUp(instance)) {
+      const cause = this.#service.mountFailures.get(id) ?? 'it is being started'
+      return { reason: `Its mount is down: ${cause}.`, remedy: `tail ${quoted(spec.logFile)}` }
+    }
+    const fault = file.obstacle() ?? file.failure
+    if (fault !== undefined)
+      return { reason: `${fault}.`, remedy: `gluster volume share ${quoted(volume.name)} status` }
+    const pid = gateway.pid()
+    if (pid !== undefined && (await gateway.holds?.(pid, path)) !== false) return undefined
+    const [state, action] =
+      pid === undefined
+        ? ['is not running', 'enable --now']
+        : ['has not loaded the export', 'restart']
+    const remedy = `systemctl ${action} ${gateway.unit()}`
+    return { reason: `${gateway.title} ${state}. Run '${remedy}' on the share's server.`, remedy }
+  }
+
+  async poll(): Promise<void> {
+    const offline = new Map<string, Outage & { instance: WantedShare; polls: number }>()
+    for (const instance of this.#service.wanted()) {
+      const { share, volume } = instance
+      const polls = (this.#offline.get(shareKey(share))?.polls ?? 0) + 1
+      const outage = await this.outage(instance)
+      const values = eventValues(share, volume.name)
+      if (outage === undefined) {
+        if (polls > OFFLINE_POLLS) this.#record([occurrence('SHARE_UP', volume.name, values)])
+        continue
+      }
+      offline.set(shareKey(share), { ...outage, instance, polls })
+      if (polls === OFFLINE_POLLS)
+        this.#record([occurrence('SHARE_DOWN', volume.name, { ...values, reason: outage.reason })])
+    }
+    this.#offline = offline
+  }
+
+  problems(): HealthProblem[] {
+    return [...this.#offline.values()]
+      .filter(({ polls }) => polls >= OFFLINE_POLLS)
+      .map(({ instance: { share, volume }, reason, remedy }) => ({
+        code: 'SHARE_DOWN',
+        severity: 'critical',
+        reason: `The ${share.protocol.toUpperCase()} share ${share.name} of volume ${volume.name} is offline. ${reason}`,
+        remedy,
+        volume: volume.name,
+        serverId: share.serverId,
+      }))
+  }
+}

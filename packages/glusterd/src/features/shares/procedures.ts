@@ -1,0 +1,17 @@
+/** The pool procedures of shares. */
+
+import { shareProtocol } from '@ashlar/contract'
+import * as z from 'zod'
+import { procedure } from '../../pool/transport/procedure.ts'
+
+/** Fails if the callee cannot offer the share. `restart`: its gateway has started without the include file. */
+export const SHARE_CHECK = procedure('shareCheck', {
+  request: z.object({ protocol: shareProtocol, name: z.string() }),
+  reply: z.object({ restart: z.boolean() }),
+})
+
+/** Why a share of the callee is offline, if it is. `settle` first waits for the end of its start. */
+export const SHARE_STATE = procedure('shareState', {
+  request: z.object({ key: z.string(), settle: z.boolean() }),
+  reply: z.object({ reason: z.string().optional(), mountFailure: z.string().optional() }),
+})

@@ -1,0 +1,64 @@
+/** The pool's record of its shares. */
+
+import { createHash } from 'node:crypto'
+import { ManagementError, SHARES_MAX, type ShareProtocol, shareView } from '@ashlar/contract'
+import * as z from 'zod'
+import { Section } from '../../model/definition/section.ts'
+
+/** The range of Ganesha's Export_Id that shares use. The others are left to the operator. */
+const FIRST_EXPORT_ID = 32_768
+const EXPORT_IDS = 32_000
+
+const shareRecord = shareView.omit({ server: true, online: true, reason: true }).extend({
+  volumeId: z.string(),
+  serverId: z.string(),
+  /** A part of each NFS handle. */
+  exportId: z.number(),
+})
+export type Share = z.infer<typeof shareRecord>
+export type ShareSettings = Omit<Share, 'exportId' | 'lastingHandles'>
+
+export const SHARES = new Section<Share[]>('shares', z.array(shareRecord), [])
+
+/** Unique in the pool. SMB ignores letter case. */
+export function shareKey({ protocol, name }: { protocol: ShareProtocol; name: string }): string {
+  return `${protocol}-${name.toLowerCase()}`
+}
+
+export function withoutShare(shares: readonly Share[], key: string): Share[] {
+  return shares.filter(each => shareKey(each) !== key)
+}
+
+/** Adds or replaces a share. Throws ManagementError. */
+export function withShare(shares: readonly Share[], settings: ShareSettings): Share[] {
+  const { protocol, name, volumeId, serverId, directory } = settings
+  const others = withoutShare(shares, shareKey(settings))
+  const previous = shares.find(each => !others.includes(each))
+  if (previous !== undefined && previous.volumeId !== volumeId)
+    throw new ManagementError('SHARE_REFUSED', `Another volume has a share named ${name}`)
+  if (others.length >= SHARES_MAX)
+    throw new ManagementError('LIMIT_EXCEEDED', `A pool has at most ${SHARES_MAX} shares`)
+  // Another directory gets another id, so that the handles of the old one become stale.
+  const same = previous?.directory === directory ? previous : undefined
+  const exportId = same?.exportId ?? freeExportId(others, volumeId + directory)
+  // Only one export of a Ganesha can have them (ganesha.ts), and a change makes all its handles stale.
+  const lastingHandles =
+    same?.serverId === serverId
+      ? same.lastingHandles
+      : protocol === 'nfs' &&
+        !others.some(each => each.serverId === serverId && each.lastingHandles)
+  return [...others, { ...settings, exportId, lastingHandles }]
+}
+
+/** Follows from `seed`, so that a share that is switched off and on keeps its handles. */
+function freeExportId(shares: readonly Share[], seed: string): number {
+  const taken = new Set(shares.flatMap(each => (each.protocol === 'nfs' ? each.exportId : [])))
+  for (let n = createHash('sha256').update(seed).digest().readUInt32BE(); ; n++) {
+    const id = FIRST_EXPORT_ID + (n % EXPORT_IDS)
+    if (!taken.has(id)) return id
+  }
+}
+
+export function eventValues({ protocol, name }: Share, volume: string): Record<string, string> {
+  return { volume, protocol: protocol.toUpperCase(), share: name }
+}
