@@ -62,6 +62,7 @@ const SWITCHES = new Set([
   'acl',
   'aux-gfid-mount',
   'capability',
+  'export',
   'global-threading',
   'global-timer-wheel',
   'localtime-logging',

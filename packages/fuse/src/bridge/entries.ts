@@ -29,6 +29,7 @@ import {
 import { graphOpenFlags, kernelOpenFlags } from './open-flags.ts'
 import type { Request } from './request.ts'
 import { type BridgeState, bypassingCaches } from './state.ts'
+import { lookupHandle } from './exported-handles.ts'
 
 /** Longest name of the protocol on bricks (limits.h NAME_MAX). */
 const NAME_MAX = 255
@@ -53,6 +54,8 @@ async function parentOf(
 
 export async function lookup(state: BridgeState, request: Request): Promise<void> {
   const name = request.name()
+  if (state.options.export && (name === '.' || name === '..'))
+    return lookupHandle(state, request, name)
   const parent = state.ready(request.nodeid) ?? (await parentOf(state, request, request.nodeid))
   if (parent === undefined) return
   // An overlong name needs no fop. A UTF-16 unit encodes to at most three bytes.

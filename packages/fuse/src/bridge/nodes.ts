@@ -2,14 +2,27 @@
  * Nodes: the inodes that the kernel knows, by nodeid.
  *
  * A node is bound to a gfid, not to a graph: after a graph switch its inode is resolved again in
- * the new graph's table. A mount never reuses a nodeid, but the next mount does.
+ * the new graph's table. Nodeids count up, so the next mount reuses them. With `export` they follow from
+ * the gfid instead.
  */
 
-import { assert, type Gfid, type Iatt, type Inode, ROOT_GFID } from '@ashlar/core'
+import {
+  assert,
+  GFID_PREFIXES,
+  type Gfid,
+  gfidPrefix,
+  type Iatt,
+  type Inode,
+  isSnapshotGfid,
+  ROOT_GFID,
+} from '@ashlar/core'
 import { ROOT_NODEID } from '../protocol/constants.ts'
 import type { Ledger } from './succession/ledger.ts'
 import { NodeMark, type SavedNode } from './succession/saved-mount.ts'
 import { NodeCache } from './node-cache.ts'
+
+/** With `export`, a nodeid is this plus the prefix of the gfid. The virtual nodes come after those. */
+export const FIRST_LASTING_NODEID = GFID_PREFIXES
 
 export interface Node {
   readonly id: number
@@ -63,7 +76,10 @@ export class NodeTable {
   ledger: Ledger | undefined
   nextId = ROOT_NODEID + 1
 
-  constructor(root: Inode) {
+  readonly #exported: boolean
+
+  constructor(root: Inode, exported = false) {
+    this.#exported = exported
     this.#add(ROOT_NODEID, ROOT_GFID, root, this.#byGfid)
   }
 
@@ -99,7 +115,8 @@ export class NodeTable {
   #addLookup(inode: Inode, stat: Iatt, index: Map<Gfid, Node>): Node {
     assert(inode.linked, 'a node needs an identity')
     let node = index.get(inode.gfid)
-    if (node === undefined) node = this.#add(this.nextId++, inode.gfid, inode, index)
+    if (node === undefined)
+      node = this.#add(this.#newId(inode.gfid, index), inode.gfid, inode, index)
     else if (node.inode !== inode) this.rebind(node, inode)
     if (node.id !== ROOT_NODEID) {
       node.lookups += 1
@@ -168,6 +185,17 @@ export class NodeTable {
 
   *[Symbol.iterator](): IterableIterator<Node> {
     yield* this.#byId.values()
+  }
+
+  /** An object that bricks cannot find, or whose prefix is taken, gets a handle that does not last. */
+  #newId(gfid: Gfid, index: Map<Gfid, Node>): number {
+    if (this.#exported && index === this.#byGfid && !isSnapshotGfid(gfid)) {
+      const id = FIRST_LASTING_NODEID + gfidPrefix(gfid)
+      if (!this.#byId.has(id)) return id
+    }
+    // After a crash the counter continues from the highest nodeid, which may be a lasting one.
+    while (this.#exported && this.#byId.has(this.nextId)) this.nextId += 1
+    return this.nextId++
   }
 
   #add(id: number, gfid: Gfid, inode: Inode, index: Map<Gfid, Node>): Node {

@@ -21,6 +21,8 @@ export interface BridgeOptions {
   readonly acl?: boolean
   /** `/.gfid/GFID` names the file or directory with that gfid. */
   readonly auxGfidMount?: boolean
+  /** File handles outlast the kernel's cache and the mount, for an NFS server. */
+  readonly export?: boolean
   readonly selinux?: boolean
   readonly capability?: boolean
   /** Seconds for which the groups of a process are remembered; 0: never. */
@@ -58,6 +60,7 @@ const DEFAULTS: FullBridgeOptions = {
   useReaddirp: true,
   acl: false,
   auxGfidMount: false,
+  export: false,
   selinux: false,
   capability: false,
   gidTimeout: 300,

@@ -47,6 +47,7 @@ function wantedFlags(options: FullBridgeOptions): number {
   if (options.useReaddirp) flags |= Init.DO_READDIRPLUS
   if (options.autoInvalidation) flags |= Init.AUTO_INVAL_DATA
   if (options.kernelWritebackCache) flags |= Init.WRITEBACK_CACHE
+  if (options.export) flags |= Init.EXPORT_SUPPORT
   if (options.acl) flags |= Init.POSIX_ACL | Init.SETXATTR_EXT
   return flags
 }

@@ -117,7 +117,7 @@ export class BridgeState {
     this.options = options.options
     this.gfids = new GfidSource(options.env.random)
     this.callers = new Callers(options.env.clock, options.options)
-    this.nodes = new NodeTable(options.graph.inodes.root)
+    this.nodes = new NodeTable(options.graph.inodes.root, options.options.export)
     this.invalidations = new Invalidations({
       device: options.device,
       nodes: this.nodes,

@@ -9,6 +9,7 @@ import {
   Errno,
   failure,
   type FopArgs,
+  GFIDS_BY_PREFIX,
   type Inode,
   isUserPid,
   MdataFlag,
@@ -23,6 +24,7 @@ import type { Brick, ObjectPath } from './brick.ts'
 import { xattrBytes } from './create.ts'
 import { MDATA_KEY } from './mdata.ts'
 import { recordedNames } from './names-record.ts'
+import { gfidsByPrefix } from './prefix-search.ts'
 import { hasRoomFor, isOfUser } from './xattr-room.ts'
 
 const MDATA_REQUEST = 'set-ctime-mdata'
@@ -37,6 +39,7 @@ const PRESTAT = 'virt-gf-prestat'
 const POSTSTAT = 'virt-gf-poststat'
 
 export function getxattr(brick: Brick, ctx: Ctx, args: FopArgs['getxattr']): Reply<'getxattr'> {
+  if (args.name === GFIDS_BY_PREFIX) return gfidsByPrefix(brick, args.xdata)
   return read(brick, ctx, args.loc.inode, args.name)
 }
 

@@ -1,0 +1,24 @@
+/** The prefix of a gfid: 51 of its leading bits, which fit a file handle, and by which a brick can find it. */
+
+import type { Gfid } from './gfid.ts'
+
+/**
+ * A getxattr of the root with this name, and a prefix under the same key in its xdata, returns the
+ * brick's gfids that have the prefix. A mount's users cannot send xdata, so they cannot search.
+ */
+export const GFIDS_BY_PREFIX = 'ashlar.gfids-by-prefix'
+export const GFID_PREFIXES = 2 ** 51
+
+/** The first six bytes, and the low three bits of the seventh, whose high bits are the UUID's version. */
+export function gfidPrefix(gfid: Gfid): number {
+  let prefix = 0
+  for (let at = 0; at < 6; at++) prefix = prefix * 256 + gfid.charCodeAt(at)
+  return prefix * 8 + (gfid.charCodeAt(6) & 7)
+}
+
+/** The first 12 hexadecimal digits of the gfids with this prefix. */
+export function prefixDigits(prefix: number): string {
+  return Math.floor(prefix / 8)
+    .toString(16)
+    .padStart(12, '0')
+}
