@@ -49,6 +49,7 @@ export const useProtectPlan = (name: string, secure: boolean) =>
 export const useBitrot = (name: string) => usePolled(LIST, 'getBitrot', { name })
 export const useCheck = (name: string) => usePolled(LIST, 'getCheck', { name })
 export const useQuota = (name: string) => usePolled(SLOW, 'getQuota', { name })
+export const useShares = (name: string) => usePolled(SLOW, 'listShares', { name })
 export const useGeoReplication = (volume: string) =>
   usePolled(LIST, 'getGeoReplication', { query: { volume } })
 export const useSnapshots = (volume: string) =>

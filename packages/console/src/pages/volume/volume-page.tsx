@@ -1,4 +1,4 @@
-/** One volume, with tabs for its summary, heals, snapshots, integrity, clients, quota, options and events. */
+/** One volume, with tabs for its summary, heals, snapshots, integrity, clients, shares, quota, options and events. */
 
 import type { InventoryVolume } from '@ashlar/contract'
 import { Stack, Tabs } from '@mantine/core'
@@ -20,6 +20,7 @@ import { SnapshotsPanel } from '../snapshots/snapshots-panel.tsx'
 import { VolumeStatus } from '../volumes/states.tsx'
 import { ConnectionsPanel } from './connections-panel.tsx'
 import { QuotaPanel } from './quota-panel.tsx'
+import { SharesPanel } from './shares-panel.tsx'
 import { Summary } from './summary.tsx'
 import { VolumeActions } from './volume-actions.tsx'
 
@@ -52,6 +53,7 @@ function Sections({ volume, tab }: { volume: InventoryVolume; tab: string }) {
         <Tabs.Tab value="geo-replication">Geo-replication</Tabs.Tab>
         <Tabs.Tab value="integrity">Integrity</Tabs.Tab>
         <Tabs.Tab value="clients">Clients</Tabs.Tab>
+        <Tabs.Tab value="shares">Shares</Tabs.Tab>
         <Tabs.Tab value="quota">Quota</Tabs.Tab>
         <Tabs.Tab value="options">Options</Tabs.Tab>
         <Tabs.Tab value="events">Events</Tabs.Tab>
@@ -80,6 +82,9 @@ function Sections({ volume, tab }: { volume: InventoryVolume; tab: string }) {
       </Tabs.Panel>
       <Tabs.Panel value="clients">
         <ConnectionsPanel volume={volume} />
+      </Tabs.Panel>
+      <Tabs.Panel value="shares">
+        <SharesPanel volume={volume} />
       </Tabs.Panel>
       <Tabs.Panel value="quota">
         <QuotaPanel volume={volume} />
