@@ -1,0 +1,216 @@
+// `gluster volume share`, with Debian's Samba and NFS-Ganesha and real clients.
+import type { SharesView } from '@ashlar/contract'
+import {
+  gatewaySkipReason,
+  NfsClient,
+  smb,
+  startGanesha,
+  startSamba,
+  TestPool,
+  type TestServer,
+  until,
+} from '@ashlar/testkit'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+
+const STEP_MS_MAX = 300_000
+const SOON = { timeout: 90_000, interval: 300 }
+const skipped = gatewaySkipReason() !== undefined
+let pool: TestPool
+let server: TestServer
+let client: TestServer
+
+const share = (words: string) => server.gluster(`volume share gv0 ${words}`)
+const shares = async () => (await server.get<SharesView>('/volumes/gv0/shares')).shares
+const online = async () => (await shares()).map(each => each.online)
+const run = (commands: string, user?: string) => smb(client, '//server1/gv0', commands, user)
+const events = async () => JSON.stringify(await server.get('/events'))
+
+function withVolume(servers: number, shape: string): void {
+  beforeAll(async () => {
+    pool = await TestPool.create()
+    await pool.form(servers)
+    server = pool.server(1)
+    await server.gluster(`volume create gv0 ${shape} force`)
+    await server.gluster('volume start gv0')
+    client = await pool.client('gv0')
+    await client.sh('chmod 777 /mnt; mkdir -m 777 "/mnt/a %U;b"; echo text > /run/text')
+  }, STEP_MS_MAX)
+  afterAll(() => pool[Symbol.asyncDispose](), STEP_MS_MAX)
+}
+
+describe.skipIf(skipped)('an SMB share', { timeout: STEP_MS_MAX }, () => {
+  withVolume(1, 'server1:/data/{1,2}')
+
+  test.each([
+    ['smb on', 'Name the users or hosts'],
+    ['nfs on', 'Name the hosts'],
+    ['nfs on hosts 10.0.0.1;}', 'must be an address'],
+    ['smb on users a"\n[x]', 'must be USER'],
+    ['smb on users daemon name Global', 'reserved'],
+    ['smb on users daemon directory /missing', 'is not found'],
+    ['smb off', 'no such share'],
+  ])('is refused for %j', async (words, message) => {
+    expect(await server.attempt(`volume share gv0 ${words}`)).toMatchObject({
+      status: 1,
+      err: expect.stringContaining(message),
+    })
+    expect(await shares()).toEqual([])
+  })
+
+  test('names what is missing', async () => {
+    expect((await server.attempt('volume set gv0 user.smb on')).err).toContain('volume share')
+    await server.sh('mv /usr/sbin/smbd{,.away}')
+    await expect(share('smb on users daemon')).rejects.toThrow('install the package samba')
+    await server.sh('mv /usr/sbin/smbd{.away,}')
+    expect(await share('smb on users daemon')).toContain('Samba is not running')
+    await expect
+      .poll(async () => (await server.attempt('pool health --json')).out, SOON)
+      .toContain('SHARE_DOWN')
+    await startSamba(server)
+    await expect.poll(events, SOON).toContain('SHARE_UP')
+    expect(await share('status --xml')).toContain('<online>1</online>')
+  })
+
+  test('admits only its users and hosts', async () => {
+    await run('put /run/text File')
+    await expect(run('ls', 'bin')).rejects.toThrow('ACCESS_DENIED')
+    await share('smb on hosts 10.98.0.0/24')
+    await expect(run('ls')).rejects.toThrow('ACCESS_DENIED')
+    await share(`smb on hosts ${client.address} read-only`)
+    expect(await run('get FILE -', 'bin')).toBe('text\n')
+    await expect(run('put /run/text other')).rejects.toThrow('ACCESS_DENIED')
+  })
+
+  test('shows snapshots of its directory as previous versions', async () => {
+    await server.gluster('volume set gv0 features.uss on')
+    await share('smb on users @daemon directory "/a %U;b"')
+    await run('mkdir d; put /run/text d/deleted')
+    await server.gluster('snapshot create any-name gv0')
+    const name = (await server.gluster('snapshot list')).trim()
+    await server.gluster(`snapshot activate ${name}`)
+    await client.sh('rm /mnt/a*/d/deleted')
+    const version = name.replace('any-name_', '@')
+    await expect.poll(() => run('allinfo d'), SOON).toContain(version)
+    expect(await run(`ls ${version}/d/*; get ${version}/d/deleted -`)).toMatch(/deleted[^]*text/)
+  })
+
+  test('takes no write while its mount is down, even without glusterd', async () => {
+    await server.stopGlusterd()
+    await server.sh('umount -l /run/gluster/shares/*/mount')
+    await expect(run('put /run/text lost')).rejects.toThrow('NT_STATUS')
+    await expect(server.sh('cd /run/gluster/shares/*/mount; touch lost')).rejects.toThrow(
+      'Read-only',
+    )
+    await server.startGlusterd()
+    await until('the share returns', SOON.timeout, () => run('put /run/text kept'))
+  })
+
+  test('follows its volume', async () => {
+    await server.gluster('volume secure gv0 on force')
+    await until('the share of a secure volume', SOON.timeout, () => run('put /run/text secure'))
+    await server.gluster('volume stop gv0')
+    await expect(run('ls')).rejects.toThrow('BAD_NETWORK_NAME')
+    expect(await server.sh('ls /run/gluster/shares')).toBe('')
+    await server.gluster('volume start gv0')
+    await expect.poll(() => run('get kept -'), SOON).toBe('text\n')
+    await share('smb off')
+    await expect(run('ls')).rejects.toThrow('BAD_NETWORK_NAME')
+  })
+})
+
+describe.skipIf(skipped)('an NFS share', { timeout: STEP_MS_MAX }, () => {
+  const connect = (options = {}) => new NfsClient(client).mount(server, options)
+
+  withVolume(1, 'server1:/data/{1,2}')
+
+  test('serves NFS 3 and 4 to its hosts, and squashes root', async () => {
+    await share('nfs on hosts 10.99.0.16/28,fd00::/64,::1,::/0')
+    await startGanesha(server)
+    expect(await online()).toEqual([true])
+    for (const version of [3, 4]) {
+      const nfs = await connect({ version })
+      await nfs.call('put', `/v${version}`, 'text')
+      expect(await nfs.call('get', `/v${version}`)).toBe('text')
+      expect(await client.sh(`stat -c %u /mnt/v${version}`)).not.toBe('0\n')
+      await expect(new NfsClient(server).mount(server, { version })).rejects.toThrow(/ACCES|NOENT/)
+    }
+  })
+
+  test('stands beside a read-only share of a directory', async () => {
+    await client.sh('cp /run/text /mnt/a*/')
+    await share('nfs on name part directory "/a %U;b" read-only hosts 0.0.0.0/0')
+    expect(await shares()).toMatchObject([
+      { online: true, lastingHandles: true },
+      { online: true, lastingHandles: false },
+    ])
+    const nfs = await connect({ path: '/part' })
+    expect(await nfs.call('list', '/')).toEqual(['text'])
+    await expect(nfs.call('mkdir', '/new')).rejects.toThrow('EROFS')
+    await share('nfs off name part')
+    await expect(connect({ path: '/part' })).rejects.toThrow(/ACCES|NOENT/)
+  })
+
+  test('keeps its handles when its mount is killed, and when its volume restarts', async () => {
+    const nfs = await connect()
+    const file = await nfs.call<number>('open', '/v3')
+    const write = (text: string) =>
+      until('the handle works', SOON.timeout, () => nfs.call('write', file, text))
+    await server.sh('kill -9 $(pgrep -f "shares/[n]fs-")')
+    await write('kill')
+    await server.gluster('volume stop gv0')
+    await server.gluster('volume start gv0')
+    await write('w')
+    expect(await server.sh('cat /data/*/v3')).toBe('will')
+  })
+})
+
+describe.skipIf(skipped)('shares in a pool', { timeout: 2 * STEP_MS_MAX }, () => {
+  withVolume(3, 'replica 3 server{1,2,3}:/data/b')
+
+  test('survive the loss of a brick, a reboot and a move, with their handles', async () => {
+    // A machine's /etc does not outlast its power.
+    const keepConfiguration = () =>
+      server.sh(
+        'for d in samba ganesha; do [ -d /data/$d ] || cp -a /etc/$d /data/; mount --bind /data/$d /etc/$d; done',
+      )
+    const nfsOn = `nfs on hosts ${client.address} no-root-squash`
+    await keepConfiguration()
+    await pool.server(2).gluster('volume share gv0 smb on users daemon server server1')
+    await share(nfsOn)
+    await Promise.all([startSamba(server), startGanesha(server)])
+    const nfs = await new NfsClient(client).mount(server)
+    await nfs.call('mkdir', '/d')
+    await nfs.call('put', '/d/file', '0')
+    const file = await nfs.call<number>('open', '/d/file')
+    const check = async (step: number): Promise<void> => {
+      expect(await nfs.call('read', file)).toBe(String(step - 1))
+      await nfs.call('write', file, String(step))
+      await expect
+        .poll(() => run(`put /run/text smb${step}; get d/file -`), SOON)
+        .toBe(String(step))
+    }
+
+    await pool.server(3).sh('kill -9 $(cat /run/gluster/vols/gv0/*.pid)')
+    await check(1)
+
+    await server.powerOff()
+    await server.powerOn()
+    await keepConfiguration()
+    await startSamba(server)
+    await server.startGlusterd()
+    await server.sh(`eval "$(sed -n 's/^ExecStartPre=-//p' packaging/nfs-ganesha.conf)"`)
+    await startGanesha(server)
+    await nfs.mount(server)
+    await check(2)
+
+    await share(`${nfsOn} server server2`)
+    await startGanesha(pool.server(2))
+    await nfs.mount(pool.server(2))
+    await check(3)
+    expect(await shares()).toMatchObject([
+      { server: 'server1', online: true },
+      { server: 'server2', online: true },
+    ])
+    await expect(nfs.mount(server)).rejects.toThrow(/ACCES|NOENT/)
+  })
+})
