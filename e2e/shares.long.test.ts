@@ -91,7 +91,8 @@ describe.skipIf(skipped)('an SMB share', { timeout: STEP_MS_MAX }, () => {
     await client.sh('rm /mnt/a*/d/deleted')
     const version = name.replace('any-name_', '@')
     await expect.poll(() => run('allinfo d'), SOON).toContain(version)
-    expect(await run(`ls ${version}/d/*; get ${version}/d/deleted -`)).toMatch(/deleted[^]*text/)
+    expect(await run(`ls ${version}/d/*`)).toContain('deleted')
+    expect(await run(`get ${version}/d/deleted -`)).toBe('text\n')
   })
 
   test('takes no write while its mount is down, even without glusterd', async () => {
