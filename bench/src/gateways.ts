@@ -4,24 +4,22 @@
  */
 
 import { cpSync } from 'node:fs'
+import { createInterface } from 'node:readline'
 import { parseArgs } from 'node:util'
 import {
   ganeshaConfiguration,
   NfsClient,
   type Software,
-  smb,
   startGanesha,
   startSamba,
   TestPool,
   type TestServer,
-  until,
 } from '@ashlar/testkit'
 import { countOf, namesOf } from './arguments.ts'
 
 const SMALL_BYTES = 4096
-/** The small files of one run of smbclient. */
-const BATCH_FILES = 250
-const START_MS_MAX = 60_000
+/** The small files between two checks of the time. */
+const BATCH_FILES = 50
 const TARGETS = ['glusterfs', 'ashlar']
 const GLUSTERFS_SHARE = `[gv0]
 path = /
@@ -70,20 +68,38 @@ async function overNfs(server: TestServer): Promise<Transfers> {
   }
 }
 
+/** One session serves all rows, because libgfapi takes seconds to end each. */
+function smbSession({ machine }: TestServer): (commands: string) => Promise<void> {
+  const client = machine.spawn('sh', [
+    '-c',
+    'stdbuf -i0 -oL smbclient //server1/gv0 -U daemon%secret 2>&1',
+  ])
+  const lines = createInterface(client.stdout)[Symbol.asyncIterator]()
+  return async commands => {
+    client.stdin.write(`${commands}\npwd\n`)
+    for (;;) {
+      const line = await lines.next()
+      if (line.done === true) throw new Error('smbclient has exited')
+      if (line.value.includes('NT_STATUS')) throw new Error(line.value)
+      if (line.value.includes('Current directory is')) return
+    }
+  }
+}
+
 async function overSmb(server: TestServer): Promise<Transfers> {
   const ashlar = server.software === 'ashlar'
   await server.gluster(
     ashlar ? 'volume share gv0 smb on users daemon' : 'volume set gv0 group samba',
   )
   await startSamba(server, ashlar ? undefined : GLUSTERFS_SHARE)
-  const run = (commands: string): Promise<string> => smb(server, '//server1/gv0', commands)
-  const transfer = (verb: Verb, source: string, names: readonly string[]): Promise<string> =>
+  const run = smbSession(server)
+  const transfer = (verb: Verb, source: string, names: readonly string[]): Promise<void> =>
     run(
       names
         .map(name => (verb === 'put' ? `put ${source} ${name}` : `get ${name} /dev/null`))
-        .join(';'),
+        .join('\n'),
     )
-  await until('the share', START_MS_MAX, () => run('ls'))
+  await run('ls')
   return {
     large: (verb, name) => transfer(verb, '/run/large', [name]),
     small: (verb, names) => transfer(verb, '/run/small', names),
