@@ -68,7 +68,7 @@ export class Takeover {
     const passesLedger = crash === undefined && this.previous.recovery !== 'off'
     const ledgerFd = passesLedger ? channel.descriptor('ledger') : undefined
     const arrival = bridge.arrive(crash?.saved ?? (await channel.call('suspend', {})))
-    // The predecessor adds and drops no record while it is suspended.
+    // The predecessor adds no record while it is suspended.
     served.ledger = ledgerFd === undefined ? crash?.ledger : new Ledger(ledgerFd)
     const unopened = await arrival.reopenFiles()
     if (crash === undefined) {

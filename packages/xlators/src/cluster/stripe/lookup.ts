@@ -3,20 +3,7 @@
  * children are identified by gfid, so an interrupted rename leaves a file readable.
  */
 
-import {
-  type Ctx,
-  Dict,
-  Errno,
-  failure,
-  type Failure,
-  type FopArgs,
-  gfidText,
-  type Loc,
-  type LookupReply,
-  type Reply,
-  S_IFREG,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, Dict, Errno, failure, type Failure, type FopArgs, gfidText, type Loc, type LookupReply, type Reply, S_IFREG, type Subvolume, UNLINKED_LOOKUP } from '@ashlar/core'
 import { mergeStats } from './attributes.ts'
 import { isPieceXattr, readLabel, requestLabel } from './piece-xattrs.ts'
 import { ACL_KEYS, createDirectories, repairPermissions, samePermissions } from './repair.ts'
@@ -31,6 +18,7 @@ export async function lookup(
 ): Promise<Reply<'lookup'>> {
   const { loc } = args
   const own = requestLabel(ACL_REQUEST.clone(), set.self.name)
+  if (args.xdata?.has(UNLINKED_LOOKUP) === true) own.setUint(UNLINKED_LOOKUP, 1)
   const xdata = own.clone().merge(args.xdata)
   const pending = set.rest.map(child => child.lookup(ctx, { loc, xdata: own }))
   const [found, ...named] = await Promise.all([set.first.lookup(ctx, { loc, xdata }), ...pending])
