@@ -18,7 +18,8 @@ test.each([
   ['a b c d', 1, replica(4)],
   ['a b c d e f', 2, DISPERSE],
   ['a b c a b c', 1, DISPERSE],
-  ['a+ b+ c+ d+ e+ f-', 1, DISPERSE],
+  ['a+ b+ c+ d+ e+ f', 1, DISPERSE],
+  ['a+ b+ c+ d+ e+ f-', 0, DISPERSE],
 ])('the bricks %s can lose %i domains', (bricks, margin, counts) => {
   const members = bricks.split(' ').map(([domain, state]) => ({
     domain,

@@ -16,10 +16,10 @@ export function marginOf(volume: Volume, members: readonly Member[]): number {
 }
 
 function setMargin(volume: Volume, set: readonly Member[]): number {
-  // A source lists the pending heals, and a sink does not. If all list some, any may be a sink.
+  // A source lists the pending heals, and a sink does not. If all that are up list some, any may be a sink.
   const healing = set.some(({ pendingHeals }) => pendingHeals > 0)
   const good = set.filter(({ online, pendingHeals }) => online && (!healing || pendingHeals > 0))
-  if (healing && good.length === set.length) return 0
+  if (healing && good.length === set.filter(({ online }) => online).length) return 0
   const sizeOf = (domain: string): number => good.filter(each => each.domain === domain).length
   const largest = good.map(({ domain }) => domain).sort((a, b) => sizeOf(b) - sizeOf(a))
   // The first brick breaks a tie of quorum, so its loss can be worse than that of a larger domain.
