@@ -48,6 +48,7 @@ export class CopySync {
           position: state.position,
           revoked: [...revocations.pending],
           etcd: etcd.version,
+          lostPromotions: etcd.hasLostPromotions,
           ...FORMAT_ANNOUNCEMENT,
         }
       }

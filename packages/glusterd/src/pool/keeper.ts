@@ -91,7 +91,11 @@ export class Keeper {
     state.flush()
     if (this.#isRemoved()) this.#deps.sync.leave('the pool no longer lists it')
     await this.#dissolveIfAlone()
-    if (etcd.hasLostPromotions) await recoverIfComplete(this.#pool, this.#deps)
+    if (
+      etcd.hasLostPromotions ||
+      links.all().some(link => link.hasLostPromotions && link.position?.epochId === state.epoch?.id)
+    )
+      await recoverIfComplete(this.#pool, this.#deps)
     await etcd.keepRunning()
     if (state.frozen) return this.#deps.takeover.step()
     // A server that was restored from a backup must catch up before it commits anything.

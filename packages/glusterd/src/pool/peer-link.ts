@@ -44,6 +44,8 @@ export class PeerLink {
   forked = false
   /** The version of its etcd program. */
   etcdVersion: string | undefined
+  /** Its etcd cannot read its members. The pool's leader may run no etcd, and learns it this way. */
+  hasLostPromotions = false
   /** The addresses of its names, and those from which it has called with its key. */
   addresses: ReadonlySet<string> = new Set()
   /** Settles with the first heartbeat, and with each one that `check` has requested. */
@@ -191,6 +193,7 @@ export class PeerLink {
       this.position = reply.position
       this.revoked = reply.revoked ?? []
       this.etcdVersion = reply.etcd
+      this.hasLostPromotions = reply.lostPromotions === true
       this.format = announcedFormat(reply)
     } catch (error) {
       this.standing = undefined

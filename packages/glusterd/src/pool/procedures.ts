@@ -60,6 +60,7 @@ export const PING = procedure('ping', {
     /** The ids of its revocations that are not committed. */
     revoked: z.array(z.string()).optional(),
     etcd: z.string().optional(),
+    lostPromotions: z.boolean().optional(),
     ...formatAnnouncement.shape,
   }),
 })
