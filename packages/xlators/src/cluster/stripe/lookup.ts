@@ -3,7 +3,21 @@
  * children are identified by gfid, so an interrupted rename leaves a file readable.
  */
 
-import { type Ctx, Dict, Errno, failure, type Failure, type FopArgs, gfidText, type Loc, type LookupReply, type Reply, S_IFREG, type Subvolume, UNLINKED_LOOKUP } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  Errno,
+  failure,
+  type Failure,
+  type FopArgs,
+  gfidText,
+  type Loc,
+  type LookupReply,
+  type Reply,
+  S_IFREG,
+  type Subvolume,
+  UNLINKED_LOOKUP,
+} from '@ashlar/core'
 import { mergeStats } from './attributes.ts'
 import { isPieceXattr, readLabel, requestLabel } from './piece-xattrs.ts'
 import { ACL_KEYS, createDirectories, repairPermissions, samePermissions } from './repair.ts'

@@ -173,8 +173,9 @@ class SnapviewServer implements Xlator {
       ctx,
       loc.inode,
       () => failure(Errno.EINVAL),
-      async ({ graph }, inner, tree) =>
-        this.#shown(tree, await graph.top.readlink(ctx, { loc: inner, size })),
+      async (view, inner, tree) =>
+        (await this.#refusal(ctx, view, tree)) ??
+        this.#shown(tree, await view.graph.top.readlink(ctx, { loc: inner, size })),
     )
   }
 
@@ -183,7 +184,9 @@ class SnapviewServer implements Xlator {
       ctx,
       loc.inode,
       () => (name === '' ? { ok: true, dict: new Dict() } : failure(Errno.ENODATA)),
-      ({ graph }, inner) => graph.top.getxattr(ctx, { loc: inner, name }),
+      async (view, inner, tree) =>
+        (await this.#refusal(ctx, view, tree)) ??
+        view.graph.top.getxattr(ctx, { loc: inner, name }),
     )
   }
 
@@ -203,7 +206,13 @@ class SnapviewServer implements Xlator {
 
   async open(ctx: Ctx, { loc, fd, flags }: FopArgs['open']): Promise<Reply<'open'>> {
     if ((flags & (OpenFlag.ACCMODE | OpenFlag.TRUNC)) !== 0) return READ_ONLY
-    return this.#open(ctx, loc, fd, ({ graph }, args) => graph.top.open(ctx, { flags, ...args }))
+    return this.#open(
+      ctx,
+      loc,
+      fd,
+      async (view, args, tree) =>
+        (await this.#refusal(ctx, view, tree)) ?? view.graph.top.open(ctx, { flags, ...args }),
+    )
   }
 
   opendir(ctx: Ctx, { loc, fd }: FopArgs['opendir']): Promise<Reply<'opendir'>> {
