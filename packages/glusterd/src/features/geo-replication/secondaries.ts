@@ -77,7 +77,10 @@ export class Secondaries {
     const secondary = GEO_SECONDARIES.read(revocations.enforced).find(each => each.hash === hash)
     const volume = state.volumes().find(({ id }) => id === secondary?.volumeId)
     if (secondary === undefined || volume === undefined)
-      throw new ManagementError('UNAUTHENTICATED', 'The invitation has been replaced or revoked')
+      throw new ManagementError(
+        'UNAUTHENTICATED',
+        "The invitation has been replaced or revoked. Run 'invite' and 'accept' again",
+      )
     if (secondary.state === 'promoted')
       throw new ManagementError(
         'GEO_REPLICATION_PROMOTED',

@@ -12,6 +12,8 @@ const clientRecord = z.object({
   fingerprint: z.string(),
   /** Those before `client renew`, oldest first. Its open connections may still use them. */
   earlier: z.array(z.string()).optional(),
+  /** Its first fingerprint. A revocation names it, and so reaches any older copy of the record. */
+  first: z.string().optional(),
   /** Its newest credentials are not of the current authority. */
   outdated: z.boolean().optional(),
   /** Ids, which survive a rename and do not pass to a new volume of the same name. */
@@ -59,7 +61,7 @@ export function fingerprintsOf({ fingerprint, earlier = [] }: ClientRecord): str
 export function withoutClients(definition: Definition, ids: readonly string[]): Definition {
   const before = CLIENT_ACCESS.read(definition)
   const { authority, previous } = before
-  const clients = before.clients.filter(each => !fingerprintsOf(each).some(id => ids.includes(id)))
+  const clients = before.clients.filter(each => !revocationIdsOf(each).some(id => ids.includes(id)))
   let access = clients.length === before.clients.length ? before : { ...before, clients }
   if (previous !== undefined && ids.includes(authorityId(previous)))
     access = { ...access, previous: undefined }
@@ -70,4 +72,8 @@ export function withoutClients(definition: Definition, ids: readonly string[]): 
       clients: clients.map(each => ({ ...each, outdated: true })),
     }
   return access === before ? definition : CLIENT_ACCESS.write(definition, access)
+}
+
+export function revocationIdsOf(record: ClientRecord): string[] {
+  return [...new Set([record.first ?? record.fingerprint, ...fingerprintsOf(record)])]
 }

@@ -6,7 +6,11 @@
 
 import { X509Certificate } from 'node:crypto'
 import { type ClientAuthority, ManagementError } from '@ashlar/contract'
-import { CLIENT_ACCESS, type ClientAccess } from '../../../model/definition/client-access.ts'
+import {
+  CLIENT_ACCESS,
+  type ClientAccess,
+  isSecure,
+} from '../../../model/definition/client-access.ts'
 import { withFormat } from '../../../model/definition/definition.ts'
 import { Format } from '../../../model/definition/format.ts'
 import { authorityId } from '../../../model/definition/tombstones.ts'
@@ -18,6 +22,7 @@ import {
 } from '../../../pool/transport/certificates.ts'
 import type { CommandContext } from '../../shared/command-context.ts'
 import { grantedAccess, revoke } from '../../shared/revoke.ts'
+import { SHARES } from '../../shares/records.ts'
 import { WITHOUT_SERVER_QUORUM } from '../tokens.ts'
 import { describeUsers, enforce, nameList, refreshBricks } from './bricks.ts'
 
@@ -83,6 +88,16 @@ export async function retireAuthority(
     throw invalid(
       `These clients could not connect again: ${nameList(outdatedClients)}. ` +
         "Give each a file from 'gluster client renew', revoke it, or use force.",
+    )
+  }
+  const { definition, clientAccess } = context.pool.state
+  const shares = SHARES.read(definition).filter(({ volumeId }) =>
+    isSecure(clientAccess, { id: volumeId }),
+  )
+  if (shares.length > 0 && !force) {
+    throw invalid(
+      `These shares may have to reconnect to their bricks, which fails their running calls: ${nameList(shares.map(({ name }) => name))}. ` +
+        'Use force at a quiet time.',
     )
   }
   const notices = await revoke(context, [authorityId(previous)])

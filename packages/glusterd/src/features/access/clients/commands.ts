@@ -18,6 +18,7 @@ import {
   clientsOf,
   fingerprintsOf,
   isSecure,
+  revocationIdsOf,
 } from '../../../model/definition/client-access.ts'
 import { type Definition, withFormat } from '../../../model/definition/definition.ts'
 import { Format } from '../../../model/definition/format.ts'
@@ -189,7 +190,13 @@ export function renewClient(
       check(access)
       const old = findClient(definition, name)
       const earlier = fingerprintsOf(old).slice(-EARLIER_CREDENTIALS_MAX)
-      const renewed = { ...old, ...facts, earlier, outdated: undefined }
+      const renewed = {
+        ...old,
+        ...facts,
+        earlier,
+        first: old.first ?? old.fingerprint,
+        outdated: undefined,
+      }
       const clients = access.clients.map(each => (each.name === name ? renewed : each))
       return withFormat(CLIENT_ACCESS.write(definition, { ...access, clients }), Format.RENEWALS)
     })
@@ -239,7 +246,7 @@ function withClient(access: ClientAccess, record: ClientRecord): ClientAccess {
 export async function revokeClient(context: CommandContext, name: string): Promise<RevokedClient> {
   const { state } = context.pool
   const record = findClient(await grantedAccess(context), name)
-  const uncommitted = await revoke(context, fingerprintsOf(record))
+  const uncommitted = await revoke(context, revocationIdsOf(record))
   const notices = state
     .volumes()
     .filter(volume => record.volumes.includes(volume.id) && !isSecure(state.clientAccess, volume))
