@@ -614,7 +614,9 @@ describe('entries created directly on the brick', () => {
       const anonymous = volume.graph.anonymousFd(loc.inode, 2)
       const write = { fd: anonymous, data: Buffer.from('x'), offset: 0, flags: 0 }
       expect(errnoOf(await top.writev(ctx, write))).toBe(Errno.ELOOP)
-      expect(errnoOf(await volume.setattr('/l', SetAttr.MODE, { mode: 0o777 }))).not.toBe(0)
+      const { mode } = statSync(outside)
+      good(await volume.setattr('/l', SetAttr.MODE, { mode: 0o777 }))
+      expect(statSync(outside).mode).toBe(mode)
       await volume.setattr('/l', SetAttr.UID, { uid: 12 })
       await volume.setattr('/l', SetAttr.MTIME | SetAttr.ATIME, { mtime: 1, atime: 1 })
       await volume.setxattr('/l', { 'trusted.x': Buffer.from('x') })
