@@ -36,7 +36,7 @@ const WORKLOAD = `umask 077
   test $UID = 0 -o "$(stat -c %a t1/h)" = 755
   rm -r t?; test -z "$(ls -A)"`
 
-describe.skipIf(obstacle !== undefined)('access rules', () => {
+longOnly(describe.skipIf(obstacle !== undefined))('access rules', () => {
   beforeAll(async () => {
     cluster = await Cluster.start()
     chmodSync(cluster.path, 0o755)

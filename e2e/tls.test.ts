@@ -20,7 +20,7 @@ const MOUNT = `${BIN}/mount.glusterfs server1:/gv0 /mnt`
 const WAIT_MS = 60_000
 const skipped = poolSkipReason() ?? skipReason('TLS', programObstacle('openssl'))
 
-describe.skipIf(skipped !== undefined)('a volume with TLS', () => {
+longOnly(describe.skipIf(skipped !== undefined))('a volume with TLS', () => {
   let pool: TestPool
   let server: TestServer
   let client: TestServer

@@ -2,7 +2,7 @@
 // passes each through posix.test.ts.
 import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs/promises'
-import { Cluster, sized, succeed } from '@ashlar/testkit'
+import { Cluster, longOnly, sized, succeed } from '@ashlar/testkit'
 import { connect } from 'ashlar'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
@@ -27,7 +27,7 @@ const COVERED = sized(
 )
 const TYPES = VOLUME_TYPES.filter(({ name }) => !COVERED.includes(name))
 
-describe.skipIf(obstacle !== undefined)('volume types', () => {
+longOnly(describe.skipIf(obstacle !== undefined))('volume types', () => {
   let cluster: Cluster
   beforeAll(async () => {
     cluster = await Cluster.start()

@@ -89,7 +89,7 @@ export const LONG_COSTS = {
   'e2e/stalls.long.test.ts': { 'on replica': 100, 'on arbiter': 100, 'on disperse': 100, rest: 100 },
   'e2e/stored-features.long.test.ts': 70,
   'e2e/striped.long.test.ts': 100,
-  'e2e/surviving-mounts.long.test.ts': { 'handovers on replica': 130, 'handovers on disperse': 180, 'kills on': 150, 'volume changes': 110, rest: 100 },
+  'e2e/surviving-mounts.long.test.ts': { 'handovers on replica': 240, 'handovers on disperse': 240, '50 kills': 150, '20 kills': 80, 'volume changes': 150, rest: 120 },
   'e2e/shares.long.test.ts': { 'an SMB share': 60, 'an NFS share': 30, rest: 50 },
   'e2e/system-packages.long.test.ts': 'it bootstraps Debian, with tools that .ci/run does not install',
   'e2e/torture-seeds.long.test.ts': 200,
