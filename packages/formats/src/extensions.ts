@@ -8,6 +8,7 @@
 
 import {
   COPY_TORN,
+  GFIDS_BY_PREFIX,
   KEEP_MARKS,
   LISTED_CONTENT,
   LOCK_CHANGES,
@@ -70,6 +71,7 @@ export const EXTENSIONS: ReadonlyMap<string, Extension> = new Map([
   [UNDO_KEY, { crosses: false, reason: "it concerns one fragment's undo log" }],
   [READ_SUSPECT, { crosses: false, reason: 'a heal sends it to single bricks' }],
   [FROM_DISK, { crosses: false, reason: 'a heal sends it to single bricks' }],
+  [GFIDS_BY_PREFIX, { crosses: false, reason: 'a mount sends it to single bricks' }],
   [UNLINK_GFID, CONDITION],
   [UNLINK_LAST, CONDITION],
   [UNLINK_NO_LINKTO, CONDITION],
