@@ -77,16 +77,19 @@ export class Failbacks implements JobSource {
     }
   }
 
-  /** Rejects when the time for the snapshot is up. */
-  withinDeadline<T>(snapshot: Promise<T>): Promise<T> {
+  /** Cancels the snapshot and rejects when its time is up. */
+  withinDeadline<T>(take: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const abort = new AbortController()
     let timer: Timer | undefined
     const late = new Promise<never>((_, reject) => {
-      const message = `The snapshot has taken more than ${SNAPSHOT_MS_MAX / 60_000} minutes. The failback is undone.`
-      timer = this.#context.pool.env.clock.after(SNAPSHOT_MS_MAX, () =>
-        reject(new ManagementError('GEO_REPLICATION_REFUSED', message)),
-      )
+      const message = `it has taken more than ${SNAPSHOT_MS_MAX / 60_000} minutes`
+      timer = this.#context.pool.env.clock.after(SNAPSHOT_MS_MAX, () => {
+        const error = new ManagementError('SNAPSHOT_FAILED', message)
+        abort.abort(error)
+        reject(error)
+      })
     })
-    return Promise.race([snapshot, late]).finally(() => timer?.cancel())
+    return Promise.race([take(abort.signal), late]).finally(() => timer?.cancel())
   }
 
   /** For the commit that makes the old primary a secondary. Throws if its hold has been undone. */

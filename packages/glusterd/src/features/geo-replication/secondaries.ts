@@ -238,7 +238,7 @@ export class Secondaries {
       name,
       (definition, latest, failback) => withHold(definition, latest, request.primary.id, failback),
       async id => {
-        const notices = await failbacks.withinDeadline(this.#preserve(volume, request))
+        const notices = await this.#preserve(volume, request)
         const view = await this.#change(name, receive, next =>
           this.#withReadOnly(failbacks.withCompleted(next, id), name, 'on'),
         )
@@ -260,8 +260,13 @@ export class Secondaries {
         timestamp: true,
         description,
       }
-      const snapshot = await this.#takeSnapshot(name, order)
-      return [`The snapshot ${snapshot.name} holds the previous state of ${name}.`]
+      const snapshot = await this.#failbacks.withinDeadline(signal =>
+        this.#takeSnapshot(name, { ...order, signal }),
+      )
+      return [
+        `The snapshot ${snapshot.name} holds the previous state of ${name}.`,
+        ...(snapshot.warnings ?? []),
+      ]
     } catch (error) {
       if (!(error instanceof ManagementError)) throw error
       if (force) return [`No snapshot holds the previous state of ${name}: ${error.message}`]

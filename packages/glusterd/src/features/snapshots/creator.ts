@@ -58,6 +58,8 @@ export interface SnapshotOrder extends Partial<CreateSnapshotRequest> {
   readonly name: string
   /** For a schedule: the time in the name. */
   readonly due?: string
+  /** Undoes the creation. Its reason must be a ManagementError. */
+  readonly signal?: AbortSignal
 }
 
 export class Creator {
@@ -89,6 +91,7 @@ export class Creator {
     const id = gfidText(env.random.uuid())
     const abort = new AbortController()
     this.running.set(id, abort)
+    order.signal?.addEventListener('abort', () => abort.abort(order.signal?.reason))
     const begun = this.#context.change(() => this.#begin(id, volume, order))
     const completed = begun
       .then(found => this.#run(found, order, abort))
