@@ -1,7 +1,8 @@
 /** Keeps `reset-brick` and `replace-brick … commit force` from taking out a brick that a snapshot cannot do without. */
 
-import { type Snapshot, snapshotsOf } from '../../model/definition/snapshot.ts'
-import { isComplete, namesOf, snapshotRefused } from '../../model/definition/snapshot-loss.ts'
+import type { SnapshotSet } from '@ashlar/brick'
+import { holdsSnapshot, type Snapshot, snapshotsOf } from '../../model/definition/snapshot.ts'
+import { namesOf, setOf, snapshotRefused } from '../../model/definition/snapshot-loss.ts'
 import { canHeal } from '../../model/volume/healing.ts'
 import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
 import type { CommandContext } from '../shared/command-context.ts'
@@ -27,18 +28,31 @@ export async function refuseLastCopy(
   for (const snapshot of snapshots) {
     // The records may not know yet that another brick has a new disk.
     const directories = await inspectDirectories(context, { snapshot, origin })
-    const lacking = [...directories.values()]
-      .filter(({ present }) => present === false)
-      .map(each => each.brick)
-    if (
-      isComplete(origin, snapshot, lacking) &&
-      !isComplete(origin, snapshot, [...lacking, brick.id])
+    const presence = new Map(
+      snapshot.layout.bricks
+        .filter(each => holdsSnapshot(origin, snapshot, each))
+        .map(({ id }) => [id, directories.get(id)?.present ?? null]),
     )
-      lost.push(snapshot)
+    if (isIndispensable(setOf(origin, snapshot, brick.id), presence, brick.id)) lost.push(snapshot)
   }
   if (lost.length === 0) return
   throw snapshotRefused(
     `These snapshots would lose files without ${brickName(brick)}: ${namesOf(lost)}. ` +
-      "If 'gluster pool health' shows that they are being healed, wait for that. Otherwise clone or delete them first.",
+      "If 'gluster pool health' shows that they are being healed, or that a brick is down, wait for good health. Otherwise clone or delete them first.",
   )
+}
+
+/**
+ * `presence`: whether each recorded holder has the snapshot, or null if its disk or its server does
+ * not reply. Such a holder may never return, but its set is not lost yet either.
+ */
+export function isIndispensable(
+  { bricks, arbiter, fragments = 1 }: SnapshotSet,
+  presence: ReadonlyMap<string, boolean | null>,
+  brick: string,
+): boolean {
+  if (brick === arbiter || presence.get(brick) !== true) return false
+  const count = (state: true | null): number =>
+    bricks.filter(id => id !== arbiter && presence.get(id) === state).length
+  return count(true) <= fragments && count(true) + count(null) >= fragments
 }
