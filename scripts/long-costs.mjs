@@ -83,7 +83,7 @@ export const LONG_COSTS = {
   'e2e/shapes.long.test.ts': 25,
   'e2e/snapshot-crashes.long.test.ts': { 'during create$': 140, 'during delete': 80, 'during restore': 120, 'during clone': 120, rest: 115 },
   'e2e/snapshot-directory.long.test.ts': 70,
-  'e2e/snapshot-heal.long.test.ts': { 'outlive all': 200, rest: 140 },
+  'e2e/snapshot-heal.long.test.ts': { 'outlive all': 200, rest: 170 },
   'e2e/snapshot-jobs.long.test.ts': { 'has grown|need force': 120, rest: 90 },
   'e2e/snapshots.long.test.ts': { 'of the type (distribute|replicate|disperse|stripe|sharded) ': 80, 'of the type \\w+-': 120, 'running database|lacks are healed': 130, rest: 80 },
   'e2e/stalls.long.test.ts': { 'on replica': 100, 'on arbiter': 100, 'on disperse': 100, rest: 100 },

@@ -121,6 +121,7 @@ export { findRetainedFile } from './storage/snapshot/retention.ts'
 export {
   checkRestore,
   type RestoreNeeds,
+  type SnapshotDamage,
 } from './storage/snapshot/restore-check.ts'
 export {
   isServedBy,

@@ -20,11 +20,24 @@ export interface SnapshotHealTask extends Pick<SnapshotHeal, 'brickPath' | 'id' 
   readonly holders: readonly string[]
   /** Rebuilds the tree, with the second of its cut. Null repairs the damaged files. */
   readonly cut: number | null
+  /** The number of pending heals that make no progress. A rebuild does not wait for that many. */
+  readonly stuck: number
+}
+
+interface Wait {
+  readonly waitsFor: string
+  /** The entries in the holders' heal indices. */
+  readonly pending?: number
 }
 
 export type SnapshotHealResult =
-  | { readonly waitsFor: string }
-  | { readonly failed: Omitted; readonly method?: SnapshotMethod; readonly repaired?: number }
+  | Wait
+  | {
+      readonly failed: Omitted
+      readonly torn?: Omitted
+      readonly method?: SnapshotMethod
+      readonly repaired?: number
+    }
 
 export async function healSnapshot(
   env: Env,
@@ -38,10 +51,19 @@ export async function healSnapshot(
   })
   try {
     await session.start()
-    const waitsFor = await obstacleOf(session, task)
-    if (waitsFor !== undefined) return { waitsFor }
-    const holders = new Map(task.holders.map(id => [id, session.graph?.xlator(id) as Fops]))
-    const heal = { ...task, env, ctx: HEAL_CTX, holders, recode: recoderOf(task), onProgress }
+    const usable = usableHolders(await session.info({ paths: false }), task)
+    if ('waitsFor' in usable) return usable
+    const absent = task.holders.length - usable.length
+    const holders = new Map(usable.map(id => [id, session.graph?.xlator(id) as Fops]))
+    const heal = {
+      ...task,
+      env,
+      ctx: HEAL_CTX,
+      holders,
+      absent,
+      recode: recoderOf(task),
+      onProgress,
+    }
     return await (task.cut === null ? repairSnapshot(heal) : rebuildSnapshot(heal, task.cut))
   } finally {
     await session.stop()
@@ -49,17 +71,24 @@ export async function healSnapshot(
 }
 
 /** The brick's own files are healed first: they matter more, and the snapshot then shares their blocks. */
-async function obstacleOf(
-  session: HealSession,
-  { holders, cut }: SnapshotHealTask,
-): Promise<string | undefined> {
-  for (const { brick, host, path, entries } of await session.info({ paths: false })) {
+export function usableHolders(
+  bricks: Awaited<ReturnType<HealSession['info']>>,
+  { holders, cut, set, stuck }: SnapshotHealTask,
+): readonly string[] | Wait {
+  let usable = holders
+  let pending = 0
+  for (const { brick, host, path, entries } of bricks) {
     if (!holders.includes(brick)) continue
-    if ('errno' in entries) return `the brick ${host}:${path}`
-    if (cut !== null && entries.some(({ state }) => state !== 'split-brain'))
-      return 'the self-heal of the volume'
+    if ('errno' in entries) {
+      usable = usable.filter(id => id !== brick)
+      // Enough matching fragments are a majority, but a replica that is down might blame the others.
+      if (usable.length < (set.fragments ?? holders.length))
+        return { waitsFor: `the brick ${host}:${path}` }
+    } else pending += entries.filter(({ state }) => state !== 'split-brain').length
   }
-  return undefined
+  return cut !== null && pending > stuck
+    ? { waitsFor: 'the self-heal of the volume', pending }
+    : usable
 }
 
 function recoderOf({

@@ -66,7 +66,7 @@ export async function runSnapshotTask(
     case 'measure':
       return measureSnapshot(brickPath, task.id)
     case 'retained':
-      return findRetainedFile(env, brickPath, task.autoCommitSeconds)
+      return findRetainedFile(env, brickPath, task.autoCommitSeconds, onProgress)
     case 'delete':
       deleteSnapshot(brickPath, task.id, { keepAsSpare: task.keepAsSpare })
       return purgeSnapshots(brickPath)

@@ -19,7 +19,7 @@ export function gfidList(path: string, random: Random): LinkDirectory {
 }
 
 /** The gfids, as text, of the listed files that still have their marks. Changes nothing. */
-function markedNames(tree: Tree): string[] {
+export function markedNames(tree: Tree): string[] {
   return [...pagesOf(tree, `${tree.root}/${QUARANTINE_DIRECTORY}`)].flat().filter(name => {
     const gfid = parseGfid(name)
     if (gfid === undefined) return false

@@ -13,7 +13,9 @@ import { CHUNK_BYTES } from '../mirror/object-copy.ts'
 import { BLOCK_BYTES } from '../mirror/pending-changes.ts'
 import type { Tree } from '../posix/tree.ts'
 import { fragmentStateOf, xattrOf } from './freshness.ts'
-import { callHolder, ObjectError, type SnapshotHeal, type Source } from './sources.ts'
+import { largestInStep } from './in-flight.ts'
+import { mayBeInFlight } from './reader.ts'
+import { callHolder, ObjectError, type SnapshotHeal, type Source, TornError } from './sources.ts'
 
 const ZEROS = Buffer.alloc(CHUNK_BYTES)
 
@@ -57,10 +59,13 @@ export async function fillFile(
   fresh: readonly Source[],
 ): Promise<string | undefined> {
   const needed = fill.heal.set.fragments ?? 1
+  const outdated = fresh.find(source => mayBeInFlight(source) && source.inFlight === undefined)
+  if (outdated !== undefined)
+    throw new ObjectError(`it was being written, and ${outdated.brick} runs an earlier release`)
   // A fragment that is computed from a torn stripe would make the stripe pass for consistent.
-  if (fresh.some(source => source.hasUndoLog && fragmentStateOf(source).dirty[0] !== 0))
-    throw new ObjectError('a write to it was interrupted before the snapshot')
-  let sources = fresh
+  const inStep = largestInStep(fresh, lengthOf(fill.heal, fresh[0] as Source))
+  if (inStep.length < needed) throw new TornError()
+  let sources = inStep
     .filter(source => xattrOf(source, BAD_FILE_KEY) === undefined)
     .sort((a, b) => Number(a.signed === undefined) - Number(b.signed === undefined))
   let reason = 'it is damaged on the other bricks'
@@ -76,15 +81,22 @@ export async function fillFile(
   throw new ObjectError(reason)
 }
 
+/** The bytes that each brick stores of the file. */
+function lengthOf({ set: { fragments } }: SnapshotHeal, source: Source): number {
+  if (fragments === undefined) return source.size
+  const stripes = Math.ceil(fragmentStateOf(source).size / (fragments * STRIPE_SHARE_BYTES))
+  return stripes * STRIPE_SHARE_BYTES
+}
+
 async function fillFrom(fill: FileFill, sources: readonly Source[]): Promise<string | undefined> {
   const { heal, gfid, fd, step } = fill
   const { fragments } = heal.set
   const isReplica = fragments === undefined
-  const first = sources[0] as Source
-  const size = isReplica
-    ? first.size
-    : Math.ceil(fragmentStateOf(first).size / (fragments * STRIPE_SHARE_BYTES)) * STRIPE_SHARE_BYTES
-  const odd = sources.find(source => source.size !== size)
+  const size = lengthOf(heal, sources[0] as Source)
+  // An append extends the fragments before it stores the file's size.
+  const odd = sources.find(source =>
+    fragmentStateOf(source).dirty[0] === 0 ? source.size !== size : source.size < size,
+  )
   if (odd !== undefined)
     throw new ObjectError(`its fragment on ${odd.brick} has the wrong length`, odd.brick)
   const hashes = sources.map(({ signed }) =>
@@ -103,7 +115,7 @@ async function fillFrom(fill: FileFill, sources: readonly Source[]): Promise<str
       unless: isReplica && local ? checksumOf(local) : undefined,
     } as const
     const replies = await Promise.all(sources.map(({ brick }) => callHolder(heal, brick, request)))
-    const holeEnd = Math.min(...replies.map(({ value }) => value.holeEnd))
+    const holeEnd = Math.min(size, ...replies.map(({ value }) => value.holeEnd))
     if (holeEnd > offset) {
       punch(fd, offset, holeEnd - offset)
       for (const hash of [own, ...hashes]) if (hash) addZeros(hash, holeEnd - offset)
@@ -113,7 +125,7 @@ async function fillFrom(fill: FileFill, sources: readonly Source[]): Promise<str
     const chunks = new Map<string, Buffer>()
     for (const [n, { value, data = local }] of replies.entries()) {
       const { brick } = sources[n] as Source
-      const chunk = value.holeEnd > offset ? ZEROS.subarray(0, length) : data
+      const chunk = (value.holeEnd > offset ? ZEROS : data)?.subarray(0, length)
       if (chunk?.length !== length) throw new ObjectError(`a read on ${brick} was short`, brick)
       hashes[n]?.update(chunk)
       chunks.set(brick, chunk)

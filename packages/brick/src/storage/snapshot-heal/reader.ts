@@ -41,7 +41,8 @@ import { openTree } from '../posix/setup.ts'
 import type { Tree } from '../posix/tree.ts'
 import { requireSnapshot } from '../snapshot/layout.ts'
 import { UNDO_LOG_DIRECTORY, UNDO_LOG_NAME } from '../undo-log/medium.ts'
-import { AFR_PREFIX } from './freshness.ts'
+import { AFR_PREFIX, fragmentStateOf } from './freshness.ts'
+import { type InFlight, type LoggedFiles, readInFlight } from './in-flight.ts'
 
 const PAGE_ENTRIES = 128
 const TARGET_BYTES_MAX = 4096
@@ -51,6 +52,8 @@ const LISTINGS_MAX = 4
 export interface Description extends Attributes, Pick<Signing, 'signed'> {
   readonly size: number
   readonly hasUndoLog: boolean
+  /** Of a dirty fragment in a tree with an undo log. An earlier release omits it. */
+  readonly inFlight?: InFlight
 }
 
 export interface ListedEntry {
@@ -70,6 +73,7 @@ export interface ReadResults {
 export class SnapshotReader {
   readonly #brick: Brick
   readonly #listings = new Map<string, string[]>()
+  readonly #logged: LoggedFiles = new Map()
 
   constructor(brick: Brick) {
     this.#brick = brick
@@ -96,13 +100,23 @@ export class SnapshotReader {
   ): Promise<ReadResults[keyof ReadResults]> {
     const gfid = gfidFrom(request.gfid)
     const object = locate(tree, gfid)
-    if (request.action === 'describe') return object === undefined ? null : describe(tree, object)
+    if (request.action === 'describe')
+      return object === undefined ? null : this.#describe(tree, gfid, object)
     if (object === undefined) throw new Error('the snapshot lacks the object')
     if (request.action === 'list') return this.#list(tree, gfid, request.offset ?? 0)
     if (request.action === 'read') return read(tree, object, request, reply)
     const removed = tree.xattrs.remove(object.path, `${AFR_PREFIX}${request.brick}`)
     if (removed !== -Errno.ENODATA) must(removed, 'clear a changelog')
     return true
+  }
+
+  async #describe(tree: Tree, gfid: Gfid, object: Located): Promise<Description> {
+    const description = describe(tree, object)
+    if (!isRegular(object.stat.mode) || !mayBeInFlight(description)) return description
+    return {
+      ...description,
+      inFlight: await readInFlight(this.#brick.self.env, tree, gfid, this.#logged),
+    }
   }
 
   async #list(tree: Tree, gfid: Gfid, first: number): Promise<ReadResults['list']> {
@@ -128,6 +142,10 @@ export class SnapshotReader {
     )
     return { entries, next: next < names.length ? next : null }
   }
+}
+
+export function mayBeInFlight(file: Description): boolean {
+  return file.hasUndoLog && fragmentStateOf(file).dirty[0] !== 0
 }
 
 export function describe(tree: Tree, object: Located): Description {

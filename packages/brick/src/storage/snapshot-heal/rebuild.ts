@@ -11,7 +11,15 @@ import {
   type Visit,
   xattrRules,
 } from '@ashlar/core'
-import { ChangeKind, decodeCounters, EC_DIRTY_KEY, EC_VERSION_KEY, isZero } from '@ashlar/formats'
+import {
+  ChangeKind,
+  decodeCounters,
+  EC_DIRTY_KEY,
+  EC_VERSION_KEY,
+  encodeDelta,
+  isZero,
+  ZERO_PAIR,
+} from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import {
   BAD_FILE_KEY,
@@ -45,7 +53,7 @@ import {
 import type { SnapshotMethod } from '../snapshot/protocol.ts'
 import { methodOf, NoSpaceError, requireSpace } from '../snapshot/space.ts'
 import { fillFile, seedFile } from './file-fill.ts'
-import { AFR_PREFIX, xattrOf } from './freshness.ts'
+import { AFR_PREFIX, fragmentStateOf, freshAmong, xattrOf } from './freshness.ts'
 import { describe, type Description, type ListedEntry, type ReadResults } from './reader.ts'
 import {
   callHolder,
@@ -55,6 +63,7 @@ import {
   requireFresh,
   type SnapshotHeal,
   type Source,
+  TornError,
 } from './sources.ts'
 
 const PARALLEL_FILES = 8
@@ -73,7 +82,7 @@ interface Neighbour {
 export async function rebuildSnapshot(
   heal: SnapshotHeal,
   cut: number,
-): Promise<{ method: SnapshotMethod; failed: Omitted }> {
+): Promise<{ method: SnapshotMethod; failed: Omitted; torn: Omitted }> {
   const { env, brickPath, id, brick } = heal
   const method = methodOf(brickPath) === 'copy' ? 'copy' : 'reflink'
   const [nearest] = listSnapshots(brickPath)
@@ -92,12 +101,14 @@ export async function rebuildSnapshot(
     tree,
     restedBefore: Math.min(cut, nearest?.cut ?? 0) - CLOCK_MARGIN_S,
   }
-  const failed = await new Rebuild(heal, target, live, neighbour).run().catch((error: unknown) => {
-    // A tree that cannot be completed must not keep the brick full.
-    if (error instanceof NoSpaceError) discard(brickPath, path)
-    throw error
-  })
-  if (failed.count > 0) return { method, failed }
+  const { failed, torn } = await new Rebuild(heal, target, live, neighbour)
+    .run()
+    .catch((error: unknown) => {
+      // A tree that cannot be completed must not keep the brick full.
+      if (error instanceof NoSpaceError) discard(brickPath, path)
+      throw error
+    })
+  if (failed.count > 0) return { method, failed, torn }
   await markSynced(target, env.random)
   writeRecord(path, { method, since: 0, rebuilt: { brick, cut } })
   await syncTree(target)
@@ -105,7 +116,7 @@ export async function rebuildSnapshot(
   discard(brickPath, completePath(brickPath, id))
   moveTree(path, completePath(brickPath, id))
   await syncHome(brickPath)
-  return { method, failed }
+  return { method, failed, torn }
 }
 
 class Rebuild {
@@ -115,6 +126,8 @@ class Rebuild {
   readonly #neighbour: Neighbour | undefined
   readonly #destination: Destination
   readonly #failed = new Omissions()
+  /** The files that have a placeholder instead of a fragment. */
+  readonly #torn = new Omissions()
   readonly #stamp: string
   #files = 0
   #bytes = 0
@@ -128,7 +141,7 @@ class Rebuild {
     this.#stamp = storedStamp(live.root, heal.env.log) ?? ''
   }
 
-  async run(): Promise<Omitted> {
+  async run(): Promise<{ failed: Omitted; torn: Omitted }> {
     const { namespace, handlers } = this.#destination
     namespace.open()
     await handlers.clearIndices({}, undefined)
@@ -138,7 +151,7 @@ class Rebuild {
     while (!namespace.purge());
     namespace.close()
     this.#step(0)
-    return this.#failed.report()
+    return { failed: this.#failed.report(), torn: this.#torn.report() }
   }
 
   readonly #step = (bytes: number): void => {
@@ -152,7 +165,9 @@ class Rebuild {
     } catch (error) {
       if (!(error instanceof ObjectError)) throw error
       const path = `${this.#target.handles.pathOf(parent)?.replace(/\/$/, '')}/${name}`
-      this.#failed.add({ parent, name, path, reason: error.message })
+      // A holder that is down may have the missing fragment.
+      const list = error instanceof TornError && this.#heal.absent === 0 ? this.#torn : this.#failed
+      list.add({ parent, name, path, reason: error.message })
       this.#heal.env.log.warning('a file of a snapshot cannot be rebuilt', {
         path,
         reason: error.message,
@@ -208,8 +223,14 @@ class Rebuild {
         offset = value.next
       }
     }
+    const {
+      absent,
+      set: { fragments = 1 },
+    } = this.#heal
+    if ([...votes.values()].some(({ count }) => count < fragments && count + absent >= fragments))
+      throw new ObjectError('an entry of it depends on a brick that is down')
     const entries = [...votes.values()]
-      .filter(({ count }) => count >= (this.#heal.set.fragments ?? 1))
+      .filter(({ count }) => count >= fragments)
       .map(({ entry }) => entry)
     if (new Set(entries.map(({ name }) => name)).size < entries.length)
       throw new ObjectError('an entry of it is in split-brain')
@@ -220,7 +241,33 @@ class Rebuild {
     const heal = this.#heal
     const all = await describeAll(heal, gfidText(gfid))
     const object = locate(this.#target, gfid) as Located
+    try {
+      await this.#copyObject(gfid, object, all)
+    } catch (error) {
+      if (error instanceof TornError) this.#leavePlaceholder(gfid, object, all[0] as Source)
+      throw error
+    }
+  }
+
+  /** An empty fragment with the healing bit. No client reads it, and self-heal fills it after a restore. */
+  #leavePlaceholder(gfid: Gfid, object: Located, source: Source): void {
+    const fd = openFile(this.#target, object.path, sys.O.RDWR)
+    const emptied = sys.ftruncate(fd, 0)
+    sys.close(fd)
+    must(emptied, 'empty a file')
+    const xattrs = new Map(source.xattrs)
+    for (const name of [BAD_FILE_KEY, SIGNATURE_KEY, VERSION_KEY]) xattrs.delete(name)
+    const state = encodeDelta({ version: ZERO_PAIR, healing: 1, size: 0 })
+    for (const name of state.keys())
+      xattrs.set(name, (state.getBytes(name) as Buffer).toString('base64'))
+    writeAttributes(this.#target, object, { ...source, xattrs: [...xattrs] })
+    must(this.#destination.index('xattrop').add(gfidText(gfid)), 'add to a heal index')
+  }
+
+  async #copyObject(gfid: Gfid, object: Located, all: readonly Source[]): Promise<void> {
+    const heal = this.#heal
     const regular = isRegular(object.stat.mode)
+    if (regular && hasTornState(heal, all)) throw new TornError()
     const fresh = requireFresh(heal, all, regular ? ChangeKind.DATA : ChangeKind.METADATA)
     const hasData = regular && heal.brick !== heal.set.arbiter
     const hash = hasData ? await this.#copyData(gfid, object, fresh) : undefined
@@ -294,6 +341,16 @@ class Rebuild {
           brick: heal.brick,
         })
   }
+}
+
+/** True if too few fragments match because of an interrupted size update, or an earlier placeholder. */
+function hasTornState({ set }: SnapshotHeal, all: readonly Source[]): boolean {
+  if (set.fragments === undefined || freshAmong(set, all, ChangeKind.DATA).length > 0) return false
+  const states = all.map(fragmentStateOf).filter(({ healing }) => !healing)
+  return (
+    all.length >= set.fragments &&
+    states.every(({ dirty, version }) => dirty[0] !== 0 && version[0] === states[0]?.version[0])
+  )
 }
 
 /** An application can set the mtime back, but not the ctime in `mdata`. */

@@ -21,6 +21,8 @@ export interface SnapshotHeal {
   readonly set: SnapshotSet
   /** The other bricks that have the snapshot, by id. */
   readonly holders: ReadonlyMap<string, Pick<Fops, 'ipc'>>
+  /** For disperse: the number of further holders, which are down. */
+  readonly absent: number
   /** For disperse: computes this brick's fragment from others, which are in the order of the set. */
   recode(fragments: readonly (Buffer | undefined)[]): Buffer
   onProgress(progress: MirrorProgress): void
@@ -43,6 +45,13 @@ export class ObjectError extends Error {
   constructor(message: string, brick?: string) {
     super(message)
     this.brick = brick
+  }
+}
+
+/** Too few fragments of a file have received the same writes. */
+export class TornError extends ObjectError {
+  constructor() {
+    super('a write to it was interrupted before the snapshot, so a fragment cannot be rebuilt')
   }
 }
 

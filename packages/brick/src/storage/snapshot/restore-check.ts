@@ -2,7 +2,8 @@
 
 import { Errno, type Gfid, gfidText } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { locate, type Located, must, pathOf, statOf } from '../disk.ts'
+import { markedNames } from '../bitrot/marks.ts'
+import { gfidFrom, locate, type Located, must, pathOf, statOf } from '../disk.ts'
 import { ALIGN_BYTES, FileReader } from '../file-reader.ts'
 import { handlesAfter } from '../handle-crawl.ts'
 import { readAttributes } from '../mirror/attributes.ts'
@@ -13,7 +14,18 @@ import { requireSnapshot } from './layout.ts'
 import type { MirrorProgress } from './protocol.ts'
 import { heldBytes, methodOf, overheadOf } from './space.ts'
 
+const MARKED_FILES_MAX = 1000
+
+export interface SnapshotDamage {
+  /** The first files that have failed their signatures, and the number of all. */
+  readonly marked: { gfid: string; path: string }[]
+  readonly markedCount: number
+  /** A file that the restore must read, and the disk cannot. */
+  readonly unreadable: string | null
+}
+
 export interface RestoreNeeds {
+  readonly damage: SnapshotDamage
   /** Beyond the space and the inodes that the restore frees before it copies. */
   readonly bytes: number
   readonly inodes: number
@@ -22,7 +34,7 @@ export interface RestoreNeeds {
   readonly freeInodes: number | null
 }
 
-/** Throws if the disk cannot read an object that the restore must read. */
+/** Throws if the disk cannot read the attributes of an object. */
 export async function checkRestore(
   brickPath: string,
   id: string,
@@ -33,6 +45,8 @@ export async function checkRestore(
   // A restore on btrfs creates reflinks too.
   const method = methodOf(brickPath) === 'copy' ? 'copy' : 'reflink'
   let [bytes, created, dropped, files] = [0, 0, 0, 0]
+  let unreadable: string | null = null
+  const nameOf = (gfid: Gfid): string => pathOf(snapshot, gfid) ?? `<gfid:${gfidText(gfid)}>`
   const step = (): void => onProgress({ files, bytes: 0 })
   const lacks = (tree: Tree, gfid: Gfid): boolean =>
     statOf(sys.AT_FDCWD, tree.handles.path(gfid)) === undefined
@@ -43,10 +57,8 @@ export async function checkRestore(
     readAttributes(snapshot, object)
     if (isRegular(object.stat.mode) ? method === 'copy' : isNew)
       bytes += heldBytes('copy', object.path, object.stat)
-    if (method === 'copy' && !(await isReadable(snapshot, gfid, step)))
-      throw new Error(
-        `the disk cannot read ${pathOf(snapshot, gfid) ?? gfidText(gfid)} in ${snapshot.root}`,
-      )
+    if (method === 'copy' && unreadable === null && !(await isReadable(snapshot, gfid, step)))
+      unreadable = nameOf(gfid)
   }
   for await (const [gfid, { path, stat }] of objectsOf(live, step)) {
     if (!isRegular(stat.mode)) continue
@@ -55,7 +67,12 @@ export async function checkRestore(
     if (method === 'copy' && lacks(snapshot, gfid)) dropped += 1
   }
   const space = must(sys.statvfs(brickPath), `read the free space of ${brickPath}`)
+  const names = markedNames(snapshot)
+  const marked = names
+    .slice(0, MARKED_FILES_MAX)
+    .map(gfid => ({ gfid, path: nameOf(gfidFrom(gfid)) }))
   return {
+    damage: { marked, markedCount: names.length, unreadable },
     bytes: Math.max(0, Math.ceil(bytes + overheadOf(method, created) + dropped * space.frsize)),
     inodes: created,
     freeBytes: space.bavail * space.frsize,

@@ -188,7 +188,9 @@ test('finds the files that WORM retains, or would commit at their next use', asy
     clock: { ...systemClock, wall: () => ({ sec: systemClock.wall().sec + seconds, nsec: 0 }) },
   })
   await brick.volume.write('/file', 'data')
-  expect(await findRetainedFile(env, brickPath, 180)).toBeUndefined()
+  const onProgress = vi.fn()
+  expect(await findRetainedFile(env, brickPath, 180, onProgress)).toBeUndefined()
+  expect(onProgress).toHaveBeenCalled()
   expect(await findRetainedFile(at(200), brickPath, 180)).toBe('/file')
   good(await brick.volume.setattr('/file', SetAttr.MODE, { mode: 0o444 }))
   await brick.stop()

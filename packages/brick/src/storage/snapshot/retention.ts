@@ -17,6 +17,7 @@ import { isRegular } from '../posix/brick.ts'
 import { MDATA_KEY, parseMdata } from '../posix/mdata.ts'
 import { openTree } from '../posix/setup.ts'
 import type { Tree } from '../posix/tree.ts'
+import type { MirrorProgress } from './protocol.ts'
 
 /**
  * Returns the path of one such file. features/worm commits an idle file only at its next use; with
@@ -26,11 +27,15 @@ export async function findRetainedFile(
   env: Env,
   brickPath: string,
   autoCommitSeconds = Number.POSITIVE_INFINITY,
+  onProgress?: (progress: MirrorProgress) => void,
 ): Promise<string | undefined> {
   const tree = openTree(brickPath)
   const now = env.clock.wall().sec
+  let files = 0
   try {
     for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0; ) {
+      files += page.length
+      onProgress?.({ files, bytes: 0 })
       const gfid = page.find(each => isRetained(tree, each, now, autoCommitSeconds))
       if (gfid !== undefined) return pathOf(tree, gfid) ?? `<gfid:${gfidText(gfid)}>`
     }

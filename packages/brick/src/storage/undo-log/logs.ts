@@ -73,6 +73,14 @@ export class Logs {
 
   /** Restores the logs of the previous process. After a reboot, only synced ones are complete. */
   async load(): Promise<Failure | undefined> {
+    const unwanted = this.read()
+    if ('ok' in unwanted) return unwanted
+    const failures = unwanted.map(slot => this.slots.erase(slot))
+    return failures.find(Boolean) ?? this.slots.markRunning()
+  }
+
+  /** The part of `load` that changes nothing on the disk. Returns the obsolete anchors. */
+  read(): Slot[] | Failure {
     const loaded = this.slots.load()
     if ('ok' in loaded) return loaded
     const unwanted: Slot[] = []
@@ -98,8 +106,7 @@ export class Logs {
         file.bytes += coveredBytes(slot)
       }
     }
-    const failures = unwanted.map(slot => this.slots.erase(slot))
-    return failures.find(Boolean) ?? this.slots.markRunning()
+    return unwanted
   }
 
   /** Starts the log of a file that has none. */

@@ -1,7 +1,7 @@
 /** Serves a file's undo log to a client that recovers the file. */
 
 import { crc32 } from 'node:zlib'
-import type { Failure, Reply } from '@ashlar/core'
+import type { Failure } from '@ashlar/core'
 import {
   CHUNK_BYTES,
   encodePage,
@@ -18,7 +18,10 @@ import type { Slots } from './slots.ts'
 /** The checksum of a record whose write is judged by the fragment's length. No CRC-32 has it. */
 export const NO_CHECKSUM = 2 ** 32
 
-export type ReadFragment = (offset: number, size: number) => Promise<Reply<'readv'>>
+export type ReadFragment = (
+  offset: number,
+  size: number,
+) => Promise<{ readonly ok: true; readonly data: Buffer } | Failure>
 
 /** The records from index `first` on that fit in a page. */
 export function pageOf(slots: Slots, file: FileLog | undefined, first: number): Buffer | Failure {

@@ -16,7 +16,7 @@ import { STALL_MS_MAX, STALLED } from './tasks.ts'
 import { unhealedFiles } from './unhealed.ts'
 
 /** The omitted files that a snapshot's record names. */
-const NAMED_FILES_MAX = 10
+export const NAMED_FILES_MAX = 10
 
 export interface Cut extends Pick<Snapshot, 'methods' | 'created' | 'pauseMs' | 'omitted'> {
   readonly warnings: readonly string[]

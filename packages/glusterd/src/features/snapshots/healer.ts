@@ -3,7 +3,7 @@
 import { readdir } from 'node:fs/promises'
 import type { HealthProblem } from '@ashlar/contract'
 import { parseGfid } from '@ashlar/core'
-import { DAMAGE_LISTS, type SnapshotMethod, snapshotPath } from '@ashlar/brick'
+import { DAMAGE_LISTS, type Omitted, type SnapshotMethod, snapshotPath } from '@ashlar/brick'
 import { inMaintenance } from '../../model/definition/maintenance.ts'
 import { restoreOf } from '../../model/definition/restore.ts'
 import { liveBrick, snapshotsOf, withSnapshot } from '../../model/definition/snapshot.ts'
@@ -19,6 +19,7 @@ import { withTimeLimit } from '../../system/time-limit.ts'
 import { quoted } from '../inventory/problems.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { newJobId } from '../shared/job-id.ts'
+import { NAMED_FILES_MAX } from './cut.ts'
 import type { JobShare } from './job-share.ts'
 import type { SnapshotJobs } from './jobs.ts'
 import { PARALLEL_TASKS } from './local-bricks.ts'
@@ -30,7 +31,7 @@ import {
   type RecordEvents,
   snapshotEvent,
 } from './lookup.ts'
-import type { Tasks } from './tasks.ts'
+import { STALL_MS_MAX, type Tasks } from './tasks.ts'
 
 const INTERVAL_MS = 3_000
 const DISK_MS_MAX = 2_000
@@ -66,6 +67,8 @@ export class Healer {
   readonly #setbacks = new Map<string, Setback>()
   /** By brick path. A disk that hangs gets no second request, which would take another thread. */
   readonly #searches = new Map<string, Promise<Need[]>>()
+  /** By brick path: the pending heals that its rebuilds wait for, and when their number last changed (monotonic). */
+  readonly #backlogs = new Map<string, { pending: number; since: number }>()
   #damaged: Need[] = []
 
   constructor(context: CommandContext, jobs: SnapshotJobs, tasks: Tasks, record: RecordEvents) {
@@ -213,6 +216,7 @@ export class Healer {
     const needs = [...this.#damaged, ...this.#lacking()]
     const keys = new Set(needs.flatMap(need => [treeOf(need), need.brick.path]))
     for (const key of this.#setbacks.keys()) if (!keys.has(key)) this.#setbacks.delete(key)
+    for (const key of this.#backlogs.keys()) if (!keys.has(key)) this.#backlogs.delete(key)
     for (const need of needs) {
       const { path } = need.brick
       const pauses = [treeOf(need), path].some(
@@ -240,6 +244,8 @@ export class Healer {
     try {
       if (damaged === 0) await this.#commit(need, undefined)
       requirePlace(origin, brick)
+      const backlog = this.#backlogs.get(brick.path)
+      const now = env.clock.monotonic()
       const task = {
         kind: 'heal',
         brickPath: brick.path,
@@ -250,6 +256,7 @@ export class Healer {
         set: setOf(origin, snapshot, brick.id),
         holders: sourcesOf(origin, snapshot, brick.id),
         cut: damaged > 0 ? null : Date.parse(snapshot.created) / 1000,
+        stuck: backlog !== undefined && now - backlog.since >= STALL_MS_MAX ? backlog.pending : 0,
       } as const
       const result = await this.#tasks.run(task, signal, progress => {
         this.#setbacks.delete(brick.path)
@@ -261,11 +268,15 @@ export class Healer {
         })
         share.reporter(brick)(progress)
       })
-      if ('waitsFor' in result)
+      if ('waitsFor' in result) {
+        const { pending = 0 } = result
+        if (pending !== backlog?.pending) this.#backlogs.set(brick.path, { pending, since: now })
         return this.#pause(brick.path, `The heal waits for ${result.waitsFor}.`, WAIT_MS_MAX)
+      }
       share?.omit(result.failed)
+      share?.omit(result.torn)
       if (result.failed.count > 0) throw new Error(omissionsText(result.failed))
-      if (result.method !== undefined) await this.#commit(need, result.method)
+      if (result.method !== undefined) await this.#commit(need, result.method, result.torn)
       this.#record([snapshotEvent('SNAPSHOT_HEALED', need, values)])
       share?.end()
     } catch (thrown) {
@@ -291,6 +302,7 @@ export class Healer {
   async #commit(
     { snapshot: { id }, brick }: Need,
     method: SnapshotMethod | undefined,
+    torn?: Omitted,
   ): Promise<void> {
     await this.#context.pool.store.update(definition => {
       const { snapshot, origin } = findAgain(definition, id)
@@ -306,6 +318,7 @@ export class Healer {
       const { peer, hostname, path } = live
       return withSnapshot(definition, {
         ...snapshot,
+        ...(torn !== undefined && torn.count > 0 && { omitted: merged(snapshot.omitted, torn) }),
         layout: {
           ...layout,
           bricks: layout.bricks.map(each =>
@@ -317,6 +330,16 @@ export class Healer {
       })
     })
   }
+}
+
+function merged(
+  earlier: Omitted | undefined,
+  added: Omitted,
+): { count: number; files: Omitted['files'][number][] } {
+  const all = [...(earlier?.files ?? []), ...added.files]
+  const files = [...new Map(all.map(file => [file.path, file])).values()]
+  const count = (earlier?.count ?? 0) + added.count - (all.length - files.length)
+  return { count, files: files.slice(0, NAMED_FILES_MAX) }
 }
 
 function treeOf({ brick, snapshot }: Need): string {

@@ -132,9 +132,11 @@ export class LocalBricks {
     const { state } = this.#context.pool
     const { origin } = findAgain(state.definition, id)
     const autoCommitSeconds = retentionOf(origin)?.files?.autoCommitSeconds
-    const reply = await this.#tasks.poll(`retained ${search}`, async () => {
+    const reply = await this.#tasks.poll(`retained ${search}`, async signal => {
       for (const { path } of state.localBricks(origin)) {
-        const file = await this.#tasks.run({ kind: 'retained', brickPath: path, autoCommitSeconds })
+        const task = { kind: 'retained', brickPath: path, autoCommitSeconds } as const
+        // Only a task that reports its progress fails when it stalls.
+        const file = await this.#tasks.run(task, signal, () => {})
         if (file !== null) return { file }
       }
       return {}
@@ -163,6 +165,7 @@ export class LocalBricks {
     job,
     lacking,
     force,
+    acceptsDamage = false,
   }: RequestOf<typeof SNAPSHOT_CHECK>): Promise<ReplyOf<typeof SNAPSHOT_CHECK>> {
     const { state } = this.#context.pool
     const found = findAgain(state.definition, id)
@@ -175,9 +178,14 @@ export class LocalBricks {
           needs.set(brick.path, await this.#tasks.run(task, signal, share.reporter(brick)))
         })
         if (!force) requireRoom(needs)
+        return bricks.map(({ id: brick, path }) => {
+          const { damage } = needs.get(path) as RestoreNeeds
+          if (damage.unreadable === null || acceptsDamage) return { brick, ...damage }
+          throw snapshotRefused(`The disk of ${path} cannot read ${damage.unreadable}.`)
+        })
       }),
     )
-    return { done: reply !== undefined }
+    return { done: reply !== undefined, damage: reply?.value }
   }
 
   /** True when this server's bricks of the clone are complete. */

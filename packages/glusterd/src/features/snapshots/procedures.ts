@@ -66,8 +66,26 @@ export const SNAPSHOT_CLONE = procedure('snapshotClone', {
 
 /** Starts or polls the check of the callee's bricks before the restore `job`. Rejects if one cannot be restored. */
 export const SNAPSHOT_CHECK = procedure('snapshotCheck', {
-  request: ofSnapshot.extend({ job: z.string(), lacking: z.array(z.string()), force: z.boolean() }),
-  reply: z.object({ done: z.boolean() }),
+  request: ofSnapshot.extend({
+    job: z.string(),
+    lacking: z.array(z.string()),
+    force: z.boolean(),
+    /** The caller reads `damage`. Otherwise an unreadable file is an error. */
+    acceptsDamage: z.boolean().optional(),
+  }),
+  reply: z.object({
+    done: z.boolean(),
+    damage: z
+      .array(
+        z.object({
+          brick: z.string(),
+          marked: z.array(z.object({ gfid: z.string(), path: z.string() })),
+          markedCount: z.number(),
+          unreadable: z.string().nullable(),
+        }),
+      )
+      .optional(),
+  }),
 })
 
 /** The objects in a heal index of one of the callee's bricks, or those with these `gfids`. */

@@ -33,6 +33,7 @@ import {
 } from '../../model/volume/volume.ts'
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
 import { newJobId } from '../shared/job-id.ts'
+import { assessDamage } from './damage.ts'
 import type { SnapshotJobs } from './jobs.ts'
 import { findReady, type Found } from './lookup.ts'
 import { SNAPSHOT_CHECK, SNAPSHOT_RETAINED } from './procedures.ts'
@@ -40,6 +41,8 @@ import { about, isOfEarlierRelease, lackingBricks, pollServers } from './servers
 import { flawsOf } from './unhealed.ts'
 
 const WATCH_MS = 100
+/** The checks may read all data, so `force` lifts this limit. */
+const CHECK_SECONDS_MAX = 24 * 3600
 
 export async function restoreSnapshot(
   context: CommandContext,
@@ -56,9 +59,11 @@ export async function restoreSnapshot(
   const absent = origin.bricks.find(({ peer }) => !links.isConnected(peer))
   if (absent !== undefined) throw notConnected(absent)
   const id = newJobId(env)
-  const warnings = await jobs.run({ ...found, id, kind: 'restore', step: 'command' }, async () => {
-    await refuseRetainedFiles(context, found, id)
-    const plan = await checkRestore(context, found, id, force)
+  const deadlineSeconds = force ? undefined : CHECK_SECONDS_MAX
+  const step = { ...found, id, kind: 'restore', step: 'command', deadlineSeconds } as const
+  const warnings = await jobs.run(step, async (_, signal) => {
+    await refuseRetainedFiles(context, found, id, signal)
+    const plan = await checkRestore(context, found, id, force, signal)
     await commitRestore(context, found, id, plan)
     return plan.warnings
   })
@@ -78,6 +83,7 @@ async function checkRestore(
   found: Found,
   job: string,
   force: boolean,
+  signal: AbortSignal,
 ): Promise<Plan> {
   const { origin, snapshot } = found
   const added = origin.bricks
@@ -86,12 +92,11 @@ async function checkRestore(
   const missing = await lackingBricks(context, found)
   await context.prepare({ verify: { volume: origin.name, force: false } }, origin.bricks)
   const warnings = await flawsOf(context, found, missing)
-  if (warnings.length > 0 && !force)
-    throw snapshotRefused(`${warnings.join(' ')} Use force to restore it regardless.`)
+  requireForce(warnings, force)
   const lacking = [...missing, ...added]
-  const request = { ...about(context, snapshot), job, lacking, force }
+  const request = { ...about(context, snapshot), job, lacking, force, acceptsDamage: true }
   const checks = serversOf(origin.bricks).map(server =>
-    pollServers(context, [server], SNAPSHOT_CHECK, request).catch((error: unknown) => {
+    pollServers(context, [server], SNAPSHOT_CHECK, request, signal).catch((error: unknown) => {
       if (!isOfEarlierRelease(error)) throw error
       const outdated = `${context.pool.nameOf(server)} runs an earlier release`
       if (added.length > 0)
@@ -100,13 +105,23 @@ async function checkRestore(
       return []
     }),
   )
-  await Promise.all(checks)
+  const reports = (await Promise.all(checks)).flat().flatMap(({ damage }) => damage ?? [])
+  const { emptied, warnings: flaws } = assessDamage(found, missing, reports)
+  if (emptied.length > 0) flaws.push(...(await flawsOf(context, found, [...missing, ...emptied])))
+  requireForce(flaws, force)
+  lacking.push(...emptied)
+  warnings.push(...flaws.filter(flaw => !warnings.includes(flaw)))
   if (distributeCount(origin) === distributeCount(snapshotVolume(origin, snapshot)))
     return { lacking, warnings }
   warnings.push(
     `The bricks that were added since ${snapshot.name} are empty. Start the volume, and run 'gluster volume rebalance ${origin.name} start'.`,
   )
   return { lacking, warnings }
+}
+
+function requireForce(flaws: readonly string[], force: boolean): void {
+  if (flaws.length > 0 && !force)
+    throw snapshotRefused(`${flaws.join(' ')} Use force to restore it regardless.`)
 }
 
 async function commitRestore(
@@ -195,10 +210,17 @@ async function refuseRetainedFiles(
   context: CommandContext,
   { origin, snapshot }: Found,
   search: string,
+  signal: AbortSignal,
 ): Promise<void> {
   if (retentionOf(origin) === undefined) return
   const request = { ...about(context, snapshot), search }
-  const replies = await pollServers(context, serversOf(origin.bricks), SNAPSHOT_RETAINED, request)
+  const replies = await pollServers(
+    context,
+    serversOf(origin.bricks),
+    SNAPSHOT_RETAINED,
+    request,
+    signal,
+  )
   const file = replies.find(reply => reply.file !== undefined)?.file
   if (file === undefined) return
   throw snapshotRefused(
