@@ -19,12 +19,17 @@ export function usePlan(draft: Draft): Preview {
   const [settled] = useDebouncedValue(draft, TYPING_PAUSE_MS)
   const enabled = isComplete(settled)
   const { data, error, isPlaceholderData } = useQuery({
-    queryKey: ['api', 'plan', settled],
+    queryKey: ['api', 'plan', planKey(settled)],
     queryFn: async () => call('planVolume', { body: planRequest(settled) }),
     enabled,
     placeholderData: keepPreviousData,
   })
   const plan = enabled && error === null ? data : undefined
-  const current = plan !== undefined && settled === draft && !isPlaceholderData
+  const current = plan !== undefined && planKey(settled) === planKey(draft) && !isPlaceholderData
   return { plan, error: error ?? undefined, current }
+}
+
+/** The review's checkboxes do not affect the plan. A new request would disable its button just before the click. */
+function planKey(draft: Draft): string {
+  return JSON.stringify({ ...draft, start: undefined, protect: undefined, secure: undefined })
 }
