@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { killMountWorker, TestPool } from '@ashlar/testkit'
 
 const CACHED_FILES = 20_000
-const ROUNDS = 7
+const ROUNDS = 11
 const RUN = { timeoutMs: 600_000 }
 /** On a tree of this repository's sources. */
 const ROWS = {
@@ -41,7 +41,7 @@ await host.gluster('volume start gv0')
 await host.mount('gv0', { at: '/mnt/plain' })
 const root = await host.mount('gv0', { at: '/mnt/recover', flags: '--recover' })
 await host.sh(
-  'git archive HEAD packages > /run/tree.tar; mkdir /mnt/plain/plain /mnt/recover/recover',
+  'git archive HEAD packages/xlators > /run/tree.tar; mkdir /mnt/plain/plain /mnt/recover/recover',
 )
 
 const times: { mount: string; row: string; ms: number }[] = []
