@@ -41,6 +41,8 @@ export const UndoFlag = {
   INTERRUPTED: 32,
   /** In the reply to a change: the log needs room, so the client should release its lock. */
   RECALL: 64,
+  /** The brick is a snapshot, so a reader applies the repairs in its memory. */
+  FROZEN: 128,
 } as const
 
 /** Identifies a change. Numbers start at 1, and rise in the order in which changes are sent. */

@@ -23,7 +23,7 @@ import {
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { Throttle } from '../../throttle.ts'
-import { type LoggedStorage, withUndoLog } from '../undo-log/index.ts'
+import { type LoggedStorage, withFrozenUndoLog, withUndoLog } from '../undo-log/index.ts'
 import { FileMedium } from '../undo-log/medium.ts'
 import * as allocate from './allocate.ts'
 import { AtomicUpdates } from './atomic-update.ts'
@@ -81,9 +81,10 @@ export function writableStorage(self: Self, brick: Brick): LoggedStorage {
 
 const READ_ONLY = Promise.resolve(failure(Errno.EROFS))
 
-/** A snapshot: no undo log, no housekeeping and no change. Disperse reads by an xattrop that adds zero. */
+/** A snapshot: no housekeeping and no change. Disperse reads by an xattrop that adds zero. */
 function readOnlyStorage(self: Self, brick: Brick): Xlator {
-  const storage = storageOf(self, brick) as Xlator & Fops
+  const medium = new FileMedium(brick.root)
+  const storage = withFrozenUndoLog(storageOf(self, brick), { self, medium }) as Xlator & Fops
   const refused = [...MODIFYING_FOPS].filter(fop => fop !== 'xattrop' && fop !== 'fxattrop')
   return {
     ...storage,

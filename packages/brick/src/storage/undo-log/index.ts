@@ -94,6 +94,23 @@ export function withUndoLog(storage: Xlator, deps: UndoLogDeps): LoggedStorage {
   }
 }
 
+/** For a snapshot: returns `storage` with the log of the cut, which it serves and never changes. */
+export function withFrozenUndoLog(storage: Xlator, deps: Omit<UndoLogDeps, 'mode'>): Xlator {
+  const below = storage as Fops
+  const log = new UndoLog(below, { ...deps, mode: () => 'off' })
+  return {
+    ...storage,
+    xattrop: (ctx, args) => log.query(args.loc.inode, args, own => below.xattrop(ctx, own)),
+    fxattrop: (ctx, args) => log.query(args.fd.inode, args, own => below.fxattrop(ctx, own)),
+    readv: (ctx, args) =>
+      args.xdata?.has(UNDO_KEY) === true ? log.page(args) : below.readv(ctx, args),
+    stop() {
+      deps.medium.close()
+      return storage.stop?.()
+    },
+  }
+}
+
 interface Xattrop {
   readonly dict: Dict
   readonly xdata?: Dict | undefined
@@ -105,6 +122,7 @@ class UndoLog {
   readonly #logs: Logs
   #sweep: Timer | undefined
   #stopped = false
+  #queried = false
 
   constructor(below: Fops, deps: UndoLogDeps) {
     this.#below = below
@@ -139,6 +157,22 @@ class UndoLog {
     run: (args: A) => Promise<Reply<'xattrop'>>,
   ): Promise<Reply<'xattrop'>> {
     return args.dict.has(EC_DIRTY_KEY) ? this.#followMark(inode, args, run) : run(args)
+  }
+
+  /** An xattrop on a snapshot. Most snapshots have no dirty file, so the first one loads the log. */
+  async query<A extends Xattrop>(
+    inode: Inode,
+    args: A,
+    run: (args: A) => Promise<Reply<'xattrop'>>,
+  ): Promise<Reply<'xattrop'>> {
+    if (actionOf(args.xdata) === undefined) return run(args)
+    const reply = await run({ ...args, xdata: without(args.xdata) })
+    if (!reply.ok || decodeState(reply.dict).dirty[0] === 0) return reply
+    const loaded = this.#queried ? [] : this.#logs.read()
+    if ('ok' in loaded) return loaded
+    this.#queried = true
+    const flags = UndoFlag.FROZEN | abandonedFlags(this.#logs.files.get(inode.gfid))
+    return { ...reply, xdata: (reply.xdata ?? new Dict()).setInt(UNDO_KEY, flags) }
   }
 
   writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
@@ -209,11 +243,7 @@ class UndoLog {
     file = logs.files.get(inode.gfid)
     let flags: number = UndoFlag.ENABLED
     if (file?.session === session) flags |= UndoFlag.OPEN | (file.synced ? UndoFlag.SYNCED : 0)
-    else if (file?.anchor !== undefined) {
-      flags |= UndoFlag.ABANDONED
-      if (file.changes.length > 0) flags |= UndoFlag.RECORDS
-      if (file.session !== NO_SESSION) flags |= UndoFlag.INTERRUPTED
-    }
+    else flags |= abandonedFlags(file)
     return { ...reply, xdata: (reply.xdata ?? new Dict()).setInt(UNDO_KEY, flags) }
   }
 
@@ -324,6 +354,12 @@ class UndoLog {
     if (failed !== undefined)
       log.error(`cannot ${action} the undo log`, { error: errnoText(failed.errno) })
   }
+}
+
+function abandonedFlags(file: FileLog | undefined): number {
+  if (file?.anchor === undefined) return 0
+  const records = file.changes.length > 0 ? UndoFlag.RECORDS : 0
+  return UndoFlag.ABANDONED | records | (file.session === NO_SESSION ? 0 : UndoFlag.INTERRUPTED)
 }
 
 /** storage/posix would take the key for the name of an xattr to return. */

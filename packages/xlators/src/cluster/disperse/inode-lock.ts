@@ -37,6 +37,7 @@ import { isGone, succeeded } from '../shared/replies.ts'
 import { type Acquired, acquire, type Parting, unlock, unlockSteps } from './acquire.ts'
 import { fragmentBytes, type Resolved, resolve, type States, versionStep, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
+import type { Overlay } from './undo/overlay.ts'
 import type { UndoSession } from './undo/session.ts'
 
 /**
@@ -74,6 +75,7 @@ export class InodeLock {
   readonly undo: UndoSession
   /** The offsets of stripes that recovery has found torn and could not repair. */
   torn = NO_STRIPES
+  overlay: Overlay | undefined
 
   readonly #set: DisperseSet
   readonly #locked: ChildMask

@@ -60,7 +60,9 @@ export async function readStripes(
   let damaged = whose(replies, set.all, reply => !reply.ok)
   // A brick that disconnected has lost the lock, and another client may have written to it since.
   const fragments = replies.map((reply, index) =>
-    reply?.ok === true && has(lock.good, index) ? reply.data : undefined,
+    reply?.ok === true && has(lock.good, index)
+      ? (lock.overlay?.(index, args.offset, reply.data) ?? reply.data)
+      : undefined,
   )
   if (fragments.filter(Boolean).length < dataCount) {
     if (read.length >= dataCount && size(lock.good) >= dataCount)

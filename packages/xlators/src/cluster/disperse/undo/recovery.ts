@@ -22,6 +22,7 @@ import type { DisperseSet } from '../disperse-set.ts'
 import { Change, InodeLock } from '../inode-lock.ts'
 import { StripeChooser } from './choose.ts'
 import { History, readLog } from './history.ts'
+import { overlayOf, type Repair } from './overlay.ts'
 
 /** The most that is read from one brick, or written to it, with one request. */
 const RUN_BYTES_MAX = 256 * 1024
@@ -57,12 +58,6 @@ export async function takeLock(
   }
 }
 
-interface Repair {
-  readonly index: number
-  readonly offset: number
-  readonly chunks: Buffer[]
-}
-
 class Recovery {
   /** The file offsets of the stripes that need a repair. */
   readonly torn = new Set<number>()
@@ -95,11 +90,15 @@ class Recovery {
       : hasRecords && size(lock.good) > set.dataCount
     if (!recovers) {
       // An absent brick may have the only record, and undoing it requires the other logs.
-      if (allPresent) undo.inherited = 'discard'
+      if (allPresent && !undo.frozen) undo.inherited = 'discard'
       return 'unchanged'
     }
     const history = await this.#readHistory()
     await inBatches(history.runs(RUN_BYTES_MAX), run => this.#inspect(history, run))
+    if (undo.frozen) {
+      lock.overlay = overlayOf(this.#repairs, history.intents)
+      return 'unchanged'
+    }
     // Outdating a brick now would lose a fragment that can verify the undecided stripes later.
     if (this.#unverified > 0 && lock.good !== lock.initial.good) return 'failed'
     if (this.#unverified > 0 && !allPresent) {

@@ -23,6 +23,8 @@ export class UndoSession {
   inherited: 'preserve' | 'discard' | undefined
   /** A brick keeps its records until the file is flushed. */
   synced = false
+  /** The bricks are snapshots. */
+  frozen = false
   /** A brick needs room in its log. */
   recalled = false
   /** See `ChangeTag`. */
@@ -59,6 +61,7 @@ export class UndoSession {
     this.withRecords = flagged(replies, UndoFlag.RECORDS)
     this.interrupted = flagged(replies, UndoFlag.INTERRUPTED)
     this.synced = flagged(replies, UndoFlag.SYNCED) !== NO_CHILDREN
+    this.frozen = flagged(replies, UndoFlag.FROZEN) !== NO_CHILDREN
     if (action !== SessionAction.QUERY) this.#asked = this.#enabled & ~this.abandoned
   }
 
