@@ -1,0 +1,259 @@
+/** Runs the calls of admitted clients: as whom, in which turn, and within which limits. */
+
+import {
+  BrickRules,
+  type Ctx,
+  type Dict,
+  Errno,
+  failure,
+  type Failure,
+  onBug,
+  WATCH_RULES_KEY,
+  type XlatorSelf,
+} from '@ashlar/core'
+import { type IncomingCall, NOT_CONNECTED, type ServedProgram } from '@ashlar/transport'
+import {
+  AcceptStatus,
+  type AnyProcedure,
+  compoundProgram,
+  compoundProgram2,
+  type CompoundStep,
+  fopProgram,
+  livenessProgram,
+} from '@ashlar/wire'
+import type { Throttle } from '../throttle.ts'
+import type { Brick } from './brick.ts'
+import type { Callers } from './callers.ts'
+import { mayWait, runCompound } from './compound.ts'
+import type { DiskQueue } from './disk-queue.ts'
+import { handlerOf } from './fops.ts'
+import type { Liveness } from './liveness/index.ts'
+import type { ServerOptions } from './options.ts'
+import { isFailure, structureOf } from './replies.ts'
+import type { Session } from './session.ts'
+
+const P = fopProgram.procedures
+/**
+ * Calls that may block on another lock holder. They do not count as in flight, or the connection
+ * could stop being read before the unlock arrives (deadlock).
+ */
+const BLOCKING: ReadonlySet<AnyProcedure> = new Set<AnyProcedure>([
+  P.LK,
+  P.INODELK,
+  P.FINODELK,
+  P.ENTRYLK,
+  P.FENTRYLK,
+])
+/** Maximum number of pending lock requests per client. Further ones fail with ENOLCK. */
+const WAITING_LOCKS_MAX = 65_536
+/** Maximum total size of those requests, which stay in memory until their reply. */
+const WAITING_BYTES_MAX = 64 * 1024 * 1024
+/** Procedures that no client calls (protocol-common.h) and that are not fops here. */
+const UNSUPPORTED: Failure = Object.freeze(failure(Errno.EOPNOTSUPP))
+/** The reads by which background work is throttled. */
+const THROTTLED: ReadonlySet<unknown> = new Set([P.READ, P.RCHECKSUM, P.READDIR, P.READDIRP])
+
+export interface Client {
+  readonly session: Session
+  readonly brick: Brick
+}
+
+export interface CallsDeps {
+  readonly self: XlatorSelf<ServerOptions>
+  readonly callers: Callers
+  readonly liveness: Liveness
+  readonly diskQueue: DiskQueue | undefined
+  readonly throttle: Throttle
+}
+
+export class Calls {
+  readonly #self: XlatorSelf<ServerOptions>
+  readonly #callers: Callers
+  readonly #liveness: Liveness
+  readonly #diskQueue: DiskQueue | undefined
+  readonly #throttle: Throttle
+
+  constructor({ self, callers, liveness, diskQueue, throttle }: CallsDeps) {
+    this.#self = self
+    this.#callers = callers
+    this.#liveness = liveness
+    this.#diskQueue = diskQueue
+    this.#throttle = throttle
+  }
+
+  programs(): ServedProgram[] {
+    return [
+      {
+        program: fopProgram,
+        handle: call => this.#fop(call),
+        blocking: row => BLOCKING.has(row),
+      },
+      ...[compoundProgram, compoundProgram2].map(program => ({
+        program,
+        handle: (call: IncomingCall) =>
+          this.#compound(call as IncomingCall<readonly CompoundStep[]>),
+        blocking: (_row: AnyProcedure, steps: unknown) => mayWait(steps as readonly CompoundStep[]),
+      })),
+      {
+        program: livenessProgram,
+        handle: call => {
+          const client = this.#clientOf(call)
+          if (client !== undefined) this.#liveness.handle(call, client.session)
+        },
+      },
+    ]
+  }
+
+  /**
+   * Drops the client's locks once its running fops have finished. Otherwise a write delayed by a
+   * slow disk could land after a heal, or after the next lock holder's write.
+   */
+  dropLocks(session: Session): void {
+    session.whenIdle(() => this.#self.clientGone(session.client))
+  }
+
+  #fop(call: IncomingCall): void {
+    const client = this.#clientOf(call)
+    if (client === undefined) return
+    const handler = handlerOf(call.row, client.session)
+    if (handler === undefined) {
+      call.reply(call.row === P.NULL ? call.row.reply.zero : structureOf(call.row, UNSUPPORTED))
+      return
+    }
+    const { session, brick } = client
+    const run = (ctx: Ctx): Promise<object> => {
+      this.#liveness.running(session, call.row, call.args, call.credential)
+      return handler({ brick, session, ctx, args: call.args as never })
+    }
+    if (session.priorityOf(call.credential) !== 'client' && THROTTLED.has(call.row)) {
+      const { size, length = size } = call.args as { size: number; length?: number }
+      this.#run(call, session, false, ctx => this.#throttle.turn(length).then(() => run(ctx)))
+    } else if (call.row === P.IPC) {
+      this.#run(call, session, false, ctx => run(ctx).then(reply => this.#withRules(reply)))
+    } else this.#run(call, session, BLOCKING.has(call.row), run)
+  }
+
+  /** Adds this translator's rule to the reply to a subscription (core/change-watch.ts). */
+  #withRules(reply: { xdata?: Dict }): object {
+    const rules = reply.xdata?.getNumber(WATCH_RULES_KEY)
+    if (rules !== undefined && this.#callers.replacesIdentities)
+      reply.xdata?.setUint(WATCH_RULES_KEY, rules | BrickRules.IDENTITY)
+    return reply
+  }
+
+  #compound(call: IncomingCall<readonly CompoundStep[]>): void {
+    const client = this.#clientOf(call)
+    if (client === undefined) return
+    const { session, brick } = client
+    const { args: steps, credential } = call
+    const run = async (ctx: Ctx): Promise<object> => {
+      const reply = await runCompound({
+        brick,
+        session,
+        ctx,
+        credential,
+        callers: this.#callers,
+        liveness: this.#liveness,
+        steps,
+      })
+      // The client may have disconnected while locks were being granted to it.
+      if (session.closed) this.dropLocks(session)
+      return reply
+    }
+    this.#run(call, session, mayWait(steps), run)
+  }
+
+  /** The call's client. Rejects the call if the connection has not been admitted. */
+  #clientOf(call: IncomingCall): Client | undefined {
+    const client = call.connection.session as Client | undefined
+    if (client === undefined) call.refuse(AcceptStatus.GARBAGE_ARGS)
+    return client
+  }
+
+  /** Runs a call and replies. `waits`: it may block until another owner unlocks. */
+  #run(
+    call: IncomingCall,
+    session: Session,
+    waits: boolean,
+    run: (ctx: Ctx) => Promise<object>,
+  ): void {
+    if (session.priorityOf(call.credential) === 'client') this.#throttle.clientSeen = true
+    if (session.rejects(call.row, call.args))
+      return call.reply(structureOf(call.row, NOT_CONNECTED))
+    if (waits) {
+      if (
+        session.waiting >= WAITING_LOCKS_MAX ||
+        session.waitingBytes + call.size > WAITING_BYTES_MAX
+      ) {
+        call.reply(structureOf(call.row, failure(Errno.ENOLCK)))
+        return
+      }
+      session.waiting += 1
+      session.waitingBytes += call.size
+    } else session.begun()
+    attempt(() => this.#asCaller(call, session, run)).then(
+      result => {
+        if (waits) this.#waited(call, session, result)
+        else session.ended()
+        // A fence fails blocked locks with EAGAIN, which the client would take for contention.
+        call.reply(
+          structureOf(
+            call.row,
+            waits && session.rejects(call.row, call.args) ? NOT_CONNECTED : result,
+          ),
+        )
+      },
+      (bug: unknown) => {
+        if (waits) this.#waited(call, session, UNSUPPORTED)
+        else session.ended()
+        this.failWith(call, bug)
+      },
+    )
+  }
+
+  #asCaller(
+    call: IncomingCall,
+    session: Session,
+    run: (ctx: Ctx) => Promise<object>,
+  ): Promise<object> {
+    const { credential, row, args } = call
+    const identity = this.#callers.identify(credential, session.trusted)
+    const turn = this.#diskQueue?.enter(
+      session,
+      Array.isArray(args) ? (args as CompoundStep[]) : [call],
+    )
+    if (turn === undefined && !(identity instanceof Promise))
+      return run(session.ctx(credential, identity))
+    const { fences } = session
+    return Promise.all([identity, turn]).then(([resolved]) =>
+      session.rejects(row, args, fences) ? NOT_CONNECTED : run(session.ctx(credential, resolved)),
+    )
+  }
+
+  /** Accounts for a completed lock request. */
+  #waited(call: IncomingCall, session: Session, result: object): void {
+    session.waiting -= 1
+    session.waitingBytes -= call.size
+    // The lock was granted after the client disconnected or was fenced.
+    if (session.closed && !isFailure(result)) this.dropLocks(session)
+    else if (session.fenced && !isFailure(result))
+      session.whenIdle(() => this.#self.clientFenced(session.client))
+  }
+
+  /**
+   * Handles a translator's exception. An assertion ends the process; others fail the call with EIO.
+   */
+  failWith(call: IncomingCall, bug: unknown): void {
+    onBug(this.#self.env, `the fop ${call.row.name}`)(bug)
+    call.reply(structureOf(call.row, failure(Errno.EIO)))
+  }
+}
+
+/** Calls `run`, turning a synchronous exception into a rejection. */
+function attempt<R>(run: () => Promise<R>): Promise<R> {
+  try {
+    return run()
+  } catch (bug) {
+    return Promise.reject(bug as Error)
+  }
+}
