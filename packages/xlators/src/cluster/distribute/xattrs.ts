@@ -212,6 +212,7 @@ async function realFilename(
     return { ok: true, dict: new Dict().setBytes(key, terminated) }
   }
   // After ENODATA Samba creates the file, so a subvolume's error takes precedence.
+  if (replies.length < volume.children.length) return failure(Errno.ENOTCONN)
   const present = replies.filter(reply => !isGone(reply))
   const failed = present.find(reply => !reply.ok && reply.errno !== Errno.ENODATA)
   return failed ?? present[0] ?? replies[0] ?? failure(Errno.ENOTCONN)
