@@ -1,4 +1,4 @@
-/** The prefix of a gfid: 51 of its leading bits, which fit a file handle, and by which a brick can find it. */
+/** Finding an inode on a brick. The prefix of a gfid is 51 of its leading bits, which fit a file handle. */
 
 import type { Gfid } from './gfid.ts'
 
@@ -22,3 +22,6 @@ export function prefixDigits(prefix: number): string {
     .toString(16)
     .padStart(12, '0')
 }
+
+/** The getxattr that returns an inode's paths on a brick. */
+export const GFID_TO_PATH = 'glusterfs.gfidtopath'

@@ -9,13 +9,14 @@
 import {
   Dict,
   Errno,
+  failure,
   type Failure,
   type Fops,
-  failure,
-  GFID_BYTES,
-  GFIDS_BY_PREFIX,
   type Gfid,
+  GFID_BYTES,
+  GFID_TO_PATH,
   gfidFromBytes,
+  GFIDS_BY_PREFIX,
   type Iatt,
   type Inode,
   inodeLoc,
@@ -34,7 +35,6 @@ import type { BridgeState } from './state.ts'
 const REMEMBERED_MAX = 65_536
 /** Searches for a directory's parent, which a concurrent rename can defeat. */
 const PARENT_ATTEMPTS = 3
-const GFID_TO_PATH = 'glusterfs.gfidtopath'
 const STALE = failure(Errno.ESTALE)
 const NO_TIMEOUTS = { entryValid: 0, attrValid: 0, entryValidNsec: 0, attrValidNsec: 0 }
 

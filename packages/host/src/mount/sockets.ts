@@ -1,6 +1,6 @@
 /**
- * The control sockets of mounts: `DEVICE.PID` for a worker, and `DEVICE.PID.holder`. Whoever connects can
- * take the mount over, so they lie in a directory that only the mount's user can enter.
+ * The control sockets of mounts: `DEVICE.PID` for a worker, and `DEVICE.PID.holder`. A process that connects
+ * can take the mount over, so they lie in a directory that only the mount's user can enter.
  */
 
 import { once } from 'node:events'

@@ -1,6 +1,13 @@
 /** Places: the entries that objects have now. A brick's paths are only hints, and are looked up. */
 
-import { Crawler, forEachConcurrently, type Gfid, type Iatt, ROOT_GFID } from '@ashlar/core'
+import {
+  Crawler,
+  forEachConcurrently,
+  type Gfid,
+  GFID_TO_PATH,
+  type Iatt,
+  ROOT_GFID,
+} from '@ashlar/core'
 import { isReplicatedName, isReservedGfid } from '../geo-replication/rules.ts'
 import {
   type Child,
@@ -11,7 +18,6 @@ import {
 } from '../geo-replication/volume.ts'
 
 export const LOOKUPS_AT_ONCE = 32
-const GFID_TO_PATH = 'glusterfs.gfidtopath'
 /** A rename can come between the hint and its lookup. */
 const HINT_ATTEMPTS = 3
 

@@ -5,6 +5,7 @@ import {
   Errno,
   forEachConcurrently,
   type Gfid,
+  GFID_TO_PATH,
   inodeLoc,
   NULL_GFID,
   SHARD_DIRECTORY,
@@ -35,7 +36,6 @@ const FRAGMENT_BYTES_MIN = 128 * 1024
 /** A range of a piece with more blocks is mapped to one range that covers them. */
 const PIECE_BLOCKS_MAX = 4096
 const LOOKUPS_AT_ONCE = 32
-const GFID_TO_PATH = 'glusterfs.gfidtopath'
 
 export interface BrickLayout {
   /** The translator of the brick's replica or disperse set, or the brick's own. */

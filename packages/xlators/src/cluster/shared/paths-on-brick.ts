@@ -12,6 +12,7 @@ import {
   failure,
   type Failure,
   type Gfid,
+  GFID_TO_PATH,
   type Inode,
   inodeLoc,
   isBrickEntry,
@@ -22,7 +23,6 @@ import {
 } from '@ashlar/core'
 
 const PATHINFO = 'trusted.glusterfs.pathinfo'
-const GFID_TO_PATH = 'glusterfs.gfidtopath'
 /** One xattr for each hard link of a file, with the value `<parent gfid>/<name>`. */
 const RECORD_PREFIX = 'trusted.gfid2path.'
 const GFID_LENGTH = 36

@@ -6,9 +6,10 @@
 import {
   type Ctx,
   Errno,
-  type Failure,
   failure,
+  type Failure,
   type Gfid,
+  GFID_TO_PATH,
   inodeLoc,
   ROOT_CTX,
   ROOT_GFID,
@@ -20,7 +21,6 @@ import type { View, Views } from './views.ts'
 
 const VERDICTS_MAX = 4096
 const X_OK = 1
-const GFID_TO_PATH = 'glusterfs.gfidtopath'
 const DENIED = failure(Errno.EACCES)
 const UNSQUASHED: Ctx = { ...ROOT_CTX, pid: SpecialPid.NO_ROOT_SQUASH }
 

@@ -4,11 +4,10 @@
  * copy has the same gfid, so the old name would come back as a hard link.
  */
 
-import { entryLoc, type Inode, inodeLoc, type Loc } from '@ashlar/core'
+import { entryLoc, GFID_TO_PATH, type Inode, inodeLoc, type Loc } from '@ashlar/core'
 import { hasName, removeName } from './names.ts'
 import { type Move, unlessGone } from './steps.ts'
 
-const GFID_TO_PATH = 'glusterfs.gfidtopath'
 /** The default of `storage.gfid2path-separator`, before the slash that begins each path. */
 const SEPARATOR = /:(?=\/)/
 
