@@ -29,6 +29,7 @@ import {
   OpenFlag,
   type Reply,
   ROOT_CTX,
+  SetAttr,
   type Subvolume,
   takesLock,
   type Xlator,
@@ -382,6 +383,8 @@ class MdCache implements Xlator {
     const { inode } = args.loc
     const ticket = this.#cache.begin(inode)
     const reply = await this.#child.setattr(ctx, args)
+    // A mode is a part of the ACL.
+    if ((args.valid & SetAttr.MODE) !== 0) this.#cache.of(inode).invalidateXattrs()
     this.#cache.end(inode, reply, ticket)
     return reply
   }
@@ -390,6 +393,7 @@ class MdCache implements Xlator {
     const { inode } = args.fd
     const ticket = this.#cache.begin(inode)
     const reply = await this.#child.fsetattr(ctx, args)
+    if ((args.valid & SetAttr.MODE) !== 0) this.#cache.of(inode).invalidateXattrs()
     this.#cache.end(inode, reply, ticket)
     return reply
   }
