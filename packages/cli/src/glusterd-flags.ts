@@ -77,9 +77,9 @@ Flags win over --xlator-option, then the environment, then the file.`
 export function configure(
   flags: Flags,
   environment: NodeJS.ProcessEnv,
+  options = readSettingsFile(flags.volfile ?? DEFAULT_SETTINGS_FILE, 'volfile' in flags),
 ): { settings: Settings; unknown: string[] } {
   const overrides = parseXlatorOptions(flags['xlator-option'] ?? [])
-  const options = readSettingsFile(flags.volfile ?? DEFAULT_SETTINGS_FILE, 'volfile' in flags)
   for (const key of overrides.keys()) options.delete(key)
   const [file, overridden] = [settingsFromOptions(options), settingsFromOptions(overrides)]
   const given = Object.entries(fromFlags(flags)).filter(([, value]) => value !== undefined)

@@ -28,15 +28,24 @@ export async function runDoctor(args: readonly string[], terminal: Terminal): Pr
   const options = { json: { type: 'boolean' }, port: { type: 'string' } } as const
   let parsed
   let settings: Settings
+  const unusable: Finding[] = []
   try {
     parsed = parseArgs({ args: [...args], options, allowPositionals: true })
     const { port } = parsed.values
-    settings = configure(port === undefined ? {} : { port }, process.env).settings
+    const flags = port === undefined ? {} : { port }
+    try {
+      settings = configure(flags, process.env).settings
+    } catch (error) {
+      // The other checks must still name every option that blocks a takeover.
+      settings = configure(flags, process.env, new Map()).settings
+      unusable.push(failure('glusterd.vol', (error as Error).message, 'Correct that file'))
+    }
   } catch (error) {
     terminal.err(`ashlar doctor: ${(error as Error).message}\n${DOCTOR_USAGE}`)
     return 2
   }
   const findings = [
+    ...unusable,
     checkKernel(release()),
     checkFuse(),
     checkMountHelper(),
