@@ -42,7 +42,9 @@ export async function opendir(state: BridgeState, request: Request): Promise<voi
   const { graph } = state
   const fd = graph.openFd(inode, { flags: flags & OpenFlag.ACCMODE, pid: request.pid })
   const ctx = state.callers.ctx(request)
-  const kernelHeld = node.cache.isHeld(ctx.uid, request.receivedAt)
+  // NFS-Ganesha opens a directory as root for each look at its attributes, and reads nothing.
+  const kernelHeld =
+    (state.options.export && ctx.uid === 0) || node.cache.isHeld(ctx.uid, request.receivedAt)
   const reply = await graph.top.opendir(ctx, { loc: inodeLoc(inode), fd, kernelHeld })
   if (!reply.ok) {
     fd.unref()

@@ -7,6 +7,7 @@
  */
 
 import {
+  delay,
   Dict,
   Errno,
   failure,
@@ -35,6 +36,9 @@ import type { BridgeState } from './state.ts'
 const REMEMBERED_MAX = 65_536
 /** Searches for a directory's parent, which a concurrent rename can defeat. */
 const PARENT_ATTEMPTS = 3
+/** How long a handle waits for the bricks that may have its file, and the interval of the search. */
+const OUTAGE_MS_MAX = 120_000
+const RETRY_MS = 1000
 const STALE = failure(Errno.ESTALE)
 const NO_TIMEOUTS = { entryValid: 0, attrValid: 0, entryValidNsec: 0, attrValidNsec: 0 }
 
@@ -50,7 +54,7 @@ export async function lookupHandle(
   name: '.' | '..',
 ): Promise<void> {
   const { nodeid, unique } = request
-  const found = await (name === '.' ? findNode(state, nodeid) : findParent(state, nodeid))
+  const found = await patiently(state, () => (name === '.' ? findNode : findParent)(state, nodeid))
   if (!found.ok) return state.failInode(request, found)
   const node = state.linkEntry(found.loc, found.stat, false)
   if (node === undefined) return state.fail(request, failure(Errno.EIO))
@@ -68,6 +72,17 @@ export async function lookupHandle(
   if (!state.device.reply(unique, ENTRY_OUT.size)) state.nodes.forget(node.id, 1)
 }
 
+/** The kernel turns every error into ESTALE, after which an NFS client gives the file up. */
+async function patiently({ env, device }: BridgeState, find: () => Promise<Found>): Promise<Found> {
+  const deadline = env.clock.monotonic() + OUTAGE_MS_MAX
+  for (;;) {
+    const found = await find()
+    if (found.ok || found.errno !== Errno.ENOTCONN) return found
+    if (env.clock.monotonic() > deadline || !device.isOpen) return found
+    await delay(env.clock, RETRY_MS)
+  }
+}
+
 async function findNode(state: BridgeState, nodeid: number): Promise<Found> {
   const gfids = remembered.get(state) ?? new Map<number, Gfid>()
   remembered.set(state, gfids)
@@ -83,13 +98,18 @@ async function search(state: BridgeState, nodeid: number): Promise<Found> {
   if (nodeid < FIRST_LASTING_NODEID) return STALE
   const xdata = new Dict().setUint(GFIDS_BY_PREFIX, nodeid - FIRST_LASTING_NODEID)
   const args = { loc: inodeLoc(state.graph.inodes.root), name: GFIDS_BY_PREFIX, xdata }
+  let complete = true
   const query = async (brick: Brick): Promise<Gfid[]> => {
     const reply = await brick.getxattr(ROOT_CTX, args)
+    complete &&= reply.ok || reply.errno !== Errno.ENOTCONN
     const bytes = (reply.ok ? reply.dict.getBytes(GFIDS_BY_PREFIX) : undefined) ?? Buffer.alloc(0)
     const length = Math.floor(bytes.length / GFID_BYTES)
     return Array.from({ length }, (_, n) => gfidFromBytes(bytes, n * GFID_BYTES))
   }
-  return firstConfirmed(state, query, gfid => lookupGfid(state, gfid))
+  const found = await firstConfirmed(state, query, gfid => lookupGfid(state, gfid))
+  if (found !== STALE || complete) return found
+  // The lookup of an unused gfid fails with ENOTCONN unless other bricks stand in for the absent ones.
+  return lookupGfid(state, state.env.random.uuid())
 }
 
 async function findParent(state: BridgeState, nodeid: number): Promise<Found> {
