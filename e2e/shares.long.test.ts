@@ -48,6 +48,7 @@ describe.skipIf(skipped)('an SMB share', { timeout: STEP_MS_MAX }, () => {
     ['smb on users a"\n[x]', 'must be USER'],
     ['smb on users daemon name Global', 'reserved'],
     ['smb on users daemon directory /missing', 'is not found'],
+    ['nfs on hosts fd00::/112', 'name its addresses'],
     ['smb off', 'no such share'],
   ])('is refused for %j', async (words, message) => {
     expect(await server.attempt(`volume share gv0 ${words}`)).toMatchObject({
@@ -125,7 +126,7 @@ describe.skipIf(skipped)('an NFS share', { timeout: STEP_MS_MAX }, () => {
   withVolume(1, 'server1:/data/{1,2}')
 
   test('serves NFS 3 and 4 to its hosts, and squashes root', async () => {
-    await share('nfs on hosts 10.99.0.16/28,fd00::/64,::1,::/0')
+    await share('nfs on hosts 10.99.0.16/28,fd00::/64,fd01::5/128,::1,::/0')
     await startGanesha(server)
     expect(await online()).toEqual([true])
     for (const version of [3, 4]) {
@@ -147,6 +148,7 @@ describe.skipIf(skipped)('an NFS share', { timeout: STEP_MS_MAX }, () => {
     const nfs = await connect({ path: '/part' })
     expect(await nfs.call('list', '/')).toEqual(['text'])
     await expect(nfs.call('mkdir', '/new')).rejects.toThrow('EROFS')
+    await expect(server.gluster('volume set gv0 features.shard on')).rejects.toThrow('shared whole')
     await share('nfs off name part')
     await expect(connect({ path: '/part' })).rejects.toThrow(/ACCES|NOENT/)
   })
@@ -162,6 +164,39 @@ describe.skipIf(skipped)('an NFS share', { timeout: STEP_MS_MAX }, () => {
     await server.gluster('volume start gv0')
     await write('w')
     expect(await server.sh('cat /data/*/v3')).toBe('will')
+  })
+
+  test('fails no call during `pool restart`, and reports a mount that hangs', async () => {
+    const mountPid = () => server.sh('cat /run/gluster/shares/*.pid')
+    const nfs = await connect()
+    const file = await nfs.call<number>('open', '/v3')
+    const before = await mountPid()
+    await server.gluster('pool restart all')
+    while ((await mountPid()) === before) await nfs.call('write', file, 'w')
+    await nfs.call('write', file, 'w')
+    await server.sh(`kill -STOP ${await mountPid()}`)
+    expect(await share('status')).toContain('Its mount does not reply')
+    await server.sh(`kill -CONT ${await mountPid()}`)
+  })
+
+  test('keeps a handle waiting while the brick of its file is down', async () => {
+    const nfs = await connect()
+    const file = await nfs.call<number>('open', '/v4')
+    await share('nfs off')
+    await server.sh('kill -9 $(cat /run/gluster/vols/gv0/*$(echo /data/*/v4 | cut -d/ -f3).pid)')
+    await share('nfs on hosts 0.0.0.0/0')
+    const [text] = await Promise.all([
+      nfs.call('read', file),
+      server.gluster('volume start gv0 force'),
+    ])
+    expect(text).toBe('text')
+  })
+
+  test('withdraws access even if Ganesha rejects its configuration', async () => {
+    const nfs = await connect()
+    await server.sh('echo "broken {" >> /etc/ganesha/ganesha.conf')
+    expect(await share('nfs on hosts 192.0.2.1')).toContain('has not loaded the export')
+    await expect(nfs.call('put', '/late', 'text')).rejects.toThrow()
   })
 })
 

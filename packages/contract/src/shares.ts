@@ -23,7 +23,7 @@ const host = z
     'must be an address, or a network such as 192.0.2.0/24',
   )
   // Ganesha would take it for every host.
-  .refine(text => !/^[0.:]+$/.test(text), 'is not the address of a host')
+  .refine(text => !/^[0.:]+(\/128)?$/.test(text), 'is not the address of a host')
 
 const user = z
   .string()

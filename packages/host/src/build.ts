@@ -13,3 +13,6 @@ export function installedBuild(): string {
 }
 
 export const RUNNING_BUILD = installedBuild()
+
+/** In the environment of a daemon: the build that was installed at its start. */
+export const BUILD_VARIABLE = 'ASHLAR_BUILD'

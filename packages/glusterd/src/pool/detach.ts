@@ -21,7 +21,12 @@ const POLL_MS = 100
 const NOTIFY_MS_MAX = 5_000
 
 /** Commits the intent and returns the server. Rejects with GlusterFS's messages. */
-export async function beginDetach(pool: PoolContext, host: string, force: boolean): Promise<Peer> {
+export async function beginDetach(
+  pool: PoolContext,
+  host: string,
+  force: boolean,
+  veto: (serverId: string) => void,
+): Promise<Peer> {
   const { state, store, hosts, links } = pool
   const uuid = await hosts.serverOf(host)
   if (uuid === state.serverId) throw new ManagementError('PEER_REFUSED', `${host} is localhost`)
@@ -39,6 +44,7 @@ export async function beginDetach(pool: PoolContext, host: string, force: boolea
     )
   }
   const peer = detachable(state.definition)
+  veto(peer.uuid)
   if (!force) {
     await links.check()
     if (links.members().some(link => !link.connected && link.peer.uuid !== uuid)) {

@@ -72,6 +72,12 @@ export class ServiceRunner {
   /** Gives an instance a new process. Resolves with the failure, if there is one. */
   restart(instance: Instance): Promise<Failure | undefined> {
     return this.#mutex.run(async () => {
+      if (this.service.handOver !== undefined) {
+        return this.service.handOver(instance).then(
+          () => undefined,
+          ({ message }: Error): Failure => ({ instance, step: 'start', message }),
+        )
+      }
       if (await this.#stop(instance)) await this.#start(instance)
       return this.failures.get(instance.id)
     })

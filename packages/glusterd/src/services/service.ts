@@ -54,6 +54,8 @@ export interface Service<Wanted extends Instance = Instance> {
   aroundPass?(steps: PassSteps<Wanted>): Promise<void>
   /** Brings a running process up to date. False has it restarted. `changed`: not just the periodic check. */
   configure?(instance: Wanted, changed: boolean): Promise<boolean>
+  /** Replaces a running process without a stop. If it rejects, the old process serves on. */
+  handOver?(instance: Instance): Promise<void>
 
   /** Runs before the first signal. True if the process has accepted a request to exit. */
   requestExit?(instance: Instance): Promise<boolean>

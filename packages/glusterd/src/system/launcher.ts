@@ -6,10 +6,9 @@
 import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { type Env, GLUSTERD_PORT } from '@ashlar/core'
-import { installedBuild, startInBackground } from '@ashlar/host'
+import { BUILD_VARIABLE, installedBuild, startInBackground } from '@ashlar/host'
 import { readAttachment } from './attachment.ts'
 import type { Settings } from './settings.ts'
-import { BUILD_VARIABLE } from './version.ts'
 import { tailOf } from './file-tail.ts'
 
 /** A process as glusterd runs it. */

@@ -1,9 +1,7 @@
 /** Which build of Ashlar the processes of glusterd run. */
 
 import { readFileSync } from 'node:fs'
-
-/** In the environment of the processes that glusterd starts: the build that was installed then. */
-export const BUILD_VARIABLE = 'ASHLAR_BUILD'
+import { BUILD_VARIABLE } from '@ashlar/host'
 
 /** False also for a process that has exited. */
 export function runsOtherBuild(pid: number, build: string): boolean {

@@ -1,6 +1,6 @@
 /** Finds the worker of a mount, for `ashlar remount` and `ashlar doctor`. */
 
-import type { MountedVolume } from '@ashlar/fuse'
+import { type MountedVolume, volumeAt } from '@ashlar/fuse'
 import type { Channel } from './channel.ts'
 import type { MountStatus } from './protocol.ts'
 import { connectTo, socketDirectory, workerSockets } from './sockets.ts'
@@ -26,4 +26,12 @@ export async function findWorker({ device, uid }: MountedVolume): Promise<MountW
   }
   if (problem !== undefined) throw problem
   return undefined
+}
+
+/** Also rejects if no volume is mounted at the path, or no process listens. */
+export async function workerAt(mountpoint: string): Promise<MountWorker> {
+  const mount = volumeAt(mountpoint)
+  const worker = mount && (await findWorker(mount))
+  if (worker === undefined) throw new Error(`no process serves ${mountpoint}`)
+  return worker
 }

@@ -1,6 +1,7 @@
 /** Starts another process of a mount, with the same arguments. It stays in the mount's namespaces and cgroup. */
 
 import { resolve } from 'node:path'
+import { BUILD_VARIABLE, installedBuild } from '../build.ts'
 import { type Settled, startInBackground } from '../daemonize.ts'
 import type { Program } from './protocol.ts'
 
@@ -33,6 +34,7 @@ export function launcher(words: readonly string[]): Launch {
   return ([node, script], socket) =>
     startInBackground(node, [...process.execArgv, script, ...words], 'inherit', 'when-ready', {
       ...variables,
+      [BUILD_VARIABLE]: installedBuild(),
       [ORIGIN_VARIABLE]: JSON.stringify({ directory, socket } satisfies Origin),
     })
 }

@@ -36,7 +36,9 @@ export class PeerCommands {
     const context = this.#context
     return context.exclusively(async () => {
       const { pool } = context
-      const peer = await beginDetach(pool, host, force)
+      const peer = await beginDetach(pool, host, force, serverId => {
+        for (const feature of context.features) feature.vetoDetach?.(serverId)
+      })
       const address = pool.links.get(peer.uuid)?.host ?? host
       await context.apply()
       await awaitDetach(pool, peer, address)

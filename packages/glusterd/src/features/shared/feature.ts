@@ -31,6 +31,8 @@ export interface Feature {
   veto?(command: VolumeCommand, volume: Volume, force: boolean): void
   /** The same for the options that `volume set` or `reset` would leave. */
   vetoOptions?(volume: Volume, next: Volume['options']): void
+  /** Throws if the feature needs the server that `peer detach` names. */
+  vetoDetach?(serverId: string): void
   /** Rejects if the bricks' contents exclude those options. It runs once, before the commit. */
   checkOptions?(volume: Volume, next: Volume['options']): Promise<void>
   /**

@@ -19,7 +19,8 @@ import type { CommandContext } from '../shared/command-context.ts'
 import { SHARE_CHECK, SHARE_STATE } from './procedures.ts'
 import { eventValues, SHARES, type Share, shareKey, withoutShare, withShare } from './records.ts'
 
-const REPLY_MS_MAX = 10_000
+/** Longer than a server waits for the status of a mount. */
+const REPLY_MS_MAX = 15_000
 /** Longer than a mount waits for its bricks. */
 const START_MS_MAX = 90_000
 
@@ -127,7 +128,13 @@ export class ShareCommands {
   }
 
   async #view(volume: Volume, share: Share): Promise<ShareView> {
-    const { volumeId: _volume, exportId: _export, serverId, ...settings } = share
+    const {
+      volumeId: _volume,
+      exportId: _export,
+      withdrawals: _count,
+      serverId,
+      ...settings
+    } = share
     const { reason } =
       volume.status === 'started'
         ? await this.#state(share, false)
@@ -149,6 +156,9 @@ function requestFault(
   if (!shareName.safeParse(name).success) return `A share cannot be named ${name}: give it a name`
   if (protocol === 'nfs') {
     if (users.length > 0) return 'NFS admits hosts, not users'
+    const narrow = hosts.find(each => /\/(?!128)\d{3}$/.test(each))
+    if (narrow !== undefined)
+      return `NFS-Ganesha cannot read the prefix of ${narrow}: name its addresses`
     return hosts.length === 0 ? 'Name the hosts that may use the share' : undefined
   }
   if (!rootSquash) return 'Only NFS squashes root'
@@ -162,6 +172,10 @@ function noticesFor(volume: Volume, share: Share, restart: boolean): string[] {
   const nfs = share.protocol === 'nfs'
   if (!nfs && !isOn(volume.options, 'features.uss'))
     notices.push(`For Previous Versions: gluster volume set ${volume.name} features.uss on`)
+  if (nfs && isOn(volume.options, 'server.root-squash'))
+    notices.push(
+      'NFS-Ganesha opens files as root, so server.root-squash can deny clients their own files',
+    )
   if (nfs && restart)
     notices.push(
       "NFS-Ganesha reads its global settings at its start: run 'systemctl restart nfs-ganesha' once on the share's server",

@@ -12,6 +12,8 @@ export const GANESHA: Gateway = {
   mainFile: '/etc/ganesha/ganesha.conf',
   includeFile: INCLUDE_FILE,
   includeLine: `%include "${INCLUDE_FILE}"`,
+  // Ganesha's write verifier outlives the mount, so clients would not resend the writes that a crash loses.
+  mountFlags: ['--export', '--xlator-option=*-write-behind.pass-through=on'],
   unit: () => 'nfs-ganesha',
   missingPackages: () => [
     ...(existsSync('/usr/bin/ganesha.nfsd') ? [] : ['nfs-ganesha']),
@@ -50,8 +52,8 @@ function globalBlocks(main: string): string {
  */
 function exportBlock({ share, path }: MountedShare): string {
   const clients = share.hosts.flatMap(host => {
-    if (!host.endsWith('/0')) return host
-    // Ganesha's parser rejects a prefix length of 0.
+    // Ganesha's parser rejects a prefix length of 0, or of three digits.
+    if (!host.endsWith('/0')) return host.replace(/\/128$/, '')
     return host.includes(':') ? ['::/1', '8000::/1'] : ['0.0.0.0/1', '128.0.0.0/1']
   })
   return `

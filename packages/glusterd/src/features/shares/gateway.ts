@@ -20,6 +20,7 @@ export interface Gateway {
   readonly mainFile: string
   readonly includeFile: string
   readonly includeLine: string
+  readonly mountFlags: readonly string[]
   /** The name of its systemd unit. */
   unit(): string
   missingPackages(): string[]

@@ -17,6 +17,8 @@ export class IncludeFile {
   readonly #header: string
   /** The text that the gateway still uses, until a reload succeeds. */
   #outdated: string | undefined
+  /** An earlier glusterd may have died between its write and the reload. */
+  #unconfirmed = true
 
   constructor(gateway: Gateway, serverId: string) {
     this.gateway = gateway
@@ -64,6 +66,8 @@ export class IncludeFile {
     const before = readIfPresent(includeFile) ?? ''
     if (shares.length === 0 && !before.startsWith(this.#header)) return before
     const text = this.#header + this.gateway.render(shares, this.#main())
+    if (this.#unconfirmed && shares.length > 0) this.#outdated ??= before
+    this.#unconfirmed = false
     if (text !== before) {
       this.#outdated ??= before
       replaceFile(includeFile, text, MODE)

@@ -1,5 +1,7 @@
 /** Shares: SMB and NFS through the distribution's Samba and NFS-Ganesha, over mounts that glusterd keeps. */
 
+import { ManagementError } from '@ashlar/contract'
+import { isOn } from '../../model/volgen/switches.ts'
 import { handle } from '../../pool/transport/procedure.ts'
 import { Periodic } from '../../system/periodic.ts'
 import type { Occurrence } from '../events/catalog.ts'
@@ -42,6 +44,28 @@ export function sharesFeature(
       }),
     ],
     services: [service],
+    vetoOptions(volume, next) {
+      if (!isOn(next, 'features.shard') || isOn(volume.options, 'features.shard')) return
+      // The share's mount would keep its graph, and serve only the first block of each new file.
+      const share = SHARES.read(context.pool.state.definition).find(
+        ({ volumeId, directory }) => volumeId === volume.id && directory !== '/',
+      )
+      if (share === undefined) return
+      throw new ManagementError(
+        'SHARE_REFUSED',
+        `A sharded volume can only be shared whole: switch the share ${share.name} off first`,
+      )
+    },
+    vetoDetach(serverId) {
+      const share = SHARES.read(context.pool.state.definition).find(
+        each => each.serverId === serverId,
+      )
+      if (share === undefined) return
+      throw new ManagementError(
+        'PEER_REFUSED',
+        `The server offers the share ${share.name}: move it, or switch it off`,
+      )
+    },
     dropRecords(from, volume) {
       const shares = SHARES.read(from)
       const others = shares.filter(({ volumeId }) => volumeId !== volume.id)

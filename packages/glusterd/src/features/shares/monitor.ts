@@ -1,6 +1,7 @@
 /** ShareMonitor: whether this server's shares are online, for status, health and events. */
 
 import type { HealthProblem } from '@ashlar/contract'
+import { workerAt } from '@ashlar/host'
 import { type Occurrence, occurrence } from '../events/catalog.ts'
 import { quoted } from '../inventory/problems.ts'
 import { eventValues, shareKey } from './records.ts'
@@ -33,6 +34,13 @@ export class ShareMonitor {
     if (!this.#service.isUp(instance)) {
       const cause = this.#service.mountFailures.get(id) ?? 'it is being started'
       return { reason: `Its mount is down: ${cause}.`, remedy: `tail ${quoted(spec.logFile)}` }
+    }
+    try {
+      const { channel } = await workerAt(path)
+      channel.close()
+    } catch (error) {
+      const reason = `Its mount does not reply: ${(error as Error).message}.`
+      return { reason, remedy: `kill -9 $(cat ${quoted(spec.pidFile)})` }
     }
     const fault = file.obstacle() ?? file.failure
     if (fault !== undefined)

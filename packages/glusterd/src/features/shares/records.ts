@@ -14,6 +14,8 @@ const shareRecord = shareView.omit({ server: true, online: true, reason: true })
   serverId: z.string(),
   /** A part of each NFS handle. */
   exportId: z.number(),
+  /** The changes that have withdrawn access. Each ends the mount, in case the gateway keeps its old rules. */
+  withdrawals: z.number().optional(),
 })
 export type Share = z.infer<typeof shareRecord>
 export type ShareSettings = Omit<Share, 'exportId' | 'lastingHandles'>
@@ -47,7 +49,24 @@ export function withShare(shares: readonly Share[], settings: ShareSettings): Sh
       ? same.lastingHandles
       : protocol === 'nfs' &&
         !others.some(each => each.serverId === serverId && each.lastingHandles)
-  return [...others, { ...settings, exportId, lastingHandles }]
+  if (same?.lastingHandles === true && !lastingHandles) {
+    throw new ManagementError(
+      'SHARE_REFUSED',
+      `That server has an NFS share, so the clients of ${name} would lose their file handles. To move it anyway, switch it off first`,
+    )
+  }
+  const withdraws = previous !== undefined && withdrawsAccess(previous, settings)
+  const withdrawals = (previous?.withdrawals ?? 0) + (withdraws ? 1 : 0)
+  return [...others, { ...settings, exportId, lastingHandles, withdrawals }]
+}
+
+function withdrawsAccess(before: Share, after: ShareSettings): boolean {
+  // An empty list admits everyone.
+  const shrinks = (list: 'hosts' | 'users'): boolean =>
+    after[list].length > 0 &&
+    (before[list].length === 0 || before[list].some(each => !after[list].includes(each)))
+  const begins = (rule: 'readOnly' | 'rootSquash'): boolean => after[rule] && !before[rule]
+  return shrinks('hosts') || shrinks('users') || begins('readOnly') || begins('rootSquash')
 }
 
 /** Follows from `seed`, so that a share that is switched off and on keeps its handles. */

@@ -3,10 +3,15 @@
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { promisify } from 'node:util'
+import { readIfPresent } from '../../system/files.ts'
 import { type Gateway, hasLibrary, type MountedShare, runningPid } from './gateway.ts'
 
 const INCLUDE_FILE = '/etc/samba/ashlar.conf'
 const MODULES = ['acl_xattr', 'streams_xattr', 'shadow_copy2']
+/** Searches for another spelling of a name on the bricks. Without it, Samba lists the directory for each create. */
+const SEARCH_MODULE = 'glusterfs_fuse'
+/** Keeps the parameters that follow the include line out of the last share. */
+const LAST_SECTION = '\n[ashlar end]\n  available = no\n  browseable = no\n'
 const CONTROL_MS_MAX = 20_000
 
 export const SAMBA: Gateway = {
@@ -14,13 +19,14 @@ export const SAMBA: Gateway = {
   mainFile: '/etc/samba/smb.conf',
   includeFile: INCLUDE_FILE,
   includeLine: `include = ${INCLUDE_FILE}`,
+  mountFlags: ['--xlator-option=*-md-cache.cache-samba-metadata=on'],
   unit: () => (existsSync('/etc/debian_version') ? 'smbd' : 'smb'),
   missingPackages() {
     if (!existsSync('/usr/sbin/smbd')) return ['samba']
     return MODULES.every(name => hasLibrary(`samba/vfs/${name}.so`)) ? [] : ['samba-vfs-modules']
   },
-  defines: (main, name) => sectionsOf(main).has(name.toLowerCase()),
-  render: shares => shares.map(section).join(''),
+  defines: (main, name) => sectionsOf(withIncludes(main)).has(name.toLowerCase()),
+  render: shares => shares.map(section).join('') + LAST_SECTION,
   pid: () => runningPid('smbd', ['/run/samba/smbd.pid', '/run/smbd.pid']),
   async reload(_pid, before, after) {
     await control('reload-config')
@@ -35,6 +41,17 @@ function control(...words: string[]): Promise<unknown> {
   return promisify(execFile)('smbcontrol', ['smbd', ...words], { timeout: CONTROL_MS_MAX })
 }
 
+/** Adds the operator's files that `main` includes. */
+function withIncludes(main: string): string {
+  const files = [...main.matchAll(/^\s*include\s*=\s*(\/.*\S)/gim)].flatMap(
+    ([, file]) => file ?? [],
+  )
+  return [
+    main,
+    ...files.filter(file => file !== INCLUDE_FILE).map(file => readIfPresent(file)),
+  ].join('\n')
+}
+
 /** The text of each section, by its name in lower case. */
 function sectionsOf(text: string): Map<string, string> {
   const sections = text.split(/^\s*\[/m).slice(1)
@@ -46,6 +63,9 @@ function sectionsOf(text: string): Map<string, string> {
 /** Empty lists are written too: at a reload Samba keeps the value of a parameter that is left out. */
 function section({ share, volume, path }: MountedShare): string {
   const snapshots = volume.options.get('features.snapshot-directory') ?? ''
+  const modules = hasLibrary(`samba/vfs/${SEARCH_MODULE}.so`)
+    ? [...MODULES, SEARCH_MODULE]
+    : MODULES
   return `
 [${share.name}]
   path = ${path}
@@ -56,7 +76,7 @@ function section({ share, volume, path }: MountedShare): string {
   hosts allow = ${share.hosts.join(' ')}
   hosts deny = ${share.hosts.length > 0 ? 'ALL' : ''}
   kernel share modes = no
-  vfs objects = ${MODULES.join(' ')}
+  vfs objects = ${modules.join(' ')}
   shadow:mountpoint = ${path}
   shadow:snapdir = ${/^[\w.-]+$/.test(snapshots) ? snapshots : '.snaps'}
   shadow:snapprefix = .*

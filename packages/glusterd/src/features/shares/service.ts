@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, readdirSync, realpathSync, rmSync, writeFileSync
 import { join } from 'node:path'
 import { ManagementError, type ShareProtocol } from '@ashlar/contract'
 import { delay } from '@ashlar/core'
+import { REMOUNT_MS_MAX, workerAt } from '@ashlar/host'
 import { isSecure } from '../../model/definition/client-access.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import type { Instance, PassSteps, Service } from '../../services/service.ts'
@@ -126,6 +127,13 @@ export class ShareService implements Service<WantedShare> {
     return isMounted(path)
   }
 
+  /** NFS clients would get ESTALE while the export is withdrawn. */
+  async handOver({ spec }: Instance): Promise<void> {
+    using worker = await workerAt(spec.sign)
+    const program = [process.execPath, this.#context.pool.settings.clientProgram] as const
+    await worker.channel.call('remount', { program }, 2 * REMOUNT_MS_MAX)
+  }
+
   async requestExit({ id, spec }: Instance): Promise<boolean> {
     this.#leaving.add(id)
     await this.#publish()
@@ -189,12 +197,19 @@ export class ShareService implements Service<WantedShare> {
     const words = volfileArguments(settings, ownHost(settings), volume.name)
     // A thread of a gateway acts for many users, so its groups must not be cached for long.
     words.push('--acl', '--gid-timeout=2', '--fuse-mountopts=nosuid,nodev')
-    if (share.protocol === 'nfs') words.push('--export')
+    words.push('--xlator-option=*-md-cache.cache-posix-acl=on')
+    words.push(...this.files[share.protocol].gateway.mountFlags)
     // Not a path below the mount: a client could replace it with a link to the server's own files.
     if (share.directory !== '/') words.push(`--subdir-mount=${share.directory}`)
     if (secure) words.push(`--credentials=${state.credentialsFile}`)
     // A change of any of these needs a new mount.
-    const identity = JSON.stringify([volume.id, volume.name, share.directory, secure])
+    const identity = JSON.stringify([
+      volume.id,
+      volume.name,
+      share.directory,
+      secure,
+      share.withdrawals,
+    ])
     const id = `${shareKey(share)}-${createHash('sha256').update(identity).digest('hex').slice(0, 12)}`
     const spec = this.#spec(id, words)
     return { id, spec, volumes: [volume.name], share, volume, path: spec.sign }
