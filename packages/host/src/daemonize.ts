@@ -49,7 +49,7 @@ export interface Settled {
 export function startInBackground(
   program: string,
   words: readonly string[],
-  errors: 'inherit' | 'ignore',
+  errors: 'inherit' | 'ignore' | 'pipe',
   detach: Detach = 'at-start',
   variables: Readonly<Record<string, string>> = {},
 ): { readonly child: ChildProcess; readonly settled: Promise<Settled> } {

@@ -4,14 +4,13 @@
  * keeps the FUSE connection and the ledger, and starts a worker when one has died.
  */
 
-import type { ChildProcess } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { delay, type Env } from '@ashlar/core'
 import { realMountpoint, RECOVERY_SECONDS_MAX, unmountPath, volumeAt } from '@ashlar/fuse'
 import * as sys from '@ashlar/sys'
 import type { Channel } from './channel.ts'
 import type { Succession } from './control.ts'
-import { exitText } from './launch.ts'
+import { exitText, type Launched } from './launch.ts'
 import type { Calls, MountStatus } from './protocol.ts'
 import { connectTo, listenOn, workerSockets } from './sockets.ts'
 
@@ -31,7 +30,7 @@ export class Holder {
   readonly #restartsMax: number
   #restarts: number[] = []
   #worker: Worker | undefined
-  #starting: ChildProcess | undefined
+  #starting: Launched['child'] | undefined
   #descriptors: { readonly device: number; readonly ledger: number } | undefined
   #stopping = false
 
@@ -51,22 +50,41 @@ export class Holder {
     if (exit.status !== 0) throw new Error(`the worker ${exitText(exit)}`)
     this.#starting = undefined
     try {
-      this.#worker = await this.#find(
+      const status = await this.adopt(
         volumeAt(mountpoint)?.device ?? '',
         ({ pid }) => pid === child.pid,
       )
-      if (this.#worker === undefined)
-        throw new Error('the worker does not reply on its control socket')
-      const { channel, status } = this.#worker
-      this.#descriptors = {
-        device: channel.descriptor('device'),
-        ledger: channel.descriptor('ledger'),
-      }
+      if (status === undefined) throw new Error('the worker does not reply on its control socket')
       return status
     } catch (error) {
       child.kill('SIGTERM')
       throw error
     }
+  }
+
+  /** Takes the descriptors from a running worker. Undefined if there is none. */
+  async adopt(
+    device: string,
+    wanted: (status: MountStatus) => boolean,
+  ): Promise<MountStatus | undefined> {
+    this.#worker = await this.#find(device, wanted)
+    if (this.#worker === undefined) return undefined
+    const { channel, status } = this.#worker
+    const ledger = channel.descriptor('ledger')
+    try {
+      this.#descriptors = { ledger, device: channel.descriptor('device') }
+    } catch (error) {
+      sys.close(ledger)
+      throw error
+    }
+    return status
+  }
+
+  /** For a process that outlives the mount. Without a worker, waiting callers then fail. */
+  release(): void {
+    this.#worker?.channel.close()
+    for (const fd of Object.values(this.#descriptors ?? {})) sys.close(fd)
+    this.#descriptors = undefined
   }
 
   /** Resolves with the exit status when the mount has ended. Exiting makes waiting callers fail. */

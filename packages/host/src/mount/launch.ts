@@ -6,7 +6,7 @@ import { type Settled, startInBackground } from '../daemonize.ts'
 import type { Program } from './protocol.ts'
 
 /** JSON of `Origin`. */
-const ORIGIN_VARIABLE = 'ASHLAR_MOUNT_ORIGIN'
+export const ORIGIN_VARIABLE = 'ASHLAR_MOUNT_ORIGIN'
 
 export interface Origin {
   /** The working directory of the mount's first process, for relative paths in the arguments. */
@@ -21,7 +21,12 @@ export function mountOrigin(): Origin | undefined {
   return text === undefined ? undefined : (JSON.parse(text) as Origin)
 }
 
-export type Launch = (program: Program, socket?: string) => ReturnType<typeof startInBackground>
+export interface Launched {
+  readonly child: { readonly pid?: number | undefined; kill(signal: NodeJS.Signals): unknown }
+  readonly settled: Promise<Settled>
+}
+
+export type Launch = (program: Program, socket?: string) => Launched
 
 /** Call it before the process leaves its working directory. */
 export function launcher(words: readonly string[]): Launch {

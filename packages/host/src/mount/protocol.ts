@@ -44,6 +44,8 @@ export interface Calls {
   watch: [Nothing, 'replaced' | 'unmounted']
   /** Starts a successor, and replies when it serves. */
   remount: [{ readonly program: Program }, Remounted]
+  /** A shared holder's call to the launcher: starts a successor on `socket`, and replies when it serves. */
+  launch: [{ readonly mountpoint: string; readonly socket: string }, true]
 
   // A successor makes these calls in this order, on one connection. Closing it cancels the handover.
   suspend: [Nothing, SavedMount]

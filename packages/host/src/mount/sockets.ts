@@ -70,7 +70,7 @@ async function removeStale(directory: string, device: string): Promise<void> {
   }
 }
 
-function namesIn(directory: string): string[] {
+export function namesIn(directory: string): string[] {
   try {
     return readdirSync(directory)
   } catch (error) {
