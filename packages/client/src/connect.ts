@@ -33,6 +33,8 @@ export interface ConnectOptions {
   /** Management port: 24007. */
   readonly port?: number
   readonly volume: string
+  /** A directory of the volume to use as the root. No path or symbolic link leads out of it. */
+  readonly subdirectory?: string
   /** A volfile to use instead of fetching one from a server. */
   readonly volfile?: string
   /** The credentials for file access. Default: those of this process. */
@@ -120,6 +122,7 @@ class Link {
       env,
       process: processInfo(env, {
         name: 'gfapi',
+        ...(options.subdirectory !== undefined && { subdirectory: options.subdirectory }),
         volfileId: options.volume,
         volfileServer: () => this.#source.host,
         volfileOutdated: () => {
