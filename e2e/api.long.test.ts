@@ -161,6 +161,53 @@ describe.skipIf(skipped !== undefined)('the API over TLS', () => {
     expect(allowed.sort()).toEqual(['login', 'logout'])
   }, 60_000)
 
+  test('a quota token opens only the limits of its own volume', async () => {
+    const { first } = pool
+    await first.volume('x', 1)
+    await first.command('volume', 'quota', 'x', 'enable')
+    for (const [status, body] of [
+      [400, { role: 'quota' }],
+      [400, { role: 'admin', volume: 'x' }],
+      [404, { role: 'quota', volume: 'none' }],
+      [409, { role: 'quota', volume: 'x', name: 'test-admin' }],
+    ] as const)
+      expect(await statusOf('POST', '/v1/tokens', { body: { name: 'k', ...body } })).toBe(status)
+    const created = await first.command('api', 'token', 'create', 'k', 'quota', 'x', '--json')
+    const { token } = JSON.parse(created).token
+    const list = (...flags: string[]) => first.command('api', 'token', 'list', ...flags)
+    expect(await list('--xml')).toContain('<volume>x</volume>')
+
+    const open: string[] = []
+    for (const { method, path, id, access } of operations)
+      if (access !== 'public' && (await statusOf(method, path, { token })) !== 403) open.push(id)
+    expect(open).toEqual(['getQuota', 'setQuotaLimit', 'removeQuotaLimit'])
+    expect(await statusOf('GET', '/v1/unknown', { token })).toBe(403)
+    expect((await login(token)).setCookie).toBe('')
+    const limit = (volume: string) =>
+      statusOf('POST', `/v1/volumes/${volume}/quota/limits`, {
+        token,
+        server: 1,
+        body: { path: '/', hard: MIB },
+      })
+    expect(await limit('x')).toBe(200)
+
+    await first.command('volume', 'stop', 'x')
+    await first.command('volume', 'rename', 'x', 'y')
+    await first.command(
+      'volume',
+      'create',
+      'x',
+      `${first.host}:${first.brickPath('x', 2)}`,
+      'force',
+    )
+    expect([await limit('x'), await limit('y')]).toEqual([403, 409])
+    expect(await list()).toContain('quota:y')
+    for (const name of ['x', 'y']) await first.command('volume', 'delete', name)
+    expect(await list()).toContain('quota:(deleted)')
+    await first.command('api', 'token', 'revoke', 'k')
+    expect(await limit('y')).toBe(401)
+  })
+
   test('a read-only token sees no password', async () => {
     await pool.call('POST', '/v1/volumes/provision', {
       name: 'x',

@@ -352,6 +352,18 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390)
   })
 
+  test('creates a token for the quota of one volume', async () => {
+    await link('Access').click()
+    await button('Create token').click()
+    await page.getByRole('textbox', { name: 'Name' }).fill('claims')
+    await page.getByRole('radio', { name: 'Quota' }).check()
+    await page.getByRole('textbox', { name: 'Volume' }).fill('photos')
+    await button('Create').click()
+    await button('Done').click()
+    await page.getByRole('row', { name: /claims quota photos/ }).waitFor()
+    expect(await pool.call('DELETE', '/v1/tokens/claims')).toMatchObject({ volume: 'photos' })
+  })
+
   test('offers a read-only token no change, and ends its session when it is revoked', async () => {
     await link('Access').click()
     await button('Create token').click()

@@ -25,6 +25,7 @@ interface Body {
 interface Operation {
   readonly operationId?: string
   readonly 'x-access'?: string
+  readonly 'x-quota-token'?: true
   readonly summary?: string
   readonly parameters?: readonly { name: string; in: string; required?: boolean; schema?: Schema }[]
   readonly requestBody?: Body
@@ -69,7 +70,7 @@ function bodyType(body: Body, depth: number): string | undefined {
 function section(method: string, path: string, operation: Operation): string {
   const { summary = '', parameters = [], requestBody, responses } = operation
   const details = [
-    `- Operation: ${code(operation.operationId ?? '')}; access: ${operation['x-access']}`,
+    `- Operation: ${code(operation.operationId ?? '')}; access: ${operation['x-access']}${operation['x-quota-token'] ? ', or the volume’s quota token' : ''}`,
     ...parameters
       .filter(parameter => parameter.in === 'query')
       .map(({ name, schema }) => `- Query ${code(name)}: ${code(typeOf(schema, 1))}`),

@@ -35,17 +35,28 @@ export const API_LIMITS = {
   sessionHours: 12,
 } as const
 
-/** `read-only` may use only the routes that change nothing and show no secret. */
-export const role = z.enum(['admin', 'read-only'])
+/**
+ * `read-only` may use only the routes that change nothing and show no secret. `quota` may only read, set
+ * and remove the limits of one volume.
+ */
+export const role = z.enum(['admin', 'read-only', 'quota'])
 export type Role = z.infer<typeof role>
 
 export const createTokenRequest = z.object({
   name: z.string().regex(/^\w[\w.@-]{0,63}$/, 'must be 1 to 64 letters, digits or . _ @ -'),
   role,
+  /** For the role `quota`, and only for it. */
+  volume: z.string().optional(),
 })
 export type CreateTokenRequest = z.infer<typeof createTokenRequest>
 
-export const tokenView = z.object({ name: z.string(), role, created: z.iso.datetime() })
+export const tokenView = z.object({
+  name: z.string(),
+  role,
+  created: z.iso.datetime(),
+  /** The present name of a `quota` token's volume; null if that has been deleted. */
+  volume: z.string().nullable().optional(),
+})
 export type TokenView = z.infer<typeof tokenView>
 
 /** The only reply that holds the token: the pool stores its hash. */

@@ -12,6 +12,8 @@ export interface ApiOperation {
   readonly summary: string
   /** Default: `admin`, so that a new operation is closed. */
   readonly access?: Access
+  /** A token with the role `quota` may call it too, if `:name` is its volume. */
+  readonly quotaToken?: true
   /** Default: true for every method but GET. */
   readonly audited?: boolean
   readonly query?: z.ZodType

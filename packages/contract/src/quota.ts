@@ -56,6 +56,8 @@ export const quotaView = quotaSettings.extend({
   volume: z.string(),
   /** The limited directories, oldest limit first; none while the volume is not started. */
   directories: z.array(quotaDirectory),
+  /** Present on a sharded volume, where a limit below the root counts only each file's first block. */
+  sharded: z.boolean().optional(),
   warnings: z.array(z.string()).optional(),
 })
 export type QuotaView = z.infer<typeof quotaView>
@@ -66,10 +68,12 @@ export const limitRequest = z.object({
   hard: z.number().int().min(1),
   /** Default: the directory's present soft limit, or else the volume's default. */
   softPercent: percent.int().optional(),
+  /** The reply lists only this directory, so the bricks need not report all the others. */
+  brief: z.boolean().optional(),
 })
 export type LimitRequest = z.output<typeof limitRequest>
 
-export const removeLimitRequest = limitRequest.pick({ path: true, kind: true })
+export const removeLimitRequest = limitRequest.pick({ path: true, kind: true, brief: true })
 
 export const recountRequest = z.object({ path: directoryPath.optional() })
 
@@ -79,6 +83,7 @@ export const QUOTA_OPERATIONS = tagged('quota', {
     path: '/v1/volumes/:name/quota',
     summary: 'The quota settings, and the usage of the limited directories or of one path.',
     access: 'read-only',
+    quotaToken: true,
     query: z.object({ path: directoryPath.optional() }),
     reply: quotaView,
   },
@@ -93,6 +98,7 @@ export const QUOTA_OPERATIONS = tagged('quota', {
     method: 'POST',
     path: '/v1/volumes/:name/quota/limits',
     summary: 'Sets a limit on a directory.',
+    quotaToken: true,
     body: limitRequest,
     reply: quotaView,
   },
@@ -100,6 +106,7 @@ export const QUOTA_OPERATIONS = tagged('quota', {
     method: 'POST',
     path: '/v1/volumes/:name/quota/limits/remove',
     summary: 'Removes a limit from a directory.',
+    quotaToken: true,
     body: removeLimitRequest,
     reply: quotaView,
   },

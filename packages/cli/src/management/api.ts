@@ -47,8 +47,9 @@ const status: Command = input => {
 
 const createToken: Command = input => {
   const [name = '', role, ...rest] = input.words
-  if ((role !== 'admin' && role !== 'read-only') || rest.length > 0) throw new UsageError('')
-  const request = input.api.call('createToken', { body: { name, role } })
+  if (role !== 'admin' && role !== 'read-only' && role !== 'quota') throw new UsageError('')
+  if (rest.length !== (role === 'quota' ? 1 : 0)) throw new UsageError('')
+  const request = input.api.call('createToken', { body: { name, role, volume: rest[0] } })
   return report(input, { title: 'api token create', key: 'token' }, request, ({ token }) => [
     'api token create: success. Store the token now: it is not shown again.',
     token,
@@ -61,7 +62,11 @@ const listTokens: Command = input => {
   return report(input, { title: 'api token list', key: 'tokens' }, request, tokens =>
     table([
       ['Name', 'Role', 'Created'],
-      ...tokens.map(each => [each.name, each.role, each.created]),
+      ...tokens.map(({ name, role, volume, created }) => [
+        name,
+        role === 'quota' ? `quota:${volume ?? '(deleted)'}` : role,
+        created,
+      ]),
     ]),
   )
 }
@@ -121,7 +126,12 @@ export const API_ROWS: readonly GrammarRow[] = [
   ),
   row('api disable', '', 'close the TLS listeners; tokens stay', disable),
   row('api status', '', 'show the address of each server, and whether it listens', status),
-  row('api token create', '<NAME> {admin|read-only}', 'create a token and print it', createToken),
+  row(
+    'api token create',
+    '<NAME> {admin|read-only|quota <VOLNAME>}',
+    'create a token and print it',
+    createToken,
+  ),
   row('api token list', '', 'show the names and roles of all tokens', listTokens),
   row('api token revoke', '<NAME>', 'revoke a token, and end its sessions', revokeToken),
   row('api audit', '[limit <COUNT>]', 'show the latest changes and logins on all servers', audit),

@@ -62,6 +62,8 @@ const volumeQuota: Command = async input => {
   const { api } = input
   const [first = '', value, soft] = values
   const kind = verb.endsWith('-objects') ? 'objects' : 'bytes'
+  // Only the JSON output lists the limits.
+  const brief = input.options.format !== 'json'
   const set = (body: QuotaChange): Promise<number> =>
     change(input, api.call('setQuota', { name, body }))
   switch (verb) {
@@ -81,6 +83,7 @@ const volumeQuota: Command = async input => {
         path,
         kind,
         hard,
+        brief,
         softPercent: soft === undefined ? soft : percent(soft),
       } as const
       return change(input, api.call('setQuotaLimit', { name, body }))
@@ -89,7 +92,7 @@ const volumeQuota: Command = async input => {
     case 'remove-objects':
       return change(
         input,
-        api.call('removeQuotaLimit', { name, body: { path: absolute(first), kind } }),
+        api.call('removeQuotaLimit', { name, body: { path: absolute(first), kind, brief } }),
       )
     case 'recount':
       return change(

@@ -57,13 +57,19 @@ export class BrickQuota {
   async report(request: QuotaRequest): Promise<UsageReport[]> {
     const { accounts, brick } = this
     this.#configure(request.settings)
-    this.#setLimits(request.limits)
+    const only = request.only && new Set(request.only)
+    const selected = (): Account[] =>
+      request.only?.flatMap(gfid => accounts.get(gfidFrom(gfid)) ?? []) ?? accounts.all()
+    this.#setLimits(
+      request.limits.filter(({ gfid }) => only?.has(gfid) ?? true),
+      selected(),
+    )
     if (request.urgent && request.settings.scale === 0) this.#totals.expire()
     const measured = request.measure.map(gfidFrom)
     const directories = measured.filter(gfid => isDirectoryGfid(brick, gfid))
     const wanted = new Set(directories.map(gfid => accounts.request(gfid)))
     const now = brick.self.env.clock.monotonic()
-    for (const account of accounts.all()) {
+    for (const account of selected()) {
       if (request.recount?.includes(gfidText(account.gfid)) === true) accounts.recount(account)
       if (account.limits.size > 0) wanted.add(account)
       else if (now - account.requestedAt > UNLIMITED_KEPT_MS) accounts.close(account)
@@ -141,9 +147,10 @@ export class BrickQuota {
     }
   }
 
-  #setLimits(records: readonly LimitRecord[]): void {
+  /** `accounts` lose the limits that are not in `records`. */
+  #setLimits(records: readonly LimitRecord[], accounts = this.accounts.all()): void {
     const wanted = new Set(records.map(({ gfid, kind }) => `${kind} ${gfid}`))
-    for (const account of this.accounts.all()) {
+    for (const account of accounts) {
       for (const { gfid, kind } of account.limits.values()) {
         if (wanted.has(`${kind} ${gfid}`)) continue
         account.limits.delete(kind)

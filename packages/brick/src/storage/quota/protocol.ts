@@ -40,6 +40,8 @@ export interface QuotaRequest {
   readonly limits: readonly LimitRecord[]
   /** Files and directories to report besides the limited ones. */
   readonly measure: readonly string[]
+  /** Applies and reports the limits of these directories only. Release 0.2.0 ignores it. */
+  readonly only?: readonly string[] | undefined
   /** Scans these directories again. */
   readonly recount?: readonly string[] | undefined
   /** How long the reply may wait for scans. */

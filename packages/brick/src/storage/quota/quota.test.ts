@@ -441,3 +441,17 @@ describe('a limit', () => {
     expect(xattr('/a', 'limit-set.1')).toBeUndefined()
   })
 })
+
+test('a request for some directories leaves the limits of the others alone', async () => {
+  for (const path of ['/one', '/two']) {
+    good(await brick.mkdir(path))
+    await limit(path, 8 * KIB)
+  }
+  const raised = { ...limits[0]!, serial: 9, limit: { hard: 99 * KIB, softPercent: null } }
+  const only = [raised.gfid]
+  expect(await report({ only, limits: [raised] })).toMatchObject([
+    { path: '/one', limits: [raised] },
+  ])
+  expect(await report({ only, limits: [] })).toEqual([])
+  expect([await put('/one/file', 200), await put('/two/file', 200)]).toEqual([0, Errno.EDQUOT])
+})

@@ -23,6 +23,10 @@ const COLUMNS: readonly Column<TokenView>[] = [
     title: 'Role',
     cell: ({ role }) => <Status tone={role === 'admin' ? 'info' : 'neutral'}>{role}</Status>,
   },
+  {
+    title: 'Volume',
+    cell: ({ role, volume }) => (role === 'quota' ? (volume ?? '(deleted)') : 'All'),
+  },
   { title: 'Created', cell: ({ created }) => formatTime(created) },
   {
     cell: ({ name }) => (
@@ -44,7 +48,7 @@ export function TokensPanel() {
     <Panel
       flush
       title="Tokens"
-      description="A token is valid for the console, the API and the metrics, on every server."
+      description="Tokens give access to the console, the API and the metrics, on every server."
       actions={
         <DialogButton size="xs" dialog={<CreateDialog />}>
           Create token
@@ -61,12 +65,17 @@ export function TokensPanel() {
 function CreateDialog() {
   const show = useShowDialog()
   const name = useText()
+  const volume = useText()
   const [role, setRole] = useState<Role>('read-only')
   return (
     <ChangeDialog
       title="Create a token"
       submit="Create"
-      run={() => call('createToken', { body: { name: name.value, role } })}
+      run={() =>
+        call('createToken', {
+          body: { name: name.value, role, volume: role === 'quota' ? volume.value : undefined },
+        })
+      }
       onDone={created =>
         show(<SecretDialog title={`Token ${created.name}`} secret={created.token} />)
       }
@@ -85,9 +94,15 @@ function CreateDialog() {
             label="Read-only"
             description="Changes nothing, sees no secret."
           />
+          <Radio
+            value="quota"
+            label="Quota"
+            description="Only the limits of one volume, as for Kubernetes. It cannot log in."
+          />
           <Radio value="admin" label="Admin" description="As powerful as root on the servers." />
         </Stack>
       </Radio.Group>
+      {role === 'quota' && <TextInput label="Volume" required {...volume} />}
     </ChangeDialog>
   )
 }

@@ -36,7 +36,8 @@ export async function describeRoutes(app: FastifyInstance): Promise<void> {
       const querystring = transformInline(operation).schema?.querystring
       const access = operation.route.config?.access ?? 'admin'
       const security = access === 'public' ? { security: [] } : {}
-      return { url, schema: { ...schema, querystring, ...security, 'x-access': access } }
+      const quota = operation.route.config?.quotaToken === true && { 'x-quota-token': true }
+      return { url, schema: { ...schema, querystring, ...security, ...quota, 'x-access': access } }
     },
     transformObject: document => {
       const whole = addComponents(document) as Document

@@ -28,7 +28,11 @@ export function addRoutes(app: FastifyInstance, features: readonly Feature[], ga
     app.route({
       method,
       url: path,
-      config: { access, ...(audited !== undefined && { audited }) },
+      config: {
+        access,
+        quotaToken: operation.quotaToken === true,
+        ...(audited !== undefined && { audited }),
+      },
       bodyLimit: operation.bodyBytesMax ?? API_LIMITS.bodyBytes,
       exposeHeadRoute: operation.endless !== true,
       schema: {

@@ -9,7 +9,7 @@ import { API_LIMITS } from '@ashlar/contract'
 import type { Env, Timer } from '@ashlar/core'
 import type { ApiCaller } from '../shared/http.ts'
 import type { Definition } from '../../model/definition/definition.ts'
-import { hashOf, TOKENS } from './tokens.ts'
+import { hashOf, tokensOf } from './tokens.ts'
 
 const SESSION_ID_BYTES = 32
 const SESSION_MS = API_LIMITS.sessionHours * 3_600_000
@@ -37,7 +37,7 @@ export class Credentials {
 
   /** Accepts exactly the tokens of this definition from now on. */
   follow(definition: Definition): void {
-    const records = new Map(TOKENS.read(definition).map(record => [record.hash, record]))
+    const records = new Map(tokensOf(definition).map(record => [record.hash, record]))
     for (const [hash, { caller, end }] of this.#tokens) {
       if (records.has(hash)) continue
       this.#tokens.delete(hash)
@@ -84,9 +84,12 @@ export class Credentials {
   }
 }
 
-function grant({ name, role }: Pick<ApiCaller, 'name' | 'role'>): Grant {
+function grant({ name, role, volumeId }: Omit<ApiCaller, 'ended'>): Grant {
   const controller = new AbortController()
   // Every open request of the caller listens to it.
   setMaxListeners(0, controller.signal)
-  return { caller: { name, role, ended: controller.signal }, end: () => controller.abort() }
+  return {
+    caller: { name, role, volumeId, ended: controller.signal },
+    end: () => controller.abort(),
+  }
 }

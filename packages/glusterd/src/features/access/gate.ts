@@ -46,12 +46,18 @@ export function socketGate(): Gate {
 
 export class NetworkGate implements Gate {
   readonly #credentials: Credentials
+  readonly #volumeId: (name: string) => string | undefined
   /** By client address. */
   readonly #failures: RateLimit
   /** By token name. */
   readonly #requests: RateLimit
 
-  constructor(clock: Clock, credentials: Credentials) {
+  constructor(
+    clock: Clock,
+    credentials: Credentials,
+    volumeId: (name: string) => string | undefined,
+  ) {
+    this.#volumeId = volumeId
     this.#credentials = credentials
     this.#failures = new RateLimit(clock, API_LIMITS.failedLoginsPerMinute)
     this.#requests = new RateLimit(clock, API_LIMITS.requestsPerMinute)
@@ -59,9 +65,11 @@ export class NetworkGate implements Gate {
 
   install(app: FastifyInstance): void {
     app.addHook('onRequest', async (request, reply) => this.#admit(request, reply))
-    // The token may have been revoked while the body arrived.
-    app.addHook('preHandler', async ({ caller }) => {
+    // While the body arrived, the token may have been revoked, or its volume renamed.
+    app.addHook('preHandler', async request => {
+      const { caller } = request
       if (caller?.ended.aborted === true) throw unauthenticated('The token was revoked')
+      this.#confine(request)
     })
     app.addHook('preSerialization', async ({ caller, routeOptions }, _reply, payload) => {
       const hasOptions = routeOptions.schema?.tags?.some(tag => TAGS_WITH_OPTIONS.has(tag))
@@ -73,6 +81,7 @@ export class NetworkGate implements Gate {
     if (this.#failures.isExhausted(request.ip)) throw this.#tooManyFailures(reply)
     request.caller = this.#checkToken(request, reply, token)
     this.#count(request.caller, reply)
+    this.#confine(request)
     this.#credentials.closeSession(sessionId(request) ?? '')
     const id = this.#credentials.openSession(request.caller)
     reply.header('set-cookie', `${COOKIE_NAME}=${id}; ${COOKIE_ATTRIBUTES}`)
@@ -90,10 +99,23 @@ export class NetworkGate implements Gate {
     const caller = this.#authenticate(request, reply)
     request.caller = caller
     this.#count(caller, reply)
-    if (access === 'admin' && caller.role !== 'admin') {
+    if (caller.role === 'quota') this.#confine(request)
+    else if (access === 'admin' && caller.role !== 'admin') {
       throw new ManagementError('FORBIDDEN', `Token ${caller.name} is read-only`)
     }
     cutStreamWhenEnded(caller, reply)
+  }
+
+  /** Refuses a quota token everything but the limits of its volume. */
+  #confine({ caller, routeOptions, params }: FastifyRequest): void {
+    if (caller?.role !== 'quota') return
+    const isOpen = routeOptions.config.quotaToken === true
+    const id = isOpen ? this.#volumeId((params as { name: string }).name) : undefined
+    if (id !== undefined && id === caller.volumeId) return
+    throw new ManagementError(
+      'FORBIDDEN',
+      `Token ${caller.name} is only for the quota limits of its own volume`,
+    )
   }
 
   #authenticate(request: FastifyRequest, reply: FastifyReply): ApiCaller {

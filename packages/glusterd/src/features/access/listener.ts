@@ -55,7 +55,11 @@ export class ApiListener {
     this.#pool = pool
     this.#build = build
     this.#credentials = new Credentials(pool.env)
-    this.#gate = new NetworkGate(pool.env.clock, this.#credentials)
+    this.#gate = new NetworkGate(
+      pool.env.clock,
+      this.#credentials,
+      name => this.#pool.state.volume(name)?.id,
+    )
     this.#periodic = new Periodic(pool.env, 'the API listener', CHECK_INTERVAL_MS, async () => {
       const { failure } = await this.reconcile()
       if (failure !== undefined) throw new Error(failure)

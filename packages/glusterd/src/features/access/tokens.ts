@@ -14,6 +14,7 @@ import {
   tokenView,
 } from '@ashlar/contract'
 import * as z from 'zod'
+import { Format } from '../../model/definition/format.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { updateSection } from '../../pool/sections.ts'
 import type { Definition } from '../../model/definition/definition.ts'
@@ -27,15 +28,26 @@ const TOKEN_PREFIX = 'ashlar_'
 /** A stolen token must be replaceable while server quorum is lost. */
 export const WITHOUT_SERVER_QUORUM = { serverQuorum: false }
 
-const tokenRecord = tokenView.extend({ hash: z.string() })
+const tokenRecord = tokenView
+  .omit({ volume: true })
+  .extend({ hash: z.string(), volumeId: z.string().optional() })
 export type TokenRecord = z.infer<typeof tokenRecord>
 
 export const TOKENS = new Section('tokens', z.array(tokenRecord), [])
+/** Apart from the others: to release 0.2.0, every token in `TOKENS` may read the whole pool. */
+const QUOTA_TOKENS = new Section('quota-tokens', z.array(tokenRecord), [], Format.RENEWALS)
+const SECTIONS = [TOKENS, QUOTA_TOKENS]
+
+export function tokensOf(definition: Definition): TokenRecord[] {
+  return SECTIONS.flatMap(section => section.read(definition))
+}
 
 export function withoutTokens(definition: Definition, ids: readonly string[]): Definition {
-  const all = TOKENS.read(definition)
-  const rest = all.filter(({ hash }) => !ids.includes(hash))
-  return rest.length === all.length ? definition : TOKENS.write(definition, rest)
+  return SECTIONS.reduce((next, section) => {
+    const all = section.read(next)
+    const rest = all.filter(({ hash }) => !ids.includes(hash))
+    return rest.length === all.length ? next : section.write(next, rest)
+  }, definition)
 }
 
 export function hashOf(secret: string): string {
@@ -43,39 +55,51 @@ export function hashOf(secret: string): string {
 }
 
 export function listTokens({ pool }: CommandContext): TokenView[] {
-  return TOKENS.read(pool.revocations.enforced).map(viewOf)
+  return tokensOf(pool.revocations.enforced).map(record => viewOf(record, pool.state.definition))
 }
 
 export function createToken(
   context: CommandContext,
-  { name, role }: CreateTokenRequest,
+  { name, role, volume }: CreateTokenRequest,
 ): Promise<CreatedToken> {
   const { pool } = context
+  if ((role === 'quota') !== (volume !== undefined))
+    throw new ManagementError(
+      'REQUEST_INVALID',
+      'The role quota needs a volume, and no other role takes one',
+    )
   return context.change(async () => {
+    const volumeId = volume === undefined ? undefined : context.find(volume).id
     const token = `${TOKEN_PREFIX}${pool.env.random.bytes(TOKEN_BYTES).toString('hex')}`
-    const record = { name, role, created: isoTime(pool.env.clock), hash: hashOf(token) }
-    await updateSection(pool, TOKENS, tokens => {
-      if (tokens.some(other => other.name === name)) {
+    const record = { name, role, created: isoTime(pool.env.clock), hash: hashOf(token), volumeId }
+    await updateSection(pool, role === 'quota' ? QUOTA_TOKENS : TOKENS, (tokens, definition) => {
+      const all = tokensOf(definition)
+      if (all.some(other => other.name === name)) {
         throw new ManagementError('TOKEN_EXISTS', `Token ${name} already exists`)
       }
-      if (tokens.length < API_LIMITS.tokens) return [...tokens, record]
+      if (all.length < API_LIMITS.tokens) return [...tokens, record]
       throw new ManagementError('LIMIT_EXCEEDED', `A pool has at most ${API_LIMITS.tokens} tokens`)
     })
     const { warnings } = await context.apply()
-    return { ...viewOf(record), token, warnings: [...warnings] }
+    return { ...viewOf(record, pool.state.definition), token, warnings: [...warnings] }
   }, WITHOUT_SERVER_QUORUM)
 }
 
 /** When it resolves, the servers that the warnings do not name reject the token. */
 export async function revokeToken(context: CommandContext, name: string): Promise<RevokedToken> {
-  const record = TOKENS.read(await grantedAccess(context)).find(each => each.name === name)
+  const record = tokensOf(await grantedAccess(context)).find(each => each.name === name)
   if (record === undefined)
     throw new ManagementError('TOKEN_NOT_FOUND', `Token ${JSON.stringify(name)} does not exist`)
   const notices = await revoke(context, [record.hash])
   const { warnings } = await context.apply()
-  return { ...viewOf(record), warnings: [...notices, ...warnings] }
+  return { ...viewOf(record, context.pool.state.definition), warnings: [...notices, ...warnings] }
 }
 
-function viewOf({ name, role, created }: TokenRecord): TokenView {
-  return { name, role, created }
+function viewOf(
+  { name, role, created, volumeId }: TokenRecord,
+  { volumes }: Definition,
+): TokenView {
+  if (role !== 'quota') return { name, role, created }
+  const volume = [...volumes.values()].find(({ id }) => id === volumeId)?.name ?? null
+  return { name, role, created, volume }
 }

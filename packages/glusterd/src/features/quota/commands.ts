@@ -4,6 +4,7 @@ import { posix } from 'node:path'
 import {
   type LimitRequest,
   ManagementError,
+  QUOTA_LIMITS_MAX,
   type QuotaChange,
   type QuotaView,
 } from '@ashlar/contract'
@@ -63,6 +64,7 @@ export class QuotaCommands {
     const sum = await this.#summer.sum(volume, {
       ...PLAIN_SUM,
       measure: measure ?? [],
+      only: measure,
       recount,
       waitMs,
     })
@@ -85,43 +87,48 @@ export class QuotaCommands {
 
   async setLimit(
     name: string,
-    { path, kind, hard, softPercent }: LimitRequest,
+    { path, kind, hard, softPercent, brief }: LimitRequest,
   ): Promise<QuotaView> {
-    const warnings = await this.#context.change(async () => {
+    const changed = await this.#context.change(async () => {
       const volume = this.#context.find(name)
       const gfid = await this.#locate(volume, path)
-      const { objects, replied } = await this.#summer.sum(volume, PLAIN_SUM)
+      const suspects = this.#possiblyDeleted(volume, gfid, kind)
+      const { objects, replied } = await this.#summer.sum(volume, {
+        ...PLAIN_SUM,
+        only: [gfid, ...suspects],
+      })
       const present = objects.get(gfid)?.limits.get(kind)?.limit?.softPercent ?? null
-      const certain = replied.length === volume.bricks.length ? limitsOf(volume) : []
-      const deleted = new Set(certain.map(record => record.gfid).filter(each => !objects.has(each)))
+      const certain = replied.length === volume.bricks.length ? suspects : []
+      const deleted = new Set(certain.filter(each => !objects.has(each)))
       const limit = { hard, softPercent: softPercent ?? present }
       const notes = await commitQuota(this.#context, name, latest =>
         withLimit(latest, { gfid, kind }, limit, deleted),
       )
       const sharded = isOn(volume.options, 'features.shard') && posix.resolve(path) !== '/'
       const note = 'Of a sharded file, only the first block counts against a limit below /.'
-      return sharded ? [...notes, note] : notes
+      return { gfid, warnings: sharded ? [...notes, note] : notes }
     })
     const event = kind === 'bytes' ? 'QUOTA_SET_USAGE_LIMIT' : 'QUOTA_SET_OBJECTS_LIMIT'
     this.#event(event, name, { path, limit: String(hard) })
-    return withWarnings(await this.view(name), warnings)
+    return this.#reply(name, changed, brief)
   }
 
   async removeLimit(
     name: string,
-    { path, kind }: Pick<LimitRequest, 'path' | 'kind'>,
+    { path, kind, brief }: Pick<LimitRequest, 'path' | 'kind' | 'brief'>,
   ): Promise<QuotaView> {
-    const warnings = await this.#context.change(async () => {
+    const changed = await this.#context.change(async () => {
       const gfid = await this.#locate(this.#context.find(name), path)
-      return commitQuota(this.#context, name, volume => {
+      const warnings = await commitQuota(this.#context, name, volume => {
         if (!limitsOf(volume).some(record => record.gfid === gfid && record.kind === kind))
           throw quotaRefused(`${path} has no limit on its ${kind}`)
         return withLimit(volume, { gfid, kind }, undefined)
       })
+      return { gfid, warnings }
     })
     const event = kind === 'bytes' ? 'QUOTA_REMOVE_USAGE_LIMIT' : 'QUOTA_REMOVE_OBJECTS_LIMIT'
     this.#event(event, name, { path })
-    return withWarnings(await this.view(name), warnings)
+    return this.#reply(name, changed, brief)
   }
 
   async recount(name: string, path: string | undefined): Promise<QuotaView> {
@@ -130,6 +137,30 @@ export class QuotaCommands {
     requireQuota(volume)
     const all = limitsOf(volume).map(({ gfid }) => gfid)
     return this.view(name, path, path === undefined ? all : [await this.#locate(volume, path)])
+  }
+
+  /** The sum also gives the bricks the changed limit. */
+  async #reply(
+    name: string,
+    { gfid, warnings }: { readonly gfid: string; readonly warnings: readonly string[] },
+    brief = false,
+  ): Promise<QuotaView> {
+    if (!brief) return withWarnings(await this.view(name), warnings)
+    const volume = this.#context.find(name)
+    const sum = await this.#summer.sum(volume, { ...PLAIN_SUM, only: [gfid], waitMs: SCAN_MS_MAX })
+    return withWarnings(quotaView(volume, sum, [gfid]), warnings)
+  }
+
+  /** The limited directories that the last sum did not find; all of them if a new limit would not fit. */
+  #possiblyDeleted(volume: Volume, gfid: string, kind: LimitRequest['kind']): string[] {
+    const limits = limitsOf(volume)
+    const isNew = !limits.some(each => each.gfid === gfid && each.kind === kind)
+    if (isNew && limits.length >= QUOTA_LIMITS_MAX) return limits.map(each => each.gfid)
+    const last = this.#summer.last(volume)
+    if (last === undefined) return []
+    return limitsOf(last.volume)
+      .map(each => each.gfid)
+      .filter(each => !last.objects.has(each))
   }
 
   /** The gfid that most bricks have for the directory. */

@@ -19,6 +19,7 @@ export const QUOTA_USAGE = procedure('quotaUsage', {
   request: z.object({
     volume: z.string(),
     measure: z.array(z.string()),
+    only: z.array(z.string()).optional(),
     recount: z.array(z.string()).optional(),
     waitMs: z.number(),
     urgent: z.boolean(),

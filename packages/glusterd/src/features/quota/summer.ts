@@ -73,7 +73,7 @@ export class Summer {
       this.last(volume) === undefined ? undefined : this.#known.get(volume.id)?.reports
     for (const { id } of silent.flat()) reports.set(id, reports.get(id) ?? earlier?.get(id) ?? [])
     const sum = { volume, startedAt, objects: sumReports(volume, reports), replied, silent }
-    if (startedAt >= (this.last(volume)?.startedAt ?? 0))
+    if (request.only === undefined && startedAt >= (this.last(volume)?.startedAt ?? 0))
       this.#known.set(volume.id, { sum, reports })
     for (const [id, { sum: kept }] of this.#known)
       if (state.volume(kept.volume.name)?.id !== id) this.#known.delete(id)

@@ -8,6 +8,7 @@ import {
 } from '@ashlar/contract'
 import { amountOf, type LimitKind } from '@ashlar/brick'
 import { limitsOf, quotaSettingsOf } from '../../model/changes/quota.ts'
+import { isOn } from '../../model/volgen/switches.ts'
 import { brickName, type Volume } from '../../model/volume/volume.ts'
 import type { Sum } from './summer.ts'
 
@@ -58,5 +59,12 @@ export function quotaView(
           `${printable(path)} has objects that a brick cannot read and count. Its log names them.`,
       ),
   ]
-  return { volume: volume.name, ...settings, directories, ...(warnings.length > 0 && { warnings }) }
+  const sharded = isOn(volume.options, 'features.shard')
+  return {
+    volume: volume.name,
+    ...settings,
+    directories,
+    ...(sharded && { sharded }),
+    ...(warnings.length > 0 && { warnings }),
+  }
 }

@@ -28,6 +28,8 @@ export type Routes = {
 export interface ApiCaller {
   readonly name: string
   readonly role: Role
+  /** Of a token with the role `quota`. */
+  readonly volumeId?: string | undefined
   /** Aborted when the token is revoked or the session ends. */
   readonly ended: AbortSignal
 }
@@ -36,6 +38,7 @@ declare module 'fastify' {
   interface FastifyContextConfig {
     /** Default: `admin`, so that a new route is closed. */
     access?: Access
+    quotaToken?: boolean
     /** Default: true for every method but GET and HEAD. */
     audited?: boolean
   }

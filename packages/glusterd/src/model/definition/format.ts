@@ -12,7 +12,7 @@ export const Format = {
   JOBS: 3,
   /** Adds volume features that earlier releases would ignore, such as secure volumes. */
   FEATURES: 4,
-  /** Adds a client's earlier credentials, and a second authority of secure volumes. */
+  /** Adds a client's earlier credentials, a second authority of secure volumes, and quota tokens. */
   RENEWALS: 5,
 } as const
 
