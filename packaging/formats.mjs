@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { machine } from 'node:os'
 import { join, relative } from 'node:path'
+import { ownLibraries } from './node.mjs'
 import { LOGROTATE_RULE, MANIFEST, PREFIX, packagingFile } from './stage.mjs'
 
 const SUMMARY = 'Scale-out network file system, compatible with GlusterFS'
@@ -18,12 +19,13 @@ const DIVERTED = ['glusterfsd', 'gf_attach', 'glfsheal'].map(name => `/usr/sbin/
 const run = (program, args) => execFileSync(program, args, { encoding: 'utf8', stdio: 'pipe' })
 
 /** What the bundled Node needs of the system: its newest glibc symbol version, and libatomic. */
-function nodeRequirements() {
-  const binary = fs.readFileSync(process.execPath, 'latin1')
+function nodeRequirements(root) {
+  const node = join(root, PREFIX, 'node')
+  const binary = [node, ...ownLibraries(node)].map(file => fs.readFileSync(file, 'latin1')).join('')
   const minors = [...binary.matchAll(/\0GLIBC_2\.(\d+)/g)].map(match => Number(match[1]))
   return {
     glibc: `2.${Math.max(28, ...minors)}`,
-    atomic: run('ldd', [process.execPath]).includes('libatomic.'),
+    atomic: run('ldd', [node]).includes('libatomic.'),
   }
 }
 
@@ -46,7 +48,7 @@ function debScripts() {
 
 export function buildDeb({ root, output, release }) {
   const architecture = process.arch === 'x64' ? 'amd64' : process.arch
-  const { glibc, atomic } = nodeRequirements()
+  const { glibc, atomic } = nodeRequirements(root)
   // The suggestion of glusterfs-common keeps `apt autoremove` from taking libgfapi's translators.
   const control = `Package: ashlar
 Version: ${MANIFEST.version}-${release}
@@ -80,7 +82,7 @@ ${DESCRIPTION.map(line => ` ${line}\n`).join('')}`
 }
 
 export function buildRpm({ root, scratch, output, release }) {
-  const { glibc, atomic } = nodeRequirements()
+  const { glibc, atomic } = nodeRequirements(root)
   const scriptlet = name => packagingFile(name).replaceAll('%', '%%')
   const ownDirectories = [PREFIX, '/usr/share/doc/ashlar']
   const otherFiles = fs

@@ -5,9 +5,10 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { buildDeb, buildRpm } from './formats.mjs'
+import { NODE_OPTIONS, NODE_USAGE } from './node.mjs'
 import { stage } from './stage.mjs'
 
-const USAGE = 'Usage: npm run package -- [--output DIRECTORY] [--release N] [deb] [rpm]'
+const USAGE = `Usage: npm run package -- [--output DIRECTORY] [--release N] ${NODE_USAGE} [deb] [rpm]`
 const FORMATS = new Map([
   ['deb', { tool: 'dpkg-deb', from: 'dpkg', build: buildDeb }],
   ['rpm', { tool: 'rpmbuild', from: 'rpm (Debian) or rpm-build (Fedora)', build: buildRpm }],
@@ -16,6 +17,7 @@ const FORMATS = new Map([
 function parseOptions() {
   const { values, positionals } = parseArgs({
     options: {
+      ...NODE_OPTIONS,
       output: { type: 'string', default: 'dist' },
       release: { type: 'string', default: '1' },
     },
@@ -31,15 +33,15 @@ function parseOptions() {
       )
     return format
   })
-  return { formats, output: resolve(values.output), release: values.release }
+  return { ...values, formats, output: resolve(values.output) }
 }
 
 process.umask(0o022)
 const scratch = mkdtempSync(join(tmpdir(), 'ashlar-package-'))
 try {
-  const { formats, output, release } = parseOptions()
+  const { formats, output, release, ...nodeOptions } = parseOptions()
   const root = join(scratch, 'root')
-  stage(root)
+  stage(root, nodeOptions)
   mkdirSync(output, { recursive: true })
   for (const { build } of formats)
     process.stdout.write(`${build({ root, scratch, output, release })}\n`)

@@ -1,4 +1,4 @@
-// Builds the file tree that both system packages install.
+// Builds the file tree that the system packages and the image contain.
 import { execFileSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { dirname, join, relative } from 'node:path'
@@ -7,20 +7,20 @@ import { gzipSync } from 'node:zlib'
 import { GROUP_PROFILES } from '../packages/glusterd/dist/model/options/groups.js'
 import { bashCompletion } from './completion.mjs'
 import { manPages } from './man-pages.mjs'
+import { copyNode, renewCodeCaches } from './node.mjs'
 
 const CHECKOUT = fileURLToPath(new URL('..', import.meta.url))
 export const MANIFEST = JSON.parse(fs.readFileSync(join(CHECKOUT, 'package.json'), 'utf8'))
 /** Holds the npm package, its dependencies and Node. */
 export const PREFIX = '/usr/lib/ashlar'
 export const LOGROTATE_RULE = '/etc/logrotate.d/ashlar'
-/** The libraries that the packages depend on. */
-const SYSTEM_LIBRARY = /^(linux-vdso|lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+))\.so|ld-linux/
 
 export function packagingFile(name) {
   return fs.readFileSync(new URL(name, import.meta.url), 'utf8')
 }
 
-export function stage(root) {
+/** `nodeOptions`: the values of NODE_OPTIONS. */
+export function stage(root, nodeOptions = {}) {
   const create = (path, action) => {
     fs.mkdirSync(dirname(join(root, path)), { recursive: true })
     action(join(root, path))
@@ -29,9 +29,8 @@ export function stage(root) {
   const copy = (source, path) => create(path, file => fs.cpSync(source, file, { recursive: true }))
   const link = (target, path) => create(path, file => fs.symlinkSync(target, file))
 
-  checkNodeIsSelfContained()
-  copy(process.execPath, `${PREFIX}/node`)
-  copy(nodeLicense(), '/usr/share/doc/ashlar/LICENSE.node')
+  const license = copyNode(nodeOptions, join(root, PREFIX))
+  write('/usr/share/doc/ashlar/LICENSE.node', license)
   copy(join(CHECKOUT, 'LICENSE'), '/usr/share/doc/ashlar/copyright')
   link(`../../../lib/ashlar/docs`, '/usr/share/doc/ashlar/manual')
   for (const name of ['README.md', 'CHANGELOG.md'])
@@ -40,6 +39,7 @@ export function stage(root) {
   link('manual', '/usr/share/doc/ashlar/docs')
   for (const path of ['package.json', 'README.md', ...MANIFEST.files, ...runtimeDependencies()])
     copy(join(CHECKOUT, path), join(PREFIX, path))
+  renewCodeCaches(join(root, PREFIX))
 
   for (const [name, path] of Object.entries(MANIFEST.bin)) {
     const script = fs.readFileSync(join(CHECKOUT, path), 'utf8')
@@ -85,24 +85,4 @@ function findInstalled(directory, name) {
   const candidate = join(directory, 'node_modules', name)
   if (fs.existsSync(candidate)) return candidate
   return relative(CHECKOUT, directory) === '' ? undefined : findInstalled(dirname(directory), name)
-}
-
-/** A distribution's Node links to libnode, ICU and others, which the target machine would lack. */
-function checkNodeIsSelfContained() {
-  const others = execFileSync('ldd', [process.execPath], { encoding: 'utf8' })
-    .match(/^\s*\S+/gm)
-    .map(name => name.trim())
-    .filter(name => !SYSTEM_LIBRARY.test(name) && !name.startsWith('libatomic.'))
-  if (others.length > 0)
-    throw new Error(
-      `${process.execPath} needs ${others.join(', ')}. Build with a Node from nodejs.org.`,
-    )
-}
-
-function nodeLicense() {
-  const prefix = dirname(dirname(process.execPath))
-  const candidates = ['LICENSE', 'share/doc/nodejs/LICENSE', 'share/doc/nodejs/copyright']
-  const found = candidates.map(path => join(prefix, path)).find(path => fs.existsSync(path))
-  if (found === undefined) throw new Error(`Node's LICENSE file was not found below ${prefix}`)
-  return found
 }
